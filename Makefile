@@ -197,6 +197,10 @@ $(BUILD)/keelson: $(BUILD)/keelson.debug
 $(BUILD)/asan/keelson: $(BUILD)/asan/core_main.a $(below_asan)
 	@echo "  LD      $@" && $(call LINK_asan,$^)
 asan: $(BUILD)/asan/keelson
+# With planted bugs, for tests/cluster/ctl/crashes_test.py.
+PLANTED = $(shell grep -o '__real_[a-z_]*' tests/fault/faulty_controllers.c | sed 's/__real_/-Wl,--wrap=/')
+$(BUILD)/faulty/keelson: $(BUILD)/obj/tests/fault/faulty_controllers.o $(BUILD)/core_main.a $(below_ship)
+	@mkdir -p $(@D) && $(call LINK_ship,-s $(PLANTED) $^)
 
 # ---- kernel and images ----
 KDIR := $(DEPS)/kernel-$(KERNEL)
@@ -344,7 +348,7 @@ test:
 	    $(BUILD)/libfuzzer/sanitizers_test
 test-tools:
 	@image/prerequisites test
-host-programs: asan $(call prog,tests/unit/main/images_test.c)
+host-programs: asan $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
 test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))

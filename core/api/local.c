@@ -6,6 +6,10 @@
  * A client paces itself: so many of its calls are under way at once that flow control has room for them,
  * the others wait here in their order, without a deadline. What is turned away all the same is sent again,
  * and fewer at once are from then on; each that is answered makes room for one more.
+ *
+ * Responses are delivered in the background (loop/background.h), and so are requests sent that no
+ * longer fit into its time slice. Watch events come first, so that caches keep up with writes,
+ * unless there are more than STEP_BYTES of them.
  */
 #include "api/local.h"
 #include "api/object.h"
@@ -13,12 +17,16 @@
 #include "api/server.h"
 #include "api/verbs/watch.h"
 #include "base/str_buffer.h"
+#include "loop/activity.h"
+#include "loop/background.h"
 
 #include <stdio.h>
 
 
 /* MOST_UNDER_WAY: fewer than the queues hold that one client is dealt (6 of 50). */
 enum { QUEUE_BYTES = 64 * 1024 * 1024, LOCAL_USER = 200, MOST_UNDER_WAY = 100, AGAIN_MS = 100 };
+/* METADATA_BYTES: the most that an object counts for if only its metadata is read. */
+enum { STEP_BYTES = 512 * 1024, METADATA_BYTES = 16 * 1024 };
 
 struct local {
     struct api *api;
@@ -29,6 +37,7 @@ struct local {
     unsigned under_way, room; /* watches are not counted */
     bool needs_leader;
     struct loop_timer again;
+    struct loop_task send; /* those that wait */
 };
 
 struct queued_value {
@@ -52,6 +61,7 @@ struct client_call {
     struct buf values; /* struct queued_value */
     int status; /* 0: no head yet */
     bool head_told, ended, telling, dead;
+    bool yielded; /* the last step left values */
     int rc;
     const char *message;
 };
@@ -59,6 +69,17 @@ struct client_call {
 static struct loop *loop_of(struct client_call *c)
 {
     return c->local->api->loop;
+}
+
+static void tell_soon(struct client_call *c)
+{
+    if (c->what.timeout_ms >= 0) {
+        loop_defer_background(loop_of(c), &c->task);
+        return;
+    }
+    if (c->yielded) /* or else a watch could fall ever further behind the writes */
+        loop_task_cancel(&c->task);
+    loop_defer(loop_of(c), &c->task);
 }
 
 static void next_turns(struct local *l)
@@ -107,7 +128,7 @@ static bool on_head(void *ctx, int status, const struct api_header *headers, siz
     for (size_t i = 0; status == 429 && i < header_count; i++) /* an eviction's budget answers a Status */
         c->refused |= str_is(headers[i].name, "content-type") && str_starts(headers[i].value, STR("text/plain"));
     c->status = status;
-    loop_defer(loop_of(c), &c->task);
+    tell_soon(c);
     return true;
 }
 
@@ -119,10 +140,10 @@ static int64_t queued(struct client_call *c)
         c->ended = true;
         c->rc = -E_NOMEM;
         c->message = "out of memory for the response";
-        loop_defer(loop_of(c), &c->task);
+        tell_soon(c);
         return -1;
     }
-    loop_defer(loop_of(c), &c->task);
+    tell_soon(c);
     return (int64_t)(buf_len(&c->queue) + buf_len(&c->values));
 }
 
@@ -148,7 +169,7 @@ static void on_end(void *ctx)
     struct client_call *c = ctx;
     c->request = NULL;
     c->ended = true;
-    loop_defer(loop_of(c), &c->task);
+    tell_soon(c);
 }
 
 static void on_proxy(void *ctx, const struct api_proxy_target *to)
@@ -219,6 +240,26 @@ static void tell_value(struct client_call *c, const struct queued_value *q)
     c->handlers.stored(c->ctx, &object);
 }
 
+/* False: some are left for a later step. */
+static bool tell_values(struct client_call *c)
+{
+    size_t bytes = 0;
+    c->yielded = false;
+    for (struct queued_value q; !c->dead && take_value(c, &q);) {
+        tell_value(c, &q);
+        bytes += q.resource || q.value->size < METADATA_BYTES ? q.value->size : METADATA_BYTES;
+        store_value_unref(q.value);
+        if (buf_len(&c->values) && (bytes >= STEP_BYTES || loop_should_yield(loop_of(c)))) {
+            loop_defer_background(loop_of(c), &c->task);
+            c->yielded = true;
+            return false;
+        }
+    }
+    if (!buf_len(&c->values))
+        buf_done(&c->values); /* idle watches hold no memory */
+    return true;
+}
+
 static void tell(void *ctx)
 {
     struct client_call *c = ctx;
@@ -234,11 +275,7 @@ static void tell(void *ctx)
         if (c->handlers.head)
             c->handlers.head(c->ctx, c->status);
     }
-    for (struct queued_value q; !c->dead && take_value(c, &q); store_value_unref(q.value))
-        tell_value(c, &q);
-    if (!buf_len(&c->values))
-        buf_done(&c->values); /* idle watches hold no memory */
-    if (!c->dead && buf_len(&c->queue)) {
+    if (tell_values(c) && !c->dead && buf_len(&c->queue)) {
         /* Handed out whole: the handler may start other calls, and this one may get more meanwhile.
          */
         struct buf bytes = c->queue;
@@ -272,7 +309,7 @@ static void on_timeout(void *ctx)
     c->ended = true;
     c->rc = -E_TIMEOUT;
     c->message = "timed out waiting for the response";
-    loop_defer(loop_of(c), &c->task);
+    tell_soon(c);
 }
 
 /* ---- the transport ---- */
@@ -325,6 +362,10 @@ static int begin(struct client_call *c)
         .body = c->what.body,
         .needs_leader = l->needs_leader};
     struct api_request *request = NULL;
+    const struct activity *caller = activity_current(l->api->loop);
+    struct activity activity = caller ? *caller : (struct activity){0};
+    activity.in_api = true;
+    ACTIVITY_AS(l->api->loop, &activity);
     c->counted = c->what.timeout_ms >= 0;
     l->under_way += c->counted;
     int rc = api_handle(l->api, &call, c->handlers.stored ? &stored_ops : &reply_ops, c, &request);
@@ -340,18 +381,27 @@ static int begin(struct client_call *c)
 static void take_turns(void *ctx)
 {
     struct local *l = ctx;
-    struct client_call *c;
     while (l->under_way < l->room && !list_empty(&l->waiting)) {
-        c = LIST_FIRST(&l->waiting, struct client_call, turn);
+        struct client_call *c = LIST_FIRST(&l->waiting, struct client_call, turn);
         list_remove(&c->turn);
         int rc = begin(c);
-        if (rc == 0)
-            continue;
-        c->ended = true;
-        c->rc = rc;
-        c->message = err_text(rc);
-        loop_defer(l->api->loop, &c->task);
+        if (rc < 0) {
+            c->ended = true;
+            c->rc = rc;
+            c->message = err_text(rc);
+            tell_soon(c);
+        }
+        if (loop_should_yield(l->api->loop)) {
+            loop_defer_background(l->api->loop, &l->send);
+            return;
+        }
     }
+}
+
+static void take_turns_soon(void *ctx)
+{
+    struct local *l = ctx;
+    loop_defer_background(l->api->loop, &l->send);
 }
 
 static int local_send(void *self, const struct client_request *r, const struct client_handlers *h,
@@ -363,6 +413,9 @@ static int local_send(void *self, const struct client_request *r, const struct c
         return -E_NOMEM;
     if (r->timeout_ms >= 0 && (l->under_way >= l->room || !list_empty(&l->waiting))) {
         list_push_back(&l->waiting, &c->turn);
+    } else if (r->timeout_ms >= 0 && l->under_way && loop_should_yield(l->api->loop)) {
+        list_push_back(&l->waiting, &c->turn);
+        take_turns_soon(l);
     } else {
         int rc = begin(c);
         if (rc < 0) {
@@ -394,6 +447,7 @@ static void local_close(void *self)
     LIST_EACH_SAFE(c, next, &l->calls, link)
     local_cancel(l, c);
     loop_timer_cancel(l->api->loop, &l->again);
+    loop_task_cancel(&l->send);
     mem_free(l);
 }
 
@@ -413,7 +467,8 @@ int api_local_client(struct api *api, const char *user, const char *const *group
     l->groups = groups;
     list_init(&l->calls);
     list_init(&l->waiting);
-    loop_timer_init(&l->again, take_turns, l);
+    loop_timer_init(&l->again, take_turns_soon, l);
+    loop_task_init(&l->send, take_turns, l);
     l->room = MOST_UNDER_WAY;
     *ret_client = (struct client){&transport_ops, l, api->loop};
     return 0;

@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "client/cache_int.h"
 #include "client/ordered.h"
+#include "loop/activity.h"
 
 /* The store's keys hold the namespace and the name, and have at most half of this. */
 enum { KEY_BYTES = 2048 };
@@ -20,6 +21,7 @@ struct entry {
 struct index {
     struct list link;
     cache_index_fn *fn;
+    const char *component; /* the first that added it */
     struct map buckets; /* value -> struct bucket */
     bool is_ordered;
     struct ordered order; /* the same values */
@@ -44,6 +46,7 @@ struct cache_listener {
     struct list link;
     struct cache *cache;
     struct cache_handlers handlers;
+    const char *component;
     void *ctx;
     bool told; /* has been told of what was there when it came */
 };
@@ -55,6 +58,13 @@ static bool key_of(char dst[KEY_BYTES], const char *ns, const char *name)
         return false;
     dst[first] = '/';
     return str_copy(dst + first + 1, KEY_BYTES - first - 1, str_of(name));
+}
+
+static struct activity activity_on(const struct cache *c, const char *component, const char *index,
+                                   const struct object *o)
+{
+    return (struct activity){.component = component, .index = index, .resource = c->path,
+                             .namespace = o->namespace, .name = o->name, .revision = o->resource_version};
 }
 
 /* ---- indexes ---- */
@@ -140,6 +150,8 @@ static int entry_index(struct cache *c, struct entry *e, const struct json *tree
     list_remove(&e->refs);
     LIST_EACH(ix, &c->indexes, link)
     {
+        const struct activity activity = activity_on(c, ix->component, ix->name, e->object);
+        ACTIVITY_AS(c->client->loop, &activity);
         to.index = ix;
         ix->fn(tree, emit, &to);
         while ((stale = LIST_FIRST(&before, struct index_ref, entry_link)) && stale->bucket->index == ix)
@@ -158,15 +170,24 @@ static const struct index *index_named(const struct cache *c, const char *name)
     return NULL;
 }
 
+/* A component that is refused an index is refused everything else from then on. */
+static bool index_allowed(const struct cache *c, const char *index)
+{
+    struct loop *loop = c->client->loop;
+    ACTIVITY(loop, .component = activity_component(loop), .index = index, .resource = c->path);
+    return activity_allowed(loop);
+}
+
 static int index_add(struct cache *c, const char *index, cache_index_fn *fn, bool is_ordered)
 {
-    if (index_named(c, index))
+    if (index_named(c, index) || !index_allowed(c, index))
         return 0;
     size_t n = strlen(index);
     struct index *ix = mem_zalloc(sizeof *ix + n + 1);
     if (!ix)
         return -E_NOMEM;
     ix->fn = fn;
+    ix->component = activity_component(c->client->loop);
     ix->is_ordered = is_ordered;
     memcpy(ix->name, index, n + 1);
     list_push_back(&c->indexes, &ix->link);
@@ -179,6 +200,8 @@ static int index_add(struct cache *c, const char *index, cache_index_fn *fn, boo
         struct arena a CLEANUP_ARENA;
         arena_init(&a, LIMIT_REQUEST_ARENA);
         struct emit_to to = {.index = ix, .entry = value};
+        const struct activity activity = activity_on(c, ix->component, ix->name, to.entry->object);
+        ACTIVITY_AS(c->client->loop, &activity);
         struct json *tree = object_json(to.entry->object, &a);
         if (tree)
             fn(tree, emit, &to);
@@ -223,8 +246,8 @@ size_t cache_index_count(const struct cache *c, const char *index, const char *v
 
 const char *cache_index_from(const struct cache *c, const char *index, const char *from)
 {
-    const struct ordered *order = &index_named(c, index)->order;
-    const struct ordered_entry *e = ordered_nth(order, ordered_rank(order, str_of(from)));
+    const struct index *ix = index_named(c, index);
+    const struct ordered_entry *e = ix ? ordered_nth(&ix->order, ordered_rank(&ix->order, str_of(from))) : NULL;
     return e ? e->key : NULL;
 }
 
@@ -249,13 +272,30 @@ static void leave(struct cache *c)
         cache_free(c);
 }
 
+static void call_changed(const struct cache_listener *l, struct object *old, struct object *new)
+{
+    struct loop *loop = l->cache->client->loop;
+    const struct activity activity = activity_on(l->cache, l->component, NULL, new ? new : old);
+    ACTIVITY_AS(loop, &activity);
+    if (activity_allowed(loop))
+        l->handlers.changed(l->ctx, old, new);
+}
+
+static void call_synced(const struct cache_listener *l)
+{
+    struct loop *loop = l->cache->client->loop;
+    ACTIVITY(loop, .component = l->component);
+    if (activity_allowed(loop))
+        l->handlers.synced(l->ctx);
+}
+
 static void tell(struct cache *c, struct object *old, struct object *new)
 {
     struct cache_listener *l, *next;
     c->depth++;
     LIST_EACH_SAFE(l, next, &c->listeners, link)
         if (l->told && l->handlers.changed)
-            l->handlers.changed(l->ctx, old, new);
+            call_changed(l, old, new);
     leave(c);
 }
 
@@ -263,7 +303,7 @@ static bool tell_one(void *ctx, struct object *o)
 {
     struct cache_listener *l = ctx;
     if (l->handlers.changed)
-        l->handlers.changed(l->ctx, NULL, o);
+        call_changed(l, NULL, o);
     return true;
 }
 
@@ -279,7 +319,7 @@ static void announce(void *ctx)
         l->told = true;
         cache_each(c, tell_one, l);
         if (c->synced && l->handlers.synced)
-            l->handlers.synced(l->ctx);
+            call_synced(l);
     }
     leave(c);
 }
@@ -292,6 +332,7 @@ int cache_listen(struct cache *c, const struct cache_handlers *h, void *ctx,
         return -E_NOMEM;
     l->cache = c;
     l->handlers = *h;
+    l->component = activity_component(c->client->loop);
     l->ctx = ctx;
     list_push_back(&c->listeners, &l->link);
     loop_defer(c->client->loop, &c->announce);
@@ -450,7 +491,7 @@ void cache_list_end(struct cache *c, int64_t revision)
     c->depth++;
     LIST_EACH_SAFE(l, next, &c->listeners, link)
         if (l->told && l->handlers.synced)
-            l->handlers.synced(l->ctx);
+            call_synced(l);
     leave(c);
 }
 
@@ -469,10 +510,36 @@ int64_t cache_revision(const struct cache *c)
     return c->revision;
 }
 
+const struct object *cache_get_by_queue_key(const struct cache *c, const char *key)
+{
+    char unnamespaced[KEY_BYTES];
+    const char *slash = strrchr(key, '/'), *from = slash;
+    while (from && from > key && from[-1] != '/')
+        from--;
+    const struct entry *e = from ? map_get(&c->entries, str_of(from)) : NULL;
+    if (!e && key_of(unnamespaced, "", slash ? slash + 1 : key))
+        e = map_get(&c->entries, str_of(unnamespaced));
+    return e ? e->object : NULL;
+}
+
+/* A reconcile is about the first object that it reads and that its key names. */
+static void note_read(const struct cache *c, const struct object *o)
+{
+    struct activity *a = activity_current(c->client->loop);
+    if (!a || !a->guessed || !str_ends(str_of(a->key), str_of(o->name)) || cache_get_by_queue_key(c, a->key) != o)
+        return;
+    a->guessed = false;
+    a->resource = c->path;
+    a->namespace = o->namespace;
+    a->name = o->name;
+}
+
 struct object *cache_get(const struct cache *c, const char *namespace, const char *name)
 {
     char key[KEY_BYTES];
     struct entry *e = key_of(key, namespace, name) ? map_get(&c->entries, str_of(key)) : NULL;
+    if (e)
+        note_read(c, e->object);
     return e ? e->object : NULL;
 }
 

@@ -2,6 +2,10 @@
  * List-watch into a local cache with indexes: what client-go calls a shared informer. Lists in
  * chunks, watches from the list's revision with bookmarks, resumes after a lost connection from
  * the last revision seen, lists again after 410, backs off 0.2 s doubling to 30 s.
+ *
+ * With an in-process client, objects refer to the store's text (object.h), so `json` of an object
+ * is not the whole of it. Listeners and index functions run as the component that added them
+ * (loop/activity.h).
  */
 #ifndef CLIENT_CACHE_H
 #define CLIENT_CACHE_H
@@ -55,8 +59,7 @@ const char *cache_index_from(const struct cache *c, const char *index, const cha
 void cache_index_namespace(const struct json *tree, void (*emit)(void *, const char *), void *arg);
 void cache_index_controller(const struct json *tree, void (*emit)(void *, const char *), void *arg); /* owner uid */
 
-/* Caches shared by several users of one client: the same path gives the same cache. Their objects may
- * refer to the store's text (object.h), so `json` of an object is not the whole of it. */
+/* Caches shared by several users of one client: the same path gives the same cache. */
 struct cache_set;
 int cache_set_new(struct client *c, struct cache_set **ret_set) MUST_CHECK;
 void cache_set_free(struct cache_set *s);

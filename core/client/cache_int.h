@@ -8,6 +8,7 @@
 struct reflector {
     struct client_call *call; /* the list or watch under way */
     struct loop_timer retry;
+    struct loop_task step; /* sends the next request */
     int64_t retry_ms;    /* next back-off */
     int64_t begun_ms;    /* of the call under way */
     int status;          /* of the answer under way */
@@ -25,7 +26,6 @@ struct cache {
     struct client *client;
     char *path, *field_selector, *label_selector;
     bool metadata_only;
-    bool takes_stored; /* its users can handle objects that refer to the store's text */
     struct map entries; /* "ns/name" -> struct entry */
     struct list indexes, listeners;
     int64_t revision;
@@ -47,6 +47,10 @@ void cache_list_end(struct cache *c, int64_t revision);
 int cache_apply(struct cache *c, const struct json *tree, bool deleted) MUST_CHECK;
 /* As cache_list_item or cache_apply. */
 int cache_take_stored(struct cache *c, const struct client_stored *stored, bool listed) MUST_CHECK;
+
+/* ---- cache.c, for controller.c ---- */
+/* The object whose name and namespace are the last parts of a queue key, or NULL. */
+const struct object *cache_get_by_queue_key(const struct cache *c, const char *key);
 
 /* ---- reflector.c, for the cache ---- */
 int reflector_start(struct cache *c) MUST_CHECK;

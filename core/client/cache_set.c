@@ -47,7 +47,6 @@ static int get(struct cache_set *s, const char *path, bool metadata_only, struct
                                : cache_new(s->client, path, NULL, NULL, &c);
         if (rc < 0)
             return rc;
-        c->takes_stored = true;
         rc = map_set(&s->caches, str_of(key), c, NULL);
         if (rc < 0) {
             cache_free(c);

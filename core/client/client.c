@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "codec/json.h"
+#include "loop/activity.h"
 
 /* A call made by client_do. It is handed out as a struct client_call, which only client_cancel
  * of this file ever looks into. */
@@ -18,6 +19,7 @@ struct whole_call {
     void *ctx;
     int status;
     struct buf body;
+    struct activity_origin origin;
     char write[]; /* "METHOD PATH"; empty for a GET */
 };
 
@@ -84,9 +86,9 @@ static void finish_error(struct whole_call *w, struct client_reply *r)
     w->done(w->ctx, r);
 }
 
-static void on_end(void *ctx, int rc, const char *message)
+static void finish(struct whole_call *w, int rc, const char *message)
 {
-    struct whole_call *w = ctx;
+    ACTIVITY_AS(w->origin.loop, &w->origin.activity);
     struct client_reply r = {.rc = rc, .status = w->status, .message = "", .reason = ""};
 
     if (rc == 0 && w->body.failed)
@@ -101,13 +103,20 @@ static void on_end(void *ctx, int rc, const char *message)
     } else {
         finish_error(w, &r);
     }
-    whole_free(w);
+}
+
+static void on_end(void *ctx, int rc, const char *message)
+{
+    finish(ctx, rc, message);
+    whole_free(ctx);
 }
 
 int client_do(struct client *c, const struct client_request *r, client_reply_fn *done, void *ctx,
               struct client_call **ret_call)
 {
     static const struct client_handlers handlers = {on_head, on_data, on_end, NULL};
+    if (!activity_allowed(c->loop))
+        return -E_UNAVAILABLE;
     size_t size = cstr_eq(r->method, "GET") ? 1 : strlen(r->method) + strlen(r->path) + 2;
     struct whole_call *w = mem_zalloc(sizeof *w + size);
     if (!w)
@@ -116,6 +125,7 @@ int client_do(struct client *c, const struct client_request *r, client_reply_fn 
     if (size > 1)
         STR_MUST_FORMAT(w->write, size, "%s %s", r->method, r->path);
     w->client = c;
+    activity_save(c->loop, &w->origin);
     w->done = done;
     w->ctx = ctx;
     buf_init(&w->body, LIMIT_REQUEST_ARENA);

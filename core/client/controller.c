@@ -9,9 +9,11 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "client/cache_int.h"
 #include "client/plan_int.h"
 #include "client/queue_metrics.h"
 #include "codec/json_lazy.h"
+#include "loop/activity.h"
 
 enum { DEFAULT_WORKERS = 4, UNSETTLED_MS = 5, SETTLE_PATIENCE_MS = 5000, MAX_AWAITED = 16 };
 enum { EVENTS_IN_FLIGHT = 32 };
@@ -57,7 +59,7 @@ struct sent {
 
 struct controller {
     struct client *client;
-    const char *name;
+    const char *name, *component;
     controller_reconcile_fn *reconcile;
     void *ctx;
     struct queue *queue;
@@ -319,6 +321,20 @@ static bool all_synced(const struct controller *c)
     return true;
 }
 
+static struct activity activity_of(const struct controller *c, const char *key)
+{
+    struct activity a = {.component = c->component, .key = key, .guessed = true};
+    for (size_t i = 0; i < c->awaited_count && !a.name; i++) {
+        const struct object *o = cache_get_by_queue_key(c->awaited[i], key);
+        if (o) {
+            a.resource = c->awaited[i]->path;
+            a.namespace = o->namespace;
+            a.name = o->name;
+        }
+    }
+    return a;
+}
+
 static void work(void *ctx, const char *key)
 {
     struct controller *c = ctx;
@@ -330,6 +346,12 @@ static void work(void *ctx, const char *key)
     }
     if (!settled(c, key)) {
         queue_add_after(c->queue, key, UNSETTLED_MS);
+        queue_done(c->queue, key, 0);
+        return;
+    }
+    const struct activity activity = activity_of(c, key);
+    ACTIVITY_AS(c->client->loop, &activity);
+    if (!activity_allowed(c->client->loop)) {
         queue_done(c->queue, key, 0);
         return;
     }
@@ -374,6 +396,7 @@ int controller_new(const struct controller_options *o, struct controller **ret_c
         return -E_NOMEM;
     c->client = o->client;
     c->name = o->name;
+    c->component = activity_component(o->client->loop) ? activity_component(o->client->loop) : o->name;
     c->reconcile = o->reconcile;
     c->ctx = o->ctx;
     list_init(&c->runs);

@@ -133,12 +133,30 @@ static bool cut_managed(const struct client_stored *s, size_t size, struct json 
     return true;
 }
 
+/* The stored text as if it ended behind its metadata, which is a small part of a large object. */
+static struct str metadata_text(struct arena *a, struct str text)
+{
+    size_t depth = 0, at = 1;
+    for (bool quoted = false; at < text.n; at++) {
+        const char c = text.p[at];
+        if (c == '\\')
+            at++;
+        else if (c == '"')
+            quoted = !quoted;
+        else if (!quoted && c == '{')
+            depth++;
+        else if (!quoted && c == '}' && --depth == 0)
+            return arena_join(a, (struct str[]){str_make(text.p, at + 1), STR("}")}, 2);
+    }
+    return text;
+}
+
 int object_of_stored(struct arena *a, const struct client_stored *s, const struct json **ret_tree,
                      struct object **ret_object)
 {
     struct json *tree;
     struct object_range borrowed[2];
-    const struct str text = s->ops->text(s->holder, a);
+    const struct str whole = s->ops->text(s->holder, a), text = s->metadata_only ? metadata_text(a, whole) : whole;
     struct buf digits CLEANUP_BUF;
     buf_init(&digits, 24);
     buf_put_i64(&digits, s->revision);
@@ -147,8 +165,6 @@ int object_of_stored(struct arena *a, const struct client_stored *s, const struc
         return rc;
     struct json *meta = json_get(tree, "metadata");
     const bool borrows = cut_managed(s, text.n, meta, borrowed) && meta == json_first(tree);
-    while (s->metadata_only && meta && meta->next)
-        json_remove_key(tree, meta->next->key);
     prepend(a, meta, STR("resourceVersion"), buf_str(&digits));
     prepend(a, tree, STR("apiVersion"), s->api_version);
     prepend(a, tree, STR("kind"), s->kind);

@@ -8,6 +8,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "client/queue_metrics.h"
+#include "loop/background.h"
 
 enum { FIRST_DELAY_MS = 5, LONGEST_DELAY_MS = 1000 * 1000, KEYS_PER_TURN = 32 };
 
@@ -46,14 +47,14 @@ static void resume(void *ctx)
 {
     struct queue *q = ctx;
     q->started = 0;
-    loop_defer(q->loop, &q->task);
+    loop_defer_background(q->loop, &q->task);
 }
 
 static void run(void *ctx)
 {
     struct queue *q = ctx;
     while (q->busy < q->workers && !list_empty(&q->ready) && !loop_timer_armed(&q->pause)) {
-        /* A new leader has a key for every object. Requests and heartbeats must not wait for them all. */
+        /* A new leader has a key for every object. Other queues must not wait for them all. */
         if (++q->started == KEYS_PER_TURN)
             queue_pause(q, 0);
         struct item *it = LIST_FIRST(&q->ready, struct item, ready);
@@ -66,6 +67,10 @@ static void run(void *ctx)
         it->out = true;
         q->busy++;
         q->work(q->ctx, it->key);
+        if (loop_should_yield(q->loop)) {
+            loop_defer_background(q->loop, &q->task);
+            return;
+        }
     }
 }
 
@@ -119,7 +124,7 @@ static void make_ready(struct item *it)
         q->ready_count++;
         q->adds++;
         it->since_ns = loop_realtime_ns(q->loop);
-        loop_defer(q->loop, &q->task);
+        loop_defer_background(q->loop, &q->task);
     }
 }
 
@@ -201,7 +206,7 @@ void queue_done(struct queue *q, const char *key, int rc)
         item_free(it);
     }
     if (!list_empty(&q->ready))
-        loop_defer(q->loop, &q->task);
+        loop_defer_background(q->loop, &q->task);
 }
 
 size_t queue_len(const struct queue *q)

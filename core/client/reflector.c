@@ -13,6 +13,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/cache_int.h"
+#include "loop/background.h"
 #include "wire/url.h"
 
 enum { RETRY_FIRST_MS = 25, RETRY_LONGEST_MS = 30 * 1000, WATCH_SECONDS = 480, BRIEF_WATCH_MS = 1000 };
@@ -274,8 +275,7 @@ static void on_end(void *ctx, int rc, const char *message)
 
 static int begin(struct cache *c)
 {
-    static const struct client_handlers as_text = {on_head, on_data, on_end, NULL},
-                                        as_stored = {on_head, on_data, on_end, on_stored};
+    static const struct client_handlers handlers = {on_head, on_data, on_end, on_stored};
     struct reflector *r = &c->reflector;
     struct buf path CLEANUP_BUF;
 
@@ -304,8 +304,7 @@ static int begin(struct cache *c)
         return -E_NOMEM;
     r->begun_ms = loop_now_ms(c->client->loop);
     r->status = r->stored_rc = 0;
-    return c->client->ops->send(c->client->self, &q, c->takes_stored || c->metadata_only ? &as_stored : &as_text, c,
-                                &r->call);
+    return c->client->ops->send(c->client->self, &q, &handlers, c, &r->call);
 }
 
 static void step(void *ctx)
@@ -316,12 +315,20 @@ static void step(void *ctx)
         failed(c, err_text(rc));
 }
 
+/* There is a cache for each CRD, and they all start, and time out, together. */
+static void step_soon(void *ctx)
+{
+    struct cache *c = ctx;
+    loop_defer_background(c->client->loop, &c->reflector.step);
+}
+
 int reflector_start(struct cache *c)
 {
     struct reflector *r = &c->reflector;
     *r = (struct reflector){.relist = true, .retry_ms = RETRY_FIRST_MS};
     buf_init(&r->input, (size_t)LIMIT_REQUEST_ARENA);
-    loop_timer_init(&r->retry, step, c);
+    loop_timer_init(&r->retry, step_soon, c);
+    loop_task_init(&r->step, step, c);
     again(c, 0);
     return 0;
 }
@@ -330,6 +337,8 @@ void reflector_stop(struct cache *c)
 {
     struct reflector *r = &c->reflector;
     loop_timer_cancel(c->client->loop, &r->retry);
+    if (r->step.fn) /* it was started */
+        loop_task_cancel(&r->step);
     if (r->call)
         c->client->ops->cancel(c->client->self, r->call);
     r->call = NULL;

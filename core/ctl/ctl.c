@@ -62,6 +62,7 @@ static const struct {
 
 static void unit_free(struct ctl_unit *u)
 {
+    ACTIVITY(u->ctl->client->loop, .component = u->name);
     list_remove(&u->link);
     for (size_t i = 0; i < u->listener_count; i++)
         cache_unlisten(u->listeners[i]);
@@ -95,6 +96,7 @@ int ctl_unit_new(struct ctl *c, size_t size, const char *name, controller_reconc
     struct controller_options o = {
         .client = &u->client, .name = name, .reconcile = reconcile, .ctx = u};
     u->ctl = c;
+    u->name = activity_component(c->client->loop);
     list_init(&u->link);
     int rc = identify(u, c->account);
     if (rc == 0)
@@ -171,7 +173,8 @@ int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
     list_init(&c->units);
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         c->account = table[i].account;
-        int rc = table[i].start(c);
+        ACTIVITY(c->client->loop, .component = table[i].name);
+        int rc = activity_allowed(c->client->loop) ? table[i].start(c) : 0;
         if (rc < 0) {
             err_set(err, -rc, "controller %s: %s", table[i].name, err_text(rc));
             ctl_free(c);

@@ -7,6 +7,7 @@
 #include "client/controller.h"
 #include "client/labels.h"
 #include "ctl/ctl.h"
+#include "loop/activity.h"
 
 enum { CTL_CACHES = 8 };
 
@@ -39,6 +40,7 @@ struct ctl {
 struct ctl_unit {
     struct list link;
     struct ctl *ctl;
+    const char *name;
     struct client client; /* as whom it acts */
     bool owns_client;
     struct controller *controller;

@@ -9,8 +9,9 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "loop/background.h"
 
-enum { READS = 1000, GATHERED_A_MS = 4, GATHER_FROM = 100, GATHER_MAX_MS = 1000 };
+enum { MIN_READS = 8, READS = 1000, GATHERED_A_MS = 4, GATHER_FROM = 100, GATHER_MAX_MS = 1000 };
 
 /* ---- members ---- */
 
@@ -107,6 +108,8 @@ static int member_read(struct selection_member *m, selection_read_fn *read, void
 int selection_refresh(struct selection *s, struct plan *p, selection_read_fn *read, void *ctx)
 {
     for (int i = 0; i < READS && !list_empty(&s->changed); i++) {
+        if (i >= MIN_READS && loop_should_yield(s->unit->unit.client.loop))
+            break;
         int rc = member_read(LIST_OF(s->changed.next, struct selection_member, changed), read, ctx);
         if (rc < 0) {
             s->broken = true;

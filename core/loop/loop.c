@@ -2,7 +2,8 @@
  * The event loop. See loop.h.
  *
  * A turn: timers that are due, then deferred tasks, then wait for descriptors (not at all when
- * tasks are queued), then their callbacks, then the tasks that those deferred.
+ * tasks are queued), then their callbacks, then the tasks that those deferred. Background tasks
+ * follow the tasks, both times.
  *
  * Invariants: heap[1..heap_count] is a binary heap by due_ns and heap[t->heap_at] == t for each
  * armed timer. An event is delivered only if its element is still registered under the serial that
@@ -12,9 +13,12 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "loop/activity.h"
+#include "loop/background.h"
 #include "loop/busy_time.h"
 
 enum { EVENTS = 64, HEAP_FIRST = 32, TASKS_A_TURN = 4096 };
+enum { MIN_SLICE_NS = 5 * 1000 * 1000, MAX_SLICE_NS = 10 * 1000 * 1000 };
 
 struct loop {
     struct poll poll;
@@ -25,12 +29,15 @@ struct loop {
     int64_t woke_ns;
     struct loop_timer **heap; /* from 1 */
     uint32_t heap_count, heap_size;
-    struct list tasks;
+    struct list tasks, background;
+    int64_t slice_end_ns; /* 0: no background task has run since the last wait */
+    bool in_background;
     uint64_t next_serial;
     struct poll_event events[EVENTS];
     uint64_t serials[EVENTS];
     int event_count, event_at;
     struct loop_timer *overflow; /* a timer that found no room in the heap: fires next turn */
+    struct activities activities;
 };
 
 static void refresh(struct loop *l)
@@ -51,6 +58,7 @@ int loop_new(struct poll poll, struct loop **ret_loop)
         return -E_NOMEM;
     }
     list_init(&l->tasks);
+    list_init(&l->background);
     refresh(l);
     *ret_loop = l;
     return 0;
@@ -78,6 +86,11 @@ int64_t loop_now_ms(const struct loop *l)
 int64_t loop_realtime_ns(struct loop *l)
 {
     return l->poll.ops->realtime_ns(l->poll.ctx);
+}
+
+struct activities *loop_activities(struct loop *l)
+{
+    return &l->activities;
 }
 
 /* ---- descriptors ---- */
@@ -264,20 +277,57 @@ void loop_task_cancel(struct loop_task *t)
     list_remove(&t->link);
 }
 
+void loop_defer_background(struct loop *l, struct loop_task *t)
+{
+    if (list_empty(&t->link))
+        list_push_back(&l->background, &t->link);
+}
+
+static bool slice_is_over(const struct loop *l)
+{
+    return l->slice_end_ns && l->poll.ops->monotonic_ns(l->poll.ctx) >= l->slice_end_ns;
+}
+
+bool loop_should_yield(const struct loop *l)
+{
+    return l->in_background && slice_is_over(l);
+}
+
+static void begin_slice(struct loop *l)
+{
+    const int64_t now_ns = l->poll.ops->monotonic_ns(l->poll.ctx), busy_ns = now_ns - l->woke_ns;
+    l->slice_end_ns = now_ns + (busy_ns < MIN_SLICE_NS ? MIN_SLICE_NS : busy_ns < MAX_SLICE_NS ? busy_ns : MAX_SLICE_NS);
+}
+
+static void run_first(struct list *tasks)
+{
+    struct loop_task *t = LIST_FIRST(tasks, struct loop_task, link);
+    list_remove(&t->link);
+    t->fn(t->ctx);
+}
+
+/* Background tasks run one after the other, so that the store gets their writes as one batch. */
 static void run_tasks(struct loop *l)
 {
-    for (int n = 0; n < TASKS_A_TURN && !list_empty(&l->tasks); n++) {
-        struct loop_task *t = LIST_FIRST(&l->tasks, struct loop_task, link);
-        list_remove(&t->link);
-        t->fn(t->ctx);
-    }
+    int ordinary = 0, background = 0;
+    do {
+        for (; ordinary < TASKS_A_TURN && !list_empty(&l->tasks); ordinary++)
+            run_first(&l->tasks);
+        l->in_background = true;
+        for (; background < TASKS_A_TURN && !list_empty(&l->background) && !slice_is_over(l); background++) {
+            if (!l->slice_end_ns)
+                begin_slice(l);
+            run_first(&l->background);
+        }
+        l->in_background = false;
+    } while (ordinary < TASKS_A_TURN && !list_empty(&l->tasks));
 }
 
 /* ---- turning ---- */
 
 static int wait_ms(const struct loop *l, int limit_ms)
 {
-    if (!list_empty(&l->tasks) || l->overflow || l->stop)
+    if (!list_empty(&l->tasks) || !list_empty(&l->background) || l->overflow || l->stop)
         return 0;
     if (!l->heap_count)
         return limit_ms;
@@ -328,6 +378,7 @@ int loop_turn(struct loop *l, int timeout_ms)
         return count;
     refresh(l);
     l->woke_ns = l->now_ns;
+    l->slice_end_ns = 0;
     deliver(l, count);
     run_tasks(l);
     return 0;

@@ -9,6 +9,7 @@
 #include "base/mem_cache.h"
 #include "bgp/speaker.h"
 #include "config/config.h"
+#include "crash/crash_handler.h"
 #include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "drivers/tls/openssl/allocator.h"
@@ -117,6 +118,8 @@ static int run(enum role_id id)
     confine_set_limits(r->name, MAX_FILES);
     if (id == ROLE_CONTROL || id == ROLE_NODE)
         process_metrics_open();
+    if (id == ROLE_CONTROL)
+        crash_handler_install();
     if (id == ROLE_NODE)
         node_role_read_system_uuid();
     int rc = open_confined(&env, id, &err);

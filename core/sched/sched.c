@@ -4,6 +4,8 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "loop/activity.h"
+#include "loop/background.h"
 #include "sched/bind.h"
 #include "sched/evict.h"
 #include "sched/extenders/chain.h"
@@ -12,6 +14,9 @@
 #include "sched/preempt.h"
 #include "sched/queue.h"
 #include "sched/filter_cache.h"
+
+#define COMPONENT "scheduler"
+#define PODS "/api/v1/pods"
 
 enum { TURN_PODS = 16, ASSUME_MS = 60 * 1000, EXPIRE_EVERY_MS = 10 * 1000 };
 
@@ -28,7 +33,9 @@ struct sched {
     struct binder binder;
     struct sched_metrics *metrics;
     struct loop_task task;
+    struct activity_callback task_callback;
     struct loop_timer timer; /* next back-off or expiry */
+    struct activity_callback timer_callback;
     int64_t remind_ms;       /* when nominated pods are looked at next */
     bool standby;
     size_t profile_count;
@@ -42,7 +49,7 @@ static struct loop *loop_of(struct sched *s)
 
 static void wake(struct sched *s)
 {
-    loop_defer(loop_of(s), &s->task);
+    loop_defer_background(loop_of(s), &s->task);
 }
 
 static void count_attempt(struct sched *s, const struct sched_item *it, enum sched_result result)
@@ -137,6 +144,29 @@ static void pod_changed(void *ctx, struct object *old, struct object *new)
     sched_class_unref(&s->state, moved.class);
     sched_class_unref(&s->state, class);
     wake(s);
+}
+
+static struct activity activity_of(const struct object *pod)
+{
+    if (!pod)
+        return (struct activity){.component = COMPONENT};
+    return (struct activity){.component = COMPONENT, .key = pod->uid, .resource = PODS, .namespace = pod->namespace,
+                             .name = pod->name, .revision = pod->resource_version};
+}
+
+/* A pod without a node takes no room, so the others can be placed without knowing it. */
+static void on_pod(void *ctx, struct object *old, struct object *new)
+{
+    struct sched *s = ctx;
+    const struct object *o = new ? new : old;
+    struct activity activity = activity_of(o);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (!sched_node_name.enqueue(object_read(o, &a)))
+        activity.key = NULL;
+    ACTIVITY_AS(loop_of(s), &activity);
+    if (activity_allowed(loop_of(s)))
+        pod_changed(s, old, new);
 }
 
 static void node_changed(void *ctx, struct object *old, struct object *new)
@@ -424,15 +454,20 @@ static void run(void *ctx)
     struct sched_item *it;
     int64_t now = loop_now_ms(loop_of(s));
 
-    if (s->standby)
+    if (s->standby || !activity_allowed(loop_of(s)))
         return;
     if (!cache_synced(s->pods) || !cache_synced(s->nodes) || !cache_synced(s->namespaces) || !cache_synced(s->budgets))
         return; /* the caches' synced wakes us */
     remind_nominated(s, now);
     for (int i = 0; i < TURN_PODS && !s->extender_chain.pod && (it = sched_queue_take(&s->queue, now)); i++) {
+        struct object *pod = cache_get(s->pods, it->namespace, it->name);
+        const struct activity activity = activity_of(pod);
+        ACTIVITY_AS(loop_of(s), &activity);
         it->attempt_ns = loop_realtime_ns(loop_of(s));
         it->first_attempt_ns = it->failures ? it->first_attempt_ns : it->attempt_ns;
-        try_pod(s, it, extender_chain_begin(&s->extender_chain, cache_get(s->pods, it->namespace, it->name), it->class));
+        try_pod(s, it, extender_chain_begin(&s->extender_chain, pod, it->class));
+        if (loop_should_yield(loop_of(s)))
+            break;
     }
     int64_t wait = s->extender_chain.pod ? INT64_MAX : sched_queue_wait(&s->queue, now);
     loop_timer_set(loop_of(s), &s->timer, wait < EXPIRE_EVERY_MS ? wait : EXPIRE_EVERY_MS);
@@ -442,7 +477,7 @@ static void on_timer(void *ctx)
 {
     struct sched *s = ctx;
     sched_state_expire(&s->state, loop_now_ms(loop_of(s)));
-    run(s);
+    wake(s);
 }
 
 /* ---- life ---- */
@@ -456,7 +491,7 @@ static int listen(struct sched *s, struct cache_set *caches)
     } all[] = {{"/apis/policy/v1/poddisruptionbudgets", &s->budgets, {NULL, synced}},
                {"/api/v1/namespaces", &s->namespaces, {namespace_changed, synced}},
                {"/api/v1/nodes", &s->nodes, {node_changed, synced}},
-               {"/api/v1/pods", &s->pods, {pod_changed, synced}}};
+               {PODS, &s->pods, {on_pod, synced}}};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < sizeof all / sizeof all[0]; i++) {
         rc = cache_set_get(caches, all[i].path, all[i].cache);
@@ -469,6 +504,11 @@ static int listen(struct sched *s, struct cache_set *caches)
 int sched_new(const struct sched_options *o, struct sched **ret_sched, struct err *err)
 {
     struct client *c = o->client;
+    ACTIVITY(c->loop, .component = COMPONENT);
+    if (!activity_allowed(c->loop)) {
+        *ret_sched = NULL;
+        return 0;
+    }
     const struct json *profiles = json_get(o->config, "profiles");
     uint32_t count = json_count(profiles) ? json_count(profiles) : 1;
     struct sched *s = mem_zalloc(sizeof *s + count * sizeof s->profiles[0]);
@@ -485,8 +525,8 @@ int sched_new(const struct sched_options *o, struct sched **ret_sched, struct er
         .reports = &s->reports, .state = &s->state, .extenders = &s->extenders, .done = on_bound, .ctx = s};
     binder_init(&s->binder);
     sched_queue_init(&s->queue, c->loop, &s->state);
-    loop_task_init(&s->task, run, s);
-    loop_timer_init(&s->timer, on_timer, s);
+    activity_task_init(c->loop, &s->task, &s->task_callback, run, s);
+    activity_timer_init(c->loop, &s->timer, &s->timer_callback, on_timer, s);
     int rc = sched_state_init(&s->state);
     if (rc == 0 && !(s->metrics = sched_metrics_new(s->profiles, count, &s->queue)))
         rc = -E_NOMEM;
@@ -512,6 +552,7 @@ void sched_free(struct sched *s)
 {
     if (!s)
         return;
+    ACTIVITY(loop_of(s), .component = COMPONENT);
     extender_chain_end(&s->extender_chain);
     extenders_done(&s->extenders);
     reports_done(&s->reports);
@@ -537,5 +578,8 @@ void sched_activate(struct sched *s)
 
 void sched_write_metrics(const struct sched *s, struct buf *out)
 {
+    if (!s)
+        return;
+    ACTIVITY(s->host.client->loop, .component = COMPONENT);
     sched_metrics_write(s->metrics, out);
 }

@@ -33,11 +33,12 @@ struct sched_options { /* all of it outlives the scheduler */
     bool standby; /* it follows the caches, but tries no pod and writes nothing until sched_activate */
 };
 
+/* *ret_sched is NULL if the scheduler must not run (loop/activity.h). */
 int sched_new(const struct sched_options *o, struct sched **ret_sched, struct err *err) MUST_CHECK;
 void sched_free(struct sched *s);
 /* Ends the standby. The caches must have seen all that the previous scheduler wrote (client/catch_up.h). */
 void sched_activate(struct sched *s);
-/* Appends scheduler_* in Prometheus' text format. */
+/* Appends scheduler_* in Prometheus' text format. Accepts NULL. */
 void sched_write_metrics(const struct sched *s, struct buf *out);
 
 #endif

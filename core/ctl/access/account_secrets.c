@@ -27,12 +27,7 @@ struct secrets {
 
 static void signed_now(void *arg, int rc, struct str token)
 {
-    struct question *q = arg;
-    if (!question_take(q, rc))
-        return;
-    if (rc == 0)
-        buf_append_str(&q->text, token);
-    question_answered(q);
+    question_on_response(arg, rc, rc == 0 ? token : STR(""), STR(""));
 }
 
 static int ask(struct secrets *s, struct arena *a, const char *key, const struct object *secret,
@@ -197,7 +192,7 @@ int account_secrets_start(struct ctl *ctl)
     if (rc < 0)
         return rc;
     struct secrets *s = (struct secrets *)u;
-    questions_init(&s->questions, u->controller);
+    questions_init(&s->questions, u->client.loop, u->controller);
     u->done = done;
     rc = cache_new(&u->client, "/api/v1/secrets", "type=kubernetes.io/service-account-token", NULL,
                    &s->secrets);

@@ -259,16 +259,6 @@ static int approve(struct certificates *c, struct arena *a, struct plan *p, cons
 
 /* ---- signing ---- */
 
-static void granted(void *arg, int rc, struct str pem, struct str why)
-{
-    struct question *q = arg;
-    if (!question_take(q, rc))
-        return;
-    buf_append_str(&q->text, pem);
-    str_shorten(q->why, sizeof q->why, why);
-    question_answered(q);
-}
-
 static int64_t lifetime_s(struct arena *a, const struct json *request)
 {
     int64_t seconds = json_path_i64(request, "spec.expirationSeconds", CLIENT_LIFETIME_MAX_S);
@@ -294,7 +284,7 @@ static int ask_grant(struct certificates *c, struct arena *a, const char *key,
     if (!q)
         return -E_NOMEM;
     q->is_grant = true;
-    int rc = ctl->grant(ctl->client_ctx, &g, granted, q);
+    int rc = ctl->grant(ctl->client_ctx, &g, question_on_response, q);
     if (rc < 0)
         question_free(q);
     return rc;
@@ -405,7 +395,7 @@ int certificates_start(struct ctl *ctl)
     if (rc < 0)
         return rc;
     struct certificates *c = (struct certificates *)u;
-    questions_init(&c->questions, u->controller);
+    questions_init(&c->questions, u->client.loop, u->controller);
     u->done = done;
     if ((rc = ctl_unit_cache(u, "/api/v1/nodes", &c->nodes)) < 0 ||
         (rc = ctl_unit_cache(u, "/apis/discovery.k8s.io/v1/endpointslices", &c->slices)) < 0 ||

@@ -150,6 +150,7 @@ static void on_end(void *ctx, const struct url_result *result)
 {
     struct acme *m = ctx;
     struct json *response;
+    ACTIVITY_RESUME(&m->timer_callback.origin);
     m->in_flight = NULL;
     m->result = result;
     if (result->rc < 0 || json_parse(&m->arena, result->body, NULL, &response, NULL) < 0)
@@ -260,7 +261,7 @@ int acme_new(const struct acme_options *o, acme_step_fn *step, struct acme **ret
         return err_set(err, E_NOMEM, "out of memory");
     m->o = *o;
     arena_init(&m->arena, ARENA_BYTES);
-    loop_timer_init(&m->timer, on_timer, m);
+    activity_timer_init(o->loop, &m->timer, &m->timer_callback, on_timer, m);
     int rc = init(m, step, err);
     if (rc < 0)
         acme_free(m);

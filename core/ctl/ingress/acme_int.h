@@ -4,6 +4,7 @@
 #define CTL_INGRESS_ACME_INT_H
 
 #include "ctl/ingress/acme.h"
+#include "loop/activity.h"
 #include "port/crypto.h"
 
 enum { ACME_NONCE_BYTES = 256, ACME_KEY_BYTES = 64 * 1024 };
@@ -42,6 +43,7 @@ struct acme {
     struct acme_request request;
     struct url_request *in_flight;
     struct loop_timer timer;
+    struct activity_callback timer_callback;
     unsigned bad_nonces, errors;
     int64_t pause_ms;
     char nonce[ACME_NONCE_BYTES];

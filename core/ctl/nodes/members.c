@@ -179,16 +179,6 @@ static void add_one(struct members *m, const struct entries *e, const struct raf
 
 /* ---- the keys of who joins ---- */
 
-static void sealed(void *arg, int rc, struct str bytes, struct str why)
-{
-    struct question *q = arg;
-    if (!question_take(q, rc))
-        return;
-    buf_append_str(&q->text, bytes);
-    str_shorten(q->why, sizeof q->why, why);
-    question_answered(q);
-}
-
 static int ask_keys(struct members *m, const struct entry *x, struct str key64)
 {
     const struct ctl_replicas *r = replicas_of(m);
@@ -199,7 +189,7 @@ static int ask_keys(struct members *m, const struct entry *x, struct str key64)
     struct question *q = question_new(&m->questions, all, json_path_cstr(x->tree, "metadata.uid"), SEALED_MOST);
     if (!q)
         return -E_NOMEM;
-    int rc = r->hand_over(r->ctx, str_make(der, n), sealed, q);
+    int rc = r->hand_over(r->ctx, str_make(der, n), question_on_response, q);
     if (rc < 0)
         question_free(q);
     return rc;
@@ -482,7 +472,7 @@ int members_start(struct ctl *c)
     if (rc < 0)
         return rc;
     struct members *m = (struct members *)u;
-    questions_init(&m->questions, u->controller);
+    questions_init(&m->questions, u->client.loop, u->controller);
     u->done = done;
     rc = ctl_unit_listen(u, "/apis/machine.keelson.dev/v1alpha1/members", changed, &m->members);
     if (rc == 0)

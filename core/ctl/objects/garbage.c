@@ -361,6 +361,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         str_split(&rest, '/', &id) && rest.p ? controller_key(a, rest.p, &ns, &name) : -E_SYNTAX;
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
+    if (!graph_usable(g->listener.graph))
+        return 0;
     map_remove(&g->unserved, unserved_key(key));
     it.resource = graph_get(g->listener.graph, id);
     it.object = it.resource && it.resource->cache ? cache_get(it.resource->cache, ns, name) : NULL;

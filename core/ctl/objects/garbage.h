@@ -23,8 +23,9 @@ struct garbage {
     struct graph_listener listener;
     struct map lookups; /* uid of an owner that is in no cache -> chain of struct owner_lookup */
     struct loop_timer sweep; /* of the lookups */
-    struct map waiting;      /* uids of owners whose deletion waits for dependents */
-    struct map unserved;     /* key of a dependent -> hash of the group that it waits for */
+    struct activity_callback sweep_callback;
+    struct map waiting;  /* uids of owners whose deletion waits for dependents */
+    struct map unserved; /* key of a dependent -> hash of the group that it waits for */
     struct map told;
 };
 

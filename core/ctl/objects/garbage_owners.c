@@ -252,7 +252,7 @@ void owner_deleted(struct garbage *g, const struct graph_resource *r, const stru
 
 void owners_init(struct garbage *g)
 {
-    loop_timer_init(&g->sweep, sweep, g);
+    activity_timer_init(loop_of(g), &g->sweep, &g->sweep_callback, sweep, g);
 }
 
 void owners_done(struct garbage *g)

@@ -4,6 +4,8 @@
 #include "quota/quota.h"
 #include "wire/url.h"
 
+#define COMPONENT "garbage-collector+namespace+resource-quota"
+
 enum { WATCHABLE = SCHEMA_LIST | SCHEMA_WATCH };
 
 /* ---- one resource ---- */
@@ -15,12 +17,35 @@ static void index_owner(const struct json *tree, void (*emit)(void *, const char
         emit(arg, json_path_cstr(o, "uid"));
 }
 
+static struct loop *loop_of(const struct graph *g)
+{
+    return g->ctl->client->loop;
+}
+
+bool graph_usable(const struct graph *g)
+{
+    ACTIVITY(loop_of(g), .component = COMPONENT);
+    return activity_allowed(loop_of(g));
+}
+
+/* The graph's current activity, as one of the listener. */
+static struct activity activity_of(const struct graph_listener *l)
+{
+    const struct activity *current = activity_current(loop_of(l->graph));
+    struct activity a = current ? *current : (struct activity){0};
+    a.component = l->component;
+    return a;
+}
+
 static void on_changed(void *resource, struct object *old, struct object *new)
 {
     struct graph_resource *r = resource;
     struct graph_listener *l;
     LIST_EACH (l, &r->graph->listeners, link) {
-        l->changed(l->ctx, r, old, new);
+        const struct activity activity = activity_of(l);
+        ACTIVITY_AS(loop_of(l->graph), &activity);
+        if (activity_allowed(loop_of(l->graph)))
+            l->changed(l->ctx, r, old, new);
     }
 }
 
@@ -90,7 +115,9 @@ static void announce(struct graph_resource *r)
 {
     struct graph_listener *l;
     LIST_EACH (l, &r->graph->listeners, link) {
-        if (l->added)
+        const struct activity activity = activity_of(l);
+        ACTIVITY_AS(loop_of(l->graph), &activity);
+        if (l->added && activity_allowed(loop_of(l->graph)))
             l->added(l->ctx, r);
     }
 }
@@ -126,7 +153,9 @@ void graph_remove(struct graph_resource *r, bool deleted)
 {
     struct graph_listener *l;
     LIST_EACH (l, &r->graph->listeners, link) {
-        if (l->removing)
+        const struct activity activity = activity_of(l);
+        ACTIVITY_AS(loop_of(l->graph), &activity);
+        if (l->removing && activity_allowed(loop_of(l->graph)))
             l->removing(l->ctx, r, deleted);
     }
     resource_free(r);
@@ -213,6 +242,9 @@ static int graph_new(struct ctl *c)
     g->ctl = c;
     list_init(&g->resources);
     list_init(&g->listeners);
+    ACTIVITY(loop_of(g), .component = COMPONENT);
+    if (!graph_usable(g))
+        return 0;
     /* These come first, so that their caches of whole objects serve as metadata caches too. */
     int rc = graph_aggregated_start(g);
     if (rc == 0)
@@ -231,6 +263,7 @@ int graph_open(struct ctl *c, struct graph_listener *l)
     if (rc < 0)
         return rc;
     l->graph = c->graph;
+    l->component = activity_component(loop_of(c->graph));
     list_push_back(&l->graph->listeners, &l->link);
     return 0;
 }
@@ -255,7 +288,7 @@ static bool all_listed(const struct graph *g, bool aggregated_too)
         if (awaited && r->cache && !cache_synced(r->cache))
             return false;
     }
-    return true;
+    return graph_usable(g);
 }
 
 bool graph_synced(const struct graph *g)

@@ -51,7 +51,8 @@ struct graph {
 
 struct graph_listener {
     struct list link;
-    struct graph *graph; /* set by graph_open */
+    struct graph *graph; /* this and the next are set by graph_open */
+    const char *component;
     void *ctx;
     void (*changed)(void *ctx, struct graph_resource *r, struct object *old, struct object *new);
     /* These two may be NULL. `added` is also called when the served versions change. */
@@ -65,7 +66,9 @@ struct graph_listener {
 int graph_open(struct ctl *c, struct graph_listener *l) MUST_CHECK;
 void graph_close(struct graph_listener *l);
 
-/* All built-in and custom resources are known and listed. */
+/* False after a crash in the graph's own code (loop/activity.h): it must not be read. */
+bool graph_usable(const struct graph *g);
+/* It is usable, and all built-in and custom resources are known and listed. */
 bool graph_synced(const struct graph *g);
 /* So are the aggregated ones, except those that have not responded for 30 seconds. */
 bool graph_complete(const struct graph *g);

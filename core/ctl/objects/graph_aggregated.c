@@ -19,6 +19,7 @@ struct aggregated_api { /* one group version */
     bool available;
     struct client_call *call;
     struct loop_timer timer;
+    struct activity_callback timer_callback;
     char *resources; /* JSON: the APIResources that can be deleted; NULL before discovery */
     bool namespaced; /* any of them */
     char failure[FAILURE_BYTES]; /* "" if the server responds, or was not asked yet */
@@ -173,7 +174,7 @@ static struct aggregated_api *api_new(struct graph *g, const char *name, const s
     if (!api)
         return NULL;
     api->graph = g;
-    loop_timer_init(&api->timer, discover, api);
+    activity_timer_init(client_of(api)->loop, &api->timer, &api->timer_callback, discover, api);
     arena_init(&api->texts, LIMIT_REQUEST_ARENA);
     api->group = arena_strdup(&api->texts, json_path_cstr(spec, "group"));
     api->version = arena_strdup(&api->texts, json_path_cstr(spec, "version"));

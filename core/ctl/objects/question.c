@@ -1,11 +1,13 @@
 #include "ctl/objects/question.h"
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/str_buffer.h"
 #include "client/client.h"
 
-void questions_init(struct questions *s, struct controller *controller)
+void questions_init(struct questions *s, struct loop *loop, struct controller *controller)
 {
     s->controller = controller;
+    s->loop = loop;
     list_init(&s->all);
     s->count = 0;
 }
@@ -45,6 +47,7 @@ struct question *question_new(struct questions *s, const char *key, const char *
     if (!q)
         return NULL;
     q->owner = s;
+    activity_save(s->loop, &q->origin);
     q->key = mem_strdup(key);
     q->uid = mem_strdup(uid);
     buf_init(&q->text, most_bytes);
@@ -83,4 +86,15 @@ void question_answered(struct question *q)
 {
     ASSERT(q->owner && q->answered);
     controller_enqueue(q->owner->controller, q->key);
+}
+
+void question_on_response(void *question, int rc, struct str text, struct str why)
+{
+    struct question *q = question;
+    if (!question_take(q, rc))
+        return;
+    ACTIVITY_AS(q->origin.loop, &q->origin.activity);
+    buf_append_str(&q->text, text);
+    str_shorten(q->why, sizeof q->why, why);
+    question_answered(q);
 }

@@ -9,11 +9,13 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "client/controller.h"
+#include "loop/activity.h"
 
 enum { QUESTIONS_MOST = 64 }; /* of one unit at a time; the rest is asked later */
 
 struct questions {
     struct controller *controller;
+    struct loop *loop;
     struct list all;
     unsigned count; /* of those without an answer */
 };
@@ -30,9 +32,10 @@ struct question {
     /* What was asked and answered, for units with more than one kind of question. */
     bool is_grant, allowed;
     char why[300];
+    struct activity_origin origin;
 };
 
-void questions_init(struct questions *s, struct controller *controller);
+void questions_init(struct questions *s, struct loop *loop, struct controller *controller);
 /* Those that can be cancelled are; the others are freed by their answer. */
 void questions_done(struct questions *s, struct client *client);
 /* NULL: out of memory, or QUESTIONS_MOST are under way. */
@@ -43,6 +46,8 @@ struct question *question_find(struct questions *s, const char *key); /* or NULL
 bool question_take(struct question *q, int rc);
 /* Last thing in it. */
 void question_answered(struct question *q);
+/* The whole callback for a response of `keys`. */
+void question_on_response(void *question, int rc, struct str text, struct str why);
 void question_free(struct question *q);
 
 #endif

@@ -89,7 +89,7 @@ int remote_objects_new(struct ctl_unit *u, const char *key, const char *ns, cons
     if (!l)
         return -E_NOMEM;
     arena_init(&l->arena, LIMIT_REQUEST_ARENA);
-    loop_timer_init(&l->start, start, l);
+    activity_timer_init(u->client.loop, &l->start, &l->start_callback, start, l);
     l->unit = u;
     l->refusal = refusal ? arena_strdup(&l->arena, refusal) : NULL;
     l->key = arena_strdup(&l->arena, key);

@@ -26,6 +26,7 @@ struct remote_objects {
     const struct json *resource; /* the id of the one being listed; the others follow */
     struct client_call *call;
     struct loop_timer start;
+    struct activity_callback start_callback;
 };
 
 /* Starts listing, and enqueues the unit's key when it is done. If there is nothing to list, it is

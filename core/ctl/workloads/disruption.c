@@ -387,7 +387,7 @@ int disruption_start(struct ctl *c)
     if (rc < 0)
         return rc;
     struct disruption *d = (struct disruption *)u;
-    questions_init(&d->questions, u->controller);
+    questions_init(&d->questions, u->client.loop, u->controller);
     d->selecting.state_size = sizeof(struct disruption_counts);
     d->selecting.state_done = disruption_counts_done;
     rc = selecting_init(&d->selecting);

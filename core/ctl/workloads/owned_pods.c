@@ -3,8 +3,9 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
+#include "loop/background.h"
 
-enum { READS = 1000, AGAIN_S = 1, MARK_BYTES = 9, NAME_BYTES = 256 };
+enum { MIN_READS = 8, READS = 1000, AGAIN_S = 1, MARK_BYTES = 9, NAME_BYTES = 256 };
 
 /* ---- ordinals ---- */
 
@@ -261,8 +262,11 @@ int owned_pods_open(struct workload *w, struct plan *p, const struct json *owner
         return -E_NOMEM;
     while ((due = ordered_nth(&r->late, 0)) && ordered_get_i64(due->key) <= plan_now_s(p))
         make_dirty(r, due->value);
-    for (int i = 0; i < READS && !list_empty(&r->dirty); i++)
+    for (int i = 0; i < READS && !list_empty(&r->dirty); i++) {
+        if (i >= MIN_READS && loop_should_yield(w->unit.client.loop))
+            break;
         read_pod(r, &by, LIST_OF(r->dirty.next, struct owned_pod, dirty));
+    }
     if (r->broken)
         return -E_NOMEM;
     if (adopting || !list_empty(&r->dirty)) {

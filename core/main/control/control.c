@@ -20,6 +20,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "config/config_layers.h"
+#include "crash/quarantine.h"
 #include "etcd_api/etcd.h"
 #include "etcd_store/datastore.h"
 #include "etcd_store/mirror.h"
@@ -74,6 +75,7 @@ struct control {
     struct own_front front;
     struct control_lead *lead; /* NULL: this replica does not lead */
     struct standby *standby;   /* with the API */
+    struct quarantine *quarantine;
     struct control_thresholds large;
     struct control_reach *reach;
     struct loop_task lead_task;
@@ -199,6 +201,16 @@ static void lead_check(void *ctx)
         give_up(c, -rc, err.text);
     else
         control_reach_leading(c->reach, true);
+}
+
+static void restart_controllers(void *ctx)
+{
+    struct control *c = ctx;
+    lead_check(c);
+    control_lead_free(c->lead);
+    c->lead = NULL;
+    standby_demote(c->standby);
+    lead_check(c);
 }
 
 static void leading_changed(void *ctx, bool leading)
@@ -500,6 +512,9 @@ static void start_api(struct control *c)
     }
     if (rc == 0)
         rc = standby_new(&(struct standby_options){c->env, c->api, c->store, c->large.standby_pods}, &c->standby, &err);
+    const struct quarantine_options crashes = {c->env->loop, c->api, c->store, c->dir_fd, restart_controllers, c};
+    if (rc == 0)
+        rc = quarantine_new(&crashes, &c->quarantine, &err);
     if (rc == 0 && json_path_bool(c->env->settings, "monitoring.history", true) &&
         (rc = usage_start(c->api, (struct usage_directory){usage_directory_open, &c->dir_fd})) < 0)
         err_set(&err, -rc, "usage history: %s", err_text(rc));
@@ -680,6 +695,7 @@ void control_free(struct control *c)
     member_addresses_free(c->addresses);
     control_lead_free(c->lead);
     standby_free(c->standby);
+    quarantine_free(c->quarantine);
     if (c->api)
         api_front(c->api, NULL);
     own_front_close(&c->front);

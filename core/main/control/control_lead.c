@@ -7,9 +7,11 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "client/cache.h"
+#include "crash/lead_gate.h"
 #include "ctl/ctl.h"
 #include "ctl/metrics.h"
 #include "keys/rotation/ca_controller.h"
+#include "loop/activity.h"
 #include "port/zone_dir.h"
 #include "port/file.h"
 #include "sched/sched.h"
@@ -19,6 +21,7 @@
 
 struct control_lead {
     struct control_lead_options o;
+    struct lead_gate *gate;
     struct client client, sched_client; /* shared caches of controllers and scheduler; binding */
     bool has_client, has_sched_client;
     struct cache_set *caches;
@@ -166,6 +169,9 @@ static int start_ca_rotation(struct control_lead *l, struct err *err)
 {
     const struct ca_controller_options o = {
         .member = l->o.ca_member, .client = &l->ca_client, .caches = l->caches, .connected = replicas_connected, .ctx = l};
+    ACTIVITY(l->o.env->loop, .component = "ca-rotation");
+    if (!activity_allowed(l->o.env->loop))
+        return 0;
     int rc = client_as(l, "ca-rotation-controller", &l->ca_client);
     if (rc == 0)
         rc = ca_controller_new(&o, &l->ca);
@@ -232,6 +238,15 @@ static void bootstrapped(void *ctx)
         l->o.started(l->o.ctx);
 }
 
+static void gate_opened(void *ctx)
+{
+    struct control_lead *l = ctx;
+    l->promoted = standby_promote(l->o.standby);
+    int rc = api_bootstrap(l->o.api, bootstrapped, l);
+    if (rc < 0)
+        l->o.failed(l->o.ctx, -rc, "cannot start to create the default objects");
+}
+
 int control_lead_new(const struct control_lead_options *o, struct control_lead **ret_lead, struct err *err)
 {
     struct control_lead *l = mem_zalloc(sizeof *l);
@@ -242,12 +257,11 @@ int control_lead_new(const struct control_lead_options *o, struct control_lead *
     list_init(&l->metrics.link);
     int rc = store_format_init(o->store);
     if (rc == 0)
-        rc = api_bootstrap(o->api, bootstrapped, l);
+        rc = lead_gate_new(&(struct lead_gate_options){o->env->loop, o->env->net, o->store, gate_opened, l}, &l->gate);
     if (rc < 0) {
         mem_free(l);
-        return err_set(err, -rc, "creating the default objects: %s", err_text(rc));
+        return err_set(err, -rc, "starting as the leader: %s", err_text(rc));
     }
-    l->promoted = standby_promote(o->standby);
     *ret_lead = l;
     return 0;
 }
@@ -257,6 +271,7 @@ void control_lead_free(struct control_lead *l)
     if (!l)
         return;
     list_remove(&l->metrics.link);
+    lead_gate_free(l->gate);
     api_bootstrap_stop(l->o.api);
     ca_controller_free(l->ca);
     if (l->ca_client.ops)

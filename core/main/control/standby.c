@@ -88,9 +88,10 @@ static void check(void *ctx)
     if (pods < s->o.min_pods)
         return;
     prepare_index(s);
-    if (start(s, &err) == 0)
+    if (start(s, &err) < 0)
+        log_err("cannot start the standby scheduler: %s", err.text);
+    if (s->sched)
         return;
-    log_err("cannot start the standby scheduler: %s", err.text);
     s->failed = true;
     stop(s);
 }

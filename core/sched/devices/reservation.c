@@ -134,8 +134,8 @@ int reservation_init(struct reservation *r, struct sched_part *p, const struct p
 {
     struct inventory *v = p->self;
     *r = (struct reservation){.part = p, .claims = claims};
-    loop_task_init(&r->step, step, r);
-    loop_timer_init(&r->patience, timed_out, r);
+    activity_task_init(client_of(r)->loop, &r->step, &r->step_callback, step, r);
+    activity_timer_init(client_of(r)->loop, &r->patience, &r->patience_callback, timed_out, r);
     for (const struct pod_claim *c = claims; c; c = c->next)
         if (selector_index_add(&v->reservations, json_path_cstr(c->tree, "metadata.uid"), r,
                                &r->places) < 0)

@@ -9,6 +9,7 @@
 #ifndef SCHED_DEVICES_RESERVATION_H
 #define SCHED_DEVICES_RESERVATION_H
 
+#include "loop/activity.h"
 #include "sched/devices/allocate.h"
 
 struct reservation { /* all zero: not begun */
@@ -18,7 +19,9 @@ struct reservation { /* all zero: not begun */
     int64_t written_over; /* the version of the current claim */
     struct client_call *call;
     struct loop_task step;
+    struct activity_callback step_callback;
     struct loop_timer patience;
+    struct activity_callback patience_callback;
 };
 
 /* Promises the devices of the claims' allocations. After -E_NOMEM it needs reservation_done, too.

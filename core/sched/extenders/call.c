@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "codec/time.h"
+#include "loop/activity.h"
 
 enum {
     DEFAULT_TIMEOUT_MS = 5000,
@@ -18,6 +19,7 @@ struct extender_call {
     const char *address;
     struct url_request *request;
     struct loop_timer failed; /* reports a request that could not start */
+    struct activity_callback failed_callback;
     struct err failure;
     extender_done_fn *done;
     void *ctx;
@@ -120,6 +122,7 @@ static void on_end(void *ctx, const struct url_result *result)
 {
     struct extender_call *c = ctx;
     struct json *response = NULL;
+    ACTIVITY_RESUME(&c->failed_callback.origin);
     c->request = NULL;
     if (read_response(c, result, &response) < 0) {
         report_failure(c);
@@ -183,7 +186,7 @@ struct extender_call *extender_call(const struct extenders *all, const struct js
         return NULL;
     *c = (struct extender_call){.all = all, .done = done, .ctx = ctx};
     arena_init(&c->arena, LIMIT_REQUEST_ARENA);
-    loop_timer_init(&c->failed, report_failure, c);
+    activity_timer_init(all->loop, &c->failed, &c->failed_callback, report_failure, c);
     prefix.n -= str_ends(prefix, STR("/"));
     c->address =
         arena_printf(&c->arena, STR_FMT "/%s", STR_ARG(prefix), json_path_cstr(extender, verb));

@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "base/str_buffer.h"
 #include "client/free_volumes.h"
+#include "loop/activity.h"
 
 /* Shorter than a pod on its way keeps its place: then it comes back, and its claims keep their node. */
 enum { PATIENCE_MS = 50 * 1000 };
@@ -26,6 +27,7 @@ struct part { /* one claim */
 struct volume_wait {
     struct selector_index_entry *places;
     struct loop_task look_again;
+    struct activity_callback look_again_callback;
     struct volume_binding *binding;
     char *node;
     struct list parts;
@@ -34,6 +36,7 @@ struct volume_wait {
     void (*done)(void *ctx, int rc, const char *message);
     void *ctx;
     struct loop_timer timer;
+    struct activity_callback timer_callback;
 };
 
 /* ---- which nodes a change is about ---- */
@@ -109,8 +112,8 @@ struct volume_wait *volume_wait_new(struct sched_part *p, const char *node)
     w->binding = p->self;
     w->node = copy;
     list_init(&w->parts);
-    loop_task_init(&w->look_again, go_on, w);
-    loop_timer_init(&w->timer, timed_out, w);
+    activity_task_init(w->binding->host->client->loop, &w->look_again, &w->look_again_callback, go_on, w);
+    activity_timer_init(w->binding->host->client->loop, &w->timer, &w->timer_callback, timed_out, w);
     return w;
 }
 

@@ -134,7 +134,7 @@ static unsigned address_of(struct kubelet *k, const struct object *pod)
 static const char *phase_of(const struct object *pod)
 {
     char last = pod->uid[0] ? pod->uid[strlen(pod->uid) - 1] : '0';
-    if (str_find(pod->json, STR("\"image\":\"work\"")) < 0)
+    if (!object_mentions(pod, STR("\"image\":\"work\"")))
         return "Running";
     return last == '0' || last == '1' ? "Failed" : "Succeeded";
 }

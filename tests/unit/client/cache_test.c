@@ -310,6 +310,37 @@ static void error_answers_carry_code_reason_and_message(void **state)
     script_done(&s);
 }
 
+static int reconcile_for_3_ms(void *script, const char *key, struct arena *a, struct plan *p, struct err *err)
+{
+    (void)key, (void)a, (void)p, (void)err;
+    ((struct script *)script)->now_ns += 3000000;
+    return 0;
+}
+
+static void slow_controllers_share_one_time_slice(void **state)
+{
+    static struct script s;
+    struct controller *all[10];
+    (void)state;
+    script_init(&s);
+    const struct controller_options o = {.client = &s.client, .name = "slow", .reconcile = reconcile_for_3_ms, .ctx = &s};
+    for (int i = 0; i < 10; i++) {
+        assert_int_equal(controller_new(&o, &all[i]), 0);
+        for (char key[] = "a"; key[0] < 'k'; key[0]++)
+            controller_enqueue(all[i], key);
+    }
+    const int64_t start_ns = s.now_ns;
+    for (int turn = 0; turn < 100; turn++) {
+        const int64_t before_ns = s.now_ns;
+        assert_int_equal(loop_turn(s.loop, 0), 0);
+        assert_in_range(s.now_ns - before_ns, 0, 20000000);
+    }
+    assert_int_equal(s.now_ns - start_ns, 100 * 3000000);
+    for (int i = 0; i < 10; i++)
+        controller_free(all[i]);
+    script_done(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -318,6 +349,7 @@ int main(void)
         cmocka_unit_test(a_late_listener_is_told_what_is_there),
         cmocka_unit_test(a_controller_waits_to_see_its_own_write),
         cmocka_unit_test(many_keys_neither_poll_for_the_caches_nor_fill_a_turn),
+        cmocka_unit_test(slow_controllers_share_one_time_slice),
         cmocka_unit_test(a_refused_write_brings_the_key_back),
         cmocka_unit_test(error_answers_carry_code_reason_and_message),
     };

@@ -273,7 +273,7 @@ static void step(struct game *g, uint64_t seed, int64_t *now_s)
 /* ---- caches ---- */
 
 struct views {
-    struct client client;
+    struct client client, text_client;
     struct cache_set *set;
     struct cache *sent, *whole, *metadata; /* all of pods; the first one is sent text */
     struct arena *arena;
@@ -314,13 +314,29 @@ static bool compare_views(void *ctx, struct object *sent)
     return true;
 }
 
+static int send_for_text(void *client, const struct client_request *r,
+                         const struct client_handlers *h, void *ctx, struct client_call **ret_call)
+{
+    const struct client *c = client;
+    const struct client_handlers text = {h->head, h->data, h->end, NULL};
+    return c->ops->send(c->self, r, &text, ctx, ret_call);
+}
+
+static void cancel_for_text(void *client, struct client_call *call)
+{
+    const struct client *c = client;
+    c->ops->cancel(c->self, call);
+}
+
 static void open_views(struct fixture *f, struct views *v)
 {
     static const char *const masters[] = {"system:masters", NULL};
     static const struct cache_handlers handlers = {.changed = told};
+    static const struct client_transport_ops text_ops = {send_for_text, cancel_for_text, NULL};
     v->arena = &f->arena;
     assert_int_equal(api_local_client(f->api, "admin", masters, &v->client), 0);
-    assert_int_equal(cache_new(&v->client, "/api/v1/pods", NULL, NULL, &v->sent), 0);
+    v->text_client = (struct client){&text_ops, &v->client, v->client.loop};
+    assert_int_equal(cache_new(&v->text_client, "/api/v1/pods", NULL, NULL, &v->sent), 0);
     assert_int_equal(cache_set_new(&v->client, &v->set), 0);
     assert_int_equal(cache_set_get_metadata(v->set, "/api/v1/pods", &v->metadata), 0);
     assert_int_equal(cache_set_get(v->set, "/api/v1/pods", &v->whole), 0);
