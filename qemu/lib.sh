@@ -41,7 +41,7 @@ guest_like() {
     case $1 in kvm) cpu=host ;; *) cpu=$tcg_cpu ;; esac
     echo "-accel $1 -cpu $cpu -M ${board:-$default_board} -smp ${SMP:-2} -nodefaults -display none"
     # Without KVM, waking another thread for each request costs more than handling it.
-    [ "$1" = kvm ] || echo "-global virtio-pci.ioeventfd=off"
+    [ "$1" = kvm ] || echo "-global virtio-blk-pci.ioeventfd=off -global virtio-net-pci.ioeventfd=off"
 }
 
 port_free() { ! (ss -Htln "sport = :$1" 2>/dev/null | grep -q .); }

@@ -22,7 +22,7 @@ KERNEL_ARGUMENTS = " ".join([
     "initcall_blacklist=jent_mod_init,trace_eval_init",  # jitter entropy, and names of constants in trace events
     "modprobe.blacklist=i2c_i801,i2c_piix4,lpc_ich,ahci,ata_piix,ata_generic",  # unused devices on QEMU's boards
 ])
-QEMU_OPTIONS = "-global virtio-pci.ioeventfd=off"  # as in qemu/lib.sh
+QEMU_OPTIONS = "-global virtio-blk-pci.ioeventfd=off -global virtio-net-pci.ioeventfd=off"  # as in qemu/lib.sh
 DECOMPRESSORS = {b"\x28\xb5\x2f\xfd": "zstd", b"\xfd7zX": "xz"}
 PVH_NOTE = struct.pack("<I4s", 18, b"Xen")  # XEN_ELFNOTE_PHYS32_ENTRY
 
