@@ -30,7 +30,11 @@ $(SRC)/uapi/.fetched: | $(SRC)/.lists
 # ---- which files make which library ----
 rec = $(shell test ! -d $(SRC)/$(1) || find $(SRC)/$(1) -name '*.c' | sort)
 
-files_bearssl := $(call rec,bearssl/src)
+# Parts of file names: code for other CPUs, ciphers that use tables, private RSA keys and server profiles.
+BEARSSL_WITHOUT := i15 m15 rsa_i32 pwr8 aes_ct_ aes_big aes_small des_tab keygen oaep _priv _modulus _pubexp pkcs1_sign \
+    encode_ ssl_server_
+files_bearssl := $(foreach f,$(call rec,bearssl/src),\
+    $(if $(strip $(foreach part,$(BEARSSL_WITHOUT),$(findstring $(part),$(notdir $(f))))),,$(f)))
 flags_bearssl := -I$(SRC)/bearssl/src -I$(SRC)/bearssl/inc
 
 files_mbedtls := $(wildcard $(SRC)/mbedtls/library/*.c)
@@ -53,7 +57,7 @@ files_z := $(filter-out $(SRC)/zlib/gz%,$(wildcard $(SRC)/zlib/*.c))
 flags_z := -DHAVE_UNISTD_H -DHAVE_STDARG_H -D_LARGEFILE64_SOURCE=1
 
 Z := $(SRC)/libzstd/lib
-files_zstd := $(wildcard $(Z)/common/*.c $(Z)/compress/*.c $(Z)/decompress/*.c)
+files_zstd := $(wildcard $(Z)/common/*.c $(Z)/decompress/*.c)
 flags_zstd := -I$(Z) -DZSTD_DISABLE_ASM -DZSTD_LEGACY_SUPPORT=0 -DXXH_NAMESPACE=ZSTD_ \
     -DZSTD_TRACE=0
 
