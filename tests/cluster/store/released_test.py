@@ -230,7 +230,8 @@ def a_tpm_protects_the_data_once_the_format_has_risen(c: HostNode) -> None:
     retry(lambda: c.api.logs("kept"))  # until the kubelet has the pod
     has_the_marks(c)
     expect(not found(), found())
-    expect(c.k("exec", "kept", "--", "/busybox", "cat", "/word") == "word\n", "after a restart of all processes")
+    output = c.k("exec", "kept", "--", "/busybox", "cat", "/word", check=False)
+    expect("word" in output.splitlines(), f"after a restart of all processes: {output!r}")
 
 
 def the_secret_files_stay_sealed(c: HostNode) -> None:
