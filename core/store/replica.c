@@ -21,7 +21,7 @@ enum {
     KEEP_BYTES = 4 * 1024 * 1024,
     KEEP_ENTRIES = 8192,
     KEEP_STATE_SHARE = 8, /* more while one needs them, up to this fraction of the state */
-    HASH_TICKS = 100,
+    QUEUE_QUOTA_SHARE = 4,
 };
 
 bool replica_alone(const struct store *s)
@@ -542,7 +542,8 @@ static int raft_receive(struct store *s, uint64_t from, struct peer_msg *m)
     int rc = peer_msg_entries(m);
     if (rc)
         return rc;
-    if (s->queue_bytes > QUEUE_MAX_BYTES) /* it counts as a heartbeat; the leader sends them again */
+    /* It counts as a heartbeat. Catching up later may take a snapshot, so a follower holds more than a leader. */
+    if (s->queue_bytes > QUEUE_MAX_BYTES && s->queue_bytes > s->o.quota_bytes / QUEUE_QUOTA_SHARE)
         peer_msg_entries_unref(m);
     m->raft.from = from;
     m->raft.to = s->raft.id;
