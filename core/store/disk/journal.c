@@ -206,7 +206,7 @@ static int frame_build(struct journal *j, struct raft_entry *const *entries, siz
  * mark its place. */
 static int zero_ahead(struct journal *j, uint64_t end)
 {
-    static const char zeros[16 * 1024];
+    static const char zeros[4096]; /* larger writes make larger folios, and each commit dirties a whole one */
     uint64_t least = end + FRAME_HEAD, to = end + JOURNAL_ZERO_BYTES;
     if (least <= j->zeroed_to)
         return 0;
