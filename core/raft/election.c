@@ -79,7 +79,8 @@ void raft_receive_vote(struct raft *r, struct raft_actions *a, const struct raft
     if (m->kind == RAFT_PREVOTE) {
         /* While a leader is alive nobody is helped to depose it. */
         bool leader_alive = r->role == RAFT_LEADER || (r->leader && r->ticks < r->election_ticks);
-        granted = granted && m->term > r->hard.term && !leader_alive && !r->hard_pending;
+        bool voting = r->hard_pending || (r->role == RAFT_CANDIDATE && r->voter_ticks);
+        granted = granted && m->term > r->hard.term && !leader_alive && !voting;
         /* Of two that ask each other at once only one goes on, or they would split the vote. */
         if (granted && m->from < r->id)
             r->pre_voting = false;

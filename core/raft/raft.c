@@ -153,7 +153,10 @@ static void check_quorum(struct raft *r, struct raft_actions *a)
 
 static int step_tick(struct raft *r, struct raft_actions *a, const struct raft_event *e)
 {
-    r->ticks++;
+    if (r->role == RAFT_CANDIDATE && r->voter_ticks)
+        r->voter_ticks--;
+    else
+        r->ticks++;
     if (r->role != RAFT_LEADER) {
         const bool writing = r->hard_pending || r->persisted < r->log.last;
         if (r->ticks >= r->timeout_ticks && !writing && raft_may_campaign(r))
@@ -273,6 +276,7 @@ static int step_persisted(struct raft *r, struct raft_actions *a, const struct r
         r->persisted = e->index;
     if (r->hard_pending && e->hard.term == r->hard.term && e->hard.vote == r->hard.vote) {
         r->hard_pending = false;
+        r->voter_ticks = e->disk_ticks;
         if (r->hard.vote) /* only now is the vote, or the request for votes, sent */
             r->ticks = 0;
     }

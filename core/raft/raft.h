@@ -38,8 +38,9 @@
  * election timeout -> FOLLOWER.
  *
  * An election takes as long as the disks need. A node starts none while it waits for its disk, and
- * grants no pre-vote while its term or vote is being written. A CANDIDATE whose timeout passes
- * starts another pre-vote, but counts the votes of its term until that succeeds.
+ * grants no pre-vote while its term or vote is being written. A CANDIDATE first gives the voters
+ * disk_ticks. When its timeout passes, it starts another pre-vote, but counts the votes of its term
+ * until that succeeds.
  */
 #ifndef RAFT_RAFT_H
 #define RAFT_RAFT_H
@@ -166,7 +167,7 @@ struct raft_event {
     const struct raft_members *members; /* CHANGE */
     uint64_t peer;                      /* TRANSFER, LOST, SNAPSHOT_SENT */
     bool sent_ok;
-    uint32_t disk_ticks; /* TICK: how long the disk writes of an election may take */
+    uint32_t disk_ticks; /* TICK, PERSISTED: how long the disk writes of an election may take */
 };
 
 /* What the shell must do, in this order: install, persist, send, apply, answer reads. */
@@ -243,6 +244,7 @@ struct raft {
     uint32_t transfer_ticks;
     bool self_granted;
     bool pre_voting;   /* pre-votes are being counted */
+    uint32_t voter_ticks; /* of a candidate: what is left of disk_ticks */
     bool hard_pending; /* `hard` is not durable yet */
     uint64_t lost_term; /* invariant 10 */
     struct raft_entry *spare_noop; /* so that becoming leader cannot fail */

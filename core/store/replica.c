@@ -360,6 +360,7 @@ int replica_advance(struct store *s)
             .hard = s->durable_hard,
             .index = s->durable_index,
             .term = s->durable_term,
+            .disk_ticks = s->raft.hard_pending ? slow_disk_election_ticks(s) : 0,
         };
         int rc = replica_step(s, &persisted);
         if (rc)

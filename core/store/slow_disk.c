@@ -38,21 +38,23 @@ uint32_t slow_disk_election_ticks(struct store *s)
 
 bool slow_disk_extends(struct store *s, int64_t deadline_ms, uint64_t index)
 {
-    return s->raft.leader && s->applied < index &&
-           loop_now_ms(s->o.loop) < deadline_ms + EXTENSION_MS && !replica_disk_stuck(s);
+    const int64_t overdue_ms = loop_now_ms(s->o.loop) - deadline_ms;
+    const int64_t election_ms = 2 * (int64_t)slow_disk_election_ticks(s) * s->o.tick_ms;
+    if (overdue_ms >= EXTENSION_MS || replica_disk_stuck(s))
+        return false;
+    return overdue_ms < election_ms || (s->raft.leader && s->applied < index);
 }
 
 /* The others can elect a leader only if they commit without this replica. */
 void slow_disk_tick(struct store *s)
 {
     const struct raft *r = &s->raft;
-    const struct raft_peer *best = NULL;
-    if (r->role != RAFT_LEADER || r->commit <= r->persisted || !replica_disk_stuck(s))
+    if (r->role != RAFT_LEADER || r->transfer_to || !r->peer_count || r->commit <= r->persisted ||
+        !replica_disk_stuck(s))
         return;
-    for (const struct raft_peer *p = r->peers; p < r->peers + r->peer_count; p++)
-        if (!p->learner && (!best || p->match > best->match))
-            best = p;
-    if (best && store_transfer(s, best->id) == 0)
+    /* In turn, because one may have failed. */
+    const struct raft_peer *p = &r->peers[s->next_successor++ % r->peer_count];
+    if (p->match >= r->commit && store_transfer(s, p->id) == 0)
         log_warn("handing over leadership to %016llx, because the disk does not respond",
-                 (unsigned long long)best->id);
+                 (unsigned long long)p->id);
 }

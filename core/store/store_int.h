@@ -106,6 +106,7 @@ struct store {
     bool job_runs;
     int64_t disk_progress_ms; /* when the job began, or disk_syncs was seen to change */
     uint64_t disk_syncs;
+    uint32_t next_successor; /* index of the peer that a leader with a stuck disk tries next */
     bool report_due; /* of a worker without a thread */
     bool job_again; /* it waits for memory */
     bool durable_news; /* not yet stepped into raft */
@@ -137,6 +138,7 @@ struct store {
     uint64_t pending_count, pending_bytes, session, sequence;
     uint64_t seen_leader, seen_term; /* for whom pending and readers were last looked at */
     uint64_t seen_applied_term;
+    int64_t resend_ms; /* what the leader refused is not sent again before */
     bool unsent; /* some pending command waits for a leader that takes it */
     struct raft_entry **proposals; /* of this turn and proposal_term, not yet in raft's log */
     size_t proposal_count, proposal_capacity;

@@ -20,6 +20,7 @@
 enum {
     READERS_MAX = 65536,
     READ_AGAIN_TICKS = 6,
+    RESEND_BYTES_PER_MS = 4096, /* so that refused commands leave room for heartbeats on the link */
 };
 
 static bool leads(const struct store *s)
@@ -239,6 +240,7 @@ static void command_refused(struct store *s, const struct peer_msg *m)
     if (!p || p->sent_term != m->term) /* late: it was sent again since */
         return;
     if (m->rc != -E_NO_SPACE && m->rc != -E_QUOTA) { /* it may be taken later */
+        s->resend_ms = loop_now_ms(s->o.loop) + (int64_t)s->pending_bytes / RESEND_BYTES_PER_MS;
         p->sent_term = 0;
         s->unsent = true;
         return;
@@ -436,7 +438,7 @@ void forward_tick(struct store *s)
     if (s->change_ready && s->change_deadline_ms <= now &&
         !slow_disk_extends(s, s->change_deadline_ms, s->change_index))
         replica_change_finish(s, -E_TIMEOUT); /* who was removed never hears of it */
-    if (s->unsent) {
+    if (s->unsent && now >= s->resend_ms) {
         s->unsent = false;
         LIST_EACH(p, &s->pending, link)
             if (!p->sent_term)

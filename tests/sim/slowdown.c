@@ -5,7 +5,7 @@
 #define SYNC_NS         (3 * SECOND)
 #define ONE_WAY_NS      (200 * MS)
 #define ROUND_NS        (5 * SECOND)
-#define FAILOVER_MAX_NS (60 * SECOND) /* an election is six fsyncs, and may fail once */
+#define FAILOVER_MAX_NS (30 * SYNC_NS) /* six each to open and to elect, and votes may be split */
 
 enum { ROUNDS = 12 };
 
@@ -30,17 +30,27 @@ static void cause(struct sim *s, enum slowdown slowdown, const struct node *lead
     }
 }
 
-static void replace_leader(struct sim *s, struct node *leader)
+static void elect(struct sim *s)
 {
     const int64_t start_ns = s->now_ns;
-    node_down(leader, chance(s, 2));
-    leader->up_at_ns = INT64_MAX;
     while (!s->failure[0] && !leader_of(s) && s->now_ns - start_ns < FAILOVER_MAX_NS)
         advance(s);
     trace(s, "failover: %lld ms", (s->now_ns - start_ns) / MS);
     if (!leader_of(s))
         fail(s, "the slow cluster elects no leader");
-    leader->up_at_ns = s->now_ns;
+}
+
+/* First the leader fails, then all lose power. */
+static void replace_leader(struct sim *s, struct node *leader)
+{
+    node_down(leader, chance(s, 2));
+    leader->up_at_ns = INT64_MAX;
+    elect(s);
+    for (struct node *n = s->nodes; n < s->nodes + s->node_count; n++) {
+        node_down(n, true);
+        n->up_at_ns = s->now_ns;
+    }
+    elect(s);
 }
 
 /* The end of the run checks that it has caught up. */
