@@ -37,8 +37,8 @@
 #include "main/control/latency.h"
 #include "main/control/own_address.h"
 #include "main/control/own_front.h"
-#include "main/control/quota_reserve.h"
 #include "main/control/recovery.h"
+#include "main/control/store_limits.h"
 #include "main/control/usage_directory.h"
 #include "main/process_metrics.h"
 #include "port/disk_dir.h"
@@ -50,8 +50,7 @@
 #include "store/store.h"
 #include "wire/http/url_client.h"
 
-enum { LOOK_MS = 100, ANNOUNCE_AFTER_LOOKS = 20, HISTORY_AGE_MS = 5 * 60 * 1000, HISTORY_BYTES = 16 * 1024 * 1024 };
-enum { FORMAT_MS = 2000, PACKING_BYTES = 64 * 1024 * 1024 };
+enum { LOOK_MS = 100, ANNOUNCE_AFTER_LOOKS = 20, FORMAT_MS = 2000, PACKING_BYTES = 64 * 1024 * 1024 };
 
 struct control {
     struct role_env *env;
@@ -222,36 +221,20 @@ static void leading_changed(void *ctx, bool leading)
 
 /* ---- the store ---- */
 
-/* What explains a full disk, keeps nodes alive, or has to exist before the controllers of a new release start. */
-static const char *const essential_prefixes[] = {"!",
-                                                 "/core/events/",
-                                                 "/coordination.k8s.io/leases/",
-                                                 "/certificates.k8s.io/certificatesigningrequests/",
-                                                 "/core/configmaps/kube-system/",
-                                                 "/core/serviceaccounts/kube-system/",
-                                                 "/rbac.authorization.k8s.io/",
-                                                 "/flowcontrol.apiserver.k8s.io/",
-                                                 NULL};
-
 static struct store_options store_options_of(struct control *c)
 {
-    enum { RESERVE_SLACK_BYTES = 4 * 1024 * 1024 };
+    struct store_options o = {.loop = c->env->loop,
+                              .on_fatal = store_failed,
+                              .on_damaged = store_damaged_told,
+                              .attach_free = api_attached_free,
+                              .packing = {API_PACKED_PREFIX, c->large.packing_bytes},
+                              .on_leading = leading_changed,
+                              .address = c->peer_address,
+                              .join = c->env->start.join.role == JOIN_CONTROL_PLANE,
+                              .ctx = c};
     own_address_for_peers(c->env, c->peer_address);
-    return (struct store_options){.loop = c->env->loop,
-                                  .on_fatal = store_failed,
-                                  .on_damaged = store_damaged_told,
-                                  .attach_free = api_attached_free,
-                                  .packing = {API_PACKED_PREFIX, c->large.packing_bytes},
-                                  .on_leading = leading_changed,
-                                  .address = c->peer_address,
-                                  .quota_bytes = c->env->start.store_quota_bytes,
-                                  .quota_reserved = quota_reserve,
-                                  .reserve_slack_bytes = RESERVE_SLACK_BYTES,
-                                  .essential_prefixes = essential_prefixes,
-                                  .history_age_ms = HISTORY_AGE_MS,
-                                  .history_bytes = HISTORY_BYTES,
-                                  .join = c->env->start.join.role == JOIN_CONTROL_PLANE,
-                                  .ctx = c};
+    store_limits_set(&o, c->env);
+    return o;
 }
 
 static void told_to_stop(void *ctx)
@@ -304,7 +287,6 @@ static int open_store(struct control *c, struct seal *seal, struct err *err)
         return err_set(err, -rc, "datastore directory: %s", err_text(rc));
     }
     o.seal = seal;
-    o.election_timeout_ms = (uint32_t)json_path_i64(c->env->settings, "store.election_timeout_ms", 0);
     o.transport = peers_transport(c->peers);
     crypto_random(&o.seed, sizeof o.seed);
     return store_open(&o, &c->store, err);

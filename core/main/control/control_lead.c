@@ -16,7 +16,7 @@
 #include "port/file.h"
 #include "sched/sched.h"
 #include "store/format.h"
-#include "main/control/quota_reserve.h"
+#include "main/control/store_limits.h"
 #include "store/store_alarm.h"
 
 struct control_lead {
