@@ -429,6 +429,41 @@ static void swap_back(char *message, const struct dns_entry *e, size_t size, uin
     }
 }
 
+/* Whether a compression pointer leads the name at pos into [from, to), or nowhere. */
+static bool points_into(struct str m, size_t pos, size_t from, size_t to)
+{
+    for (size_t start = pos, bound = pos; pos + 2 <= m.n;) {
+        const unsigned len = (unsigned char)m.p[pos];
+        const size_t end = pos + (len >= 0xc0 ? 2 : 1 + len);
+        if (bound < start && end > from && pos < to)
+            return true;
+        if (!len)
+            return false;
+        pos = len >= 0xc0 ? octets_get16(m.p + pos) & 0x3fffu : end;
+        if (len >= 0xc0 && pos >= bound)
+            return true;
+        if (len >= 0xc0)
+            bound = pos;
+    }
+    return true;
+}
+
+/* A pointer may lead anywhere, so moving addresses could change a record's name. */
+static bool names_use_addresses(struct dns_reader r)
+{
+    struct dns_entry e;
+    size_t from = SIZE_MAX, to = 0;
+    for (struct dns_reader a = r; (a.questions || a.answers) && dns_reader_next(&a, &e) > 0;)
+        if (e.data.n && (e.type == DNS_A || e.type == DNS_AAAA)) {
+            from = to ? from : e.data_at;
+            to = a.at;
+        }
+    for (size_t at = r.at; dns_reader_next(&r, &e) > 0; at = r.at)
+        if (points_into(r.message, at, from, to))
+            return true;
+    return false;
+}
+
 void dns_shuffle(char *message, size_t n, uint64_t seed)
 {
     struct dns_reader r;
@@ -438,7 +473,7 @@ void dns_shuffle(char *message, size_t n, uint64_t seed)
     uint16_t type = 0;
     size_t last = 0, size = 0;
     uint64_t run = 0;
-    if (dns_reader_open(str_make(message, n), &r) < 0 || r.answers < 2)
+    if (dns_reader_open(str_make(message, n), &r) < 0 || r.answers < 2 || names_use_addresses(r))
         return;
     prng_init(&random, seed);
     while ((r.questions || r.answers) && dns_reader_next(&r, &e) > 0) {
