@@ -33,6 +33,15 @@ static const char *outcome(struct machine *m, const char *member)
     return json_path_cstr(m->slots.attempt, member);
 }
 
+static void check_description(struct machine *m, const char *state)
+{
+    const struct json *a = json_first(slots_describe(&m->slots)), *b = a->next;
+    assert_true(json_path_bool(a, "booted", false) != json_path_bool(b, "booted", false));
+    const struct json *booted = json_path_bool(a, "booted", false) ? a : b;
+    assert_string_equal(json_path_cstr(booted, "version"), m->running);
+    assert_string_equal(json_path_cstr(booted, "state"), state);
+}
+
 /* One step of what the agent does. 1: the change is complete; negative: the power is gone. */
 static int step(struct machine *m, struct test_release *r, const struct change *c)
 {
@@ -47,9 +56,11 @@ static int step(struct machine *m, struct test_release *r, const struct change *
             return rc;
     } else if (!slots_on_trial(&m->slots)) {
         assert_true(c->healthy);
+        check_description(m, "Good");
         return 1;
     } else {
         assert_int_equal(slots_trial_seconds(&m->slots), 45);
+        check_description(m, "Trial");
         rc = slots_note_check(&m->slots, STR("not Ready"), NULL);
         if (rc < 0 || c->healthy)
             return rc < 0 ? rc : slots_confirm(&m->slots, NULL);
