@@ -222,14 +222,20 @@ static bool equal_lists(const struct json *a, const struct json *b)
     return a->type == JSON_ARRAY ? equal_elements(a, b) : equal_members(a, b);
 }
 
+/* Exactly: a large integer is not the double that it rounds to. */
+static bool same_number(int64_t i, double d)
+{
+    return (double)i == d && d < 0x1p63 && (int64_t)d == i;
+}
+
 bool json_equal(const struct json *a, const struct json *b)
 {
     if (!a || !b)
         return a == b;
     if (a->type != b->type) {
         if (a->type == JSON_INT && b->type == JSON_DOUBLE)
-            return (double)a->i64 == b->number;
-        return a->type == JSON_DOUBLE && b->type == JSON_INT && a->number == (double)b->i64;
+            return same_number(a->i64, b->number);
+        return a->type == JSON_DOUBLE && b->type == JSON_INT && same_number(b->i64, a->number);
     }
     switch (a->type) {
     case JSON_BOOL:

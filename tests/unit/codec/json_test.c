@@ -183,6 +183,8 @@ static void equality_ignores_the_order_of_members(void **state)
     assert_false(json_equal(parse("{\"a\":[1,2]}"), parse("{\"a\":[2,1]}")));
     assert_false(json_equal(parse("{\"a\":1}"), parse("{\"b\":1}")));
     assert_false(json_equal(parse("{\"a\":null}"), parse("{\"b\":null}")));
+    assert_false(json_equal(parse("[9223372036854775807]"), parse("[9223372036854776000]")));
+    assert_false(json_equal(parse("[9007199254740992.0]"), parse("[9007199254740993]")));
 }
 
 static void a_clone_is_equal_and_apart(void **state)
