@@ -153,7 +153,8 @@ int object_encode(struct arena *a, const struct schema_resource *res, struct jso
         return -E_NOMEM;
     json_remove(meta, "resourceVersion");
     json_remove(meta, "selfLink");
-    ASSERT(json_count(meta) > 0);
+    if (!json_count(meta)) /* a webhook or policy has removed it */
+        return -E_INVALID;
     const size_t max_bytes = out->max_bytes;
     out->max_bytes = LIMIT_REQUEST_ARENA; /* so that a failure means a lack of memory */
     if (buf_reserve(out, USUAL_BYTES))
