@@ -6,6 +6,7 @@ import json
 import ssl
 import sys
 from pathlib import Path
+from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 from control import Control, expect, run
@@ -34,7 +35,7 @@ def ask(c: Control, headers: list[tuple[str, str]], path: str = "") -> tuple[int
 
 def start(c: Control) -> None:
     c.start()
-    named: dict[str, object] = {"metadata": {"name": "proxy"}}
+    named: dict[str, Any] = {"metadata": {"name": "proxy"}}
     c.api.apply({"apiVersion": "v1", "kind": "ServiceAccount", **named}, {"apiVersion": RBAC, "kind": "ClusterRole", "rules": RULES, **named},
                 {"apiVersion": RBAC, "kind": "ClusterRoleBinding", "roleRef": {"kind": "ClusterRole", "name": "proxy"}, **named,
                  "subjects": [{"kind": "ServiceAccount", "name": "proxy", "namespace": "default"}]})
