@@ -104,7 +104,7 @@ static void on_crash(int number, siginfo_t *info, void *context)
         if (signals[i].number != number)
             continue;
         sigaction(number, &handler.previous[i], NULL);
-        if (a)
+        if (a && info->si_code != SI_USER) /* not sent by kill */
             record(a, signals[i].cause);
     }
     /* A faulting instruction runs again, and meets the previous action. */
