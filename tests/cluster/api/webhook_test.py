@@ -53,6 +53,8 @@ class Reviewer(Backend):
             patch({"op": "replace", "path": "/spec/replicas", "value": 3})
         elif path == "/wrong-uid":
             response["uid"] = "another"
+        elif path == "/no-metadata":
+            patch({"op": "remove", "path": "/metadata"})
         elif path == "/bad-patch":
             patch({"op": "remove", "path": "/no/such/place"})
         elif path == "/slow":
@@ -278,6 +280,9 @@ def selects(c):
     c.api.create(thing("Namespace", "gated"))
     c.k("label", "namespace", "gated", "gate=on")
     chosen = {"namespaceSelector": {"matchLabels": {"gate": "on"}}}
+    with Hooks(c, hook("x.example.com", "/no-metadata", ["CREATE"], ["horizontalpodautoscalers"], group="autoscaling", versions=["v1"]), kind="Mutating"):
+        refused(c, "Internal error", "create", "-f", "-", input=json.dumps(
+            {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}}))
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["configmaps"], **chosen)):
         c.api.create(thing("ConfigMap", "s"))
         refused(c, "denied the request", "-n", "gated", "create", "configmap", "s")
@@ -310,6 +315,9 @@ def selects(c):
                 expect(q["kind"]["version"] == "v1" and q["requestKind"]["version"] == "v2" and q["object"]["apiVersion"] == "autoscaling/v1", q)
             else:
                 c.api.delete("hpa", "h")
+    with Hooks(c, hook("x.example.com", "/no-metadata", ["CREATE"], ["horizontalpodautoscalers"], group="autoscaling", versions=["v1"]), kind="Mutating"):
+        refused(c, "Internal error", "create", "-f", "-", input=json.dumps(
+            {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}}))
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["*/*"], group="*")):
         pass  # its own removal is not asked about
     cleaned(c, "s", "t")
