@@ -61,7 +61,6 @@ struct client_call {
     struct buf values; /* struct queued_value */
     int status; /* 0: no head yet */
     bool head_told, ended, telling, dead;
-    bool yielded; /* the last step left values */
     int rc;
     const char *message;
 };
@@ -71,15 +70,19 @@ static struct loop *loop_of(struct client_call *c)
     return c->local->api->loop;
 }
 
+/* Events are delivered before any background work. Otherwise a controller could see a change in one
+ * cache before an earlier change in another, such as an owner's deletion before its new pods. */
+static bool is_watch(const struct client_call *c)
+{
+    return c->what.timeout_ms < 0;
+}
+
 static void tell_soon(struct client_call *c)
 {
-    if (c->what.timeout_ms >= 0) {
+    if (is_watch(c))
+        loop_defer(loop_of(c), &c->task);
+    else
         loop_defer_background(loop_of(c), &c->task);
-        return;
-    }
-    if (c->yielded) /* or else a watch could fall ever further behind the writes */
-        loop_task_cancel(&c->task);
-    loop_defer(loop_of(c), &c->task);
 }
 
 static void next_turns(struct local *l)
@@ -128,6 +131,7 @@ static bool on_head(void *ctx, int status, const struct api_header *headers, siz
     for (size_t i = 0; status == 429 && i < header_count; i++) /* an eviction's budget answers a Status */
         c->refused |= str_is(headers[i].name, "content-type") && str_starts(headers[i].value, STR("text/plain"));
     c->status = status;
+    loop_timer_cancel(loop_of(c), &c->timer);
     tell_soon(c);
     return true;
 }
@@ -244,14 +248,12 @@ static void tell_value(struct client_call *c, const struct queued_value *q)
 static bool tell_values(struct client_call *c)
 {
     size_t bytes = 0;
-    c->yielded = false;
     for (struct queued_value q; !c->dead && take_value(c, &q);) {
         tell_value(c, &q);
         bytes += q.resource || q.value->size < METADATA_BYTES ? q.value->size : METADATA_BYTES;
         store_value_unref(q.value);
-        if (buf_len(&c->values) && (bytes >= STEP_BYTES || loop_should_yield(loop_of(c)))) {
+        if (!is_watch(c) && buf_len(&c->values) && (bytes >= STEP_BYTES || loop_should_yield(loop_of(c)))) {
             loop_defer_background(loop_of(c), &c->task);
-            c->yielded = true;
             return false;
         }
     }

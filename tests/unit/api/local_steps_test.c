@@ -23,12 +23,12 @@ static void count_step(void *ctx)
 static void changed(void *ctx, struct object *old, struct object *new)
 {
     struct progress *p = ctx;
-    assert_true(new && !old);
-    p->objects++;
+    assert_true(!new != !old);
+    p->objects += new ? 1 : -1;
     loop_defer_background(p->loop, &p->other_work);
 }
 
-static void other_work_runs_between_the_large_objects_of_a_list(void **state)
+static void other_work_runs_within_a_list_but_overtakes_no_event(void **state)
 {
     static const char *const groups[] = {"system:masters", NULL};
     struct fixture *f = *state;
@@ -50,6 +50,15 @@ static void other_work_runs_between_the_large_objects_of_a_list(void **state)
     assert_true(cache_synced(cache));
     assert_int_equal(p.objects, OBJECTS);
     assert_int_equal(p.steps, OBJECTS);
+
+    struct answer *deletes[OBJECTS];
+    for (int i = 0; i < OBJECTS; i++)
+        deletes[i] = begin(f, "DELETE", arena_printf(&f->arena, MAPS "/m%d", i), NULL);
+    fixture_turn(f, 200);
+    assert_int_equal(p.objects, 0);
+    assert_int_equal(p.steps, OBJECTS + 1);
+    for (int i = 0; i < OBJECTS; i++)
+        answer_free(deletes[i]);
     cache_free(cache);
     client.ops->close(client.self);
 }
@@ -57,7 +66,7 @@ static void other_work_runs_between_the_large_objects_of_a_list(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(other_work_runs_between_the_large_objects_of_a_list,
+        cmocka_unit_test_setup_teardown(other_work_runs_within_a_list_but_overtakes_no_event,
                                         fixture_setup_boot, fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
