@@ -52,6 +52,15 @@ static bool is_listed(const char *name, const char *const *list, size_t count)
     return false;
 }
 
+/* What an interrupted file_write_atomic leaves. */
+static bool is_temporary_file(struct str name)
+{
+    for (size_t i = 0; i < COUNT(data_entries) && str_ends(name, STR(".new")); i++)
+        if (str_is(str_make(name.p, name.n - strlen(".new")), data_entries[i]))
+            return true;
+    return false;
+}
+
 static bool is_data(const char *name)
 {
     for (int id = 1; id < ROLE__COUNT; id++) {
@@ -59,7 +68,7 @@ static bool is_data(const char *name)
         if (role && cstr_eq(role->dir, name))
             return true;
     }
-    return is_listed(name, data_entries, COUNT(data_entries)) ||
+    return is_listed(name, data_entries, COUNT(data_entries)) || is_temporary_file(str_of(name)) ||
            str_starts(str_of(name), STR(RESTORE_FORMER_PREFIX)) ||
            str_starts(str_of(name), STR(STORED_FORMAT_FILE_PREFIX));
 }

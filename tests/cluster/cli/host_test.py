@@ -139,8 +139,9 @@ def mistakes_remove_nothing(h: Host) -> None:
     retry(lambda: expect(h.path("/srv/second/admin.kubeconfig").exists(), "no second control plane"))
     expect("stop it first" in h.keelson("uninstall", "--data", "/srv/second", "--delete-data", "--yes", status=1), "it is running")
     h.run("systemctl", "stop", "second")
-    h.keelson("uninstall", "--data", "/srv/second", "--delete-data", "--yes")
-    expect(not h.path("/srv/second").exists(), "its data remains")
+    h.path("/srv/second/cluster-network.new").touch()  # as if the stop had interrupted a write
+    output = h.keelson("uninstall", "--data", "/srv/second", "--delete-data", "--yes")
+    expect(not h.path("/srv/second").exists(), f"its data remains: {output}")
     h.keelson("health")
     h.kubectl("exec", "app", "--", "true")
 
