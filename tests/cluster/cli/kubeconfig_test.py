@@ -148,7 +148,9 @@ def a_credential_plugin_is_run_and_renewed(api: MockAPI) -> None:
     assert set(tokens(configure({"token": "COUNT"}, provideClusterInfo=True), items())) == {"run1"}
     info = json.loads((api.dir / "runs").read_text())["spec"]
     assert info == {"interactive": False, "cluster": {"server": api.url, "certificate-authority-data": api.data("ca.crt")}}, info
-    assert tokens(configure({"token": "COUNT"}), (failure(401, ""), items()))[2:5] == ["run1", "run2", "run2"], "after a 401"
+    sent = tokens(configure({"token": "COUNT"}), (failure(401, ""), items()))
+    refused = [r.target for r in api.requests].index("/api/v1/nodes")
+    assert sent[refused:refused + 3] == ["run1", "run2", "run2"], f"after a 401: {sent}"
     assert tokens(configure({"token": "COUNT", "expirationTimestamp": "2001-01-01T00:00:00Z"}), items())[:2] == ["run1", "run2"]
     bob = {"clientCertificateData": (api.dir / "bob.crt").read_text(), "clientKeyData": (api.dir / "bob.key").read_text()}
     assert call(api, KUBECONFIG=configure(bob)).user == "bob"
