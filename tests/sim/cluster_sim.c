@@ -282,6 +282,8 @@ static bool one_seed(uint64_t seed, const struct options *o)
         failover(s, o->outage);
     if (o->slowdown && !s->failure[0])
         slow_down(s, o->slowdown);
+    if (seed % 12 == 9 && !links && !o->outage && !o->slowdown && !s->failure[0])
+        delay_responses(s);
     s->faults = true;
     s->storm = o->storm < 0 ? (int)below(s, 5) : o->storm;
     s->fault_due_ns = s->now_ns;

@@ -60,3 +60,24 @@ void failover(struct sim *s, enum outage outage)
         fail(s, "a leader whose disk is stuck was not replaced");
     s->clients_at = NULL;
 }
+
+void delay_responses(struct sim *s)
+{
+    struct node *leader = leader_of(s);
+    s->clients_at = &s->nodes[(leader->number + 1) % s->node_count];
+    longest_pause(s, SECOND);
+    const int64_t wake_ns = s->now_ns + PAUSE_MAX_NS;
+    for (int i = 0; i < s->node_count; i++)
+        s->pipes[i][leader->number].last_due_ns = wake_ns;
+    longest_pause(s, 300 * MS);
+    leader->paused_to_ns = wake_ns;
+    longest_pause(s, wake_ns - 200 * MS - s->now_ns);
+    for (int i = 0; i < s->node_count; i++) {
+        struct pipe *p = &s->pipes[i][leader->number];
+        for (struct message *m = p->first; m; m = m->next)
+            m->due_ns = p->last_due_ns += GRID;
+    }
+    s->clients_at = leader;
+    longest_pause(s, SECOND);
+    s->clients_at = NULL;
+}

@@ -432,6 +432,24 @@ void node_stall(struct node *n, int64_t duration_ns)
     n->keepalive_ns = draw_due(n->sim, KEEPALIVE_PERIOD_MS * MS);
 }
 
+/* A new leader has the votes of a quorum. Voters that are down or in a later term may have given theirs. */
+static void check_elected(struct node *n)
+{
+    const struct raft *r = &n->store->raft;
+    unsigned voters = 0, votes = 0;
+    if (r->role != RAFT_LEADER || n->elected_term == r->hard.term)
+        return;
+    n->elected_term = r->hard.term;
+    for (const struct raft_member *m = r->members.at; m < r->members.at + r->members.count; m++) {
+        const struct node *voter = node_of(n->sim, m->id);
+        const struct raft_hard *h = voter && voter->store ? &voter->store->raft.hard : NULL;
+        voters += !m->learner;
+        votes += !m->learner && (!h || h->term > r->hard.term || (h->term == r->hard.term && h->vote == r->id));
+    }
+    if (votes <= voters / 2)
+        fail(n->sim, "node %d leads term %llu with %u of %u votes", n->number, (unsigned long long)r->hard.term, votes, voters);
+}
+
 void node_turn(struct node *n)
 {
     n->wake_ns = INT64_MAX;
@@ -441,6 +459,7 @@ void node_turn(struct node *n)
         node_down(n, sim_disk_dead(n->disk) && chance(n->sim, 2)); /* or it was killed */
         return;
     }
+    check_elected(n);
     if (!n->peers)
         check_members_told(n);
     if (n->suspect && !store_damaged(n->store)) {

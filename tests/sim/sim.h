@@ -50,6 +50,7 @@ struct node {
     struct raft_members told_members; /* what its transport was told last */
     struct raft_hard promised; /* what was durable when it was last open */
     uint64_t persisted;
+    uint64_t elected_term; /* the last one in which it led */
     int64_t told_revision; /* by its watch */
     int64_t inbox_ns; /* no message to it is due before; INT64_MAX: there is none */
     int64_t wake_ns, up_at_ns, paused_to_ns, slow_ns;
@@ -146,6 +147,9 @@ enum outage {
     OUTAGES_END
 };
 void failover(struct sim *s, enum outage outage);
+/* The leader is paused and replaced. It wakes to new requests and to responses from its own term.
+ * Needs plain messages. */
+void delay_responses(struct sim *s);
 
 /* ---- what slows a cluster down, but must cause no election and no error (slowdown.c) ---- */
 enum slowdown {
