@@ -499,7 +499,7 @@ void plane_down(struct plane *p, bool power)
         sim_disk_crash(p->disk);
     sim_disk_revive(p->disk);
     p->up_at_ns = w->now_ns + (int64_t)below(w, 5 * SECOND) * (w->faults ? w->pace : 1) + MS;
-    p->paused_to_ns = 0;
+    p->paused_to_ns = p->stalled_to_ns = 0;
 }
 
 void plane_done(struct plane *p)

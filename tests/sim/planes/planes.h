@@ -62,6 +62,7 @@ struct plane {
     bool full;  /* almost */
     bool joins; /* its disk, when new, waits to be added; else it founds */
     int64_t wake_ns, up_at_ns, paused_to_ns, slow_ns;
+    int64_t stalled_to_ns, keepalive_ns; /* in a long step; when the keepalive thread wakes next */
     int64_t clock_off_ns, clock_from_ns, clock_drift; /* of its wall clock; drift in 1/1000 since then */
 };
 
@@ -120,6 +121,8 @@ struct world {
     struct fleet fleet;
     struct upgrade_world *upgrade; /* NULL unless that is the scenario: see upgrade.h */
     int64_t upgrade_due_ns;
+    struct full_cluster *full; /* or NULL: see full.h */
+    int64_t full_due_ns;
     int64_t checked;    /* revision */
     int64_t written_ns; /* when something else than a heartbeat was written last */
     char written[PATH]; /* and its key */
@@ -137,6 +140,7 @@ uint64_t below(struct world *w, uint64_t bound);
 bool chance(struct world *w, uint64_t one_in);
 void trace(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void fail(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void run_to(struct world *w, int64_t until_ns); /* or to the first failure */
 
 /* ---- machines (machine.c) ---- */
 void plane_open(struct plane *p);
@@ -147,6 +151,13 @@ void plane_done(struct plane *p);
 struct plane *leading(struct world *w); /* or NULL */
 /* What control.c calls in place of store_open: the same, without a thread, and small. */
 int simulated_store_open(const struct store_options *o, struct store **ret_store, struct err *err) MUST_CHECK;
+
+/* ---- slow disks and long steps (slowdown.c) ---- */
+void plane_slow_disk(struct plane *p, int64_t sync_ns);
+void plane_stall(struct plane *p, int64_t duration_ns); /* its loop stops, its keepalive thread runs */
+int64_t plane_keepalive_due(const struct plane *p);
+void plane_keepalive(struct plane *p);
+void slow_down(struct world *w); /* a full cluster without other faults */
 
 /* ---- addresses (lan.c) ---- */
 void lan_renumber(struct world *w); /* some or all machines lose power and get other addresses */
@@ -177,6 +188,15 @@ void upgrade_act(struct world *w);
 bool upgrade_started(const struct world *w);
 const char *upgrade_check_end(struct world *w); /* NULL: all is as it must be at the end */
 void upgrade_done(struct world *w);
+
+/* ---- the full cluster (full.h); the checks return NULL, or what is still missing ---- */
+void full_begin(struct world *w);
+void full_act(struct world *w);
+const char *full_check_installed(struct world *w);
+void full_stop_writing(struct world *w);
+void full_allow_defaults(struct world *w);
+const char *full_check_end(struct world *w); /* after full_stop_writing */
+void full_report(const struct world *w);
 
 /* ---- what must hold (invariants.c, checks.c) ---- */
 void check_revisions(struct plane *p); /* those that no plane had before */

@@ -7,8 +7,9 @@
  * With one seed in four that takes hours
  * instead of minutes: outages long enough for nodes to be given up, events that expire.
  *
- *   planes_sim [seed=N] [seeds=N] [planes=N] [seconds=N] [pace=N] [upgrade=1] [trace=1]
- * upgrade=1 plays the scenario of upgrade.h instead.
+ *   planes_sim [seed=N] [seeds=N] [planes=N] [seconds=N] [pace=N] [upgrade=1] [full=1] [trace=1]
+ * upgrade=1 plays the scenario of upgrade.h instead. One seed in five has the full cluster of full.h;
+ * with full=1 all do.
  * Without arguments it is a test: a fixed seed, twice, which must tell the same story, and some others.
  */
 #include "planes.h"
@@ -198,6 +199,10 @@ static void fault(struct world *w)
 {
     struct plane *p = &w->planes[below(w, (uint64_t)w->plane_count)];
     w->fault_due_ns = w->now_ns + (int64_t)below(w, 4 * SECOND) * w->pace;
+    if (chance(w, 16))
+        plane_stall(p, (int64_t)below(w, 6 * SECOND));
+    if (chance(w, 8))
+        plane_slow_disk(p, chance(w, 2) ? 0 : 3 * SECOND >> below(w, 6));
     switch (below(w, w->upgrade || w->seed % 2 == 0 ? 15 : 17)) {
     case 0:
     case 1:
@@ -265,8 +270,9 @@ static void heal(struct world *w)
     join(w);
     for (int i = 0; i < w->plane_count; i++) {
         struct plane *p = &w->planes[i];
-        p->paused_to_ns = p->slow_ns = p->clock_off_ns = p->clock_drift = 0;
+        p->paused_to_ns = p->stalled_to_ns = p->slow_ns = p->clock_off_ns = p->clock_drift = 0;
         p->full = false;
+        plane_slow_disk(p, 0);
         p->up_at_ns = least(p->up_at_ns, w->now_ns + 5 * SECOND);
         sim_disk_capacity(p->disk, 0);
         sim_disk_fail_sync(p->disk, 0);
@@ -289,18 +295,21 @@ static void advance(struct world *w)
 {
     int64_t at = w->faults ? least(w->admin_due_ns, w->fault_due_ns) : w->admin_due_ns;
     for (int i = 0; i < w->plane_count; i++)
-        at = least(at, plane_due(&w->planes[i]));
+        at = least(at, least(plane_due(&w->planes[i]), plane_keepalive_due(&w->planes[i])));
     for (int i = 0; i < WORKERS; i++)
         at = least(at, w->kubelets[i].due_ns);
     for (int i = 0; i < USERS; i++)
         at = least(at, w->users[i].due_ns);
     at = least(at, w->upgrade ? w->upgrade_due_ns : w->fleet.due_ns);
+    at = w->full ? least(at, w->full_due_ns) : at;
     w->now_ns = at > w->now_ns ? at : w->now_ns;
     int first = (int)below(w, (uint64_t)w->plane_count);
     for (int i = 0; i < w->plane_count && !w->failure[0]; i++) {
         struct plane *p = &w->planes[(first + i) % w->plane_count];
         if (!p->control && p->up_at_ns <= w->now_ns)
             plane_open(p);
+        if (plane_keepalive_due(p) <= w->now_ns)
+            plane_keepalive(p);
         for (int turns = 0; turns < 100 && p->control && plane_due(p) <= w->now_ns; turns++)
             plane_turn(p);
     }
@@ -314,13 +323,15 @@ static void advance(struct world *w)
         fleet_act(w);
     if (w->upgrade && w->upgrade_due_ns <= w->now_ns)
         upgrade_act(w);
+    if (w->full && w->full_due_ns <= w->now_ns)
+        full_act(w);
     if (w->admin_due_ns <= w->now_ns)
         admin_act(w);
     if (w->faults && w->fault_due_ns <= w->now_ns)
         fault(w);
 }
 
-static void run_to(struct world *w, int64_t until_ns)
+void run_to(struct world *w, int64_t until_ns)
 {
     while (!w->failure[0] && w->now_ns < until_ns)
         advance(w);
@@ -358,20 +369,34 @@ static void end(struct world *w)
     for (int i = 0; i < WORKERS; i++)
         kubelet_done(&w->kubelets[i]);
     upgrade_done(w);
+    free(w->full);
     map_done(&w->placed, NULL);
     map_done(&w->running, mem_free);
     streams_free(w->streams);
 }
 
-static void await_rest(struct world *w)
+static void await(struct world *w, const char *(*check)(struct world *w))
 {
     const char *why = "";
     for (int s = 0; s < REST_S && why && !w->failure[0]; s++) {
         run_to(w, w->now_ns + SECOND);
-        why = w->failure[0] ? NULL : w->upgrade ? upgrade_check_end(w) : check_rest(w);
+        why = w->failure[0] ? NULL : check(w);
     }
     if (why)
         fail(w, "no rest within %d s without faults: %s", REST_S, why);
+}
+
+static void await_rest(struct world *w)
+{
+    await(w, w->upgrade ? upgrade_check_end : check_rest);
+}
+
+static void finish_full(struct world *w)
+{
+    full_stop_writing(w);
+    await(w, full_check_end);
+    full_allow_defaults(w);
+    await(w, full_check_end);
 }
 
 static void await_silence(struct world *w)
@@ -387,6 +412,8 @@ static void await_silence(struct world *w)
 static void settle(struct world *w)
 {
     heal(w);
+    if (w->full)
+        full_stop_writing(w);
     await_rest(w);
     for (int i = 0; i <= LONE_ACTS && !w->failure[0]; i++) { /* among many, one wakes whom another should have */
         fleet_scramble(w, i < LONE_ACTS ? 1 : SCRAMBLES);
@@ -402,6 +429,8 @@ static void play_workloads(struct world *w)
         w->users[i].due_ns = w->now_ns;
     w->fleet.due_ns = w->now_ns;
     run_to(w, w->now_ns + 5 * SECOND);
+    if (w->full)
+        slow_down(w);
     w->faults = true;
     w->fault_due_ns = w->now_ns;
     run_to(w, w->now_ns + w->seconds * SECOND * w->pace);
@@ -445,16 +474,18 @@ static void report(struct world *w, double real)
            (unsigned long long)w->fleet.losses,
            (unsigned long long)w->events, (unsigned long long)w->crashes, (unsigned long long)w->cuts,
            (unsigned long long)w->wiped, (unsigned long long)w->moves, (unsigned long long)w->story);
+    if (w->full)
+        full_report(w);
     if (w->failure[0])
-        printf("FAILED after %.3f s: %s\nreplay: make check-planes SEED=%llu SECONDS=%d PACE=%d%s TRACE=1\n",
+        printf("FAILED after %.3f s: %s\nreplay: make check-planes SEED=%llu SECONDS=%d PACE=%d%s%s TRACE=1\n",
                (double)w->now_ns / 1e9, w->failure, (unsigned long long)w->seed, w->seconds, w->pace,
-               w->upgrade ? " UPGRADE=1" : "");
+               w->upgrade ? " UPGRADE=1" : "", w->full ? " FULL=1" : "");
     fflush(stdout);
 }
 
 struct options {
     int planes, seconds, pace; /* planes and pace 0: by the seed */
-    bool trace, upgrade;
+    bool trace, upgrade, full;
 };
 
 static bool one_seed(uint64_t seed, const struct options *o, uint64_t *ret_story)
@@ -473,7 +504,13 @@ static bool one_seed(uint64_t seed, const struct options *o, uint64_t *ret_story
         run_to(w, w->now_ns + 100 * MS);
     if (!formed(w))
         fail(w, "no cluster within 60 s");
+    if (o->full || seed % 5 == (o->upgrade ? 4 : 2)) {
+        full_begin(w);
+        await(w, full_check_installed);
+    }
     (o->upgrade ? play_upgrade : play_workloads)(w);
+    if (w->full)
+        finish_full(w);
     report(w, cpu_s() - from);
     bool ok = !w->failure[0];
     *ret_story = w->story;
@@ -497,6 +534,7 @@ static int as_test(void)
     struct options o = {.seconds = seconds && *seconds ? atoi(seconds) : SECONDS,
                         .pace = pace ? atoi(pace) : 0,
                         .upgrade = getenv("UPGRADE") && *getenv("UPGRADE"),
+                        .full = getenv("FULL") && *getenv("FULL"),
                         .trace = getenv("TRACE") && *getenv("TRACE")};
     uint64_t first = 0, second = 1;
     if (given && *given)
@@ -507,7 +545,7 @@ static int as_test(void)
     printf("%s 1 - a cluster becomes what its users asked for, and the same seed tells the same story\n",
            fixed ? "ok" : "not ok");
     bool other = one_seed(2, &o, &first);
-    printf("%s 2 - another seed: a cluster becomes what its users asked for\n", other ? "ok" : "not ok");
+    printf("%s 2 - another seed: a full cluster becomes what its users asked for\n", other ? "ok" : "not ok");
     o.upgrade = true;
     bool upgraded = one_seed(7, &o, &first) && one_seed(8, &o, &first);
     printf("%s 3 - upgrades keep quorum, budgets and order\n", upgraded ? "ok" : "not ok");
@@ -523,6 +561,7 @@ int main(int argc, char **argv)
                         .seconds = (int)argument(argc, argv, "seconds", SECONDS),
                         .pace = (int)argument(argc, argv, "pace", 0),
                         .upgrade = argument(argc, argv, "upgrade", 0),
+                        .full = argument(argc, argv, "full", 0),
                         .trace = argument(argc, argv, "trace", 0)};
     uint64_t first = argument(argc, argv, "seed", 1), count = argument(argc, argv, "seeds", 1), story;
     for (uint64_t i = 0; i < count; i++)

@@ -17,7 +17,7 @@
 #define MACHINE_KEYS "/machine.keelson.dev/"
 #define MERGE_PATCH  "application/merge-patch+json"
 
-enum { MACHINES = PLANES + WORKERS, TEXT = 64, BODY_BYTES = 1024 };
+enum { MACHINES = PLANES + WORKERS, TEXT = 64 };
 
 enum release_phase { IDLE, STAGING, STAGED, REFUSED, REBOOTING, TRIAL, CONFIRMED, ROLLED_BACK };
 

@@ -75,11 +75,13 @@ const struct json *stored_objects(struct store *s, struct arena *a, const char *
 
 void send_request(struct session *s, const char *method, const char *path, const char *body)
 {
-    char text[BODY_BYTES];
-    snprintf(text, sizeof text, "%s", body);
+    char *text = strdup(body);
+    if (!text)
+        abort();
     for (char *p = text; (p = strchr(p, '\''));)
         *p = '"';
     session_call(s, method, path, cstr_eq(method, "PATCH") ? MERGE_PATCH : NULL, text);
+    free(text);
 }
 
 static int serving(struct store *s, struct arena *a, const char *app)
