@@ -202,3 +202,31 @@ void fleet_scramble(struct world *w, size_t acts)
         perform(s, act, below(w, 4), d.name);
     }
 }
+
+static void isolate(const struct plane *p, bool cut)
+{
+    for (int i = 0; i < p->world->plane_count; i++) {
+        streams_cut(p->world->streams, p->number, i, cut);
+        streams_cut(p->world->streams, i, p->number, cut);
+    }
+}
+
+void fleet_depose_leader(struct world *w)
+{
+    static const struct act delete_agent = {
+        "DELETE", CORE "pods?labelSelector=app%3Dagent&fieldSelector=spec.nodeName%3Dworker0",
+        "{'gracePeriodSeconds':0}"};
+    const struct plane *leader = leading(w);
+    const uint64_t deletion = store_last_index(leader->store) + 1;
+    const int64_t end_ns = w->now_ns + 5 * SECOND;
+    session_close(&w->fleet.session);
+    if (!connected(w, &w->fleet.session))
+        return;
+    perform(&w->fleet.session, &delete_agent, 0, "");
+    while (!w->failure[0] && w->now_ns < end_ns && leading(w) == leader &&
+           store_last_index(leader->store) <= deletion)
+        run_to(w, w->now_ns + 1);
+    isolate(leader, true);
+    run_to(w, w->now_ns + 1500 * MS);
+    isolate(leader, false);
+}

@@ -180,6 +180,8 @@ void fleet_act(struct world *w);
 bool fleet_founded(const struct world *w);
 /* All at once: objects are deleted, orphaned, made up and given a false status. */
 void fleet_scramble(struct world *w, size_t acts); /* at most SCRAMBLES */
+/* Of a settled cluster: the leader is cut off just as it proposes to replace a pod. */
+void fleet_depose_leader(struct world *w);
 void observer_begin(struct plane *p);
 
 /* ---- the upgrade scenario (upgrade.h) ---- */

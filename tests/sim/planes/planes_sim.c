@@ -415,6 +415,10 @@ static void settle(struct world *w)
     if (w->full)
         full_stop_writing(w);
     await_rest(w);
+    if (w->seed % 3 == 0 && !w->failure[0]) {
+        fleet_depose_leader(w);
+        await_rest(w);
+    }
     for (int i = 0; i <= LONE_ACTS && !w->failure[0]; i++) { /* among many, one wakes whom another should have */
         fleet_scramble(w, i < LONE_ACTS ? 1 : SCRAMBLES);
         await_rest(w);
