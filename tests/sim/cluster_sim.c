@@ -282,7 +282,10 @@ static bool one_seed(uint64_t seed, const struct options *o)
         failover(s, o->outage);
     if (o->slowdown && !s->failure[0])
         slow_down(s, o->slowdown);
-    if (seed % 12 == 9 && !links && !o->outage && !o->slowdown && !s->failure[0])
+    const bool may_delay = !links && s->node_count >= 3 && !o->outage && !o->slowdown && !s->failure[0];
+    if (may_delay && seed % 12 == 0)
+        delay_commands(s);
+    if (may_delay && seed % 12 == 9)
         delay_responses(s);
     s->faults = true;
     s->storm = o->storm < 0 ? (int)below(s, 5) : o->storm;

@@ -81,3 +81,26 @@ void delay_responses(struct sim *s)
     longest_pause(s, SECOND);
     s->clients_at = NULL;
 }
+
+static void transfer(struct node *from, const struct node *to)
+{
+    struct sim *s = from->sim;
+    const int rc = store_transfer(from->store, to->id);
+    from->wake_ns = s->now_ns;
+    longest_pause(s, 200 * MS);
+    if (rc || leader_of(s) != to)
+        fail(s, "node %d does not hand over to node %d: %d", from->number, to->number, rc);
+}
+
+void delay_commands(struct sim *s)
+{
+    struct node *leader = leader_of(s), *other = &s->nodes[(leader->number + 2) % s->node_count];
+    s->clients_at = &s->nodes[(leader->number + 1) % s->node_count];
+    longest_pause(s, SECOND);
+    s->pipes[s->clients_at->number][leader->number].last_due_ns = s->now_ns + SECOND;
+    longest_pause(s, 100 * MS);
+    transfer(leader, other);
+    transfer(other, leader);
+    longest_pause(s, SECOND);
+    s->clients_at = NULL;
+}

@@ -150,6 +150,8 @@ void failover(struct sim *s, enum outage outage);
 /* The leader is paused and replaced. It wakes to new requests and to responses from its own term.
  * Needs plain messages. */
 void delay_responses(struct sim *s);
+/* Forwarded commands reach the leader after it has lost and regained leadership. Needs plain messages. */
+void delay_commands(struct sim *s);
 
 /* ---- what slows a cluster down, but must cause no election and no error (slowdown.c) ---- */
 enum slowdown {
