@@ -502,12 +502,14 @@ const struct config_key config_keys[] = {
     {"store.quota", .type = CONFIG_BYTES, .restarts = RESTART(CONTROL), KEEP(quota_bytes),
      .min = 8 << 20, .expected = "an amount of memory of at least 8Mi, like 512Mi or 2Gi",
      .default_text = "1/8 of the memory, 64Mi to 8Gi",
-     .description = "memory quota for stored API objects. When it is reached, writes that add or "
+     .description = "memory quota for stored API objects, at least 8Mi. When it is reached, writes "
+                    "that add or "
                     "grow objects are rejected"},
     {"store.election_timeout_ms", .type = CONFIG_INTEGER, .restarts = RESTART(CONTROL), .min = 500,
      .max = 5000, .expected = "milliseconds, from 500 to 5000", .default_text = "500",
-     .description = "how long the leader may be silent before this member may start an election. "
-                    "Raise it on all members if their network or hypervisor pauses"},
+     .description =
+         "how long the leader may be silent before this member may start an election, "
+         "from 500 to 5000. Raise it on all members if their network or hypervisor pauses"},
     {"store.peers", .type = CONFIG_LIST, .restarts = RESTART(CONTROL), .max = 16,
      .default_text = "only mDNS",
      .description = "up to 16 addresses (`HOST:2380`) at which to search for control plane nodes "

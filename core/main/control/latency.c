@@ -17,6 +17,7 @@ enum {
     FOLLOWER_STUCK_MS = 45 * 1000,
     STALL_MS = 1000,
     STALL_LOG_INTERVAL_MS = 60 * 1000,
+    ELECTION_WINDOW_MINUTES = 15,
 };
 
 static const double seconds[DISK_SYNC_BUCKETS + 1] = {0.001, 0.002, 0.004, 0.008, 0.016,
@@ -34,8 +35,10 @@ static void observe_busy(void *ctx, int64_t busy_ns)
 {
     struct latency *l = ctx;
     histogram_observe_ns(&l->busy, &busy_spec, busy_ns);
-    if (busy_ns / 1000000 < STALL_MS || loop_now_ms(l->loop) < l->next_stall_log_ms)
+    const bool logged = loop_now_ms(l->loop) < l->next_stall_log_ms;
+    if (busy_ns / 1000000 < (logged ? l->logged_stall_ms : 0) + STALL_MS)
         return;
+    l->logged_stall_ms = busy_ns / 1000000;
     l->next_stall_log_ms = loop_now_ms(l->loop) + STALL_LOG_INTERVAL_MS;
     log_warn("the API stalled for %.1f s: check that this node has enough CPU and memory",
              (double)busy_ns / 1e9);
@@ -160,12 +163,42 @@ static void check_followers(struct latency *l)
         api_problem_clear(l->api, "follower-stuck");
 }
 
+static void log_leader(const struct latency *l)
+{
+    const struct raft_members *members = store_members(l->store);
+    for (const struct raft_member *m = members->at; m < members->at + members->count; m++)
+        if (m->id == store_leader(l->store) && members->count > 1)
+            log_info("the leader is the member at %s", m->address);
+}
+
+/* The first leader that a member sees after its start is no change. */
+static void check_elections(struct latency *l)
+{
+    const uint64_t changes = replica_status(l->store).leader_changes;
+    const int64_t now_ms = loop_now_ms(l->loop);
+    if (l->leader_changes < changes)
+        log_leader(l);
+    while (l->leader_changes < changes)
+        l->elected_ms[l->leader_changes++ % LATENCY_FREQUENT_ELECTIONS] = now_ms;
+    const int64_t oldest_ms = l->elected_ms[changes % LATENCY_FREQUENT_ELECTIONS];
+    if (changes > LATENCY_FREQUENT_ELECTIONS &&
+        now_ms - oldest_ms < ELECTION_WINDOW_MINUTES * 60000LL)
+        api_problem_set(
+            l->api, "elections", API_WARNING,
+            "the leader has changed at least %d times in %d minutes. Unless members were "
+            "restarted, check their CPU and network, or raise store.election_timeout_ms",
+            LATENCY_FREQUENT_ELECTIONS, ELECTION_WINDOW_MINUTES);
+    else
+        api_problem_clear(l->api, "elections");
+}
+
 static void check(void *ctx)
 {
     struct latency *l = ctx;
     check_disk(l);
     check_links(l);
     check_followers(l);
+    check_elections(l);
     loop_timer_set(l->loop, &l->timer, CHECK_MS);
 }
 

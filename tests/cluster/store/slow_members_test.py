@@ -93,10 +93,17 @@ def stuck_disk(h: hosts.Hosts) -> None:
     retry(lambda: write(h, first))
 
 
+def frequent_elections(h: hosts.Hosts) -> None:
+    while max(elections(h)) < 5:
+        stuck_loop(h)
+    until(lambda: h.api().text("/problems"), lambda text: "the leader has changed at least 4 times" in text)
+
+
 sys.exit(hosts.run(hosts.Hosts(3, control=3, options=["--role", "control"], config="store:\n  election_timeout_ms: 1200\n"), [
     ("three members start", start),
     ("at 3 s per fsync every request succeeds, the leader stays, and health names the disks", slow_disks),
     ("a step of 3 s causes no election, on the leader or on both followers", long_steps),
     ("a leader whose loop is stuck is replaced", stuck_loop),
     ("a leader whose disk is stuck is replaced, reported and not ready", stuck_disk),
+    ("frequent elections are reported", frequent_elections),
 ]))
