@@ -112,8 +112,8 @@ int fail_store(struct api_request *r, int rc)
         return fail_code(r, rc, "the change was not stored: " STORE_DISK_FULL);
     fail_status(r, err_http_status(rc), err_reason(rc), NULL,
                 "the change was not stored: the cluster's objects use %.1f MiB, and the quota is %.1f MiB. Delete "
-                "unneeded objects (deletes still work; `keelson health` names the largest), or raise store.quota in keelson.yaml on the control plane "
-                "nodes and restart them", (double)s.used_bytes / MIB, (double)s.quota_bytes / MIB);
+                "unneeded objects (deletes still work; `keelson health` names the largest), or raise store.quota in keelson.yaml or "
+                "a NodeConfiguration", (double)s.used_bytes / MIB, (double)s.quota_bytes / MIB);
     return rc;
 }
 

@@ -12,6 +12,7 @@ enum {
     A_LITTLE = 256, /* and this part of what is left of it is the most that one may take */
     GROWTH_SHARE = 5, /* from this part of the reserve on, other keys grow by SMALL_GROWTH_BYTES at most */
     RESERVED_GROWTH_BYTES = 128 * 1024, /* the most that a write of store_options.quota_reserved may add */
+    EXHAUSTED_PERCENT = 80, /* of the reserve */
     LARGE_BYTES = 8 * 1024,
     SMALL_GROWTH_BYTES = 2048, /* a deletion timestamp, or the status of a pod that has ended */
 };
@@ -43,11 +44,27 @@ static bool is_essential(const struct store *s, struct str key)
     return false;
 }
 
+/* A leader can inherit more than it would have admitted: the quota was lowered, or the data comes from a
+ * larger machine. The reserve then begins above that excess, so that the cluster can be repaired. */
+static void update_excess(struct store *s)
+{
+    const uint64_t over = store_used(s) > s->o.quota_bytes ? store_used(s) - s->o.quota_bytes : 0;
+    const bool inherited = s->applied_term >= s->excess_next_term;
+    s->excess_next_term = s->applied_term + 1;
+    if (over < s->excess_bytes || (inherited && over - s->excess_bytes >= s->o.quota_bytes / RESERVE * EXHAUSTED_PERCENT / 100))
+        s->excess_bytes = over;
+}
+
+static uint64_t used_without_excess(const struct store *s)
+{
+    return store_used(s) - s->excess_bytes;
+}
+
 static bool may_use_reserve(const struct store *s, struct str key)
 {
     for (const struct store_reserved *r = s->o.quota_reserved; r && r->prefix; r++)
         if (str_starts(key, str_of(r->prefix)))
-            return store_used(s) < s->o.quota_bytes + s->o.quota_bytes / RESERVE * r->percent / 100;
+            return used_without_excess(s) < s->o.quota_bytes + s->o.quota_bytes / RESERVE * r->percent / 100;
     return false;
 }
 
@@ -113,7 +130,7 @@ static uint64_t unapplied_bytes(const struct store *s)
 
 static int quota_check(const struct store *s, const struct change *c)
 {
-    uint64_t used = store_used(s), end = s->o.quota_bytes + s->o.quota_bytes / RESERVE;
+    uint64_t used = used_without_excess(s), end = s->o.quota_bytes + s->o.quota_bytes / RESERVE;
     if (c->growth <= 0)
         return 0;
     /* Large writes that all passed at once would use up the reserve. */
@@ -150,6 +167,7 @@ int store_admit(struct store *s, const struct command *command)
         bytes += command->ops[i].value.n;
     if (disk_good(s) && quota_good(s, bytes))
         return 0;
+    update_excess(s);
     for (size_t i = 0; i < command->op_count; i++)
         measure(s, &command->ops[i], &c);
     return admit(s, &c);
@@ -163,6 +181,7 @@ int store_admit_bytes(struct store *s, struct str command)
     struct change c = {.only_deletes = true};
     if (disk_good(s) && quota_good(s, command.n))
         return 0;
+    update_excess(s);
     int rc = command_read(command, &r);
     while (!rc && command_next_compare(&r, &compare) > 0)
         ;

@@ -77,10 +77,10 @@ static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum le
     } words[] = {
         [WELL] = {"Normal", "StoreHasRoom", "usage is back to normal"},
         [NEAR] = {"Warning", "StoreNearQuota", "at the quota, writes that add or grow objects will be rejected; "
-                                               "delete unneeded objects, or raise store.quota in keelson.yaml"},
+                                               "delete unneeded objects, or raise store.quota"},
         [REACHED] = {"Warning", "StoreAtQuota", "writes that add or grow objects are rejected, except for pods, "
                                                 "leases and repairs while a reserve lasts; delete unneeded "
-                                                "objects, or raise store.quota in keelson.yaml"},
+                                                "objects, or raise store.quota"},
     };
     struct buf largest CLEANUP_BUF;
     buf_init(&largest, 8 * STORE_KEY_MAX);

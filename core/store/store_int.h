@@ -120,6 +120,7 @@ struct store {
     int64_t full_since_ms, transfer_after_ms; /* of a leader with a full disk */
     bool ask_space;
     int64_t asked_space_ms;
+    uint64_t excess_bytes, excess_next_term; /* usage between the quota and its reserve: admit.c */
     struct outgoing *outbox; /* in order */
     size_t outbox_count, outbox_capacity;
     bool heartbeat_answered; /* in this tick, ahead of the outbox; up to answered_round */

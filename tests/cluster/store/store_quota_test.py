@@ -126,6 +126,29 @@ def deleting_frees_also_by_way_of_an_update(c):
     cluster.retry(lambda: expect("quota" not in (text := health(c)), text))
 
 
+def restart_with_quota(c, quota):
+    c.stop()
+    with open(config, "w") as f:
+        f.write(f"store:\n  quota: {quota}\n")
+    c.start()
+
+
+def a_quota_below_the_usage_leaves_a_way_back(c):
+    restart_with_quota(c, "64Mi")
+    for i in range(14):
+        expect(create(c, f"more-{i}", 1000 * 1000, finalizers=["example.org/wait"])[0] == 201, "refused below the quota")
+    restart_with_quota(c, "8Mi")
+    expect(create(c, "small", 1)[0] == 507, "the quota is not in force")
+    for quota in "8Mi", "8Gi":
+        change = {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "store"},
+                  "spec": {"config": {"store": {"quota": quota}}}}
+        out = c.k("apply", "-f", "-", input=json.dumps(change), check=False)
+        expect(re.fullmatch(r"\S+ (created|configured)\n", out), out)
+    c.api.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": [{"name": "a", "image": "a"}]}})
+    c.api.delete("configmap", "more-0", wait=False)
+    cluster.retry(lambda: expect_health(c, "Problem"))
+
+
 if __name__ == "__main__":
     c = Control("--etcd-listen", f"127.0.0.1:{PORT}")
     config = os.path.join(c.data, "keelson.yaml")
@@ -137,4 +160,5 @@ if __name__ == "__main__":
     c.request("POST", LEASES, json.dumps({"metadata": {"name": "n1"}, "spec": {"holderIdentity": "n1"}}), Content_Type="application/json")
     run(c, [(f.__name__.replace("_", " "), f) for f in (
         before_the_quota_an_event_warns, at_the_quota_what_adds_is_refused_with_a_remedy, it_is_seen_everywhere,
-        reading_and_leases_go_on, pods_are_replaced_and_nodes_register, deleting_frees_also_by_way_of_an_update)])
+        reading_and_leases_go_on, pods_are_replaced_and_nodes_register, deleting_frees_also_by_way_of_an_update,
+        a_quota_below_the_usage_leaves_a_way_back)])
