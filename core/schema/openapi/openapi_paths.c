@@ -154,10 +154,11 @@ static struct json *body_schema(struct writer *w, const struct action *act)
     return type_or_string(w, body_type(w, act));
 }
 
-/* Without a type of the tables there is no strategic merge. */
+/* Without a type of the tables there is no strategic merge, and kubectl cannot compute one for free-form fields. */
 static bool takes_media(const struct writer *w, const struct action *act, size_t index)
 {
-    return act->needs != SCHEMA_PATCH || !schema_runtime_owner(w->resource) ||
+    const bool free_form = schema_runtime_owner(w->resource) || cstr_eq(schema_resource_kind(w->resource), "NodeConfiguration");
+    return act->needs != SCHEMA_PATCH || !free_form ||
            !cstr_eq(patch_media[index], "application/strategic-merge-patch+json");
 }
 
