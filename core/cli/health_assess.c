@@ -107,7 +107,8 @@ static void assess_machine(struct assessment *h, const char *node, const struct 
             !cstr_eq(json_path_cstr(slot, "state"), "Good"))
             add(h, false, "%s: the release that it runs is not confirmed", node);
     if (phase[0] && !cstr_eq(phase, "Confirmed") && !cstr_eq(phase, "Superseded"))
-        add(h, false, "%s: its last configuration change: %s: %s", node, phase,
+        add(h, false, "%s: its last configuration change: %s%s%s", node, phase,
+            json_path_cstr(configuration, "message")[0] ? ": " : "",
             json_path_cstr(configuration, "message"));
 }
 
