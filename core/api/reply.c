@@ -178,7 +178,8 @@ bool reply_head(struct api_request *r, int status, const char *content_type, int
     }
     if (r->watching && status == 200)
         headers[n++] = (struct api_header){STR(API_HEADER_WATCH), r->accept.media == MEDIA_JSON ? STR("text") : STR("binary")};
-    if (length >= REPLY_LARGE_BYTES || length == REPLY_LENGTH_LARGE)
+    /* Secrets are mostly random or compressed already. */
+    if ((length >= REPLY_LARGE_BYTES || length == REPLY_LENGTH_LARGE) && !str_is(r->url.resource, "secrets"))
         headers[n++] = (struct api_header){STR(API_HEADER_LARGE), STR("1")};
     if (r->flow_schema_uid) {
         headers[n++] =

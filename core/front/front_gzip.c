@@ -13,7 +13,7 @@ enum {
     SAMPLE_BYTES = 16 * 1024,
     SKIPPED_BYTES =
         2 * 1024 * 1024, /* after a sample that hardly shrank: such data is also the slowest */
-    STREAMS_MAX = 8,     /* each holds 256 KB */
+    STREAMS_MAX = 2,     /* other responses wait for the window of each */
 };
 
 bool front_gzip_accepted(const struct http_head *head)

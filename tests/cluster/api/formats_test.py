@@ -168,6 +168,9 @@ def compressed(c):
         expect(headers["content-encoding"] == "gzip" and len(body) < 400_000 and text.encode() in gzip.decompress(body), headers)
         _, headers, body = c.request("GET", where)
         expect("content-encoding" not in headers and "keelson" not in str(headers) and text.encode() in body, headers)
+    c.k("create", "secret", "generic", "large", "--from-file=a=/dev/stdin", input=text)
+    _, headers, body = c.request("GET", "/api/v1/secrets", accept_encoding="gzip")
+    expect("content-encoding" not in headers and len(body) > len(text), headers)
     for mark in ("first-mark", "second-mark"):  # in pieces, and never an item that has changed since
         c.k("label", "--overwrite", "configmap", "large", f"mark={mark}")
         body = c.request("GET", MAPS, accept=PROTOBUF)[2]

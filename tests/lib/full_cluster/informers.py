@@ -6,13 +6,14 @@ import io
 import itertools
 import socket
 import threading
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 from typing import Sequence
 
 from api_client import Api, ApiError
 from waiting import DEADLINE
 
-PROTOBUF = {"Accept": "application/vnd.kubernetes.protobuf"}
+HEADERS = {"Accept": "application/vnd.kubernetes.protobuf", "Accept-Encoding": "gzip"}
 PATHS = ["/api/v1/secrets", "/api/v1/pods", "/api/v1/nodes", "/api/v1/configmaps", "/api/v1/pods", "/api/v1/services",
          "/api/v1/namespaces", "/apis/apps/v1/deployments", "/api/v1/pods", "/api/v1/serviceaccounts"]
 
@@ -48,7 +49,7 @@ class Informer:
         self.cleanup.callback(connection.close)
 
         def get(query: str) -> http.client.HTTPResponse:
-            connection.request("GET", f"{self.path}?{query}", headers=PROTOBUF)
+            connection.request("GET", f"{self.path}?{query}", headers=HEADERS)
             response = connection.getresponse()
             if response.status != 200:
                 raise ApiError(f"GET {self.path}?{query}", response.status, response.read())
@@ -64,7 +65,8 @@ class Informer:
             thread.join()
 
         listed = get("resourceVersion=0")
-        version = list_version(listed.read(256))
+        head = listed.read(1024)
+        version = list_version(zlib.decompressobj(wbits=31).decompress(head) if listed.getheader("Content-Encoding") else head)
         discard(listed)
         watch = get(f"watch=true&allowWatchBookmarks=true&resourceVersion={version}")
         thread = threading.Thread(target=follow, daemon=True)
