@@ -6,6 +6,7 @@ FULL_ROWS ("cluster crds rates idle") selects rows.
 
 import contextlib
 import functools
+import itertools
 import json
 import math
 import multiprocessing
@@ -32,7 +33,8 @@ SCALES = [float(scale) for scale in os.environ.get("FULL_SCALES", "1 10").split(
 ROWS = os.environ.get("FULL_ROWS", "cluster crds rates idle").split()
 IDLE_CRDS = int(os.environ.get("IDLE_CRDS", "1075"))
 IDLE_CRD_KILOBYTES = (5, 8, 10, 12, 15, 20, 25, 35, 60, 210)  # in turn; about 44 MB for 1,075
-SETTLE_SECONDS = 20
+SETTLE_SECONDS, SETTLE_ROUNDS, QUIET_CORES = 20, 90, 0.15
+UPSTREAM_BYTES = 5 << 30  # of memory at scale 1
 UPSTREAM = "kube-apiserver"
 
 
@@ -83,7 +85,12 @@ def small_gets(server: Any, during: str, work: Callable[[], object]) -> Results:
 
 
 def settled_memory(server: Any) -> dict[str, float]:
-    time.sleep(SETTLE_SECONDS)
+    """kube-apiserver works on new CRDs for minutes, which must not count towards later rows."""
+    for _ in range(SETTLE_ROUNDS):
+        if cost_ms(server, lambda _: time.sleep(SETTLE_SECONDS), 1) < 1000 * SETTLE_SECONDS * QUIET_CORES:
+            break
+    else:
+        raise RuntimeError(f"the server stays busy: see {server.log.name}")
     return {"MB": server.memory_kb()[0] / 1024}
 
 
@@ -101,14 +108,17 @@ def measure_cluster(scale: float, server: Any) -> Results:
         pod = full_cluster.pod(f"measured-{index}")
         api.create({**pod, "spec": {**pod["spec"], "schedulerName": "none"}})
 
+    def measure() -> Results:
+        return {"CPU to sync the informers": {"ms": cost_ms(server, lambda _: informers.relist(), 1)},
+                **small_gets(server, "relists", informers.relist),
+                "CPU to apply a custom resource of 1 MB": {"ms": cost_ms(server, lambda _: apply(next(scans)), 5)},
+                f"CPU to create a pod under {full.policies} policies and 2 webhooks": {"ms": cost_ms(server, lambda _: create_pod(next(pods)), 50)}}
+
+    scans, pods = itertools.count(), itertools.count()
     with contextlib.closing(full), contextlib.closing(informers):
         full.load(api)
         informers.relist()
-        return {"resident memory": settled_memory(server),
-                "CPU to sync the informers": {"ms": cost_ms(server, lambda _: informers.relist(), 1)},
-                **small_gets(server, "relists", informers.relist),
-                "CPU to apply a custom resource of 1 MB": {"ms": cost_ms(server, apply, 10)},
-                f"CPU to create a pod under {full.policies} policies and 2 webhooks": {"ms": cost_ms(server, create_pod, 100)}}
+        return {"resident memory": settled_memory(server), **throughput.median_results([measure() for _ in range(throughput.RUNS)])}
 
 
 def measure_crds(server: Any) -> Results:
@@ -150,7 +160,11 @@ def rows(table: Any) -> None:
         servers[UPSTREAM] = lambda: kube_apiserver.Upstream("full", seconds=120)
     table.title(f"Upstream: {kube_apiserver.version() or 'not measured, its programs are not on the PATH'}")
     for scale in SCALES if "cluster" in ROWS else []:
-        show(table, f"The full cluster at scale {scale:g}", throughput.medians(servers, functools.partial(measure_cluster, scale)))
+        fits = scale * UPSTREAM_BYTES < os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+        if not fits:
+            table.title(f"{UPSTREAM} at scale {scale:g}: not measured, this machine has too little memory")
+        show(table, f"The full cluster at scale {scale:g}",
+             throughput.medians(servers if fits else builds, functools.partial(measure_cluster, scale), runs=1))
     if "crds" in ROWS:
         show(table, f"{IDLE_CRDS:,} CRDs without objects", throughput.medians(servers, measure_crds))
     if "rates" in ROWS:

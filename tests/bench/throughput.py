@@ -52,21 +52,24 @@ def measure_binding(server: Any) -> Results:
     return dict(server.load(BIND))
 
 
-def medians(servers: dict[str, Start], measure: Callable[[Any], Results]) -> dict[str, Results]:
+def median_results(found: list[Results]) -> Results:
+    return {row: {key: statistics.median(one[row][key] for one in found) for key in found[0][row]} for row in found[0]}
+
+
+def medians(servers: dict[str, Start], measure: Callable[[Any], Results], runs: int = RUNS) -> dict[str, Results]:
     """Each run has new servers, and another of them goes first."""
-    runs: dict[str, list[Results]] = {name: [] for name in servers}
+    results: dict[str, list[Results]] = {name: [] for name in servers}
     names = list(servers)
-    for run in range(RUNS):
+    for run in range(runs):
         for name in names[run % len(names):] + names[:run % len(names)]:
-            if name == WHOLE_UPSTREAM and runs[name]:
+            if name == WHOLE_UPSTREAM and results[name]:
                 continue
             server = servers[name]()
             try:
-                runs[name].append(measure(server))
+                results[name].append(measure(server))
             finally:
                 server.stop()
-    return {name: {row: {key: statistics.median(one[row][key] for one in found) for key in found[0][row]}
-                   for row in found[0]} for name, found in runs.items()}
+    return {name: median_results(found) for name, found in results.items()}
 
 
 def compare(table: Any, what: str, found: dict[str, Results], row: str, peer: str, target: int = 0) -> None:
