@@ -139,7 +139,11 @@ static void a_store_above_its_quota_opens_and_reads(void **state)
     n->options.quota_bytes = QUOTA / 4;
     assert_int_equal(node_open(n, sim_disk_port(f->disk)), 0);
     assert_int_equal(store_get(n->store, STR("k000"))->size, 8 * KIB);
-    assert_int_equal(put_sized(n, "k000", 8 * KIB + 1), -E_QUOTA);
+    assert_int_equal(put_sized(n, "k000", 8 * KIB + 1), 0);
+    assert_int_equal(put_sized(n, "k000", 9 * KIB), -E_QUOTA);
+    assert_int_equal(put_sized(n, "small", 1), -E_QUOTA);
+    assert_int_equal(put_sized(n, "pod1", QUOTA / 4 / 4), 0); /* the whole reserve, which is granted once */
+    assert_int_equal(put_sized(n, "pod2", 1), -E_QUOTA);
     assert_int_equal(node_delete(n, "k000"), 0);
 }
 
