@@ -16,7 +16,8 @@
 
 enum {
     MAX_WARNINGS = 16,
-    WARNING_MS = 20 * 60 * 1000,  /* longer than a controller's backoff */
+    WARNING_MS = 20 * 60 * 1000, /* longer than a controller's backoff */
+    HEARTBEAT_MS = 60 * 1000,
     GAVE_UP_US = 4 * 1000 * 1000, /* shorter than any client's timeout */
     KEY_BYTES = 512,
 };
@@ -67,6 +68,7 @@ static const struct watched {
     {ACCOUNT("root-ca-cert-publisher"), "", "configmaps", "publishing the CA", 422},
     {SERVER, "", "secrets", "key rotation", 422},
     {NODE, "", "nodes", "a node's status", 0},
+    {NODE, "", "serviceaccounts", "starting pods", 0},
     {NODE, MACHINE, "nodemachines", "a node's status", 0},
     {NODE, "coordination.k8s.io", "leases", "a node's heartbeat", 403},
     {ACCOUNT("node-controller"), "", "*", "node lifecycle management", 0},
@@ -129,17 +131,20 @@ void system_write_failed(struct api_request *r, int http, const char *message)
     const struct watched *write = r->write ? find_watched(r, key) : NULL;
     if (!write || (!r->write->hooks && http != write->http))
         return;
+    /* Without heartbeats, no Node's status can be trusted. Other rejections must not hide that. */
+    const bool heartbeat = cstr_eq(write->resource, "leases") && r->write->hooks;
+    const size_t max_count = heartbeat ? 2 * MAX_WARNINGS : MAX_WARNINGS;
     struct map *all = &r->api->rejected_writes;
     struct warning *w = map_get(all, str_of(key));
-    if (!w && (all->count == MAX_WARNINGS || !(w = mem_alloc(sizeof *w)) ||
+    if (!w && (all->count >= max_count || !(w = mem_alloc(sizeof *w)) ||
                map_set(all, str_of(key), w, NULL) < 0)) {
         mem_free(w);
         return;
     }
-    w->until_ms = loop_now_ms(r->api->loop) + WARNING_MS;
+    w->until_ms = loop_now_ms(r->api->loop) + (heartbeat ? HEARTBEAT_MS : WARNING_MS);
     STR_MUST_COPY(w->key, sizeof w->key, str_of(key));
-    api_problem_set(r->api, key, API_WARNING, "%s needs a write that was rejected, %s; %s: %s",
-                    write->purpose, key,
+    api_problem_set(r->api, key, heartbeat ? API_PROBLEM : API_WARNING,
+                    "%s needs a write that was rejected, %s; %s: %s", write->purpose, key,
                     r->write->hooks ? "exempt it from the policy or webhook" : "remove the cause",
                     message);
 }
@@ -159,16 +164,26 @@ void system_write_ended(struct api_request *r)
         withdraw(r->api, key);
 }
 
-void system_writes_tick(struct api *api)
+static void withdraw_until(struct api *api, int64_t time_ms)
 {
     const struct map *all = &api->rejected_writes;
     struct map_iter it;
     void *value;
     for (map_iter_init(all, &it); map_iter_next(all, &it, NULL, &value);) {
         const struct warning *w = value;
-        if (loop_now_ms(api->loop) >= w->until_ms)
+        if (time_ms >= w->until_ms)
             withdraw(api, w->key);
     }
+}
+
+void system_writes_tick(struct api *api)
+{
+    withdraw_until(api, loop_now_ms(api->loop));
+}
+
+void system_writes_withdraw_all(struct api *api)
+{
+    withdraw_until(api, INT64_MAX);
 }
 
 void system_writes_free(struct api *api)

@@ -3,7 +3,7 @@
  *
  * Some are exempt from webhooks and policies. These come from a client inside this process, which
  * no credential or impersonation can claim to be, and no user chooses what they change. The others
- * are admitted as upstream admits them, and a rejection becomes a warning (api/problems.h).
+ * are admitted as upstream admits them, and a rejection is reported (api/problems.h).
  * docs/security/admission.md lists both.
  */
 #ifndef API_ADMISSION_SYSTEM_WRITES_H
@@ -19,6 +19,8 @@ void system_write_ended(struct api_request *r);
 
 /* Withdraws the warnings about writes that are no longer attempted at this member. */
 void system_writes_tick(struct api *api);
+/* After a policy or webhook was deleted. What is still rejected is reported at its next attempt. */
+void system_writes_withdraw_all(struct api *api);
 void system_writes_free(struct api *api);
 
 #endif

@@ -1,5 +1,6 @@
 /* Which webhooks there are. See webhook.h. */
 #include "api/admission/webhook/webhook.h"
+#include "api/admission/system_writes.h"
 #include "api/problems.h"
 #include "api/server.h"
 
@@ -8,8 +9,10 @@
 
 static void changed(void *ctx, const struct store_event *e)
 {
-    struct hooks *h = ctx;
-    (void)e;
+    struct api *api = ctx;
+    struct hooks *h = api->hooks;
+    if (e && !e->value)
+        system_writes_withdraw_all(api);
     hook_index_unref(h->index);
     h->index = NULL;
 }
@@ -51,7 +54,7 @@ int hooks_new(struct api *api)
     api->hooks = h;
     h->loop = api->loop;
     loop_timer_init(&h->bury, bury, h);
-    return store_watch_new(api->store, STR(PREFIX), store_revision(api->store), changed, h,
+    return store_watch_new(api->store, STR(PREFIX), store_revision(api->store), changed, api,
                            &h->watch);
 }
 

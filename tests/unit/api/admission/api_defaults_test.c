@@ -163,7 +163,7 @@ static void a_mutation_that_undoes_the_write_is_reported(void **state)
     expect_recovery(f);
 }
 
-static void a_rejected_heartbeat_is_a_warning(void **state)
+static void a_rejected_heartbeat_is_a_problem(void **state)
 {
     static const char leases[] = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
     struct fixture *f = *state;
@@ -171,13 +171,24 @@ static void a_rejected_heartbeat_is_a_warning(void **state)
     expect(send_as(f, "ann", "POST", leases, "{'metadata':{'name':'n'}}"), 422);
     expect_recovery(f);
     expect(send_as(f, "system:node:gone", "POST", leases, "{'metadata':{'name':'gone'}}"), 422);
-    expect_reported(f, "\"warnings\":[\"a node's heartbeat needs a write that was rejected");
-    fixture_pass(f, 20 * 60 * 1000);
+    expect_reported(f, "\"problems\":[\"a node's heartbeat needs a write that was rejected");
+    fixture_pass(f, 60 * 1000);
     expect_recovery(f);
     expect(send_as(f, "system:node:n", "POST", leases, "{'metadata':{'name':'n'}}"), 422);
     expect_reported(f, "by system:node:n;");
-    change(f, "DELETE", BINDING, "");
+    change(f, "PATCH", BINDING, "{'spec':{'validationActions':['Audit']}}");
     expect(send_as(f, "system:node:n", "POST", leases, "{'metadata':{'name':'n'}}"), 201);
+    expect_recovery(f);
+}
+
+static void warnings_end_with_their_policy(void **state)
+{
+    struct fixture *f = *state;
+    deny_all(f);
+    expect(send_as(f, "system:node:n", "POST", "/api/v1/nodes", "{'metadata':{'name':'n'}}"), 422);
+    fixture_pass(f, 2 * 60 * 1000);
+    expect_reported(f, "\"warnings\":[\"a node's status needs a write that was rejected");
+    change(f, "DELETE", BINDING, "");
     expect_recovery(f);
 }
 
@@ -222,7 +233,8 @@ int main(void)
         TEST(an_immutable_object_a_finalizer_and_a_quota_are_named),
         TEST(a_terminating_namespace_comes_back),
         TEST(a_mutation_that_undoes_the_write_is_reported),
-        TEST(a_rejected_heartbeat_is_a_warning),
+        TEST(a_rejected_heartbeat_is_a_problem),
+        TEST(warnings_end_with_their_policy),
         TEST(configuration_that_is_too_large_to_load_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
