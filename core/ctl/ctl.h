@@ -45,7 +45,7 @@ struct ctl_replicas {
     const struct raft_members *(*members)(void *ctx);
     bool (*connected)(void *ctx, uint64_t id);
     uint64_t (*match)(void *ctx, uint64_t id);
-    uint64_t (*last_index)(void *ctx);
+    bool (*caught_up)(void *ctx, uint64_t id); /* see store/followers.h */
     /* Asks for a membership; what became of it, `members` shows. */
     int (*change)(void *ctx, const struct raft_members *members);
     /* Starts to hand over leadership to a voter. */

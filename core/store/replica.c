@@ -324,14 +324,18 @@ static int apply_next(struct store *s)
 }
 
 /* A large state takes so long to send that the usual entries would be gone by then, and it would be sent
- * again and again. */
+ * again and again. A follower that is only slow gets more room, because a snapshot restarts it. */
 static bool is_awaited(const struct store *s, uint64_t index)
 {
-    if (s->raft.role != RAFT_LEADER || s->kept_bytes > s->value_bytes / KEEP_STATE_SHARE)
+    if (s->raft.role != RAFT_LEADER)
         return false;
-    for (const struct raft_peer *p = s->raft.peers; p < s->raft.peers + s->raft.peer_count; p++)
-        if (p->match < index && (p->streaming || p->next >= index))
+    for (const struct raft_peer *p = s->raft.peers; p < s->raft.peers + s->raft.peer_count; p++) {
+        if (p->match >= index || (!p->streaming && p->next < index))
+            continue;
+        if (s->kept_bytes <= s->value_bytes / KEEP_STATE_SHARE ||
+            (s->kept_bytes <= s->o.quota_bytes / QUEUE_QUOTA_SHARE && follower_responds(s, p->id)))
             return true;
+    }
     return false;
 }
 
@@ -525,6 +529,7 @@ void replica_on_tick(void *ctx)
     struct raft_event tick = {.kind = RAFT_TICK, .disk_ticks = slow_disk_election_ticks(s)};
     if (s->failed || s->closing || s->removed)
         return;
+    followers_tick(s);
     if (replica_step(s, &tick) == 0) { /* without memory this tick is lost: time passes later */
         forward_tick(s);
         stream_tick(s);

@@ -31,7 +31,9 @@ bool replica_disk_stuck(struct store *s)
 
 uint32_t slow_disk_election_ticks(struct store *s)
 {
-    const int64_t ms = TRANSFER_SYNCS * slow_disk_stats(s).last_ns / 1000000;
+    const int64_t own_ms = slow_disk_stats(s).last_ns / 1000000;
+    const int64_t successor_ms = follower_round_ms(s, s->raft.transfer_to);
+    const int64_t ms = TRANSFER_SYNCS * (own_ms > successor_ms ? own_ms : successor_ms);
     return (uint32_t)(replica_disk_stuck(s) || ms > TRANSFER_MAX_MS ? TRANSFER_MAX_MS : ms) /
            s->o.tick_ms;
 }

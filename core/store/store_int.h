@@ -20,6 +20,7 @@
 #include "raft/raft.h"
 #include "store/command.h"
 #include "store/disk/worker.h"
+#include "store/followers.h"
 #include "store/history.h"
 #include "store/packer.h"
 #include "store/peers/keepalive.h"
@@ -126,6 +127,7 @@ struct store {
     bool heartbeat_answered; /* in this tick, ahead of the outbox; up to answered_round */
     uint64_t answered_round;
     struct keepalive keepalive;
+    struct follower followers[RAFT_NODES_MAX];
     uint64_t leader_changes, leader_term; /* leader_term: the last term whose leader was known */
     uint64_t commands_failed;             /* for lack of a leader, or of time */
     bool leading; /* and said so */

@@ -141,8 +141,7 @@ static bool wanted_members(struct sim *s, struct node *leader, struct raft_membe
             m->at[i] = m->at[--m->count];
             return true;
         }
-        if (m->at[i].learner &&
-            store_member_match(leader->store, n->id) + 200 > store_last_index(leader->store)) {
+        if (m->at[i].learner && follower_caught_up(leader->store, n->id)) {
             m->at[i].learner = false;
             return true;
         }

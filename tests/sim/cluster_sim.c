@@ -272,6 +272,7 @@ static bool one_seed(uint64_t seed, const struct options *o)
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &from); /* what else the machine does is no matter */
     s->calm_ns = INT64_MAX;
     s->election_timeout_ms = o->slowdown == PAUSES ? PAUSES_TIMEOUT_MS : 0;
+    s->quota_bytes = o->slowdown >= BURST ? 4 * QUEUE_MAX_BYTES : 0;
     sim_begin(s, seed, o->nodes ? o->nodes : (int[]){3, 3, 5, 3, 5, 7}[seed % 6], links);
     /* The cluster forms, then everything goes wrong. */
     while (!s->failure[0] && s->now_ns < 20 * SECOND && !all_well(s))
@@ -350,7 +351,7 @@ static int as_test(void)
     printf("%s 2 - writes resume within 5 s of a member's failure\n", brief ? "ok" : "not ok");
     bool steady = true;
     for (enum slowdown slowdown = SLOW_DISKS; slowdown < SLOWDOWNS_END; slowdown++)
-        steady &= seeds(slowdown, 2, &(struct options){.nodes = 3, .links = slowdown != BACKLOG, .slowdown = slowdown});
+        steady &= seeds(slowdown, slowdown < BURST ? 2 : 1, &(struct options){.nodes = 3, .links = slowdown < BACKLOG, .slowdown = slowdown});
     printf("%s 3 - slow disks, slow links and long steps cause no election and no error\n", steady ? "ok" : "not ok");
     return !fixed || !brief || !steady;
 }

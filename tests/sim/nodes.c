@@ -330,9 +330,10 @@ void node_open(struct node *n)
         .on_damaged = on_damaged,
         .ctx = n,
         .history_revisions = 64,
-        .snapshot_after_bytes = 24 * 1024,
-        .segment_bytes = 32 * 1024,
+        .snapshot_after_bytes = s->quota_bytes ? 0 : 24 * 1024,
+        .segment_bytes = s->quota_bytes ? 0 : 32 * 1024,
         .min_free_bytes = 1,
+        .quota_bytes = s->quota_bytes,
         /* Replicas pack all values, some or none, and differently after a restart. */
         .packing = {"/k/", (uint64_t)(n->number + n->opened) % 3 * 1000},
         .seed = prng_next(&s->prng),

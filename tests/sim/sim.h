@@ -91,6 +91,7 @@ struct sim {
     bool settled; /* every node votes, and no log holds another membership */
     uint64_t messages, crashes, wiped, flipped, repaired, failed_requests;
     uint32_t election_timeout_ms;
+    uint64_t quota_bytes; /* not 0: files also have their default sizes */
     unsigned large_values; /* that many of the next ones have LARGE_VALUE_BYTES */
     char failure[512];
 };
@@ -163,6 +164,9 @@ enum slowdown {
     LONG_STEPS,
     PAUSES, /* with an election timeout of PAUSES_TIMEOUT_MS */
     BACKLOG, /* large values, while one member's disk takes none */
+    BURST, /* more large values than a slow follower buffers */
+    SLOW_LEARNER,
+    SLOW_SUCCESSOR,
     SLOWDOWNS_END
 };
 enum { PAUSES_TIMEOUT_MS = 3000 };

@@ -66,6 +66,51 @@ static void backlog(struct sim *s, struct node *slow)
     s->clients_at = NULL;
 }
 
+static void burst(struct sim *s, struct node *leader, struct node *slow)
+{
+    const uint64_t crashes = s->crashes;
+    s->clients_at = leader;
+    s->large_values = 7 * QUEUE_MAX_BYTES / 4 / LARGE_VALUE_BYTES;
+    sim_disk_latency(slow->disk, &s->now_ns, SYNC_NS);
+    run_for(s, 4 * ROUND_NS);
+    if (follower_caught_up(leader->store, slow->id))
+        fail(s, "a follower with a backlog counts as caught up");
+    run_for(s, ROUNDS * ROUND_NS);
+    if (s->crashes != crashes || !follower_caught_up(leader->store, slow->id))
+        fail(s, "a slow follower did not catch up from the log");
+    s->clients_at = NULL;
+}
+
+/* The clients write about 70 times a second. */
+static void slow_learner(struct sim *s, struct node *leader, struct node *slow)
+{
+    s->clients_at = leader;
+    node_wipe(slow);
+    sim_disk_latency(slow->disk, &s->now_ns, SYNC_NS);
+    run_for(s, ROUNDS * ROUND_NS);
+    if (!all_well(s))
+        fail(s, "a learner with a slow disk was not promoted");
+    node_down(slow, true);
+    slow->up_at_ns = s->now_ns + ROUND_NS;
+    run_for(s, 2 * SECOND);
+    if (follower_caught_up(leader->store, slow->id))
+        fail(s, "a member without power counts as caught up");
+    s->clients_at = NULL;
+}
+
+static void slow_successor(struct sim *s, struct node *leader, struct node *slow)
+{
+    const uint64_t term = store_term(leader->store);
+    sim_disk_latency(slow->disk, &s->now_ns, SYNC_NS);
+    s->clients_at = leader;
+    run_for(s, 3 * ROUND_NS + (int64_t)below(s, SYNC_NS));
+    s->clients_at = NULL;
+    const int rc = store_transfer(leader->store, slow->id);
+    run_for(s, 4 * ROUND_NS);
+    if (rc || leader_of(s) != slow || store_term(slow->store) != term + 1)
+        fail(s, "leadership did not pass to a member with a slow disk");
+}
+
 void slow_down(struct sim *s, enum slowdown slowdown)
 {
     s->calm_ns = s->now_ns;   /* fewer requests */
@@ -73,6 +118,12 @@ void slow_down(struct sim *s, enum slowdown slowdown)
     struct node *leader = leader_of(s);
     if (slowdown == BACKLOG) {
         backlog(s, &s->nodes[(leader->number + s->seed % 2) % s->node_count]);
+        return;
+    }
+    static void (*const one_slow_follower[SLOWDOWNS_END])(struct sim *, struct node *, struct node *) = {
+        [BURST] = burst, [SLOW_LEARNER] = slow_learner, [SLOW_SUCCESSOR] = slow_successor};
+    if (one_slow_follower[slowdown]) {
+        one_slow_follower[slowdown](s, leader, &s->nodes[(leader->number + 1) % s->node_count]);
         return;
     }
     if (!s->streams) {

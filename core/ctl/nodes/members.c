@@ -14,7 +14,7 @@
 #include "ctl/ctl_int.h"
 #include "ctl/objects/question.h"
 
-enum { LOOK_MS = 1000, CAUGHT_UP = 64, LOST_S = 5, TELL_AGAIN_S = 30, KEY_MOST = 512, SEALED_MOST = 64 * 1024 };
+enum { LOOK_MS = 1000, LOST_S = 5, TELL_AGAIN_S = 30, KEY_MOST = 512, SEALED_MOST = 64 * 1024 };
 
 static const char group[] = "machine.keelson.dev", version[] = "v1alpha1", all[] = "members";
 static const char merge[] = "application/merge-patch+json";
@@ -142,8 +142,7 @@ static bool move_or_promote_one(struct members *m, const struct entries *e, cons
             change(m, &to, x->id, "moves to another address");
             return true;
         }
-        uint64_t match = r->match(r->ctx, now->at[i].id);
-        if (now->at[i].learner && match && match + CAUGHT_UP >= r->last_index(r->ctx)) {
+        if (now->at[i].learner && r->caught_up(r->ctx, now->at[i].id)) {
             to.at[i].learner = false;
             change(m, &to, now->at[i].id, "has caught up and votes");
             return true;

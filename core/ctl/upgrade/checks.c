@@ -5,7 +5,7 @@
 #include "release/version.h"
 
 /* A busy log is always somewhat ahead of its followers. */
-enum { LAG_MAX_ENTRIES = 512, ID_BYTES = 17 };
+enum { ID_BYTES = 17 };
 
 static const char two_members[] =
     "with two control plane nodes, the API is unavailable while either reboots: add a third, or "
@@ -121,8 +121,7 @@ const char *upgrade_member_problem(const struct ctl_replicas *r, uint64_t id)
         return NULL;
     if (!r->connected(r->ctx, id))
         return "is not connected";
-    uint64_t match = r->match(r->ctx, id);
-    return match && match + LAG_MAX_ENTRIES >= r->last_index(r->ctx) ? NULL : "has not caught up";
+    return r->caught_up(r->ctx, id) ? NULL : "has not caught up";
 }
 
 /* NULL if the voter can be relied on while another is down. */

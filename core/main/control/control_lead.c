@@ -15,6 +15,7 @@
 #include "port/zone_dir.h"
 #include "port/file.h"
 #include "sched/sched.h"
+#include "store/followers.h"
 #include "store/format.h"
 #include "main/control/store_limits.h"
 #include "store/store_alarm.h"
@@ -104,10 +105,10 @@ static uint64_t replicas_match(void *ctx, uint64_t id)
     return store_member_match(l->o.store, id);
 }
 
-static uint64_t replicas_last_index(void *ctx)
+static bool replicas_caught_up(void *ctx, uint64_t id)
 {
     struct control_lead *l = ctx;
-    return store_last_index(l->o.store);
+    return peers_connected(l->o.peers, id) && follower_caught_up(l->o.store, id);
 }
 
 static void changed(void *ctx, int rc)
@@ -150,7 +151,7 @@ static void set_replicas(struct control_lead *l)
                                         .members = replicas_members,
                                         .connected = replicas_connected,
                                         .match = replicas_match,
-                                        .last_index = replicas_last_index,
+                                        .caught_up = replicas_caught_up,
                                         .change = replicas_change,
                                         .transfer = replicas_transfer,
                                         .hand_over = replicas_hand_over,

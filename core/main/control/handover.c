@@ -2,7 +2,9 @@
 #include "main/control/handover.h"
 
 #include "base/log.h"
+#include "store/followers.h"
 
+/* Slow disks get no more time: the election needs the same fsyncs without this replica. */
 enum { LIMIT_MS = 2000, POLL_MS = 10, DRAIN_MS = 100 };
 
 static void stop(void *ctx)
@@ -27,14 +29,21 @@ static void poll_leader(void *ctx)
     }
 }
 
-/* The connected voter that is furthest along, or 0. */
+static bool is_better(const struct store *store, uint64_t a, uint64_t b)
+{
+    const uint64_t match_a = store_member_match(store, a), match_b = store_member_match(store, b);
+    return match_a != match_b ? match_a > match_b
+                              : follower_round_ms(store, a) < follower_round_ms(store, b);
+}
+
+/* The connected voter that is furthest along, then the fastest; or 0. */
 static uint64_t choose_successor(struct store *store, struct peers *peers)
 {
     const struct raft_members *members = store_members(store);
     uint64_t best = 0;
     for (const struct raft_member *m = members->at; m < members->at + members->count; m++)
         if (!m->learner && m->id != store_id(store) && peers_connected(peers, m->id) &&
-            (!best || store_member_match(store, m->id) > store_member_match(store, best)))
+            (!best || is_better(store, m->id, best)))
             best = m->id;
     return best;
 }

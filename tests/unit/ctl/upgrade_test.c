@@ -166,15 +166,10 @@ static uint64_t one(void *ctx)
     return 1;
 }
 
-static uint64_t caught_up(void *ctx, uint64_t id)
+static bool always(void *ctx, uint64_t id)
 {
     (void)id;
     return one(ctx);
-}
-
-static bool connected(void *ctx, uint64_t id)
-{
-    return caught_up(ctx, id);
 }
 
 static void a_member_that_is_told_to_reboot_does_not_count_for_quorum(void **state)
@@ -182,9 +177,8 @@ static void a_member_that_is_told_to_reboot_does_not_count_for_quorum(void **sta
     static const struct ctl_replicas replicas = {.node_name = "a",
                                                  .self = one,
                                                  .members = three_members,
-                                                 .connected = connected,
-                                                 .match = caught_up,
-                                                 .last_index = one};
+                                                 .connected = always,
+                                                 .caught_up = always};
     (void)state;
     begin(UPGRADE(""), NODE("a") "," NODE("b") "," NODE("c"),
           MEMBER("a", "1") "," MEMBER("b", "2") "," MEMBER("c", "3"));
