@@ -29,7 +29,11 @@ void raft_become_leader(struct raft *r, struct raft_actions *a)
     raft_broadcast(r, a, true);
 }
 
-enum { MESSAGE_BYTES = 1024 * 1024 }; /* of entries, unless the first is larger */
+enum {
+    MESSAGE_BYTES = 1024 * 1024, /* of entries, unless the first is larger */
+    /* Every broadcast repeats a probe until its response, which may wait for a slow disk. */
+    PROBE_BYTES = 1024,
+};
 
 /* Keeps a peer that is being sent the state, or must be, from calling an election. */
 static void send_heartbeat(struct raft *r, struct raft_actions *a, const struct raft_peer *p)
@@ -76,7 +80,7 @@ static void send_append(struct raft *r, struct raft_actions *a, struct raft_peer
             break;
         struct raft_entry *e = raft_log_at(&r->log, i);
         bytes += e->size;
-        if (m->entry_count && bytes > MESSAGE_BYTES)
+        if (p->probing ? bytes > PROBE_BYTES : m->entry_count && bytes > MESSAGE_BYTES)
             break;
         m->entries[m->entry_count++] = e;
     }

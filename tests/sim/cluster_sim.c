@@ -351,7 +351,7 @@ static int as_test(void)
     printf("%s 2 - writes resume within 5 s of a member's failure\n", brief ? "ok" : "not ok");
     bool steady = true;
     for (enum slowdown slowdown = SLOW_DISKS; slowdown < SLOWDOWNS_END; slowdown++)
-        steady &= seeds(slowdown, slowdown < BURST ? 2 : 1, &(struct options){.nodes = 3, .links = slowdown < BACKLOG, .slowdown = slowdown});
+        steady &= seeds(slowdown, slowdown < BURST ? 2 : 1, &(struct options){.nodes = 3, .links = slowdown != BACKLOG && slowdown != BURST, .slowdown = slowdown});
     printf("%s 3 - slow disks, slow links and long steps cause no election and no error\n", steady ? "ok" : "not ok");
     return !fixed || !brief || !steady;
 }

@@ -75,7 +75,7 @@ static void burst(struct sim *s, struct node *leader, struct node *slow)
     run_for(s, 4 * ROUND_NS);
     if (follower_caught_up(leader->store, slow->id))
         fail(s, "a follower with a backlog counts as caught up");
-    run_for(s, ROUNDS * ROUND_NS);
+    run_for(s, 2 * ROUNDS * ROUND_NS);
     if (s->crashes != crashes || !follower_caught_up(leader->store, slow->id))
         fail(s, "a slow follower did not catch up from the log");
     s->clients_at = NULL;
@@ -87,7 +87,7 @@ static void slow_learner(struct sim *s, struct node *leader, struct node *slow)
     s->clients_at = leader;
     node_wipe(slow);
     sim_disk_latency(slow->disk, &s->now_ns, SYNC_NS);
-    run_for(s, ROUNDS * ROUND_NS);
+    run_for(s, 30 * SYNC_NS); /* a dozen to open an empty store and save a snapshot */
     if (!all_well(s))
         fail(s, "a learner with a slow disk was not promoted");
     node_down(slow, true);

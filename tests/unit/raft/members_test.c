@@ -218,6 +218,24 @@ static void leadership_is_handed_over_to_who_has_everything(void **state)
     raft_done(&r);
 }
 
+static void large_entries_wait_for_the_response_to_a_probe(void **state)
+{
+    (void)state;
+    struct raft r;
+    struct raft_entry *e;
+    lead_alone(&r);
+    assert_int_equal(change(&r, (struct raft_members){2, {{.id = 1}, {.id = 2, .learner = true}}}), 0);
+    assert_int_equal(raft_entry_new(RAFT_ENTRY_COMMAND, 100000, &e), 0);
+    assert_int_equal(do_step(&r, (struct raft_event){.kind = RAFT_PROPOSE, .entries = &e, .entry_count = 1}), 0);
+    assert_int_equal(do_step(&r, (struct raft_event){.kind = RAFT_TICK}), 0);
+    assert_int_equal(acts.message_count, 1);
+    assert_int_equal(acts.messages[0].entry_count, 0);
+    answer(&r, 2, 2);
+    assert_int_equal(acts.messages[0].entry_count, 1);
+    raft_entry_unref(e);
+    raft_done(&r);
+}
+
 static void timeout_now_campaigns_at_once(void **state)
 {
     (void)state;
@@ -342,6 +360,7 @@ int main(void)
         cmocka_unit_test(a_leader_that_removes_itself_leads_until_that_is_committed),
         cmocka_unit_test(who_removed_itself_campaigns_while_that_is_not_committed),
         cmocka_unit_test(leadership_is_handed_over_to_who_has_everything),
+        cmocka_unit_test(large_entries_wait_for_the_response_to_a_probe),
         cmocka_unit_test(timeout_now_campaigns_at_once),
         cmocka_unit_test(who_waits_to_be_added_only_follows),
         cmocka_unit_test(one_stream_at_a_time),
