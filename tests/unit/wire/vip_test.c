@@ -192,6 +192,9 @@ static void silence_of_control_ends_it(void **state)
     run(&l, VIP_LEASE_S * 1000 + 20);
     assert_int_equal(holders(&l), 0);
     assert_int_equal(l.nodes[2].vip.state, VIP_AWAY);
+    lead(&l, 2); /* it was only busy */
+    run(&l, 300);
+    assert_true(has(&l, 2));
 }
 
 static void an_address_in_use_is_left_alone_and_asked_for_seldom(void **state)
