@@ -10,11 +10,12 @@
 
 struct follower {
     uint64_t id, term;
-    uint64_t match; /* when the last round ended */
+    uint64_t match;       /* when the last round ended */
     uint64_t round_index; /* that ends the current round; 0: none is running */
     int64_t round_start_ms;
     int64_t last_round_ms; /* its duration */
-    uint32_t responsive_ticks; /* left; in ticks, so that a long step of the leader does not count */
+    uint32_t
+        responsive_ticks; /* left; in ticks, so that a long step of the leader does not count */
 };
 
 void followers_tick(struct store *s); /* before Raft's tick */

@@ -120,7 +120,8 @@ void slow_down(struct sim *s, enum slowdown slowdown)
         backlog(s, &s->nodes[(leader->number + s->seed % 2) % s->node_count]);
         return;
     }
-    static void (*const one_slow_follower[SLOWDOWNS_END])(struct sim *, struct node *, struct node *) = {
+    static void (*const one_slow_follower[SLOWDOWNS_END])(struct sim *, struct node *,
+                                                          struct node *) = {
         [BURST] = burst, [SLOW_LEARNER] = slow_learner, [SLOW_SUCCESSOR] = slow_successor};
     if (one_slow_follower[slowdown]) {
         one_slow_follower[slowdown](s, leader, &s->nodes[(leader->number + 1) % s->node_count]);
