@@ -168,6 +168,8 @@ void quorum_fail(struct api_request *r)
 {
     CLEANUP_BUF struct buf text;
     buf_init(&text, TEXT_MOST);
+    if (store_leader(r->api->store) && !store_removed(r->api->store))
+        buf_puts(&text, "this member is not up to date; try again, or run `keelson health` against another one: ");
     quorum_explain(r->api, &text);
     fail_code(r, -E_UNAVAILABLE, text.failed ? NULL : buf_cstr(&text));
 }
