@@ -13,6 +13,12 @@ struct match_memo {
     const struct json *namespace, *shown_namespace;
     struct json *request;
     const struct schema_resource *request_as;
+    struct match_param {
+        struct match_param *next;
+        const struct store_value *stored;
+        const struct schema_resource *as;
+        struct json *object;
+    } *params;
 };
 
 struct hook_request {

@@ -13,7 +13,7 @@ from typing import Any, Callable
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from api_client import Object  # noqa: E402
 from control import Control, expect, run  # noqa: E402
-from full_cluster import NAMESPACE, admission, crds, named, path_of  # noqa: E402
+from full_cluster import NAMESPACE, admission, crds, expect_refusal, named, path_of  # noqa: E402
 from waiting import until  # noqa: E402
 
 SIZE = 1_540_000
@@ -107,10 +107,23 @@ def unmanaged(c: Control) -> None:
     expect("managedFields" not in stored["metadata"] and c.api.update(stored)["spec"] == stored["spec"], "the object differs")
 
 
+def a_selector_finds_its_parameter(c: Control) -> None:
+    for i in range(70):  # more than a request's memory
+        c.api.create(named({"apiVersion": "v1", "kind": "ConfigMap", "data": {"a": "x" * 1_000_000}}, f"large-{i}"))
+    c.api.create(named({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"labels": {"a": "b"}}, "data": {"name": "allowed", "a": "x" * 1_000_000}}, "wanted"))
+    policy, binding = admission.policy("named", [admission.writes("", "serviceaccounts")], paramKind={"apiVersion": "v1", "kind": "ConfigMap"},
+                                       validations=[{"expression": "object.metadata.name == params.data.name"}])
+    binding["spec"]["paramRef"] = {"selector": {"matchLabels": {"a": "b"}}, "parameterNotFoundAction": "Deny"}
+    c.api.apply(policy, *({**binding, "metadata": {"name": f"named-{i}"}} for i in range(70)))
+    c.api.create(named({"apiVersion": "v1", "kind": "ServiceAccount"}, "allowed"))
+    expect_refusal(c.api, named({"apiVersion": "v1", "kind": "ServiceAccount"}, "other"), "failed expression")
+
+
 if __name__ == "__main__":
     STEPS = {**{shape: functools.partial(custom_resource, shape) for shape in SHAPES}, "crd": crd, "secret": secret, "unmanaged": unmanaged}
     chosen = list(STEPS) if sys.argv[1:] == ["all"] else sys.argv[1:] or ["report"]
     control = Control()
     control.start()
     run(control, [("policies and webhooks are installed", policies_and_webhooks_are_installed),
-                  *((f"a large object can be written: {shape}", STEPS[shape]) for shape in chosen)])
+                  *((f"a large object can be written: {shape}", STEPS[shape]) for shape in chosen),
+                  ("a selector finds its parameter among large objects", a_selector_finds_its_parameter)])

@@ -24,25 +24,59 @@ static const struct schema_resource *find_kind(struct api *api, struct arena *a,
     return NULL;
 }
 
+enum { SHARED_MIN_BYTES = 8 * 1024 };
+
 struct search {
     struct arena *a;
     const struct schema_resource *resource;
     struct selector selector;
     void (*fn)(void *ctx, const struct json *param);
     void *ctx;
+    struct match_param **decoded;
     size_t found;
+    bool failed;
 };
+
+/* Policies often share a parameter. A small one is decoded faster than it is found. */
+static const struct json *decode(struct search *s, struct store_value *v)
+{
+    const bool shared = s->decoded && v->size >= SHARED_MIN_BYTES;
+    for (const struct match_param *p = shared ? *s->decoded : NULL; p; p = p->next)
+        if (p->stored == v && p->as == s->resource)
+            return p->object;
+    struct match_param *p = arena_alloc(s->a, sizeof *p);
+    struct json *o;
+    if (!p || object_decode(s->a, s->resource, store_value_text(v, s->a), v->mod_revision, &o) < 0)
+        return NULL;
+    if (shared) {
+        *p = (struct match_param){*s->decoded, v, s->resource, o};
+        *s->decoded = p;
+    }
+    return o;
+}
+
+static void use(struct search *s, struct store_value *v)
+{
+    const struct json *o = decode(s, v);
+    s->found++;
+    s->failed = !o;
+    if (o)
+        s->fn(s->ctx, o);
+}
+
+static bool label_get(const void *companion, struct str key, struct str *ret_value)
+{
+    return companion_label(companion, key, ret_value);
+}
 
 static bool look_at(void *ctx, struct store_value *v)
 {
     struct search *s = ctx;
-    struct json *o;
-    if (object_decode(s->a, s->resource, store_value_text(v, s->a), v->mod_revision, &o) == 0 &&
-        selector_matches(&s->selector, json_path(o, "metadata.labels"))) {
-        s->found++;
-        s->fn(s->ctx, o);
-    }
-    return !s->a->failed;
+    const struct companion *c = companion_of(kind_find(s->resource), v);
+    s->failed = !c;
+    if (c && selector_matches_by(&s->selector, label_get, c))
+        use(s, v);
+    return !s->failed;
 }
 
 static int by_selector(struct search *s, struct api *api, const struct json *selector,
@@ -66,15 +100,12 @@ static int search(struct search *s, struct api *api, const struct json *ref, str
                   struct err *err)
 {
     struct str name = json_path_str(ref, "name");
-    struct json *o;
     if (!name.n)
         return by_selector(s, api, json_get(ref, "selector"), ns, err);
     struct str key = object_key(s->a, s->resource, ns, name);
     struct store_value *v = key.p ? store_get(api->store, key) : NULL;
-    if (v && object_decode(s->a, s->resource, store_value_text(v, s->a), v->mod_revision, &o) == 0) {
-        s->found++;
-        s->fn(s->ctx, o);
-    }
+    if (v)
+        use(s, v);
     return 0;
 }
 
@@ -84,7 +115,7 @@ int policy_params(const struct policy *p, const struct policy_binding *b,
 {
     const struct json *ref = json_get(b->spec, "paramRef");
     struct str ns = json_path_str(ref, "namespace");
-    struct search s = {.a = q->w->a, .fn = fn, .ctx = ctx};
+    struct search s = {.a = q->w->a, .fn = fn, .ctx = ctx, .decoded = q->memo ? &q->memo->params : NULL};
     if (!p->param_kind || json_absent(ref)) {
         fn(ctx, NULL);
         return 0;
@@ -106,6 +137,8 @@ int policy_params(const struct policy *p, const struct policy_binding *b,
                        "cannot use namespaced paramRef in policy binding that matches "
                        "cluster-scoped resources");
     int rc = search(&s, q->w->api, ref, namespaced ? ns : STR(""), err);
+    if (s.failed || s.a->failed)
+        return err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && !s.found && cstr_eq(json_path_cstr(ref, "parameterNotFoundAction"), "Deny"))
         return err_set(err, E_INVALID,
                        "no params found for policy binding with `Deny` parameterNotFoundAction");
