@@ -124,6 +124,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     list_init(&api->requests);
     list_init(&api->snapshots);
     pacer_init(&api->pacer, api->loop);
+    large_writes_init(api);
     loop_timer_init(&api->watch_timer, on_tick, api);
     crypto_random(&seed, sizeof seed);
     prng_init(&api->prng, seed);
@@ -172,6 +173,7 @@ void api_free(struct api *api)
     managed_memo_clear(&api->managed_memo);
     frames_free(api);
     pacer_done(&api->pacer);
+    large_writes_done(api);
     node_pods_free(api);
     expiry_free(api->expiry);
     quota_flights_free(api);
@@ -362,7 +364,7 @@ static void dispatch_resource(struct api_request *r)
     if (!reads && !resource_connects(r->resource) && options_check_query(r) != 0)
         return;
     if (accept_check_table(r) == 0 && request_check_memory(r) == 0)
-        dispatch_verb(r);
+        large_write_schedule(r, dispatch_verb);
 }
 
 /* Streams last as long as they like. nonzero: answered. */

@@ -20,7 +20,6 @@ enum { WARNINGS_BYTES = 16 * 1024 }; /* of one response; upstream's limit is 4,0
 enum {
     REQUESTS_MIN_BYTES = 32 * 1024 * 1024,
     REQUESTS_SHARE = 4 /* of the quota */,
-    LARGE_BYTES = 32 * 1024
 };
 #define WARNINGS_OMITTED "further warnings were omitted"
 
@@ -60,13 +59,8 @@ int request_check_memory(struct api_request *r)
     struct store_stats stats;
     if (others < REQUESTS_MIN_BYTES || api_local_sent(r))
         return 0;
-    const bool changes = r->kind && r->url.name.n && !cstr_eq(r->method, "GET");
-    const struct str key =
-        changes ? object_key(&r->arena, r->resource, r->url.ns, r->url.name) : STR("");
-    const struct store_value *v = key.n ? store_get(r->api->store, key) : NULL;
     store_stats(r->api->store, &stats);
-    if (others < stats.quota_bytes / REQUESTS_SHARE ||
-        (r->body.n < LARGE_BYTES && (!v || v->size < LARGE_BYTES)))
+    if (others < stats.quota_bytes / REQUESTS_SHARE || !request_is_large(r))
         return 0;
     return fail_code(r, -E_TOO_MANY,
                      "too many writes of large objects are in progress, please try again later");
@@ -84,6 +78,7 @@ static void detach(struct api_request *r)
     audit_end(r);
     system_write_ended(r);
     list_remove(&r->link);
+    list_remove(&r->turn_link);
     oidc_auth_release(r);
     /* Nobody waits for its charges, and the store may answer after the api has gone. */
     if (r->write)
@@ -263,6 +258,7 @@ struct api_request *request_new(struct api *api, const struct api_reply_ops *ops
     loop_timer_init(&r->deadline, on_deadline, r);
     arena_init(&r->arena, LIMIT_REQUEST_ARENA);
     arena_init(&r->work, LIMIT_REQUEST_ARENA);
+    list_init(&r->turn_link);
     list_push_back(&api->requests, &r->link);
     request_enter(r);
     return r;

@@ -138,6 +138,8 @@ struct api_request {
     void (*on_drained)(struct api_request *r);
     struct paced *paced;  /* pacer.h; or NULL */
     size_t counted_bytes; /* in api->request_bytes */
+    struct list turn_link; /* verbs/large_writes.h */
+    void (*on_turn)(struct api_request *r);
     bool caught_up; /* request_catch_up was called */
     void (*on_caught_up)(struct api_request *r);
 };

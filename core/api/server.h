@@ -28,6 +28,7 @@
 
 #include "api/auth/rules.h"
 #include "api/pacer.h"
+#include "api/verbs/large_writes.h"
 #include "api/request.h"
 #include "base/map.h"
 #include "base/prng.h"
@@ -87,6 +88,7 @@ struct api {
     struct list requests;
     size_t request_bytes; /* in the arenas of those that wait, other than watches */
     struct pacer pacer;
+    struct large_writes large_writes;
     struct list snapshots; /* kept for the next chunks of lists; newest last */
     size_t snapshot_count;
     struct list_items *list_items; /* verbs/list_items.h; NULL: none are kept */

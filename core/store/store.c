@@ -130,6 +130,11 @@ uint64_t store_leader(const struct store *s)
     return s->removed ? 0 : s->raft.leader;
 }
 
+uint64_t store_pending_bytes(const struct store *s)
+{
+    return s->pending_bytes;
+}
+
 bool store_leading(const struct store *s)
 {
     return s->leading;

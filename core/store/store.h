@@ -132,7 +132,7 @@ struct store_options {
      * all replicas. From there on the leader refuses with -E_QUOTA what adds keys or grows. What deletes
      * or shrinks goes on; and so that objects can still be deleted by way of an update, and leases be
      * renewed, what changes keys may grow a little: by 1/256 of what is left of a reserve, which is a
-     * quarter of the quota. 0: no bound. */
+     * quarter of the quota (admit.c says where it begins). 0: no bound. */
     uint64_t quota_bytes;
     const struct store_reserved *quota_reserved; /* ends with a NULL prefix, and is kept; may be NULL */
     /* Log bytes between snapshots (and at least half of all values' bytes); 0: 16 MiB. */
@@ -182,6 +182,7 @@ uint64_t store_id(const struct store *s); /* this replica; made with the disk's 
 bool store_damaged(const struct store *s);
 uint64_t store_leader(const struct store *s); /* 0: unknown */
 bool store_leading(const struct store *s);
+uint64_t store_pending_bytes(const struct store *s); /* see STORE_PENDING_BYTES */
 const struct raft_members *store_members(const struct store *s); /* borrowed until the next turn */
 /* How far member id is known to be, as of the leader; 0 when unknown or not leading. */
 uint64_t store_member_match(const struct store *s, uint64_t id);

@@ -292,7 +292,7 @@ static void on_stored(struct api_request *r, const struct store_result *result)
     bool own = result->failed_compare == 0;
     if (++r->attempts < WRITE_RETRIES &&
         (own ? (w->is_create ? w->generated_name || w->applied : !w->wanted_revision) : true))
-        w->again(r);
+        large_write_schedule(r, w->again);
     else if (w->is_create && own)
         fail_exists(r, w->resource, w->name);
     else

@@ -275,6 +275,7 @@ static void large_writes_wait_for_the_memory_of_others(void **state)
                            TEXT("{\"metadata\":{\"name\":\"w%d\"}}%*s", i, 2048 * KIB, ""));
     struct answer *large = begin(f, "PATCH", SECRETS "/s01", "{}");
     expect(ask(f, "POST", SECRETS, "{\"metadata\":{\"name\":\"small\"}}"), 201);
+    fixture_turn(f, 200);
     expect(writers[0], 201);
     expect(writers[WRITERS - 1], 429);
     expect(large, 429);
@@ -282,6 +283,27 @@ static void large_writes_wait_for_the_memory_of_others(void **state)
     answer_free(large);
     for (int i = 0; i < WRITERS; i++)
         answer_free(writers[i]);
+}
+
+static void large_writes_take_turns(void **state)
+{
+    struct fixture *f = *state;
+    struct answer *writers[COUNT];
+    fixture_turn(f, 2);
+    for (int i = 1; i < COUNT; i++)
+        writers[i] = begin(f, "PATCH", TEXT(SECRETS "/s%02d", i),
+                           "{\"metadata\":{\"labels\":{\"a\":\"b\"}}}");
+    assert_in_range(store_pending_bytes(f->node.store), SIZE, 2 * SIZE);
+    answer_free(writers[COUNT - 1]); /* its client leaves while it waits */
+    expect(ask(f, "POST", SECRETS, "{\"metadata\":{\"name\":\"small\"}}"), 201);
+    assert_false(writers[COUNT - 2]->ended);
+    fixture_turn(f, 200);
+    for (int i = 1; i < COUNT - 1; i++) {
+        expect(writers[i], 200);
+        answer_free(writers[i]);
+    }
+    assert_string_equal(
+        at(ask(f, "GET", TEXT(SECRETS "/s%02d", COUNT - 1), NULL), "metadata.labels.a"), "");
 }
 
 int main(void)
@@ -295,6 +317,7 @@ int main(void)
         T(stalled_readers_give_way_when_memory_is_used_up),
         T(a_collection_is_deleted_whatever_its_size),
         T(large_writes_wait_for_the_memory_of_others),
+        T(large_writes_take_turns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
