@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/str_buffer.h"
 #include "config/config_keys.h"
 
@@ -35,6 +36,8 @@ static uint64_t config_quota(const struct config *c)
 {
     long pages = sysconf(_SC_PHYS_PAGES), page = sysconf(_SC_PAGESIZE);
     uint64_t part = pages > 0 && page > 0 ? (uint64_t)pages * (uint64_t)page / 8 : 0;
+    if (part && c->quota_bytes / 8 > part)
+        log_warn("store.quota exceeds this machine's memory: set it to at most a third of that");
     if (c->quota_bytes)
         return c->quota_bytes;
     return part < QUOTA_DEFAULT_MIN   ? QUOTA_DEFAULT_MIN
