@@ -363,7 +363,7 @@ static void dispatch_resource(struct api_request *r)
     bool reads = cstr_eq(r->url.verb, "get") || cstr_eq(r->url.verb, "list") || cstr_eq(r->url.verb, "watch");
     if (!reads && !resource_connects(r->resource) && options_check_query(r) != 0)
         return;
-    if (accept_check_table(r) == 0 && request_check_memory(r) == 0)
+    if (accept_check_table(r) == 0 && large_write_check_memory(r) == 0)
         large_write_schedule(r, dispatch_verb);
 }
 
@@ -573,7 +573,7 @@ static void authenticate(struct api_request *r, const struct api_peer *peer)
     if (peer->has_cert || peer->authorization)
         node_configuration_count_request(r->api, peer->address);
     audit_begin(r, peer);
-    if (auth_impersonate(r) != 0 || request_check_memory(r) != 0)
+    if (auth_impersonate(r) != 0 || large_write_check_memory(r) != 0)
         return;
     if (flow_admit(r, dispatch_admitted) == 0)
         dispatch_admitted(r);

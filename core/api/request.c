@@ -8,7 +8,6 @@
 #include "api/conversion/conversion.h"
 #include "api/crd/crd.h"
 #include "api/flow/flow.h"
-#include "api/local.h"
 #include "api/metrics.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -17,10 +16,6 @@
 #include "base/str_buffer.h"
 
 enum { WARNINGS_BYTES = 16 * 1024 }; /* of one response; upstream's limit is 4,096 characters */
-enum {
-    REQUESTS_MIN_BYTES = 32 * 1024 * 1024,
-    REQUESTS_SHARE = 4 /* of the quota */,
-};
 #define WARNINGS_OMITTED "further warnings were omitted"
 
 static bool refuse_head(void *ctx, int status, const struct api_header *headers, size_t count)
@@ -51,19 +46,6 @@ static void count_memory(struct api_request *r)
     const size_t bytes = r->ended || !r->timeout_ms ? 0 : r->arena.used_bytes + r->work.used_bytes;
     r->api->request_bytes += bytes - r->counted_bytes;
     r->counted_bytes = bytes;
-}
-
-int request_check_memory(struct api_request *r)
-{
-    const size_t others = r->api->request_bytes - r->counted_bytes;
-    struct store_stats stats;
-    if (others < REQUESTS_MIN_BYTES || api_local_sent(r))
-        return 0;
-    store_stats(r->api->store, &stats);
-    if (others < stats.quota_bytes / REQUESTS_SHARE || !request_is_large(r))
-        return 0;
-    return fail_code(r, -E_TOO_MANY,
-                     "too many writes of large objects are in progress, please try again later");
 }
 
 /* Takes an ended request out of the server. Frees nothing that a caller may still be using. */

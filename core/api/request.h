@@ -156,8 +156,6 @@ void request_abort(struct api_request *r); /* after the head: the body ends befo
 void request_proxy(struct api_request *r, const struct api_proxy_target *to); /* ends it likewise */
 void request_gone(struct api_request *r); /* the caller went away */
 void request_warn(struct api_request *r, const char *fmt, ...) PRINTF_LIKE(2, 3);
-/* A step: refuses a write of a large object with 429 while other requests hold too much memory. */
-int request_check_memory(struct api_request *r);
 /* A step: waits until this replica has what was acknowledged anywhere, or until that has failed.
  * A request waits at most once. */
 int request_catch_up(struct api_request *r, void (*resume)(struct api_request *r));

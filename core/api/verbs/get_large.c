@@ -21,7 +21,13 @@ static void step(struct api_request *r)
     }
     if (!paced_has_room(p, v))
         return;
-    if (r->audit || r->accept.pretty || r->accept.media == MEDIA_YAML) {
+    const bool converts = conversion_asks(r, res);
+    if (converts && conversion_prepare(r, res, &v, 1, paced_wake, NULL) != 0) {
+        p->cost += (size_t)v->size * PACER_PARSE_COST;
+        p->rests = true;
+        return;
+    }
+    if (converts || r->audit || r->accept.pretty || r->accept.media == MEDIA_YAML) {
         const struct str text = store_value_text(v, &r->arena);
         p->cost += (size_t)v->size * PACER_PARSE_COST;
         p->out.failed = !text.p;
@@ -37,8 +43,7 @@ static void step(struct api_request *r)
 
 bool rest_get_large(struct api_request *r, const struct store_value *v)
 {
-    if (v->size < REPLY_LARGE_BYTES || r->on_cancel || !cstr_eq(r->method, "GET") ||
-        conversion_asks(r, schema_resource_main(r->resource)))
+    if (v->size < REPLY_LARGE_BYTES || r->on_cancel || !cstr_eq(r->method, "GET"))
         return false;
     struct paced *p = arena_alloc(&r->arena, sizeof *p);
     r->state = arena_strndup(&r->arena, v->bytes, v->key_size);

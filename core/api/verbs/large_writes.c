@@ -1,12 +1,19 @@
 /* See large_writes.h. */
 #include "api/verbs/large_writes.h"
 
+#include "api/local.h"
 #include "api/object.h"
 #include "api/server.h"
+#include "api/status.h"
 
-enum { LARGE_BYTES = 32 * 1024, RETRY_MS = 5 };
+enum {
+    LARGE_BYTES = 32 * 1024,
+    RETRY_MS = 5,
+    REQUESTS_MIN_BYTES = 32 * 1024 * 1024,
+    REQUESTS_SHARE = 4, /* of the quota */
+};
 
-bool request_is_large(struct api_request *r)
+static bool is_large(struct api_request *r)
 {
     if (r->body.n >= LARGE_BYTES)
         return true;
@@ -17,12 +24,40 @@ bool request_is_large(struct api_request *r)
     return v && v->size >= LARGE_BYTES;
 }
 
+static bool is_too_much(const struct api *api, size_t request_bytes)
+{
+    struct store_stats stats;
+    if (request_bytes < REQUESTS_MIN_BYTES)
+        return false;
+    store_stats(api->store, &stats);
+    return request_bytes >= stats.quota_bytes / REQUESTS_SHARE;
+}
+
+int large_write_check_memory(struct api_request *r)
+{
+    if (!is_too_much(r->api, r->api->request_bytes - r->counted_bytes) || api_local_sent(r) ||
+        !is_large(r))
+        return 0;
+    return fail_code(r, -E_TOO_MANY,
+                     "too many writes of large objects are in progress, please try again later");
+}
+
+/* The memory of those that wait does not count: only their turn can free it. */
+static bool has_room(struct api *api)
+{
+    size_t bytes = api->request_bytes;
+    struct api_request *r;
+    LIST_EACH (r, &api->large_writes.waiting, turn_link)
+        bytes -= r->counted_bytes;
+    return !is_too_much(api, bytes) && store_pending_bytes(api->store) < STORE_PENDING_BYTES / 2;
+}
+
 static bool take_turn(struct api *api)
 {
     struct large_writes *all = &api->large_writes;
     if (all->turn_taken)
         return false;
-    if (store_pending_bytes(api->store) >= STORE_PENDING_BYTES / 2) {
+    if (!has_room(api)) {
         loop_timer_set(api->loop, &all->retry, RETRY_MS);
         return false;
     }
@@ -52,7 +87,7 @@ static void retry(void *ctx)
 void large_write_schedule(struct api_request *r, void (*begin)(struct api_request *r))
 {
     struct large_writes *all = &r->api->large_writes;
-    if (!request_is_large(r) || (list_empty(&all->waiting) && take_turn(r->api))) {
+    if (!is_large(r) || (list_empty(&all->waiting) && take_turn(r->api))) {
         begin(r);
         return;
     }

@@ -1,7 +1,7 @@
 /*
  * Writes of large objects take turns: one begins per turn of the loop, and only while half of the
- * store's room for pending commands is free. Small requests therefore wait for at most one of them,
- * and are not refused because of them.
+ * store's room for pending commands is free and those in progress leave memory. Small requests
+ * therefore wait for at most one of them, and are not refused because of them.
  */
 #ifndef API_VERBS_LARGE_WRITES_H
 #define API_VERBS_LARGE_WRITES_H
@@ -19,8 +19,8 @@ struct large_writes {
 void large_writes_init(struct api *api);
 void large_writes_done(struct api *api);
 
-/* Whether its body, or the stored object that it changes, is large. */
-bool request_is_large(struct api_request *r);
+/* A step: refuses a large write with 429 while other requests hold too much memory. */
+int large_write_check_memory(struct api_request *r);
 /* Calls `begin` now, or when it is the request's turn; never after the request has ended. */
 void large_write_schedule(struct api_request *r, void (*begin)(struct api_request *r));
 

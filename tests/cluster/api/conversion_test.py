@@ -169,6 +169,8 @@ def rules(c):
     answer = ask(c, "PATCH", path("v2", "ruled") + "?fieldManager=me", config, 422, "application/apply-patch+yaml")
     expect("a port stays" in answer["message"], answer)
     expect(ask(c, "GET", path("v1", "ruled"))["host"] == "r:7", "as it was")
+    ask(c, "PATCH", path("v1", "ruled"), {"host": "x" * 200_000 + ":7"}, kind="application/merge-patch+json")
+    expect(ask(c, "GET", path("v2", "ruled"))["host"] == "x" * 200_000, "a large object is converted too")
     ask(c, "DELETE", path("v1", "ruled"))
 
 

@@ -297,6 +297,11 @@ static void large_writes_take_turns(void **state)
     answer_free(writers[COUNT - 1]); /* its client leaves while it waits */
     expect(ask(f, "POST", SECRETS, "{\"metadata\":{\"name\":\"small\"}}"), 201);
     assert_false(writers[COUNT - 2]->ended);
+    f->api->request_bytes += 64 * KIB * KIB; /* as if others waited for a webhook */
+    fixture_turn(f, 50);
+    assert_false(writers[COUNT - 2]->ended);
+    f->api->request_bytes -= 64 * KIB * KIB;
+    fixture_pass(f, 100);
     fixture_turn(f, 200);
     for (int i = 1; i < COUNT - 1; i++) {
         expect(writers[i], 200);
