@@ -32,6 +32,7 @@ struct write {
     /* Of compares and ops, before those that charge quotas; and how often they were taken anew. */
     size_t own_compares, own_ops;
     unsigned charges;
+    uint64_t policy_cost; /* of CEL, since it last let other work run */
     struct quota_charge *charged;
     int64_t wanted_revision; /* that the client says it changes; 0: whatever there is */
     bool generated_name;

@@ -127,13 +127,13 @@ static int answer(const struct judging *j)
                        STR_ARG(q->name), j->message ? j->message : "out of memory");
 }
 
-int policies_judge(const struct hook_index *x, const struct hook_request *q)
+int policies_judge(const struct hook_index *x, const struct hook_request *q, size_t *next)
 {
     struct hook_request request = *q;
     request.memo = &(struct match_memo){0};
     struct judging j = {.q = &request};
-    for (size_t i = 0; i < x->policy_count && j.rc == 0; i++) {
-        j.p = &x->policies[i];
+    while (*next < x->policy_count && j.rc == 0 && q->w->policy_cost < POLICY_STEP_COST) {
+        j.p = &x->policies[(*next)++];
         judge_policy(&j);
     }
     if (j.rc == -E_NOMEM)

@@ -16,6 +16,7 @@ int policy_run_eval(struct policy_run *e, const struct policy_program *p, struct
     run.cache = NULL;
     run.work = 0;
     int rc = cel_eval(p->program, &run, ret, err);
+    e->scope.q->w->policy_cost += run.cost;
     e->left -= run.cost < e->left ? run.cost : e->left;
     return rc;
 }

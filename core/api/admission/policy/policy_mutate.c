@@ -245,8 +245,10 @@ int policies_mutate(const struct hook_index *x, struct hook_request *q, struct p
             round->count += x->mutating_policies[i].binding_count;
     if (!round->of && !(round->of = arena_zalloc(q->w->a, (round->count + 1) * sizeof *round->of)))
         return fail_memory(q->w->r);
-    for (size_t i = 0; i < x->mutating_policy_count && m.rc == 0; i++) {
-        m.p = &x->mutating_policies[i];
+    for (size_t i = 0; i < round->next; i++)
+        first += x->mutating_policies[i].binding_count;
+    while (round->next < x->mutating_policy_count && m.rc == 0 && q->w->policy_cost < POLICY_STEP_COST) {
+        m.p = &x->mutating_policies[round->next++];
         judge_policy(&m, round, first);
         first += m.p->binding_count;
     }

@@ -21,6 +21,7 @@
 enum {
     WEBHOOK_CALLS = 512, /* under way at once */
     WEBHOOK_TIMEOUT_S = 10,
+    POLICY_STEP_COST = 20000, /* of CEL; after it, the next policy waits for other work */
 };
 
 struct webhook {
@@ -109,8 +110,8 @@ void webhook_close(struct webhook *h);
 
 /* ---- policy.c, policy_mutate.c ---- */
 int policies_read(struct api *api, struct hook_index *x) MUST_CHECK;
-/* nonzero: answered */
-int policies_judge(const struct hook_index *x, const struct hook_request *q) MUST_CHECK;
+/* Evaluates policies from *next on, which it advances, up to POLICY_STEP_COST. nonzero: answered */
+int policies_judge(const struct hook_index *x, const struct hook_request *q, size_t *next) MUST_CHECK;
 
 struct policy_turn { /* of one policy with one binding */
     bool previous, again; /* to be called again when something changes; is to be */
@@ -118,6 +119,7 @@ struct policy_turn { /* of one policy with one binding */
 struct policy_round { /* all-zero to begin with; second: only those that are to be called again */
     struct policy_turn *of;
     size_t count;
+    size_t next; /* as for policies_judge */
     bool second, changed; /* out: whether the object is another one */
 };
 /* Changes q->object. nonzero: answered */

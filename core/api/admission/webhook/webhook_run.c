@@ -11,6 +11,7 @@
 #include "api/status.h"
 #include "codec/json_lazy.h"
 #include "codec/patch.h"
+#include "loop/background.h"
 
 struct hook_call {
     struct hook_run *run;
@@ -36,6 +37,7 @@ struct hook_run {
     size_t count, at, waiting;
     bool mutating, second, changed, policies_done;
     struct policy_round policies;
+    struct loop_task resume; /* with the next policy */
     struct json *last_output; /* of the first round */
     struct failure failure;   /* the first one of those called together */
 };
@@ -46,6 +48,7 @@ void hooks_release(struct write *w)
     if (!run)
         return;
     w->hooks = NULL;
+    loop_task_cancel(&run->resume);
     for (size_t i = 0; i < run->count; i++)
         webhook_call_free(run->calls[i].call);
     hook_index_unref(run->index);
@@ -235,7 +238,7 @@ static int begin_second(struct hook_run *run)
 {
     struct write *w = run->q.w;
     run->second = run->policies.second = true;
-    run->at = 0;
+    run->at = run->policies.next = 0;
     run->policies_done = false;
     run->last_output = json_clone_nodes(w->a, run->q.object);
     run->q.owns_object = false; /* settle makes it the write's */
@@ -249,22 +252,26 @@ static int begin_second(struct hook_run *run)
 /* Policies come before webhooks, in both rounds. */
 static int by_policies(struct hook_run *run)
 {
-    run->policies_done = true;
     if (policies_mutate(run->index, &run->q, &run->policies) != 0)
         return -1;
     run->changed = run->changed || run->policies.changed;
-    if (run->second && !json_equal(run->q.object, run->last_output))
+    run->policies_done = run->policies.next == run->index->mutating_policy_count;
+    if (run->policies_done && run->second && !json_equal(run->q.object, run->last_output))
         for (size_t i = 0; i < run->count; i++)
             run->calls[i].again = run->calls[i].again || run->calls[i].previous;
     return 0;
 }
 
-/* 1: done; 0: a call is under way; -1: answered. */
+/* 1: done; 0: it goes on later; -1: answered. */
 static int go_through(struct hook_run *run)
 {
     for (;;) {
         if (!run->policies_done && by_policies(run) != 0)
             return -1;
+        if (!run->policies_done) {
+            loop_defer_background(run->q.w->api->loop, &run->resume);
+            return 0;
+        }
         while (run->at < run->count) {
             struct hook_call *c = &run->calls[run->at++];
             struct failure f;
@@ -355,6 +362,35 @@ static void on_answer(void *ctx, int rc, struct str body, const char *message)
 
 /* ---- the two ---- */
 
+/* nonzero: it goes on later, or is answered. */
+static int validate(struct hook_run *run)
+{
+    const int rc = policies_judge(run->index, &run->q, &run->policies.next);
+    if (rc != 0)
+        return rc;
+    if (run->policies.next < run->index->policy_count) {
+        loop_defer_background(run->q.w->api->loop, &run->resume);
+        return REQUEST_WAITS;
+    }
+    for (size_t i = 0; i < run->count; i++) {
+        struct failure f;
+        if (start(&run->calls[i], &f) < 0 && !run->failure.http)
+            run->failure = f;
+    }
+    return run->waiting ? REQUEST_WAITS : 0;
+}
+
+static void resume(void *ctx)
+{
+    struct hook_run *run = ctx;
+    struct api_request *r = run->q.w->r;
+    request_enter(r);
+    run->q.w->policy_cost = 0;
+    if (run->mutating ? go_through(run) == 1 : validate(run) == 0)
+        finish(run);
+    request_leave(r);
+}
+
 static int run_new(const struct hook_request *q, const struct hook_ops *ops,
                    struct hook_index *index, bool mutating, struct hook_run **ret)
 {
@@ -372,6 +408,7 @@ static int run_new(const struct hook_request *q, const struct hook_ops *ops,
         calls[i].run = run;
         calls[i].hook = &all[i];
     }
+    loop_task_init(&run->resume, resume, run);
     q->w->hooks = run;
     *ret = run;
     return 0;
@@ -428,15 +465,8 @@ int hooks_validate(const struct hook_request *q, const struct hook_ops *ops)
         return rc;
     if ((rc = run_new(q, ops, index, false, &run)) != 0)
         return rc;
-    if ((rc = policies_judge(index, q)) != 0)
+    if ((rc = validate(run)) != 0)
         return rc;
-    for (size_t i = 0; i < run->count; i++) {
-        struct failure f;
-        if (start(&run->calls[i], &f) < 0 && !run->failure.http)
-            run->failure = f;
-    }
-    if (run->waiting)
-        return REQUEST_WAITS;
     if (run->failure.http)
         return answer(run, &run->failure);
     hooks_release(q->w);

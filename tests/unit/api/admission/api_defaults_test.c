@@ -192,6 +192,41 @@ static void warnings_end_with_their_policy(void **state)
     expect_recovery(f);
 }
 
+static void add_policy(struct fixture *f, bool mutating, int number, const char *spec)
+{
+    const char *path = mutating ? ADMISSION "mutatingadmission" : ADMISSION "validatingadmission";
+    change(f, "POST", arena_printf(&f->arena, "%spolicies", path),
+           arena_printf(&f->arena,
+                        "{'metadata':{'name':'p%d'},'spec':{%s," MATCH("serviceaccounts") "}}",
+                        number, spec));
+    change(f, "POST", arena_printf(&f->arena, "%spolicybindings", path),
+           arena_printf(&f->arena, "{'metadata':{'name':'p%d'},'spec':{'policyName':'p%d'%s}}",
+                        number, number, mutating ? "" : ",'validationActions':['Deny']"));
+}
+
+static void costly_policies_pause_and_all_apply(void **state)
+{
+#define TEN(name) "[0,1,2,3,4,5,6,7,8,9].all(" name ","
+#define COSTLY    TEN("a") TEN("b") TEN("c") TEN("d") "a+b+c+d<99))))"
+    static const char path[] = PUBLIC "serviceaccounts?dryRun=All";
+    struct fixture *f = *state;
+    add_policy(f, false, 0, "'validations':[{'expression':'" COSTLY "'}]");
+    add_policy(f, false, 1, "'validations':[{'expression':'size(object.metadata.name) == 1'}]");
+    struct answer *cancelled = begin(f, "POST", path, "{\"metadata\":{\"name\":\"a\"}}");
+    assert_false(cancelled->ended);
+    answer_free(cancelled);
+    for (int i = 0; i < 3; i++) /* each adds a label per round */
+        add_policy(f, true, i,
+                   "'reinvocationPolicy':'IfNeeded','mutations':[{'patchType':'ApplyConfiguration',"
+                   "'applyConfiguration':{'expression':'Object{metadata: Object.metadata{labels: "
+                   "{string(size(object.metadata.labels)): string(" COSTLY ")}}}'}}]");
+    const struct answer *a =
+        send_as(f, "ann", "POST", path, "{'metadata':{'name':'a','labels':{'0':''}}}");
+    expect(a, 201);
+    assert_int_equal(json_count(json_path(a->json, "metadata.labels")), 1 + 2 * 3);
+    expect(send_as(f, "ann", "POST", path, "{'metadata':{'name':'ab','labels':{'0':''}}}"), 422);
+}
+
 /* Stores objects with a very long array between `start` and `end`, without validation. */
 static void create_large(struct fixture *f, const char *collection, int count, const char *start,
                          const char *end)
@@ -235,6 +270,7 @@ int main(void)
         TEST(a_mutation_that_undoes_the_write_is_reported),
         TEST(a_rejected_heartbeat_is_a_problem),
         TEST(warnings_end_with_their_policy),
+        TEST(costly_policies_pause_and_all_apply),
         TEST(configuration_that_is_too_large_to_load_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
