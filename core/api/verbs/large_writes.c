@@ -1,6 +1,7 @@
 /* See large_writes.h. */
 #include "api/verbs/large_writes.h"
 
+#include "api/flow/flow.h"
 #include "api/local.h"
 #include "api/object.h"
 #include "api/server.h"
@@ -42,14 +43,17 @@ int large_write_check_memory(struct api_request *r)
                      "too many writes of large objects are in progress, please try again later");
 }
 
-/* The memory of those that wait does not count: only their turn can free it. */
-static bool has_room(struct api *api)
+/* Requests that wait, here or for a seat, do not count: only a turn can free their memory. */
+static bool has_memory(struct api *api)
 {
     size_t bytes = api->request_bytes;
     struct api_request *r;
-    LIST_EACH (r, &api->large_writes.waiting, turn_link)
-        bytes -= r->counted_bytes;
-    return !is_too_much(api, bytes) && store_pending_bytes(api->store) < STORE_PENDING_BYTES / 2;
+    if (!is_too_much(api, bytes))
+        return true;
+    LIST_EACH (r, &api->requests, link)
+        if (!list_empty(&r->turn_link) || flow_waits(r))
+            bytes -= r->counted_bytes;
+    return !is_too_much(api, bytes);
 }
 
 static bool take_turn(struct api *api)
@@ -57,7 +61,7 @@ static bool take_turn(struct api *api)
     struct large_writes *all = &api->large_writes;
     if (all->turn_taken)
         return false;
-    if (!has_room(api)) {
+    if (store_pending_bytes(api->store) >= STORE_PENDING_BYTES / 2 || !has_memory(api)) {
         loop_timer_set(api->loop, &all->retry, RETRY_MS);
         return false;
     }
