@@ -2,6 +2,7 @@
 """What clients may ask for: protobuf as client-go's typed clients do (objects, lists, watches, errors, and the
 same bytes sent back), beside JSON and YAML."""
 
+import base64
 import gzip
 import json
 import os
@@ -171,6 +172,9 @@ def compressed(c):
     c.k("create", "secret", "generic", "large", "--from-file=a=/dev/stdin", input=text)
     _, headers, body = c.request("GET", "/api/v1/secrets", accept_encoding="gzip")
     expect("content-encoding" not in headers and len(body) > len(text), headers)
+    dense = base64.b64encode(os.urandom(600_000))  # goes on in stored blocks
+    c.k("create", "configmap", "dense", "--from-file=a=/dev/stdin", input=dense.decode())
+    expect(dense in gzip.decompress(c.request("GET", MAPS + "/dense", accept_encoding="gzip")[2]), "data that hardly shrinks")
     for mark in ("first-mark", "second-mark"):  # in pieces, and never an item that has changed since
         c.k("label", "--overwrite", "configmap", "large", f"mark={mark}")
         body = c.request("GET", MAPS, accept=PROTOBUF)[2]

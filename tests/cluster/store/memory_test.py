@@ -3,7 +3,6 @@
 """A store that is nearly full of large Secrets, under the clients that cost the most memory: docs/operate/memory.md."""
 
 import base64
-import gzip
 import http.client
 import json
 import os
@@ -49,7 +48,7 @@ def the_store_is_filled(c: Control) -> None:
 def it_is_listed_in_every_format(c: Control) -> None:
     expect(c.request("GET", SECRETS, accept=PROTOBUF)[2].count(DATA) == COUNT, "protobuf")
     expect(c.request("GET", SECRETS, accept="application/yaml")[2].count(TEXT) == COUNT, "YAML")
-    expect(gzip.decompress(c.request("GET", SECRETS, accept_encoding="gzip")[2]).count(TEXT) == COUNT, "gzip")
+    expect(c.request("GET", SECRETS, accept_encoding="gzip")[2].count(TEXT) == COUNT, "gzip")
 
 
 def it_is_rewritten_while_clients_stall(c: Control) -> None:

@@ -51,14 +51,13 @@ static void other_work_runs_within_a_list_but_overtakes_no_event(void **state)
     assert_int_equal(p.objects, OBJECTS);
     assert_int_equal(p.steps, OBJECTS);
 
-    struct answer *deletes[OBJECTS];
-    for (int i = 0; i < OBJECTS; i++)
-        deletes[i] = begin(f, "DELETE", arena_printf(&f->arena, MAPS "/m%d", i), NULL);
+    struct store_op all = {.is_delete = true,
+                           .key = STR("/core/configmaps/default/m"),
+                           .end = STR("/core/configmaps/default/n")};
+    assert_int_equal(node_txn(&f->node, NULL, 0, &all, 1), 0);
     fixture_turn(f, 200);
     assert_int_equal(p.objects, 0);
     assert_int_equal(p.steps, OBJECTS + 1);
-    for (int i = 0; i < OBJECTS; i++)
-        answer_free(deletes[i]);
     cache_free(cache);
     client.ops->close(client.self);
 }
