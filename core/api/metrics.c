@@ -324,22 +324,51 @@ static void take_store(struct api *api, struct api_metrics *m)
     store_snapshot_release(snap);
 }
 
+struct scrape {
+    struct paced paced;
+    struct api_request_metrics_cursor cursor;
+};
+
+static void scrape_step(struct api_request *r)
+{
+    struct scrape *s = r->state;
+    struct paced *p = &s->paced;
+    bool more = true;
+    while (more && paced_has_time(p)) {
+        const size_t before = buf_len(&p->out);
+        more = api_request_metrics_write_next(&r->api->metrics->requests, &s->cursor, &p->out);
+        p->cost += PACER_VISIT_COST + (buf_len(&p->out) - before) * PACER_PARSE_COST;
+    }
+    if (!more)
+        paced_finish(p);
+}
+
+static void scrape_release(struct api_request *r)
+{
+    paced_done(r->paced);
+}
+
 void metrics_handle(struct api_request *r)
 {
     struct api_metrics *m = r->api->metrics;
-    struct buf out CLEANUP_BUF;
-    buf_init(&out, LIMIT_REQUEST_ARENA);
     if (!cstr_eq(r->url.verb, "get")) {
         fail_method(r);
         return;
     }
+    struct scrape *s = r->state = arena_alloc(&r->arena, sizeof *s);
+    if (!s) {
+        fail_memory(r);
+        return;
+    }
+    paced_init(&s->paced, r, scrape_step);
+    r->on_cancel = scrape_release;
     take_store(r->api, m);
     flow_metrics_take(r->api);
     api_request_metrics_prune(&m->requests, r->api);
-    api_request_metrics_write(&m->requests, &r->api->requests, &out);
-    metrics_write(m->registry, &out);
-    if (out.failed)
+    s->cursor = api_request_metrics_begin(&m->requests, r, &s->paced.out);
+    metrics_write(m->registry, &s->paced.out);
+    if (s->paced.out.failed)
         fail_memory(r);
-    else
-        reply_bytes(r, 200, "text/plain; version=0.0.4; charset=utf-8", buf_str(&out));
+    else if (reply_head(r, 200, "text/plain; version=0.0.4; charset=utf-8", REPLY_LENGTH_LARGE))
+        paced_start(r);
 }

@@ -247,43 +247,28 @@ void api_request_metrics_done(struct api_request_metrics *m)
 
 /* ---- text ---- */
 
-static const struct entry *next_entry(const struct api_request_metrics *m, struct map_iter *it,
-                                      struct str values[LABELS])
+static void write_counter(const struct entry *e, size_t which, struct str values[LABELS],
+                          struct buf *out)
 {
-    struct str key;
-    void *entry;
-    if (!map_iter_next(&m->by_labels, it, &key, &entry))
-        return NULL;
-    split_key(key, values);
-    return entry;
-}
-
-static void write_counter(const struct api_request_metrics *m, size_t which, struct buf *out)
-{
-    struct str values[LABELS];
-    struct map_iter it;
     char code[16];
-    metrics_write_head(out, &counters[which]);
-    map_iter_init(&m->by_labels, &it);
-    for (const struct entry *e; (e = next_entry(m, &it, values));)
-        for (size_t i = 0; i < e->counters[which].size; i++) {
-            const struct status_count *c = &e->counters[which].at[i];
-            STR_MUST_FORMAT(code, sizeof code, "%d", c->status);
-            values[CODE] = str_of(code);
-            metrics_write_value(out, &counters[which], values, (double)c->count);
-        }
+    for (size_t i = 0; i < e->counters[which].size; i++) {
+        const struct status_count *c = &e->counters[which].at[i];
+        STR_MUST_FORMAT(code, sizeof code, "%d", c->status);
+        values[CODE] = str_of(code);
+        metrics_write_value(out, &counters[which], values, (double)c->count);
+    }
+    values[CODE] = STR("");
 }
 
-static void write_histogram(const struct api_request_metrics *m, size_t which, struct buf *out)
+static void write_entry(const struct entry *e, struct str key, size_t family, struct buf *out)
 {
     struct str values[LABELS];
-    struct map_iter it;
-    metrics_write_head(out, &histograms[which]);
-    map_iter_init(&m->by_labels, &it);
-    for (const struct entry *e; (e = next_entry(m, &it, values));)
-        if (histogram_count(&e->histograms[which]))
-            metrics_write_histogram(out, &histograms[which], values + COMPONENT,
-                                    &e->histograms[which]);
+    split_key(key, values);
+    if (family < COUNTERS)
+        write_counter(e, family, values, out);
+    else if (histogram_count(&e->histograms[family - COUNTERS]))
+        metrics_write_histogram(out, &histograms[family - COUNTERS], values + COMPONENT,
+                                &e->histograms[family - COUNTERS]);
 }
 
 static void write_in_progress(const struct list *requests, struct buf *out)
@@ -313,13 +298,36 @@ static void write_in_progress(const struct list *requests, struct buf *out)
         metrics_write_value(out, &inflight, &kinds[i], counts[i]);
 }
 
-void api_request_metrics_write(const struct api_request_metrics *m, const struct list *requests,
-                               struct buf *out)
+struct api_request_metrics_cursor api_request_metrics_begin(const struct api_request_metrics *m,
+                                                            struct api_request *r, struct buf *out)
 {
-    for (size_t i = 0; i < COUNTERS; i++)
-        write_counter(m, i, out);
-    for (size_t i = 0; i < HISTOGRAMS; i++)
-        write_histogram(m, i, out);
-    write_in_progress(requests, out);
+    struct api_request_metrics_cursor c = {
+        .keys = arena_alloc(&r->arena, (m->by_labels.count + 1) * sizeof *c.keys)};
+    struct map_iter it;
+    struct str key;
+    void *entry;
+    for (map_iter_init(&m->by_labels, &it);
+         c.keys && map_iter_next(&m->by_labels, &it, &key, &entry);)
+        c.keys[c.count++] = arena_str(&r->arena, key);
+    out->failed |= r->arena.failed;
+    write_in_progress(&r->api->requests, out);
     request_metrics_write(&m->in_process, out);
+    return c;
+}
+
+bool api_request_metrics_write_next(const struct api_request_metrics *m,
+                                    struct api_request_metrics_cursor *c, struct buf *out)
+{
+    if (!c->at)
+        metrics_write_head(out, c->family < COUNTERS ? &counters[c->family]
+                                                     : &histograms[c->family - COUNTERS]);
+    if (c->at == c->count) {
+        c->at = 0;
+        return ++c->family < COUNTERS + HISTOGRAMS;
+    }
+    const struct str key = c->keys[c->at++];
+    const struct entry *e = map_get(&m->by_labels, key);
+    if (e)
+        write_entry(e, key, c->family, out);
+    return true;
 }

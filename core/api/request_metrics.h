@@ -25,8 +25,17 @@ void api_request_metrics_terminated(struct api_request_metrics *m, const struct 
 void api_request_metrics_add(struct api_request_metrics *m, const struct api_request *r);
 /* Drops the series of custom resources that are no longer served. */
 void api_request_metrics_prune(struct api_request_metrics *m, struct api *api);
-/* It also writes the gauges of the requests that are in progress. */
-void api_request_metrics_write(const struct api_request_metrics *m, const struct list *requests,
-                               struct buf *out);
+
+/* The text has 10 KB for each resource and verb, so it is written in pieces. */
+struct api_request_metrics_cursor {
+    struct str *keys; /* of by_labels, at the beginning */
+    size_t count, at, family;
+};
+/* Writes the gauges of the requests that are in progress. The cursor lives in r's arena. */
+struct api_request_metrics_cursor api_request_metrics_begin(const struct api_request_metrics *m,
+                                                            struct api_request *r, struct buf *out);
+/* False: all is written. */
+bool api_request_metrics_write_next(const struct api_request_metrics *m,
+                                    struct api_request_metrics_cursor *c, struct buf *out);
 
 #endif

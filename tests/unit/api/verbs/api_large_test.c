@@ -311,6 +311,19 @@ static void large_writes_take_turns(void **state)
         at(ask(f, "GET", TEXT(SECRETS "/s%02d", COUNT - 1), NULL), "metadata.labels.a"), "");
 }
 
+static void metrics_are_written_as_their_client_reads(void **state)
+{
+    static const char last[] = "apiserver_response_sizes_count{";
+    struct fixture *f = *state;
+    struct answer *a = open_slow_stream(f, "/metrics", STALLED);
+    fixture_turn(f, 10);
+    assert_null(strstr(buf_cstr(&a->body), last));
+    read_on(f, a);
+    assert_true(a->ended);
+    assert_non_null(strstr(buf_cstr(&a->body), last));
+    answer_free(a);
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, setup, fixture_teardown)
@@ -323,6 +336,7 @@ int main(void)
         T(a_collection_is_deleted_whatever_its_size),
         T(large_writes_wait_for_the_memory_of_others),
         T(large_writes_take_turns),
+        T(metrics_are_written_as_their_client_reads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
