@@ -246,10 +246,11 @@ def link_returns(m: Machine) -> None:
     server = Dnsmasq("port0", "192.0.2.10")
     m.start()
     m.has("192.0.2.10")
+    first = len(until(server.log, lambda log: "DHCPACK" in log))  # this exchange may have had retransmissions
     m.cable(0, False)
     m.cable(0, True)
-    until(server.log, lambda log: log.count("DHCPACK") >= 2)
-    same((m.reports(), server.log().count("DHCPDISCOVER")), ([["192.0.2.10"]], 1))
+    expect("DHCPDISCOVER" not in until(lambda: server.log()[first:], lambda log: "DHCPACK" in log), server.log())
+    same(m.reports(), [["192.0.2.10"]])
     server.stop()
     sh("ip addr flush dev port0; ip addr add 198.51.100.1/24 dev port0")
     Dnsmasq("port0", "198.51.100.10")
