@@ -34,7 +34,7 @@ ROWS = os.environ.get("FULL_ROWS", "cluster crds rates idle").split()
 IDLE_CRDS = int(os.environ.get("IDLE_CRDS", "1075"))
 IDLE_CRD_KILOBYTES = (5, 8, 10, 12, 15, 20, 25, 35, 60, 210)  # in turn; about 44 MB for 1,075
 SETTLE_SECONDS, SETTLE_ROUNDS, QUIET_CORES = 20, 90, 0.15
-UPSTREAM_BYTES = 5 << 30  # of memory at scale 1
+UPSTREAM_BYTES = 6 << 30  # of memory at scale 1
 UPSTREAM = "kube-apiserver"
 
 
