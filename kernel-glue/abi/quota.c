@@ -51,7 +51,7 @@ int quota_tree_limit(int dir_fd, int64_t bytes)
         return rc;
     if (ioctl(dir_fd, FS_IOC_FSGETXATTR, &x) < 0 || x.fsx_projid != project)
         return -E_UNSUPPORTED;
-    if (syscall(__NR_quotactl_fd, dir_fd, QCMD(Q_SETQUOTA, PRJQUOTA), project, &limit) < 0)
+    if (syscall(__NR_quotactl_fd, dir_fd, QCMD((unsigned)Q_SETQUOTA, PRJQUOTA), project, &limit) < 0)
         return errno == ESRCH || errno == ENOSYS || errno == ENOTSUP ? -E_UNSUPPORTED : -err_from_errno(errno);
     return 0;
 }
