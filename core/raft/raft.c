@@ -200,7 +200,7 @@ static bool message_valid(const struct raft *r, const struct raft_message *m)
         return false;
     if (m->kind == RAFT_SNAPSHOT)
         return m->members && raft_members_valid(m->members) && m->log_term <= m->term;
-    uint64_t term = m->log_term;
+    uint64_t term = m->log_term ? m->log_term : 1; /* 0 stands for an entry that is missing */
     for (uint32_t i = 0; i < m->entry_count; i++) {
         const struct raft_entry *e = m->entries[i];
         struct raft_members members;
