@@ -1,7 +1,7 @@
 /*
  * Writes of large objects take turns: one begins per turn of the loop, and only while half of the
  * store's room for pending commands is free and those in progress leave memory. Small requests
- * therefore wait for at most one of them, and are not refused because of them.
+ * are therefore served between them, and are not refused because of them.
  */
 #ifndef API_VERBS_LARGE_WRITES_H
 #define API_VERBS_LARGE_WRITES_H
