@@ -6,8 +6,8 @@
 
 enum {
     CHECK_MS = 5,
-    CONNECT_MS = 50,
-    REPORT_MS = 500, /* for a member that is back to store its report */
+    CONNECT_CHECKS = 10, /* not a time, which one long step could use up before any poll */
+    REPORT_MS = 500,     /* for a member that is back to store its report */
 };
 
 struct probe {
@@ -21,7 +21,7 @@ struct lead_gate {
     struct lead_gate_options o;
     struct loop_timer timer;
     struct probe probes[RAFT_NODES_MAX];
-    size_t probe_count;
+    size_t probe_count, checks;
     int64_t probed_ms, open_ms;
     bool committing, has_waited, freed;
 };
@@ -88,14 +88,15 @@ static void check(void *ctx)
 {
     struct lead_gate *g = ctx;
     const int64_t now_ms = loop_now_ms(g->o.loop), waited_ms = now_ms - g->probed_ms;
+    const bool connect_timeout = ++g->checks > CONNECT_CHECKS;
     bool waiting = false;
     for (struct probe *p = g->probes; p < g->probes + g->probe_count; p++) {
         if (store_member_match(g->o.store, p->member) ||
-            waited_ms >= (p->accepted ? LEAD_GATE_MAX_WAIT_MS - REPORT_MS : CONNECT_MS))
+            waited_ms >= LEAD_GATE_MAX_WAIT_MS - REPORT_MS || (connect_timeout && !p->accepted))
             probe_close(p);
         waiting |= p->socket.fd >= 0;
     }
-    if (waiting && waited_ms >= CONNECT_MS) {
+    if (waiting && connect_timeout) {
         if (!g->open_ms)
             log_info("the controllers wait for a member whose control process may be restarting");
         g->open_ms = now_ms + REPORT_MS;

@@ -163,7 +163,7 @@ def many_objects(h: Hosts) -> None:
         apply(h, deployment(f"bad-{i}", "reconcile=assert"))
     reported(h, r"controller deployment crashed .SIGABRT. on deployments default/bad-\d", "it is disabled")
     other_controllers_run(h)
-    for i in reversed(range(8)):
+    for i in sorted(range(8), key=lambda i: f"default/bad-{i}:" in log(h)):  # deleting a recorded one enables it
         delete(h, "deployments", f"bad-{i}")
     workloads_run(h)
 
@@ -193,11 +193,19 @@ def three_up(h: Hosts) -> None:
     until(lambda: h.api().table("members"), lambda rows: rows.count("Voter") + rows.count("Leader") == 3)
 
 
-def only_the_leader(h: Hosts) -> None:
+def shared_record(h: Hosts) -> None:
+    """Whether the record reaches the very next leader in time is for tests/unit/crash/lead_gate_test.c."""
     apply(h, deployment("bad", "reconcile=segfault"))
     reported(h, "on deployments default/bad", "it skips the object")
+    until(lambda: h.api().find("configmaps", "keelson-crashes", "kube-system"))
     workloads_run(h)
-    expect(crashes(h) == 1, f"{crashes(h)} crashes")
+    before = crashes(h)
+    for name in h.hosts:
+        expect(h.log(name, 10**6).count("control was killed") <= 1, f"{name} crashed again")
+        h.stop(name)
+        h.start(name)
+        workloads_run(h)
+    expect(crashes(h) == before, f"{crashes(h) - before} more crashes")
 
 
 def standby(h: Hosts) -> None:
@@ -237,7 +245,7 @@ ALONE = [
 ]
 TOGETHER = [
     ("three members are up", three_up),
-    ("the next leader does not repeat a crash", only_the_leader),
+    ("later leaders do not repeat a crash", shared_record),
     ("standby schedulers crash at most once", standby),
     ("the records of another release do not apply", new_release),
 ]
