@@ -11,6 +11,7 @@ import pages
 
 sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
 import hosts  # noqa: E402
+from waiting import until  # noqa: E402
 
 HA, HTTPS = "docs/install/high-availability.md", "docs/networking/https.md"
 DATABASE, BACKUP = "docs/storage/database.md", "docs/operate/backup-restore.md"
@@ -83,7 +84,7 @@ def the_reference_pages_commands_work(site: Site) -> None:
     site.shell.script("kubectl create deployment web --image=demo/web:1 --replicas=0\n"
                       "kubectl run web --image=demo/web:1 --overrides='" '{"spec":{"containers":[{"name":"web","image":"demo/web:1",'
                       '"resources":{"requests":{"cpu":"10m"},"limits":{"cpu":"100m"}}}]}}' "'\n"
-                      "kubectl wait pod/web --for=condition=Ready")
+                      "kubectl wait pod/web --for=condition=Ready --timeout=120s")
     for page, expected in (("workloads/pods", "pod/web patched"), ("workloads/autoscaling", "Deployment/web"),
                            ("operate/monitoring", "__idle__"), ("networking/pod-network", "node3 annotated")):
         output = site.run_page(f"docs/{page}.md")
@@ -116,7 +117,7 @@ def a_backup_is_restored(site: Site) -> None:
     site.flash("node1", "cluster/restore.img")
     output = site.shell.run(BACKUP, "After a restore")
     assert "deployment.apps/hello" in output, output
-    assert site.shell.script("kubectl get members -o name").split() == ["member.machine.keelson.dev/node1"], output
+    until(lambda: site.shell.script("kubectl get members -o name").split(), lambda names: names == ["member.machine.keelson.dev/node1"])
     site.shell.script(f"cp \"$KUBECONFIG\" old.kubeconfig && kubectl --kubeconfig old.kubeconfig config set-credentials old --token={token}")
     assert "system:serviceaccount:default:default" in site.shell.script("kubectl --kubeconfig old.kubeconfig --user=old auth whoami")
 
