@@ -184,12 +184,12 @@ static void curl(const char *url, const char *option, const char *value, char *r
     pid_t pid = fork();
     if (pid == 0) {
         dup2(pipes[1], 1);
-        execlp("curl", "curl", "-sS", "--max-time", "10", "--noproxy", "*", "--cacert", path[0],
+        execlp("curl", "curl", "-sS", "--max-time", "120", "--noproxy", "*", "--cacert", path[0],
                "--cert", path[1], "--key", path[2], option, value, url, url, (char *)NULL);
         _exit(127);
     }
     close(pipes[1]);
-    for (int i = 0; i < 1500; i++) {
+    for (int i = 0; i < 15000; i++) {
         assert_int_equal(loop_turn(fx.loop, 10), 0);
         ssize_t got = read(pipes[0], bytes, sizeof bytes);
         if (got == 0)

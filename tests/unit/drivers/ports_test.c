@@ -79,6 +79,17 @@ static int open_socket(int space, int type)
     return fd;
 }
 
+/* A new link drops packets until a kernel worker has activated it, and ARP retries later than WAIT_MS. */
+static void wait_for_links(void)
+{
+    const struct sockaddr_in to = at(POD, PORT);
+    enter(outside);
+    const int fd = socket(AF_INET, SOCK_STREAM, 0);
+    assert_int_equal(connect(fd, (const struct sockaddr *)&to, sizeof to), 0);
+    assert_int_equal(close(accept(server[0], NULL, NULL)), 0);
+    close(fd);
+}
+
 static int setup(void **state)
 {
     char command[256];
@@ -105,7 +116,9 @@ static int setup(void **state)
         server[i] = open_socket(pod, i ? SOCK_DGRAM : SOCK_STREAM);
         assert_int_equal(bind(server[i], (struct sockaddr *)&any, sizeof any), 0);
     }
-    return listen(server[0], 8);
+    assert_int_equal(listen(server[0], 8), 0);
+    wait_for_links();
+    return 0;
 }
 
 static void apply(const struct rules_service *services, size_t count)

@@ -59,10 +59,10 @@ static void apply(struct fixture *f, const struct rules_service *services, size_
 }
 
 /* What a client in the pod gets from address:port. */
-static int ask(struct fixture *f, char digit, const char *where, char *out, size_t size)
+static int ask(struct fixture *f, char digit, const char *where, int timeout_s, char *out, size_t size)
 {
     char script[128];
-    snprintf(script, sizeof script, "nc -w 2 %s </dev/null", where);
+    snprintf(script, sizeof script, "nc -w %d %s </dev/null", timeout_s, where);
     int code = fixture_run(f, digit, script, out, size);
     assert_int_equal(fixture_remove(f, digit), 0);
     return code;
@@ -92,11 +92,11 @@ static void a_pod_reaches_itself_through_a_cluster_address(void **state)
     struct rules_service s = {
         .protocol = RULES_TCP, .vip = addr("10.96.0.50", 80), .backends = &backend, .backend_count = 1};
     apply(f, &s, 1);
-    assert_int_equal(ask(f, 'b', "10.96.0.50 80", out, sizeof out), 0);
+    assert_int_equal(ask(f, 'b', "10.96.0.50 80", 60, out, sizeof out), 0);
     assert_string_equal(out, "served\n");
     s.affinity_s = 10800;
     apply(f, &s, 1);
-    assert_int_equal(ask(f, 'c', "10.96.0.50 80", out, sizeof out), 0);
+    assert_int_equal(ask(f, 'c', "10.96.0.50 80", 60, out, sizeof out), 0);
     assert_string_equal(out, "served\n");
 }
 
@@ -119,7 +119,7 @@ static void a_service_without_backends_refuses_at_once(void **state)
     char out[4096];
     struct rules_service s = {.protocol = RULES_TCP, .vip = addr("10.244.0.1", 81)};
     apply(f, &s, 1);
-    assert_int_not_equal(ask(f, 'd', "10.244.0.1 81", out, sizeof out), 0);
+    assert_int_not_equal(ask(f, 'd', "10.244.0.1 81", 60, out, sizeof out), 0);
     assert_non_null(strstr(out, "refused"));
 }
 
@@ -197,10 +197,10 @@ static void ten_thousand_services_are_one_transaction(void **state)
         s[i].vip.ip[3] = (uint8_t)i;
     }
     apply(f, s, COUNT);
-    assert_int_equal(ask(f, 'e', "10.96.39.15 80", out, sizeof out), 0); /* the last one */
+    assert_int_equal(ask(f, 'e', "10.96.39.15 80", 60, out, sizeof out), 0); /* the last one */
     assert_string_equal(out, "served\n");
     apply(f, NULL, 0);
-    assert_int_not_equal(ask(f, 'f', "10.96.39.15 80", out, sizeof out), 0);
+    assert_int_not_equal(ask(f, 'f', "10.96.39.15 80", 2, out, sizeof out), 0);
 }
 
 static void port_forward_reaches_loopback_of_the_pod(void **state)

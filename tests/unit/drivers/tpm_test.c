@@ -55,7 +55,7 @@ static void make_chip(struct chip *c)
 
 static void scrap(struct chip *c)
 {
-    static const char *const names[] = {"tpm2-00.permall", "tpm2-00.volatilestate", ".lock", "ctrl"};
+    static const char *const names[] = {"tpm2-00.permall", "TMP2-00.permall", "tpm2-00.volatilestate", ".lock", "ctrl"};
     char path[128];
     power_off(c);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {

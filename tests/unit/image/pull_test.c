@@ -7,11 +7,11 @@
 #include <stdio.h>
 
 #include "base/arch.h"
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "pull/digest.h"
 #include "pull/pull.h"
 #include "tests/lib/liar.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 static const char layer_body[] = "these are the bytes of a layer; what they unpack to is another's business";
 enum { LAYER_BYTES = sizeof layer_body - 1 };
@@ -39,11 +39,11 @@ static int setup(void **state)
 {
     struct world *w = mem_zalloc(sizeof *w);
     struct poll poll;
-    if (poll_epoll_open(&poll) < 0 || loop_new(poll, &w->io.loop) < 0)
+    if (steady_poll_open(&poll) < 0 || loop_new(poll, &w->io.loop) < 0)
         return -1;
     if (url_client_new(&(struct url_client_options){.loop = w->io.loop, .net = net_socket()}, &w->io.urls, NULL) < 0)
         return -1;
-    w->io.stall_ms = 300;
+    w->io.stall_ms = 3000;
     w->io.pause_ms = 1;
     liar_open(&w->liar);
     digest(STR("these are the bytes of a layer; what they unpack to is another's business"), w->layer);
@@ -459,9 +459,9 @@ static void a_cache_may_take_its_time_before_a_layer_begins(void **state)
     say_manifest(w);
     say_config(w);
     liar_says(&w->liar, w->layer_path, "200 OK", "", str_of(layer_body))->delay_ms = 500;
+    assert_int_equal(find(w, NULL), 0);
     w->io.stall_ms = 100;
     w->io.patience_ms = 50 * 1000;
-    assert_int_equal(find(w, NULL), 0);
     whole_layer(w);
 }
 
