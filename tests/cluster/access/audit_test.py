@@ -53,7 +53,7 @@ def events(c, count=1, **want):
 
 def whole_objects(c):
     c.k("create", "configmap", "told", "--from-literal=a=b")
-    e = events(c, verb="create", objectRef__name=None, objectRef__resource="configmaps", level="RequestResponse")[-1]
+    e = events(c, verb="create", user__username="kubernetes-admin", objectRef__name=None, objectRef__resource="configmaps", level="RequestResponse")[-1]
     expect((e["kind"], e["apiVersion"], e["stage"]) == ("Event", "audit.k8s.io/v1", "ResponseComplete"), e)
     expect(e["requestObject"]["data"] == {"a": "b"} and e["responseObject"]["metadata"]["name"] == "told", e)
     expect("managedFields" not in e["responseObject"]["metadata"], "left out")

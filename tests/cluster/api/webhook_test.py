@@ -176,13 +176,13 @@ def fails(c):
                       ("/redirect", "failed to call webhook: the server responded with the status code 302 but did not return more information"),
                       ("/garbage", "received invalid webhook response: "),
                       ("/huge", "failed to call webhook: "),
-                      ("/slow", f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=1s": context deadline exceeded')):
-        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"], timeoutSeconds=1 if path == "/slow" else 30)):
+                      ("/slow", f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=5s": context deadline exceeded')):
+        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"], timeoutSeconds=5 if path == "/slow" else 30)):
             not_created(c, says + why, "f")
             expect([p for p, _ in backend.seen] == [path], f"{path}: asked {backend.seen}")
     sums = {line.split("{")[0]: float(line.split()[-1]) for line in c.api.text("/metrics").splitlines()
             if "_sum{" in line and 'resource="configmaps"' in line and 'verb="POST"' in line and '"All"' not in line}
-    expect(sums["apiserver_request_duration_seconds_sum"] - sums["apiserver_request_sli_duration_seconds_sum"] > 0.9, f"the SLI has no webhook time: {sums}")
+    expect(sums["apiserver_request_duration_seconds_sum"] - sums["apiserver_request_sli_duration_seconds_sum"] > 4.5, f"the SLI has no webhook time: {sums}")
     with Hooks(c, hook("x.example.com", "/deny", ["CREATE"], ["configmaps"], ca="other")):
         not_created(c, says + "failed to call webhook: ", "f")
         expect(not backend.seen, "a server that is not trusted was asked")
