@@ -18,7 +18,7 @@ import incidents  # noqa: E402
 import pages  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
-from pods import boot, pod, same, wait_ready  # noqa: E402
+from pods import boot, pod, same, wait_event, wait_ready  # noqa: E402
 from waiting import retry  # noqa: E402
 
 GUIDE = "docs/operate/configuration.md"
@@ -88,9 +88,17 @@ def wait_log(node: str, text: str, count: int) -> None:
     wait(lambda: f"{node} has not logged '{text}'", lambda: log(node).count(text) >= count, pause=0.05)
 
 
+def start_time(pid: int) -> int:
+    """Process IDs wrap around, so they do not tell the age. A process that has just exited counts as the youngest."""
+    try:
+        return int(Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[19])
+    except OSError:
+        return sys.maxsize
+
+
 def processes() -> dict[str, dict[str, int]]:
     """The oldest of each title: the runtime's children have its title while they work on the probe pod."""
-    return {n: {m[1]: pid for pid, title in sorted(h.processes(n).items(), reverse=True)
+    return {n: {m[1]: pid for pid, title in sorted(h.processes(n).items(), key=lambda p: -start_time(p[0]))
                 if (m := re.match(r"keelson: (\w+)", title)) and m[1] != "setup"} for n in h.hosts}
 
 
@@ -243,6 +251,7 @@ def cut_off() -> None:
         h.heal()
     reaches("all-nodes", "Failed", "^node4 reverted the change: not confirmed within 10 s")
     same([effective(n, "pods.max_pods") for n in h.hosts], [("200", "NodeConfiguration/all-nodes")] * 4)
+    wait_event(h, "node4", "ConfigurationReverted")
     said = shell.run(GUIDE, "When a change fails", 0)
     expect("ConfigurationReverted" in said and "node4 reverted" in said, said)
     request = reported("node4")["request"]
