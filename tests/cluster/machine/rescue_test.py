@@ -111,6 +111,7 @@ def discards(c: Cluster, request: Callable[[], str]) -> None:
         "spec": {"nodeName": WORKER, "config": {"pods": {"max_pods": 7}}}})
     stored = Path(c.host(WORKER).data, "configuration")
     until(lambda: stored.exists() and any("max_pods" in file.read_text() for file in stored.iterdir()), what="the worker stores it")
+    c.api().wait_condition("nodeconfiguration", "few", "Applied")  # until then the node may refuse another change
     c.cut(WORKER)
     c.connect(WORKER)
     assert "Keelson restarts" in request()
@@ -141,7 +142,7 @@ def a_node_with_nothing_to_trust_refuses_and_says_so(c: Cluster) -> None:
     c.restart_blank_worker(f"token: {WRONG_TOKEN}", "does not know the token")
     response = c.curl(WORKER, "/logs/")
     assert re.search(r"knows no cluster CA.*401$", response, re.S), response
-    assert "rescue port: refusing all clients" in c.log(WORKER)
+    until(lambda: c.log(WORKER), lambda log: "rescue port: refusing all clients" in log)
 
 
 def a_node_trusts_the_ca_that_its_token_signs(c: Cluster) -> None:
@@ -157,8 +158,8 @@ def a_node_with_a_wrong_token_is_corrected_and_joins(c: Cluster) -> None:
     foreign = c.foreign_certificate()
     c.sh(f"cat ca.crt >>{foreign}")
     assert c.curl(WORKER, "/", certificate=foreign).endswith("401")
-    c.shell.env.update(ADDRESS=c.host(WORKER).address, PIN=re.findall(r"self-signed certificate, pin (\S+)", c.log(WORKER))[-1])
     until(lambda: "rescue" not in c.roles(WORKER), what="the idle process exits")
+    c.shell.env.update(ADDRESS=c.host(WORKER).address, PIN=re.findall(r"self-signed certificate, pin (\S+)", c.log(WORKER, 9999))[-1])
     c.shell.run(PAGE, "A node that has never joined")
     assert "does not know the token wrong0" in c.shell.run(PAGE, "3. Read the log")
     with tarfile.open(c.shell.dir / "bundle.tar.gz") as bundle:
