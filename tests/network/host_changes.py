@@ -9,7 +9,7 @@ import steps
 from control import expect
 from pods import events
 from policies import policy
-from testbed import Testbed, becomes, from_outside, ipv6_of, lan, says, service
+from testbed import LONG_CONNECT, Testbed, becomes, from_outside, ipv6_of, lan, says, service
 
 PROGRAMS = ["bridge", "ip", "ipvsadm", "nft"]
 settings = echo.settings
@@ -171,7 +171,7 @@ def as_kube_proxy(h: Testbed) -> None:
     becomes(lambda: [status(path) for path in ("/healthz", "/livez?x", "/")], ["200", "200", "404"])
     h.k("taint", "node", "node2", "ToBeDeletedByClusterAutoscaler=1:PreferNoSchedule")
     becomes(lambda: [status("/healthz"), status("/livez")], ["503", "200"])
-    said = json.loads(from_outside(ipv6_of(address), 10256, "/healthz"))
+    said = json.loads(from_outside(ipv6_of(address), 10256, "/healthz", *LONG_CONNECT))
     expect(said["healthy"] and not said["nodeEligible"] and said["status"]["IPv6"]["healthy"], said)
     h.k("taint", "node", "node2", "ToBeDeletedByClusterAutoscaler-")
     becomes(lambda: status("/healthz"), "200")

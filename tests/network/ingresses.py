@@ -78,7 +78,8 @@ def egress_covers_the_proxy(h: Testbed) -> None:
     own, gateway = h.host("node1").address, h.get("node", "node1")["spec"]["podCIDR"].split("/")[0][:-1] + "1"
     reaches([{"ports": [{"port": 80}]}], "yyyy")
     reaches([], "nnnn")
-    expect("healthy" in h.shell("a", f"(printf 'GET /livez HTTP/1.0\\r\\n\\r\\n'; sleep 1) | nc -w 5 {own} 10256"), "other ports of the node are closed")
+    said = h.shell("a", f"printf 'GET /livez HTTP/1.0\\r\\n\\r\\n' | socat -t 20 - TCP4:{own}:10256,connect-timeout=20,shut-none")
+    expect("healthy" in said, "other ports of the node are closed")
     reaches([{"to": [{"namespaceSelector": {}}]}], "yyyn")
     reaches([{"to": [{"ipBlock": {"cidr": f"{own}/32"}}]}], "ynnn")
     h.api().delete("networkpolicy", "jail")

@@ -3,7 +3,7 @@
 
 from control import expect
 from pods import annotate, events
-from testbed import Object, Testbed, becomes, from_outside, ipv6_of, lan, pod, says, service
+from testbed import LONG_CONNECT, Object, Testbed, becomes, from_outside, ipv6_of, lan, pod, says, service
 
 METALLB = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "ipaddresspools.metallb.io"},
            "spec": {"group": "metallb.io", "scope": "Namespaced", "names": {"kind": "IPAddressPool", "plural": "ipaddresspools"},
@@ -58,7 +58,8 @@ def ports_of_others_are_not_captured(h: Testbed) -> None:
     for words in ("6443 is reserved for the API server", "the kubelet", "store replication", "TCP/81 is in use by Service default/door",
                   "a node port of Service default/door"):
         says(lambda: events(h, "greedy"), words)
-    expect(answers(h, 81) == answers(h, node_port) == ["c"] * 3 and h.shell("b", "echo here") == "here", "a port was captured")
+    expect(answers(h, 81, *LONG_CONNECT) == answers(h, node_port, *LONG_CONNECT) == ["c"] * 3 and h.shell("b", "echo here") == "here",
+           "a port was captured")
     becomes(lambda: (answers(h, 22), len(listed(h, "ssh"))), (["a"] * 3, 3) if h.appliance else ([""] * 3, 0))
     h.api().delete("service", "door", "ssh")
     becomes(lambda: answers(h, 81), ["a"] * 3)

@@ -10,6 +10,7 @@ import links
 from control import expect
 from pods import events
 from testbed import Object, Testbed, becomes, merge, pod, says, service
+from waiting import retry
 
 PLUGINS = ("ptp", "host-local", "bandwidth")
 PROGRAMS = [f"/usr/lib/cni/{name}" for name in PLUGINS]
@@ -64,6 +65,7 @@ def reboot(h: Testbed) -> None:
                                               "volumeMounts": [{"name": "cni", "mountPath": "/cni"}]},
               hostNetwork=True, volumes=[{"name": "cni", "hostPath": {"path": f"{data}/cni", "type": "DirectoryOrCreate"}}]))
     not_ready(h, "no CNI configuration in")
+    retry(lambda: h.shell("installer", "test -x /cni/bin/witness"))
 
 
 def status_and_gc(h: Testbed) -> None:

@@ -20,6 +20,7 @@ FAR = "10.93.0"
 FAR_MTU = 1400
 BIG_BYTES = 300000
 IMAGE = "peers:latest"
+LONG_CONNECT = ("--connect-timeout", "20")  # for a call of from_outside that is not polled
 # Answers /cgi-bin/who with its own name and the client's address, /big with many packets.
 SERVER = f"""mkdir -p /tmp/cgi-bin; cd /tmp; head -c {BIG_BYTES} /dev/zero >big
 printf '%s\\n' '#!/bin/sh' 'a=${{REMOTE_ADDR#?}}; a=${{a#::ffff:}}; read h </etc/hostname; echo; echo $h ${{a%?}}' >cgi-bin/who
