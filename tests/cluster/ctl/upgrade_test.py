@@ -225,8 +225,11 @@ def a_drain_can_time_out_or_be_skipped(c: Control) -> None:
         start_over(c, "a", "b")
         add_pod(c, "db", "a", "Set")
         protect(c, "db")
-        create(c, drain=drain)
+        create(c, drain={"timeoutSeconds": 3600} if "timeoutSeconds" in drain else drain)
         stage(c, "a", "b")
+        if "timeoutSeconds" in drain:  # the cordon alone can take a second
+            wait_status(c, "Progressing", "keep-db", a="Draining")
+            change(c, drain=drain)
         wait_status(c, "Progressing", a="Rebooting")
         expect(not evicted(c), evicted(c))
     wait_event(c, "DrainTimedOut", "keep-db")
