@@ -18,7 +18,7 @@ OPTION = next(b.text for b in pages.blocks("docs/workloads/offline-restart.md") 
 SECRET = "b2ZmbGluZS1zZWNyZXQ="
 SERVE = ("echo started >>/v/log; echo $(cat /v/log /config/k /secret/k) $FROM_SECRET "
          "$(ls /var/run/secrets/kubernetes.io/serviceaccount) >/tmp/index.html; exec httpd -f -p 80 -h /tmp")
-FETCH = "while :; do timeout 2 wget -qO /tmp/x web.default.svc.cluster.local && cp /tmp/x /v/{0}; sleep 1; done"
+FETCH = "while :; do timeout 2 wget -qO /tmp/x web.default.svc.cluster.local && cp /tmp/x /v/{0}.new && mv /v/{0}.new /v/{0}; sleep 1; done"
 
 
 def fetched(h: Site, client: str) -> str:
@@ -30,8 +30,10 @@ def page(starts: int) -> str:
     return "init started " * starts + "config offline-secret offline-secret ca.crt namespace token\n"
 
 
-def copies(h: Site) -> str:
-    return "".join(path.read_text() for path in pathlib.Path(h.host("node2").data).glob("*/offline/*"))
+def copies(h: Site, unfinished: bool = False) -> str:
+    """unfinished: also the temporary files, which a reboot does not restore."""
+    paths = pathlib.Path(h.host("node2").data).glob("*/offline/*")
+    return "".join(path.read_text() for path in paths if unfinished or path.suffix != ".new")
 
 
 def is_running(h: Site, command: str) -> bool:
@@ -83,7 +85,7 @@ def reconcile(h: Site) -> None:
     """when the API is back, the deleted pod stops and its Secret is erased, and the others run on"""
     h.heal()
     becomes(lambda: is_running(h, "sleep 77777"), False)
-    becomes(lambda: "only-for-doomed" in copies(h), False)
+    becomes(lambda: "only-for-doomed" in copies(h, unfinished=True), False)
     becomes(lambda: get(h, "pod", "web")["status"]["containerStatuses"][0]["restartCount"], 1)
     same(get(h, "pod", "web")["status"]["podIP"], h.ips["web"])
     same((fetched(h, "client"), fetched(h, "stranger")), (page(2), ""))

@@ -116,7 +116,7 @@ class Cluster(hosts.Hosts):
         return f"/proc/{self.first_process('node2')}/root{path}"
 
     def offline_copies(self) -> str:
-        return "".join(path.read_text() for path in pathlib.Path(self.host("node2").data).glob("node/offline/*"))
+        return "".join(path.read_text() for path in pathlib.Path(self.host("node2").data).glob("node/offline/*") if path.suffix != ".new")
 
     def restart_role(self, role: str) -> None:
         pid = self.roles("node2")[role]
