@@ -16,7 +16,7 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 from api_client import Api  # noqa: E402
 from control import expect  # noqa: E402
-from waiting import DEADLINE, retry  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
 VIRTUAL = f"{hosts.NETWORK}.100"
 SIX = "2001:db8:92"
@@ -168,6 +168,7 @@ def planes(h):
         found = [a["ip"] for s in h.api("node2").get("endpoints", "kubernetes")["subsets"] for a in s["addresses"]]
         expect(sorted(found) == [h.host(n).address for n in h.controls], f"the API is at {found}")
     retry(served)
+    until(lambda: sorted(m["status"]["role"] for m in h.api("node2").list("members")), lambda roles: roles == ["Leader", "Voter", "Voter"])
 
 
 def moves(h, old, what):

@@ -2,6 +2,7 @@
 """Persistent volumes on a whole node: claims find a place, data outlives pods and restarts, and goes with its claim."""
 
 import os
+import select
 import sys
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
@@ -212,8 +213,12 @@ spec:
 class Node(HostNode):
     def stop_node(self):
         """As a crash has it: pods live on."""
+        roles = [os.pidfd_open(pid) for pid in self.roles().values()]
         self.process.kill()
         self.process.wait(DEADLINE)
+        for role in roles:
+            expect(select.select([role], [], [], DEADLINE)[0], "a role has outlived the supervisor")
+            os.close(role)
 
 
 def main():

@@ -77,8 +77,9 @@ def environment(h: hosts.Hosts) -> None:
     # Shows Container: env envFrom workingDir stdin tty
     answers(h, {"pwd": "/work", "echo $MESSAGE $NODE $TEAM $CPU $MEMORY": "hello green node1 blue 50 400",
                 "echo $CONF $KEY $DB_PASSWORD": "port=80 sesame sesame", 'echo "$LEADER"': "a b\nc",
-                "echo ${ABSENT-unset} ${OTHER_SERVICE_HOST-unset} $KUBERNETES_SERVICE_PORT": "unset unset 443",
-                "pidof httpd etcd | wc -w": "3"})
+                "echo ${ABSENT-unset} ${OTHER_SERVICE_HOST-unset} $KUBERNETES_SERVICE_PORT": "unset unset 443"})
+    # httpd has a child while it serves a probe.
+    until(lambda: inside(h, name(h), "pidof httpd etcd", "app").split(), lambda pids: len(pids) == 3)
     answers(h, {"readlink /proc/$(pidof etcd)/fd/0": "/dev/pts/0"}, "store")
 
 
