@@ -96,6 +96,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: client}
 spec:
+  terminationGracePeriodSeconds: 1
   containers:
   - name: client
     image: REGISTRY/web:v1
@@ -277,6 +278,7 @@ class FirstLight:
             self.k("set", "image", "deployment/web", f"web={self.node.registry}/web:v2")
             self.k("rollout", "status", "deployment/web", "--timeout=180s", timeout=200)
             cluster.retry(lambda: self.expect("v2" in self.get(self.node_port()), "v2 answers"))
+            until(lambda: failures or any("v2" in a for a in answers), what="the client to reach v2")
         finally:
             stop.set()
             t.join()
