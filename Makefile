@@ -36,9 +36,9 @@ WHOLE := $(call find_c,tests/golden tests/fault,-name '*_test.c')
 FUZZ := $(call find_c,tests/fuzz,-name '*_fuzz.c')
 BENCH := $(call find_c,tests/bench,-name '*_bench.c')
 SIM := $(filter-out tests/sim/exhaustive.c,$(wildcard tests/sim/*.c)) tests/unit/store/sim_disk.c
-executables = $(sort $(shell find $(wildcard $(1)) /dev/null -type f -perm -u+x \
+find_scripts = $(sort $(shell find $(wildcard $(1)) /dev/null -type f \
     \( -name '*_$(2)' -o -name '*_$(2).sh' -o -name '*_$(2).py' \)))
-SCRIPTS = $(call executables,$(1:%=tests/%),test)
+SCRIPTS = $(call find_scripts,$(1:%=tests/%),test)
 
 # ---- flags ----
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla \
@@ -328,7 +328,7 @@ UNIT_PROGS := $(call prog,$(UNIT))
 CHECK_PROGS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/cluster_sim.c tests/sim/exhaustive.c $(WHOLE)) \
     $(UNIT_PROGS) $(call prog,$(FUZZ))
 LINTS := $(wildcard tests/lint/*_lint)
-DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR)/%,$(UNIT_PROGS))
+DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^
 check-asan: $(CHECK_PROGS)
@@ -352,10 +352,13 @@ host-programs: asan $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_t
 test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
-LONG = $(call only,$(call executables,tests,long))
+check_only = $(foreach w,$(ONLY),$(if $(findstring $(w),$(1)),,$(error ONLY: no program's path contains '$(w)')))
+check_number = case '$($(1))' in *[!0-9]*) echo "$(1) takes a whole number, not '$($(1))'" >&2; exit 2 ;; esac
+LONG = $(call only,$(call find_scripts,tests,long))
 HISTORY ?= $(BUILD)/test-long.jsonl
 SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim exhaustive) $(BUILD)/aging_sim
 test-long:
+	@$(call check_only,$(LONG)) $(call check_number,MINUTES)
 	@image/prerequisites test
 	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
 	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan) $(BUILD)/deaths_test,image))
@@ -413,15 +416,18 @@ lint: all
 # The C programs and the host tests that take the sanitized binary. Every user must reach the profiles.
 PROFILES = /var/tmp/keelson-coverage-$(shell echo $(abspath $(BUILD)) | sha256sum | cut -c1-12)
 COVERED = $(patsubst $(BUILD)/%,$(BUILD)/coverage/%,$(call only,$(filter-out %/sanitizers_test,$(CHECK_PROGS))))
+COVERED_SCRIPTS = $(call only,$(shell grep -Lx '. binary: shipped' $(call SCRIPTS,cluster oci)))
 coverage:
+	@$(call check_only,$(CHECK_PROGS) $(COVERED_SCRIPTS))
 	@image/prerequisites test
 	+@$(call build,all)
 	+@$(MAKE) --no-print-directory goals BUILD=$(BUILD)/coverage DEPS=$(DEPS) COVERAGE=$(PROFILES) GOALS="host-programs $(COVERED)"
 	@tests/lib/coverage $(BUILD)/coverage $(PROFILES) env $(RUN) -j $$((2 * $(JOBS))) \
-	    $(call only,$(shell grep -Lx '. binary: shipped' $(call SCRIPTS,cluster oci))) --background -j $(JOBS) -t 3600 $(COVERED)
+	    $(COVERED_SCRIPTS) --background -j $(JOBS) -t 3600 $(COVERED)
 
 FUZZERS := $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %$(TARGET:%=/%)_fuzz.c,$(FUZZ)))
 fuzz:
+	@$(call check_number,TIME)
 	@test -n "$(FUZZERS)" || { echo "make fuzz [TARGET=NAME] [TIME=60]; targets:" $(notdir $(FUZZ:_fuzz.c=)) >&2; exit 2; }
 	@image/prerequisites sanitizers
 	+@$(call build,$(FUZZERS))

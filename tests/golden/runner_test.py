@@ -4,6 +4,7 @@
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -47,6 +48,28 @@ def each_kind_of_failure_counts_and_is_not_retried() -> None:
     assert run(*failing, "missing", counts=(1, 5, 0), says="b: ended with status 3") == failing
     run("-t", "1", program("e", "exec sleep 1000"), counts=(0, 1, 0), says="its limit is 1 s")
     run(counts=(0, 1, 0), says="no test matches")
+    run(program("f", "echo ok a; printf waiting; echo not ok b"), counts=(1, 1, 0))
+    Path(program("g")).chmod(0o644)
+    run("g", counts=(0, 1, 0), says="chmod +x")
+
+
+def typos_are_refused_before_anything_runs() -> None:
+    def refused(command: list[str], says: str) -> None:
+        result = subprocess.run(command, capture_output=True, text=True)
+        assert result.returncode and says in result.stderr and not result.stdout, repr(result)
+    refused([*RUN, program("a", "# timeout: 20m")], "a: '# timeout:' takes")
+    refused([*RUN, program("a", "#binary: shiped")], "takes shipped")
+    make = ["make", "-s", "-C", str(TOP), f"BUILD={Path('build').resolve()}"]
+    refused([*make, "test-long", "ONLY=aging agnig"], "contains 'agnig'")
+    refused([*make, "fuzz", "TIME=1m"], "TIME takes a whole number")
+
+
+def an_interrupt_names_what_was_running() -> None:
+    with subprocess.Popen([*RUN, program("a"), program("b", "echo $$ >pid; exec sleep 1000"), "c"], stdout=subprocess.PIPE, text=True) as runner:
+        until(Path("pid").read_text)
+        until(Path(f"/proc/{runner.pid}/stat").read_text, lambda stat: ") S " in stat)
+        runner.send_signal(signal.SIGINT)
+        assert "interrupted while running: b\n" in runner.communicate()[0]
 
 
 def a_process_that_is_left_behind_fails_and_is_killed() -> None:
@@ -104,6 +127,7 @@ def a_long_run_resumes_and_starts_with_the_oldest() -> None:
     assert run(*HISTORY, *names, counts=(3, 1, 0)) == ["d", "c", "b", "a"]
     assert run(*HISTORY, "--again", "a", counts=(1, 0, 0)) == ["a"]
     assert run(*HISTORY, program("b"), counts=(1, 0, 0)) == ["b"], "an uncommitted change needs a new verdict"
+    assert [run("--history", "untracked", "a", counts=(1, 0, 0)) for _ in range(2)] == [["a"], []]
 
 
 def a_budget_leaves_out_what_would_not_fit() -> None:
@@ -128,7 +152,7 @@ def main() -> int:
                  a_killed_runner_leaves_no_process, a_cgroup_that_is_left_behind_fails, only_listed_skips_pass_in_ci,
                  host_tests_get_the_sanitized_binary, programs_run_during_a_build_or_wait_for_it, guests_reserve_cores,
                  a_long_run_resumes_and_starts_with_the_oldest, a_budget_leaves_out_what_would_not_fit,
-                 make_help_lists_targets_that_exist):
+                 typos_are_refused_before_anything_runs, an_interrupt_names_what_was_running, make_help_lists_targets_that_exist):
         with tempfile.TemporaryDirectory() as directory:
             os.chdir(directory)
             subprocess.run("git init -q && mkdir build && echo build >.gitignore", shell=True, check=True)

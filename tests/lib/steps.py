@@ -1,5 +1,7 @@
 """A test's steps, and the TAP line of each."""
 
+import traceback
+
 import incidents
 
 
@@ -16,7 +18,9 @@ def attempt(name, step, *arguments):
         skipped = f" # SKIP {e}"
     except Exception as e:
         kind = "" if isinstance(e, (AssertionError, RuntimeError)) else f"{type(e).__name__}: "
-        problems.append(f"{kind}{str(e)[:1500]} {getattr(e, 'stderr', None) or ''}".strip())
+        place = traceback.extract_tb(e.__traceback__)[-1]
+        text = str(e)[:1500] or f"{place.filename}:{place.lineno}: {place.line}"
+        problems.append(f"{kind}{text} {getattr(e, 'stderr', None) or ''}".strip())
     if found := incidents.take():
         problems.insert(0, found)
     print(f"not ok {name}: {'; '.join(problems)}" if problems else f"ok {name}{skipped}", flush=True)

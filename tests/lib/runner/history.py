@@ -14,15 +14,17 @@ def _git(*words: str, text: bytes = b"") -> bytes:
     return subprocess.run(["git", *words], input=text, stdout=subprocess.PIPE, check=True).stdout
 
 
-def _commit() -> str:
+def _commit(history: Path) -> str:
     """With a digest of the uncommitted changes, if there are any."""
-    changes = _git("diff", "--binary", "HEAD") + _git("hash-object", "--stdin-paths", text=_git("ls-files", "-o", "--exclude-standard"))
+    untracked = [name for name in _git("ls-files", "-o", "--exclude-standard").splitlines()
+                 if Path(name.decode()).resolve() != history.resolve()]
+    changes = _git("diff", "--binary", "HEAD") + _git("hash-object", "--stdin-paths", text=b"\n".join(untracked))
     return _git("rev-parse", "HEAD").decode()[:12] + ("+" + hashlib.sha256(changes).hexdigest()[:8] if changes else "")
 
 
 class History:
     def __init__(self, path: Path) -> None:
-        self.path, self.commit = path, _commit()
+        self.path, self.commit = path, _commit(path)
         self.last: dict[str, dict[str, Any]] = {}  # by program
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch()

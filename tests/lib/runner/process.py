@@ -61,8 +61,12 @@ def supervise(argv: list[str], env: dict[str, str], output: Path | None, timeout
         os.dup2(os.open(output, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o666), 1)
         os.dup2(1, 2)
     start = time.monotonic()
-    pid = os.posix_spawn(argv[0], argv, env, setpgroup=0, setsigmask=(),
-                         setsigdef={signal.SIGPIPE, signal.SIGXFSZ, signal.SIGQUIT, *STOP_SIGNALS})
+    try:
+        pid = os.posix_spawn(argv[0], argv, env, setpgroup=0, setsigmask=(),
+                             setsigdef={signal.SIGPIPE, signal.SIGXFSZ, signal.SIGQUIT, *STOP_SIGNALS})
+    except OSError as e:
+        os.write(1, f"not ok it starts: {e.strerror}; a script needs a '#!' line and 'chmod +x'\n".encode())
+        return Exit(127, 0, 0, [])
     statuses: dict[int, int] = {}
     _reap_until(lambda: pid in statuses, timeout, statuses)
     status = statuses.get(pid)

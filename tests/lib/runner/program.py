@@ -18,6 +18,8 @@ ASAN_OPTIONS = "detect_stack_use_after_return=1:strict_string_checks=1:malloc_co
 # cmocka 1.1.5 reports a skipped test as `not ok N # SKIP`.
 SKIPPED = re.compile(r"((not )?ok |1\.\.0 ).*# SKIP", re.IGNORECASE)
 
+HEADERS = {"timeout": "[1-9][0-9]*", "guests": "[1-9][0-9]*", "binary": "shipped"}
+
 
 def _may_skip(path: str, line: str) -> bool:
     if not os.environ.get("CI"):
@@ -35,13 +37,17 @@ class Program:
             with open(path, "rb") as f:
                 head = f.read(4096)
         lines = "\n".join(head.decode(errors="replace").splitlines()[:20]) if head.startswith(b"#!") else ""
-        self.header = dict(re.findall(r"^# (timeout|binary|guests): *(\S+)$", lines, re.MULTILINE))
+        self.header = dict(re.findall(r"^# *(timeout|binary|guests) *: *(.*?) *$", lines, re.MULTILINE))
+        for name, value in self.header.items():
+            if not re.fullmatch(HEADERS[name], value):
+                raise SystemExit(f"{path}: '# {name}:' takes {HEADERS[name]}, not '{value}'")
         self.expected_seconds = int(self.header.get("timeout", 0))
         self.timeout = max(timeout, self.expected_seconds)
         self.share = min(Fraction(1), Fraction(int(self.header.get("guests", 1)), jobs))
         self.output = OUTPUT / self.path.replace("/", "_")
         self.counts: collections.Counter[str] = collections.Counter()
         self.failures: list[str] = []
+        self.started = False
         self.seconds = self.cpu_seconds = 0.0
 
     @property
@@ -74,7 +80,7 @@ class Program:
                 self.failures.append(f"a skip that {ALLOWED_SKIPS} does not list: {line}")
             elif line.startswith("ok "):
                 self.counts["passed"] += 1
-            elif line.startswith("not ok "):
+            elif "not ok " in line and not line.startswith("#"):  # also after output without a newline
                 self.failures.append(line)
         if result.status is None:
             self.failures.append(f"was stopped after {result.seconds:.0f} s; its limit is {self.timeout} s")

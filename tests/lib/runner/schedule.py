@@ -79,6 +79,7 @@ def run_all(programs: list[Program], builds: list[Build], may_start: Callable[[P
         for queue in queues:
             while queue and queue[0].builds <= built and running.fits(queue[0]):
                 if may_start(program := queue.pop(0)):
+                    program.started = True
                     running.start(program)
         if not running.jobs:
             return
