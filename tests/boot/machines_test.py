@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 900
 """docs/operate/machines.md on one appliance: its status, hotplug, a reboot, a reset with a power cut, and a shutdown.
-Arguments select the steps after the first. machines_long.py resets the nodes of a cluster."""
+It starts with rescue_steps.py. Arguments select the steps after the status. machines_long.py resets the nodes of a cluster."""
 
 import os
 import re
@@ -13,18 +13,21 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "docs"))
 import cluster  # noqa: E402
 import pages  # noqa: E402
+import rescue_steps  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
 from lan import NtpServer  # noqa: E402
-from pc import MIB, Pc, run  # noqa: E402
+from pc import MIB, run  # noqa: E402
 from pods import Object, inside, pod, same, until  # noqa: E402
+from rescue_guest import Guest  # noqa: E402
 
 PAGE = "docs/operate/machines.md"
 os.environ["TCG_CPU"] += ",xlevel=0x80000008"  # without SVM, QEMU omits the CPUID leaves that hold the model name
-pc = Pc(Path(cluster.BUILD, "test-machines"))
-disk = pc.flash("node1", 1024, f"network:\n  ntp: [{cluster.HOST}]\n")
-DEVICES = (f"{disk.drive('nvme,serial=BOOT1')} -device virtio-scsi-pci "
-           "-smbios type=1,manufacturer=Acme,product=Anvil,serial=A-17")
+pc = Guest(Path(cluster.BUILD, "test-machines"))
+pc.prepare("node1", 1024, f"network:\n  ntp: [{cluster.HOST}]\n")
+disk = pc.disk
+pc.devices = (f"{disk.drive('nvme,serial=BOOT1')} -device virtio-scsi-pci "
+              "-smbios type=1,manufacturer=Acme,product=Anvil,serial=A-17")
 shell = pages.Shell(str(pc.dir))
 shell.env["KUBECONFIG"] = str(pc.kubeconfig)
 
@@ -44,11 +47,8 @@ def add_immutable_file() -> None:
     same(subprocess.run(["e2fsck", "-fy", disk.state], capture_output=True).returncode, 1)  # debugfs does not count quota
 
 
-def boot() -> None:
+def describe() -> None:
     """the status describes the machine, its clock and its processes"""
-    add_immutable_file()
-    pc.start(DEVICES)
-    pc.wait_ready()
     got = until(status, lambda s: s["clock"]["synchronized"] and s["temperatures"] and s["interfaces"][0]["carrier"], 180)
     hardware = got["hardware"]
     same([hardware[key] for key in ("manufacturer", "product", "serial")], ["Acme", "Anvil", "A-17"])
@@ -89,7 +89,7 @@ def reboot() -> None:
     start_pod("writer", "trap 'echo signal >>/v/log; exit' TERM; touch /v/log; sleep 10000 & wait",
               lifecycle={"preStop": {"exec": {"command": ["sh", "-c", "echo hook >>/v/log"]}}})
     until(lambda: inside(pc.api, "writer", "ls /v/log"))  # its trap is set
-    before = status()["bootID"]
+    before, position = status()["bootID"], len(pc.console())
     said = shell.run(PAGE, "Reboot a node")
     expect("only control plane node" in said and "(dry run)" in said, said)
     expect(status()["bootID"] != before, "the boot ID has not changed")
@@ -97,7 +97,7 @@ def reboot() -> None:
     start_pod("reader", "trap exit TERM; cat /v/log; sleep 10000 & wait")
     until(lambda: pc.api.logs("reader"), lambda log: log == "hook\nsignal\n")
     until(lambda: pc.kubectl("get", "events"), lambda events: all(r in events for r in ("RebootRequested", "Rebooted", "PowerRequestCompleted")))
-    same(pc.console().count("Keelson: restarting"), 1)
+    same(pc.console()[position:].count("Keelson: restarting"), 1)
 
 
 def attributes() -> str:
@@ -112,7 +112,7 @@ def reset() -> None:
     pc.wait("Keelson: restarting", after=position)
     pc.unplug()
     same(attributes(), "GUID:48,49,50")
-    pc.start(DEVICES)
+    pc.start(pc.devices)
     pc.wait("the reset is complete")
     pc.wait_ready()
     expect(pc.api.get("node", "node1")["metadata"]["uid"] != before, "the Node is the old one")
@@ -135,9 +135,11 @@ def shutdown() -> None:
 
 if __name__ == "__main__":
     NtpServer("127.0.0.1")
-    chosen = [boot, *(step for step in (hotplug, reboot, reset, shutdown) if step.__name__ in sys.argv[1:] or not sys.argv[1:])]
+    chosen = [describe, *(step for step in (hotplug, reboot, reset, shutdown) if step.__name__ in sys.argv[1:] or not sys.argv[1:])]
     try:
-        passed = all([steps.attempt(str(step.__doc__), step) for step in chosen])
+        add_immutable_file()
+        passed = steps.run(rescue_steps.STEPS, pc) == 0
+        passed &= all([steps.attempt(str(step.__doc__), step) for step in chosen])
         if not passed:
             print("".join(f"# {line}\n" for line in pc.console().splitlines()[-80:]))
     finally:

@@ -1,4 +1,4 @@
-"""An appliance whose rescue port the test can reach, for rescue_test.py and rescue_long.py."""
+"""An appliance whose rescue port the test can reach, for rescue_steps.py and rescue_long.py."""
 
 import os
 import sys
@@ -15,9 +15,10 @@ RESCUE, LOGS = "docs/operate/rescue.md", "docs/operate/logs.md"
 class Guest(Pc):
     disk: Disk
     shell: pages.Shell
+    devices = ""  # QEMU's options, in place of the disk on virtio
 
-    def prepare(self, name: str = "node1") -> None:
-        self.disk = self.flash(name)
+    def prepare(self, name: str = "node1", size_mib: int = 4096, config: str = "") -> None:
+        self.disk = self.flash(name, size_mib, config)
         self.config = (self.dir / name / "keelson.yaml").read_text()
         self.shell = pages.Shell(str(self.dir / name))
         # The node's certificate has this address too, and the test has a network namespace of its own.
@@ -30,7 +31,7 @@ class Guest(Pc):
             env={**os.environ, "MTOOLS_SKIP_CHECK": "1"})
 
     def boot(self, firmware: bool = False, address: str = "10.0.2.15") -> None:
-        self.start(self.disk.drive("virtio-blk-pci"), firmware=firmware)
+        self.start(self.devices or self.disk.drive("virtio-blk-pci"), firmware=firmware)
         self.wait(r"Keelson \S+")
         self.monitor(f"hostfwd_add net0 tcp:127.0.0.1:10270-{address}:10270")
 

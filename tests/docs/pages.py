@@ -18,7 +18,7 @@ BUILD = pathlib.Path(os.environ.get("BUILD", TOP / "build")).absolute()
 
 TOUR, GUIDES, OPERATIONS = "tests/docs/tour_test.py", "tests/docs/guides_test.py", "tests/cluster/machine/operations_test.py"
 LOGS, RESCUE = "tests/cluster/machine/node_logs_test.py", "tests/cluster/machine/rescue_test.py"
-RESCUE_BOOT = "tests/boot/rescue_test.py"
+RESCUE_BOOT = "tests/boot/rescue_steps.py"
 # A block's test is that of "PAGE#HEADING#INDEX", else of "PAGE#HEADING", else of "PAGE".
 RUN_BY = {
     "README.md": TOUR,

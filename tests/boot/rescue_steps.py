@@ -1,22 +1,16 @@
-#!/usr/bin/env python3
-# timeout: 900
-"""An appliance whose first keelson.yaml is invalid is corrected over the network, and then serves the log of both boots."""
+"""An appliance whose first keelson.yaml is invalid is corrected over the network, and then serves the log of both boots.
+The guest of machines_test.py starts this way."""
 
 import io
 import re
-import sys
 import tarfile
-from pathlib import Path
 
-from rescue_guest import LOGS, RESCUE, Guest, cluster, pages
-
-import steps  # noqa: E402
+from rescue_guest import LOGS, RESCUE, Guest, pages
 
 ERROR = r"error init: keelson\.yaml: .*line \d+"
 
 
 def a_node_with_an_invalid_file_serves_its_log(g: Guest) -> None:
-    g.prepare()
     g.put_unchecked(g.config + "pods: {max_pods: [\n")
     g.boot()
     g.wait(r"port 10270 +cluster certificate, pin sha256//")
@@ -58,10 +52,5 @@ def the_bundle_has_both_boots_and_not_the_ca_key(g: Guest) -> None:
     assert key and not any(key[1] in text for text in files.values())
 
 
-if __name__ == "__main__":
-    guest = Guest(Path(cluster.BUILD, "test-rescue"))
-    try:
-        sys.exit(steps.run([a_node_with_an_invalid_file_serves_its_log, it_takes_the_corrected_file_and_becomes_ready,
-                            the_api_serves_this_boot_and_the_one_before, the_bundle_has_both_boots_and_not_the_ca_key], guest))
-    finally:
-        guest.close()
+STEPS = [a_node_with_an_invalid_file_serves_its_log, it_takes_the_corrected_file_and_becomes_ready,
+         the_api_serves_this_boot_and_the_one_before, the_bundle_has_both_boots_and_not_the_ca_key]
