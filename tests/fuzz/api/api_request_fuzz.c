@@ -153,6 +153,9 @@ static void decode(struct response *r)
         rc = yaml_parse_manifest(&arena, body, NULL, &r->object, &err);
     else if (str_is(r->content_type, PROTOBUF))
         rc = protobuf_decode(&arena, body, &r->object, &err);
+    /* As upstream's, an error in protobuf quotes the request's bytes, and Go accepts any. */
+    if (r->status >= 400 && str_is(r->content_type, PROTOBUF) && strstr(err.text, "is not UTF-8"))
+        return;
     if (rc < 0)
         log_err("%s: " STR_FMT, err.text, STR_ARG(body));
     ASSERT(rc == 0);
