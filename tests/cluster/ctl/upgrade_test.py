@@ -221,7 +221,8 @@ def a_drain_respects_budgets_and_can_be_paused(c: Control) -> None:
 
 
 def a_drain_can_time_out_or_be_skipped(c: Control) -> None:
-    for drain in ({"timeoutSeconds": 1}, {"skip": True}):
+    drains: list[dict[str, int]] = [{"timeoutSeconds": 1}, {"skip": True}]
+    for drain in drains:
         start_over(c, "a", "b")
         add_pod(c, "db", "a", "Set")
         protect(c, "db")
