@@ -142,7 +142,7 @@ static bool sink_write(void *ctx, struct str line)
     return fits;
 }
 
-/* The end of a file, from the first whole line on. */
+/* The whole lines at the end of a file. */
 static int read_tail(struct audit_log *l, const char *name, struct buf *out)
 {
     const struct disk_ops *ops = l->disk.ops;
@@ -160,6 +160,8 @@ static int read_tail(struct audit_log *l, const char *name, struct buf *out)
     if (to && rc == 0) {
         const char *line = from ? memchr(to, '\n', n) : NULL;
         size_t skip = line ? (size_t)(line + 1 - to) : 0;
+        while (n > skip && to[n - 1] != '\n') /* the thread may be writing */
+            n--;
         memmove(to, to + skip, n - skip);
         buf_commit(out, n - skip);
     }
