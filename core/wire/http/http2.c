@@ -217,7 +217,7 @@ static void begin(struct http2 *h, int32_t id, bool has_body)
     struct str method = {0};
     char method_text[METHOD_MAX];
     void *ctx;
-    struct http_request *r = stream_new(h, id);
+    struct http_request *r = h->text.failed ? NULL : stream_new(h, id); /* `fields` would point past it */
     if (!r) {
         reset(h, id, NGHTTP2_INTERNAL_ERROR);
         return;
@@ -231,7 +231,7 @@ static void begin(struct http2 *h, int32_t id, bool has_body)
     const bool cookies = buf_len(&h->cookies) > 0;
     if (cookies)
         put_field(&head, STR("cookie"), buf_str(&h->cookies), &method);
-    if (h->text.failed || h->cookies.failed || h->too_large ||
+    if (h->cookies.failed || h->too_large ||
         h->field_count + cookies > LIMIT_HEADER_COUNT + PSEUDO_FIELDS) {
         r->active = true;
         http_reply_whole(r, 431, "text/plain", STR("the headers are too large\n"));
