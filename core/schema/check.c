@@ -13,6 +13,7 @@
 #include "codec/json_lazy.h"
 #include "codec/quantity.h"
 #include "codec/time.h"
+#include "schema/protobuf/protobuf_int.h"
 #include "schema/schema_int.h"
 
 enum { PROBLEMS_MOST = 100, PATH_MOST = 400 };
@@ -237,6 +238,18 @@ static int check_integer(struct check *c, const struct where *w, struct json *j,
     return 0;
 }
 
+/* "items", "additionalProperties" and the like, which hold a schema or something else. As upstream,
+ * unknown fields in them are dropped in every mode. A wrong type is no error: stored CRDs have some. */
+static int check_subschemas(struct check *c, const struct where *w, struct json *j)
+{
+    struct check lenient = {c->arena, SCHEMA_IGNORE, c->problems, NULL};
+    const bool list = j->type == JSON_ARRAY;
+    for (struct json *s = list ? json_first(j) : j; s; s = list ? s->next : NULL)
+        if (s->type == JSON_OBJECT && check_struct(&lenient, w->holder, s, w->frame) == -E_NOMEM)
+            return fail_memory(c);
+    return 0;
+}
+
 /* A value that is neither null nor inside a container any more. */
 static int check_value(struct check *c, const struct where *w, struct json *j)
 {
@@ -273,7 +286,7 @@ static int check_value(struct check *c, const struct where *w, struct json *j)
         good = j->type == JSON_OBJECT;
         break;
     case SCHEMA_ANY:
-        break;
+        return protobuf_choice_of(w->field) == CHOICE_NONE ? 0 : check_subschemas(c, w, j);
     }
     return good ? 0 : fail_type(c, w, j, false);
 }
@@ -344,10 +357,10 @@ static int check_map(struct check *c, const struct where *w, struct json *map)
 static bool is_omitted(const struct schema_field *f, const struct json *j)
 {
     if (j->type == JSON_NULL)
-        return f->wrap != SCHEMA_ONE || f->shape != SCHEMA_ANY;
+        return true;
     /* Stored once, an empty list is none. */
     if (!(f->flags & SCHEMA_FIELD_OMITEMPTY))
-        return f->wrap == SCHEMA_ARRAY && json_count(j) == 0;
+        return f->wrap != SCHEMA_ONE && json_count(j) == 0;
     if (f->wrap != SCHEMA_ONE)
         return json_count(j) == 0;
     if (f->flags & SCHEMA_FIELD_POINTER)
@@ -413,6 +426,24 @@ static bool is_off(const struct check *c, const struct schema_field *f)
     return (f->flags & SCHEMA_FIELD_OFF) && c->mode != SCHEMA_FORMAT;
 }
 
+/* Whether Go writes this value for a field that the client has not set. */
+static bool is_unset(const struct schema_field *f, const struct json *j)
+{
+    if (!f || j->type == JSON_NULL)
+        return f != NULL;
+    if (f->wrap != SCHEMA_ONE || f->flags & SCHEMA_FIELD_POINTER)
+        return false;
+    if (f->shape != SCHEMA_STRUCT || j->type != JSON_OBJECT) {
+        struct json zero = {.type = JSON_NULL};
+        zero_value(&zero, f->shape);
+        return json_equal(j, &zero);
+    }
+    const struct json *m = json_first(j);
+    while (m && is_unset(schema_type_field(schema_field_type(f), m->key), m))
+        m = m->next;
+    return !m;
+}
+
 static int add_kept(struct check *c, const struct schema_type *type, struct json *object,
                     const struct frame *frame)
 {
@@ -449,19 +480,18 @@ static int check_struct(struct check *c, const struct schema_type *type, struct 
         struct json *m = *link;
         const struct schema_field *f = schema_type_field(type, m->key);
         int rc;
-        if (f && is_off(c, f))
-            f = NULL;
-        if (f) {
+        const bool served = f && !is_off(c, f);
+        if (served) {
             struct frame inner = {.up = frame, .key = m->key, .index = -1};
             rc = check_field(c, &(struct where){&inner, type, f}, m);
-            if (rc == 0 && f->flags & SCHEMA_FIELD_RETIRED && !is_omitted(f, m))
+            if (rc == 0 && f->flags & SCHEMA_FIELD_RETIRED && !is_omitted(f, m) && !is_unset(f, m))
                 rc = on_retired(c, &inner);
         } else {
-            rc = on_unknown(c, frame, m->key);
+            rc = is_unset(f, m) ? 0 : on_unknown(c, frame, m->key);
         }
         if (rc)
             return rc;
-        if (!f || is_omitted(f, m)) {
+        if (!served || is_omitted(f, m)) {
             *link = m->next;
             object->list.count--;
         } else {

@@ -449,6 +449,7 @@ static bool is_kept(const struct gen_field *f)
         return !omitted;
     switch ((enum schema_shape)f->shape) {
     case SCHEMA_STRUCT: /* structs are never empty to Go */
+    case SCHEMA_INT_OR_STRING:
     case SCHEMA_QUANTITY:
     case SCHEMA_TIME:
     case SCHEMA_MICRO_TIME:

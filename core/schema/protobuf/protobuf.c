@@ -281,8 +281,8 @@ static int put_element(struct decode *d, const struct schema_field *f, const str
     enter_index(d, json_count(list));
     if (item->wire != PROTOWIRE_BYTES || !is_number(schema_field_shape(f))) {
         rc = put_value(d, f, item, &value);
-        if (rc == 0 && value)
-            json_append(d->arena, list, value);
+        if (rc == 0) /* a null in an enum is an empty message */
+            json_append(d->arena, list, value ? value : json_new(d->arena, JSON_NULL));
         return rc;
     }
     while (rest.n && rc == 0) {

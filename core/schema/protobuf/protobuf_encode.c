@@ -147,7 +147,7 @@ static void push_raw(struct encode *e, const struct json *j)
 {
     struct buf text CLEANUP_BUF;
     buf_init(&text, LIMIT_REQUEST_ARENA);
-    if (!j)
+    if (json_absent(j))
         return;
     json_write(&text, j);
     e->failed = e->failed || text.failed;
