@@ -39,13 +39,11 @@ static int older(const void *pa, const void *pb)
 }
 
 /* As it is stored: a strategic merge patch that replaces the template. Clients find the current
- * revision by writing this patch themselves and comparing bytes: keys in order, and the null that
- * their libraries up to 1.33 write for a time that is not set. */
+ * revision by writing this patch themselves and comparing bytes, so its keys are sorted. */
 static struct json *data_of(struct arena *a, const struct json *owner)
 {
     struct json *data = json_new(a, JSON_OBJECT), *spec = json_object_at(a, data, "spec");
     struct json *template = json_set(a, spec, "template", json_clone(a, json_path(owner, "spec.template")));
-    json_set_path(a, template, "metadata.creationTimestamp", json_new(a, JSON_NULL));
     json_set_cstr(a, template, "$patch", "replace");
     json_sort(data);
     return data;

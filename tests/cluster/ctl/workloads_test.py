@@ -111,7 +111,6 @@ def daemons(c):
     expect(images(c, "agent") == ["v1"] * 3, images(c, "agent"))
     # Clients know the current revision by its bytes.
     template = {**c.json("daemonset/agent")["spec"]["template"], "$patch": "replace"}
-    template["metadata"]["creationTimestamp"] = None
     revisions = c.api.text("/apis/apps/v1/controllerrevisions")
     expect(json.dumps({"spec": {"template": template}}, sort_keys=True, separators=(",", ":")) in revisions, revisions)
     c.k("rollout", "restart", "daemonset/agent")

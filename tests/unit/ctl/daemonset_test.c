@@ -4,10 +4,13 @@
 #define PODS "/api/v1/namespaces/ns/pods"
 #define TEMPLATE(image)                                                                                              \
     "{\"metadata\":{\"labels\":{\"app\":\"a\"}},\"spec\":{\"containers\":[{\"name\":\"c\",\"image\":\"" image "\"}]}"
-#define REVISION(name, image, number)                                                                                \
+#define RELEASED_TEMPLATE                                                                                            \
+    "{\"metadata\":{\"creationTimestamp\":null,\"labels\":{\"app\":\"a\"}},"                                       \
+    "\"spec\":{\"containers\":[{\"image\":\"now\",\"name\":\"c\"}]}"
+#define REVISION(name, template, number)                                                                             \
     "{\"metadata\":{\"name\":\"d-" name "\",\"namespace\":\"ns\",\"uid\":\"r-" name "\",\"labels\":{\"app\":\"a\","  \
     "\"controller-revision-hash\":\"" name "\"},\"ownerReferences\":[{\"controller\":true,\"kind\":\"DaemonSet\","   \
-    "\"name\":\"d\",\"uid\":\"set\"}]},\"revision\":" number ",\"data\":{\"spec\":{\"template\":" TEMPLATE(image)    \
+    "\"name\":\"d\",\"uid\":\"set\"}]},\"revision\":" number ",\"data\":{\"spec\":{\"template\":" template           \
     ",\"$patch\":\"replace\"}}}}"
 
 static struct unit_fixture f;
@@ -61,14 +64,19 @@ static const char *daemon_set(const char *rolling, int generation, int observed)
     return set;
 }
 
-static void begin_with(const char *set, const char *nodes, const char *pods)
+static void begin_with_history(const char *set, const char *nodes, const char *pods, const char *revisions)
 {
     unit_open(&f);
     unit_start(&f, daemonset_start);
     unit_list(&f, "/apis/apps/v1/daemonsets", 100, set);
     unit_list(&f, "/api/v1/pods", 100, pods);
     unit_list(&f, "/api/v1/nodes", 100, nodes);
-    unit_list(&f, "/apis/apps/v1/controllerrevisions", 100, REVISION("old", "old", "1") "," REVISION("new", "now", "2"));
+    unit_list(&f, "/apis/apps/v1/controllerrevisions", 100, revisions);
+}
+
+static void begin_with(const char *set, const char *nodes, const char *pods)
+{
+    begin_with_history(set, nodes, pods, REVISION("old", TEMPLATE("old"), "1") "," REVISION("new", TEMPLATE("now"), "2"));
 }
 
 static void begin(const char *rolling, const char *nodes, const char *pods)
@@ -120,6 +128,16 @@ static void an_update_keeps_to_its_limit_but_for_pods_that_serve_nobody(void **s
     unit_event(&f, "/api/v1/pods", "DELETED", pod("b", "old", "Running", "False"));
     status_written("\"currentNumberScheduled\":3");
     answer("POST", PODS, "\"controller-revision-hash\":\"new\"");
+}
+
+static void a_revision_with_a_null_creation_timestamp_stays_current(void **state)
+{
+    (void)state;
+    begin_with_history(daemon_set("\"maxUnavailable\":1", 2, 1), node("a", ""), pod("a", "released", "Running", "True"),
+                       REVISION("released", RELEASED_TEMPLATE, "1"));
+    status_written("\"updatedNumberScheduled\":1");
+    assert_null(unit_write(&f, "POST", "/apis/apps/v1/namespaces/ns/controllerrevisions"));
+    assert_null(unit_write(&f, "DELETE", PODS));
 }
 
 static void a_surge_makes_the_new_pod_first(void **state)
@@ -255,6 +273,7 @@ int main(void)
         T(a_surge_keeps_a_pod_that_moves_until_it_is_available_elsewhere),
         T(a_pod_is_made_for_each_node_that_it_tolerates),
         T(an_update_keeps_to_its_limit_but_for_pods_that_serve_nobody),
+        T(a_revision_with_a_null_creation_timestamp_stays_current),
         T(a_surge_makes_the_new_pod_first),
         T(a_pod_that_fails_again_is_replaced_more_slowly),
     };
