@@ -277,7 +277,9 @@ const struct config_key config_keys[] = {
                  "path), or \"*\"",
      .description = "registry host as it appears in image names, or `\"*\"` for all registries"},
     {"registries[].mirrors", .type = CONFIG_LIST, .max = PULL_ENDPOINTS, .default_text = "none",
-     .description = "up to 8 mirrors, tried in order before the registry"},
+     .description =
+         "up to 8 mirrors, tried in order before the registry. `/v2` is appended to "
+         "a URL unless its path has that segment, as in `https://harbor.example/v2/hub`"},
     {"registries[].mirrors[]", .type = CONFIG_TEXT, .ok = config_mirror_ok,
      .expected = "mirrors like mirror.example:5000 or http://10.0.2.2:5000"},
     {"registries[].username", .type = CONFIG_TEXT, .default_text = "none",
@@ -403,6 +405,20 @@ const struct config_key config_keys[] = {
     {"images.share_layers", .type = CONFIG_BOOL, .restarts = RESTART(NODE), .preset = "true",
      .description = "in a multi-node cluster, keep compressed layers, serve them to other nodes, "
                     "and try other nodes before the registry"},
+    {"images.pull_credentials_verification_policy", .type = CONFIG_TEXT, .restarts = RESTART(NODE),
+     ONE_OF("NeverVerifyPreloadedImages", "NeverVerify", "AlwaysVerify"),
+     .default_text = "`NeverVerifyPreloadedImages`",
+     .description = "which images on the node need verified credentials: those that were pulled "
+                    "for a pod, none (`NeverVerify`) or all (`AlwaysVerify`)"},
+    {"images.verification_allowlist", .type = CONFIG_LIST, .restarts = RESTART(NODE),
+     .default_text = "none",
+     .description = "registries and repository prefixes that are exempt from that policy"},
+    {"images.verification_allowlist[]", .type = CONFIG_TEXT, .ok = pull_prefix_ok,
+     .expected = "prefixes of fully qualified image names, like docker.io/library (no scheme, "
+                 ":443, tag or pattern)"},
+    {"images.maximum_gc_age_seconds", .type = CONFIG_INTEGER, .restarts = RESTART(NODE), .min = 120,
+     .max = INT32_MAX, .default_text = "none",
+     .description = "remove an image that has been unused for this long, whatever the disk usage"},
     {"images.signatures", .type = CONFIG_MAP, .restarts = RESTART(RUNTIME), .ok = pull_prefix_ok,
      .default_text = "none",
      .expected = "a registry or repository prefix of fully qualified image names, like "

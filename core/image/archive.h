@@ -1,6 +1,6 @@
 /*
- * The images of an archive that was unpacked into a directory: an OCI image layout (index.json), or
- * what `docker save` writes (manifest.json).
+ * The images of an archive that was unpacked into a directory: an OCI image layout (index.json),
+ * what `docker save` writes (manifest.json), or both. Only the layout has the digests of manifests.
  */
 #ifndef IMAGE_ARCHIVE_H
 #define IMAGE_ARCHIVE_H
@@ -10,6 +10,7 @@
 
 struct archive_image {
     struct json *names; /* an array of canonical ones, or NULL */
+    struct json *repo_digests; /* the same: of its manifest, and of the indexes above it */
     struct pull_manifest manifest; /* digest: the image's id */
     struct str config;
     const char *layer_paths[LIMIT_IMAGE_LAYERS];

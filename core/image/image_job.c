@@ -12,6 +12,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "base/str_list.h"
 #include "image/image_msg.h"
 #include "image/images_int.h"
 #include "port/file.h"
@@ -31,6 +32,7 @@ void image_job_free(struct image_job *j)
         close(j->scratch_fd);
     mem_free(j->name);
     mem_free(j->neighbors);
+    str_list_free(j->records);
     if (j->auth)
         mem_free_secret(j->auth, strlen(j->auth));
     mem_free(j);
@@ -92,19 +94,31 @@ static void source_gone(void *ctx)
     image_job_finish(w->job, -E_CLOSED, "the image reader process exited unexpectedly");
 }
 
+const char *image_job_record(const struct image_job *j, const struct image *i, uint64_t login)
+{
+    if (!j->records || !j->records[0])
+        return NULL;
+    const char *record = j->records[login < str_list_count(j->records) ? login : 0];
+    for (size_t n = 0; i && i->pull_records[n]; n++)
+        if (cstr_eq(i->pull_records[n], record) || cstr_eq(i->pull_records[n], j->records[0]))
+            return NULL;
+    return record;
+}
+
 static int put(struct image_job *j, struct err *err)
 {
     struct image_plan *p = j->plan;
     const char *diff_ids[LIMIT_IMAGE_LAYERS];
-    const struct image *i = NULL;
     const char *first = p->names[0];
     for (size_t n = 0; n < p->layer_count; n++)
         diff_ids[n] = p->diff_ids[n];
-    int rc = image_store_put(j->images->store, p->id, first, p->repo_digest, diff_ids, p->layer_count,
-                             p->size_bytes, str_make(p->config, p->config_bytes), &i, err);
-    for (size_t n = 1; rc == 0 && first && p->names[n]; n++)
-        rc = image_store_put(j->images->store, p->id, p->names[n], NULL, diff_ids, p->layer_count,
-                             p->size_bytes, str_make(p->config, p->config_bytes), &i, err);
+    const struct image_addition add = {
+        .id = p->id, .names = p->names, .repo_digests = p->repo_digests, .loaded = !j->name,
+        .pull_record = image_job_record(j, image_store_find(j->images->store, p->id), p->login),
+        .diff_ids = diff_ids, .layer_count = p->layer_count, .size_bytes = p->size_bytes,
+        .config = str_make(p->config, p->config_bytes),
+    };
+    int rc = image_store_put(j->images->store, &add, err);
     char mark[PULL_DIGEST_BYTES];
     if (rc == 0 && j->name && image_policy_keys(j->images, j->name, mark))
         rc = image_store_mark(j->images->store, p->id, mark, err);

@@ -23,13 +23,13 @@ enum image_msg_type {
     UNPACK_CLEAR,   /* descriptor: the directory to empty */
     UNPACK_ARCHIVE, /* descriptors: the archive, an empty directory */
 
-    IMAGE_FOUND,      /* ID, NAME*, REPO_DIGEST, RAW_DIFF_ID*, SIZE; descriptor: the configuration.
-                         From pull also ENDPOINT, and RAW_DIGEST* with LAYER_SIZE*: of the layers as served */
+    IMAGE_FOUND,      /* ID, NAME*, REPO_DIGEST*, RAW_DIFF_ID*, SIZE; descriptor: the configuration.
+                         From pull also ENDPOINT, LOGIN, and RAW_DIGEST* with LAYER_SIZE*: of the layers as served */
     IMAGE_LAYER,      /* INDEX; descriptor: a layer in the archive */
     IMAGE_LAYER_DONE,
     IMAGE_DONE,
     IMAGE_FAILED, /* CODE, TEXT */
-    IMAGE_PRESENT, /* DIGEST: the one of PRESENT that the name resolves to */
+    IMAGE_PRESENT, /* DIGEST: the one of PRESENT that the name resolves to; LOGIN */
 };
 
 enum {
@@ -51,6 +51,7 @@ enum {
     IMAGE_TAG_ENDPOINT,  /* pull_image.endpoint */
     IMAGE_TAG_KEYS,      /* pull_options.keys */
     IMAGE_TAG_NEIGHBORS, /* runtime_pull.neighbors_json */
+    IMAGE_TAG_LOGIN,     /* pull_image.login */
 };
 
 #endif

@@ -17,7 +17,7 @@ void image_plan_free(struct image_plan *p)
     for (size_t i = 0; i < LIMIT_IMAGE_LAYERS; i++)
         if (p->layer_fds[i] >= 0)
             close(p->layer_fds[i]);
-    mem_free(p->repo_digest);
+    str_list_free(p->repo_digests);
     mem_free(p->config);
     mem_free(p);
 }
@@ -47,10 +47,8 @@ static int take_field(struct image_plan *p, uint8_t tag, struct str bytes)
     case IMAGE_TAG_ENDPOINT: p->endpoint = field_u64(bytes); return 0;
     case IMAGE_TAG_ID:
         return image_digest_ok(bytes) && str_copy(p->id, sizeof p->id, bytes) ? 0 : -E_SYNTAX;
-    case IMAGE_TAG_REPO_DIGEST:
-        mem_free(p->repo_digest);
-        p->repo_digest = mem_strndup(bytes.p, bytes.n);
-        return p->repo_digest ? 0 : -E_NOMEM;
+    case IMAGE_TAG_REPO_DIGEST: return str_list_add(&p->repo_digests, bytes);
+    case IMAGE_TAG_LOGIN: p->login = field_u64(bytes); return 0;
     default: return 0;
     }
 }
@@ -81,12 +79,10 @@ int image_plan_take(struct imsg_in *m, struct image_plan **ret_plan, struct err 
     struct str bytes;
     uint8_t tag;
     uint64_t size = 0;
-    int rc = 0;
     struct image_plan *p = mem_zalloc(sizeof *p);
-    if (!p || !(p->names = str_list_new())) {
-        mem_free(p);
+    if (!p)
         return err_set(err, E_NOMEM, "out of memory");
-    }
+    int rc = (p->names = str_list_new()) && (p->repo_digests = str_list_new()) ? 0 : -E_NOMEM;
     for (size_t i = 0; i < LIMIT_IMAGE_LAYERS; i++)
         p->layer_fds[i] = -1;
     while (rc == 0 && imsg_next(m, &at, &tag, &bytes))

@@ -53,7 +53,9 @@ static bool allows_name(const struct images *im, const struct image *i, const ch
 
 bool image_policy_allows(const struct images *im, const struct image *i, const char *asked)
 {
-    char *const *names = i->repo_digests[0] ? i->repo_digests : i->names;
+    char *const *names = i->repo_digests[0] ? i->repo_digests
+                         : i->names[0]      ? i->names
+                                            : i->loaded_digests;
     if (!cstr_eq(asked, i->id) || !names[0])
         return allows_name(im, i, asked);
     while (*names && !allows_name(im, i, *names))

@@ -47,19 +47,20 @@ void image_present_offer(const struct image_job *j, struct imsg_out *m)
     buf_done(&o.digests);
 }
 
-static int give_name(struct image_job *j, const struct image *i,
-                     const struct pull_reference *reference, struct err *err)
+static int add_name_and_record(struct image_job *j, const struct image *i,
+                               const struct pull_reference *reference, uint64_t login,
+                               struct err *err)
 {
-    const char *diff_ids[LIMIT_IMAGE_LAYERS];
     char name[PULL_REFERENCE_BYTES];
+    char *const names[] = {name, NULL};
     pull_reference_name(reference, name);
     memcpy(j->loaded, i->id, sizeof j->loaded);
-    if (image_store_find(j->images->store, name) == i)
-        return 0;
-    for (size_t n = 0; n < i->layer_count; n++)
-        diff_ids[n] = i->diff_ids[n];
-    return image_store_put(j->images->store, j->loaded, name, NULL, diff_ids, i->layer_count,
-                           i->size_bytes, str_make(i->config, i->config_bytes), &i, err);
+    const struct image_addition add = {
+        .id = j->loaded,
+        .names = image_store_find(j->images->store, name) == i ? NULL : names,
+        .pull_record = image_job_record(j, i, login),
+    };
+    return add.names || add.pull_record ? image_store_put(j->images->store, &add, err) : 0;
 }
 
 void image_present_accept(struct image_job *j, const struct imsg_in *m)
@@ -68,8 +69,10 @@ void image_present_accept(struct image_job *j, const struct imsg_in *m)
     char digest[PULL_DIGEST_BYTES], repo_digest[PULL_REFERENCE_BYTES];
     struct err err = {0};
     struct str text;
+    uint64_t login;
     if (!may_be_present(j, &reference) || !imsg_get(m, IMAGE_TAG_DIGEST, &text) ||
-        !pull_digest_ok(text) || (reference.digest[0] && !str_is(text, reference.digest))) {
+        !imsg_get_u64(m, IMAGE_TAG_LOGIN, &login) || !pull_digest_ok(text) ||
+        (reference.digest[0] && !str_is(text, reference.digest))) {
         image_job_finish(j, -E_SYNTAX, "an image that was not requested");
         return;
     }
@@ -77,7 +80,7 @@ void image_present_accept(struct image_job *j, const struct imsg_in *m)
     pull_reference_by_digest(&reference, digest, repo_digest);
     const struct image *i = image_store_find(j->images->store, repo_digest);
     if (i) {
-        image_job_finish(j, give_name(j, i, &reference, &err), err.text);
+        image_job_finish(j, add_name_and_record(j, i, &reference, login, &err), err.text);
         return;
     }
     /* It was removed meanwhile, and will not be offered again. */

@@ -13,18 +13,32 @@
 
 enum { RESUME_MS = 60 * 60 * 1000 };
 
+static const char *digest_with_prefix(const struct image *i, const char *prefix)
+{
+    char **const lists[] = {i->repo_digests, i->loaded_digests, NULL};
+    for (size_t n = 0; lists[n]; n++)
+        for (char **name = lists[n]; *name; name++)
+            if (str_starts(str_of(*name), str_of(prefix)))
+                return *name;
+    return NULL;
+}
+
 /* Of several repositories that have the image the one that was asked for. */
 static const char *repo_digest(const struct image *i, const char *asked)
 {
     struct pull_reference r;
-    char prefix[PULL_REFERENCE_BYTES];
-    if (asked && pull_reference_parse(asked, &r, NULL) == 0) {
-        pull_reference_by_digest(&r, "", prefix);
-        for (size_t n = 0; i->repo_digests[n]; n++)
-            if (str_starts(str_of(i->repo_digests[n]), str_of(prefix)))
-                return i->repo_digests[n];
-    }
-    return i->repo_digests[0] ? i->repo_digests[0] : "";
+    char prefix[PULL_REFERENCE_BYTES] = "";
+    if (asked && pull_reference_parse(asked, &r, NULL) == 0)
+        pull_reference_by_digest(&r, r.digest, prefix);
+    const char *found = digest_with_prefix(i, prefix);
+    if (!found)
+        found = digest_with_prefix(i, "");
+    return found ? found : "";
+}
+
+static bool is_pinned(const struct image *i)
+{
+    return i->loaded && i->names[0];
 }
 
 void images_answer(runtime_image_fn *done, void *ctx, const struct image *i, const char *asked)
@@ -35,6 +49,9 @@ void images_answer(runtime_image_fn *done, void *ctx, const struct image *i, con
         .names = (const char *const *)i->names,
         .size_bytes = i->size_bytes,
         .config_json = str_make(i->config, i->config_bytes),
+        .pull_records = (const char *const *)i->pull_records,
+        .pulled_for_pod = i->pulled_for_pod,
+        .pinned = is_pinned(i),
     };
     done(ctx, &(struct runtime_result){0, ""}, &image);
 }
@@ -100,6 +117,19 @@ static void drop(struct image_job *j)
     image_job_free(j);
 }
 
+/* Unlike str_list_add, this keeps duplicates, and with them the positions. */
+static char **copy_records(const char *const *records)
+{
+    const size_t count = records ? str_list_count((char *const *)records) : 0;
+    char **copy = mem_calloc(count + 1, sizeof *copy);
+    for (size_t n = 0; copy && n < count; n++)
+        if (!(copy[n] = mem_strdup(records[n]))) {
+            str_list_free(copy);
+            return NULL;
+        }
+    return copy;
+}
+
 void images_pull(struct images *im, const struct runtime_pull *p, runtime_image_fn *done, void *ctx)
 {
     struct pull_reference reference;
@@ -116,7 +146,8 @@ void images_pull(struct images *im, const struct runtime_pull *p, runtime_image_
         j->registry = str_hash(str_of(reference.registry));
         j->auth = p->auth_json.n ? mem_strndup(p->auth_json.p, p->auth_json.n) : NULL;
         j->neighbors = p->neighbors_json.n ? mem_strndup(p->neighbors_json.p, p->neighbors_json.n) : NULL;
-        if (j->name && (j->auth || !p->auth_json.n))
+        j->records = copy_records(p->records);
+        if (j->name && j->records && (j->auth || !p->auth_json.n))
             return;
         drop(j);
     }
@@ -168,19 +199,19 @@ struct listing {
 static void list_one(void *ctx, const struct image *i)
 {
     struct listing *l = ctx;
-    size_t count = 0, room = str_list_count(i->names) + str_list_count(i->repo_digests) + 1;
-    CLEANUP_FREE const char **names = mem_calloc(room, sizeof *names);
-    if (!names) {
-        l->failed = true;
-        return;
-    }
-    for (size_t n = 1; i->repo_digests[0] && i->repo_digests[n]; n++)
-        names[count++] = i->repo_digests[n];
-    for (size_t n = 0; i->names[n]; n++)
-        names[count++] = i->names[n];
-    const struct runtime_image image = {.id = i->id, .repo_digest = repo_digest(i, NULL), .names = names,
-                                        .size_bytes = i->size_bytes};
-    l->each(l->ctx, &(struct runtime_result){0, ""}, &image);
+    char **const lists[] = {i->repo_digests, i->names, i->loaded_digests, NULL};
+    const char *first = repo_digest(i, NULL);
+    char **names = str_list_new();
+    int rc = names ? 0 : -E_NOMEM;
+    for (size_t n = 0; lists[n]; n++)
+        for (char **name = lists[n]; rc == 0 && *name; name++)
+            rc = cstr_eq(*name, first) ? 0 : str_list_add(&names, str_of(*name));
+    const struct runtime_image image = {.id = i->id, .repo_digest = first, .names = (const char *const *)names,
+                                        .size_bytes = i->size_bytes, .pinned = is_pinned(i)};
+    if (rc == 0)
+        l->each(l->ctx, &(struct runtime_result){0, ""}, &image);
+    l->failed |= rc < 0;
+    str_list_free(names);
 }
 
 void images_list(struct images *im, runtime_image_fn *each, runtime_done_fn *done, void *ctx)

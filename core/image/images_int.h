@@ -30,13 +30,12 @@ struct image_child {
 /* What a pull or an archive says about an image. */
 struct image_plan {
     char id[IMAGE_DIGEST_TEXT];
-    char **names; /* a str_list */
-    char *repo_digest; /* or NULL */
+    char **names, **repo_digests; /* str_lists */
     char diff_ids[LIMIT_IMAGE_LAYERS][IMAGE_DIGEST_TEXT];
     char digests[LIMIT_IMAGE_LAYERS][PULL_DIGEST_BYTES]; /* "" from archives */
     uint64_t sizes[LIMIT_IMAGE_LAYERS];
     enum layer_state states[LIMIT_IMAGE_LAYERS];
-    uint64_t endpoint;
+    uint64_t endpoint, login;
     int layer_fds[LIMIT_IMAGE_LAYERS];                   /* fetched, to be unpacked; -1 */
     size_t layer_count, digest_count;
     size_t claimed; /* so many of the lowest layers are there, or this job's to fetch and unpack */
@@ -60,6 +59,7 @@ struct image_job {
     char *name;         /* pull: as the pod spells it */
     uint64_t registry;  /* pull: a hash of its name */
     char *auth, *neighbors; /* pull; or NULL */
+    char **records;     /* pull: runtime_pull.records, a str_list */
     int64_t max_bytes;  /* pull; or 0 */
     int archive_fd;     /* load, or -1 */
     runtime_image_fn *done;
@@ -108,6 +108,8 @@ void image_job_free(struct image_job *j);
 void image_job_finish(struct image_job *j, int rc, const char *message);
 void image_job_role_failed(struct image_job *j, const struct imsg_in *m); /* finishes it */
 void image_job_advance(struct image_job *j);                              /* may finish it */
+/* The record to add to image i (NULL: a new one) after a pull with that login; NULL: none is needed. */
+const char *image_job_record(const struct image_job *j, const struct image *i, uint64_t login);
 int image_job_start_pull(struct image_worker *w, struct err *err) MUST_CHECK;
 
 /* ---- image_layers.c ---- */

@@ -371,6 +371,7 @@ void runtime_put_pull(struct buf *out, const struct runtime_pull *p)
     runtime_put(out, RT_AUTH, p->auth_json);
     runtime_put(out, RT_VIA, p->neighbors_json);
     field_put_u64(out, RT_SIZE, (uint64_t)p->max_bytes);
+    put_texts(out, RT_ENTRY, p->records);
 }
 
 int runtime_get_pull(struct arena *a, const struct imsg_in *m, struct runtime_pull *ret_pull)
@@ -381,9 +382,13 @@ int runtime_get_pull(struct arena *a, const struct imsg_in *m, struct runtime_pu
     imsg_get(m, RT_VIA, &p.neighbors_json);
     p.max_bytes = (int64_t)runtime_get_u64(m, RT_SIZE, 0);
     if (rc == 0)
+        rc = texts(a, m, RT_ENTRY, &p.records);
+    if (rc == 0)
         *ret_pull = p;
     return rc;
 }
+
+enum { IMAGE_PULLED_FOR_POD = 1, IMAGE_PINNED = 2 };
 
 void runtime_put_image(struct buf *out, const struct runtime_image *i)
 {
@@ -392,6 +397,8 @@ void runtime_put_image(struct buf *out, const struct runtime_image *i)
     put_texts(out, RT_NAME, i->names);
     field_put_u64(out, RT_SIZE, (uint64_t)i->size_bytes);
     runtime_put(out, RT_CONTENT, i->config_json);
+    put_texts(out, RT_ENTRY, i->pull_records);
+    field_put_u64(out, RT_FLAGS, (i->pulled_for_pod ? IMAGE_PULLED_FOR_POD : 0) | (i->pinned ? IMAGE_PINNED : 0));
 }
 
 int runtime_get_image(struct arena *a, const struct imsg_in *m, struct runtime_image *ret_image)
@@ -402,7 +409,11 @@ int runtime_get_image(struct arena *a, const struct imsg_in *m, struct runtime_i
         rc = optional(a, m, RT_DIGEST, &i.repo_digest);
     if (rc == 0)
         rc = texts(a, m, RT_NAME, &i.names);
+    if (rc == 0)
+        rc = texts(a, m, RT_ENTRY, &i.pull_records);
     imsg_get(m, RT_CONTENT, &i.config_json);
+    i.pulled_for_pod = runtime_get_u64(m, RT_FLAGS, 0) & IMAGE_PULLED_FOR_POD;
+    i.pinned = runtime_get_u64(m, RT_FLAGS, 0) & IMAGE_PINNED;
     if (rc == 0)
         *ret_image = i;
     return rc;

@@ -71,38 +71,6 @@ static int take_registries(struct pull_role *r, struct str text, struct err *err
     return rc < 0 ? err_wrap(err, rc, "registry configuration") : 0;
 }
 
-/* "user:password" in base64, with or without its padding. */
-static int take_basic(struct pull_role *r, struct str auth, struct pull_login *l, struct err *err)
-{
-    size_t n;
-    auth = str_trim(auth);
-    while (auth.n && auth.p[auth.n - 1] == '=')
-        auth.n--;
-    struct str padded = str_of(arena_printf(&r->memory, STR_FMT "%.*s", STR_ARG(auth), (int)(-auth.n & 3), "==="));
-    char *plain = arena_alloc(&r->memory, padded.n / 4 * 3 + 4);
-    if (!plain || base64_decode(plain, &n, padded) < 0)
-        return err_set(err, E_BAD_REQUEST, "the pull secret's \"auth\" is not base64");
-    plain[n] = 0;
-    char *colon = memchr(plain, ':', n);
-    if (!colon)
-        return err_set(err, E_BAD_REQUEST, "the pull secret's \"auth\" is not USER:PASSWORD");
-    *colon = 0;
-    l->username = plain;
-    l->password = colon + 1;
-    return 0;
-}
-
-/* {"username","password"}, {"auth": both} or {"identitytoken"}. */
-static int take_login(struct pull_role *r, const struct json *o, struct err *err)
-{
-    struct pull_login *l = &r->logins[r->options.login_count++];
-    struct str auth = json_path_str(o, "auth");
-    l->identity_token = text_or_null(o, "identitytoken");
-    l->username = text_or_null(o, "username");
-    l->password = json_path_cstr(o, "password");
-    return auth.n && !l->identity_token ? take_basic(r, auth, l, err) : 0;
-}
-
 /* One login, or a list of them. A malformed one counts only when there is no other. */
 static int take_credentials(struct pull_role *r, struct str text, struct err *err)
 {
@@ -113,10 +81,11 @@ static int take_credentials(struct pull_role *r, struct str text, struct err *er
     r->options.logins = r->logins = arena_zalloc(&r->memory, (json_count(o) + 1) * sizeof *r->logins);
     if (!r->logins)
         return err_set(err, E_NOMEM, "out of memory");
-    for (const struct json *l = json_is(o, JSON_ARRAY) ? json_first(o) : o; l; l = l->next) {
-        int wrong = take_login(r, l, err);
-        if (wrong < 0)
-            r->options.login_count--;
+    size_t position = 1;
+    for (const struct json *l = json_is(o, JSON_ARRAY) ? json_first(o) : o; l; l = l->next, position++) {
+        int wrong = pull_login_parse(&r->memory, l, &r->logins[r->options.login_count], err);
+        if (wrong == 0)
+            r->logins[r->options.login_count++].position = position;
         rc = wrong < 0 ? wrong : rc;
     }
     return r->options.login_count ? 0 : rc;
@@ -236,6 +205,7 @@ static int tell_found(struct pull_role *r, struct err *err)
     }
     imsg_put_u64(&m, IMAGE_TAG_SIZE, size + i->config.n);
     imsg_put_u64(&m, IMAGE_TAG_ENDPOINT, i->endpoint);
+    imsg_put_u64(&m, IMAGE_TAG_LOGIN, i->login);
     imsg_put_fd(&m, fd);
     rc = image_role_send(&m, err);
     close(fd);
@@ -247,6 +217,7 @@ static int tell_present(struct pull_role *r, struct err *err)
     struct imsg_out m;
     imsg_begin(&m, r->buffer, sizeof r->buffer, IMAGE_PRESENT, 0);
     imsg_put_cstr(&m, IMAGE_TAG_DIGEST, r->image->digest);
+    imsg_put_u64(&m, IMAGE_TAG_LOGIN, r->image->login);
     return image_role_send(&m, err);
 }
 

@@ -74,6 +74,8 @@ static int tell_image(void *ctx, const struct archive_image *i, struct err *err)
     imsg_put_cstr(&m, IMAGE_TAG_ID, i->manifest.digest);
     for (const struct json *name = json_first(i->names); name; name = name->next)
         imsg_put_cstr(&m, IMAGE_TAG_NAME, json_cstr(name));
+    for (const struct json *name = json_first(i->repo_digests); name; name = name->next)
+        imsg_put_cstr(&m, IMAGE_TAG_REPO_DIGEST, json_cstr(name));
     for (size_t n = 0; n < i->manifest.layer_count; n++) {
         image_role_put_digest(&m, IMAGE_TAG_RAW_DIFF_ID, i->manifest.layers[n].diff_id);
         size += (uint64_t)i->manifest.layers[n].size_bytes;

@@ -27,17 +27,35 @@
 struct image_store;
 
 enum { IMAGE_DIGEST_TEXT = 72 }; /* "sha256:" and 64 digits */
+enum { IMAGE_PULL_RECORDS = 1000 }; /* of an image; a further one replaces the oldest */
 
 struct image {
     char id[IMAGE_DIGEST_TEXT]; /* digest of the configuration */
     char **names;        /* NULL-terminated */
     char **repo_digests; /* "registry/repo@sha256:...", NULL-terminated */
+    /* The same from archives. Among repo_digests, they would let an earlier release collect the image. */
+    char **loaded_digests;
+    char **pull_records; /* see port/runtime.h; oldest first */
+    bool pulled_for_pod, loaded;
     char **marks;        /* of the signature checks that it has passed, NULL-terminated */
     size_t layer_count;
     int64_t size_bytes;
     char *config; /* JSON, as the registry served it */
     size_t config_bytes;
     char diff_ids[][IMAGE_DIGEST_TEXT]; /* lowest first */
+};
+
+/* What a pull or a load adds to the store. */
+struct image_addition {
+    const char *id;
+    char *const *names, *const *repo_digests; /* NULL-terminated, or NULL */
+    const char *pull_record;                  /* or NULL */
+    bool loaded;                              /* from an archive */
+    /* Only for an image that is not known yet: */
+    const char *const *diff_ids;
+    size_t layer_count;
+    int64_t size_bytes;
+    struct str config;
 };
 
 /* "sha256:" and 64 lower-case hex digits. */
@@ -51,11 +69,9 @@ void image_store_close(struct image_store *s);
 /* By id, canonical name, or canonical "repo@sha256:..."; NULL when unknown. The store's. */
 const struct image *image_store_find(const struct image_store *s, const char *what);
 void image_store_each(const struct image_store *s, void (*fn)(void *ctx, const struct image *i), void *ctx);
-/* Adds, or adds name and repository digest (either may be NULL) to an image that is known. The
- * name is taken from the image that had it. Durable when it returns. All layers must be there. */
-int image_store_put(struct image_store *s, const char *id, const char *name, const char *repo_digest,
-                    const char *const *diff_ids, size_t layer_count, int64_t size_bytes,
-                    struct str config, const struct image **ret_image, struct err *err) MUST_CHECK;
+/* Adds an image, or adds to a known one. A name is taken from the image that had it. Durable when it
+ * returns. All layers must be there. */
+int image_store_put(struct image_store *s, const struct image_addition *add, struct err *err) MUST_CHECK;
 int image_store_mark(struct image_store *s, const char *id, const char *mark, struct err *err) MUST_CHECK;
 /* Forgets the image; its layers that no other image has become `.part` and are counted:
  * image_store_next_garbage names them. -E_NOT_FOUND. */

@@ -115,13 +115,19 @@ struct runtime_pull {
      * layer_open. */
     struct str neighbors_json;
     int64_t max_bytes; /* of its layers as served; a larger image is not downloaded (-E_TOO_LARGE). 0: any */
+    /* NULL-terminated; NULL or empty unless the pull is for a pod. One is added to the image's pull_records: [N] if
+     * the Nth login of auth_json was accepted, counting from 1. Otherwise, or if there is no [N], it is [0]. */
+    const char *const *records;
 };
 struct runtime_image {
     const char *id;         /* "sha256:<config digest>" */
-    const char *repo_digest; /* "registry/repo@sha256:<manifest digest>" or "" (loaded archive) */
+    const char *repo_digest; /* "registry/repo@sha256:<manifest digest>" or "" */
     const char *const *names; /* NULL-terminated */
     int64_t size_bytes;
     struct str config_json; /* the image configuration; parsed by node only */
+    const char *const *pull_records; /* NULL-terminated; not in lists */
+    bool pulled_for_pod;             /* that is how it came here, and it was never loaded; not in lists */
+    bool pinned;                     /* it was loaded from an archive and has a name */
 };
 typedef void runtime_image_fn(void *ctx, const struct runtime_result *r, const struct runtime_image *image);
 

@@ -62,6 +62,7 @@ static int take_index(const struct json *list, struct pull_manifest *m, struct e
     if (!best)
         return err_set(err, E_NOT_FOUND, "no matching manifest for linux/" ARCH_NAME " in the manifest list entries");
     m->is_index = true;
+    m->has_platform = json_get(best, "platform") != NULL;
     return take_descriptor(best, m->digest, &m->size_bytes, "an entry of the index", err);
 }
 
@@ -126,7 +127,7 @@ int pull_manifest_parse(struct str text, struct str media_type, struct pull_mani
     return rc < 0 ? rc : take_layers(json_get(o, "layers"), ret_manifest, err);
 }
 
-int pull_config_parse(struct str text, struct pull_manifest *m, struct err *err)
+int pull_config_parse(struct str text, bool any_architecture, struct pull_manifest *m, struct err *err)
 {
     struct arena a CLEANUP_ARENA;
     struct json *o;
@@ -135,7 +136,7 @@ int pull_config_parse(struct str text, struct pull_manifest *m, struct err *err)
     if (rc < 0)
         return err_wrap(err, rc, "image configuration");
     const char *os = json_path_cstr(o, "os"), *architecture = json_path_cstr(o, "architecture");
-    if (!pull_platform_is_here(os[0] ? os : "linux", architecture[0] ? architecture : ARCH_NAME))
+    if (!pull_platform_is_here(os[0] ? os : "linux", architecture[0] && !any_architecture ? architecture : ARCH_NAME))
         return err_set(err, E_UNSUPPORTED, "the image is for %.40s/%.40s, but this node is linux/" ARCH_NAME, os, architecture);
     const struct json *ids = json_path(o, "rootfs.diff_ids");
     if (json_count(ids) != m->layer_count)

@@ -19,6 +19,7 @@ struct pull_layer {
 
 struct pull_manifest {
     bool is_index;
+    bool has_platform;              /* is_index: the chosen entry names this platform */
     char digest[PULL_DIGEST_BYTES]; /* is_index: of the manifest to read next; else the configuration's */
     int64_t size_bytes;             /* of that */
     struct pull_layer layers[LIMIT_IMAGE_LAYERS]; /* lowest first */
@@ -29,8 +30,8 @@ struct pull_manifest {
  * artifact), -E_NOT_FOUND (nothing for this platform in the index), -E_LIMIT. */
 int pull_manifest_parse(struct str text, struct str media_type, struct pull_manifest *ret_manifest,
                         struct err *err) MUST_CHECK;
-/* Fills diff_id of each layer. -E_SYNTAX when the numbers do not agree. */
-int pull_config_parse(struct str text, struct pull_manifest *m, struct err *err) MUST_CHECK;
+/* Fills diff_id of each layer. -E_SYNTAX when the numbers do not agree; -E_UNSUPPORTED for another platform. */
+int pull_config_parse(struct str text, bool any_architecture, struct pull_manifest *m, struct err *err) MUST_CHECK;
 /* Is this linux on this architecture, by any of its names? Nothing said is no answer: false. */
 bool pull_platform_is_here(const char *os, const char *architecture);
 

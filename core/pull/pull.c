@@ -112,7 +112,9 @@ int pull_document(struct pull *p, const char *kind, const char *name, const char
     return 0;
 }
 
-static int find_manifest(struct pull *p, struct err *err)
+/* As in containerd, the architecture in the configuration counts only if an index names no platform:
+ * cross-built images often have the builder's there. */
+static int find_manifest(struct pull *p, bool *ret_any_architecture, struct err *err)
 {
     const struct pull_reference *r = &p->image.reference;
     struct pull_manifest *m = &p->image.manifest;
@@ -126,19 +128,23 @@ static int find_manifest(struct pull *p, struct err *err)
     }
     if (rc == 0)
         rc = pull_manifest_parse(buf_str(&p->document), str_of(p->head.content_type), m, err);
+    bool any_architecture = !m->is_index;
     /* An index may hold an index; no deeper. */
     for (unsigned depth = 0; rc == 0 && m->is_index; depth++) {
         if (depth == 2)
             return err_set(err, E_LIMIT, "image indexes are nested too deeply");
+        any_architecture |= m->has_platform;
         memcpy(want, m->digest, sizeof want);
         rc = pull_document(p, "manifests", want, want, p->chosen, err);
         if (rc == 0)
             rc = pull_manifest_parse(buf_str(&p->document), str_of(p->head.content_type), m, err);
     }
+    if (rc == 0)
+        *ret_any_architecture = any_architecture;
     return rc;
 }
 
-static int find_config(struct pull *p, struct err *err)
+static int find_config(struct pull *p, bool any_architecture, struct err *err)
 {
     struct pull_manifest *m = &p->image.manifest;
     char digest[PULL_DIGEST_BYTES];
@@ -154,7 +160,7 @@ static int find_config(struct pull *p, struct err *err)
     buf_append_str(&p->config, buf_str(&p->document));
     p->image.config = buf_str(&p->config);
     return p->config.failed ? err_set(err, E_NOMEM, "out of memory for an image configuration")
-                            : pull_config_parse(p->image.config, m, err);
+                            : pull_config_parse(p->image.config, any_architecture, m, err);
 }
 
 static bool is_present(const struct pull *p, const char *digest)
@@ -192,8 +198,9 @@ static int find(struct pull *p, void *ctx, struct err *err)
     (void)ctx;
     if (rc < 0 || p->image.present)
         return rc;
-    rc = find_manifest(p, err);
-    return rc < 0 ? rc : find_config(p, err);
+    bool any_architecture = false;
+    rc = find_manifest(p, &any_architecture, err);
+    return rc < 0 ? rc : find_config(p, any_architecture, err);
 }
 
 /* ---- all endpoints in turn ---- */
@@ -277,6 +284,7 @@ int pull_find(struct pull *p, const struct pull_image **ret_image, struct err *e
 {
     int rc = ask_all(p, find, NULL, err);
     p->image.endpoint = p->first;
+    p->image.login = p->endpoints.at[p->first].login.position;
     if (rc == 0 && p->o.keys)
         rc = ask_all(p, pull_find_signature, NULL, err);
     p->first = p->image.endpoint;

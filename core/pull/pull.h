@@ -50,6 +50,7 @@ struct pull_image {
     struct pull_manifest manifest;  /* digest in it: of the configuration, which is the image's id */
     struct str config;
     size_t endpoint; /* that had it */
+    size_t login;    /* pull_login.position of the login that it accepted */
 };
 
 /* Where a layer's bytes go. */

@@ -227,6 +227,8 @@ static int request_url(const struct registry *r, const char *path, struct http_u
     struct str prefix = str_of(r->o.endpoint.target);
     while (prefix.n && prefix.p[prefix.n - 1] == '/')
         prefix.n--;
+    if (str_starts(str_of(path), STR("/v2/")) && (str_ends(prefix, STR("/v2")) || str_find(prefix, STR("/v2/")) >= 0))
+        path += strlen("/v2");
     *ret_url = r->o.endpoint;
     struct buf target CLEANUP_BUF = {0};
     buf_init(&target, sizeof ret_url->target - 1);

@@ -10,6 +10,7 @@
 #define PULL_REGISTRY_H
 
 #include "pull/io.h"
+#include "pull/login.h"
 #include "pull/reference.h"
 
 enum { PULL_TOKEN_BYTES = 64 * 1024 };
@@ -24,16 +25,13 @@ struct response {
     char authenticate[2048], digest[PULL_DIGEST_BYTES], content_range[80], link[HTTP_URL_BYTES];
 };
 
-struct pull_login {
-    const char *username, *password, *identity_token; /* or NULL */
-};
-
 struct registry_options {
     struct pull_io *io;
-    struct http_url endpoint; /* its target is a prefix, "/" when there is none */
-    struct url_tls *tls;      /* for the endpoint and where it leads; NULL: the default roots */
-    bool to_http;             /* https may lead to http */
-    bool direct;              /* it is a node of this cluster, so no proxy is used */
+    struct http_url
+        endpoint; /* its target is a prefix, or "/". One with a segment "v2" replaces "/v2". */
+    struct url_tls *tls; /* for the endpoint and where it leads; NULL: the default roots */
+    bool to_http;        /* https may lead to http */
+    bool direct;         /* it is a node of this cluster, so no proxy is used */
     const char *repository;
     const char *mirrors; /* the registry that it mirrors, sent as "ns"; NULL: it is that one */
     struct pull_login login;

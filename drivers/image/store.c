@@ -38,22 +38,21 @@ static int open_directory(int at_fd, const char *name, int *ret_fd, struct err *
 static int index_image(struct image_store *s, struct image *i)
 {
     int rc = map_set(&s->images, str_of(i->id), i, NULL);
-    for (size_t n = 0; rc == 0 && i->names[n]; n++)
-        rc = map_set(&s->names, str_of(i->names[n]), i, NULL);
-    for (size_t n = 0; rc == 0 && i->repo_digests[n]; n++)
-        rc = map_set(&s->names, str_of(i->repo_digests[n]), i, NULL);
+    char **const lists[] = {i->names, i->repo_digests, i->loaded_digests, NULL};
+    for (size_t n = 0; lists[n]; n++)
+        for (char **name = lists[n]; rc == 0 && *name; name++)
+            rc = map_set(&s->names, str_of(*name), i, NULL);
     return rc;
 }
 
 static void forget_image(struct image_store *s, struct image *i)
 {
+    char **const lists[] = {i->names, i->repo_digests, i->loaded_digests, NULL};
     map_remove(&s->images, str_of(i->id));
-    for (size_t n = 0; i->names[n]; n++)
-        if (map_get(&s->names, str_of(i->names[n])) == i)
-            map_remove(&s->names, str_of(i->names[n]));
-    for (size_t n = 0; i->repo_digests[n]; n++)
-        if (map_get(&s->names, str_of(i->repo_digests[n])) == i)
-            map_remove(&s->names, str_of(i->repo_digests[n]));
+    for (size_t n = 0; lists[n]; n++)
+        for (char **name = lists[n]; *name; name++)
+            if (map_get(&s->names, str_of(*name)) == i)
+                map_remove(&s->names, str_of(*name));
 }
 
 static bool layers_present(const struct image_store *s, const struct image *i)
@@ -234,23 +233,23 @@ static bool list_remove_text(char **list, const char *text)
     return false;
 }
 
-static int image_make(const char *id, const char *const *diff_ids, size_t layer_count, int64_t size_bytes,
-                      struct str config, struct image **ret_image)
+static int image_make(const struct image_addition *add, struct image **ret_image)
 {
-    struct image *i = image_new(layer_count);
+    struct image *i = image_new(add->layer_count);
     if (!i)
         return -E_NOMEM;
-    i->config = mem_strndup(config.p, config.n);
+    i->config = mem_strndup(add->config.p, add->config.n);
     if (!i->config) {
         image_free(i);
         return -E_NOMEM;
     }
-    i->config_bytes = config.n;
-    STR_MUST_COPY(i->id, sizeof i->id, str_of(id));
-    for (size_t n = 0; n < layer_count; n++)
-        STR_MUST_COPY(i->diff_ids[n], IMAGE_DIGEST_TEXT, str_of(diff_ids[n]));
-    i->layer_count = layer_count;
-    i->size_bytes = size_bytes;
+    i->config_bytes = add->config.n;
+    STR_MUST_COPY(i->id, sizeof i->id, str_of(add->id));
+    for (size_t n = 0; n < add->layer_count; n++)
+        STR_MUST_COPY(i->diff_ids[n], IMAGE_DIGEST_TEXT, str_of(add->diff_ids[n]));
+    i->layer_count = add->layer_count;
+    i->size_bytes = add->size_bytes;
+    i->pulled_for_pod = add->pull_record != NULL;
     *ret_image = i;
     return 0;
 }
@@ -265,39 +264,49 @@ static int take_name(struct image_store *s, const struct image *new_owner, const
     return list_remove_text(old->names, name) ? image_meta_write(s, old, err) : 0;
 }
 
-static int add_names(struct image_store *s, struct image *i, const char *name, const char *repo_digest,
-                     struct err *err)
+static int add_all(char ***list, char *const *texts)
 {
-    int rc = name ? take_name(s, i, name, err) : 0;
-    if (rc < 0)
-        return rc;
-    if ((name && str_list_add(&i->names, str_of(name)) < 0) ||
-        (repo_digest && str_list_add(&i->repo_digests, str_of(repo_digest)) < 0) || index_image(s, i) < 0)
+    int rc = 0;
+    for (; rc == 0 && texts && *texts; texts++)
+        rc = str_list_add(list, str_of(*texts));
+    return rc;
+}
+
+static int update(struct image_store *s, struct image *i, const struct image_addition *add, struct err *err)
+{
+    for (char *const *name = add->names; name && *name; name++) {
+        int rc = take_name(s, i, *name, err);
+        if (rc < 0)
+            return rc;
+    }
+    if (add_all(&i->names, add->names) < 0 ||
+        add_all(add->loaded ? &i->loaded_digests : &i->repo_digests, add->repo_digests) < 0 ||
+        (add->pull_record && str_list_add(&i->pull_records, str_of(add->pull_record)) < 0) || index_image(s, i) < 0)
         return err_set(err, E_NOMEM, "out of memory for an image's names");
+    if (str_list_count(i->pull_records) > IMAGE_PULL_RECORDS)
+        list_remove_text(i->pull_records, i->pull_records[0]);
+    i->loaded |= add->loaded;
+    i->pulled_for_pod &= !add->loaded;
     return image_meta_write(s, i, err);
 }
 
-int image_store_put(struct image_store *s, const char *id, const char *name, const char *repo_digest,
-                    const char *const *diff_ids, size_t layer_count, int64_t size_bytes,
-                    struct str config, const struct image **ret_image, struct err *err)
+int image_store_put(struct image_store *s, const struct image_addition *add, struct err *err)
 {
-    struct image *i = map_get(&s->images, str_of(id));
-    bool is_new = !i;
-    if (layer_count > LIMIT_IMAGE_LAYERS || !image_digest_ok(str_of(id)))
-        return err_set(err, E_LIMIT, "the image has %zu layers; the maximum is %d", layer_count, LIMIT_IMAGE_LAYERS);
-    if (is_new && fsync(s->layers_fd) < 0) /* once for all of its layers */
-        return err_set_errno(err, "cannot store the layers of image %s", id);
-    if (is_new && image_make(id, diff_ids, layer_count, size_bytes, config, &i) < 0)
+    struct image *i = map_get(&s->images, str_of(add->id));
+    if (i)
+        return update(s, i, add, err);
+    if (add->layer_count > LIMIT_IMAGE_LAYERS || !image_digest_ok(str_of(add->id)))
+        return err_set(err, E_LIMIT, "the image has %zu layers; the maximum is %d", add->layer_count, LIMIT_IMAGE_LAYERS);
+    if (fsync(s->layers_fd) < 0) /* once for all of its layers */
+        return err_set_errno(err, "cannot store the layers of image %s", add->id);
+    if (image_make(add, &i) < 0)
         return err_set(err, E_NOMEM, "out of memory for an image");
-    if (is_new) /* before the image is known on disk */
-        image_top_make(s, i);
-    int rc = add_names(s, i, name, repo_digest, err);
-    if (rc < 0 && is_new) {
+    image_top_make(s, i); /* before the image is known on disk */
+    int rc = update(s, i, add, err);
+    if (rc < 0) {
         forget_image(s, i);
         image_free(i);
     }
-    if (rc == 0)
-        *ret_image = i;
     return rc;
 }
 

@@ -15,7 +15,8 @@ enum { META_BYTES = 16 * 1024 * 1024 };
 struct image *image_new(size_t layer_count)
 {
     struct image *i = mem_zalloc(sizeof *i + layer_count * IMAGE_DIGEST_TEXT);
-    if (i && (i->names = str_list_new()) && (i->repo_digests = str_list_new()) && (i->marks = str_list_new()))
+    if (i && (i->names = str_list_new()) && (i->repo_digests = str_list_new()) && (i->marks = str_list_new()) &&
+        (i->loaded_digests = str_list_new()) && (i->pull_records = str_list_new()))
         return i;
     image_free(i);
     return NULL;
@@ -27,6 +28,8 @@ void image_free(struct image *i)
         return;
     str_list_free(i->names);
     str_list_free(i->repo_digests);
+    str_list_free(i->loaded_digests);
+    str_list_free(i->pull_records);
     str_list_free(i->marks);
     mem_free(i->config);
     mem_free(i);
@@ -78,6 +81,10 @@ int image_meta_write(struct image_store *s, const struct image *i, struct err *e
     json_set_cstr(&a, o, "id", i->id);
     put_list(&a, o, "names", i->names);
     put_list(&a, o, "repoDigests", i->repo_digests);
+    put_list(&a, o, "loadedDigests", i->loaded_digests);
+    put_list(&a, o, "pullRecords", i->pull_records);
+    json_set_bool(&a, o, "pulledForPod", i->pulled_for_pod);
+    json_set_bool(&a, o, "loaded", i->loaded);
     put_list(&a, o, "marks", i->marks);
     struct json *layers = json_array_at(&a, o, "diffIDs");
     for (size_t n = 0; n < i->layer_count; n++)
@@ -114,7 +121,11 @@ static int take(const struct json *o, struct image *i, struct err *err)
     i->size_bytes = json_path_i64(o, "sizeBytes", 0);
     i->config = mem_strndup(config.p, config.n);
     i->config_bytes = config.n;
+    i->pulled_for_pod = json_path_bool(o, "pulledForPod", false);
+    i->loaded = json_path_bool(o, "loaded", !json_count(json_get(o, "repoDigests")));
     if (!i->config || take_list(json_get(o, "names"), &i->names) < 0 ||
+        take_list(json_get(o, "loadedDigests"), &i->loaded_digests) < 0 ||
+        take_list(json_get(o, "pullRecords"), &i->pull_records) < 0 ||
         take_list(json_get(o, "repoDigests"), &i->repo_digests) < 0 || take_list(json_get(o, "marks"), &i->marks) < 0)
         return err_set(err, E_NOMEM, "out of memory for an image's metadata");
     return 0;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "node/images/pull_record.h"
 #include "node/pod.h"
 #include "node/status/events.h"
 #include "node/volumes/sources.h"
@@ -29,21 +30,25 @@ static struct str whole_name(struct arena *a, struct str image)
     return str_of(arena_printf(a, "docker.io/%s" STR_FMT, slash > 0 ? "" : "library/", STR_ARG(image)));
 }
 
-/* Shell patterns without brackets. */
+/* Shell patterns without brackets. Only the last star backtracks, so no pattern takes exponential time. */
 static bool glob(struct str pattern, struct str text)
 {
-    while (pattern.n && pattern.p[0] != '*') {
-        if (!text.n || (pattern.p[0] != '?' && pattern.p[0] != text.p[0]))
+    size_t p = 0, t = 0, after_star = 0, resume = 0;
+    while (p < pattern.n || t < text.n) {
+        if (p < pattern.n && pattern.p[p] == '*') {
+            after_star = ++p;
+            resume = t;
+        } else if (p < pattern.n && t < text.n && (pattern.p[p] == '?' || pattern.p[p] == text.p[t])) {
+            p++;
+            t++;
+        } else if (after_star && resume < text.n) {
+            p = after_star;
+            t = ++resume;
+        } else {
             return false;
-        pattern = str_make(pattern.p + 1, pattern.n - 1);
-        text = str_make(text.p + 1, text.n - 1);
+        }
     }
-    if (!pattern.n)
-        return !text.n;
-    for (size_t skip = 0; skip <= text.n; skip++)
-        if (glob(str_make(pattern.p + 1, pattern.n - 1), str_make(text.p + skip, text.n - skip)))
-            return true;
-    return false;
+    return true;
 }
 
 static struct str cut(struct str *rest, char at)
@@ -94,6 +99,7 @@ bool credentials_match(struct str key, struct str image)
 struct found {
     struct str key;
     const struct json *login;
+    const char *secret_uid;
     size_t order;
 };
 
@@ -115,11 +121,11 @@ static const struct json *decode(struct arena *a, const struct json *secret, str
     return config;
 }
 
-static void take_matching(struct finding *f, const struct json *logins)
+static void take_matching(struct finding *f, const struct json *secret, const struct json *logins)
 {
     for (struct json *m = json_first(logins); m; m = m->next)
         if (json_is(m, JSON_OBJECT) && credentials_match(m->key, f->image)) {
-            struct found one = {plain_key(m->key), m, buf_len(f->all)};
+            struct found one = {plain_key(m->key), m, json_path_cstr(secret, "metadata.uid"), buf_len(f->all)};
             buf_append(f->all, &one, sizeof one);
         }
 }
@@ -149,36 +155,53 @@ static bool put_login(struct buf *out, const struct json *login)
     return true;
 }
 
-int credentials_for(struct pod *p, struct arena *a, const struct json *spec, const char *image, struct str *ret_auth)
+/* Sets auth_json and records. */
+static int put_logins(struct pod *p, struct arena *a, struct buf *all, struct runtime_pull *pull)
 {
-    struct finding f = {.a = a, .image = whole_name(a, str_of(image))};
-    struct buf out CLEANUP_BUF = {0};
+    struct buf out CLEANUP_BUF = {.max_bytes = AUTH_BYTES};
+    struct found *found = (struct found *)all->data;
+    size_t count = buf_len(all) / sizeof *found, left_out = 0, taken = 0;
+    const char **records = arena_zalloc(a, (count + 2) * sizeof *records);
+    if (!records)
+        return -E_NOMEM;
+    records[0] = pull_record_for_all(a, pull->image);
+    if (count)
+        qsort(found, count, sizeof *found, by_key);
+    for (size_t i = 0; i < count; i++) {
+        const size_t before = buf_len(&out);
+        left_out += !put_login(&out, found[i].login);
+        if (buf_len(&out) > before)
+            records[++taken] = pull_record_for_login(a, pull->image, found[i].login, found[i].secret_uid);
+    }
+    if (left_out || all->failed)
+        events_pod(p, NULL, "Warning", "TooManyImagePullSecrets",
+                   "%zu logins for image %s are not tried: the logins for one image may have %d KiB "
+                   "together. Remove some from imagePullSecrets.", left_out, pull->image, AUTH_BYTES / 1024);
+    buf_putc(&out, ']');
+    pull->auth_json = taken ? arena_str(a, buf_str(&out)) : STR("");
+    pull->records = records;
+    return out.failed || a->failed ? -E_NOMEM : 0;
+}
+
+int credentials_for(struct pod *p, struct arena *a, const struct json *spec, const char *image,
+                    struct credentials *ret_credentials)
+{
     struct buf all CLEANUP_BUF = {.max_bytes = FOUND_BYTES};
-    f.all = &all;
+    struct finding f = {.a = a, .image = whole_name(a, str_of(image)), .all = &all};
+    struct credentials c = {.pull.image = image};
     for (struct json *r = json_first(json_get(spec, "imagePullSecrets")); r; r = r->next) {
         struct json *secret = NULL;
         int rc = sources_read(p, a, SOURCE_SECRET, json_path_cstr(r, "name"), &secret, NULL);
         if (rc == -E_AGAIN)
             return rc;
+        c.incomplete |= rc < 0 && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN;
         if (rc < 0)
             continue;
-        take_matching(&f, json_get(decode(a, secret, STR(".dockerconfigjson")), "auths"));
-        take_matching(&f, decode(a, secret, STR(".dockercfg")));
+        take_matching(&f, secret, json_get(decode(a, secret, STR(".dockerconfigjson")), "auths"));
+        take_matching(&f, secret, decode(a, secret, STR(".dockercfg")));
     }
-    struct found *found = (struct found *)all.data;
-    size_t count = buf_len(&all) / sizeof *found, left_out = 0;
-    if (!count)
-        return 0;
-    qsort(found, count, sizeof *found, by_key);
-    buf_init(&out, AUTH_BYTES);
-    for (size_t i = 0; i < count; i++)
-        left_out += !put_login(&out, found[i].login);
-    if (left_out || all.failed)
-        events_pod(p, NULL, "Warning", "TooManyImagePullSecrets",
-                   "%zu logins for image %s are not tried: the logins for one image may have %d KiB "
-                   "together. Remove some from imagePullSecrets.", left_out, image, AUTH_BYTES / 1024);
-    buf_putc(&out, ']');
-    if (!out.failed && buf_len(&out) > 1)
-        *ret_auth = arena_str(a, buf_str(&out));
-    return 0;
+    int rc = put_logins(p, a, &all, &c.pull);
+    if (rc == 0)
+        *ret_credentials = c;
+    return rc;
 }

@@ -8,10 +8,14 @@
 
 #include "node/types.h"
 
-/* A JSON array of logins in the arena, each to be tried in turn, or empty. -E_AGAIN: a secret is being
- * fetched. Missing and malformed ones are passed over. */
+struct credentials {
+    struct runtime_pull pull; /* image, auth_json (an array of logins, or empty) and records */
+    bool incomplete;          /* a secret may exist, but the API server is unavailable */
+};
+
+/* In the arena. -E_AGAIN: a secret is being fetched; -E_NOMEM. Missing and malformed ones are passed over. */
 int credentials_for(struct pod *p, struct arena *a, const struct json *spec, const char *image,
-                    struct str *ret_auth) MUST_CHECK;
+                    struct credentials *ret_credentials) MUST_CHECK;
 
 /* Does this key of a configuration hold for an image of this whole name ("docker.io/library/nginx")? */
 bool credentials_match(struct str key, struct str image);

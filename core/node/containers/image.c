@@ -8,6 +8,7 @@
 #include "node/containers/credentials.h"
 #include "node/containers/env_file.h"
 #include "node/context.h"
+#include "node/images/access.h"
 #include "node/images/pulls.h"
 #include "node/pod.h"
 #include "node/resources/image_gc.h"
@@ -121,24 +122,32 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
     pull_free(u);
 }
 
+static void wait_for_secrets(struct container *c)
+{
+    container_wait_for(c, CONTAINER_PULL_FAILED, SECRETS_WAIT_MS);
+    c->kill_at_ms = 0;
+}
+
 static void begin_pull(struct pull *u)
 {
     struct container *c = u->container;
     struct node *n = c->pod->node;
     struct arena a CLEANUP_ARENA = {0};
-    struct str auth = {"", 0};
+    struct credentials credentials;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *tree = pod_tree(c->pod, &a);
-    if (credentials_for(c->pod, &a, json_get(tree, "spec"), u->image, &auth) == -E_AGAIN) {
-        container_wait_for(c, CONTAINER_PULL_FAILED, SECRETS_WAIT_MS);
-        c->kill_at_ms = 0;
+    int rc = credentials_for(c->pod, &a, json_get(tree, "spec"), u->image, &credentials);
+    if (rc < 0) {
+        if (rc == -E_AGAIN)
+            wait_for_secrets(c);
+        else
+            fail(c, "ErrImagePull", "out of memory for the pod's imagePullSecrets");
         pull_free(u);
         return;
     }
-    struct runtime_pull pull = {.image = u->image, .auth_json = auth};
     events_pod(c->pod, c, "Normal", "Pulling", "Pulling image \"%s\"", u->image);
     u->begun_ms = loop_now_ms(n->loop);
-    pulls_begin(n->pulls, &pull, pulled, u);
+    pulls_begin(n->pulls, &credentials.pull, pulled, u);
 }
 
 static void looked_up(void *ctx, const struct runtime_result *r, const struct runtime_image *image)
@@ -149,9 +158,17 @@ static void looked_up(void *ctx, const struct runtime_result *r, const struct ru
         pull_free(u);
         return;
     }
-    if (r->rc == 0 && !cstr_eq(u->policy, "Always")) {
+    enum image_access access = IMAGE_ACCESS_DENIED;
+    if (r->rc == 0 && !cstr_eq(u->policy, "Always"))
+        access = image_access_check(c->pod, u->image, image);
+    if (access == IMAGE_ACCESS_UNKNOWN && cstr_eq(c->image_id, image->id))
+        access = IMAGE_ACCESS_ALLOWED; /* it has run this image, and a restart needs no API server */
+    if (access == IMAGE_ACCESS_PENDING) {
+        wait_for_secrets(c);
+        pull_free(u);
+    } else if (access == IMAGE_ACCESS_ALLOWED) {
         events_pod(c->pod, c, "Normal", "Pulled",
-                   "Container image \"%s\" already present on machine", u->image);
+                   "Container image \"%s\" already present on machine and can be accessed by the pod", u->image);
         take_image(c, image);
         pull_free(u);
     } else if (r->rc < 0 && r->rc != -E_NOT_FOUND) {

@@ -20,7 +20,8 @@ static void put_image(struct cri_call *c, const struct runtime_image *image,
     proto_put_text(&c->out, 1, image->id);
     proto_put_text(&c->out, 3, image->repo_digest);
     for (const char *const *name = image->names; name && *name; name++)
-        proto_put_text(&c->out, strchr(*name, '@') ? 3 : 2, *name);
+        if (!cstr_eq(*name, image->repo_digest))
+            proto_put_text(&c->out, strchr(*name, '@') ? 3 : 2, *name);
     protowire_put_i64(&c->out, 4, image->size_bytes);
     if (str_split(&rest, ':', &user) && str_to_i64(user, &uid) == 0)
         cri_put_value(&c->out, 5, uid);

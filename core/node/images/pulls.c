@@ -49,7 +49,7 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
     pending_free(u);
 }
 
-/* The pod's own come first. */
+/* The pod's own come first, at the positions of their records. */
 static void add_logins(struct pending *u, struct json *provided)
 {
     struct buf text CLEANUP_BUF = {0};
@@ -94,6 +94,17 @@ static void work(void *ctx)
     }
 }
 
+static const char *const *copy_records(struct arena *a, const char *const *records)
+{
+    size_t count = 0;
+    while (records && records[count])
+        count++;
+    const char **copy = arena_zalloc(a, (count + 1) * sizeof *copy);
+    for (size_t i = 0; copy && i < count; i++)
+        copy[i] = arena_strdup(a, records[i]);
+    return copy;
+}
+
 void pulls_begin(struct pulls *all, const struct runtime_pull *p, runtime_image_fn *done, void *ctx)
 {
     struct runtime *rt = all->node->runtime;
@@ -106,6 +117,7 @@ void pulls_begin(struct pulls *all, const struct runtime_pull *p, runtime_image_
         arena_init(&u->memory, PULL_BYTES);
         u->pull.image = arena_strdup(&u->memory, p->image);
         u->pull.auth_json = arena_str(&u->memory, p->auth_json);
+        u->pull.records = copy_records(&u->memory, p->records);
         u->repository = arena_printf(&u->memory, "%s/%s", name.registry, name.repository);
         loop_defer(all->node->loop, &all->work);
         if (!u->memory.failed)

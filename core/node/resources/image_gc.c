@@ -22,7 +22,8 @@ struct known_image {
 struct image_gc {
     struct node *node;
     int64_t high_percent, low_percent;
-    struct map images; /* id -> struct known_image */
+    int64_t max_age_ms; /* 0: none */
+    struct map images;  /* id -> struct known_image */
     int64_t started_ms, next_ms;
     bool busy, had_turn;
     int64_t wanted_bytes, freed_bytes, unused_since_ms; /* of the round; INT64_MAX bytes: all */
@@ -38,6 +39,7 @@ int image_gc_new(struct node *n, const struct json *settings, struct image_gc **
     g->node = n;
     g->high_percent = json_path_i64(settings, "high_threshold_percent", IMAGE_GC_HIGH_PERCENT);
     g->low_percent = json_path_i64(settings, "low_threshold_percent", IMAGE_GC_LOW_PERCENT);
+    g->max_age_ms = 1000 * json_path_i64(n->o.settings, "images.maximum_gc_age_seconds", 0);
     g->started_ms = loop_now_ms(n->loop);
     g->next_ms = g->started_ms + MIN_AGE_MS;
     *ret_gc = g;
@@ -97,6 +99,11 @@ static struct known_image *oldest(const struct image_gc *g)
     return found;
 }
 
+static bool is_too_old(const struct image_gc *g, const struct known_image *k)
+{
+    return g->max_age_ms && loop_now_ms(g->node->loop) - k->used_ms > g->max_age_ms;
+}
+
 static void remove_next(struct image_gc *g);
 
 static void removed(void *ctx, const struct runtime_result *r)
@@ -106,6 +113,8 @@ static void removed(void *ctx, const struct runtime_result *r)
         log_info("image %s was unused and has been garbage collected", g->removing->id);
         g->freed_bytes += g->removing->size_bytes;
         mem_free(map_remove(&g->images, str_of(g->removing->id)));
+    } else if (r->rc == -E_CONFLICT) {
+        image_gc_used(g, g->removing->id); /* as a volume */
     } else if (r->rc == -E_BUSY) {
         g->next_ms = 0; /* when the pull that is under way is over */
     }
@@ -115,8 +124,8 @@ static void removed(void *ctx, const struct runtime_result *r)
 static void remove_next(struct image_gc *g)
 {
     struct runtime *rt = g->node->runtime;
-    g->removing = g->freed_bytes < g->wanted_bytes ? oldest(g) : NULL;
-    if (g->removing) {
+    g->removing = oldest(g);
+    if (g->removing && (g->freed_bytes < g->wanted_bytes || is_too_old(g, g->removing))) {
         g->removing->candidate = false;
         rt->ops->image_remove(rt->self, g->removing->id, removed, g);
         return;
@@ -138,7 +147,7 @@ static void on_image(void *ctx, const struct runtime_result *r, const struct run
     if (!k)
         return;
     k->size_bytes = image->size_bytes;
-    k->candidate = image->repo_digest && image->repo_digest[0] && k->used_ms <= g->unused_since_ms;
+    k->candidate = !image->pinned && k->used_ms <= g->unused_since_ms;
 }
 
 static void on_listed(void *ctx, const struct runtime_result *r)
@@ -147,8 +156,10 @@ static void on_listed(void *ctx, const struct runtime_result *r)
     const struct map *pods = &g->node->pods;
     struct map_iter it;
     void *value;
-    if (r->rc < 0)
-        g->wanted_bytes = 0;
+    if (r->rc < 0) {
+        g->busy = false;
+        return;
+    }
     for (map_iter_init(pods, &it); map_iter_next(pods, &it, NULL, &value);) {
         const struct pod *p = value;
         for (size_t i = 0; !p->discard && i < p->container_count; i++)
@@ -175,9 +186,9 @@ void image_gc_sync(struct image_gc *g, const struct machine_usage *u)
 {
     int64_t used = u->disk_bytes - u->disk_available_bytes, percent = u->disk_bytes / 100;
     g->had_turn = false;
-    if (g->high_percent < 100 && used > g->high_percent * percent &&
-        loop_now_ms(g->node->loop) >= g->next_ms)
-        begin(g, used - g->low_percent * percent, MIN_AGE_MS);
+    const bool full = g->high_percent < 100 && used > g->high_percent * percent;
+    if ((full || g->max_age_ms) && loop_now_ms(g->node->loop) >= g->next_ms)
+        begin(g, full ? used - g->low_percent * percent : 0, MIN_AGE_MS);
 }
 
 bool image_gc_all(struct image_gc *g)

@@ -9,6 +9,7 @@
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "node/context.h"
+#include "node/images/access.h"
 #include "node/metrics/snapshot.h"
 #include "node/resources/eviction.h"
 #include "node/resources/image_gc.h"
@@ -71,7 +72,6 @@ static void set_thresholds(struct arena *a, const struct node_options *o, struct
 static void set_eviction(struct arena *a, const struct node_options *o, struct json *config)
 {
     const struct json *eviction = json_path(o->settings, "pods.eviction");
-    const struct json *gc = json_path(o->settings, "pods.image_gc");
     struct pressure p;
     pressure_init(&p, eviction);
     set_thresholds(a, o, config, "evictionHard", p.hard);
@@ -84,10 +84,19 @@ static void set_eviction(struct arena *a, const struct node_options *o, struct j
     set_duration(a, config, "evictionPressureTransitionPeriod", p.transition_ms);
     json_set_i64(a, config, "evictionMaxPodGracePeriod",
                  json_path_i64(eviction, "max_pod_grace_period_seconds", EVICTION_POD_GRACE_S));
+}
+
+static void set_images(struct arena *a, const struct node_options *o, struct json *config)
+{
+    const struct json *gc = json_path(o->settings, "pods.image_gc");
     json_set_i64(a, config, "imageGCHighThresholdPercent",
                  json_path_i64(gc, "high_threshold_percent", IMAGE_GC_HIGH_PERCENT));
     json_set_i64(a, config, "imageGCLowThresholdPercent",
                  json_path_i64(gc, "low_threshold_percent", IMAGE_GC_LOW_PERCENT));
+    set_duration(a, config, "imageMaximumGCAge",
+                 1000 * json_path_i64(o->settings, "images.maximum_gc_age_seconds", 0));
+    json_set_cstr(a, config, "imagePullCredentialsVerificationPolicy",
+                  image_access_policy(o->settings));
 }
 
 static void set_reserved(struct arena *a, const struct node_options *o, struct json *config)
@@ -167,6 +176,7 @@ void configz_write(struct snapshot *s, struct buf *out)
     set_pods(a, o, config);
     set_reserved(a, o, config);
     set_eviction(a, o, config);
+    set_images(a, o, config);
     buf_puts(out, "{\"kubeletconfig\":");
     json_write(out, config);
     buf_putc(out, '}');

@@ -11,6 +11,7 @@
 
 #include "base/str_buffer.h"
 #include "node/context.h"
+#include "node/resources/image_gc.h"
 #include "node/server/server_int.h"
 #include "node/status/register.h"
 #include "port/image_store.h"
@@ -128,6 +129,7 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
         if (q->http)
             http_reply_whole(q->http, 200, "application/json", buf_str(&b));
         q->http = NULL;
+        image_gc_used(q->server->node->image_gc, image->id);
         node_images_refresh(q->server->node->images);
         request_free(q);
     } else {

@@ -1,7 +1,9 @@
 /* An image's files as a volume (KEP-4639), pulled by the rules for containers. See volumes.h. */
+#include "base/limits.h"
 #include "node/containers/container.h"
 #include "node/containers/credentials.h"
 #include "node/context.h"
+#include "node/images/access.h"
 #include "node/images/pulls.h"
 #include "node/pod.h"
 #include "node/resources/image_gc.h"
@@ -53,11 +55,23 @@ static void volume_pulled(void *ctx, const struct runtime_result *r,
     mount_image(v, image);
 }
 
+static bool may_use(const struct volume *v, const struct runtime_image *image)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *volumes = json_path(pod_tree(v->pod, &a), "spec.volumes");
+    for (const struct json *j = json_first(volumes); j; j = j->next)
+        if (str_is(json_path_str(j, "name"), v->name))
+            return image_access_check(v->pod, json_path_cstr(j, "image.reference"), image) ==
+                   IMAGE_ACCESS_ALLOWED;
+    return false;
+}
+
 static void volume_looked_up(void *ctx, const struct runtime_result *r,
                              const struct runtime_image *image)
 {
     struct volume *v = ctx;
-    if (r->rc == 0) {
+    if (r->rc == 0 && may_use(v, image)) {
         mount_image(v, image);
         return;
     }
@@ -70,20 +84,27 @@ void image_volume_set_up(struct step *s, struct volume *v, const struct json *so
 {
     static const struct runtime_result never = {
         -E_NOT_FOUND, "the image is not present with pull policy of Never"};
+    static const struct runtime_result no_memory = {-E_NOMEM,
+                                                    "out of memory for the pod's imagePullSecrets"};
     struct runtime *rt = v->pod->node->runtime;
-    struct runtime_pull pull = {.image = json_path_cstr(source, "reference"), .auth_json = {"", 0}};
+    const char *reference = json_path_cstr(source, "reference");
+    struct credentials credentials;
     struct str policy = json_path_str(source, "pullPolicy");
     int64_t wait_ms = v->pull_at_ms - loop_now_ms(v->pod->node->loop);
-    if (wait_ms > 0)
+    if (wait_ms > 0) {
         pod_wake_after(v->pod, wait_ms);
-    if (wait_ms > 0 ||
-        credentials_for(v->pod, s->a, s->spec, pull.image, &pull.auth_json) == -E_AGAIN)
+        return;
+    }
+    int rc = credentials_for(v->pod, s->a, s->spec, reference, &credentials);
+    if (rc == -E_AGAIN)
         return;
     volume_begin(v);
-    if (!v->image_absent && !str_is(policy, "Always"))
-        rt->ops->image_get(rt->self, pull.image, volume_looked_up, v);
+    if (rc < 0)
+        give_up_for_now(v, "ErrImagePull", &no_memory);
+    else if (!v->image_absent && !str_is(policy, "Always"))
+        rt->ops->image_get(rt->self, reference, volume_looked_up, v);
     else if (str_is(policy, "Never"))
         give_up_for_now(v, "ErrImageNeverPull", &never);
     else
-        pulls_begin(v->pod->node->pulls, &pull, volume_pulled, v);
+        pulls_begin(v->pod->node->pulls, &credentials.pull, volume_pulled, v);
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """pods.offline_restart: a worker reboots while its control plane is unreachable. Needs root."""
 
+import json
 import os
 import pathlib
 import re
@@ -9,12 +10,14 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
 import hosts  # noqa: E402
+import layers  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
-from pods import apply, get, pod, same, thing, until, wait_event, wait_ready  # noqa: E402
+from pods import apply, get, pod, same, thing, until, wait_event, wait_ready, wait_status  # noqa: E402
 from site_lan import CLAIM, Site, becomes, run  # noqa: E402
 
 OPTION = next(b.text for b in pages.blocks("docs/workloads/offline-restart.md") if b.language == "yaml")
+PLAIN_HTTP = '\nregistries: [{host: "*", plain_http: true}]\n'
 SECRET = "b2ZmbGluZS1zZWNyZXQ="
 SERVE = ("echo started >>/v/log; echo $(cat /v/log /config/k /secret/k) $FROM_SECRET "
          "$(ls /var/run/secrets/kubernetes.io/serviceaccount) >/tmp/index.html; exec httpd -f -p 80 -h /tmp")
@@ -69,6 +72,26 @@ def deploy(h: Site) -> None:
     expect("only-for-doomed" in copies(h), "there is no copy of the Secret")
 
 
+def private_image(h: Site) -> None:
+    """a private image is only for pods with its credentials, which are verified once"""
+    registry = layers.Registry(hosts.NETWORK + ".1", login="team:word")
+    image = registry.add("private", [layers.busybox()], "v1")
+    login = json.dumps({"auths": {registry.host: {"username": "team", "password": "word"}}})
+    apply(h, *(thing("Secret", name, type="kubernetes.io/dockerconfigjson", stringData={".dockerconfigjson": login}) for name in ("key", "copy")),
+          pod("owner", "exec /bin/busybox sleep 88888", container={"image": image, "imagePullPolicy": "Always"}, imagePullSecrets=[{"name": "key"}]))
+    wait_ready(h, "owner")
+    volume = {"image": {"reference": image, "pullPolicy": "Never"}}
+    apply(h, pod("no-key", container={"image": image, "imagePullPolicy": "IfNotPresent"}), pod("no-key-volume", volume=volume))
+    wait_status(h, "no-key", "unauthorized")
+    wait_status(h, "no-key-volume", "ErrImageNeverPull")
+    registry.server.close()
+    apply(h, pod("reader", "test -e /v/bin/sh && exec sleep 99999", volume, imagePullSecrets=[{"name": "copy"}]))
+    wait_ready(h, "reader")
+    for name in ("owner", "reader"):
+        container = get(h, "pod", name)["status"]["containerStatuses"][0]["containerID"]
+        until(lambda: copies(h), lambda text: container in text)
+
+
 def reboot(h: Site) -> None:
     """without the API, the worker restarts them with their init containers: DNS, the Service and the policy work"""
     h.kill("node2")
@@ -78,6 +101,7 @@ def reboot(h: Site) -> None:
     h.start("node2", wait=False)
     becomes(lambda: fetched(h, "client"), page(2))
     becomes(lambda: is_running(h, "sleep 77777"), True)
+    becomes(lambda: is_running(h, "/bin/busybox sleep 88888") and is_running(h, "sleep 99999"), True)
     same(fetched(h, "stranger"), "")
 
 
@@ -102,4 +126,4 @@ def turn_off(h: Site) -> None:
 
 
 hosts.enter_namespace()
-sys.exit(run((lambda: Site(2, control=1, config=OPTION), [deploy, reboot, reconcile, turn_off])))
+sys.exit(run((lambda: Site(2, control=1, config=OPTION + PLAIN_HTTP), [deploy, private_image, reboot, reconcile, turn_off])))

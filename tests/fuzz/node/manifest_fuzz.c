@@ -18,7 +18,7 @@ static void check_manifest(struct str text)
             ASSERT(pull_digest_ok(str_of(m.layers[i].digest)) && m.layers[i].size_bytes >= 0);
     }
     m.layer_count = 1;
-    if (pull_config_parse(text, &m, &err) == 0)
+    if (pull_config_parse(text, false, &m, &err) == 0)
         ASSERT(pull_digest_ok(str_of(m.layers[0].diff_id)));
 }
 

@@ -189,6 +189,8 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"pods: {processes: -1}\n", "line 1", "a number of PIDs"},
         {"pods: {eviction: {hard: {memory: 1Gi}}}\n", "line 1", "memory.available, nodefs.available"},
         {"pods: {eviction: {soft: {pid.available: 100%}}}\n", "line 1", "a percentage below 100"},
+        {"images: {pull_credentials_verification_policy: Never}\n", "line 1", "NeverVerify or AlwaysVerify"},
+        {"images: {maximum_gc_age_seconds: 60}\n", "line 1", "at least 120"},
         {"pods: {image_gc: {high_percent: 70, low_percent: 80}}\n", "line 1", "less than high_threshold_percent"},
         {"pods: {reserved: {cpus: 3-1}}\n", "line 1", "a list of CPUs"},
         {"pods:\n  static:\n  - {metadata: {name: a}, spec: {containers: [{name: c}]}}\n", "line 3", "containers[0].image"},

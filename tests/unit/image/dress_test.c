@@ -93,7 +93,6 @@ static int root_of(struct place *p, char digit, const char *const *ids, size_t c
 {
     char id[IMAGE_DIGEST_TEXT] = "sha256:", name[8] = {'c', digit};
     const char *const parts[] = {"upper", "work"};
-    const struct image *image;
     struct buf layers CLEANUP_BUF;
     struct err err = {0};
     bool classic = false;
@@ -101,7 +100,8 @@ static int root_of(struct place *p, char digit, const char *const *ids, size_t c
     memset(id + 7, digit, 64);
     id[71] = 0;
     buf_init(&layers, 1 << 16);
-    assert_int_equal(image_store_put(p->store, id, NULL, NULL, ids, count, 1, STR("{}"), &image, &err), 0);
+    const struct image_addition add = {.id = id, .diff_ids = ids, .layer_count = count, .config = STR("{}")};
+    assert_int_equal(image_store_put(p->store, &add, &err), 0);
     assert_int_equal(image_store_root(p->store, id, &layers, &err), 0);
     assert_int_equal(mkdirat(p->top_fd, name, 0755), 0);
     fd = openat(p->top_fd, name, O_RDONLY | O_DIRECTORY);
@@ -247,12 +247,12 @@ static void an_image_keeps_every_name(void **state)
 {
     struct place *p = *state;
     const char *id = "sha256:0000000000000000000000000000000000000000000000000000000000000000";
-    const struct image *image;
     struct err err = {0};
     char name[32];
     for (int i = 0; i < 40; i++) {
         snprintf(name, sizeof name, "example.test/app:%d", i);
-        assert_int_equal(image_store_put(p->store, id, name, NULL, NULL, 0, 1, STR("{}"), &image, &err), 0);
+        const struct image_addition add = {.id = id, .names = (char *[]){name, NULL}, .config = STR("{}")};
+        assert_int_equal(image_store_put(p->store, &add, &err), 0);
     }
     image_store_close(p->store);
     assert_int_equal(image_store_open(p->dir, &p->store, &err), 0);

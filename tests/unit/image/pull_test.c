@@ -16,7 +16,7 @@
 static const char layer_body[] = "these are the bytes of a layer; what they unpack to is another's business";
 enum { LAYER_BYTES = sizeof layer_body - 1 };
 
-static const struct pull_login me = {"me", "secret", NULL};
+static const struct pull_login me = {"me", "secret", NULL, 1};
 
 struct world {
     struct liar liar;
@@ -35,6 +35,21 @@ static void digest(struct str s, char ret[PULL_DIGEST_BYTES])
     pull_hash_of(s, "", ret);
 }
 
+static void make_image(struct world *w, const char *architecture)
+{
+    digest(STR("these are the bytes of a layer; what they unpack to is another's business"), w->layer);
+    snprintf(w->config_text, sizeof w->config_text,
+             "{\"os\":\"linux\",\"architecture\":\"%s\",\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"%s\"]}}", architecture, w->layer);
+    digest(str_of(w->config_text), w->config);
+    snprintf(w->manifest_text, sizeof w->manifest_text,
+             "{\"schemaVersion\":2,\"config\":{\"digest\":\"%s\",\"size\":%zu},"
+             "\"layers\":[{\"digest\":\"%s\",\"size\":%d}]}",
+             w->config, strlen(w->config_text), w->layer, LAYER_BYTES);
+    digest(str_of(w->manifest_text), w->manifest);
+    snprintf(w->layer_path, sizeof w->layer_path, "/v2/x/blobs/%s", w->layer);
+    snprintf(w->config_path, sizeof w->config_path, "/v2/x/blobs/%s", w->config);
+}
+
 static int setup(void **state)
 {
     struct world *w = mem_zalloc(sizeof *w);
@@ -46,17 +61,7 @@ static int setup(void **state)
     w->io.stall_ms = 3000;
     w->io.pause_ms = 1;
     liar_open(&w->liar);
-    digest(STR("these are the bytes of a layer; what they unpack to is another's business"), w->layer);
-    snprintf(w->config_text, sizeof w->config_text,
-             "{\"os\":\"linux\",\"architecture\":\"" ARCH_NAME "\",\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"%s\"]}}", w->layer);
-    digest(str_of(w->config_text), w->config);
-    snprintf(w->manifest_text, sizeof w->manifest_text,
-             "{\"schemaVersion\":2,\"config\":{\"digest\":\"%s\",\"size\":%zu},"
-             "\"layers\":[{\"digest\":\"%s\",\"size\":%d}]}",
-             w->config, strlen(w->config_text), w->layer, LAYER_BYTES);
-    digest(str_of(w->manifest_text), w->manifest);
-    snprintf(w->layer_path, sizeof w->layer_path, "/v2/x/blobs/%s", w->layer);
-    snprintf(w->config_path, sizeof w->config_path, "/v2/x/blobs/%s", w->config);
+    make_image(w, ARCH_NAME);
     snprintf(w->name, sizeof w->name, "127.0.0.1:%u/x:v1", w->liar.port);
     *state = w;
     return 0;
@@ -242,6 +247,30 @@ static void an_index_without_this_machine_is_refused(void **state)
     says(w, "no matching manifest for linux/" ARCH_NAME);
 }
 
+static void the_architecture_label_counts_only_if_an_index_names_no_platform(void **state)
+{
+    static const struct { const char *tag; int rc; } cases[] = {{"listed", 0}, {"v1", 0}, {"unlisted", -E_UNSUPPORTED}};
+    struct world *w = *state;
+    char text[512], path[256];
+    make_image(w, "s390x");
+    say_manifest(w);
+    say_config(w);
+    snprintf(path, sizeof path, "/v2/x/manifests/%s", w->manifest);
+    liar_says(&w->liar, path, "200 OK", "", str_of(w->manifest_text));
+    for (int listed = 0; listed < 2; listed++) {
+        snprintf(text, sizeof text, "{\"schemaVersion\":2,\"manifests\":[{\"digest\":\"%s\",\"size\":5%s}]}", w->manifest,
+                 listed ? ",\"platform\":{\"os\":\"linux\",\"architecture\":\"" ARCH_NAME "\"}" : "");
+        liar_says(&w->liar, listed ? "/v2/x/manifests/listed" : "/v2/x/manifests/unlisted", "200 OK", "", str_of(text));
+    }
+    liar_start(&w->liar);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        snprintf(w->name, sizeof w->name, "127.0.0.1:%u/x:%s", w->liar.port, cases[i].tag);
+        pull_free(w->pull);
+        assert_int_equal(pull_new(&(struct pull_options){.io = &w->io, .image = w->name}, &w->pull, &w->err), 0);
+        assert_int_equal(pull_find(w->pull, &w->image, &w->err), cases[i].rc);
+    }
+}
+
 static void a_redirect_loop_ends(void **state)
 {
     struct world *w = *state;
@@ -278,7 +307,7 @@ static void wrong_credentials_are_unauthorized(void **state)
 {
     struct world *w = *state;
     liar_says(&w->liar, "/v2/x/manifests/v1", "401 Unauthorized", "WWW-Authenticate: Basic realm=\"r\"\r\n", STR(""));
-    assert_int_equal(find(w, &(struct pull_options){.logins = (struct pull_login[]){{"me", "wrong", NULL}}, .login_count = 1}), -E_UNAUTHORIZED);
+    assert_int_equal(find(w, &(struct pull_options){.logins = (struct pull_login[]){{"me", "wrong", NULL, 1}}, .login_count = 1}), -E_UNAUTHORIZED);
     says(w, "unauthorized");
 }
 
@@ -349,6 +378,7 @@ static void a_mirror_is_asked_first_and_told_the_registry(void **state)
     liar_stop(&m.mirror);
     assert_int_equal(rc, 0);
     assert_string_equal(w->image->reference.registry, m.name);
+    assert_int_equal(w->image->login, 0);
 }
 
 static void the_failures_of_mirror_and_registry_are_both_reported(void **state)
@@ -417,11 +447,12 @@ static void a_mirror_gets_its_own_login_and_never_the_pod_s(void **state)
 static void each_login_is_tried(void **state)
 {
     struct world *w = *state;
-    static const struct pull_login logins[] = {{"old", "one", NULL}, {"me", "secret", NULL}};
+    static const struct pull_login logins[] = {{"old", "one", NULL, 1}, {"me", "secret", NULL, 2}};
     liar_says(&w->liar, "/v2/x/manifests/v1", "200 OK", "", str_of(w->manifest_text))->header = "uthorization: Basic bWU6c2VjcmV0\r\n";
     liar_says(&w->liar, "/v2/x/manifests/v1", "401 Unauthorized", "WWW-Authenticate: Basic realm=\"r\"\r\n", STR(""));
     say_config(w);
     assert_int_equal(find(w, &(struct pull_options){.logins = logins, .login_count = 2}), 0);
+    assert_int_equal(w->image->login, 2);
 }
 
 static void a_busy_registry_is_asked_again(void **state)
@@ -504,6 +535,7 @@ int main(void)
         T(a_token_is_fetched_with_the_credentials_and_sent),
         T(wrong_credentials_are_unauthorized),
         T(credentials_do_not_follow_a_redirect_to_another_server),
+        T(the_architecture_label_counts_only_if_an_index_names_no_platform),
         T(a_mirror_is_asked_first_and_told_the_registry),
         T(the_failures_of_mirror_and_registry_are_both_reported),
         T(what_a_mirror_lacks_or_spoils_comes_from_the_next),

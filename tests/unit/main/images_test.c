@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 
 #include "base/arch.h"
+#include "base/str_buffer.h"
 #include "drivers/image/tree.h"
 #include "drivers/loop/epoll.h"
 #include "image/images.h"
@@ -39,7 +40,8 @@ struct world {
     struct blob layers[2], config, manifest;
     char name[64], paths[4][160];
     int answers, rc;
-    char message[700], id[DIGEST_TEXT], image_name[200];
+    char message[700], id[DIGEST_TEXT], image_name[200], records[200];
+    bool pinned, pulled_for_pod;
 };
 
 static void seal(struct blob *b)
@@ -126,6 +128,11 @@ static void on_image(void *ctx, const struct runtime_result *r, const struct run
     if (r->rc == 0) {
         str_copy(w->id, sizeof w->id, str_of(i->id));
         str_copy(w->image_name, sizeof w->image_name, str_of(i->names[0] ? i->names[0] : ""));
+        w->pinned = i->pinned;
+        w->pulled_for_pod = i->pulled_for_pod;
+        w->records[0] = 0;
+        for (size_t n = 0; i->pull_records[n]; n++)
+            assert_true(str_append(w->records, sizeof w->records, "%s;", i->pull_records[n]));
     }
 }
 
@@ -344,9 +351,9 @@ static void an_archive_of_docker_is_loaded_under_its_names(void **state)
     assert_int_equal(count(w, "blobs"), 0);
 }
 
-static void an_oci_layout_is_loaded(void **state)
+/* docker_too: with a manifest.json, which has a second name. */
+static void load_layout(struct world *w, bool docker_too)
 {
-    struct world *w = *state;
     struct blob *all[] = {&w->layers[0], &w->layers[1], &w->config, &w->manifest};
     struct buf tar, index;
     char path[128];
@@ -360,10 +367,81 @@ static void an_oci_layout_is_loaded(void **state)
                        "{\"org.opencontainers.image.ref.name\":\"web:v1\"}}]}",
                w->manifest.digest, buf_len(&w->manifest.bytes));
     add_file(&tar, "index.json", buf_str(&index));
+    buf_clear(&index);
+    buf_printf(&index, "[{\"Config\":\"blobs/sha256/%s\",\"RepoTags\":[\"web:v1\",\"web:also\"],"
+                       "\"Layers\":[\"blobs/sha256/%s\",\"blobs/sha256/%s\"]}]",
+               w->config.digest + 7, w->layers[0].digest + 7, w->layers[1].digest + 7);
+    if (docker_too)
+        add_file(&tar, "manifest.json", buf_str(&index));
     buf_done(&index);
     if (load(w, &tar) < 0)
         fail_msg("%s", w->message);
-    assert_string_equal(w->image_name, "docker.io/library/web:v1");
+}
+
+static int get_after_restart(struct world *w, const char *name)
+{
+    images_free(w->images);
+    open_images(w);
+    images_get(w->images, name, on_image, w);
+    return await(w);
+}
+
+static void an_oci_layout_is_found_by_tag_and_digest(void **state)
+{
+    struct world *w = *state;
+    char name[128];
+    snprintf(name, sizeof name, "web:any@%s", w->manifest.digest);
+    for (int docker_too = 0; docker_too < 2; docker_too++) {
+        assert_int_equal(get_after_restart(w, name), -E_NOT_FOUND);
+        load_layout(w, docker_too);
+        assert_int_equal(get_after_restart(w, name), 0);
+        assert_string_equal(w->image_name, "docker.io/library/web:v1");
+        assert_int_equal(get_after_restart(w, "web:also"), docker_too ? 0 : -E_NOT_FOUND);
+        images_remove(w->images, name, on_done, w);
+        assert_int_equal(await(w), 0);
+    }
+}
+
+static int pull_for_pod(struct world *w, const char *auth)
+{
+    static const char *const records[] = {"all", "first", "second", NULL};
+    const struct runtime_pull p = {.image = w->name, .auth_json = str_of(auth), .records = records};
+    images_pull(w->images, &p, on_image, w);
+    return await(w);
+}
+
+static void a_pull_records_the_login_that_was_accepted(void **state)
+{
+    struct world *w = *state;
+    serve(w, 0);
+    assert_int_equal(pull_for_pod(w, "[{\"auth\":\"?\"},{\"username\":\"u\"}]"), 0);
+    assert_int_equal(pull(w), 0);
+    assert_int_equal(get_after_restart(w, w->name), 0);
+    assert_string_equal(w->records, "second;");
+    assert_true(w->pulled_for_pod && !w->pinned);
+    assert_int_equal(pull_for_pod(w, ""), 0);
+    assert_int_equal(pull_for_pod(w, "[{\"username\":\"u\"}]"), 0);
+    assert_string_equal(w->records, "second;all;");
+    load_layout(w, false);
+    assert_int_equal(pull_for_pod(w, ""), 0);
+    assert_int_equal(get_after_restart(w, w->name), 0);
+    assert_true(!w->pulled_for_pod && w->pinned);
+}
+
+static void a_loaded_image_of_an_earlier_release_is_pinned_until_it_loses_its_name(void **state)
+{
+    struct world *w = *state;
+    const char *id = w->manifest.digest;
+    char path[256];
+    snprintf(path, sizeof path, "%s/meta/%s.json", w->images_dir, id + 7);
+    FILE *meta = fopen(path, "w");
+    fprintf(meta, "{\"id\":\"%s\",\"names\":[\"docker.io/library/web:v1\"],\"repoDigests\":[],\"config\":\"{}\"}", id);
+    fclose(meta);
+    assert_int_equal(get_after_restart(w, id), 0);
+    assert_true(w->pinned && !w->pulled_for_pod);
+    load_layout(w, false);
+    assert_int_equal(get_after_restart(w, id), 0);
+    assert_false(w->pinned);
 }
 
 static void a_hostile_archive_is_refused(void **state)
@@ -456,7 +534,9 @@ int main(int argc, char **argv)
         T(layers_that_are_there_are_not_fetched_again),
         T(a_removed_image_takes_its_layers_with_it),
         T(an_archive_of_docker_is_loaded_under_its_names),
-        T(an_oci_layout_is_loaded),
+        T(an_oci_layout_is_found_by_tag_and_digest),
+        T(a_pull_records_the_login_that_was_accepted),
+        T(a_loaded_image_of_an_earlier_release_is_pinned_until_it_loses_its_name),
         T(a_hostile_archive_is_refused),
     };
     const struct CMUnitTest real[] = {T(a_real_registry_serves_gzip_zstd_and_an_index)};

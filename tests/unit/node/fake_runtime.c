@@ -53,9 +53,10 @@ static void deliver(void *ctx)
     if (a->done)
         a->done(a->ctx, &r);
     if (a->image) {
-        const char *names[] = {a->name, NULL};
+        const char *names[] = {a->name, NULL}, *records[] = {rt->pull_record[0] ? rt->pull_record : NULL, NULL};
         struct runtime_image image = {.id = rt->pulled ? a->name : "sha256:feed", .repo_digest = "reg/img@sha256:beef", .names = names,
-                                      .size_bytes = 4096, .config_json = str_of(rt->image_config)};
+                                      .size_bytes = 4096, .config_json = str_of(rt->image_config),
+                                      .pull_records = records, .pulled_for_pod = records[0] != NULL};
         a->image(a->ctx, &r, a->rc == 0 ? &image : NULL);
     }
     if (a->streams) {
@@ -408,6 +409,8 @@ static void image_pull(void *self, const struct runtime_pull *p, runtime_image_f
 {
     struct fake_runtime *rt = of(self);
     note(rt, "image_pull %s auth=" STR_FMT, p->image, STR_ARG(p->auth_json));
+    if (rt->accepted_login && !rt->pull_error)
+        snprintf(rt->pull_record, sizeof rt->pull_record, "%s", p->records[rt->accepted_login]);
     struct answer *a = image_later(rt, p->image, ctx, rt->pull_error ? -E_NOT_FOUND : 0, rt->pull_error);
     a->image = done;
     a->held = true;
@@ -423,7 +426,7 @@ static void image_list(void *self, runtime_image_fn *each, runtime_done_fn *done
 {
     static const char *const names[] = {"reg/img:1", NULL};
     struct runtime_result r = {0, ""};
-    struct runtime_image image = {.id = "sha256:feed", .repo_digest = "", .names = names, .size_bytes = 4096};
+    struct runtime_image image = {.id = "sha256:feed", .repo_digest = "", .names = names, .size_bytes = 4096, .pinned = true};
     each(ctx, &r, &image);
     for (const char *const *id = of(self)->pulled; id && *id; id++)
         each(ctx, &r, &(struct runtime_image){.id = *id, .repo_digest = "reg/x@sha256:1", .size_bytes = 4LL << 30});

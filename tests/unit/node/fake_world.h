@@ -71,6 +71,8 @@ struct fake_runtime {
     struct list pods, containers, waiting;
     struct buf log; /* one call a line */
     bool image_missing, hold_pulls;
+    size_t accepted_login; /* unless 0, a pull leaves its record of that position */
+    char pull_record[256];
     const char *pull_error, *start_error, *create_error, *pod_error, *routes_error, *policy_rejection, *policy_error;
     const char *update_error;
     const struct fake_usage *usages;

@@ -115,6 +115,27 @@ static void images_unused_for_longest_go_down_to_the_low_mark(void **state)
     assert_int_equal(rt_count(&w, "image_remove"), 2);
 }
 
+static void images_unused_for_the_maximum_age_go_from_an_empty_disk(void **state)
+{
+    static const char *const pulled[] = {"runs", "recent", "never", NULL};
+    struct json *settings;
+    (void)state;
+    assert_int_equal(
+        json_parse(&a, STR("{\"images\":{\"maximum_gc_age_seconds\":300}}"), NULL, &settings, NULL),
+        0);
+    w.settings = settings;
+    w.rt.pulled = pulled;
+    world_restart_node(&w);
+    run("runs", "", "");
+    run("recent", "", "");
+    world_run(&w, 25 * TICK_MS);
+    assert_int_equal(rt_count(&w, "image_remove"), 0);
+    api_delete_pod(&w, "recent", 0);
+    world_run(&w, 25 * TICK_MS);
+    assert_int_equal(rt_count(&w, "image_remove never"), 1);
+    assert_int_equal(rt_count(&w, "image_remove"), 1);
+}
+
 static void a_pod_keeps_to_its_own_limits_of_storage(void **state)
 {
     static const char limit[] = ",'resources':{'limits':{'ephemeral-storage':'2Mi'}}";
@@ -316,6 +337,7 @@ int main(void)
         T(a_pressure_keeps_new_pods_out_and_ends_slowly),
         T(a_soft_threshold_waits_and_gives_grace),
         T(ended_pods_and_images_go_before_running_pods),
+        T(images_unused_for_the_maximum_age_go_from_an_empty_disk),
         T(images_unused_for_longest_go_down_to_the_low_mark),
         T(a_pod_keeps_to_its_own_limits_of_storage),
         T(a_resize_reaches_both_cgroups_or_says_why_not),

@@ -31,7 +31,7 @@ static void layers_and_configuration_are_taken(void **state)
     assert_string_equal(m.digest, A);
     assert_int_equal(m.layer_count, 1);
     assert_string_equal(m.layers[0].digest, B);
-    assert_int_equal(pull_config_parse(STR("{\"os\":\"linux\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), &m, &err), 0);
+    assert_int_equal(pull_config_parse(STR("{\"os\":\"linux\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), false, &m, &err), 0);
     assert_string_equal(m.layers[0].diff_id, A);
 }
 
@@ -105,11 +105,11 @@ static void a_configuration_must_fit_the_manifest_and_the_machine(void **state)
     static struct pull_manifest m = {.layer_count = 1};
     struct err err = {0};
     (void)state;
-    assert_int_equal(pull_config_parse(STR("{\"rootfs\":{\"diff_ids\":[]}}"), &m, &err), -E_SYNTAX);
-    assert_int_equal(pull_config_parse(STR("{\"rootfs\":{\"diff_ids\":[\"../x\"]}}"), &m, &err), -E_SYNTAX);
-    assert_int_equal(pull_config_parse(STR("{\"os\":\"linux\",\"architecture\":\"x86_64\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), &m, &err),
+    assert_int_equal(pull_config_parse(STR("{\"rootfs\":{\"diff_ids\":[]}}"), false, &m, &err), -E_SYNTAX);
+    assert_int_equal(pull_config_parse(STR("{\"rootfs\":{\"diff_ids\":[\"../x\"]}}"), false, &m, &err), -E_SYNTAX);
+    assert_int_equal(pull_config_parse(STR("{\"os\":\"linux\",\"architecture\":\"x86_64\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), false, &m, &err),
                      ARCH_IS_ARM64 ? -E_UNSUPPORTED : 0);
-    assert_int_equal(pull_config_parse(STR("{\"os\":\"windows\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), &m, &err),
+    assert_int_equal(pull_config_parse(STR("{\"os\":\"windows\",\"rootfs\":{\"diff_ids\":[\"" A "\"]}}"), false, &m, &err),
                      -E_UNSUPPORTED);
 }
 
