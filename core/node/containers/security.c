@@ -47,7 +47,7 @@ static void put_groups(struct step *s, struct json *user)
 static int check_non_root(const struct json *spec, const struct json *container, int64_t uid,
                           const char *name, const char *image_user, struct err *err)
 {
-    int64_t number;
+    uint64_t number; /* with a sign it is a name, which the image can give to UID 0 */
     struct str user = str_of(image_user);
     if (!json_bool(setting(spec, container, "runAsNonRoot"), false))
         return 0;
@@ -58,7 +58,7 @@ static int check_non_root(const struct json *spec, const struct json *container,
     ptrdiff_t colon = str_find_byte(user, ':');
     if (colon >= 0)
         user.n = (size_t)colon;
-    if (user.n && str_to_i64(user, &number) < 0)
+    if (user.n && str_to_u64(user, &number) < 0)
         return err_set(err, E_INVALID, "container has runAsNonRoot and image has non-numeric user (" STR_FMT
                        "), cannot verify user is non-root (container: %s)", STR_ARG(user), name);
     if (!user.n || number == 0)
@@ -167,21 +167,26 @@ const char *security_seccomp(struct arena *a, const struct json *spec, const str
 }
 
 /* The container's field, else the annotation that came before fields, else the pod's field. */
-void security_apparmor(struct step *s, const struct json *container, struct json *process)
+int security_apparmor(struct step *s, const struct json *container, struct json *process, struct err *err)
 {
     const char *key = arena_printf(s->a, "container.apparmor.security.beta.kubernetes.io/%s", json_path_cstr(container, "name"));
     struct str note = json_str(json_get_str(json_path(s->tree, "metadata.annotations"), str_of(key)));
     const struct json *profile = setting(s->spec, container, "appArmorProfile");
     const char *name = json_path_cstr(profile, "localhostProfile");
     bool standard = cstr_eq(json_path_cstr(profile, "type"), "RuntimeDefault");
+    bool local = cstr_eq(json_path_cstr(profile, "type"), "Localhost");
     if (note.n && !json_path(container, "securityContext.appArmorProfile")) {
-        name = str_starts(note, STR("localhost/")) ? note.p + strlen("localhost/") : "";
+        local = str_starts(note, STR("localhost/"));
+        name = local ? note.p + strlen("localhost/") : "";
         standard = str_is(note, "runtime/default");
     }
+    if (local && !name[0])
+        return err_set(err, E_INVALID, "invalid empty AppArmor profile name: name a profile, or use RuntimeDefault");
     if (standard && !security_privileged(container))
         name = APPARMOR_DEFAULT;
     if (name[0])
         json_set_cstr(s->a, process, "apparmorProfile", name);
+    return 0;
 }
 
 static void put_list(struct arena *a, struct json *object, const char *key, const char *const *paths)

@@ -111,14 +111,13 @@ static int put_process(struct step *s, const struct json *container, const struc
     json_set_cstr(a, process, "cwd", cwd[0] ? cwd : "/");
     put_env(a, image, env, sandbox_hostname(s), tty, process);
     security_capabilities(a, container, process);
-    security_apparmor(s, container, process);
     put_rlimits(a, process);
     json_set_bool(a, process, "noNewPrivileges",
                   !security_privileged(container) &&
                       !json_path_bool(container, "securityContext.allowPrivilegeEscalation", true));
     json_set_i64(a, process, "oomScoreAdj",
                  qos_oom_score_adj(s->spec, container, s->pod->node->o.memory_bytes));
-    return 0;
+    return security_apparmor(s, container, process, err);
 }
 
 /* ---- linux ---- */

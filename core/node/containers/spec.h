@@ -33,7 +33,7 @@ int spec_signal_number(struct str name);
 /* ---- the parts (security.c, mounts.c) ---- */
 int security_user(struct step *s, const struct json *container, const struct json *image,
                   struct json *process, struct err *err) MUST_CHECK;
-void security_apparmor(struct step *s, const struct json *container, struct json *process);
+int security_apparmor(struct step *s, const struct json *container, struct json *process, struct err *err) MUST_CHECK;
 void security_capabilities(struct arena *a, const struct json *container, struct json *process);
 const char *security_seccomp(struct arena *a, const struct json *spec, const struct json *container);
 bool security_privileged(const struct json *container);
