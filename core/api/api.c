@@ -4,11 +4,13 @@
 #include "api/metrics.h"
 #include "api/about/problem_reports.h"
 #include "api/admission/webhook/webhook.h"
+#include "api/admission/pod_security/configuration.h"
 #include "api/admission/quota_flight.h"
 #include "api/admission/system_writes.h"
 #include "api/conversion/conversion.h"
 #include "api/aggregate/aggregate.h"
 #include "api/audit/audit.h"
+#include "api/audit/backends.h"
 #include "api/machine/machine.h"
 #include "api/machine/node_configuration.h"
 #include "api/machine/quorum.h"
@@ -64,18 +66,9 @@ static void on_tick(void *ctx)
     access_recovery_tick(api);
     console_login_tick(api);
     system_writes_tick(api);
+    audit_tick(api);
     problem_reports_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
-}
-
-static int start_audit(struct api *api, const struct api_options *o, struct err *err)
-{
-    struct arena a CLEANUP_ARENA;
-    struct json *policy;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    api->audit_sink = o->audit_sink;
-    int rc = json_parse(&a, str_of(o->audit_policy), NULL, &policy, err);
-    return rc < 0 ? rc : audit_new(api, policy, err);
 }
 
 /* Where who joins reaches the API. */
@@ -120,6 +113,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->prices = o->prices;
     api->configuration_rules = o->configuration_rules;
     api->pod_security_minor = o->pod_security_minor;
+    api->pod_security = pod_security_configuration(o->pod_security);
     list_init(&api->measuring);
     list_init(&api->requests);
     list_init(&api->snapshots);
@@ -146,8 +140,6 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
                     (rc = aggregates_new(api)) < 0 || (rc = revocations_new(api)) < 0 ||
                     (rc = flow_new(api)) < 0))
         err_set(err, E_NOMEM, "out of memory");
-    if (rc == 0 && o->audit_policy && o->audit_policy[0])
-        rc = start_audit(api, o, err);
     if (rc < 0) {
         api_free(api);
         return rc;
@@ -454,10 +446,8 @@ static void dispatch_current(struct api_request *r)
             health_handle(r);
             return;
         }
-    if (str_is(r->url.path, "/logs/audit.log")) {
-        audit_log_handle(r);
+    if (audit_log_handle(r))
         return;
-    }
     if (str_is(r->url.path, TRUST_BUNDLE_PATH)) {
         reply_bytes(r, 200, "application/x-pem-file", str_of(r->api->ca_pem));
         return;
@@ -568,8 +558,10 @@ static void authenticate(struct api_request *r, const struct api_peer *peer)
         return;
     }
     api_metrics_authentication(r->api, rc == 0);
-    if (rc != 0)
+    if (rc != 0) {
+        audit_unauthenticated(r, peer);
         return;
+    }
     if (peer->has_cert || peer->authorization)
         node_configuration_count_request(r->api, peer->address);
     audit_begin(r, peer);

@@ -97,14 +97,6 @@ struct api_oidc {
     struct str ca_pem;              /* the default roots */
 };
 
-/* Where audit events go, a line each. write never blocks; false: it was dropped. read: appends the
- * newest of them, whole lines, at most as much as out may have. */
-struct api_audit_sink {
-    bool (*write)(void *ctx, struct str line);
-    int (*read)(void *ctx, struct buf *out);
-    void *ctx;
-};
-
 struct backup_seal;
 struct backup_writer;
 
@@ -138,13 +130,12 @@ struct api_options {
     struct str service_account_public_pem; /* this member's keys; the first one signs */
     const struct cluster_net *cluster;     /* copied; NULL: the defaults */
     const struct api_oidc *oidc; /* NULL: none */
-    const char *audit_policy;    /* JSON; "" or NULL: no audit */
-    struct api_audit_sink audit_sink;
     struct url_client *http;     /* outlives the api; NULL: outbound requests fail */
     struct api_backups backups;
     struct api_replicas replicas;
     bool dual_stack;           /* Services may have IPv6 addresses, too */
     bool web_console;          /* auth/console_login.h */
+    const struct json *pod_security; /* api.pod_security of keelson.yaml, kept; or NULL */
     unsigned pod_security_minor; /* for namespaces that name no version; 0: latest */
     const struct configuration_rules *configuration_rules; /* kept; NULL: only nodes validate */
     const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */

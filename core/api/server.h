@@ -79,6 +79,7 @@ struct api {
     bool web_console;
     int64_t console_swept_ms;
     unsigned pod_security_minor;
+    const struct json *pod_security; /* a PodSecurityConfiguration, or NULL */
     const struct json *prices;
     const struct configuration_rules *configuration_rules;
     int64_t remote_requests; /* machine/node_configuration.h */
@@ -107,7 +108,6 @@ struct api {
     struct aggregates *aggregates;
     struct buf proxy_cert_pem, proxy_key_pem; /* of api_proxy_identity; empty: not yet */
     uint64_t proxy_identity;                  /* counts its changes */
-    struct api_audit_sink audit_sink;
     struct url_client *http; /* NULL: no network */
     struct expiry *expiry;
     struct prng prng;

@@ -12,7 +12,7 @@
 #include "port/configuration_rules.h"
 
 enum { CONFIG_FILE_MOST = 256 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536 };
-enum { CONFIG_INSTALL = 1024, CONFIG_IMPORTED = 1024 };
+enum { CONFIG_INSTALL = 1024, CONFIG_IMPORTED = 1024, CONFIG_AUDIT_WEBHOOK = 32768 };
 
 /* What the supervisor needs itself, and what it passes to the roles unparsed. */
 struct config {
@@ -36,6 +36,8 @@ struct config {
     char datastore[CONFIG_DATASTORE];   /* store.etcd as compact JSON, or "" */
     uint64_t quota_bytes;               /* 0: by this machine's memory */
     char settings[START_SETTINGS];      /* see role_start */
+
+    char audit_webhook[CONFIG_AUDIT_WEBHOOK]; /* compact JSON, or "" */
 };
 
 void config_default(struct config *c);

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "api/admission/pod_security/configuration.h"
 #include "api/audit/audit.h"
 #include "base/str_buffer.h"
 #include "codec/names.h"
@@ -207,6 +208,11 @@ const char *config_check_image_gc(struct config_value *v)
         json_path_i64(v->json, "high_threshold_percent", 0))
         return NULL;
     return config_blame(v, "low_threshold_percent", "less than high_threshold_percent");
+}
+
+const char *config_check_pod_security(struct config_value *v)
+{
+    return pod_security_configuration_check(v->json, &v->json);
 }
 
 static void canonicalize(struct json *value, const char *const *choices)

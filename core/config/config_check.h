@@ -47,6 +47,7 @@ const char *config_check_interface(struct config_value *v);
 const char *config_check_pod_network(struct config_value *v);
 const char *config_take_network(struct config_value *v);
 const char *config_check_audit(struct config_value *v);
+const char *config_check_pod_security(struct config_value *v);
 const char *config_check_bgp(struct config_value *v);
 const char *config_check_routers(struct config_value *v);
 const char *config_check_cni_paths(struct config_value *v);

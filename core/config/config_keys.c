@@ -2,6 +2,7 @@
  * tests/golden/manual_test.py --write to regenerate the reference. */
 #include "config/config_keys.h"
 
+#include "config/config_audit.h"
 #include "config/config_check.h"
 #include "config/config_keys_scheduler.h"
 #include "config/config_pods.h"
@@ -466,11 +467,16 @@ const struct config_key config_keys[] = {
     {"api.web_console", .type = CONFIG_BOOL, .restarts = RESTART_FRONTS | RESTART(CONTROL),
      KEEP(web_console), .default_text = "`true`",
      .description = "serve the web console at `/ui/`, and accept its login links and sessions"},
+    {"api.pod_security", .type = CONFIG_ANY, .restarts = RESTART(CONTROL),
+     .check = config_check_pod_security, .default_text = "`privileged`, without exemptions",
+     .description = "[Pod Security defaults and exemptions](../security/pod-security.md): a "
+                    "PodSecurityConfiguration, or an AdmissionConfiguration with one"},
     {"api.pod_security_minor_version", .type = CONFIG_INTEGER, .restarts = RESTART(CONTROL),
      .former = "pod_security_minor", .min = 1, .max = 999, .default_text = "latest",
      .expected = "a minor version of Kubernetes, like 28 for v1.28",
      .description =
-         "Pod Security Standards version for namespaces without a version label: 28 means v1.28"},
+         "Pod Security Standards version where neither a label nor `api.pod_security` sets one: "
+         "28 means v1.28"},
     {"api.oidc", .type = CONFIG_OBJECT, .restarts = RESTART(CONTROL)},
     {"api.oidc.issuer_url", .type = CONFIG_TEXT, .former = "issuer", .required = true,
      .ok = config_https_ok, .expected = "an https URL", .default_text = "OIDC is disabled",
@@ -491,8 +497,9 @@ const struct config_key config_keys[] = {
      .description = "prefix added to group names"},
     {"api.audit_policy", .type = CONFIG_ANY, .restarts = RESTART(CONTROL), .former = "audit",
      .check = config_check_audit, .default_text = "no audit log",
-     .description = "an `audit.k8s.io/v1` Policy, without `apiVersion` and `kind`. Read the log "
-                    "with `kubectl get --raw /logs/audit.log`"},
+     .description = "an `audit.k8s.io/v1` Policy, without `apiVersion` and `kind`. See "
+                    "[Audit log](../security/audit.md)"},
+    AUDIT_ROWS,
 
     {"monitoring", .type = CONFIG_OBJECT, .restarts = RESTART(CONTROL), .cluster_wide = true},
     {"monitoring.history", .type = CONFIG_BOOL, .default_text = "`true`",

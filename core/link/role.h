@@ -73,6 +73,7 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET_PROXY_ENV, /* no socket: a file in memory, the same from the host's HTTP_PROXY and the like */
     ROLE_SOCKET_RESCUE,     /* TCP 10270 */
     ROLE_SOCKET_RESCUE_KEY, /* no socket: a file in memory, the key that an earlier `rescue` process generated */
+    ROLE_SOCKET_AUDIT_WEBHOOK, /* no socket: a file in memory, api.audit_webhook of keelson.yaml as JSON */
     ROLE_SOCKET__COUNT
 };
 

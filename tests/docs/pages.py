@@ -63,6 +63,7 @@ RUN_BY = {
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
     "docs/operate/troubleshooting.md": OPERATIONS,
     "docs/operate/troubleshooting.md#Read a node's log": TOUR,
+    "docs/security/audit.md": "tests/cluster/access/audit_delivery_test.py",
     "docs/security/encryption-at-rest.md": "tests/cluster/machine/stolen_disk_long.py",
     "docs/security/encryption-at-rest.md#Check a node": "tests/cluster/machine/encryption_test.py",
     "docs/security/encryption-at-rest.md#Remove secrets from the boot partition": "tests/boot/first_light_test.py",

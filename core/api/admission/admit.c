@@ -1,4 +1,5 @@
 /* The order of admission; each may change the object or answer the request. */
+#include "api/audit/audit.h"
 #include "api/write.h"
 
 /* As upstream's: what changes the object comes before what only judges it. */
@@ -13,6 +14,8 @@ static int (*const steps[])(struct write *w) = {
 int admit(struct write *w)
 {
     int rc = 0;
+    if (w->is_create)
+        audit_name(w->r, w->name);
     for (size_t i = 0; i < sizeof steps / sizeof steps[0] && rc == 0; i++)
         rc = steps[i](w);
     return rc;

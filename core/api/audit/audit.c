@@ -1,63 +1,26 @@
-#include "api/metrics.h"
 #include "api/audit/audit.h"
-#include "api/reply.h"
+#include "api/audit/backends.h"
 #include "api/server.h"
-#include "api/status.h"
 #include "base/str_buffer.h"
 #include "port/crypto.h"
 #include "schema/protobuf/protobuf.h"
-
-enum { EVENT_BYTES = 2 * LIMIT_BODY_BYTES, LOG_BYTES = 8 * 1024 * 1024 };
-
-struct audit {
-    struct audit_policy *policy;
-    struct metric *events, *dropped;
-};
-
-int audit_new(struct api *api, const struct json *policy, struct err *err)
-{
-    static const struct metric_spec events = {"apiserver_audit_event_total",
-                                              "Number of audit events sent to the audit log.", METRIC_COUNTER, NULL,
-                                              NULL},
-                                    dropped = {"apiserver_audit_error_total",
-                                               "Number of audit events that could not be written to the audit log.",
-                                               METRIC_COUNTER, NULL, NULL};
-    struct audit *a = mem_zalloc(sizeof *a);
-    if (!a)
-        return err_set(err, E_NOMEM, "out of memory");
-    int rc = audit_policy_new(policy, &a->policy, err);
-    if (rc < 0) {
-        mem_free(a);
-        return rc;
-    }
-    a->events = metrics_add(api_metrics_registry(api), &events);
-    a->dropped = metrics_add(api_metrics_registry(api), &dropped);
-    metric_set(a->events, NULL, 0);
-    metric_set(a->dropped, NULL, 0);
-    api->audit = a;
-    return 0;
-}
-
-void audit_free(struct api *api)
-{
-    if (!api->audit)
-        return;
-    audit_policy_free(api->audit->policy);
-    mem_free(api->audit);
-    api->audit = NULL;
-}
 
 static void tell(struct api_request *r, enum audit_stage stage)
 {
     struct audit_request *q = r->audit;
     struct audit *a = r->api ? r->api->audit : NULL;
     struct buf line CLEANUP_BUF;
-    buf_init(&line, EVENT_BYTES);
+    buf_init(&line, AUDIT_EVENT_BYTES);
     if (!a || !q || q->decision.omits[stage])
         return;
-    bool told = audit_event(r, q, stage, &line) &&
-                r->api->audit_sink.write(r->api->audit_sink.ctx, buf_str(&line));
-    metric_add(told ? a->events : a->dropped, NULL, 1);
+    bool encoded = audit_event(r, q, stage, &line);
+    if (!encoded) {
+        q->truncated = true;
+        buf_clear(&line);
+        encoded = audit_event(r, q, stage, &line);
+    }
+    audit_log_append(a->log, encoded ? buf_str(&line) : STR(""));
+    metric_add(a->events, NULL, 1);
 }
 
 /* ---- the stages ---- */
@@ -90,7 +53,7 @@ static bool holds_configuration(const struct url *url)
             (str_is(url->resource, "nodemachines") && str_is(url->subresource, "layers")));
 }
 
-void audit_begin(struct api_request *r, const struct api_peer *peer)
+static void apply_policy(struct api_request *r, const struct api_peer *peer)
 {
     struct audit *a = r->api->audit;
     if (!a)
@@ -114,7 +77,26 @@ void audit_begin(struct api_request *r, const struct api_peer *peer)
         STR_MUST_COPY(q->id, sizeof q->id, str_of(id));
     }
     r->audit = q;
+}
+
+void audit_begin(struct api_request *r, const struct api_peer *peer)
+{
+    apply_policy(r, peer);
     tell(r, AUDIT_REQUEST_RECEIVED);
+}
+
+void audit_unauthenticated(struct api_request *r, const struct api_peer *peer)
+{
+    r->user = (struct user){.name = ""};
+    r->body = STR("");
+    apply_policy(r, peer);
+    tell(r, AUDIT_RESPONSE_STARTED);
+}
+
+void audit_name(struct api_request *r, struct str name)
+{
+    if (r->audit)
+        r->audit->name = arena_str(&r->arena, name);
 }
 
 static bool long_running(const struct api_request *r)
@@ -147,10 +129,11 @@ void audit_answer(struct api_request *r, const char *content_type, struct str by
         q->response = o;
 }
 
+/* There is no status if the client has left, or if a frontend has taken over to proxy it. */
 void audit_end(struct api_request *r)
 {
-    if (r->audit && r->status)
-        tell(r, AUDIT_RESPONSE_COMPLETE);
+    audit_head(r);
+    tell(r, AUDIT_RESPONSE_COMPLETE);
 }
 
 void audit_annotate(struct api_request *r, const char *key, const char *value)
@@ -169,21 +152,4 @@ void audit_annotate(struct api_request *r, const char *key, const char *value)
 const char *audit_id(const struct api_request *r)
 {
     return r->audit ? r->audit->id : NULL;
-}
-
-void audit_log_handle(struct api_request *r)
-{
-    struct buf out CLEANUP_BUF;
-    buf_init(&out, LOG_BYTES);
-    if (!r->api->audit) {
-        fail_no_route(r);
-        return;
-    }
-    int rc = cstr_eq(r->url.verb, "get") ? r->api->audit_sink.read(r->api->audit_sink.ctx, &out) : 1;
-    if (rc > 0)
-        fail_method(r);
-    else if (rc < 0)
-        fail_code(r, rc, NULL);
-    else
-        reply_bytes(r, 200, "text/plain; charset=utf-8", buf_str(&out));
 }

@@ -3,10 +3,10 @@
  * know. A request whose level is None costs one walk through the rules and nothing more.
  *
  *   policy.c  the policy, and which level a request has
- *   event.c   an Event as a line of JSON
+ *   event.c   an Event as JSON
  *   audit.c   the stages of a request
- *
- * Lines go to a sink that never blocks; what it cannot take is dropped and counted.
+ *   backends.h  where events go: the log and the webhook
+ *   download.c  the log, through the API
  */
 #ifndef API_AUDIT_AUDIT_H
 #define API_AUDIT_AUDIT_H
@@ -40,32 +40,33 @@ struct audit_decision audit_policy_decide(const struct audit_policy *p, const st
 struct audit; /* api->audit; NULL: there is no policy */
 struct audit_request; /* api_request->audit; NULL: nothing is told of it */
 
-int audit_new(struct api *api, const struct json *policy, struct err *err) MUST_CHECK;
-void audit_free(struct api *api);
 /* The request is known, and who asks. */
 void audit_begin(struct api_request *r, const struct api_peer *peer);
+/* In place of all stages, after the response to credentials that were not accepted. */
+void audit_unauthenticated(struct api_request *r, const struct api_peer *peer);
+void audit_name(struct api_request *r, struct str name); /* of an object that is being created */
 void audit_head(struct api_request *r);  /* the head of its answer goes out */
 void audit_answer(struct api_request *r, const char *content_type, struct str bytes);
 void audit_end(struct api_request *r);
 /* The last value of a key stays: whether somebody may act as another comes before whether that one
  * may. */
 void audit_annotate(struct api_request *r, const char *key, const char *value);
-/* GET /logs/audit.log: the newest events. */
-void audit_log_handle(struct api_request *r);
+/* GET /logs/audit.log and /logs/audit.log.1. false: another path, or there is no log. */
+bool audit_log_handle(struct api_request *r);
 /* "Audit-Id" of the answer, or NULL. */
 const char *audit_id(const struct api_request *r);
 
 /* ---- event.c ---- */
 struct audit_request {
-    struct arena *arena; /* the request's */
     struct audit_decision decision;
     char id[64];
     const char *address, *agent;
     struct user user; /* who asked, before impersonation */
     struct json *annotations, *response;
-    bool begun;
+    struct str name;
+    bool begun, truncated; /* truncated: its bodies do not fit an event */
 };
-/* A line with its line break. false: out of memory, or larger than out may be. */
+/* As audit_log_append takes it. false: out of memory, or larger than out may be. */
 bool audit_event(const struct api_request *r, const struct audit_request *q,
                  enum audit_stage stage, struct buf *out);
 

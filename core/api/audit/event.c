@@ -35,7 +35,7 @@ static void put_reference(struct arena *a, struct json *event, const struct api_
     ref = json_object_at(a, event, "objectRef");
     put_text(a, ref, "resource", u->resource);
     put_text(a, ref, "namespace", u->ns);
-    put_text(a, ref, "name", u->name);
+    put_text(a, ref, "name", u->name.n ? u->name : r->audit->name);
     put_text(a, ref, "apiGroup", u->group);
     put_text(a, ref, "apiVersion", u->version);
     put_text(a, ref, "subresource", u->subresource);
@@ -81,7 +81,7 @@ static void put_status(struct arena *a, struct json *event, const struct api_req
     static const char *const parts[] = {"status", "message", "reason"};
     struct json *status = json_object_at(a, event, "responseStatus");
     json_object_at(a, status, "metadata");
-    for (size_t i = 0; i < 3 && r->status >= 400; i++)
+    for (size_t i = 0; i < 3 && r->status >= 400 && !q->truncated; i++)
         put_text(a, status, parts[i], json_str(json_get(q->response, parts[i])));
     json_set_i64(a, status, "code", r->status);
 }
@@ -93,10 +93,10 @@ bool audit_event(const struct api_request *r, const struct audit_request *q,
     char time[TIME_TEXT];
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *e = json_new(&a, JSON_OBJECT);
-    enum audit_level level = q->decision.level;
+    enum audit_level level = q->truncated ? AUDIT_METADATA : q->decision.level;
     json_set_cstr(&a, e, "kind", "Event");
     json_set_cstr(&a, e, "apiVersion", "audit.k8s.io/v1");
-    json_set_cstr(&a, e, "level", levels[level]);
+    json_set_cstr(&a, e, "level", levels[q->decision.level]);
     json_set_cstr(&a, e, "auditID", q->id);
     json_set_cstr(&a, e, "stage", stages[stage]);
     json_set_str(&a, e, "requestURI", r->url.target);
@@ -109,7 +109,7 @@ bool audit_event(const struct api_request *r, const struct audit_request *q,
     if (q->agent[0])
         json_set_cstr(&a, e, "userAgent", q->agent);
     put_reference(&a, e, r);
-    if (stage != AUDIT_REQUEST_RECEIVED)
+    if (r->status)
         put_status(&a, e, r, q);
     if (level >= AUDIT_REQUEST && stage != AUDIT_REQUEST_RECEIVED && r->url.is_resource)
         put_object(&a, e, "requestObject", read_body(&a, r->body), q);
@@ -121,8 +121,10 @@ bool audit_event(const struct api_request *r, const struct audit_request *q,
     json_set_cstr(&a, e, "stageTimestamp", time);
     if (q->annotations && stage != AUDIT_REQUEST_RECEIVED)
         json_set(&a, e, "annotations", json_clone(&a, q->annotations));
+    struct json *annotations = json_object_at(&a, e, "annotations");
+    if (q->truncated)
+        json_set_cstr(&a, annotations, "audit.k8s.io/truncated", "true");
     if (!a.failed)
         json_write(out, e);
-    buf_putc(out, '\n');
     return !a.failed && !out->failed;
 }

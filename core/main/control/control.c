@@ -11,7 +11,7 @@
 
 #include "api/about/problem_reports.h"
 #include "api/api.h"
-#include "api/audit/audit_log.h"
+#include "api/audit/backends.h"
 #include "api/auth/revocations.h"
 #include "api/local.h"
 #include "api/metrics.h"
@@ -62,7 +62,6 @@ struct control {
     struct api *api;
     struct metrics_collector process_metrics;
     struct control_front *fronts[ROLE_FRONTS];
-    struct audit_log *audit; /* NULL: no policy is configured */
     struct peers *peers;
     struct member_addresses *addresses;
     unsigned looks; /* since the cluster's CA is known */
@@ -117,18 +116,6 @@ static void store_damaged_told(void *ctx, const char *message)
 {
     (void)ctx;
     log_err("%s; this replica discards it, and votes again after it has caught up from the other members", message);
-}
-
-static int open_audit(struct control *c, int dir, struct err *err)
-{
-    struct disk disk;
-    int rc = disk_dir_open(dir, &disk);
-    if (rc < 0)
-        return err_set(err, -rc, "audit log directory: %s", err_text(rc));
-    rc = audit_log_new(disk, &c->audit, err);
-    if (rc < 0)
-        disk.ops->done(disk.ctx);
-    return rc;
 }
 
 /* ---- leading ---- */
@@ -249,8 +236,6 @@ static int open_directory(struct control *c, struct err *err)
     c->dir_fd = role_env_socket(c->env, ROLE_SOCKET_DIR);
     int etcd = role_env_socket(c->env, ROLE_SOCKET_DATASTORE);
     int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "datastore directory: %s", err_text(E_NOT_FOUND)) : 0;
-    if (rc == 0 && json_path(c->env->settings, "api.audit_policy"))
-        rc = open_audit(c, c->dir_fd, err);
     if (rc == 0)
         rc = backups_open(c->env->loop, c->dir_fd, &c->backups, err);
     struct url_client *urls;
@@ -460,13 +445,13 @@ static void start_api(struct control *c)
         .zones = zone_dir,
         .web_console = c->env->start.web_console,
         .dual_stack = cluster_net_pods6(&c->env->start.cluster, c->env->settings).addr.family != 0,
+        .pod_security = json_path(c->env->settings, "api.pod_security"),
         .pod_security_minor = (unsigned)json_path_i64(c->env->settings, "api.pod_security_minor_version", 0),
         .configuration_rules = &config_rules,
         .prices = json_get(c->env->settings, "costs"),
         .replicas = {.connected = peer_connected, .address = c->peer_address, .go_on_alone = go_on_alone, .ctx = c},
         .ctx = c->keys,
     };
-    CLEANUP_BUF struct buf policy;
     const struct json *issuer = json_path(c->env->settings, "api.oidc");
     const struct api_oidc oidc = {.issuer = json_path_cstr(issuer, "issuer_url"),
                                   .client_id = json_path_cstr(issuer, "client_id"),
@@ -475,17 +460,13 @@ static void start_api(struct control *c)
                                   .groups_claim = json_path_cstr(issuer, "groups_claim"),
                                   .groups_prefix = json_path_cstr(issuer, "groups_prefix"),
                                   .ca_pem = json_path_str(issuer, "ca")};
-    buf_init(&policy, START_SETTINGS);
     if (issuer)
         o.oidc = &oidc;
-    if (c->audit) {
-        json_write(&policy, json_path(c->env->settings, "api.audit_policy"));
-        o.audit_policy = buf_cstr(&policy);
-        o.audit_sink = audit_log_sink(c->audit);
-    }
-    int rc = policy.failed ? err_set(&err, E_NOMEM, "out of memory") : role_env_url_client(c->env, &o.http, &err);
+    int rc = role_env_url_client(c->env, &o.http, &err);
     if (rc == 0)
         rc = api_new(&o, &c->api, &err);
+    if (rc == 0)
+        rc = audit_open(c->api, c->env->settings, c->dir_fd, role_env_socket(c->env, ROLE_SOCKET_AUDIT_WEBHOOK), &err);
     if (rc == 0) {
         c->process_metrics.write = process_metrics_write;
         metrics_add_collector(api_metrics_registry(c->api), &c->process_metrics);
@@ -687,7 +668,6 @@ void control_free(struct control *c)
     certificate_usage_free(c->usage);
     if (c->api)
         api_free(c->api);
-    audit_log_free(c->audit);
     keys_client_free(c->keys);
     join_member_free(c->join);
     etcd_free(c->etcd);

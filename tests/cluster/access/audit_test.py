@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """The audit log: which requests the policy asks for, how much of each, and where it is read."""
 
+import http.client
 import json
 import os
+import socket
+import ssl
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
@@ -24,6 +27,7 @@ api:
       - {level: Request, namespaces: [audited]}
       - {level: Metadata, omitStages: [ResponseStarted], verbs: [watch]}
       - {level: Metadata, users: [kubernetes-admin, jane]}
+      - {level: Metadata, nonResourceURLs: [/version]}
       - {level: None}
 """
 
@@ -53,7 +57,7 @@ def events(c, count=1, **want):
 
 def whole_objects(c):
     c.k("create", "configmap", "told", "--from-literal=a=b")
-    e = events(c, verb="create", user__username="kubernetes-admin", objectRef__name=None, objectRef__resource="configmaps", level="RequestResponse")[-1]
+    e = events(c, verb="create", user__username="kubernetes-admin", objectRef__name="told", objectRef__resource="configmaps", level="RequestResponse")[-1]
     expect((e["kind"], e["apiVersion"], e["stage"]) == ("Event", "audit.k8s.io/v1", "ResponseComplete"), e)
     expect(e["requestObject"]["data"] == {"a": "b"} and e["responseObject"]["metadata"]["name"] == "told", e)
     expect("managedFields" not in e["responseObject"]["metadata"], "left out")
@@ -127,26 +131,38 @@ def outlives(c):
     expect("forbidden" in out.stderr.lower(), f"not everybody's to read: {out}")
 
 
-def rotates(c):
-    """More than a file holds: two files at most, and no line is cut."""
-    big = json.dumps({"metadata": {"name": "big"}, "data": {"x": "y" * 900000}})
-    c.request("POST", "/api/v1/namespaces/default/configmaps", big, content_type="application/json")
-    for i in range(12):
-        patch = json.dumps({"data": {"i": str(i)}})
-        c.request("PATCH", "/api/v1/namespaces/default/configmaps/big", patch, content_type="application/merge-patch+json")
-    for i in range(12):
-        o = json.dumps({"metadata": {"name": "big"}, "data": {"x": "z" * 900000, "i": str(i)}})
-        c.request("PUT", "/api/v1/namespaces/default/configmaps/big", o, content_type="application/json")
-    def sizes():
-        found = {}
-        for root, _, names in os.walk(c.data):
-            found.update({n: os.path.getsize(os.path.join(root, n)) for n in names if n.startswith("audit.log")})
-        expect(set(found) == {"audit.log", "audit.log.1"}, found)
-        return found
-    found = cluster.retry(sizes)
-    expect(all(n < 24 << 20 for n in found.values()) and found["audit.log.1"] >= 16 << 20, found)
-    for line in c.api.text("/logs/audit.log").splitlines():
-        json.loads(line)
+def proxied(c: Control) -> None:
+    address = c.api.get("endpoints", "kubernetes")["subsets"][0]["addresses"][0]["ip"]
+    kubelet = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    kubelet.bind((address, 0))  # it refuses connections
+    c.api.create(thing("Node", "n", status={"addresses": [{"type": "InternalIP", "address": address}],
+                                            "daemonEndpoints": {"kubeletEndpoint": {"Port": kubelet.getsockname()[1]}}}))
+    c.api.create(thing("Pod", "shell", spec={"nodeName": "n", "containers": [{"name": "c", "image": "i"}]}))
+    c.request("POST", "/api/v1/namespaces/default/pods/shell/exec?command=id&stdout=1", connection="Upgrade", upgrade="SPDY/3.1")
+    kubelet.close()
+    found = events(c, 2, objectRef__subresource="exec", responseStatus=None)
+    expect([e["stage"] for e in found] == ["ResponseStarted", "ResponseComplete"], found)
+
+
+def tokens_are_not_logged(c: Control) -> None:
+    """CVE-2019-11250, CVE-2020-8565."""
+    token = c.api.token("default")
+    for sent, status in (token, 200), (token + "AAAA", 401):
+        client = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]))
+        client.request("GET", "/version", headers={"Authorization": "Bearer " + sent, "Audit-ID": f"token-{status}"})
+        client.getresponse().read()
+        client.close()
+        events(c, auditID=f"token-{status}", responseStatus__code=status)
+    with open(c.log.name) as log:
+        expect(token.split(".")[2] not in log.read() + c.api.text("/logs/audit.log"), "the token was logged")
+
+
+def oversized(c: Control) -> None:
+    body = 'kind: Other\nx: "' + "\\a" * 1100000 + '"'  # six bytes each in JSON
+    c.request("POST", "/api/v1/namespaces/default/configmaps", body,
+              content_type="application/yaml", audit_id="oversized")
+    e = events(c, auditID="oversized")[0]
+    expect(e["annotations"]["audit.k8s.io/truncated"] == "true" and "requestObject" not in e, e)
 
 
 def wrong_policies(c):
@@ -170,6 +186,8 @@ run(Control(), (
     ("what a namespace wants told of its pods", pod_security),
     ("what the policy does not ask for", silence),
     ("the log outlives a restart and is not everybody's", outlives),
-    ("the log is rotated", rotates),
+    ("an exec is recorded when it is handed to the node", proxied),
+    ("rejected tokens are recorded, and no token is logged", tokens_are_not_logged),
+    ("an oversized event is recorded without its bodies", oversized),
     ("policies that are wrong are refused, with their line", wrong_policies),
 ))

@@ -206,6 +206,22 @@ def pod_makers(c):
     expect(status == 201 and warnings == [], f"audit and enforce say nothing here: {warnings}")
 
 
+CONFIG = """
+api:
+  pod_security_minor: 28
+  pod_security:
+    apiVersion: apiserver.config.k8s.io/v1
+    kind: AdmissionConfiguration
+    plugins:
+      - name: PodSecurity
+        configuration:
+          apiVersion: pod-security.admission.config.k8s.io/v1beta1
+          kind: PodSecurityConfiguration
+          defaults: {enforce: baseline, warn: restricted, warn-version: v1.30}
+          exemptions: {namespaces: [guarded, free], usernames: [trusted], runtimeClasses: [sandbox]}
+"""
+
+
 def older_standards(c):
     pods, pod = "/api/v1/namespaces/makers/pods?dryRun=All", pod_of("hooked")
     pod["spec"]["containers"][0]["lifecycle"] = {"preStop": {"httpGet": {"host": "10.244.0.9", "port": 80}}}
@@ -213,11 +229,31 @@ def older_standards(c):
     c.stop()
     c.options = ("--config", os.path.join(c.data, "keelson.yaml"))
     with open(c.options[1], "w") as f:
-        f.write("api: {pod_security_minor: 28}\n")
+        f.write(CONFIG)
     c.start()
     expect(send(c, "POST", pods, pod)[0] == 201, "v1.28 takes it")
     level(c, "makers", enforce_version="latest")
     expect(send(c, "POST", pods, pod)[0] == 403, "the namespace has the last word")
+
+
+def defaults_and_exemptions(c: Control) -> None:
+    def warning(path: str, item: object) -> str:
+        status, headers, body = c.request("POST", path, json.dumps(item), content_type="application/json")
+        expect(status == 201, body)
+        return str(headers.get("Warning", "")).replace("\\", "")
+
+    pods, pod = "/api/v1/namespaces/default/pods?dryRun=All", pod_of("host", hostPID=True)
+    refused(send(c, "POST", pods, pod), 'pods "host" is forbidden: violates PodSecurity "baseline:v1.28": host namespaces (hostPID=true)')
+    expect('would violate PodSecurity "restricted:v1.30"' in warning(pods, pod_of("plain")), "the default warning")
+    expect(not warning(pods.replace("default", "guarded"), pod), "an exempt namespace")
+    allow(c, "trusted", ("create", "", "pods"))
+    expect(send(c, "POST", pods, pod, "trusted")[0] == 201, "an exempt user")
+    c.api.create(thing("RuntimeClass", "sandbox", "node.k8s.io/v1", handler="sandbox"))
+    expect(not warning(pods, pod_of("host", hostPID=True, runtimeClassName="sandbox")), "an exempt RuntimeClass")
+    said = warning("/api/v1/namespaces", {"metadata": {"name": "free", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
+    expect("exempt from Pod Security, and the policy (enforce=restricted:v1.28) will be ignored" in said, said)
+    level(c, "default", enforce="privileged")
+    expect(send(c, "POST", pods, pod)[0] == 201, "a label overrides the default")
 
 
 run(Control(), (
@@ -230,4 +266,5 @@ run(Control(), (
     ("pods keep their namespace's level", pod_security),
     ("what makes pods is warned of", pod_makers),
     ("the cluster chooses the version of the standards", older_standards),
+    ("the cluster sets Pod Security defaults and exemptions", defaults_and_exemptions),
 ))

@@ -79,9 +79,19 @@ def shutdown(h: hosts.Hosts) -> None:
     until(lambda: words(h, "runs"), lambda runs: runs == ["one", "one"])
 
 
+def enforce(h: hosts.Hosts, level: str) -> None:
+    h.api().patch("namespace", "default", {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}})
+
+
 def changed(h: hosts.Hosts) -> None:
     uid = running(h)["metadata"]["uid"]
     h.kill("node2")
+    enforce(h, "baseline")
+    configure(h, "hidden")
+    h.start("node2")
+    until(lambda: "hidden" in words(h, "runs") and "violates PodSecurity" in h.log("node2", 1000))
+    h.kill("node2")
+    enforce(h, "privileged")
     configure(h, "two")
     h.start("node2")
     expect("echo two" in str(running(h, uid)["spec"]), "the mirror shows the new manifest")
@@ -98,5 +108,5 @@ if __name__ == "__main__":
         ("a static pod starts on a node that is cut off", without_the_api),
         ("its mirror has status, logs and exec, and comes back when it is deleted", mirrored),
         ("a shutdown ends pods by priority and takes no new ones; the static pod returns", shutdown),
-        ("a changed manifest replaces it, and none removes it", changed),
+        ("a changed manifest replaces it, whatever Pod Security says, and none removes it", changed),
     ]))

@@ -90,6 +90,13 @@ static void roles_see_no_secret(void **state)
     (void)state;
     assert_int_equal(config_parse("f", str_of(text), &c, &err), 0);
     assert_string_equal(c.settings, "{\"join\":{},\"backup\":{},\"store\":{\"quota\":8388608}}");
+    assert_int_equal(config_parse("f", STR("api: {audit_webhook: {url: 'https://a', token: t}}"), &c, &err), 0);
+    assert_string_equal(c.settings, "{\"api\":{}}");
+    /* One message has a descriptor for each secret and one for the sources; ca and join.token exclude each other. */
+    size_t secrets = 0;
+    for (const struct config_key *k = config_keys; k->path; k++)
+        secrets += k->secret != 0;
+    assert_true(secrets <= LIMIT_IMSG_FDS);
 }
 
 static void every_key_is_read(void **state)
@@ -140,12 +147,31 @@ static void an_empty_file_means_defaults(void **state)
     assert_int_equal(processes(&c), 4096);
 }
 
+#define POD_SECURITY \
+    "api:\n pod_security:\n  apiVersion: pod-security.admission.config.k8s.io/v1\n  kind: PodSecurityConfiguration\n  "
+#define ADMISSION \
+    "api:\n pod_security:\n  apiVersion: apiserver.config.k8s.io/v1\n  kind: AdmissionConfiguration\n  plugins:\n  - "
+
 static void what_is_wrong_is_named_with_its_place(void **state)
 {
     static const struct {
         const char *text, *place, *expected;
     } cases[] = {
         {"name: node1\nnmae: x\n", "line 2, column 1", "'nmae': expected one of name, endpoint"},
+        {POD_SECURITY "default: {}", "line 5, column 3", "one of apiVersion, kind, defaults"},
+        {POD_SECURITY "defaults: {enforced: baseline}", "line 5, column 14", "'enforced': expected one of enforce,"},
+        {POD_SECURITY "defaults: {warn: basline}", "line 5, column 14", "privileged, baseline or restricted"},
+        {POD_SECURITY "defaults: {warn-version: 1.33}", "line 5, column 14", "like v1.33"},
+        {POD_SECURITY "defaults: baseline", "line 5", "a mapping"},
+        {POD_SECURITY "exemptions: {users: []}", "line 5", "one of usernames"},
+        {POD_SECURITY "exemptions: {namespaces: a}", "line 5", "a list"},
+        {POD_SECURITY "exemptions: {namespaces: [kube-*]}", "line 5", "without wildcards"},
+        {ADMISSION "name: EventRateLimit", "line 6", "no other admission plugin"},
+        {ADMISSION "{name: PodSecurity, path: /a}", "line 6", "'path': expected the content"},
+        {ADMISSION "{name: PodSecurity, configuration: {}}", "line 6", "kind: PodSecurityConfiguration"},
+        {"api: {audit_log_file_size: 100}", "line 1", "at least 1Mi"},
+        {"api: {audit_webhook: {url: 'http://a', token: t}}", "line 1", "'url': expected an https URL"},
+        {"api: {audit_webhook: {url: 'https://a', username: u}}", "line 1", "both username and password"},
         {"name: Node_1\n", "line 1, column 1", "lower-case"},
         {"endpoint: nowhere\n", "line 1, column 1", "HOST:PORT"},
         {"endpoint: host:99999\n", "line 1, column 1", "HOST:PORT"},

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "api/admission/pod_security/configuration.h"
 #include "api/audit/audit.h"
 #include "api/object.h"
 #include "api/server.h"
@@ -50,20 +51,37 @@ static bool has_own_label(const struct json *labels)
     return m != NULL;
 }
 
+static struct pod_security_policy default_policy(const struct api *api, enum mode m)
+{
+    static const char *const versions[MODES] = {"enforce-version", "audit-version", "warn-version"};
+    const struct json *defaults = json_get(api->pod_security, "defaults");
+    struct pod_security_policy p = {POD_SECURITY_PRIVILEGED,
+                                    api->pod_security_minor ? api->pod_security_minor : POD_SECURITY_LATEST};
+    if (defaults) {
+        pod_security_level_of(json_path_str(defaults, modes[m]), &p.level);
+        pod_security_version_of(json_path_str(defaults, versions[m]), &p.minor);
+    }
+    return p;
+}
+
+static bool has_exempt_class(const struct api *api, const struct json *spec)
+{
+    return pod_security_exempts(api->pod_security, "runtimeClasses", json_path_str(spec, "runtimeClassName"));
+}
+
 /* What cannot be read is the strictest level when enforced and none otherwise, as of now. */
 static struct policies read_policies(const struct write *w, const struct json *labels)
 {
-    unsigned minor = w->r->api->pod_security_minor ? w->r->api->pod_security_minor : POD_SECURITY_LATEST;
     struct policies p;
     bool good[MODES] = {false}, said[MODES] = {false}, labelled = has_own_label(labels);
     for (enum mode m = ENFORCE; m < MODES; m++) {
         const struct json *level = labelled ? label_of(labels, m, "") : NULL,
                           *version = labelled ? label_of(labels, m, "-version") : NULL;
-        p.of[m] = (struct pod_security_policy){POD_SECURITY_PRIVILEGED, minor};
+        p.of[m] = default_policy(w->api, m);
         said[m] = level != NULL;
         good[m] = level && pod_security_level_of(json_str(level), &p.of[m].level);
-        if (m == ENFORCE && said[m] && !good[m])
-            p.of[m].level = POD_SECURITY_RESTRICTED;
+        if (said[m] && !good[m])
+            p.of[m].level = m == ENFORCE ? POD_SECURITY_RESTRICTED : POD_SECURITY_PRIVILEGED;
         if (version && !pod_security_version_of(json_str(version), &p.of[m].minor))
             p.of[m].minor = POD_SECURITY_LATEST;
     }
@@ -138,7 +156,8 @@ static bool survey_pod(void *ctx, struct store_value *v)
     if (s->seen == PODS_MOST)
         return false;
     s->seen++;
-    if (json_parse(&a, store_value_text(v, &a), NULL, &pod, NULL) < 0)
+    if (json_parse(&a, store_value_text(v, &a), NULL, &pod, NULL) < 0 ||
+        has_exempt_class(s->w->api, json_get(pod, "spec")))
         return true;
     const struct json *meta = json_get(pod, "metadata");
     if (pod_security_check(&a, s->policy, meta, json_get(pod, "spec"), NULL, &why)) {
@@ -201,26 +220,61 @@ static int survey_pods(struct write *w, const struct pod_security_policy *p)
     return w->a->failed ? fail_memory(w->r) : 0;
 }
 
+static void warn_of_ignored_labels(struct write *w, const struct json *labels, const struct policies *p)
+{
+    char text[128] = "";
+    bool differs = false;
+    for (enum mode m = ENFORCE; m < MODES; m++) {
+        const struct pod_security_policy *own = &p->of[m], preset = default_policy(w->api, m);
+        const bool restricts = own->level != POD_SECURITY_PRIVILEGED;
+        differs |= own->level != preset.level || (restricts && own->minor != preset.minor);
+        if (restricts && (label_of(labels, m, "") || label_of(labels, m, "-version")))
+            str_shorten_append(text, sizeof text, "%s%s=%s", text[0] ? ", " : "", modes[m],
+                               pod_security_policy_text(w->a, own));
+    }
+    if (differs && text[0])
+        request_warn(w->r,
+                     "namespace \"" STR_FMT "\" is exempt from Pod Security, and the policy (%s) will be ignored",
+                     STR_ARG(w->name), text);
+}
+
 static int judge_namespace(struct write *w)
 {
     const struct json *labels = json_path(w->object, "metadata.labels"),
                       *before = json_path(w->old, "metadata.labels");
     check_labels(w, labels, before);
-    if (w->is_create || w->errors.count)
+    if (w->errors.count)
         return 0;
     struct policies now = read_policies(w, labels), was = read_policies(w, before);
     const struct pod_security_policy *p = &now.of[ENFORCE], *q = &was.of[ENFORCE];
-    if (p->level == POD_SECURITY_PRIVILEGED || (p->minor == q->minor && p->level <= q->level))
-        return 0;
-    return survey_pods(w, p);
+    const bool stricter = p->level != POD_SECURITY_PRIVILEGED && (p->minor != q->minor || p->level > q->level);
+    const bool exempt = pod_security_exempts(w->api->pod_security, "namespaces", w->name);
+    if (exempt && (w->is_create || stricter))
+        warn_of_ignored_labels(w, labels, &now);
+    return stricter && !exempt && !w->is_create ? survey_pods(w, p) : 0;
 }
 
 /* ---- pods, and what makes them ---- */
+
+/* As the audit annotation names it, or NULL. */
+static const char *exemption(const struct write *w, const struct json *spec)
+{
+    if (pod_security_exempts(w->api->pod_security, "namespaces", w->ns))
+        return "namespace";
+    if (pod_security_exempts(w->api->pod_security, "usernames", str_of(w->r->user.name)))
+        return "user";
+    return has_exempt_class(w->api, spec) ? "runtimeClass" : NULL;
+}
 
 static int judge(struct write *w, const struct json *metadata, const struct json *spec, bool pod)
 {
     struct buf why CLEANUP_BUF;
     buf_init(&why, TEXT_MOST);
+    const char *exempt = exemption(w, spec);
+    if (exempt) {
+        audit_annotate(w->r, LABEL "exempt", exempt);
+        return 0;
+    }
     const struct json *ns = object_load_lazily(w->api, w->a, "", "namespaces", STR(""), w->ns);
     struct policies p = read_policies(w, json_path(ns, "metadata.labels"));
     if (pod && w->r->audit)
