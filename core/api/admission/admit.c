@@ -1,4 +1,5 @@
 /* The order of admission; each may change the object or answer the request. */
+#include "api/admission/pod_references.h"
 #include "api/audit/audit.h"
 #include "api/write.h"
 
@@ -31,6 +32,7 @@ int admit_result(struct write *w)
 int admit_validated(struct write *w)
 {
     int rc = admit_limit_ranger_validated(w);
+    rc = rc ? rc : admit_pod_credentials(w);
     rc = rc ? rc : admit_persistent_volume_claim_resize(w);
     return rc ? rc : admit_runtime_class_validated(w);
 }

@@ -4,9 +4,9 @@
  * (plugin/pkg/admission/noderestriction).
  */
 
+#include "api/admission/pod_references.h"
 #include "api/admission/token_audience.h"
 #include "api/auth/auth.h"
-#include "api/auth/node_graph.h"
 #include "api/object.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -59,30 +59,17 @@ static int check_owner(struct write *w, const char *node)
                                      node, STR_ARG(uid), STR_ARG(own));
 }
 
-struct found {
-    bool of[128]; /* by enum node_reach */
-};
-
-static void note(void *ctx, enum node_reach what, struct str name)
-{
-    struct found *f = ctx;
-    (void)name;
-    f->of[what] = true;
-}
-
-/* signer: NULL for any. */
 static bool projects(const struct json *pod, const char *kind, const char *signer)
 {
     for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next)
         for (const struct json *s = json_first(json_path(v, "projected.sources")); s; s = s->next)
-            if (json_get(s, kind) && (!signer || str_is(json_path_str(json_get(s, kind), "signerName"), signer)))
+            if (json_get(s, kind) && str_is(json_path_str(json_get(s, kind), "signerName"), signer))
                 return true;
     return false;
 }
 
 static int create_pod(struct write *w, const char *node)
 {
-    struct found f = {0};
     const struct json *notes = json_path(w->object, "metadata.annotations");
     if (!json_get(notes, "kubernetes.io/config.mirror"))
         return refuse(w, "pod does not have \"kubernetes.io/config.mirror\" annotation, node "
@@ -92,17 +79,7 @@ static int create_pod(struct write *w, const char *node)
     int rc = check_owner(w, node);
     if (rc != 0)
         return rc;
-    node_graph_names(w->object, note, &f);
-    const char *what = f.of[NODE_ACCOUNT]          ? "a service account"
-                       : f.of[NODE_SECRET]         ? "secrets"
-                       : f.of[NODE_CONFIG_MAP]     ? "configmaps"
-                       : f.of[NODE_CLAIM]          ? "persistentvolumeclaims"
-                       : f.of[NODE_RESOURCE_CLAIM] ? "resourceclaims"
-                                                   : NULL;
-    if (!what && projects(w->object, "clusterTrustBundle", NULL))
-        what = "clustertrustbundles";
-    if (!what && projects(w->object, "podCertificate", NULL))
-        what = "podcertificates";
+    const char *what = pod_referenced_resource(w->object);
     return what ? refuse(w, "node \"%s\" can not create pods that reference %s", node, what) : 0;
 }
 
@@ -132,6 +109,9 @@ static int write_pod(struct write *w, const char *node)
     if (!same(json_path(w->old, "status.resourceClaimStatuses"),
               json_path(w->object, "status.resourceClaimStatuses")))
         return refuse(w, "node \"%s\" cannot update resource claim statues", node);
+    if (!same(json_path(w->old, "status.extendedResourceClaimStatus"),
+              json_path(w->object, "status.extendedResourceClaimStatus")))
+        return refuse(w, "node \"%s\" cannot update extended resource claim status", node);
     return 0;
 }
 
@@ -353,6 +333,26 @@ static int request_certificate(struct write *w, const char *node)
     return 0;
 }
 
+static int request_node_certificate(struct write *w)
+{
+    const struct str signer = json_path_str(w->object, "spec.signerName"),
+                     encoded = json_path_str(w->object, "spec.request");
+    if (!str_is(signer, "kubernetes.io/kubelet-serving") &&
+        !str_is(signer, "kubernetes.io/kube-apiserver-client-kubelet"))
+        return 0;
+    struct csr_info *info = arena_zalloc(w->a, sizeof *info);
+    char *pem = arena_zalloc(w->a, encoded.n + 4);
+    struct err err = {0};
+    size_t n;
+    if (!info || !pem)
+        return fail_memory(w->r);
+    if (base64_decode(pem, &n, encoded) < 0 || csr_parse(str_make(pem, n), info, &err) < 0)
+        return refuse(w, "unable to parse csr: %s", err.text);
+    return cstr_eq(info->common_name, w->r->user.name)
+               ? 0
+               : refuse(w, "can only create a node CSR with CN=%s", w->r->user.name);
+}
+
 int admit_node_restriction(struct write *w)
 {
     const char *node = node_of_user(&w->r->user);
@@ -375,6 +375,8 @@ int admit_node_restriction(struct write *w)
                                "node", w->is_create ? "create" : "delete");
     if (cstr_eq(group, "certificates.k8s.io") && cstr_eq(plural, "podcertificaterequests"))
         return request_certificate(w, node);
+    if (cstr_eq(group, "certificates.k8s.io") && cstr_eq(plural, "certificatesigningrequests"))
+        return w->is_create ? request_node_certificate(w) : 0;
     if (cstr_eq(group, "machine.keelson.dev") && cstr_eq(plural, "nodemachines"))
         return write_machine(w, node);
     if (group[0])

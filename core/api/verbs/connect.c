@@ -31,18 +31,24 @@ struct place {
     bool https;
 };
 
+static bool is_own_address(const struct api *api, struct str ip)
+{
+    struct net_addr addr, own;
+    return net_addr_parse(ip, false, &addr) == 0 && net_addr_parse(str_of(api->node_addr), false, &own) == 0 &&
+           addr.family == own.family && memcmp(addr.ip, own.ip, sizeof own.ip) == 0;
+}
+
+/* Compares bytes, since an address has many spellings. */
 static bool address_allowed(const struct api *api, struct str ip)
 {
-    static const char *const refused[] = {"127.", "169.254.", "0.",  "224.", "239.", "255.",
-                                          "::1",  "fe8",      "fe9", "fea",  "feb",  "ff"};
-    if (!ip.n || str_is(ip, "::"))
-        return false;
-    if (str_is(ip, api->node_addr))
+    static const uint8_t embeds_ipv4[10];
+    struct net_addr addr;
+    if (is_own_address(api, ip))
         return true;
-    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
-        if (str_starts(ip, str_of(refused[i])))
-            return false;
-    return true;
+    if (net_addr_parse(ip, false, &addr) < 0 || net_addr_is_local(&addr) || addr.ip[0] == 0xff)
+        return false;
+    return addr.family == 4 ? addr.ip[0] >> 4 != 0xe /* multicast */
+                            : memcmp(addr.ip, embeds_ipv4, sizeof embeds_ipv4) != 0;
 }
 
 void connect_hand_over(struct api_request *r, const struct api_proxy_target *to)
@@ -80,7 +86,7 @@ int connect_find_kubelet(struct api_request *r, const struct json *node, struct 
     if (!ip.n)
         return -E_NOT_FOUND;
     if (!address_allowed(r->api, ip) || port < 0 || port > 65535 ||
-        (str_is(ip, r->api->node_addr) && port == r->api->port)) /* CVE-2022-3294 */
+        (is_own_address(r->api, ip) && port == r->api->port)) /* CVE-2022-3294 */
         return -E_FORBIDDEN;
     const char *host = arena_strndup(&r->arena, ip.p, ip.n);
     const char *name = arena_strdup(&r->arena, json_path_cstr(node, "metadata.name"));

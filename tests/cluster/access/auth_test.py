@@ -149,6 +149,9 @@ def bootstrap_token_to_node(c):
     kubectl(c, user(c, "node9"), "create", "-f", "-", input="apiVersion: v1\nkind: Node\nmetadata: {name: node9}\n")
     out = kubectl(c, user(c, "node9"), "label", "node/node9", "node-role.kubernetes.io/control-plane=", check=False)
     expect("is not allowed to modify labels" in out, out)
+    out = kubectl(c, user(c, "node9"), "create", "-f", "-", check=False, input=request_yaml(
+        c, "node8", "/O=system:nodes/CN=system:node:node8", "kubernetes.io/kubelet-serving", ("digital signature", "server auth")))
+    expect("can only create a node CSR with CN=system:node:node9" in out, out)
     # A certificate for serving is none for asking (CVE-2018-16886), whatever its name.
     kubectl(c, user(c, "node9"), "create", "-f", "-", input=request_yaml(
         c, "serving9", "/O=system:nodes/CN=system:node:node9", "kubernetes.io/kubelet-serving", ("digital signature", "server auth"),
@@ -305,6 +308,21 @@ def escalation(c):
     expect("is attempting to grant RBAC permissions not currently held" in out, out)
 
 
+def unsigned_certificate(c: Control) -> None:
+    """CVE-2016-7075: the identity is that of a certificate that the CA has signed, whatever else is in the chain."""
+    openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/O=system:masters/CN=self",
+            "-keyout", path(c, "self.key"), "-out", path(c, "self.crt"))
+    admin, _, ca = c.certificates()
+    with open(path(c, "self.crt"), "a") as chain, open(admin) as valid:
+        chain.write(valid.read())
+    context = ssl.create_default_context(cafile=ca)
+    context.load_cert_chain(path(c, "self.crt"), path(c, "self.key"))
+    client = http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=DEADLINE)
+    client.request("GET", "/api")
+    expect(client.getresponse().status == 401, "it was accepted")
+    client.close()
+
+
 def strangers(c):
     def ask(target):
         h = http.client.HTTPSConnection("127.0.0.1", c.port, context=ssl.create_default_context(cafile=c.certificates()[2]), timeout=DEADLINE)
@@ -321,6 +339,7 @@ def strangers(c):
 
 run(Control(), (
     ("the control plane starts", lambda c: c.start()),
+    ("a self-signed certificate is rejected, also in front of a valid one", unsigned_certificate),
     ("strangers see health and nothing else", strangers),
     ("the certificates API makes users", certificates_for_users),
     ("requests are denied, refused and failed", denied_and_refused_requests),

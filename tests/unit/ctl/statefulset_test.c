@@ -48,20 +48,25 @@ static const char *pod(const char *name, const char *of, int ready, const char *
     return at;
 }
 
-static void begin(const char *spec, const char *current, const char *revisions, const char *pods)
+static void begin_with_strategy(const char *strategy, const char *spec, const char *current, const char *revisions, const char *pods)
 {
     char set[2048];
     snprintf(set, sizeof set,
              "{\"apiVersion\":\"apps/v1\",\"kind\":\"StatefulSet\",\"metadata\":{\"name\":\"web\",\"namespace\":\"ns\",\"uid\":\"set\","
              "\"resourceVersion\":\"90\"},\"spec\":{\"replicas\":3,\"serviceName\":\"s\",\"selector\":{\"matchLabels\":{\"app\":\"a\"}},"
-             "\"template\":" TEMPLATE("now") "},\"updateStrategy\":{\"type\":\"RollingUpdate\"}%s},\"status\":{\"currentRevision\":\"%s\"}}",
-             spec, current);
+             "\"template\":" TEMPLATE("now") "},\"updateStrategy\":{\"type\":\"RollingUpdate\"%s}%s},\"status\":{\"currentRevision\":\"%s\"}}",
+             strategy, spec, current);
     unit_open(&f);
     unit_start(&f, statefulset_start);
     unit_list(&f, SETS, 100, set);
     unit_list(&f, "/api/v1/pods", 100, pods);
     unit_list(&f, "/api/v1/persistentvolumeclaims", 100, "");
     unit_list(&f, "/apis/apps/v1/controllerrevisions", 100, revisions);
+}
+
+static void begin(const char *spec, const char *current, const char *revisions, const char *pods)
+{
+    begin_with_strategy("", spec, current, revisions, pods);
 }
 
 static void answer(const char *method, const char *path, const char *part)
@@ -97,6 +102,24 @@ static void a_claim_is_made_before_its_pod_and_one_pod_at_a_time(void **state)
     assert_non_null(strstr(f.events, "create Claim data-web-0 Pod web-0 in StatefulSet web success"));
     assert_non_null(strstr(f.events, "create Pod web-0 in StatefulSet web failed error: "));
     assert_null(strstr(f.events, "web-1"));
+}
+
+static void a_revision_cannot_move_pods_to_another_namespace(void **state)
+{
+    char revisions[2048];
+    (void)state;
+    snprintf(revisions, sizeof revisions,
+             "%s,{\"metadata\":{\"name\":\"old\",\"namespace\":\"ns\",\"uid\":\"u\",\"labels\":{\"app\":\"a\"},"
+             "\"ownerReferences\":[{\"controller\":true,\"kind\":\"StatefulSet\",\"name\":\"web\",\"uid\":\"set\"}]},"
+             "\"revision\":1,\"data\":{\"metadata\":{\"name\":\"other\",\"namespace\":\"other\"},\"spec\":{\"template\":"
+             "{\"metadata\":{\"namespace\":\"other\"},\"spec\":{\"containers\":[{\"image\":\"before\"}]}}}}}",
+             revision("new", "now", 2));
+    begin_with_strategy(",\"rollingUpdate\":{\"partition\":3}", "", "old", revisions, "");
+    status_written();
+    struct script_call *c = unit_write(&f, "POST", PODS);
+    assert_non_null(c);
+    assert_non_null(strstr(c->body, "\"before\""));
+    assert_null(strstr(c->body, "other"));
 }
 
 static void claim_event(const char *name, const char *owner)
@@ -259,6 +282,7 @@ int main(void)
         T(a_failed_orphan_that_has_a_needed_name_is_adopted),
         T(a_negative_history_limit_keeps_all),
         T(a_claim_is_made_before_its_pod_and_one_pod_at_a_time),
+        T(a_revision_cannot_move_pods_to_another_namespace),
         T(a_name_that_is_still_in_use_is_waited_for),
         T(a_retained_claim_loses_a_plain_reference_to_its_set),
         T(a_claim_with_another_controller_is_reported),
