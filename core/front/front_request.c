@@ -137,6 +137,8 @@ static void put_peer(struct imsg_out *m, struct http_request *r, int64_t now_s)
         imsg_put_u64(m, FRONT_TAG_ISSUED, (uint64_t)cert.issued_s);
         hex_encode(print, cert.fingerprint, sizeof cert.fingerprint);
         imsg_put_cstr(m, FRONT_TAG_USER, cert.common_name);
+        if (cert.uid[0])
+            imsg_put_cstr(m, FRONT_TAG_UID, cert.uid);
         imsg_put_cstr(m, FRONT_TAG_FINGERPRINT, print);
         imsg_put_u64(m, FRONT_TAG_ISSUER, cert.issuer_id);
         imsg_put_u64(m, FRONT_TAG_NOT_BEFORE, (uint64_t)cert.not_before_s);

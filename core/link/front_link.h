@@ -17,6 +17,7 @@ struct front_request { /* views, valid during the callback */
     size_t header_count;
     const char *user;                     /* NULL: no acceptable client certificate */
     const char *groups[FRONT_GROUPS + 1]; /* NULL-terminated */
+    const char *uid;                      /* in the certificate; NULL: none */
     const char *fingerprint;              /* of the certificate, hex; NULL: none */
     const uint8_t *public_hash;           /* of the certificate; NULL: none */
     int64_t issued_s;

@@ -53,6 +53,7 @@ enum front_msg_tag {
     FRONT_TAG_PREFIX,
     FRONT_TAG_PUBLIC_HASH, /* these two of the client's certificate, as in struct cert_info */
     FRONT_TAG_ISSUED,
+    FRONT_TAG_UID, /* of the user, if the certificate has one */
 };
 
 enum {

@@ -108,8 +108,12 @@ int cert_issue(const struct cert_profile *profile, const struct crypto_key *subj
                const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
                struct err *err) MUST_CHECK;
 
+/* 1.3.6.1.4.1.57683.2 in DER: the subject attribute for the UID of a Kubernetes user. */
+#define CERT_UID_OID "\x2b\x06\x01\x04\x01\x83\xc2\x53\x02"
+
 struct cert_info { /* what a certificate says; text is UTF-8, terminated */
     char common_name[256];
+    char uid[128]; /* "": none */
     char orgs[CERT_MAX_ORGS][128];
     size_t org_count;
     unsigned use;

@@ -261,6 +261,9 @@ static bool read_subject(const mbedtls_x509_crt *c, struct cert_info *info)
                 !take_text(info->orgs[info->org_count], sizeof info->orgs[0], &n->val))
                 return false;
             info->org_count++;
+        } else if (str_eq(str_make(n->oid.p, n->oid.len), STR(CERT_UID_OID))) {
+            if (info->uid[0] || !n->val.len || !take_text(info->uid, sizeof info->uid, &n->val))
+                return false;
         }
     }
     return true;
@@ -281,7 +284,7 @@ int cert_read(const mbedtls_x509_crt *c, struct cert_info *ret_info, struct err 
     struct cert_info info = {0};
     if (!read_subject(c, &info))
         return err_set(err, E_BAD_REQUEST,
-                       "certificate: its subject may have a common name of %zu bytes and %d groups of %zu bytes",
+                       "certificate: its subject may have a common name of %zu bytes, and one UID and %d groups of %zu bytes",
                        sizeof info.common_name - 1, CERT_MAX_ORGS, sizeof info.orgs[0] - 1);
     info.is_ca = mbedtls_x509_crt_get_ca_istrue(c) > 0;
     if (mbedtls_x509_crt_check_extended_key_usage(c, MBEDTLS_OID_SERVER_AUTH,

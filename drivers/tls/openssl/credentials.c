@@ -268,7 +268,11 @@ static bool read_subject(const X509_NAME *subject, struct cert_info *info)
 {
     for (int i = 0; i < X509_NAME_entry_count(subject); i++) {
         const X509_NAME_ENTRY *entry = X509_NAME_get_entry(subject, i);
-        const int nid = OBJ_obj2nid(X509_NAME_ENTRY_get_object(entry));
+        const ASN1_OBJECT *type = X509_NAME_ENTRY_get_object(entry);
+        const int nid = OBJ_obj2nid(type);
+        if (str_eq(str_make(OBJ_get0_data(type), OBJ_length(type)), STR(CERT_UID_OID)) &&
+            (info->uid[0] || !copy_text(info->uid, sizeof info->uid, entry) || !info->uid[0]))
+            return false;
         if (nid == NID_commonName && !copy_text(info->common_name, sizeof info->common_name, entry))
             return false;
         if (nid == NID_organizationName &&
@@ -293,8 +297,8 @@ int openssl_cert_info(X509 *cert, struct cert_info *ret_info, struct err *err)
                              .not_after_s = openssl_time_s(X509_get0_notAfter(cert))};
     if (!read_subject(X509_get_subject_name(cert), &info))
         return err_set(err, E_BAD_REQUEST,
-                       "certificate: its subject may have a common name of %zu bytes and %d groups "
-                       "of %zu bytes",
+                       "certificate: its subject may have a common name of %zu bytes, and one UID "
+                       "and %d groups of %zu bytes",
                        sizeof info.common_name - 1, CERT_MAX_ORGS, sizeof info.orgs[0] - 1);
     if (!X509_digest(cert, EVP_sha256(), info.fingerprint, NULL) ||
         !openssl_public_hash(cert, info.public_hash))
