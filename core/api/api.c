@@ -19,7 +19,8 @@
 #include "api/auth/signing/key_registry.h"
 #include "api/auth/recovery.h"
 #include "api/auth/revocations.h"
-#include "api/auth/oidc/oidc_auth.h"
+#include "api/auth/issuer.h"
+#include "api/auth/signing/token_usage.h"
 #include "api/metrics/handlers.h"
 #include "api/flow/flow.h"
 #include "api/object.h"
@@ -82,14 +83,6 @@ static char *endpoint_of(const struct api_options *o)
     return mem_strdup(text);
 }
 
-/* As kubeadm names it. */
-static char *issuer_of(const struct cluster_net *cluster)
-{
-    char name[CLUSTER_API_NAME_BYTES], url[sizeof name + 8];
-    STR_MUST_FORMAT(url, sizeof url, "https://%s", cluster_net_api_name(cluster, name));
-    return mem_strdup(url);
-}
-
 int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
 {
     if (store_format_check(o->store, err) < 0)
@@ -129,8 +122,8 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->endpoint = endpoint_of(o);
     api->ca_pem = mem_strndup(o->ca_pem.p ? o->ca_pem.p : "", o->ca_pem.n);
     api->cluster = o->cluster ? *o->cluster : cluster_net_default;
-    api->issuer = issuer_of(&api->cluster);
-    int rc = api->node_name && api->node_addr && api->endpoint && api->ca_pem && api->issuer ? api_problems_new(api) : -E_NOMEM;
+    api->settings = o->settings;
+    int rc = api->node_name && api->node_addr && api->endpoint && api->ca_pem ? api_problems_new(api) : -E_NOMEM;
     if (rc < 0)
         err_set(err, E_NOMEM, "out of memory");
     else
@@ -155,6 +148,7 @@ void api_free(struct api *api)
         return;
     struct api_request *r, *next;
     api_bootstrap_stop(api);
+    token_usage_free(api);
     crd_cleanup_free(api);
     LIST_EACH_SAFE(r, next, &api->requests, link)
     request_gone(r);
@@ -188,7 +182,6 @@ void api_free(struct api *api)
     mem_free(api->node_addr);
     mem_free(api->endpoint);
     mem_free(api->ca_pem);
-    mem_free(api->issuer);
     mem_free(api);
 }
 
@@ -421,7 +414,7 @@ static void dispatch_current(struct api_request *r)
         return;
     if (refuse_old_node(r) != 0 || console_login_handle(r))
         return;
-    if (str_is(r->url.path, CLUSTER_NET_PATH)) {
+    if (str_is(r->url.path, CLUSTER_NET_PATH) && user_in(&r->user, "system:authenticated")) {
         serve_cluster_net(r);
         return;
     }

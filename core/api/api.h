@@ -33,6 +33,7 @@ struct api_peer {
     const char *local_user;         /* in-process caller: user name; groups in cert_groups */
     const char *address;            /* text, for audit */
     int64_t cert_not_after_s;
+    const char *cert_uid; /* or NULL */
 };
 
 struct api_header {
@@ -86,17 +87,6 @@ struct api_reply_ops {
     bool (*congested)(void *ctx);
 };
 
-/* An OpenID Connect issuer whose ID tokens are accepted. Texts of up to 255 bytes; NULL or "": the
- * default. */
-struct api_oidc {
-    const char *issuer, *client_id; /* needed */
-    const char *username_claim;     /* "sub" */
-    const char *username_prefix;    /* ISSUER#, of "email" nothing; "-": nothing */
-    const char *groups_claim;       /* none */
-    const char *groups_prefix;      /* "oidc:" */
-    struct str ca_pem;              /* the default roots */
-};
-
 struct backup_seal;
 struct backup_writer;
 
@@ -129,7 +119,7 @@ struct api_options {
     struct str ca_pem;                     /* cluster CA, for kube-root-ca.crt */
     struct str service_account_public_pem; /* this member's keys; the first one signs */
     const struct cluster_net *cluster;     /* copied; NULL: the defaults */
-    const struct api_oidc *oidc; /* NULL: none */
+    const struct json *settings; /* `api` of keelson.yaml, validated and kept; or NULL */
     struct url_client *http;     /* outlives the api; NULL: outbound requests fail */
     struct api_backups backups;
     struct api_replicas replicas;

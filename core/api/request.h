@@ -110,6 +110,7 @@ struct api_request {
     struct str body, content_type;
     struct str if_none_match, accept_header, user_agent, audit_header, origin;
     struct user *as; /* whom the Impersonate- headers name; NULL: there are none */
+    const char *impersonation_constraint; /* the verb that allowed that; NULL: `impersonate` */
     const struct schema_resource *resource; /* of the path; NULL for non-resource requests */
     struct crd *crd;                        /* that made the resource, or NULL */
     const struct kind *kind;

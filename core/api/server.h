@@ -56,7 +56,10 @@ struct api {
     char *node_name, *node_addr;
     char *endpoint; /* HOST:PORT, for cluster-info */
     uint16_t port;
-    char *ca_pem, *issuer;
+    char *ca_pem;
+    const struct json *settings; /* of api_options */
+    const struct issuer *issuer;
+    struct token_usage *token_usage; /* NULL until a token Secret is used */
     struct key_registry *signing_keys; /* of service account tokens */
     struct seen *seen;        /* service-account tokens whose signature was good */
     struct rbac *rbac;
@@ -64,8 +67,8 @@ struct api {
     struct access_recovery *access_recovery; /* or NULL */
     struct node_graph *node_graph;
     struct node_pods *node_pods;
-    struct oidc_auth *oidc; /* NULL: none is configured */
-    struct arena rules_arena;
+    struct oidc_auth *oidc;
+    struct arena auth_arena;
     struct rules node_rules; /* of system:node */
     int (*sign)(void *ctx, struct str message,
                 void (*done)(void *arg, int rc, const uint8_t sig[64]), void *arg);

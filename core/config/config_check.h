@@ -40,6 +40,9 @@ bool config_mount_point_ok(struct str text);
 
 const char *config_take_ca(struct config_value *v);
 const char *config_take_join(struct config_value *v);
+const char *config_check_api(struct config_value *v);
+const char *config_check_authentication(struct config_value *v);
+const char *config_check_issuer_url(struct config_value *v);
 const char *config_check_address(struct config_value *v);
 const char *config_check_domain(struct config_value *v);
 const char *config_check_route(struct config_value *v);

@@ -1,6 +1,7 @@
 /* See system_writes.h. */
 #include "api/admission/system_writes.h"
 
+#include "api/auth/signing/token_usage.h"
 #include "api/local.h"
 #include "api/problems.h"
 #include "api/server.h"
@@ -49,6 +50,8 @@ static const struct exemption {
     {SERVER, "UPDATE", "", "configmaps", "extension-apiserver-authentication"},
     {ACCOUNT("bootstrap-signer"), "UPDATE", "", "configmaps", "cluster-info"},
     {ACCOUNT("root-ca-cert-publisher"), "UPDATE", "", "configmaps", "kube-root-ca.crt"},
+    /* An upgrade creates it, under policies that do not expect it. */
+    {SERVER, "CREATE", "", "configmaps", TOKEN_USAGE_CONFIG_MAP},
     /* The rights of the controllers and the scheduler, which a release may extend. */
     {SERVER, "*", RBAC, "*", "system:controller:*"},
     {SERVER, "*", RBAC, "*", "system:kube-controller-manager"},

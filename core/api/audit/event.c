@@ -104,6 +104,9 @@ bool audit_event(const struct api_request *r, const struct audit_request *q,
     put_user(&a, e, "user", &q->user);
     if (r->user.name != q->user.name)
         put_user(&a, e, "impersonatedUser", &r->user);
+    if (r->impersonation_constraint)
+        json_set_path(&a, e, "authenticationMetadata.impersonationConstraint",
+                      json_new_cstr(&a, r->impersonation_constraint));
     if (q->address[0])
         json_append(&a, json_array_at(&a, e, "sourceIPs"), json_new_cstr(&a, q->address));
     if (q->agent[0])

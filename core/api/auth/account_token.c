@@ -6,7 +6,9 @@
 #include "api/auth/account_token.h"
 
 #include "api/auth/auth.h"
+#include "api/auth/issuer.h"
 #include "api/auth/signing/secret_token.h"
+#include "api/auth/signing/token_usage.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "codec/jwt.h"
@@ -41,22 +43,6 @@ static int check_secret(struct api *api, struct arena *a, const struct json *sec
     return rc;
 }
 
-/* Narrows to those that the token names; false: none. */
-static bool meet_audiences(struct api *api, const struct jwt *t, struct audiences *wanted)
-{
-    size_t kept = 0;
-    if (!wanted || !wanted->count) {
-        if (wanted)
-            wanted->at[wanted->count++] = str_of(api->issuer);
-        return jwt_claim_has(t, "aud", str_of(api->issuer));
-    }
-    for (size_t i = 0; i < wanted->count; i++)
-        if (jwt_claim_has(t, "aud", wanted->at[i]))
-            wanted->at[kept++] = wanted->at[i];
-    wanted->count = kept;
-    return kept > 0;
-}
-
 /* The object is there, is the same one, and is not on its way out for longer than its grace. */
 static bool still_there(struct api *api, struct arena *a, const char *resource, struct str ns,
                         const struct json *ref)
@@ -69,14 +55,14 @@ static bool still_there(struct api *api, struct arena *a, const char *resource, 
     return !stamp.n || time_text_ms(stamp, 0) + SLACK_S * 1000 > api_now_us(api) / 1000;
 }
 
-static int check_claims(struct api *api, const struct jwt *t, struct audiences *audiences,
+static int check_claims(struct api *api, const struct jwt *t, const struct token_query *q,
                         struct err *err)
 {
     int64_t now = api_now_us(api) / 1000000;
-    if (!str_is(json_path_str(t->payload, "iss"), api->issuer))
+    if (!issuer_matches(api->issuer, t->payload))
         return err_set(err, E_UNAUTHORIZED, "the token has an unexpected issuer");
-    if (!meet_audiences(api, t, audiences))
-        return err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
+    if (tokens_check_audience(api, q, t, err) < 0)
+        return -E_UNAUTHORIZED;
     if (json_path_i64(t->payload, "exp", 0) <= now)
         return err_set(err, E_UNAUTHORIZED, "the token has expired");
     if (json_path_i64(t->payload, "nbf", 0) > now + SLACK_S)
@@ -105,9 +91,10 @@ static struct json *make_extra(struct arena *a, const struct jwt *t, const struc
 }
 
 /* A token that lies in a Secret and lasts as long as that (upstream's legacy tokens). */
-static int make_secret_user(struct api *api, struct arena *a, const struct jwt *t, struct str text,
+static int make_secret_user(struct api_request *r, struct arena *a, const struct jwt *t, struct str text,
                             struct user *u, struct err *err)
 {
+    struct api *api = r->api;
     struct str ns = json_str(json_get(t->payload, CLAIM "namespace")),
                name = json_str(json_get(t->payload, CLAIM "service-account.name")),
                uid = json_str(json_get(t->payload, CLAIM "service-account.uid")),
@@ -124,6 +111,8 @@ static int make_secret_user(struct api *api, struct arena *a, const struct jwt *
     if (!account || !uid.n || !str_eq(json_path_str(account, "metadata.uid"), uid) ||
         !str_is(json_path_str(t->payload, "sub"), full))
         return err_set(err, E_NOT_FOUND, "the token's service account no longer exists");
+    if ((rc = token_usage_record(r, secret, account, err)) < 0)
+        return rc;
     *u = (struct user){.name = full, .uid = arena_strndup(a, uid.p, uid.n)};
     user_add_group(a, u, "system:serviceaccounts");
     user_add_group(a, u, arena_printf(a, "system:serviceaccounts:" STR_FMT, STR_ARG(ns)));
@@ -173,9 +162,12 @@ static int make_user(struct api *api, struct arena *a, const struct jwt *t, stru
     return a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
-int account_token_verify(struct api *api, struct arena *a, struct str text,
-                         struct audiences *audiences, struct user *ret, struct err *err)
+int account_token_verify(struct api_request *r, const struct token_query *q, struct user *ret,
+                         struct err *err)
 {
+    struct api *api = r->api;
+    struct arena *a = q->arena;
+    const struct str text = q->token;
     struct jwt t;
     const struct signing_key *key;
     if (text.n > ACCOUNT_TOKEN_BYTES)
@@ -186,17 +178,13 @@ int account_token_verify(struct api *api, struct arena *a, struct str text,
     if (rc < 0 || !jwt_header_is(&t, "ES256"))
         return err_set(err, E_UNAUTHORIZED, "the token is not an ES256 JWT");
     if (str_is(json_path_str(t.payload, "iss"), SECRET_TOKEN_ISSUER)) {
-        /* It names no audience: it is the API's only. */
-        if (audiences && audiences->count)
-            return err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
-        if (audiences)
-            audiences->at[audiences->count++] = str_of(api->issuer);
-        return make_secret_user(api, a, &t, text, ret, err);
+        rc = tokens_check_audience(api, q, NULL, err);
+        return rc < 0 ? rc : make_secret_user(r, a, &t, text, ret, err);
     }
     if ((rc = find_signer(api, &t, &key, err)) < 0)
         return rc;
     if (key->state != SIGNING_KEY_TRUSTED && !(key->grace_s && json_get(json_get(t.payload, "kubernetes.io"), "pod")))
         return err_set(err, E_UNAUTHORIZED, "the token's key is no longer trusted");
-    rc = check_claims(api, &t, audiences, err);
+    rc = check_claims(api, &t, q, err);
     return rc < 0 ? rc : make_user(api, a, &t, ret, err);
 }

@@ -7,8 +7,7 @@
 
 /* As tokens_verify, but never waits. -E_NOT_FOUND: this replica lacks its key or an object that it
  * names, perhaps only because the replica is behind. */
-int account_token_verify(struct api *api, struct arena *a, struct str jwt,
-                         struct audiences *audiences, struct user *ret,
+int account_token_verify(struct api_request *r, const struct token_query *q, struct user *ret,
                          struct err *err) MUST_CHECK;
 
 #endif

@@ -2,13 +2,14 @@
 #include "api/auth/auth.h"
 
 #include "api/auth/default_roles.h"
+#include "api/auth/issuer.h"
 #include "api/auth/node_graph.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/auth/seen.h"
 #include "api/auth/signing/key_registry.h"
 #include "api/server.h"
 
-enum { RULES_BYTES = 256 * 1024 };
+enum { ARENA_BYTES = 256 * 1024 };
 
 int api_account_keys(struct api *api, struct str public_pem, struct err *err)
 {
@@ -23,15 +24,15 @@ int api_account_keys_start(struct api *api, void (*rotate)(void *ctx), void *ctx
 
 int auth_new(struct api *api, const struct api_options *o, struct err *err)
 {
-    arena_init(&api->rules_arena, RULES_BYTES);
+    arena_init(&api->auth_arena, ARENA_BYTES);
     if (!(api->seen = mem_zalloc(sizeof *api->seen)) || key_registry_new(api, &api->signing_keys) < 0)
         return err_set(err, E_NOMEM, "out of memory");
     int rc = api_account_keys(api, o->service_account_public_pem, err);
     if (rc < 0)
         return rc;
-    if (o->oidc && (rc = oidc_auth_new(api, o->oidc, &api->oidc, err)) < 0)
-        return rc;
-    rc = default_rules_of(&api->rules_arena, "system:node", &api->node_rules);
+    if (!(api->issuer = issuer_new(&api->auth_arena, api)) || oidc_auth_new(api, &api->oidc) < 0)
+        return err_set(err, E_NOMEM, "out of memory");
+    rc = default_rules_of(&api->auth_arena, "system:node", &api->node_rules);
     if (rc == 0)
         rc = rbac_new(api->store, &api->rbac);
     if (rc == 0)
@@ -45,6 +46,6 @@ void auth_free(struct api *api)
     node_graph_free(api->node_graph);
     oidc_auth_free(api->oidc);
     mem_free(api->seen);
-    arena_done(&api->rules_arena);
+    arena_done(&api->auth_arena);
     key_registry_free(api->signing_keys);
 }

@@ -5,7 +5,12 @@
 #include "api/auth/rbac.h"
 #include "api/request.h"
 
-/* Health and version, which need no credentials. */
+/* Adds system:authenticated, unless the user is anonymous. The arena records a lack of memory. */
+void user_add_authenticated(struct arena *a, struct user *u);
+/* "example.com/path", in lower case. */
+bool user_extra_key_ok(struct str key);
+
+/* Health and version, which by default need no credentials. */
 bool auth_path_open(const struct api_request *r);
 
 /* What a field selector says that the field must equal; "" when it leaves that open. */
@@ -23,9 +28,6 @@ int auth_require_verb(struct api_request *r, const char *verb);
 bool node_authorizer_allows(struct api *api, const struct auth_ask *ask, struct buf *reason);
 /* The node that a user of system:nodes is; "" of one that names none; NULL: no node. */
 const char *node_of_user(const struct user *u);
-
-/* issuer.c: the OIDC discovery document and the key set; false: another path. */
-bool issuer_handle(struct api_request *r);
 
 /* escalation.c: nobody grants what they do not have. For kinds/rbac.c; nonzero: answered. */
 struct write;

@@ -1,10 +1,10 @@
 /*
- * Who asks: a client certificate, a bearer token, or nobody; and whom they ask to act as. Without
- * credentials only health, version, the trust bundle and cluster-info may be asked for; what is left of that is decided by
- * roles (system:public-info-viewer, keelson:cluster-info), as for everybody.
+ * Who asks: a client certificate, a bearer token, or nobody. Anonymous requests are limited to some
+ * paths, and then authorized like any other.
  */
 #include "api/auth/auth.h"
 #include "api/auth/console_login.h"
+#include "api/auth/issuer.h"
 #include "api/auth/recovery.h"
 #include "api/auth/revocations.h"
 #include "api/auth/tokens.h"
@@ -12,7 +12,7 @@
 #include "api/status.h"
 #include "base/identities.h"
 #include "client/node_certificates.h"
-#include "codec/percent.h"
+#include "codec/names.h"
 
 static const char *const open_paths[] = {"/healthz", "/livez", "/readyz", "/version"};
 
@@ -47,6 +47,24 @@ bool user_append_group(struct arena *a, struct user *u, const char *group)
     return true;
 }
 
+void user_add_authenticated(struct arena *a, struct user *u)
+{
+    if (!cstr_eq(u->name, "system:anonymous") && !user_in(u, "system:unauthenticated"))
+        user_add_group(a, u, "system:authenticated");
+}
+
+bool user_extra_key_ok(struct str key)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyz0123456789/-._~%!$&'()*+,;=:";
+    struct str domain;
+    if (!str_split(&key, '/', &domain) || names_dns1123_subdomain(domain))
+        return false;
+    for (size_t i = 0; i < key.n; i++)
+        if (!memchr(allowed, key.p[i], sizeof allowed - 1))
+            return false;
+    return key.n > 0;
+}
+
 bool auth_path_open(const struct api_request *r)
 {
     for (size_t i = 0; i < sizeof open_paths / sizeof open_paths[0] && !r->url.is_resource; i++) {
@@ -64,6 +82,21 @@ static bool asks_cluster_info(const struct api_request *r)
     const struct url *u = &r->url;
     return u->is_resource && cstr_eq(u->verb, "get") && !u->group.n && str_is(u->ns, "kube-public") &&
            str_is(u->resource, "configmaps") && str_is(u->name, "cluster-info") && !u->subresource.n;
+}
+
+static bool allows_anonymous(const struct api_request *r)
+{
+    const struct json *config = json_path(r->api->settings, "authentication.anonymous");
+    const struct json *conditions = json_get(config, "conditions");
+    /* No setting closes these: nodes and administrators need them to obtain credentials. */
+    if (asks_cluster_info(r) || str_is(r->url.path, TRUST_BUNDLE_PATH) || access_recovery_requested(r))
+        return true;
+    if (json_absent(config))
+        return auth_path_open(r) || issuer_serves(r->url.path);
+    for (const struct json *c = json_first(conditions); c; c = c->next)
+        if (str_eq(json_path_str(c, "path"), r->url.path))
+            return true;
+    return json_path_bool(config, "enabled", false) && !json_count(conditions);
 }
 
 static int fail_unauthorized(struct api_request *r)
@@ -96,6 +129,8 @@ static int take_certificate(struct api_request *r, const struct api_peer *peer)
     int rc = take_peer(r, peer->cert_user, peer->cert_groups);
     if (rc != 0)
         return rc;
+    if (peer->cert_uid && !(r->user.uid = arena_strdup(a, peer->cert_uid)))
+        return fail_memory(r);
     r->certificate = (struct request_certificate){.user = r->user.name, .issued_s = peer->cert_issued_s};
     if (peer->cert_public_hash)
         memcpy(r->certificate.public_hash, peer->cert_public_hash, SHA256_BYTES);
@@ -150,132 +185,12 @@ int auth_authenticate(struct api_request *r, const struct api_peer *peer,
     /* A certificate that says nothing here leaves the word to the token. */
     if (bearer)
         return authenticate_token(r, token, resume);
-    bool open = auth_path_open(r) || asks_cluster_info(r) || str_is(r->url.path, TRUST_BUNDLE_PATH) ||
-                access_recovery_requested(r);
     if (peer->cert_problem)
         request_warn(r, "the client certificate is refused: %s", peer->cert_problem);
-    if (peer->cert_problem || header.n || !open)
+    if (peer->cert_problem || header.n || !allows_anonymous(r))
         return fail_unauthorized(r);
     u->name = "system:anonymous";
     u->uid = "";
     user_add_group(&r->arena, u, "system:unauthenticated");
     return r->arena.failed ? fail_memory(r) : 0;
-}
-
-/* ---- impersonation ---- */
-
-static int may_act_as(struct api_request *r, const char *group, const char *resource,
-                      const char *subresource, const char *ns, const char *name)
-{
-    struct auth_ask ask = {.user = &r->user,
-                           .verb = "impersonate",
-                           .is_resource = true,
-                           .group = group,
-                           .version = "v1",
-                           .resource = resource,
-                           .subresource = subresource,
-                           .ns = ns,
-                           .name = name,
-                           .path = ""};
-    return auth_require(r, &ask);
-}
-
-/* "system:serviceaccount:NS:NAME" */
-static bool split_account(struct arena *a, const char *user, const char **ret_ns,
-                          const char **ret_name)
-{
-    static const char start[] = "system:serviceaccount:";
-    struct str rest = str_of(user), ns;
-    if (!str_starts(rest, str_of(start)))
-        return false;
-    rest = str_make(user + sizeof start - 1, rest.n - (sizeof start - 1));
-    if (!str_split(&rest, ':', &ns) || !rest.n || !ns.n || str_find_byte(rest, ':') >= 0)
-        return false;
-    *ret_ns = arena_strndup(a, ns.p, ns.n);
-    *ret_name = arena_strndup(a, rest.p, rest.n);
-    return *ret_ns && *ret_name;
-}
-
-static int check_extra(struct api_request *r)
-{
-    int rc = 0;
-    for (const struct json *m = json_first(r->as->extra); m && rc == 0; m = m->next)
-        for (const struct json *v = json_first(m); v && rc == 0; v = v->next)
-            rc = may_act_as(r, "authentication.k8s.io", "userextras", m->key.p, "", json_cstr(v));
-    return rc;
-}
-
-static bool complete_groups(struct arena *a, struct user *u, const char *account_ns)
-{
-    bool fits = true;
-    if (!u->group_count && account_ns) {
-        fits = user_add_group(a, u, "system:serviceaccounts");
-        fits = user_add_group(a, u, arena_printf(a, "system:serviceaccounts:%s", account_ns)) && fits;
-    }
-    if (cstr_eq(u->name, "system:anonymous"))
-        return user_add_group(a, u, "system:unauthenticated") && fits;
-    return user_in(u, "system:unauthenticated") ||
-           (user_add_group(a, u, "system:authenticated") && fits);
-}
-
-int auth_impersonate(struct api_request *r)
-{
-    const char *ns = NULL, *name = NULL;
-    const struct user *as = r->as;
-    int rc;
-    if (!as) /* never as oneself for want of memory */
-        return r->arena.failed ? fail_memory(r) : 0;
-    if (!as->name[0])
-        return fail_bad_request(r, "requested groups, uid or extra without impersonating a user");
-    if (split_account(&r->arena, as->name, &ns, &name))
-        rc = may_act_as(r, "", "serviceaccounts", "", ns, name);
-    else
-        rc = may_act_as(r, "", "users", "", "", as->name);
-    for (size_t i = 0; i < as->group_count && rc == 0; i++)
-        rc = may_act_as(r, "", "groups", "", "", as->groups[i]);
-    if (rc == 0 && as->uid[0])
-        rc = may_act_as(r, "authentication.k8s.io", "uids", "", "", as->uid);
-    if (rc == 0)
-        rc = check_extra(r);
-    if (rc != 0)
-        return rc;
-    if (!complete_groups(&r->arena, r->as, ns) || r->arena.failed)
-        return fail_memory(r);
-    r->user = *r->as;
-    return 0;
-}
-
-/* The key of an extra is percent-encoded; a malformed one is taken as it stands. */
-static void read_extra(struct arena *a, struct user *as, struct str encoded, const char *value)
-{
-    struct str key;
-    if (percent_decode(a, encoded, false, &key) < 0)
-        key = arena_str(a, encoded);
-    if (!key.n)
-        return;
-    if (!as->extra)
-        as->extra = json_new(a, JSON_OBJECT);
-    json_append(a, json_array_at(a, as->extra, key.p), json_new_cstr(a, value));
-}
-
-/* Names are in lower case. Without memory the request ends when it is authorized. */
-void auth_read_impersonation(struct api_request *r, const struct api_header *h)
-{
-    struct arena *a = &r->arena;
-    const char *value = arena_strndup(a, h->value.p, h->value.n);
-    static const char extra[] = "impersonate-extra-", unset[] = "";
-    if (!r->as && (r->as = arena_zalloc(a, sizeof *r->as)))
-        r->as->name = r->as->uid = unset;
-    struct user *as = r->as;
-    if (!value || !as)
-        return;
-    if (str_is(h->name, "impersonate-user")) /* the first one counts */
-        as->name = as->name == unset ? value : as->name;
-    else if (str_is(h->name, "impersonate-uid"))
-        as->uid = as->uid == unset ? value : as->uid;
-    else if (str_is(h->name, "impersonate-group"))
-        user_add_group(a, as, value);
-    else if (str_starts(h->name, str_of(extra)))
-        read_extra(a, as, str_make(h->name.p + sizeof extra - 1, h->name.n - (sizeof extra - 1)),
-                   value);
 }

@@ -2,7 +2,7 @@
  * See console_login.h. A record's content is the original credential, in one of two forms:
  *
  *   {notAfter, token}
- *   {notAfter, user, groups, extra, publicHash, issued, trust}    a client certificate
+ *   {notAfter, user, uid, groups, extra, publicHash, issued, trust}    a client certificate
  *
  * `trust` is the CA bundle that accepted the certificate. The session ends if a CA leaves it.
  */
@@ -79,6 +79,7 @@ int console_login_keep_certificate(struct api_request *r, int64_t not_after_s)
     hex_encode(hash, r->certificate.public_hash, SHA256_BYTES);
     json_set_i64(a, c, "notAfter", not_after_s);
     json_set_cstr(a, c, "user", r->user.name);
+    json_set_cstr(a, c, "uid", r->user.uid);
     for (size_t i = 0; i < r->user.group_count; i++)
         json_append(a, json_array_at(a, c, "groups"), json_new_cstr(a, r->user.groups[i]));
     if (r->user.extra)
@@ -104,8 +105,9 @@ int console_login_keep_token(struct api_request *r, struct str token)
 
 static int restore_certificate(struct api_request *r, const struct json *c)
 {
-    r->user =
-        (struct user){.name = json_path_cstr(c, "user"), .uid = "", .extra = json_get(c, "extra")};
+    r->user = (struct user){.name = json_path_cstr(c, "user"),
+                            .uid = json_path_cstr(c, "uid"),
+                            .extra = json_get(c, "extra")};
     for (const struct json *group = json_first(json_get(c, "groups")); group; group = group->next)
         if (!user_append_group(&r->arena, &r->user, json_cstr(group)))
             return -E_NOMEM;

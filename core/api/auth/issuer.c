@@ -1,12 +1,63 @@
-/*
- * How others verify service-account tokens: the OpenID Connect discovery document and the key set
- * (RFC 7517) of the trusted keys of all members, newest first.
- */
-#include "api/auth/auth.h"
+/* See issuer.h. The key set (RFC 7517) has the trusted keys of all members, newest first. */
+#include "api/auth/issuer.h"
+
 #include "api/auth/signing/key_registry.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+
+#define JWKS_PATH            "/openid/v1/jwks"
+#define DEFAULT_ISSUER_CLAIM "keelson.dev/default-issuer"
+
+const struct issuer *issuer_new(struct arena *a, const struct api *api)
+{
+    const struct json *config = json_get(api->settings, "service_account");
+    const struct json *listed = json_get(config, "audiences");
+    struct json *audiences = listed ? json_clone(a, listed) : json_new(a, JSON_ARRAY);
+    char name[CLUSTER_API_NAME_BYTES];
+    struct issuer *i = arena_alloc(a, sizeof *i);
+    const char *default_url = arena_printf(a, "https://%s", cluster_net_api_name(&api->cluster, name));
+    if (!i || !default_url)
+        return NULL;
+    *i = (struct issuer){.url = json_path_cstr(config, "issuer"),
+                         .default_url = default_url,
+                         .jwks_uri = json_path_cstr(config, "jwks_uri"),
+                         .audiences = audiences,
+                         .audiences_configured = listed != NULL};
+    if (!i->url[0])
+        i->url = default_url;
+    if (!i->jwks_uri[0])
+        i->jwks_uri = arena_printf(a, strchr(api->node_addr, ':') ? "https://[%s]:%u%s" : "https://%s:%u%s",
+                                   api->node_addr, (unsigned)api->port, JWKS_PATH);
+    if (!listed)
+        json_append(a, audiences, json_new_cstr(a, i->url));
+    if (!issuer_is_api_audience(i, str_of(default_url)))
+        json_append(a, audiences, json_new_cstr(a, default_url));
+    return a->failed ? NULL : i;
+}
+
+bool issuer_is_api_audience(const struct issuer *i, struct str audience)
+{
+    for (const struct json *own = json_first(i->audiences); own; own = own->next)
+        if (str_eq(json_str(own), audience))
+            return true;
+    return false;
+}
+
+void issuer_add_claims(const struct issuer *i, struct arena *a, struct json *claims)
+{
+    json_set_cstr(a, claims, "iss", i->url);
+    if (!cstr_eq(i->url, i->default_url))
+        json_set_cstr(a, claims, DEFAULT_ISSUER_CLAIM, i->default_url);
+}
+
+bool issuer_matches(const struct issuer *i, const struct json *claims)
+{
+    return str_is(json_path_str(claims, "iss"), i->default_url) ||
+           str_is(json_str(json_get(claims, DEFAULT_ISSUER_CLAIM)), i->default_url);
+}
+
+/* ---- discovery ---- */
 
 static void add_key(struct arena *a, struct json *list, const struct signing_key *k)
 {
@@ -32,11 +83,8 @@ static void add_word(struct arena *a, struct json *doc, const char *name, const 
 static struct json *discovery_document(struct api *api, struct arena *a)
 {
     struct json *d = json_new(a, JSON_OBJECT);
-    json_set_cstr(a, d, "issuer", api->issuer);
-    json_set_cstr(a, d, "jwks_uri",
-                  arena_printf(a, strchr(api->node_addr, ':') ? "https://[%s]:%u/openid/v1/jwks"
-                                                              : "https://%s:%u/openid/v1/jwks",
-                               api->node_addr, (unsigned)api->port));
+    json_set_cstr(a, d, "issuer", api->issuer->url);
+    json_set_cstr(a, d, "jwks_uri", api->issuer->jwks_uri);
     add_word(a, d, "response_types_supported", "id_token");
     add_word(a, d, "subject_types_supported", "public");
     add_word(a, d, "id_token_signing_alg_values_supported", "ES256");
@@ -70,11 +118,16 @@ static void reply_keys(struct api_request *r)
     reply(r, document, "application/jwk-set+json");
 }
 
+bool issuer_serves(struct str path)
+{
+    return str_is(path, JWKS_PATH) || str_is(path, "/.well-known/openid-configuration");
+}
+
 bool issuer_handle(struct api_request *r)
 {
     struct api *api = r->api;
-    bool keys = str_is(r->url.path, "/openid/v1/jwks");
-    if (!keys && !str_is(r->url.path, "/.well-known/openid-configuration"))
+    bool keys = str_is(r->url.path, JWKS_PATH);
+    if (!issuer_serves(r->url.path))
         return false;
     if (!cstr_eq(r->url.verb, "get")) {
         fail_method(r);

@@ -4,9 +4,11 @@
 
 #include "api/auth/account_token.h"
 #include "api/auth/auth.h"
+#include "api/auth/issuer.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/object.h"
 #include "api/server.h"
+#include "codec/jwt.h"
 #include "codec/time.h"
 
 enum { ID = 6, SECRET = 16, BOOTSTRAP = ID + 1 + SECRET };
@@ -89,28 +91,38 @@ static int verify_bootstrap(struct api *api, struct arena *a, struct str token, 
     return a->failed ? err_set(err, E_NOMEM, "out of memory") : rc;
 }
 
-/* An ID token is valid for the API's own audience, as upstream's is. */
-static int verify_oidc(struct api_request *r, const struct token_query *q, struct user *ret,
-                       struct err *err)
+static void add_match(const struct token_query *q, struct str audience)
 {
-    struct audiences *wanted = q->audiences;
-    bool met = !wanted || !wanted->count;
-    for (size_t i = 0; wanted && i < wanted->count; i++)
-        met = met || str_is(wanted->at[i], r->api->issuer);
-    if (!met)
-        return err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
-    if (wanted) {
-        wanted->at[0] = str_of(r->api->issuer);
-        wanted->count = 1;
+    if (q->matched)
+        json_append(q->arena, q->matched, json_new_str(q->arena, audience));
+}
+
+int tokens_check_audience(const struct api *api, const struct token_query *q, const struct jwt *t,
+                          struct err *err)
+{
+    const struct issuer *issuer = api->issuer;
+    const bool for_api = !json_count(q->audiences);
+    bool found = false;
+    for (const struct json *w = json_first(for_api ? issuer->audiences : q->audiences); w; w = w->next) {
+        if (t ? jwt_claim_has(t, "aud", json_str(w)) : issuer_is_api_audience(issuer, json_str(w))) {
+            add_match(q, json_str(w));
+            found = true;
+        }
     }
-    return oidc_auth_verify(r, q, ret, err);
+    /* The default audience is the issuer, which may have been another one for the token's signer. */
+    if (!found && t && for_api && !issuer->audiences_configured &&
+        jwt_claim_has(t, "aud", json_path_str(t->payload, "iss"))) {
+        add_match(q, json_path_str(t->payload, "iss"));
+        found = true;
+    }
+    return found ? 0 : err_set(err, E_UNAUTHORIZED, "the token has an unexpected audience");
 }
 
 /* Another member may have signed the token a moment ago, with a new key or for a new object. */
 static int verify_account(struct api_request *r, const struct token_query *q, struct user *ret,
                           struct err *err)
 {
-    int rc = account_token_verify(r->api, q->arena, q->token, q->audiences, ret, err);
+    int rc = account_token_verify(r, q, ret, err);
     if (rc != -E_NOT_FOUND)
         return rc;
     return request_catch_up(r, q->resume) == REQUEST_WAITS ? REQUEST_WAITS : -E_UNAUTHORIZED;
@@ -120,9 +132,12 @@ int tokens_verify(struct api_request *r, const struct token_query *q, struct use
                   struct err *err)
 {
     struct api *api = r->api;
-    if (is_bootstrap(q->token) && !(q->audiences && q->audiences->count))
-        return verify_bootstrap(api, q->arena, q->token, ret, err);
-    if (api->oidc && oidc_auth_handles(api->oidc, q->arena, q->token))
-        return verify_oidc(r, q, ret, err);
-    return verify_account(r, q, ret, err);
+    struct oidc_issuer *external = oidc_auth_find(api->oidc, q->arena, q->token);
+    if (!external && !is_bootstrap(q->token))
+        return verify_account(r, q, ret, err);
+    int rc = tokens_check_audience(api, q, NULL, err);
+    if (rc < 0)
+        return rc;
+    return external ? oidc_auth_verify(external, r, q, ret, err)
+                    : verify_bootstrap(api, q->arena, q->token, ret, err);
 }

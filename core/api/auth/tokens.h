@@ -1,20 +1,16 @@
-/* Bearer tokens: of service accounts, bootstrap tokens, and of a configured OIDC issuer. */
+/* Bearer tokens: of service accounts, bootstrap tokens, and of the configured OIDC issuers. */
 #ifndef API_AUTH_TOKENS_H
 #define API_AUTH_TOKENS_H
 
 #include "api/request.h"
 
-
-struct audiences { /* asked for, and on return those that the token is for */
-    struct str *at; /* has room for at least one */
-    size_t count;
-};
+struct jwt;
 
 struct token_query {
     struct str token;
     struct arena *arena; /* for the user */
-    /* NULL or empty: the API's own; else it is narrowed to those that the token is valid for. */
-    struct audiences *audiences;
+    const struct json *audiences; /* a list, of which the token must have one; none: the API's */
+    struct json *matched;         /* a list that receives those that it has; or NULL */
     void (*resume)(struct api_request *r);
 };
 
@@ -22,5 +18,8 @@ struct token_query {
  * request ends first, `resume` runs later, and must repeat this call. */
 int tokens_verify(struct api_request *r, const struct token_query *q, struct user *ret,
                   struct err *err) MUST_CHECK;
+/* For each kind of token. t NULL: one that implies the API's audiences. -E_UNAUTHORIZED. */
+int tokens_check_audience(const struct api *api, const struct token_query *q, const struct jwt *t,
+                          struct err *err) MUST_CHECK;
 
 #endif

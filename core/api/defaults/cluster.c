@@ -1,9 +1,11 @@
 /* The default namespaces, Services, ConfigMaps and classes. See api/default_objects.h. */
+#include "api/auth/signing/token_usage.h"
 #include "api/default_objects.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "base/str_buffer.h"
 #include "client/cluster_switch.h"
+#include "codec/time.h"
 #include "storage/storage.h"
 
 #define OBJECT(group_, resource_, ns_, name_, ...) \
@@ -179,6 +181,15 @@ static void add_service_cidr(struct defaults *d)
         api->dual_stack ? net_prefix_format(&api->cluster.services6, six) : "");
 }
 
+static void add_token_tracking(struct defaults *d)
+{
+    char now[TIME_TEXT];
+    time_format(api_now_us(d->api), now);
+    add(d,
+        OBJECT("", "configmaps", "kube-system", TOKEN_USAGE_CONFIG_MAP, .upkeep = DEFAULT_RECREATE),
+        "{'data':{'since':'%.10s'}}", now);
+}
+
 void defaults_add_cluster(struct defaults *d)
 {
     static const char switches[] = "'annotations':{'" SWITCH_CLASSLESS_INGRESS
@@ -192,6 +203,7 @@ void defaults_add_cluster(struct defaults *d)
     }
     add_kubernetes(d);
     add_service_cidr(d);
+    add_token_tracking(d);
 }
 
 /* ---- objects that each leader creates once ---- */

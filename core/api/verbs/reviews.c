@@ -168,17 +168,12 @@ static int token_review(struct api_request *r, struct json *o)
     struct arena *a = &r->work;
     struct json *status = json_new(a, JSON_OBJECT);
     struct str token = json_path_str(o, "spec.token");
-    const struct json *wanted = json_path(o, "spec.audiences");
-    struct audiences audiences = {.at = arena_alloc(a, (json_count(wanted) + 1) * sizeof(struct str))};
+    struct json *audiences = json_new(a, JSON_ARRAY);
     struct user u = {.name = ""};
     struct err err = {0};
     if (!token.n)
         return fail_bad_request(r, "token is required for TokenReview in authentication");
-    if (!audiences.at)
-        return fail_memory(r);
-    for (const struct json *m = json_first(wanted); m; m = m->next)
-        audiences.at[audiences.count++] = json_str(m);
-    const struct token_query q = {token, a, &audiences, reviews_handle};
+    const struct token_query q = {token, a, json_path(o, "spec.audiences"), audiences, reviews_handle};
     int rc = tokens_verify(r, &q, &u, &err);
     if (rc == REQUEST_WAITS)
         return rc;
@@ -186,9 +181,9 @@ static int token_review(struct api_request *r, struct json *o)
         return fail_memory(r);
     json_set_bool(a, status, "authenticated", rc == 0);
     json_set(a, status, "user", rc == 0 ? user_info(a, &u) : json_new(a, JSON_OBJECT));
-    for (size_t i = 0; i < audiences.count && rc == 0; i++)
-        json_append(a, json_array_at(a, status, "audiences"), json_new_str(a, audiences.at[i]));
-    if (rc < 0)
+    if (rc == 0)
+        json_set(a, status, "audiences", audiences);
+    else
         json_set_cstr(a, status, "error", err.text);
     json_set(a, o, "status", status);
     return 0;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "api/admission/webhook/webhook.h"
+#include "api/auth/issuer.h"
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -93,8 +94,10 @@ static int bind_object(struct write *w, const struct json *ref, struct json *k8s
 
 static bool is_extended(const struct write *w, const struct json *audiences, int64_t seconds, const struct json *k8s)
 {
-    return seconds == EXPIRE_WARN_S && json_get(k8s, "pod") && json_count(audiences) == 1 &&
-           str_is(json_str(json_first(audiences)), w->api->issuer);
+    for (const struct json *audience = json_first(audiences); audience; audience = audience->next)
+        if (!issuer_is_api_audience(w->api->issuer, json_str(audience)))
+            return false;
+    return seconds == EXPIRE_WARN_S && json_get(k8s, "pod");
 }
 
 static struct json *make_claims(struct write *w, const struct json *audiences, int64_t seconds,
@@ -111,7 +114,7 @@ static struct json *make_claims(struct write *w, const struct json *audiences, i
     }
     json_set_i64(a, c, "exp", now + seconds);
     json_set_i64(a, c, "iat", now);
-    json_set_cstr(a, c, "iss", w->api->issuer);
+    issuer_add_claims(w->api->issuer, a, c);
     crypto_uuid(id);
     json_set_cstr(a, c, "jti", id);
     json_set(a, c, "kubernetes.io", k8s);
@@ -179,7 +182,7 @@ static void token_admitted(struct write *w)
     struct json *audiences = json_array_at(w->a, spec, "audiences");
     int64_t seconds = json_path_i64(spec, "expirationSeconds", EXPIRE_DEFAULT_S);
     if (!json_count(audiences))
-        json_append(w->a, audiences, json_new_cstr(w->a, w->api->issuer));
+        audiences = json_set(w->a, spec, "audiences", json_clone(w->a, w->api->issuer->audiences));
     const struct field *f = FIELD(NULL, "spec");
     if (seconds < EXPIRE_LEAST_S)
         field_invalid_int(&w->errors, FIELD(f, "expirationSeconds"), seconds,
@@ -201,6 +204,7 @@ static void token_admitted(struct write *w)
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     json_set_str(w->a, meta, "name", w->name);
     json_set_str(w->a, meta, "namespace", w->ns);
+    json_set_str(w->a, meta, "uid", json_path_str(w->old, "metadata.uid"));
     json_set_cstr(w->a, meta, "creationTimestamp", w->now);
     sign(w, make_claims(w, audiences, seconds, k8s), seconds);
 }
@@ -215,13 +219,29 @@ static int check_name(struct write *w)
     return fail_invalid(w);
 }
 
+static int check_uid(struct write *w)
+{
+    const char *uid = json_path_cstr(w->object, "metadata.uid"), *own = json_path_cstr(w->old, "metadata.uid");
+    if (!uid[0] || cstr_eq(uid, own))
+        return 0;
+    struct json *details = json_new(w->a, JSON_OBJECT);
+    json_set_str(w->a, details, "name", w->name);
+    json_set_cstr(w->a, details, "group", "authentication.k8s.io");
+    json_set_cstr(w->a, details, "kind", "TokenRequest");
+    fail_status(w->r, 409, "Conflict", details,
+                "Operation cannot be fulfilled on TokenRequest.authentication.k8s.io \"" STR_FMT "\": the UID in the "
+                "token request (%s) does not match the UID of the service account (%s)",
+                STR_ARG(w->name), uid, own);
+    return -E_CONFLICT;
+}
+
 void token_request(struct api_request *r)
 {
     struct write *w = write_new(r, resource_main(r->resource), r->url.ns, r->url.name);
     if (!w || body_read(r, w->a, r->resource, &w->object) != 0 || check_name(w) != 0 || write_load(w) != 0)
         return;
     w->subresource = "token";
-    if (admit_node_restriction(w) != 0)
+    if (admit_node_restriction(w) != 0 || check_uid(w) != 0)
         return;
     w->view = w->object;
     if (hooks_ask(w, "CREATE", token_admitted) == 0)

@@ -443,6 +443,7 @@ static void start_api(struct control *c)
         .sign = keys_client_sign,
         .backups = {.seal = keys_client_backup, .ctx = c->keys, .disk = backups_disk(c->backups)},
         .zones = zone_dir,
+        .settings = json_get(c->env->settings, "api"),
         .web_console = c->env->start.web_console,
         .dual_stack = cluster_net_pods6(&c->env->start.cluster, c->env->settings).addr.family != 0,
         .pod_security = json_path(c->env->settings, "api.pod_security"),
@@ -452,16 +453,6 @@ static void start_api(struct control *c)
         .replicas = {.connected = peer_connected, .address = c->peer_address, .go_on_alone = go_on_alone, .ctx = c},
         .ctx = c->keys,
     };
-    const struct json *issuer = json_path(c->env->settings, "api.oidc");
-    const struct api_oidc oidc = {.issuer = json_path_cstr(issuer, "issuer_url"),
-                                  .client_id = json_path_cstr(issuer, "client_id"),
-                                  .username_claim = json_path_cstr(issuer, "username_claim"),
-                                  .username_prefix = json_path_cstr(issuer, "username_prefix"),
-                                  .groups_claim = json_path_cstr(issuer, "groups_claim"),
-                                  .groups_prefix = json_path_cstr(issuer, "groups_prefix"),
-                                  .ca_pem = json_path_str(issuer, "ca")};
-    if (issuer)
-        o.oidc = &oidc;
     int rc = role_env_url_client(c->env, &o.http, &err);
     if (rc == 0)
         rc = api_new(&o, &c->api, &err);

@@ -109,6 +109,7 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
         headers[i] = (struct api_header){r->headers[i].name, r->headers[i].value};
     call.peer.has_cert = r->user != NULL;
     call.peer.cert_user = r->user;
+    call.peer.cert_uid = r->uid;
     call.peer.cert_groups = r->groups;
     call.peer.cert_fingerprint = r->fingerprint;
     call.peer.cert_public_hash = r->public_hash;

@@ -84,6 +84,7 @@ def one_namespace(c):
     c.k("create", "serviceaccount", "not-there", "--as=nobody-listed", check=False)
     c.k("get", "pods", "--as=jane", check=False)
     e = events(c, objectRef__resource="pods", impersonatedUser__username="jane")[-1]
+    expect(e["authenticationMetadata"] == {"impersonationConstraint": "impersonate:user-info"}, e)
     expect(e["user"]["username"] == "kubernetes-admin" and e["responseStatus"]["code"] == 403, e)
     expect(e["annotations"]["authorization.k8s.io/decision"] == "forbid", e)
 

@@ -33,9 +33,9 @@ def path(c, name):
     return os.path.join(c.data, name)
 
 
-def request_yaml(c, name, subject, signer="kubernetes.io/kube-apiserver-client", usages=("client auth",), key="ec", extra="", names=""):
+def request_yaml(c, name, subject, signer="kubernetes.io/kube-apiserver-client", usages=("client auth",), key="ec", extra="", names="", options=()):
     kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"] if key == "ec" else ["-newkey", "rsa:2048"]
-    openssl("req", "-new", *kind, "-nodes", "-keyout", path(c, name + ".key"), "-out", path(c, name + ".csr"), "-subj", subject,
+    openssl("req", "-new", *options, *kind, "-nodes", "-keyout", path(c, name + ".key"), "-out", path(c, name + ".csr"), "-subj", subject,
             *(["-addext", names] if names else []))
     with open(path(c, name + ".csr"), "rb") as f:
         request = base64.b64encode(f.read()).decode()
@@ -198,6 +198,19 @@ def service_accounts(c):
     expect("Unauthorized" in out or "logged in" in out, out)
 
 
+def certificate_uids(c: Control) -> None:
+    uid = "/1.3.6.1.4.1.57683.2="
+    with open(path(c, "oid.cnf"), "w") as f:
+        f.write(f"oid_section = oids\n[oids]\nuserUID = {uid[1:-1]}\n[req]\ndistinguished_name = dn\n[dn]\n")
+    for name, uids, expected in (("one-uid", uid + "u-17", "u-17"), ("two-uids", uid + "a" + uid + "b", "one UID")):
+        request = request_yaml(c, name, f"/CN={name}{uids}", options=("-config", path(c, "oid.cnf")))
+        c.api.text(REQUESTS, "POST", request, content_type="application/yaml")
+        c.k("certificate", "approve", name)
+        certificate(c, name)
+        out = kubectl(c, user(c, name), "auth", "whoami", check=False)
+        expect(expected in out, out)
+
+
 def tokens_in_secrets(c):
     c.api.create(thing("ServiceAccount", "ci"))
     secret = {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
@@ -331,7 +344,7 @@ def strangers(c):
         h.close()
         return status
     for target, status in (("/livez", 200), ("/readyz", 200), ("/version", 200), ("/api", 401), ("/apis", 401),
-                           ("/metrics", 401), ("/openid/v1/jwks", 401), ("/api/v1/pods", 401)):
+                           ("/metrics", 401), ("/openid/v1/jwks", 403), ("/api/v1/pods", 401)):
         expect(ask(target) == status, f"{target}: {ask(target)}")
     c.api.delete("clusterrolebinding", "system:public-info-viewer")
     cluster.retry(lambda: expect(ask("/version") == 403, "a role decides even that"))
@@ -347,6 +360,7 @@ run(Control(), (
     ("a bootstrap token becomes a node by itself", bootstrap_token_to_node),
     ("service accounts do what roles allow, and nothing without their token's ground", service_accounts),
     ("a secret holds an account's token for as long as both are there", tokens_in_secrets),
+    ("a certificate can name its user's UID", certificate_uids),
     ("others can verify our tokens", issuer_documents),
     ("a new signing key leaves old tokens good", rotated_key),
     ("only who may acts as somebody else", impersonation),

@@ -27,6 +27,8 @@ HOME = tempfile.TemporaryDirectory(prefix="keelson-oidc-")
 PORT = cluster.free_port()
 ISSUER = f"https://localhost:{PORT}/realm/"
 ELSEWHERE = f"https://127.0.0.1:{PORT}"
+SECOND, DOWN = "https://ci.invalid", f"{ELSEWHERE}/down"
+OWN = "https://kubernetes.default.svc.cluster.local"
 
 
 def openssl(*words, data=None):
@@ -71,6 +73,10 @@ class Issuer(http.server.BaseHTTPRequestHandler):
         status, headers, body = 200, {}, b""
         if url == ISSUER + ".well-known/openid-configuration":
             body = json.dumps({"issuer": ISSUER, "jwks_uri": f"{ELSEWHERE}/moved"}).encode()
+        elif url == f"{ELSEWHERE}/second":
+            body = json.dumps({"issuer": SECOND, "jwks_uri": f"{ELSEWHERE}/second-keys"}).encode()
+        elif url == f"{ELSEWHERE}/second-keys":
+            body = json.dumps({"keys": [jwk("b.key", "a")]}).encode()
         elif url == f"{ELSEWHERE}/moved":
             status, headers = 302, {"Location": "/keys?v=2"}
         elif url == f"{ELSEWHERE}/keys?v=2":
@@ -92,6 +98,17 @@ class Issuer(http.server.BaseHTTPRequestHandler):
         pass
 
 
+def authentication() -> dict:
+    with open(home("tls.crt")) as f:
+        common = {"certificateAuthority": f.read(), "audiences": ["kube", "deploy"], "audienceMatchPolicy": "MatchAny"}
+    issuers = [{"url": SECOND, "discoveryURL": f"{ELSEWHERE}/second"}, {"url": DOWN}, {"url": OWN, "discoveryURL": DOWN}]
+    return {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AuthenticationConfiguration", "jwt": [{
+        "issuer": {**common, **issuer},
+        "claimMappings": {"username": {"expression": "'ci:' + claims.sub"}, "groups": {"claim": "groups", "prefix": ""}},
+        "userValidationRules": [{"expression": "user.groups.all(g, !g.startsWith('system:'))", "message": "a reserved group"}],
+    } for issuer in issuers]}
+
+
 def start(c):
     for name in ("a.key", "b.key"):
         openssl("genrsa", "-out", home(name), "2048")
@@ -110,7 +127,7 @@ def start(c):
     config = os.path.join(c.data, "keelson.yaml")
     with open(config, "w") as f:
         f.write(f"api:\n  oidc:\n    issuer: {ISSUER}\n    client_id: kube\n    username_claim: email\n"
-                f"    groups_claim: groups\n    ca: |\n      {ca.rstrip()}\n")
+                f"    groups_claim: groups\n    ca: |\n      {ca.rstrip()}\n  authentication: {json.dumps(authentication())}\n")
     c.options = ("--config", config)
     c.start()
 
@@ -174,6 +191,18 @@ def shapes(c):
     expect(not token_review(c, token(), audiences=["other"]).get("authenticated"), "another audience")
 
 
+def several_issuers(c: Control) -> None:
+    for audience in ("kube", "deploy"):
+        got = token_review(c, token(key="b.key", iss=SECOND, aud=audience, groups=["dev"]))
+        expect(got["user"] == {"username": "ci:7", "groups": ["dev", "system:authenticated"]}, got)
+    for bearer, reason in ((token(iss=SECOND, groups=[]), "no key of the issuer"), (token(aud="deploy"), "audiences"),
+                           (token(key="b.key", iss=SECOND), "a reserved group"), (token(iss=DOWN), "discovery document")):
+        got = token_review(c, bearer)
+        expect(reason in got.get("error", ""), got)
+    cluster.retry(lambda: expect(DOWN in c.api.text("/problems"), "a warning about the issuer that is down"))
+    expect(token_review(c, c.k("create", "token", "default").strip())["authenticated"], "a service account")
+
+
 def many_groups(c):
     names = [f"{i:08x}-0000-4000-8000-000000000000" for i in range(800)] + ["dev"]
     prefixed, bearer = ["oidc:" + name for name in names], token(groups=names)
@@ -233,6 +262,7 @@ run(Control(), (
     ("its users act with prefixed groups and what roles allow", users),
     ("any other token is refused", strangers),
     ("tokens of the shapes that issuers document are accepted", shapes),
+    ("each issuer of an AuthenticationConfiguration has its own keys and rules", several_issuers),
     ("hundreds of groups pass every limit, and too many are an error", many_groups),
     ("distributed groups are fetched, or the user learns why not", distributed_groups),
     ("a new key works on the first request", new_keys),

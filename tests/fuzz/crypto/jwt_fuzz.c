@@ -8,8 +8,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct api_oidc options = {
-        .issuer = "https://id.example", .client_id = "kube", .groups_claim = "groups"};
     struct str keys, token = str_make(data, size);
     struct err err = {0};
     struct arena a CLEANUP_ARENA;
@@ -17,7 +15,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct oidc *o;
     struct user user = {0};
     arena_init(&a, 16 << 20);
-    if (!str_split(&token, '\n', &keys) || oidc_new(&options, &o) < 0)
+    struct json *options = json_new(&a, JSON_OBJECT);
+    json_set_cstr(&a, options, "issuer_url", "https://id.example");
+    json_set_cstr(&a, options, "client_id", "kube");
+    json_set_cstr(&a, options, "groups_claim", "groups");
+    if (!str_split(&token, '\n', &keys) || oidc_new(oidc_entry_of_keys(&a, options), &o, NULL) < 0)
         return 0;
     (void)!oidc_set_keys(o, keys, &err);
     /* The corpus holds no private key: whatever is accepted here was not signed. */

@@ -41,6 +41,7 @@ static void start(struct fixture *f)
         .port = 6443,
         .ca_pem = STR("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
         .service_account_public_pem = buf_str(&pem),
+        .settings = f->settings,
         .zones = test_zones,
         .sign = sign,
         .ctx = f,
@@ -182,6 +183,8 @@ static void send(struct fixture *f, const struct api_peer *peer, const char *met
         headers[n++] = (struct api_header){STR("accept"), str_of(accept)};
     if (f->impersonate)
         headers[n++] = (struct api_header){STR("impersonate-user"), str_of(f->impersonate)};
+    if (f->impersonate_group)
+        headers[n++] = (struct api_header){STR("impersonate-group"), str_of(f->impersonate_group)};
     struct api_call call = {.method = method,
                             .target = str_of(target),
                             .headers = headers,

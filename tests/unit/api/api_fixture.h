@@ -24,6 +24,8 @@ struct fixture {
     uint64_t live;
     int booted;              /* 1: bootstrap done */
     const char *impersonate; /* sent with each request, when set */
+    const char *impersonate_group; /* likewise */
+    struct json *settings;         /* of api_options, from the next fixture_restart on */
 };
 
 struct answer {

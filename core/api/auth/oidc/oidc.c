@@ -1,58 +1,71 @@
-/*
- * See oidc.h. A token is valid if one of the issuer's keys signed it, for our client, and it has
- * not expired. User and group names get a prefix, so that no token yields system:masters.
- */
+/* See oidc.h. A token is authentic if one of the issuer's keys signed it. */
 #include "api/auth/oidc/oidc.h"
 
+#include "api/auth/oidc/claim_mapping.h"
 #include "api/auth/oidc/jwks.h"
 #include "api/auth/seen.h"
 
-enum { FIELD = 256, SLACK_S = 60 };
+enum { SLACK_S = 60 };
 
 struct oidc {
-    char issuer[FIELD], client_id[FIELD], username_claim[FIELD], username_prefix[FIELD],
-        groups_claim[FIELD], groups_prefix[FIELD];
+    const char *issuer, *groups_claim;
+    const struct json *audiences;
+    struct claim_mapping *mapping;
     struct jwks *keys;                 /* NULL: not fetched yet */
     uint8_t keys_digest[SHA256_BYTES]; /* of their document */
     struct seen seen;
 };
 
-static bool take(char to[FIELD], const char *from, const char *otherwise)
+static struct str text_or(const struct json *keys, const char *name, const char *otherwise)
 {
-    return str_copy(to, FIELD, str_of(from && from[0] ? from : otherwise));
+    const struct str text = json_path_str(keys, name);
+    return text.n ? text : str_of(otherwise);
 }
 
-int oidc_new(const struct api_oidc *options, struct oidc **ret_oidc)
+struct json *oidc_entry_of_keys(struct arena *a, const struct json *keys)
 {
+    struct json *entry = json_new(a, JSON_OBJECT), *issuer = json_object_at(a, entry, "issuer");
+    struct json *mappings = json_object_at(a, entry, "claimMappings");
+    struct json *username = json_object_at(a, mappings, "username");
+    struct json *groups = json_object_at(a, mappings, "groups");
+    const char *url = json_path_cstr(keys, "issuer_url");
+    const struct str claim = text_or(keys, "username_claim", "sub");
+    const struct str prefix =
+        text_or(keys, "username_prefix", str_is(claim, "email") ? "" : arena_printf(a, "%s#", url));
+    json_set_cstr(a, issuer, "url", url);
+    json_set_str(a, issuer, "certificateAuthority", json_path_str(keys, "ca"));
+    json_append(a, json_array_at(a, issuer, "audiences"),
+                json_clone(a, json_get(keys, "client_id")));
+    json_set_str(a, username, "claim", claim);
+    json_set_str(a, username, "prefix", str_is(prefix, "-") ? STR("") : prefix);
+    json_set_str(a, groups, "claim", json_path_str(keys, "groups_claim"));
+    json_set_str(a, groups, "prefix", text_or(keys, "groups_prefix", "oidc:"));
+    return entry;
+}
+
+int oidc_new(const struct json *entry, struct oidc **ret_oidc, struct err *err)
+{
+    const struct json *culprit;
     struct oidc *o = mem_zalloc(sizeof *o);
-    char prefix[FIELD + 2];
     if (!o)
-        return -E_NOMEM;
-    bool fits = take(o->issuer, options->issuer, "") &&
-                take(o->client_id, options->client_id, "") &&
-                take(o->username_claim, options->username_claim, "sub") &&
-                take(o->groups_claim, options->groups_claim, "");
-    /* As upstream: names other than email addresses are prefixed with the issuer; "-" is none. */
-    size_t n = strlen(o->issuer);
-    memcpy(prefix, o->issuer, n);
-    memcpy(prefix + n, "#", 2);
-    bool mail = cstr_eq(o->username_claim, "email");
-    fits = fits && take(o->username_prefix, options->username_prefix, mail ? "" : prefix) &&
-           take(o->groups_prefix, options->groups_prefix, "oidc:");
-    if (cstr_eq(o->username_prefix, "-"))
-        o->username_prefix[0] = 0;
-    if (!fits || !o->issuer[0] || !o->client_id[0]) {
-        mem_free(o);
-        return -E_INVALID;
-    }
-    *ret_oidc = o;
-    return 0;
+        return err_set(err, E_NOMEM, "out of memory");
+    o->issuer = json_path_cstr(entry, "issuer.url");
+    o->audiences = json_path(entry, "issuer.audiences");
+    o->groups_claim = json_path_cstr(entry, "claimMappings.groups.claim");
+    const int rc = claim_mapping_new(entry, &o->mapping, &culprit, err);
+    if (rc < 0)
+        oidc_free(o);
+    else
+        *ret_oidc = o;
+    return rc;
 }
 
 void oidc_free(struct oidc *o)
 {
-    if (o)
-        jwks_free(o->keys);
+    if (!o)
+        return;
+    claim_mapping_free(o->mapping);
+    jwks_free(o->keys);
     mem_free(o);
 }
 
@@ -81,6 +94,11 @@ bool oidc_is_issuer(const struct oidc *o, const struct json *claims)
                                          str_is(issuer, o->issuer + strlen("https://")));
 }
 
+bool oidc_has_signed(const struct oidc *o, const struct jwt *t)
+{
+    return json_path_str(t->header, "kid").n && jwks_verify(o->keys, t, NULL) == 0;
+}
+
 /* ---- signed claims ---- */
 
 static bool is_supported_algorithm(struct str name)
@@ -99,6 +117,14 @@ static int64_t date_s(const struct json *claim, int64_t malformed_s)
     return str_to_i64(json_str(claim), &quoted_s) == 0 ? quoted_s : json_i64(claim, malformed_s);
 }
 
+static bool has_audience(const struct oidc *o, const struct jwt *t)
+{
+    for (const struct json *wanted = json_first(o->audiences); wanted; wanted = wanted->next)
+        if (jwt_claim_has(t, "aud", json_str(wanted)))
+            return true;
+    return false;
+}
+
 static int check_claims(const struct oidc *o, const struct jwt *t, int64_t now_s, struct err *err)
 {
     const struct json *not_before = json_get(t->payload, "nbf");
@@ -109,9 +135,9 @@ static int check_claims(const struct oidc *o, const struct jwt *t, int64_t now_s
     if (!oidc_is_issuer(o, t->payload))
         return err_set(
             err, E_UNAUTHORIZED,
-            "the token has an unexpected issuer: it must equal api.oidc.issuer_url exactly");
-    if (!jwt_claim_has(t, "aud", str_of(o->client_id)))
-        return err_set(err, E_UNAUTHORIZED, "the token's audience does not include the client ID");
+            "the token has an unexpected issuer: it must equal a configured URL exactly");
+    if (!has_audience(o, t))
+        return err_set(err, E_UNAUTHORIZED, "the token has none of the configured audiences");
     if (date_s(json_get(t->payload, "exp"), 0) <= now_s)
         return err_set(err, E_UNAUTHORIZED, "the token has expired");
     if (!json_absent(not_before) && date_s(not_before, INT64_MAX) > now_s + SLACK_S)
@@ -145,13 +171,14 @@ static int read_claims(struct oidc *o, struct arena *a, struct oidc_check *check
 
 /* ---- users ---- */
 
-/* The groups claim, which may be distributed: OpenID Connect Core, section 5.6.2. */
-static int find_groups(struct oidc *o, struct arena *a, struct oidc_check *check,
-                       const struct json *claims, const struct json **ret_groups, struct err *err)
+/* Adds the groups claim if it is distributed: OpenID Connect Core, section 5.6.2. */
+static int resolve_groups(struct oidc *o, struct arena *a, struct oidc_check *check,
+                          const struct json **all, struct err *err)
 {
+    const struct json *claims = *all;
     const struct json *name = json_get(json_get(claims, "_claim_names"), o->groups_claim),
                       *source = json_get_str(json_get(claims, "_claim_sources"), json_str(name));
-    if ((*ret_groups = json_get(claims, o->groups_claim)))
+    if (json_get(claims, o->groups_claim))
         return 0;
     if (name && !source)
         return err_set(err, E_UNAUTHORIZED, "the token's _claim_sources lacks its groups' source");
@@ -166,68 +193,28 @@ static int find_groups(struct oidc *o, struct arena *a, struct oidc_check *check
         check->access_token = json_path_str(source, "access_token");
         return err_set(err, E_UNAUTHORIZED, "the token's groups are a distributed claim");
     }
-    int rc = read_claims(o, a, check, str_trim(check->distributed), &claims, err);
-    if (rc == 0 && !(*ret_groups = json_get(claims, o->groups_claim)))
+    const struct json *response = NULL;
+    int rc = read_claims(o, a, check, str_trim(check->distributed), &response, err);
+    const struct json *groups = json_get(response, o->groups_claim);
+    if (groups) {
+        struct json *completed = json_clone(a, claims);
+        json_set(a, completed, o->groups_claim, json_clone(a, groups));
+        *all = completed;
+    } else if (rc == 0) {
         rc = err_set(err, E_UNAUTHORIZED, "it has no claim \"%s\"", o->groups_claim);
+    }
     return rc < 0 ? err_wrap(err, rc, "the response for the token's distributed groups claim") : 0;
-}
-
-static bool is_name(const struct json *j)
-{
-    return json_is(j, JSON_STRING) && str_find_byte(j->string, 0) < 0;
-}
-
-static int add_groups(const struct oidc *o, struct arena *a, const struct json *claim,
-                      struct user *u, struct err *err)
-{
-    const bool list = json_is(claim, JSON_ARRAY);
-    for (const struct json *g = list ? json_first(claim) : claim; g; g = list ? g->next : NULL) {
-        if (!is_name(g))
-            return err_set(err, E_UNAUTHORIZED,
-                           "the token's claim \"%s\" is not a string or a list of strings",
-                           o->groups_claim);
-        user_append_group(a, u, arena_printf(a, "%s%s", o->groups_prefix, json_cstr(g)));
-    }
-    return 0;
-}
-
-static int name_user(const struct oidc *o, struct arena *a, const struct json *claims,
-                     struct user *u, struct err *err)
-{
-    const struct json *name = json_get(claims, o->username_claim),
-                      *verified = json_get(claims, "email_verified");
-    if (!is_name(name) || !name->string.n)
-        return err_set(err, E_UNAUTHORIZED, "the token has no claim \"%s\"", o->username_claim);
-    if (cstr_eq(o->username_claim, "email") && verified && !json_bool(verified, false))
-        return err_set(err, E_UNAUTHORIZED, "the token's claim \"email_verified\" is not true");
-    u->name = arena_printf(a, "%s%s", o->username_prefix, json_cstr(name));
-    if (json_path_str(claims, "jti").n) {
-        u->extra = json_new(a, JSON_OBJECT);
-        json_append(
-            a, json_array_at(a, u->extra, "authentication.kubernetes.io/credential-id"),
-            json_new_str(a, str_of(arena_printf(a, "JTI=%s", json_path_cstr(claims, "jti")))));
-    }
-    return 0;
 }
 
 int oidc_verify(struct oidc *o, struct arena *a, struct oidc_check *check, struct user *ret_user,
                 struct err *err)
 {
-    const struct json *claims = NULL, *groups = NULL;
-    struct user u = {.uid = ""};
+    const struct json *claims = NULL;
     int rc = read_claims(o, a, check, check->token, &claims, err);
     if (rc < 0)
         return rc;
     check->authentic = true;
-    rc = name_user(o, a, claims, &u, err);
-    if (rc == 0 && o->groups_claim[0])
-        rc = find_groups(o, a, check, claims, &groups, err);
-    if (rc == 0 && !json_absent(groups))
-        rc = add_groups(o, a, groups, &u, err);
-    user_add_group(a, &u, "system:authenticated");
-    if (a->failed)
-        return err_set(err, E_NOMEM, "out of memory");
-    if (rc == 0)
-        *ret_user = u;
-    return rc;
+    if (o->groups_claim[0] && (rc = resolve_groups(o, a, check, &claims, err)) < 0)
+        return rc;
+    return claim_mapping_apply(o->mapping, a, claims, check->zones, ret_user, err);
 }

@@ -1,7 +1,7 @@
 /*
- * Verifies ID tokens of the configured OpenID Connect issuer, as kube-apiserver does. No I/O:
+ * Verifies ID tokens of one OpenID Connect issuer, as kube-apiserver does. No I/O:
  *
- *   oidc.h       tokens to users; jwks.h: their signatures
+ *   oidc.h       tokens; jwks.h: their signatures; claim_mapping.h: their users
  *   oidc_keys.h  fetches the issuer's keys
  *   oidc_auth.h  API requests that wait for keys or for a distributed claim
  */
@@ -10,19 +10,27 @@
 
 #include "api/request.h"
 
+struct jwt;
 struct oidc;
 
-int oidc_new(const struct api_oidc *options, struct oidc **ret_oidc) MUST_CHECK;
+/* The `jwt` entry of an AuthenticationConfiguration that the keys of api.oidc stand for. The arena
+ * records a lack of memory. */
+struct json *oidc_entry_of_keys(struct arena *a, const struct json *keys);
+/* Keeps the entry. Fails as claim_mapping_new does. */
+int oidc_new(const struct json *entry, struct oidc **ret_oidc, struct err *err) MUST_CHECK;
 void oidc_free(struct oidc *o); /* accepts NULL */
 /* Replaces the keys with those of a JWK set. After a failure, the previous keys stay. */
 int oidc_set_keys(struct oidc *o, struct str jwks, struct err *err) MUST_CHECK;
 /* Whether the (unverified) claims name this issuer. */
 bool oidc_is_issuer(const struct oidc *o, const struct json *claims);
+/* Whether the token has a key ID, and the known key with that ID has signed it. */
+bool oidc_has_signed(const struct oidc *o, const struct jwt *t);
 
 struct oidc_check {
     struct str token;
     int64_t now_s;
-    struct str distributed; /* the response of `endpoint`, once it has been fetched */
+    const struct zone_files *zones; /* or NULL */
+    struct str distributed;         /* the response of `endpoint`, once it has been fetched */
 
     /* Results; texts are in the arena. */
     bool authentic;                    /* the issuer signed it, so its bearer may see the error */

@@ -6,6 +6,8 @@
 #include "api/auth/oidc/oidc_auth.h"
 
 #include "api/auth/oidc/oidc_keys.h"
+#include "api/auth/signing/key_registry.h"
+#include "api/problems.h"
 #include "api/server.h"
 #include "base/log.h"
 #include "codec/jwt.h"
@@ -17,13 +19,21 @@ enum {
     LOG_INTERVAL_MS = 10 * 1000,
 };
 
-struct oidc_auth {
+struct oidc_issuer {
+    struct api *api;
+    const char *url; /* also the key of its problem */
     struct oidc *oidc;
     struct url_tls *tls;
     struct oidc_keys *keys;
     struct list waiting; /* for keys */
+};
+
+struct oidc_auth {
+    struct api *api;
     size_t waiting_bytes;
     int64_t next_log_ms;
+    size_t count;
+    struct oidc_issuer issuers[];
 };
 
 struct oidc_wait { /* in the request's arena */
@@ -58,12 +68,17 @@ static void resume(struct oidc_wait *w)
 
 static void keys_fetched(void *ctx)
 {
-    struct oidc_auth *auth = ctx;
-    const struct err failure = oidc_keys_status(auth->keys)->failure;
+    struct oidc_issuer *issuer = ctx;
+    const struct err failure = oidc_keys_status(issuer->keys)->failure;
     struct list due;
     struct oidc_wait *w;
+    if (failure.code)
+        api_problem_set(issuer->api, issuer->url, API_WARNING,
+                        "%s; check the issuer, and api.authentication or api.oidc", failure.text);
+    else
+        api_problem_clear(issuer->api, issuer->url);
     list_init(&due);
-    while ((w = LIST_FIRST(&auth->waiting, struct oidc_wait, link))) {
+    while ((w = LIST_FIRST(&issuer->waiting, struct oidc_wait, link))) {
         list_remove(&w->link);
         list_push_back(&due, &w->link);
     }
@@ -74,7 +89,8 @@ static void keys_fetched(void *ctx)
     }
 }
 
-static int begin_wait(struct api_request *r, const struct token_query *q, struct err *err)
+static int begin_wait(struct oidc_issuer *issuer, struct api_request *r,
+                      const struct token_query *q, struct err *err)
 {
     struct oidc_auth *auth = r->api->oidc;
     const size_t bytes = REQUEST_BYTES + 8 * q->token.n + r->body.n;
@@ -88,7 +104,7 @@ static int begin_wait(struct api_request *r, const struct token_query *q, struct
     *w = (struct oidc_wait){.request = r,
                             .resume = q->resume,
                             .bytes = bytes,
-                            .fetch = oidc_keys_status(auth->keys)->started + 1};
+                            .fetch = oidc_keys_status(issuer->keys)->started + 1};
     list_init(&w->link);
     auth->waiting_bytes += bytes;
     r->oidc_wait = w;
@@ -96,18 +112,18 @@ static int begin_wait(struct api_request *r, const struct token_query *q, struct
 }
 
 /* err has the reason for which the present keys refuse the token. */
-static int wait_for_keys(struct api_request *r, const struct token_query *q, struct err *err)
+static int wait_for_keys(struct oidc_issuer *issuer, struct api_request *r,
+                         const struct token_query *q, struct err *err)
 {
-    struct oidc_auth *auth = r->api->oidc;
-    const struct oidc_keys_status *status = oidc_keys_status(auth->keys);
+    const struct oidc_keys_status *status = oidc_keys_status(issuer->keys);
     if (r->oidc_wait && status->ended >= r->oidc_wait->fetch)
         return -E_UNAUTHORIZED;
-    if (!oidc_keys_demand(auth->keys))
+    if (!oidc_keys_demand(issuer->keys))
         return err_set(err, E_UNAUTHORIZED, "%s", status->failure.text);
-    int rc = begin_wait(r, q, err);
+    int rc = begin_wait(issuer, r, q, err);
     if (rc < 0)
         return rc;
-    list_push_back(&auth->waiting, &r->oidc_wait->link);
+    list_push_back(&issuer->waiting, &r->oidc_wait->link);
     return REQUEST_WAITS;
 }
 
@@ -131,8 +147,9 @@ static void got_claim(void *ctx, const struct url_result *result)
     resume(w);
 }
 
-static int wait_for_claim(struct api_request *r, const struct token_query *q,
-                          const struct oidc_check *check, struct err *err)
+static int wait_for_claim(struct oidc_issuer *issuer, struct api_request *r,
+                          const struct token_query *q, const struct oidc_check *check,
+                          struct err *err)
 {
     const struct http_header authorization = {
         STR("Authorization"),
@@ -140,13 +157,14 @@ static int wait_for_claim(struct api_request *r, const struct token_query *q,
     struct err why = {0};
     if (!str_starts(check->endpoint, STR("https://")))
         return claim_failed(err, "its endpoint is not an https URL");
-    int rc = q->arena->failed ? err_set(err, E_NOMEM, "out of memory") : begin_wait(r, q, err);
+    int rc =
+        q->arena->failed ? err_set(err, E_NOMEM, "out of memory") : begin_wait(issuer, r, q, err);
     if (rc < 0)
         return rc;
     const struct url_request_options o = {.url = check->endpoint,
                                           .headers = &authorization,
                                           .header_count = check->access_token.n > 0,
-                                          .tls = r->api->oidc->tls,
+                                          .tls = issuer->tls,
                                           .redirects = URL_REDIRECTS_ANY_ORIGIN,
                                           .deadline_ms = OIDC_REQUEST_MS,
                                           .max_body_bytes = JWT_MOST,
@@ -170,21 +188,22 @@ static void report(struct api_request *r, const struct oidc_check *check, const 
     }
 }
 
-int oidc_auth_verify(struct api_request *r, const struct token_query *q, struct user *ret_user,
-                     struct err *err)
+int oidc_auth_verify(struct oidc_issuer *issuer, struct api_request *r, const struct token_query *q,
+                     struct user *ret_user, struct err *err)
 {
     const struct oidc_wait *w = r->oidc_wait;
-    struct oidc_check check = {.token = q->token, .now_s = api_now_us(r->api) / 1000000};
+    struct oidc_check check = {
+        .token = q->token, .now_s = api_now_us(r->api) / 1000000, .zones = &r->api->zones};
     if (w)
         check.distributed = w->distributed;
-    int rc = oidc_verify(r->api->oidc->oidc, q->arena, &check, ret_user, err);
+    int rc = oidc_verify(issuer->oidc, q->arena, &check, ret_user, err);
     if (rc == -E_UNAUTHORIZED && w && w->failure.code)
         rc = err_set(err, w->failure.code == E_NOMEM ? E_NOMEM : E_UNAUTHORIZED, "%s",
                      w->failure.text);
     else if (rc == -E_UNAUTHORIZED && check.needs_keys)
-        rc = wait_for_keys(r, q, err);
+        rc = wait_for_keys(issuer, r, q, err);
     else if (rc == -E_UNAUTHORIZED && check.endpoint.n)
-        rc = wait_for_claim(r, q, &check, err);
+        rc = wait_for_claim(issuer, r, q, &check, err);
     if (rc == REQUEST_WAITS)
         return rc;
     oidc_auth_release(r);
@@ -192,53 +211,107 @@ int oidc_auth_verify(struct api_request *r, const struct token_query *q, struct 
     return rc;
 }
 
-bool oidc_auth_handles(const struct oidc_auth *auth, struct arena *a, struct str token)
+/* So that no configured issuer can take over the tokens of service accounts. */
+static bool names_own_key(struct api *api, const struct jwt *t)
 {
-    struct jwt t;
-    return jwt_parse(a, token, &t, NULL) == 0 && (oidc_is_issuer(auth->oidc, t.payload) ||
-                                                  !str_is(json_path_str(t.header, "alg"), "ES256"));
+    struct key_set *set;
+    return key_registry_get(api->signing_keys, &set) == 0 &&
+           key_set_find(set, json_path_str(t->header, "kid"));
 }
 
-static int init(struct oidc_auth *auth, struct api *api, const struct api_oidc *options,
-                struct err *err)
+struct oidc_issuer *oidc_auth_find(struct oidc_auth *auth, struct arena *a, struct str token)
 {
-    const struct url_tls_options tls = {.ca_pem = options->ca_pem};
-    int rc = oidc_new(options, &auth->oidc);
-    if (rc == -E_INVALID)
-        return err_set(err, -rc, "an issuer URL and a client ID of up to 255 bytes are required");
-    if (rc == 0 && !api->http)
+    struct jwt t;
+    if (!auth->count || jwt_parse(a, token, &t, NULL) < 0)
+        return NULL;
+    for (size_t i = 0; i < auth->count; i++)
+        if (oidc_is_issuer(auth->issuers[i].oidc, t.payload))
+            return names_own_key(auth->api, &t) ? NULL : &auth->issuers[i];
+    if (str_is(json_path_str(t.header, "alg"), "ES256")) /* as of service accounts */
+        return NULL;
+    /* Any issuer refuses it, but only its signer tells the bearer why. */
+    size_t signer = auth->count - 1;
+    while (signer > 0 && !oidc_has_signed(auth->issuers[signer].oidc, &t))
+        signer--;
+    return &auth->issuers[signer];
+}
+
+static int issuer_init(struct oidc_issuer *issuer, struct api *api, const struct json *entry,
+                       struct err *err)
+{
+    const struct url_tls_options tls = {.ca_pem =
+                                            json_path_str(entry, "issuer.certificateAuthority")};
+    *issuer = (struct oidc_issuer){.api = api, .url = json_path_cstr(entry, "issuer.url")};
+    list_init(&issuer->waiting);
+    if (!api->http)
         return err_set(err, E_UNSUPPORTED, "this API server has no network");
-    if (rc == 0 && tls.ca_pem.n && (rc = url_tls_new(api->http, &tls, &auth->tls, err)) < 0)
-        return err_wrap(err, rc, "api.oidc.ca");
-    const struct oidc_keys_options keys = {api->loop,       api->http,    auth->tls, auth->oidc,
-                                           options->issuer, keys_fetched, auth};
-    if (rc == 0)
-        rc = oidc_keys_new(&keys, &auth->keys);
+    int rc = oidc_new(entry, &issuer->oidc, err);
+    if (rc < 0)
+        return rc;
+    if (tls.ca_pem.n && (rc = url_tls_new(api->http, &tls, &issuer->tls, err)) < 0)
+        return err_wrap(err, rc, "its CA");
+    const struct oidc_keys_options keys = {
+        .loop = api->loop,
+        .http = api->http,
+        .tls = issuer->tls,
+        .oidc = issuer->oidc,
+        .issuer = issuer->url,
+        .discovery_url = json_path_cstr(entry, "issuer.discoveryURL"),
+        .fetched = keys_fetched,
+        .ctx = issuer,
+    };
+    rc = oidc_keys_new(&keys, &issuer->keys);
     return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
 }
 
-int oidc_auth_new(struct api *api, const struct api_oidc *options, struct oidc_auth **ret_auth,
-                  struct err *err)
+static void issuer_done(struct oidc_issuer *issuer)
 {
-    struct oidc_auth *auth = mem_zalloc(sizeof *auth);
-    if (!auth)
-        return err_set(err, E_NOMEM, "out of memory");
-    list_init(&auth->waiting);
-    int rc = init(auth, api, options, err);
-    if (rc < 0) {
-        oidc_auth_free(auth);
-        return err_wrap(err, rc, "OIDC");
+    oidc_keys_free(issuer->keys);
+    url_tls_free(issuer->tls);
+    oidc_free(issuer->oidc);
+}
+
+static void add_issuer(struct oidc_auth *auth, const struct json *entry)
+{
+    struct oidc_issuer *issuer = &auth->issuers[auth->count];
+    struct err err = {0};
+    if (issuer_init(issuer, auth->api, entry, &err) == 0) {
+        auth->count++;
+        return;
     }
+    api_problem_set(auth->api, issuer->url, API_PROBLEM,
+                    "the OIDC issuer %s is disabled: %s; correct api.authentication or api.oidc",
+                    issuer->url, err.text);
+    issuer_done(issuer);
+}
+
+int oidc_auth_new(struct api *api, struct oidc_auth **ret_auth)
+{
+    const struct json *entries = json_path(api->settings, "authentication.jwt");
+    const struct json *keys = json_get(api->settings, "oidc");
+    const struct json *from_keys = keys ? oidc_entry_of_keys(&api->auth_arena, keys) : NULL;
+    if (api->auth_arena.failed)
+        return -E_NOMEM;
+    struct oidc_auth *auth =
+        mem_zalloc(sizeof *auth + (json_count(entries) + 1) * sizeof *auth->issuers);
+    if (!auth)
+        return -E_NOMEM;
+    auth->api = api;
+    for (const struct json *entry = json_first(entries); entry; entry = entry->next) {
+        add_issuer(auth, entry);
+        /* A NodeConfiguration cannot remove api.oidc from keelson.yaml, so this replaces it. */
+        if (str_eq(json_path_str(entry, "issuer.url"), json_path_str(from_keys, "issuer.url")))
+            from_keys = NULL;
+    }
+    if (from_keys)
+        add_issuer(auth, from_keys);
     *ret_auth = auth;
     return 0;
 }
 
 void oidc_auth_free(struct oidc_auth *auth)
 {
-    if (!auth)
-        return;
-    oidc_keys_free(auth->keys);
-    url_tls_free(auth->tls);
-    oidc_free(auth->oidc);
+    for (size_t i = 0; auth && i < auth->count; i++)
+        issuer_done(&auth->issuers[i]);
     mem_free(auth);
 }

@@ -6,15 +6,17 @@
 #include "api/auth/tokens.h"
 
 struct oidc_auth;
+struct oidc_issuer;
 
-int oidc_auth_new(struct api *api, const struct api_oidc *options, struct oidc_auth **ret_auth,
-                  struct err *err) MUST_CHECK;
+/* With the issuers of api.authentication and api.oidc. One that cannot be set up or reached is
+ * reported (api/problems.h), and affects no other. -E_NOMEM. */
+int oidc_auth_new(struct api *api, struct oidc_auth **ret_auth) MUST_CHECK;
 void oidc_auth_free(struct oidc_auth *auth); /* accepts NULL; all requests have ended */
-/* Whether the (unverified) token names the issuer, or is a JWT that no service account has. */
-bool oidc_auth_handles(const struct oidc_auth *auth, struct arena *a, struct str token);
+/* The issuer that is to verify the token; NULL: it is another kind of token. */
+struct oidc_issuer *oidc_auth_find(struct oidc_auth *auth, struct arena *a, struct str token);
 /* As tokens_verify. */
-int oidc_auth_verify(struct api_request *r, const struct token_query *q, struct user *ret_user,
-                     struct err *err) MUST_CHECK;
+int oidc_auth_verify(struct oidc_issuer *issuer, struct api_request *r, const struct token_query *q,
+                     struct user *ret_user, struct err *err) MUST_CHECK;
 /* Cancels the request's wait, if it has one. */
 void oidc_auth_release(struct api_request *r);
 

@@ -5,7 +5,6 @@
 #include "api/auth/oidc/oidc_keys.h"
 
 #include "api/auth/oidc/jwks.h"
-#include "base/log.h"
 #include "base/str_buffer.h"
 
 enum {
@@ -24,7 +23,6 @@ struct oidc_keys {
     int64_t not_before_ms; /* of the next fetch */
     int64_t discovered_ms;
     char jwks_uri[HTTP_URL_BYTES]; /* "": to be discovered */
-    char issuer[];
 };
 
 static void finish(struct oidc_keys *k, int64_t next_ms)
@@ -37,13 +35,9 @@ static void finish(struct oidc_keys *k, int64_t next_ms)
 static void fail(struct oidc_keys *k, const char *why, int64_t retry_after_ms)
 {
     const char *what = k->jwks_uri[0] ? "key set" : "discovery document";
-    const struct err previous = k->status.failure;
     const int64_t now_ms = loop_now_ms(k->o.loop), backoff_ms = k->retry_ms;
-    err_set(&k->status.failure, E_UNAVAILABLE, "%s of the OIDC issuer %s: %s", what, k->issuer,
+    err_set(&k->status.failure, E_UNAVAILABLE, "%s of the OIDC issuer %s: %s", what, k->o.issuer,
             why);
-    if (!previous.code || !cstr_eq(previous.text, k->status.failure.text) ||
-        backoff_ms < MAX_RETRY_MS)
-        log_warn("%s", k->status.failure.text);
     if (retry_after_ms > REFRESH_MS)
         retry_after_ms = REFRESH_MS;
     if (now_ms + retry_after_ms > k->not_before_ms)
@@ -105,9 +99,9 @@ static int read_discovery(struct oidc_keys *k, struct str body, struct err *err)
     int rc = json_parse(&a, body, NULL, &document, err);
     if (rc < 0)
         return err_wrap(err, rc, "not JSON");
-    if (!str_is(json_path_str(document, "issuer"), k->issuer))
+    if (!str_is(json_path_str(document, "issuer"), k->o.issuer))
         return err_set(err, E_INVALID,
-                       "it names the issuer \"%.200s\", which api.oidc.issuer_url must equal",
+                       "it names the issuer \"%.200s\", which the configured URL must equal",
                        json_path_cstr(document, "issuer"));
     const struct str uri = json_path_str(document, "jwks_uri");
     if (http_url_parse(uri, &url, NULL) < 0 || !url.https || uri.n >= sizeof k->jwks_uri)
@@ -133,7 +127,7 @@ static void begin(void *ctx)
 {
     struct oidc_keys *k = ctx;
     const int64_t now_ms = loop_now_ms(k->o.loop);
-    struct str issuer = str_of(k->issuer);
+    struct str issuer = str_of(k->o.issuer);
     char url[HTTP_URL_BYTES];
     k->status.started++;
     k->not_before_ms = now_ms + OIDC_MIN_FETCH_INTERVAL_MS;
@@ -145,7 +139,7 @@ static void begin(void *ctx)
     issuer.n -= str_ends(issuer, STR("/"));
     if (!str_format(url, sizeof url, STR_FMT "/.well-known/openid-configuration", STR_ARG(issuer)))
         url[0] = 0; /* which fails as an invalid URL */
-    get(k, url, got_discovery);
+    get(k, k->o.discovery_url[0] ? k->o.discovery_url : url, got_discovery);
 }
 
 bool oidc_keys_demand(struct oidc_keys *k)
@@ -164,11 +158,10 @@ const struct oidc_keys_status *oidc_keys_status(const struct oidc_keys *k)
 
 int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys)
 {
-    struct oidc_keys *k = mem_zalloc(sizeof *k + strlen(o->issuer) + 1);
+    struct oidc_keys *k = mem_zalloc(sizeof *k);
     if (!k)
         return -E_NOMEM;
     k->o = *o;
-    k->o.issuer = memcpy(k->issuer, o->issuer, strlen(o->issuer) + 1);
     k->retry_ms = MIN_RETRY_MS;
     loop_timer_init(&k->timer, begin, k);
     loop_timer_set(o->loop, &k->timer, 0);

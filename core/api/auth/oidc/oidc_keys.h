@@ -13,12 +13,13 @@ enum { OIDC_MIN_FETCH_INTERVAL_MS = 1000, OIDC_REQUEST_MS = 10 * 1000 };
 
 struct oidc_keys;
 
-struct oidc_keys_options { /* the pointers are kept; the issuer is copied */
+struct oidc_keys_options { /* the pointers are kept */
     struct loop *loop;
     struct url_client *http;
     struct url_tls *tls;
     struct oidc *oidc; /* receives the keys */
     const char *issuer;
+    const char *discovery_url;  /* "": the well-known path below the issuer */
     void (*fetched)(void *ctx); /* after each fetch, also a failed one */
     void *ctx;
 };

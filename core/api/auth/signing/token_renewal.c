@@ -1,9 +1,11 @@
-/* See token_renewal.h. Keys: "scan", "node/NAME", "secret/NAMESPACE/NAME", "rotation/NAME". */
+/* See token_renewal.h. Keys: "scan", "node/NAME", "secret/NAMESPACE/NAME", "rotation/NAME",
+ * and for token_usage.h "cleanup" and "cleanup/NAMESPACE/NAME". */
 #include "api/auth/signing/token_renewal.h"
 
 #include "api/auth/signing/key_registry.h"
 #include "api/auth/signing/key_rules.h"
 #include "api/auth/signing/secret_token.h"
+#include "api/auth/signing/token_usage.h"
 #include "api/local.h"
 #include "api/object.h"
 #include "api/server.h"
@@ -15,7 +17,11 @@
 #define CONDITION   "ServiceAccountRotated"
 #define MERGE_PATCH "application/merge-patch+json"
 
-enum { FIRST_SCAN_MS = 2000, KEY_BYTES = 16 + STORE_KEY_MAX };
+enum {
+    FIRST_SCAN_MS = 2000,
+    CLEANUP_INTERVAL_MS = 24 * 3600 * 1000,
+    KEY_BYTES = 16 + STORE_KEY_MAX
+};
 
 struct token_renewal {
     struct api *api;
@@ -278,6 +284,27 @@ static int scan(struct token_renewal *t, const struct key_set *set, struct arena
     return secret_tokens_each(t->api, enqueue_secret, &s);
 }
 
+static int enqueue_cleanup(void *ctx, const struct json *secret, const struct secret_token *token)
+{
+    struct token_renewal *t = ctx;
+    char key[KEY_BYTES];
+    (void)token;
+    STR_MUST_FORMAT(key, sizeof key, "cleanup/%s/%s", json_path_cstr(secret, "metadata.namespace"),
+                    json_path_cstr(secret, "metadata.name"));
+    controller_enqueue(t->controller, key);
+    return 0;
+}
+
+static int clean_up(struct token_renewal *t, struct str name, struct plan *p)
+{
+    struct arena *a = plan_arena(p);
+    struct str ns;
+    if (str_split(&name, '/', &ns))
+        return token_usage_clean_up(t->api, load(t, a, "", "v1", "secrets", ns, name), p);
+    plan_requeue(p, CLEANUP_INTERVAL_MS);
+    return token_usage_is_known(t->api, a) ? secret_tokens_each(t->api, enqueue_cleanup, t) : 0;
+}
+
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct token_renewal *t = ctx;
@@ -293,6 +320,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         reconcile_rotation(t, set, name, p);
     else if (str_is(kind, "secret"))
         rc = reconcile_secret(t, key, name, p);
+    else if (str_is(kind, "cleanup"))
+        rc = clean_up(t, name, p);
     else
         rc = scan(t, set, a);
     if (rc == 0 && a->failed)
@@ -325,6 +354,7 @@ int token_renewal_new(struct api *api, struct token_renewal **ret_renewal)
     }
     key_registry_listen(api->signing_keys, keys_changed, t);
     controller_enqueue_after(t->controller, "scan", FIRST_SCAN_MS);
+    controller_enqueue_after(t->controller, "cleanup", FIRST_SCAN_MS);
     *ret_renewal = t;
     return 0;
 }

@@ -5,14 +5,27 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/auth/oidc/claim_mapping.h"
 #include "api/auth/oidc/oidc.h"
+#include "codec/yaml/yaml.h"
 
 #define GOOD "\"iss\":\"https://id.example\",\"aud\":\"kube\",\"exp\":4000000000,\"sub\":\"7\","
 
-static const struct api_oidc options = {.issuer = "https://id.example",
-                                        .client_id = "kube",
-                                        .username_claim = "email",
-                                        .groups_claim = "groups"};
+static struct oidc *with_keys(struct fixture *f, const char *claim, const char *prefix)
+{
+    struct arena *a = &f->arena;
+    struct json *keys = json_new(a, JSON_OBJECT);
+    struct oidc *o;
+    json_set_cstr(a, keys, "issuer_url", "https://id.example");
+    json_set_cstr(a, keys, "client_id", "kube");
+    json_set_cstr(a, keys, "groups_claim", "groups");
+    if (claim)
+        json_set_cstr(a, keys, "username_claim", claim);
+    if (prefix)
+        json_set_cstr(a, keys, "username_prefix", prefix);
+    assert_int_equal(oidc_new(oidc_entry_of_keys(a, keys), &o, NULL), 0);
+    return o;
+}
 
 static void make_jwks(struct fixture *f, const char *kid, char *to, size_t size)
 {
@@ -44,7 +57,7 @@ static void the_right_token_makes_a_user_with_prefixed_groups(void **state)
     struct oidc *o;
     struct user u;
     char jwks[600];
-    assert_int_equal(oidc_new(&options, &o), 0);
+    o = with_keys(f, "email", NULL);
     /* Nobody before the keys are known. */
     assert_int_equal(verify(f, o, head, "{" GOOD "\"email\":\"a@b.c\"}", &u), -E_UNAUTHORIZED);
     make_jwks(f, "k", jwks, sizeof jwks);
@@ -88,7 +101,7 @@ static void anything_else_is_refused(void **state)
     struct oidc *o;
     struct user u;
     char jwks[600];
-    assert_int_equal(oidc_new(&options, &o), 0);
+    o = with_keys(f, "email", NULL);
     make_jwks(f, "k", jwks, sizeof jwks);
     assert_int_equal(oidc_set_keys(o, str_of(jwks), NULL), 0);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
@@ -113,12 +126,8 @@ static void names_are_set_apart_by_their_issuer(void **state)
     char jwks[600];
     make_jwks(f, "k", jwks, sizeof jwks);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct api_oidc with = options;
-        struct oidc *o;
+        struct oidc *o = with_keys(f, cases[i].claim, cases[i].prefix);
         struct user u;
-        with.username_claim = cases[i].claim;
-        with.username_prefix = cases[i].prefix;
-        assert_int_equal(oidc_new(&with, &o), 0);
         assert_int_equal(oidc_set_keys(o, str_of(jwks), NULL), 0);
         assert_int_equal(
             verify(f, o, "{\"alg\":\"ES256\"}", "{" GOOD "\"email\":\"a@b.c\"}", &u), 0);
@@ -146,7 +155,7 @@ static void only_a_token_that_is_otherwise_valid_needs_new_keys(void **state)
     struct oidc *o;
     struct user u;
     char jwks[600], head[100], claims[200];
-    assert_int_equal(oidc_new(&options, &o), 0);
+    o = with_keys(f, "email", NULL);
     make_jwks(f, "k", jwks, sizeof jwks);
     assert_int_equal(oidc_set_keys(o, str_of(jwks), NULL), 0);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -160,11 +169,85 @@ static void only_a_token_that_is_otherwise_valid_needs_new_keys(void **state)
     oidc_free(o);
 }
 
+/* "NAME UID GROUP... EXTRA", or the reason for the refusal. */
+static const char *mapped(struct arena *a, const char *entry_yaml)
+{
+    static const char claims_yaml[] =
+        "{sub: ann, jti: j, exp: 2000, nbf: 1000, roles: 'a,,b', hd: example.org, none: null, email: a@b.c,"
+        " email_verified: false, kubernetes.io: {namespace: ci}, ten: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]}";
+    struct json *entry, *claims;
+    const struct json *culprit;
+    struct claim_mapping *m;
+    struct user u;
+    struct err err = {0};
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, 1000);
+    assert_int_equal(yaml_parse(a, str_of(claims_yaml), NULL, &claims, NULL, NULL), 0);
+    assert_int_equal(yaml_parse(a, str_of(entry_yaml), NULL, &entry, NULL, NULL), 0);
+    if (claim_mapping_new(entry, &m, &culprit, &err) < 0)
+        return arena_printf(a, "invalid: %s", err.text);
+    const int rc = claim_mapping_apply(m, a, claims, NULL, &u, &err);
+    claim_mapping_free(m);
+    if (rc < 0)
+        return arena_strdup(a, err.text);
+    buf_printf(&text, "%s %s ", u.name, u.uid);
+    for (size_t i = 0; i < u.group_count; i++)
+        buf_printf(&text, "%s ", u.groups[i]);
+    json_write(&text, u.extra);
+    return arena_strdup(a, buf_cstr(&text));
+}
+
+#define NAME(cel)       "claimMappings: {username: {expression: \"" cel "\"}}\n"
+#define MAP(more)       "claimMappings: {username: {claim: sub, prefix: 'p:'}, " more "}\n"
+#define CLAIM_RULE(cel) MAP("") "claimValidationRules: [{expression: \"" cel "\"}]"
+#define USER_RULE(cel)  MAP("groups: {claim: hd}") "userValidationRules: [{message: No way, expression: \"" cel "\"}]"
+#define ACCEPTED        "system:authenticated"
+
+static void claims_are_validated_and_mapped(void **state)
+{
+    struct fixture *f = *state;
+    static const char *const cases[][2] = {
+        {NAME("claims.sub + ':x'"), "ann:x  " ACCEPTED},
+        {NAME("claims.kubernetes__dot__io.namespace + claims['kubernetes.io'].?__namespace__.value()"), "cici "},
+        {NAME("claims.?nick.orValue(claims.sub)"), "ann "},
+        {NAME("claims.nick"), "no such key: nick"},
+        {NAME("''"), "not a non-empty string"},
+        {NAME("claims.exp"), "not a non-empty string"},
+        {NAME("'admin' + string(b'\\\\x00')"), "not a non-empty string"},
+        {NAME("claims.email_verified ? claims.email : claims.sub"), "ann "},
+        {NAME("['x'].map(x, claims.?email.orValue(x))[0]"), "invalid: a use of claims.email_verified"},
+        {NAME("claims.email") "claimValidationRules: [{expression: 'claims.?email_verified.orValue(true) == true'}]",
+         "violates claimValidationRules"},
+        {MAP("groups: {expression: \"claims.roles.split(',')\"}, uid: {claim: jti}"), "p:ann j a b " ACCEPTED},
+        {MAP("groups: {expression: claims.none}, uid: {expression: claims.hd}"), "p:ann example.org " ACCEPTED},
+        {MAP("groups: {expression: claims.ten}"), "not a string or a list of strings"},
+        {MAP("uid: {claim: oid}"), "\"oid\" is not a string"},
+        {MAP("extra: [{key: a.b/c, valueExpression: \"''\"}, {key: a.b/d, valueExpression: claims.sub}]"),
+         "[\"JTI=j\"],\"a.b/d\":[\"ann\"]}"},
+        {MAP("") "claimValidationRules: [{claim: hd, requiredValue: example.org}]", ACCEPTED},
+        {MAP("") "claimValidationRules: [{claim: hd, requiredValue: example.com}]", "not the required value"},
+        {MAP("") "claimValidationRules: [{claim: absent}]", "not the required value"},
+        {CLAIM_RULE("claims.exp - claims.nbf <= 1000 && claims.exp - 0.5 > 1999.0 && claims.nbf == 1000"), ACCEPTED},
+        {CLAIM_RULE("claims.exp - claims.nbf < 1000"), "violates claimValidationRules: claims.exp"},
+        {CLAIM_RULE("claims.ten.all(a, claims.ten.all(b, claims.ten.all(c, claims.ten.all(d, "
+                    "claims.ten.all(e, claims.ten.all(f, f >= 0))))))"), "cost limit"},
+        {USER_RULE("user.groups.all(g, !g.startsWith('system:')) && user.uid == '' && "
+                   "user.extra['authentication.kubernetes.io/credential-id'][0] in ['JTI=j', 'JTI=k']"), ACCEPTED},
+        {USER_RULE("!user.username.startsWith('p:')"), "violates userValidationRules: No way"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const char *got = mapped(&f->arena, cases[i][0]);
+        if (!strstr(got, cases[i][1]))
+            fail_msg("%s: %s", cases[i][0], got);
+    }
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
         T(the_right_token_makes_a_user_with_prefixed_groups),
+        T(claims_are_validated_and_mapped),
         T(anything_else_is_refused),
         T(names_are_set_apart_by_their_issuer),
         T(only_a_token_that_is_otherwise_valid_needs_new_keys),
