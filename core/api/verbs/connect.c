@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "api/admission/webhook/webhook.h"
+#include "api/auth/auth.h"
 #include "api/endpoint.h"
 #include "api/object.h"
 #include "api/reply.h"
@@ -221,6 +222,29 @@ static const struct stream_route *stream_route_of(const struct api_request *r)
     return NULL;
 }
 
+/* A WebSocket request is a GET, which read-only roles allow. nonzero: answered. */
+static int authorize_stream(struct api_request *r)
+{
+    if (cstr_eq(r->url.verb, "create") || !json_path_bool(r->api->settings, "streams_require_create", true))
+        return 0;
+    return auth_require_verb(r, "create");
+}
+
+/* The kubelet routes by the first segment of the path, after this same normalization. */
+static bool is_kubelet_stream(struct arena *a, const char *target)
+{
+    struct str path, query, first = {0};
+    url_split(str_of(target), &path, &query);
+    if (url_path_decode(a, path, &path, NULL) < 0)
+        return true;
+    while (!first.n && str_split(&path, '/', &first))
+        continue;
+    for (size_t i = 0; i < sizeof stream_routes / sizeof stream_routes[0]; i++)
+        if (str_is(first, stream_routes[i].kubelet_path))
+            return true;
+    return false;
+}
+
 static void pod_stream(struct api_request *r, const struct stream_route *route, const struct json *options)
 {
     const struct json *pod;
@@ -326,7 +350,7 @@ static void node_proxy(struct place *p)
         return;
     if (port && connect_find_kubelet(p->r, p->object, &kubelet) == 0 && port != kubelet.port)
         hand_over(p->r, str_of(kubelet.host), port, p->https ? "" : NULL, p->target, p->prefix);
-    else
+    else if (!is_kubelet_stream(p->a, p->target) || authorize_stream(p->r) == 0)
         connect_to_kubelet(p->r, p->name, p->target, p->prefix);
 }
 
@@ -431,6 +455,8 @@ void connect_handle(struct api_request *r)
         pod_log(r);
         return;
     }
+    if (stream_route_of(r) && authorize_stream(r) != 0)
+        return;
     struct write *w = write_new(r, schema_resource_main(r->resource), r->url.ns, r->url.name);
     if (w && decode_options(w) == 0 && hooks_ask(w, "CONNECT", admitted) == 0)
         admitted(w);
