@@ -78,6 +78,20 @@ void image_gc_used(struct image_gc *g, const char *image_id)
     k->candidate = false;
 }
 
+/* The candidates of a round that is under way may have names again, so it starts over. */
+void image_gc_loaded(struct image_gc *g, const struct runtime_image *image)
+{
+    struct map_iter it;
+    void *value;
+    if (!image->pinned)
+        image_gc_used(g, image->id);
+    if (!g->busy)
+        return;
+    for (map_iter_init(&g->images, &it); map_iter_next(&g->images, &it, NULL, &value);)
+        ((struct known_image *)value)->candidate = false;
+    g->next_ms = 0;
+}
+
 void node_hold_image(struct node *n, const char *image_id)
 {
     STR_MUST_COPY(n->image_gc->held, sizeof n->image_gc->held, str_of(image_id ? image_id : ""));

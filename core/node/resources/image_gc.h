@@ -14,6 +14,8 @@ enum { IMAGE_GC_HIGH_PERCENT = 85, IMAGE_GC_LOW_PERCENT = 80 }; /* by default */
 int image_gc_new(struct node *n, const struct json *settings, struct image_gc **ret_gc) MUST_CHECK;
 void image_gc_free(struct image_gc *g);                       /* accepts NULL */
 void image_gc_used(struct image_gc *g, const char *image_id); /* until now; accepts NULL for it */
+/* After an archive was loaded. An image without a name gets the time that a pod needs to use it. */
+void image_gc_loaded(struct image_gc *g, const struct runtime_image *image);
 /* At each tick without a shortage: from the high mark of the disk down to the low one, and
  * the images that have been unused for images.maximum_gc_age_seconds. */
 void image_gc_sync(struct image_gc *g, const struct machine_usage *u);

@@ -129,7 +129,7 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
         if (q->http)
             http_reply_whole(q->http, 200, "application/json", buf_str(&b));
         q->http = NULL;
-        image_gc_used(q->server->node->image_gc, image->id);
+        image_gc_loaded(q->server->node->image_gc, image);
         node_images_refresh(q->server->node->images);
         request_free(q);
     } else {
