@@ -139,30 +139,26 @@ static int park(struct runtime_channel *c, uint16_t type, uint32_t id, struct st
     return -E_LIMIT;
 }
 
-static void on_drained(void *ctx)
-{
-    struct runtime_channel *c = ctx;
-    struct parked *p;
-    while (c->link && (p = LIST_FIRST(&c->waiting, struct parked, link))) {
-        if (send_now(c, p->type, p->id, str_make(p->body, p->n), p->fds, p->fd_count) == -E_AGAIN)
-            return; /* comes again */
-        free_parked(p);
-    }
-}
-
 /* The link tells of room only when it has queued something itself: an empty message that the peer
  * ignores serves. */
 static int wait_for_room(struct runtime_channel *c)
 {
     struct imsg_out m;
-    int rc = 0;
-    if (role_link_queued(c->link) == 0) {
-        imsg_begin(&m, c->buffer, LIMIT_IMSG_BYTES, RUNTIME_NOTHING, 0);
-        rc = role_link_send(c->link, &m);
+    imsg_begin(&m, c->buffer, LIMIT_IMSG_BYTES, RUNTIME_NOTHING, 0);
+    return role_link_queued(c->link) ? 0 : role_link_send(c->link, &m);
+}
+
+static void on_drained(void *ctx)
+{
+    struct runtime_channel *c = ctx;
+    struct parked *p;
+    while (c->link && (p = LIST_FIRST(&c->waiting, struct parked, link))) {
+        if (send_now(c, p->type, p->id, str_make(p->body, p->n), p->fds, p->fd_count) == -E_AGAIN) {
+            (void)wait_for_room(c); /* a link that fails reports it */
+            return;
+        }
+        free_parked(p);
     }
-    if (rc == 0 && role_link_queued(c->link) == 0)
-        on_drained(c);
-    return rc;
 }
 
 int runtime_channel_send(struct runtime_channel *c, uint16_t type, uint32_t id, const struct buf *body,
@@ -172,6 +168,8 @@ int runtime_channel_send(struct runtime_channel *c, uint16_t type, uint32_t id, 
         return -E_UNAVAILABLE;
     if (body->failed || fd_count >= LIMIT_IMSG_FDS)
         return -E_TOO_LARGE;
+    if (!list_empty(&c->waiting)) /* the exit of an exec must not overtake its descriptors */
+        return park(c, type, id, buf_str(body), fds, fd_count);
     int rc = send_now(c, type, id, buf_str(body), fds, fd_count);
     if (rc != -E_AGAIN)
         return rc;

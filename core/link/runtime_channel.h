@@ -1,7 +1,7 @@
 /*
  * The link between the roles node and runtime as both its ends use it: bodies of fields of any
  * size (past one message they travel in a descriptor), and descriptors that wait until there is
- * room for them.
+ * room for them. Messages keep their order.
  */
 #ifndef LINK_RUNTIME_CHANNEL_H
 #define LINK_RUNTIME_CHANNEL_H
@@ -14,7 +14,7 @@ enum { RUNTIME_BODY_MAX = 24 * 1024 * 1024 };
 struct runtime_channel {
     struct loop *loop;
     struct role_link *link; /* NULL: none */
-    struct list waiting;    /* with descriptors, for room */
+    struct list waiting;    /* for room; the first has descriptors */
     struct buf bulk;        /* the body of the message at hand, when it was a bulk one */
     unsigned char *buffer;
     void (*message)(void *ctx, struct imsg_in *m);
