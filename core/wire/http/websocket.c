@@ -3,7 +3,9 @@
 
 #include "port/crypto.h"
 
-enum { HEARTBEAT_BYTES = 32 * 1024, CONTROL_MAX = 125, IN_MAX = WEBSOCKET_FRAME_MAX + 256 * 1024 };
+enum { HEARTBEAT_BYTES = 32 * 1024, CONTROL_MAX = 125, IN_MAX = 1280 * 1024 };
+/* A multiple of the mask's length. Only the 64-bit form of a frame's length can exceed it. */
+enum { PART_BYTES = 64 * 1024 };
 
 void websocket_accept(struct str key, char ret_accept[WEBSOCKET_ACCEPT_TEXT])
 {
@@ -178,6 +180,17 @@ static int data_opcode(struct websocket *w, const struct frame *f)
     return 0;
 }
 
+/* Replaces the end of a part that was delivered by the head of a continuation frame. */
+static void continue_frame(struct websocket *w, const struct frame *part, uint64_t rest)
+{
+    uint8_t *first = (uint8_t *)w->in.data + w->in.head, *head = first + part->size;
+    memcpy(head, first, part->head);
+    head[0] &= 0x80;
+    for (int i = 0; i < 8; i++)
+        head[9 - i] = (uint8_t)(rest >> (8 * i));
+    buf_consume(&w->in, part->size);
+}
+
 int websocket_feed(struct websocket *w, struct str bytes,
                    bool (*fn)(void *ctx, enum websocket_opcode opcode, struct str payload,
                               bool end),
@@ -191,7 +204,12 @@ int websocket_feed(struct websocket *w, struct str bytes,
         struct frame f;
         struct str have = buf_str(&w->in);
         rc = read_head(w, have, &f);
-        if (rc <= 0 || have.n - f.head < f.size)
+        if (rc <= 0)
+            break;
+        const uint64_t rest = f.size > PART_BYTES ? f.size - PART_BYTES : 0;
+        f.size -= rest;
+        f.end &= !rest;
+        if (have.n - f.head < f.size)
             break;
         char *p = w->in.data + w->in.head + f.head;
         if (f.masked)
@@ -207,7 +225,10 @@ int websocket_feed(struct websocket *w, struct str bytes,
         }
         if (rc < 0)
             break;
-        buf_consume(&w->in, f.head + f.size);
+        if (rest)
+            continue_frame(w, &f, rest);
+        else
+            buf_consume(&w->in, f.head + f.size);
     }
     if (rc < 0)
         websocket_close(w, rc == -E_TOO_LARGE ? 1009 : 1002, "protocol error");

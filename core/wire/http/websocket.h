@@ -16,7 +16,7 @@ enum websocket_opcode {
     WEBSOCKET_PONG = 10,
 };
 
-enum { WEBSOCKET_ACCEPT_TEXT = 29, WEBSOCKET_KEY_TEXT = 25, WEBSOCKET_FRAME_MAX = 1024 * 1024 };
+enum { WEBSOCKET_ACCEPT_TEXT = 29, WEBSOCKET_KEY_TEXT = 25, WEBSOCKET_FRAME_MAX = 32 << 20 };
 
 /* Sec-WebSocket-Accept for a Sec-WebSocket-Key. */
 void websocket_accept(struct str key, char ret_accept[WEBSOCKET_ACCEPT_TEXT]);
@@ -43,6 +43,7 @@ void websocket_done(struct websocket *w);
 /*
  * Takes bytes from the network. fn gets each data frame's payload: opcode of its message, whether
  * the message ends here; false stops reading (the rest of bytes is kept). Answers pings and closes.
+ * A long frame comes in several parts.
  * -E_SYNTAX: protocol error (a close is queued); -E_TOO_LARGE: frame above WEBSOCKET_FRAME_MAX.
  */
 int websocket_feed(struct websocket *w, struct str bytes,

@@ -45,7 +45,7 @@ static void the_accept_key_is_the_rfcs_example(void **state)
 
 static void messages_of_every_size_cross_both_ways(void **state)
 {
-    static const size_t sizes[] = {0, 1, 125, 126, 127, 65535, 65536, 300000, WEBSOCKET_FRAME_MAX};
+    static const size_t sizes[] = {0, 1, 125, 126, 127, 65535, 65536, 65537, 300000, 2 << 20};
     (void)state;
     for (int client = 0; client < 2; client++)
         for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
@@ -63,7 +63,7 @@ static void messages_of_every_size_cross_both_ways(void **state)
             websocket_send(&from, WEBSOCKET_BINARY, buf_str(&payload));
             websocket_send(&from, WEBSOCKET_TEXT, STR("tail"));
             assert_int_equal(feed(&to, buf_str(&wire), sizes[i] < 1000 ? 1 : 16384, &s), 0);
-            assert_int_equal(s.frames, 2);
+            assert_int_equal(s.ends, 2);
             assert_int_equal(s.opcode, WEBSOCKET_TEXT);
             buf_puts(&payload, "tail");
             assert_true(str_eq(buf_str(&payload), buf_str(&s.bytes)));
@@ -131,7 +131,7 @@ static void broken_frames_end_the_connection(void **state)
         FRAME("\x09\x81mask"
               "x"),                                            /* a ping in fragments */
         FRAME("\x89\xfe\x00\x7emask"),                         /* a ping of 126 bytes */
-        FRAME("\x82\xff\x00\x00\x00\x00\x00\x10\x00\x01mask"), /* larger than allowed */
+        FRAME("\x82\xff\x00\x00\x00\x00\x02\x00\x00\x01mask"), /* larger than allowed */
         FRAME("\x82\xff\xff\xff\xff\xff\xff\xff\xff\xffmask"),
     };
     (void)state;
