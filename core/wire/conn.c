@@ -364,6 +364,8 @@ int conn_write(struct conn *c, struct str bytes)
     }
     if (pending(c) > CONN_LOW)
         c->high = true;
+    else if (c->high && c->state == OPEN) /* this write has drained it: no POLL_OUT may follow */
+        loop_defer(c->loop, &c->send);
     update_events(c);
     return 0;
 }
