@@ -144,6 +144,15 @@ static void put_handler(struct arena *a, struct json *status, const char *name)
     json_set_path(a, one, "features.userNamespaces", json_new_bool(a, true));
 }
 
+static void put_features(struct arena *a, struct json *status)
+{
+    static const char *const sorted[] = {"ExtendWebSocketsToKubelet", "InPlacePodLevelResourcesVerticalScaling",
+                                         "InPlacePodVerticalScalingInitContainers", "RestartAllContainersOnContainerExits"};
+    for (size_t i = 0; i < sizeof sorted / sizeof sorted[0]; i++)
+        json_append(a, json_array_at(a, status, "declaredFeatures"), json_new_cstr(a, sorted[i]));
+    json_set_bool(a, json_object_at(a, status, "features"), "supplementalGroupsPolicy", true);
+}
+
 struct json *node_status(struct node *n, struct arena *a, const struct json *current)
 {
     struct json *status = json_new(a, JSON_OBJECT);
@@ -177,7 +186,7 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     put_handler(a, status, "");
     for (const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers")); j; j = j->next)
         put_handler(a, status, json_cstr(j));
-    json_set_bool(a, json_object_at(a, status, "features"), "supplementalGroupsPolicy", true);
+    put_features(a, status);
     struct json *images = NULL;
     if (json_parse(a, str_of(node_images_text(n->images)), NULL, &images, NULL) == 0)
         json_set(a, status, "images", images);
