@@ -659,6 +659,12 @@ const struct config_key config_keys[] = {
      .description = "ephemeral storage reserved for the system"},
     {"pods.system_reserved.pid", .type = CONFIG_INTEGER, .former = "processes", .max = 1 << 22,
      .preset = "500", .description = "PIDs reserved for the system, capped at half of all PIDs"},
+    {"pods.max_container_restart_period_seconds", .type = CONFIG_INTEGER, .restarts = RESTART(NODE),
+     .min = 1, .max = 300, .default_text = "`300`",
+     .description = "longest delay of a container's restart in CrashLoopBackOff"},
+    {"pods.cpu_cfs_quota_period_ms", .type = CONFIG_INTEGER, .restarts = RESTART(NODE), .min = 1,
+     .max = 1000, .default_text = "`100`",
+     .description = "period over which the CPU limits of new pods are enforced"},
     {"pods.cpu_manager_policy", .type = CONFIG_TEXT, .restarts = RESTART(NODE),
      .former = "cpu_manager", ONE_OF("none", "static"), .default_text = "`none`",
      .description = "`none` or `static`, which gives exclusive CPUs to containers of Guaranteed "

@@ -167,6 +167,8 @@ static void event(struct runtime_link *l, const struct imsg_in *m)
         l->events->container_exited(l->events_ctx, uid, id, &e);
 }
 
+static void op_session_close(void *self, uint64_t session);
+
 static void message(void *ctx, struct imsg_in *m)
 {
     struct runtime_link *l = ctx;
@@ -193,6 +195,8 @@ static void message(void *ctx, struct imsg_in *m)
             text = rc < 0 ? err_text(rc) : "";
         struct runtime_result r = {rc > 0 ? -rc : rc, text};
         list_remove(&c->link);
+        if (runtime_get_u64(m, RT_SESSION, 0) && runtime_get_u64(m, RT_STREAMS, 0) && !m->fd_count)
+            op_session_close(l, runtime_get_u64(m, RT_SESSION, 0)); /* the caller gets a failure */
         answer(c, &r, m, &l->arena);
         mem_free(c);
     }
@@ -372,9 +376,12 @@ static void op_exec(void *self, const struct runtime_exec *x, runtime_streams_fn
     call_streams(l, c, RUNTIME_EXEC, done, ctx);
 }
 
-static void op_attach(void *self, const char *id, runtime_streams_fn *done, void *ctx)
+static void op_attach(void *self, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx)
 {
-    call_id_streams(self, RUNTIME_ATTACH, RT_ID, id, done, ctx);
+    struct runtime_link *l = self;
+    struct call *c = begin(l, CALL_STREAMS, ctx);
+    runtime_put_exec(&l->body, x);
+    call_streams(l, c, RUNTIME_ATTACH, done, ctx);
 }
 
 /* Calls without an answer; without a link there is no session either. */

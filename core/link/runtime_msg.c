@@ -4,7 +4,7 @@
 enum { ADDR_BYTES = 24 };
 enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4, POD_OWN_USERS = 8 };
 enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINER_STDIN_ONCE = 8 };
-enum { EXEC_TTY = 1, EXEC_IN = 2, EXEC_OUT = 4, EXEC_ERROR = 8 };
+enum { EXEC_TTY = 1, EXEC_IN = 2, EXEC_OUT = 4, EXEC_ERROR = 8, EXEC_KILL_ON_CLOSE = 16, EXEC_NO_EARLY_OUTPUT = 32 };
 enum { VOLUME_MAKE = 1, VOLUME_GROUP_ONCE = 2, VOLUME_READ_ONLY = 4, VOLUME_FORCE = 8, VOLUME_EXISTS = 16 };
 enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4, SERVICE_CLUSTER = 8, SERVICE_IPVS = 16,
        SERVICE_SILENT = 32 };
@@ -237,13 +237,13 @@ void runtime_put_exec(struct buf *out, const struct runtime_exec *x)
     runtime_put_cstr(out, RT_ID, x->container_id);
     put_texts(out, RT_ARG, x->args);
     field_put_u64(out, RT_FLAGS, (x->tty ? EXEC_TTY : 0) | (x->in ? EXEC_IN : 0) | (x->out ? EXEC_OUT : 0) |
-                                       (x->error ? EXEC_ERROR : 0));
-    field_put_u64(out, RT_TIMEOUT, x->timeout_ms);
+                                       (x->error ? EXEC_ERROR : 0) | (x->kill_on_close ? EXEC_KILL_ON_CLOSE : 0) |
+                                       (x->no_early_output ? EXEC_NO_EARLY_OUTPUT : 0));
 }
 
 int runtime_get_exec(struct arena *a, const struct imsg_in *m, struct runtime_exec *ret_exec)
 {
-    struct runtime_exec x = {.timeout_ms = (uint32_t)runtime_get_u64(m, RT_TIMEOUT, 0)};
+    struct runtime_exec x = {0};
     uint64_t flags = runtime_get_u64(m, RT_FLAGS, 0);
     int rc = runtime_get_cstr(a, m, RT_ID, &x.container_id);
     if (rc == 0)
@@ -252,6 +252,8 @@ int runtime_get_exec(struct arena *a, const struct imsg_in *m, struct runtime_ex
     x.in = flags & EXEC_IN;
     x.out = flags & EXEC_OUT;
     x.error = flags & EXEC_ERROR;
+    x.kill_on_close = flags & EXEC_KILL_ON_CLOSE;
+    x.no_early_output = flags & EXEC_NO_EARLY_OUTPUT;
     if (rc == 0)
         *ret_exec = x;
     return rc;

@@ -261,7 +261,6 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
         o->container_kill(self, text, (int)runtime_get_u64(m, RT_SIGNAL, 0), done, c);
         break;
     case RUNTIME_CONTAINER_REMOVE: o->container_remove(self, text, done, c); break;
-    case RUNTIME_ATTACH: o->attach(self, text, streams_done, c); break;
     case RUNTIME_DIAL: o->dial(self, text, (uint16_t)runtime_get_u64(m, RT_PORT, 0), streams_done, c); break;
     case RUNTIME_ANNOUNCER_OPEN: o->announcer_open(self, text, streams_done, c); break;
     case RUNTIME_LOG_OPEN: o->log_open(self, text, streams_done, c); break;
@@ -381,8 +380,9 @@ static int struct_call(struct runtime_serve *s, struct imsg_in *m, struct call *
             o->container_create(self, &v.container, done, c);
         return rc;
     case RUNTIME_EXEC:
+    case RUNTIME_ATTACH:
         if ((rc = runtime_get_exec(a, m, &v.exec)) == 0)
-            o->exec(self, &v.exec, streams_done, c);
+            (m->type == RUNTIME_EXEC ? o->exec : o->attach)(self, &v.exec, streams_done, c);
         return rc;
     case RUNTIME_VOLUME_SET:
         if ((rc = runtime_get_volume(a, m, &v.volume)) == 0)
@@ -446,7 +446,9 @@ static void message(void *ctx, struct imsg_in *m)
 
 static void closed(void *ctx)
 {
-    ((struct runtime_serve *)ctx)->generation++;
+    struct runtime_serve *s = ctx;
+    s->generation++;
+    s->rt.ops->session_close(s->rt.self, RUNTIME_ALL_SESSIONS);
 }
 
 /* ---- life ---- */
@@ -482,6 +484,6 @@ int runtime_serve_attach(struct runtime_serve *s, int fd)
 {
     int rc = runtime_channel_attach(&s->channel, fd);
     if (rc == 0)
-        s->generation++;
+        closed(s);
     return rc;
 }

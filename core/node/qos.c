@@ -158,9 +158,9 @@ int64_t qos_cpu_shares(int64_t cpu_milli)
     return shares > SHARES_MOST ? SHARES_MOST : shares;
 }
 
-int64_t qos_cpu_quota_us(int64_t cpu_milli)
+int64_t qos_cpu_quota_us(int64_t cpu_milli, int64_t period_us)
 {
-    int64_t quota = cpu_milli * QOS_CPU_PERIOD_US / 1000;
+    int64_t quota = cpu_milli * period_us / 1000;
     return quota < QUOTA_LEAST_US ? QUOTA_LEAST_US : quota;
 }
 

@@ -30,7 +30,7 @@ int qos_oom_score_adj(const struct json *spec, const struct json *container, int
 int64_t qos_pod_limit(const struct json *spec, const char *resource, bool milli);
 int64_t qos_cpu_shares(int64_t cpu_milli);
 
-enum { QOS_CPU_PERIOD_US = 100 * 1000 };
-int64_t qos_cpu_quota_us(int64_t cpu_milli); /* of that period */
+enum { QOS_CPU_PERIOD_MS = 100 }; /* the default */
+int64_t qos_cpu_quota_us(int64_t cpu_milli, int64_t period_us);
 
 #endif

@@ -66,11 +66,13 @@ struct runtime_streams {
     uint64_t session;
     int in, out, error; /* tty: in and out are the same pty master (dup'ed) */
 };
+#define RUNTIME_ALL_SESSIONS 0
 struct runtime_exec {
     const char *container_id;
-    const char *const *args; /* NULL-terminated */
+    const char *const *args; /* NULL-terminated; NULL for attach */
     bool tty, in, out, error;
-    uint32_t timeout_ms; /* 0: none; then SIGKILL */
+    bool kill_on_close;   /* exec: if it still runs when its session is closed, its process group is killed */
+    bool no_early_output; /* attach: without what a stdinOnce container wrote before its first client came */
 };
 typedef void runtime_streams_fn(void *ctx, const struct runtime_result *r, const struct runtime_streams *s);
 
@@ -174,6 +176,7 @@ enum runtime_network_part { /* bits; each is restored by a call with the whole s
 struct runtime_events {
     void (*container_exited)(void *ctx, const char *pod_uid, const char *id, const struct runtime_exit *e);
     void (*pod_died)(void *ctx, const char *pod_uid); /* its shim is gone: all containers ended */
+    /* Also ends an attach, with code 0 if all output has been written to its descriptors. */
     void (*exec_exited)(void *ctx, uint64_t session, const struct runtime_exit *e);
     void (*connected)(void *ctx); /* the runtime (re)started: call state */
     /* Both may be NULL. Another program has changed these parts in the kernel. */
@@ -259,6 +262,7 @@ struct runtime_ops {
                      runtime_done_fn *done, void *ctx);
 
     void (*container_create)(void *self, const struct runtime_container *c, runtime_done_fn *done, void *ctx);
+    /* The message of a success is the LinuxContainerUser as JSON, or "" if that is unknown. */
     void (*container_start)(void *self, const char *id, runtime_done_fn *done, void *ctx);
     /* With a pod's uid all of it is killed, whatever the signal, and pod_died follows. */
     void (*container_kill)(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
@@ -268,9 +272,10 @@ struct runtime_ops {
     void (*container_update)(void *self, const char *id, struct str linux_resources_json,
                              runtime_done_fn *done, void *ctx);
     void (*exec)(void *self, const struct runtime_exec *e, runtime_streams_fn *done, void *ctx);
-    void (*attach)(void *self, const char *container_id, runtime_streams_fn *done, void *ctx);
+    void (*attach)(void *self, const struct runtime_exec *e, runtime_streams_fn *done, void *ctx);
     void (*resize)(void *self, uint64_t session, uint16_t columns, uint16_t rows);
-    void (*session_close)(void *self, uint64_t session); /* kills an exec that still runs */
+    /* Due for each session, also after exec_exited. An exec's further output is discarded; its terminal is hung up. */
+    void (*session_close)(void *self, uint64_t session);
     /* Connects inside the pod's network namespace to 127.0.0.1 (then ::1): port-forward. */
     void (*dial)(void *self, const char *pod_uid, uint16_t port, runtime_streams_fn *done, void *ctx);
     /* An open log file, read-only, in streams->out. */

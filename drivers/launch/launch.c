@@ -262,6 +262,19 @@ static int enter(struct launch *l, struct err *err)
     return launch_enter(l, err);
 }
 
+static int report_user(const struct launch *l, const struct users_identity *who, struct err *err)
+{
+    struct buf text CLEANUP_BUF;
+    buf_init(&text, REPORT_USER_BYTES);
+    buf_printf(&text, "%c{\"gid\":%u,\"supplementalGroups\":[", REPORT_USER, who->gid);
+    for (size_t i = 0; i < who->group_count; i++)
+        buf_printf(&text, "%s%u", i ? "," : "", who->groups[i]);
+    buf_printf(&text, "],\"uid\":%u}", who->uid);
+    if (text.failed) /* too many groups: the status has no user rather than a wrong one */
+        return 0;
+    return launch_report_send_bytes(l->report, buf_str(&text), -1) < 0 ? err_set_errno(err, "report the user") : 0;
+}
+
 static int become_user(struct launch *l, struct err *err)
 {
     const struct plan *p = l->plan;
@@ -273,6 +286,8 @@ static int become_user(struct launch *l, struct err *err)
         who.groups = p->groups;
         who.group_count = p->group_count;
     }
+    if (rc == 0 && !(p->flags & (PLAN_STANDALONE | PLAN_EXEC)))
+        rc = report_user(l, &who, err);
     if (rc == 0 && p->flags & PLAN_TERMINAL)
         rc = launch_terminal(l, who.uid, err);
     if (rc < 0 || (rc = set_apparmor(l, err)) < 0)

@@ -12,7 +12,10 @@ enum report_kind {
     REPORT_MOUNTED =
         'M',            /* the root is complete. A launch then waits for an int, its pid outside */
     REPORT_READY = 'R', /* it waits at its gate, or its work is done */
+    REPORT_USER = 'U',  /* of a pod's container: its LinuxContainerUser as JSON */
 };
+
+enum { REPORT_USER_BYTES = 24 * 1024 };
 
 struct launch_report {
     enum report_kind kind;

@@ -83,6 +83,7 @@ void container_exited(struct task *c, const struct runtime_exit *exit)
     /* Processes that were not of its PID namespace (exec in a shared one) end with it. */
     if (cgroup_kill(e->cgroup, path) < 0)
         log_warn("container %s: the remaining processes of its cgroup could not be killed", c->id);
+    sessions_of_exited(e, c->id);
     if (e->events)
         e->events->container_exited(e->events_ctx, c->pod->uid, c->id, &c->exit);
 }
@@ -221,7 +222,10 @@ static void started(void *ctx, struct shim_msg *m)
         c->exit.started_ns = (int64_t)field_get_u64(m->fields, SHIM_F_STARTED, 0);
         log_links_add(r->e->log_links, c);
     }
-    if (r->done)
+    char *user CLEANUP_FREE = rc == 0 && field_get(m->fields, SHIM_F_TEXT, &text) ? mem_strndup(text.p, text.n) : NULL;
+    if (r->done && user)
+        r->done(r->ctx, &(struct runtime_result){0, user});
+    else if (r->done)
         engine_done(r->done, r->ctx, rc, &err);
     mem_free(r);
 }

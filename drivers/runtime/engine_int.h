@@ -83,9 +83,11 @@ struct session {
     uint64_t id;
 
     char key[24], container_id[ENGINE_UID_BYTES];
-    bool exec;
+    bool exec, kill_on_close;
+    bool tracked; /* SHIM_F_TRACKS_SESSIONS */
+    enum { SESSION_OPENING, SESSION_OPEN, SESSION_ENDED } state;
     int terminal; /* a copy for window sizes; -1: none */
-    struct loop_timer timeout;
+    struct loop_timer close_retry;
     struct engine *e;
 };
 
@@ -215,10 +217,11 @@ int security_mapped_root(struct task *c, struct str layers, int *ret_fd, struct 
 
 /* ---- sessions.c ---- */
 void sessions_exec(void *self, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx);
-void sessions_attach(void *self, const char *id, runtime_streams_fn *done, void *ctx);
+void sessions_attach(void *self, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx);
 void sessions_resize(void *self, uint64_t session, uint16_t columns, uint16_t rows);
 void sessions_close(void *self, uint64_t session);
 void sessions_exec_exited(struct engine *e, const struct shim_msg *m);
+void sessions_of_exited(struct engine *e, const char *container_id);
 void sessions_of_gone(struct engine *e, const char *container_id);
 void session_free(struct session *s);
 

@@ -147,6 +147,8 @@ static void shim_closed(void *ctx)
     reap_shim(p);
     if (!p->removing && p->e->events)
         p->e->events->pod_died(p->e->events_ctx, p->uid);
+    LIST_EACH(c, &p->containers, link)
+        sessions_of_gone(p->e, c->id);
 }
 
 static const struct shim_link_fns link_fns = {shim_event, shim_closed};
@@ -508,8 +510,9 @@ void pods_stop(void *self, const char *uid, runtime_done_fn *done, void *ctx)
     struct map_iter it;
     void *value;
     for (map_iter_init(&e->sessions, &it); map_iter_next(&e->sessions, &it, NULL, &value);) {
-        const struct task *c = engine_container(e, ((struct session *)value)->container_id);
-        if (c && cstr_eq(c->pod->uid, uid)) { /* the shim may still hold output for it */
+        const struct session *s = value;
+        const struct task *c = engine_container(e, s->container_id);
+        if (c && s->state != SESSION_ENDED && cstr_eq(c->pod->uid, uid)) { /* the shim may still hold output for it */
             engine_done(done, ctx, -E_AGAIN, NULL);
             return;
         }

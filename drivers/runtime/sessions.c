@@ -9,6 +9,8 @@
 #include "base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
 
+enum { CLOSE_RETRY_MS = 100 };
+
 static struct session *find(struct engine *e, uint64_t id)
 {
     char key[24];
@@ -18,7 +20,7 @@ static struct session *find(struct engine *e, uint64_t id)
 
 void session_free(struct session *s)
 {
-    loop_timer_cancel(s->e->loop, &s->timeout);
+    loop_timer_cancel(s->e->loop, &s->close_retry);
     map_remove(&s->e->sessions, str_of(s->key));
     if (s->terminal >= 0)
         close(s->terminal);
@@ -27,26 +29,29 @@ void session_free(struct session *s)
 
 static void ignore(void *ctx, struct shim_msg *m)
 {
-    (void)m;
-    mem_free(ctx);
+    (void)ctx, (void)m;
 }
 
-static void kill_session(struct session *s)
+/* The shim notices the end of an attach by its pipes. */
+static int release(struct session *s)
 {
     struct task *c = engine_container(s->e, s->container_id);
-    struct reply *r = c && c->pod->link ? reply_new(s->e, NULL) : NULL;
-    if (!r)
-        return;
-    shim_link_begin(c->pod->link, &s->e->message, SHIM_KILL);
+    if (!s->exec || !c || !c->pod->link || !(s->tracked || s->kill_on_close))
+        return 0;
+    shim_link_begin(c->pod->link, &s->e->message, s->tracked ? SHIM_RELEASE : SHIM_KILL);
     field_put_u64(&s->e->message, SHIM_F_SESSION, s->id);
-    field_put_u64(&s->e->message, SHIM_F_SIGNAL, SIGKILL);
-    if (shim_link_send(c->pod->link, &s->e->message, NULL, 0, ignore, NULL, r) < 0)
-        mem_free(r);
+    return shim_link_send(c->pod->link, &s->e->message, NULL, 0, ignore, NULL, NULL);
 }
 
-static void timed_out(void *ctx)
+static void close_session(void *ctx)
 {
-    kill_session(ctx); /* its end comes as an event */
+    struct session *s = ctx;
+    if (s->state == SESSION_OPENING) /* the shim's reply refers to it */
+        return;
+    if (release(s) == -E_AGAIN)
+        loop_timer_set(s->e->loop, &s->close_retry, CLOSE_RETRY_MS);
+    else
+        session_free(s);
 }
 
 static struct session *session_new(struct engine *e, const char *container_id, bool exec)
@@ -60,7 +65,7 @@ static struct session *session_new(struct engine *e, const char *container_id, b
     s->terminal = -1;
     STR_MUST_COPY(s->container_id, sizeof s->container_id, str_of(container_id));
     snprintf(s->key, sizeof s->key, "%llu", (unsigned long long)s->id);
-    loop_timer_init(&s->timeout, timed_out, s);
+    loop_timer_init(&s->close_retry, close_session, s);
     if (map_set(&e->sessions, str_of(s->key), s, NULL) < 0) {
         mem_free(s);
         return NULL;
@@ -76,19 +81,21 @@ static void give_streams(struct reply *r, struct shim_msg *m)
     struct runtime_streams out = {s->id, -1, -1, -1};
     struct runtime_result ok = {0, ""};
     int *slots[3] = {&out.in, &out.out, &out.error};
-    if (streams & 8 && m->fd_count > 0) { /* one terminal */
+    if (streams & SHIM_ONE_TERMINAL && m->fd_count > 0) { /* one terminal */
         out.in = m->fds[0];
         out.out = fcntl(out.in, F_DUPFD_CLOEXEC, 0);
         s->terminal = fcntl(out.in, F_DUPFD_CLOEXEC, 0);
         m->fds[0] = -1;
     }
-    for (int i = 0; i < 3 && !(streams & 8); i++)
+    for (int i = 0; i < 3 && !(streams & SHIM_ONE_TERMINAL); i++)
         if (streams & (1u << i) && at < m->fd_count) {
             *slots[i] = m->fds[at];
             m->fds[at++] = -1;
         }
-    if (streams & 16 && out.in >= 0)
+    if (streams & SHIM_STDIN_IS_TERMINAL && out.in >= 0)
         s->terminal = fcntl(out.in, F_DUPFD_CLOEXEC, 0);
+    s->state = SESSION_OPEN;
+    s->tracked = field_get_u64(m->fields, SHIM_F_TRACKS_SESSIONS, 0);
     r->streams(r->ctx, &ok, &out);
 }
 
@@ -109,40 +116,43 @@ static void opened(void *ctx, struct shim_msg *m)
     mem_free(r);
 }
 
-static int ask(struct task *c, struct reply *r, uint8_t type, const struct prepared *p)
+static int ask(struct task *c, struct reply *r, const struct runtime_exec *x, const struct prepared *p)
 {
     struct buf *m = &c->pod->e->message;
-    shim_link_begin(c->pod->link, m, type);
+    shim_link_begin(c->pod->link, m, r->session->exec ? SHIM_EXEC : SHIM_ATTACH);
     field_put_cstr(m, SHIM_F_ID, c->id);
     field_put_u64(m, SHIM_F_SESSION, r->session->id);
+    field_put_u64(m, SHIM_F_OUTLIVES_SESSION, !x->kill_on_close);
+    field_put_u64(m, SHIM_F_NO_STDIN, !x->in);
+    field_put_u64(m, SHIM_F_NO_EARLY_OUTPUT, x->no_early_output);
     return shim_link_send(c->pod->link, m, p->fds, p->count, opened, NULL, r);
 }
 
-static void begin(struct engine *e, const char *id, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx)
+static void begin(struct engine *e, bool exec, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx)
 {
+    const char *id = x->container_id;
     struct task *c = engine_container(e, id);
     struct prepared prepared = {0};
     struct err err = {0};
     struct reply *r = NULL;
     struct session *s = NULL;
-    int rc = c && c->state == RUNTIME_RUNNING && c->pod->link
+    /* During recovery, only the shim knows what runs. */
+    int rc = c && (c->state == RUNTIME_RUNNING || (c->state == RUNTIME_CREATED && e->settling)) && c->pod->link
                  ? 0 : err_set(&err, E_NOT_FOUND, "container %s is not running", id);
-    if (rc == 0 && x)
+    if (rc == 0 && exec)
         rc = prepare_exec(c, x, &prepared, &err);
-    if (rc == 0 && (!(s = session_new(e, id, x)) || !(r = reply_new(e, ctx))))
+    if (rc == 0 && (!(s = session_new(e, id, exec)) || !(r = reply_new(e, ctx))))
         rc = err_set(&err, E_NOMEM, "out of memory");
     if (rc == 0) {
         r->streams = done;
         r->session = s;
-        if ((rc = ask(c, r, x ? SHIM_EXEC : SHIM_ATTACH, &prepared)) < 0)
+        s->kill_on_close = x->kill_on_close;
+        if ((rc = ask(c, r, x, &prepared)) < 0)
             err_set(&err, -rc, "request to the shim: %s", err_text(rc));
     }
     prepared_done(&prepared);
-    if (rc == 0) {
-        if (x && x->timeout_ms)
-            loop_timer_set(e->loop, &s->timeout, x->timeout_ms);
+    if (rc == 0)
         return;
-    }
     if (s)
         session_free(s);
     mem_free(r);
@@ -151,12 +161,12 @@ static void begin(struct engine *e, const char *id, const struct runtime_exec *x
 
 void sessions_exec(void *self, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx)
 {
-    begin(self, x->container_id, x, done, ctx);
+    begin(self, true, x, done, ctx);
 }
 
-void sessions_attach(void *self, const char *id, runtime_streams_fn *done, void *ctx)
+void sessions_attach(void *self, const struct runtime_exec *x, runtime_streams_fn *done, void *ctx)
 {
-    begin(self, id, NULL, done, ctx);
+    begin(self, false, x, done, ctx);
 }
 
 void sessions_resize(void *self, uint64_t session, uint16_t columns, uint16_t rows)
@@ -169,13 +179,23 @@ void sessions_resize(void *self, uint64_t session, uint16_t columns, uint16_t ro
 
 void sessions_close(void *self, uint64_t session)
 {
-    struct session *s = find(self, session);
-    if (!s)
+    struct engine *e = self;
+    struct map_iter it;
+    void *s = find(e, session);
+    if (s)
+        close_session(s);
+    if (session == RUNTIME_ALL_SESSIONS)
+        for (map_iter_init(&e->sessions, &it); map_iter_next(&e->sessions, &it, NULL, &s);)
+            close_session(s);
+}
+
+static void end(struct session *s, const struct runtime_exit *x)
+{
+    if (s->state != SESSION_OPEN)
         return;
-    if (s->exec)
-        kill_session(s);
-    else
-        session_free(s);
+    s->state = SESSION_ENDED;
+    if (s->e->events)
+        s->e->events->exec_exited(s->e->events_ctx, s->id, x);
 }
 
 void sessions_exec_exited(struct engine *e, const struct shim_msg *m)
@@ -185,30 +205,29 @@ void sessions_exec_exited(struct engine *e, const struct shim_msg *m)
                              .signal = (int)field_get_u64(m->fields, SHIM_F_SIGNAL, 0),
                              .started_ns = (int64_t)field_get_u64(m->fields, SHIM_F_STARTED, 0),
                              .finished_ns = (int64_t)field_get_u64(m->fields, SHIM_F_FINISHED, 0)};
-    if (!s)
-        return;
-    uint64_t id = s->id;
-    session_free(s);
-    if (e->events)
-        e->events->exec_exited(e->events_ctx, id, &x);
+    if (s)
+        end(s, &x);
+}
+
+/* Ends the attach sessions whose end their shim will not report. */
+void sessions_of_exited(struct engine *e, const char *container_id)
+{
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&e->sessions, &it); map_iter_next(&e->sessions, &it, NULL, &value);) {
+        struct session *s = value;
+        if (!s->exec && !s->tracked && cstr_eq(s->container_id, container_id))
+            end(s, &(struct runtime_exit){0});
+    }
 }
 
 /* The container is gone, and with it every process that could still report. */
 void sessions_of_gone(struct engine *e, const char *container_id)
 {
+    const struct runtime_exit x = {.code = 137, .signal = SIGKILL, .finished_ns = loop_realtime_ns(e->loop)};
     struct map_iter it;
-    struct str key;
     void *value;
-    map_iter_init(&e->sessions, &it);
-    while (map_iter_next(&e->sessions, &it, &key, &value)) {
-        struct session *s = value;
-        if (!cstr_eq(s->container_id, container_id))
-            continue;
-        uint64_t id = s->id;
-        struct runtime_exit x = {.code = 137, .signal = SIGKILL, .finished_ns = loop_realtime_ns(e->loop)};
-        bool exec = s->exec;
-        session_free(s);
-        if (exec && e->events)
-            e->events->exec_exited(e->events_ctx, id, &x);
-    }
+    for (map_iter_init(&e->sessions, &it); map_iter_next(&e->sessions, &it, NULL, &value);)
+        if (cstr_eq(((struct session *)value)->container_id, container_id))
+            end(value, &x);
 }

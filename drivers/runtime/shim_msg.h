@@ -22,13 +22,14 @@ enum shim_type {
     SHIM_START,     /* id; fds: plan, container directory, log directory, cgroup (or none), mounts */
     SHIM_EXEC,      /* id, session; fds: plan, cgroup (or none) -> reply with fds in/out/error */
     SHIM_KILL,      /* id or session, signal */
-    SHIM_ATTACH,    /* id -> reply with fds */
+    SHIM_ATTACH,    /* id, session -> reply with fds */
     SHIM_ROTATE,    /* id */
     SHIM_FORGET,    /* id: an exited container */
     SHIM_REPLY,
     SHIM_STATE_ONE,
     SHIM_EXITED,      /* event: id, code, signal, started, finished */
-    SHIM_EXEC_EXITED, /* event: session, code, signal, started, finished */
+    SHIM_EXEC_EXITED, /* event: session, code, signal, started, finished. Of an attach, code 0: no output is lost */
+    SHIM_RELEASE,     /* session: an exec's output is discarded from now on */
 };
 
 enum shim_field {
@@ -38,7 +39,13 @@ enum shim_field {
     SHIM_F_LOG_LIMIT,
     SHIM_F_TARGET, /* start: id of the container whose PID namespace is joined */
     SHIM_F_OWN_USERS, /* hello: the pod has a user namespace */
+    SHIM_F_OUTLIVES_SESSION, /* exec: without it, SHIM_RELEASE or the runtime's end kills its process group */
+    SHIM_F_NO_STDIN, SHIM_F_NO_EARLY_OUTPUT, /* attach */
+    /* Reply with fds. A shim of an earlier release lacks it, knows no SHIM_RELEASE and reports no end of an attach. */
+    SHIM_F_TRACKS_SESSIONS,
 };
+
+enum { SHIM_ONE_TERMINAL = 8, SHIM_STDIN_IS_TERMINAL = 16 }; /* in SHIM_F_STREAMS */
 
 struct shim_msg { /* points into itself: not to be copied */
     uint8_t type;

@@ -26,14 +26,14 @@ struct proc *proc_new(struct shim *s)
         return NULL;
     p->pidfd = p->report = p->dir_fd = p->in = p->terminal = p->out[0] = p->out[1] = -1;
     p->log = (struct log){.dir_fd = -1, .fd = -1};
-    memset(p->watchers, -1, sizeof p->watchers);
+    list_init(&p->attachments);
     for (int i = 0; i < 2; i++)
         buf_init(&p->early[i], SHIM_EARLY_BYTES);
     list_push_back(&s->procs, &p->link);
     return p;
 }
 
-static void close_it(int *fd)
+void shim_close(int *fd)
 {
     if (*fd >= 0)
         close(*fd);
@@ -45,15 +45,15 @@ void proc_free(struct proc *p)
     for (int i = 0; i < 2; i++) {
         buf_done(&p->early[i]);
         log_stream_done(&p->streams[i]);
-        close_it(&p->out[i]);
-        for (int w = 0; w < SHIM_WATCHERS; w++)
-            close_it(&p->watchers[i][w]);
+        shim_close(&p->out[i]);
     }
-    close_it(&p->pidfd);
-    close_it(&p->report);
-    close_it(&p->dir_fd);
-    close_it(&p->in);
-    close_it(&p->terminal);
+    attachments_free(p);
+    mem_free(p->user);
+    shim_close(&p->pidfd);
+    shim_close(&p->report);
+    shim_close(&p->dir_fd);
+    shim_close(&p->in);
+    shim_close(&p->terminal);
     log_close(&p->log);
     list_remove(&p->link);
     mem_free(p);
@@ -130,7 +130,7 @@ static int spawn(struct shim *s, struct proc *p, struct launch *l, unsigned name
         _exit(1); /* further processes would be born into a container */
     close(report[1]);
     for (int i = 0; i < 3; i++)
-        close_it(&child[i]);
+        shim_close(&child[i]);
     p->report = report[0];
     return rc;
 }
@@ -212,6 +212,7 @@ int proc_exec(struct shim *s, struct shim_msg *m, struct err *err)
         return rc < 0 ? rc : err_set(err, E_NOMEM, "out of memory");
     plan.flags |= PLAN_EXEC;
     p->is_exec = true;
+    p->outlives_session = field_get_u64(m->fields, SHIM_F_OUTLIVES_SESSION, 0);
     memcpy(p->id, container->id, sizeof p->id);
     p->session = field_get_u64(m->fields, SHIM_F_SESSION, 0);
     struct launch l = {.plan = &plan, .a = &a, .root_fd = -1, .join_pidfd = container->pidfd};

@@ -1,133 +1,102 @@
-/* From the containers' outputs into logs and to those who are attached. See shim.h. */
+/*
+ * Reads the output of the pod's processes. See shim.h.
+ *
+ * A container's goes to its log and its attached clients. The kubelet reads an exec's pipes itself.
+ * The shim keeps a copy of them and discards the output once the session is released, so that the
+ * command neither blocks nor gets SIGPIPE when its client or the kubelet is gone.
+ */
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <unistd.h>
 
 #include "drivers/shim/shim.h"
 
-enum { WATCH_BYTES = 1024 * 1024, SETPIPE = 1031 /* F_SETPIPE_SZ */, DRAIN_READS = 64 };
+/* Then the pipe is closed, which ends a command that would write for ever. */
+enum { DISCARD_BYTES = 256 * 1024 * 1024 };
 
-/* A reader that does not keep up within its pipe is let go: it must not stall the container, nor
- * cost memory without end. */
-static void copy_to_watchers(struct proc *p, int stream, const char *bytes, size_t n)
+int *proc_output(struct proc *p, int stream)
 {
-    for (int i = 0; i < SHIM_WATCHERS; i++) {
-        int *fd = &p->watchers[stream][i];
-        if (*fd >= 0 && write(*fd, bytes, n) != (ssize_t)n) {
-            close(*fd);
-            *fd = -1;
-        }
+    return stream == 0 && p->terminal >= 0 ? &p->terminal : &p->out[stream];
+}
+
+void proc_watch(struct shim *s, struct proc *p)
+{
+    struct attachment *a;
+    p->report_slot = shim_watch(s, p->report, POLLIN);
+    for (int stream = 0; stream < 2; stream++) {
+        const bool paused =
+            p->is_exec ? p->state == PROC_STARTING : attachments_are_behind(p, stream);
+        p->slots[stream] = shim_watch(s, paused ? -1 : *proc_output(p, stream),
+                                      p->is_exec && !p->released ? 0 : POLLIN);
+        LIST_EACH (a, &p->attachments, link)
+            a->slots[stream] =
+                shim_watch(s, a->out[stream], buf_len(&a->pending[stream]) ? POLLOUT : 0);
     }
 }
 
-/* Who attaches to a container that was made for that sees it from its first byte on. */
-static void keep_early(struct proc *p, int stream, const char *bytes, size_t n)
+/* Into s->io. At the end of the output, which is EIO for a terminal, *fd is closed. */
+static size_t read_output(struct shim *s, int *fd)
 {
-    if (p->stdin_once && !p->attached && buf_len(&p->early[stream]) + n <= SHIM_EARLY_BYTES)
-        buf_append(&p->early[stream], bytes, n);
-}
-
-static void end_watchers(struct proc *p, int stream)
-{
-    for (int i = 0; i < SHIM_WATCHERS; i++)
-        if (p->watchers[stream][i] >= 0) {
-            close(p->watchers[stream][i]);
-            p->watchers[stream][i] = -1;
-        }
-}
-
-static void end_of(struct shim *s, struct proc *p, int stream, int *fd)
-{
-    log_stream_end(&p->streams[stream], &s->scratch);
-    close(*fd);
-    *fd = -1;
-    end_watchers(p, stream);
-}
-
-/* 1: there may be more. */
-static int pump_once(struct shim *s, struct proc *p, int stream)
-{
-    int *fd = p->terminal >= 0 ? &p->terminal : &p->out[stream];
-    if (*fd < 0)
-        return 0;
     ssize_t n = read(*fd, s->io, SHIM_MSG_BYTES);
-    if (n < 0 && (errno == EAGAIN || errno == EINTR))
-        return 0;
-    if (n <= 0) { /* a terminal ends with EIO */
-        end_of(s, p, stream, fd);
-        return 0;
-    }
-    log_stream_write(&p->streams[stream], s->io, (size_t)n, &s->scratch);
-    copy_to_watchers(p, stream, s->io, (size_t)n);
-    keep_early(p, stream, s->io, (size_t)n);
-    return 1;
+    if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
+        shim_close(fd);
+    return n < 0 ? 0 : (size_t)n;
 }
 
-void proc_pump(struct shim *s, struct proc *p, int stream)
+/* True: there may be more. */
+static bool pump_container(struct shim *s, struct proc *p, int stream)
 {
-    pump_once(s, p, stream);
+    int *fd = proc_output(p, stream);
+    const size_t n = *fd < 0 ? 0 : read_output(s, fd);
+    if (n) {
+        log_stream_write(&p->streams[stream], s->io, n, &s->scratch);
+        attachments_write(p, stream, str_make(s->io, n));
+    } else if (*fd < 0) {
+        log_stream_end(&p->streams[stream], &s->scratch);
+    }
+    return n > 0;
+}
+
+static void pump_exec(struct shim *s, struct proc *p, int stream)
+{
+    const bool has_writers = !(shim_events(s, p->slots[stream]) & POLLHUP);
+    if (has_writers && p->released)
+        p->discarded_bytes += read_output(s, &p->out[stream]);
+    if (!has_writers || p->discarded_bytes > DISCARD_BYTES)
+        shim_close(&p->out[stream]);
+}
+
+void proc_pump(struct shim *s, struct proc *p)
+{
+    for (int stream = 0; stream < 2; stream++) {
+        if (!shim_events(s, p->slots[stream]))
+            continue;
+        if (p->is_exec)
+            pump_exec(s, p, stream);
+        else
+            pump_container(s, p, stream);
+    }
 }
 
 void proc_drain(struct shim *s, struct proc *p)
 {
     for (int stream = 0; stream < 2; stream++) {
-        for (int i = 0; i < DRAIN_READS && pump_once(s, p, stream); i++)
-            ;
+        for (int i = 0; i < SHIM_DRAIN_READS && pump_container(s, p, stream); i++)
+            continue;
         log_stream_end(&p->streams[stream], &s->scratch);
-        end_watchers(p, stream);
     }
 }
 
-/* One that has nothing more to say ends its new reader at once. */
-static int watch(struct proc *p, int stream, int *ret_fd)
+void proc_release(struct proc *p)
 {
-    struct str early = buf_str(&p->early[stream]);
-    bool over = p->terminal < 0 && p->out[stream] < 0;
-    int ends[2];
-    for (int i = 0; i < SHIM_WATCHERS; i++)
-        if (p->watchers[stream][i] < 0) {
-            if (pipe2(ends, O_CLOEXEC) < 0)
-                return -err_from_errno(errno);
-            fcntl(ends[1], F_SETFL, O_NONBLOCK);
-            fcntl(ends[1], SETPIPE, WATCH_BYTES);
-            over |= early.n && write(ends[1], early.p, early.n) != (ssize_t)early.n;
-            if (over)
-                close(ends[1]);
-            else
-                p->watchers[stream][i] = ends[1];
-            *ret_fd = ends[0];
-            return 0;
-        }
-    return -E_LIMIT;
-}
-
-int proc_attach(struct proc *p, int ret_fds[3], unsigned *ret_streams)
-{
-    int n = 0, in = p->terminal >= 0 ? p->terminal : p->in, rc;
-    unsigned streams = 0;
-    if (in >= 0) {
-        ret_fds[n] = fcntl(in, F_DUPFD_CLOEXEC, 0);
-        if (ret_fds[n] < 0)
-            return -err_from_errno(errno);
-        n++;
-        streams |= p->terminal >= 0 ? 1 | 16 : 1;
-        if (p->stdin_once && p->in >= 0) {
-            close(p->in);
-            p->in = -1;
-        }
-    }
-    for (int stream = 0; stream < (p->terminal >= 0 ? 1 : 2); stream++) {
-        if ((rc = watch(p, stream, &ret_fds[n])) < 0) {
-            while (n)
-                close(ret_fds[--n]);
-            return rc;
-        }
-        n++;
-        streams |= 2u << stream;
-    }
-    p->attached = true;
+    p->released = true;
     for (int stream = 0; stream < 2; stream++)
-        buf_done(&p->early[stream]);
-    *ret_streams = streams;
-    return 0;
+        if (p->out[stream] >= 0)
+            fcntl(p->out[stream], F_SETFL, O_NONBLOCK);
+    if (p->outlives_session || p->finished_ns)
+        return;
+    /* It is not reaped, so the number is still its own. It leads a group once it has started. */
+    if (kill(-p->pid, SIGKILL) < 0)
+        kill(p->pid, SIGKILL);
 }

@@ -18,44 +18,72 @@
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
 
-enum { POLL_FIRST = 6 };
+enum { POLL_FIRST = 8 };
 
 /* ---- answers ---- */
 
-/* An exec whose caller is gone has nobody to report to. */
+/* Sessions end with the runtime. But the kubelet may know an exit code already and still be reading: it would not
+ * notice output that is discarded here. */
 static void lost_connection(struct shim *s)
 {
     struct proc *p;
     close(s->conn);
     s->conn = -1;
-    LIST_EACH(p, &s->procs, link)
-        if (p->is_exec && !p->finished_ns)
-            kill(p->pid, SIGKILL); /* not reaped yet, so the number is still its own */
+    LIST_EACH(p, &s->procs, link) {
+        p->request = 0; /* the next connection numbers its requests anew */
+        if (p->is_exec && p->state != PROC_EXITED)
+            proc_release(p);
+        for (int i = 0; p->is_exec && !p->released && i < 2; i++)
+            shim_close(&p->out[i]);
+    }
 }
 
+/* Waits for a runtime that is behind: it would take a closed connection for the end of the pod. */
 static void send_out(struct shim *s, const int *fds, unsigned fd_count)
 {
+    int rc;
     if (s->conn < 0)
         return;
-    if (shim_msg_send(s->conn, &s->out, fds, fd_count) < 0)
+    while ((rc = shim_msg_send(s->conn, &s->out, fds, fd_count)) == -E_AGAIN)
+        poll(&(struct pollfd){s->conn, POLLOUT, 0}, 1, -1);
+    if (rc < 0)
         lost_connection(s); /* it reconnects and asks for the state */
 }
 
-void shim_reply(struct shim *s, uint32_t id, int rc, const char *text, int code, const int *fds,
-                unsigned fd_count, unsigned streams, int64_t started_ns)
+static void begin_reply(struct shim *s, uint32_t id, int rc, const char *text)
 {
     shim_msg_begin(&s->out, SHIM_REPLY, id);
     field_put_u64(&s->out, SHIM_F_RC, (uint64_t)(rc < 0 ? -rc : rc));
     field_put_cstr(&s->out, SHIM_F_TEXT, text);
-    field_put_u64(&s->out, SHIM_F_CODE, (uint64_t)code);
-    field_put_u64(&s->out, SHIM_F_STREAMS, streams);
-    field_put_u64(&s->out, SHIM_F_STARTED, (uint64_t)started_ns);
-    send_out(s, fds, fd_count);
 }
 
 static void reply_rc(struct shim *s, uint32_t id, int rc, const struct err *err)
 {
-    shim_reply(s, id, rc, rc < 0 ? err->code ? err->text : err_text(rc) : "", 0, NULL, 0, 0, 0);
+    begin_reply(s, id, rc, rc < 0 ? err->code ? err->text : err_text(rc) : "");
+    send_out(s, NULL, 0);
+}
+
+void shim_reply_streams(struct shim *s, uint32_t id, const int fds[3], unsigned flags)
+{
+    int sent[3];
+    unsigned n = 0;
+    for (int i = 0; i < 3; i++)
+        if (fds[i] >= 0) {
+            sent[n++] = fds[i];
+            flags |= 1u << i;
+        }
+    begin_reply(s, id, 0, "");
+    field_put_u64(&s->out, SHIM_F_STREAMS, flags);
+    field_put_u64(&s->out, SHIM_F_TRACKS_SESSIONS, 1);
+    send_out(s, sent, n);
+}
+
+void shim_report_detached(struct shim *s, uint64_t session, bool complete)
+{
+    shim_msg_begin(&s->out, SHIM_EXEC_EXITED, 0);
+    field_put_u64(&s->out, SHIM_F_SESSION, session);
+    field_put_u64(&s->out, SHIM_F_CODE, !complete);
+    send_out(s, NULL, 0);
 }
 
 static void put_exit(struct shim *s, const struct proc *p)
@@ -101,28 +129,23 @@ static void write_exit(const struct proc *p)
 
 /* ---- children ---- */
 
-static void ended(struct shim *s, struct proc *p)
+static void report_exit(struct shim *s, struct proc *p)
 {
-    int code = 0, signal = 0;
-    if (process_reap(p->pidfd, &code, &signal) != PROCESS_EXITED)
-        return;
-    if (p->state == PROC_STARTING) { /* the report tells why; it is closed by now */
-        p->code = code;
-        p->signal = signal;
-        p->finished_ns = shim_now_ns();
-        return;
-    }
-    p->code = code;
-    p->signal = signal;
-    p->finished_ns = shim_now_ns();
-    p->state = PROC_EXITED;
     if (!p->is_exec) {
         proc_drain(s, p);
         write_exit(p);
     }
+    p->state = PROC_EXITED;
     tell_exit(s, p);
-    if (p->is_exec || p->forgotten)
-        proc_free(p);
+}
+
+static void ended(struct shim *s, struct proc *p)
+{
+    if (process_reap(p->pidfd, &p->code, &p->signal) != PROCESS_EXITED)
+        return;
+    p->finished_ns = shim_now_ns();
+    if (p->state != PROC_STARTING) /* else the report tells why; it is closed by now */
+        report_exit(s, p);
 }
 
 /* Reaps one child at a time: ours by their records, orphans of the pod without a word. */
@@ -146,44 +169,43 @@ static void reap_children(struct shim *s)
 
 static void started(struct shim *s, struct proc *p)
 {
-    int fds[3], n = 0;
-    unsigned streams = 0;
     p->state = PROC_RUNNING;
     if (!p->finished_ns) /* otherwise it would start after its end */
         p->started_ns = shim_now_ns();
-    if (p->is_exec && p->terminal >= 0) {
-        fds[n++] = p->terminal;
-        streams = 8;
-    } else if (p->is_exec) {
-        int ours[3] = {p->in, p->out[0], p->out[1]};
-        for (int i = 0; i < 3; i++)
-            if (ours[i] >= 0) {
-                fds[n++] = ours[i];
-                streams |= 1u << i;
-            }
-    }
-    shim_reply(s, p->request, 0, "", 0, fds, (unsigned)n, streams, p->started_ns);
     if (p->is_exec) {
-        for (int i = 0; i < n; i++)
-            close(fds[i]);
-        p->terminal = p->in = p->out[0] = p->out[1] = -1;
+        const bool tty = p->terminal >= 0;
+        shim_reply_streams(s, p->request, (int[]){tty ? p->terminal : p->in, p->out[0], p->out[1]},
+                           tty ? SHIM_ONE_TERMINAL : 0);
+        shim_close(&p->terminal);
+        shim_close(&p->in);
+    } else {
+        begin_reply(s, p->request, 0, p->user ? p->user : "");
+        field_put_u64(&s->out, SHIM_F_STARTED, (uint64_t)p->started_ns);
+        send_out(s, NULL, 0);
     }
-    if (p->finished_ns) { /* reaped before its report was read */
-        p->state = PROC_EXITED;
-        if (!p->is_exec) {
-            proc_drain(s, p);
-            write_exit(p);
-        }
-        tell_exit(s, p);
-        if (p->is_exec)
-            proc_free(p);
+    if (p->finished_ns) /* reaped before its report was read */
+        report_exit(s, p);
+}
+
+/* This report is longer than the others. False: another one is next. */
+static bool receive_user(struct shim *s, struct proc *p)
+{
+    if (recv(p->report, s->io, 1, MSG_PEEK) != 1 || s->io[0] != REPORT_USER)
+        return false;
+    ssize_t n = recv(p->report, s->io, REPORT_USER_BYTES, 0);
+    if (n > 0 && !p->user) {
+        s->io[n] = 0;
+        p->user = mem_strdup(s->io + 1);
     }
+    return true;
 }
 
 /* What the child says between clone and exec. */
 static void report_ready(struct shim *s, struct proc *p)
 {
     struct launch_report r;
+    if (receive_user(s, p))
+        return;
     launch_report_receive(p->report, &r);
     if (r.kind == REPORT_TERMINAL && r.fd >= 0 && p->terminal < 0) {
         p->terminal = r.fd;
@@ -195,7 +217,7 @@ static void report_ready(struct shim *s, struct proc *p)
     p->report = -1;
     if (r.err.code) {
         p->failed = true;
-        shim_reply(s, p->request, -r.err.code, r.err.text, r.exit_code, NULL, 0, 0, 0);
+        reply_rc(s, p->request, -r.err.code, &r.err);
         if (!p->finished_ns) {
             kill(p->pid, SIGKILL);
             waitpid(p->pid, NULL, 0);
@@ -251,7 +273,7 @@ static void tell_state(struct shim *s, uint32_t id)
         put_exit(s, p);
         send_out(s, NULL, 0);
     }
-    shim_reply(s, id, 0, "", 0, NULL, 0, 0, 0);
+    reply_rc(s, id, 0, NULL);
 }
 
 static int kill_one(struct shim *s, struct shim_msg *m, struct err *err)
@@ -267,20 +289,6 @@ static int kill_one(struct shim *s, struct shim_msg *m, struct err *err)
     return rc < 0 ? err_set_errno(err, "signal") : 0;
 }
 
-static void attach(struct shim *s, struct shim_msg *m)
-{
-    struct str id = {0};
-    struct proc *p = field_get(m->fields, SHIM_F_ID, &id) ? proc_find(s, id) : NULL;
-    int fds[3], n = 0;
-    unsigned streams = 0;
-    int rc = p && p->state == PROC_RUNNING ? proc_attach(p, fds, &streams) : -E_NOT_FOUND;
-    if (rc == 0)
-        n = !!(streams & 1) + !!(streams & 2) + !!(streams & 4);
-    shim_reply(s, m->id, rc, rc < 0 ? "container is not running" : "", 0, fds, (unsigned)n, streams, 0);
-    while (n)
-        close(fds[--n]);
-}
-
 static void handle(struct shim *s, struct shim_msg *m)
 {
     struct err err = {0};
@@ -289,16 +297,22 @@ static void handle(struct shim *s, struct shim_msg *m)
     int rc = 0;
     switch (m->type) {
     case SHIM_STATE: tell_state(s, m->id); return;
-    case SHIM_ATTACH: attach(s, m); return;
+    case SHIM_ATTACH:
+        rc = p && p->state == PROC_RUNNING ? proc_attach(s, p, m) : err_set(&err, E_NOT_FOUND, "container is not running");
+        if (rc == 0)
+            return;
+        break;
+    case SHIM_RELEASE:
+        if ((p = proc_find_session(s, field_get_u64(m->fields, SHIM_F_SESSION, 0))))
+            proc_release(p);
+        break;
     case SHIM_START: rc = proc_start(s, m, &err); break;
     case SHIM_EXEC: rc = proc_exec(s, m, &err); break;
     case SHIM_HELLO: rc = hello(m, &err); break;
     case SHIM_KILL: rc = kill_one(s, m, &err); break;
     case SHIM_ROTATE: rc = p ? log_rotate(&p->log) : -E_NOT_FOUND; break;
     case SHIM_FORGET:
-        if (p && p->state == PROC_EXITED)
-            proc_free(p);
-        else if (p)
+        if (p)
             p->forgotten = true;
         break;
     default: rc = err_set(&err, E_SYNTAX, "unknown request %u", m->type);
@@ -340,65 +354,56 @@ static void accept_one(struct shim *s)
 
 /* ---- the loop ---- */
 
-/* Room for the shim's own descriptors and three of each process. */
-static void make_room(struct shim *s, struct pollfd **fds, size_t *room)
+unsigned shim_watch(struct shim *s, int fd, short events)
 {
-    size_t needed = 3;
-    struct proc *p;
-    LIST_EACH(p, &s->procs, link)
-        needed += 3;
-    struct pollfd *grown = needed > *room ? mem_realloc(*fds, 2 * needed * sizeof *grown) : NULL;
-    if (grown) {
-        *fds = grown;
-        *room = 2 * needed;
+    if (fd < 0)
+        return 0;
+    if (s->polled_count == s->polled_capacity) {
+        struct pollfd *grown = mem_realloc(s->polled, 2 * s->polled_capacity * sizeof *grown);
+        if (!grown) /* it waits until another process ends */
+            return 0;
+        s->polled = grown;
+        s->polled_capacity *= 2;
     }
+    s->polled[s->polled_count++] = (struct pollfd){fd, events, 0};
+    return s->polled_count;
 }
 
-static unsigned collect(struct shim *s, struct pollfd *fds, size_t room)
+short shim_events(const struct shim *s, unsigned slot)
 {
-    unsigned n = 0;
-    struct proc *p;
-    fds[n++] = (struct pollfd){s->signals, POLLIN, 0};
-    fds[n++] = (struct pollfd){s->listen_fd, POLLIN, 0};
-    fds[n++] = (struct pollfd){s->conn, POLLIN, 0};
-    LIST_EACH(p, &s->procs, link) {
-        if (n + 3 > room) /* out of memory: the others wait until a process ends */
-            break;
-        bool pumped = !p->is_exec;
-        fds[n++] = (struct pollfd){p->report, POLLIN, 0};
-        fds[n++] = (struct pollfd){pumped ? (p->terminal >= 0 ? p->terminal : p->out[0]) : -1, POLLIN, 0};
-        fds[n++] = (struct pollfd){pumped ? p->out[1] : -1, POLLIN, 0};
-    }
-    return n;
+    return slot ? s->polled[slot - 1].revents : 0;
 }
 
-static void turn(struct shim *s, struct pollfd *fds, size_t room)
+static void turn(struct shim *s)
 {
     struct proc *p, *tmp;
-    unsigned n = collect(s, fds, room), at = 3;
-    if (poll(fds, n, -1) < 0)
+    s->polled_count = 0;
+    const unsigned signals = shim_watch(s, s->signals, POLLIN), listener = shim_watch(s, s->listen_fd, POLLIN),
+                   conn = shim_watch(s, s->conn, POLLIN);
+    LIST_EACH(p, &s->procs, link)
+        proc_watch(s, p);
+    if (poll(s->polled, s->polled_count, -1) < 0)
         return;
     LIST_EACH_SAFE(p, tmp, &s->procs, link) {
-        if (at >= n)
-            break;
-        if (fds[at + 1].revents)
-            proc_pump(s, p, 0);
-        if (fds[at + 2].revents)
-            proc_pump(s, p, 1);
-        if (fds[at].revents)
+        proc_pump(s, p);
+        if (shim_events(s, p->report_slot))
             report_ready(s, p);
-        at += 3;
     }
-    if (fds[0].revents) {
+    if (shim_events(s, signals)) {
         struct signalfd_siginfo info;
         while (read(s->signals, &info, sizeof info) > 0)
             ;
         reap_children(s);
     }
-    if (fds[2].revents)
+    if (shim_events(s, conn))
         conn_ready(s);
-    if (fds[1].revents)
+    if (shim_events(s, listener))
         accept_one(s);
+    LIST_EACH_SAFE(p, tmp, &s->procs, link) {
+        attachments_flush(s, p);
+        if (p->state == PROC_EXITED && (p->is_exec ? p->out[0] < 0 && p->out[1] < 0 : p->forgotten))
+            proc_free(p);
+    }
 }
 
 int main(int argc, char **argv)
@@ -407,13 +412,12 @@ int main(int argc, char **argv)
         launcher_main(atoi(argv[1]));
     if (fcntl(SHIM_FD_LISTEN, F_SETFD, FD_CLOEXEC) < 0) /* not started by the runtime */
         return 1;
-    struct shim s = {.listen_fd = SHIM_FD_LISTEN, .conn = -1};
-    size_t room = POLL_FIRST;
-    struct pollfd *fds = mem_calloc(room, sizeof *fds);
+    struct shim s = {.listen_fd = SHIM_FD_LISTEN, .conn = -1, .polled_capacity = POLL_FIRST};
     sigset_t set;
     list_init(&s.procs);
     buf_init(&s.out, SHIM_MSG_BYTES);
     buf_init(&s.scratch, 16 * SHIM_MSG_BYTES);
+    s.polled = mem_calloc(POLL_FIRST, sizeof *s.polled);
     s.io = mem_alloc(SHIM_MSG_BYTES);
     process_set_name("keelson-shim");
     signal(SIGPIPE, SIG_IGN);
@@ -422,12 +426,10 @@ int main(int argc, char **argv)
     s.signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     sigaddset(&set, SIGTERM);
     sigprocmask(SIG_BLOCK, &set, NULL);
-    if (!fds || !s.io || s.signals < 0 || process_become_reaper() < 0 ||
+    if (!s.polled || !s.io || s.signals < 0 || process_become_reaper() < 0 ||
         process_namespace_open(0, "pid", &s.own_pid_ns) < 0 ||
         process_close_from(SHIM_FD_FIRST_FREE, true) < 0)
         return 1;
-    for (;;) {
-        make_room(&s, &fds, &room);
-        turn(&s, fds, room);
-    }
+    for (;;)
+        turn(&s);
 }

@@ -7,16 +7,26 @@
 #ifndef DRIVERS_SHIM_SHIM_H
 #define DRIVERS_SHIM_SHIM_H
 
+#include <poll.h>
+
 #include "base/list.h"
 #include "drivers/runtime/shim_msg.h"
 #include "drivers/shim/log.h"
 
-enum { SHIM_ID_BYTES = 80, SHIM_WATCHERS = 8, SHIM_EARLY_BYTES = 256 * 1024 };
+enum { SHIM_ID_BYTES = 80, SHIM_DRAIN_READS = 64, SHIM_EARLY_BYTES = 256 * 1024 };
 
 enum proc_state { PROC_STARTING, PROC_RUNNING, PROC_EXITED };
 
+struct attachment {
+    struct list link;
+    uint64_t session;
+    int out[2]; /* -1: ended */
+    struct buf pending[2];
+    unsigned slots[2];
+};
+
 /* Transitions: STARTING -> RUNNING (report closed) | freed (failed, reaped); RUNNING -> EXITED. An
- * exited container stays until it is forgotten, an exited exec is freed when it was reported. */
+ * exited container stays until it is forgotten, an exited exec until its output has ended. */
 struct proc {
     struct list link;
     enum proc_state state;
@@ -32,7 +42,11 @@ struct proc {
     int out[2];       /* stdout, stderr */
     struct log log;
     struct log_stream streams[2];
-    int watchers[2][SHIM_WATCHERS]; /* attached readers; -1: free */
+    unsigned report_slot, slots[2];
+    bool outlives_session, released; /* of an exec */
+    size_t discarded_bytes;
+    char *user; /* from REPORT_USER, or NULL */
+    struct list attachments;
     struct buf early[2]; /* stdin_once: written before somebody attached, who is to see it as well */
     bool attached;
     int code, signal;
@@ -44,6 +58,8 @@ struct shim {
     struct list procs;
     struct buf out, scratch;
     char *io; /* SHIM_MSG_BYTES, for messages and output */
+    struct pollfd *polled;
+    unsigned polled_count, polled_capacity;
 };
 
 /* ---- proc.c ---- */
@@ -55,13 +71,26 @@ struct proc *proc_find_session(struct shim *s, uint64_t session);
 int proc_start(struct shim *s, struct shim_msg *m, struct err *err) MUST_CHECK;
 int proc_exec(struct shim *s, struct shim_msg *m, struct err *err) MUST_CHECK;
 /* ---- pump.c ---- */
-void proc_pump(struct shim *s, struct proc *p, int stream); /* what can be read now */
-void proc_drain(struct shim *s, struct proc *p);           /* it has ended: what is left, to the last byte */
-int proc_attach(struct proc *p, int ret_fds[3], unsigned *ret_streams) MUST_CHECK;
+int *proc_output(struct proc *p, int stream); /* its pipe or terminal */
+void proc_watch(struct shim *s, struct proc *p);
+void proc_pump(struct shim *s, struct proc *p);  /* what can be read now */
+void proc_drain(struct shim *s, struct proc *p); /* it has ended: what is left, to the last byte */
+void proc_release(struct proc *p);               /* nobody reads this exec's output any more */
+/* ---- attach.c ---- */
+int proc_attach(struct shim *s, struct proc *p, const struct shim_msg *m) MUST_CHECK; /* replies unless it fails */
+void attachments_write(struct proc *p, int stream, struct str bytes); /* only queues */
+bool attachments_are_behind(struct proc *p, int stream);
+void attachments_flush(struct shim *s, struct proc *p); /* also reports and frees those that have ended */
+void attachments_free(struct proc *p);
 /* ---- shim.c ---- */
-void shim_reply(struct shim *s, uint32_t id, int rc, const char *text, int code, const int *fds,
-                unsigned fd_count, unsigned streams, int64_t started_ns);
+/* fds: stdin, stdout, stderr, or -1; they stay open. flags: further bits of SHIM_F_STREAMS. */
+void shim_reply_streams(struct shim *s, uint32_t id, const int fds[3], unsigned flags);
+void shim_report_detached(struct shim *s, uint64_t session, bool complete);
+/* Polls fd in this turn, and returns its slot. Slot 0, for -1 or without memory, never has events. */
+unsigned shim_watch(struct shim *s, int fd, short events);
+short shim_events(const struct shim *s, unsigned slot);
 
+void shim_close(int *fd); /* and sets it to -1, which it accepts */
 int64_t shim_now_ns(void);
 
 #endif

@@ -10,7 +10,7 @@ PROGRAMS = ["socat", "nft"]
 settings = echo.settings
 # Only the process that has made a table with this flag may change it, until it exits.
 LOCK = """f=/tmp/locked-$$; touch $f; echo $f
-(echo 'delete table ip6 keelson; add table ip6 keelson { flags owner; }'; for i in $(seq 900); do [ -e $f ] && sleep 0.2; done) |
+(echo 'delete table ip6 keelson; add table ip6 keelson { flags owner; }'; for i in $(seq 900); do [ -e $f ] && sleep 0.2; done) 2>/dev/null |
     nft -i >/dev/null 2>&1 &"""
 
 

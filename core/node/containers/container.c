@@ -31,7 +31,6 @@
 
 enum {
     CRASH_FIRST_MS = 10 * 1000,
-    CRASH_LONGEST_MS = 300 * 1000,
     CRASH_FORGET_MS = 600 * 1000,
     KILL_AGAIN_MS = 5 * 1000,
     KILLS_BEFORE_EVENT = 2,
@@ -85,6 +84,7 @@ struct container *pod_container_new(struct pod *p, const char *name, enum contai
 void container_instance_clear(struct instance *i)
 {
     mem_free(i->message);
+    mem_free(i->user);
     *i = (struct instance){0};
 }
 
@@ -167,10 +167,12 @@ void container_restart(struct container *c)
     ASSERT(c->state == CONTAINER_EXITED);
     if (c->replaced || c->now.finished_ns - c->now.started_ns >= CRASH_FORGET_MS * 1000000LL)
         c->crash_delay_ms = 0;
+    const int64_t max_ms =
+        1000 * json_path_i64(n->o.settings, "pods.max_container_restart_period_seconds", CONTAINER_MAX_BACKOFF_S);
     int64_t delay_ms = c->crash_delay_ms;
     c->crash_delay_ms = delay_ms ? delay_ms * 2 : CRASH_FIRST_MS;
-    if (c->crash_delay_ms > CRASH_LONGEST_MS)
-        c->crash_delay_ms = CRASH_LONGEST_MS;
+    if (c->crash_delay_ms > max_ms)
+        c->crash_delay_ms = max_ms;
     int64_t left_ms = delay_ms - (now_ns - c->now.finished_ns) / 1000000;
     if (left_ms > delay_ms)
         left_ms = delay_ms; /* the clock went back */

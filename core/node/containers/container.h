@@ -34,6 +34,8 @@ struct instance {               /* one run of a container */
     bool earlier_sandbox; /* recovery found it, and it did not run in the pod's current sandbox */
     const char *reason;   /* Completed, Error, OOMKilled, ContainerCannotRun ...; static text */
     char *message;        /* termination message, or NULL */
+    char *user;           /* LinuxContainerUser as JSON, or NULL */
+    bool log_read;        /* a current kubectl prints the log before it attaches */
     enum cri_stage stage;
 };
 
@@ -90,6 +92,7 @@ void container_settle(struct container *c, bool sandbox);
 /* What the runtime reports when its state is read; what is known already changes nothing. */
 void container_adopt(struct container *c, const char *id, uint32_t attempt, const char *image_id,
                      enum runtime_container_state state, const struct runtime_exit *e);
+enum { CONTAINER_MAX_BACKOFF_S = 300 }; /* the default */
 /* After EXITED: IDLE again at once or when the back-off is over. */
 void container_restart(struct container *c);
 bool container_alive(const struct container *c);   /* a process may be running */

@@ -67,6 +67,7 @@ static void started(void *ctx, const struct runtime_result *r)
         making_free(m);
         return;
     }
+    node_text_set(&c->now.user, r->message[0] ? r->message : NULL);
     if (!c->now.started_ns)
         c->now.started_ns = now;
     events_pod(c->pod, c, "Normal", "Started", "Started container %s", c->name);

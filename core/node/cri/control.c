@@ -200,7 +200,8 @@ void cri_exec_sync(struct cri_call *c)
         return;
     const struct json *words = proto_strings(&c->memory, c->request, 2);
     const char **args = arena_zalloc(&c->memory, (json_count(words) + 1) * sizeof *args);
-    const struct session_options o = {.node = c->node, .args = args, .out = true, .error = true};
+    const struct session_options o = {
+        .node = c->node, .args = args, .out = true, .error = true, .sync = true};
     for (const struct json *word = json_first(words); args && word; word = word->next)
         *args++ = json_cstr(word);
     for (int i = 0; i < SESSION_CHANNELS; i++)

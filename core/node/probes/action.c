@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "base/str_buffer.h"
 #include "node/containers/container.h"
+#include "node/containers/env.h"
 #include "node/context.h"
 #include "node/pod.h"
 
@@ -24,7 +25,6 @@ struct action {
     action_done_fn *done;
     void *ctx;
     bool cancelled, asked; /* asked: the answer to exec is still to come */
-    bool exited;
     uint64_t session; /* 0: none */
     int exit_code;
     struct outlet { /* standard output and error go into one text, as upstream */
@@ -66,6 +66,8 @@ static void action_free(struct action *a)
         if (a->outlets[i].fd >= 0)
             close(a->outlets[i].fd);
     }
+    if (a->session)
+        n->runtime->ops->session_close(n->runtime->self, a->session);
     web_free(a->web);
     health_free(a->health);
     buf_done(&a->output);
@@ -108,9 +110,6 @@ void action_cancel(struct action *a)
 {
     if (!a)
         return;
-    struct runtime *rt = a->node->runtime;
-    if (a->session && !a->exited)
-        rt->ops->session_close(rt->self, a->session);
     a->cancelled = true;
     loop_timer_cancel(a->node->loop, &a->timer);
     if (!a->asked)
@@ -166,7 +165,6 @@ void actions_exec_exited(struct actions *all, uint64_t session, const struct run
     LIST_EACH_SAFE (a, next, &all->all, link) {
         if (a->kind != ACTION_EXEC || a->session != session || a->cancelled)
             continue;
-        a->exited = true;
         a->exit_code = e->code;
         exec_over(a);
         return;
@@ -177,16 +175,13 @@ void actions_runtime_lost(struct actions *all)
 {
     struct action *a, *next;
     LIST_EACH_SAFE (a, next, &all->all, link)
-        if (a->kind == ACTION_EXEC && a->session && !a->cancelled && !a->exited) {
-            a->exited = true;
+        if (a->kind == ACTION_EXEC && a->session && !a->cancelled)
             finish(a, ACTION_ERROR, "the container runtime restarted");
-        }
 }
 
 static void exec_begun(void *ctx, const struct runtime_result *r, const struct runtime_streams *s)
 {
     struct action *a = ctx;
-    struct runtime *rt = a->node->runtime;
     a->asked = false;
     pod_unref(a->pod);
     a->pod = NULL;
@@ -198,8 +193,6 @@ static void exec_begun(void *ctx, const struct runtime_result *r, const struct r
         a->session = s->session;
     }
     if (a->cancelled) {
-        if (r->rc == 0)
-            rt->ops->session_close(rt->self, a->session);
         action_free(a);
         return;
     }
@@ -224,7 +217,19 @@ static void refuse(struct action *a, const char *why)
     loop_timer_set(a->node->loop, &a->timer, 0);
 }
 
-static void start_exec(struct action *a, struct container *c, const struct json *exec)
+/* As upstream, $(NAME) in a probe's command stands for a literal `value` of the container's env. */
+static const char *expand(struct arena *arena, const struct json *container, const struct json *word)
+{
+    struct env env = {0};
+    if (!strchr(json_cstr(word), '$'))
+        return json_cstr(word);
+    for (const struct json *e = json_first(json_get(container, "env")); e; e = e->next)
+        env_set(arena, &env, json_path_str(e, "name"), json_path_str(e, "value"));
+    return arena_str(arena, env_expand(arena, &env, json_str(word))).p;
+}
+
+static void start_exec(struct action *a, struct container *c, const struct json *container, const struct json *exec,
+                       bool hook)
 {
     struct runtime *rt = a->node->runtime;
     struct arena arena CLEANUP_ARENA = {0};
@@ -233,12 +238,12 @@ static void start_exec(struct action *a, struct container *c, const struct json 
     arena_init(&arena, LIMIT_REQUEST_ARENA);
     const char **args = arena_zalloc(&arena, (json_count(command) + 1) * sizeof *args);
     for (struct json *j = json_first(command); args && j; j = j->next)
-        args[i++] = json_cstr(j);
-    if (!args || i == 0) {
-        refuse(a, "the exec handler has no command");
+        args[i++] = hook ? json_cstr(j) : expand(&arena, container, j);
+    if (arena.failed || i == 0) {
+        refuse(a, arena.failed ? "out of memory" : "the exec handler has no command");
         return;
     }
-    struct runtime_exec e = {.container_id = c->now.id, .args = args, .out = true, .error = true};
+    struct runtime_exec e = {.container_id = c->now.id, .args = args, .out = true, .error = true, .kill_on_close = !hook};
     a->asked = true;
     a->pod = c->pod;
     pod_ref(a->pod);
@@ -255,7 +260,6 @@ static void network_done(void *ctx, enum action_result result, const char *messa
 static void on_timer(void *ctx)
 {
     struct action *a = ctx;
-    struct runtime *rt = a->node->runtime;
     switch (a->kind) {
     case ACTION_SLEEP:
         finish(a, ACTION_SUCCESS, "");
@@ -267,8 +271,6 @@ static void on_timer(void *ctx)
         break;
     }
     case ACTION_EXEC:
-        if (a->session)
-            rt->ops->session_close(rt->self, a->session);
         finish(a, ACTION_FAILURE, "command timed out");
         break;
     case ACTION_NETWORK:
@@ -299,7 +301,7 @@ struct action *action_start(struct container *c, const struct json *container, c
     loop_timer_set(n->loop, &a->timer, timeout_ms);
     if ((what = json_get(handler, "exec"))) {
         a->kind = ACTION_EXEC;
-        start_exec(a, c, what);
+        start_exec(a, c, container, what, hook);
     } else if (json_get(handler, "httpGet") || json_get(handler, "tcpSocket")) {
         a->kind = ACTION_NETWORK;
         if (web_start(c, container, handler, hook, network_done, a, &a->web, &err) < 0)

@@ -78,9 +78,12 @@ static void put_cpu(struct writing *w, int64_t request_milli, int64_t limit_mill
     put_number(w, "cpu.shares", qos_cpu_shares(request_milli));
     if (limit_milli <= 0)
         return;
+    const int64_t period_us =
+        1000 *
+        json_path_i64(w->node->o.settings, "pods.cpu_cfs_quota_period_ms", QOS_CPU_PERIOD_MS);
     if (!exclusive) /* on CPUs of its own a quota could only throttle by mistake */
-        put_number(w, "cpu.quota", qos_cpu_quota_us(limit_milli));
-    put_number(w, "cpu.period", QOS_CPU_PERIOD_US);
+        put_number(w, "cpu.quota", qos_cpu_quota_us(limit_milli, period_us));
+    put_number(w, "cpu.period", period_us);
 }
 
 static void put_protection(struct writing *w, enum qos qos, int64_t request_bytes)

@@ -42,8 +42,10 @@ static void send(struct channels *c, int first, struct str bytes)
     size_t size = (c->base64 ? base64_encoded_size(bytes.n) : bytes.n) + 1;
     char *message = mem_alloc(size);
     size_t n = 0;
-    if (!message)
+    if (!message) {
+        websocket_close(c->ws, 1011, "the kubelet is out of memory");
         return;
+    }
     if (first >= 0)
         message[n++] = (char)(first + (c->base64 ? '0' : 0));
     if (c->base64) {

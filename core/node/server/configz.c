@@ -8,9 +8,11 @@
 #include "base/str_buffer.h"
 #include "codec/quantity.h"
 #include "codec/time.h"
+#include "node/containers/container.h"
 #include "node/context.h"
 #include "node/images/access.h"
 #include "node/metrics/snapshot.h"
+#include "node/qos.h"
 #include "node/resources/eviction.h"
 #include "node/resources/image_gc.h"
 #include "node/server/server_int.h"
@@ -147,6 +149,11 @@ static void set_pods(struct arena *a, const struct node_options *o, struct json 
     json_set_i64(a, config, "podPidsLimit", o->pod_processes ? o->pod_processes : -1);
     set_quantity(a, config, "containerLogMaxSize", LIMIT_LOG_FILE_BYTES);
     json_set_i64(a, config, "containerLogMaxFiles", LIMIT_LOG_FILES);
+    set_duration(a, config, "cpuCFSQuotaPeriod",
+                 json_path_i64(pods, "cpu_cfs_quota_period_ms", QOS_CPU_PERIOD_MS));
+    set_duration(a, json_object_at(a, config, "crashLoopBackOff"), "maxContainerRestartPeriod",
+                 1000 * json_path_i64(pods, "max_container_restart_period_seconds",
+                                      CONTAINER_MAX_BACKOFF_S));
     if (sysctls)
         json_set(a, config, "allowedUnsafeSysctls", json_clone(a, sysctls));
     for (const struct json *e = json_first(json_get(pods, "shutdown_grace_period_by_pod_priority"));

@@ -129,6 +129,8 @@ void requests_logs(struct request *q)
         request_fail(q, 500, "out of memory");
         return;
     }
+    if (q->attempt == q->container->now.attempt && !q->log_options.follow)
+        q->container->now.log_read = true;
     q->busy = true;
     rt->ops->log_open(rt->self, path, log_opened, q);
 }
@@ -141,11 +143,14 @@ struct upgrade { /* an upgraded connection */
     struct conn *conn;
     struct stream *stream;
     struct buf out;
-    bool finishing;
+    bool finishing, closed;
+    struct loop_task free_task;
 };
 
-static void upgrade_free(struct upgrade *u)
+static void upgrade_free(void *ctx)
 {
+    struct upgrade *u = ctx;
+    loop_task_cancel(&u->free_task);
     list_remove(&u->link);
     stream_free(u->stream);
     conn_free(u->conn);
@@ -197,6 +202,8 @@ static void finish(void *ctx)
     if (!u->finishing)
         conn_finish(u->conn);
     u->finishing = true;
+    if (u->closed)
+        loop_defer(u->server->node->loop, &u->free_task);
 }
 
 static void conn_data(void *ctx, struct str bytes)
@@ -216,8 +223,11 @@ static void conn_drained(void *ctx)
 
 static void conn_closed(void *ctx, int rc, const char *message)
 {
+    struct upgrade *u = ctx;
     (void)rc, (void)message;
-    upgrade_free(ctx);
+    u->closed = true;
+    if (!u->stream || !stream_hang_up(u->stream))
+        upgrade_free(u);
 }
 
 /* NULL: there is no command. */
@@ -254,7 +264,8 @@ static bool input_stays(struct request *q)
 {
     const struct json *spec =
         container_spec(json_get(pod_tree(q->pod, &q->arena), "spec"), q->container);
-    return json_path_bool(spec, "stdin", false) && !json_path_bool(spec, "stdinOnce", false);
+    return json_path_bool(spec, "stdin", false) &&
+           (!json_path_bool(spec, "stdinOnce", false) || json_path_bool(spec, "tty", false));
 }
 
 /* Everything that can be refused is refused before the connection is upgraded. */
@@ -290,7 +301,8 @@ static bool stream_options(struct request *q, bool exec, bool port_forward, stru
                                          .in = json_path_bool(wanted, "stdin", false),
                                          .out = json_path_bool(wanted, "stdout", false),
                                          .error = json_path_bool(wanted, "stderr", false),
-                                         .stays = !exec && input_stays(q)};
+                                         .stays = !exec && input_stays(q),
+                                         .no_early_output = q->container->now.log_read};
     if (exec && !o.session.args)
         request_fail(q, 400, "you must specify at least 1 command");
     else if (!o.session.in && !o.session.out && !o.session.error)
@@ -323,12 +335,19 @@ struct conn *request_upgrade(struct request *q, const char *protocol, const stru
     return conn;
 }
 
+/* After a restart, a container that the API knows as running is IDLE until the runtime's state has been read. */
+static bool may_be_running(const struct container *c)
+{
+    if (c->state == CONTAINER_IDLE && !node_pod_recovered(c->pod->node, c->pod->uid))
+        return c->now.id[0] && !c->now.exited;
+    return container_running(c) || c->state == CONTAINER_PRE_STOP || c->state == CONTAINER_STOPPING;
+}
+
 void requests_stream(struct request *q, bool exec, bool port_forward)
 {
     static const struct conn_handlers handlers = {NULL, conn_data, conn_drained, conn_closed};
     struct stream_options o;
-    if (!port_forward && !container_running(q->container) && q->container->state != CONTAINER_PRE_STOP &&
-        q->container->state != CONTAINER_STOPPING) {
+    if (!port_forward && !may_be_running(q->container)) {
         request_fail(q, 404, "container not found (\"%s\")", q->container->name);
         return;
     }
@@ -344,6 +363,7 @@ void requests_stream(struct request *q, bool exec, bool port_forward)
         return;
     }
     u->server = q->server;
+    loop_task_init(&u->free_task, upgrade_free, u);
     buf_init(&u->out, UPGRADE_OUT_BYTES);
     list_push_back(&q->server->upgrades, &u->link);
     u->conn = request_upgrade(q, o.protocol, &handlers, u);

@@ -1,6 +1,6 @@
 /*
- * See session.h. An exec is over when its process has ended and its output was read to the end, or
- * nothing has come for a moment after the exit (a child may hold the pipe open for ever).
+ * See session.h. A session is over when the runtime has reported its end and its output was read to the end, also
+ * what background processes write. With a terminal or `sync`, it is enough that no output is waiting after the exit.
  */
 #include "node/server/session.h"
 
@@ -13,12 +13,17 @@
 #include "base/str_buffer.h"
 #include "node/context.h"
 
-enum { CHUNK_BYTES = 16 * 1024, INPUT_BYTES = 256 * 1024, INPUT_ENOUGH = 64 * 1024, QUIET_MS = 250, ANSWER_MS = 2000 };
+enum { CHUNK_BYTES = 16 * 1024, INPUT_BYTES = 2 * 1024 * 1024, INPUT_ENOUGH = 64 * 1024, QUIET_MS = 250, ANSWER_MS = 2000 };
+/* A shim of an earlier release silently closes an attach pipe that is full. Such a pipe holds more than this, and
+ * those of today's shim hold less. */
+enum { LOSSY_BACKLOG_BYTES = 448 * 1024 };
 
 struct pipe { /* one direction */
     struct session *session;
     enum session_channel channel;
     int fd; /* -1: none, or ended */
+    bool wanted; /* by the client */
+    size_t bytes_after_close; /* read since the writer has closed it */
     struct loop_fd watch;
 };
 
@@ -29,7 +34,8 @@ struct session {
     bool exec, tty, stays, ending, plain_error, asked, freed, paused, input_ended, input_full, exited, told;
     uint64_t id;
     int exit_code;
-    bool orphaned; /* nobody will tell its exit code */
+    bool sync, hung_up;
+    const char *failure; /* static text: why input or output is incomplete */
     char *command; /* for the message */
     struct pipe in, out, error;
     struct buf input; /* not yet written to the process */
@@ -45,11 +51,20 @@ static void pipe_close(struct pipe *p)
     p->fd = -1;
 }
 
+static void close_output(struct session *s)
+{
+    struct runtime *rt = s->node->runtime;
+    pipe_close(&s->out);
+    pipe_close(&s->error);
+    if (s->id)
+        rt->ops->session_close(rt->self, s->id);
+    s->id = 0;
+}
+
 static void dispose(struct session *s)
 {
     pipe_close(&s->in);
-    pipe_close(&s->out);
-    pipe_close(&s->error);
+    close_output(s);
     buf_done(&s->input);
     mem_free(s->command);
     mem_free(s);
@@ -59,14 +74,17 @@ void session_drop(struct session *s)
 {
     if (!s || s->freed)
         return;
-    struct runtime *rt = s->node->runtime;
     loop_timer_cancel(s->node->loop, &s->timer);
     s->freed = true;
-    if (s->asked)
-        return; /* disposed of when the runtime has answered */
-    if (s->id && !(s->exec && s->exited))
-        rt->ops->session_close(rt->self, s->id);
-    dispose(s);
+    if (!s->asked) /* else when the runtime has answered */
+        dispose(s);
+}
+
+bool session_hang_up(struct session *s)
+{
+    s->hung_up = true;
+    close_output(s);
+    return !s->told && !s->tty && buf_len(&s->input);
 }
 
 /* ---- the end ---- */
@@ -97,6 +115,8 @@ static void tell_status(struct session *s, const char *error)
     if (s->told)
         return;
     s->told = true;
+    pipe_close(&s->in);
+    close_output(s);
     if (s->plain_error) {
         char message[MESSAGE_TEXT] = "";
         if (!error && s->exec && s->exit_code != 0)
@@ -121,10 +141,8 @@ static void check_over(struct session *s)
     bool drained = s->out.fd < 0 && s->error.fd < 0;
     if (s->asked || s->freed)
         return;
-    if (drained && (s->exited || !s->exec))
-        tell_status(s, NULL);
-    else if (drained && s->orphaned)
-        tell_status(s, "the container runtime has restarted: the command was killed, and its exit code is lost");
+    if (s->hung_up ? !buf_len(&s->input) : s->failure || (drained && s->exited))
+        tell_status(s, s->failure);
 }
 
 static void on_quiet(void *ctx)
@@ -135,23 +153,25 @@ static void on_quiet(void *ctx)
         loop_timer_set(s->node->loop, &s->timer, QUIET_MS);
         return;
     }
-    pipe_close(&s->out);
-    pipe_close(&s->error);
-    check_over(s);
+    tell_status(s, s->failure);
 }
 
 bool session_exec_exited(struct session *s, uint64_t id, const struct runtime_exit *e)
 {
     if (!e) {
-        s->orphaned = s->id != 0;
+        if (s->id && !s->exited)
+            s->failure = "the container runtime has restarted: further output and the exit code are lost";
         check_over(s);
         return false;
     }
-    if (s->freed || !s->exec || s->id != id)
+    if (s->freed || s->id != id)
         return false;
     s->exited = true;
     s->exit_code = e->code;
-    loop_timer_set(s->node->loop, &s->timer, QUIET_MS);
+    if (!s->exec && e->code)
+        s->failure = "the output is incomplete: the container was removed, or its pod has died";
+    if (s->exec && (s->tty || s->sync))
+        loop_timer_set(s->node->loop, &s->timer, QUIET_MS);
     check_over(s);
     return true;
 }
@@ -163,21 +183,23 @@ static void on_output(void *ctx, unsigned events)
     struct pipe *p = ctx;
     struct session *s = p->session;
     char chunk[CHUNK_BYTES];
-    (void)events;
     ssize_t n = read(p->fd, chunk, sizeof chunk);
     if (n < 0 && (errno == EAGAIN || errno == EINTR))
         return;
     if (n <= 0) { /* a pty's master says EIO when the last process is gone */
+        if (!s->exec && p->bytes_after_close > LOSSY_BACKLOG_BYTES)
+            s->failure = "the output may be incomplete: this pod was started by an earlier release, which does not wait "
+                         "for a slow client; recreate the pod";
         pipe_close(p);
         s->sink->output_end(s->ctx, p->channel);
         check_over(s);
         return;
     }
-    if (s->exited)
-        loop_timer_set(s->node->loop, &s->timer, QUIET_MS);
-    else if (s->ending)
+    if (events & POLL_ERR)
+        p->bytes_after_close += (size_t)n;
+    if (s->ending)
         loop_timer_set(s->node->loop, &s->timer, ANSWER_MS);
-    if (!s->sink->output(s->ctx, p->channel, str_make(chunk, (size_t)n))) {
+    if (p->wanted && !s->sink->output(s->ctx, p->channel, str_make(chunk, (size_t)n))) {
         s->paused = true;
         loop_fd_set(s->node->loop, &s->out.watch, 0);
         loop_fd_set(s->node->loop, &s->error.watch, 0);
@@ -190,7 +212,7 @@ void session_resume(struct session *s)
         return;
     s->paused = false;
     if (loop_timer_armed(&s->timer)) /* silence counts only while the pipes are being read */
-        loop_timer_set(s->node->loop, &s->timer, s->exited ? QUIET_MS : ANSWER_MS);
+        loop_timer_set(s->node->loop, &s->timer, s->ending ? ANSWER_MS : QUIET_MS);
     if (s->out.fd >= 0)
         loop_fd_set(s->node->loop, &s->out.watch, POLL_IN);
     if (s->error.fd >= 0)
@@ -211,13 +233,14 @@ static void flush_input(struct session *s)
             break;
         if (n <= 0) { /* nobody reads it any more */
             pipe_close(p);
-            buf_clear(&s->input);
             break;
         }
         buf_consume(&s->input, (size_t)n);
     }
     if (p->fd >= 0)
         loop_fd_set(s->node->loop, &p->watch, buf_len(&s->input) ? POLL_OUT : 0);
+    else
+        buf_clear(&s->input);
     if (buf_len(&s->input) == 0 && s->input_ended && !s->asked && !s->tty)
         pipe_close(p);
     if (buf_len(&s->input) == 0 && s->input_ended && !s->asked && s->stays) {
@@ -236,6 +259,7 @@ static void on_input_room(void *ctx, unsigned events)
     struct pipe *p = ctx;
     (void)events;
     flush_input(p->session);
+    check_over(p->session);
 }
 
 static void resize(struct session *s, struct str bytes)
@@ -259,9 +283,11 @@ bool session_input(struct session *s, enum session_channel channel, struct str b
 {
     if (channel == SESSION_RESIZE)
         resize(s, bytes);
-    if (channel != SESSION_STDIN || (!s->asked && s->in.fd < 0))
+    if (channel != SESSION_STDIN || !s->in.wanted || (!s->asked && s->in.fd < 0))
         return true; /* input that nobody reads is dropped */
     buf_append_str(&s->input, bytes);
+    if (s->input.failed)
+        s->failure = "the input is incomplete: the kubelet is out of memory";
     if (!s->asked)
         flush_input(s);
     s->input_full = buf_len(&s->input) >= INPUT_ENOUGH;
@@ -282,8 +308,10 @@ static void pipe_begin(struct pipe *p, int fd, unsigned events)
     if (fd < 0)
         return;
     p->fd = fd;
-    if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0 || loop_fd_add(p->session->node->loop, &p->watch, fd, events) < 0)
+    if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0 || loop_fd_add(p->session->node->loop, &p->watch, fd, events) < 0) {
         pipe_close(p);
+        p->session->failure = "the kubelet cannot poll the streams of the process: it is out of memory";
+    }
 }
 
 static void close_all(const struct runtime_streams *st)
@@ -317,6 +345,8 @@ static void begun(void *ctx, const struct runtime_result *r, const struct runtim
     pipe_begin(&s->in, st->in, 0);
     pipe_begin(&s->out, st->out, POLL_IN);
     pipe_begin(&s->error, st->error, POLL_IN);
+    if (s->hung_up)
+        close_output(s);
     flush_input(s);
     check_over(s);
 }
@@ -352,6 +382,7 @@ int session_new(const struct session_options *o, const char *container_id, const
     s->ctx = ctx;
     s->exec = o->args != NULL;
     s->tty = o->tty;
+    s->sync = o->sync;
     s->stays = o->stays && o->in && !o->args;
     s->plain_error = o->plain_error;
     s->command = joined(o->args);
@@ -361,13 +392,13 @@ int session_new(const struct session_options *o, const char *container_id, const
     pipe_init(s, &s->in, SESSION_STDIN, on_input_room);
     pipe_init(s, &s->out, SESSION_STDOUT, on_output);
     pipe_init(s, &s->error, SESSION_STDERR, on_output);
+    s->in.wanted = o->in;
+    s->out.wanted = o->out;
+    s->error.wanted = o->error;
     *ret_session = s;
-    if (!s->exec) {
-        rt->ops->attach(rt->self, container_id, begun, s);
-        return 0;
-    }
     struct runtime_exec e = {.container_id = container_id, .args = o->args, .tty = o->tty, .in = o->in,
-                             .out = o->out, .error = o->error && !o->tty};
-    rt->ops->exec(rt->self, &e, begun, s);
+                             .out = o->out, .error = o->error && !o->tty, .kill_on_close = o->sync,
+                             .no_early_output = o->no_early_output};
+    (s->exec ? rt->ops->exec : rt->ops->attach)(rt->self, &e, begun, s);
     return 0;
 }

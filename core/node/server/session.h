@@ -34,13 +34,17 @@ struct session_options {
     const char *const *args; /* exec: the command, NULL-terminated; NULL: attach */
     bool tty, in, out, error;
     bool stays;       /* attach: the container's input outlives it, so its end is the session's */
+    bool sync;        /* exec, like a probe: waits for no background process, and is killed if it is dropped */
+    bool no_early_output; /* see struct runtime_exec */
     bool plain_error; /* no Status at the end: the message of a failure, nothing of a success */
 };
 
 /* The session begins when the runtime has answered; input given before is kept. */
 int session_new(const struct session_options *o, const char *container_id, const struct session_sink *sink,
                 void *ctx, struct session **ret_session) MUST_CHECK;
-/* Kills an exec that still runs. Accepts NULL. */
+/* The client is gone. True: input of it has still to be delivered, and `over` follows when that is done. */
+bool session_hang_up(struct session *s);
+/* Accepts NULL. */
 void session_drop(struct session *s);
 /* SESSION_STDIN or SESSION_RESIZE ({"Width":80,"Height":25}). False: no more for now. */
 bool session_input(struct session *s, enum session_channel channel, struct str bytes);

@@ -129,6 +129,10 @@ static const struct session_sink sink = {on_output, on_output_end, on_input_want
 
 static int begin_session(struct stream *s)
 {
+    /* client-go takes an empty error stream for a success, also when a SPDY connection breaks. White space is harmless
+     * before the Status, and an error without it. */
+    if (s->framing == STREAM_SPDY && !s->session_options.plain_error)
+        (void)on_output(s, SESSION_ERROR, STR(" "));
     return session_new(&s->session_options, s->container_id, &sink, s, &s->session);
 }
 
@@ -157,7 +161,10 @@ static bool on_message(void *ctx, enum websocket_opcode opcode, struct str paylo
 {
     struct stream *s = ctx;
     (void)opcode;
-    s->over |= !channels_take(&s->numbered, payload, end, on_numbered, s);
+    if (!channels_take(&s->numbered, payload, end, on_numbered, s)) {
+        websocket_close(&s->ws, 1007, "a message is not base64, or longer than 1 MiB");
+        s->over = true;
+    }
     return !s->over;
 }
 
@@ -279,7 +286,16 @@ int stream_feed(struct stream *s, struct str bytes)
     stream_flush(s);
     if (rc < 0)
         return rc;
-    return (s->ws_ready && s->ws.closed) || (s->port_forward && s->over) ? -E_CLOSED : 0;
+    return (s->ws_ready && s->ws.close_sent) || (s->port_forward && s->over) ? -E_CLOSED : 0;
+}
+
+bool stream_hang_up(struct stream *s)
+{
+    for (int i = 0; i < SESSION_CHANNELS; i++) {
+        s->channels[i].id = 0;
+        buf_clear(&s->channels[i].pending);
+    }
+    return s->session && session_hang_up(s->session);
 }
 
 void stream_drained(struct stream *s)

@@ -47,6 +47,8 @@ const char *stream_choose(enum stream_framing framing, bool port_forward, struct
 int stream_new(const struct stream_options *o, const struct stream_conn *conn, struct stream **ret_stream) MUST_CHECK;
 void stream_free(struct stream *s); /* accepts NULL */
 int stream_feed(struct stream *s, struct str bytes) MUST_CHECK; /* negative: the peer broke the protocol */
+/* The connection is closed. True: keep the stream until `finish`, since it still delivers input. */
+bool stream_hang_up(struct stream *s);
 void stream_drained(struct stream *s); /* what was unsent has gone */
 bool stream_exec_exited(struct stream *s, uint64_t id, const struct runtime_exit *e);
 

@@ -44,6 +44,13 @@ static void put_waiting(struct step *s, struct json *state, const struct contain
         json_set_cstr(s->a, w, "message", c->waiting_message);
 }
 
+static void put_user(struct arena *a, struct json *o, const struct instance *i)
+{
+    struct json *user;
+    if (i->user && json_parse(a, str_of(i->user), NULL, &user, NULL) == 0)
+        json_set_path(a, o, "user.linux", user);
+}
+
 static void put_resources(struct arena *a, struct json *o, const char *resources)
 {
     struct json *have = NULL;
@@ -91,6 +98,7 @@ static struct json *build_one(struct step *s, const struct container *c)
     put_mounts(a, o, spec);
     if (c->stop_signal && c->stop_signal != SIGTERM)
         json_set_cstr(a, o, "stopSignal", container_signal_name(a, c->stop_signal));
+    put_user(a, o, shown);
     state = json_object_at(a, o, "state");
     last = json_object_at(a, o, "lastState");
     if (waiting) {
@@ -161,6 +169,15 @@ static void take_terminated(struct instance *i, const struct json *t)
     node_text_set(&i->message, message[0] ? message : NULL);
 }
 
+static void take_user(struct instance *i, const struct json *user)
+{
+    struct buf text CLEANUP_BUF;
+    buf_init(&text, LIMIT_OBJECT_BYTES);
+    if (user)
+        json_write(&text, user);
+    node_text_set(&i->user, user && !text.failed ? buf_cstr(&text) : NULL);
+}
+
 static void recall_one(struct container *c, const struct json *o)
 {
     const struct json *t;
@@ -172,6 +189,7 @@ static void recall_one(struct container *c, const struct json *o)
     probes_recall(c, json_path_bool(o, "started", false), ready);
     node_text_set(&c->repo_digest, json_path_cstr(o, "imageID"));
     node_text_set(&c->image_name, json_path_cstr(o, "image"));
+    take_user(&c->now, json_path(o, "user.linux"));
     resize_recall_container(c, json_get(o, "resources"));
     c->stop_signal = spec_signal_number(json_path_str(o, "stopSignal"));
     if ((t = json_path(o, "state.terminated"))) {

@@ -17,6 +17,7 @@ import urllib.request
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster  # noqa: E402
 import host_node  # noqa: E402
+import incidents  # noqa: E402
 from control import expect, run  # noqa: E402
 from pods import events, inside  # noqa: E402
 from waiting import DEADLINE, retry  # noqa: E402
@@ -39,6 +40,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: half}
 spec:
+  securityContext: {runAsUser: 7, runAsGroup: 8, supplementalGroups: [9], supplementalGroupsPolicy: Strict}
   restartPolicy: Never
   terminationGracePeriodSeconds: 0
   containers:
@@ -365,6 +367,24 @@ def top(c):
     c.api.delete("pod", "busy")
 
 
+def users_are_reported(c: host_node.HostNode) -> None:
+    status = c.json("pod", "half")["status"]["containerStatuses"]
+    expect([s.get("user") for s in status] == 2 * [{"linux": {"uid": 7, "gid": 8, "supplementalGroups": [8, 9]}}], status)
+
+
+def broken_exec_fails_and_runs_on(c: host_node.HostNode) -> None:
+    script = "echo begun; cat; head -c 1000000 /dev/zero && touch /tmp/finished-$0"
+    argv = ["kubectl", "--kubeconfig", os.path.join(c.data, "admin.kubeconfig"), "exec", "-i", "web", "--", "sh", "-c", script]
+    clients = [subprocess.Popen([*argv, str(i)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+                                env=dict(os.environ, **env)) for i, env in enumerate((SOCKETS, SPDY))]
+    with clients[0], clients[1]:
+        expect(all(p.stdout and p.stdout.readline() == b"begun\n" for p in clients), "no output")
+        incidents.kill(c.roles()["node"])
+        codes = [p.wait(DEADLINE) for p in clients]
+    expect(codes == [1, 1], codes)
+    retry(lambda: inside(c, "web", "ls /tmp/finished-0 /tmp/finished-1"))
+
+
 def memory(c, role):
     with open(f"/proc/{c.roles()[role]}/status") as f:
         return int(next(line for line in f if line.startswith("VmRSS")).split()[1])
@@ -410,6 +430,8 @@ STEPS = [
     ("kubectl debug: ephemeral containers", debug),
     ("a pod with a ResourceClaim is not started without its device", claim_waits),
     ("kubectl top: what containers and the node use", top),
+    ("an exec whose kubelet dies fails for the client, and its command runs to the end", broken_exec_fails_and_runs_on),
+    ("containers report their user, also after a restart of the kubelet", users_are_reported),
     ("output without end to a client that does not read", endless_output),
 ]
 

@@ -44,9 +44,9 @@ def crashes(h: hosts.Hosts) -> None:
 
 def orphaned_exec(h: hosts.Hosts) -> None:
     incidents.expect_kill("runtime")
-    script = mischief.FIND_ROLE + "read go; echo last words; kill -9 $(role runtime); exec sleep 10000"
+    script = mischief.FIND_ROLE + "read go; kill -9 $(role runtime); exec sleep 10000"
     said = kubectl(h, "exec", "-i", "inspector", "--", "sh", "-c", script, input="go\n", check=False)
-    expect("last words" in said and "the command was killed" in said, said)
+    expect("the container runtime has restarted" in said, said)
 
 
 def inodes(h: hosts.Hosts) -> None:
@@ -64,7 +64,7 @@ if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(hosts.Hosts(1, config=CONFIG), [
         ("a node on a small disk", begin),
-        ("an exec ends with the runtime, and its client is told why", orphaned_exec),
+        ("an exec session ends with the runtime, and its client is told why", orphaned_exec),
         ("killed at a mount, netlink or cgroup step, the runtime goes on and leaves nothing", crashes),
         ("below a soft threshold of inodes the pod with the most is evicted, with its grace", inodes),
     ]))

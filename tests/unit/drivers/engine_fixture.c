@@ -49,7 +49,9 @@ static void on_died(void *ctx, const char *uid)
 static void on_exec(void *ctx, uint64_t session, const struct runtime_exit *e)
 {
     struct fixture *f = ctx;
-    assert_int_equal(session, f->streams.session);
+    assert_true(session <= f->streams.session);
+    if (session < f->streams.session) /* one that the test has left */
+        return;
     f->exec_ended = true;
     f->exec_exit = *e;
 }

@@ -402,7 +402,7 @@ static void attach_types_and_reads_while_the_log_goes_on(void **state)
     assert_int_equal(fixture_create(f, 'a', process, "", "", true), 0);
     assert_int_equal(fixture_start(f, 'a'), 0);
     f->answered = false;
-    f->rt.ops->attach(f->rt.self, fixture_id('a'), fixture_streams, f);
+    f->rt.ops->attach(f->rt.self, &(struct runtime_exec){.container_id = fixture_id('a'), .in = true}, fixture_streams, f);
     fixture_wait(f, &f->answered);
     assert_int_equal(f->rc, 0);
     assert_int_equal(write(f->streams.in, "word\n", 5), 5);
@@ -429,7 +429,7 @@ static void who_attaches_first_sees_all(void **state)
     usleep(200 * 1000);
     for (int i = 0; i < 2; i++) {
         f->answered = false;
-        f->rt.ops->attach(f->rt.self, fixture_id('a'), fixture_streams, f);
+        f->rt.ops->attach(f->rt.self, &(struct runtime_exec){.container_id = fixture_id('a'), .in = true}, fixture_streams, f);
         fixture_wait(f, &f->answered);
         assert_int_equal(f->rc, 0);
         read_all(f->streams.out, out, sizeof out); /* which ends */
@@ -438,20 +438,6 @@ static void who_attaches_first_sees_all(void **state)
         if (f->streams.in >= 0)
             close(f->streams.in);
     }
-}
-
-static void closing_a_session_ends_its_process(void **state)
-{
-    struct fixture *f = *state;
-    assert_int_equal(fixture_create(f, 'a', "\"args\":[\"sleep\",\"100\"],\"cwd\":\"/\"", "", "", false), 0);
-    assert_int_equal(fixture_start(f, 'a'), 0);
-    exec_in(f, 'a', "sleep 50", false);
-    f->rt.ops->session_close(f->rt.self, f->streams.session);
-    fixture_wait(f, &f->exec_ended);
-    assert_int_equal(f->exec_exit.signal, SIGKILL);
-    close(f->streams.in);
-    close(f->streams.out);
-    close(f->streams.error);
 }
 
 static void set_volume(struct fixture *f, const char *a, const char *b)
@@ -576,7 +562,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(exec_joins_the_container_with_its_own_streams, setup, teardown),
         cmocka_unit_test_setup_teardown(a_terminal_has_the_size_it_is_given, setup, teardown),
         cmocka_unit_test_setup_teardown(who_attaches_first_sees_all, setup, teardown),
-        cmocka_unit_test_setup_teardown(closing_a_session_ends_its_process, setup, teardown),
         cmocka_unit_test_setup_teardown(volumes_change_at_once_and_follow_no_link_out, setup, teardown),
         cmocka_unit_test_setup_teardown(many_files_are_written_outside_the_loop, setup, teardown),
         cmocka_unit_test_setup_teardown(a_flood_of_output_is_bounded_on_disk, setup, teardown),

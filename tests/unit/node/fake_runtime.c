@@ -258,7 +258,7 @@ static void exec(void *self, const struct runtime_exec *e, runtime_streams_fn *d
 {
     struct fake_runtime *rt = of(self);
     static uint64_t session;
-    note(rt, "exec %s", e->args[0]);
+    note(rt, "exec %s", e->args ? e->args[0] : "(attach)");
     struct answer *a = later(rt, ctx, rt->exec_error ? -E_NOT_FOUND : 0, rt->exec_error);
     a->streams = done;
     if (rt->exec_error)
@@ -288,12 +288,6 @@ void rt_exec_exit(struct world *w, int code)
     if (w->rt.session_error >= 0)
         close(w->rt.session_error);
     w->rt.events->exec_exited(w->rt.events_ctx, w->rt.last_session, &e);
-}
-
-static void attach(void *self, const char *id, runtime_streams_fn *done, void *ctx)
-{
-    (void)id;
-    later(of(self), ctx, -E_UNSUPPORTED, "attach")->streams = done;
 }
 
 static void resize(void *self, uint64_t session, uint16_t columns, uint16_t rows)
@@ -509,7 +503,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
 {
     static const struct runtime_ops ops = {
         listen_events, state, pod_create, pod_stop, pod_remove, pod_file, do_container_create, container_start,
-        container_kill, container_remove, container_update, exec, attach, resize, session_close, dial,
+        container_kill, container_remove, container_update, exec, exec, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, log_open, volume_room, volume_remove, host_path, image_pull, image_get,
         image_list, image_remove, image_load, NULL, NULL, usage, counters, rules_apply, network_setup, routes_apply, policy_apply, NULL,
         NULL};

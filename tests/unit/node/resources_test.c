@@ -330,9 +330,53 @@ static void a_start_whose_answer_was_lost_leaves_no_second_process(void **state)
     assert_true(rt_container(&w, "app")->running);
 }
 
+static void the_cpu_quota_period_can_be_set(void **state)
+{
+    (void)state;
+    configure("'cpu_cfs_quota_period_ms':10");
+    run("p", "", ",'resources':{'limits':{'cpu':'500m'}}");
+    assert_non_null(strstr(rt_container(&w, "p")->spec, quoted("'quota':5000,'period':10000}")));
+}
+
+static void the_crash_back_off_can_be_capped(void **state)
+{
+    (void)state;
+    configure("'max_container_restart_period_seconds':3");
+    run("p", "", "");
+    for (unsigned starts = 1; starts < 5; starts++) {
+        assert_int_equal(rt_count(&w, "container_start p"), starts);
+        rt_exit(&w, "p", 1);
+        world_run(&w, 2000);
+        assert_true(starts == 1 || says("p", "back-off 3s"));
+        world_run(&w, 2000);
+    }
+}
+
+static void the_node_declares_its_features(void **state)
+{
+    (void)state;
+    assert_string_equal(NODE("declaredFeatures.1"), "InPlacePodLevelResourcesVerticalScaling");
+    assert_string_equal(NODE("declaredFeatures.3"), "RestartAllContainersOnContainerExits");
+}
+
+static void variables_are_expanded_in_probes_but_not_in_hooks(void **state)
+{
+    (void)state;
+    run("p", "",
+        ",'env':[{'name':'A','value':'a'}],'lifecycle':{'postStart':{'exec':{'command':['$(A)']}}},"
+        "'readinessProbe':{'exec':{'command':['$(A) $$(A) $(B)']}}");
+    world_run(&w, TICK_MS);
+    assert_int_equal(rt_count(&w, "exec $(A)"), 1);
+    assert_true(rt_count(&w, "exec a $(A) $(B)") > 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(the_cpu_quota_period_can_be_set),
+        T(the_crash_back_off_can_be_capped),
+        T(the_node_declares_its_features),
+        T(variables_are_expanded_in_probes_but_not_in_hooks),
         T(memory_goes_by_excess_then_priority_then_use),
         T(a_pressure_keeps_new_pods_out_and_ends_slowly),
         T(a_soft_threshold_waits_and_gives_grace),

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "fake_tls.h"
@@ -334,7 +335,7 @@ static void output_without_end_to_a_client_that_does_not_read_is_held_back(void 
     ws_end();
 }
 
-static void a_client_that_leaves_ends_its_exec(void **state)
+static void a_client_that_leaves_closes_its_session(void **state)
 {
     (void)state;
     ws_begin();
@@ -347,6 +348,90 @@ static void a_client_that_leaves_ends_its_exec(void **state)
     close(w.rt.session_in);
     close(w.rt.session_out);
     ws_end();
+}
+
+static void open_session(const char *target)
+{
+    ws_begin();
+    w.rt.keep_execs = true;
+    ws_open(target, "v5.channel.k8s.io");
+}
+
+static void expect_status(const char *part)
+{
+    ws_receive(1000);
+    assert_true(has(buf_cstr(&channels[3]), part));
+    assert_int_equal(rt_count(&w, "session_close"), 1);
+    ws_end();
+}
+
+static void exec_waits_for_the_output_of_background_processes(void **state)
+{
+    (void)state;
+    open_session("/exec/default/p1/app?command=sh&output=1");
+    int child = dup(w.rt.session_out);
+    rt_exec_exit(&w, 0);
+    ws_receive(10000);
+    assert_int_equal(write(child, "late", 4), 4);
+    close(child);
+    ws_receive(100);
+    assert_string_equal(buf_cstr(&channels[1]), "late");
+    expect_status("Success");
+}
+
+static void input_is_delivered_after_its_client_has_left(void **state)
+{
+    static char message[40001]; /* for stream 0 */
+    size_t total = 0;
+    (void)state;
+    open_session("/exec/default/p1/app?command=tar&input=1&output=1");
+    for (int i = 0; i < 7; i++) { /* a little more than the process's socket holds */
+        websocket_send(&ws, WEBSOCKET_BINARY, str_make(message, sizeof message));
+        send_bytes(buf_str(&ws_out));
+        buf_clear(&ws_out);
+        ws_receive(10);
+    }
+    close(client);
+    for (ssize_t n = 1; n; total += (size_t)n) {
+        world_run(&w, 100);
+        assert_true((n = read(w.rt.session_in, message, sizeof message)) >= 0);
+    }
+    assert_int_equal(total, 7 * 40000);
+    rt_exec_exit(&w, 0);
+    client = world_connect(&w);
+    ws_end();
+}
+
+static void an_attach_that_is_cut_short_fails(void **state)
+{
+    (void)state;
+    open_session("/attach/default/p1/app?output=1");
+    shutdown(w.rt.session_out, SHUT_WR);
+    ws_receive(10000);
+    rt_exec_exit(&w, 137);
+    expect_status("the output is incomplete");
+}
+
+static void never_report_state(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx)
+{
+    (void)self, (void)fns, (void)done, (void)ctx;
+}
+
+static void exec_works_before_the_runtime_has_reported_its_state(void **state)
+{
+    struct runtime_ops ops = *w.rt.runtime.ops;
+    const struct runtime_ops *original = w.rt.runtime.ops;
+    (void)state;
+    close(client);
+    ops.state = never_report_state;
+    w.rt.runtime.ops = &ops;
+    world_restart_node(&w);
+    world_run(&w, 1000);
+    client = world_connect(&w);
+    open_session("/exec/default/p1/app?command=cat&output=1");
+    rt_exec_exit(&w, 0);
+    expect_status("Success");
+    w.rt.runtime.ops = original;
 }
 
 static void reconnect(void)
@@ -599,7 +684,11 @@ int main(void)
         T(exec_carries_input_output_and_the_exit_code),
         T(a_successful_exec_says_so_and_a_terminal_is_resized),
         T(output_without_end_to_a_client_that_does_not_read_is_held_back),
-        T(a_client_that_leaves_ends_its_exec),
+        T(a_client_that_leaves_closes_its_session),
+        T(exec_waits_for_the_output_of_background_processes),
+        T(input_is_delivered_after_its_client_has_left),
+        T(an_attach_that_is_cut_short_fails),
+        T(exec_works_before_the_runtime_has_reported_its_state),
         T(exec_is_refused_before_it_is_upgraded),
         T(exec_is_spoken_over_spdy_too),
         T(port_forward_copies_both_ways),
