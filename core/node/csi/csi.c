@@ -19,7 +19,7 @@ void csi_backoff_fail(struct csi_backoff *b, int64_t now_ms, int64_t max_ms)
     b->due_ms = now_ms + b->delay_ms;
 }
 
-int csi_api_send(struct csi *c, const struct csi_api_request *r, struct client_call **ret_call)
+int csi_api_send(struct node *n, const struct csi_api_request *r, struct client_call **ret_call)
 {
     struct buf body CLEANUP_BUF;
     buf_init(&body, LIMIT_BODY_BYTES);
@@ -33,7 +33,7 @@ int csi_api_send(struct csi *c, const struct csi_api_request *r, struct client_c
         .timeout_ms = CSI_API_TIMEOUT_MS};
     if (!r->path || body.failed)
         return -E_NOMEM;
-    return client_do(c->node->client, &q, r->done, r->ctx, ret_call);
+    return client_do(n->client, &q, r->done, r->ctx, ret_call);
 }
 
 struct json *csi_parse(struct arena *a, struct str text)
@@ -110,7 +110,7 @@ static void on_node(void *ctx, struct object *old, struct object *new)
     if (new && (!old || !cstr_eq(old->uid, new->uid)))
         LIST_EACH (d, &c->drivers, link) {
             if (d->info)
-                csi_node_info_update(c, d->name);
+                csi_node_info_update(c->node, d->name);
         }
 }
 
@@ -131,7 +131,7 @@ struct csi *csi_get(struct node *n)
         return NULL;
     c->node = n;
     list_init(&c->drivers);
-    if (csi_node_info_new(c) < 0 || csi_in_use_new(c) < 0 ||
+    if (csi_node_info_open(n) < 0 || csi_in_use_new(c) < 0 ||
         cache_listen(n->self, &handlers, c, &c->node_listener) < 0) {
         csi_free(n);
         return NULL;
@@ -144,6 +144,7 @@ void csi_sync(struct node *n)
 {
     const struct object *self = cache_get(n->self, "", n->o.node_name);
     struct csi *c = n->volumes->csi;
+    csi_node_info_sync(n);
     /* Even if no driver returns, volumesInUse must lose what is no longer on this disk. */
     if (!c && self && object_mentions(self, STR(ATTACHMENT_VOLUME_PREFIX)))
         c = csi_get(n);
@@ -159,6 +160,7 @@ void csi_free(struct node *n)
     struct csi *c = n->volumes ? n->volumes->csi : NULL;
     struct map_iter it;
     void *value;
+    csi_node_info_free(n);
     if (!c)
         return;
     for (map_iter_init(&c->volumes, &it); map_iter_next(&c->volumes, &it, NULL, &value);)
@@ -168,7 +170,6 @@ void csi_free(struct node *n)
     csi_drivers_free(c);
     csi_recovery_free(c);
     csi_in_use_free(c);
-    csi_node_info_free(c);
     node_watch_close(&c->driver_objects);
     if (c->node_listener)
         cache_unlisten(c->node_listener);

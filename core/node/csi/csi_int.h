@@ -36,7 +36,6 @@ struct csi {
     char *root;          /* the kubelet's directory */
     bool recovered;      /* the records on disk have been read: volumes may be worked on */
     struct csi_recovery *recovery; /* while they are being read */
-    struct csi_node_info *node_info;
     struct csi_in_use *in_use;
 };
 
@@ -54,7 +53,7 @@ struct csi_api_request {
     client_reply_fn *done;
     void *ctx;
 };
-int csi_api_send(struct csi *c, const struct csi_api_request *r,
+int csi_api_send(struct node *n, const struct csi_api_request *r,
                  struct client_call **ret_call) MUST_CHECK;
 struct json *csi_parse(struct arena *a, struct str text); /* NULL: malformed, or out of memory */
 
@@ -77,10 +76,11 @@ void csi_driver_schedule_info(struct csi_driver *d);
 void csi_drivers_free(struct csi *c);
 
 /* ---- node_info.c ---- */
-int csi_node_info_new(struct csi *c) MUST_CHECK;
-void csi_node_info_free(struct csi *c);
+int csi_node_info_open(struct node *n) MUST_CHECK; /* any number of times */
+void csi_node_info_free(struct node *n);
+void csi_node_info_sync(struct node *n); /* gives each new Node object a CSINode */
 /* Makes the API say what csi_driver_find does, and retries until it does. */
-void csi_node_info_update(struct csi *c, const char *driver);
+void csi_node_info_update(struct node *n, const char *driver);
 
 /* ---- in_use.c ---- */
 int csi_in_use_new(struct csi *c) MUST_CHECK;

@@ -104,7 +104,7 @@ static void on_info(void *ctx, const struct plugin_result *r)
     }
     bool first = !d->info;
     if (!cstr_eq(d->info, text))
-        csi_node_info_update(d->csi, d->name);
+        csi_node_info_update(d->csi->node, d->name);
     mem_free(d->info);
     d->info = text;
     if (!first)
@@ -219,7 +219,7 @@ void csi_driver_deregister(struct node *n, const char *path)
             continue;
         if (d->info) {
             log_info("the CSI driver %s at %s is deregistered", d->name, path);
-            csi_node_info_update(c, d->name);
+            csi_node_info_update(n, d->name);
             csi_driver_changed(c, d->name);
         }
         driver_free(d);

@@ -62,7 +62,7 @@ static void write_status(struct csi_in_use *u, struct arena *a)
     const struct csi_api_request r = {
         "PATCH", client_path(a, NULL, "v1", NULL, "nodes", u->csi->node->o.node_name, "status"),
         patch, on_written, u};
-    int rc = a->failed ? -E_NOMEM : csi_api_send(u->csi, &r, &u->call);
+    int rc = a->failed ? -E_NOMEM : csi_api_send(u->csi->node, &r, &u->call);
     if (rc < 0)
         write_failed(u, err_text(rc));
 }

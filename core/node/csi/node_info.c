@@ -18,14 +18,15 @@ enum { BACKOFF_MAX_MS = 30 * 1000 };
 
 struct update {
     struct list link;
-    char driver[CSI_NAME_MAX_BYTES + 1];
+    char driver[CSI_NAME_MAX_BYTES + 1]; /* "": only the CSINode itself */
 };
 
 struct csi_node_info {
-    struct csi *csi;
+    struct node *node;
     struct list queue;
     struct update *current;
     char node_uid[UID_TEXT];
+    char synced_uid[UID_TEXT]; /* of the Node that csi_node_info_sync saw last */
     struct client_call *call;
     struct loop_timer timer;
     struct csi_backoff backoff;
@@ -48,18 +49,23 @@ static void succeed(struct csi_node_info *ni)
     mem_free(ni->current);
     ni->current = NULL;
     ni->backoff = (struct csi_backoff){0};
-    loop_timer_set(ni->csi->node->loop, &ni->timer, 0);
+    loop_timer_set(ni->node->loop, &ni->timer, 0);
 }
 
 static void fail(struct csi_node_info *ni, int rc, const char *why)
 {
-    struct node *n = ni->csi->node;
-    csi_backoff_fail(&ni->backoff, csi_now_ms(ni->csi), BACKOFF_MAX_MS);
+    struct node *n = ni->node;
+    csi_backoff_fail(&ni->backoff, loop_now_ms(n->loop), BACKOFF_MAX_MS);
     if (rc == -E_FORBIDDEN || rc == -E_INVALID || ni->backoff.delay_ms == BACKOFF_MAX_MS) {
-        log_warn("publishing CSI driver %s: %s", ni->current->driver, why);
-        events_node(n, "Warning", "FailedCSIRegistration",
-                    "CSI driver %s: cannot update the Node or CSINode: %s", ni->current->driver,
-                    why);
+        const char *driver = ni->current->driver;
+        char text[512];
+        if (driver[0])
+            str_shorten_format(text, sizeof text,
+                               "CSI driver %s: cannot update the Node or CSINode: %s", driver, why);
+        else
+            str_shorten_format(text, sizeof text, "cannot create the CSINode: %s", why);
+        log_warn("%s", text);
+        events_node(n, "Warning", "FailedCSIRegistration", "%s", text);
     }
     mem_free(take_queued(ni, ni->current->driver));
     list_push_back(&ni->queue, &ni->current->link);
@@ -71,10 +77,10 @@ static void send_request(struct csi_node_info *ni, struct arena *a, const char *
                          const char *resource, const struct json *body, client_reply_fn *done)
 {
     const char *group = cstr_eq(resource, "csinodes") ? "storage.k8s.io" : NULL;
-    const char *name = cstr_eq(method, "POST") ? NULL : ni->csi->node->o.node_name;
+    const char *name = cstr_eq(method, "POST") ? NULL : ni->node->o.node_name;
     const struct csi_api_request r = {
         method, client_path(a, group, "v1", NULL, resource, name, NULL), body, done, ni};
-    int rc = a->failed ? -E_NOMEM : csi_api_send(ni->csi, &r, &ni->call);
+    int rc = a->failed ? -E_NOMEM : csi_api_send(ni->node, &r, &ni->call);
     if (rc < 0)
         fail(ni, rc, err_text(rc));
 }
@@ -91,7 +97,8 @@ static bool accept_reply(struct csi_node_info *ni, const struct client_reply *r)
 /* NULL: the driver is not registered. */
 static const struct json *current_info(const struct csi_node_info *ni, struct arena *a)
 {
-    const struct csi_driver *d = csi_driver_find(ni->csi, ni->current->driver);
+    struct csi *c = ni->node->volumes->csi;
+    const struct csi_driver *d = c ? csi_driver_find(c, ni->current->driver) : NULL;
     return d ? csi_parse(a, str_of(d->info)) : NULL;
 }
 
@@ -130,10 +137,10 @@ static struct json *csi_node_new(const struct csi_node_info *ni, struct arena *a
         json_append(a, json_array_at(a, metadata, "ownerReferences"), json_new(a, JSON_OBJECT));
     json_set_cstr(a, o, "apiVersion", "storage.k8s.io/v1");
     json_set_cstr(a, o, "kind", "CSINode");
-    json_set_cstr(a, metadata, "name", ni->csi->node->o.node_name);
+    json_set_cstr(a, metadata, "name", ni->node->o.node_name);
     json_set_cstr(a, owner, "apiVersion", "v1");
     json_set_cstr(a, owner, "kind", "Node");
-    json_set_cstr(a, owner, "name", ni->csi->node->o.node_name);
+    json_set_cstr(a, owner, "name", ni->node->o.node_name);
     json_set_cstr(a, owner, "uid", ni->node_uid);
     json_append(a, json_array_at(a, json_object_at(a, o, "spec"), "drivers"), entry);
     return o;
@@ -196,8 +203,6 @@ static void on_csi_node(void *ctx, const struct client_reply *r)
         json_path_str(json_first(json_path(csi_node, "metadata.ownerReferences")), "uid");
     if (a.failed)
         fail(ni, -E_NOMEM, "out of memory");
-    else if (!csi_node && !entry)
-        succeed(ni);
     else if (!csi_node)
         send_request(ni, &a, "POST", "csinodes", csi_node_new(ni, &a, entry), on_written);
     else if (owner.n && !str_is(owner, ni->node_uid)) /* it is about to be garbage collected */
@@ -257,9 +262,9 @@ static void begin_next(void *ctx)
     send_request(ni, &a, "GET", "nodes", NULL, on_node);
 }
 
-void csi_node_info_update(struct csi *c, const char *driver)
+void csi_node_info_update(struct node *n, const char *driver)
 {
-    struct csi_node_info *ni = c->node_info;
+    struct csi_node_info *ni = n->volumes->csi_node_info;
     struct update *u = take_queued(ni, driver);
     if (!u && !(u = mem_alloc(sizeof *u))) {
         log_err("out of memory publishing CSI driver %s; restart its pod on this node", driver);
@@ -267,32 +272,47 @@ void csi_node_info_update(struct csi *c, const char *driver)
     }
     STR_MUST_COPY(u->driver, sizeof u->driver, str_of(driver));
     list_push_front(&ni->queue, &u->link);
-    loop_timer_set(c->node->loop, &ni->timer, 0);
+    loop_timer_set(n->loop, &ni->timer, 0);
 }
 
-int csi_node_info_new(struct csi *c)
+void csi_node_info_sync(struct node *n)
 {
-    struct csi_node_info *ni = c->node_info = mem_zalloc(sizeof *ni);
+    const struct object *self = cache_get(n->self, "", n->o.node_name);
+    if (!self || cache_is_restored(n->self) || csi_node_info_open(n) < 0)
+        return; /* until the next tick */
+    struct csi_node_info *ni = n->volumes->csi_node_info;
+    if (cstr_eq(ni->synced_uid, self->uid))
+        return;
+    STR_MUST_COPY(ni->synced_uid, sizeof ni->synced_uid, str_of(self->uid));
+    csi_node_info_update(n, "");
+}
+
+int csi_node_info_open(struct node *n)
+{
+    if (n->volumes->csi_node_info)
+        return 0;
+    struct csi_node_info *ni = n->volumes->csi_node_info = mem_zalloc(sizeof *ni);
     if (!ni)
         return -E_NOMEM;
-    ni->csi = c;
+    ni->node = n;
     list_init(&ni->queue);
     loop_timer_init(&ni->timer, begin_next, ni);
     return 0;
 }
 
-void csi_node_info_free(struct csi *c)
+void csi_node_info_free(struct node *n)
 {
-    struct csi_node_info *ni = c->node_info;
+    struct csi_node_info *ni = n->volumes ? n->volumes->csi_node_info : NULL;
     struct update *u, *next;
     if (!ni)
         return;
     if (ni->call)
-        client_cancel(c->node->client, ni->call);
-    loop_timer_cancel(c->node->loop, &ni->timer);
+        client_cancel(n->client, ni->call);
+    loop_timer_cancel(n->loop, &ni->timer);
     LIST_EACH_SAFE (u, next, &ni->queue, link) {
         mem_free(u);
     }
     mem_free(ni->current);
     mem_free(ni);
+    n->volumes->csi_node_info = NULL;
 }

@@ -178,7 +178,7 @@ void csi_operation_api(struct csi_operation *op, const char *method, const char 
     const struct csi_api_request r = {method, path, body, on_api_reply, op};
     op->api_done = done;
     begin_call(op, "a request to the API server");
-    int rc = op->memory.failed ? -E_NOMEM : csi_api_send(op->volume->csi, &r, &op->api_call);
+    int rc = op->memory.failed ? -E_NOMEM : csi_api_send(op->volume->csi->node, &r, &op->api_call);
     if (rc < 0)
         csi_operation_fail(op, "cannot send a request to the API server: %s", err_text(rc));
 }
@@ -319,6 +319,6 @@ void csi_operation_fetch_secret(struct csi_operation *op, const char *reference)
         op};
     op->api_done = on_secret;
     begin_call(op, arena_printf(&op->memory, "%s %s/%s", reference, ns, name));
-    if (op->memory.failed || csi_api_send(op->volume->csi, &r, &op->api_call) < 0)
+    if (op->memory.failed || csi_api_send(op->volume->csi->node, &r, &op->api_call) < 0)
         csi_operation_fail(op, "cannot request its %s from the API server", reference);
 }

@@ -57,7 +57,8 @@ struct node_watch { /* of what few pods need: opened by the first of them */
 };
 
 struct volume_manager {
-    struct csi *csi; /* csi/csi.h; created on first use */
+    struct csi *csi;                     /* csi/csi.h; created on first use */
+    struct csi_node_info *csi_node_info; /* also without a driver */
     struct nfs_dirs *nfs;
     struct node_watch trust_bundles, certificate_requests;
     struct cache_listener *token_listener; /* of the own Node; added for the first token */

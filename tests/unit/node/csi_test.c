@@ -221,6 +221,20 @@ static void a_node_that_is_created_again_gets_its_drivers_and_volumes_back(void 
     assert_non_null(strstr(IN_USE, "vol-0"));
 }
 
+static void a_node_without_drivers_has_a_csinode(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        const char *uid = i ? "second" : "first";
+        api_put(
+            &w, "nodes", "", "n1",
+            arena_printf(&a, "{\"metadata\":{\"name\":\"n1\",\"uid\":\"%s\"},\"spec\":{}}", uid));
+        world_run(&w, MINUTE);
+        assert_string_equal(
+            api_text(&w, &a, "csinodes", "", "n1", "metadata.ownerReferences.0.uid"), uid);
+    }
+}
+
 static void a_claim_that_is_named_twice_is_published_once_and_an_unused_one_never(void **state)
 {
     (void)state;
@@ -395,6 +409,7 @@ int main(void)
         T(a_volume_that_was_detached_by_force_is_staged_again),
         T(the_limit_is_updated_periodically_and_when_attaching_exceeds_it),
         T(a_node_that_is_created_again_gets_its_drivers_and_volumes_back),
+        T(a_node_without_drivers_has_a_csinode),
         T(a_claim_that_is_named_twice_is_published_once_and_an_unused_one_never),
         T(republishing_is_periodic_and_has_renewed_tokens),
         T(hung_statistics_do_not_delay_unpublishing),
