@@ -18,6 +18,35 @@ struct device_id device_of_slice(const struct json *slice_spec, const struct jso
                               json_path_cstr(device, "name")};
 }
 
+bool device_id_equal(struct device_id a, struct device_id b)
+{
+    return cstr_eq(a.device, b.device) && cstr_eq(a.pool, b.pool) && cstr_eq(a.driver, b.driver);
+}
+
+const struct json *device_find(const struct json *list, const struct json *entry)
+{
+    const struct json *d = json_first(list);
+    while (d && !(device_id_equal(device_of_result(d), device_of_result(entry)) &&
+                  str_eq(json_path_str(d, "shareID"), json_path_str(entry, "shareID"))))
+        d = d->next;
+    return d;
+}
+
+static struct str short_name(const char *driver, struct str name)
+{
+    struct str rest = name, domain;
+    return str_split(&rest, '/', &domain) && rest.p && str_is(domain, driver) ? rest : name;
+}
+
+const struct json *device_property(const struct json *map, const char *driver, struct str name)
+{
+    const struct json *m = json_first(map);
+    name = short_name(driver, name);
+    while (m && !str_eq(short_name(driver, m->key), name))
+        m = m->next;
+    return m;
+}
+
 /* For names that validation refuses, but that a stored object may have. */
 static void hashed_key(const char *driver, const char *pool, const char *device,
                        char out[DEVICES_KEY])
@@ -57,6 +86,22 @@ const char *devices_claim_name(const struct json *pod, const struct json *entry)
     while (s && !str_eq(json_path_str(s, "name"), json_path_str(entry, "name")))
         s = s->next;
     return s ? json_path_cstr(s, "resourceClaimName") : NULL;
+}
+
+bool devices_claim_provides(const struct json *pod, struct str resource)
+{
+    const struct json *m =
+        json_first(json_path(pod, "status.extendedResourceClaimStatus.requestMappings"));
+    while (m && !str_eq(json_path_str(m, "resourceName"), resource))
+        m = m->next;
+    return m != NULL;
+}
+
+const char *devices_status_name(struct arena *a, const struct json *use)
+{
+    const char *request = json_path_cstr(use, "request");
+    return arena_printf(a, "claim:%s%s%s", json_path_cstr(use, "name"), request[0] ? "/" : "",
+                        request);
 }
 
 const struct json *devices_first_result(const struct json *claim)
@@ -102,18 +147,21 @@ void devices_index_pool(const struct json *slice, void (*emit)(void *, const cha
     emit(arg, device_pool_key(device_of_slice(json_get(slice, "spec"), NULL), key));
 }
 
-void devices_index_needs(const struct json *pod, void (*emit)(void *, const char *), void *arg)
+static void emit_name(const struct json *pod, const char *name, void (*emit)(void *, const char *),
+                      void *arg)
 {
     char key[DEVICES_KEY];
+    if (name && name[0] && /* no claim has a name that does not fit */
+        str_format(key, sizeof key, "%s/%s", json_path_cstr(pod, "metadata.namespace"), name))
+        emit(arg, key);
+}
+
+void devices_index_needs(const struct json *pod, void (*emit)(void *, const char *), void *arg)
+{
     for (const struct json *e = json_first(json_path(pod, "spec.resourceClaims")); e; e = e->next) {
-        const char *names[] = {devices_claim_name(pod, e),
-                               json_path_cstr(e, "resourceClaimTemplateName")};
-        for (size_t i = 0; i < 2; i++)
-            if (names[i] && names[i][0]) {
-                if (!str_format(key, sizeof key, "%s/%s", json_path_cstr(pod, "metadata.namespace"),
-                                names[i]))
-                    continue; /* no claim has such a name */
-                emit(arg, key);
-            }
+        emit_name(pod, devices_claim_name(pod, e), emit, arg);
+        emit_name(pod, json_path_cstr(e, "resourceClaimTemplateName"), emit, arg);
     }
+    emit_name(pod, json_path_cstr(pod, "status.extendedResourceClaimStatus.resourceClaimName"),
+              emit, arg);
 }

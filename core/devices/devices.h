@@ -11,7 +11,7 @@
 #define DEVICES_API       "/apis/" DEVICES_GROUP "/v1/"
 #define DEVICES_FINALIZER "resource.kubernetes.io/delete-protection"
 
-enum { DEVICES_KEY = 400, DEVICES_CONSUMERS = 256 };
+enum { DEVICES_KEY = 400, DEVICES_CONSUMERS = 256, DEVICES_HEALTH_MESSAGE_BYTES = 1024 };
 
 struct device_id {
     const char *driver, *pool, *device;
@@ -19,6 +19,11 @@ struct device_id {
 
 struct device_id device_of_result(const struct json *result);
 struct device_id device_of_slice(const struct json *slice_spec, const struct json *device);
+bool device_id_equal(struct device_id a, struct device_id b);
+/* The entry of a claim's results or status.devices with the same device and share, or NULL. */
+const struct json *device_find(const struct json *list, const struct json *entry);
+/* The member of a map of attributes or capacities. A name without a domain is in the driver's. */
+const struct json *device_property(const struct json *map, const char *driver, struct str name);
 /* "DRIVER/POOL/DEVICE" and "DRIVER/POOL"; both return out. */
 const char *device_key(struct device_id id, char out[DEVICES_KEY]);
 const char *device_pool_key(struct device_id id, char out[DEVICES_KEY]);
@@ -26,6 +31,10 @@ bool device_rule_selects(const struct json *taint_rule, struct device_id id);
 
 /* The claim of an entry of a pod's spec.resourceClaims. NULL: not made yet; "": none is needed. */
 const char *devices_claim_name(const struct json *pod, const struct json *entry);
+/* Whether a claim, and not the node, provides this extended resource of the pod. */
+bool devices_claim_provides(const struct json *pod, struct str resource);
+/* The name in allocatedResourcesStatus for an entry of a container's resources.claims. */
+const char *devices_status_name(struct arena *a, const struct json *use);
 const struct json *devices_first_result(const struct json *claim);
 bool devices_allocated(const struct json *claim);
 bool devices_reserved_for(const struct json *claim, const char *uid);

@@ -9,10 +9,11 @@
  * refused if it still would be when they have come to nothing.
  */
 #include "api/admission/quota_flight.h"
+#include "api/kinds/devices/claim_authorization.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "api/status.h"
-#include "quota/quota.h"
+#include "quota/extended_claim.h"
 
 struct covering {         /* a quota that covers the write */
     struct str key, base; /* the state that is charged */
@@ -130,6 +131,10 @@ static void usage_of(const struct charge *c, const struct quota_item *item, stru
 {
     quota_usage(item, ret);
     quota_add_class_resources(ret, find_device_class, c->w->api);
+    struct str pod = json_path_str(quota_claim_owner(item), "name");
+    if (pod.n)
+        quota_subtract_pod(ret, item, object_load(c->w->api, c->w->a, "", "pods", c->w->ns, pod, NULL),
+                           claim_may_bind(c->w, "update"));
 }
 
 /* What the write adds to what this quota counts: nothing that it uses less of. */

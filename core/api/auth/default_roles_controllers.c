@@ -60,6 +60,7 @@ const struct default_role default_roles_controllers[] = {
          READ "|core|pods\nupdate|core|pods/finalizers\n"
               "create delete get list watch|resource.k8s.io|resourceclaims\n"
               "patch update|resource.k8s.io|resourceclaims resourceclaims/status\n"
+              "patch update|resource.k8s.io|resourceclaims/binding\n"
               "patch update|core|pods/status\n" EVENTS),
     ROLE("device-taint-eviction-controller",
          "delete get list watch|core|pods\npatch update|core|pods/status\n" READ

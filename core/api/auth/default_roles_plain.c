@@ -85,8 +85,8 @@ static const char scheduler_rules[] =
            REVIEWS READ "|storage.k8s.io|csinodes\n" READ "|core|namespaces\n" READ
            "|storage.k8s.io|csidrivers\n" READ "|storage.k8s.io|csistoragecapacities\n" READ
            "|storage.k8s.io|volumeattachments\n" READ "|resource.k8s.io|deviceclasses\n"
-           "get list patch update watch|resource.k8s.io|resourceclaims\n"
-           "patch update|resource.k8s.io|resourceclaims/status\n" READ
+           "create delete get list patch update watch|resource.k8s.io|resourceclaims\n"
+           "patch update|resource.k8s.io|resourceclaims/binding resourceclaims/status\n" READ
            "|resource.k8s.io|resourceslices\n";
 
 static const char manager_rules[] =

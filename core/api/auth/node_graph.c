@@ -222,6 +222,7 @@ void node_graph_names(const struct json *pod,
     for (const struct json *c = json_first(json_path(pod, "status.resourceClaimStatuses")); c;
          c = c->next)
         name_path(n, NODE_RESOURCE_CLAIM, c, "resourceClaimName");
+    name_path(n, NODE_RESOURCE_CLAIM, pod, "status.extendedResourceClaimStatus.resourceClaimName");
 }
 
 /* ---- following the store ---- */
@@ -264,7 +265,7 @@ static void read_pod(struct node_graph *g, struct arena *a, struct store_value *
 static bool may_differ(struct str bytes)
 {
     return str_find(bytes, STR("\"ephemeralContainers\"")) >= 0 ||
-           str_find(bytes, STR("\"resourceClaimStatuses\"")) >= 0;
+           str_find(bytes, STR("\"resourceClaimName\"")) >= 0;
 }
 
 static void take(struct node_graph *g, struct store_value *v)

@@ -113,6 +113,7 @@ static void bind(struct api_request *r)
     } else {
         w->object = json_clone_nodes(w->a, w->old);
         set_condition(w, "PodScheduled", "True");
+        json_remove(json_get(w->object, "status"), "nominatedNodeName");
         w->view = binding;
         take_binding(w);
         w->take_view = take_binding;

@@ -2,13 +2,15 @@
 #include "ctl/objects/quota_ledger.h"
 
 #include "base/limits.h"
+#include "quota/extended_claim.h"
 
 struct sum {
     struct arena arena; /* when it has failed the sum is wrong */
     const struct json *spec;
-    struct cache *device_classes;
+    const struct quota_caches *caches;
     struct quota_item resource;
     struct amounts used;
+    bool depends_on_pods;
 };
 
 static void sum_free(void *sum)
@@ -24,11 +26,18 @@ static const struct json *find_device_class(void *cache, struct arena *a, struct
     return text ? object_json(cache_get(cache, "", text), a) : NULL;
 }
 
-void quota_cached_usage(const struct quota_item *item, struct cache *device_classes,
+void quota_cached_usage(const struct quota_item *item, const struct quota_caches *caches,
                         struct amounts *ret)
 {
     quota_usage(item, ret);
-    quota_add_class_resources(ret, find_device_class, device_classes);
+    quota_add_class_resources(ret, find_device_class, caches->device_classes);
+    const struct json *owner = quota_claim_owner(item);
+    const struct object *pod =
+        owner ? cache_get(caches->pods, json_path_cstr(item->object, "metadata.namespace"),
+                          json_path_cstr(owner, "name"))
+              : NULL;
+    if (pod)
+        quota_subtract_pod(ret, item, object_json(pod, ret->arena), false);
 }
 
 static void enter(struct sum *s, const struct object *o,
@@ -41,8 +50,9 @@ static void enter(struct sum *s, const struct object *o,
     amounts_init(&one, &a);
     item.object = object_read(o, &a);
     if (item.object && quota_in_scope(s->spec, &item))
-        quota_cached_usage(&item, s->device_classes, &one);
+        quota_cached_usage(&item, s->caches, &one);
     apply(&s->used, &one);
+    s->depends_on_pods |= quota_claim_owner(&item) != NULL;
     s->arena.failed |= a.failed;
 }
 
@@ -69,16 +79,42 @@ static const struct sum *sum_of(struct quota_ledger *l, const struct quota_item 
     arena_init(&s->arena, LIMIT_REQUEST_ARENA);
     amounts_init(&s->used, &s->arena);
     s->spec = l->spec;
-    s->device_classes = l->device_classes;
+    s->caches = l->caches;
     s->resource = *resource;
     cache_index_each(cache, "namespace", l->namespace, add_object, s);
     return s->arena.failed ? NULL : s;
+}
+
+/* Whether a change of a pod changes what is subtracted from its claim for extended resources. */
+static bool changes_its_claim(const struct sum *claims, const struct object *old,
+                              const struct object *new)
+{
+    struct arena a CLEANUP_ARENA;
+    const struct object *both[] = {old, new};
+    struct str names[2];
+    const char *usages[2];
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    for (size_t i = 0; i < 2; i++) {
+        const struct quota_item pod = {"", "pods", object_read(both[i], &a),
+                                       claims->resource.now_s};
+        struct amounts usage;
+        amounts_init(&usage, &a);
+        names[i] = quota_claim_of_pod(pod.object);
+        if (names[i].n)
+            quota_usage(&pod, &usage);
+        usages[i] = amounts_text(&usage);
+    }
+    return a.failed || !str_eq(names[0], names[1]) || !cstr_eq(usages[0], usages[1]);
 }
 
 void quota_ledger_change(struct quota_ledger *l, const char *plural, const struct object *old,
                          const struct object *new)
 {
     struct sum *s = map_get(&l->sums, str_of(plural));
+    const struct sum *claims =
+        cstr_eq(plural, "pods") ? map_get(&l->sums, STR("resourceclaims")) : NULL;
+    if (claims && claims->depends_on_pods && changes_its_claim(claims, old, new))
+        sum_free(map_remove(&l->sums, STR("resourceclaims")));
     if (!s)
         return;
     enter(s, old, amounts_less);
@@ -145,7 +181,7 @@ bool quota_ledger_add(struct quota_ledger *l, const struct quota_item *resource,
     return agrees || current;
 }
 
-struct quota_ledger *quota_ledger_new(const struct object *quota, struct cache *device_classes)
+struct quota_ledger *quota_ledger_new(const struct object *quota, const struct quota_caches *caches)
 {
     struct quota_ledger *l = mem_zalloc(sizeof *l);
     if (!l)
@@ -154,7 +190,7 @@ struct quota_ledger *quota_ledger_new(const struct object *quota, struct cache *
     l->spec = json_get(object_json(quota, &l->arena), "spec");
     l->namespace = arena_strdup(&l->arena, quota->namespace);
     l->revision = quota->resource_version;
-    l->device_classes = device_classes;
+    l->caches = caches;
     if (!l->arena.failed)
         return l;
     quota_ledger_free(l);

@@ -14,6 +14,7 @@
 #include "base/str_buffer.h"
 #include "ctl/objects/graph.h"
 #include "ctl/objects/quota_ledger.h"
+#include "quota/extended_claim.h"
 
 enum {
     COUNTS_MOST = 16,
@@ -24,7 +25,8 @@ enum {
 
 struct quota_unit {
     struct ctl_unit unit;
-    struct cache *quotas, *device_classes;
+    struct cache *quotas;
+    struct quota_caches caches;
     struct cache_listener *relists;
     struct map ledgers; /* key -> struct quota_ledger */
     struct graph_listener listener;
@@ -116,7 +118,7 @@ static int add_list(struct count *c, const struct graph_type *r, struct str body
         amounts_init(&one, &a);
         if (!quota_in_scope(c->spec, &item))
             continue;
-        quota_cached_usage(&item, c->owner->device_classes, &one);
+        quota_cached_usage(&item, &c->owner->caches, &one);
         amounts_add(&c->used, &one);
     }
     return a.failed || c->arena.failed ? -E_NOMEM : 0;
@@ -164,7 +166,7 @@ static bool add_ledger(struct count *c, const struct graph_resource *r)
 /* Without memory everything is listed. */
 static void open_ledger(struct quota_unit *q, const char *key, const struct object *quota)
 {
-    struct quota_ledger *l = map_has(&q->ledgers, str_of(key)) ? NULL : quota_ledger_new(quota, q->device_classes);
+    struct quota_ledger *l = map_has(&q->ledgers, str_of(key)) ? NULL : quota_ledger_new(quota, &q->caches);
     if (l && map_set(&q->ledgers, str_of(key), l, NULL) < 0)
         quota_ledger_free(l);
 }
@@ -396,7 +398,8 @@ static bool differs(const struct replenish *w, const struct json *spec)
     struct quota_item old = {w->group, w->plural, w->old, now_s(w->unit)}, now = old;
     struct amounts was, is;
     now.object = w->new;
-    if (quota_in_scope(spec, &old) != quota_in_scope(spec, &now))
+    if (quota_in_scope(spec, &old) != quota_in_scope(spec, &now) ||
+        !str_eq(quota_claim_of_pod(w->old), quota_claim_of_pod(w->new)))
         return true;
     amounts_init(&was, w->arena);
     amounts_init(&is, w->arena);
@@ -463,9 +466,10 @@ static void any_changed(void *ctx, struct graph_resource *resource, struct objec
     bool whole = quota_needs_object(r->group, r->plural);
     if (whole)
         cache_index_each(c.unit->quotas, "namespace", (new ? new : old)->namespace, tell_ledger, &c);
-    if (whole || !new)
+    if (old && (whole || !new))
         replenish(ctx, r->group, r->plural, old, new);
-    else if (!old && r->origin == GRAPH_AGGREGATED)
+    else if (!old && (r->origin == GRAPH_AGGREGATED || /* or admission may have subtracted a pod that does not name it */
+                      (cstr_eq(r->plural, "resourceclaims") && object_mentions(new, STR(QUOTA_EXTENDED_CLAIM)))))
         replenish(ctx, r->group, r->plural, new, NULL);
 }
 
@@ -535,7 +539,9 @@ int resource_quota_start(struct ctl *c)
     if (rc == 0)
         rc = cache_index_add(q->quotas, "namespace", cache_index_namespace);
     if (rc == 0)
-        rc = ctl_unit_listen(u, "/apis/resource.k8s.io/v1/deviceclasses", device_class_changed, &q->device_classes);
+        rc = ctl_unit_listen(u, "/apis/resource.k8s.io/v1/deviceclasses", device_class_changed, &q->caches.device_classes);
+    if (rc == 0)
+        rc = cache_set_get(c->caches, "/api/v1/pods", &q->caches.pods);
     if (rc == 0)
         rc = cache_listen(q->quotas, &(struct cache_handlers){.synced = drop_ledgers}, q, &q->relists);
     q->listener = (struct graph_listener){.ctx = q, .changed = any_changed, .added = resource_added, .removing = resource_removing};

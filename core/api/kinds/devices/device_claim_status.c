@@ -1,4 +1,5 @@
 /* The status of ResourceClaims: allocation, who it is reserved for, what drivers say. See device.h. */
+#include "api/kinds/devices/claim_authorization.h"
 #include "api/kinds/devices/device.h"
 #include "api/kinds/kinds.h"
 #include "api/kinds/network/cidr.h"
@@ -197,6 +198,7 @@ void device_claim_status_validate(struct write *w)
     const struct json *status = json_get(w->object, "status"),
                       *allocation = json_get(status, "allocation"),
                       *old = json_path(w->old, "status.allocation");
+    claim_status_authorize(w);
     check_reserved(w, FIELD(f, "reservedFor"), status);
     if (!json_absent(old) && !json_absent(allocation))
         field_check_immutable(&w->errors, FIELD(f, "allocation"), allocation, old);

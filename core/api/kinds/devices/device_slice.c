@@ -150,9 +150,7 @@ static void check_step(struct field_errors *e, const struct field *f, const stru
                        const struct quantity *min, const struct quantity *step)
 {
     char a[QUANTITY_TEXT], b[QUANTITY_TEXT];
-    int64_t by = quantity_value(step);
-    __int128 over = (__int128)quantity_value(value) - quantity_value(min);
-    if (by != 0 && over % by == 0)
+    if (step->nano != 0 && (value->nano - min->nano) % step->nano == 0)
         return;
     quantity_format(step, a);
     quantity_format(min, b);

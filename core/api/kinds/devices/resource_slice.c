@@ -73,10 +73,17 @@ static void check_place(struct field_errors *e, const struct field *f, const str
     }
 }
 
+/* A device that stays as it is stored may break a newer rule. */
 static void check_device(struct field_errors *e, const struct field *f, const struct json *device,
-                         const void *spec)
+                         const void *write)
 {
-    device_validate(e, f, device, spec);
+    const struct write *w = write;
+    const struct json *spec = json_get(w->object, "spec"), *stored = json_first(json_path(w->old, "spec.devices"));
+    while (stored && !str_eq(json_path_str(stored, "name"), json_path_str(device, "name")))
+        stored = stored->next;
+    if (!stored || !json_equal(stored, device) ||
+        json_path_bool(spec, "perDeviceNodeSelection", false) != json_path_bool(w->old, "spec.perDeviceNodeSelection", false))
+        device_validate(e, f, device, spec);
 }
 
 static void check_set(struct field_errors *e, const struct field *f, const struct json *set,
@@ -123,7 +130,7 @@ static void validate(struct write *w)
                                       json_get(d, "nodeSelector"));
     }
     device_set(e, FIELD(f, "devices"), devices, marked ? DEVICES_MARKED_MOST : DEVICES_MOST, "name",
-               check_device, spec);
+               check_device, w);
     device_set(e, FIELD(f, "sharedCounters"), counters, SETS_MOST, "name", check_set, NULL);
 }
 

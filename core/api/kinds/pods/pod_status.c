@@ -1,4 +1,5 @@
 /* What the status of a pod may become (ValidatePodStatusUpdate in pkg/apis/core/validation). */
+#include "api/kinds/devices/pod_devices.h"
 #include "api/kinds/pods/pod_parts.h"
 #include "codec/names.h"
 
@@ -113,4 +114,5 @@ void pod_status_validate(struct write *w)
                               "must be equal to `hostIP`");
         check_addresses(e, "hostIPs", hosts);
     }
+    pod_devices_validate(w);
 }

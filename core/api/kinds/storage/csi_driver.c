@@ -14,6 +14,7 @@ static void set_defaults(struct write *w)
     set_missing(w->a, spec, "fsGroupPolicy", "ReadWriteOnceWithFSType");
     set_missing_bool(w->a, spec, "requiresRepublish", false);
     set_missing_bool(w->a, spec, "seLinuxMount", false);
+    set_missing_bool(w->a, spec, "preventPodSchedulingIfMissing", false);
     if (spec && !json_count(json_get(spec, "volumeLifecycleModes"))) {
         struct json *modes = json_new(w->a, JSON_ARRAY);
         json_append(w->a, modes, json_new_cstr(w->a, "Persistent"));
@@ -28,7 +29,8 @@ static void prepare_update(struct write *w)
                                         "nodeAllocatableUpdatePeriodSeconds",
                                         "serviceAccountTokenInSecrets"};
     const struct json *now = json_get(w->object, "spec"), *before = json_get(w->old, "spec");
-    bool same = true;
+    bool same = json_path_bool(now, "preventPodSchedulingIfMissing", false) ==
+                json_path_bool(before, "preventPodSchedulingIfMissing", false);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         same = same && json_equal(json_get(now, parts[i]), json_get(before, parts[i]));
     if (!same)

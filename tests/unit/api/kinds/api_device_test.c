@@ -119,6 +119,10 @@ static const struct invalid_case slices[] = {
      "given step (4) from (2)\n"
      "Invalid spec.devices[0].capacity[m].requestPolicy.validRange.step: Invalid value: \"8\": value is not a multiple of a "
      "given step (4) from (2)"},
+    {DEVICE("allowMultipleAllocations":true,"capacity":{"m":{"value":"1","requestPolicy":{"default":"300m",
+            "validRange":{"min":"100m","max":"800m","step":"200m"}}}}),
+     "Invalid spec.devices[0].capacity[m].requestPolicy.validRange.step: Invalid value: \"800m\": value is not a multiple "
+     "of a given step (200m) from (100m)"},
     {DEVICE("taints":[{"key":"","effect":""}]),
      "Invalid spec.devices[0].taints[0].key: Invalid value: \"\": name part must be non-empty\n"
      "Invalid spec.devices[0].taints[0].key: Invalid value: \"\": " NAME_PART "\n"
