@@ -41,10 +41,17 @@
         {PROFILE "pluginConfig", .type = CONFIG_LIST},                                             \
         {PROFILE "pluginConfig[]", .type = CONFIG_OBJECT, .check = config_check_plugin_args},      \
         {PROFILE "pluginConfig[].name", .type = CONFIG_TEXT,                                       \
-         ONE_OF("NodeResourcesFit", "PodTopologySpread"),                                          \
-         .expected = "NodeResourcesFit or PodTopologySpread: no other plugin takes arguments",     \
+         ONE_OF("NodeResourcesFit", "PodTopologySpread", "VolumeBinding", "DynamicResources"),     \
+         .expected = "NodeResourcesFit, PodTopologySpread, VolumeBinding or DynamicResources: "    \
+                     "no other plugin takes arguments",                                            \
          .required = true},                                                                        \
         {ARGS, .type = CONFIG_OBJECT},                                                             \
+        {ARGS ".bindingTimeout", .type = CONFIG_TEXT, .ok = config_binding_timeout_ok,             \
+         .expected = "a duration from 1s to 24h, like 10m"},                                       \
+        {ARGS ".shape", .type = CONFIG_LIST, .max = 101},                                          \
+        {ARGS ".shape[]", .type = CONFIG_OBJECT},                                                  \
+        {ARGS ".shape[].utilization", .type = CONFIG_INTEGER, .required = true, .max = 100},       \
+        {ARGS ".shape[].score", .type = CONFIG_INTEGER, .required = true, .max = 10},              \
         {ARGS ".defaultingType", .type = CONFIG_TEXT, ONE_OF("System", "List")},                   \
         {ARGS ".defaultConstraints", .type = CONFIG_LIST},                                         \
         {ARGS ".defaultConstraints[]", .type = CONFIG_OBJECT},                                     \

@@ -10,7 +10,8 @@
     "SchedulingGates", "NodeUnschedulable", "TaintToleration", "NodeAffinity", "NodePorts",       \
         "NodeResourcesFit", "VolumeRestrictions", "NodeVolumeLimits", "VolumeBinding",            \
         "VolumeZone", "PodTopologySpread", "InterPodAffinity", "NodeResourcesBalancedAllocation", \
-        "ImageLocality", "DynamicResources", "DefaultPreemption", "NodeName"
+        "ImageLocality", "DynamicResources", "DefaultPreemption", "NodeName",                     \
+        "NodeDeclaredFeatures"
 const char *const config_plugins[] = {PLUGINS, NULL};
 const char *const config_plugins_or_all[] = {PLUGINS, "*", NULL};
 
@@ -25,6 +26,13 @@ bool config_timeout_ok(struct str text)
 {
     int64_t ns;
     return duration_parse(text, &ns, NULL) == 0 && ns >= 1000000 && ns <= 60LL * 1000000000;
+}
+
+bool config_binding_timeout_ok(struct str text)
+{
+    int64_t ns;
+    return duration_parse(text, &ns, NULL) == 0 && ns >= 1000000000 &&
+           ns <= 24LL * 3600 * 1000000000;
 }
 
 /* Blames the first element of the list whose member an earlier one has too. */
@@ -47,18 +55,38 @@ const char *config_check_profiles(struct config_value *v)
     return repeats(v, v->json, "schedulerName") ? "a unique schedulerName" : NULL;
 }
 
+static const char *check_shape(struct config_value *v, const struct json *point)
+{
+    for (; point && point->next; point = point->next)
+        if (json_path_i64(point->next, "utilization", 0) <=
+            json_path_i64(point, "utilization", 0)) {
+            v->json = point->next;
+            return "a utilization greater than that of the previous point";
+        }
+    return NULL;
+}
+
+static const char *plugin_of(struct str argument)
+{
+    return str_is(argument, "scoringStrategy")  ? "NodeResourcesFit"
+           : str_is(argument, "shape")          ? "VolumeBinding"
+           : str_is(argument, "bindingTimeout") ? "DynamicResources"
+                                                : "PodTopologySpread";
+}
+
 const char *config_check_plugin_args(struct config_value *v)
 {
     struct str name = json_path_str(v->json, "name"),
                type = json_path_str(v->json, "args.defaultingType");
     for (const struct json *a = json_first(json_get(v->json, "args")); a; a = a->next)
-        if (str_is(a->key, "scoringStrategy") != str_is(name, "NodeResourcesFit"))
+        if (!str_is(name, plugin_of(a->key)))
             return config_blame(
                 v, "args",
-                "scoringStrategy for NodeResourcesFit, the others for PodTopologySpread");
+                "scoringStrategy for NodeResourcesFit, shape for VolumeBinding, "
+                "bindingTimeout for DynamicResources, the others for PodTopologySpread");
     if (json_count(json_path(v->json, "args.defaultConstraints")) && !str_is(type, "List"))
         return config_blame(v, "args", "defaultingType: List when defaultConstraints is set");
-    return NULL;
+    return check_shape(v, json_first(json_path(v->json, "args.shape")));
 }
 
 const char *config_check_scoring(struct config_value *v)
@@ -67,13 +95,7 @@ const char *config_check_scoring(struct config_value *v)
     if (str_is(json_path_str(v->json, "type"), "RequestedToCapacityRatio") != (point != NULL))
         return "requestedToCapacityRatio.shape with the type RequestedToCapacityRatio, and only "
                "with it";
-    for (; point && point->next; point = point->next)
-        if (json_path_i64(point->next, "utilization", 0) <=
-            json_path_i64(point, "utilization", 0)) {
-            v->json = point->next;
-            return "a utilization greater than that of the previous point";
-        }
-    return NULL;
+    return check_shape(v, point);
 }
 
 const char *config_check_extenders(struct config_value *v)

@@ -10,6 +10,7 @@ extern const char *const config_plugins[], *const config_plugins_or_all[];
 
 bool config_url_ok(struct str text);
 bool config_timeout_ok(struct str text);
+bool config_binding_timeout_ok(struct str text);
 
 const char *config_check_profiles(struct config_value *v);
 const char *config_check_plugin_args(struct config_value *v);

@@ -106,6 +106,12 @@ static int delegate(struct binding *g, const struct json *extender)
     return g->call ? 0 : -E_NOMEM;
 }
 
+static void set_preparing(const struct binding *g, bool preparing)
+{
+    if (g->cycle)
+        sched_state_set_preparing(g->binder->state, g->pod.uid, preparing, loop_now_ms(g->binder->reports->client->loop));
+}
+
 /* The next plugin that has something to prepare; after the last one the pod is bound. */
 static void prepare(struct binding *g)
 {
@@ -118,6 +124,7 @@ static void prepare(struct binding *g)
         }
     }
     g->prepared = true;
+    set_preparing(g, false);
     const struct json *extender = extender_next(json_first(g->binder->extenders->list), "bindVerb", g->pod.class);
     int rc = extender ? delegate(g, extender) : post(g);
     if (rc < 0)
@@ -132,6 +139,14 @@ void sched_part_done(struct sched_part *p, int rc, const char *message)
         finish(g, rc, message);
     else
         prepare(g);
+}
+
+void sched_part_event(struct sched_part *p, const char *reason, const char *note)
+{
+    const struct binding *g = p->cycle->binding;
+    const char *scheduler = json_path_cstr(g->pod.class->tree, "spec.schedulerName");
+    report_event(g->binder->reports, &(struct report_event){{g->pod.namespace, g->pod.name, g->pod.uid}, NULL,
+                                                            scheduler, "Normal", reason, "Scheduling", note});
 }
 
 static bool takes_part(const struct sched_part *p)
@@ -189,6 +204,7 @@ int binder_bind(struct binder *b, struct sched_cycle *c, const struct sched_node
     }
     c->reasons = NULL;
     list_push_back(&b->under_way, &g->link);
+    set_preparing(g, true);
     prepare(g);
     return 0;
 }
@@ -200,11 +216,6 @@ static struct binding *find_preparing(const struct binder *b, const char *uid)
         if (!g->prepared && cstr_eq(g->pod.uid, uid))
             return g;
     return NULL;
-}
-
-bool binder_is_preparing(const struct binder *b, const char *uid)
-{
-    return find_preparing(b, uid) != NULL;
 }
 
 void binder_cancel(struct binder *b, const char *uid, const char *message)

@@ -27,9 +27,7 @@ void binder_done(struct binder *b); /* gives back what is reserved; done runs fo
  * when a plugin refused (sched_reason) or memory ran out. */
 int binder_bind(struct binder *b, struct sched_cycle *c, const struct sched_node *node) MUST_CHECK;
 
-/* Whether the pod still waits for a plugin, such as for its volumes. */
-bool binder_is_preparing(const struct binder *b, const char *uid);
-/* Ends that wait as a failure; done runs before this returns. */
+/* If the pod still waits for a plugin, ends that as a failure; done runs before this returns. */
 void binder_cancel(struct binder *b, const char *uid, const char *message);
 
 #endif

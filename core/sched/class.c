@@ -45,7 +45,7 @@ static bool about_nodes(const struct json *volume)
 
 static void write_containers(struct buf *b, const char *key, const struct json *list, bool *first)
 {
-    static const char *const keys[] = {"image", "ports", "resources", "restartPolicy", NULL};
+    static const char *const keys[] = {"image", "ports", "resources", "restartPolicy", "restartPolicyRules", NULL};
     if (json_count(list) == 0)
         return;
     buf_printf(b, "%s\"%s\":[", *first ? "" : ",", key);

@@ -88,6 +88,7 @@ void sched_cycle_init(struct sched_cycle *c, const struct sched_profile *profile
     for (size_t i = 0; i < profile->count; i++)
         c->parts[i] = (struct sched_part){.plugin = profile->at[i].plugin,
                                           .self = profile->at[i].self,
+                                          .args = profile->at[i].args,
                                           .weight = profile->at[i].weight,
                                           .cycle = c};
 }

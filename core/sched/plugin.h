@@ -28,7 +28,7 @@ enum sched_verdict {
 
 /* What may have changed since a pod was refused. */
 enum sched_change {
-    SCHED_NODE_CHANGED = 1, /* it came, or its labels, taints, data disks, allocatable or spec.unschedulable changed */
+    SCHED_NODE_CHANGED = 1, /* it came, or its labels, taints, data disks, features, allocatable or spec.unschedulable changed */
     SCHED_POD_REMOVED = 2,  /* a placed pod went, ended or asks for less */
     SCHED_POD_PLACED = 4,   /* or the labels of a placed one changed */
     SCHED_POD_CHANGED = 8,  /* the waiting pod itself */
@@ -67,6 +67,7 @@ struct sched_part {
     const struct sched_plugin *plugin;
     struct sched_cycle *cycle;
     void *self; /* from `start` */
+    const struct json *args; /* as `start` got them */
     void *data; /* the plugin's own, for this cycle; in the cycle's arena */
     int64_t weight;
     bool skipped;         /* pre_filter said SCHED_SKIP: nothing but scores is asked */
@@ -175,6 +176,8 @@ void sched_narrow(struct sched_part *p, const struct str *names, size_t count, c
 void sched_basis_member(const struct sched_part *p, const char *path, struct buf *key);
 /* Ends a pre_bind. rc 0, or -E_* with what went wrong: the pod comes back. */
 void sched_part_done(struct sched_part *p, int rc, const char *message);
+/* During a pre_bind: records a Normal event for the pod. */
+void sched_part_event(struct sched_part *p, const char *reason, const char *note);
 /* Upstream's usual normalisation: the highest raw score becomes the maximum. */
 void sched_normalise(int64_t *scores, size_t count, bool lower_is_better);
 

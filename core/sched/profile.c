@@ -9,7 +9,8 @@ static const struct sched_plugin *const defaults[] = {
     &sched_gates,       &sched_unschedulable,   &sched_taints,       &sched_node_affinity, &sched_node_ports,
     &sched_resources_fit, &sched_volume_restrictions, &sched_volume_limits,
     &sched_volume_binding, &sched_volume_zone, &sched_topology_spread, &sched_pod_affinity,
-    &sched_dynamic_resources, &sched_balanced,    &sched_image_locality, &sched_default_preemption,
+    &sched_dynamic_resources, &sched_declared_features,
+    &sched_balanced,    &sched_image_locality, &sched_default_preemption,
 };
 _Static_assert(sizeof defaults / sizeof defaults[0] <= SCHED_PLUGINS, "a profile holds all plugins");
 
@@ -44,6 +45,7 @@ int sched_profile_init(struct sched_profile *p, const struct json *config, struc
         if (!weight_in(all, plugin->name, 1))
             continue;
         p->at[p->count].plugin = plugin;
+        p->at[p->count].args = args;
         p->at[p->count].weight = weight_in(score, plugin->name, weight_in(all, plugin->name, plugin->weight));
         int rc = plugin->start ? plugin->start(host, args, &p->at[p->count].self, err) : 0;
         if (rc < 0) {

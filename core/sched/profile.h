@@ -8,6 +8,7 @@ struct sched_profile {
     char *name; /* spec.schedulerName of its pods */
     struct {
         const struct sched_plugin *plugin;
+        const struct json *args;
         void *self;
         int64_t weight;
     } at[SCHED_PLUGINS];

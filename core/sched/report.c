@@ -166,6 +166,21 @@ void report_unscheduled(struct reports *r, const struct object *o, const char *s
     event_series_start(series, r, &event);
 }
 
+void report_nomination(struct reports *r, const struct object *o, const char *node)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *pod = object_read(o, &a);
+    if (cstr_eq(json_path_cstr(pod, "status.nominatedNodeName"), node))
+        return;
+    struct json *patch = json_new(&a, JSON_OBJECT);
+    json_set_path(&a, patch, "metadata.resourceVersion", json_clone(&a, json_path(pod, "metadata.resourceVersion")));
+    json_set_path(&a, patch, "status.nominatedNodeName", json_new_cstr(&a, node));
+    const char *path = report_pod_path(&a, &(struct report_about){o->namespace, o->name, o->uid}, "status");
+    if (a.failed || report_send(r, "PATCH", path, "application/merge-patch+json", patch, NULL, NULL) < 0)
+        log_warn("pod %s/%s: cannot set status.nominatedNodeName", o->namespace, o->name);
+}
+
 char *report_pod_path(struct arena *a, const struct report_about *pod, const char *subresource)
 {
     return client_path(a, NULL, "v1", pod->namespace, "pods", pod->name, subresource);

@@ -40,6 +40,9 @@ void report_named_event(struct reports *r, const struct report_event *e, char **
 void report_unscheduled(struct reports *r, const struct object *o, const char *scheduler, const char *reason,
                         const char *message, const char *nominated, struct event_series *series);
 
+/* Sets status.nominatedNodeName, unless the pod has it or has changed since this version. Best effort. */
+void report_nomination(struct reports *r, const struct object *o, const char *node);
+
 /* "/api/v1/namespaces/NS/pods/NAME/SUBRESOURCE"; NULL: the arena is full. */
 char *report_pod_path(struct arena *a, const struct report_about *pod, const char *subresource);
 

@@ -18,7 +18,7 @@
 #define COMPONENT "scheduler"
 #define PODS "/api/v1/pods"
 
-enum { TURN_PODS = 16, ASSUME_MS = 60 * 1000, EXPIRE_EVERY_MS = 10 * 1000 };
+enum { TURN_PODS = 16, EXPIRE_EVERY_MS = 10 * 1000 };
 
 struct sched {
     struct sched_host host; /* first */
@@ -92,6 +92,15 @@ static void dequeue(struct sched *s, const char *uid, bool bound)
     sched_queue_remove(&s->queue, uid);
 }
 
+/* Tells autoscalers and the next leader where a pod that waits for its volumes or devices will go (KEP-5278). */
+static void publish_expected_node(struct sched *s, const struct sched_item *it)
+{
+    const struct sched_placed *p = map_get(&s->state.placed, str_of(it->uid));
+    const struct object *pod = p && p->preparing ? cache_get(s->pods, it->namespace, it->name) : NULL;
+    if (pod)
+        report_nomination(&s->reports, pod, p->node->name);
+}
+
 static void queue_pod(struct sched *s, const struct object *o, const struct json *pod, struct sched_class *class)
 {
     bool bound = !sched_node_name.enqueue(pod);
@@ -108,6 +117,8 @@ static void queue_pod(struct sched *s, const struct object *o, const struct json
     }
     struct sched_item *it = sched_queue_add(&s->queue, o, class, p, gated(p, pod));
     const char *nominated = json_path_cstr(pod, "status.nominatedNodeName");
+    if (it && it->wait == SCHED_TAKEN)
+        publish_expected_node(s, it);
     /* Once it was tried here, its status only follows what is known here, and may name the node before. */
     if (!it || it->failures || it->wait == SCHED_TAKEN)
         return;
@@ -300,12 +311,12 @@ static bool asking(const struct sched_advice *a)
 
 /* Victims that are not bound yet only lose their place. They move to the end of the array, beyond its count;
  * returns their number. */
-static size_t set_unbound_apart(struct sched *s, struct sched_preemption *p)
+static size_t set_unbound_apart(struct sched_preemption *p)
 {
     size_t total = p->count;
     for (size_t i = total; i-- > 0;) {
         struct sched_placed *victim = p->victims[i];
-        if (victim->assumed_until_ms && binder_is_preparing(&s->binder, victim->uid)) {
+        if (victim->preparing) {
             p->victims[i] = p->victims[--p->count];
             p->victims[p->count] = victim;
         }
@@ -334,7 +345,7 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
         buf_printf(&message, " preemption: %s", buf_cstr(&why));
     const char *text = message.failed ? "no feasible node" : buf_cstr(&message);
     struct sched_refusal refusal = {c->refused_by, sched_refusal_hash(c), c->refused != NULL};
-    size_t unbound = set_unbound_apart(s, &p);
+    size_t unbound = set_unbound_apart(&p);
     if (p.node) {
         displace(s, p.node, it->class);
         nominate(s, it, p.node);
@@ -356,7 +367,7 @@ static void refuse(struct sched *s, struct sched_item *it, struct sched_cycle *c
 
 static int place(struct sched *s, struct sched_item *it, struct sched_cycle *c, struct sched_node *node)
 {
-    int64_t until = loop_now_ms(loop_of(s)) + ASSUME_MS;
+    int64_t until = loop_now_ms(loop_of(s)) + SCHED_ASSUME_MS;
     struct sched_class *class = it->class;
     struct sched_reasons why;
     struct buf message CLEANUP_BUF = {0};
@@ -369,8 +380,10 @@ static int place(struct sched *s, struct sched_item *it, struct sched_cycle *c, 
     sched_reasons_init(&why);
     c->reasons = &why;
     rc = binder_bind(&s->binder, c, node);
-    if (rc == 0)
+    if (rc == 0) {
+        publish_expected_node(s, it);
         return 0;
+    }
     c->reasons = NULL;
     sched_state_forget(&s->state, it->uid);
     if (why.count) { /* a plugin found at the last moment that it will not do */

@@ -121,6 +121,18 @@ static bool alike(const struct json *a, const struct json *b)
     return (json_count(a) == 0 && json_count(b) == 0) || json_equal(a, b);
 }
 
+/* A Keelson node that declares no features is of an older release. It can restart all containers, but ignores a
+ * pod's claim for extended resources, which other kubelets support without declaring it. Source: KEP-5328. */
+static unsigned features_of(const struct json *node)
+{
+    const struct json *f = json_first(json_path(node, "status.declaredFeatures"));
+    if (!f && str_starts(json_path_str(node, "status.nodeInfo.containerRuntimeVersion"), STR("keelson://")))
+        return SCHED_RESTART_ALL_CONTAINERS;
+    while (f && !str_is(json_str(f), "RestartAllContainersOnContainerExits"))
+        f = f->next;
+    return SCHED_DRA_EXTENDED_RESOURCE | (f ? SCHED_RESTART_ALL_CONTAINERS : 0);
+}
+
 /* The arena is replaced in one step: the old labels are needed to leave their domains. */
 static int node_learn(struct sched_state *s, struct sched_node *n, const struct json *node, bool *ret_other)
 {
@@ -144,7 +156,8 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     LIST_EACH(share, &n->shares, node_link)
         resources_add(&requested, &share->class->requests, share->count);
     bool unschedulable = json_path_bool(node, "spec.unschedulable", false);
-    *ret_other = came || unschedulable != n->unschedulable || !alike(labels, n->labels) ||
+    unsigned features = features_of(node);
+    *ret_other = came || features != n->features || unschedulable != n->unschedulable || !alike(labels, n->labels) ||
                  !alike(taints, n->taints) || !alike(data_disks, n->data_disks) ||
                  !resources_equal(&allocatable, &n->allocatable);
     if (*ret_other && !came)
@@ -156,6 +169,7 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     n->labels = labels;
     n->taints = taints;
     n->data_disks = data_disks;
+    n->features = features;
     n->unschedulable = unschedulable;
     n->allocatable = allocatable;
     n->requested = requested;
@@ -348,6 +362,7 @@ struct sched_moved sched_state_pod(struct sched_state *s, const struct json *pod
             return moved; /* no memory: its change or the next list brings it again */
     }
     p->assumed_until_ms = 0;
+    p->preparing = false;
     list_remove(&p->assumed_link);
     p->started_s = started_s(pod);
     set_ending(s, p, !json_absent(json_path(pod, "metadata.deletionTimestamp")));
@@ -365,6 +380,18 @@ int sched_state_assume(struct sched_state *s, const char *name, const char *uid,
     list_push_back(&s->assumed, &p->assumed_link);
     p->started_s = INT64_MAX;
     return 0;
+}
+
+void sched_state_set_preparing(struct sched_state *s, const char *uid, bool preparing, int64_t now_ms)
+{
+    struct sched_placed *p = map_get(&s->placed, str_of(uid));
+    if (!p || !p->assumed_until_ms)
+        return;
+    p->preparing = preparing;
+    p->assumed_until_ms = now_ms + SCHED_ASSUME_MS;
+    list_remove(&p->assumed_link);
+    if (!preparing)
+        list_push_back(&s->assumed, &p->assumed_link);
 }
 
 const struct sched_node *sched_state_forget(struct sched_state *s, const char *uid)

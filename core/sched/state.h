@@ -17,6 +17,8 @@ struct sched_share {
     uint32_t count, ending; /* ending: of these, being deleted */
 };
 
+enum { SCHED_ASSUME_MS = 60 * 1000 }; /* from the request for a binding */
+
 /* A pod that holds a place on a node. */
 struct sched_placed {
     struct list link; /* on sched_node.pods */
@@ -26,6 +28,7 @@ struct sched_placed {
     int64_t started_s;
     int64_t generation;       /* of the spec that its class was made from; 0: unknown */
     int64_t assumed_until_ms; /* 0: seen bound; else bound by us and not yet seen so */
+    bool preparing;           /* assumed, and a plugin is waited for: it does not expire */
     bool ending;              /* being deleted */
     bool preempted;           /* by this scheduler, for a more important one */
     const char *name, *uid;   /* in this allocation */
@@ -53,6 +56,9 @@ struct sched_memo {
     int64_t score;  /* weighted sum of the local scores that are not normalised; -1: not known yet */
 };
 
+/* What not every kubelet supports. */
+enum sched_feature { SCHED_RESTART_ALL_CONTAINERS = 1, SCHED_DRA_EXTENDED_RESOURCE = 2 };
+
 struct sched_node {
     /* What each pod's search reads of hundreds of nodes comes first, so that it takes few cache lines. */
     struct sched_memo memo;
@@ -73,6 +79,7 @@ struct sched_node {
     uint64_t changed;  /* the generation of its last change */
     struct list changed_link;
     struct selector_index_entry *places; /* on sched_state.hosts */
+    unsigned features; /* enum sched_feature */
     bool known;        /* the Node object exists; else pods only */
     bool unschedulable;
 };
@@ -142,6 +149,8 @@ struct sched_moved sched_state_pod(struct sched_state *s, const struct json *pod
 /* Takes a place before the binding is seen; 0 or -E_NOMEM. */
 int sched_state_assume(struct sched_state *s, const char *name, const char *uid, struct sched_class *class,
                        struct sched_node *node, int64_t until_ms) MUST_CHECK;
+/* Sets sched_placed.preparing of an assumed pod. When that ends, its time to expire starts again. */
+void sched_state_set_preparing(struct sched_state *s, const char *uid, bool preparing, int64_t now_ms);
 /* Only while assumed. The node where it was, NULL: none that is known. */
 const struct sched_node *sched_state_forget(struct sched_state *s, const char *uid);
 void sched_state_expire(struct sched_state *s, int64_t now_ms);

@@ -5,7 +5,7 @@
 #include "cel/device.h"
 #include "codec/quantity.h"
 
-enum { STEPS = 200000 }; /* devices tried and compared on one node */
+enum { STEPS = 200000 }; /* devices and counters compared on one node */
 
 struct search {
     struct inventory *inventory;
@@ -18,20 +18,9 @@ struct search {
     struct err *err;
 };
 
-/* A name without a domain is in the driver's. */
-static struct str short_name(const struct candidate *o, struct str name)
-{
-    struct str rest = name, domain;
-    return str_split(&rest, '/', &domain) && rest.p && str_is(domain, o->id.driver) ? rest : name;
-}
-
 static const struct json *property(const struct candidate *o, const char *part, struct str name)
 {
-    const struct json *m = json_first(json_get(o->device, part));
-    name = short_name(o, name);
-    while (m && !str_eq(short_name(o, m->key), name))
-        m = m->next;
-    return m;
+    return device_property(json_get(o->device, part), o->id.driver, name);
 }
 
 /* ---- which devices fit an option ---- */
@@ -77,25 +66,38 @@ static int selects(struct search *s, const struct device_request_option *option,
     return large_enough(option, o);
 }
 
-static const char *unsupported_feature(struct search *s, const struct device_request_option *option,
-                                       const struct candidate *o)
-{
-    if (o->incomplete)
-        return "a pool's number of ResourceSlices does not match its resourceSliceCount";
-    if (json_count(json_get(o->device, "consumesCounters")))
-        return "devices with consumesCounters are not supported";
-    if (json_path_bool(o->device, "allowMultipleAllocations", false))
-        return "devices with allowMultipleAllocations are not supported";
-    if (json_count(json_get(o->device, "bindingConditions")))
-        return "devices with bindingConditions are not supported";
-    if (!inventory_tolerated(s->inventory, o, json_get(option->spec, "tolerations")))
-        return "a device has an untolerated taint";
-    return NULL;
-}
-
 static bool is_admin(const struct device_request *d)
 {
     return json_path_bool(d->options[d->chosen].spec, "adminAccess", false);
+}
+
+/* Sets p->capacity. Administrative access takes no share of it. */
+static bool has_capacity(struct search *s, const struct json *request, struct assignment *p)
+{
+    if (!p->candidate->shareable || is_admin(p->device_request))
+        return true;
+    if (!counters_of_share(s->inventory, s->arena, p->candidate,
+                           json_path(request, "capacity.requests"), &p->capacity))
+        s->obstacle = "a device's requestPolicy does not allow the requested capacity";
+    else if (!consumption_fits_alone(p->capacity))
+        s->obstacle = "a shared device has too little capacity left";
+    else
+        return true;
+    return false;
+}
+
+/* Sets p->counters, unless the device has consumed them already. */
+static const char *obstacle_of(struct search *s, const struct json *request, struct assignment *p)
+{
+    const struct candidate *o = p->candidate;
+    if (o->incomplete)
+        return "a pool's number of ResourceSlices does not match its resourceSliceCount";
+    if (!inventory_tolerated(s->inventory, o, json_get(request, "tolerations")))
+        return "a device has an untolerated taint";
+    if (o->use == DEVICE_FREE && !counters_of_device(s->inventory, s->arena, o, &p->counters))
+        return "a device consumes a counter that is not in its pool's sharedCounters";
+    return consumption_fits_alone(p->counters) ? NULL
+                                               : "too little is left of a device's shared counters";
 }
 
 static int find_fitting(struct search *s, struct device_request *d)
@@ -105,24 +107,26 @@ static int find_fitting(struct search *s, struct device_request *d)
     option->looked = true;
     option->fitting_count = 0;
     option->needed = all ? 0 : (size_t)json_path_i64(option->spec, "count", 1);
-    option->fitting = arena_alloc(s->arena, (s->offer_count + 1) * sizeof(struct candidate *));
+    option->fitting = arena_alloc(s->arena, (s->offer_count + 1) * sizeof *option->fitting);
     if (s->arena->failed)
         return err_set(s->err, E_NOMEM, "out of memory");
     for (struct candidate *o = s->candidates; o; o = o->next) {
-        bool available = !o->taken || is_admin(d);
+        struct assignment p = {.device_request = d, .candidate = o};
+        bool available =
+            o->use == DEVICE_FREE || (o->use == DEVICE_SHARED && o->shareable) || is_admin(d);
         int rc = available || all ? selects(s, option, o) : 0;
         if (rc < 0)
             return rc;
-        if (rc == 0)
+        if (rc == 0 || !has_capacity(s, option->spec, &p))
             continue;
-        const char *obstacle = unsupported_feature(s, option, o);
+        const char *obstacle = obstacle_of(s, option->spec, &p);
         option->needed += all;
         if (obstacle)
             s->obstacle = obstacle;
         else if (available)
-            option->fitting[option->fitting_count++] = o;
+            option->fitting[option->fitting_count++] = p;
     }
-    return 0;
+    return s->arena->failed ? err_set(s->err, E_NOMEM, "out of memory") : 0;
 }
 
 /* ---- which go together ---- */
@@ -142,15 +146,19 @@ static bool constraint_holds(struct search *s, const struct json *c, const struc
     return own != NULL;
 }
 
-static bool may_pick(struct search *s, const struct device_request *d, const struct candidate *o)
+/* Clears new->counters if an earlier assignment of the device has consumed them. */
+static bool may_pick(struct search *s, struct assignment *new)
 {
+    const struct device_request *d = new->device_request;
+    const struct candidate *o = new->candidate;
     for (size_t i = 0; i < s->assignments->count; i++, s->steps++) {
         const struct assignment *p = &s->assignments->at[i];
-        struct device_id id = p->candidate->id; /* by name: two slices may list one device */
-        if (cstr_eq(id.device, o->id.device) && cstr_eq(id.pool, o->id.pool) &&
-            cstr_eq(id.driver, o->id.driver) &&
+        if (!device_id_equal(p->candidate->id, o->id)) /* by name: two slices may list one device */
+            continue;
+        if (!(p->candidate == o && o->shareable) &&
             (p->device_request->claim == d->claim || !(is_admin(d) || is_admin(p->device_request))))
             return false;
+        new->counters = NULL;
     }
     for (const struct json *c = json_first(json_path(d->claim->tree, "spec.devices.constraints"));
          c; c = c->next)
@@ -170,6 +178,12 @@ static bool has_room(struct search *s, const struct device_request *d, size_t mo
     return false;
 }
 
+static bool consume(struct search *s, const struct assignment *p, int sign)
+{
+    bool fits = consumption_add(p->counters, sign, &s->steps);
+    return consumption_add(p->capacity, sign, &s->steps) && fits;
+}
+
 static int satisfy(struct search *s, struct device_request *d);
 
 /* In rising order, so that no set is tried twice. */
@@ -184,10 +198,12 @@ static int pick_from(struct search *s, struct device_request *d, size_t from, si
                            "cannot allocate all claims in %d steps: request fewer devices or "
                            "narrow the selectors",
                            STEPS);
-        if (!may_pick(s, d, option->fitting[i]))
+        struct assignment p = option->fitting[i];
+        if (!may_pick(s, &p))
             continue;
-        s->assignments->at[s->assignments->count++] = (struct assignment){d, option->fitting[i]};
-        int rc = pick_from(s, d, i + 1, needed - 1);
+        s->assignments->at[s->assignments->count++] = p;
+        int rc = consume(s, &p, 1) ? pick_from(s, d, i + 1, needed - 1) : 0;
+        consume(s, &p, -1);
         if (rc != 0)
             return rc;
         s->assignments->count--;
@@ -223,6 +239,8 @@ int allocate(struct inventory *v, struct arena *a, struct device_request *device
         for (size_t i = 0; i < d->option_count; i++)
             d->options[i].looked = false;
     int rc = satisfy(&s, device_requests);
+    if (a->failed)
+        counters_forget(v, NULL); /* some may be incomplete */
     if (rc == 0)
         return err_set(err, E_NOT_FOUND, "cannot allocate all claims%s%s", s.obstacle ? ": " : "",
                        s.obstacle ? s.obstacle : "");

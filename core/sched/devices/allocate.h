@@ -1,19 +1,25 @@
 /*
  * DRA allocator: assigns devices to all ResourceClaims of a pod on one node, by a backtracking
- * search with a step limit. Devices that consume counters, allow multiple allocations or have
- * binding conditions are unsupported, and are named in the failure reason.
+ * search with a step limit.
  */
 #ifndef SCHED_DEVICES_ALLOCATE_H
 #define SCHED_DEVICES_ALLOCATE_H
 
-#include "sched/devices/inventory.h"
+#include "sched/devices/counters.h"
 
 enum { ALLOCATE_OF_CLAIM = 32, ALLOCATE_OF_POD = 256, ALLOCATE_OPTIONS = 8 };
 
 struct pod_claim {
     struct pod_claim *next;
-    const struct json *tree;
+    const struct json *tree; /* without a uid: it is to be created */
     struct json *allocation; /* that is to be written; NULL: it has one, or no node is chosen yet */
+};
+
+/* A device for a request, and what it then consumes. */
+struct assignment {
+    const struct device_request *device_request;
+    const struct candidate *candidate;
+    struct consumption *counters, *capacity;
 };
 
 /* A request's `exactly`, or one of its `firstAvailable`. */
@@ -23,7 +29,7 @@ struct device_request_option {
     struct cel_program **selectors; /* the class's, then its own; ends with NULL */
     /* On the node that is looked at: */
     bool looked;
-    struct candidate **fitting;
+    struct assignment *fitting;
     size_t fitting_count, needed;
 };
 
@@ -37,10 +43,7 @@ struct device_request {
 };
 
 struct assignments {
-    struct assignment {
-        const struct device_request *device_request;
-        const struct candidate *candidate;
-    } at[ALLOCATE_OF_POD];
+    struct assignment at[ALLOCATE_OF_POD];
     size_t count;
 };
 
@@ -53,7 +56,8 @@ int allocate(struct inventory *v, struct arena *a, struct device_request *device
              struct err *err) MUST_CHECK;
 /* The claim's status.allocation; it shares nothing with the assignments. */
 struct json *allocation_new(struct arena *a, const struct pod_claim *claim,
-                            const struct assignments *assignments, const char *node);
+                            const struct assignments *assignments, const char *node,
+                            int64_t now_us);
 /* Whether a constraint or configuration is about the demand's chosen option. */
 bool device_request_is_named(const struct device_request *d, const struct json *by);
 

@@ -7,6 +7,8 @@
 #include "base/str_buffer.h"
 #include "codec/node_selector.h"
 #include "codec/taint.h"
+#include "quota/quota.h"
+#include "sched/devices/counters.h"
 #include "sched/devices/reservation.h"
 #include "sched/plugins/plugins.h"
 
@@ -25,8 +27,7 @@ static void decoded_free(void *value)
     mem_free(d);
 }
 
-/* NULL: out of memory. */
-static const struct json *tree_of(struct inventory *v, const struct object *o)
+const struct json *inventory_tree(struct inventory *v, const struct object *o)
 {
     struct decoded *d = map_get(&v->decoded, str_of(o->uid));
     if (d)
@@ -40,6 +41,94 @@ static const struct json *tree_of(struct inventory *v, const struct object *o)
         return d->tree;
     decoded_free(d);
     return NULL;
+}
+
+/* ---- who holds a device ---- */
+
+struct result_walk {
+    struct inventory *inventory;
+    struct device_id id;
+    void (*fn)(void *ctx, const struct json *result);
+    void *ctx;
+    int rc;
+};
+
+static void walk_allocation(const struct result_walk *w, const struct json *allocation)
+{
+    for (const struct json *r = json_first(json_path(allocation, "devices.results")); r;
+         r = r->next)
+        if (!json_path_bool(r, "adminAccess", false) && device_id_equal(device_of_result(r), w->id))
+            w->fn(w->ctx, r);
+}
+
+static void walk_reservation(void *walk, void *reservation)
+{
+    for (const struct pod_claim *c = ((struct reservation *)reservation)->claims; c; c = c->next)
+        walk_allocation(walk, c->allocation);
+}
+
+static bool walk_claim(void *walk, struct object *o)
+{
+    struct result_walk *w = walk;
+    const struct json *claim = inventory_tree(w->inventory, o);
+    walk_allocation(w, json_path(claim, "status.allocation"));
+    w->rc = claim ? 0 : -E_NOMEM;
+    return claim != NULL;
+}
+
+int inventory_each_result(struct inventory *v, struct device_id id,
+                          void (*fn)(void *ctx, const struct json *result), void *ctx)
+{
+    char key[DEVICES_KEY];
+    struct result_walk w = {v, id, fn, ctx, 0};
+    selector_index_each(&v->assumed, device_key(id, key), walk_reservation, &w);
+    cache_index_each(v->claims, "device", key, walk_claim, &w);
+    return w.rc;
+}
+
+static void note_use(void *ctx, const struct json *result)
+{
+    enum device_use *use = ctx;
+    if (*use != DEVICE_TAKEN)
+        *use = json_path_str(result, "shareID").n ? DEVICE_SHARED : DEVICE_TAKEN;
+}
+
+enum device_use inventory_use(struct inventory *v, struct device_id id)
+{
+    char key[DEVICES_KEY];
+    if (cache_index_count(v->claims, "whole-device", device_key(id, key)))
+        return DEVICE_TAKEN;
+    enum device_use use = cache_index_count(v->claims, "device", key) ? DEVICE_SHARED : DEVICE_FREE;
+    selector_index_each(&v->assumed, key, walk_reservation,
+                        &(struct result_walk){v, id, note_use, &use, 0});
+    return use;
+}
+
+/* ---- extended resources ---- */
+
+struct class_choice {
+    struct inventory *inventory;
+    const char *name, *created;
+};
+
+/* The newest class wins, then the first by name. */
+static bool choose_class(void *ctx, struct object *o)
+{
+    struct class_choice *c = ctx;
+    const char *created =
+        json_path_cstr(inventory_tree(c->inventory, o), "metadata.creationTimestamp");
+    int order = c->name ? strcmp(created, c->created) : 1;
+    if (order > 0 || (order == 0 && strcmp(o->name, c->name) < 0))
+        *c = (struct class_choice){c->inventory, o->name, created};
+    return true;
+}
+
+const char *inventory_class_of(struct inventory *v, const char *resource)
+{
+    struct class_choice c = {.inventory = v};
+    if (v && v->classes)
+        cache_index_each(v->classes, "resource", resource, choose_class, &c);
+    return c.name;
 }
 
 /* ---- offers ---- */
@@ -71,7 +160,7 @@ static bool gather(void *ctx, struct object *o)
 static bool count_peer(void *ctx, struct object *o)
 {
     struct gathering *g = ctx;
-    int64_t generation = json_path_i64(tree_of(g->inventory, o), "spec.pool.generation", 0);
+    int64_t generation = json_path_i64(inventory_tree(g->inventory, o), "spec.pool.generation", 0);
     g->outdated |= generation > g->generation;
     g->peers += generation == g->generation;
     return true;
@@ -108,12 +197,26 @@ static struct candidate **add_candidates(struct gathering *g, const struct json 
         *o = (struct candidate){
             .id = device_of_slice(spec, d), .device = d, .reach = each ? d : spec};
         o->incomplete = g->peers != json_path_i64(spec, "pool.resourceSliceCount", 0);
-        o->taken = map_has(&v->promised, str_of(device_key(o->id, key)));
-        o->taken |= cache_index_count(v->claims, "device", key) > 0;
+        o->generation = g->generation;
+        o->use = inventory_use(v, o->id);
+        o->shareable = json_path_bool(d, "allowMultipleAllocations", false);
         *end = o;
         end = &o->next;
     }
     return end;
+}
+
+static struct candidate *binding_conditions_last(struct candidate *all)
+{
+    struct candidate *first[2] = {NULL, NULL}, **end[2] = {&first[0], &first[1]};
+    for (struct candidate *o = all; o; o = o->next) {
+        bool waits = json_count(json_get(o->device, "bindingConditions")) > 0;
+        *end[waits] = o;
+        end[waits] = &o->next;
+    }
+    *end[1] = NULL;
+    *end[0] = first[1];
+    return first[0];
 }
 
 struct candidate *inventory_candidates(struct inventory *v, struct arena *a,
@@ -124,11 +227,11 @@ struct candidate *inventory_candidates(struct inventory *v, struct arena *a,
     cache_index_each(v->slices, "node", node->name, gather, &g);
     cache_index_each(v->slices, "node", MANY_NODES, gather, &g);
     for (const struct gathered *s = g.slices; s; s = s->next) {
-        const struct json *slice = tree_of(v, s->object);
+        const struct json *slice = inventory_tree(v, s->object);
         a->failed |= !slice;
         end = add_candidates(&g, json_get(slice, "spec"), node, end);
     }
-    return first;
+    return binding_conditions_last(first);
 }
 
 /* ---- taints ---- */
@@ -150,7 +253,7 @@ static bool taint_repels(const struct json *taint, const struct json *toleration
 static bool try_rule(void *ctx, struct object *o)
 {
     struct tolerance *t = ctx;
-    const struct json *rule = tree_of(t->inventory, o);
+    const struct json *rule = inventory_tree(t->inventory, o);
     t->holds = rule && !(device_rule_selects(rule, t->id) &&
                          taint_repels(json_path(rule, "spec.taint"), t->tolerations));
     return t->holds;
@@ -183,10 +286,29 @@ static void index_device(const struct json *claim, void (*emit)(void *, const ch
             emit(arg, device_key(device_of_result(r), key));
 }
 
+static void index_whole_device(const struct json *claim, void (*emit)(void *, const char *),
+                               void *arg)
+{
+    char key[DEVICES_KEY];
+    for (const struct json *r = devices_first_result(claim); r; r = r->next)
+        if (!json_path_bool(r, "adminAccess", false) && !json_path_str(r, "shareID").n)
+            emit(arg, device_key(device_of_result(r), key));
+}
+
+static void index_resource(const struct json *class, void (*emit)(void *, const char *), void *arg)
+{
+    char implicit[DEVICES_KEY];
+    STR_MUST_FORMAT(implicit, sizeof implicit, QUOTA_DEVICE_CLASS "%s",
+                    json_path_cstr(class, "metadata.name"));
+    emit(arg, implicit);
+    emit(arg, json_path_cstr(class, "spec.extendedResourceName"));
+}
+
 static void retry(void *ctx)
 {
     struct inventory *v = ctx;
     v->generation++;
+    counters_forget(v, NULL);
     v->host->retry(v->host, &sched_dynamic_resources, true);
 }
 
@@ -199,13 +321,14 @@ static void touch_node(void *inventory, const char *node)
 
 static bool touch_slice(void *inventory, struct object *slice)
 {
-    index_node(tree_of(inventory, slice), touch_node, inventory);
+    index_node(inventory_tree(inventory, slice), touch_node, inventory);
     return true;
 }
 
 static void touch_pool(void *inventory, const char *pool)
 {
     struct inventory *v = inventory;
+    counters_forget(v, pool);
     cache_index_each(v->slices, "pool", pool, touch_slice, v);
     v->host->retry(v->host, &sched_dynamic_resources, false);
 }
@@ -217,6 +340,7 @@ void inventory_claim_changed(struct inventory *v, const struct json *claim,
     STR_MUST_FORMAT(key, sizeof key, "%s/%s", json_path_cstr(claim, "metadata.namespace"),
                     json_path_cstr(claim, "metadata.name"));
     cache_index_each(v->pods, "resource-claim", key, v->host->retry_pod, v->host);
+    reservations_wake(v, key);
     for (const struct json *r = json_first(json_path(allocation, "devices.results")); r;
          r = r->next)
         touch_pool(v, device_pool_key(device_of_result(r), key));
@@ -233,9 +357,9 @@ static void claim_changed(void *ctx, struct object *old, struct object *new)
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *was = object_read(old, &a), *is = object_read(new, &a);
+    forget(ctx, old);
     inventory_claim_changed(ctx, was, json_path(was, "status.allocation"));
     inventory_claim_changed(ctx, is, json_path(is, "status.allocation"));
-    reservations_wake(ctx, (old ? old : new)->uid);
     if (a.failed)
         retry(ctx);
 }
@@ -253,6 +377,8 @@ static void slice_changed(void *ctx, struct object *old, struct object *new)
         index_node(slice, touch_node, ctx);
         devices_index_pool(slice, touch_pool, ctx);
     }
+    if (a.failed)
+        retry(ctx);
 }
 
 static void other_changed(void *ctx, struct object *old, struct object *new)
@@ -262,17 +388,32 @@ static void other_changed(void *ctx, struct object *old, struct object *new)
     retry(ctx);
 }
 
+/* The classes decide which extended resources NodeResourcesFit leaves to DynamicResources. */
+static void class_changed(void *ctx, struct object *old, struct object *new)
+{
+    struct sched_host *host = ((struct inventory *)ctx)->host;
+    for (size_t i = 0; i < host->state->known_count; i++)
+        sched_state_touch(host->state, host->state->known[i]);
+    other_changed(ctx, old, new);
+    host->retry(host, &sched_resources_fit, false);
+}
+
 bool inventory_synced(const struct inventory *v)
 {
     return v->rules && cache_synced(v->claims) && cache_synced(v->slices) &&
            cache_synced(v->classes) && cache_synced(v->rules);
 }
 
+int64_t inventory_now_us(const struct inventory *v)
+{
+    return loop_realtime_ns(v->host->client->loop) / 1000;
+}
+
 static int open_caches(struct inventory *v)
 {
     static const struct cache_handlers handlers[] = {{claim_changed, retry},
                                                      {slice_changed, retry},
-                                                     {other_changed, retry},
+                                                     {class_changed, retry},
                                                      {other_changed, retry}};
     static const char *const paths[] = {DEVICES_API "resourceclaims", DEVICES_API "resourceslices",
                                         DEVICES_API "deviceclasses",
@@ -288,6 +429,10 @@ static int open_caches(struct inventory *v)
     }
     if (rc == 0)
         rc = cache_index_add(v->claims, "device", index_device);
+    if (rc == 0)
+        rc = cache_index_add(v->claims, "whole-device", index_whole_device);
+    if (rc == 0)
+        rc = cache_index_add(v->classes, "resource", index_resource);
     if (rc == 0)
         rc = cache_index_add(v->slices, "node", index_node);
     return rc < 0 ? rc : cache_index_add(v->slices, "pool", devices_index_pool);
@@ -323,6 +468,7 @@ void inventory_stop(void *self)
     for (size_t i = 0; i < sizeof v->listeners / sizeof v->listeners[0]; i++)
         cache_unlisten(v->listeners[i]);
     reservation_revocations_cancel(v);
+    counters_forget(v, NULL);
     map_done(&v->decoded, decoded_free);
     map_done(&v->promised, NULL);
     v->host->devices = NULL;

@@ -1,5 +1,7 @@
 /* Parses a ResourceClaim's device requests, and builds its allocation result. See allocate.h. */
 #include "cel/device.h"
+#include "codec/time.h"
+#include "port/crypto.h"
 #include "sched/devices/allocate.h"
 
 static int read_option(const struct inventory *v, struct arena *a, struct device_request_option *o,
@@ -86,6 +88,12 @@ static struct json *add_config(struct arena *a, struct json *devices, const stru
     return copy;
 }
 
+static void copy_list(struct arena *a, struct json *to, const struct json *from, const char *key)
+{
+    if (json_count(json_get(from, key)))
+        json_set(a, to, key, json_clone(a, json_get(from, key)));
+}
+
 static void add_result(struct arena *a, struct json *devices, const struct assignment *p,
                        bool first_of_demand)
 {
@@ -97,8 +105,16 @@ static void add_result(struct arena *a, struct json *devices, const struct assig
     json_set_cstr(a, r, "device", p->candidate->id.device);
     if (json_path_bool(o->spec, "adminAccess", false))
         json_set_bool(a, r, "adminAccess", true);
-    if (json_count(json_get(o->spec, "tolerations")))
-        json_set(a, r, "tolerations", json_clone(a, json_get(o->spec, "tolerations")));
+    copy_list(a, r, o->spec, "tolerations");
+    copy_list(a, r, p->candidate->device, "bindingConditions");
+    copy_list(a, r, p->candidate->device, "bindingFailureConditions");
+    if (p->candidate->shareable) {
+        char share[37];
+        crypto_uuid(share);
+        json_set_cstr(a, r, "shareID", share);
+    }
+    if (p->capacity)
+        json_set(a, r, "consumedCapacity", consumption_json(a, p->capacity));
     for (const struct json *c = json_first(json_path(o->class, "spec.config"));
          c && first_of_demand; c = c->next)
         append_to(a, add_config(a, devices, c, "FromClass"), "requests", json_new_cstr(a, o->name));
@@ -129,12 +145,15 @@ static struct json *term_of_node(struct arena *a, const char *node)
 }
 
 struct json *allocation_new(struct arena *a, const struct pod_claim *claim,
-                            const struct assignments *assignments, const char *node)
+                            const struct assignments *assignments, const char *node, int64_t now_us)
 {
     struct json *allocation = json_new(a, JSON_OBJECT), *term = json_new(a, JSON_OBJECT);
     struct json *devices = json_object_at(a, allocation, "devices");
     const struct assignment *end = assignments->at + assignments->count;
     bool local = false;
+    char now[TIME_TEXT];
+    time_format(now_us, now);
+    json_set_cstr(a, allocation, "allocationTimestamp", now);
     for (const struct assignment *p = assignments->at; p < end; p++) {
         if (p->device_request->claim != claim)
             continue;

@@ -113,8 +113,7 @@ int csi_capacity_tracked(struct csi_capacity *c, const char *provisioner)
 
 struct search {
     const struct sched_node *node;
-    int64_t size_bytes;
-    bool found;
+    int64_t size_bytes, found_bytes;
 };
 
 static bool check_capacity(void *search, struct object *o)
@@ -124,21 +123,23 @@ static bool check_capacity(void *search, struct object *o)
     struct selector selector;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *capacity = object_json(o, &a);
-    s->found = limit_of(capacity) >= s->size_bytes &&
-               selector_from_object(&a, json_get(capacity, "nodeTopology"), &selector, NULL) == 0 &&
-               selector_matches(&selector, s->node->labels);
-    return !s->found;
+    int64_t bytes = quantity_text_value(json_path_str(capacity, "capacity"));
+    if (bytes > s->found_bytes && limit_of(capacity) >= s->size_bytes &&
+        selector_from_object(&a, json_get(capacity, "nodeTopology"), &selector, NULL) == 0 &&
+        selector_matches(&selector, s->node->labels))
+        s->found_bytes = bytes;
+    return true;
 }
 
-bool csi_capacity_suffices(const struct csi_capacity *c, const char *class_name, int64_t size_bytes,
-                           const struct sched_node *node)
+int64_t csi_capacity_on_node(const struct csi_capacity *c, const char *class_name,
+                             int64_t size_bytes, const struct sched_node *node)
 {
     char value[LABELS_VALUE];
-    struct search s = {node, size_bytes, false};
+    struct search s = {node, size_bytes, -1};
     cache_index_each(c->capacities, INDEX, labels_value(value, class_name, STR(""), STR("")),
                      check_capacity, &s);
-    for (const struct json *l = json_first(node->labels); l && !s.found; l = l->next)
+    for (const struct json *l = json_first(node->labels); l; l = l->next)
         cache_index_each(c->capacities, INDEX, labels_value(value, class_name, l->key, json_str(l)),
                          check_capacity, &s);
-    return s.found;
+    return s.found_bytes;
 }

@@ -23,8 +23,9 @@ void csi_capacity_prepare(struct csi_capacity *c, const struct json *class);
 /* 1 if the provisioner reports its capacity, else 0. -E_AGAIN: a cache has not synced, and pods
  * that VolumeBinding rejects are retried when it has; -E_NOMEM. */
 int csi_capacity_tracked(struct csi_capacity *c, const char *provisioner) MUST_CHECK;
-/* Only for the classes of provisioners that report it. */
-bool csi_capacity_suffices(const struct csi_capacity *c, const char *class_name, int64_t size_bytes,
-                           const struct sched_node *node);
+/* The largest capacity in bytes from which the node can get a volume of this size; -1: there is
+ * none. Only for the classes of provisioners that report it. */
+int64_t csi_capacity_on_node(const struct csi_capacity *c, const char *class_name,
+                             int64_t size_bytes, const struct sched_node *node);
 
 #endif

@@ -2,14 +2,38 @@
  * allocator is in sched/devices. */
 #include "base/limits.h"
 #include "codec/node_selector.h"
+#include "sched/devices/binding_conditions.h"
+#include "sched/devices/extended_claim.h"
 #include "sched/devices/reservation.h"
 #include "sched/plugins/plugins.h"
 
-struct claim_state {
-    struct pod_claim *claims;
+/* What the pod needs on the nodes that lack the same of its extended resources. */
+struct variant {
+    struct variant *next;
+    const struct sched_node *node; /* the first of them */
+    struct pod_claim extended, *claims;
+    struct json *pod_status;
     struct device_request *device_requests;
+    struct err refusal;
+};
+
+struct claim_state {
+    struct pod_claim *claims; /* of spec.resourceClaims */
+    struct device_request *device_requests;
+    struct json *classes;       /* extended resource -> its DeviceClass; NULL: there is none */
+    const struct json *pod;     /* the whole of it, if it may have a claim for those */
+    const struct json *earlier; /* that claim, if an earlier attempt has left it */
+    struct variant *variants, *current;
+    struct err binding_failure; /* of an allocated claim */
+    struct json *pod_patch;
     struct reservation reservation;
 };
+
+static bool binding_failed(struct sched_part *p, const struct json *claim)
+{
+    struct claim_state *w = p->data;
+    return binding_conditions_wait_ms(p, claim, &w->binding_failure) < 0;
+}
 
 /* The controller creates the claims of templates, and reports why it cannot. */
 static bool enqueue(const struct json *pod)
@@ -21,14 +45,14 @@ static bool enqueue(const struct json *pod)
 }
 
 /* Why the pod cannot have the claim now, or NULL. */
-static const char *unusable(struct sched_part *p, const struct json *entry, const struct object *o,
+static const char *unusable(struct sched_part *p, bool generated, const struct object *o,
                             const struct json *claim)
 {
     const struct inventory *v = p->self;
     const char *uid = p->cycle->pod.uid;
     if (o->deleting)
         return "is being deleted";
-    if (json_path_str(entry, "resourceClaimTemplateName").n && !cstr_eq(o->controller_uid, uid))
+    if (generated && !cstr_eq(o->controller_uid, uid))
         return "was not created for this pod (pod is not owner)";
     if (!devices_allocated(claim) && map_has(&v->promised, str_of(o->uid)))
         return "is in the process of being allocated";
@@ -53,13 +77,16 @@ static int add_claim(struct sched_part *p, const struct json *entry, struct err 
         return 0;
     const struct object *o = cache_get(v->claims, p->cycle->pod.namespace, name);
     const struct json *claim = o ? object_json(o, p->cycle->arena) : NULL;
-    const char *why = o ? unusable(p, entry, o, claim) : "not found";
+    const char *why =
+        o ? unusable(p, json_path_str(entry, "resourceClaimTemplateName").n > 0, o, claim)
+          : "not found";
     if (why)
         return err_set(err, E_CONFLICT, "resourceclaim \"%s\" %s", name, why);
     *end = arena_zalloc(p->cycle->arena, sizeof **end);
     if (!*end || !claim)
         return err_set(err, E_NOMEM, "out of memory");
     (*end)->tree = claim;
+    binding_failed(p, claim);
     return 0;
 }
 
@@ -69,42 +96,140 @@ static enum sched_verdict never(struct sched_part *p, const char *why)
     return SCHED_NEVER;
 }
 
+static struct json *classes_of(struct sched_part *p)
+{
+    const struct resources *requests = &p->cycle->pod.class->requests;
+    struct json *classes = NULL;
+    for (size_t i = 0; i < requests->extended_count; i++) {
+        const char *class = inventory_class_of(p->self, requests->extended[i].name.p);
+        if (!class)
+            continue;
+        classes = classes ? classes : json_new(p->cycle->arena, JSON_OBJECT);
+        json_set_cstr(p->cycle->arena, classes, requests->extended[i].name.p, class);
+    }
+    return classes;
+}
+
+/* The pod, if it may need a claim for its extended resources, or its status names one. */
+static const struct object *extended_pod(const struct sched_part *p, const struct json *classes)
+{
+    const struct inventory *v = p->self;
+    const struct sched_pod *pod = &p->cycle->pod;
+    const struct object *o = v->pods && pod->class->requests.extended_count
+                                 ? cache_get(v->pods, pod->namespace, pod->name)
+                                 : NULL;
+    return o && (classes || object_mentions(o, STR("extendedResourceClaimStatus"))) ? o : NULL;
+}
+
+static int read_extended(struct sched_part *p, const struct object *pod, struct err *err)
+{
+    const struct inventory *v = p->self;
+    struct claim_state *w = p->data;
+    w->pod = object_json(pod, p->cycle->arena);
+    const char *name = extended_claim_name(p->cycle->arena, w->pod);
+    const struct object *o = name ? cache_get(v->claims, pod->namespace, name) : NULL;
+    w->earlier = object_json(o, p->cycle->arena);
+    const char *why = o ? unusable(p, true, o, w->earlier) : NULL;
+    binding_failed(p, w->earlier);
+    return why ? err_set(err, E_CONFLICT, "resourceclaim \"%s\" %s", name, why) : 0;
+}
+
 static enum sched_verdict pre_filter(struct sched_part *p)
 {
     const struct json *entry =
         json_first(json_path(p->cycle->pod.class->tree, "spec.resourceClaims"));
-    if (!entry)
+    struct json *classes = classes_of(p);
+    const struct object *pod = extended_pod(p, classes);
+    if (!entry && !pod && !p->cycle->arena->failed)
         return SCHED_SKIP;
     struct claim_state *w = p->data = arena_zalloc(p->cycle->arena, sizeof *w);
     struct err err = {0};
     if (!w || !inventory_synced(p->self))
         return never(p, w ? "devices are not known yet" : "out of memory");
-    for (; entry; entry = entry->next)
-        if (add_claim(p, entry, &err) < 0)
-            return never(p, err.text);
-    return device_requests_read(p->self, p->cycle->arena, w->claims, &w->device_requests, &err) < 0
-               ? never(p, err.text)
-               : SCHED_YES;
+    w->classes = classes;
+    int rc = pod ? read_extended(p, pod, &err) : 0;
+    for (; entry && rc == 0; entry = entry->next)
+        rc = add_claim(p, entry, &err);
+    if (rc == 0)
+        rc = device_requests_read(p->self, p->cycle->arena, w->claims, &w->device_requests, &err);
+    return rc < 0 ? never(p, err.text) : SCHED_YES;
+}
+
+/* A node that has the resource itself, as from a device plugin, needs no claim for it. */
+static bool lacks(const struct sched_node *node, const struct json *class)
+{
+    return !resources_extended(&node->allocatable, class->key);
+}
+
+static int add_extended_claim(struct sched_part *p, struct variant *t)
+{
+    const struct claim_state *w = p->data;
+    struct arena *a = p->cycle->arena;
+    struct json *lacking = json_new(a, JSON_OBJECT);
+    for (const struct json *class = json_first(w->classes); class; class = class->next)
+        if (lacks(t->node, class))
+            json_set_key(a, lacking, class->key, json_clone(a, class));
+    struct extended_claim e = extended_claim_new(a, w->pod, lacking);
+    if (w->earlier &&
+        !(e.claim && json_equal(json_get(e.claim, "spec"), json_get(w->earlier, "spec"))))
+        return err_set(&t->refusal, E_CONFLICT, "cannot schedule extended resource claim");
+    if (!e.claim)
+        return 0;
+    t->extended = (struct pod_claim){w->claims, w->earlier ? w->earlier : e.claim, NULL};
+    t->claims = &t->extended;
+    t->pod_status = e.pod_status;
+    return device_requests_read(p->self, a, t->claims, &t->device_requests, &t->refusal);
+}
+
+/* NULL: out of memory. */
+static struct variant *variant_of(struct sched_part *p, const struct sched_node *node)
+{
+    struct claim_state *w = p->data;
+    struct variant *t;
+    for (t = w->variants; t; t = t->next) {
+        const struct json *class = json_first(w->classes);
+        while (class && lacks(node, class) == lacks(t->node, class))
+            class = class->next;
+        if (!class)
+            return t;
+    }
+    t = arena_alloc(p->cycle->arena, sizeof *t);
+    if (!t)
+        return NULL;
+    *t = (struct variant){.next = w->variants,
+                          .node = node,
+                          .claims = w->claims,
+                          .device_requests = w->device_requests,
+                          .refusal = w->binding_failure};
+    if (w->pod && !t->refusal.code)
+        add_extended_claim(p, t);
+    return w->variants = t;
 }
 
 /* keep: the claims get their allocations. */
 static enum sched_verdict try_node(struct sched_part *p, const struct sched_node *node, bool keep)
 {
     struct claim_state *w = p->data;
+    const struct variant *t = w->current = variant_of(p, node);
     struct assignments assignments;
     struct err err = {0};
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    for (const struct pod_claim *c = w->claims; c; c = c->next) {
+    if (!t || t->refusal.code)
+        return never(p, t ? t->refusal.text : "out of memory");
+    for (const struct pod_claim *c = t->claims; c; c = c->next) {
         const struct json *where = json_path(c->tree, "status.allocation.nodeSelector");
         if (!json_absent(where) && !node_selector_matches(where, node->name, node->labels))
             return never(p, "resourceclaim not available on the node");
     }
-    if (allocate(p->self, &a, w->device_requests, node, &assignments, &err) < 0)
+    if (allocate(p->self, &a, t->device_requests, node, &assignments, &err) < 0)
         return never(p, err.text);
-    for (struct pod_claim *c = w->claims; c && keep; c = c->next)
+    if (t->pod_status && !(node->features & SCHED_DRA_EXTENDED_RESOURCE))
+        return never(p, "node(s) must be upgraded to provide extended resources through DRA");
+    for (struct pod_claim *c = t->claims; c && keep; c = c->next)
         if (!devices_allocated(c->tree))
-            c->allocation = allocation_new(p->cycle->arena, c, &assignments, node->name);
+            c->allocation = allocation_new(p->cycle->arena, c, &assignments, node->name,
+                                           inventory_now_us(p->self));
     return SCHED_YES;
 }
 
@@ -113,15 +238,22 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     return try_node(p, node, false);
 }
 
-/* A binding that failed has left the claim allocated on a node that no longer suits the pod. */
+/* An earlier attempt has left devices that did not become ready, or that hold the pod to a node
+ * that no longer suits it. */
 static void post_filter(struct sched_part *p)
 {
     const struct claim_state *w = p->data;
-    for (const struct pod_claim *c = w->claims; c; c = c->next)
-        if (json_path(c->tree, "status.allocation.nodeSelector") &&
-            json_count(json_path(c->tree, "status.reservedFor")) == 1 &&
-            devices_reserved_for(c->tree, p->cycle->pod.uid))
-            reservation_revoke(p->self, c->tree);
+    const char *uid = p->cycle->pod.uid;
+    if (w->earlier)
+        reservation_revoke(p->self, w->earlier, uid);
+    for (const struct pod_claim *c = w->claims; c; c = c->next) {
+        uint32_t users = json_count(json_path(c->tree, "status.reservedFor"));
+        bool own = devices_reserved_for(c->tree, uid);
+        if (binding_failed(p, c->tree)
+                ? own || !users
+                : own && users == 1 && json_path(c->tree, "status.allocation.nodeSelector"))
+            reservation_revoke(p->self, c->tree, uid);
+    }
 }
 
 static uint64_t basis(struct sched_part *p, struct buf *key)
@@ -131,6 +263,12 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
         json_write(key,
                    json_path(c->tree, devices_allocated(c->tree) ? "status.allocation.nodeSelector"
                                                                  : "spec"));
+    if (w->pod) {
+        sched_basis_member(p, "spec.initContainers", key);
+        sched_basis_member(p, "spec.containers", key);
+        json_write(key, json_get(w->earlier, "metadata"));
+    }
+    buf_puts(key, w->binding_failure.text);
     return ((const struct inventory *)p->self)->generation;
 }
 
@@ -150,7 +288,8 @@ static int64_t score(struct sched_part *p, const struct sched_node *node)
 {
     const struct claim_state *w = p->data;
     int64_t sum = 0;
-    for (const struct device_request *d = filter(p, node) == SCHED_YES ? w->device_requests : NULL;
+    for (const struct device_request *d = filter(p, node) == SCHED_YES ? w->current->device_requests
+                                                                       : NULL;
          d; d = d->next)
         if (d->option_count > 1)
             sum += ALLOCATE_OPTIONS - (int64_t)d->chosen;
@@ -164,12 +303,30 @@ static void normalise(struct sched_part *p, struct sched_node *const *nodes, int
     sched_normalise(scores, count, false);
 }
 
+/* NULL if the pod's status is right as it is. */
+static struct json *pod_patch_new(struct arena *a, const struct json *pod, struct json *wanted)
+{
+    static const char path[] = "status.extendedResourceClaimStatus";
+    const struct json *stored = json_path(pod, path);
+    if (stored && wanted ? json_equal(stored, wanted) : stored == wanted)
+        return NULL;
+    struct json *patch = json_new(a, JSON_OBJECT);
+    json_set_path(a, patch, "metadata.uid", json_clone(a, json_path(pod, "metadata.uid")));
+    json_set_path(a, patch, path, wanted ? wanted : json_new(a, JSON_NULL));
+    return patch;
+}
+
 static int reserve(struct sched_part *p, const struct sched_node *node)
 {
     struct claim_state *w = p->data;
     if (try_node(p, node, true) != SCHED_YES)
         return -E_CONFLICT;
-    return p->cycle->arena->failed ? -E_NOMEM : reservation_init(&w->reservation, p, w->claims);
+    w->pod_patch = pod_patch_new(p->cycle->arena, w->pod, w->current->pod_status);
+    if (p->cycle->arena->failed)
+        return -E_NOMEM;
+    return w->current->claims || w->pod_patch
+               ? reservation_init(&w->reservation, p, w->current->claims)
+               : 0;
 }
 
 static void unreserve(struct sched_part *p, const char *node)
@@ -183,8 +340,10 @@ static void unreserve(struct sched_part *p, const char *node)
 static void pre_bind(struct sched_part *p, const char *node)
 {
     struct claim_state *w = p->data;
-    (void)node;
-    reservation_write(&w->reservation);
+    if (w->reservation.part)
+        reservation_write(&w->reservation, node, w->pod_patch);
+    else
+        sched_part_done(p, 0, "");
 }
 
 const struct sched_plugin sched_dynamic_resources = {

@@ -8,7 +8,7 @@ extern const struct sched_plugin sched_gates, sched_unschedulable, sched_taints,
     sched_node_ports, sched_resources_fit, sched_topology_spread, sched_pod_affinity, sched_balanced,
     sched_image_locality, sched_volume_binding, sched_volume_restrictions, sched_dynamic_resources;
 
-extern const struct sched_plugin sched_volume_limits, sched_volume_zone, sched_node_name;
+extern const struct sched_plugin sched_volume_limits, sched_volume_zone, sched_node_name, sched_declared_features;
 /* Has no functions: a profile that has it makes room (preempt.h). */
 extern const struct sched_plugin sched_default_preemption;
 

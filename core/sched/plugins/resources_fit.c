@@ -5,6 +5,7 @@
 #include <math.h>
 
 #include "base/str_buffer.h"
+#include "sched/devices/inventory.h"
 #include "sched/extenders/call.h"
 #include "sched/plugins/plugins.h"
 
@@ -14,7 +15,7 @@ enum resource { CPU, MEMORY, OTHER };
 
 struct strategy {
     enum { LEAST, MOST, SHAPE } type;
-    const struct json *extenders; /* some resources are theirs to count */
+    const struct sched_host *host; /* its extenders and devices account for some resources */
     size_t points; /* of SHAPE: score at each utilization, both from 0 to 100 */
     uint8_t utilization[SHAPE_POINTS], score[SHAPE_POINTS];
     size_t count;
@@ -49,6 +50,17 @@ static void check(struct fit *f, struct str what, int64_t asked, int64_t taken, 
     sched_reason(f->part, reason);
 }
 
+/* Whether DynamicResources provides a resource that the node lacks. Without a part: in any profile. */
+static bool left_to_dra(const struct strategy *s, const struct sched_part *part, const char *resource)
+{
+    if (!inventory_class_of(s->host->devices, resource))
+        return false;
+    for (size_t i = 0; part && i < part->cycle->part_count; i++)
+        if (part->cycle->parts[i].plugin == &sched_dynamic_resources)
+            return true;
+    return !part;
+}
+
 static enum sched_verdict fits(const struct strategy *s, struct sched_part *part, const struct sched_class *class,
                                const struct sched_node *node, const struct resources *taken)
 {
@@ -64,9 +76,10 @@ static enum sched_verdict fits(const struct strategy *s, struct sched_part *part
     check(&f, STR("ephemeral-storage"), ask->storage_bytes, taken->storage_bytes, have->storage_bytes);
     for (size_t i = 0; i < ask->extended_count; i++) {
         struct str name = ask->extended[i].name;
-        if (extenders_count(s->extenders, name.p))
+        int64_t allocatable = resources_extended(have, name);
+        if (extenders_count(s->host->extenders, name.p) || (!allocatable && left_to_dra(s, part, name.p)))
             continue;
-        check(&f, name, ask->extended[i].amount, resources_extended(taken, name), resources_extended(have, name));
+        check(&f, name, ask->extended[i].amount, resources_extended(taken, name), allocatable);
     }
     return f.verdict;
 }
@@ -242,7 +255,7 @@ static int start(struct sched_host *host, const struct json *args, void **ret_se
         mem_free(s);
         return rc;
     }
-    s->extenders = host->extenders;
+    s->host = host;
     for (size_t i = 0; i < s->count; i++) {
         struct str name = s->resources[i].name;
         s->resources[i].which = str_is(name, "cpu") ? CPU : str_is(name, "memory") ? MEMORY : OTHER;

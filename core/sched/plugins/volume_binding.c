@@ -221,7 +221,7 @@ static const char *cannot_provision(struct sched_part *p, const struct want *w, 
         return none_here;
     if (before.n && !str_is(before, node->name))
         return none_here;
-    if (w->tracks_capacity && !csi_capacity_suffices(&self_of(p)->csi_capacity, w->class_name, w->size, node))
+    if (w->tracks_capacity && csi_capacity_on_node(&self_of(p)->csi_capacity, w->class_name, w->size, node) < 0)
         return "node(s) did not have enough free storage";
     return NULL;
 }
@@ -293,6 +293,77 @@ static bool helps(void *self, const struct sched_class *waiting, const struct sc
     return event->change != SCHED_POD_REMOVED || event->class->requests.storage_bytes;
 }
 
+/* ---- scores (KEP-4049) ---- */
+
+static enum sched_verdict pre_score(struct sched_part *p, struct sched_node *const *nodes, size_t count)
+{
+    const struct volumes_of_pod *v = p->data;
+    (void)nodes, (void)count;
+    for (size_t i = 0; v && i < v->want_count; i++)
+        if (v->wants[i].any_free || v->wants[i].tracks_capacity)
+            return SCHED_YES;
+    return SCHED_SKIP;
+}
+
+static int64_t volume_bytes(const struct object *volume)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    return quantity_text_value(json_path_str(object_json(volume, &a), "spec.capacity.storage"));
+}
+
+/* The profile's shape has scores from 0 to 10. Without one, the emptier the better. */
+static int64_t shape_score(const struct json *shape, int64_t utilization)
+{
+    int64_t x = 0, y = SCHED_SCORE_MAX - utilization;
+    for (const struct json *point = json_first(shape); point; point = point->next) {
+        int64_t to_x = json_path_i64(point, "utilization", 0), to_y = json_path_i64(point, "score", 0) * SCHED_SCORE_MAX / 10;
+        if (utilization <= to_x)
+            return point == json_first(shape) ? to_y : y + (to_y - y) * (utilization - x) / (to_x - x);
+        x = to_x;
+        y = to_y;
+    }
+    return y;
+}
+
+/* By what the claims with the class of `first` use: of the existing volumes that were chosen, or else of the capacity
+ * that the driver reports. -1 if no claim counts, or an earlier claim has this class. */
+static int64_t class_score(struct sched_part *p, const struct want *first, const struct sched_node *node, bool existing)
+{
+    const struct volumes_of_pod *v = p->data;
+    __int128 requested = 0, capacity = 0;
+    for (const struct want *w = v->wants; w < v->wants + v->want_count; w++) {
+        if (!cstr_eq(w->class_name, first->class_name))
+            continue;
+        if (w < first)
+            return -1;
+        if (existing ? !w->chosen : !w->tracks_capacity)
+            continue;
+        requested += w->size;
+        capacity = existing ? capacity + volume_bytes(w->chosen)
+                            : csi_capacity_on_node(&self_of(p)->csi_capacity, w->class_name, w->size, node);
+    }
+    if (requested <= 0)
+        return -1;
+    return shape_score(json_get(p->args, "shape"), requested > capacity ? 100 : (int64_t)(requested * 100 / capacity));
+}
+
+static int64_t score(struct sched_part *p, const struct sched_node *node)
+{
+    const struct volumes_of_pod *v = p->data;
+    int64_t sum = 0, classes = 0;
+    bool existing = false;
+    filter(p, node); /* chooses the volumes for this node */
+    for (size_t i = 0; i < v->want_count; i++)
+        existing |= v->wants[i].chosen != NULL;
+    for (size_t i = 0; i < v->want_count; i++) {
+        int64_t one = class_score(p, &v->wants[i], node, existing);
+        sum += one < 0 ? 0 : one;
+        classes += one >= 0;
+    }
+    return classes ? (sum + classes / 2) / classes : 0;
+}
+
 /* ---- the chosen node ---- */
 
 static int reserve(struct sched_part *p, const struct sched_node *node)
@@ -350,6 +421,7 @@ static void pre_bind(struct sched_part *p, const char *node)
 
 const struct sched_plugin sched_volume_binding = {
     .name = "VolumeBinding",
+    .weight = 1,
     .changes = SCHED_NODE_CHANGED | SCHED_POD_REMOVED,
     .start = volume_binding_start,
     .stop = volume_binding_stop,
@@ -357,6 +429,8 @@ const struct sched_plugin sched_volume_binding = {
     .filter = filter,
     .basis = basis,
     .helps = helps,
+    .pre_score = pre_score,
+    .score = score,
     .reserve = reserve,
     .unreserve = unreserve,
     .pre_bind = pre_bind,

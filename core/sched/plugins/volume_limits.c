@@ -1,6 +1,7 @@
 /*
  * NodeVolumeLimits: enforces the per-driver volume limit of a node's CSINode. A
- * volume counts once, however many pods use it, and until its VolumeAttachment is gone. Source:
+ * volume counts once, however many pods use it, and until its VolumeAttachment is gone. A
+ * driver with preventPodSchedulingIfMissing must be in the CSINode (KEP-5030). Source:
  * kubernetes.io, "Node-specific Volume Limits".
  */
 #include "base/limits.h"
@@ -9,8 +10,9 @@
 struct limits {
     struct sched_host *host;
     struct cache *nodes, *claims, *volumes, *classes;
+    struct cache *drivers;     /* NULL until a pod has a CSI volume */
     struct cache *attachments; /* NULL until a node has a limit */
-    struct cache_listener *listener, *attachment_listener;
+    struct cache_listener *listener, *attachment_listener, *driver_listener;
 };
 
 /* The volumes of one driver on one node. */
@@ -173,13 +175,71 @@ static bool open_attachments(struct limits *l)
            cache_synced(l->attachments);
 }
 
+static void index_required(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    if (!json_path_bool(tree, "spec.preventPodSchedulingIfMissing", false))
+        return;
+    emit(arg, "");
+    emit(arg, json_path_cstr(tree, "metadata.name"));
+}
+
+static void driver_changed(void *ctx, struct object *old, struct object *new)
+{
+    (void)old, (void)new;
+    retry(ctx);
+}
+
+/* True if the cache has synced. */
+static bool open_drivers(struct limits *l)
+{
+    static const struct cache_handlers handlers = {driver_changed, retry};
+    if (l->driver_listener)
+        return cache_synced(l->drivers);
+    return cache_set_get(l->host->caches, "/apis/storage.k8s.io/v1/csidrivers", &l->drivers) == 0 &&
+           cache_index_add(l->drivers, "required", index_required) == 0 &&
+           cache_listen(l->drivers, &handlers, l, &l->driver_listener) == 0 &&
+           cache_synced(l->drivers);
+}
+
+/* The drivers that the pod's node must have, each with the reason of a node without it; or NULL.
+ * Until the CSIDrivers are known, that is each one. */
+static struct json *required_drivers(struct sched_part *p)
+{
+    struct limits *l = p->self;
+    const struct sched_pod *pod = &p->cycle->pod;
+    struct arena *a = p->cycle->arena;
+    struct json *required = NULL;
+    if (l->driver_listener && cache_synced(l->drivers) &&
+        !cache_index_count(l->drivers, "required", ""))
+        return NULL;
+    for (const struct json *v = first_volume(pod->class); v; v = v->next) {
+        struct str name = driver_of(l, a, object_json(claim_of(l, a, pod->class, pod->name, v), a));
+        if (!name.n || strchr(name.p, '/') ||
+            (open_drivers(l) && !cache_index_count(l->drivers, "required", name.p)))
+            continue;
+        required = required ? required : json_new(a, JSON_OBJECT);
+        json_set_cstr(a, required, name.p,
+                      arena_printf(a, "%s CSI driver is not installed on the node", name.p));
+    }
+    return required;
+}
+
+static bool has_driver(const struct json *csi_node, struct str name)
+{
+    const struct json *d = json_first(json_path(csi_node, "spec.drivers"));
+    while (d && !str_eq(json_path_str(d, "name"), name))
+        d = d->next;
+    return d != NULL;
+}
+
 static enum sched_verdict pre_filter(struct sched_part *p)
 {
     struct limits *l = p->self;
     if (!l || !first_volume(p->cycle->pod.class))
         return SCHED_SKIP;
+    p->data = required_drivers(p);
     if (cache_synced(l->nodes) && !cache_index_count(l->nodes, "limited", ""))
-        return SCHED_SKIP;
+        return p->data ? SCHED_YES : SCHED_SKIP;
     if (cache_synced(l->nodes) && open_attachments(l))
         return SCHED_YES;
     sched_reason(p, "the nodes' volume limits are not known yet");
@@ -192,9 +252,14 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *csi = object_json(cache_get(l->nodes, "", node->name), &a);
+    for (const struct json *required = json_first(p->data); required; required = required->next)
+        if (!has_driver(csi, required->key)) {
+            sched_reason(p, json_cstr(required));
+            return SCHED_NEVER;
+        }
     for (const struct json *d = json_first(json_path(csi, "spec.drivers")); d; d = d->next) {
         int64_t most = json_path_i64(d, "allocatable.count", INT64_MAX);
-        if (volumes_at_most(p, node) > most &&
+        if (most < INT64_MAX && volumes_at_most(p, node) > most &&
             exceeds(p, &a, node, json_path_str(d, "name"), most)) {
             sched_reason(p, "node(s) exceed max volume count");
             return SCHED_NO;
@@ -226,6 +291,7 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
     }
     for (const struct json *d = json_first(drivers); d; d = d->next)
         json_write(key, d);
+    json_write(key, p->data);
     return 0;
 }
 
@@ -251,6 +317,7 @@ static void stop(void *self)
     if (!l)
         return;
     cache_unlisten(l->listener);
+    cache_unlisten(l->driver_listener);
     cache_unlisten(l->attachment_listener);
     mem_free(l);
 }

@@ -187,6 +187,11 @@ def volume_limits(c: Control) -> None:
     says(c, "two", "1 node(s) exceed max volume count")
     c.api.delete("pod", "one", "same", gracePeriodSeconds=0)
     placed(c, "two")
+    apply(c, {"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": "other.example.com"},
+              "spec": {"preventPodSchedulingIfMissing": True}}, user("driverless", "c"))
+    says(c, "driverless", "1 other.example.com CSI driver is not installed on the node")
+    c.api.patch("csinode", "n1", {"spec": {"drivers": [{"name": "other.example.com", "nodeID": "1"}]}})
+    placed(c, "driverless")
 
 
 if __name__ == "__main__":

@@ -112,6 +112,36 @@ static void an_assumed_pod_holds_its_place_until_it_expires(void **state)
     sched_class_unref(&w->state, big);
 }
 
+static void a_pod_that_waits_for_a_plugin_does_not_expire(void **state)
+{
+    struct world *w = *state;
+    struct sched_class *class = sched_class_get(&w->state, world_json(w, "{\"spec\":{}}"));
+    assert_int_equal(sched_state_assume(&w->state, "a", "a", class, map_get(&w->state.nodes, STR("big")), 1000), 0);
+    sched_state_set_preparing(&w->state, "a", true, 0);
+    sched_state_expire(&w->state, 9 * SCHED_ASSUME_MS);
+    sched_state_set_preparing(&w->state, "a", false, 9 * SCHED_ASSUME_MS);
+    sched_state_expire(&w->state, 10 * SCHED_ASSUME_MS - 1);
+    assert_int_equal(w->state.placed.count, 1);
+    sched_state_expire(&w->state, 10 * SCHED_ASSUME_MS);
+    assert_int_equal(w->state.placed.count, 0);
+    sched_class_unref(&w->state, class);
+}
+
+static void a_pod_needs_a_node_with_its_features(void **state)
+{
+#define NODE(status) "{\"metadata\":{\"name\":\"n\"},\"status\":{\"allocatable\":{\"pods\":\"1\"}," status "}}"
+#define KEELSON "\"nodeInfo\":{\"containerRuntimeVersion\":\"keelson://0.1.0\"}"
+    const char *pod = "{\"initContainers\":[{\"restartPolicyRules\":[{\"action\":\"RestartAllContainers\"}]}]}";
+    char why[SCHED_MESSAGE];
+    world_node(*state, NODE(KEELSON));
+    assert_string_equal(choose(*state, pod, NULL), "n");
+    world_node(*state, NODE(KEELSON ",\"declaredFeatures\":[\"A\"]"));
+    assert_null(choose(*state, pod, why));
+    assert_non_null(strstr(why, "3 node(s) didn't match Pod's required features"));
+    world_node(*state, NODE("\"declaredFeatures\":[\"A\",\"RestartAllContainersOnContainerExits\"]"));
+    assert_string_equal(choose(*state, pod, NULL), "n");
+}
+
 static void a_host_port_is_taken_once(void **state)
 {
     char why[SCHED_MESSAGE];
@@ -294,6 +324,8 @@ int main(void)
         T(selectors_and_affinity_choose),
         T(taints_repel_unless_tolerated),
         T(an_assumed_pod_holds_its_place_until_it_expires),
+        T(a_pod_that_waits_for_a_plugin_does_not_expire),
+        T(a_pod_needs_a_node_with_its_features),
         T(a_host_port_is_taken_once),
         T(every_extended_resource_counts),
         T(reasons_beyond_the_table_are_counted_together),

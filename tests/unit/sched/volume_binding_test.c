@@ -94,14 +94,14 @@ static const char pod[] =
     "{\"metadata\":{\"name\":\"p\",\"namespace\":\"x\",\"uid\":\"p1\",\"resourceVersion\":\"9\"},\"spec\":{\"schedulerName\":\"default-scheduler\","
     "\"containers\":[{\"name\":\"c\",\"image\":\"i\"}],\"volumes\":[{\"name\":\"v\",\"persistentVolumeClaim\":{\"claimName\":\"data\"}}]}}";
 
-static void open_with(struct fixture *f, const char *nodes, const char *volumes, const char *claims)
+static void open_configured(struct fixture *f, const struct json *config, const char *nodes, const char *volumes, const char *claims)
 {
     struct err err = {0};
     memset(f, 0, sizeof *f);
     script_init(&f->s);
     f->s.now_ns = 1700000000LL * 1000000000;
     assert_int_equal(cache_set_new(&f->s.client, &f->caches), 0);
-    assert_int_equal(sched_new(&(struct sched_options){.client = &f->s.client, .caches = f->caches}, &f->sched, &err), 0);
+    assert_int_equal(sched_new(&(struct sched_options){.client = &f->s.client, .caches = f->caches, .config = config}, &f->sched, &err), 0);
     pass(f, 1);
     list(f, "/apis/storage.k8s.io/v1/storageclasses", CLASSES);
     list(f, "/apis/policy/v1/poddisruptionbudgets", "");
@@ -111,6 +111,11 @@ static void open_with(struct fixture *f, const char *nodes, const char *volumes,
     list(f, "/api/v1/namespaces", "{\"metadata\":{\"name\":\"x\",\"resourceVersion\":\"1\"}}");
     list(f, "/api/v1/nodes", nodes);
     list(f, PODS, pod);
+}
+
+static void open_with(struct fixture *f, const char *nodes, const char *volumes, const char *claims)
+{
+    open_configured(f, NULL, nodes, volumes, claims);
 }
 
 static void close_all(struct fixture *f)
@@ -223,6 +228,7 @@ static void a_pod_follows_a_volume_that_was_provisioned_for_another_node(void **
     (void)state;
     open_with(&f, node("a", "9Gi"), "", claim("local", "", "", "Pending"));
     script_answer(script_find(&f.s, "PATCH", DATA), 200, claim("local", SELECTED("a"), "", "Pending"));
+    expect_status(&f, "\"nominatedNodeName\":\"a\"");
     tell(&f, "/api/v1/nodes", "ADDED", node("b", "9Gi"));
     tell(&f, VOLUMES, "ADDED", volume("v", "b", RESERVED));
     tell(&f, CLAIMS, "MODIFIED", claim("local", COMPLETED, ",\"volumeName\":\"v\"", "Bound"));
@@ -274,6 +280,32 @@ static void a_pod_waits_until_its_driver_reports_room(void **state)
     tell(&f, STORAGE "csistoragecapacities", "MODIFIED", CAPACITY("a", "\"capacity\":\"2Gi\"," ON_A));
     expect_request(&f, "PATCH", DATA, "selected-node\":\"a\"");
     close_all(&f);
+}
+
+static void expect_by_capacity(const char *config, const char *selected)
+{
+    struct fixture f;
+    struct arena a CLEANUP_ARENA;
+    struct json *tree;
+    arena_init(&a, 1 << 16);
+    assert_int_equal(json_parse(&a, str_of(config), NULL, &tree, NULL), 0);
+    open_configured(&f, tree, node("a", "1"), "", claim("csi", "", "", "Pending"));
+    tell(&f, "/api/v1/nodes", "ADDED", node("b", "1"));
+    tell(&f, "/api/v1/nodes", "ADDED", node("c", "1"));
+    tell(&f, STORAGE "storageclasses", "ADDED", CLASS("csi", "d", "WaitForFirstConsumer"));
+    list(&f, STORAGE "csidrivers", "{\"metadata\":{\"name\":\"d\"},\"spec\":{\"storageCapacity\":true}}");
+#define ON(host, size) CAPACITY(host, "\"capacity\":\"" size "\",\"nodeTopology\":{\"matchLabels\":{\"host\":\"" host "\"}}")
+    list(&f, STORAGE "csistoragecapacities", ON("a", "5Gi") "," ON("b", "9Gi") "," ON("c", "3Gi"));
+    expect_request(&f, "PATCH", DATA, selected);
+    close_all(&f);
+}
+
+static void nodes_are_scored_by_storage_capacity(void **state)
+{
+    (void)state;
+    expect_by_capacity("{}", "selected-node\":\"b\"");
+    expect_by_capacity("{\"profiles\":[{\"pluginConfig\":[{\"name\":\"VolumeBinding\",\"args\":{\"shape\":["
+                       "{\"utilization\":0,\"score\":0},{\"utilization\":100,\"score\":10}]}}]}]}", "selected-node\":\"c\"");
 }
 
 static void without_csi_classes_no_csi_objects_are_watched(void **state)
@@ -328,6 +360,9 @@ static void a_pod_goes_to_the_zones_of_its_volume(void **state)
                  rows[i].node_labels);
         open_with(&f, n, CSI_VOLUME("v", ",\"labels\":{\"failure-domain.beta.kubernetes.io/zone\":\"z1__z2\"}"),
                   claim("csi", COMPLETED, ",\"volumeName\":\"v\"", "Bound"));
+        expect_status(&f, "d CSI driver is not installed"); /* it may have to be */
+        list(&f, STORAGE "csidrivers", "");
+        pass(&f, 15000);
         if (rows[i].fits)
             expect_request(&f, "POST", BINDING, "\"n\"");
         else
@@ -349,6 +384,7 @@ static void a_read_write_once_pod_claim_serves_the_next_pod_when_the_first_is_go
                               "\"accessModes\":[\"ReadWriteOncePod\"]}}");
     pass(&f, 15000);
     expect_status(&f, "ReadWriteOncePod");
+    list(&f, STORAGE "csidrivers", "");
     tell(&f, PODS, "DELETED", first);
     expect_request(&f, "POST", BINDING, "\"name\":\"a\"");
     close_all(&f);
@@ -361,6 +397,7 @@ static void a_victim_that_waits_for_its_volume_is_not_deleted(void **state)
     open_with(&f, "{\"metadata\":{\"name\":\"a\",\"resourceVersion\":\"2\"},\"status\":{\"allocatable\":{\"pods\":\"1\","
                   "\"ephemeral-storage\":\"9Gi\"}}}", "", claim("local", "", "", "Pending"));
     script_answer(script_find(&f.s, "PATCH", DATA), 200, claim("local", SELECTED("a"), "", "Pending"));
+    expect_status(&f, "\"nominatedNodeName\":\"a\"");
     tell(&f, PODS, "ADDED", "{\"metadata\":{\"name\":\"q\",\"namespace\":\"x\",\"uid\":\"q1\",\"resourceVersion\":\"30\"},"
                             "\"spec\":{\"schedulerName\":\"default-scheduler\",\"priority\":9}}");
     expect_status(&f, "preempted by a pod of higher priority");
@@ -379,6 +416,7 @@ int main(void)
         cmocka_unit_test(a_claim_with_a_selected_node_takes_no_free_volume),
         cmocka_unit_test(pods_that_share_a_claim_do_not_hold_it_to_a_node_that_was_rejected),
         cmocka_unit_test(a_pod_waits_until_its_driver_reports_room),
+        cmocka_unit_test(nodes_are_scored_by_storage_capacity),
         cmocka_unit_test(without_csi_classes_no_csi_objects_are_watched),
         cmocka_unit_test(a_volume_counts_against_the_limit_until_it_is_detached),
         cmocka_unit_test(a_pod_goes_to_the_zones_of_its_volume),
