@@ -8,6 +8,7 @@
  */
 #include "base/str_buffer.h"
 #include "codec/quantity.h"
+#include "devices/devices.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/plugins/cdi.h"
@@ -138,7 +139,8 @@ static bool resource_fits(struct step *s, const struct container *c, const struc
     struct choice choice;
     struct map_iter it;
     void *pod;
-    if (!wanted || left_on(r, NULL, 0) == (int64_t)r->device_count)
+    if (!wanted || devices_claim_provides(s->tree, str_of(r->name)) ||
+        left_on(r, NULL, 0) == (int64_t)r->device_count)
         return true;
     if (all_free || !snapshot(n->plugins, s->a, r, s->pod->uid, NULL, &choice))
         return left_on(r, NULL, nodes) >= wanted;
@@ -336,7 +338,8 @@ bool allocate_work(struct step *s)
                  json_first(json_path(container_spec(s->spec, c), "resources.limits"));
              j; j = j->next) {
             struct resource *r = map_get(&pl->resources, j->key);
-            if (r && !has_devices(s, c, r, quantity_text_value(json_str(j))))
+            if (r && !devices_claim_provides(s->tree, j->key) &&
+                !has_devices(s, c, r, quantity_text_value(json_str(j))))
                 return plugins_wait(s->pod);
         }
     }

@@ -10,6 +10,7 @@
 #include "base/str_buffer.h"
 #include "codec/quantity.h"
 #include "codec/utf8.h"
+#include "devices/devices.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/plugins/plugins_int.h"
@@ -88,6 +89,7 @@ static void lost(struct plugins *pl, const char *name, const char *failure, stru
              failure ? failure : "ListAndWatch ended");
     r->call = NULL;
     r->listed = false;
+    plugins_wake_holders(pl, "devices", "resource", name);
     r->lost_ms = loop_now_ms(pl->node->loop);
     registration_refresh(pl->node->registration);
 }
@@ -100,6 +102,7 @@ static void listed(struct plugins *pl, const char *name, struct str list)
         log_warn("the devices of %s are ignored: %s (at most %d, with ids in UTF-8)", name,
                  err_text(rc), PLUGIN_DEVICES);
     r->listed = true;
+    plugins_wake_holders(pl, "devices", "resource", name);
     registration_refresh(pl->node->registration);
     plugins_wake(pl);
 }
@@ -244,7 +247,8 @@ int plugins_admit(struct step *s, const char **ret_reason, struct err *err)
         return 0;
     for (const struct json *j = json_first(json_path(object_json(self, s->a), "status.capacity"));
          j; j = j->next) {
-        if (!quota_name_extended(j->key) || map_has(&n->plugins->resources, j->key))
+        if (!quota_name_extended(j->key) || map_has(&n->plugins->resources, j->key) ||
+            devices_claim_provides(s->tree, j->key))
             continue;
         const long long wanted = qos_pod_request(s->spec, j->key.p, false),
                         capacity = quantity_text_value(json_str(j));

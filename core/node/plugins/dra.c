@@ -14,6 +14,9 @@
 #include "node/pods.h"
 #include "node/status/events.h"
 
+/* Stands for the claim in status.extendedResourceClaimStatus: no entry of the spec has a space. */
+#define EXTENDED_ENTRY "extended resources"
+
 enum { RESPONSE_S = 45, REQUEST_BYTES = 4096 };
 
 static void complain(struct pod *p, const char *claim, const char *why)
@@ -34,22 +37,33 @@ static struct json *find(const struct json *list, const char *member, const char
     return j;
 }
 
-bool dra_wanted(const struct json *container, const struct json *claim, const struct json *device)
+static bool serves(const struct json *device, struct str wanted)
 {
     const struct json *requests = json_get(device, "requests");
-    for (const struct json *j = json_first(json_path(container, "resources.claims")); j;
-         j = j->next) {
-        struct str wanted = json_path_str(j, "request");
-        if (!str_eq(json_path_str(j, "name"), json_path_str(claim, "entry")))
-            continue;
-        if (!wanted.n || !json_count(requests))
+    for (const struct json *r = json_first(requests); r; r = r->next) {
+        struct str rest = json_str(r), request; /* "request/subrequest" */
+        if (str_split(&rest, '/', &request) && str_eq(request, wanted))
             return true;
-        for (const struct json *r = json_first(requests); r; r = r->next) {
-            struct str rest = json_str(r), request; /* "request/subrequest" */
-            if (str_split(&rest, '/', &request) && str_eq(request, wanted))
-                return true;
-        }
     }
+    return !wanted.n || !json_count(requests);
+}
+
+bool dra_used_by(const struct json *use, const struct json *claim, const struct json *device)
+{
+    return str_eq(json_path_str(use, "name"), json_path_str(claim, "entry")) &&
+           serves(device, json_path_str(use, "request"));
+}
+
+bool dra_wanted(const struct json *container, const struct json *claim, const struct json *device)
+{
+    for (const struct json *use = json_first(json_path(container, "resources.claims")); use;
+         use = use->next)
+        if (dra_used_by(use, claim, device))
+            return true;
+    for (const struct json *m = json_first(json_get(claim, "mappings")); m; m = m->next)
+        if (str_eq(json_path_str(m, "containerName"), json_path_str(container, "name")) &&
+            serves(device, json_path_str(m, "requestName")))
+            return true;
     return false;
 }
 
@@ -59,7 +73,7 @@ struct fetch {
     struct plugins *plugins;
     struct client_call *call;
     char uid[UID_TEXT], entry[PLUGIN_NAME_BYTES];
-    bool generated; /* from a template, for this pod */
+    bool generated; /* for this pod */
 };
 
 static void fetch_free(void *fetch)
@@ -70,7 +84,8 @@ static void fetch_free(void *fetch)
     mem_free(f);
 }
 
-static void note(const struct fetch *f, const struct json *claim, const char *driver)
+static void note(const struct fetch *f, const struct json *claim, const char *driver,
+                 const struct json *mappings)
 {
     static const char *const copied[] = {"namespace", "name", "uid"};
     struct arena *a = &f->plugins->memory;
@@ -79,17 +94,22 @@ static void note(const struct fetch *f, const struct json *claim, const char *dr
                   arena_printf(a, "%s/%s", json_path_cstr(claim, "metadata.uid"), driver));
     json_set_cstr(a, record, "entry", f->entry);
     json_set_cstr(a, record, "driver", driver);
+    if (mappings)
+        json_set(a, record, "mappings", json_clone(a, mappings));
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++)
         json_set_str(a, record, copied[i], json_path_str(json_get(claim, "metadata"), copied[i]));
 }
 
 /* NULL, or why the pod may not have it. */
-static const char *take_claim(const struct fetch *f, struct str text)
+static const char *take_claim(const struct fetch *f, const struct pod *p, struct str text)
 {
     struct arena a CLEANUP_ARENA = {0};
     struct json *claim;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (json_parse(&a, text, NULL, &claim, NULL) < 0)
+    const struct json *pod = cstr_eq(f->entry, EXTENDED_ENTRY) ? pod_tree(p, &a) : NULL;
+    const struct json *mappings =
+        json_path(pod, "status.extendedResourceClaimStatus.requestMappings");
+    if (json_parse(&a, text, NULL, &claim, NULL) < 0 || a.failed)
         return "it cannot be read";
     if (f->generated && !find(json_path(claim, "metadata.ownerReferences"), "uid", f->uid))
         return "it was not created for this pod";
@@ -98,9 +118,9 @@ static const char *take_claim(const struct fetch *f, struct str text)
     const struct json *results = json_path(claim, "status.allocation.devices.results");
     for (const struct json *r = json_first(results); r; r = r->next)
         if (find(results, "driver", json_path_cstr(r, "driver")) == r)
-            note(f, claim, json_path_cstr(r, "driver"));
+            note(f, claim, json_path_cstr(r, "driver"), mappings);
     if (!json_count(results))
-        note(f, claim, "");
+        note(f, claim, "", NULL);
     return NULL;
 }
 
@@ -110,7 +130,7 @@ static void fetched(void *ctx, const struct client_reply *reply)
     struct pod *p = pods_get(f->plugins->node, f->uid);
     f->call = NULL;
     if (p && p->state == POD_PREPARING) {
-        const char *failure = reply->rc < 0 ? reply->message : take_claim(f, reply->body);
+        const char *failure = reply->rc < 0 ? reply->message : take_claim(f, p, reply->body);
         if (failure) {
             complain(p, f->entry, failure);
             pod_retry_later(p);
@@ -143,14 +163,20 @@ static void fetch(struct step *s, const char *entry, const char *name, bool gene
 
 static bool claims_known(struct step *s)
 {
+    const struct json *records = checkpoint_of(s->pod->node->plugins, "claims", s->pod->uid);
+    const char *extended =
+        json_path_cstr(s->tree, "status.extendedResourceClaimStatus.resourceClaimName");
+    if (extended[0] && !find(records, "entry", EXTENDED_ENTRY)) {
+        fetch(s, EXTENDED_ENTRY, extended, true);
+        return false;
+    }
     for (const struct json *e = json_first(json_get(s->spec, "resourceClaims")); e; e = e->next) {
         const char *entry = json_path_cstr(e, "name");
         bool generated = !json_get(e, "resourceClaimName");
         const struct json *naming =
             generated ? find(json_path(s->tree, "status.resourceClaimStatuses"), "name", entry) : e;
         const char *name = json_path_cstr(naming, "resourceClaimName");
-        if (find(checkpoint_of(s->pod->node->plugins, "claims", s->pod->uid), "entry", entry) ||
-            (naming && !name[0]))
+        if (find(records, "entry", entry) || (naming && !name[0]))
             continue;                           /* known, or none was needed */
         if (strlen(entry) >= PLUGIN_NAME_BYTES) /* the API has not validated a static pod */
             complain(s->pod, entry, "its name is not a DNS label");
@@ -230,6 +256,7 @@ static struct json *devices_of(struct arena *a, struct str result)
         json_set_str(a, d, "pool", proto_bytes(one, 2));
         json_set_str(a, d, "device", proto_bytes(one, 3));
         json_set(a, d, "cdi", proto_strings(a, one, 4));
+        json_set_str(a, d, "share", proto_bytes(one, 5));
     }
     return devices;
 }

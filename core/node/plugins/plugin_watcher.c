@@ -14,6 +14,7 @@
 #include "codec/names.h"
 #include "node/context.h"
 #include "node/csi/csi.h"
+#include "node/plugins/dra_health.h"
 #include "node/plugins/plugins_int.h"
 
 enum { RESPONSE_S = 10, WIPE_AFTER_MS = 30 * 1000, IDENTITY_BYTES = 80 };
@@ -85,6 +86,8 @@ static void depart(struct plugins *pl, struct watched_plugin *r)
     csi_driver_deregister(pl->node, r->path);
     r->driver.version = NULL;
     r->on_response = false;
+    if (was_driver)
+        dra_health_restart(pl, r->driver.name);
     if (!was_driver || plugin_watcher_driver(pl, r->driver.name))
         return;
     log_info("the DRA driver %s is gone", r->driver.name);
@@ -150,6 +153,7 @@ static int take_driver(struct plugins *pl, struct watched_plugin *r, struct str 
     json_set_bool(&pl->memory, json_object_at(&pl->memory, pl->checkpoint, "drivers"), d->name,
                   true);
     checkpoint_save(pl);
+    dra_health_restart(pl, d->name);
     plugins_wake(pl);
     return 0;
 }

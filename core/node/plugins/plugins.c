@@ -6,6 +6,7 @@
 #include "node/context.h"
 #include "node/cri/cri.h"
 #include "node/csi/csi.h"
+#include "node/plugins/dra_health.h"
 #include "node/plugins/plugins_int.h"
 #include "node/pod.h"
 #include "node/pods.h"
@@ -53,6 +54,17 @@ void plugins_wake(struct plugins *pl)
         if (p)
             pod_wake(p);
         map_remove(&pl->waiting, uid);
+    }
+}
+
+void plugins_wake_holders(struct plugins *pl, const char *part, const char *member,
+                          const char *value)
+{
+    for (const struct json *j = json_first(json_get(pl->checkpoint, part)); j; j = j->next) {
+        struct pod *p = pods_get(pl->node, j->key.p);
+        for (const struct json *record = json_first(j); record && p; record = record->next)
+            if (cstr_eq(json_path_cstr(record, member), value))
+                pod_wake(p);
     }
 }
 
@@ -175,6 +187,7 @@ void plugins_sync(struct plugins *pl)
         checkpoint_save(pl);
     device_plugins_sync(pl);
     plugin_watcher_sync(pl);
+    dra_health_sync(pl);
     csi_sync(pl->node);
     if (cache_synced(pl->node->pods_cache)) {
         release_forgotten(pl, "devices");
@@ -214,6 +227,7 @@ void plugins_free(struct plugins *pl)
         grpc_server_free(pl->sockets[i].server);
     plugin_watcher_clear(pl);
     dra_clear(pl);
+    dra_health_clear(pl);
     inject_clear(pl);
     plugin_calls_free(pl);
     map_done(&pl->resources, resource_free);

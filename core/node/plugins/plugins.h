@@ -5,6 +5,7 @@
  *   device_plugins.c, plugin_watcher.c    who is there, and what they have
  *   allocate.c, dra.c               what a pod gets, noted in checkpoint.c before anybody is asked
  *   inject.c, cdi.c                 what that adds to a container
+ *   dra_health.c, health_status.c   their health, in the pod's status
  *   pod_resources.c                 the same, told to monitoring agents
  */
 #ifndef NODE_PLUGINS_PLUGINS_H
@@ -40,6 +41,9 @@ void plugins_create_container(struct container *c);
 /* From within that call: adds them to its OCI specification. */
 int plugins_edit(struct step *s, const struct container *c, struct json *root,
                  struct err *err) MUST_CHECK;
+
+/* Adds allocatedResourcesStatus to the containerStatuses of a pod's new status. */
+void plugins_put_health(struct step *s, struct json *status);
 
 bool plugins_list_has(const struct json *strings, struct str wanted);
 /* A file that the runtime has opened, into the arena; closes it. */

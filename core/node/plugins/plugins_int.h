@@ -44,6 +44,7 @@ struct plugins {
     bool unlisted;             /* the last listing failed */
 
     struct map fetching; /* dra.c: uid of a pod -> struct fetch */
+    struct map health;   /* dra_health.c: name of a driver -> struct driver_health */
     struct map busy;     /* keys of claims that their driver is being asked about */
 
     struct list starts; /* inject.c */
@@ -53,6 +54,9 @@ struct plugins {
 /* ---- plugins.c ---- */
 bool plugins_wait(struct pod *p); /* it is woken by the next plugins_wake; returns false */
 void plugins_wake(struct plugins *pl);
+/* Wakes the pods that have a record with this member in that part of the checkpoint. */
+void plugins_wake_holders(struct plugins *pl, const char *part, const char *member,
+                          const char *value);
 
 /*
  * ---- checkpoint.c: devices.json in the role's directory ----
@@ -61,9 +65,10 @@ void plugins_wake(struct plugins *pl);
  *   drivers    {name: true}: DRA drivers that may have ResourceSlices
  *   devices    {pod uid: [{container, resource, init, ids, pre_start, edits}]};
  *              edits (cdi.h) once allocated
- *   claims     {pod uid: [{key, entry, namespace, name, uid, driver, asked, devices}]}:
- *              one for each driver of each entry of spec.resourceClaims;
- *              devices [{requests, pool, device, cdi}] while it is prepared
+ *   claims     {pod uid: [{key, entry, namespace, name, uid, driver, asked, mappings, devices}]}:
+ *              one for each driver of each entry of spec.resourceClaims, and of the claim for
+ *              extended resources, which has the requestMappings of the pod;
+ *              devices [{requests, pool, device, cdi, share}] while it is prepared
  */
 void checkpoint_load(struct plugins *pl);
 bool checkpoint_has(const struct plugins *pl, const char *uid); /* any record of the pod */
@@ -121,6 +126,8 @@ const struct dra_driver *plugin_watcher_driver(const struct plugins *pl,
 bool dra_work(struct step *s);
 void dra_release(struct plugins *pl, const char *uid); /* begins to; done when it has no records */
 void dra_clear(struct plugins *pl);
+/* Does this entry of a container's resources.claims ask for this device of this record? */
+bool dra_used_by(const struct json *use, const struct json *claim, const struct json *device);
 /* Does the container (its entry in the spec) ask for this device of this record? */
 bool dra_wanted(const struct json *container, const struct json *claim, const struct json *device);
 

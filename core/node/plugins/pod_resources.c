@@ -56,6 +56,7 @@ static void put_claim(struct buf *out, const struct json *container, const struc
         proto_put_text(out, 2, json_path_cstr(claim, "driver"));
         proto_put_text(out, 3, json_path_cstr(d, "pool"));
         proto_put_text(out, 4, json_path_cstr(d, "device"));
+        proto_put_text(out, 5, json_path_cstr(d, "share"));
         proto_wrap(out, 4, device);
     }
     if (buf_len(out) == from)

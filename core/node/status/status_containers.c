@@ -6,6 +6,7 @@
 #include "node/containers/container.h"
 #include "node/containers/spec.h"
 #include "node/context.h"
+#include "node/plugins/plugins.h"
 #include "node/pod.h"
 #include "node/probes/probes.h"
 #include "node/qos.h"
@@ -129,6 +130,7 @@ void status_put_containers(struct step *s, struct json *status)
                                              : "ephemeralContainerStatuses";
         json_append(s->a, json_array_at(s->a, status, list), build_one(s, p->containers[i]));
     }
+    plugins_put_health(s, status);
 }
 
 /* ---- reading back ---- */

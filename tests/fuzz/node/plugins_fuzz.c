@@ -1,11 +1,14 @@
 /*
- * What plugins say: a list of devices, an allocation, a CDI specification, a credential provider's
- * answer. Checked: devices can be found again, and no edit binds anything but a path of the host.
+ * What plugins say: a list of devices, their health, an allocation, a CDI specification, a
+ * credential provider's answer. Checked: devices can be found again, and no edit binds anything but
+ * a path of the host.
  */
 #include "base/assert.h"
 #include "base/field.h"
+#include "codec/utf8.h"
 #include "node/images/credential_providers.h"
 #include "node/plugins/cdi.h"
+#include "node/plugins/dra_health.h"
 #include "node/plugins/plugins_int.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -17,6 +20,20 @@ static void check_list(struct str text)
         for (size_t i = 0; i < r.device_count; i++)
             ASSERT(resource_device(&r, r.devices[i].id) == &r.devices[i]);
     arena_done(&r.memory);
+}
+
+static void check_health(struct str text)
+{
+    struct map devices = {0};
+    struct map_iter it;
+    void *value;
+    bool changed = dra_health_update(&devices, "d", text, 0);
+    for (map_iter_init(&devices, &it); map_iter_next(&devices, &it, NULL, &value);) {
+        struct str message = str_of(((struct device_health *)value)->message);
+        ASSERT(message.n <= DEVICES_HEALTH_MESSAGE_BYTES && utf8_valid(message));
+    }
+    ASSERT(!dra_health_expire(&devices, 999) && dra_health_expire(&devices, INT64_MAX) == changed);
+    map_done(&devices, NULL);
 }
 
 static void check_edits(struct arena *a, struct str text)
@@ -46,6 +63,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct provider_response answer;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     check_list(text);
+    check_health(text);
     check_edits(&a, text);
     if (provider_response_parse(&a, text, &answer, NULL) == 0)
         ASSERT(answer.scope < PROVIDER_SCOPES && answer.cache_ms >= -1);

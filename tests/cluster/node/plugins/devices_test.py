@@ -44,6 +44,10 @@ class Node(hosts.Hosts):
     def says(self, name: str, text: str) -> None:
         until(lambda: json.dumps(get(self, "pod", name)["status"]), lambda status: text in status)
 
+    def health(self, name: str, resource: str, *wanted: str) -> None:
+        until(lambda: [(r["name"], d["health"] + d.get("message", "")) for r in get(self, "pod", name)["status"]["containerStatuses"][0].get(
+            "allocatedResourcesStatus", []) for d in r["resources"]], lambda seen: sorted(seen) == [(resource, one) for one in wanted])
+
     def delete(self, *names: str) -> None:
         self.api().delete("pod", *names, gracePeriodSeconds=1)
 
@@ -71,6 +75,7 @@ def a_plugin_gives_the_node_a_resource(h: Node) -> None:
     pods.boot(h)
     h.plugin.start()
     h.offers("4", "4")
+    until(lambda: h.api().find("csinode", "node1"))
     for wrong, text in (({"version": "v1"}, "not supported"), ({"name": "cpu"}, "is invalid"), ({"endpoint": "../gpu.sock"}, "endpoint")):
         try:
             h.plugin.register(**wrong)
@@ -91,7 +96,10 @@ def a_container_gets_preferred_devices_with_mounts_and_variables(h: Node) -> Non
 
 
 def sick_devices_and_failures_reject_a_pod(h: Node) -> None:
+    h.plugin.sick.put("cb")
+    h.health("two", GPU, "Healthy", "Unhealthy")
     h.plugin.sick.put("b")
+    h.health("two", GPU, "Healthy", "Healthy")
     h.offers("4", "3")
     same(peers.texts(h.lister("GetAllocatableResources", {}), 1, 2), ["a", "c", "d"])
     h.plugin.failure = "on fire"
@@ -158,6 +166,19 @@ def a_claim_waits_for_its_driver_and_is_prepared_once(h: Node) -> None:
     same([inside(h, name, "ls /dev/nic; id -G | grep -ow 44").split() for name in ("both", "left")], [["left", "right", "44"], ["left", "44"]])
     same(h.driver.calls, ["prepare shared"])
     same(peers.texts(h.lister("Get", {1: "left", 2: "default"}), 1, 3, 5, 4, 4), ["left"])
+    same(peers.texts(h.lister("Get", {1: "left", 2: "default"}), 1, 3, 5, 4, 5), ["share-left"])
+
+
+def the_health_that_a_driver_reports_is_in_the_pod_status(h: Node) -> None:
+    h.health("left", "claim:nic/left", "Unknown")
+    h.driver.reports.put({1: {1: "pool", 2: "left"}, 2: 2, 4: 600, 5: ": no link"})
+    h.driver.reports.put({1: {1: "pool", 2: "right"}, 2: 1, 4: 600})
+    h.health("left", "claim:nic/left", "Unhealthy: no link")
+    h.health("both", "claim:nic", "Healthy", "Unhealthy: no link")
+    h.driver.reports.put({1: {1: "pool", 2: "right"}, 2: 1, 4: 1})
+    h.health("both", "claim:nic", "Unhealthy: no link", "Unknown")
+    h.driver.reports.put(None)
+    h.health("left", "claim:nic/left", "Unknown")
 
 
 def a_new_kubelet_knows_who_has_what(h: Node) -> None:
@@ -195,6 +216,22 @@ def the_last_pod_ends_when_its_claim_is_unprepared(h: Node) -> None:
     h.driver.failure = ""
     until(lambda: not h.api().find("pod", "both"))
     same(h.driver.calls[2:], ["unprepare shared"])
+
+
+def a_driver_provides_the_resource_of_a_plugin_that_has_gone(h: Node) -> None:
+    apply(h, dra("DeviceClass", "gpu", {"extendedResourceName": GPU}), with_gpus("extended", 1))
+    wait_ready(h, "extended")
+    same(inside(h, "extended", "ls /dev/nic"), "left\n")
+    h.delete("extended")
+    claim = h.driver.calls[-1].split()[1]
+    same(h.driver.calls[3:], ["prepare " + claim, "unprepare " + claim])
+    until(lambda: not h.api().find("resourceclaim", claim))
+
+
+def a_pod_that_has_ended_keeps_the_health_of_its_devices(h: Node) -> None:
+    h.api().patch("pod", "late", {"spec": {"activeDeadlineSeconds": 1}})
+    until(lambda: get(h, "pod", "late")["status"]["containerStatuses"][0]["state"], lambda state: "terminated" in state)
+    h.health("late", GPU, "Unhealthy", "Unhealthy")
 
 
 def the_newest_instance_of_a_driver_is_asked_until_it_succeeds(h: Node) -> None:
@@ -245,8 +282,10 @@ if __name__ == "__main__":
         a_plugin_gives_the_node_a_resource, a_container_gets_preferred_devices_with_mounts_and_variables,
         sick_devices_and_failures_reject_a_pod, hooks_run_and_permissions_hold,
         a_directory_stands_for_the_devices_below_it, an_edit_that_cannot_be_made_is_named,
-        a_claim_waits_for_its_driver_and_is_prepared_once, a_new_kubelet_knows_who_has_what,
+        a_claim_waits_for_its_driver_and_is_prepared_once, the_health_that_a_driver_reports_is_in_the_pod_status,
+        a_new_kubelet_knows_who_has_what,
         after_a_boot_pods_get_the_same_devices_again, the_last_pod_ends_when_its_claim_is_unprepared,
+        a_driver_provides_the_resource_of_a_plugin_that_has_gone, a_pod_that_has_ended_keeps_the_health_of_its_devices,
         the_newest_instance_of_a_driver_is_asked_until_it_succeeds, a_resource_written_into_the_capacity_is_counted,
         a_device_plugin_registers_by_a_socket_in_plugins_registry, the_slices_of_a_driver_that_stays_away_are_deleted)])
     sys.stdout.flush()

@@ -16,9 +16,10 @@ def call(socket: str, method: str, request: Message) -> bytes:
 
 
 def serve(socket: str, service: str, **methods: Callable[[bytes, Any], Any]) -> Any:
-    server = grpc.server(ThreadPoolExecutor(8), [grpc.method_handlers_generic_handler(service, {
-        name: (grpc.unary_stream_rpc_method_handler if name == "ListAndWatch" else grpc.unary_unary_rpc_method_handler)(
-            method, response_serializer=encode) for name, method in methods.items()})])
+    services = {"NodeWatchResources": "v1alpha1.DRAResourceHealth"}
+    server = grpc.server(ThreadPoolExecutor(8), [grpc.method_handlers_generic_handler(services.get(name, service), {
+        name: (grpc.unary_stream_rpc_method_handler if "Watch" in name else grpc.unary_unary_rpc_method_handler)(
+            method, response_serializer=encode)}) for name, method in methods.items()])
     server.add_insecure_port("unix:" + socket)
     server.start()
     return server
@@ -73,16 +74,17 @@ class DevicePlugin:
 
 
 class Driver:
-    """Gives each claim two devices, for its requests `left` and `right`, in a CDI file of its own."""
+    """Gives each claim two devices, for its requests `left` and `right` or for two containers, in a CDI file of its own."""
 
     def __init__(self, kubelet: str, cdi: str, version: str, kind: str = "DRAPlugin") -> None:
         self.cdi = cdi
         self.calls: list[str] = []
         self.failure = ""
         self.status: queue.Queue[Message] = queue.Queue()
+        self.reports: queue.Queue[Message | None] = queue.Queue()
         self.servers = [
             serve(f"{kubelet}/plugins/{version}.sock", f"k8s.io.kubelet.pkg.apis.dra.{version}.DRAPlugin",
-                  NodePrepareResources=self.prepare, NodeUnprepareResources=self.unprepare),
+                  NodePrepareResources=self.prepare, NodeUnprepareResources=self.unprepare, NodeWatchResources=self.watch),
             serve(f"{kubelet}/plugins_registry/{version}.sock", "pluginregistration.Registration", NotifyRegistrationStatus=self.notify,
                   GetInfo=lambda *_: {1: kind, 2: "nic.example.com", 3: f"/var/lib/kubelet/plugins/{version}.sock",
                                       4: version + ".DRAPlugin"})]
@@ -90,6 +92,11 @@ class Driver:
     def stop(self) -> None:
         for server in self.servers:
             server.stop(0).wait()
+
+    def watch(self, _: bytes, context: Any) -> Iterator[Message]:
+        context.add_callback(lambda: self.reports.put(None))
+        while (report := self.reports.get()) is not None:
+            yield {1: report}
 
     def notify(self, request: bytes, _: Any) -> Message:
         self.status.put(decode(request))
@@ -104,7 +111,8 @@ class Driver:
             f.write("cdiVersion: 0.7.0\nkind: example.com/nic\ncontainerEdits: {additionalGids: [44]}\ndevices:\n" + "".join(
                 f"- name: {uid}-{side}\n  containerEdits:\n    deviceNodes: [{{path: /dev/nic/{side}, hostPath: /dev/null}}]\n"
                 for side in sides))
-        return {1: {1: uid, 2: {1: [{1: side, 2: "pool", 3: side, 4: f"example.com/nic={uid}-{side}"} for side in sides]}}}
+        return {1: {1: uid, 2: {1: [{1: [side, f"container-{i}-request-0"], 2: "pool", 3: side, 4: f"example.com/nic={uid}-{side}",
+                                     5: "share-" + side} for i, side in enumerate(sides)]}}}
 
     def unprepare(self, request: bytes, _: Any) -> Message:
         uid = texts(request, 1, 2)[0]
