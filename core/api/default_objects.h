@@ -44,6 +44,7 @@ void defaults_add_initial(struct defaults *d);
 void defaults_add_roles(struct defaults *d); /* auth/default_roles.c */
 
 void defaults_add_cluster(struct defaults *d);
+void defaults_add_serving_bundle(struct defaults *d);
 void defaults_add_flow_control(struct defaults *d);
 
 #endif

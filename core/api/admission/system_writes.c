@@ -50,8 +50,11 @@ static const struct exemption {
     {SERVER, "UPDATE", "", "configmaps", "extension-apiserver-authentication"},
     {ACCOUNT("bootstrap-signer"), "UPDATE", "", "configmaps", "cluster-info"},
     {ACCOUNT("root-ca-cert-publisher"), "UPDATE", "", "configmaps", "kube-root-ca.crt"},
-    /* An upgrade creates it, under policies that do not expect it. */
+    {SERVER, "*", CERTIFICATES, "clustertrustbundles", "kubernetes.io:kube-apiserver-serving:*"},
+    /* An upgrade writes these, under policies that do not expect them. */
     {SERVER, "CREATE", "", "configmaps", TOKEN_USAGE_CONFIG_MAP},
+    {SERVER, "CREATE", RBAC, "*", "system:cluster-trust-bundle-discovery"},
+    {SERVER, "UPDATE", RBAC, "clusterroles", "system:monitoring"},
     /* The rights of the controllers and the scheduler, which a release may extend. */
     {SERVER, "*", RBAC, "*", "system:controller:*"},
     {SERVER, "*", RBAC, "*", "system:kube-controller-manager"},

@@ -126,8 +126,10 @@ const struct default_role default_roles_plain[] = {
     {NULL, "system:public-info-viewer", "get|/healthz /livez /readyz /version /version/\n", NULL,
      NULL},
     {NULL, "system:monitoring",
-     "get|/healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/*\n", NULL,
-     NULL},
+     "get|/flagz /healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/* /statusz\n"
+     "get|core|nodes/metrics\n",
+     NULL, NULL},
+    {NULL, "system:cluster-trust-bundle-discovery", READ "|certificates.k8s.io|clustertrustbundles\n", NULL, NULL},
     {NULL, "system:basic-user",
      "create|authorization.k8s.io|selfsubjectaccessreviews selfsubjectrulesreviews\n"
      "create|authentication.k8s.io|selfsubjectreviews\n",
@@ -218,6 +220,8 @@ const struct default_binding default_bindings[] = {
     {NULL, "cluster-admin", "ClusterRole", "cluster-admin", MASTERS},
     {NULL, ADMIN_GROUP, "ClusterRole", "cluster-admin", "Group:" ADMIN_GROUP},
     {NULL, "system:monitoring", "ClusterRole", "system:monitoring", "Group:system:monitoring"},
+    {NULL, "system:cluster-trust-bundle-discovery", "ClusterRole", "system:cluster-trust-bundle-discovery",
+     "Group:system:serviceaccounts"},
     {NULL, "system:discovery", "ClusterRole", "system:discovery", ANYBODY},
     {NULL, "system:basic-user", "ClusterRole", "system:basic-user", ANYBODY},
     {NULL, "system:public-info-viewer", "ClusterRole", "system:public-info-viewer",

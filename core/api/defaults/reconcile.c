@@ -3,6 +3,7 @@
  * store, and writes those that differ through the API. Objects fail independently: a failure is
  * reported (api/problems.h) and retried in a later pass.
  */
+#include "api/admission/policy/policy_status.h"
 #include "api/default_objects.h"
 #include "api/flow/dangling.h"
 #include "api/local.h"
@@ -33,6 +34,7 @@ struct bootstrap {
     struct api *api;
     struct client client;
     struct map entries; /* by label */
+    struct policy_status *policy_status;
     struct loop_timer timer;
     uint64_t pass;
     size_t calls;
@@ -230,6 +232,7 @@ static void run_pass(void *ctx)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct defaults d = {.api = api, .arena = &a};
     defaults_add_cluster(&d);
+    defaults_add_serving_bundle(&d);
     if (!b->initial_done) {
         defaults_add_initial(&d);
         defaults_add_roles(&d);
@@ -239,6 +242,8 @@ static void run_pass(void *ctx)
     /* A webhook may hang until the controllers have replaced its pod. */
     const bool waits = b->ready && (again || b->calls) && !has_webhooks(&d);
     if (!waits && !api->flow_dangling && flow_dangling_start(api, &api->flow_dangling) < 0)
+        again = true;
+    if (!waits && !b->policy_status && policy_status_new(api, &b->policy_status) < 0)
         again = true;
     loop_timer_set(api->loop, &b->timer, again ? RETRY_MS : PERIOD_MS);
     if (waits || !b->ready)
@@ -273,6 +278,7 @@ void api_bootstrap_stop(struct api *api)
     struct bootstrap *b = api->bootstrap;
     if (!b)
         return;
+    policy_status_free(b->policy_status);
     flow_dangling_free(api->flow_dangling);
     api->flow_dangling = NULL;
     api->bootstrap = NULL;

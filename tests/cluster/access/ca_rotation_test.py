@@ -182,6 +182,8 @@ def published(h: hosts.Hosts, count: int) -> None:
     for namespace, name, key in (("default", "kube-root-ca.crt", "ca.crt"),
                                  ("kube-system", "extension-apiserver-authentication", "client-ca-file")):
         until(lambda: get(h, "configmap", name, namespace)["data"][key], lambda text: text == bundle)
+    serving = "/apis/certificates.k8s.io/v1/clustertrustbundles?fieldSelector=spec.signerName=kubernetes.io/kube-apiserver-serving"
+    until(lambda: [item["spec"]["trustBundle"] for item in h.api().call("GET", serving)["items"]], lambda texts: texts == [bundle])
     until(lambda: read(data(h, WORKER, "node/ca.crt")), lambda text: text == bundle)
 
 

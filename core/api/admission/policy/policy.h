@@ -72,5 +72,8 @@ int policy_eval(const struct policy *p, const struct hook_request *q,
 int policy_params(const struct policy *p, const struct policy_binding *b,
                   const struct hook_request *q, void (*fn)(void *ctx, const struct json *param),
                   void *ctx, struct err *err) MUST_CHECK;
+/* Of spec.paramKind, until the end of this turn of the loop; NULL: it is not served. */
+const struct schema_resource *policy_param_resource(struct api *api, struct arena *a,
+                                                    const struct json *kind);
 
 #endif

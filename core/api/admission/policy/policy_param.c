@@ -4,8 +4,8 @@
 #include "api/crd/crd.h"
 #include "api/server.h"
 
-static const struct schema_resource *find_kind(struct api *api, struct arena *a,
-                                               const struct json *kind)
+const struct schema_resource *policy_param_resource(struct api *api, struct arena *a,
+                                                    const struct json *kind)
 {
     struct str version = json_path_str(kind, "apiVersion"), name = json_path_str(kind, "kind");
     const char *slash = version.n ? memchr(version.p, '/', version.n) : NULL;
@@ -120,7 +120,7 @@ int policy_params(const struct policy *p, const struct policy_binding *b,
         fn(ctx, NULL);
         return 0;
     }
-    s.resource = find_kind(q->w->api, q->w->a, p->param_kind);
+    s.resource = policy_param_resource(q->w->api, q->w->a, p->param_kind);
     if (!s.resource)
         return err_set(err, E_INVALID,
                        "failed to find resource referenced by paramKind: '%s, Kind=%s'",

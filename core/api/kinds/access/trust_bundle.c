@@ -1,5 +1,6 @@
 /* ClusterTrustBundles, as upstream's pkg/apis/certificates and its admission ClusterTrustBundleAttest. */
 #include "api/kinds/kinds.h"
+#include "api/server.h"
 #include "api/status.h"
 #include "codec/names.h"
 #include "port/crypto.h"
@@ -93,6 +94,8 @@ static void check_bundle(struct write *w)
         field_too_long(e, f, BUNDLE_BYTES);
         return;
     }
+    if (rest.n && str_is(rest, w->api->ca_pem)) /* known to be valid; parsing would initialise OpenSSL */
+        return;
     map_init(&seen);
     for (; next_block(&rest, &block); index++) {
         struct cert_outline info;

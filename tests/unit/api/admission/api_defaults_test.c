@@ -68,6 +68,7 @@ static void nothing_is_written_if_nothing_differs(void **state)
     struct fixture *f = *state;
     change(f, "PATCH", INFO, "{'metadata':{'labels':{'a':'b'}},'data':{'jws-kubeconfig-a':'x'}}");
     deny_all(f);
+    fixture_turn(f, 100); /* the policy gets its status */
     const int64_t revision = store_revision(f->node.store);
     fixture_restart(f);
     expect_recovery(f);
