@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "api/metrics.h"
+#include "api/about/component.h"
 #include "api/about/problem_reports.h"
 #include "api/admission/webhook/webhook.h"
 #include "api/admission/pod_security/configuration.h"
@@ -398,7 +399,7 @@ static void serve_cluster_net(struct api_request *r)
 static void dispatch_current(struct api_request *r)
 {
     static const char *const health[] = {"/healthz", "/livez", "/readyz"};
-    if (!accept_parse(r, r->kind != NULL)) {
+    if (!accept_parse(r, r->kind != NULL) && !component_requested(r)) {
         r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
         fail_status(
             r, 406, "NotAcceptable", NULL,
@@ -447,6 +448,10 @@ static void dispatch_current(struct api_request *r)
     }
     if (str_is(r->url.path, "/problems")) {
         problem_reports_serve(r);
+        return;
+    }
+    if (component_requested(r)) {
+        component_serve(r);
         return;
     }
     if (str_is(r->url.path, "/metrics")) {

@@ -7,6 +7,7 @@
 #include "base/kubernetes.h"
 #include "base/str_buffer.h"
 #include "codec/time.h"
+#include "wire/health_slis.h"
 
 #define APISERVICES "/apiregistration.k8s.io/apiservices"
 
@@ -119,6 +120,7 @@ struct api_metrics {
     struct metrics *registry;
     struct metric *of[METRIC_COUNT];
     struct api_request_metrics requests;
+    struct health_slis slis;
     int64_t started_ms; /* monotonic */
 };
 
@@ -150,8 +152,14 @@ void api_metrics_free(struct api *api)
         return;
     metrics_free(api->metrics->registry);
     api_request_metrics_done(&api->metrics->requests);
+    health_slis_done(&api->metrics->slis);
     mem_free(api->metrics);
     api->metrics = NULL;
+}
+
+struct health_slis *api_metrics_slis(struct api *api)
+{
+    return &api->metrics->slis;
 }
 
 struct metrics *api_metrics_registry(struct api *api)

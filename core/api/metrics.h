@@ -7,11 +7,13 @@
 #include "base/metrics.h"
 
 struct api_metrics;
+struct health_slis;
 
 int api_metrics_new(struct api *api) MUST_CHECK; /* api->metrics */
 void api_metrics_free(struct api *api);
 /* For other parts' own. */
 struct metrics *api_metrics_registry(struct api *api);
+struct health_slis *api_metrics_slis(struct api *api);
 
 /* When this server started, by the clock as it is now: it may have been set since. */
 int64_t api_metrics_started_us(struct api *api);

@@ -5,6 +5,7 @@
  * here. Where upstream waits until a copy of the store's objects is complete (informers), this API
  * server reads the store itself: it is in step when the store is.
  */
+#include "api/about/component.h"
 #include "api/machine/quorum.h"
 #include "api/metrics.h"
 #include "api/reply.h"
@@ -12,6 +13,7 @@
 #include "api/status.h"
 #include "codec/time.h"
 #include "store/replica_status.h"
+#include "wire/health_slis.h"
 
 struct check {
     const char *name;
@@ -76,6 +78,26 @@ static const struct check checks[] = {
     {"shutdown", always, true},
 };
 
+static bool run_check(struct api *api, const char *type, const struct check *c)
+{
+    bool ok = c->good(api);
+    health_slis_observe(api_metrics_slis(api), type, c->name, ok);
+    return ok;
+}
+
+/* No kubelet probes this server, so the results would be stale unless a scrape ran the checks. */
+void health_write_slis(struct api *api, struct buf *out)
+{
+    for (const struct check *c = checks; c < checks + sizeof checks / sizeof checks[0]; c++) {
+        if (!c->ready_only) {
+            run_check(api, "healthz", c);
+            run_check(api, "livez", c);
+        }
+        run_check(api, "readyz", c);
+    }
+    health_slis_write(api_metrics_slis(api), api_metrics_started_us(api) / 1000000, out);
+}
+
 /* Is the check among those that the request does not ask for? */
 static bool excluded(const struct api_request *r, const char *name)
 {
@@ -93,9 +115,9 @@ static bool known(struct str name)
     return false;
 }
 
-static bool run_checks(struct api_request *r, bool ready, struct buf *out)
+static bool run_checks(struct api_request *r, const char *type, struct buf *out)
 {
-    bool good = true;
+    bool good = true, ready = cstr_eq(type, "readyz");
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
         const struct check *c = &checks[i];
         if (c->ready_only && !ready)
@@ -104,7 +126,7 @@ static bool run_checks(struct api_request *r, bool ready, struct buf *out)
             buf_printf(out, "[+]%s excluded: ok\n", c->name);
             continue;
         }
-        bool ok = c->good(r->api);
+        bool ok = run_check(r->api, type, c);
         good = good && ok;
         buf_printf(out, "[%c]%s %s\n", ok ? '+' : '-', c->name,
                    ok ? "ok" : "failed: reason withheld");
@@ -145,7 +167,7 @@ void health_handle(struct api_request *r)
         answer_one(r, path);
         return;
     }
-    bool good = run_checks(r, str_is(what, "readyz"), &out);
+    bool good = run_checks(r, str_is(what, "readyz") ? "readyz" : str_is(what, "livez") ? "livez" : "healthz", &out);
     /* Who is logged in is told more. */
     if (!user_in(&r->user, "system:unauthenticated")) {
         char started[TIME_TEXT];

@@ -220,6 +220,7 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     q->method = arena_strdup(&q->arena, head->method);
     q->stranger = rc < 0;
     q->authorization = arena_str(&q->arena, http_header_get(head, "authorization"));
+    q->accept = arena_str(&q->arena, http_header_get(head, "accept"));
     request_take_upgrade(q, head);
     if (q->arena.failed)
         request_fail(q, 500, "out of memory");
@@ -311,6 +312,7 @@ void server_free(struct server *s)
         q->http = NULL;
         request_free(q);
     }
+    health_slis_done(&s->slis);
     log_service_done(&s->logs);
     node_revocations_done(&s->revocations);
     mem_free(s);

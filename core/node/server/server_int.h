@@ -7,6 +7,7 @@
 #include "node/server/revocations.h"
 #include "node/server/server.h"
 #include "node/server/streams.h"
+#include "wire/health_slis.h"
 #include "wire/http/http_server.h"
 #include "wire/pod_options.h"
 
@@ -17,6 +18,7 @@ struct server {
     struct list upgrades; /* struct upgrade */
     unsigned reviews;     /* under way */
     struct log_service logs;
+    struct health_slis slis;
     struct node_revocations revocations;
     struct stream_tokens *stream_tokens; /* or NULL */
 };
@@ -30,7 +32,7 @@ struct request {
     const char *method, *path; /* the path as url_path_decode returns it */
     struct url_query query;
     bool stranger; /* not the API server: RBAC decides */
-    struct str authorization;
+    struct str authorization, accept;
     struct client_call *review;
     const char *subresource; /* that is being reviewed */
     bool websocket, spdy; /* what the client asks to upgrade to */
@@ -83,6 +85,12 @@ void stats_respond(struct request *q);            /* for one of its paths */
 /* The request is busy until done, which ends with stats_reply. */
 void stats_collect(struct request *q, unsigned parts, void (*done)(void *q, struct snapshot *s));
 void stats_reply(struct request *q, const struct snapshot *s, const char *type, const struct buf *text);
+
+/* component.c: each returns the content type; NULL: the request accepts none that the page has. */
+const char *component_write_health(struct request *q, struct buf *out);
+const char *component_write_slis(struct request *q, struct buf *out);
+const char *component_write_status(struct request *q, struct buf *out);
+const char *component_write_flags(struct request *q, struct buf *out);
 
 /* configz.c */
 void configz_write(struct snapshot *s, struct buf *out);

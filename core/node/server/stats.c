@@ -3,6 +3,7 @@
 #include "node/context.h"
 #include "node/metrics/snapshot.h"
 #include "node/server/server_int.h"
+#include "wire/zpages.h"
 
 static bool put_pod(void *ctx, struct object *o)
 {
@@ -20,28 +21,26 @@ static void write_pods(struct snapshot *s, struct buf *out)
     buf_puts(out, "]}");
 }
 
-static void write_health(struct snapshot *s, struct buf *out)
-{
-    (void)s;
-    buf_puts(out, "ok");
-}
-
 static const char json[] = "application/json", exposition[] = "text/plain; version=0.0.4";
 
 static const struct page {
     const char *path, *subresource, *type;
     unsigned parts;
     void (*write)(struct snapshot *s, struct buf *out);
+    const char *(*write_typed)(struct request *q, struct buf *out); /* instead of type and write */
 } pages[] = {
-    {"/healthz", "healthz", "text/plain; charset=utf-8", 0, write_health},
-    {"/pods", "pods", json, 0, write_pods},
-    {"/configz", "configz", json, 0, configz_write},
+    {"/healthz", "healthz", .write_typed = component_write_health},
+    {"/statusz", "statusz", .write_typed = component_write_status},
+    {"/flagz", "configz", .write_typed = component_write_flags},
+    {"/metrics/slis", "metrics", .write_typed = component_write_slis},
+    {"/pods", "pods", json, 0, .write = write_pods},
+    {"/configz", "configz", json, 0, .write = configz_write},
     {"/stats/summary", "stats", json, SNAPSHOT_GROUPS | SNAPSHOT_DISKS | SNAPSHOT_CLAIMS,
-     snapshot_write_summary},
-    {"/metrics", "metrics", exposition, SNAPSHOT_CLAIMS, snapshot_write_kubelet},
-    {"/metrics/cadvisor", "metrics", exposition, SNAPSHOT_GROUPS, snapshot_write_cadvisor},
-    {"/metrics/resource", "metrics", exposition, SNAPSHOT_GROUPS, snapshot_write_resource},
-    {"/metrics/probes", "metrics", exposition, 0, snapshot_write_probes},
+     .write = snapshot_write_summary},
+    {"/metrics", "metrics", exposition, SNAPSHOT_CLAIMS, .write = snapshot_write_kubelet},
+    {"/metrics/cadvisor", "metrics", exposition, SNAPSHOT_GROUPS, .write = snapshot_write_cadvisor},
+    {"/metrics/resource", "metrics", exposition, SNAPSHOT_GROUPS, .write = snapshot_write_resource},
+    {"/metrics/probes", "metrics", exposition, 0, .write = snapshot_write_probes},
 };
 
 static const struct page *page_of(const char *path)
@@ -89,9 +88,15 @@ static void collected(void *ctx, struct snapshot *s)
     const struct page *p = page_of(q->path);
     struct buf out CLEANUP_BUF = {0};
     buf_init(&out, LIMIT_REQUEST_ARENA);
-    if (!s->failure.code)
+    const char *type = p->write ? p->type : p->write_typed(q, &out);
+    if (p->write && !s->failure.code)
         p->write(s, &out);
-    stats_reply(q, s, p->type, &out);
+    s->a.failed |= q->arena.failed;
+    q->busy = false;
+    if (type)
+        stats_reply(q, s, type, &out);
+    else
+        request_fail(q, 406, ZPAGES_ACCEPTED);
 }
 
 void stats_respond(struct request *q)

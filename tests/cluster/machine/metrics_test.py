@@ -86,9 +86,11 @@ def who_may(c):
         h.request("GET", path, headers={"Authorization": "Bearer " + token})
         return h.getresponse().status
 
-    expect(get("/metrics") == 403, "no right yet")
+    paths = "/metrics", "/metrics/slis", "/statusz", "/flagz"
+    expect({get(path) for path in paths} == {403}, "no right yet")
+    expect(get("/apis/certificates.k8s.io/v1/clustertrustbundles") == 200, "every service account reads trust bundles")
     c.k("create", "clusterrolebinding", "prometheus", "--clusterrole=system:monitoring", "--serviceaccount=default:prometheus")
-    expect(get("/metrics") == 200, "the role has it")
+    expect({get(path) for path in paths} == {200}, "the role has it")
     expect(get("/api/v1/configmaps") == 403, "and nothing else")
 
 

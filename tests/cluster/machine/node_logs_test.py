@@ -105,6 +105,22 @@ def configz_has_upstreams_shape(n: Node) -> None:
     assert config["systemReserved"]["memory"] == "128Mi" and MARK not in text, config
 
 
+def components_describe_themselves(n: Node) -> None:
+    accept = "application/json;g=config.k8s.io;v=v1beta1;as="
+    for prefix, name, flag, value in (("", "kube-apiserver", "service-node-port-range", "30000-32767"), (PROXY, "kubelet", "max-pods", "77")):
+        before, _, after = (n.api().text(prefix + path) for path in ("/metrics/slis", "/healthz", "/metrics/slis"))
+        assert 'kubernetes_healthcheck{name="ping",type="healthz"} 1\n' in before and "process_start_time_seconds" in before, before
+        first, second = map(int, re.findall(r'_total{name="ping",status="success",type="healthz"} (\d+)', before + after))
+        assert second >= first + 2, after
+        status = json.loads(n.api().request("GET", prefix + "/statusz", Accept=accept + "Statusz")[2])
+        assert status["metadata"]["name"] == name and "/flagz" in status["paths"], status
+        for path in status["paths"]:
+            assert MARK not in n.api().text(prefix + path), path
+        assert f"\n{flag}={value}\n" in n.api().text(prefix + "/flagz")
+        assert json.loads(n.api().request("GET", prefix + "/flagz", Accept=accept + "Flagz")[2])["flags"][flag] == value
+        assert n.api().request("GET", prefix + "/flagz", Accept="application/json")[0] == 406
+
+
 def the_kubelets_port_asks_rbac(n: Node) -> None:
     paths = ("/logs/?query=node", "/configz", "/support-bundle")
     assert [n.kubelet_status(path, "nobody") for path in paths] == ["401"] * 3
@@ -161,5 +177,5 @@ def the_bundle_has_no_planted_secret(n: Node) -> None:
 if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(Node(1, control=1, config=CONFIG), [(step.__name__.replace("_", " "), step) for step in (
-        the_node_starts, the_log_is_listed_and_queried, errors_reach_kubectl, configz_has_upstreams_shape,
+        the_node_starts, the_log_is_listed_and_queried, errors_reach_kubectl, configz_has_upstreams_shape, components_describe_themselves,
         the_kubelets_port_asks_rbac, the_bundle_has_no_planted_secret, a_large_log_reaches_several_readers_whole)]))
