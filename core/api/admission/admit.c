@@ -1,5 +1,6 @@
 /* The order of admission; each may change the object or answer the request. */
 #include "api/admission/pod_references.h"
+#include "api/admission/pod_resize.h"
 #include "api/audit/audit.h"
 #include "api/write.h"
 
@@ -34,5 +35,6 @@ int admit_validated(struct write *w)
     int rc = admit_limit_ranger_validated(w);
     rc = rc ? rc : admit_pod_credentials(w);
     rc = rc ? rc : admit_persistent_volume_claim_resize(w);
+    rc = rc ? rc : admit_pod_resize(w);
     return rc ? rc : admit_runtime_class_validated(w);
 }

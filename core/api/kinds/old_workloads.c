@@ -21,7 +21,7 @@ static const struct workload_kind {
 
 /* NULL: its controller is no workload, or is gone. */
 static const struct json *controller_of(const struct write *w, const struct json *object,
-                                        int64_t *ret_create_revision)
+                                        const struct store_value **ret_stored)
 {
     const struct json *reference = json_first(json_path(object, "metadata.ownerReferences"));
     while (reference && !json_path_bool(reference, "controller", false))
@@ -37,7 +37,7 @@ static const struct json *controller_of(const struct write *w, const struct json
         if (!v || object_metadata(w->a, store_value_bytes(v), v->mod_revision, &owner) < 0 ||
             !str_eq(json_path_str(owner, "metadata.uid"), json_path_str(reference, "uid")))
             return NULL;
-        *ret_create_revision = v->create_revision;
+        *ret_stored = v;
         return owner;
     }
     return NULL;
@@ -49,9 +49,27 @@ bool write_is_for_old_workload(const struct write *w)
 {
     const struct store_value *format = store_get(w->api->store, STR(STORE_FORMAT_KEY));
     const struct json *object = w->is_create ? w->object : NULL;
-    int64_t created = 0;
-    for (int i = 0; i < OWNER_LEVELS && (object = controller_of(w, object, &created)); i++)
-        if (!format || created < format->create_revision)
+    const struct store_value *owner;
+    for (int i = 0; i < OWNER_LEVELS && (object = controller_of(w, object, &owner)); i++)
+        if (!format || owner->create_revision < format->create_revision)
             return true;
     return false;
+}
+
+const struct json *write_source_template(const struct write *w)
+{
+    const struct store_value *stored;
+    struct json *owner;
+    if (!controller_of(w, w->object, &stored) ||
+        json_parse(w->a, store_value_bytes(stored), &json_options_trusted, &owner, NULL) < 0)
+        return NULL;
+    /* During a rollout, a StatefulSet also creates pods from its previous template. */
+    const struct str revision = json_path_str(owner, "status.currentRevision");
+    if (revision.n &&
+        str_eq(revision, json_path_str(w->object, "metadata.labels.controller-revision-hash")))
+        return json_path(
+            object_load(w->api, w->a, "apps", "controllerrevisions", w->ns, revision, NULL),
+            "data.spec.template");
+    const struct json *job = json_path(owner, "spec.jobTemplate");
+    return json_path(job ? job : owner, "spec.template");
 }

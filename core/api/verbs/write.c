@@ -200,14 +200,17 @@ static void take(struct write *w, struct json *to, const struct json *from, cons
         json_set(w->a, to, name, json_clone_nodes(w->a, value));
 }
 
-static void take_sizes(struct write *w, struct json *containers, const struct json *from)
+/* A list with other containers is taken whole, for validation to reject. */
+static void take_sizes(struct write *w, struct json *spec, const struct json *from, const char *list)
 {
-    for (struct json *c = json_first(containers); c; c = c->next)
-        for (const struct json *n = json_first(from); n; n = n->next)
-            if (str_eq(json_path_str(c, "name"), json_path_str(n, "name"))) {
-                take(w, c, n, "resources");
-                take(w, c, n, "resizePolicy");
-            }
+    struct json *c = json_first(json_get(spec, list));
+    const struct json *n = json_first(json_get(from, list));
+    for (; c && n && str_eq(json_path_str(c, "name"), json_path_str(n, "name")); c = c->next, n = n->next) {
+        take(w, c, n, "resources");
+        take(w, c, n, "resizePolicy");
+    }
+    if (c || n)
+        take(w, spec, from, list);
 }
 
 /* In place, as the rest of a custom resource may be large. */
@@ -243,8 +246,8 @@ static void restrict_to_subresource(struct write *w)
         take(w, json_object_at(w->a, whole, "status"), json_get(from, "status"), "conditions");
     } else if (cstr_eq(w->subresource, "resize")) {
         take(w, spec, json_get(from, "spec"), "resources");
-        take_sizes(w, json_get(spec, "containers"), json_path(from, "spec.containers"));
-        take_sizes(w, json_get(spec, "initContainers"), json_path(from, "spec.initContainers"));
+        take_sizes(w, spec, json_get(from, "spec"), "containers");
+        take_sizes(w, spec, json_get(from, "spec"), "initContainers");
     }
     if (!(w->kind->flags & KIND_STATUS_ONLY) &&
         (cstr_eq(w->subresource, "status") || cstr_eq(w->subresource, "approval"))) {

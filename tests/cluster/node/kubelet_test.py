@@ -10,6 +10,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
 import incidents  # noqa: E402
+from api_client import ApiError  # noqa: E402
 from api_client import ALL_NAMESPACES  # noqa: E402
 from control import expect  # noqa: E402
 from pods import apply, boot, get, inside, kubectl, pod, until, wait_ready  # noqa: E402
@@ -69,10 +70,13 @@ def resize(h: hosts.Hosts) -> None:
     def ask(cpu: str) -> None:
         patch = {"spec": {"containers": [{"name": "c", "resources": {"requests": {"cpu": cpu}}}]}}
         h.api().patch("pod", "far/resize", patch, type="strategic")
-    ask("5000")
-    until(lambda: get(h, "pod", "far")["status"], lambda s: "Infeasible" in str(s))
+    try:
+        ask("5000")
+        expect(False, "a resize beyond the node was accepted")
+    except ApiError as error:
+        expect(error.status == 403 and "enough allocatable resources" in error.message, str(error))
     ask("20m")
-    one = until(lambda: get(h, "pod", "far")["status"], lambda s: "PodResize" not in str(s))["containerStatuses"][0]
+    one = until(lambda: get(h, "pod", "far")["status"], lambda s: "20m" in str(s) and "PodResize" not in str(s))["containerStatuses"][0]
     expect((one["resources"]["requests"], one["restartCount"]) == ({"cpu": "20m"}, 0), str(one))
 
 

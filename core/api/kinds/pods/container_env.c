@@ -3,7 +3,7 @@
 #include "codec/names.h"
 #include "codec/quantity.h"
 
-static const char *env_name_rule(struct str s)
+const char *env_name_rule(struct str s)
 {
     for (size_t i = 0; i < s.n; i++)
         if (s.p[i] < 0x20 || s.p[i] > 0x7e || s.p[i] == '=')
@@ -179,8 +179,8 @@ static void check_value_from(struct field_errors *e, const struct field *f, cons
     }
     if (count == 0)
         field_invalid_str(e, f, STR(""),
-                          "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef` "
-                          "or `secretKeyRef`");
+                          "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, "
+                          "`secretKeyRef` or `fileKeyRef`");
     else if (json_path_str(var, "value").n)
         field_invalid_str(e, f, STR(""), "may not be specified when `value` is not empty");
     else if (count > 1)

@@ -105,7 +105,7 @@ static void sleep_validate(struct field_errors *e, const struct field *f, const 
     if (json_absent(sleep) || (seconds >= 0 && seconds <= grace))
         return;
     field_invalid_int(
-        e, FIELD(FIELD(f, "sleep"), "seconds"), seconds,
+        e, FIELD(f, "sleep"), seconds,
         arena_printf(e->arena,
                      "must be non-negative and less than terminationGracePeriodSeconds "
                      "(%lld)",

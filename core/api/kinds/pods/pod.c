@@ -1,7 +1,7 @@
 /* Pods: status on creation, quality of service, what an update may change. */
-#include "api/kinds/node_selector_values.h"
 #include "api/kinds/pods/pod_label_keys.h"
 #include "api/kinds/pods/pod_parts.h"
+#include "api/kinds/pods/pod_rules.h"
 #include "api/pod_resources.h"
 #include "api/server.h"
 #include "codec/names.h"
@@ -83,6 +83,15 @@ static void prepare_create(struct write *w)
     }
     json_set(w->a, w->object, "status", status);
     pod_label_keys_merge(w);
+    pod_annotations_prepare_create(w);
+}
+
+static void prepare_update(struct write *w)
+{
+    if (cstr_eq(w->subresource, "status"))
+        pod_status_prepare_update(w);
+    else
+        pod_resources_prepare_update(w);
 }
 
 /* What is asked of pods and not of templates. */
@@ -130,8 +139,7 @@ static void validate(struct write *w)
     if (w->is_create)
         template_warn(w, NULL, w->object);
     pod_spec_validate(e, f, spec);
-    node_affinity_values_validate(w, NULL, w->object);
-    pod_resources_validate(w, NULL, w->object);
+    pod_rules_validate(w, NULL, w->object);
     check_tokens(e, f, spec);
     for (size_t i = 0; i < 3 && (w->is_create || w->subresource[0]); i++)
         check_images(e, FIELD(f, lists[i]), json_get(spec, lists[i]));
@@ -151,7 +159,7 @@ const struct kind kind_pod = {
     .fields = fields,
     .set_defaults = set_defaults,
     .prepare_create = prepare_create,
-    .prepare_update = pod_resources_prepare_update,
+    .prepare_update = prepare_update,
     .validate = validate,
     .validate_update = pod_update_validate,
 };

@@ -81,25 +81,26 @@ void host_aliases_validate(struct field_errors *e, const struct field *f,
     }
 }
 
+void container_host_ports_validate(struct field_errors *e, const struct field *f,
+                                   const struct json *container, struct unique *seen)
+{
+    int64_t i = 0;
+    for (const struct json *p = json_first(json_get(container, "ports")); p; p = p->next, i++) {
+        int64_t port = json_path_i64(p, "hostPort", 0);
+        if (!port)
+            continue;
+        struct str text = str_of(arena_printf(e->arena, "%s/%s/%lld", json_path_cstr(p, "protocol"),
+                                              json_path_cstr(p, "hostIP"), (long long)port));
+        if (!unique_add(seen, text))
+            field_duplicate(e, FIELD(FIELD_AT(FIELD(f, "ports"), i), "hostPort"), text);
+    }
+}
+
 void host_ports_validate(struct field_errors *e, const struct field *f,
                          const struct json *containers)
 {
-    struct map seen;
+    CLEANUP_UNIQUE struct unique seen = {0};
     int64_t i = 0;
-    map_init(&seen);
-    for (const struct json *c = json_first(containers); c; c = c->next, i++) {
-        const struct field *at = FIELD(FIELD_AT(f, i), "ports");
-        int64_t k = 0;
-        for (const struct json *p = json_first(json_get(c, "ports")); p; p = p->next, k++) {
-            int64_t port = json_path_i64(p, "hostPort", 0);
-            struct str text =
-                str_of(arena_printf(e->arena, "%s/%s/%lld", json_path_cstr(p, "protocol"),
-                                    json_path_cstr(p, "hostIP"), (long long)port));
-            if (port && map_has(&seen, text))
-                field_duplicate(e, FIELD(FIELD_AT(at, k), "hostPort"), text);
-            else if (port && map_set(&seen, text, (void *)p, NULL) < 0)
-                field_forbidden(e, f, "out of memory");
-        }
-    }
-    map_done(&seen, NULL);
+    for (const struct json *c = json_first(containers); c; c = c->next, i++)
+        container_host_ports_validate(e, FIELD_AT(f, i), c, &seen);
 }

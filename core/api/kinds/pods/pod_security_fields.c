@@ -122,15 +122,15 @@ static void check_sysctls(struct field_errors *e, const struct field *f, const s
         else if (o != s)
             field_duplicate(e, at, name);
         if (json_path_bool(spec, "hostNetwork", false) && of_network(name))
-            field_invalid_str(e, at, name, "may not be set with 'hostNetwork' enabled");
+            field_invalid_str(e, at, name, "may not be specified when 'hostNetwork' is true");
         else if (json_path_bool(spec, "hostIPC", false) && of_ipc(name))
-            field_invalid_str(e, at, name, "may not be set with 'hostIPC' enabled");
+            field_invalid_str(e, at, name, "may not be specified when 'hostIPC' is true");
     }
 }
 
 /* ---- the pod's ---- */
 
-static void check_id(struct field_errors *e, const struct field *f, const struct json *id)
+void user_id_validate(struct field_errors *e, const struct field *f, const struct json *id)
 {
     const char *wrong = json_is(id, JSON_INT) ? names_uid_range(id->i64) : NULL;
     if (wrong)
@@ -172,9 +172,9 @@ void pod_security_validate(struct field_errors *e, const struct field *spec_fiel
     const struct json *s = json_get(spec, "securityContext");
     int64_t i = 0;
     for (size_t k = 0; k < 3; k++)
-        check_id(e, FIELD(f, ids[k]), json_get(s, ids[k]));
+        user_id_validate(e, FIELD(f, ids[k]), json_get(s, ids[k]));
     for (const struct json *g = json_first(json_get(s, "supplementalGroups")); g; g = g->next)
-        check_id(e, FIELD_AT(FIELD(f, "supplementalGroups"), i++), g);
+        user_id_validate(e, FIELD_AT(FIELD(f, "supplementalGroups"), i++), g);
     if (json_path_bool(spec, "shareProcessNamespace", false) &&
         json_path_bool(spec, "hostPID", false))
         field_invalid(e, FIELD(f, "shareProcessNamespace"), json_get(spec, "shareProcessNamespace"),

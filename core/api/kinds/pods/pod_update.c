@@ -282,11 +282,14 @@ static bool is_scalable(const struct json *amount)
     return str_is(amount->key, "cpu") || str_is(amount->key, "memory");
 }
 
-/* Of a container, or of the pod itself. */
-static void check_sizes(struct field_errors *e, const struct field *f, const struct json *now,
+/* Of a container, or of the pod itself. Returns whether more than CPU and memory has changed. */
+static bool check_sizes(struct field_errors *e, const struct field *f, const struct json *now,
                         const struct json *was)
 {
     static const char *const parts[] = {"limits", "requests"};
+    static const char *const removals[2][2] = {
+        {"resource limits cannot be removed", "resource requests cannot be removed"},
+        {"pod-level resource limits cannot be removed", "pod-level resource requests cannot be removed"}};
     const struct field *at = FIELD(f, "resources");
     bool others = !json_equal(json_path(now, "resources.claims"), json_path(was, "resources.claims"));
     for (size_t k = 0; k < 2; k++) {
@@ -294,19 +297,49 @@ static void check_sizes(struct field_errors *e, const struct field *f, const str
                           *b = json_get(json_get(was, "resources"), parts[k]);
         CLEANUP_JSON_INDEX struct json_index in_now = json_index_of(n);
         CLEANUP_JSON_INDEX struct json_index in_before = json_index_of(b);
+        bool removed = false;
         for (const struct json *m = json_first(b); m; m = m->next) {
             const struct json *value = json_index_get(&in_now, m->key);
-            if (is_scalable(m) && !value)
-                field_forbidden(e, FIELD(at, parts[k]),
-                                k ? "resource requests cannot be removed"
-                                  : "resource limits cannot be removed");
+            removed |= !value;
             others |= !is_scalable(m) && !json_equal(value, m);
         }
         for (const struct json *m = json_first(n); m; m = m->next)
             others |= !is_scalable(m) && !json_index_get(&in_before, m->key);
+        if (removed)
+            field_forbidden(e, FIELD(at, parts[k]), removals[f == spec_field()][k]);
     }
-    if (others)
-        field_forbidden(e, spec_field(), "only cpu and memory resources are mutable");
+    return others;
+}
+
+/* Returns whether the list still has the same containers. */
+static bool check_resize_order(struct field_errors *e, const char *list, const struct json *now,
+                               const struct json *was)
+{
+    const struct field *f = FIELD(spec_field(), list);
+    const struct json *c = json_first(json_get(now, list)), *o = json_first(json_get(was, list));
+    const unsigned before = e->count;
+    const char *changed = arena_printf(e->arena, "%s may not be added or removed on resize", list);
+    const char *moved = arena_printf(e->arena, "%s may not be renamed or reordered on resize", list);
+    if (!changed || !moved || json_count(json_get(now, list)) != json_count(json_get(was, list))) {
+        field_forbidden(e, f, changed && moved ? changed : "out of memory");
+        return false;
+    }
+    for (int64_t i = 0; c; c = c->next, o = o->next, i++)
+        if (!str_eq(json_path_str(c, "name"), json_path_str(o, "name")))
+            field_forbidden(e, FIELD(FIELD_AT(f, i), "name"), moved);
+    return e->count == before;
+}
+
+static void check_init_resize(struct field_errors *e, const struct field *f, const struct json *now,
+                              const struct json *was)
+{
+    if (check_sizes(e, f, now, was))
+        field_forbidden(e, f, "only cpu and memory resources for init or sidecar containers are mutable");
+    if (str_is(json_path_str(now, "restartPolicy"), "Always") || json_equal(now, was))
+        return;
+    for (const struct json *p = json_first(json_get(now, "resizePolicy")); p; p = p->next)
+        if (str_is(json_path_str(p, "restartPolicy"), "RestartContainer"))
+            field_forbidden(e, f, "non-sidecar init containers with a resize policy of RestartContainer cannot be resized");
 }
 
 /* A kubelet that can resize reports the resources of each running container. */
@@ -329,12 +362,20 @@ static void check_resize(struct write *w)
                           "Pod QOS Class may not change as a result of resizing");
     if (!node_can_resize(w->old))
         field_forbidden(e, spec_field(), "Pod running on node without support for resize");
-    check_sizes(e, spec_field(), now, was);
+    if (check_sizes(e, spec_field(), now, was))
+        field_forbidden(e, spec_field(), "only cpu and memory resources are mutable at pod-level");
     for (size_t k = 0; k < 2; k++) {
+        if (!check_resize_order(e, lists[k], now, was))
+            continue;
         const struct json *c = json_first(json_get(now, lists[k])),
                           *o = json_first(json_get(was, lists[k]));
-        for (int64_t i = 0; c && o; c = c->next, o = o->next, i++)
-            check_sizes(e, FIELD_AT(FIELD(spec_field(), lists[k]), i), c, o);
+        for (int64_t i = 0; c && o; c = c->next, o = o->next, i++) {
+            const struct field *at = FIELD_AT(FIELD(spec_field(), lists[k]), i);
+            if (cstr_eq(lists[k], "initContainers"))
+                check_init_resize(e, at, c, o);
+            else if (check_sizes(e, at, c, o))
+                field_forbidden(e, spec_field(), "only cpu and memory resources are mutable");
+        }
     }
 }
 
@@ -342,6 +383,8 @@ void pod_update_validate(struct write *w)
 {
     const struct json *now = json_get(w->object, "spec"), *was = json_get(w->old, "spec");
     const struct json *notes = json_path(w->old, "metadata.annotations");
+    if (!cstr_eq(w->subresource, "binding"))
+        pod_annotations_validate_update(w);
     if (cstr_eq(w->subresource, "status")) {
         pod_status_validate(w);
     } else if (cstr_eq(w->subresource, "ephemeralcontainers")) {
@@ -353,7 +396,10 @@ void pod_update_validate(struct write *w)
     } else if (cstr_eq(w->subresource, "resize")) {
         if (json_get(notes, "kubernetes.io/config.mirror"))
             field_forbidden(&w->errors, FIELD(NULL, ""), "static pods cannot be resized");
-        check_resize(w);
+        else if (str_is(json_path_str(was, "os.name"), "windows"))
+            field_forbidden(&w->errors, FIELD(NULL, ""), "windows pods cannot be resized");
+        else
+            check_resize(w);
     } else if (!w->subresource[0]) {
         check_update(&w->errors, now, was);
     }

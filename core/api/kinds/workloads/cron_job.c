@@ -1,8 +1,7 @@
 /* CronJobs (pkg/apis/batch, pkg/registry/batch/cronjob). */
 #include "api/kinds/workloads/job.h"
 
-#include "api/kinds/node_selector_values.h"
-#include "api/pod_resources.h"
+#include "api/kinds/pods/pod_rules.h"
 #include "api/server.h"
 #include "codec/cron.h"
 
@@ -89,10 +88,8 @@ static void validate(struct write *w)
     const struct json *spec = json_get(w->object, "spec");
     template_warn(w, FIELD(FIELD(FIELD(f, "jobTemplate"), "spec"), "template"),
                   json_path(spec, "jobTemplate.spec.template"));
-    node_affinity_values_validate(w, FIELD(FIELD(FIELD(f, "jobTemplate"), "spec"), "template"),
-                                  json_path(spec, "jobTemplate.spec.template"));
-    pod_resources_validate(w, FIELD(FIELD(FIELD(f, "jobTemplate"), "spec"), "template"),
-                           json_path(spec, "jobTemplate.spec.template"));
+    pod_rules_validate(w, FIELD(FIELD(FIELD(f, "jobTemplate"), "spec"), "template"),
+                       json_path(spec, "jobTemplate.spec.template"));
     check_schedule(w, FIELD(f, "schedule"), spec);
     field_check_not_negative(e, FIELD(f, "startingDeadlineSeconds"),
                              json_get(spec, "startingDeadlineSeconds"));

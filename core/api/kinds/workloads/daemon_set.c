@@ -4,8 +4,7 @@
  */
 #include "api/kinds/workloads/workload.h"
 
-#include "api/kinds/node_selector_values.h"
-#include "api/pod_resources.h"
+#include "api/kinds/pods/pod_rules.h"
 
 static const char generation[] = "deprecated.daemonset.template.generation";
 
@@ -92,8 +91,7 @@ static void validate(struct write *w)
     const struct field *f = FIELD(NULL, "spec");
     const struct json *spec = json_get(w->object, "spec"), *selector = json_get(spec, "selector");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    node_affinity_values_validate(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_resources_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     if (!json_absent(selector))
         field_check_label_selector(e, FIELD(f, "selector"), selector);
     selector_match_validate(e, f, spec);

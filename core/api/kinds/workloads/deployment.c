@@ -1,8 +1,7 @@
 /* Deployments (pkg/apis/apps). */
 #include "api/kinds/workloads/workload.h"
 
-#include "api/kinds/node_selector_values.h"
-#include "api/pod_resources.h"
+#include "api/kinds/pods/pod_rules.h"
 
 static void set_defaults(struct write *w)
 {
@@ -53,8 +52,7 @@ static void validate(struct write *w)
                       *deadline = json_get(spec, "progressDeadlineSeconds");
     name_warn(w, "Pod names and hostnames");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    node_affinity_values_validate(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_resources_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     field_check_not_negative(e, FIELD(f, "replicas"), json_get(spec, "replicas"));
     replica_template_validate(e, f, spec);
     validate_strategy(e, FIELD(f, "strategy"), json_get(spec, "strategy"));
@@ -73,7 +71,8 @@ static void validate_status(struct write *w)
     counts_validate(
         &w->errors, FIELD(NULL, "status"), status,
         (const char *const[]){"observedGeneration", "replicas", "updatedReplicas", "readyReplicas",
-                              "availableReplicas", "unavailableReplicas", "collisionCount", NULL},
+                              "availableReplicas", "unavailableReplicas", "terminatingReplicas",
+                              "collisionCount", NULL},
         (const char *const[]){"updatedReplicas", "readyReplicas", "availableReplicas", NULL});
     available_validate(&w->errors, FIELD(NULL, "status"), status,
                        "cannot be greater than readyReplicas");

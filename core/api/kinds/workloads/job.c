@@ -1,8 +1,7 @@
 /* Jobs (pkg/apis/batch, pkg/registry/batch/job). */
 #include "api/kinds/workloads/job.h"
 
-#include "api/kinds/node_selector_values.h"
-#include "api/pod_resources.h"
+#include "api/kinds/pods/pod_rules.h"
 #include "codec/names.h"
 
 enum {
@@ -233,8 +232,7 @@ static void validate(struct write *w)
     const struct json *spec = json_get(w->object, "spec"), *selector = json_get(spec, "selector");
     name_warn(w, "Pod names and hostnames");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    node_affinity_values_validate(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_resources_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     check_generated(w);
     job_spec_validate(e, f, spec);
     if (json_absent(selector))

@@ -91,8 +91,7 @@ static void check_finished(const struct change *c)
     if ((turn || changed(c, "startTime")) && !never_starts && json_absent(json_get(c->now, "startTime")))
         field_required(c->e, FIELD(c->f, "startTime"), "startTime is required for finished job");
     if ((turn || changed(c, "uncountedTerminatedPods")) && has_uncounted(c->now))
-        refuse(c, "uncountedTerminatedPods",
-               "uncountedTerminatedPods needs to be empty for finished job");
+        refuse(c, "uncountedTerminatedPods", "must be empty for finished job");
 }
 
 static void check_conditions(const struct change *c)
@@ -109,6 +108,15 @@ static void check_conditions(const struct change *c)
     if (completes && complete && !holds(c->now, "SuccessCriteriaMet"))
         refuse_conditions(
             c, "cannot set Complete=True condition without the SuccessCriteriaMet=true condition");
+    if (!holds(c->now, "SuccessCriteriaMet"))
+        return;
+    bool succeeds = turned(c, "SuccessCriteriaMet");
+    if ((succeeds || fails) && failed)
+        refuse_conditions(c, "cannot set SuccessCriteriaMet=True and Failed=true conditions");
+    if ((succeeds || turned(c, "FailureTarget")) && holds(c->now, "FailureTarget"))
+        refuse_conditions(c, "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions");
+    if (succeeds && holds(c->was, "Complete"))
+        refuse_conditions(c, "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions");
 }
 
 static void check_times(const struct change *c)
@@ -126,9 +134,9 @@ static void check_times(const struct change *c)
     /* Both are written in one form, whose order is that of time. */
     if ((changed(c, "startTime") || changed(c, "completionTime")) && !json_absent(start) &&
         !json_absent(end) && str_cmp(json_str(end), json_str(start)) < 0)
-        refuse(c, "completionTime", "completionTime cannot be set before startTime");
+        refuse(c, "completionTime", "must be equal to or after `startTime`");
     if (!json_absent(json_get(c->was, "completionTime")) && changed(c, "completionTime"))
-        refuse(c, "completionTime", "completionTime cannot be mutated");
+        refuse(c, "completionTime", "field is immutable");
     bool resumes = holds(c->was, "Suspended") && !holds(c->now, "Suspended");
     if (json_absent(json_get(c->was, "startTime")) || !changed(c, "startTime") || resumes ||
         json_path_bool(c->w->object, "spec.suspend", false))
@@ -188,6 +196,33 @@ static void check_indexes(const struct change *c)
     }
 }
 
+/* Takes "3" or "3-5" from a list of indexes. */
+static bool next_interval(struct str *rest, int64_t ret[2])
+{
+    struct str part, first;
+    return str_split(rest, ',', &part) && str_split(&part, '-', &first) &&
+           str_to_i64(first, &ret[0]) == 0 && str_to_i64(part.n ? part : first, &ret[1]) == 0;
+}
+
+/* The first index that is both completed and failed, or -1. */
+static int64_t first_overlap(const struct json *status)
+{
+    struct str completed = json_path_str(status, "completedIndexes"), failed = json_path_str(status, "failedIndexes");
+    int64_t x[2], y[2];
+    bool more = next_interval(&completed, x) && next_interval(&failed, y);
+    while (more && (x[1] < y[0] || y[1] < x[0]))
+        more = x[1] < y[0] ? next_interval(&completed, x) : next_interval(&failed, y);
+    return !more ? -1 : x[0] > y[0] ? x[0] : y[0];
+}
+
+static void check_overlap(const struct change *c)
+{
+    int64_t index = first_overlap(c->now);
+    if (index >= 0 && first_overlap(c->was) < 0)
+        refuse(c, "failedIndexes",
+               arena_printf(c->e->arena, "failedIndexes and completedIndexes overlap at index: %lld", (long long)index));
+}
+
 void job_status_validate(struct write *w)
 {
     static const char *const counts[] = {"active", "succeeded",   "failed",
@@ -203,5 +238,6 @@ void job_status_validate(struct write *w)
     check_conditions(&c);
     check_times(&c);
     check_indexes(&c);
+    check_overlap(&c);
     check_counters(&c);
 }

@@ -1,8 +1,7 @@
 /* ReplicaSets, and their ancestors the ReplicationControllers. */
 #include "api/kinds/workloads/workload.h"
 
-#include "api/kinds/node_selector_values.h"
-#include "api/pod_resources.h"
+#include "api/kinds/pods/pod_rules.h"
 
 static const struct kind_field fields[] = {{SELECTABLE("status.replicas"), .absent = "0"},
                                            {.selector = NULL}};
@@ -42,8 +41,7 @@ static void validate(struct write *w)
     const struct json *spec = json_get(w->object, "spec");
     name_warn(w, "Pod names and hostnames");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    node_affinity_values_validate(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_resources_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     numbers_validate(&w->errors, f, spec,
                      (const char *const[]){"replicas", "minReadySeconds", NULL});
     replica_template_validate(&w->errors, f, spec);
@@ -70,8 +68,7 @@ static void validate_controller(struct write *w)
     const struct field *f = FIELD(NULL, "spec");
     const struct json *spec = json_get(w->object, "spec");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    node_affinity_values_validate(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_resources_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     field_check_not_negative(e, FIELD(f, "minReadySeconds"), json_get(spec, "minReadySeconds"));
     if (!json_count(json_get(spec, "selector")))
         field_required(e, FIELD(f, "selector"), NULL);
@@ -90,7 +87,8 @@ static void validate_status(struct write *w)
     counts_validate(
         &w->errors, f, status,
         (const char *const[]){"replicas", "fullyLabeledReplicas", "readyReplicas",
-                              "availableReplicas", "observedGeneration", NULL},
+                              "availableReplicas", "observedGeneration", "terminatingReplicas",
+                              NULL},
         (const char *const[]){"fullyLabeledReplicas", "readyReplicas", "availableReplicas", NULL});
     available_validate(&w->errors, f, status, "cannot be greater than readyReplicas");
 }

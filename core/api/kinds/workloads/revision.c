@@ -1,8 +1,7 @@
 /* ControllerRevisions and PodTemplates (pkg/registry/apps/controllerrevision, core/podtemplate). */
 #include "api/kinds/kinds.h"
 
-#include "api/kinds/node_selector_values.h"
-#include "api/pod_resources.h"
+#include "api/kinds/pods/pod_rules.h"
 
 static void validate_revision(struct write *w)
 {
@@ -34,8 +33,7 @@ static void set_template(struct write *w)
 static void validate_template(struct write *w)
 {
     template_warn(w, FIELD(NULL, "template"), json_get(w->object, "template"));
-    node_affinity_values_validate(w, FIELD(NULL, "template"), json_get(w->object, "template"));
-    pod_resources_validate(w, FIELD(NULL, "template"), json_get(w->object, "template"));
+    pod_rules_validate(w, FIELD(NULL, "template"), json_get(w->object, "template"));
     template_validate(&w->errors, FIELD(NULL, "template"), json_get(w->object, "template"));
 }
 

@@ -1,8 +1,7 @@
 /* StatefulSets (pkg/apis/apps, pkg/registry/apps/statefulset). */
 #include "api/kinds/workloads/workload.h"
 
-#include "api/kinds/node_selector_values.h"
-#include "api/pod_resources.h"
+#include "api/kinds/pods/pod_rules.h"
 #include "codec/names.h"
 
 static void default_claims(struct arena *a, struct json *claims)
@@ -100,6 +99,13 @@ static void check_template(struct field_errors *e, const struct field *f, const 
     template_validate(e, FIELD(f, "template"), template);
 }
 
+static void check_claims(struct field_errors *e, const struct field *f, const struct json *claims)
+{
+    int64_t i = 0;
+    for (const struct json *c = json_first(claims); c; c = c->next, i++)
+        claim_spec_validate(e, FIELD(FIELD_AT(f, i), "spec"), json_get(c, "spec"));
+}
+
 static void validate(struct write *w)
 {
     struct field_errors *e = &w->errors;
@@ -108,8 +114,7 @@ static void validate(struct write *w)
     struct str policy = json_path_str(spec, "podManagementPolicy"),
                service = json_path_str(spec, "serviceName");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    node_affinity_values_validate(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_resources_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     if (!policy.n)
         field_required(e, FIELD(f, "podManagementPolicy"), NULL);
     else if (!str_is(policy, "OrderedReady") && !str_is(policy, "Parallel"))
@@ -118,6 +123,8 @@ static void validate(struct write *w)
     check_strategy(e, FIELD(f, "updateStrategy"), json_get(spec, "updateStrategy"));
     check_retention(e, FIELD(f, "persistentVolumeClaimRetentionPolicy"),
                     json_get(spec, "persistentVolumeClaimRetentionPolicy"));
+    if (w->is_create) /* they are immutable, and stored ones may be invalid */
+        check_claims(e, FIELD(f, "volumeClaimTemplates"), json_get(spec, "volumeClaimTemplates"));
     numbers_validate(
         e, f, spec,
         (const char *const[]){"replicas", "minReadySeconds", "revisionHistoryLimit", NULL});

@@ -117,8 +117,8 @@ static const struct invalid_case job_status[] = {
                     "startTime" : "2026-11-23T11:00:00Z"}}),
      "Invalid status.completionTime: Invalid value: \"2026-11-23T10:00:00Z\": cannot set "
      "completionTime when there is no Complete=True condition\n"
-     "Invalid status.completionTime: Invalid value: \"2026-11-23T10:00:00Z\": completionTime "
-     "cannot be set before startTime"},
+     "Invalid status.completionTime: Invalid value: \"2026-11-23T10:00:00Z\": must be "
+     "equal to or after `startTime`"},
     {NULL, NULL},
 };
 

@@ -92,7 +92,7 @@ static const struct invalid_case confined[] = {
          "appArmorProfile" : {"type" : "RuntimeDefault", "localhostProfile" : "x"}
      }, "hostNetwork" : true, "hostUsers" : false),
      "Invalid spec.securityContext.sysctls[0].name: Invalid value: \"net.ipv4.ip_forward\": may not "
-     "be set with 'hostNetwork' enabled\n"
+     "be specified when 'hostNetwork' is true\n"
      "Invalid spec.securityContext.sysctls[1].name: Invalid value: \"Kernel.X\": must have at most "
      "253 characters and match regex ^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*"
      "[a-z0-9]([-_a-z0-9]*[a-z0-9])?$\n"
@@ -208,7 +208,7 @@ static const struct invalid_case containers[] = {
     {CONTAINER("livenessProbe" : {"httpGet" : {"httpHeaders" : [ {"name" : "a b"} ]}, "exec" : {}},
                "lifecycle" : {"preStop" : {"sleep" : {"seconds" : 99}}},
                "ports" : [ {"containerPort" : 1, "hostPort" : 2}, {"containerPort" : 3, "hostPort" : 2} ]),
-     "Invalid spec.containers[0].lifecycle.preStop.sleep.seconds: Invalid value: 99: must be "
+     "Invalid spec.containers[0].lifecycle.preStop.sleep: Invalid value: 99: must be "
      "non-negative and less than terminationGracePeriodSeconds (30)\n"
      "Required spec.containers[0].livenessProbe.exec.command: Required value\n"
      "Forbidden spec.containers[0].livenessProbe.httpGet: Forbidden: may not specify more than 1 "

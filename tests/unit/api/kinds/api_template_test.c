@@ -167,7 +167,8 @@ static void what_is_filled_in(void **state)
     struct answer *a = ask(*state, "POST", SETS "?dryRun=All",
                            J({"metadata":{"name":"d"},"spec":{"selector":{"matchLabels":{"a":"b"}},
                               "updateStrategy":{"type":"RollingUpdate"},"volumeClaimTemplates":[{"kind":"X",
-                              "metadata":{"name":"v"}}],"template":{"metadata":{"labels":{"a":"b"}},
+                              "metadata":{"name":"v"},"spec":{"accessModes":["ReadWriteOnce"],
+                              "resources":{"requests":{"storage":"1"}}}}],"template":{"metadata":{"labels":{"a":"b"}},
                               "spec":{"containers":[{"name":"c","image":"i"}]}}}}));
     expect(a, 201);
     assert_null(json_path(a->json, "spec.updateStrategy.rollingUpdate"));
