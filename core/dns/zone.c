@@ -6,7 +6,7 @@
  *   HOST.SERVICE.NS.svc             A, AAAA: one endpoint
  *   A-B-C-D.NS.pod                  A: the address in the name
  *   dns-version                     TXT
- * and PTR for service addresses and endpoints with a host name. Which names are there without a record
+ * and PTR for service addresses and ready endpoints. Which names are there without a record
  * of a type, and which are not there at all, is as CoreDNS has it: C libraries search on after the one
  * and end with the other. See zone.h.
  */
@@ -18,7 +18,8 @@
 #include "base/str_buffer.h"
 #include "dns/reverse_name.h"
 
-enum { TTL_S = 5, MAX_LABELS = 8, MAX_CHAIN = 8 };
+enum { TTL_S = 5, VERSION_TTL_S = 28800, MAX_LABELS = 8, MAX_CHAIN = 8 };
+enum { TYPE_IXFR = 251, TYPE_AXFR = 252 };
 
 #define LABEL_SERVICE "kubernetes.io/service-name"
 
@@ -68,14 +69,20 @@ static void emit_ip(struct str ip, void (*emit)(void *, const char *), void *arg
     emit(arg, reverse_key(&whole, key));
 }
 
+/* The first of them, or NULL. */
+static const struct json *ready_addresses(const struct json *endpoint)
+{
+    return json_path_bool(endpoint, "conditions.ready", true) ? json_first(json_get(endpoint, "addresses")) : NULL;
+}
+
 /* Only the addresses that have a PTR record. */
 static void index_slice_ip(const struct json *tree, void (*emit)(void *, const char *), void *arg)
 {
     if (!json_str(json_get(json_path(tree, "metadata.labels"), LABEL_SERVICE)).n)
         return;
     for (struct json *e = json_first(json_get(tree, "endpoints")); e; e = e->next)
-        if (json_path_str(e, "hostname").n)
-            emit_ip(json_str(json_first(json_get(e, "addresses"))), emit, arg);
+        for (const struct json *ip = ready_addresses(e); ip; ip = ip->next)
+            emit_ip(json_str(ip), emit, arg);
 }
 
 static void index_service_ip(const struct json *tree, void (*emit)(void *, const char *), void *arg)
@@ -198,7 +205,7 @@ static void cluster_service(struct lookup *l)
         for (struct json *ip = json_first(json_get(spec, "clusterIPs")); ip && !found; ip = ip->next)
             add_addr(l, l->answers, l->owner, json_str(ip));
         l->exists = found = true;
-        if (wants(l, DNS_SRV))
+        for (uint32_t i = 0; wants(l, DNS_SRV) && i < json_count(json_get(spec, "clusterIPs")); i++)
             add_srv(l, self, json_path_i64(p, "port", 0));
     }
     if (wants(l, DNS_SRV) && l->answers->count)
@@ -212,37 +219,34 @@ static const char *endpoint_host(struct arena *a, const struct json *endpoint, c
     const char *host = json_path_cstr(endpoint, "hostname");
     if (host[0])
         return host;
-    char *dashed = arena_strdup(a, ip);
+    char *dashed = arena_printf(a, "%s%s", ip, str_ends(str_of(ip), STR(":")) ? "0" : ""); /* no label ends in a dash */
     for (char *c = dashed; c && *c; c++)
         if (*c == '.' || *c == ':')
             *c = '-';
     return dashed ? dashed : "";
 }
 
-static void endpoint(struct lookup *l, const struct json *slice, const struct json *e)
+static void endpoint(struct lookup *l, const struct json *slice, const struct json *e, const struct json *ip)
 {
-    struct json *ip = json_first(json_get(e, "addresses"));
     const char *host = endpoint_host(l->arena, e, json_cstr(ip));
-    bool ready = json_path_bool(e, "conditions.ready", true);
     char *full = arena_printf(l->arena, "%s.%s.%s.svc.%s", host, l->service_name, l->ns,
                               l->zone->domain);
 
     const struct json *ports = json_get(slice, "ports");
     bool found = !json_count(ports) && !l->srv; /* a service without ports has addresses all the same */
 
-    if (!full || !ready || (l->host.n && !str_eq_nocase(l->host, str_of(host))))
+    if (!full || (l->host.n && !str_eq_nocase(l->host, str_of(host))))
         return;
     for (struct json *p = json_first(ports); p && !found; p = p->next)
         found = port_matches(l, p);
     l->exists |= found;
-    for (struct json *at = ip; at && found; at = at->next)
-        add_addr(l, l->answers, l->owner, json_str(at));
+    if (found)
+        add_addr(l, l->answers, l->owner, json_str(ip));
     for (struct json *p = json_first(ports); p; p = p->next) {
-        if (!port_matches(l, p) || !wants(l, DNS_SRV))
+        if (!port_matches(l, p) || !wants(l, DNS_SRV) || json_absent(json_get(p, "port")))
             continue;
         add_srv(l, full, json_path_i64(p, "port", 0));
-        for (struct json *at = ip; at; at = at->next)
-            add_addr(l, l->extra, full, json_str(at));
+        add_addr(l, l->extra, full, json_str(ip));
     }
 }
 
@@ -251,7 +255,8 @@ static bool take_slice(void *ctx, struct object *o)
     struct lookup *l = ctx;
     struct json *slice = object_json(o, l->arena);
     for (struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next)
-        endpoint(l, slice, e);
+        for (const struct json *ip = ready_addresses(e); ip; ip = ip->next)
+            endpoint(l, slice, e, ip);
     return slice != NULL;
 }
 
@@ -265,7 +270,7 @@ static void external_name(struct lookup *l, struct str name)
         return;
     l->exists = true;
     uint16_t type = l->query->type;
-    bool follow = type == DNS_A || type == DNS_AAAA || type == DNS_TXT;
+    bool follow = type == DNS_A || type == DNS_AAAA;
     struct dns_record *r = follow || wants(l, DNS_CNAME) ? add(l->answers, DNS_CNAME) : NULL;
     char *target = r ? arena_strndup(l->arena, name.p, name.n) : NULL;
     for (char *c = target; c && *c; c++)
@@ -295,7 +300,10 @@ static void service(struct lookup *l)
     const struct json *spec = json_get(l->service, "spec");
     char *key = arena_printf(l->arena, "%s/%s", l->ns, l->service_name);
     const size_t first = l->answers->count;
-    if (cstr_eq(json_path_cstr(spec, "type"), "ExternalName"))
+    const bool external = cstr_eq(json_path_cstr(spec, "type"), "ExternalName");
+    if (external && (l->host.n || l->srv))
+        return; /* through the search list, names below it would hide the namespace of the same name */
+    if (external)
         external_name(l, json_path_str(spec, "externalName"));
     else if (!l->host.n && !cstr_eq(json_path_cstr(spec, "clusterIP"), "None"))
         cluster_service(l);
@@ -306,16 +314,21 @@ static void service(struct lookup *l)
         l->extra->count = 0;
         l->next = NULL;
     }
+    if (l->query->type == DNS_SRV)
+        weigh(l); /* by addresses, so before duplicates are removed */
     remove_duplicates(l->answers, first);
     remove_duplicates(l->extra, 0);
-    if (l->query->type == DNS_SRV)
-        weigh(l);
 }
 
 static bool namespace_exists(struct lookup *l, struct str ns)
 {
     char *name = arena_strndup(l->arena, ns.p, ns.n);
     return name && cache_get(l->zone->namespaces, "", name);
+}
+
+static struct str without_underscore(struct str label)
+{
+    return str_starts(label, STR("_")) ? str_make(label.p + 1, label.n - 1) : label;
 }
 
 /* labels: [... host or _port._proto,] SERVICE, NS, "svc" */
@@ -336,16 +349,13 @@ static void below_svc(struct lookup *l)
     if (!l->service_name || !l->ns || n > 5)
         return;
     if (n == 4 && l->labels[0].n > 1 && l->labels[0].p[0] == '_') {
-        l->protocol = str_make(l->labels[0].p + 1, l->labels[0].n - 1);
+        l->protocol = without_underscore(l->labels[0]);
         l->srv = l->protocol_only = true;
     } else if (n == 4) {
         l->host = l->labels[0];
     } else if (n == 5) {
-        if (l->labels[0].n < 2 || l->labels[0].p[0] != '_' || l->labels[1].n < 2 ||
-            l->labels[1].p[0] != '_')
-            return;
-        l->port = str_make(l->labels[0].p + 1, l->labels[0].n - 1);
-        l->protocol = str_make(l->labels[1].p + 1, l->labels[1].n - 1);
+        l->port = without_underscore(l->labels[0]);
+        l->protocol = without_underscore(l->labels[1]);
         l->srv = true;
     }
     service(l);
@@ -462,15 +472,14 @@ static bool reverse_slice(void *ctx, struct object *o)
 {
     struct reverse *r = ctx;
     struct lookup *l = r->lookup;
+    struct net_addr addr;
     struct json *slice = object_json(o, l->arena);
     const char *svc = json_cstr(json_get(json_path(slice, "metadata.labels"), LABEL_SERVICE));
-    for (struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next) {
-        const char *host = json_path_cstr(e, "hostname");
-        struct net_addr addr;
-        if (host[0] && net_addr_parse(json_str(json_first(json_get(e, "addresses"))), false, &addr) == 0 &&
-            net_addr_same_ip(&addr, &r->addr))
-            add_ptr(l, arena_printf(l->arena, "%s.%s.%s.svc.%s", host, svc, o->namespace, l->zone->domain));
-    }
+    for (struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next)
+        for (const struct json *ip = ready_addresses(e); ip; ip = ip->next)
+            if (net_addr_parse(json_str(ip), false, &addr) == 0 && net_addr_same_ip(&addr, &r->addr))
+                add_ptr(l, arena_printf(l->arena, "%s.%s.%s.svc.%s", endpoint_host(l->arena, e, json_cstr(ip)), svc,
+                                        o->namespace, l->zone->domain));
     return true;
 }
 
@@ -556,8 +565,10 @@ static void resolve(struct lookup *l)
     else if (l->label_count == 1 && str_is(top, "dns-version")) {
         struct dns_record *r = wants(l, DNS_TXT) ? add(l->answers, DNS_TXT) : NULL;
         l->exists = true;
-        if (r)
+        if (r) {
             r->text = "1.1.0";
+            r->ttl_s = VERSION_TTL_S;
+        }
     }
 }
 
@@ -595,6 +606,11 @@ int zone_answer(const struct zone *z, struct arena *a, const struct dns_query *q
 
     if (!soa)
         return -E_NOMEM;
+    if (q->type == TYPE_AXFR || q->type == TYPE_IXFR) {
+        *ret_answer = (struct dns_answer){.rcode = DNS_REFUSED, .recursion_available = true};
+        *ret_elsewhere = NULL;
+        return 0;
+    }
     bool ours = split(z, &l, q->name);
     if (ours)
         elsewhere = follow(&l);

@@ -53,8 +53,10 @@ static int setup(void **state)
     list("/apis/discovery.k8s.io/v1/endpointslices",
          SLICE("db-1", "db", PORTS ",\"endpoints\":["
                "{\"addresses\":[\"10.244.0.5\"],\"hostname\":\"db-0\"},{\"addresses\":[\"10.244.0.6\"]},"
-               "{\"addresses\":[\"10.244.0.7\"],\"conditions\":{\"ready\":false}}]") ","
+               "{\"addresses\":[\"10.244.0.7\"],\"hostname\":\"db-2\",\"conditions\":{\"ready\":false}}]") ","
          SLICE("web-1", "web", PORTS ",\"endpoints\":[{\"addresses\":[\"10.244.0.8\"]}]") ","
+         SLICE("web-2", "web", "\"ports\":[{\"name\":\"all\"}],\"endpoints\":[{\"addresses\":[\"10.244.0.20\",\"10.244.0.21\"]}]") ","
+         SLICE("web-6", "web", PORTS ",\"endpoints\":[{\"addresses\":[\"fd00:1:0:2::\"]}]") ","
          SLICE("db-6", "db", PORTS ",\"endpoints\":[{\"addresses\":[\"FD00:1::5\"],\"hostname\":\"db-0\"}]"));
     return 0;
 }
@@ -96,7 +98,7 @@ static const char *answer_text(struct str message)
     text[0] = 0;
     assert_int_equal(dns_summary(message, &s), 0);
     if (!s.answers)
-        return s.rcode == DNS_NXDOMAIN ? "NXDOMAIN" : s.rcode ? "?" : "NODATA";
+        return s.rcode == DNS_NXDOMAIN ? "NXDOMAIN" : s.rcode == DNS_REFUSED ? "REFUSED" : s.rcode ? "?" : "NODATA";
     assert_int_equal(dns_reader_open(message, &r), 0);
     while ((r.questions || r.answers)) {
         bool question = r.questions;
@@ -151,6 +153,20 @@ static void names_are_as_coredns_gives_them(void **state)
         {"db-0.db.default.svc.cluster.local", DNS_A, "db-0.db.default.svc.cluster.local A 10.244.0.5;"},
         {"db-0.db.default.svc.cluster.local", DNS_AAAA, "db-0.db.default.svc.cluster.local AAAA fd00:1::5;"},
         {"10-244-0-6.db.default.svc.cluster.local", DNS_AAAA, "NODATA"},
+        {"10-244-0-20.web.default.svc.cluster.local", DNS_A, "10-244-0-20.web.default.svc.cluster.local A 10.244.0.20;"},
+        {"10-244-0-21.web.default.svc.cluster.local", DNS_A, "10-244-0-21.web.default.svc.cluster.local A 10.244.0.21;"},
+        {"10-244-0-21.web.default.svc.cluster.local", DNS_SRV, "NODATA"}, /* its port has no number */
+        {"fd00-1-0-2--0.web.default.svc.cluster.local", DNS_AAAA, "fd00-1-0-2--0.web.default.svc.cluster.local AAAA fd00:1:0:2::;"},
+        {"http.tcp.web.default.svc.cluster.local", DNS_SRV, "http.tcp.web.default.svc.cluster.local SRV web.default.svc.cluster.local;"},
+        {"www.example.web.default.svc.cluster.local", DNS_A, "NXDOMAIN"},
+        {"x._http._tcp.web.default.svc.cluster.local", DNS_SRV, "NXDOMAIN"},
+        {"*.default.svc.cluster.local", DNS_A, "NXDOMAIN"},
+        {"web.default.svc.cluster.local", DNS_PTR, "NODATA"},
+        {"svc.cluster.local", DNS_NS, "NODATA"},
+        {"other.cluster.local", DNS_NS, "NXDOMAIN"},
+        {"1-2-3.default.pod.cluster.local", DNS_A, "NXDOMAIN"},
+        {"1-2-3-4.other.pod.cluster.local", DNS_A, "NXDOMAIN"},
+        {"cluster.local", 252, "REFUSED"}, /* AXFR */
         {"empty.default.svc.cluster.local", DNS_A, "NXDOMAIN"},
         {"none.default.svc.cluster.local", DNS_A, "NXDOMAIN"},
         {"default.svc.cluster.local", DNS_A, "NODATA"},
@@ -166,7 +182,10 @@ static void names_are_as_coredns_gives_them(void **state)
         /* Whom an address belongs to: others' are asked elsewhere. */
         {"5.0.96.10.in-addr.arpa", DNS_PTR, "5.0.96.10.in-addr.arpa PTR web.default.svc.cluster.local;"},
         {"5.0.244.10.in-addr.arpa", DNS_PTR, "5.0.244.10.in-addr.arpa PTR db-0.db.default.svc.cluster.local;"},
-        {"6.0.244.10.in-addr.arpa", DNS_PTR, "not ours"},
+        {"6.0.244.10.in-addr.arpa", DNS_PTR, "6.0.244.10.in-addr.arpa PTR 10-244-0-6.db.default.svc.cluster.local;"},
+        {"8.0.244.10.in-addr.arpa", DNS_PTR, "8.0.244.10.in-addr.arpa PTR 10-244-0-8.web.default.svc.cluster.local;"},
+        {"21.0.244.10.in-addr.arpa", DNS_PTR, "21.0.244.10.in-addr.arpa PTR 10-244-0-21.web.default.svc.cluster.local;"},
+        {"7.0.244.10.in-addr.arpa", DNS_PTR, "not ours"}, /* not ready */
         {"5.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa", DNS_PTR,
          "5.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa PTR web.default.svc.cluster.local;"},
         {"5.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.1.0.0.0.0.0.d.f.ip6.arpa", DNS_PTR,
@@ -200,6 +219,11 @@ static void names_are_as_coredns_gives_them(void **state)
         {"ip.default.svc.cluster.local", DNS_A, "NXDOMAIN"},
         {"out.default.svc.cluster.local", DNS_AAAA, "ask example.com"},
         {"out.default.svc.cluster.local", DNS_SRV, "NODATA"},
+        {"out.default.svc.cluster.local", DNS_TXT, "NODATA"},
+        {"replica.in.default.svc.cluster.local", DNS_A, "NXDOMAIN"},
+        {"a.b.out.default.svc.cluster.local", DNS_CNAME, "NXDOMAIN"},
+        {"_tcp.out.default.svc.cluster.local", DNS_SRV, "NXDOMAIN"},
+        {"_http._tcp.out.default.svc.cluster.local", DNS_SRV, "NXDOMAIN"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -251,6 +275,21 @@ static void an_added_service_cidr_has_its_reverse_names_too(void **state)
     assert_string_equal(look("112.10.in-addr.arpa", DNS_PTR), "not ours");
 }
 
+static void srv_weights_count_addresses(void **state)
+{
+    struct arena a CLEANUP_ARENA;
+    struct buf message CLEANUP_BUF;
+    const struct dns_query q = ask(&message, "_http._tcp.web.default.svc.cluster.local", DNS_SRV);
+    struct dns_answer answer;
+    const char *elsewhere;
+    (void)state;
+    arena_init(&a, 1 << 20);
+    assert_int_equal(zone_answer(&zone, &a, &q, &answer, &elsewhere), 0);
+    assert_int_equal(answer.record_count, 1);
+    assert_int_equal(answer.records[0].weight, 50);
+    assert_int_equal(answer.additional_count, 2);
+}
+
 static void addresses_come_in_any_order(void **state)
 {
     int first[2] = {0};
@@ -268,6 +307,7 @@ int main(void)
     const struct CMUnitTest tests[] = {cmocka_unit_test(names_are_as_coredns_gives_them),
                                        cmocka_unit_test(what_an_external_name_leads_to_comes_along),
                                        cmocka_unit_test(an_added_service_cidr_has_its_reverse_names_too),
+                                       cmocka_unit_test(srv_weights_count_addresses),
                                        cmocka_unit_test(addresses_come_in_any_order)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
