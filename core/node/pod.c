@@ -218,9 +218,32 @@ static void work_admitting(struct step *s)
     pod_event(p, POD_EV_ADMITTED);
 }
 
+/* True while the pod is being stopped. It then continues as after the death of its sandbox. */
+static bool leave_former_cidr(struct step *s)
+{
+    struct pod *p = s->pod;
+    if (!network_is_outdated(p))
+        return false;
+    const int64_t grace_s = seconds_clamp(json_path_i64(s->spec, "terminationGracePeriodSeconds", 30));
+    const bool running = containers_stop(s, 1000 * grace_s);
+    for (size_t i = 0; i < p->container_count; i++) {
+        struct container *c = p->containers[i];
+        probes_stop(c);
+        if (container_waiting(c) && c->state != CONTAINER_PULLING && c->state != CONTAINER_CREATING)
+            container_enter(c, CONTAINER_IDLE); /* its back-off was cancelled */
+    }
+    if (running || sandbox_is_busy(p))
+        return true;
+    events_pod(p, NULL, "Normal", "SandboxChanged", "The node's pod CIDR has changed: the pod needs a new sandbox and IP address");
+    sandbox_stop(p);
+    return true;
+}
+
 static void work_preparing(struct step *s)
 {
     struct pod *p = s->pod;
+    if (leave_former_cidr(s))
+        return;
     for (size_t i = 0; !sandbox_is_running(p) && i < p->container_count; i++)
         if (p->containers[i]->state == CONTAINER_REAPING)
             return; /* its exit decides whether the pod needs another sandbox */
@@ -250,7 +273,7 @@ static void check_deadline(struct step *s)
 
 static void work_running(struct step *s)
 {
-    if (s->pod->source == POD_SOURCE_CRI || s->pod->sandbox_only)
+    if (leave_former_cidr(s) || s->pod->source == POD_SOURCE_CRI || s->pod->sandbox_only)
         return;
     volumes_work(s); /* sources that changed */
     resize_work(s);

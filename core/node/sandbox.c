@@ -314,7 +314,7 @@ bool sandbox_work(struct step *s)
 
 static bool sandbox_ended(struct pod *p, const struct runtime_result *r)
 {
-    ASSERT(p->sandbox->busy && p->state >= POD_ENDED);
+    ASSERT(p->sandbox->busy);
     p->sandbox->busy = false;
     if (r->rc < 0 && r->rc != -E_NOT_FOUND) {
         if (r->rc != -E_AGAIN) {
@@ -332,8 +332,10 @@ static bool sandbox_ended(struct pod *p, const struct runtime_result *r)
 
 static void stopped(void *ctx, const struct runtime_result *r)
 {
-    sandbox_ended(ctx, r);
-    pod_unref(ctx);
+    struct pod *p = ctx;
+    if (sandbox_ended(p, r) && p->state < POD_ENDED)
+        pod_event(p, POD_EV_LOST);
+    pod_unref(p);
 }
 
 static void removed(void *ctx, const struct runtime_result *r)

@@ -13,8 +13,8 @@ bool sandbox_ever_existed(const struct pod *p);
 bool sandbox_is_removed(const struct pod *p); /* with the pod's volumes and logs */
 bool sandbox_is_busy(const struct pod *p);    /* being created, stopped or removed */
 
-/* Of a pod that has terminated; it is woken afterwards. Both release its addresses, and do nothing while another
- * call or a back-off is pending. Removal ends in POD_EV_REMOVED. */
+/* Of a pod in which nothing runs; it is woken afterwards. Both release its addresses, and do nothing while another
+ * call or a back-off is pending. Removal ends in POD_EV_REMOVED; a stop in POD_EV_LOST, unless the pod has terminated. */
 void sandbox_stop(struct pod *p);
 void sandbox_remove(struct pod *p);
 void sandbox_lost(struct pod *p); /* it has died */

@@ -3,6 +3,10 @@
  * free. One key for all nodes: blocks are given in one reconcile after the other, each of which has
  * seen what the one before wrote. A patch names the version that was looked at, so a node that
  * changed meanwhile is looked at again. Source: upstream's pkg/controller/nodeipam, range allocator.
+ *
+ * Unlike upstream's, our kubelet registers again when its Node is deleted, and its pods keep running. So
+ * the pods of a Node that is gone, or has no CIDR yet, reserve their blocks for it. Other pods reserve
+ * nothing: a CNI plugin may spread their addresses over all blocks.
  */
 #include <stdio.h>
 
@@ -17,12 +21,17 @@ struct pool {
     struct net_prefix range;
     unsigned block_bits, count, free; /* free: blocks that no node has */
     uint32_t lowest; /* no block below it is free */
-    uint32_t *used; /* how many nodes each block is given to, wholly or in part */
+    uint32_t *used; /* how many nodes each block is given to, wholly or in part, and how many pods reserve it */
+};
+
+struct reservation {
+    int block[FAMILIES]; /* in each pool; -1: none */
 };
 
 struct node_ipam {
     struct ctl_unit unit;
-    struct cache *nodes;
+    struct cache *nodes, *pods;
+    struct map reservations; /* by the pod's UID */
     struct pool pools[FAMILIES];
     size_t pool_count;
     int64_t told_s; /* that there are no more */
@@ -53,6 +62,14 @@ static const char *block_text(const struct pool *u, struct arena *a, uint32_t bl
     return arena_printf(a, "%s/%u", net_addr_format(&at, false, text), u->block_bits);
 }
 
+static void count_block(struct pool *u, uint32_t i, int by)
+{
+    u->free -= by > 0 && u->used[i] == 0;
+    u->used[i] += (uint32_t)by;
+    u->free += by < 0 && u->used[i] == 0;
+    u->lowest = !u->used[i] && i < u->lowest ? i : u->lowest;
+}
+
 /* A range that somebody gave by hand may cover several blocks, or a part of one. */
 static void count_range(struct pool *u, struct str text, int by)
 {
@@ -66,12 +83,8 @@ static void count_range(struct pool *u, struct str text, int by)
     uint32_t first = inside ? bits_between(&base, u->range.bits, u->block_bits) : 0;
     uint32_t n = !inside ? u->count : p.bits >= u->block_bits ? 1 : 1u << (u->block_bits - p.bits);
     ASSERT(first + n <= u->count);
-    for (uint32_t i = first; i < first + n; i++) {
-        u->free -= by > 0 && u->used[i] == 0;
-        u->used[i] += (uint32_t)by;
-        u->free += by < 0 && u->used[i] == 0;
-        u->lowest = !u->used[i] && i < u->lowest ? i : u->lowest;
-    }
+    for (uint32_t i = first; i < first + n; i++)
+        count_block(u, i, by);
 }
 
 static void count_node(struct node_ipam *u, const struct object *o, int by)
@@ -82,6 +95,91 @@ static void count_node(struct node_ipam *u, const struct object *o, int by)
     for (const struct json *r = json_first(ranges); r; r = r->next)
         for (size_t i = 0; i < u->pool_count; i++)
             count_range(&u->pools[i], json_str(r), by);
+}
+
+/* ---- reservations ---- */
+
+static bool has_cidr(const struct object *node)
+{
+    return node && object_mentions(node, STR("\"podCIDRs\":[\""));
+}
+
+static void count_reservation(struct node_ipam *u, const struct reservation *r, int by)
+{
+    for (size_t i = 0; i < u->pool_count; i++)
+        if (r->block[i] >= 0)
+            count_block(&u->pools[i], (uint32_t)r->block[i], by);
+}
+
+static bool release(void *unit, struct object *pod)
+{
+    struct node_ipam *u = unit;
+    struct reservation *r = map_remove(&u->reservations, str_of(pod->uid));
+    if (r) {
+        count_reservation(u, r, -1);
+        controller_enqueue(u->unit.controller, "nodes");
+    }
+    mem_free(r);
+    return true;
+}
+
+static int block_of_pod(const struct pool *pool, const struct json *pod)
+{
+    struct net_addr addr;
+    for (const struct json *j = json_first(json_path(pod, "status.podIPs")); j; j = j->next)
+        if (net_addr_parse(json_path_str(j, "ip"), false, &addr) == 0 && net_prefix_contains(&pool->range, &addr))
+            return (int)bits_between(&addr, pool->range.bits, pool->block_bits);
+    return -1;
+}
+
+static bool reserve(void *unit, struct object *o)
+{
+    struct node_ipam *u = unit;
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *pod = object_read(o, &a);
+    const char *node = json_path_cstr(pod, "spec.nodeName");
+    release(u, o);
+    if (!node[0] || !json_path(pod, "status.podIPs") || json_path_bool(pod, "spec.hostNetwork", false) ||
+        ctl_pod_finished(pod) || has_cidr(cache_get(u->nodes, "", node)))
+        return true;
+    struct reservation *r = mem_zalloc(sizeof *r);
+    if (!r || map_set(&u->reservations, str_of(o->uid), r, NULL) < 0) {
+        log_warn("node %s: out of memory, so its former pod CIDR may be given to another node", node);
+        mem_free(r);
+        return true;
+    }
+    for (size_t i = 0; i < u->pool_count; i++)
+        r->block[i] = block_of_pod(&u->pools[i], pod);
+    count_reservation(u, r, 1);
+    return true;
+}
+
+struct own_block {
+    const struct node_ipam *unit;
+    size_t pool;
+    int block;
+    uint32_t pods; /* in it */
+};
+
+static bool count_own_pod(void *ctx, struct object *pod)
+{
+    struct own_block *own = ctx;
+    const struct reservation *r = map_get(&own->unit->reservations, str_of(pod->uid));
+    if (!r || r->block[own->pool] < 0)
+        return true;
+    if (!own->pods)
+        own->block = r->block[own->pool];
+    own->pods += r->block[own->pool] == own->block;
+    return true;
+}
+
+/* A block that only the pods of this node use, or -1. */
+static int reserved_block(const struct node_ipam *u, size_t pool, const char *node)
+{
+    struct own_block own = {.unit = u, .pool = pool};
+    cache_index_each(u->pods, "node", node, count_own_pod, &own);
+    return own.pods && u->pools[pool].used[own.block] == own.pods ? own.block : -1;
 }
 
 /* ---- giving ---- */
@@ -95,16 +193,21 @@ struct giving {
     unsigned given, refused;
 };
 
-static void give(struct giving *g, const struct object *o, const struct json *node)
+static void give(struct giving *g, const struct object *o, const int *reserved)
 {
     struct arena *a = g->arena;
+    const struct json *node = object_json(o, a);
+    if (!node)
+        return;
     struct json *body = json_new(a, JSON_OBJECT), *spec = json_object_at(a, body, "spec");
     char *path = ctl_object_path(a, NULL, "v1", "nodes", node, NULL);
     json_set_path(a, body, "metadata.resourceVersion",
                   json_clone(a, json_path(node, "metadata.resourceVersion")));
     json_set_path(a, body, "metadata.uid", json_new_cstr(a, o->uid));
-    for (size_t i = 0; i < g->unit->pool_count; i++)
-        json_append(a, json_array_at(a, spec, "podCIDRs"), json_new_cstr(a, block_text(&g->unit->pools[i], a, g->next[i]++)));
+    for (size_t i = 0; i < g->unit->pool_count; i++) {
+        const uint32_t block = reserved[i] >= 0 ? (uint32_t)reserved[i] : g->next[i]++;
+        json_append(a, json_array_at(a, spec, "podCIDRs"), json_new_cstr(a, block_text(&g->unit->pools[i], a, block)));
+    }
     const char *range = json_cstr(json_first(json_get(spec, "podCIDRs")));
     json_set_cstr(a, spec, "podCIDR", range);
     if (path)
@@ -118,22 +221,26 @@ static bool serve(void *ctx, struct object *o)
 {
     struct giving *g = ctx;
     struct node_ipam *u = g->unit;
-    struct json *node = o->deleting ? NULL : object_json(o, g->arena);
-    if (!node)
+    const struct pool *full = NULL;
+    int reserved[FAMILIES];
+    if (o->deleting)
         return true;
     for (size_t i = 0; i < u->pool_count; i++) {
         while (g->next[i] < u->pools[i].count && u->pools[i].used[g->next[i]])
             g->next[i]++;
-        if (g->next[i] == u->pools[i].count)
-            g->full = &u->pools[i];
+        reserved[i] = reserved_block(u, i, o->name);
+        if (reserved[i] < 0 && g->next[i] == u->pools[i].count)
+            g->full = full = &u->pools[i];
     }
-    if (!g->full) { /* all or none: what a node has cannot be added to */
-        give(g, o, node);
+    if (!full) { /* all or none: what a node has cannot be added to */
+        give(g, o, reserved);
         return g->given < BATCH;
     }
-    plan_event(g->plan, node, "Normal", "CIDRNotAvailable", "cidrAllocator",
-               arena_printf(g->arena, "Node %s status is now: CIDRNotAvailable", o->name));
-    return ++g->refused < EVENTS_MOST;
+    const struct json *node = g->refused++ < EVENTS_MOST ? object_json(o, g->arena) : NULL;
+    if (node)
+        plan_event(g->plan, node, "Normal", "CIDRNotAvailable", "cidrAllocator",
+                   arena_printf(g->arena, "Node %s status is now: CIDRNotAvailable", o->name));
+    return node || u->reservations.count;
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
@@ -158,7 +265,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     cache_index_each(u->nodes, "without-range", "", serve, &g);
     if (g.given == BATCH)
         plan_requeue(p, 1);
-    u->told_s = g.refused ? plan_now_s(p) : 0;
+    u->told_s = g.refused && !g.given ? plan_now_s(p) : 0;
     if (!g.refused)
         return 0;
     log_warn("cluster CIDR %s/%u is exhausted: new nodes get no pod CIDR until other nodes are deleted. "
@@ -183,13 +290,26 @@ static void node_changed(void *unit, struct object *old, struct object *new)
         count_node(u, new, 1);
     if (old)
         count_node(u, old, -1);
+    if (has_cidr(old) != has_cidr(new))
+        cache_index_each(u->pods, "node", (new ? new : old)->name, has_cidr(new) ? release : reserve, u);
+    if (new && !has_cidr(new) && reserved_block(u, 0, new->name) >= 0)
+        u->told_s = 0; /* it needs no free block */
     controller_enqueue(u->unit.controller, "nodes");
+}
+
+static void pod_changed(void *unit, struct object *old, struct object *new)
+{
+    if (old)
+        release(unit, old);
+    if (new)
+        reserve(unit, new);
 }
 
 static void done(struct ctl_unit *unit)
 {
     for (size_t i = 0; i < FAMILIES; i++)
         mem_free(((struct node_ipam *)unit)->pools[i].used);
+    map_done(&((struct node_ipam *)unit)->reservations, mem_free);
 }
 
 /* Half of the addresses at most may be a node's: two nodes are the least that a range is for. */
@@ -219,6 +339,10 @@ int node_ipam_start(struct ctl *c)
     rc = set_range(&u->pools[u->pool_count++], &c->pod_range, c->pod_block_bits);
     if (rc == 0 && c->pod_range6.addr.family)
         rc = set_range(&u->pools[u->pool_count++], &c->pod_range6, c->cluster->node_bits6);
+    if (rc == 0)
+        rc = ctl_unit_listen(unit, "/api/v1/pods", pod_changed, &u->pods);
+    if (rc == 0)
+        rc = cache_index_add(u->pods, "node", ctl_index_pod_node);
     if (rc == 0)
         rc = ctl_unit_listen(unit, "/api/v1/nodes", node_changed, &u->nodes);
     return rc < 0 ? rc : cache_index_add(u->nodes, "without-range", index_without);

@@ -201,7 +201,6 @@ static void take_all(struct network *w)
         reserve_addrs(w, value);
 }
 
-/* Pods that hold addresses of a former range keep them as long as they run. */
 static bool set_range(struct network *w, struct str text)
 {
     struct net_prefix range = {0};
@@ -242,7 +241,15 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
         return; /* registered anew in a moment: its pods stay where they are until then */
     arena_init(&a, LIMIT_REQUEST_ARENA);
     bool changed = false;
-    for (struct json *j = json_first(json_path(object_read(new, &a), "spec.podCIDRs")); j; j = j->next)
+    const struct json *cidrs = json_path(object_read(new, &a), "spec.podCIDRs");
+    if (w->ipam[1] && json_count(cidrs) == 1 && !strchr(json_cstr(json_first(cidrs)), ':')) {
+        log_warn("the node no longer has an IPv6 podCIDR");
+        ipam_free(w->ipam[1]);
+        w->ipam[1] = NULL;
+        w->range[1] = (struct net_prefix){0};
+        changed = true;
+    }
+    for (const struct json *j = json_first(cidrs); j; j = j->next)
         changed |= set_range(w, json_str(j));
     if (!changed)
         return;
@@ -403,6 +410,20 @@ void network_release(struct pod *p)
     for (int i = 0; i < 2 && w->ipam[i]; i++)
         ipam_return(w->ipam[i], p->network->addrs, p->network->addr_count, p->uid);
     p->network->addr_count = 0;
+}
+
+bool network_is_outdated(const struct pod *p)
+{
+    const struct network *w = p->node->network;
+    for (size_t i = 0; w->ipam[0] && !w->by_plugins && i < p->network->addr_count; i++) {
+        const struct net_addr *addr = &p->network->addrs[i];
+        const bool six = addr->family == 6;
+        if (six && !p->node->o.pod_range6.addr.family)
+            continue; /* turning IPv6 off restarts no pod */
+        if (!net_prefix_contains(&w->range[six], addr))
+            return true;
+    }
+    return false;
 }
 
 void network_attached(struct pod *p, const char *answer)

@@ -230,3 +230,27 @@ void fleet_depose_leader(struct world *w)
     run_to(w, w->now_ns + 1500 * MS);
     isolate(leader, false);
 }
+
+void fleet_delete_nodes(struct world *w)
+{
+    static const struct act delete_nodes = {"DELETE", "/api/v1/nodes", ""};
+    session_close(&w->fleet.session);
+    if (!connected(w, &w->fleet.session))
+        return;
+    for (int i = 0; i < WORKERS; i++) {
+        struct kubelet *k = &w->kubelets[i];
+        session_close(&k->session);
+        k->report_ns = 0;
+        k->due_ns = w->now_ns + (2 * WORKERS - 2 * k->cidr.addr.ip[2]) * SECOND;
+    }
+    if (w->seed % 3 == 0) { /* one is offline until its pods have been deleted by force */
+        w->kubelets[below(w, WORKERS)].due_ns += 60 * SECOND;
+        map_done(&w->running, mem_free);
+    }
+    perform(&w->fleet.session, &delete_nodes, 0, "");
+    run_to(w, w->now_ns + SECOND);
+    if (w->seed % 2 && leading(w))
+        plane_down(leading(w), false);
+    for (int i = 0; i < WORKERS; i++)
+        run_to(w, w->kubelets[i].due_ns + 2 * SECOND);
+}

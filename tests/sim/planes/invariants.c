@@ -17,6 +17,7 @@ struct change {
     struct arena arena;
     const struct json *old, *new;
     struct json *found;
+    struct str mentioning; /* if set, `stored` leaves out the objects without this text */
 };
 
 static struct json *tree_of(struct change *c, struct store_value *v)
@@ -30,7 +31,8 @@ static struct json *tree_of(struct change *c, struct store_value *v)
 static bool collect(void *ctx, struct store_value *v)
 {
     struct change *c = ctx;
-    json_append(&c->arena, c->found, tree_of(c, v));
+    if (!c->mentioning.n || str_find(store_value_text(v, &c->arena), c->mentioning) >= 0)
+        json_append(&c->arena, c->found, tree_of(c, v));
     return true;
 }
 
@@ -127,6 +129,46 @@ static void check_volume(struct change *c)
              json_path_cstr(c->new, "metadata.name"));
 }
 
+/* Empty once the pod has terminated. */
+static struct str address_in_use(const struct json *pod)
+{
+    const struct str phase = json_path_str(pod, "status.phase");
+    const bool terminated = str_is(phase, "Succeeded") || str_is(phase, "Failed");
+    return terminated ? STR("") : json_path_str(pod, "status.podIP");
+}
+
+static void check_address(struct change *c)
+{
+    const struct str ip = address_in_use(c->new);
+    int holders = 0;
+    if (!ip.n || str_eq(ip, address_in_use(c->old)))
+        return;
+    c->mentioning = str_of(arena_printf(&c->arena, "\"" STR_FMT "\"", STR_ARG(ip)));
+    for (const struct json *p = stored(c, "/core/pods/"); p; p = p->next)
+        holders += str_eq(ip, address_in_use(p));
+    c->mentioning = STR("");
+    if (holders > 1)
+        fail(c->world, "%d pods have the address " STR_FMT, holders, STR_ARG(ip));
+}
+
+/* A Node's new CIDR has the addresses of all its pods, and of no other pod. */
+static void check_cidr(struct change *c)
+{
+    const char *node = json_path_cstr(c->new, "metadata.name"),
+               *text = json_path_cstr(c->new, "spec.podCIDR");
+    struct net_prefix cidr;
+    struct net_addr addr;
+    if (json_path(c->old, "spec.podCIDR") || net_prefix_parse(str_of(text), &cidr) < 0)
+        return;
+    for (const struct json *p = stored(c, "/core/pods/"); p; p = p->next) {
+        const char *host = json_path_cstr(p, "spec.nodeName");
+        if (net_addr_parse(address_in_use(p), false, &addr) == 0 &&
+            net_prefix_contains(&cidr, &addr) != cstr_eq(host, node))
+            fail(c->world, "%s gets %s while a pod on %s has %s", node, text, host,
+                 json_path_cstr(p, "status.podIP"));
+    }
+}
+
 static void note_node(struct change *c)
 {
     c->world->fleet.node_lost |= !pod_is_ready(c->new); /* a node has the same condition */
@@ -151,7 +193,8 @@ static void on_change(void *ctx, const struct store_event *e)
     } rules[] = {
         {"/core/pods/fleet/", check_pod, false}, {"/apps/replicasets/fleet/", check_surge, false},
         {"/batch/jobs/", check_job, true},       {"/core/persistentvolumes/", check_volume, true},
-        {"/core/nodes/", note_node, true},
+        {"/core/nodes/", note_node, true},       {"/core/nodes/", check_cidr, true},
+        {"/core/pods/", check_address, true},
     };
     struct plane *p = ctx;
     struct world *w = p->world;
@@ -167,8 +210,8 @@ static void on_change(void *ctx, const struct store_event *e)
         if (!str_starts(key, str_of(rules[i].prefix)) ||
             (w->fleet.scrambled && !rules[i].scrambled_too))
             continue;
-        c.old = tree_of(&c, e->previous);
-        c.new = tree_of(&c, e->value);
+        c.old = c.old ? c.old : tree_of(&c, e->previous);
+        c.new = c.new ? c.new : tree_of(&c, e->value);
         rules[i].check(&c);
     }
     if (!is_routine(&c, key, e)) {

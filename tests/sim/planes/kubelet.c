@@ -51,7 +51,13 @@ static void register_node(struct kubelet *k)
 static void reported(void *ctx, const struct client_reply *r)
 {
     struct kubelet *k = ctx;
-    k->report_ns = r->rc == 0 ? k->world->now_ns + 30 * SECOND : 0;
+    struct arena a CLEANUP_ARENA = {0};
+    struct json *node;
+    arena_init(&a, 1 << 20);
+    k->registered = r->rc != -E_NOT_FOUND;
+    const bool has_cidr = r->rc == 0 && json_parse(&a, r->body, NULL, &node, NULL) == 0 &&
+                          net_prefix_parse(json_path_str(node, "spec.podCIDR"), &k->cidr) == 0;
+    k->report_ns = has_cidr ? k->world->now_ns + 30 * SECOND : 0;
 }
 
 /* Who was silent for long is taken for lost until he says otherwise. */
@@ -107,6 +113,30 @@ static void let_go(struct kubelet *k, const struct object *pod)
     session_call(&k->session, "DELETE", path, NULL, body);
 }
 
+struct hosts {
+    struct kubelet *kubelet;
+    bool used[256];
+};
+
+static bool mark_host(void *ctx, struct object *pod)
+{
+    struct hosts *h = ctx;
+    h->used[(uint8_t)(uintptr_t)map_get(&h->kubelet->started, str_of(pod->uid))] = true;
+    return true;
+}
+
+static unsigned next_address(struct kubelet *k)
+{
+    struct hosts h = {k, {[0] = true, [1] = true, [255] = true}};
+    const uint8_t *ip = k->cidr.addr.ip;
+    cache_each(k->pods, mark_host, &h);
+    for (int tried = 0; tried < 256; tried++)
+        if (!h.used[++k->last_host])
+            return (unsigned)ip[0] << 24 | (unsigned)(ip[1] << 16 | ip[2] << 8 | k->last_host);
+    fail(k->world, "%s has no free address", k->name);
+    return 0;
+}
+
 /* The address is the pod's for good, however often it has to be said. */
 static unsigned address_of(struct kubelet *k, const struct object *pod)
 {
@@ -117,7 +147,7 @@ static unsigned address_of(struct kubelet *k, const struct object *pod)
         fail(w, "pod %s is bound to %s and to %s", pod->name, elsewhere, k->name);
     if (!n) {
         void *namesake = NULL;
-        n = ++k->addresses;
+        n = next_address(k);
         if (cstr_eq(pod->namespace, "fleet") && map_set(&w->running, str_of(pod->name), mem_strdup(pod->uid), &namesake))
             abort();
         if (namesake)
@@ -145,7 +175,7 @@ static void run_pod(struct kubelet *k, const struct object *pod)
     char path[PATH], body[1536], now[TIME_TEXT], ip[32];
     unsigned n = address_of(k, pod);
     time_format(loop_realtime_ns(k->session.client.loop) / 1000, now);
-    snprintf(ip, sizeof ip, "10.%d.%u.%u", 100 + k->number, n / 250, n % 250 + 1);
+    snprintf(ip, sizeof ip, "%u.%u.%u.%u", n >> 24, n >> 16 & 255, n >> 8 & 255, n & 255);
     snprintf(path, sizeof path, "/api/v1/namespaces/%s/pods/%s/status", pod->namespace, pod->name);
     snprintf(body, sizeof body,
              "{\"metadata\":{\"uid\":\"%s\"},\"status\":{\"phase\":\"%s\",\"podIP\":\"%s\","

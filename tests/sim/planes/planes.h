@@ -14,6 +14,7 @@
 #include "base/prng.h"
 #include "client/cache.h"
 #include "main/control/control.h"
+#include "port/net_prefix.h"
 #include "store/store.h"
 #include "tests/unit/store/sim_disk.h"
 
@@ -68,14 +69,14 @@ struct plane {
 
 struct kubelet {
     struct world *world;
-    int number;
     char name[24];
     struct session session;
     struct cache *pods;
     struct map started; /* uid of a pod: its address */
     int64_t idle_revision; /* of pods, when there was nothing to do */
     int64_t due_ns, lease_ns, report_ns;
-    unsigned addresses;
+    struct net_prefix cidr; /* a /24; family 0: not known yet */
+    uint8_t last_host;
     bool registered;
 };
 
@@ -182,6 +183,8 @@ bool fleet_founded(const struct world *w);
 void fleet_scramble(struct world *w, size_t acts); /* at most SCRAMBLES */
 /* Of a settled cluster: the leader is cut off just as it proposes to replace a pod. */
 void fleet_depose_leader(struct world *w);
+/* Of a settled cluster: the Nodes are deleted, and their kubelets register again in another order. */
+void fleet_delete_nodes(struct world *w);
 void observer_begin(struct plane *p);
 
 /* ---- the upgrade scenario (upgrade.h) ---- */

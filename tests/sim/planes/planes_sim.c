@@ -353,7 +353,7 @@ static void begin(struct world *w, uint64_t seed, int planes)
             .world = w, .number = i, .joins = i > 0, .disk = sim_disk_new(prng_next(&w->prng))};
     for (int i = 0; i < WORKERS; i++) {
         struct kubelet *k = &w->kubelets[i];
-        *k = (struct kubelet){.world = w, .number = i, .session.world = w};
+        *k = (struct kubelet){.world = w, .session.world = w};
         snprintf(k->name, sizeof k->name, "worker%d", i);
     }
     for (int i = 0; i < USERS; i++)
@@ -421,6 +421,10 @@ static void settle(struct world *w)
     }
     for (int i = 0; i <= LONE_ACTS && !w->failure[0]; i++) { /* among many, one wakes whom another should have */
         fleet_scramble(w, i < LONE_ACTS ? 1 : SCRAMBLES);
+        await_rest(w);
+    }
+    if (!w->failure[0]) {
+        fleet_delete_nodes(w);
         await_rest(w);
     }
     await_silence(w);

@@ -292,7 +292,7 @@ void upgrade_begin(struct world *w, bool calm)
     for (int i = 0; i < u->machine_count; i++) {
         struct machine *m = &u->machines[i];
         bool worker = i >= w->plane_count;
-        *m = (struct machine){.kubelet = {.world = w, .number = i, .session.world = w},
+        *m = (struct machine){.kubelet = {.world = w, .session.world = w},
                               .agent.world = w,
                               .plane = worker ? NULL : &w->planes[i],
                               .version = OLD_VERSION};

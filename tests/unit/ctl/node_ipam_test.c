@@ -2,6 +2,12 @@
 #include "unit_fixture.h"
 
 #define NODES "/api/v1/nodes"
+#define PODS  "/api/v1/pods"
+#define POD(name, spec, phase, ips) \
+    "{\"metadata\":{\"name\":\"" name "\",\"namespace\":\"default\",\"uid\":\"" name "\",\"resourceVersion\":\"5\"}," \
+    "\"spec\":{" spec "},\"status\":{\"phase\":\"" phase "\",\"podIPs\":[" ips "]}}"
+#define ON(node) "\"nodeName\":\"" node "\""
+#define IP(ip)   "{\"ip\":\"" ip "\"}"
 
 static void open_range(struct unit_fixture *f, const char *range, unsigned bits)
 {
@@ -9,6 +15,7 @@ static void open_range(struct unit_fixture *f, const char *range, unsigned bits)
     assert_int_equal(net_prefix_parse(str_of(range), &f->ctl.pod_range), 0);
     f->ctl.pod_block_bits = bits;
     unit_start(f, node_ipam_start);
+    unit_list(f, PODS, 4, "");
 }
 
 static const char *node(char *text, size_t n, const char *name, int revision, const char *range)
@@ -137,6 +144,60 @@ static void a_full_range_is_told_and_a_deleted_nodes_block_is_used_again(void **
     unit_close(&f);
 }
 
+static void pods_reserve_the_cidr_of_their_deleted_node(void **state)
+{
+    static const char pod[] = POD("p", ON("b"), "Running", IP("10.9.1.7"));
+    struct unit_fixture f;
+    char text[512];
+    (void)state;
+    open_range(&f, "10.9.0.0/23", 24);
+    unit_list(&f, NODES, 10, node(text, sizeof text, "a", 3, "10.9.0.0/24"));
+    unit_event(&f, NODES, "ADDED", node(text, sizeof text, "b", 11, "10.9.1.0/24"));
+    unit_event(&f, PODS, "ADDED", pod);
+    unit_event(&f, NODES, "DELETED", node(text, sizeof text, "b", 12, "10.9.1.0/24"));
+    unit_event(&f, NODES, "ADDED", node(text, sizeof text, "c", 13, NULL));
+    assert_null(unit_write(&f, "PATCH", NODES));
+    unit_event(&f, NODES, "ADDED", node(text, sizeof text, "b", 14, NULL));
+    accept(&f, "b", 15, "10.9.1.0/24");
+    unit_event(&f, NODES, "DELETED", node(text, sizeof text, "b", 16, "10.9.1.0/24"));
+    assert_null(unit_write(&f, "PATCH", NODES));
+    unit_event(&f, PODS, "DELETED", pod);
+    accept(&f, "c", 17, "10.9.1.0/24");
+    unit_close(&f);
+}
+
+static void a_new_leader_finds_the_reservations_of_both_families(void **state)
+{
+    static const char *const expected[][2] = {{"back", "[\"10.244.5.0/24\",\"fd00:0:0:7::/64\"]"},
+                                              {"late", "[\"10.244.2.0/24\",\"fd00:0:0:1::/64\"]"}};
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        struct unit_fixture f;
+        struct script_call *c;
+        char list[2048], text[512], other[512];
+        unit_open(&f);
+        assert_int_equal(net_prefix_parse(STR("10.244.0.0/16"), &f.ctl.pod_range), 0);
+        assert_int_equal(net_prefix_parse(STR("fd00::/56"), &f.ctl.pod_range6), 0);
+        f.ctl.pod_block_bits = 24;
+        f.ctl.cluster = &(struct cluster_net){.node_bits6 = 64};
+        unit_start(&f, node_ipam_start);
+        snprintf(list, sizeof list, "%s,%s", node(text, sizeof text, "a", 3, "10.244.1.0/24"),
+                 node(other, sizeof other, expected[i][0], 4, NULL));
+        unit_list(&f, NODES, 10, list);
+        unit_list(&f, PODS, 10,
+                  POD("own", ON("back"), "Running", IP("10.244.5.2") "," IP("fd00:0:0:7::2")) ","
+                  POD("offline", ON("gone"), "Running", IP("10.244.0.2") "," IP("fd00::2")) ","
+                  POD("taken", ON("late"), "Running", IP("10.244.1.2")) ","
+                  POD("finished", ON("gone"), "Failed", IP("10.244.2.2")) ","
+                  POD("host", ON("gone") ",\"hostNetwork\":true", "Running", IP("10.244.2.3")) ","
+                  POD("of-plugin", ON("a"), "Running", IP("10.244.2.4")));
+        given(&f, expected[i][0], &c);
+        assert_non_null(c);
+        assert_non_null(strstr(c->body, expected[i][1]));
+        unit_close(&f);
+    }
+}
+
 static void blocks_of_ipv6(void **state)
 {
     struct unit_fixture f;
@@ -175,6 +236,8 @@ int main(void)
         cmocka_unit_test(a_conflict_is_decided_anew),
         cmocka_unit_test(ranges_of_other_sizes_take_the_blocks_they_touch),
         cmocka_unit_test(a_full_range_is_told_and_a_deleted_nodes_block_is_used_again),
+        cmocka_unit_test(pods_reserve_the_cidr_of_their_deleted_node),
+        cmocka_unit_test(a_new_leader_finds_the_reservations_of_both_families),
         cmocka_unit_test(blocks_of_ipv6),
         cmocka_unit_test(a_range_without_room_is_refused),
     };

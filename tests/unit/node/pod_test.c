@@ -113,7 +113,7 @@ static void without_a_range_only_host_network_pods_run(void **state)
     assert_string_equal(STATUS("p1", "podIP"), "10.244.3.2");
 }
 
-static void another_range_is_for_new_pods_only(void **state)
+static void pods_move_to_a_new_pod_cidr(void **state)
 {
     (void)state;
     api_put_pod(&w, "p1", one);
@@ -125,8 +125,12 @@ static void another_range_is_for_new_pods_only(void **state)
     api_put_pod(&w, "p2", one);
     world_run(&w, 1000);
     assert_int_equal(rt_count(&w, "network_setup 10.244.9.0/24"), 1);
-    assert_string_equal(STATUS("p1", "podIP"), "10.244.0.2");
-    assert_string_equal(STATUS("p2", "podIP"), "10.244.9.2");
+    assert_string_equal(STATUS("p1", "podIP"), "10.244.9.2");
+    assert_string_equal(STATUS("p1", "phase"), "Running");
+    assert_string_equal(STATUS("p2", "podIP"), "10.244.9.3");
+    assert_true(api_has_event(&w, "SandboxChanged", "pod CIDR has changed"));
+    assert_int_equal(rt_count(&w, "pod_stop"), 1);
+    assert_int_equal(rt_count(&w, "pod_remove"), 0); /* which would delete its emptyDir volumes */
 }
 
 static void a_bound_pod_is_run_and_reported(void **state)
@@ -688,7 +692,7 @@ int main(void)
         T(after_a_silence_node_and_pods_are_ready_again),
         T(a_deleted_node_object_is_made_again),
         T(without_a_range_only_host_network_pods_run),
-        T(another_range_is_for_new_pods_only),
+        T(pods_move_to_a_new_pod_cidr),
         T(a_bound_pod_is_run_and_reported),
         T(a_deleted_pod_is_stopped_cleared_up_and_deleted),
         T(what_does_not_die_is_killed_again_now_and_then),
