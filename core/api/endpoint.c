@@ -3,6 +3,7 @@
 
 #include "api/object.h"
 #include "api/server.h"
+#include "port/endpoint_address.h"
 
 struct search {
     struct api *api;
@@ -31,7 +32,7 @@ static void choose_in(struct search *s, const struct json *slice)
     for (const struct json *e = json_first(json_get(slice, "endpoints")); e && port; e = e->next) {
         struct endpoint one = {.ip = json_str(json_first(json_get(e, "addresses")))};
         if (!json_path_bool(e, "conditions.ready", true) ||
-            net_addr_parse(one.ip, false, &one.addr) < 0)
+            !endpoint_address_parse(json_path_str(slice, "addressType"), one.ip, &one.addr))
             continue;
         one.addr.port = (uint16_t)port;
         if (prng_below(&s->api->prng, ++s->ready) == 0)

@@ -11,6 +11,7 @@
 #include "base/str_buffer.h"
 #include "client/controller.h"
 #include "ingress/ingress_int.h"
+#include "port/endpoint_address.h"
 
 #define BY_SERVICE "ingress-service"
 enum { PART_BYTES = 32 * 1024, QUEUED_BYTES = 256 * 1024, AGAIN_MS = 1000 };
@@ -92,7 +93,8 @@ static bool gather_slice(void *ctx, struct object *o)
     for (const struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next) {
         const bool ready = json_path_bool(e, "conditions.ready", true);
         if ((!ready && !json_path_bool(e, "conditions.serving", false)) ||
-            net_addr_parse(json_str(json_first(json_get(e, "addresses"))), false, &addr) < 0 ||
+            !endpoint_address_parse(json_path_str(slice, "addressType"),
+                                    json_str(json_first(json_get(e, "addresses"))), &addr) ||
             net_addr_is_local(&addr))
             continue;
         struct json *ports = g->ports[2 * !ready + (addr.family == 6)];

@@ -5,6 +5,7 @@
 
 #include "client/node_balancer.h"
 #include "port/address_pool.h"
+#include "port/endpoint_address.h"
 #include "proxy/frontends.h"
 
 #define SOURCE_RANGES "service.beta.kubernetes.io/load-balancer-source-ranges"
@@ -80,7 +81,7 @@ static int collect_from(const struct context *c, const struct json *slice, const
         struct net_addr addr;
         if (!usable(e, by->terminating) ||
             (by->local && !cstr_eq(json_path_cstr(e, "nodeName"), c->in->node_name)) ||
-            net_addr_parse(json_str(json_first(json_get(e, "addresses"))), false, &addr) < 0 ||
+            !endpoint_address_parse(json_path_str(slice, "addressType"), json_str(json_first(json_get(e, "addresses"))), &addr) ||
             addr.family != by->family)
             continue;
         addr.port = number;

@@ -1,5 +1,6 @@
 /* Nodes: a kubelet registers with its status, so creation keeps it. */
 #include "api/kinds/kinds.h"
+#include "api/kinds/network/cidr.h"
 #include "codec/names.h"
 #include "codec/quantity.h"
 
@@ -67,17 +68,9 @@ static void check_ranges(struct field_errors *e, const struct json *ranges)
     unsigned four = 0, six = 0;
     int64_t i = 0;
     for (const struct json *r = json_first(ranges); r; r = r->next, i++) {
-        struct str s = json_str(r), address = s;
-        ptrdiff_t slash = str_find_byte(s, '/');
-        uint64_t bits;
-        bool is_six = str_find_byte(s, ':') >= 0;
-        if (slash >= 0)
-            address = str_make(s.p, (size_t)slash);
-        if (slash < 0 || names_ip(address) ||
-            str_to_u64(str_make(s.p + slash + 1, s.n - (size_t)slash - 1), &bits) < 0 ||
-            bits > (is_six ? 128 : 32))
-            field_invalid(e, FIELD_AT(f, i), ranges, "must be valid CIDR");
-        if (is_six)
+        struct str s = json_str(r);
+        cidr_validate_any(e, FIELD_AT(f, i), s, NULL);
+        if (str_find_byte(s, ':') >= 0)
             six++;
         else
             four++;

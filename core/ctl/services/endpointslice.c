@@ -76,7 +76,12 @@ static struct json *endpoint_of(const struct pass *w, struct arena *a, const str
     bool serving = ctl_pod_ready(pod);
     bool always = json_path_bool(service, "spec.publishNotReadyAddresses", false);
 
-    json_append(a, addresses, json_new_cstr(a, service_pod_address(pod, w->own->family)));
+    const char *ip = service_pod_address(pod, w->own->family);
+    char canonical[NET_ADDR_TEXT];
+    struct net_addr addr;
+    if (net_addr_parse(str_of(ip), false, &addr) == 0)
+        ip = net_addr_format(&addr, false, canonical);
+    json_append(a, addresses, json_new_cstr(a, ip));
     json_set_bool(a, c, "ready", always || (serving && !leaving));
     json_set_bool(a, c, "serving", serving);
     json_set_bool(a, c, "terminating", leaving);

@@ -5,6 +5,7 @@
  */
 #include "ctl/services/service_pods.h"
 #include "ctl/services/slices.h"
+#include "port/endpoint_address.h"
 
 #define COMPONENT "endpoint-slice-mirroring-controller"
 
@@ -42,15 +43,19 @@ static void add_addresses(struct pass *s, struct json *to, const struct json *ad
     static const char *const taken[] = {"hostname", "nodeName", "targetRef"};
     struct arena *a = s->arena;
     for (const struct json *from = json_first(addresses); from; from = from->next) {
-        struct str ip = json_path_str(from, "ip");
-        if ((str_find_byte(ip, ':') >= 0) != v6 || map_get(&s->seen, identity_of(a, from)) != from)
+        char ip[NET_ADDR_TEXT]; /* canonical, which Endpoints need not be */
+        struct net_addr addr;
+        if (net_addr_parse(json_path_str(from, "ip"), false, &addr) < 0 ||
+            net_addr_is_mapped(&addr) || (addr.family == 6) != v6 ||
+            map_get(&s->seen, identity_of(a, from)) != from)
             continue;
         if (json_count(to) == SERVICE_ADDRESSES) {
             s->skipped++;
             continue;
         }
         struct json *e = json_append(a, to, json_new(a, JSON_OBJECT));
-        json_append(a, json_array_at(a, e, "addresses"), json_new_str(a, ip));
+        json_append(a, json_array_at(a, e, "addresses"),
+                    json_new_cstr(a, net_addr_format(&addr, false, ip)));
         json_set_path(a, e, "conditions.ready", json_new_bool(a, ready));
         for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++)
             json_set(a, e, taken[i], json_clone(a, json_get(from, taken[i])));

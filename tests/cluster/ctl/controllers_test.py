@@ -84,7 +84,7 @@ def two_families(c: Plane) -> None:
 def mirrors(c: Plane) -> None:
     c.make(CORE + "services", "outside", spec={"ports": [{"port": 80}]})
     c.make(CORE + "endpoints", "outside", subsets=[
-        {"addresses": [{"ip": "192.0.2.1"}, {"ip": "2001:db8::1"}], "notReadyAddresses": [{"ip": "192.0.2.2"}], "ports": [{"port": 81}]}])
+        {"addresses": [{"ip": "192.0.2.1"}, {"ip": "2001:DB8:0::1"}], "notReadyAddresses": [{"ip": "192.0.2.2"}], "ports": [{"port": 81}]}])
     until(lambda: c.addresses("outside"), ["192.0.2.1", "2001:db8::1"])
     twice, unready = {"ip": "192.0.2.3"}, {"ip": "192.0.2.4"}
     c.patch(CORE + "endpoints/outside", subsets=[{"addresses": [twice, twice, unready], "notReadyAddresses": [unready]}])

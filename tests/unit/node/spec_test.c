@@ -258,10 +258,13 @@ static void services_are_in_the_environment(void **state)
     (void)state;
     api_put(&w, "services", "default", "web-1",
             "{\"metadata\":{\"name\":\"web-1\",\"namespace\":\"default\"},\"spec\":{\"clusterIP\":\"10.96.1.1\",\"ports\":[{\"port\":80,\"name\":\"http\",\"protocol\":\"TCP\"}]}}");
+    api_put(&w, "services", "default", "3d",
+            "{\"metadata\":{\"name\":\"3d\",\"namespace\":\"default\"},\"spec\":{\"clusterIP\":\"10.96.1.3\",\"ports\":[{\"port\":80}]}}");
     api_put(&w, "services", "other", "far",
             "{\"metadata\":{\"name\":\"far\",\"namespace\":\"other\"},\"spec\":{\"clusterIP\":\"10.96.1.2\",\"ports\":[{\"port\":80}]}}");
     world_run(&w, 100);
     const struct json *s = spec_of("", "");
+    assert_true(has_env(s, "3D_SERVICE_HOST=10.96.1.3"));
     assert_true(has_env(s, "WEB_1_SERVICE_HOST=10.96.1.1"));
     assert_true(has_env(s, "WEB_1_SERVICE_PORT=80"));
     assert_true(has_env(s, "WEB_1_SERVICE_PORT_HTTP=80"));

@@ -114,6 +114,29 @@ static void serving_endpoints_that_terminate_are_the_last_resort(void **state)
     assert_int_equal(in.services[0].backends[0].ip[3], 7);
 }
 
+/* CVE-2021-25737 */
+static void an_address_that_the_api_has_not_checked_is_no_backend(void **state)
+{
+    static const char *const endpoints[][2] = {{"IPv4", "192.0.2.1"}, {"FQDN", "192.0.2.1"}, {"IPv6", "::ffff:192.0.2.1"}};
+    (void)state;
+    for (size_t i = 0; i < 3; i++) {
+        add("{\"spec\":{\"clusterIPs\":[\"10.96.0.5\",\"fd00::5\"],\"ipFamilies\":[\"IPv4\",\"IPv6\"],\"ports\":[{\"port\":80}]}}",
+            arena_printf(&arena, "{\"addressType\":\"%s\",\"ports\":[{\"port\":80}],\"endpoints\":[{\"addresses\":[\"%s\"]}]}",
+                         endpoints[i][0], endpoints[i][1]));
+        assert_int_equal(in.services[2 * i].backend_count + in.services[2 * i + 1].backend_count, i == 0);
+    }
+}
+
+/* CVE-2021-25736 */
+static void a_balancer_without_an_ip_takes_no_port_of_the_node(void **state)
+{
+    (void)state;
+    add("{\"spec\":{\"type\":\"LoadBalancer\",\"clusterIPs\":[\"10.96.0.5\"],\"ports\":[{\"port\":80}]},"
+        "\"status\":{\"loadBalancer\":{\"ingress\":[{\"hostname\":\"lb.example\"},{\"ip\":\"\"},{\"ip\":\"0.0.0.0\"}]}}}", slice);
+    assert_int_equal(in.service_count, 1);
+    assert_true(in.services[0].cluster_address);
+}
+
 static void what_has_no_rules_gets_none(void **state)
 {
     (void)state;
@@ -165,6 +188,8 @@ int main(void)
         T(the_source_range_annotation_applies_to_a_pool_s_address_but_not_to_a_cloud_s),
         T(serving_endpoints_that_terminate_are_the_last_resort),
         T(hints_count_if_all_ready_endpoints_have_them_and_one_is_for_here),
+        T(an_address_that_the_api_has_not_checked_is_no_backend),
+        T(a_balancer_without_an_ip_takes_no_port_of_the_node),
         T(what_has_no_rules_gets_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,8 +5,11 @@
 #include "api/write.h"
 #include "port/net_prefix.h"
 
-/* What upstream says of fields that hold one in any form. */
-void cidr_validate_any(struct field_errors *e, const struct field *f, struct str text);
+/* KEP-4858: no leading zeros, IPv4-mapped addresses or bits behind the prefix. A value that occurs anywhere
+ * in `stored` (that part of the old object, or NULL) stays valid. False: an error was added. */
+bool ip_validate(struct field_errors *e, const struct field *f, struct str text, const struct json *stored);
+bool cidr_validate_any(struct field_errors *e, const struct field *f, struct str text, const struct json *stored);
+bool ip_validate_canonical(struct field_errors *e, const struct field *f, struct str text, const struct json *stored);
 /* What upstream warns of in fields that hold an address, and in those that hold a network. */
 void ip_warn(struct write *w, const struct field *f, struct str text);
 void cidr_warn(struct write *w, const struct field *f, struct str text);

@@ -66,7 +66,8 @@ static void check_addresses(struct write *w, const struct field *f, const struct
         const struct field *at = FIELD_AT(f, i);
         struct str host = json_path_str(a, "hostname");
         const struct json *node = json_get(a, "nodeName");
-        field_check_name(e, FIELD(at, "ip"), json_path_str(a, "ip"), names_ip);
+        if (ip_validate(e, FIELD(at, "ip"), json_path_str(a, "ip"), json_get(w->old, "subsets")))
+            ip_warn(w, FIELD(at, "ip"), json_path_str(a, "ip"));
         if (host.n)
             field_check_name(e, FIELD(at, "hostname"), host, names_dns1123_label);
         if (!json_absent(node))
@@ -139,15 +140,15 @@ static void check_domain(struct field_errors *e, const struct field *f, struct s
 
 static void check_address(struct write *w, const struct field *f, struct str type, struct str address)
 {
-    bool six = str_find_byte(address, ':') >= 0, good = !names_ip(address);
+    bool six = str_find_byte(address, ':') >= 0;
     if (str_is(type, "FQDN"))
         check_domain(&w->errors, f, address);
     if (!str_is(type, "IPv4") && !str_is(type, "IPv6"))
         return;
-    if (!good || six != str_is(type, "IPv6"))
-        field_invalid_str(&w->errors, f, address,
-                          str_is(type, "IPv6") ? "must be a valid IPv6 address"
-                                               : "must be a valid IPv4 address");
+    if (!ip_validate_canonical(&w->errors, f, address, json_get(w->old, "endpoints")))
+        return;
+    if (six != str_is(type, "IPv6"))
+        field_invalid_str(&w->errors, f->up, address, six ? "must be an IPv4 address" : "must be an IPv6 address");
     if (!own_endpoints(w))
         common_ip_validate(&w->errors, f, address);
 }

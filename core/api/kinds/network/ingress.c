@@ -1,5 +1,6 @@
 /* Ingresses, as upstream's pkg/apis/networking. */
 #include "api/kinds/kinds.h"
+#include "api/kinds/network/cidr.h"
 #include "codec/names.h"
 
 #define CLASS_ANNOTATION "kubernetes.io/ingress.class"
@@ -46,7 +47,7 @@ static void check_backend(struct field_errors *e, const struct field *f, const s
         const struct field *at = FIELD(FIELD(f, "service"), "name");
         struct str name = json_path_str(service, "name");
         if (name.n)
-            field_check_name(e, at, name, names_dns1035_label);
+            field_check_name(e, at, name, names_dns1123_label);
         else
             field_required(e, at, NULL);
         check_port(e, f, json_get(service, "port"));
@@ -177,8 +178,8 @@ void load_balancer_status_validate(struct write *w)
          g = g->next, i++) {
         struct str ip = json_path_str(g, "ip"), host = json_path_str(g, "hostname");
         const struct field *at = FIELD_AT(f, i);
-        if (ip.n)
-            field_check_name(&w->errors, FIELD(at, "ip"), ip, names_ip);
+        if (ip.n && ip_validate(&w->errors, FIELD(at, "ip"), ip, json_path(w->old, "status.loadBalancer")))
+            ip_warn(w, at, ip);
         field_check_choice(&w->errors, FIELD(at, "ipMode"), json_get(g, "ipMode"),
                            (const char *const[]){"Proxy", "VIP", NULL});
         if (!ip.n && json_get(g, "ipMode"))

@@ -1,6 +1,7 @@
 /* IPAddresses, as upstream's pkg/apis/networking. */
 #include "api/kinds/kinds.h"
 #include "api/kinds/network/cidr.h"
+#include "api/kinds/network/service.h"
 #include "codec/names.h"
 
 /* The rule for names tells what is wrong in words that hold the name: see check_name. */
@@ -68,4 +69,5 @@ const struct kind kind_ip_address = {
     .name_rule = any_name,
     .validate = validate,
     .validate_update = validate_update,
+    .commit = service_exclude_address,
 };

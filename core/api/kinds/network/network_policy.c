@@ -67,13 +67,13 @@ static void check_block(struct write *w, const struct field *f, const struct jso
         field_required(e, FIELD(f, "cidr"), NULL);
         return;
     }
-    cidr_validate_any(e, FIELD(f, "cidr"), text);
+    cidr_validate_any(e, FIELD(f, "cidr"), text, json_get(w->old, "spec"));
     cidr_warn(w, FIELD(f, "cidr"), text);
     if (net_prefix_parse(text, &net) < 0)
         return;
     for (const struct json *m = json_first(json_get(block, "except")); m; m = m->next, i++) {
         const struct field *at = FIELD_AT(FIELD(f, "except"), i);
-        cidr_validate_any(e, at, json_str(m));
+        cidr_validate_any(e, at, json_str(m), json_get(w->old, "spec"));
         cidr_warn(w, at, json_str(m));
         if (net_prefix_parse(json_str(m), &part) == 0 &&
             (!net_prefix_contains(&net, &part.addr) || net.bits >= part.bits))

@@ -161,7 +161,7 @@ static void validate(struct write *w)
     if (w->errors.count)
         return;
     w->errors = others;
-    service_validate(&w->errors, w->object);
+    service_validate(&w->errors, w->object, w->old);
     service_warn(w);
 }
 
@@ -193,7 +193,7 @@ const struct kind kind_service = {
     .group = "",
     .resource = "services",
     .flags = KIND_STATUS | KIND_RETURN_DELETED | KIND_CREATE_ON_UPDATE,
-    .name_rule = names_dns1035_label,
+    .name_rule = names_dns1123_label,
     .fields = fields,
     .set_defaults = set_defaults,
     .prepare_create = prepare_create,

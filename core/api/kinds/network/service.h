@@ -21,13 +21,15 @@ void service_address_validate(struct field_errors *e, const struct json *service
 void service_address_complete(struct write *w);
 
 /* service_validate.c: all but the addresses. */
-void service_validate(struct field_errors *e, const struct json *service);
+void service_validate(struct field_errors *e, const struct json *service, const struct json *old);
 void service_warn(struct write *w);
 
 /* Are the addresses that the service names in the range, and free? */
 void service_ip_check(struct write *w);
 /* Chooses what the service needs and adds the reservations to the write; 0, or answered. */
 int service_allocate(struct write *w);
+/* Of an IPAddress: it cannot be created for a cluster IP that is in use. 0, or answered. */
+int service_exclude_address(struct write *w);
 /* Gives back all that w->old holds. */
 void service_release(struct write *w);
 

@@ -2,9 +2,9 @@
  * clusterIP, clusterIPs, ipFamilies and ipFamilyPolicy of a Service: what is said in one follows for
  * the others (pkg/registry/core/service). IPv4 is the cluster's first family.
  */
+#include "api/kinds/network/cidr.h"
 #include "api/kinds/network/service.h"
 #include "api/server.h"
-#include "codec/names.h"
 
 static const char *const fields[] = {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"};
 
@@ -90,9 +90,8 @@ static bool check_ips(struct field_errors *e, const struct field *f, const struc
     for (const struct json *m = first; m; m = m->next, i++) {
         if (m == first && none)
             continue;
-        good = good && !names_ip(json_str(m));
+        good &= ip_validate(e, FIELD_AT(f, i), json_str(m), NULL);
         six += str_find_byte(json_str(m), ':') >= 0;
-        field_check_name(e, FIELD_AT(f, i), json_str(m), names_ip);
     }
     if (i > 2)
         field_invalid(e, f, ips, "may only hold up to 2 values");

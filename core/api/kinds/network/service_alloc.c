@@ -6,18 +6,20 @@
  *   /alloc/clusterips/10.96.12.7       "NAMESPACE/NAME"
  *   /alloc/nodeports/TCP/30080         "NAMESPACE/NAME"
  *
- * service_ranges.h says which addresses there are.
+ * service_ranges.h says which addresses there are. One that an IPAddress object names is not free.
  */
 #include "api/kinds/network/service.h"
 #include "api/kinds/network/service_ports.h"
 #include "api/kinds/network/service_ranges.h"
 #include "api/server.h"
+#include "api/status.h"
 #include "base/str_buffer.h"
 #include "store/format.h"
 
 #include <stdlib.h>
 
 #define IP_KEYS  "/alloc/clusterips/"
+#define IP_ADDRESS_KEYS "/networking.k8s.io/ipaddresses/"
 #define PORT_KEY "/alloc/nodeports/" STR_FMT "/%lld"
 
 /* One command must be able to release all of a Service's keys, or take them and charge quotas. */
@@ -92,9 +94,26 @@ static bool is_free(struct write *w, struct str key)
 /* Allocates nothing: a search may try every address of a CIDR. */
 static bool address_is_free(struct write *w, const struct net_addr *addr)
 {
-    char key[sizeof IP_KEYS + NET_ADDR_TEXT] = IP_KEYS;
+    char key[sizeof IP_KEYS + NET_ADDR_TEXT] = IP_KEYS, object[sizeof IP_ADDRESS_KEYS + NET_ADDR_TEXT];
     net_addr_format(addr, false, key + strlen(IP_KEYS));
-    return is_free(w, str_of(key));
+    if (!is_free(w, str_of(key)))
+        return false;
+    STR_MUST_FORMAT(object, sizeof object, IP_ADDRESS_KEYS "%s", key + strlen(IP_KEYS));
+    return is_free(w, str_of(object));
+}
+
+int service_exclude_address(struct write *w)
+{
+    if (!w->is_create)
+        return 0;
+    const struct str key = ip_key(w, w->name);
+    if (!key.p)
+        return fail_memory(w->r);
+    if (!is_free(w, key))
+        return fail_exists(w->r, w->resource, w->name);
+    write_compare(w, key, 0);
+    w->chose = true;
+    return 0;
 }
 
 static void choose_ip(struct write *w, bool six)
@@ -116,9 +135,10 @@ static void choose_ip(struct write *w, bool six)
     json_append(w->a, json_array_at(w->a, spec, "clusterIPs"), json_new_cstr(w->a, text));
 }
 
-/* So that no Service appears in a ServiceCIDR whose deletion has begun. */
+/* So that no Service appears in a ServiceCIDR whose deletion has begun, or at a new IPAddress. */
 static void hold_ranges(struct write *w, const struct reservations *held)
 {
+    char text[NET_ADDR_TEXT];
     struct net_addr addr;
     for (const struct json *j = json_first(json_path(w->object, "spec.clusterIPs")); j; j = j->next) {
         if (net_addr_parse(json_str(j), false, &addr) < 0 || has(held, ip_key(w, json_str(j))))
@@ -128,6 +148,7 @@ static void hold_ranges(struct write *w, const struct reservations *held)
         if (all && !range) /* while admission was waiting */
             field_invalid(&w->errors, FIELD(FIELD(NULL, "spec"), "clusterIPs"), j, "its ServiceCIDR is no longer ready");
         service_range_hold(w, range);
+        write_compare(w, str_of(arena_printf(w->a, IP_ADDRESS_KEYS "%s", net_addr_format(&addr, false, text))), 0);
     }
 }
 
@@ -161,7 +182,7 @@ void service_ip_check(struct write *w)
                                        "failed to allocate IP %s: the provided IP (%s) is not in the valid range. "
                                        "The range of valid IPs is %s",
                                        ip, ip, service_ranges_text(w->a, all)));
-        else if (!is_free(w, ip_key(w, json_str(j))))
+        else if (!address_is_free(w, &addr))
             field_invalid(&w->errors, f, list,
                           arena_printf(w->a, "failed to allocate IP %s: provided IP is already allocated", ip));
     }

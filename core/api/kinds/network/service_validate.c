@@ -87,7 +87,7 @@ static void check_affinity(struct field_errors *e, const struct field *f, const 
                       seconds, "must be greater than 0 and less than 86400");
 }
 
-static void check_ranges(struct field_errors *e, const struct field *f, const struct json *service)
+static void check_ranges(struct field_errors *e, const struct field *f, const struct json *service, const struct json *old)
 {
     static const char key[] = "service.beta.kubernetes.io/load-balancer-source-ranges";
     const struct json *spec = json_get(service, "spec"),
@@ -102,10 +102,13 @@ static void check_ranges(struct field_errors *e, const struct field *f, const st
     if (!is_type(spec, "LoadBalancer"))
         field_forbidden(e, at, only_balancers);
     for (const struct json *m = json_first(ranges); m; m = m->next)
-        cidr_validate_any(e, FIELD_AT(at, i++), str_trim(json_str(m)));
+        cidr_validate_any(e, FIELD_AT(at, i++), str_trim(json_str(m)), json_path(old, "spec.loadBalancerSourceRanges"));
+    if (!json_count(json_path(old, "spec.loadBalancerSourceRanges")) &&
+        json_equal(note, json_get(json_path(old, "metadata.annotations"), key)))
+        return;
     struct str rest = str_trim(json_str(note)), part;
     while (!json_count(ranges) && rest.n && str_split(&rest, ',', &part))
-        cidr_validate_any(e, at, str_trim(part));
+        cidr_validate_any(e, at, str_trim(part), NULL);
 }
 
 static void check_traffic(struct field_errors *e, const struct field *f, const struct json *spec)
@@ -206,7 +209,7 @@ static void check_external_name(struct field_errors *e, const struct field *f,
         field_required(e, FIELD(f, "externalName"), NULL);
 }
 
-void service_validate(struct field_errors *e, const struct json *service)
+void service_validate(struct field_errors *e, const struct json *service, const struct json *old)
 {
     static const char *const types[] = {"ClusterIP", "ExternalName", "LoadBalancer", "NodePort",
                                         NULL};
@@ -227,13 +230,11 @@ void service_validate(struct field_errors *e, const struct json *service)
     check_affinity(e, f, spec);
     for (const struct json *m = json_first(json_get(spec, "externalIPs")); m; m = m->next, i++) {
         const struct field *at = FIELD_AT(FIELD(f, "externalIPs"), i);
-        if (names_ip(json_str(m)))
-            field_check_name(e, at, json_str(m), names_ip);
-        else
+        if (ip_validate(e, at, json_str(m), json_path(old, "spec.externalIPs")))
             common_ip_validate(e, at, json_str(m));
     }
     field_check_enum(e, FIELD(f, "type"), json_get(spec, "type"), types);
-    check_ranges(e, f, service);
+    check_ranges(e, f, service, old);
     check_balancer(e, f, spec);
     check_traffic(e, f, spec);
 }

@@ -1,4 +1,5 @@
 /* Names and ports of pods. See pod_parts.h. */
+#include "api/kinds/network/cidr.h"
 #include "api/kinds/pods/pod_parts.h"
 #include "codec/names.h"
 
@@ -43,7 +44,7 @@ static void check_dns_config(struct field_errors *e, const struct field *f,
         field_invalid(e, FIELD(f, "nameservers"), servers, "must not have more than 3 nameservers");
     for (const struct json *s = json_first(servers); s; s = s->next, i++)
         if (names_ip(json_str(s)))
-            field_invalid(e, FIELD_AT(FIELD(f, "nameservers"), i), s, "must be valid IP address");
+            ip_validate(e, FIELD_AT(FIELD(f, "nameservers"), i), json_str(s), NULL);
     check_searches(e, FIELD(f, "searches"), json_get(config, "searches"));
     i = 0;
     for (const struct json *o = json_first(json_get(config, "options")); o; o = o->next, i++)
@@ -73,8 +74,7 @@ void host_aliases_validate(struct field_errors *e, const struct field *f,
         const struct field *at = FIELD_AT(f, i);
         int64_t k = 0;
         if (names_ip(json_path_str(a, "ip")))
-            field_invalid_str(e, FIELD(at, "ip"), json_path_str(a, "ip"),
-                              "must be valid IP address");
+            ip_validate(e, FIELD(at, "ip"), json_path_str(a, "ip"), NULL);
         for (const struct json *h = json_first(json_get(a, "hostnames")); h; h = h->next)
             field_check_name(e, FIELD_AT(FIELD(at, "hostnames"), k++), json_str(h),
                              names_dns1123_subdomain);

@@ -1,5 +1,6 @@
 /* What the status of a pod may become (ValidatePodStatusUpdate in pkg/apis/core/validation). */
 #include "api/kinds/devices/pod_devices.h"
+#include "api/kinds/network/cidr.h"
 #include "api/kinds/pods/pod_parts.h"
 #include "api/kinds/pods/pod_rules.h"
 #include "api/local.h"
@@ -91,14 +92,14 @@ static void check_containers(struct field_errors *e, const char *list, const str
 }
 
 /* One address of each family, at most. */
-static void check_addresses(struct field_errors *e, const char *name, const struct json *list)
+static void check_addresses(struct field_errors *e, const char *name, const struct json *list, const struct json *was)
 {
     const struct field *f = FIELD(&status, name);
     unsigned four = 0, six = 0;
     int64_t i = 0;
     for (const struct json *a = json_first(list); a; a = a->next, i++) {
         struct str ip = json_path_str(a, "ip");
-        field_check_name(e, FIELD_AT(f, i), ip, names_ip);
+        ip_validate(e, FIELD_AT(f, i), ip, json_get(was, name));
         if (str_find_byte(ip, ':') >= 0)
             six++;
         else
@@ -204,14 +205,14 @@ void pod_status_validate(struct write *w)
     check_generation(e, &status, now);
     struct str ip = json_path_str(now, "podIP"), listed = json_path_str(json_first(json_get(now, "podIPs")), "ip");
     if (ip.n && !str_eq(ip, listed) && !str_eq(ip, json_path_str(was, "podIP")))
-        field_check_name(e, FIELD_AT(FIELD(&status, "podIPs"), 0), ip, names_ip);
-    check_addresses(e, "podIPs", json_get(now, "podIPs"));
+        ip_validate(e, FIELD_AT(FIELD(&status, "podIPs"), 0), ip, NULL);
+    check_addresses(e, "podIPs", json_get(now, "podIPs"), was);
     if (json_count(hosts)) {
         struct str first = json_path_str(json_first(hosts), "ip");
         if (!str_eq(first, json_path_str(now, "hostIP")))
             field_invalid_str(e, FIELD(FIELD_AT(FIELD(&status, "hostIPs"), 0), "ip"), first,
                               "must be equal to `hostIP`");
-        check_addresses(e, "hostIPs", hosts);
+        check_addresses(e, "hostIPs", hosts, was);
     }
     pod_devices_validate(w);
 }

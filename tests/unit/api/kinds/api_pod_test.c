@@ -110,13 +110,13 @@ static const struct invalid_case confined[] = {
     {POD("dnsConfig" : {"nameservers" : [ "1.1.1.1", "x" ], "searches" : [ "_a.b.", "." , "B" ],
                         "options" : [ {"value" : "1"} ]},
          "hostAliases" : [ {"ip" : "1.2.3", "hostnames" : ["A"]} ]),
-     "Invalid spec.dnsConfig.nameservers[1]: Invalid value: \"x\": must be valid IP address\n"
+     "Invalid spec.dnsConfig.nameservers[1]: Invalid value: \"x\": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)\n"
      "Invalid spec.dnsConfig.searches[2]: Invalid value: \"B\": a lowercase RFC 1123 subdomain must "
      "consist of lower case alphanumeric characters, '-' or '.', and must start and end with an "
      "alphanumeric character (e.g. 'example.com', regex used for validation is "
      "'[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')\n"
      "Required spec.dnsConfig.options[0]: Required value: must not be empty\n"
-     "Invalid spec.hostAliases[0].ip: Invalid value: \"1.2.3\": must be valid IP address\n"
+     "Invalid spec.hostAliases[0].ip: Invalid value: \"1.2.3\": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)\n"
      "Invalid spec.hostAliases[0].hostnames[0]: Invalid value: \"A\": a lowercase RFC 1123 "
      "subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and "
      "end with an alphanumeric character (e.g. 'example.com', regex used for validation is "

@@ -105,9 +105,8 @@ static const struct invalid_case endpoints[] = {
 static const struct invalid_case slices[] = {
     {SLICE("endpoints":[{"addresses":["10.0.0.2"]}],"ports":[{"port":80}]), ""},
     {SLICE("endpoints":[{"addresses":["::5","x"],"nodeName":"A b","hostname":"H"},{"addresses":[]}]),
-     "Invalid endpoints[0].addresses[0]: Invalid value: \"::5\": must be a valid IPv4 address\n"
-     "Invalid endpoints[0].addresses[1]: Invalid value: \"x\": must be a valid IPv4 address\n"
-     "Invalid endpoints[0].addresses[1]: Invalid value: \"x\": must be a valid IP address\n"
+     "Invalid endpoints[0].addresses: Invalid value: \"::5\": must be an IPv4 address\n"
+     "Invalid endpoints[0].addresses[1]: Invalid value: \"x\": " IP "\n"
      "Invalid endpoints[0].nodeName: Invalid value: \"A b\": a lowercase RFC 1123 subdomain must consist "
      "of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric "
      "character (e.g. 'example.com', regex used for validation is "
