@@ -7,7 +7,7 @@ enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINE
 enum { EXEC_TTY = 1, EXEC_IN = 2, EXEC_OUT = 4, EXEC_ERROR = 8, EXEC_KILL_ON_CLOSE = 16, EXEC_NO_EARLY_OUTPUT = 32 };
 enum { VOLUME_MAKE = 1, VOLUME_GROUP_ONCE = 2, VOLUME_READ_ONLY = 4, VOLUME_FORCE = 8, VOLUME_EXISTS = 16 };
 enum { SERVICE_NODE_PORT = 1, SERVICE_MASQUERADE = 2, SERVICE_LOCAL = 4, SERVICE_CLUSTER = 8, SERVICE_IPVS = 16,
-       SERVICE_SILENT = 32 };
+       SERVICE_SILENT = 32, SERVICE_HOST_PORT = 64 };
 
 /* ---- fields ---- */
 
@@ -516,7 +516,7 @@ void runtime_put_rules(struct buf *out, const struct rules_table *t)
                                             (s->masquerade ? SERVICE_MASQUERADE : 0) |
                                             (s->cluster_address ? SERVICE_CLUSTER : 0) |
                                             (s->ipvs ? SERVICE_IPVS : 0) | (s->silent ? SERVICE_SILENT : 0) |
-                                            (s->local ? SERVICE_LOCAL : 0));
+                                            (s->local ? SERVICE_LOCAL : 0) | (s->host_port ? SERVICE_HOST_PORT : 0));
         put_le(p + ADDR_BYTES + 2, 0, 2);
         put_le(p + ADDR_BYTES + 4, s->affinity_s, 4);
         runtime_put(out, RT_SERVICE, str_make(p, sizeof p));
@@ -538,6 +538,7 @@ static int get_service(struct str b, struct rules_service *s)
     s->masquerade = b.p[ADDR_BYTES + 1] & SERVICE_MASQUERADE;
     s->local = b.p[ADDR_BYTES + 1] & SERVICE_LOCAL;
     s->cluster_address = b.p[ADDR_BYTES + 1] & SERVICE_CLUSTER;
+    s->host_port = b.p[ADDR_BYTES + 1] & SERVICE_HOST_PORT;
     s->ipvs = b.p[ADDR_BYTES + 1] & SERVICE_IPVS;
     s->silent = b.p[ADDR_BYTES + 1] & SERVICE_SILENT;
     s->affinity_s = (uint32_t)get_le(b.p + ADDR_BYTES + 4, 4);

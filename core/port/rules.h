@@ -20,6 +20,7 @@ struct rules_service {
     enum rules_protocol protocol;
     struct net_addr vip;      /* cluster, external or load-balancer address and port */
     bool node_port;           /* vip.port on any of the node's addresses of vip's family */
+    bool host_port;           /* only at addresses of this node, and after all Services */
     uint32_t affinity_s;      /* ClientIP affinity timeout; 0: none */
     bool masquerade;          /* source is rewritten (externalTrafficPolicy: Cluster from outside) */
     bool cluster_address;     /* clients that are neither pods nor this node are masqueraded */

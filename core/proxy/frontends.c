@@ -63,7 +63,7 @@ static bool same_rule(const struct rules_service *a, const struct rules_service 
     if (a->affinity_s != b->affinity_s || a->masquerade != b->masquerade || a->local != b->local ||
         a->cluster_address != b->cluster_address || a->ipvs != b->ipvs || a->silent != b->silent ||
         a->backend_count != b->backend_count || a->inside_count != b->inside_count ||
-        a->source_count != b->source_count)
+        a->source_count != b->source_count || a->host_port != b->host_port)
         return false;
     for (size_t i = 0; i < a->source_count; i++)
         if (a->sources[i].bits != b->sources[i].bits ||
@@ -201,6 +201,8 @@ static bool outranks(const struct candidate *a, const struct candidate *b)
 {
     if (a->rule->cluster_address != b->rule->cluster_address)
         return a->rule->cluster_address;
+    if (a->rule->host_port != b->rule->host_port)
+        return b->rule->host_port;
     return strcmp(a->owner->rank, b->owner->rank) < 0;
 }
 

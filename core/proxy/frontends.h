@@ -1,7 +1,8 @@
 /*
  * The frontend table (IP, protocol, port) with change tracking against what the kernel has.
  * Several owners (Services, hostPorts) may be candidates for one frontend: a cluster IP wins, then
- * the lowest rank, then an owner's first rule. Each call costs only what it changes.
+ * a Service, then the lowest rank, then an owner's first rule. Each call costs only what it
+ * changes.
  */
 #ifndef PROXY_FRONTENDS_H
 #define PROXY_FRONTENDS_H

@@ -376,7 +376,7 @@ int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, s
     arena_init(&a, TABLE_BYTES);
     for (size_t i = 0; i < count && rc == 0; i++)
         rc = table_add_host_port(&in, &ports[i]);
-    if (rc == 0) /* with a rank before all services */
+    if (rc == 0)
         rc = frontends_set(&p->frontends, STR(HOST_PORTS), "", in.services, in.service_count);
     p->host_ports_known = rc == 0;
     p->in_step &= !map_has(&p->rejected, STR(HOST_PORTS));

@@ -167,7 +167,7 @@ int table_add_host_port(struct table_input *in, const struct rules_host_port *po
     at.family = port->to.family;
     *to = port->to;
     return append(in, &(struct rules_service){.protocol = port->protocol, .vip = at, .node_port = !port->at.family,
-                                              .backends = to, .backend_count = 1});
+                                              .host_port = true, .backends = to, .backend_count = 1});
 }
 
 /* Where a rule is reached, and from where. */

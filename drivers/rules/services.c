@@ -7,7 +7,8 @@
  * `sources` inside       target -> LB chain, for this node and its pods under a local policy
  *   outside      target -> LB chain
  *
- * and then the same as a node port, which is a target with the address zero.
+ * and then the same as a node port, which is a target with the address zero. Last, and like
+ * node ports only at the node's own addresses, comes `host-ports` (CVE-2019-9946).
  */
 #include "drivers/rules/services.h"
 
@@ -56,7 +57,7 @@ static void put_lookups(struct nft *n, const struct family *f, const struct net_
 
 void services_put_frame(struct nft *n, const struct family *f, const struct net_prefix *pods)
 {
-    static const char *const maps[] = {"services", "inside", "outside"};
+    static const char *const maps[] = {"services", "inside", "outside", "host-ports"};
     static const char *const chains[] = {"dispatch", "node-ports", "restrict", "refuse"};
     static const struct net_prefix loopback = {{.family = 6, .ip = {[15] = 1}}, 128};
     for (size_t i = 0; i < sizeof maps / sizeof maps[0]; i++)
@@ -67,6 +68,10 @@ void services_put_frame(struct nft *n, const struct family *f, const struct net_
     lb_chains_put_maps(n, f);
     put_lookups(n, f, pods, false);
     put_lookups(n, f, pods, true);
+    for (int any_address = 0; any_address < 2; any_address++) {
+        nft_rule(n, "node-ports");
+        end_with_lookup(n, f, "host-ports", any_address);
+    }
     nft_rule(n, "dispatch");
     if (f->number == 6) /* nothing is routed from ::1; refused, "localhost" goes on to 127.0.0.1 */
         match_prefix(n, f, f->destination, &loopback, false);
@@ -200,7 +205,8 @@ static void put_service(struct batch *b, const struct rules_service *s)
 {
     if (rules_family(s) != b->f->number)
         return;
-    put_lb_chain(b, put_sources(b, s) || s->local ? "outside" : "services", s, false);
+    const bool by_source = put_sources(b, s) || s->local;
+    put_lb_chain(b, s->host_port ? "host-ports" : by_source ? "outside" : "services", s, false);
     if (s->local) {
         put_lb_chain(b, "inside", s, true);
         put_backends(b, s, true);

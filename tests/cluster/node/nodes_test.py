@@ -93,6 +93,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: web, labels: {app: web}}
 spec:
+  terminationGracePeriodSeconds: 1
   containers:
   - name: c
     image: web:v1
@@ -141,13 +142,32 @@ def names_and_ports(c):
     c.api.delete("pod", "client", gracePeriodSeconds=0)
 
 
+def another_cidr(c: HostNode) -> None:
+    def replace_node() -> None:  # fails if the kubelet registers in between
+        c.api.delete("node", c.name)
+        make_node(c, c.name, podCIDR="10.244.9.0/24")
+
+    def moved(name: str) -> None:
+        status = c.json("pod", name)["status"]
+        expect(status["podIP"].startswith("10.244.9.") and status["podIPs"] == [{"ip": status["podIP"]}], status)
+
+    c.k("apply", "-f", "-", input=PODS)
+    wait_ready(c, "web", "client")
+    retry(replace_node)
+    for name in "web", "client":
+        retry(lambda: moved(name))
+    for host in "web", f"{LINK}:8088":
+        retry(lambda: expect("v1" in inside(c, "client", f"timeout 3 wget -qO- http://{host}/"), f"no response from {host}"))
+
+
 def main():
     enter_namespace()
     c = HostNode()
     c.start()
     run(c, [("the first node's pods have the first block", first_block),
             ("pods are found by a port of the node and by external names", names_and_ports), ("other nodes' blocks", others),
-            ("routes to the pods of others", routes), ("a node that starts again keeps its block", restart)])
+            ("routes to the pods of others", routes), ("a node that starts again keeps its block", restart),
+            ("pods follow their node to another pod CIDR", another_cidr)])
 
 
 if __name__ == "__main__":

@@ -189,6 +189,24 @@ static void a_port_of_the_node_is_reached_from_everywhere(void **state)
     assert_false(udp(node, NODE, 80));
 }
 
+/* CVE-2019-9946 */
+static void a_host_port_takes_neither_a_node_port_nor_another_address(void **state)
+{
+    const struct net_addr to = addr(POD, PORT);
+    const struct rules_service open[] = {
+        {.protocol = RULES_TCP, .vip = addr(NODE, 91), .host_port = true, .backends = &to, .backend_count = 1},
+        {.protocol = RULES_TCP, .vip = addr(OUTSIDE, 92), .host_port = true, .backends = &to, .backend_count = 1},
+        {.protocol = RULES_TCP, .vip = {.port = 93}, .node_port = true, .host_port = true, .backends = &to, .backend_count = 1},
+        {.protocol = RULES_TCP, .vip = {.port = 91}, .node_port = true, .masquerade = true, .backends = &to, .backend_count = 1}};
+    (void)state;
+    apply(open, 3);
+    assert_string_equal(tcp(outside, NODE, 91), OUTSIDE);
+    assert_string_equal(tcp(node, OUTSIDE, 92), "");
+    assert_string_equal(tcp(outside, NODE, 93), OUTSIDE);
+    apply(open, 4);
+    assert_string_equal(tcp(outside, NODE, 91), GATEWAY); /* only the Service masquerades */
+}
+
 static void a_port_of_one_address_is_not_on_the_others(void **state)
 {
     const struct net_addr to = addr(POD, PORT);
@@ -432,6 +450,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_port_of_the_node_is_reached_from_everywhere),
+        cmocka_unit_test(a_host_port_takes_neither_a_node_port_nor_another_address),
         cmocka_unit_test(a_port_of_one_address_is_not_on_the_others),
         cmocka_unit_test(what_listens_on_loopback_is_the_nodes_own),
         cmocka_unit_test(nor_does_a_neighbour_reach_loopback),

@@ -160,7 +160,7 @@ static void a_change_costs_the_same_among_two_thousand_services(void **state)
     assert_in_range(cost_of_a_change(), 1, alone);
 }
 
-static void of_those_who_candidate_a_port_a_pod_has_it_or_else_the_oldest(void **state)
+static void the_oldest_service_has_a_port_and_no_host_port_takes_it(void **state)
 {
     const struct rules_host_port port = {
         RULES_TCP, {4, {203, 0, 113, 1}, 80, 0}, {4, {10, 244, 0, 7}, 1, 0}};
@@ -171,10 +171,10 @@ static void of_those_who_candidate_a_port_a_pod_has_it_or_else_the_oldest(void *
     slice(9, 9, 3);
     assert_string_equal(settle(), " -80>1 +80>3");
     assert_int_equal(proxy_set_host_ports(proxy, &port, 1), 0);
-    assert_string_equal(settle(), " -80>3 +80>7");
+    assert_string_equal(settle(), "");
     service("DELETED", 9, 80);
     assert_int_equal(proxy_set_host_ports(proxy, NULL, 0), 0);
-    assert_string_equal(settle(), " -80>7 +80>1");
+    assert_string_equal(settle(), " -80>3 +80>1");
     slice(10, 11, 1); /* the slice is another service's now */
     assert_string_equal(settle(), " -80>1 +80>0");
 }
@@ -260,7 +260,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_change_costs_the_same_among_two_thousand_services),
-        T(of_those_who_candidate_a_port_a_pod_has_it_or_else_the_oldest),
+        T(the_oldest_service_has_a_port_and_no_host_port_takes_it),
         T(after_a_refusal_or_a_restart_the_whole_table_is_given),
         T(a_rejected_rule_is_reported_blocks_no_other_and_is_retried),
         T(backends_that_stay_keep_their_places),
