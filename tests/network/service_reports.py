@@ -133,7 +133,7 @@ def no_theft(h: Testbed) -> None:
 
 STEPS = [
     ("who may edit a namespace takes no address of another (CVE-2020-8554, 2021-25740, 2021-25737)", no_theft),
-    ("a UDP flow follows its service to none, back and away (kubernetes#59368, #139628, CVE-2021-25736)", no_stale_flow),
+    ("a UDP flow follows its service to none, back and away (kubernetes#59368, #139628)", no_stale_flow),
     ("a UDP flow keeps its backend when the proxy restarts (kubernetes#122740)", flows_outlive_restarts),
     ("the node's own ports are closed at a service's address (kubernetes#72236)", node_stays_hidden),
     ("an isolated pod reaches itself through its service, in both families (cilium#22107)", hairpin_under_policy),
