@@ -23,6 +23,7 @@ static const struct pod_rule {
     {.container = container_check_init_ports},
     {.pod = pod_check_affinity_keys},
     {.pod = pod_check_search_domains},
+    {.pod = pod_check_addresses},
     {.container = container_check_user_namespace},
     {.pod = pod_check_hostname_override},
     {.pod = pod_check_runtime_class},

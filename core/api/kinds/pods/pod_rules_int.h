@@ -50,6 +50,7 @@ void pod_check_image_volumes(struct pod_check *p);
 void pod_check_ephemeral_volumes(struct pod_check *p);
 void pod_check_affinity_keys(struct pod_check *p);
 void pod_check_search_domains(struct pod_check *p);
+void pod_check_addresses(struct pod_check *p);
 void pod_check_windows(struct pod_check *p);
 
 /* pod_annotations.c */

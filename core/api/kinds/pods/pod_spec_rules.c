@@ -1,4 +1,5 @@
 /* Rules for a pod's spec as a whole. See pod_rules.h. */
+#include "api/kinds/network/cidr.h"
 #include "api/kinds/pods/pod_rules_int.h"
 #include "api/kinds/unique.h"
 #include "codec/names.h"
@@ -135,6 +136,21 @@ void pod_check_search_domains(struct pod_check *p)
     int64_t i = 0;
     for (struct json *s = json_first(json_path(p->spec, "dnsConfig.searches")); s; s = s->next, i++)
         field_check_name(p->errors, FIELD_AT(f, i), json_str(s), underscore_rule);
+}
+
+/* pod_network_fields.c reports what is no IP address at all. */
+void pod_check_addresses(struct pod_check *p)
+{
+    const struct field *servers = FIELD(FIELD(p->spec_field, "dnsConfig"), "nameservers");
+    const struct field *aliases = FIELD(p->spec_field, "hostAliases");
+    const struct json *j = json_first(json_path(p->spec, "dnsConfig.nameservers"));
+    for (int64_t i = 0; j; j = j->next, i++)
+        if (!names_ip(json_str(j)))
+            ip_validate(p->errors, FIELD_AT(servers, i), json_str(j), NULL);
+    j = json_first(json_get(p->spec, "hostAliases"));
+    for (int64_t i = 0; j; j = j->next, i++)
+        if (!names_ip(json_path_str(j, "ip")))
+            ip_validate(p->errors, FIELD(FIELD_AT(aliases, i), "ip"), json_path_str(j, "ip"), NULL);
 }
 
 void pod_check_windows(struct pod_check *p)
