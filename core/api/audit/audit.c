@@ -149,6 +149,11 @@ void audit_annotate(struct api_request *r, const char *key, const char *value)
         json_set_key(a, q->annotations, copy, json_new_cstr(a, value));
 }
 
+const char *audit_annotation(const struct api_request *r, const char *key)
+{
+    return json_cstr(r->audit ? json_get(r->audit->annotations, key) : NULL);
+}
+
 const char *audit_id(const struct api_request *r)
 {
     return r->audit ? r->audit->id : NULL;

@@ -51,6 +51,7 @@ void audit_end(struct api_request *r);
 /* The last value of a key stays: whether somebody may act as another comes before whether that one
  * may. */
 void audit_annotate(struct api_request *r, const char *key, const char *value);
+const char *audit_annotation(const struct api_request *r, const char *key); /* or "" */
 /* GET /logs/audit.log and /logs/audit.log.1. false: another path, or there is no log. */
 bool audit_log_handle(struct api_request *r);
 /* "Audit-Id" of the answer, or NULL. */

@@ -111,6 +111,24 @@ def pod_security(c):
     expect('would violate PodSecurity "baseline:latest": host namespaces' in notes["pod-security.kubernetes.io/audit-violations"], notes)
 
 
+def admission_policy(c: Control) -> None:
+    version = "admissionregistration.k8s.io/v1"
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["limitranges"]}
+    c.api.create(thing("ValidatingAdmissionPolicy", "p", version, spec={
+        "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "true"}, {"expression": "false", "message": "no"}],
+        "auditAnnotations": [{"key": "team", "valueExpression": "string(object.metadata.labels.team)"}, {"key": "none", "valueExpression": "null"}]}))
+    for name in "ab":
+        c.api.create(thing("ValidatingAdmissionPolicyBinding", name, version, spec={"policyName": "p", "validationActions": ["Audit"]}))
+    for labels, status in ({}, 422), ({"team": "red"}, 201):
+        body = json.dumps({"metadata": {"name": "l", "labels": labels}})
+        response = c.request("POST", "/api/v1/namespaces/default/limitranges", body, content_type="application/json")
+        expect(response[0] == status, response)
+    notes = events(c, objectRef__resource="limitranges", responseStatus__code=201)[0]["annotations"]
+    expect(notes["p/team"] == "red" and "p/none" not in notes, notes)
+    expect(json.loads(notes["validation.policy.admission.k8s.io/validation_failure"]) == [
+        {"message": "no", "policy": "p", "binding": "a", "expressionIndex": 1, "validationActions": ["Audit"]}], notes)
+
+
 def silence(c):
     users = {e["user"]["username"] for e in events(c)}
     expect(not any(u.startswith("system:serviceaccount:kube-system:") for u in users), users)
@@ -185,6 +203,7 @@ run(Control(), (
     ("rules for a namespace, and for somebody who acts as another", one_namespace),
     ("watches", watches),
     ("what a namespace wants told of its pods", pod_security),
+    ("admission policies annotate events", admission_policy),
     ("what the policy does not ask for", silence),
     ("the log outlives a restart and is not everybody's", outlives),
     ("an exec is recorded when it is handed to the node", proxied),

@@ -1,5 +1,6 @@
 /* Policies over a write: every one with every binding and parameter, then the first refusal. */
 #include "api/admission/policy/policy.h"
+#include "api/audit/audit.h"
 #include "api/status.h"
 
 struct judging {
@@ -38,11 +39,32 @@ static void deny(struct judging *j, const char *why, struct str reason)
                                      j->p->name, what);
 }
 
+/* Only the request's first failure, as upstream. */
+static void audit_failure(struct judging *j, const struct policy_refusal *why)
+{
+    static const char key[] = "validation.policy.admission.k8s.io/validation_failure";
+    struct api_request *r = j->q->w->r;
+    CLEANUP_BUF struct buf text = {.max_bytes = LIMIT_REQUEST_ARENA};
+    if (!r->audit || audit_annotation(r, key)[0])
+        return;
+    buf_puts(&text, "[{\"message\":");
+    json_write_string(&text, str_of(why->message ? why->message : ""));
+    buf_printf(&text, ",\"policy\":\"%s\",\"binding\":\"%s\",\"expressionIndex\":%zu,\"validationActions\":",
+               j->p->name, j->b->name, why->index);
+    json_write(&text, json_get(j->b->spec, "validationActions"));
+    buf_puts(&text, "}]");
+    audit_annotate(r, key, buf_cstr(&text));
+}
+
 static void refused(void *ctx, const struct policy_refusal *why)
 {
     struct judging *j = ctx;
-    if (has_action(j->b, "Deny"))
+    if (why->denies || has_action(j->b, "Deny"))
         deny(j, why->message, why->reason);
+    if (why->denies)
+        return;
+    if (has_action(j->b, "Audit"))
+        audit_failure(j, why);
     if (has_action(j->b, "Warn"))
         request_warn(j->q->w->r,
                      "Validation failed for ValidatingAdmissionPolicy '%s' with binding '%s': %s",

@@ -31,11 +31,11 @@ struct policy {
     bool ignores_failure, reinvoked;
     const struct json *param_kind; /* NULL: no parameters */
     struct match_conditions conditions;
-    struct policy_program *variables;
+    struct policy_program *variables, *annotations;
     struct policy_validation *validations;
     struct policy_mutation *mutations;
     struct policy_binding *bindings;
-    size_t variable_count, validation_count, mutation_count, binding_count;
+    size_t variable_count, annotation_count, validation_count, mutation_count, binding_count;
 };
 
 /* policy_read.c */
@@ -61,6 +61,8 @@ int policy_run_eval(struct policy_run *e, const struct policy_program *p, struct
 struct policy_refusal {
     const char *message;
     struct str reason; /* empty: Invalid */
+    size_t index;      /* of the validation */
+    bool denies;       /* whatever the binding's actions are */
 };
 int policy_eval(const struct policy *p, const struct hook_request *q,
                 const struct schema_resource *as, struct json *object, struct json *old,

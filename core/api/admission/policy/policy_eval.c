@@ -1,5 +1,9 @@
 /* A policy over one object and parameter; as upstream's plugin/policy/validating/validator.go. */
 #include "api/admission/policy/policy.h"
+#include "api/audit/audit.h"
+#include "base/str_buffer.h"
+
+enum { ANNOTATION_BYTES = 10 * 1024 }; /* of one value, as upstream */
 
 int policy_run_eval(struct policy_run *e, const struct policy_program *p, struct cel_value *ret,
                     struct err *err)
@@ -110,6 +114,31 @@ static const char *message_of(struct policy_run *e, const struct policy_validati
     return m ? m : "";
 }
 
+/* The distinct values of several bindings and parameters are joined with commas. */
+static int annotate(struct policy_run *e, const struct policy_program *annotation, struct err *err)
+{
+    struct api_request *r = e->scope.q->w->r;
+    struct arena *a = e->scope.run.arena;
+    struct cel_value value;
+    char text[ANNOTATION_BYTES + 1];
+    int rc = policy_run_eval(e, annotation, &value, err);
+    if (rc < 0 || value.kind == CEL_NULL)
+        return rc;
+    if (value.kind != CEL_STRING)
+        return err_set(err, E_INVALID, "a valueExpression must return a string or null");
+    if (!r->audit || !str_trim(value.string).n)
+        return 0;
+    str_shorten(text, sizeof text, str_trim(value.string));
+    const char *before = audit_annotation(r, annotation->name.p);
+    const char *list = arena_printf(a, ", %s, ", before), *item = arena_printf(a, ", %s, ", text),
+               *joined = arena_printf(a, "%s%s%s", before, before[0] ? ", " : "", text);
+    if (!list || !item || !joined)
+        return -E_NOMEM;
+    if (!strstr(list, item))
+        audit_annotate(r, annotation->name.p, joined);
+    return 0;
+}
+
 int policy_eval(const struct policy *p, const struct hook_request *q,
                 const struct schema_resource *as, struct json *object, struct json *old,
                 const struct json *param,
@@ -124,7 +153,7 @@ int policy_eval(const struct policy *p, const struct hook_request *q,
         return rc;
     rc = match_conditions_hold(&p->conditions, &e.scope, &err);
     if (rc < 0 && !p->ignores_failure)
-        refused(ctx, &(struct policy_refusal){arena_strdup(a, err.text), STR("")});
+        refused(ctx, &(struct policy_refusal){arena_strdup(a, err.text), STR(""), 0, false});
     for (size_t i = 0; i < p->validation_count && rc == 1; i++) {
         const struct policy_validation *v = &p->validations[i];
         struct cel_value holds;
@@ -136,9 +165,21 @@ int policy_eval(const struct policy *p, const struct hook_request *q,
             refused(ctx, &(struct policy_refusal){
                              arena_printf(a, "expression '" STR_FMT "' resulted in error: %s",
                                           STR_ARG(v->check.source), why.text),
-                             STR("")});
+                             STR(""), i, false});
         else if (failed == 0 && (holds.kind != CEL_BOOL || !holds.boolean))
-            refused(ctx, &(struct policy_refusal){message_of(&e, v), v->reason});
+            refused(ctx, &(struct policy_refusal){message_of(&e, v), v->reason, i, false});
+    }
+    e.left = CEL_LIMIT_OBJECT;
+    for (size_t i = 0; i < p->annotation_count && rc == 1; i++) {
+        struct err why = {0};
+        int failed = annotate(&e, &p->annotations[i], &why);
+        if (failed == -E_NOMEM)
+            return failed;
+        if (failed < 0 && !p->ignores_failure)
+            refused(ctx, &(struct policy_refusal){
+                             arena_printf(a, "expression '" STR_FMT "' resulted in error: %s",
+                                          STR_ARG(p->annotations[i].source), why.text),
+                             STR(""), i, true});
     }
     return 0;
 }

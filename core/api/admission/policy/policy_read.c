@@ -31,6 +31,19 @@ static int read_mutations(struct arena *a, struct policy *p, const struct match_
     return rc;
 }
 
+static int read_annotations(struct arena *a, struct policy *p, const struct match_env *x)
+{
+    const struct json *list = json_get(p->spec, "auditAnnotations");
+    p->annotations = arena_zalloc(a, (json_count(list) + 1) * sizeof *p->annotations);
+    int rc = p->annotations ? 0 : -E_NOMEM;
+    for (const struct json *m = json_first(list); m && rc == 0; m = m->next) {
+        struct policy_program *v = &p->annotations[p->annotation_count++];
+        v->name = str_of(arena_printf(a, "%s/%s", p->name, json_path_cstr(m, "key")));
+        rc = compile(a, x, json_path_str(m, "valueExpression"), NULL, v);
+    }
+    return rc;
+}
+
 int policy_read(struct arena *a, const struct json *object, struct policy *p)
 {
     const struct json *spec = json_get(object, "spec"), *m;
@@ -70,6 +83,7 @@ int policy_read(struct arena *a, const struct json *object, struct policy *p)
         if (rc == 0 && json_path_str(m, "messageExpression").n)
             rc = compile(a, x, json_path_str(m, "messageExpression"), NULL, &v->message_of);
     }
+    rc = rc ? rc : read_annotations(a, p, x);
     return rc ? rc : read_mutations(a, p, x);
 }
 
