@@ -100,6 +100,7 @@ def collector(c: Control) -> None:
     start(c, "ca.crt")
     record(c, "c", "d", "e", size=600_000)
     shell.run("docs/security/audit.md", "Collect the log")
+    shell.check_all_run("tests/cluster/access/audit_delivery_test.py")
     collected = [json.loads(line) for line in (shell.dir / "audit.jsonl").read_text().splitlines()]
     expect(names(collected) == ["a", "invalid", "b", "c", "d", "e"], names(collected))
     expect(read(c, ".1") == collected[:-1] and read(c, "") == collected[-1:], "the files differ")

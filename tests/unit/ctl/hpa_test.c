@@ -250,6 +250,16 @@ static void memory_is_shown_in_binary_units(void **state)
     expect_write(STATUS, "\"current\":{\"averageValue\":\"1Mi\"}");
 }
 
+/* CVE-2024-0793 */
+static void a_behavior_without_scale_up_rules_uses_the_defaults(void **state)
+{
+    (void)state;
+    begin(HALF AT_ONCE, 2);
+    scale_is(2);
+    use_is(2, 100);
+    expect_write(SCALE, "\"replicas\":4");
+}
+
 static void without_a_behavior_it_at_most_doubles(void **state)
 {
     (void)state;
@@ -412,6 +422,7 @@ int main(void)
 #define T(x) cmocka_unit_test_teardown(x, teardown)
     const struct CMUnitTest tests[] = {
         T(memory_is_shown_in_binary_units),
+        T(a_behavior_without_scale_up_rules_uses_the_defaults),
         T(without_a_behavior_it_at_most_doubles),
         T(on_target_a_pod_without_metrics_changes_nothing),
         T(a_failed_metric_keeps_its_place_and_the_last_desired_size),

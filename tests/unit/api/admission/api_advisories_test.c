@@ -230,22 +230,6 @@ static void a_log_request_names_a_container_of_its_pod(void **state)
     expect_text(ask(f, "GET", PODS "/p/log?container=../q/c", NULL), 400, "not valid for pod");
 }
 
-/* CVE-2024-0793 */
-static void a_partial_autoscaler_behavior_gets_defaults(void **state)
-{
-    struct fixture *f = *state;
-    expect(SEND(NULL, "POST", "/apis/autoscaling/v1/namespaces/default/horizontalpodautoscalers",
-                "metadata:\n name: h\n annotations:\n  autoscaling.alpha.kubernetes.io/behavior: "
-                "'{\"ScaleDown\":{\"Policies\":[{\"Type\":\"Pods\",\"Value\":1,\"PeriodSeconds\":1}"
-                "]}}'\n"
-                "spec: {maxReplicas: 2, scaleTargetRef: "
-                "{apiVersion: apps/v1, kind: Deployment, name: d}}"),
-           201);
-    struct answer *a =
-        ask(f, "GET", "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers/h", NULL);
-    assert_int_equal(json_count(json_path(a->json, "spec.behavior.scaleUp.policies")), 2);
-}
-
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
@@ -258,7 +242,6 @@ int main(void)
         T(a_json_patch_has_at_most_10000_operations),
         T(clients_cannot_choose_metric_labels),
         T(names_cannot_traverse_storage_keys),
-        T(a_partial_autoscaler_behavior_gets_defaults),
         T(a_log_request_names_a_container_of_its_pod),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
