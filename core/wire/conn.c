@@ -1,8 +1,7 @@
 /*
  * Connections. See conn.h.
  *
- *   CONNECTING --writable--> HANDSHAKE --done--> OPEN --conn_finish--> FINISHING --peer closed-->
- * end
+ *   CONNECTING --writable--> HANDSHAKE --done--> OPEN --conn_finish--> FINISHING --closed--> end
  *        \___________________ any failure, deadline: closed(rc) ___________________/
  *
  * A connection freed from inside one of its callbacks is only marked, and goes when the outermost
@@ -362,9 +361,8 @@ int conn_write(struct conn *c, struct str bytes)
             return rc;
         }
     }
-    if (pending(c) > CONN_LOW)
-        c->high = true;
-    else if (c->high && c->state == OPEN) /* this write has drained it: no POLL_OUT may follow */
+    c->high |= pending(c) > CONN_LOW;
+    if (c->high && pending(c) < CONN_LOW && c->state == OPEN) /* no POLL_OUT may follow */
         loop_defer(c->loop, &c->send);
     update_events(c);
     return 0;
