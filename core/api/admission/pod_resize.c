@@ -57,6 +57,53 @@ static int check_capacity(struct write *w, const struct json *node)
                                cpu[0] && memory[0] ? "; " : "", memory));
 }
 
+static bool resources_differ(const struct json *a, const struct json *b)
+{
+    a = json_get(a, "resources");
+    b = json_get(b, "resources");
+    return (json_count(a) || json_count(b)) && !json_equal(a, b);
+}
+
+static bool resizes_init_container(const struct json *spec, const struct json *old_spec)
+{
+    const struct json *c = json_first(json_get(spec, "initContainers"));
+    const struct json *old = json_first(json_get(old_spec, "initContainers"));
+    for (; c && old; c = c->next, old = old->next)
+        if (!str_is(json_path_str(c, "restartPolicy"), "Always") && resources_differ(c, old))
+            return true;
+    return false;
+}
+
+/* The feature, or "" if the node has it. Earlier releases declare none, but can resize anything. */
+static const char *missing_feature(const struct json *node, const char *feature)
+{
+    const struct json *f = json_first(json_path(node, "status.declaredFeatures"));
+    const struct str runtime = json_path_str(node, "status.nodeInfo.containerRuntimeVersion");
+    if (!f && str_starts(runtime, STR("keelson://")))
+        return "";
+    while (f && !str_is(json_str(f), feature))
+        f = f->next;
+    return f ? "" : feature;
+}
+
+/* NodeDeclaredFeatureValidator (KEP-5328). No update but a resize needs a feature. */
+static int check_features(struct write *w, const struct json *node)
+{
+    const struct json *spec = json_get(w->object, "spec"), *old = json_get(w->old, "spec");
+    const char *pod = "", *init = "";
+    if (resources_differ(spec, old))
+        pod = missing_feature(node, "InPlacePodLevelResourcesVerticalScaling");
+    if (resizes_init_container(spec, old))
+        init = missing_feature(node, "InPlacePodVerticalScalingInitContainers");
+    if (!pod[0] && !init[0])
+        return 0;
+    return reject(
+        w, NULL,
+        arena_printf(w->a,
+                     "pod update requires features %s%s%s which are not available on node \"%s\"",
+                     pod, pod[0] && init[0] ? ", " : "", init, json_path_cstr(spec, "nodeName")));
+}
+
 int admit_pod_resize(struct write *w)
 {
     if (!cstr_eq(w->subresource, "resize"))
@@ -73,5 +120,6 @@ int admit_pod_resize(struct write *w)
             w, "UnsupportedPlatform",
             arena_printf(w->a, "pod resize is only supported on linux nodes, node \"%s\" is \"%s\"",
                          name, json_cstr(os)));
-    return check_capacity(w, node);
+    const int rc = check_features(w, node);
+    return rc ? rc : check_capacity(w, node);
 }

@@ -1,4 +1,5 @@
-/* PodResizeValidator: rejects a resize that the pod's node can never carry out (KEP-1287). */
+/* PodResizeValidator: rejects a resize that the pod's node can never carry out (KEP-1287),
+ * also for want of a declared feature. */
 #ifndef API_ADMISSION_POD_RESIZE_H
 #define API_ADMISSION_POD_RESIZE_H
 

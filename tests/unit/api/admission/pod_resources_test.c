@@ -247,6 +247,44 @@ static void the_node_affinity_of_a_gated_pod_can_only_be_narrowed(void **state)
                    "pod updates may not change");
 }
 
+static void a_resize_needs_the_features_that_it_uses(void **state)
+{
+    static const struct {
+        const char *runtime, *declared, *missing;
+    } rows[] = {
+        {"keelson://0.2.0", "", NULL},
+        {"other://1", "", "features InPlacePodLevelResourcesVerticalScaling, InPlacePodVertical"},
+        {"keelson://1", "'InPlacePodLevelResourcesVerticalScaling'",
+         "features InPlacePodVerticalScalingInitContainers which are not available on node \"n\""},
+        {"other://1",
+         "'InPlacePodLevelResourcesVerticalScaling','InPlacePodVerticalScalingInitContainers'",
+         NULL},
+    };
+    struct fixture *f = *state;
+    expect(send(f, "/api/v1/nodes", NULL, "{'metadata':{'name':'n'}}"), 201);
+    expect(
+        send(f, PODS, NULL,
+             "{'metadata':{'name':'p'},'spec':{'nodeName':'n',"
+             "'resources':{'requests':{'cpu':'2'}},'containers':[{'name':'a','image':'i'}],"
+             "'initContainers':[{'name':'i','image':'i','resources':{'requests':{'cpu':'1'}}}]}}"),
+        201);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        expect(send(f, "/api/v1/nodes/n/status", MERGE,
+                    "{'status':{'allocatable':{'cpu':'8'},"
+                    "'nodeInfo':{'containerRuntimeVersion':'%s'},'declaredFeatures':[%s]}}",
+                    rows[i].runtime, rows[i].declared),
+               200);
+        const struct answer *a =
+            send(f, PODS "/p/resize?dryRun=All", STRATEGIC,
+                 "{'spec':{'resources':{'requests':{'cpu':'3'}},"
+                 "'initContainers':[{'name':'i','resources':{'requests':{'cpu':'2'}}}]}}");
+        if (rows[i].missing)
+            expect_refusal(a, 403, rows[i].missing);
+        else
+            expect(a, 200);
+    }
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
 
 int main(void)
@@ -257,6 +295,7 @@ int main(void)
         T(an_update_keeps_pod_level_resources_and_a_resize_completes_them),
         T(a_limit_range_bounds_pod_level_resources_and_resizes),
         T(a_limit_range_checks_only_valid_pods),
+        T(a_resize_needs_the_features_that_it_uses),
         T(a_resize_needs_a_kubelet_that_reports_resources),
         T(a_limit_range_counts_sidecars_beside_later_init_containers),
         T(a_newer_limit_range_does_not_hold_a_deleted_claim),
