@@ -294,6 +294,26 @@ static void a_resize_must_fit_the_node(void **state)
     expect(resize(f, "1", "1k"), 403);
 }
 
+static void a_resize_may_name_one_of_several_containers(void **state)
+{
+    static const char *const types[] = {"application/strategic-merge-patch+json",
+                                        "application/apply-patch+yaml"};
+    struct fixture *f = *state;
+    const struct row pod = {.container = "},{'name':'d','image':'i'},{'name':'e','image':'i','"
+                                         "resources':{'requests':{'cpu':'1'}}"};
+    expect(ask(f, "POST", PODS, pod_of(f, &pod, NULL)), 201);
+    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+        const struct answer *a =
+            ask_with(f, NULL, "PATCH", PODS "/p/resize?fieldManager=m&dryRun=All", types[i], NULL,
+                     TEXT(f, "{'apiVersion':'v1','kind':'Pod','metadata':{'name':'p'},'spec':{'"
+                             "containers':[{'name':'d','resources':{'requests':{'cpu':'2'}}}]}}"));
+        expect(a, 200);
+        assert_string_equal(json_path_cstr(json_at(json_path(a->json, "spec.containers"), 1),
+                                           "resources.requests.cpu"),
+                            "2");
+    }
+}
+
 static void workloads_have_rules_of_their_own(void **state)
 {
     struct fixture *f = *state;
@@ -330,6 +350,7 @@ int main(void)
         WITH(a_stateful_set_gets_pods_of_its_previous_revision),
         WITH(updates_and_status_are_validated),
         WITH(a_resize_must_fit_the_node),
+        WITH(a_resize_may_name_one_of_several_containers),
         WITH(workloads_have_rules_of_their_own),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
