@@ -2,15 +2,15 @@
  * gzip for large responses. Compression is twenty times slower than encryption and blocks the
  * frontend's other clients, so it has a CPU budget: a single list over a slow link is compressed, a
  * burst of lists mostly is not. A response that outruns the budget, or hardly shrinks, goes on in
- * stored blocks.
+ * stored blocks. A watch keeps no compressor between its pieces, and its small ones are stored.
  */
-#include "codec/archive/deflate.h"
 #include "front/front_int.h"
 
 enum {
     BYTES_A_US = 8,         /* about a twentieth of a core */
     BURST_US = 1000 * 1000, /* of that budget may be spent ahead */
     SAMPLE_BYTES = 16 * 1024,
+    WATCH_PIECE_MIN_BYTES = 8 * 1024, /* worth setting up a compressor */
     SKIPPED_BYTES =
         2 * 1024 * 1024, /* after a sample that hardly shrank: such data is also the slowest */
     STREAMS_MAX = 2,     /* other responses wait for the window of each */
@@ -35,13 +35,13 @@ static bool has_budget(struct front *f)
     return f->gzip_paid_us <= now_us + BURST_US;
 }
 
-bool front_gzip_begin(struct front_call *c)
+bool front_gzip_begin(struct front_call *c, bool watch)
 {
     struct front *f = c->front;
-    if (!c->takes_gzip || !has_budget(f) || f->gzip_streams == STREAMS_MAX ||
-        deflate_new_gzip(&c->gzip) < 0)
+    if (!c->takes_gzip || !has_budget(f) || (!watch && f->gzip_streams == STREAMS_MAX))
         return false;
-    f->gzip_streams++;
+    f->gzip_streams += !watch;
+    c->gzip = watch ? FRONT_GZIP_WATCH : FRONT_GZIP_RESPONSE;
     return true;
 }
 
@@ -49,10 +49,13 @@ int front_gzip_write(struct front_call *c, struct str bytes)
 {
     struct buf out CLEANUP_BUF;
     buf_init(&out, 2 * (size_t)LIMIT_IMSG_BYTES);
-    const bool compressing = !c->gzip_skip_bytes && has_budget(c->front);
-    int rc = deflate_set_compressing(c->gzip, compressing, &out);
-    if (rc == 0)
-        rc = bytes.n ? deflate_piece(c->gzip, bytes, &out) : deflate_end(c->gzip, &out);
+    const bool watch = c->gzip == FRONT_GZIP_WATCH;
+    const bool compressing =
+        !c->gzip_skip_bytes && (!watch || bytes.n >= WATCH_PIECE_MIN_BYTES) && has_budget(c->front);
+    const int rc = bytes.n ? gzip_stream_write(&c->gzip_stream, bytes, compressing, &out)
+                           : gzip_stream_end(&c->gzip_stream, &out);
+    if (watch)
+        gzip_stream_release(&c->gzip_stream);
     c->gzip_skip_bytes -= bytes.n < c->gzip_skip_bytes ? bytes.n : c->gzip_skip_bytes;
     if (compressing)
         c->front->gzip_paid_us += (int64_t)(bytes.n / BYTES_A_US);
@@ -65,8 +68,8 @@ int front_gzip_write(struct front_call *c, struct str bytes)
 
 void front_gzip_stop(struct front_call *c)
 {
-    if (c->gzip)
+    if (c->gzip == FRONT_GZIP_RESPONSE)
         c->front->gzip_streams--;
-    deflate_free(c->gzip);
-    c->gzip = NULL;
+    gzip_stream_release(&c->gzip_stream);
+    c->gzip = FRONT_GZIP_OFF;
 }

@@ -3,6 +3,7 @@
 #define FRONT_FRONT_INT_H
 
 #include "base/map.h"
+#include "codec/archive/gzip_stream.h"
 #include "front/page.h"
 #include "front/reverse_tunnels.h"
 #include "keys/keys_client.h"
@@ -62,7 +63,8 @@ struct front_call {
     bool delegated; /* see front_isolation_is_delegated */
     int ui_status;  /* not 0: it is for the web console's files, and control has no part in it */
     const struct ui_file *ui_file;
-    struct deflate *gzip; /* NULL: the answer goes as it is */
+    enum { FRONT_GZIP_OFF, FRONT_GZIP_RESPONSE, FRONT_GZIP_WATCH } gzip;
+    struct gzip_stream gzip_stream;
     size_t gzip_skip_bytes;
     int64_t body_length; /* -1: not said */
     size_t owed; /* bytes of the answer that the client has not taken yet, for the window */
@@ -114,7 +116,7 @@ void front_isolation_reply(struct front_call *c, int status, const struct http_h
 
 /* front_gzip.c */
 bool front_gzip_accepted(const struct http_head *head);
-bool front_gzip_begin(struct front_call *c); /* false: the answer goes as it is */
+bool front_gzip_begin(struct front_call *c, bool watch); /* false: the answer goes as it is */
 int front_gzip_write(struct front_call *c, struct str bytes) MUST_CHECK; /* no bytes: the end */
 void front_gzip_stop(struct front_call *c);
 

@@ -403,13 +403,14 @@ static void on_head(struct front_call *c, struct imsg_in *m)
     bool aggregated = take_header(headers, &count, API_HEADER_AGGREGATED).n;
     if (!size.n || str_to_i64(size, &length) < 0)
         length = -1;
-    if (take_header(headers, &count, API_HEADER_LARGE).n && !framing.n && front_gzip_begin(c)) {
+    const bool websocket = framing.n && c->socket_accept[0];
+    if (take_header(headers, &count, API_HEADER_LARGE).n && !websocket && front_gzip_begin(c, framing.n)) {
         headers[count++] = (struct http_header){STR("content-encoding"), STR("gzip")};
         headers[count++] = (struct http_header){STR("vary"), STR("Accept-Encoding")};
         length = -1;
     }
     c->answered = true;
-    if (framing.n && c->socket_accept[0])
+    if (websocket)
         front_socket_open(c, framing);
     else if (aggregated)
         front_isolation_reply(c, (int)status, headers, count, length);

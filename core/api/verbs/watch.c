@@ -540,7 +540,8 @@ void rest_watch(struct api_request *r)
         fail_memory(r);
         return;
     }
-    if (!reply_head(r, 200, reply_content_type(r), -1))
+    /* One that replaces a list is compressed like a large list. */
+    if (!reply_head(r, 200, reply_content_type(r), w->mark_initial ? REPLY_LENGTH_LARGE : -1))
         return;
     if (!initial) {
         go_live(r, after ? after : store_revision(r->api->store));

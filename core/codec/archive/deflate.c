@@ -3,7 +3,7 @@
 
 #include <zlib.h>
 
-enum { STEP = 4096, WINDOW_BITS = 11, MEMORY_LEVEL = 4 };
+enum { STEP = 4096, WINDOW_BITS = 11, MEMORY_LEVEL = 4, DEFAULT_MEMORY_LEVEL = 8 };
 
 struct deflate {
     z_stream z;
@@ -44,8 +44,13 @@ static int make(int window_bits, int memory_level, struct deflate **ret_deflate)
 
 int deflate_new_gzip(struct deflate **ret_deflate)
 {
-    enum { GZIP_FRAMING = 16, DEFAULT_MEMORY_LEVEL = 8 };
+    enum { GZIP_FRAMING = 16 };
     return make(MAX_WBITS + GZIP_FRAMING, DEFAULT_MEMORY_LEVEL, ret_deflate);
+}
+
+int deflate_new_raw(struct deflate **ret_deflate)
+{
+    return make(-MAX_WBITS, DEFAULT_MEMORY_LEVEL, ret_deflate);
 }
 
 int deflate_new(struct str dictionary, struct deflate **ret_deflate)
@@ -91,17 +96,6 @@ static int squeeze(struct deflate *d, struct str piece, int flush, struct buf *o
 int deflate_piece(struct deflate *d, struct str piece, struct buf *out)
 {
     return squeeze(d, piece, Z_SYNC_FLUSH, out);
-}
-
-int deflate_set_compressing(struct deflate *d, bool compressing, struct buf *out)
-{
-    d->z.next_out = (Bytef *)buf_reserve(out, STEP);
-    d->z.avail_out = STEP;
-    if (!d->z.next_out)
-        return -E_NOMEM;
-    const int rc = deflateParams(&d->z, compressing ? Z_BEST_SPEED : Z_NO_COMPRESSION, Z_DEFAULT_STRATEGY);
-    buf_commit(out, STEP - d->z.avail_out);
-    return rc == Z_OK ? 0 : -E_INTERNAL;
 }
 
 int deflate_end(struct deflate *d, struct buf *out)

@@ -14,11 +14,10 @@ struct inflate; /* decompressing */
 int deflate_new(struct str dictionary,
                 struct deflate **ret_deflate) MUST_CHECK; /* dictionary is kept */
 int deflate_new_gzip(struct deflate **ret_deflate) MUST_CHECK;
+int deflate_new_raw(struct deflate **ret_deflate) MUST_CHECK; /* no header and no checksum */
 void deflate_free(struct deflate *d);
 /* Compresses one piece onto out. -E_NOMEM. */
 int deflate_piece(struct deflate *d, struct str piece, struct buf *out) MUST_CHECK;
-/* Whether the next pieces are compressed, or only framed. May append to out. */
-int deflate_set_compressing(struct deflate *d, bool compressing, struct buf *out) MUST_CHECK;
 int deflate_end(struct deflate *d, struct buf *out) MUST_CHECK; /* behind the last piece */
 
 int inflate_new(struct str dictionary,

@@ -8,6 +8,7 @@ import json
 import os
 import struct
 import sys
+import zlib
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
@@ -160,6 +161,24 @@ def others(c):
     expect(body.startswith(b'{\n  "kind": "ConfigMap",\n  "apiVersion": "v1",'), body)
 
 
+def compressed_watch_list(c: Control, content: bytes) -> None:
+    """More at a time than there are compressors. Each event can be decoded when it arrives."""
+    path = MAPS + "?watch=1&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersionMatch=NotOlderThan"
+    connections = [c.api.connect() for _ in range(3)]
+    for number, connection in enumerate(connections):
+        connection.request("GET", path, headers={"Accept-Encoding": "gzip"})
+        response, decoder, received, plain = connection.getresponse(), zlib.decompressobj(31), 0, b""
+        for mark in ("initial-events-end", f"event-{number}"):
+            while mark.encode() not in plain:
+                piece = response.read1()
+                expect(piece, f"the watch ended before {mark}")
+                received, plain = received + len(piece), plain + decoder.decompress(piece)
+            c.api.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"event-{number}"}})
+        expect(content in plain and received < len(plain) * 0.7, (received, len(plain)))
+    for connection in connections:
+        connection.close()
+
+
 def compressed(c):
     expect("content-encoding" not in c.request("GET", MAPS, accept_encoding="gzip")[1], "a small list goes as it is")
     text = os.urandom(300_000).hex()
@@ -169,6 +188,7 @@ def compressed(c):
         expect(headers["content-encoding"] == "gzip" and len(body) < 400_000 and text.encode() in gzip.decompress(body), headers)
         _, headers, body = c.request("GET", where)
         expect("content-encoding" not in headers and "keelson" not in str(headers) and text.encode() in body, headers)
+    compressed_watch_list(c, text.encode())
     c.k("create", "secret", "generic", "large", "--from-file=a=/dev/stdin", input=text)
     _, headers, body = c.request("GET", "/api/v1/secrets", accept_encoding="gzip")
     expect("content-encoding" not in headers and len(body) > len(text), headers)
