@@ -129,7 +129,8 @@ const struct default_role default_roles_controllers[] = {
          "sign|certificates.k8s.io|signers|" SIGNERS "\n"
          "create|authorization.k8s.io|subjectaccessreviews\n" EVENTS),
     ROLE("pvc-protection-controller",
-         "get list update watch|core|persistentvolumeclaims\n" READ "|core|pods\n" EVENTS),
+         "get list update watch|core|persistentvolumeclaims\n" READ "|core|pods\n" EVENTS
+         "update|core|persistentvolumeclaims/status\n"),
     ROLE("pv-protection-controller", "get list update watch|core|persistentvolumes\n" EVENTS),
     ROLE("volumeattributesclass-protection-controller",
          READ "|core|persistentvolumeclaims\n" READ "|core|persistentvolumes\n"

@@ -1,6 +1,7 @@
 /*
  * A PersistentVolumeClaim that is deleted goes when no pod on a node uses it (upstream's
  * pkg/controller/volume/pvcprotection). Admission gave it the finalizer that is taken away here.
+ * Until then, its condition Unused says whether an unfinished pod refers to it (KEP-5541).
  */
 #include "base/limits.h"
 #include "ctl/ctl_int.h"
@@ -32,7 +33,8 @@ static bool owns(const struct json *pod, const struct json *claim)
 static bool uses(struct arena *a, const struct json *pod, const struct json *claim)
 {
     struct str name = json_path_str(claim, "metadata.name");
-    if (!json_path_str(pod, "spec.nodeName").n)
+    const bool deleting = !json_absent(json_path(claim, "metadata.deletionTimestamp"));
+    if (deleting ? !json_path_str(pod, "spec.nodeName").n : ctl_pod_finished(pod))
         return false;
     for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next) {
         if (!str_eq(storage_claim_name(a, pod, v), name) || !name.n)
@@ -54,9 +56,23 @@ static bool look(void *ctx, struct object *pod)
     struct search *s = ctx;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *tree = object_json(pod, &a);
-    s->used = !tree || uses(&a, tree, s->claim);
+    const struct json *tree = object_read(pod, &a);
+    s->used = !tree || uses(&a, tree, s->claim) || a.failed;
     return !s->used;
+}
+
+static void report_use(struct protection *u, struct plan *p, struct json *claim, bool used)
+{
+    struct arena *a = plan_arena(p);
+    const char *status = used ? "False" : "True";
+    char *path = ctl_object_path(a, NULL, "v1", "persistentvolumeclaims", claim, "status");
+    if (!path || cstr_eq(json_path_cstr(ctl_condition(claim, "Unused"), "status"), status))
+        return;
+    ctl_condition_put(a, json_array_at(a, json_object_at(a, claim, "status"), "conditions"), "Unused", status,
+                      used ? "PodUsingPVC" : "NoPodsUsingPVC",
+                      used ? "A pod is currently referencing this PVC" : "No pods are currently referencing this PVC",
+                      plan_now_text(p));
+    plan_update(p, path, claim, u->claims);
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
@@ -72,10 +88,11 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct search s = {claim, false};
     if (!claim || !path)
         return 0;
-    if (o->deleting)
-        cache_index_each(u->pods, "claim", key, look, &s);
+    cache_index_each(u->pods, "claim", key, look, &s);
     if (ctl_protection_settle(p, claim, FINALIZER, s.used))
         plan_update(p, path, claim, u->claims);
+    else if (!o->deleting)
+        report_use(u, p, claim, s.used);
     return 0;
 }
 
@@ -84,13 +101,13 @@ static void enqueue(void *unit, const char *key)
     controller_enqueue(((struct protection *)unit)->unit.controller, key);
 }
 
-/* A pod that is gone, finished or not on a node yet may have let go of its claims. */
-static void enqueue_claims(struct protection *u, struct object *o, bool gone)
+/* Only a pod that is new, gone, finished or not on a node yet changes the use of its claims. */
+static void enqueue_claims(struct protection *u, struct object *o, bool new_or_gone)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *pod = object_read(o, &a);
-    if (pod && (gone || ctl_pod_finished(pod) || shut_down(pod) ||
+    if (pod && (new_or_gone || ctl_pod_finished(pod) || shut_down(pod) ||
                 !json_path_str(pod, "spec.nodeName").n))
         storage_index_pod_claims(pod, enqueue, u);
 }
@@ -98,7 +115,7 @@ static void enqueue_claims(struct protection *u, struct object *o, bool gone)
 static void pod_changed(void *unit, struct object *old, struct object *new)
 {
     if (new)
-        enqueue_claims(unit, new, false);
+        enqueue_claims(unit, new, !old || !cstr_eq(old->uid, new->uid));
     if (old && (!new || !cstr_eq(old->uid, new->uid)))
         enqueue_claims(unit, old, true);
 }

@@ -111,6 +111,20 @@ def in_use(c):
     c.api.delete("pod", "waiting", gracePeriodSeconds=0)
 
 
+def unused_condition(c: Control) -> None:
+    make(c, claim("idle"))
+    c.api.wait_condition("pvc", "idle", "Unused", "True")
+    make(c, pod("finishes", "idle", "node1"))
+    c.api.wait_condition("pvc", "idle", "Unused", "False")
+    c.api.patch("pod", "finishes/status", {"status": {"phase": "Succeeded"}})
+    c.api.wait_condition("pvc", "idle", "Unused", "True")
+    make(c, pod("unscheduled", "idle"))
+    c.api.wait_condition("pvc", "idle", "Unused", "False")
+    c.api.delete("pod", "finishes", "unscheduled", gracePeriodSeconds=0)
+    c.api.wait_condition("pvc", "idle", "Unused", "True")
+    c.api.delete("pvc", "idle")
+
+
 def bound_volumes_stay(c):
     make(c, volume("v"), claim("v", storageClassName=""))
     bound(c, "v")
@@ -205,4 +219,4 @@ def runtime_class(c):
 control = Control()
 control.start()
 only = sys.argv[1:]
-run(control, [(fn.__name__, fn) for fn in (default_flow_schemas, default_class, in_use, bound_volumes_stay, used_attribute_classes_stay, resize, default_ingress_class, service_cidrs, runtime_class) if not only or fn.__name__ in only])
+run(control, [(fn.__name__, fn) for fn in (default_flow_schemas, default_class, in_use, unused_condition, bound_volumes_stay, used_attribute_classes_stay, resize, default_ingress_class, service_cidrs, runtime_class) if not only or fn.__name__ in only])

@@ -140,7 +140,7 @@ def a_block_volume_is_a_device_and_grows(h: Cluster) -> None:
     until(lambda: "NodeResizePending" in str(h.get("PersistentVolumeClaim", "raw")["status"]))
     h.annotate("raw")
     status = until(lambda: h.get("PersistentVolumeClaim", "raw")["status"], lambda s: s["capacity"] == {"storage": "2Mi"})
-    expect(not status.get("conditions") and not status.get("allocatedResourceStatuses"), status)
+    expect(all(x["type"] == "Unused" for x in status.get("conditions", [])) and not status.get("allocatedResourceStatuses"), status)
     same(h.disk.calls("NodeExpandVolume")[-1].request["secrets"], {"key": SECRETS["expand"]})
     same(inside(h, "raw", "echo written | dd of=/dev/raw conv=fsync 2>/dev/null; cat /dev/raw | wc -c").strip(), str(2 << 20))
     with open(h.disk.volumes["vol-" + name].path, "rb") as backing:
