@@ -321,6 +321,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     l.status = json_object_at(a, l.hpa, "status");
     if (go_on(&l))
         return 0;
+    if (hash == l.state->spec_hash) /* otherwise it has changed meanwhile, and is looked at again */
+        json_set(a, l.status, "observedGeneration", json_clone(a, json_path(l.hpa, "metadata.generation")));
     conclude(&l, before);
     l.state->next_s = now + HPA_PERIOD_S;
     controller_enqueue_after(ctl->unit.controller, key, hash == l.state->spec_hash ? HPA_PERIOD_S * 1000 : 0);

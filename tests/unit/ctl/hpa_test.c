@@ -37,7 +37,7 @@ static void begin_with(const char *kind, int min, const char *spec, const char *
     char hpa[2048];
     snprintf(hpa, sizeof hpa,
              "{\"apiVersion\":\"autoscaling/v2\",\"kind\":\"HorizontalPodAutoscaler\",\"metadata\":{\"name\":\"h\",\"namespace\":\"ns\",\"uid\":\"h\","
-             "\"resourceVersion\":\"90\"},\"spec\":{\"scaleTargetRef\":{%s,\"name\":\"d\"},"
+             "\"resourceVersion\":\"90\",\"generation\":7},\"spec\":{\"scaleTargetRef\":{%s,\"name\":\"d\"},"
              "\"minReplicas\":%d,\"maxReplicas\":10,%s},\"status\":{%s}}",
              kind, min, spec, status);
     unit_open(&f);
@@ -117,6 +117,15 @@ static void pods_follow_their_use(void **state)
     assert_null(unit_write(&f, "GET", SCALE));
     unit_pass(&f, 2 * 1000);
     assert_non_null(unit_write(&f, "GET", SCALE));
+}
+
+static void the_status_names_the_observed_generation(void **state)
+{
+    (void)state;
+    begin(HALF, 2);
+    scale_is(2);
+    use_is(2, 50);
+    expect_write(STATUS, "\"observedGeneration\":7");
 }
 
 static void one_container_can_be_the_measure(void **state)
@@ -436,6 +445,7 @@ int main(void)
         T(a_kind_of_an_aggregated_api_is_discovered),
         T(targets_that_share_pods_are_ambiguous),
         T(pods_follow_their_use),
+        T(the_status_names_the_observed_generation),
         T(one_container_can_be_the_measure),
         T(a_container_that_the_pods_lack_is_reported),      T(small_differences_are_tolerated),
         T(pods_without_figures_make_the_change_smaller), T(fewer_pods_are_wanted_for_a_while_first),

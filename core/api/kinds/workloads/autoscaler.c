@@ -270,11 +270,25 @@ static void validate_update(struct write *w)
                          (const char *const[]){"currentReplicas", "desiredReplicas", NULL});
 }
 
+/* In v1, annotations hold a part of the spec. */
+static void prepare_update(struct write *w)
+{
+    if (!is_v1(w) || w->subresource[0])
+        return;
+    struct json *now = json_clone(w->a, w->object), *was = json_clone(w->a, w->old);
+    if (!now || !was || autoscaler_to_v2(w->a, now) < 0 || autoscaler_to_v2(w->a, was) < 0)
+        w->a->failed = true;
+    else if (!json_equal(json_get(now, "spec"), json_get(was, "spec")))
+        json_set_i64(w->a, json_get(w->object, "metadata"), "generation",
+                     json_path_i64(w->old, "metadata.generation", 0) + 1);
+}
+
 const struct kind kind_autoscaler = {
     .group = "autoscaling",
     .resource = "horizontalpodautoscalers",
-    .flags = KIND_STATUS,
+    .flags = KIND_STATUS | KIND_GENERATION,
     .set_defaults = set_defaults,
+    .prepare_update = prepare_update,
     .validate = validate,
     .validate_update = validate_update,
 };
