@@ -85,7 +85,7 @@ static void validate(struct write *w)
 const struct kind kind_api_service = {
     .group = "apiregistration.k8s.io",
     .resource = "apiservices",
-    .flags = KIND_STATUS | KIND_CONDITIONAL,
+    .flags = KIND_STATUS | KIND_STATUS_ONLY | KIND_CONDITIONAL,
     .name_rule = names_path_segment,
     .set_defaults = set_defaults,
     .prepare_create = prepare_create,

@@ -23,8 +23,7 @@
 struct delete_options {
     int64_t grace_seconds;  /* -1: the kind's default */
     struct str propagation; /* "", Orphan, Background, Foreground */
-    struct str uid;
-    int64_t revision; /* 0: any */
+    struct str uid, revision; /* empty: any */
 };
 
 struct collection {
@@ -95,16 +94,6 @@ static int merge_query(struct api_request *r, struct json *options)
     return a->failed ? fail_memory(r) : 0;
 }
 
-static int read_conditions(struct api_request *r, struct delete_options *o, const struct json *options)
-{
-    struct str revision = json_path_str(options, "preconditions.resourceVersion");
-    o->uid = json_path_str(options, "preconditions.uid");
-    if (revision.n && str_to_i64(revision, &o->revision) < 0)
-        return fail_bad_request(r, "preconditions.resourceVersion: Invalid value: \"" STR_FMT "\"",
-                                STR_ARG(revision));
-    return 0;
-}
-
 static int read_propagation(struct api_request *r, struct delete_options *o, const struct json *options)
 {
     const struct json *orphan = json_get(options, "orphanDependents");
@@ -127,28 +116,34 @@ static int read_options(struct api_request *r, struct delete_options *ret)
     int rc = r->body.n ? read_body(r, &options) : 0;
     if (rc != 0 || (!eviction_is(r) && (rc = merge_query(r, options)) != 0))
         return rc;
+    static const char unsafe[] = "ignoreStoreReadErrorWithClusterBreakingPotential";
+    if (json_path_bool(options, unsafe, false) || url_flag(&r->url, unsafe))
+        return fail_option(r, unsafe, "FieldValueInvalid",
+                           "Invalid value: true: not supported: delete without it, or repair a corrupt store");
     int64_t grace = json_path_i64(options, "gracePeriodSeconds", INT64_MIN);
     *o = (struct delete_options){.grace_seconds = grace == INT64_MIN ? -1 : grace < 0 ? 1 : grace};
     r->delete_options = options;
-    rc = read_conditions(r, o, options);
-    rc = rc ? rc : read_propagation(r, o, options);
+    o->uid = json_path_str(options, "preconditions.uid");
+    o->revision = json_path_str(options, "preconditions.resourceVersion");
+    rc = read_propagation(r, o, options);
     return rc ? rc : options_take_dry_run(r, json_get(options, "dryRun"));
 }
 
 static int check_preconditions(struct write *w, const struct delete_options *o)
 {
     struct str uid = json_path_str(w->old, "metadata.uid");
+    struct str revision = json_path_str(w->old, "metadata.resourceVersion");
     char why[300];
     if (o->uid.n && !str_eq(o->uid, uid))
         str_shorten_format(why, sizeof why,
                  "Precondition failed: UID in precondition: " STR_FMT
                  ", UID in object meta: " STR_FMT,
                  STR_ARG(o->uid), STR_ARG(uid));
-    else if (o->revision && o->revision != w->current->mod_revision)
+    else if (o->revision.n && !str_eq(o->revision, revision))
         str_shorten_format(why, sizeof why,
-                 "Precondition failed: ResourceVersion in precondition: %lld, ResourceVersion in "
-                 "object meta: %lld",
-                 (long long)o->revision, (long long)w->current->mod_revision);
+                 "Precondition failed: ResourceVersion in precondition: " STR_FMT ", ResourceVersion in "
+                 "object meta: " STR_FMT,
+                 STR_ARG(o->revision), STR_ARG(revision));
     else
         return 0;
     return fail_conflict(w->r, w->resource, w->name, why);

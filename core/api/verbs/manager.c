@@ -59,9 +59,12 @@ static struct fieldset ignored_fields(struct write *w, const char *subresource)
     static const struct fieldset of_status_and_labels[] = {
         {FIELDSET_FIELD("metadata"), FIELDSET_CHILDREN(of_metadata)}, FIELDSET_MEMBER("spec")};
     static const struct fieldset of_part[] = {FIELDSET_MEMBER("metadata"), FIELDSET_MEMBER("status")};
+    static const struct fieldset of_spec[] = {FIELDSET_MEMBER("spec")};
+    if (cstr_eq(subresource, "status") && cstr_eq(schema_resource_plural(w->resource), "pods") && !crd_of(w->resource))
+        return (struct fieldset){FIELDSET_CHILDREN(of_status_and_labels)};
     if (cstr_eq(subresource, "status"))
         return w->kind->flags & KIND_STATUS_ONLY ? (struct fieldset){FIELDSET_CHILDREN(of_status)}
-                                                 : (struct fieldset){FIELDSET_CHILDREN(of_status_and_labels)};
+                                                 : (struct fieldset){FIELDSET_CHILDREN(of_spec)};
     if (cstr_eq(subresource, "ephemeralcontainers") || cstr_eq(subresource, "resize"))
         return (struct fieldset){FIELDSET_CHILDREN(of_part)};
     if (!subresource[0] && (w->kind->flags & KIND_STATUS))

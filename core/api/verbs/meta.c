@@ -3,6 +3,7 @@
 #include "api/crd/crd.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/owners.h"
 #include "api/write.h"
 #include "base/str_buffer.h"
 #include "codec/names.h"
@@ -24,7 +25,7 @@ void meta_prepare_create(struct write *w)
 {
     static const char *const dropped[] = {"deletionTimestamp", "deletionGracePeriodSeconds",
                                           "selfLink",          "resourceVersion",
-                                          "managedFields",     "generation"};
+                                          "managedFields"};
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     char uid[37];
     for (size_t i = 0; i < sizeof dropped / sizeof dropped[0]; i++)
@@ -59,9 +60,9 @@ static void keep_old(struct write *w, struct json *meta, const struct json *old,
         json_remove(meta, name);
 }
 
-static void refuse_set(struct write *w, const struct json *meta, const char *name)
+static void refuse_changed(struct write *w, const struct json *meta, const struct json *old, const char *name)
 {
-    if (!json_absent(json_get(meta, name)))
+    if (!json_absent(json_get(meta, name)) && !json_equal(json_get(meta, name), json_get(old, name)))
         field_invalid(&w->errors, FIELD(FIELD(NULL, "metadata"), name), json_get(meta, name), "field is immutable");
 }
 
@@ -86,10 +87,9 @@ int meta_prepare_update(struct write *w)
                                        "generation"};
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     const struct json *old = json_get(w->old, "metadata");
-    if (json_absent(json_get(old, "deletionTimestamp"))) { /* only a DELETE begins that */
-        refuse_set(w, meta, "deletionTimestamp");
-        refuse_set(w, meta, "deletionGracePeriodSeconds");
-    }
+    if (json_absent(json_get(old, "deletionTimestamp"))) /* only a DELETE begins that */
+        refuse_changed(w, meta, old, "deletionTimestamp");
+    refuse_changed(w, meta, old, "deletionGracePeriodSeconds");
     for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++)
         keep_old(w, meta, old, kept[i]);
     json_remove(meta, "selfLink");
@@ -114,34 +114,17 @@ void meta_validate_annotations(struct field_errors *e, const struct field *f,
         field_too_long(e, f, ANNOTATIONS_BYTES);
 }
 
-static void validate_owners(struct field_errors *e, const struct field *f,
-                            const struct json *owners)
-{
-    static const char *const needed[] = {"apiVersion", "kind", "name", "uid"};
-    int64_t i = 0, controllers = 0;
-    for (const struct json *o = json_first(owners); o; o = o->next, i++) {
-        for (size_t k = 0; k < 4; k++)
-            if (!json_str(json_get(o, needed[k])).n)
-                field_invalid_str(e, FIELD(FIELD_AT(f, i), needed[k]), STR(""),
-                                  "must not be empty");
-        controllers += json_path_bool(o, "controller", false);
-    }
-    if (controllers > 1)
-        field_invalid(
-            e, f, owners,
-            "Only one reference can have Controller set to true. Found \"true\" in references");
-}
-
 /* Objects of the first API groups may have finalizers without a domain, but only known ones. */
 static bool knows_finalizers(const struct write *w)
 {
     static const char *const later[] = {"admissionregistration.k8s.io", "apiextensions.k8s.io",
-                                        "apiregistration.k8s.io", "coordination.k8s.io"};
+                                        "apiregistration.k8s.io", "coordination.k8s.io",
+                                        "node.k8s.io", "policy"};
     struct str group = str_of(schema_resource_group(w->resource));
     for (size_t i = 0; i < sizeof later / sizeof later[0]; i++)
         if (str_is(group, later[i]))
             return false;
-    return !crd_of(w->resource) &&
+    return !crd_of(w->resource) && (group.n || !cstr_eq(schema_resource_plural(w->resource), "events")) &&
            (str_find_byte(group, '.') < 0 || str_ends(group, STR(".k8s.io")));
 }
 
@@ -175,19 +158,22 @@ void meta_validate_finalizers(struct write *w, const struct field *f, const stru
         field_invalid(&w->errors, f, finalizers, "finalizer orphan and foregroundDeletion cannot be both set");
 }
 
+/* A trailing dash becomes part of a longer name. */
+static void validate_prefix(struct write *w, const struct field *meta, struct str base,
+                            const char *(*rule)(struct str))
+{
+    char probe[300];
+    STR_MUST_FORMAT(probe, sizeof probe, STR_FMT "a", (int)(base.n < 250 ? base.n : 250), base.p);
+    field_faults(&w->errors, FIELD(meta, "generateName"), base, rule(str_of(probe)));
+}
+
 static void validate_name(struct write *w, const struct field *meta)
 {
     const char *(*rule)(struct str) =
         w->kind->name_rule ? w->kind->name_rule : names_dns1123_subdomain;
     struct str base = json_path_str(w->object, "metadata.generateName");
-    if (base.n) {
-        /* A trailing dash becomes part of a longer name. */
-        char probe[300];
-        STR_MUST_FORMAT(probe, sizeof probe, STR_FMT "a", (int)(base.n < 250 ? base.n : 250), base.p);
-        field_check_name(&w->errors, FIELD(meta, "generateName"), str_of(probe), rule);
-        if (w->generated_name)
-            return;
-    }
+    if (base.n)
+        validate_prefix(w, meta, base, rule);
     if (!w->name.n)
         field_required(&w->errors, FIELD(meta, "name"), "name or generateName is required");
     else if (w->key.n > STORE_KEY_MAX && !rule(w->name))
@@ -200,11 +186,16 @@ void meta_validate(struct write *w)
 {
     const struct field *meta = FIELD(NULL, "metadata");
     const struct json *m = json_get(w->object, "metadata");
-    if (w->is_create)
+    const struct str base = json_path_str(m, "generateName");
+    if (w->is_create) {
         validate_name(w, meta);
+        field_check_not_negative(&w->errors, FIELD(meta, "generation"), json_get(m, "generation"));
+    } else if (base.n && !str_eq(base, json_path_str(w->old, "metadata.generateName"))) {
+        validate_prefix(w, meta, base, names_path_segment);
+    }
     field_check_labels(&w->errors, FIELD(meta, "labels"), json_get(m, "labels"));
     meta_validate_annotations(&w->errors, FIELD(meta, "annotations"), json_get(m, "annotations"));
-    validate_owners(&w->errors, FIELD(meta, "ownerReferences"), json_get(m, "ownerReferences"));
+    owners_validate(w);
     meta_validate_finalizers(w, FIELD(meta, "finalizers"), json_get(m, "finalizers"));
 }
 

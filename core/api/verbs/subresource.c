@@ -143,7 +143,7 @@ static struct json *scale_of(struct write *w, const struct json *o, int64_t revi
     json_set_cstr(a, s, "kind", "Scale");
     json_set_cstr(a, s, "apiVersion", "autoscaling/v1");
     for (size_t i = 0; i < 4; i++)
-        json_set_str(a, meta, kept[i], json_str(json_get(json_get(o, "metadata"), kept[i])));
+        json_set(a, meta, kept[i], json_clone(a, json_get(json_get(o, "metadata"), kept[i])));
     if (revision > 0)
         json_set_cstr(a, meta, "resourceVersion", arena_printf(a, "%lld", (long long)revision));
     json_set(a, s, "metadata", meta);
@@ -187,12 +187,15 @@ static void scale_answer(struct write *w, struct str stored, int64_t revision)
 static int scale_wanted(struct write *w, struct json **ret)
 {
     struct api_request *r = w->r;
-    if (cstr_eq(r->url.verb, "update")) {
-        int rc = body_read(r, w->a, r->resource, ret);
-        return rc ? rc : body_check_names(r, *ret, NULL);
-    }
     const struct json *now = scale_of(w, w->old, w->current->mod_revision);
-    return now ? patch_apply(r, w->a, r->resource, now, ret) : fail_memory(r);
+    int rc = !now                             ? fail_memory(r)
+             : cstr_eq(r->url.verb, "update") ? body_read(r, w->a, r->resource, &w->object)
+                                              : patch_apply(r, w->a, r->resource, now, &w->object);
+    rc = rc ? rc : body_check_names(r, w->object, NULL);
+    rc = rc ? rc : meta_check_uid(w);
+    if (rc == 0)
+        *ret = w->object;
+    return rc;
 }
 
 /* An applied Scale is the number of replicas, applied to the object itself. */

@@ -13,6 +13,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/owners.h"
 #include "api/verbs/write_release.h"
 #include "api/write.h"
 #include "codec/json_index.h"
@@ -231,6 +232,18 @@ static void restrict_to_custom_status(struct write *w)
     take(w, json_get(w->object, "metadata"), meta, "resourceVersion");
 }
 
+/* A node may write its pods' status, so that changes less. */
+static void take_metadata(struct write *w, struct json *to, const struct json *from)
+{
+    static const char *const names[] = {"labels",       "annotations",       "finalizers", "ownerReferences",
+                                        "generateName", "deletionTimestamp", "deletionGracePeriodSeconds"};
+    size_t count = w->kind->flags & KIND_STATUS_ONLY ? 0 : sizeof names / sizeof names[0];
+    if (cstr_eq(schema_resource_plural(w->resource), "pods"))
+        count = cstr_eq(w->subresource, "status") ? 3 : 0;
+    for (size_t i = 0; i < count; i++)
+        take(w, to, from, names[i]);
+}
+
 /* A subresource changes its own part of the object and nothing else. */
 static void restrict_to_subresource(struct write *w)
 {
@@ -249,12 +262,7 @@ static void restrict_to_subresource(struct write *w)
         take_sizes(w, spec, json_get(from, "spec"), "containers");
         take_sizes(w, spec, json_get(from, "spec"), "initContainers");
     }
-    if (!(w->kind->flags & KIND_STATUS_ONLY) &&
-        (cstr_eq(w->subresource, "status") || cstr_eq(w->subresource, "approval"))) {
-        take(w, meta, json_get(from, "metadata"), "labels");
-        take(w, meta, json_get(from, "metadata"), "annotations");
-        take(w, meta, json_get(from, "metadata"), "finalizers");
-    }
+    take_metadata(w, meta, json_get(from, "metadata"));
     take(w, meta, json_get(from, "metadata"), "resourceVersion");
     w->object = whole;
 }
@@ -365,6 +373,7 @@ static int settle(struct write *w)
 {
     const struct schema_type *type = schema_resource_type(w->resource);
     int rc;
+    owners_deduplicate(w);
     if (!w->is_create) {
         if (cstr_eq(w->subresource, "status") && crd_of(w->resource))
             restrict_to_custom_status(w);
@@ -501,6 +510,8 @@ static int validate(struct write *w)
         return fail_invalid(w);
     }
     /* Before anything is reserved for it. */
+    if (w->is_create && w->wanted_revision && !w->r->dry_run && cstr_eq(w->r->url.verb, "create"))
+        return fail_bad_request(w->r, "resourceVersion should not be set on objects to be created");
     if (w->is_create && !w->generated_name && store_get(w->api->store, w->key))
         return fail_exists(w->r, w->resource, w->name);
     int rc = w->kind->commit ? w->kind->commit(w) : 0;
@@ -539,7 +550,7 @@ static void keep(struct write *w)
     if (!r->dry_run)
         charge(w);
     else if (admit_resource_quota(w) == 0)
-        w->on_done(w, write_bytes(w), w->current ? w->current->mod_revision : 0);
+        w->on_done(w, write_bytes(w), w->current ? w->current->mod_revision : w->wanted_revision);
 }
 
 /* The object stands: to the store. */
@@ -586,14 +597,15 @@ static void answer(struct write *w, struct str stored, int64_t revision)
 int body_check_names(struct api_request *r, const struct json *sent, const char *kind)
 {
     struct str name = json_path_str(sent, "metadata.name"), ns = json_path_str(sent, "metadata.namespace");
-    if (ns.n && !str_eq(ns, r->url.ns))
+    if (ns.n && schema_resource_namespaced(r->resource) && !str_eq(ns, r->url.ns))
         return fail_bad_request(r, "the namespace of the provided object does not match the namespace "
                                    "sent on the request");
     if (!r->url.name.n || str_eq(name, r->url.name))
         return 0;
     if (kind)
         return fail_bad_request(r, "name in URL does not match name in %s object", kind);
-    return !name.n ? 0
+    return !name.n ? fail_bad_request(r, "the name of the object (" STR_FMT " based on URL) was undeterminable: "
+                                         "name must be provided", STR_ARG(r->url.name))
                    : fail_bad_request(r,
                                       "the name of the object (" STR_FMT
                                       ") does not match the name on the URL (" STR_FMT ")",
@@ -602,34 +614,34 @@ int body_check_names(struct api_request *r, const struct json *sent, const char 
 
 static int check_names(struct write *w)
 {
-    struct str name = json_path_str(w->object, "metadata.name");
-    int rc = body_check_names(w->r, w->object, NULL);
-    if (rc != 0)
-        return rc;
-    if (w->is_create && !w->applied)
-        w->name = name;
-    else if (!name.n && !w->applied && !w->subresource[0])
-        return fail_bad_request(w->r, "the name of the object (" STR_FMT " based on URL) was undeterminable: "
-                                      "name must be provided", STR_ARG(w->name));
-    else if (!name.n)
-        json_set_path(w->a, w->object, "metadata.name", json_new_str(w->a, w->name));
+    if (cstr_eq(w->r->url.verb, "create"))
+        w->name = json_path_str(w->object, "metadata.name");
+    return body_check_names(w->r, w->object, NULL);
+}
+
+/* 0 if the object names none. */
+static int read_revision(struct write *w)
+{
+    struct str text = json_path_str(w->object, "metadata.resourceVersion");
+    if (text.n && (str_to_i64(text, &w->wanted_revision) < 0 || w->wanted_revision < 0))
+        return fail_bad_request(w->r, "metadata.resourceVersion: Invalid value: \"" STR_FMT "\"",
+                                STR_ARG(text));
     return 0;
 }
 
 /* The revision in the object is a condition on an update. */
 static int check_revision(struct write *w)
 {
-    struct str text = json_path_str(w->object, "metadata.resourceVersion");
-    if (!text.n || str_is(text, "0")) {
+    int rc = read_revision(w);
+    if (rc != 0)
+        return rc;
+    if (!w->wanted_revision) {
         if (!(w->kind->flags & KIND_CONDITIONAL))
             return 0;
         field_invalid_int(&w->errors, FIELD(FIELD(NULL, "metadata"), "resourceVersion"), 0,
                           "must be specified for an update");
         return fail_invalid_as(w, schema_resource_plural(w->resource)); /* so upstream */
     }
-    if (str_to_i64(text, &w->wanted_revision) < 0)
-        return fail_bad_request(w->r, "metadata.resourceVersion: Invalid value: \"" STR_FMT "\"",
-                                STR_ARG(text));
     if (!w->current || w->wanted_revision != w->current->mod_revision)
         return fail_modified(w->r, w->resource, w->name);
     return 0;
@@ -642,8 +654,10 @@ static int start_create(struct write *w)
     int rc = body_read(w->r, w->a, w->r->resource, &w->object);
     if (rc == 0)
         rc = check_names(w);
-    if (rc == 0 && json_path_str(w->object, "metadata.resourceVersion").n)
-        rc = fail_bad_request(w->r, "resourceVersion should not be set on objects to be created");
+    /* As upstream, one that is no number is ignored. */
+    if (str_to_i64(json_path_str(w->object, "metadata.resourceVersion"), &w->wanted_revision) < 0 ||
+        w->wanted_revision < 0)
+        w->wanted_revision = 0;
     return rc;
 }
 
@@ -655,12 +669,12 @@ static int start_update(struct write *w)
     if (rc != 0)
         return rc;
     if ((w->kind->flags & KIND_CREATE_ON_UPDATE) && !w->subresource[0] && make_key(w) &&
-        !store_get(w->api->store, w->key) && !json_path_str(w->object, "metadata.uid").n) {
-        if ((rc = auth_require_verb(w->r, "create")) != 0)
+        !store_get(w->api->store, w->key)) {
+        if ((rc = meta_check_uid(w)) != 0 || (rc = auth_require_verb(w->r, "create")) != 0)
             return rc;
         w->is_create = true;
         w->status = 201;
-        return 0;
+        return read_revision(w);
     }
     rc = write_load(w);
     rc = rc ? rc : meta_check_uid(w);
@@ -681,8 +695,6 @@ static int start_missing(struct write *w, const struct json *config)
                                        STR_ARG(uid));
         return fail_conflict(w->r, w->resource, w->name, why ? why : "");
     }
-    if (json_path_str(config, "metadata.resourceVersion").n)
-        return fail_bad_request(w->r, "resourceVersion should not be set on objects to be created");
     w->is_create = true;
     w->status = 201;
     return 0;
@@ -712,7 +724,9 @@ static int start_patch(struct write *w)
     }
     if (rc == 0)
         rc = check_names(w);
-    if (rc != 0 || w->is_create || (rc = meta_check_uid(w)) != 0)
+    if (rc == 0 && w->is_create)
+        return read_revision(w);
+    if (rc != 0 || (rc = meta_check_uid(w)) != 0)
         return rc;
     /* The revision that was there before the patch is no condition; another one is. */
     struct str now = json_path_str(w->object, "metadata.resourceVersion");

@@ -233,7 +233,7 @@ def every_verb(c):
         ("UPDATE", "configmaps", "", lambda: api("PUT", ns + "/configmaps/v", c.json("configmap", "v"))),
         ("UPDATE", "configmaps", "", lambda: api("PATCH", ns + "/configmaps/v", {"data": {"a": "b"}}, merge)),
         ("UPDATE", "configmaps", "", lambda: api("PATCH", ns + "/configmaps/v?fieldManager=m", {"apiVersion": "v1", "kind": "ConfigMap", "data": {"a": "b"}}, "application/apply-patch+yaml")),
-        ("CREATE", "configmaps", "", lambda: api("PATCH", ns + "/configmaps/new?fieldManager=m", {"apiVersion": "v1", "kind": "ConfigMap"}, "application/apply-patch+yaml")),
+        ("CREATE", "configmaps", "", lambda: api("PATCH", ns + "/configmaps/new?fieldManager=m", {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "new"}}, "application/apply-patch+yaml")),
         ("DELETE", "configmaps", "", lambda: api("DELETE", ns + "/configmaps/v", {})),
         ("DELETE", "configmaps", "", lambda: api("DELETE", ns + "/configmaps", {})),
         ("UPDATE", "pods", "status", lambda: api("PATCH", pods + "/status", {"status": {"phase": "Failed"}}, merge)),

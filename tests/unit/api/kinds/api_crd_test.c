@@ -169,7 +169,7 @@ static void status_has_a_path_of_its_own(void **state)
                     "{}"),
            415);
     a = ask_with(f, NULL, "PATCH", WIDGETS "/b?fieldManager=m", "application/apply-patch+yaml", NULL,
-                 "{\"apiVersion\":\"example.com/v1\",\"kind\":\"Widget\",\"spec\":{\"size\":7}}");
+                 "{\"apiVersion\":\"example.com/v1\",\"kind\":\"Widget\",\"metadata\":{\"name\":\"b\"},\"spec\":{\"size\":7}}");
     expect(a, 201);
     assert_string_equal(at(a, "metadata.name"), "b");
 }
