@@ -11,7 +11,12 @@
 #define DEVICES_API       "/apis/" DEVICES_GROUP "/v1/"
 #define DEVICES_FINALIZER "resource.kubernetes.io/delete-protection"
 
-enum { DEVICES_KEY = 400, DEVICES_CONSUMERS = 256, DEVICES_HEALTH_MESSAGE_BYTES = 1024 };
+enum {
+    DEVICES_KEY = 400,
+    DEVICES_OF_CLAIM = 32,
+    DEVICES_CONSUMERS = 256,
+    DEVICES_HEALTH_MESSAGE_BYTES = 1024
+};
 
 struct device_id {
     const char *driver, *pool, *device;

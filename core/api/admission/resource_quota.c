@@ -9,7 +9,7 @@
  * refused if it still would be when they have come to nothing.
  */
 #include "api/admission/quota_flight.h"
-#include "api/kinds/devices/claim_authorization.h"
+#include "api/auth/claim_authorization.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "api/status.h"

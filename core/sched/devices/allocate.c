@@ -172,7 +172,7 @@ static bool has_room(struct search *s, const struct device_request *d, size_t mo
     size_t of_claim = more;
     for (size_t i = 0; i < s->assignments->count; i++)
         of_claim += s->assignments->at[i].device_request->claim == d->claim;
-    if (of_claim <= ALLOCATE_OF_CLAIM && s->assignments->count + more <= ALLOCATE_OF_POD)
+    if (of_claim <= DEVICES_OF_CLAIM && s->assignments->count + more <= ALLOCATE_OF_POD)
         return true;
     s->obstacle = "a claim gets at most 32 devices, a pod 256";
     return false;

@@ -7,7 +7,7 @@
 
 #include "sched/devices/counters.h"
 
-enum { ALLOCATE_OF_CLAIM = 32, ALLOCATE_OF_POD = 256, ALLOCATE_OPTIONS = 8 };
+enum { ALLOCATE_OF_POD = 256, ALLOCATE_OPTIONS = 8 };
 
 struct pod_claim {
     struct pod_claim *next;

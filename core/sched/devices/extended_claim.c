@@ -2,8 +2,8 @@
 #include "sched/devices/extended_claim.h"
 
 #include "codec/quantity.h"
+#include "devices/devices.h"
 #include "quota/extended_claim.h"
-#include "sched/devices/allocate.h"
 
 struct container_request {
     const struct json *container;
@@ -70,10 +70,10 @@ static const struct json *add_init_request(struct builder *b)
 {
     int64_t later = 0, max = 0;
     size_t largest = 0;
-    for (size_t i = b->count; i-- > 0 && later <= ALLOCATE_OF_CLAIM;) {
+    for (size_t i = b->count; i-- > 0 && later <= DEVICES_OF_CLAIM;) {
         int64_t wanted = wanted_by(b, i);
         if (!b->containers[i].runs_alone) {
-            later = wanted > ALLOCATE_OF_CLAIM ? wanted : later + wanted;
+            later = wanted > DEVICES_OF_CLAIM ? wanted : later + wanted;
         } else if (wanted - later >= max) {
             max = wanted - later;
             largest = i;
@@ -86,9 +86,9 @@ static const struct json *add_init_request(struct builder *b)
 static void add_resource(struct builder *b)
 {
     const struct json *for_init = add_init_request(b);
-    size_t holders[ALLOCATE_OF_CLAIM + 1], holder_count = 0;
+    size_t holders[DEVICES_OF_CLAIM + 1], holder_count = 0;
     for (size_t i = 0;
-         i < b->count && json_count(b->requests) <= ALLOCATE_OF_CLAIM && !b->arena->failed; i++) {
+         i < b->count && json_count(b->requests) <= DEVICES_OF_CLAIM && !b->arena->failed; i++) {
         if (b->containers[i].runs_alone || wanted_by(b, i) <= 0)
             continue;
         b->containers[i].request = add_request(b, i, wanted_by(b, i));
@@ -142,7 +142,7 @@ struct extended_claim extended_claim_new(struct arena *a, const struct json *pod
         for (const struct json *c = json_first(lists[i]); c; c = c->next)
             b.containers[b.count++] = (struct container_request){
                 c, i == 0 && !str_is(json_path_str(c, "restartPolicy"), "Always"), NULL};
-    for (b.class = json_first(classes); b.class && json_count(b.requests) <= ALLOCATE_OF_CLAIM;
+    for (b.class = json_first(classes); b.class && json_count(b.requests) <= DEVICES_OF_CLAIM;
          b.class = b.class->next)
         add_resource(&b);
     if (!json_count(b.requests))

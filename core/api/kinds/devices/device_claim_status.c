@@ -1,5 +1,5 @@
 /* The status of ResourceClaims: allocation, who it is reserved for, what drivers say. See device.h. */
-#include "api/kinds/devices/claim_authorization.h"
+#include "api/auth/claim_authorization.h"
 #include "api/kinds/devices/device.h"
 #include "api/kinds/kinds.h"
 #include "api/kinds/network/cidr.h"

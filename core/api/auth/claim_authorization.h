@@ -3,8 +3,8 @@
  * allocation and reservations need resourceclaims/binding in the whole cluster, and the status of a
  * driver's devices needs resourceclaims/driver with that driver as the name. Source: KEP-4817.
  */
-#ifndef API_KINDS_DEVICES_CLAIM_AUTHORIZATION_H
-#define API_KINDS_DEVICES_CLAIM_AUTHORIZATION_H
+#ifndef API_AUTH_CLAIM_AUTHORIZATION_H
+#define API_AUTH_CLAIM_AUTHORIZATION_H
 
 #include "api/write.h"
 

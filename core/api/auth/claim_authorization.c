@@ -1,8 +1,8 @@
 /* See claim_authorization.h. */
-#include "api/kinds/devices/claim_authorization.h"
+#include "api/auth/claim_authorization.h"
 
 #include "api/auth/auth.h"
-#include "api/kinds/devices/device.h"
+#include "base/limits.h"
 #include "devices/devices.h"
 
 static bool allows(const struct write *w, const char *verb, const char *subresource, const char *ns,
@@ -79,7 +79,7 @@ static void add_changed_drivers(struct arena *a, const struct json *claim, const
                                 struct json *drivers)
 {
     const struct json *d = json_first(json_path(claim, "status.devices"));
-    for (int i = 0; d && i < DEVICES_LIST_MOST; d = d->next, i++)
+    for (int i = 0; d && i < DEVICES_OF_CLAIM; d = d->next, i++)
         if (!json_equal(d, device_find(json_path(other, "status.devices"), d)))
             json_set_bool(a, drivers, json_path_cstr(d, "driver"), true);
 }
