@@ -75,7 +75,7 @@ class Wardle(Backend):
         body = h.rfile.read(int(h.headers.get("Content-Length") or 0))
         subject = dict(x[0] for x in h.connection.getpeercert()["subject"])
         user = {"cn": subject["commonName"], "name": h.headers["X-Remote-User"], "groups": h.headers.get_all("X-Remote-Group") or [],
-                "extra": {k.lower(): v for k, v in h.headers.items() if k.lower().startswith("x-remote-extra-")}}
+                "uid": h.headers["X-Remote-Uid"], "extra": {k.lower(): v for k, v in h.headers.items() if k.lower().startswith("x-remote-extra-")}}
         path, _, query = h.path.partition("?")
         if user["name"] != "system:kube-controller-manager":
             self.asked.append((h.command, h.path, user, h.headers["Authorization"]))
@@ -270,9 +270,9 @@ def allowed(c):
     expect(not any(path.startswith(FLUNDERS) for _, path, _, _ in wardle.asked[before:]), "not asked")
     c.k("create", "role", "fl", "--verb=get,list", f"--resource=flunders.{GROUP}")
     c.k("create", "rolebinding", "fl", "--role=fl", "--user=jane")
-    c.k("get", "flunders", "--as=jane", "--as-group=team")
+    c.k("get", "flunders", "--as=jane", "--as-group=team", "--as-uid=7")
     user = wardle.last_proxied()[2]
-    expect(user["name"] == "jane" and user["groups"] == ["team", "system:authenticated"], user)
+    expect(user["name"] == "jane" and user["uid"] == "7" and user["groups"] == ["team", "system:authenticated"], user)
     teams = [f"team{i}" for i in range(80)]
     c.k("get", "flunders", "--as=jane", *(f"--as-group={team}" for team in teams))
     expect(wardle.last_proxied()[2]["groups"] == teams + ["system:authenticated"], wardle.last_proxied()[2])

@@ -125,6 +125,9 @@ def choices(c: Control) -> None:
     says(c, PODS + "/all", "2 cannot allocate all claims")
     c.api.delete("pod", "pair", "guest")
     given(c, "all", "n1", "a", "b", "c")
+    c.api.patch("namespace", "default", {"metadata": {"labels": {"resource.kubernetes.io/admin-access": "true"}}})
+    create(c, *claimed("monitor", ask("a.id == 'a'", adminAccess=True)))
+    given(c, "monitor", "n1", "a")
     retry(lambda: expect(not get(c, CLAIMS + "/pair")["metadata"].get("finalizers"), "its finalizer stays"))
     clear(c)
 

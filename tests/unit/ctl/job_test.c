@@ -287,10 +287,45 @@ static void a_long_name_is_cut_before_the_index(void **state)
     assert_non_null(strstr(body, "\"hostname\":\"" TEN TEN TEN TEN TEN TEN "-0\""));
 }
 
+static void ready_pods_are_counted(void **state)
+{
+    (void)state;
+    begin("\"parallelism\":2", "",
+          all("{\"metadata\":{\"name\":\"a\",\"namespace\":\"ns\",\"uid\":\"a\",\"labels\":{\"job\":\"j\"},\"ownerReferences\":[{"
+              "\"controller\":true,\"kind\":\"Job\",\"name\":\"j\",\"uid\":\"job\"}]},\"status\":{\"phase\":\"Running\","
+              "\"conditions\":[{\"type\":\"Ready\",\"status\":\"True\"}]}}",
+              pod("b", "Running", ""), NULL));
+    status_says("\"ready\":1", NULL);
+}
+
+static void the_replacement_policy_can_wait_for_a_terminating_pod(void **state)
+{
+    static const char deleted[] = ",\"deletionTimestamp\":\"2023-11-14T22:10:00Z\"";
+    (void)state;
+    begin("\"parallelism\":1,\"backoffLimit\":6,\"podReplacementPolicy\":\"Failed\"", "", pod("A", "Running", deleted));
+    status_says("\"terminating\":1", NULL);
+    assert_int_equal(count_open("POST", PODS), 0);
+    unit_close(&f);
+    begin("\"parallelism\":1,\"backoffLimit\":6,\"podReplacementPolicy\":\"TerminatingOrFailed\"", "", pod("A", "Running", deleted));
+    status_says("\"terminating\":1", NULL);
+    assert_int_equal(count_open("POST", PODS), 1);
+}
+
+static void indexes_beyond_reduced_completions_are_dropped(void **state)
+{
+    (void)state;
+    begin("\"completions\":2,\"parallelism\":2,\"completionMode\":\"Indexed\"", "\"completedIndexes\":\"0,2-3\",\"succeeded\":3",
+          pod("a", "Running", INDEX(1)));
+    status_says("\"completedIndexes\":\"0\"", "SuccessCriteriaMet");
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_teardown(x, teardown)
     const struct CMUnitTest tests[] = {
+        T(ready_pods_are_counted),
+        T(the_replacement_policy_can_wait_for_a_terminating_pod),
+        T(indexes_beyond_reduced_completions_are_dropped),
         T(past_its_deadline_it_fails_once_its_pods_are_gone),
         T(rejected_pods_are_tried_each_minute_and_the_deadline_holds),
         T(an_index_does_not_both_succeed_and_fail),

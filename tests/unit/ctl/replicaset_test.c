@@ -192,11 +192,46 @@ static void the_pod_whose_sidecar_restarts_goes_first(void **state)
     }
 }
 
+#define OWNED(name, more)                                                                                        \
+    "{\"metadata\":{\"name\":\"" name "\",\"namespace\":\"ns\",\"uid\":\"" name "\",\"labels\":{\"app\":\"r\"}," \
+    "\"ownerReferences\":[{\"controller\":true,\"uid\":\"u-r\"}]," more "}}"
+#define CREATED(name, time) OWNED(name, "\"creationTimestamp\":\"2023-11-14T" time ":00Z\"")
+
+static char deleted_of(const char *pods)
+{
+    begin(1, pods);
+    const bool a = unit_write(&f, "DELETE", PODS "/a"), b = unit_write(&f, "DELETE", PODS "/b");
+    assert_true(a != b);
+    return a ? 'a' : 'b';
+}
+
+/* It is 22:13. */
+static void ages_are_compared_on_a_logarithmic_scale(void **state)
+{
+    (void)state;
+    assert_int_equal(deleted_of(CREATED("a", "22:00") "," CREATED("b", "10:00")), 'a');
+    unit_close(&f);
+    assert_int_equal(deleted_of(CREATED("a", "10:00") "," CREATED("b", "22:00")), 'b');
+    unit_close(&f);
+    const char by_uid = deleted_of(CREATED("a", "10:00") "," CREATED("b", "10:30"));
+    unit_close(&f);
+    assert_int_equal(deleted_of(CREATED("a", "10:30") "," CREATED("b", "10:00")), by_uid);
+}
+
+static void terminating_pods_are_counted(void **state)
+{
+    (void)state;
+    begin(0, OWNED("a", "\"deletionTimestamp\":\"2023-11-14T22:14:00Z\""));
+    answer("PUT", STATUS, "\"terminatingReplicas\":1", DONE);
+}
+
 #define T(fn) cmocka_unit_test_teardown(fn, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(ages_are_compared_on_a_logarithmic_scale),
+        T(terminating_pods_are_counted),
         T(a_terminating_namespace_is_no_failure),
         T(generated_names_fit_a_host_name),
         T(large_pods_are_made_in_several_reconciles),

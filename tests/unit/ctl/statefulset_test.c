@@ -273,11 +273,24 @@ static void a_negative_history_limit_keeps_all(void **state)
     assert_null(unit_write(&f, "DELETE", "/apis/apps/v1/namespaces/ns/controllerrevisions"));
 }
 
+static void max_unavailable_pods_are_updated_at_once(void **state)
+{
+    char pods[4096], revisions[4096];
+    (void)state;
+    snprintf(pods, sizeof pods, "%s,%s,%s", pod("web-0", "web-1", 9, ""), pod("web-1", "web-1", 9, ""), pod("web-2", "web-1", 9, ""));
+    snprintf(revisions, sizeof revisions, "%s,%s", revision("web-1", "old", 1), revision("web-2", "now", 2));
+    begin_with_strategy(",\"rollingUpdate\":{\"maxUnavailable\":2}", "", "web-1", revisions, pods);
+    answer("DELETE", PODS "/web-2", "");
+    answer("DELETE", PODS "/web-1", "");
+    assert_null(unit_write(&f, "DELETE", PODS "/web-0"));
+}
+
 #define T(fn) cmocka_unit_test_teardown(fn, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(max_unavailable_pods_are_updated_at_once),
         T(in_parallel_an_unavailable_old_pod_is_replaced_at_once),
         T(a_failed_orphan_that_has_a_needed_name_is_adopted),
         T(a_negative_history_limit_keeps_all),

@@ -314,7 +314,9 @@ static void handle(void *ctx)
         return;
     }
     struct fake_object *o = p.name[0] ? find(api, p.resource, p.ns, p.name) : NULL;
-    if (!strcmp(c->method, "POST")) {
+    if (!strcmp(p.resource, "subjectaccessreviews")) {
+        answer(c, 201, c->body); /* without a status: denied */
+    } else if (!strcmp(c->method, "POST")) {
         create(c, &p);
     } else if (!strcmp(c->method, "GET") && !p.name[0]) {
         list_all(c, &p);

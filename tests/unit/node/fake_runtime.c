@@ -362,7 +362,7 @@ static void volume_set(void *self, const struct runtime_volume *v, runtime_done_
     for (size_t i = 0; i < v->file_count; i++)
         buf_printf(&b, v->files[i].uid ? "%s=" STR_FMT ":%o:%u;" : "%s=" STR_FMT ":%o;", v->files[i].path,
                    STR_ARG(v->files[i].content), v->files[i].mode, v->files[i].uid);
-    note(rt, "volume_set %s kind=%d files=%zu", v->name, v->kind, v->file_count);
+    note(rt, "volume_set %s kind=%d files=%zu size=%lld.", v->name, v->kind, v->file_count, (long long)v->size_limit_bytes);
     if (v->kind == RUNTIME_VOLUME_PATH)
         note(rt, "path %s make=%d group=%lld once=%d.", v->path, v->make, (long long)v->fs_group, v->group_once);
     if (v->kind == RUNTIME_VOLUME_FILES || v->kind == RUNTIME_VOLUME_FILES_MEMORY) {

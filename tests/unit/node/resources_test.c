@@ -1,6 +1,8 @@
 /* A node that is short of something, and pods that want more or less. */
 #include "resources_fixture.h"
 
+#include "node/status/cloud.h"
+
 static void memory_goes_by_excess_then_priority_then_use(void **state)
 {
     static const char *const order[] = {"large", "small", "important", "modest"};
@@ -370,9 +372,75 @@ static void variables_are_expanded_in_probes_but_not_in_hooks(void **state)
     assert_true(rt_count(&w, "exec a $(A) $(B)") > 0);
 }
 
+static void a_memory_volume_is_no_larger_than_its_limit_or_its_pod(void **state)
+{
+    (void)state;
+    run("p",
+        "'volumes':[{'name':'a','emptyDir':{'medium':'Memory','sizeLimit':'5M'}},"
+        "{'name':'b','emptyDir':{'medium':'Memory','sizeLimit':'1G'}}],",
+        ",'resources':{'limits':{'memory':'20M'}},"
+        "'volumeMounts':[{'name':'a','mountPath':'/a'},{'name':'b','mountPath':'/b'}]");
+    assert_int_equal(rt_count(&w, "size=5000000."), 1);
+    assert_int_equal(rt_count(&w, "size=20000000."), 1);
+}
+
+static void a_pod_is_ready_to_start_containers_once_it_has_a_sandbox(void **state)
+{
+    (void)state;
+    w.rt.pod_error = "no bridge";
+    w.rt.image_missing = true;
+    w.rt.pull_error = "not found";
+    run("p", "", "");
+    world_run(&w, 1000);
+    assert_string_equal(STATUS("p", "conditions.0.type"), "PodReadyToStartContainers");
+    assert_string_equal(STATUS("p", "conditions.0.status"), "False");
+    w.rt.pod_error = NULL;
+    world_run(&w, 5000);
+    assert_string_equal(STATUS("p", "conditions.0.status"), "True");
+    assert_string_equal(STATUS("p", "phase"), "Pending");
+}
+
+static void a_cloud_provider_gets_an_ip_of_each_family(void **state)
+{
+    struct json *settings = NULL, *node = json_new(&a, JSON_OBJECT);
+    const char *text = quoted("{'cloud':{'provider':'external'}}");
+    (void)state;
+    assert_int_equal(json_parse(&a, str_of(text), NULL, &settings, NULL), 0);
+    w.settings = settings;
+    world_restart_node(&w);
+    struct node_options *o = &w.node->o;
+    assert_int_equal(net_addr_parse(STR("2001:db8::5"), false, &o->addrs[o->addr_count++]), 0);
+    assert_int_equal(net_prefix_parse(STR("fd00:244::/56"), &o->pod_range6), 0);
+    cloud_register(w.node, &a, node);
+    assert_non_null(
+        strstr(node_json_text(&a, node), "provided-node-ip\":\"192.168.1.5,2001:db8::5\""));
+}
+
+static void a_running_init_container_is_resized(void **state)
+{
+    (void)state;
+    run("p", "'initContainers':[{'name':'i','image':'i','resources':{'limits':{'cpu':'200m'}}}],",
+        "");
+    change("p", "200m", "300m");
+    assert_int_equal(rt_count(&w, quoted("update i {'cpu':{'shares':307,'quota':30000")), 1);
+    assert_string_equal(STATUS("p", "initContainerStatuses.0.resources.limits.cpu"), "300m");
+}
+
+static void empty_pod_level_resources_do_not_decide_the_qos_class(void **state)
+{
+    (void)state;
+    run("p", "'resources':{'limits':{}},", ",'resources':{'limits':{'cpu':'1','memory':'1Gi'}}");
+    assert_string_equal(STATUS("p", "qosClass"), "Guaranteed");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(a_running_init_container_is_resized),
+        T(empty_pod_level_resources_do_not_decide_the_qos_class),
+        T(a_memory_volume_is_no_larger_than_its_limit_or_its_pod),
+        T(a_pod_is_ready_to_start_containers_once_it_has_a_sandbox),
+        T(a_cloud_provider_gets_an_ip_of_each_family),
         T(the_cpu_quota_period_can_be_set),
         T(the_crash_back_off_can_be_capped),
         T(the_node_declares_its_features),

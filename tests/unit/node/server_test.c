@@ -667,9 +667,27 @@ static void a_release_without_a_length_is_refused_at_the_limit(void **state)
     loading.done(loading.ctx, &(struct runtime_result){-E_EOF, "truncated"}, NULL);
 }
 
+static void a_path_is_authorized_by_its_own_subresource_and_then_by_proxy(void **state)
+{
+    static const char *const paths[] = {"/pods", "/healthz", "/configz"};
+    const char *reviewed = "";
+    struct fake_request *r;
+    (void)state;
+    fake_tls_peer = (struct cert_info){.common_name = "agent", .use = CERT_USE_CLIENT};
+    for (size_t i = 0; i < 3; i++)
+        assert_true(has(ask("GET", paths[i], ""), "HTTP/1.1 403 "));
+    LIST_EACH (r, &w.api.requests, link) {
+        struct json *review;
+        if (has(r->path, "/subjectaccessreviews") && json_parse(&a, str_of(r->body), NULL, &review, NULL) == 0)
+            reviewed = arena_printf(&a, "%s %s", reviewed, json_path_cstr(review, "spec.resourceAttributes.subresource"));
+    }
+    assert_string_equal(reviewed, " pods proxy healthz proxy configz proxy");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(a_path_is_authorized_by_its_own_subresource_and_then_by_proxy),
         T(nobody_without_a_certificate_is_answered),
         T(other_clients_are_forbidden),
         T(a_server_certificate_is_no_client),

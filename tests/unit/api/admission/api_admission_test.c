@@ -1,5 +1,6 @@
 /* Policies and webhooks, as far as they go without a network. */
 #include "../api_fixture.h"
+#include "api/endpoint.h"
 
 #include <stdio.h>
 
@@ -87,10 +88,65 @@ static void configurations_are_checked(void **state)
     expect(ask(f, "POST", GROUP "validatingadmissionpolicies", "{\"metadata\":{\"name\":\"p\"},\"spec\":{}}"), 422);
 }
 
+/* Three authorizer calls exceed the limit of one expression. */
+#define CHECK_PER_KEY "\"expression\":\"object.data.all(k, authorizer.path('/a').check('get').allowed())\""
+
+static void expect_cost_limit(struct fixture *f)
+{
+    const struct answer *a = ask(f, "POST", MAPS, "{\"metadata\":{\"name\":\"a\"},\"data\":{\"a\":\"\",\"b\":\"\",\"c\":\"\"}}");
+    assert_non_null(strstr(at(a, "message"), "cost limit exceeded"));
+    a = ask(f, "POST", MAPS, "{\"metadata\":{\"name\":\"a\"},\"data\":{\"a\":\"\",\"b\":\"\"}}");
+    assert_null(strstr(at(a, "message"), "cost limit exceeded"));
+}
+
+static void library_calls_count_toward_the_cost_of_a_policy(void **state)
+{
+    bind_policy(*state);
+    expect(ask(*state, "PATCH", GROUP "validatingadmissionpolicies/p", "{\"spec\":{\"validations\":[{" CHECK_PER_KEY "}]}}"), 200);
+    expect_cost_limit(*state);
+}
+
+static void library_calls_count_toward_the_cost_of_a_match_condition(void **state)
+{
+    expect(add_webhook(*state, ",\"matchConditions\":[{\"name\":\"a\"," CHECK_PER_KEY "}]"), 201);
+    expect_cost_limit(*state);
+}
+
+static void reviews_are_not_sent_to_webhooks(void **state)
+{
+    struct fixture *f = *state;
+    expect(add_webhook(f, ""), 201);
+    expect(ask(f, "POST", MAPS, "{\"metadata\":{\"name\":\"a\"}}"), 500);
+    expect(ask(f, "POST", "/apis/authentication.k8s.io/v1/tokenreviews", "{\"spec\":{\"token\":\"t\"}}"), 201);
+    expect(ask(f, "POST", "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", "{\"spec\":{\"namespace\":\"default\"}}"), 201);
+}
+
+static void each_call_chooses_among_the_endpoints_of_its_service(void **state)
+{
+    struct fixture *f = *state;
+    unsigned first = 0;
+    expect(ask(f, "POST", "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices",
+               "{\"metadata\":{\"name\":\"s\",\"labels\":{\"kubernetes.io/service-name\":\"s\"}},\"addressType\":\"IPv4\","
+               "\"ports\":[{\"port\":443}],\"endpoints\":[{\"addresses\":[\"192.0.2.1\"]},{\"addresses\":[\"192.0.2.2\"]}]}"),
+           201);
+    const struct json *service = ask(f, "POST", "/api/v1/namespaces/default/services",
+                                     "{\"metadata\":{\"name\":\"s\"},\"spec\":{\"ports\":[{\"port\":443}]}}")->json;
+    for (int i = 0; i < 64; i++) {
+        struct endpoint chosen;
+        assert_int_equal(endpoint_choose(f->api, &f->arena, service, endpoint_service_port(service, 443), &chosen), 0);
+        first += str_is(chosen.ip, "192.0.2.1");
+    }
+    assert_in_range(first, 1, 63);
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
     const struct CMUnitTest tests[] = {
+        T(library_calls_count_toward_the_cost_of_a_policy),
+        T(library_calls_count_toward_the_cost_of_a_match_condition),
+        T(reviews_are_not_sent_to_webhooks),
+        T(each_call_chooses_among_the_endpoints_of_its_service),
         T(a_bound_policy_refuses_every_way_to_change_it),
         T(a_collection_stops_at_what_is_refused),
         T(an_unreachable_webhook_fails_or_is_ignored),

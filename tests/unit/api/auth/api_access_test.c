@@ -313,10 +313,27 @@ static void clients_find_what_they_take_for_granted(void **state)
     assert_int_equal(store_revision(f->node.store), before);
 }
 
+static void access_reviews_take_field_selectors(void **state)
+{
+    static const char *const selectors[] = {"{rawSelector: spec.nodeName=n2}", "{rawSelector: spec.nodeName=n1}",
+                                            "{requirements: [{key: spec.nodeName, operator: In, values: [n1, n2]}]}",
+                                            "{requirements: [{key: spec.nodeName, operator: In, values: [n1]}]}"};
+    struct fixture *f = *state;
+    for (int i = 0; i < 4; i++) {
+        const struct answer *a =
+            ask_with(f, NULL, "POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", "application/yaml", NULL,
+                     arena_printf(&f->arena, "spec: {user: 'system:node:n1', groups: ['system:nodes'], "
+                                  "resourceAttributes: {verb: list, resource: pods, fieldSelector: %s}}", selectors[i]));
+        expect(a, 201);
+        assert_int_equal(json_path_bool(a->json, "status.allowed", false), i % 2);
+    }
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
     const struct CMUnitTest tests[] = {
+        T(access_reviews_take_field_selectors),
         T(strangers_are_told_to_authenticate),     T(other_certificates_are_forbidden),
         T(a_pods_token_is_recognised_and_refused), T(only_our_own_valid_tokens_count),
         T(access_reviews_tell_the_truth),          T(an_administrator_may_ask_as_somebody_else),

@@ -233,10 +233,33 @@ static void the_issuer_says_how_its_tokens_are_verified(void **state)
     expect(ask(f, "DELETE", "/openid/v1/jwks", NULL), 405);
 }
 
+static const char *extra_of_new_token(struct fixture *f, const char *key)
+{
+    const struct answer *a = who(f, at(ask(f, "POST", TOKEN, "{\"spec\":{" POD_REF "}}"), "status.token"));
+    expect(a, 201);
+    return json_cstr(json_first(json_get(json_path(a->json, "status.userInfo.extra"), key)));
+}
+
+static void a_token_has_an_id_and_names_the_node_of_its_pod(void **state)
+{
+    struct fixture *f = *state;
+    char uid[40], id[50];
+    snprintf(uid, sizeof uid, "%s", at(ask(f, "POST", "/api/v1/nodes", "{\"metadata\":{\"name\":\"n\"}}"), "metadata.uid"));
+    expect(ask(f, "POST", "/api/v1/namespaces/default/pods",
+               "{\"metadata\":{\"name\":\"x\"},\"spec\":{\"nodeName\":\"n\",\"containers\":[{\"name\":\"c\",\"image\":\"i\"}]}}"),
+           201);
+    assert_string_equal(extra_of_new_token(f, "authentication.kubernetes.io/node-name"), "n");
+    assert_string_equal(extra_of_new_token(f, "authentication.kubernetes.io/node-uid"), uid);
+    snprintf(id, sizeof id, "%s", extra_of_new_token(f, "authentication.kubernetes.io/credential-id"));
+    assert_memory_equal(id, "JTI=", 4);
+    assert_string_not_equal(extra_of_new_token(f, "authentication.kubernetes.io/credential-id"), id);
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
     const struct CMUnitTest tests[] = {
+        T(a_token_has_an_id_and_names_the_node_of_its_pod),
         T(algorithm_audience_issuer_and_times_must_all_be_right),
         T(a_token_names_a_key_that_is_known),
         T(a_token_ends_with_what_it_is_bound_to),

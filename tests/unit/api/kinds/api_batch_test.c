@@ -241,9 +241,18 @@ static void a_replaced_service_account_does_not_come_back(void **state)
     assert_string_equal(json_path_cstr(now, "serviceAccountName"), "modest");
 }
 
+static void an_indexed_job_can_be_scaled(void **state)
+{
+    struct fixture *f = *state;
+    expect(ask(f, "POST", JOBS, JOB("completionMode" : "Indexed", "completions" : 2, "parallelism" : 2)), 201);
+    expect(ask(f, "PATCH", JOBS "/j", J({"spec" : {"completions" : 3}})), 422);
+    expect(ask(f, "PATCH", JOBS "/j", J({"spec" : {"completions" : 3, "parallelism" : 3}})), 200);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(an_indexed_job_can_be_scaled, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(a_replaced_service_account_does_not_come_back, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(jobs, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(where_pods_of_a_suspended_job_run_may_change,

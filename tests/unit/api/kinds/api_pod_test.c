@@ -214,6 +214,7 @@ static const struct invalid_case containers[] = {
      "Forbidden spec.containers[0].livenessProbe.httpGet: Forbidden: may not specify more than 1 "
      "handler type\n"
      "Duplicate spec.containers[0].ports[1].hostPort: Duplicate value: \"TCP//2\""},
+    {CONTAINER("lifecycle" : {"preStop" : {"sleep" : {"seconds" : 0}}}), ""},
     {NULL, NULL},
 };
 

@@ -314,10 +314,24 @@ static void many_patches_of_one_object_all_get_through(void **state)
     assert_int_equal(json_count(json_get(ask(f, "GET", MAPS "/a", NULL)->json, "data")), CLIENTS);
 }
 
+static void a_budget_can_always_allow_evicting_unhealthy_pods(void **state)
+{
+    struct fixture *f = *state;
+    make_running(f, "p1", "True");
+    make_running(f, "p2", "False");
+    expect(ask(f, "POST", BUDGETS, "{\"metadata\":{\"name\":\"b\"},\"spec\":{\"minAvailable\":2,\"selector\":{}}}"), 201);
+    budget_status(f, 1, 0);
+    expect(ask(f, "POST", PODS "/p2/eviction", EVICT("p2", "")), 429);
+    merge(f, BUDGETS "/b", "{\"spec\":{\"unhealthyPodEvictionPolicy\":\"AlwaysAllow\"}}");
+    expect(ask(f, "POST", PODS "/p1/eviction", EVICT("p1", "")), 429);
+    expect(ask(f, "POST", PODS "/p2/eviction", EVICT("p2", "")), 201);
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
     const struct CMUnitTest tests[] = {
+        T(a_budget_can_always_allow_evicting_unhealthy_pods),
         T(across_namespaces_objects_are_only_read),
         T(connections_are_told_by_their_resource),
         T(options_that_are_not_understood_write_nothing),

@@ -1,5 +1,6 @@
 /* Verbs, conflicts, selectors, patches, deletion, chunks: what every resource does. */
 #include "../api_fixture.h"
+#include "api/server.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,11 +77,13 @@ static void conflicts_are_told_as_upstream_does(void **state)
 static void generated_names_differ(void **state)
 {
     struct fixture *f = *state;
+    const struct prng before = f->api->prng;
     char first[80];
     struct answer *a = ask(f, "POST", MAPS, "{\"metadata\":{\"generateName\":\"web-\"}}");
     expect(a, 201);
     snprintf(first, sizeof first, "%s", at(a, "metadata.name"));
     assert_int_equal(strlen(first), 9);
+    f->api->prng = before; /* the first attempt collides */
     a = ask(f, "POST", MAPS, "{\"metadata\":{\"generateName\":\"web-\"}}");
     expect(a, 201);
     assert_string_not_equal(at(a, "metadata.name"), first);
