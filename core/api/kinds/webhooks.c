@@ -6,6 +6,8 @@
 #include "api/kinds/kinds.h"
 #include "codec/names.h"
 
+enum { MAX_AUDIT_ANNOTATIONS = 20 };
+
 static void default_match(struct arena *a, struct json *o)
 {
     set_missing(a, o, "matchPolicy", "Equivalent");
@@ -414,6 +416,42 @@ const struct match_env *policy_validate(struct write *w, bool patches)
     return x;
 }
 
+static void check_annotation_key(struct write *w, const struct field *f, const struct json *list,
+                                 const struct json *annotation)
+{
+    const struct str key = json_path_str(annotation, "key");
+    const struct json *first = json_first(list);
+    field_check_name(&w->errors, f, arena_join(w->a, (struct str[]){w->name, STR("/"), key}, 3), names_qualified);
+    while (!str_eq(json_path_str(first, "key"), key))
+        first = first->next;
+    if (first != annotation)
+        field_duplicate(&w->errors, f, key);
+}
+
+/* An unchanged list only has to compile, which is all that earlier releases required. */
+static void check_annotations(struct write *w, const struct field *f, const struct json *list,
+                              const struct cel_env *env)
+{
+    struct field_errors *e = &w->errors;
+    const bool changed = !json_equal(list, json_path(w->old, "spec.auditAnnotations"));
+    uint32_t i = 0;
+    if (changed && json_count(list) > MAX_AUDIT_ANNOTATIONS) {
+        field_too_many(e, f, json_count(list), MAX_AUDIT_ANNOTATIONS);
+        return;
+    }
+    for (const struct json *m = json_first(list); m; m = m->next, i++) {
+        const struct field *at = FIELD(FIELD_AT(f, i), "valueExpression");
+        const struct json *text = json_get(m, "valueExpression");
+        const struct cel_program *program = policy_expression_validate(e, at, text, env, NULL);
+        if (!changed)
+            continue;
+        check_annotation_key(w, FIELD(FIELD_AT(f, i), "key"), list, m);
+        const enum cel_type_kind type = program ? cel_program_type(program)->kind : CEL_T_DYN;
+        if (type != CEL_T_STRING && type != CEL_T_NULL && type != CEL_T_DYN)
+            field_invalid(e, at, text, "must evaluate to one of [string null_type]");
+    }
+}
+
 static void validate_policy(struct write *w)
 {
     struct field_errors *e = &w->errors;
@@ -429,10 +467,7 @@ static void validate_policy(struct write *w)
                        "validations or auditAnnotations must contain at least one item");
     for (m = json_first(checks); m; m = m->next, i++)
         check_validation(e, FIELD_AT(FIELD(f, "validations"), i), m, &x->env);
-    for (m = json_first(audit), i = 0; m; m = m->next, i++)
-        (void)policy_expression_validate(
-            e, FIELD(FIELD_AT(FIELD(f, "auditAnnotations"), i), "valueExpression"),
-            json_get(m, "valueExpression"), &x->env, NULL);
+    check_annotations(w, FIELD(f, "auditAnnotations"), audit, &x->env);
 }
 
 const struct kind kind_admission_policy = {

@@ -117,6 +117,11 @@ def admission_policy(c: Control) -> None:
     c.api.create(thing("ValidatingAdmissionPolicy", "p", version, spec={
         "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "true"}, {"expression": "false", "message": "no"}],
         "auditAnnotations": [{"key": "team", "valueExpression": "string(object.metadata.labels.team)"}, {"key": "none", "valueExpression": "null"}]}))
+    for keys, expression, reason in ((["a"], "1 + 1", "must evaluate to"), (["a/b"], "null", "[0].key: Invalid"),
+                                     (["a", "a"], "null", "[1].key: Duplicate"), (["a"] * 21, "null", "at most 20")):
+        body = json.dumps({"spec": {"auditAnnotations": [{"key": key, "valueExpression": expression} for key in keys]}})
+        response = c.request("PATCH", f"/apis/{version}/validatingadmissionpolicies/p", body, content_type="application/merge-patch+json")
+        expect(response[0] == 422 and reason.encode() in response[2], response)
     for name in "ab":
         c.api.create(thing("ValidatingAdmissionPolicyBinding", name, version, spec={"policyName": "p", "validationActions": ["Audit"]}))
     for labels, status in ({}, 422), ({"team": "red"}, 201):
