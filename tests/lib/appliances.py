@@ -1,0 +1,77 @@
+"""Appliances in QEMU, whose NICs are taps at the bridge of hosts.py. Of its verbs they have cut, heal, kill, start, log,
+api and kubectl."""
+
+import os
+import re
+import subprocess
+
+import cluster
+import emulation
+import hosts
+
+BOOT_SECONDS = 150
+
+
+class Appliances(hosts.Hosts):
+    memory_mb = 768
+    disk_bytes = 2 << 30
+
+    def lay_cables(self) -> None:
+        for words in ("link set lo up", f"link add {hosts.BRIDGE} up type bridge", f"addr add {hosts.NETWORK}.1/24 dev {hosts.BRIDGE}"):
+            hosts.ip(*words.split())
+        for h in self.hosts.values():
+            hosts.ip("tuntap", "add", h.link, "mode", "tap")
+            hosts.ip("link", "set", h.link, "master", hosts.BRIDGE, "up")
+
+    def lay_network(self) -> None:
+        self.lay_cables()
+
+    def configure(self, h: hosts.Host, text: str) -> None:
+        """Writes its keelson.yaml: the text and its addresses."""
+        router = f"{hosts.NETWORK}.1"
+        self.write_config(h.name, f"{text}network: {{addresses: [{h.address}/24], gateway: {router}, dns: [{router}]}}\n")
+
+    def nic_mtu(self, name: str) -> int:
+        return 1500
+
+    def up(self, wait: bool = True) -> None:
+        self.lay_network()
+        first = self.host("node1")
+        os.makedirs(first.dir)
+        self.keelson("config", "new", "--name", first.name, "--endpoint", first.api, "--out", first.data)
+        with open(os.path.join(first.data, "keelson.yaml")) as f:
+            founder = "".join(line for line in f if not line.startswith("name:"))
+        for h in self.hosts.values():
+            self.configure(h, founder if h is first else self.join_text(h.name))
+            subprocess.run(["cp", "--sparse=always", f"{cluster.BUILD}/keelson.img", f"{h.dir}/disk.img"], check=True)
+            os.truncate(f"{h.dir}/disk.img", self.disk_bytes)
+            self.start(h.name, wait=False)
+        self.wait_ready("node1", BOOT_SECONDS)
+        self.admit(self.token)
+        for name in self.hosts:
+            self.wait_ready(name, BOOT_SECONDS)
+
+    def keelson(self, *words: str) -> None:
+        subprocess.run([self.binary, *words], check=True, stdout=subprocess.DEVNULL)
+
+    def start(self, name: str, wait: bool = True) -> None:
+        h = self.host(name)
+        self.keelson("config", "put", "--image", f"{h.dir}/disk.img", h.config)
+        card = f"mac=52:54:00:4b:00:0{name[-1]},host_mtu={self.nic_mtu(name)}"
+        boot = f"""top=$1; . "$top/qemu/lib.sh"; load_arch node1; exec qemu-system-x86_64 $(guest_like tcg) -m {self.memory_mb} -serial stdio \
+            -drive "file=$2,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
+            -netdev tap,id=net0,ifname={h.link},script=no,downscript=no -device virtio-net-pci,netdev=net0,{card},romfile= \
+            -kernel "{emulation.kernel()}" -initrd "{emulation.initramfs()}" -append "$(cat "$build/cmdline") $APPEND sysctl.kernel.printk=7" """
+        with open(h.log, "a") as log:
+            h.process = subprocess.Popen(["sh", "-c", boot, "boot", cluster.TOP, f"{h.dir}/disk.img"], stdin=subprocess.DEVNULL,
+                                         stdout=log, stderr=log, preexec_fn=hosts.die_with_parent)
+        if wait:
+            self.wait_ready(name, BOOT_SECONDS)
+
+    def log(self, name: str, lines: int = 40) -> str:
+        """The kernel's log, whose lines can begin in the middle of the status screen."""
+        return "".join(re.findall(r"\[ *\d+\.\d+\] .*\n", super().log(name, 100000))[-lines:])
+
+    def kill(self, name: str) -> None:
+        self.host(name).process.kill()
+        self.host(name).process.wait()
