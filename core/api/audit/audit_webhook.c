@@ -32,6 +32,9 @@ struct audit_webhook {
     bool overrun;                     /* the log has rotated past unsent events, not yet counted */
     struct batch batch;
     size_t max_events; /* lowered to isolate an event that the receiver rejects */
+    /* The status that a single event got, or 0. It is dropped only if the receiver then accepts an
+     * empty list: one that rejects everything is misconfigured. */
+    int rejection;
     uint64_t lost;
     const char *cause;
 };
@@ -63,24 +66,29 @@ static void advance(struct audit_webhook *h)
 static void on_end(void *ctx, const struct url_result *result)
 {
     struct audit_webhook *h = ctx;
-    const int status = result->status;
+    const int status = result->status, rejection = h->rejection;
     h->request = NULL;
-    if (status / 100 == 2) {
+    h->rejection = 0;
+    if (status / 100 == 2 && rejection) {
+        h->lost++;
+        h->cause = rejection == 413
+                       ? "the receiver responded with HTTP 413; raise its body size limit"
+                       : "the receiver rejected them as invalid; see its log";
+        advance(h);
+    } else if (status / 100 == 2) {
         api_problem_clear(h->api, PROBLEM);
         h->backoff_ms = 0;
         h->max_events =
             2 * h->max_events < AUDIT_BATCH_EVENTS ? 2 * h->max_events : AUDIT_BATCH_EVENTS;
         advance(h);
-    } else if (status != 400 && status != 413 && status != 422) {
+    } else if (rejection || (status != 400 && status != 413 && status != 422)) {
         retry_later(h, result->message, result->retry_after_ms);
     } else if (h->batch.events > 1) {
         h->max_events = h->batch.events / 2;
         loop_timer_set(h->api->loop, &h->timer, 0);
     } else {
-        h->lost++;
-        h->cause = status == 413 ? "the receiver responded with HTTP 413; raise its body size limit"
-                                 : "the receiver rejected them as invalid; see its log";
-        advance(h);
+        h->rejection = status;
+        loop_timer_set(h->api->loop, &h->timer, 0);
     }
 }
 
@@ -152,6 +160,11 @@ static void send_batch(void *ctx)
     const struct audit_log_state log = audit_log_state(h->log);
     CLEANUP_BUF struct buf body = {.max_bytes = BODY_BYTES};
     struct err err = {0};
+    if (h->rejection) {
+        if (post(h, STR(LIST_START "]}"), &err) < 0)
+            retry_later(h, err.text, 0);
+        return;
+    }
     if (h->position < log.begin) {
         h->position = log.begin;
         h->overrun = true;

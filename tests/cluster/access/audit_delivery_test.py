@@ -87,7 +87,10 @@ def untrusted(c: Control) -> None:
 
 
 def backlog(c: Control) -> None:
+    receiver.status = 400
     start(c, "ca.crt")
+    reports(c, "HTTP 400")
+    receiver.status = 200
     receives("a", "b")
     reports(c, "events lost by the audit webhook: 1 (the receiver rejected")
     until(lambda: metric(c, "keelson_audit_webhook_pending_bytes") == 0)
