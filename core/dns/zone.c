@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "base/map.h"
 #include "base/str_buffer.h"
 #include "dns/reverse_name.h"
 
@@ -452,6 +453,7 @@ bool zone_exceeds_cidrs(const struct zone *z)
 struct reverse {
     struct lookup *lookup;
     struct net_addr addr;
+    struct map seen; /* slices by UID: the index has one as often as it repeats the address */
 };
 
 static void add_ptr(struct lookup *l, const char *target)
@@ -473,6 +475,9 @@ static bool reverse_slice(void *ctx, struct object *o)
     struct reverse *r = ctx;
     struct lookup *l = r->lookup;
     struct net_addr addr;
+    if (map_has(&r->seen, str_of(o->uid)))
+        return true;
+    l->arena->failed |= map_set(&r->seen, str_of(o->uid), o, NULL) < 0;
     struct json *slice = object_json(o, l->arena);
     const char *svc = json_cstr(json_get(json_path(slice, "metadata.labels"), LABEL_SERVICE));
     for (struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next)
@@ -480,7 +485,7 @@ static bool reverse_slice(void *ctx, struct object *o)
             if (net_addr_parse(json_str(ip), false, &addr) == 0 && net_addr_same_ip(&addr, &r->addr))
                 add_ptr(l, arena_printf(l->arena, "%s.%s.%s.svc.%s", endpoint_host(l->arena, e, json_cstr(ip)), svc,
                                         o->namespace, l->zone->domain));
-    return true;
+    return !l->arena->failed;
 }
 
 static bool has_key_below(const struct cache *c, const char *key)
@@ -500,9 +505,10 @@ static bool reverse(const struct zone *z, struct lookup *l, const char *name)
         return false;
     if (!reverse_is_address(&p)) /* an empty non-terminal (RFC 8020) */
         return is_in_cluster(z, &p);
+    struct reverse r = {.lookup = l, .addr = p.addr};
     if (l)
-        cache_index_each(of_service ? z->services : z->slices, "ip", key, of_service ? reverse_service : reverse_slice,
-                         &(struct reverse){l, p.addr});
+        cache_index_each(of_service ? z->services : z->slices, "ip", key, of_service ? reverse_service : reverse_slice, &r);
+    map_done(&r.seen, NULL);
     return true;
 }
 

@@ -34,6 +34,8 @@ static void list(const char *path, const char *items)
 #define SLICE(name, service, rest) "{\"metadata\":{\"name\":\"" name "\",\"namespace\":\"default\",\"uid\":\"u-" name "\",\"resourceVersion\":\"3\"," \
     "\"labels\":{\"kubernetes.io/service-name\":\"" service "\"}}," rest "}"
 
+#define TEN(x) x "," x "," x "," x "," x "," x "," x "," x "," x "," x
+
 static int setup(void **state)
 {
     (void)state;
@@ -56,6 +58,7 @@ static int setup(void **state)
                "{\"addresses\":[\"10.244.0.7\"],\"hostname\":\"db-2\",\"conditions\":{\"ready\":false}}]") ","
          SLICE("web-1", "web", PORTS ",\"endpoints\":[{\"addresses\":[\"10.244.0.8\"]}]") ","
          SLICE("web-2", "web", "\"ports\":[{\"name\":\"all\"}],\"endpoints\":[{\"addresses\":[\"10.244.0.20\",\"10.244.0.21\"]}]") ","
+         SLICE("same-1", "same", "\"endpoints\":[" TEN(TEN("{\"addresses\":[\"10.244.0.30\"]}")) "]") ","
          SLICE("web-6", "web", PORTS ",\"endpoints\":[{\"addresses\":[\"fd00:1:0:2::\"]}]") ","
          SLICE("db-6", "db", PORTS ",\"endpoints\":[{\"addresses\":[\"FD00:1::5\"],\"hostname\":\"db-0\"}]"));
     return 0;
@@ -290,6 +293,19 @@ static void srv_weights_count_addresses(void **state)
     assert_int_equal(answer.additional_count, 2);
 }
 
+static void a_slice_that_repeats_an_address_is_read_once(void **state)
+{
+    struct arena a CLEANUP_ARENA;
+    struct buf message CLEANUP_BUF;
+    const struct dns_query q = ask(&message, "30.0.244.10.in-addr.arpa", DNS_PTR);
+    struct dns_answer answer;
+    const char *elsewhere;
+    (void)state;
+    arena_init(&a, 1 << 20); /* too small for a hundred copies */
+    assert_int_equal(zone_answer(&zone, &a, &q, &answer, &elsewhere), 0);
+    assert_int_equal(answer.record_count, 1);
+}
+
 static void addresses_come_in_any_order(void **state)
 {
     int first[2] = {0};
@@ -308,6 +324,7 @@ int main(void)
                                        cmocka_unit_test(what_an_external_name_leads_to_comes_along),
                                        cmocka_unit_test(an_added_service_cidr_has_its_reverse_names_too),
                                        cmocka_unit_test(srv_weights_count_addresses),
+                                       cmocka_unit_test(a_slice_that_repeats_an_address_is_read_once),
                                        cmocka_unit_test(addresses_come_in_any_order)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
