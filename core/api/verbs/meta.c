@@ -190,6 +190,8 @@ void meta_validate(struct write *w)
     if (w->is_create) {
         validate_name(w, meta);
         field_check_not_negative(&w->errors, FIELD(meta, "generation"), json_get(m, "generation"));
+        if (json_path_i64(m, "generation", 0) > INT64_MAX / 2) /* later writes increment it */
+            field_invalid(&w->errors, FIELD(meta, "generation"), json_get(m, "generation"), "must be less than 2^62");
     } else if (base.n && !str_eq(base, json_path_str(w->old, "metadata.generateName"))) {
         validate_prefix(w, meta, base, names_path_segment);
     }

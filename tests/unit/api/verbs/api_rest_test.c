@@ -525,6 +525,14 @@ static void tables_and_partial_objects_are_served(void **state)
     assert_true(str_find(buf_str(&a->body), STR("kind: ConfigMap")) >= 0);
 }
 
+static void a_generation_cannot_overflow(void **state)
+{
+    struct answer *a = ask(*state, "POST", "/api/v1/namespaces/default/configmaps",
+                           "{\"metadata\":{\"name\":\"m\",\"generation\":9223372036854775807}}");
+    expect(a, 422);
+    assert_non_null(strstr(at(a, "message"), "metadata.generation"));
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
@@ -542,6 +550,7 @@ int main(void)
         T(bombs_are_refused_with_bounded_memory),
         T(a_full_disk_refuses_writes_and_goes_on_reading),
         T(dry_runs_store_nothing),
+        T(a_generation_cannot_overflow),
         T(finalizers_hold_an_object_until_the_last_is_gone),
         T(propagation_is_asked_for_by_finalizers),
         T(a_collection_is_deleted_by_selector),
