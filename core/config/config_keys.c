@@ -471,6 +471,10 @@ const struct config_key config_keys[] = {
      .default_text = "`true`",
      .description = "exec, attach and port-forward need the verb `create`. With `false`, a "
                     "read-only role can run commands in pods"},
+    {"api.granular_claim_authorization", .type = CONFIG_BOOL, .restarts = RESTART(CONTROL),
+     .default_text = "`true`",
+     .description = "writing a ResourceClaim's status also needs `resourceclaims/driver` or "
+                    "`resourceclaims/binding`. With `false`, a DRA driver can change allocations"},
     {"api.service_account", .type = CONFIG_OBJECT, .restarts = RESTART(CONTROL)},
     {"api.service_account.issuer", .type = CONFIG_TEXT, .max = 255,
      .check = config_check_issuer_url, .default_text = "`https://kubernetes.default.svc.DOMAIN`",

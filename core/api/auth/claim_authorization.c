@@ -2,6 +2,7 @@
 #include "api/auth/claim_authorization.h"
 
 #include "api/auth/auth.h"
+#include "api/server.h"
 #include "base/limits.h"
 #include "devices/devices.h"
 
@@ -86,6 +87,8 @@ static void add_changed_drivers(struct arena *a, const struct json *claim, const
 
 void claim_status_authorize(struct write *w)
 {
+    if (!json_path_bool(w->api->settings, "granular_claim_authorization", true))
+        return;
     const char *verb = w->r->url.verb;
     bool binds = devices_allocated(w->object) != devices_allocated(w->old) ||
                  changes(w, "status.allocation") || changes(w, "status.reservedFor");

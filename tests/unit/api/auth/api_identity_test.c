@@ -111,6 +111,27 @@ static void streams_need_create(void **state)
     expect_streams(f, true);
 }
 
+static void granular_claim_authorization_can_be_disabled(void **state)
+{
+#define CLAIMS "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims"
+#define DEVICE "'driver':'d','pool':'p','device':'x'"
+    struct fixture *f = *state;
+    static const char patch[] =
+        "{'status':{'devices':[{" DEVICE "}],"
+        "'allocation':{'devices':{'results':[{'request':'r'," DEVICE "}]}}}}";
+    static const char type[] = "application/merge-patch+json";
+    create(f, CLAIMS,
+           "{'metadata':{'name':'c'},"
+           "'spec':{'devices':{'requests':[{'name':'r','exactly':{'deviceClassName':'c'}}]}}}");
+    grant(f, "patch", "resource.k8s.io", "resourceclaims/status");
+    const struct answer *a =
+        ask_with(f, &jane, "PATCH", CLAIMS "/c/status", type, NULL, TEXT(f, "%s", patch));
+    assert_non_null(strstr(at(a, "message"), "resourceclaims/binding"));
+    assert_non_null(strstr(at(a, "message"), "resourceclaims/driver"));
+    configure(f, "{'granular_claim_authorization':false}");
+    expect(ask_with(f, &jane, "PATCH", CLAIMS "/c/status", type, NULL, TEXT(f, "%s", patch)), 200);
+}
+
 static void anonymous_access_follows_its_conditions(void **state)
 {
     struct fixture *f = *state;
@@ -289,6 +310,7 @@ int main(void)
 #define T(x) cmocka_unit_test_setup_teardown(x, fixture_setup_boot, fixture_teardown)
     const struct CMUnitTest tests[] = {
         T(streams_need_create),
+        T(granular_claim_authorization_can_be_disabled),
         T(anonymous_access_follows_its_conditions),
         T(impersonation_can_be_constrained),
         T(tokens_outlive_changes_of_the_issuer),
