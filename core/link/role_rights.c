@@ -30,7 +30,7 @@ static const struct confine rights[ROLE__COUNT] = {
                       .syscalls = SYSCALLS_FILES | SYSCALLS_THREADS | SYSCALLS_SYSINFO |
                                   SYSCALLS_SERVER | SYSCALLS_CONNECT | SYSCALLS_UDP |
                                   SYSCALLS_NETLINK,
-                      .paths = PATHS_CA_BUNDLE | PATHS_RESOLVER | PATHS_TIME_ZONES | PATHS_RANDOM},
+                      .paths = PATHS_CA_BUNDLE | PATHS_RESOLVER | PATHS_TIME_ZONES},
     [ROLE_FRONT] = FRONT(3),
     [ROLE_FRONT2] = FRONT(8),
     [ROLE_FRONT3] = FRONT(9),
@@ -39,11 +39,11 @@ static const struct confine rights[ROLE__COUNT] = {
                    .syscalls = SYSCALLS_FILES | SYSCALLS_THREADS | SYSCALLS_MEMFD |
                                SYSCALLS_SYSINFO | SYSCALLS_SERVER | SYSCALLS_CONNECT |
                                SYSCALLS_LISTEN | SYSCALLS_UDP | SYSCALLS_NETLINK,
-                   .paths = PATHS_MACHINE | PATHS_RESOLVER | PATHS_RANDOM},
+                   .paths = PATHS_MACHINE | PATHS_RESOLVER},
     [ROLE_DNS] = {.uid = UID_FIRST + 5,
                   .syscalls = SYSCALLS_FILES | SYSCALLS_SERVER | SYSCALLS_CONNECT | SYSCALLS_UDP |
                               SYSCALLS_NETLINK,
-                  .paths = PATHS_CA_BUNDLE | PATHS_RANDOM},
+                  .paths = PATHS_CA_BUNDLE},
     [ROLE_LEASE] = {.uid = UID_FIRST + 6,
                     .capabilities = NET_ADMIN | NET_RAW,
                     .syscalls = SYSCALLS_FILES | SYSCALLS_SOCKET_IO | SYSCALLS_CONNECT |

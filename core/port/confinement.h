@@ -40,7 +40,6 @@ enum path_group {
     PATHS_MACHINE = 1 << 3, /* read /proc, /sys and the machine ID */
     PATHS_SYSCTL = 1 << 4,  /* write */
     PATHS_LATE_DIRECTORY = 1 << 5,
-    PATHS_RANDOM = 1 << 6, /* for TLS_MBEDTLS, which reopens /dev/random for each reseed */
 };
 
 struct confine {

@@ -34,7 +34,7 @@ void crypto_uuid(char ret_uuid[37]);
 bool crypto_equal(const void *a, const void *b, size_t n); /* constant time */
 
 /* ---- sealing with a shared key ---- */
-int hmac_sha256(struct str key, struct str message, uint8_t ret_digest[SHA256_BYTES]) MUST_CHECK; /* -E_NOMEM */
+int hmac_sha256(struct str key, struct str message, uint8_t ret_digest[SHA256_BYTES]) MUST_CHECK;
 /* PBKDF2 (RFC 8018) with HMAC-SHA-256; OpenSSL. Slow on purpose: not for a loop's thread. -E_NOMEM. */
 int crypto_pbkdf2(struct str passphrase, struct str salt, uint32_t rounds, uint8_t ret_key[SHA256_BYTES]) MUST_CHECK;
 

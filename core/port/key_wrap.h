@@ -1,5 +1,5 @@
 /* AES-256-GCM of one key under another, compatible with crypto_aead. Implemented by drivers/crypto
- * on mbedTLS, so that the process that holds the keys does not initialize OpenSSL for 32 bytes. */
+ * on BearSSL, so that the process that holds the keys does not initialize OpenSSL for 32 bytes. */
 #ifndef PORT_KEY_WRAP_H
 #define PORT_KEY_WRAP_H
 
@@ -9,11 +9,11 @@
 enum { WRAP_OVERHEAD_BYTES = AEAD_NONCE_BYTES + AEAD_TAG_BYTES };
 enum { KEY_WRAP_BYTES = WRAP_OVERHEAD_BYTES + AEAD_KEY_BYTES };
 
-/* extra is authenticated, but not kept. -E_NOMEM. */
+/* extra is authenticated, but not kept. */
 int crypto_key_wrap(const uint8_t with[AEAD_KEY_BYTES], struct str extra,
                     const uint8_t key[AEAD_KEY_BYTES],
                     uint8_t ret_wrapped[KEY_WRAP_BYTES]) MUST_CHECK;
-/* -E_NOMEM; -E_CORRUPT, with zeros in ret_key. */
+/* -E_CORRUPT, with zeros in ret_key. */
 int crypto_key_unwrap(const uint8_t with[AEAD_KEY_BYTES], struct str extra,
                       const uint8_t wrapped[KEY_WRAP_BYTES],
                       uint8_t ret_key[AEAD_KEY_BYTES]) MUST_CHECK;

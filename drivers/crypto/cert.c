@@ -219,7 +219,7 @@ int cert_write(const struct cert_profile *profile, unsigned key_usage, const str
     if (rc == 0) {
         int code = fill(i, profile, key_usage);
         if (code == 0)
-            code = mbedtls_x509write_crt_pem(&i->write, pem, PEM_BYTES, crypto_rng, NULL);
+            code = WITH_RNG(mbedtls_x509write_crt_pem, &i->write, pem, PEM_BYTES);
         rc = code ? crypto_failed(err, code, "issuing a certificate") : 0;
     }
     mbedtls_x509write_crt_free(&i->write);
@@ -345,7 +345,7 @@ bool cert_is_of_key(struct str cert_pem, const struct crypto_key *key)
     mbedtls_x509_crt c;
     mbedtls_x509_crt_init(&c);
     bool is = parse(cert_pem, &c, NULL) == 0 &&
-              mbedtls_pk_check_pair(&c.pk, (mbedtls_pk_context *)&key->pk, crypto_rng, NULL) == 0;
+              WITH_RNG(mbedtls_pk_check_pair, &c.pk, (mbedtls_pk_context *)&key->pk) == 0;
     mbedtls_x509_crt_free(&c);
     return is;
 }

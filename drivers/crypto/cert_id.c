@@ -4,6 +4,7 @@
 #include <mbedtls/x509_crt.h>
 
 #include "codec/pem.h"
+#include "drivers/crypto/crypto_int.h"
 
 enum { DER_BYTES = 256 * 1024, PART_BYTES = 64 };
 
@@ -13,6 +14,7 @@ bool cert_id_format(struct str pem, char ret_id[CERT_ID_BYTES])
     struct str der;
     mbedtls_x509_crt cert;
     const mbedtls_x509_buf *key = &cert.authority_key_id.keyIdentifier, *serial = &cert.serial;
+    crypto_setup();
     arena_init(&a, DER_BYTES);
     mbedtls_x509_crt_init(&cert);
     const bool ok = pem_find(&a, pem, "CERTIFICATE", &der, NULL) == 0 &&

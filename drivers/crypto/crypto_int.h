@@ -2,8 +2,8 @@
 #ifndef DRIVERS_CRYPTO_CRYPTO_INT_H
 #define DRIVERS_CRYPTO_CRYPTO_INT_H
 
-#include <mbedtls/ecp.h>
 #include <mbedtls/pk.h>
+#include <mbedtls/psa_util.h>
 #include <mbedtls/x509_crt.h>
 
 #include "drivers/crypto/cert_serial.h"
@@ -13,11 +13,15 @@ struct crypto_key {
     mbedtls_pk_context pk;
 };
 
-/* mbedTLS takes memory through base/mem.h from the first use on. Call before anything else. */
+/* mbedTLS takes memory through base/mem.h from the first use on. Call before anything else.
+ * Only one thread of a process may use it. */
 void crypto_setup(void);
-/* That, and PSA, which only TLS needs. With musl it reads /dev/random. May be called again after a failure. */
-int crypto_setup_tls(struct err *err) MUST_CHECK;
-int crypto_rng(void *ctx, unsigned char *p, size_t n); /* mbedTLS's f_rng */
+/* Calls a function whose last two arguments, the random number generator, are gone in 4.x. */
+#if MBEDTLS_VERSION_MAJOR < 4
+#define WITH_RNG(function, ...) function(__VA_ARGS__, mbedtls_psa_get_random, MBEDTLS_PSA_RANDOM_STATE)
+#else
+#define WITH_RNG(function, ...) function(__VA_ARGS__)
+#endif
 /* -E_* with mbedTLS's own words behind what was being done. */
 int crypto_failed(struct err *err, int mbedtls_rc, const char *doing);
 /* What a parsed certificate says. */

@@ -30,7 +30,7 @@ int csr_make(const struct cert_profile *profile, const struct crypto_key *key, s
     mbedtls_x509write_csr_init(&w);
     int rc = fill(&w, profile, key);
     if (rc == 0)
-        rc = mbedtls_x509write_csr_pem(&w, pem, PEM_BYTES, crypto_rng, NULL);
+        rc = WITH_RNG(mbedtls_x509write_csr_pem, &w, pem, PEM_BYTES);
     mbedtls_x509write_csr_free(&w);
     if (rc)
         return crypto_failed(err, rc, "writing a certificate request");

@@ -1,23 +1,11 @@
 /* P-256 keys: making, reading, writing, ES256. See port/crypto.h. */
-#include <mbedtls/bignum.h>
-#include <mbedtls/ecdsa.h>
-#include <mbedtls/ecp.h>
+#include <assert.h>
 #include <mbedtls/error.h>
 #include <mbedtls/platform.h>
 #include <psa/crypto.h>
 #include <stdio.h>
 
 #include "drivers/crypto/crypto_int.h"
-
-int crypto_setup_tls(struct err *err)
-{
-    crypto_setup();
-    psa_status_t status = psa_crypto_init(); /* at once if it has succeeded before */
-    if (status == PSA_SUCCESS)
-        return 0;
-    return err_set(err, status == PSA_ERROR_INSUFFICIENT_MEMORY ? E_NOMEM : E_UNAVAILABLE,
-                   "TLS cannot seed its random number generator: can /dev/random be opened?");
-}
 
 void crypto_setup(void)
 {
@@ -26,20 +14,32 @@ void crypto_setup(void)
         return;
     done = true;
     mbedtls_platform_set_calloc_free(mem_calloc, mem_free);
+    const psa_status_t status = psa_crypto_init();
+    assert(status == PSA_SUCCESS); /* as configured, it neither allocates nor seeds */
 }
 
-int crypto_rng(void *ctx, unsigned char *p, size_t n)
+psa_status_t mbedtls_psa_external_get_random(mbedtls_psa_external_random_context_t *context, uint8_t *output,
+                                             size_t output_size, size_t *output_length)
 {
-    (void)ctx;
-    crypto_random(p, n);
-    return 0;
+    (void)context;
+    crypto_random(output, output_size);
+    *output_length = output_size;
+    return PSA_SUCCESS;
+}
+
+static bool is_out_of_memory(int rc)
+{
+#if MBEDTLS_VERSION_MAJOR < 4
+    if (rc == MBEDTLS_ERR_MPI_ALLOC_FAILED || rc == MBEDTLS_ERR_PK_ALLOC_FAILED || rc == MBEDTLS_ERR_X509_ALLOC_FAILED)
+        return true;
+#endif
+    return rc == PSA_ERROR_INSUFFICIENT_MEMORY;
 }
 
 int crypto_failed(struct err *err, int mbedtls_rc, const char *doing)
 {
     char text[200] = "one of the certificates is malformed or unsupported"; /* what a positive code counts */
-    if (mbedtls_rc == MBEDTLS_ERR_MPI_ALLOC_FAILED || mbedtls_rc == MBEDTLS_ERR_PK_ALLOC_FAILED ||
-        mbedtls_rc == MBEDTLS_ERR_X509_ALLOC_FAILED)
+    if (is_out_of_memory(mbedtls_rc))
         return err_set(err, E_NOMEM, "%s: out of memory", doing);
     if (mbedtls_rc < 0)
         mbedtls_strerror(mbedtls_rc, text, sizeof text);
@@ -72,14 +72,29 @@ void crypto_key_free(struct crypto_key *k)
     mem_free(k);
 }
 
+enum { P256_BITS = 256 };
+
+static psa_key_attributes_t p256_attributes(psa_key_usage_t usage, psa_algorithm_t algorithm)
+{
+    psa_key_attributes_t a = PSA_KEY_ATTRIBUTES_INIT;
+    psa_set_key_type(&a, PSA_KEY_TYPE_ECC_KEY_PAIR(PSA_ECC_FAMILY_SECP_R1));
+    psa_set_key_bits(&a, P256_BITS);
+    psa_set_key_usage_flags(&a, usage);
+    psa_set_key_algorithm(&a, algorithm);
+    return a;
+}
+
 int crypto_key_generate(struct crypto_key **ret_key, struct err *err)
 {
     struct crypto_key *k = key_new();
     if (!k)
         return err_set(err, E_NOMEM, "key: out of memory");
-    int rc = mbedtls_pk_setup(&k->pk, mbedtls_pk_info_from_type(MBEDTLS_PK_ECKEY));
+    const psa_key_attributes_t attributes = p256_attributes(PSA_KEY_USAGE_EXPORT, PSA_ALG_NONE);
+    psa_key_id_t id = PSA_KEY_ID_NULL;
+    int rc = psa_generate_key(&attributes, &id);
     if (rc == 0)
-        rc = mbedtls_ecp_gen_key(MBEDTLS_ECP_DP_SECP256R1, mbedtls_pk_ec(k->pk), crypto_rng, NULL);
+        rc = mbedtls_pk_copy_from_psa(id, &k->pk);
+    psa_destroy_key(id);
     if (rc) {
         crypto_key_free(k);
         return crypto_failed(err, rc, "generating a key");
@@ -92,12 +107,12 @@ int crypto_key_parse(struct str pem, struct crypto_key **ret_key, struct err *er
 {
     struct crypto_key *k = key_new();
     char *text = crypto_terminated(pem);
-    int rc = MBEDTLS_ERR_PK_ALLOC_FAILED;
+    int rc = PSA_ERROR_INSUFFICIENT_MEMORY;
     if (k && text) {
         const unsigned char *p = (const unsigned char *)text;
         bool public_only = str_find(pem, STR("PRIVATE KEY")) < 0;
         rc = public_only ? mbedtls_pk_parse_public_key(&k->pk, p, pem.n + 1)
-                         : mbedtls_pk_parse_key(&k->pk, p, pem.n + 1, NULL, 0, crypto_rng, NULL);
+                         : WITH_RNG(mbedtls_pk_parse_key, &k->pk, p, pem.n + 1, NULL, 0);
     }
     mem_free_secret(text, pem.n);
     if (rc) {
@@ -153,67 +168,36 @@ int crypto_key_public_parse_der(struct str der, struct crypto_key **ret_key, str
     return 0;
 }
 
-static bool is_p256(const struct crypto_key *k)
-{
-    return mbedtls_pk_can_do(&k->pk, MBEDTLS_PK_ECDSA) &&
-           mbedtls_ecp_keypair_get_group_id(mbedtls_pk_ec(k->pk)) == MBEDTLS_ECP_DP_SECP256R1;
-}
-
 int crypto_sign(const struct crypto_key *k, struct str message, uint8_t ret_sig[64])
 {
+    const psa_algorithm_t es256 = PSA_ALG_ECDSA(PSA_ALG_SHA_256);
+    const psa_key_attributes_t attributes = p256_attributes(PSA_KEY_USAGE_SIGN_HASH, es256);
+    psa_key_id_t id = PSA_KEY_ID_NULL;
     uint8_t digest[SHA256_BYTES];
-    mbedtls_ecp_group group;
-    mbedtls_mpi r, s, d;
-    int rc = MBEDTLS_ERR_PK_TYPE_MISMATCH;
-
+    size_t n;
     sha256_of(message, digest);
-    mbedtls_ecp_group_init(&group);
-    mbedtls_mpi_init(&r);
-    mbedtls_mpi_init(&s);
-    mbedtls_mpi_init(&d);
-    if (is_p256(k))
-        rc = mbedtls_ecp_export(mbedtls_pk_ec(k->pk), &group, &d, NULL);
+    int rc = mbedtls_pk_import_into_psa(&k->pk, &attributes, &id);
     if (rc == 0)
-        rc = mbedtls_ecdsa_sign(&group, &r, &s, &d, digest, sizeof digest, crypto_rng, NULL);
-    if (rc == 0)
-        rc = mbedtls_mpi_write_binary(&r, ret_sig, 32);
-    if (rc == 0)
-        rc = mbedtls_mpi_write_binary(&s, ret_sig + 32, 32);
-    mbedtls_mpi_free(&r);
-    mbedtls_mpi_free(&s);
-    mbedtls_mpi_free(&d);
-    mbedtls_ecp_group_free(&group);
+        rc = psa_sign_hash(id, es256, digest, sizeof digest, ret_sig, 64, &n);
+    psa_destroy_key(id);
     return rc ? -E_INTERNAL : 0;
 }
 
 int crypto_agree(const struct crypto_key *own, const struct crypto_key *other, uint8_t ret_secret[32])
 {
-    mbedtls_ecp_group group, theirs;
-    mbedtls_mpi d;
-    mbedtls_ecp_point q, shared;
-    unsigned char point[65] = {0};
+    psa_key_attributes_t attributes = p256_attributes(PSA_KEY_USAGE_DERIVE, PSA_ALG_ECDH);
+    psa_key_id_t own_id = PSA_KEY_ID_NULL, other_id = PSA_KEY_ID_NULL;
+    uint8_t point[65];
     size_t n = 0;
-    mbedtls_ecp_group_init(&group);
-    mbedtls_ecp_group_init(&theirs);
-    mbedtls_mpi_init(&d);
-    mbedtls_ecp_point_init(&q);
-    mbedtls_ecp_point_init(&shared);
-    int rc = mbedtls_ecp_export(mbedtls_pk_ec(own->pk), &group, &d, NULL);
+    int rc = mbedtls_pk_import_into_psa(&own->pk, &attributes, &own_id);
+    psa_set_key_type(&attributes, PSA_KEY_TYPE_ECC_PUBLIC_KEY(PSA_ECC_FAMILY_SECP_R1));
     if (rc == 0)
-        rc = mbedtls_ecp_export(mbedtls_pk_ec(other->pk), &theirs, NULL, &q);
+        rc = mbedtls_pk_import_into_psa(&other->pk, &attributes, &other_id);
     if (rc == 0)
-        rc = mbedtls_ecp_check_pubkey(&group, &q);
+        rc = psa_export_public_key(other_id, point, sizeof point, &n);
     if (rc == 0)
-        rc = mbedtls_ecp_mul(&group, &shared, &d, &q, crypto_rng, NULL);
-    if (rc == 0)
-        rc = mbedtls_ecp_point_write_binary(&group, &shared, MBEDTLS_ECP_PF_UNCOMPRESSED, &n, point, sizeof point);
-    if (rc == 0)
-        memcpy(ret_secret, point + 1, 32);
-    mem_wipe(point, sizeof point);
-    mbedtls_ecp_point_free(&shared);
-    mbedtls_ecp_point_free(&q);
-    mbedtls_mpi_free(&d);
-    mbedtls_ecp_group_free(&theirs);
-    mbedtls_ecp_group_free(&group);
-    return rc == 0 ? 0 : rc == MBEDTLS_ERR_MPI_ALLOC_FAILED ? -E_NOMEM : -E_INVALID;
+        rc = psa_raw_key_agreement(PSA_ALG_ECDH, own_id, point, n, ret_secret, 32, &n);
+    psa_destroy_key(own_id);
+    psa_destroy_key(other_id);
+    return rc == 0 ? 0 : is_out_of_memory(rc) ? -E_NOMEM : -E_INVALID;
 }

@@ -1,9 +1,9 @@
 /* port/password.h on the C library's crypt. That lacks Apache's variant of MD5 crypt, which is
- * what htpasswd writes by default: its rounds are laid out here, over mbedTLS's MD5. */
+ * what htpasswd writes by default: its rounds are laid out here, over BearSSL's MD5. */
 #include "port/password.h"
 
+#include <bearssl.h>
 #include <crypt.h>
-#include <mbedtls/md5.h>
 #include <stdlib.h>
 
 #include "base/str_buffer.h"
@@ -32,14 +32,14 @@ unsigned password_cost_ms(const char *hash)
     return ms <= PASSWORD_MOST_MS ? (unsigned)ms : 0;
 }
 
-static void feed(mbedtls_md5_context *c, struct str s)
+static void feed(br_md5_context *c, struct str s)
 {
-    mbedtls_md5_update(c, (const unsigned char *)s.p, s.n);
+    br_md5_update(c, s.p, s.n);
 }
 
-static void begin(mbedtls_md5_context *c, struct str first, struct str second, struct str third)
+static void begin(br_md5_context *c, struct str first, struct str second, struct str third)
 {
-    mbedtls_md5_starts(c);
+    br_md5_init(c);
     feed(c, first);
     feed(c, second);
     feed(c, third);
@@ -48,22 +48,21 @@ static void begin(mbedtls_md5_context *c, struct str first, struct str second, s
 static void apr1_digest(struct str password, struct str salt, uint8_t digest[MD5_BYTES])
 {
     const struct str last = str_make(digest, MD5_BYTES), none = STR("");
-    mbedtls_md5_context c;
-    mbedtls_md5_init(&c);
+    br_md5_context c;
     begin(&c, password, salt, password);
-    mbedtls_md5_finish(&c, digest);
+    br_md5_out(&c, digest);
     begin(&c, password, STR(APR1), salt);
     for (size_t i = 0; i < password.n; i++)
         feed(&c, str_make(digest + i % MD5_BYTES, 1));
     for (size_t bits = password.n; bits; bits >>= 1)
         feed(&c, str_make(bits & 1 ? "" : password.p, 1));
-    mbedtls_md5_finish(&c, digest);
+    br_md5_out(&c, digest);
     for (int i = 0; i < APR1_ROUNDS; i++) {
         begin(&c, i & 1 ? password : last, i % 3 ? salt : none, i % 7 ? password : none);
         feed(&c, i & 1 ? last : password);
-        mbedtls_md5_finish(&c, digest);
+        br_md5_out(&c, digest);
     }
-    mbedtls_md5_free(&c);
+    mem_wipe(&c, sizeof c);
 }
 
 static void apr1(const char *hash, const char *password, char text[HASH_TEXT])

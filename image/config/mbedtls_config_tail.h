@@ -3,6 +3,11 @@
  * certificates, their writing, PEM, session tickets. Dropped: datagrams, sockets, old ciphers,
  * exchanges without forward secrecy. Threading stays off: all of a process's TLS is in one thread. */
 #define MBEDTLS_PLATFORM_MEMORY
+/* Random bytes come from the kernel, so there is no state to seed, or to share with a child. */
+#define MBEDTLS_PSA_CRYPTO_EXTERNAL_RNG
+/* A handshake holds one key until the server has answered. */
+#undef MBEDTLS_PSA_KEY_STORE_DYNAMIC
+#define MBEDTLS_PSA_KEY_SLOT_COUNT 4096
 #define MBEDTLS_SSL_VARIABLE_BUFFER_LENGTH
 #define MBEDTLS_SSL_KEEP_PEER_CERTIFICATE
 #undef MBEDTLS_THREADING_C

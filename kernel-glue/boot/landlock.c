@@ -44,7 +44,6 @@ static const struct row {
     /* A host replaces these files, and links them to directories that come and go. */
     {PATHS_CA_BUNDLE | PATHS_RESOLVER, "/etc", READ_FILE},
     {PATHS_RESOLVER, "/run", READ_FILE},
-    {PATHS_RANDOM, "/dev/random", READ_FILE},
     {PATHS_TIME_ZONES, "/usr/share", READ}, /* they may be installed later */
     {PATHS_TIME_ZONES, "/usr/share/zoneinfo", READ},
     /* The inodes below these two are created again when the kernel reclaims memory. */

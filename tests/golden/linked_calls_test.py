@@ -38,7 +38,6 @@ NOT_FOLLOWED = """confine_apply image_confine_network image_confine_files relay_
 # (process, function, call): why it cannot happen.
 UNUSED = {
     ("*", "file_make_dir", "fchown"): "only when it is given an owner",
-    **{(process, "mbedtls_platform_entropy_poll", "open"): "its TLS is OpenSSL's" for process in ("front", "rescue", "pull", "setup, a configuration from a URL")},
 }
 
 # What musl 1.2.5 may call on x86-64 and arm64. A function that is named like its only call needs no entry.

@@ -63,6 +63,8 @@ function include(name, quoted,    prefix, target) {
     for (prefix in only)
         if (index(name, prefix) == 1 && place != only[prefix] && !(quoted && name ~ /^base\//))
             complain("<" name "> belongs to " only[prefix])
+    if (name ~ /^mbedtls\// && name !~ /\/(asn1|asn1write|error|oid|pk|platform|psa_util|ssl|x509_[a-z]+)\.h$/)
+        complain("<" name "> is not public in mbedTLS 4: use <psa/crypto.h>")
     if (!quoted) return
     if (name ~ /\.\./) { complain("\"" name "\": includes are named from the top"); return }
     target = name

@@ -55,12 +55,12 @@ static int load_pem(struct shared *c, const struct tls_config *o, struct err *er
     CLEANUP_FREE char *chain = crypto_terminated(o->cert_chain_pem);
     CLEANUP_FREE char *trust = crypto_terminated(o->trust_pem);
     char *key = crypto_terminated(o->key_pem);
-    int rc = chain && trust && key ? 0 : MBEDTLS_ERR_PK_ALLOC_FAILED;
+    int rc = chain && trust && key ? 0 : PSA_ERROR_INSUFFICIENT_MEMORY;
     if (rc == 0 && o->cert_chain_pem.n) {
         rc = mbedtls_x509_crt_parse(&c->cert, (unsigned char *)chain, o->cert_chain_pem.n + 1);
         if (rc == 0)
-            rc = mbedtls_pk_parse_key(&c->key, (unsigned char *)key, o->key_pem.n + 1, NULL, 0,
-                                      crypto_rng, NULL);
+            rc = WITH_RNG(mbedtls_pk_parse_key, &c->key, (unsigned char *)key, o->key_pem.n + 1,
+                          NULL, 0);
         if (rc == 0)
             rc = mbedtls_ssl_conf_own_cert(&c->config, &c->cert, &c->key);
     }
@@ -93,7 +93,9 @@ static int configure(struct shared *c, const struct tls_config *o)
                                     MBEDTLS_SSL_PRESET_DEFAULT);
     if (rc)
         return rc;
-    mbedtls_ssl_conf_rng(&c->config, crypto_rng, NULL);
+#if MBEDTLS_VERSION_MAJOR < 4
+    WITH_RNG(mbedtls_ssl_conf_rng, &c->config);
+#endif
     mbedtls_ssl_conf_authmode(&c->config,
                               c->verifies ? MBEDTLS_SSL_VERIFY_REQUIRED : MBEDTLS_SSL_VERIFY_NONE);
     mbedtls_ssl_conf_ciphersuites(&c->config, arch_has_aes() ? suites + CHACHA_SUITES : suites);
@@ -118,9 +120,7 @@ static int load(const struct tls_config *o, void **ret_shared, struct err *err)
 {
     if (o->server)
         return err_set(err, E_UNSUPPORTED, "TLS servers use OpenSSL");
-    int rc = crypto_setup_tls(err);
-    if (rc < 0)
-        return rc;
+    crypto_setup();
     struct shared *c = mem_zalloc(sizeof *c);
     if (!c)
         return err_set(err, E_NOMEM, "TLS context: out of memory");
@@ -131,7 +131,7 @@ static int load(const struct tls_config *o, void **ret_shared, struct err *err)
     mbedtls_ssl_session_init(&c->last_session);
     c->resume = o->resume;
     c->verifies = o->peer != TLS_PEER_NONE;
-    rc = configure(c, o);
+    int rc = configure(c, o);
     rc = rc ? crypto_failed(err, rc, "TLS context") : load_pem(c, o, err);
     if (rc < 0)
         unload(c);

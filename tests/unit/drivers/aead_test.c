@@ -4,7 +4,6 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
-#include <mbedtls/gcm.h>
 #include <string.h>
 
 #include "port/key_wrap.h"
@@ -94,30 +93,25 @@ static void sealing_in_place_is_the_same(void **state)
     crypto_aead_free(a);
 }
 
-/* Whatever the processor's instructions are used for: mbedTLS says the same for every length. */
+/* Whatever the processor's instructions are used for: key wrapping says the same for every length. */
 static void another_implementation_agrees(void **state)
 {
     (void)state;
     enum { MOST = 700 };
-    static uint8_t key[32], nonce[12], extra[MOST], ours[MOST + 1], theirs[MOST], plain[MOST];
+    static uint8_t key[32], extra[MOST], ours[MOST + 1], wrapped[MOST + WRAP_OVERHEAD_BYTES], plain[MOST];
+    const uint8_t *nonce = wrapped, *theirs = wrapped + AEAD_NONCE_BYTES;
     for (size_t n = 0; n < MOST; n++) {
         struct crypto_aead *a;
-        mbedtls_gcm_context gcm;
-        uint8_t tag[16], other[16];
+        uint8_t tag[16];
         size_t extra_n = n * 7 % 150;
         crypto_random(key, sizeof key);
-        crypto_random(nonce, sizeof nonce);
         crypto_random(extra, sizeof extra);
         crypto_random(plain, sizeof plain);
+        assert_int_equal(crypto_wrap(key, str_make(extra, extra_n), str_make(plain, n), wrapped), 0);
         memcpy(ours + 1, plain, n); /* at odd addresses */
         assert_int_equal(crypto_aead_new(key, &a), 0);
         crypto_aead_seal_at(a, nonce, str_make(extra, extra_n), ours + 1, n, tag);
-        mbedtls_gcm_init(&gcm);
-        assert_int_equal(mbedtls_gcm_setkey(&gcm, MBEDTLS_CIPHER_ID_AES, key, 256), 0);
-        assert_int_equal(mbedtls_gcm_crypt_and_tag(&gcm, MBEDTLS_GCM_ENCRYPT, n, nonce, 12, extra, extra_n, plain,
-                                                   theirs, 16, other), 0);
-        mbedtls_gcm_free(&gcm);
-        assert_memory_equal(tag, other, 16);
+        assert_memory_equal(tag, theirs + n, 16);
         assert_memory_equal(ours + 1, theirs, n);
         assert_int_equal(crypto_aead_open_at(a, nonce, str_make(extra, extra_n), ours + 1, n, tag), 0);
         assert_memory_equal(ours + 1, plain, n);

@@ -140,20 +140,6 @@ static void end(struct session *x)
     tls_context_free(x->sc);
 }
 
-/* The first test: a process seeds once. */
-static void a_failure_to_seed_is_told_and_does_not_last(void **state)
-{
-    struct tls_context *ctx;
-    struct err err = {0};
-    (void)state;
-    const struct tls_config config = {.library = TLS_MBEDTLS};
-    mem_fail_nth(3); /* after the context and its credentials */
-    assert_true(tls_context_new(&config, &ctx, &err) < 0);
-    assert_non_null(strstr(err.text, "cannot seed"));
-    assert_int_equal(tls_context_new(&config, &ctx, &err), 0);
-    tls_context_free(ctx);
-}
-
 static void bytes_cross_and_the_client_is_known(void **state)
 {
     struct session x;
@@ -379,7 +365,6 @@ static void the_documented_key_exchanges_work(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest first[] = {cmocka_unit_test(a_failure_to_seed_is_told_and_does_not_last)};
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bytes_cross_and_the_client_is_known),
         cmocka_unit_test(a_client_that_comes_again_is_known_without_its_certificate),
@@ -392,7 +377,7 @@ int main(void)
         cmocka_unit_test(the_documented_key_exchanges_work),
         cmocka_unit_test(digests_are_the_standard_ones),
     };
-    int failed = cmocka_run_group_tests(first, setup, teardown);
+    int failed = 0;
     for (client_library = TLS_OPENSSL; client_library <= TLS_MBEDTLS; client_library++)
         failed += cmocka_run_group_tests(tests, setup, teardown);
     return failed;
