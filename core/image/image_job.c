@@ -33,6 +33,7 @@ void image_job_free(struct image_job *j)
     mem_free(j->name);
     mem_free(j->neighbors);
     str_list_free(j->records);
+    str_list_free(j->loaded_names);
     if (j->auth)
         mem_free_secret(j->auth, strlen(j->auth));
     mem_free(j);
@@ -61,7 +62,10 @@ void image_job_finish(struct image_job *j, int rc, const char *message)
     list_remove(&j->link);
     clean_up(j, rc);
     if (rc == 0) {
-        images_answer(j->done, j->ctx, image_store_find(im->store, j->loaded), j->name);
+        struct image reported = *image_store_find(im->store, j->loaded);
+        if (j->loaded_names && j->loaded_names[0])
+            reported.names = j->loaded_names;
+        images_answer(j->done, j->ctx, &reported, j->name);
     } else {
         const struct runtime_image none = {0};
         if (j->name)
@@ -125,6 +129,11 @@ static int put(struct image_job *j, struct err *err)
     if (rc == 0) {
         memcpy(j->loaded, p->id, sizeof j->loaded);
         log_info("image %s is here as %s", first ? first : "without name", p->id);
+    }
+    if (rc == 0 && !j->name) {
+        str_list_free(j->loaded_names);
+        j->loaded_names = p->names;
+        p->names = NULL;
     }
     image_plan_free(p);
     j->plan = NULL;

@@ -71,6 +71,7 @@ struct image_job {
     struct image_plan *plan; /* of the image at work, or NULL */
     size_t handed; /* layers that the archive has given */
     char loaded[IMAGE_DIGEST_TEXT]; /* the last image that was put */
+    char **loaded_names;            /* load: its names in the archive, a str_list; or NULL */
 };
 
 struct images {

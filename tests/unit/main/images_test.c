@@ -423,6 +423,7 @@ static void a_pull_records_the_login_that_was_accepted(void **state)
     assert_int_equal(pull_for_pod(w, "[{\"username\":\"u\"}]"), 0);
     assert_string_equal(w->records, "second;all;");
     load_layout(w, false);
+    assert_string_equal(w->image_name, "docker.io/library/web:v1");
     assert_int_equal(pull_for_pod(w, ""), 0);
     assert_int_equal(get_after_restart(w, w->name), 0);
     assert_true(!w->pulled_for_pod && w->pinned);
