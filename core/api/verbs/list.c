@@ -46,6 +46,7 @@ struct list_state {
     bool has_items, has_more;
     struct list_meta meta;
     int64_t limit, matched;
+    int64_t begun_s;   /* when the first page was requested */
     size_t item_bytes; /* in protobuf */
 };
 
@@ -103,13 +104,14 @@ static void keep_snapshot(struct api *api, struct str prefix, struct store_snaps
 
 /* ---- tokens ---- */
 
-static const char *token_make(struct api_request *r, int64_t revision, struct str start)
+/* begun_s 0: the list begins when the token is used. */
+static const char *token_make(struct api_request *r, int64_t revision, int64_t begun_s, struct str start)
 {
     struct buf text CLEANUP_BUF;
     buf_init(&text, TOKEN_BYTES);
     buf_printf(&text, "{\"v\":\"meta.k8s.io/v1\",\"rv\":%lld,\"start\":", (long long)revision);
     json_write_string(&text, start);
-    buf_putc(&text, '}');
+    buf_printf(&text, ",\"begun\":%lld}", (long long)begun_s);
     char *token = text.failed ? NULL : arena_alloc(&r->arena, base64_encoded_size(buf_len(&text)));
     if (!token)
         return NULL;
@@ -119,7 +121,7 @@ static const char *token_make(struct api_request *r, int64_t revision, struct st
 }
 
 static int token_read(struct api_request *r, struct str token, int64_t *ret_revision,
-                      struct str *ret_start)
+                      int64_t *ret_begun_s, struct str *ret_start)
 {
     size_t n;
     struct json *j;
@@ -129,6 +131,7 @@ static int token_read(struct api_request *r, struct str token, int64_t *ret_revi
         !json_path_str(j, "start").n || str_find_byte(json_path_str(j, "start"), 0) >= 0)
         return fail_bad_request(r, "continue key is not valid");
     *ret_revision = json_path_i64(j, "rv", 0);
+    *ret_begun_s = json_path_i64(j, "begun", 0);
     *ret_start = json_path_str(j, "start");
     return 0;
 }
@@ -146,7 +149,7 @@ static int fail_expired(struct api_request *r, struct str start)
                                "modified, or deleted between the time the first chunk was returned "
                                "and now may show up in the list.";
     struct json *s = status_object(&r->arena, 410, "Expired", text);
-    const char *token = token_make(r, -1, start);
+    const char *token = token_make(r, -1, 0, start);
     if (!s || !token)
         return fail_memory(r);
     json_set_path(&r->arena, s, "metadata.continue", json_new_cstr(&r->arena, token));
@@ -190,13 +193,19 @@ static int open_snapshot(struct api_request *r, struct list_state *l)
     if (rc != 0)
         return rc;
     if (continued.n) {
-        if ((rc = token_read(r, continued, &revision, &start)) != 0)
+        if ((rc = token_read(r, continued, &revision, &l->begun_s, &start)) != 0)
             return rc;
         const char *from =
             arena_printf(&r->arena, STR_FMT STR_FMT, STR_ARG(l->walk.prefix), STR_ARG(start));
         l->walk.from = str_of(from);
         exact = revision;
     }
+    const int64_t now_s = loop_realtime_ns(r->api->loop) / 1000000000;
+    if (!l->begun_s)
+        l->begun_s = now_s;
+    /* A quiet cluster's history reaches further back, but clients rely on tokens to expire. */
+    if (l->begun_s <= now_s - SNAPSHOT_MS / 1000 && !find_kept(r->api, l->walk.prefix, exact))
+        return fail_expired(r, start);
     rc = take_snapshot(r, l->walk.prefix, exact, &l->walk.snapshot);
     if (rc == -E_EXPIRED && continued.n)
         return fail_expired(r, start);
@@ -249,7 +258,7 @@ static void end_chunk(struct api_request *r, struct list_state *l)
 {
     struct walk *w = &l->walk;
     const struct str end = arena_str(&r->arena, w->from);
-    l->meta.next = end.p ? token_make(r, l->meta.revision, without_prefix(l, end)) : NULL;
+    l->meta.next = end.p ? token_make(r, l->meta.revision, l->begun_s, without_prefix(l, end)) : NULL;
     if (!l->meta.next) {
         l->paced.out.failed = true;
         return;

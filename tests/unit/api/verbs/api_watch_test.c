@@ -278,6 +278,19 @@ static void an_old_chunk_can_be_continued_without_its_revision(void **state)
     assert_int_equal(json_count(json_get(a->json, "items")), 3); /* b, c, kube-root-ca.crt */
 }
 
+static void a_token_expires_while_the_history_has_its_revision(void **state)
+{
+    struct fixture *f = *state;
+    char target[600], exact[600];
+    make_map(f, "a", "{}");
+    struct answer *a = ask(f, "GET", MAPS "?limit=1", NULL);
+    snprintf(target, sizeof target, MAPS "?continue=%s", at(a, "metadata.continue"));
+    snprintf(exact, sizeof exact, MAPS "?resourceVersionMatch=Exact&resourceVersion=%s", at(a, "metadata.resourceVersion"));
+    fixture_pass(f, 302 * 1000);
+    expect(ask(f, "GET", target, NULL), 410);
+    expect(ask(f, "GET", exact, NULL), 200);
+}
+
 /* What resourceVersion, its match and limit mean together. */
 static void a_list_is_of_the_revision_that_was_asked_for(void **state)
 {
@@ -427,6 +440,7 @@ int main(void)
         T(the_last_bookmark_comes_before_the_timeout),
         T(a_list_is_of_the_revision_that_was_asked_for),
         T(old_events_go_after_an_hour),
+        T(a_token_expires_while_the_history_has_its_revision),
         T(an_old_chunk_can_be_continued_without_its_revision),
         T(the_local_client_answers_later_and_exactly_once),
         T(a_controller_that_sends_much_at_once_is_not_turned_away),
