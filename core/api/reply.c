@@ -11,6 +11,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/watch.h"
 #include "codec/yaml/yaml.h"
 #include "schema/printers/printers.h"
 
@@ -316,6 +317,8 @@ static int write_parsed(struct api_request *r, struct buf *out, const struct sch
         o = printers_table(&a, main_of(res), o, &options);
         if (o && str_is(r->accept.version, "v1beta1"))
             json_set_cstr(&a, o, "apiVersion", "meta.k8s.io/v1beta1");
+        if (o && watch_omits_columns(r))
+            json_set(&a, o, "columnDefinitions", json_new(&a, JSON_NULL));
     }
     if (!o)
         return -E_NOMEM;

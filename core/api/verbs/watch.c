@@ -44,6 +44,7 @@ struct frame_slot {
     const struct schema_resource *resource;
     enum event_type type;
     char form[FORM_BYTES];
+    bool omits_columns;
     uint64_t key_hash;
     struct buf bytes;
 };
@@ -59,7 +60,7 @@ struct watch_state {
     bool bookmarks, mark_initial;
     bool converts; /* a webhook makes of values what the client sees */
     bool passes_stored; /* instead of frames */
-    bool behind;
+    bool behind, sent_event;
     struct store_cursor cursor; /* events before it have been sent */
     size_t judged;              /* so many sides of the cursor's event are known to be selected or not */
     bool selected[SIDES];
@@ -98,6 +99,18 @@ static void watch_release(struct api_request *r)
 
 /* ---- frames ---- */
 
+bool watch_omits_columns(const struct api_request *r)
+{
+    const struct watch_state *w = r->watching ? r->state : NULL;
+    return w && w->sent_event && r->accept.form == FORM_TABLE;
+}
+
+static void write_event(struct watch_state *w, enum event_type type, struct store_value *v, int64_t revision)
+{
+    list_item_write_event(&w->paced, event_names[type], v, revision);
+    w->sent_event = true;
+}
+
 static int frame_write(struct api_request *r, struct buf *out, enum event_type type,
                        struct store_value *v, int64_t revision)
 {
@@ -129,10 +142,12 @@ static struct str frame_get(struct api_request *r, enum event_type type, struct 
         return STR("");
     struct frame_slot *slot = &api->frames[(hash ^ (uint64_t)revision ^ (uint64_t)type) % FRAME_SLOTS];
     if (slot->revision == revision && slot->key_hash == hash && slot->type == type &&
-        slot->resource == r->resource && cstr_eq(slot->form, w->form))
+        slot->resource == r->resource && cstr_eq(slot->form, w->form) &&
+        slot->omits_columns == watch_omits_columns(r))
         return buf_str(&slot->bytes);
     buf_done(&slot->bytes);
     *slot = (struct frame_slot){.resource = r->resource, .type = type, .key_hash = hash};
+    slot->omits_columns = watch_omits_columns(r);
     STR_MUST_COPY(slot->form, sizeof slot->form, str_of(w->form));
     buf_init(&slot->bytes, WRITE_BYTES);
     if (frame_write(r, &slot->bytes, type, v, revision) < 0)
@@ -156,6 +171,14 @@ static void send_frame(struct api_request *r, struct str bytes)
         paced_write(r->paced, bytes);
     else
         paced_finish(r->paced);
+}
+
+static void send_event(struct api_request *r, enum event_type type, struct store_value *v, int64_t revision)
+{
+    struct watch_state *w = r->state;
+    const struct str frame = frame_get(r, type, v, revision);
+    w->sent_event = true;
+    send_frame(r, frame);
 }
 
 static void send_error(struct api_request *r, int http, const char *reason, const char *message)
@@ -209,6 +232,24 @@ static void send_protobuf_bookmark(struct api_request *r, int64_t revision, bool
     send_frame(r, ok ? buf_str(&out) : STR(""));
 }
 
+static void put_bookmark_metadata(struct buf *out, int64_t revision, bool initial_end)
+{
+    buf_printf(out, "\"metadata\":{\"resourceVersion\":\"%lld\"%s}", (long long)revision,
+               initial_end ? ",\"annotations\":{\"k8s.io/initial-events-end\":\"true\"}" : "");
+}
+
+/* A Table's metadata type has no annotations, so clients look for them in a row. */
+static void put_bookmark_table(struct buf *out, int64_t revision, bool initial_end)
+{
+    buf_puts(out, "\"kind\":\"Table\",\"apiVersion\":\"meta.k8s.io/v1\",\"columnDefinitions\":[],\"rows\":[");
+    if (initial_end) {
+        buf_puts(out, "{\"cells\":[],\"object\":{\"kind\":\"PartialObjectMetadata\",\"apiVersion\":\"meta.k8s.io/v1\",");
+        put_bookmark_metadata(out, revision, true);
+        buf_puts(out, "}}");
+    }
+    buf_puts(out, "],");
+}
+
 static void send_bookmark(struct api_request *r, int64_t revision, bool initial_end)
 {
     if (r->accept.media == MEDIA_PROTOBUF) {
@@ -220,16 +261,15 @@ static void send_bookmark(struct api_request *r, int64_t revision, bool initial_
     buf_init(&out, 4096);
     buf_puts(&out, "{\"type\":\"BOOKMARK\",\"object\":{");
     if (r->accept.form == FORM_TABLE)
-        buf_puts(&out, "\"kind\":\"Table\",\"apiVersion\":\"meta.k8s.io/"
-                       "v1\",\"columnDefinitions\":[],\"rows\":[],");
+        put_bookmark_table(&out, revision, initial_end);
     else if (r->accept.form == FORM_PARTIAL)
         buf_puts(&out, "\"kind\":\"PartialObjectMetadata\",\"apiVersion\":\"meta.k8s.io/v1\",");
     else
         buf_printf(&out, "\"kind\":\"%s\",\"apiVersion\":\"%s%s%s\",",
                    schema_resource_kind(r->resource), group, group[0] ? "/" : "",
                    schema_resource_version(r->resource));
-    buf_printf(&out, "\"metadata\":{\"resourceVersion\":\"%lld\"%s}}}\n", (long long)revision,
-               initial_end ? ",\"annotations\":{\"k8s.io/initial-events-end\":\"true\"}" : "");
+    put_bookmark_metadata(&out, revision, initial_end);
+    buf_puts(&out, "}}\n");
     send_frame(r, out.failed ? STR("") : buf_str(&out));
 }
 
@@ -285,7 +325,7 @@ static bool write_change(struct api_request *r, const struct store_event *e)
     struct store_value *v = type == EVENT_DELETED ? e->previous : e->value;
     if ((w->converts && !is_converted(r, v)) || !paced_has_room(p, v))
         return false;
-    list_item_write_event(p, event_names[type], v, e->revision);
+    write_event(w, type, v, e->revision);
     return true;
 }
 
@@ -347,7 +387,7 @@ static void on_event(void *ctx, const struct store_event *e)
     else if (w->passes_stored)
         pass_stored(r, is ? e->value : e->previous, e->revision, !is);
     else if (may_send_now(r, e))
-        send_frame(r, frame_get(r, type_of(was, is), is ? e->value : e->previous, e->revision));
+        send_event(r, type_of(was, is), is ? e->value : e->previous, e->revision);
     else
         fall_behind(r, e);
     request_leave(r);
@@ -437,7 +477,7 @@ static bool write_initial(struct api_request *r, struct store_value *v)
 {
     if (!paced_has_room(r->paced, v))
         return false;
-    list_item_write_event(r->paced, event_names[EVENT_ADDED], v, v->mod_revision);
+    write_event(r->state, EVENT_ADDED, v, v->mod_revision);
     return true;
 }
 

@@ -79,6 +79,30 @@ static void initial_events_end_with_a_bookmark(void **state)
     answer_free(w);
 }
 
+static void a_table_watch_defines_its_columns_once(void **state)
+{
+    static const char table[] = "application/json;as=Table;g=meta.k8s.io;v=v1";
+    struct fixture *f = *state;
+    make_map(f, "a", "{}");
+    struct answer *all = open_stream(f,
+                                     MAPS "?watch=1&sendInitialEvents=true&allowWatchBookmarks=true&"
+                                          "resourceVersionMatch=NotOlderThan",
+                                     table);
+    struct answer *live = open_stream(f, MAPS "?watch=1&labelSelector=on", table);
+    make_map(f, "b", "{\"on\":\"1\"}");
+    make_map(f, "c", "{\"on\":\"1\"}");
+    fixture_turn(f, 5);
+    assert_true(json_count(json_path(event(f, all, 0), "object.columnDefinitions")));
+    assert_true(json_is(json_path(event(f, all, 1), "object.columnDefinitions"), JSON_NULL));
+    const struct json *row = json_first(json_path(event(f, all, 2), "object.rows"));
+    assert_non_null(json_get(json_path(row, "object.metadata.annotations"), "k8s.io/initial-events-end"));
+    assert_true(json_is(json_path(event(f, all, 3), "object.columnDefinitions"), JSON_NULL));
+    assert_true(json_count(json_path(event(f, live, 0), "object.columnDefinitions")));
+    assert_true(json_is(json_path(event(f, live, 1), "object.columnDefinitions"), JSON_NULL));
+    answer_free(all);
+    answer_free(live);
+}
+
 static void selectors_turn_changes_into_arrivals_and_departures(void **state)
 {
     struct fixture *f = *state;
@@ -430,6 +454,7 @@ int main(void)
         T(a_watch_resumes_at_a_revision_without_a_gap),
         T(without_a_revision_a_watch_begins_with_what_there_is),
         T(initial_events_end_with_a_bookmark),
+        T(a_table_watch_defines_its_columns_once),
         T(selectors_turn_changes_into_arrivals_and_departures),
         T(a_revision_that_is_too_old_is_gone),
         T(a_watcher_that_does_not_read_gets_the_rest_later),
