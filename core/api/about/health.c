@@ -57,7 +57,8 @@ static const struct check checks[] = {
     {"store-space", store_has_room, true},
     {"store-disk", disk_responds, true},
     {"informer-sync", store_good, true},
-    {"poststarthook/start-kube-apiserver-admission-initializer", store_good, false},
+    {"poststarthook/start-apiserver-admission-initializer", store_good, false},
+    {"poststarthook/storage-readiness", store_good, false},
     {"poststarthook/generic-apiserver-start-informers", store_good, false},
     {"poststarthook/priority-and-fairness-config-producer", bootstrapped, false},
     {"poststarthook/start-apiextensions-informers", store_good, false},
@@ -71,10 +72,14 @@ static const struct check checks[] = {
     {"poststarthook/start-service-ip-repair-controllers", store_good, false},
     {"poststarthook/start-kube-aggregator-informers", store_good, false},
     {"poststarthook/apiservice-registration-controller", store_good, false},
-    {"poststarthook/apiservice-status-available-controller", store_good, false},
+    {"poststarthook/apiservice-status-local-available-controller", store_good, false},
+    {"poststarthook/apiservice-status-remote-available-controller", store_good, false},
     {"poststarthook/kube-apiserver-autoregistration", store_good, false},
     {"autoregister-completion", store_good, false},
     {"poststarthook/apiservice-openapi-controller", store_good, false},
+    /* Upstream's former names, which released versions serve. */
+    {"poststarthook/start-kube-apiserver-admission-initializer", store_good, false},
+    {"poststarthook/apiservice-status-available-controller", store_good, false},
     {"shutdown", always, true},
 };
 

@@ -277,6 +277,8 @@ static void health_is_one_word_or_a_list(void **state)
     assert_true(str_starts(buf_str(&a->body), STR("[+]ping ok\n[+]log ok\n[+]etcd ok\n")));
     assert_true(str_ends(buf_str(&a->body), STR("readyz check passed\n")));
     expect(ask(f, "GET", "/healthz/ping", NULL), 200);
+    expect(ask(f, "GET", "/healthz/poststarthook/storage-readiness", NULL), 200);
+    expect(ask(f, "GET", "/healthz/poststarthook/start-apiserver-admission-initializer", NULL), 200);
     expect(ask(f, "GET", "/healthz/none", NULL), 404);
     a = ask(f, "GET", "/version", NULL);
     assert_string_equal(at(a, "gitVersion"), KUBERNETES_VERSION "+keelson");
