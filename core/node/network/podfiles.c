@@ -16,7 +16,7 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
     const struct node_options *o = &p->node->o;
     const struct net_addr *addrs = network_pod_ips(p).at;
     size_t count = network_pod_ips(p).count;
-    const char *subdomain = json_path_cstr(s->spec, "subdomain");
+    const char *subdomain = json_path_str(s->spec, "hostnameOverride").n ? "" : json_path_cstr(s->spec, "subdomain");
     char ip[NET_ADDR_TEXT];
     buf_puts(out, network_is_host(p) ? "# Kubernetes-managed hosts file (host network).\n" : "# Kubernetes-managed hosts file.\n");
     buf_puts(out, "127.0.0.1\tlocalhost\n"

@@ -448,6 +448,14 @@ static void dns_config_and_host_aliases_are_written(void **state)
     assert_int_equal(rt_count(&w, "# Entries added by HostAliases.\n9.9.9.9\ta.b\tc.d\n"), 1);
 }
 
+static void an_overridden_hostname_has_no_subdomain(void **state)
+{
+    (void)state;
+    spec_of("\"hostnameOverride\":\"other\",\"subdomain\":\"sub\"", "");
+    assert_int_equal(rt_count(&w, "\tother\n"), 1);
+    assert_int_equal(rt_count(&w, "other.sub"), 0);
+}
+
 static void all_dns_options_are_written(void **state)
 {
     const char *options = "", *line = "";
@@ -574,6 +582,7 @@ int main(void)
         T(a_token_is_for_the_user_of_the_pod),
         T(labels_reach_a_downward_volume),
         T(pull_secrets_are_found_by_registry),
+        T(an_overridden_hostname_has_no_subdomain),
         T(dns_config_and_host_aliases_are_written),
         T(all_dns_options_are_written),
         T(omitted_nameservers_and_search_domains_are_reported),
