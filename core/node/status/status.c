@@ -103,7 +103,6 @@ void status_recall(struct pod *p, const struct json *tree)
                                       json_path_cstr(c, "message"));
         }
     }
-    p->status->scheduled = p->status->conditions[CONDITION_SCHEDULED].value == CONDITION_TRUE;
     status_recall_containers(p, status);
 }
 

@@ -33,7 +33,6 @@ struct pod_status {
         enum condition_value value;
         int64_t since_ns; /* lastTransitionTime */
     } conditions[CONDITIONS];
-    bool scheduled; /* the scheduler has written PodScheduled: it is not ours to write */
 
     uint64_t hash;            /* of what the API server has accepted; 0: nothing */
     uint64_t sending;         /* the same of the pending or last patch */

@@ -216,8 +216,7 @@ static void put_conditions(struct step *s, struct json *status, const char *phas
     put_condition(s, list, CONDITION_INITIALIZED, initialized(s));
     put_condition(s, list, CONDITION_READY, ready(s, containers));
     put_condition(s, list, CONDITION_CONTAINERS_READY, containers);
-    if (!s->pod->status->scheduled)
-        put_condition(s, list, CONDITION_SCHEDULED, yes); /* bound without the scheduler */
+    put_condition(s, list, CONDITION_SCHEDULED, yes);
     put_resize(s, list, CONDITION_RESIZE_PENDING, resize_status(s->pod).state < RESIZE_IN_PROGRESS);
     put_resize(s, list, CONDITION_RESIZING, resize_status(s->pod).state >= RESIZE_IN_PROGRESS);
     if (s->pod->restarting || s->pod->status->conditions[CONDITION_RESTARTING].value != CONDITION_UNSET)

@@ -1,4 +1,4 @@
-/* A pod's status that the API server rejects. */
+/* The status that the kubelet writes for a pod. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -57,9 +57,29 @@ static void a_rejected_status_is_reported_and_sent_again(void **state)
     assert_null(api_get(&w, "pods", "default", "p1"));
 }
 
+static void pod_scheduled_gets_the_generation_and_keeps_its_time(void **state)
+{
+    (void)state;
+    api_put(
+        &w, "pods", "default", "p1",
+        arena_printf(&a,
+                     "{\"metadata\":{\"name\":\"p1\",\"namespace\":\"default\",\"uid\":\"uid-p1\","
+                     "\"generation\":3},\"spec\":{\"nodeName\":\"n1\",%s},"
+                     "\"status\":{\"conditions\":[{\"type\":\"PodScheduled\",\"status\":\"True\","
+                     "\"lastTransitionTime\":\"2020-01-01T00:00:00Z\"}]}}",
+                     one));
+    world_run(&w, 3000);
+    assert_string_equal(STATUS("p1", "conditions.4.type"), "PodScheduled");
+    assert_string_equal(STATUS("p1", "conditions.4.observedGeneration"), "3");
+    assert_string_equal(STATUS("p1", "conditions.4.lastTransitionTime"), "2020-01-01T00:00:00Z");
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(
-        a_rejected_status_is_reported_and_sent_again, setup, teardown)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_rejected_status_is_reported_and_sent_again, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(pod_scheduled_gets_the_generation_and_keeps_its_time, setup,
+                                        teardown)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
