@@ -147,10 +147,10 @@ int users_find(struct arena *a, int root_fd, const char *text, int64_t uid, int6
     if (!who.groups)
         return err_set(err, E_NOMEM, "out of memory");
     add_group(&who, who.gid);
-    for (size_t i = 0; i < extra_count; i++)
-        add_group(&who, extra[i]);
     if (account.found && memberships)
         add_memberships(groups, account.name, &who);
+    for (size_t i = 0; i < extra_count; i++)
+        add_group(&who, extra[i]);
     if (who.group_count > GROUPS)
         return err_set(err, E_LIMIT, "the user is in more than %d groups", GROUPS);
     if (account.found && account.home.n)

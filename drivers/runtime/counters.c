@@ -153,6 +153,17 @@ static void add_to(struct count *c, struct json *group, const char *path, int64_
     json_set_path(&c->a, group, path, json_new_i64(&c->a, json_path_i64(group, path, 0) + more));
 }
 
+/* Without the memory controller, the root cgroup has no memory.stat. */
+static void add_machine_rss(struct count *c, struct json *root)
+{
+    if (json_path(root, "memory.stat.anon"))
+        return;
+    const struct json *kib = json_first(
+        json_get(table_of(&c->a, text_of(c, FILE_HERE, "/proc/meminfo"), ':'), "AnonPages"));
+    if (kib)
+        add_to(c, root, "memory.stat.anon", json_i64(kib, 0) * 1024);
+}
+
 static void add_container(struct count *c, struct json *pod, const struct task *t)
 {
     char path[PATH_BYTES];
@@ -207,6 +218,7 @@ static int count_in_child(void *ctx, struct worker_output *result)
     for (size_t i = 0; i < sizeof above / sizeof above[0]; i++)
         json_append(&c->a, groups, group_of(c, above[i]));
     add_links(c, json_first(groups), getpid());
+    add_machine_rss(c, json_first(groups));
     map_iter_init(&c->e->pods, &it);
     while (map_iter_next(&c->e->pods, &it, NULL, &value))
         if (((const struct sandbox *)value)->alive)

@@ -1,11 +1,15 @@
 /* The container engine: pods and containers really made, as root. */
 #include "engine_fixture.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "codec/json.h"
+#include "drivers/launch/users.h"
 
 static int setup(void **state)
 {
@@ -120,6 +124,38 @@ static void users_are_found_by_name_in_the_image(void **state)
     fixture_wait(f, &f->exited);
     fixture_log(f, 'a', out, sizeof out);
     assert_string_equal(out, "uid=1001(web) gid=1002(webs) groups=77,1002(webs),2000(extra)\n/data\n/data/new\n");
+}
+
+static void the_images_groups_precede_the_pods(void **state)
+{
+    const struct fixture *f = *state;
+    const uint32_t extra = 77, expected[] = {1002, 2000, 77};
+    struct arena a CLEANUP_ARENA;
+    struct users_identity who;
+    arena_init(&a, 1 << 22);
+    const int root = open(f->layer, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    assert_int_equal(users_find(&a, root, "web", -1, -1, &extra, 1, true, &who, NULL), 0);
+    close(root);
+    assert_int_equal(who.group_count, 3);
+    assert_memory_equal(who.groups, expected, sizeof expected);
+}
+
+static void counters_include_the_machines_rss(void **state)
+{
+    static char text[1 << 18];
+    struct fixture *f = *state;
+    struct arena a CLEANUP_ARENA;
+    struct json *all;
+    arena_init(&a, 1 << 22);
+    f->answered = false;
+    f->rt.ops->counters(f->rt.self, false, fixture_streams, f);
+    fixture_wait(f, &f->answered);
+    assert_int_equal(f->rc, 0);
+    const ssize_t n = pread(f->streams.out, text, sizeof text, 0);
+    close(f->streams.out);
+    assert_true(n > 0);
+    assert_int_equal(json_parse(&a, str_make(text, (size_t)n), NULL, &all, NULL), 0);
+    assert_non_null(json_path(json_first(json_get(all, "groups")), "memory.stat.anon"));
 }
 
 static struct runtime_state_fns state_fns;
@@ -554,6 +590,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(nothing_of_the_host_is_open_or_writable_inside, setup, teardown),
         cmocka_unit_test_setup_teardown(a_working_directory_outside_is_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(users_are_found_by_name_in_the_image, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_images_groups_precede_the_pods, setup, teardown),
+        cmocka_unit_test_setup_teardown(counters_include_the_machines_rss, setup, teardown),
         cmocka_unit_test_setup_teardown(a_new_engine_goes_on_with_running_containers, setup, teardown),
         cmocka_unit_test_setup_teardown(an_exit_is_known_without_the_shim, setup, teardown),
         cmocka_unit_test_setup_teardown(only_an_exit_that_nobody_asked_for_is_recovered_as_success, setup, teardown),
