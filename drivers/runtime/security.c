@@ -144,17 +144,20 @@ int security_load_apparmor(struct task *c, struct arena *a, struct container_spe
 /* Above what /etc/subuid and systemd hand out, and below 2^31. */
 enum { FIRST_ID = 0x70000000, POD_IDS = 65536, RANGES = 4094 };
 
-static uint32_t free_range(const struct engine *e)
+/* The search starts at the UID's hash, so that a pod is unlikely to get the IDs of an earlier pod
+ * or of one on another node. */
+static uint32_t free_range(const struct engine *e, const char *uid)
 {
     bool taken[RANGES] = {false};
     struct map_iter it;
     void *value;
     for (map_iter_init(&e->pods, &it); map_iter_next(&e->pods, &it, NULL, &value);) {
-        uint32_t range = (((const struct sandbox *)value)->first_id - FIRST_ID) / POD_IDS;
-        if (range < RANGES)
-            taken[range] = true;
+        uint32_t used = (((const struct sandbox *)value)->first_id - FIRST_ID) / POD_IDS;
+        if (used < RANGES)
+            taken[used] = true;
     }
-    for (uint32_t range = 0; range < RANGES; range++)
+    uint32_t range = (uint32_t)(str_hash(str_of(uid)) % RANGES);
+    for (uint32_t i = 0; i < RANGES; i++, range = (range + 1) % RANGES)
         if (!taken[range])
             return FIRST_ID + range * POD_IDS;
     return 0;
@@ -166,7 +169,7 @@ int security_users_hold(struct sandbox *p, unsigned namespaces, struct namespace
     if (p->host_network || p->host_pid || p->host_ipc)
         return err_set(err, E_INVALID,
                        "hostUsers: false cannot be combined with hostNetwork, hostPID or hostIPC");
-    if (!p->first_id && !(p->first_id = free_range(p->e)))
+    if (!p->first_id && !(p->first_id = free_range(p->e, p->uid)))
         return err_set(err, E_LIMIT, "more than %d pods with hostUsers: false on this node",
                        RANGES);
     struct container_id_map map = {0, p->first_id, POD_IDS};

@@ -101,6 +101,7 @@ def only_the_standard_devices_open(c: HostNode) -> None:
 
 def ranges_outlive_the_runtime(c: HostNode) -> None:
     taken = {first_id(c, name) for name in ("own", "user", "unmasked")}
+    expect(max(taken) >= 0x70000000 + 8 * 65536, "every node assigns the lowest ranges")
     c.process.terminate()
     c.process.wait(DEADLINE)
     c.start()
