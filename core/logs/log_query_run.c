@@ -20,12 +20,13 @@ static bool name_selects(struct str name, struct str source)
     return str_is(name, "front") ? str_starts(source, name) : str_eq(name, source);
 }
 
-static bool selects(const struct log_query *q, struct str source)
+/* The label of the source's lines, or an empty string if the query does not select it. */
+static struct str selected_label(const struct log_query *q, struct str source)
 {
     for (size_t i = 0; i < q->name_count; i++)
         if (name_selects(q->names[i], source))
-            return true;
-    return false;
+            return str_is(q->names[i], "kubelet") ? q->names[i] : source;
+    return STR("");
 }
 
 /* Escapes as the kernel does, so that no message can control the reader's terminal. */
@@ -74,7 +75,8 @@ static int put_matches(const struct log_query *q, const struct boot_log *log, st
     buf_init(&line, SIZE_MAX / 2); /* the log, which is in memory, bounds it */
     for (log_reader_init(&reader, log); log_reader_next(&reader, &r);) {
         struct regex_match match = {.found = true};
-        if (!selects(q, r.source))
+        r.source = selected_label(q, r.source);
+        if (!r.source.n)
             continue;
         if (by_time && !r.time_us)
             return err_set(err, E_UNSUPPORTED,
@@ -124,7 +126,7 @@ static void put_unknown_name(struct str name, struct buf *out)
 static int put_notes(const struct log_query *q, const struct boot_log *log, struct buf *out,
                      struct err *err)
 {
-    bool kernel = selects(q, STR("kernel")), processes = false;
+    bool kernel = selected_label(q, STR("kernel")).n > 0, processes = false;
     int known = 0;
     for (size_t i = 0; i < q->name_count; i++) {
         if (!log_query_name_known(q->names[i])) {

@@ -75,7 +75,7 @@ def the_log_is_listed_and_queried(n: Node) -> None:
     assert "warning node: first \\x1b[2J\n" in output and '<a href="node.log">' in output, output
     whole = (n.shell.dir / "node1.log").read_text()
     assert "error dns: second\n" in whole and "another program" not in whole, whole
-    assert n.raw("/logs/?query=kubelet&pattern=first") == "warning node: first \\x1b[2J\n"
+    assert n.raw("/logs/?query=kubelet&pattern=first") == "warning kubelet: first \\x1b[2J\n"
     assert n.raw("/logs?query=dns&pattern=^error&tailLines=1") == "error dns: second\n"
     assert re.match(r"\d{4}-\S+Z \w+ kernel: |.*the kernel's log is not available", n.raw("/logs/?query=kernel&tailLines=1"))
 

@@ -65,7 +65,7 @@ static void options_select_lines(void **state)
         {"query=all", LINUX STARTED FAILED FORGED},
         {"query=kernel", LINUX FORGED},
         {"query=keelson", STARTED FAILED},
-        {"query=kubelet", STARTED},
+        {"query=kubelet", "2026-01-01T00:00:02.000000Z info kubelet: Started\n"},
         {"query=node&query=front", STARTED FAILED},
         {"query=dns", "-- No entries --\n"},
         {"query=all&tailLines=1", FORGED},
