@@ -519,7 +519,7 @@ const struct config_key config_keys[] = {
      .description = "prefix added to group names"},
     {"api.audit_policy", .type = CONFIG_ANY, .restarts = RESTART(CONTROL), .former = "audit",
      .check = config_check_audit, .default_text = "no audit log",
-     .description = "an `audit.k8s.io/v1` Policy, without `apiVersion` and `kind`. See "
+     .description = "an `audit.k8s.io/v1` Policy; `apiVersion` and `kind` are optional. See "
                     "[Audit log](../security/audit.md)"},
     AUDIT_ROWS,
 

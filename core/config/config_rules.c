@@ -1,4 +1,5 @@
 /* The key table's side of port/configuration_rules.h. */
+#include "api/audit/policy_keys.h"
 #include "base/str_buffer.h"
 #include "config/config_cluster.h"
 #include "config/config_layers.h"
@@ -24,6 +25,10 @@ static int check(struct arena *a, const struct json *config, bool cluster_wide,
     int rc = config_layer_read(a, tree, c, fault);
     if (rc < 0)
         return rc;
+    if (audit_policy_check_keys(json_path(tree, "api.audit_policy"), &fault->problem) < 0) {
+        STR_MUST_COPY(fault->field, sizeof fault->field, STR("api.audit_policy"));
+        return -E_INVALID;
+    }
     struct config_value value = {.json = tree};
     const char *expected = config_cluster_conflict(&value, cluster);
     if (expected) {

@@ -3,6 +3,7 @@
 
 #include "api/audit/audit.h"
 #include "api/audit/backends.h"
+#include "api/audit/policy_keys.h"
 #include "api/metrics.h"
 #include "api/problems.h"
 #include "api/server.h"
@@ -69,6 +70,11 @@ int audit_open(struct api *api, const struct json *settings, int dir_fd, int web
                struct err *err)
 {
     const struct json *policy = json_path(settings, "api.audit_policy");
+    struct err typo = {0};
+    if (audit_policy_check_keys(policy, &typo) < 0)
+        api_problem_set(api, "audit-policy", API_WARNING,
+                        "correct api.audit_policy, which may record more or less than intended: %s",
+                        typo.text);
     int rc = policy ? open_log(api, settings, dir_fd, err) : 0;
     if (rc == 0 && policy)
         rc = audit_policy_new(policy, &api->audit->policy, err);

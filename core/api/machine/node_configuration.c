@@ -34,6 +34,10 @@ static void warn(struct write *w, const struct configuration_traits *traits)
         request_warn(w->r, "spec.nodeSelector: a node can give itself these labels and so obtain "
                            "the secrets in spec.config; select by a label with the prefix "
                            "node-restriction.kubernetes.io/");
+    const struct json *api = json_path(w->object, "spec.config.api");
+    if (!json_absent(json_get(api, "audit_webhook")) && json_absent(json_get(api, "audit_policy")))
+        request_warn(w->r, "spec.config.api.audit_webhook: no events are sent unless keelson.yaml "
+                           "or a NodeConfiguration also sets api.audit_policy");
     if (traits->addressing && store_members(w->api->store)->count == 1)
         request_warn(w->r, "spec.config.network: the only control plane node keeps new network "
                            "settings only if a request from another machine reaches its API "

@@ -69,7 +69,7 @@ def reports(c: Control, text: str) -> None:
 
 def start(c: Control, ca: str) -> None:
     pem = {key: Path(receiver.path(file)).read_text() for key, file in (("ca", ca), ("cert", "server.crt"), ("key", "server.key"))}
-    rule = {"level": "Request", "users": ["kubernetes-admin"], "verbs": ["create"]}
+    rule = {"level": "Request", "users": ["kubernetes-admin"], "verbs": ["create"], "omitStage": []}
     config = Path(c.data, "keelson.yaml")
     config.write_text(json.dumps({"api": {
         "audit_log_file_size": "1Mi", "audit_policy": {"omitStages": ["RequestReceived"], "rules": [rule]},
@@ -84,6 +84,23 @@ def untrusted(c: Control) -> None:
     record(c, "a", "invalid", "b")
     reports(c, "audit events are not being delivered")
     expect(not receiver.called.is_set(), "the receiver was not verified")
+
+
+def mistakes(c: Control) -> None:
+    reports(c, "unknown key 'omitStage' in rules[0]")
+    rule = {"level": "Request", "resources": [{"group": "", "resource": ["configmaps"]}]}
+    group = "machine.keelson.dev/v1alpha1"
+    for api, code, text in (
+        ({"audit_policy": {"rules": [rule]}}, 422, "unknown key 'resource' in rules[0].resources"),
+        ({"audit_policy": {"rules": [{"level": "None"}], "omitStage": []}}, 422, "unknown key 'omitStage'"),
+        ({"audit_policy": {"rules": [{"level": "None", "resources": ["pods"]}]}}, 422, "expected an object"),
+        ({"audit_webhook": {"url": "https://siem.example"}}, 201, "no events are sent"),
+    ):
+        body = {"apiVersion": group, "kind": "NodeConfiguration", "metadata": {"name": "a"}, "spec": {"config": {"api": api}}}
+        status, headers, data = c.api.request("POST", f"/apis/{group}/nodeconfigurations?dryRun=All", json.dumps(body),
+                                              Content_Type="application/json")
+        response = f"{headers.get_all('Warning')} {data.decode()}"
+        expect(status == code and text in response, response)
 
 
 def backlog(c: Control) -> None:
@@ -143,4 +160,5 @@ run(Control(), (
     ("the backlog is delivered after a restart, except for an event that is rejected", backlog),
     ("collector and webhook resume across a restart and a rotation", collector),
     ("a stalled receiver delays no request, and what it misses is counted", overrun),
+    ("a misspelled policy is reported from the file, and refused in a new NodeConfiguration", mistakes),
 ))
