@@ -27,7 +27,7 @@ struct task *container_new(struct sandbox *p, const char *id)
     if (!c)
         return NULL;
     c->pod = p;
-    c->dir = -1;
+    c->dir = c->log_reader = -1;
     c->state = RUNTIME_CREATED;
     loop_timer_init(&c->start_deadline, start_expired, c);
     STR_MUST_COPY(c->id, sizeof c->id, str_of(id));
@@ -48,6 +48,8 @@ void container_free(struct task *c)
     loop_timer_cancel(c->pod->e->loop, &c->start_deadline);
     if (c->dir >= 0)
         close(c->dir);
+    if (c->log_reader >= 0)
+        close(c->log_reader);
     mem_free(c->name);
     mem_free(c->image_id);
     mem_free(c->log_path);

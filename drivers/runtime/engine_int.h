@@ -73,6 +73,9 @@ struct task {
     enum runtime_container_state state;
     struct runtime_exit exit;
     int dir;
+    /* stdin_once: the log as it was last opened, or -1. It shares the reader's file offset, from
+     * which the shim replays the log to the first client that attaches. */
+    int log_reader;
     enum { SOURCES_CLOSED, SOURCES_OPENING, SOURCES_OPEN } sources_state;
     struct mount_sources *sources; /* NULL unless they are open and some needed a worker */
     struct reply *start;           /* while the shim starts it */

@@ -1,5 +1,6 @@
 /* Logs and termination messages. See engine.h. */
 #include <fcntl.h>
+#include <unistd.h>
 
 #include "drivers/runtime/engine_int.h"
 #include "kernel-glue/abi/path.h"
@@ -14,10 +15,27 @@ static void give_file(int rc, int fd, const char *what, runtime_streams_fn *done
         done(ctx, &ok, &s);
 }
 
+static void keep_log_reader(struct engine *e, const char *path, int fd)
+{
+    struct map_iter it;
+    struct str id;
+    void *value;
+    for (map_iter_init(&e->containers, &it); map_iter_next(&e->containers, &it, &id, &value);) {
+        struct task *c = value;
+        if (!c->stdin_once || c->state == RUNTIME_EXITED || !cstr_eq(c->log_path, path))
+            continue;
+        if (c->log_reader >= 0)
+            close(c->log_reader);
+        c->log_reader = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    }
+}
+
 void files_log_open(void *self, const char *path, runtime_streams_fn *done, void *ctx)
 {
     struct engine *e = self;
     int fd = -1, rc = path_open_plain(e->logs_dir, path, O_RDONLY | O_NONBLOCK, true, &fd);
+    if (rc == 0)
+        keep_log_reader(e, path, fd);
     give_file(rc, fd, "no such log", done, ctx);
 }
 

@@ -125,6 +125,8 @@ static int ask(struct task *c, struct reply *r, const struct runtime_exec *x, co
     field_put_u64(m, SHIM_F_OUTLIVES_SESSION, !x->kill_on_close);
     field_put_u64(m, SHIM_F_NO_STDIN, !x->in);
     field_put_u64(m, SHIM_F_NO_EARLY_OUTPUT, x->no_early_output);
+    if (!r->session->exec && x->no_early_output && c->log_reader >= 0)
+        return shim_link_send(c->pod->link, m, &c->log_reader, 1, opened, NULL, r);
     return shim_link_send(c->pod->link, m, p->fds, p->count, opened, NULL, r);
 }
 

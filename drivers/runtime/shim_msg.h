@@ -22,7 +22,7 @@ enum shim_type {
     SHIM_START,     /* id; fds: plan, container directory, log directory, cgroup (or none), mounts */
     SHIM_EXEC,      /* id, session; fds: plan, cgroup (or none) -> reply with fds in/out/error */
     SHIM_KILL,      /* id or session, signal */
-    SHIM_ATTACH,    /* id, session -> reply with fds */
+    SHIM_ATTACH,    /* id, session; fds: the log, at the offset to replay from (or none) -> reply with fds */
     SHIM_ROTATE,    /* id */
     SHIM_FORGET,    /* id: an exited container */
     SHIM_REPLY,

@@ -12,7 +12,7 @@
 
 /* PIPE_BYTES stays below LOSSY_BACKLOG_BYTES of core/node/server/session.c. */
 enum { PIPE_BYTES = 128 * 1024 };
-enum { PENDING_BYTES = SHIM_EARLY_BYTES + (SHIM_DRAIN_READS + 2) * SHIM_MSG_BYTES };
+enum { PENDING_BYTES = LOG_REPLAY_BYTES + (SHIM_DRAIN_READS + 4) * SHIM_MSG_BYTES };
 
 static void close_stream(struct attachment *a, int stream)
 {
@@ -99,11 +99,14 @@ static int open_stream(struct attachment *a, int stream, int *ret_fd)
 }
 
 /* Early output that has overflowed is left out as a whole, so that the client sees no gap. */
-static void take_early_output(struct proc *p, struct attachment *a, bool wanted)
+static void take_early_output(struct proc *p, struct attachment *a, const struct shim_msg *m)
 {
+    const bool wanted = !field_get_u64(m->fields, SHIM_F_NO_EARLY_OUTPUT, 0);
     for (int stream = 0; stream < 2; stream++) {
         if (wanted && a->out[stream] >= 0 && !p->early[stream].failed)
             buf_append_str(&a->pending[stream], buf_str(&p->early[stream]));
+        else if (m->fd_count && a->out[stream] >= 0 && !p->attached)
+            log_stream_replay(&p->streams[stream], m->fds[0], &a->pending[stream]);
         buf_done(&p->early[stream]);
     }
     p->attached = true;
@@ -122,7 +125,7 @@ int proc_attach(struct shim *s, struct proc *p, const struct shim_msg *m)
     for (int stream = 0; rc == 0 && stream < (tty ? 1 : 2); stream++)
         rc = open_stream(a, stream, &fds[1 + stream]);
     if (rc == 0) {
-        take_early_output(p, a, !field_get_u64(m->fields, SHIM_F_NO_EARLY_OUTPUT, 0));
+        take_early_output(p, a, m);
         shim_reply_streams(s, m->id, fds, tty ? SHIM_STDIN_IS_TERMINAL : 0);
         if (input && p->stdin_once)
             shim_close(&p->in);

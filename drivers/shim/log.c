@@ -135,6 +135,47 @@ void log_stream_end(struct log_stream *s, struct buf *scratch)
     flush(s->log, scratch);
 }
 
+enum {
+    NAME_OFFSET = sizeof "2006-01-02T15:04:05.000000000Z",
+    TAG_OFFSET = NAME_OFFSET + sizeof "stdout",
+    TEXT_OFFSET = TAG_OFFSET + sizeof "F",
+    ENTRY_BYTES = TEXT_OFFSET + LOG_LINE_BYTES + 1,
+};
+
+static void replay_entry(const struct log_stream *s, struct str entry, struct buf *out)
+{
+    if (entry.n < TEXT_OFFSET || memcmp(entry.p + NAME_OFFSET, s->name, strlen(s->name)) != 0)
+        return;
+    buf_append(out, entry.p + TEXT_OFFSET, entry.n - TEXT_OFFSET);
+    if (entry.p[TAG_OFFSET] == 'F')
+        buf_putc(out, '\n');
+}
+
+void log_stream_replay(const struct log_stream *s, int reader_fd, struct buf *out)
+{
+    struct stat theirs, ours;
+    const off_t offset = lseek(reader_fd, 0, SEEK_CUR);
+    if (offset < 0 || fstat(reader_fd, &theirs) < 0 || fstat(s->log->fd, &ours) < 0) {
+        out->failed = true;
+        return;
+    }
+    if (theirs.st_ino != ours.st_ino || offset > ours.st_size ||
+        ours.st_size - offset > LOG_REPLAY_BYTES)
+        return;
+    const off_t start = offset > ENTRY_BYTES ? offset - ENTRY_BYTES : 0;
+    const size_t n = (size_t)(ours.st_size - start);
+    char *text = mem_alloc(n + 1);
+    if (text && pread(reader_fd, text, n, start) == (ssize_t)n) {
+        for (struct str rest = str_make(text, n), entry; str_split(&rest, '\n', &entry);)
+            if (entry.p + entry.n - text >= offset - start)
+                replay_entry(s, entry, out);
+        buf_append(out, s->line, s->n);
+    } else {
+        out->failed = true;
+    }
+    mem_free(text);
+}
+
 void log_stream_done(struct log_stream *s)
 {
     mem_free(s->line);

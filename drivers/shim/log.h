@@ -38,4 +38,10 @@ void log_stream_write(struct log_stream *s, const char *p, size_t n, struct buf 
 /* Nothing more comes, as far as is known: writes what has had no newline so far. */
 void log_stream_end(struct log_stream *s, struct buf *scratch);
 
+enum { LOG_REPLAY_BYTES = 2 * 1024 * 1024 };
+/* Appends the stream's output after the last whole entry before reader_fd's file offset. Appends
+ * nothing if the log has since been rotated or has grown by more than LOG_REPLAY_BYTES. An error
+ * sets out->failed. */
+void log_stream_replay(const struct log_stream *s, int reader_fd, struct buf *out);
+
 #endif

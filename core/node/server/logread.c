@@ -146,6 +146,7 @@ static void reopened(void *ctx, const struct runtime_result *res, const struct r
         return;
     }
     if (res->rc == 0 && s->out >= 0) {
+        lseek(s->out, 0, SEEK_END); /* see logread_new */
         bool other = fstat(r->fd, &old) == 0 && fstat(s->out, &new) == 0 && old.st_ino != new.st_ino;
         if (other && r->next_fd < 0)
             r->next_fd = s->out;
@@ -232,6 +233,7 @@ int logread_new(struct node *n, int fd, const char *path, const struct logread_o
     r->ctx = ctx;
     buf_init(&r->input, LINE_BYTES + CHUNK_BYTES);
     loop_timer_init(&r->timer, on_timer, r);
+    /* The runtime shares this file offset, and replays the log from it to the first attach. */
     r->end = lseek(fd, 0, SEEK_END);
     if (o->tail_lines >= 0)
         r->at = tail_start(fd, r->end, o->tail_lines);

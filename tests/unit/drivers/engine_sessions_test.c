@@ -118,6 +118,26 @@ static void early_output_can_be_left_out(void **state)
     assert_int_equal(count_output(*state, SIZE_MAX), 4);
 }
 
+static void output_after_a_log_read_is_replayed(void **state)
+{
+    struct fixture *f = *state;
+    char log[256] = "";
+    start(f, "printf 'one\\\\nsecond\\\\nprompt'; cat; echo end");
+    f->answered = false;
+    f->rt.ops->log_open(f->rt.self, "default_web_" TEST_UID "/c/a.log", fixture_streams, f);
+    fixture_wait(f, &f->answered);
+    for (int i = 0; !strstr(log, "second"); i++) {
+        assert_true(i < WAIT_TURNS && loop_turn(f->loop, TURN_MS) == 0);
+        assert_true(pread(f->streams.out, log, sizeof log - 1, 0) >= 0);
+    }
+    assert_true(lseek(f->streams.out, strstr(log, "cond") - log, SEEK_SET) > 0);
+    close(f->streams.out);
+    open_session(f, NULL, (struct runtime_exec){.in = true, .no_early_output = true});
+    close(f->streams.in);
+    fixture_wait(f, &f->exited);
+    assert_int_equal(count_output(f, SIZE_MAX), strlen("second\npromptend\n"));
+}
+
 static void output_that_is_lost_with_the_shim_is_reported(void **state)
 {
     struct fixture *f = *state;
@@ -204,6 +224,7 @@ int main(void)
         T(a_container_waits_for_a_slow_client),
         T(output_is_delivered_after_the_exit),
         T(early_output_can_be_left_out),
+        T(output_after_a_log_read_is_replayed),
         T(output_that_is_lost_with_the_shim_is_reported),
         T(clients_that_have_left_hold_neither_stdin_nor_output),
         T(a_command_outlives_the_runtime),
