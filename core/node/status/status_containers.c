@@ -45,6 +45,22 @@ static void put_waiting(struct step *s, struct json *state, const struct contain
         json_set_cstr(s->a, w, "message", c->waiting_message);
 }
 
+/* Whether the pod ended while it was this container's turn to start for the first time. */
+static bool missed_start(const struct pod *p, const struct container *c)
+{
+    if (!p->phase || pod_any_running(p) || c->now.exited || c->last.exited)
+        return false;
+    return c == p->containers[0] || (c->kind == CONTAINER_MAIN && (p->initialized || !p->init_count));
+}
+
+static void put_missed_start(struct arena *a, struct json *state)
+{
+    struct json *t = json_object_at(a, state, "terminated");
+    json_set_i64(a, t, "exitCode", 128 + SIGKILL);
+    json_set_cstr(a, t, "message", "The container could not be located when the pod was terminated");
+    json_set_cstr(a, t, "reason", "ContainerStatusUnknown");
+}
+
 static void put_user(struct arena *a, struct json *o, const struct instance *i)
 {
     struct json *user;
@@ -102,6 +118,10 @@ static struct json *build_one(struct step *s, const struct container *c)
     put_user(a, o, shown);
     state = json_object_at(a, o, "state");
     last = json_object_at(a, o, "lastState");
+    if (container_waiting(c) && missed_start(s->pod, c)) {
+        put_missed_start(a, state);
+        return o;
+    }
     if (waiting) {
         put_waiting(s, state, c);
         if (c->now.exited)

@@ -158,6 +158,22 @@ static void a_shutdown_is_reported_only_of_pods_that_have_ended(void **state)
     assert_true(says("quick", "TerminationByKubelet"));
 }
 
+static void a_container_that_never_started_ends_with_its_pod(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "p",
+                "\"containers\":[{\"name\":\"app\",\"image\":\"i\","
+                "\"envFrom\":[{\"configMapRef\":{\"name\":\"missing\"}}]}]");
+    world_run(&w, 1000);
+    assert_string_equal(STATUS("p", "phase"), "Pending");
+    node_shut_down(w.node, true, go_down);
+    world_run(&w, 60000);
+    reboot();
+    assert_string_equal(STATUS("p", "phase"), "Failed");
+    assert_string_equal(STATUS("p", "containerStatuses.0.state.terminated.reason"),
+                        "ContainerStatusUnknown");
+}
+
 static void mark(const char *pod, const char *reason, const char *condition_reason)
 {
     api_replace(
@@ -319,6 +335,7 @@ int main(void)
         T(an_exit_while_the_role_was_away_is_seen),
         T(after_a_reboot_pods_run_again),
         T(a_shutdown_is_reported_only_of_pods_that_have_ended),
+        T(a_container_that_never_started_ends_with_its_pod),
         T(a_pod_that_runs_again_loses_what_an_earlier_release_reported),
         T(a_pod_that_completed_before_a_reboot_does_not_run_again),
         T(a_sandbox_that_died_while_the_runtime_was_down_is_replaced),
