@@ -29,8 +29,10 @@ struct usage {
     struct metrics_collector metrics;
 };
 
-static void record(struct usage *u, int64_t time_s)
+/* Uses the current time, since a tick may have recorded a later minute than the sample's start. */
+static void record(struct usage *u)
 {
+    const int64_t time_s = api_now_us(u->api) / 1000000;
     if (u->latest && u->latest->measured_nodes)
         usage_history_add(u->history, (uint32_t)(time_s / USAGE_MINUTE_S),
                           buf_str(&u->latest->rows));
@@ -51,7 +53,7 @@ static void on_sample(void *ctx, struct usage_sample *sample)
         log_warn("usage history: out of memory; this minute is not recorded");
         return;
     }
-    record(u, sample->time_s);
+    record(u);
     const size_t by_nodes = sample->nodes / USAGE_NODES_PER_MINUTE,
                  by_pods = sample->pods / USAGE_PODS_PER_MINUTE;
     u->repeats = by_nodes > by_pods ? by_nodes : by_pods;
@@ -81,7 +83,7 @@ static void on_tick(void *ctx)
     schedule_tick(u);
     if (u->sampling || u->repeats) {
         u->repeats -= u->repeats > 0;
-        record(u, api_now_us(u->api) / 1000000);
+        record(u);
     } else {
         start_sample(u);
     }

@@ -208,6 +208,23 @@ static void what_was_not_measured_is_a_gap(void **state)
     assert_int_equal(store_revision(f->node.store), revision);
 }
 
+static void a_sample_counts_for_the_minute_in_which_it_ends(void **state)
+{
+    (void)state;
+    unreachable = "n2";
+    odd_delay_ms = 3600 * 1000;
+    requests = 0;
+    fixture_freeze(1800000000 + ++minute * 60);
+    fixture_pass(f, 61 * 1000);
+    while (requests < 2)
+        fixture_pass(f, 1);
+    fixture_pass(f, 1);
+    fixture_freeze(1800000000 + ++minute * 60);
+    fixture_pass(f, 45 * 1000);
+    settle();
+    expect_json(SHOP "?window=3m", "history.memoryBytes", "[1024,-1,1024]");
+}
+
 static void an_odd_or_silent_kubelet_does_not_affect_the_others(void **state)
 {
     static const char *const bodies[] = {
@@ -361,6 +378,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_odd_or_silent_kubelet_does_not_affect_the_others, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(what_was_not_measured_is_a_gap, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_sample_counts_for_the_minute_in_which_it_ends, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(costs_keep_the_prices_and_nodes_of_their_time, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_recreated_namespace_has_no_past_but_its_costs_remain,
