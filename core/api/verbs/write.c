@@ -490,6 +490,15 @@ static int prepare_kind(struct write *w)
     return w->a->failed ? fail_memory(w->r) : 0;
 }
 
+static int check_new(struct write *w)
+{
+    if (w->is_create && w->wanted_revision && !w->r->dry_run && cstr_eq(w->r->url.verb, "create"))
+        return fail_bad_request(w->r, "resourceVersion should not be set on objects to be created");
+    if (w->is_create && !w->generated_name && store_get(w->api->store, w->key))
+        return fail_exists(w->r, w->resource, w->name);
+    return 0;
+}
+
 static int validate(struct write *w)
 {
     size_t warned = w->r->warning_count;
@@ -509,12 +518,10 @@ static int validate(struct write *w)
         w->r->warning_count = warned; /* who is refused need not be warned */
         return fail_invalid(w);
     }
-    /* Before anything is reserved for it. */
-    if (w->is_create && w->wanted_revision && !w->r->dry_run && cstr_eq(w->r->url.verb, "create"))
-        return fail_bad_request(w->r, "resourceVersion should not be set on objects to be created");
-    if (w->is_create && !w->generated_name && store_get(w->api->store, w->key))
-        return fail_exists(w->r, w->resource, w->name);
-    int rc = w->kind->commit ? w->kind->commit(w) : 0;
+    if (!w->kind->commit && cstr_eq(w->r->url.verb, "create"))
+        return 0;
+    int rc = check_new(w); /* before anything is reserved for it */
+    rc = rc || !w->kind->commit ? rc : w->kind->commit(w);
     if (rc != 0)
         return rc;
     return w->errors.count ? fail_invalid(w) : 0;
@@ -557,6 +564,9 @@ static void keep(struct write *w)
 static void finish(struct write *w, struct json *object)
 {
     (void)object;
+    /* An apply that lost a race to create the object is retried instead. */
+    if (cstr_eq(w->r->url.verb, "create") && check_new(w) != 0)
+        return;
     w->removes = !w->is_create && last_hold_gone(w);
     if (w->removes && w->kind->deleted)
         w->kind->deleted(w);

@@ -35,6 +35,9 @@ static void a_bound_policy_refuses_every_way_to_change_it(void **state)
                    422, why);
     expect_message(ask(f, "PUT", MAPS "/kept", "{\"metadata\":{\"name\":\"kept\"}}"), 422, why);
     expect(ask(f, "POST", MAPS, "{\"metadata\":{\"name\":\"other\"}}"), 201);
+    expect_message(ask(f, "POST", MAPS, "{\"metadata\":{\"name\":\"kept\",\"resourceVersion\":\"1\"}}"), 422, why);
+    expect(ask(f, "POST", MAPS, "{\"metadata\":{\"name\":\"other\",\"resourceVersion\":\"1\"}}"), 400);
+    expect(ask(f, "POST", MAPS, "{\"metadata\":{\"name\":\"other\"}}"), 409);
     expect(ask(f, "DELETE", MAPS "/other", NULL), 200);
     expect(ask(f, "DELETE", GROUP "validatingadmissionpolicybindings/b", NULL), 200);
     expect(ask(f, "DELETE", MAPS "/kept", NULL), 200);
