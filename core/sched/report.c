@@ -154,6 +154,8 @@ void report_unscheduled(struct reports *r, const struct object *o, const char *s
     if (!cstr_eq(reason, "Unschedulable")) /* a binding that seemed to fail may have been made */
         json_set_path(&a, patch, "metadata.resourceVersion", json_clone(&a, json_path(pod, "metadata.resourceVersion")));
     json_set_cstr(&a, c, "type", "PodScheduled");
+    if (json_path_i64(pod, "metadata.generation", 0))
+        json_set_i64(&a, c, "observedGeneration", json_path_i64(pod, "metadata.generation", 0));
     json_set_cstr(&a, c, "status", "False");
     json_set_cstr(&a, c, "reason", reason);
     json_set_cstr(&a, c, "message", message);

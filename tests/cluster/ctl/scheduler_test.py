@@ -62,6 +62,7 @@ def placed(c, name):
 def refused(c, name, message):
     def said():
         found = [x for x in c.json("pod", name)["status"].get("conditions", []) if x["type"] == "PodScheduled"]
+        assert all(x.get("observedGeneration") for x in found if x.get("reason") == "Unschedulable"), found
         expect(found and found[0]["reason"] == "Unschedulable" and found[0]["message"] == message, f"{name}: {found}")
     cluster.retry(said)
 
