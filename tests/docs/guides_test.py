@@ -100,7 +100,8 @@ def every_example_is_valid(site: Site) -> None:
     for block in (b for page in pages.all_pages() if page != "docs/reference/configuration.md" for b in pages.blocks(page)):
         if block.language == "yaml" and not block.text.startswith("#"):
             (site.shell.dir / "example.yaml").write_text(re.sub(r"(BEGIN CERTIFICATE-+\s+)…", rf"\g<1>{certificate}", block.text))
-            check = "kubectl create --dry-run=server -f" if "apiVersion:" in block.text else "build/keelson config put --image example.img"
+            is_object = re.search(r"^\W?apiVersion:", block.text, re.MULTILINE)
+            check = "kubectl create --dry-run=server -f" if is_object else "build/keelson config put --image example.img"
             site.shell.script(f"{check} example.yaml", str(block))
 
 
