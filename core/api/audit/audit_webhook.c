@@ -12,6 +12,10 @@
 enum { BATCH_WAIT_MS = 1000, MAX_BACKOFF_MS = 30 * 1000, DEADLINE_MS = 30 * 1000 };
 enum { READ_BYTES = 16 * 1024, BODY_BYTES = 2 * (AUDIT_BATCH_BYTES + AUDIT_EVENT_BYTES) };
 
+/* A rejected event is dropped only if the receiver accepts an empty list and then rejects the event
+ * again. A receiver that rejects everything is misconfigured. */
+enum phase { SENDING, PROBING, CONFIRMING };
+
 struct batch {
     size_t events, bytes;
     struct audit_cursor first, last;
@@ -32,9 +36,7 @@ struct audit_webhook {
     bool overrun;                     /* the log has rotated past unsent events, not yet counted */
     struct batch batch;
     size_t max_events; /* lowered to isolate an event that the receiver rejects */
-    /* The status that a single event got, or 0. It is dropped only if the receiver then accepts an
-     * empty list: one that rejects everything is misconfigured. */
-    int rejection;
+    enum phase phase;
     uint64_t lost;
     const char *cause;
 };
@@ -66,28 +68,32 @@ static void advance(struct audit_webhook *h)
 static void on_end(void *ctx, const struct url_result *result)
 {
     struct audit_webhook *h = ctx;
-    const int status = result->status, rejection = h->rejection;
+    const int status = result->status;
+    const enum phase phase = h->phase;
     h->request = NULL;
-    h->rejection = 0;
-    if (status / 100 == 2 && rejection) {
-        h->lost++;
-        h->cause = rejection == 413
-                       ? "the receiver responded with HTTP 413; raise its body size limit"
-                       : "the receiver rejected them as invalid; see its log";
-        advance(h);
+    h->phase = SENDING;
+    if (status / 100 == 2 && phase == PROBING) {
+        h->phase = CONFIRMING;
+        h->max_events = 1;
+        loop_timer_set(h->api->loop, &h->timer, 0);
     } else if (status / 100 == 2) {
         api_problem_clear(h->api, PROBLEM);
         h->backoff_ms = 0;
         h->max_events =
             2 * h->max_events < AUDIT_BATCH_EVENTS ? 2 * h->max_events : AUDIT_BATCH_EVENTS;
         advance(h);
-    } else if (rejection || (status != 400 && status != 413 && status != 422)) {
+    } else if (phase == PROBING || (status != 400 && status != 413 && status != 422)) {
         retry_later(h, result->message, result->retry_after_ms);
     } else if (h->batch.events > 1) {
         h->max_events = h->batch.events / 2;
         loop_timer_set(h->api->loop, &h->timer, 0);
+    } else if (phase == CONFIRMING) {
+        h->lost++;
+        h->cause = status == 413 ? "the receiver responded with HTTP 413; raise its body size limit"
+                                 : "the receiver rejected them as invalid; see its log";
+        advance(h);
     } else {
-        h->rejection = status;
+        h->phase = PROBING;
         loop_timer_set(h->api->loop, &h->timer, 0);
     }
 }
@@ -160,7 +166,7 @@ static void send_batch(void *ctx)
     const struct audit_log_state log = audit_log_state(h->log);
     CLEANUP_BUF struct buf body = {.max_bytes = BODY_BYTES};
     struct err err = {0};
-    if (h->rejection) {
+    if (h->phase == PROBING) {
         if (post(h, STR(LIST_START "]}"), &err) < 0)
             retry_later(h, err.text, 0);
         return;
