@@ -142,6 +142,7 @@ void report_unscheduled(struct reports *r, const struct object *o, const char *s
     if (!pod)
         return;
     if (cstr_eq(json_path_cstr(said, "message"), message) &&
+        json_path_i64(said, "observedGeneration", 0) == json_path_i64(pod, "metadata.generation", 0) &&
         cstr_eq(json_path_cstr(pod, "status.nominatedNodeName"), nominated)) {
         event_series_repeat(series, r, &event);
         return;
