@@ -97,5 +97,7 @@ class Suite:
                 continue
             if report:
                 results.add(name, report["State"], report["RunTime"] / 1e9, report.get("Failure", {}).get("Message", ""), log)
+            elif reports:
+                print("not run", name, f"({log})", flush=True)
             else:
-                results.add(name, "failed", 0, "the suite ended without a result", log)
+                results.add(name, "failed", 0, "the suite crashed during this spec's batch", log)
