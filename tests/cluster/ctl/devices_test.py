@@ -336,9 +336,10 @@ def extended_resources(c: Control) -> None:
     c.api.patch("deviceclass", "gpu", {"spec": {"extendedResourceName": EXPLICIT}})
     says(c, PODS + "/three", "1 node(s) must be upgraded")
     c.api.patch("node", "n1/status", {"status": {"declaredFeatures": ["RestartAllContainersOnContainerExits"]}})
+    says(c, PODS + "/three", "'nodeName': 'n1'")
+    used(3)
     create(c, extended("one", IMPLICIT, 1))
-    for name in ("three", "one"):
-        says(c, f"{PODS}/{name}", "'nodeName': 'n1'")
+    says(c, PODS + "/one", "'nodeName': 'n1'")
     used(4)
     status = get(c, PODS + "/three")["status"]["extendedResourceClaimStatus"]
     claim = get(c, f"{CLAIMS}/{status['resourceClaimName']}")

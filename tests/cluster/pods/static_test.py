@@ -94,7 +94,7 @@ def changed(h: hosts.Hosts) -> None:
     enforce(h, "privileged")
     configure(h, "two")
     h.start("node2")
-    expect("echo two" in str(running(h, uid)["spec"]), "the mirror shows the new manifest")
+    until(lambda: str(running(h, uid)["spec"]), lambda spec: "echo two" in spec)
     h.kill("node2")
     configure(h, "")
     h.start("node2")
