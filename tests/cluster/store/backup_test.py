@@ -151,9 +151,14 @@ def refused_start(*options, data=None):
 def same_state(before, after):
     """All of the backup is there as it was, or was changed by the restored cluster since; nothing else is there but what that made."""
     floor = before.revision + 1000 * 1000 * 1000
+    bundle = b"/certificates.k8s.io/clustertrustbundles/kubernetes.io:kube-apiserver-serving:"
     for key, value in before.values.items():
         now = after.values.get(key)
-        if now is None:
+        if now is None and key.startswith(bundle):
+            # Without its keys, the cluster has a new CA.
+            old = json.loads(value[0])["spec"]
+            expect(any(json.loads(v[0])["spec"] != old for k, v in after.values.items() if k.startswith(bundle)), f"{key} is missing")
+        elif now is None:
             # Only what a cluster drops by itself when nodes and leaders are gone.
             expect(key.startswith((b"/coordination.k8s.io/leases/", b"/core/events/", b"/events", b"!problems/")), f"{key} is missing")
         else:
