@@ -378,6 +378,8 @@ static void stock(int size)
         device_claim(n);
         balancer(n + 10);
     }
+    echo_settle(0);
+    echo_settle(10000); /* the repeated events of the waiting claims are written with a delay */
 }
 
 static void claim_of_plenty(int n)
