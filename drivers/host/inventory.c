@@ -137,6 +137,8 @@ static const char *transport_of(const char *dir)
 {
     struct str name = str_of(sysfs_name(dir));
     enum disk_bus bus = disk_place_of(dir).bus;
+    if (contains(dir, "/session"))
+        return "iscsi";
     if (bus == DISK_BUS_USB || bus == DISK_BUS_SATA)
         return bus == DISK_BUS_USB ? "usb" : "sata";
     if (str_starts(name, STR("nvme")))

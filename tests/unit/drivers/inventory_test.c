@@ -116,11 +116,13 @@ static void only_real_disks_are_listed(void **state)
     put(PCI "0000:00:14.0/usb1/1-2", "serial", "STICK");
     const char *stick = add_disk(PCI "0000:00:14.0/usb1/1-2/1-2:1.0/block", "sdaa", "8");
     link_to("sys/dev/block", "65:162", arena_printf(&arena, "%s/sdaa2", stick));
+    add_disk("sys/devices/platform/host3/session1/target3:0:0/3:0:0:1/block", "sdb", "8");
     expect_json(inventory_disks(&arena, root, makedev(65, 162)),
                 "[{name: nvme0n1, sizeBytes: 8192, sectorBytes: 4096, transport: nvme},"
                 " {name: sda, sizeBytes: 4096, sectorBytes: 512, transport: scsi, serial: S123},"
                 " {name: sdaa, sizeBytes: 4096, sectorBytes: 512, transport: usb, serial: STICK,"
-                "  system: true}]");
+                "  system: true},"
+                " {name: sdb, sizeBytes: 4096, sectorBytes: 512, transport: iscsi}]");
 }
 
 static void interfaces_of_pods_are_not_listed(void **state)

@@ -1,0 +1,183 @@
+/* See node.h. docs/operate/commands.md lists what counts as a problem. */
+#include "health/node.h"
+
+#include "base/str_buffer.h"
+#include "codec/condition.h"
+#include "codec/quantity.h"
+#include "codec/time.h"
+#include "health/devices.h"
+
+/* A process that keeps failing does so at least every ten seconds. */
+enum { RECENT_FAILURE_MS = 60 * 1000 };
+
+/* A condition that must not be True, or a resource that must be allocatable. */
+static const struct check {
+    const char *name; /* stored in baselines */
+    const char *failure;
+    int64_t min_milli; /* 0: it is a condition */
+} checks[] = {
+    {"MemoryPressure", "has MemoryPressure", 0},
+    {"DiskPressure", "has DiskPressure", 0},
+    {"PIDPressure", "has PIDPressure", 0},
+    {"NetworkUnavailable", "has NetworkUnavailable", 0},
+    {HEALTH_CONTAINERS_FAIL, "cannot start containers", 0},
+    {"cpu", "has no room for pods", 1},
+    {"memory", "has no room for pods", 1000LL * HEALTH_MIN_ALLOCATABLE_BYTES},
+    {"ephemeral-storage", "has no room for pods", 1000LL * HEALTH_MIN_ALLOCATABLE_BYTES},
+    {"pods", "has no room for pods", 1000},
+};
+enum { CHECK_COUNT = sizeof checks / sizeof checks[0] };
+
+struct failure {
+    const char *reason, *since;
+    char text[HEALTH_MESSAGE_BYTES]; /* follows the node's name */
+};
+
+static bool fails(const struct check *check, const struct json *node, struct failure *ret_failure)
+{
+    if (!check->min_milli) {
+        const struct json *c = condition_find(node, check->name);
+        if (!condition_is_true(node, check->name))
+            return false;
+        ret_failure->reason = check->name;
+        ret_failure->since = json_path_cstr(c, "lastTransitionTime");
+        str_shorten_format(ret_failure->text, sizeof ret_failure->text, "%s: %s", check->failure,
+                           json_path_cstr(c, "message"));
+        return true;
+    }
+    const struct str all = json_path_str(json_path(node, "status.capacity"), check->name);
+    const struct str left = json_path_str(json_path(node, "status.allocatable"), check->name);
+    const bool unmeasured = all.n && !quantity_text_milli(all);
+    if (!left.n || unmeasured || quantity_text_milli(left) >= check->min_milli)
+        return false;
+    ret_failure->reason = "No room for pods";
+    ret_failure->since = NULL;
+    str_shorten_format(ret_failure->text, sizeof ret_failure->text,
+                       "%s: its allocatable %s is %s; lower pods.system_reserved, "
+                       "pods.eviction.hard or pods.hugepages",
+                       check->failure, check->name, left.p);
+    return true;
+}
+
+struct json *health_node_baseline(struct arena *a, const struct json *node,
+                                  const struct json *machine)
+{
+    struct json *baseline = json_new(a, JSON_OBJECT);
+    struct failure failure;
+    for (const struct check *c = checks; c < checks + CHECK_COUNT; c++)
+        if (fails(c, node, &failure))
+            json_set_bool(a, json_object_at(a, baseline, "failing"), c->name, true);
+    health_devices_record(a, baseline, node, machine);
+    return baseline;
+}
+
+int health_node_compare(const struct json *baseline, const struct json *node,
+                        const struct json *machine, struct err *err)
+{
+    struct failure failure;
+    if (!condition_is_true(node, "Ready"))
+        return err_set(err, E_UNAVAILABLE, "the node is not Ready: %s",
+                       json_path_cstr(condition_find(node, "Ready"), "message"));
+    for (const struct check *c = checks; c < checks + CHECK_COUNT; c++)
+        if (!json_get(json_get(baseline, "failing"), c->name) && fails(c, node, &failure))
+            return err_set(err, E_UNAVAILABLE, "the node %s", failure.text);
+    return health_devices_compare(baseline, machine, err);
+}
+
+static struct health_finding about(const struct json *node, bool problem, const char *reason,
+                                   const char *since)
+{
+    return (struct health_finding){{"v1", "Node", node}, problem, reason, since};
+}
+
+static void check_software(struct health_report *r, const struct json *node,
+                           const struct json *machine)
+{
+    const char *name = json_path_cstr(node, "metadata.name");
+    const char *phase = json_path_cstr(machine, "configuration.phase");
+    const char *message = json_path_cstr(machine, "configuration.message");
+    const struct json *ignored = condition_find(node, HEALTH_SETTINGS_IGNORED);
+    if (condition_is_true(node, HEALTH_SETTINGS_IGNORED))
+        health_report_add(
+            r, about(node, true, "Setting ignored", json_path_cstr(ignored, "lastTransitionTime")),
+            "%s ignores %s", name, json_path_cstr(ignored, "message"));
+    for (const struct json *p = json_first(json_get(machine, "processes")); p; p = p->next) {
+        const struct str time = json_path_str(p, "lastErrorTime");
+        const bool failing = r->now_ms - time_text_ms(time, 0) < RECENT_FAILURE_MS ||
+                             str_is(json_path_str(p, "state"), "Restarting");
+        if (json_path_str(p, "lastError").n)
+            health_report_add(r, about(node, failing, "Process failed", time.p),
+                              "%s: the process %s failed at %s (%lld restarts): %s", name,
+                              json_path_cstr(p, "name"), time.p,
+                              (long long)json_path_i64(p, "restarts", 0),
+                              json_path_cstr(p, "lastError"));
+    }
+    for (const struct json *slot = json_first(json_get(machine, "slots")); slot; slot = slot->next)
+        if (json_path_bool(slot, "booted", false) && !str_is(json_path_str(slot, "state"), "Good"))
+            health_report_add(r, about(node, false, "Release on trial", NULL),
+                              "%s: the release that it runs is not confirmed", name);
+    if (phase[0] && !cstr_eq(phase, "Confirmed") && !cstr_eq(phase, "Superseded"))
+        health_report_add(r, about(node, false, "Configuration change", NULL),
+                          "%s: its last configuration change: %s%s%s", name, phase,
+                          message[0] ? ": " : "", message);
+}
+
+static void check_hardware(struct health_report *r, const struct json *node,
+                           const struct json *machine)
+{
+    const char *name = json_path_cstr(node, "metadata.name");
+    for (const struct json *t = json_first(json_get(machine, "temperatures")); t; t = t->next)
+        if (json_path_i64(t, "celsius", 0) >= json_path_i64(t, "criticalCelsius", INT64_MAX))
+            health_report_add(r, about(node, true, "Overheating", NULL),
+                              "%s: %s %s is at the critical temperature of %lld C", name,
+                              json_path_cstr(t, "chip"), json_path_cstr(t, "label"),
+                              (long long)json_path_i64(t, "celsius", 0));
+    for (const struct json *d = json_first(json_get(machine, "dataDisks")); d; d = d->next) {
+        const char *phase = json_path_cstr(d, "phase");
+        const bool lost = cstr_eq(phase, "Missing") || cstr_eq(phase, "Failed");
+        if (!cstr_eq(phase, "Ready"))
+            health_report_add(r, about(node, lost, "Data disk not ready", NULL),
+                              "%s: the data disk %s is %s: %s", name, json_path_cstr(d, "name"),
+                              phase, json_path_cstr(d, "message"));
+    }
+    if (!json_path_bool(machine, "clock.synchronized", true))
+        health_report_add(r, about(node, false, "Clock not synchronized", NULL),
+                          "%s: the clock is not synchronized", name);
+}
+
+static const char *cordon_time(const struct json *node)
+{
+    const struct json *taint = json_first(json_path(node, "spec.taints"));
+    while (taint && !str_is(json_path_str(taint, "key"), "node.kubernetes.io/unschedulable"))
+        taint = taint->next;
+    return json_path_cstr(taint, "timeAdded");
+}
+
+void health_node_check(struct health_report *r, const struct json *node, const struct json *machine)
+{
+    const char *name = json_path_cstr(node, "metadata.name");
+    const struct json *ready = condition_find(node, "Ready");
+    const struct str boot = json_path_str(machine, "bootID");
+    struct failure failure;
+    if (json_path_bool(node, "spec.unschedulable", false))
+        health_report_add(r, about(node, false, "Cordoned", cordon_time(node)), "%s is cordoned",
+                          name);
+    if (!condition_is_true(node, "Ready")) { /* all else that it reported is out of date */
+        health_report_add(
+            r, about(node, true, "NotReady", json_path_cstr(ready, "lastTransitionTime")),
+            "%s is not Ready: %s", name, json_path_cstr(ready, "message"));
+        return;
+    }
+    if (boot.n && !str_eq(boot, json_path_str(node, "status.nodeInfo.bootID"))) {
+        health_report_add(r, about(node, true, "Not reported", NULL),
+                          "%s has not updated its NodeMachine since it booted", name);
+        r->awaits_nodes = true;
+        return;
+    }
+    for (const struct check *c = checks; c < checks + CHECK_COUNT; c++)
+        if (fails(c, node, &failure))
+            health_report_add(r, about(node, true, failure.reason, failure.since), "%s %s", name,
+                              failure.text);
+    check_software(r, node, machine);
+    check_hardware(r, node, machine);
+}

@@ -1,0 +1,39 @@
+/*
+ * Whether a node can run pods: it is Ready, has no pressure, has room for pods, starts containers,
+ * and has its disks and NICs.
+ *
+ * `node` is a Node. `machine` is the status of its NodeMachine, or NULL. Both may come from an
+ * older release: what they do not report is not a fault.
+ */
+#ifndef HEALTH_NODE_H
+#define HEALTH_NODE_H
+
+#include "health/report.h"
+
+/* Conditions that a Node has only once they have been True. */
+#define HEALTH_CONTAINERS_FAIL  "ContainerRuntimeUnhealthy"
+#define HEALTH_SETTINGS_IGNORED "ConfigurationIgnored"
+
+enum { HEALTH_MIN_ALLOCATABLE_BYTES = 8 * 1024 * 1024 }; /* of memory, and of ephemeral storage */
+
+/* Adds the failed checks, and what else the owner should know of the machine. */
+void health_node_check(struct health_report *r, const struct json *node,
+                       const struct json *machine);
+
+/* The state before a change, as an object to store: about 100 bytes for each disk and NIC. The next
+ * release reads it, so members may be added but not changed. Check a->failed. */
+struct json *health_node_baseline(struct arena *a, const struct json *node,
+                                  const struct json *machine);
+
+/*
+ * 0 if the node is Ready, fails no check that it passed in the baseline, and still has the
+ * baseline's devices. Without a baseline (NULL), the checks of the Node must pass.
+ * -E_UNAVAILABLE names the first difference, such as "the node has MemoryPressure: ...".
+ *
+ * The caller makes sure that both objects were reported after the change. Of `machine`, this reads
+ * disks, interfaces and dataDisks.
+ */
+int health_node_compare(const struct json *baseline, const struct json *node,
+                        const struct json *machine, struct err *err) MUST_CHECK;
+
+#endif
