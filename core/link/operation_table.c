@@ -119,10 +119,6 @@ static const struct operation operations[OPERATION__COUNT] = {
                                    .callers = CALLER(NODE),
                                    .exclusive = true,
                                    .limit_s = 120},
-    [OPERATION_POD_PROBE] = {.name = "pod-probe",
-                             .callers = CALLER(NODE),
-                             .on_host = true,
-                             .limit_s = 60},
 };
 
 const struct operation *operation_get(uint64_t id)

@@ -75,9 +75,6 @@ const struct confine setup_parser_rights = {
     .uid = UID_FIRST + 99, .syscalls = SYSCALLS_MEMFD, .secret = true};
 const struct confine setup_reader_rights = {
     .uid = UID_FIRST + 98, .syscalls = SYSCALLS_MEMFD, .secret = true};
-const struct confine setup_probe_rights = {.uid = UID_FIRST + 97,
-                                           .syscalls = SYSCALLS_MEMFD | SYSCALLS_SOCKET_IO |
-                                                       SYSCALLS_CONNECT | SYSCALLS_UDP};
 const struct confine setup_download_rights = {.uid = UID_FIRST + 96,
                                               .syscalls = SYSCALLS_MEMFD | SYSCALLS_SOCKET_IO |
                                                           SYSCALLS_CONNECT | SYSCALLS_UDP,

@@ -12,10 +12,9 @@
 const struct confine *role_rights(enum role_id id);
 
 /* What a `setup` child keeps before it parses bytes from outside: a configuration; a log or a
- * certificate; the responses that a pod gets; a configuration from a URL; a backup, for the
+ * certificate; a configuration from a URL; a backup, for the
  * directory of this role. */
-extern const struct confine setup_parser_rights, setup_reader_rights, setup_probe_rights,
-    setup_download_rights;
+extern const struct confine setup_parser_rights, setup_reader_rights, setup_download_rights;
 struct confine setup_restore_rights(enum role_id id);
 
 #endif

@@ -1,23 +1,14 @@
-/* See bundle.h. The archive is in the ustar format of POSIX.1. */
+/* See bundle.h. */
 #include "logs/bundle.h"
-
-#include <stdio.h>
 
 #include "base/str_buffer.h"
 #include "codec/archive/deflate.h"
+#include "codec/archive/tar_write.h"
 #include "logs/redact.h"
 
 enum { BLOCK_BYTES = 512, NOTES_MAX_BYTES = 32 * 1024 };
 /* The notes with their header, and the two blocks that end the archive. */
 enum { RESERVED_BYTES = NOTES_MAX_BYTES + 3 * BLOCK_BYTES };
-
-struct ustar_header {
-    char name[100], mode[8], uid[8], gid[8], size[12], mtime[12], checksum[8], type, link[100];
-    char magic[6], version[2], rest[247];
-};
-_Static_assert(sizeof(struct ustar_header) == BLOCK_BYTES, "one block");
-
-static const char zeros[2 * BLOCK_BYTES];
 
 static void put(struct bundle *b, const void *p, size_t n)
 {
@@ -28,23 +19,12 @@ static void put(struct bundle *b, const void *p, size_t n)
 
 static void put_file(struct bundle *b, const char *name, struct str text)
 {
-    struct ustar_header h = {.mode = "0000644",
-                             .uid = "0000000",
-                             .gid = "0000000",
-                             .type = '0',
-                             .magic = "ustar",
-                             .version = {'0', '0'}};
-    unsigned sum = 0;
-    STR_MUST_FORMAT(h.name, sizeof h.name, "support-bundle/%.80s", name);
-    snprintf(h.size, sizeof h.size, "%011o", (uint32_t)text.n);
-    snprintf(h.mtime, sizeof h.mtime, "%011o", (uint32_t)b->time_s);
-    memset(h.checksum, ' ', sizeof h.checksum);
-    for (size_t i = 0; i < sizeof h; i++)
-        sum += ((const unsigned char *)&h)[i];
-    snprintf(h.checksum, sizeof h.checksum - 1, "%06o", sum & 0777777);
+    char path[100];
+    STR_MUST_FORMAT(path, sizeof path, "support-bundle/%.80s", name);
+    const struct tar_header h = tar_file_header(path, 0644, (uint32_t)text.n, (uint32_t)b->time_s);
     put(b, &h, sizeof h);
     put(b, text.p, text.n);
-    put(b, zeros, (BLOCK_BYTES - text.n % BLOCK_BYTES) % BLOCK_BYTES);
+    put(b, tar_padding(text.n).p, tar_padding(text.n).n);
 }
 
 void bundle_init(struct bundle *b, int64_t time_s)
@@ -97,7 +77,7 @@ void bundle_add(struct bundle *b, const char *name, struct str text)
 int bundle_finish(struct bundle *b, struct err *err)
 {
     put_file(b, "notes.txt", buf_str(&b->notes));
-    put(b, zeros, sizeof zeros);
+    put(b, tar_end_mark().p, tar_end_mark().n);
     if (b->rc == 0)
         b->rc = deflate_end(b->gzip, &b->archive);
     return b->rc < 0 ? err_set(err, -b->rc, "compress the bundle: %s", err_text(b->rc)) : 0;

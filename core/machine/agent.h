@@ -39,7 +39,7 @@ struct machine_agent_options {
     void (*event)(void *ctx, bool warning, const char *reason, const char *message);
     /* These need a client. The first three are node_hold_image and node_probe_pod_* of node.h. */
     void (*hold_image)(void *ctx, const char *image_id);
-    int (*probe_pod_start)(void *ctx, const char **ret_uid, struct err *err);
+    int (*probe_pod_start)(void *ctx, struct err *err);
     void (*probe_pod_stop)(void *ctx);
     void (*announce_revocations)(void *ctx,
                                  bool announced); /* node_revocations_announce; or NULL */

@@ -1,7 +1,7 @@
 /*
- * The check of pod traffic that the trials of releases and configurations share: a pod gets its
- * network, resolves the Service default/kubernetes and connects to it. The pod remains until
- * machine_agent_options.probe_pod_stop.
+ * The check that the trials of releases and configurations share: a container starts, uses its
+ * volumes, resolves the Service default/kubernetes and connects to it. A success is remembered, and
+ * the pod remains, until machine_agent_options.probe_pod_stop.
  */
 #ifndef MACHINE_POD_PROBE_H
 #define MACHINE_POD_PROBE_H

@@ -203,9 +203,9 @@ static void hold_image(void *ctx, const char *image_id)
     node_hold_image(((struct node_role *)ctx)->node, image_id);
 }
 
-static int probe_pod_start(void *ctx, const char **ret_uid, struct err *err)
+static int probe_pod_start(void *ctx, struct err *err)
 {
-    return node_probe_pod_start(((struct node_role *)ctx)->node, ret_uid, err);
+    return node_probe_pod_start(((struct node_role *)ctx)->node, err);
 }
 
 static void probe_pod_stop(void *ctx)

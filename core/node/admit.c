@@ -18,7 +18,7 @@
 /* What a pod had that was deleted by force, the scheduler has given away already. */
 bool admit_counts(const struct pod *p)
 {
-    return !p->api_gone && (p->state > POD_ADMITTING || sandbox_is_running(p)) && p->state < POD_ENDED;
+    return !p->api_gone && !p->is_probe && (p->state > POD_ADMITTING || sandbox_is_running(p)) && p->state < POD_ENDED;
 }
 
 enum { PODS, CPU, MEMORY, STORAGE, HUGE_2M, HUGE_1G, RESOURCES };
@@ -248,7 +248,7 @@ static int check_new(struct step *s, const char **ret_reason, struct err *err)
 
 int admit_check(struct step *s, const char **ret_reason, struct err *err)
 {
-    int rc = s->pod->recovered || s->pod->sandbox_only ? 0 : check_new(s, ret_reason, err);
+    int rc = s->pod->recovered || s->pod->is_probe ? 0 : check_new(s, ret_reason, err);
     if (rc == 0)
         rc = topology_admit(s, ret_reason, err);
     if (rc == 0 || !sandbox_is_running(s->pod))

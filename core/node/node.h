@@ -114,9 +114,9 @@ void node_host_port_rejected(void *node, const struct net_addr *pod, const char 
 void node_hold_image(struct node *n, const char *image_id);
 /* Whether the cluster has CertificateRevocations: see node/server/revocations.h. */
 void node_revocations_announce(struct node *n, bool announced);
-/* Starts a pod without containers, also on a node that is cordoned or full. Call it until it returns 0 and
- * the running pod's UID; meanwhile err says what is missing. */
-int node_probe_pod_start(struct node *n, const char **ret_uid, struct err *err) MUST_CHECK;
+/* Runs the pod of node/probe_pod.h. Call it until it returns 0, which it then does until node_probe_pod_stop;
+ * meanwhile err says what fails. */
+int node_probe_pod_start(struct node *n, struct err *err) MUST_CHECK;
 void node_probe_pod_stop(struct node *n);
 
 struct node_counts {

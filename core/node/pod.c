@@ -29,6 +29,7 @@
 #include "node/pods.h"
 #include "node/policy/policies.h"
 #include "node/plugins/plugins.h"
+#include "node/probe_pod.h"
 #include "node/probes/probes.h"
 #include "node/qos.h"
 #include "node/resources/limits.h"
@@ -273,11 +274,11 @@ static void check_deadline(struct step *s)
 
 static void work_running(struct step *s)
 {
-    if (leave_former_cidr(s) || s->pod->source == POD_SOURCE_CRI || s->pod->sandbox_only)
+    if (leave_former_cidr(s) || s->pod->source == POD_SOURCE_CRI)
         return;
     volumes_work(s); /* sources that changed */
     resize_work(s);
-    if (!containers_work(s))
+    if (!(s->pod->is_probe ? probe_pod_work(s->pod) : containers_work(s)))
         pod_event(s->pod, POD_EV_STOP);
 }
 

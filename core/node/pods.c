@@ -14,6 +14,7 @@
 #include "node/pods.h"
 #include "node/policy/policies.h"
 #include "node/node_int.h"
+#include "node/probe_pod.h"
 #include "node/qos.h"
 #include "node/resources/allocation.h"
 #include "node/resources/eviction.h"
@@ -181,6 +182,8 @@ void pods_forget(struct pod *p)
     status_cancel(p);
     if (map_get(&n->pods, str_of(p->uid)) == p)
         map_remove(&n->pods, str_of(p->uid));
+    if (p->is_probe)
+        probe_pod_forget(p);
     if (cache_synced(n->pods_cache))
         offline_prune(n->o.offline, &n->pods);
     list_push_back(&node_private(n)->removed, &p->gone_link);

@@ -194,8 +194,8 @@ void static_pods_mirror(struct step *s, struct json *tree)
         json_set(s->a, tree, "status", json_clone(s->a, json_get(shown, "status")));
         if (time_parse(json_path_str(shown, "status.startTime"), &start_us, NULL) == 0)
             p->seen_ns = start_us * 1000;
-    } else if (!o && node_recovered(p->node) && !p->mirror->call && !status_is_delayed(p) &&
-               make_mirror(s) < 0) {
+    } else if (!o && !p->api_gone && node_recovered(p->node) && !p->mirror->call &&
+               !status_is_delayed(p) && make_mirror(s) < 0) {
         status_delay(p, AGAIN_MS);
     }
 }

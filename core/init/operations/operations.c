@@ -47,7 +47,6 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_RELEASE_STAGE] = operation_release_stage,
     [OPERATION_RELEASE_ACTIVATE] = operation_release_activate,
     [OPERATION_RELEASE_CONFIRM] = operation_release_confirm,
-    [OPERATION_POD_PROBE] = operation_pod_probe,
 };
 
 static int run(struct setup *s, struct arena *a, enum machine_operation operation, struct err *err)

@@ -1,5 +1,5 @@
 /*
- * Operations on releases and boot slots. All but the pod probe return the state of the slots,
+ * Operations on releases and boot slots. All return the state of the slots,
  * {slots, attempt, onTrial} (slots/slots.h), and tell PID 1 the length of the trial.
  */
 #ifndef INIT_OPERATIONS_RELEASE_H
@@ -16,9 +16,5 @@ int operation_release_stage(struct operation_call *call, struct err *err) MUST_C
 int operation_release_activate(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Marks the running slot good. */
 int operation_release_confirm(struct operation_call *call, struct err *err) MUST_CHECK;
-
-/* Input file: RUNTIME_INSPECT of a pod. From its network namespace and without privileges, looks up
- * the Service default/kubernetes in the cluster's DNS and connects to it. */
-int operation_pod_probe(struct operation_call *call, struct err *err) MUST_CHECK;
 
 #endif

@@ -9,6 +9,7 @@
 #include "node/containers/env_file.h"
 #include "node/context.h"
 #include "node/images/access.h"
+#include "node/images/probe_image.h"
 #include "node/images/pulls.h"
 #include "node/pod.h"
 #include "node/resources/image_gc.h"
@@ -188,6 +189,17 @@ static void looked_up(void *ctx, const struct runtime_result *r, const struct ru
     }
 }
 
+static void loaded(void *ctx, const struct runtime_result *r, const struct runtime_image *image)
+{
+    struct pull *u = ctx;
+    const bool wanted = container_still_wanted(u->container);
+    if (wanted && r->rc < 0)
+        fail(u->container, "ImageInspectError", r->message);
+    else if (wanted)
+        take_image(u->container, image);
+    pull_free(u);
+}
+
 void container_pull(struct container *c)
 {
     struct node *n = c->pod->node;
@@ -210,5 +222,8 @@ void container_pull(struct container *c)
         u->policy = "IfNotPresent"; /* it has run here, and the registry is probably out of reach too */
     node_text_set(&c->image_name, image);
     pod_ref(c->pod);
-    n->runtime->ops->image_get(n->runtime->self, image, looked_up, u);
+    if (c->pod->is_probe)
+        probe_image_load(n->runtime, loaded, u);
+    else
+        n->runtime->ops->image_get(n->runtime->self, image, looked_up, u);
 }

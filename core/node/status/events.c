@@ -8,6 +8,7 @@
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/pod.h"
+#include "node/probe_pod.h"
 #include "node/static_pods.h"
 
 struct events {
@@ -73,7 +74,12 @@ void events_pod(struct pod *p, const struct container *c, const char *type, cons
     va_start(ap, fmt);
     str_shorten_vformat(message, sizeof message, fmt, ap);
     va_end(ap);
-    if (p->source == POD_SOURCE_CRI || p->sandbox_only) { /* its client hears why it cannot be made; the API hears nothing */
+    if (p->is_probe) {
+        if (p->state == POD_PREPARING && cstr_eq(type, "Warning"))
+            probe_pod_warn(p, reason, message);
+        return;
+    }
+    if (p->source == POD_SOURCE_CRI) { /* its client hears why it cannot be made; the API hears nothing */
         if (p->state == POD_PREPARING && cstr_eq(type, "Warning"))
             node_text_set(&p->message, message);
         return;

@@ -130,13 +130,6 @@ def setup_children(h: hosts.Hosts) -> None:
             node.terminate()
 
 
-def pod_probe(h: hosts.Hosts) -> None:
-    with following(h.first_process("node2")) as output:
-        apply(h, {"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "trial"},
-                  "spec": {"nodeName": "node2", "config": {"pods": {"max_pods": 50}}}})
-        expect_children(output, {"setup operation pod-probe": ["setup, the pod probe"]})
-
-
 def without_landlock(h: hosts.Hosts) -> None:
     data, log = Path(h.dir, "plain"), Path(h.dir, "plain.log")
     command = [INSPECTOR, "no-landlock", h.binary, "run", "--role", "control", "--data", str(data), "--listen", "127.0.0.1:7444"]
@@ -304,7 +297,6 @@ STEPS = [
     ("dns on a worker has its own key, and can only read", dns_identity),
     ("a node gets a dns certificate for its own name only", dns_approval),
     ("dns has a temporary certificate until the control plane approves its own", dns_before_the_upgrade),
-    ("the pod probe of a configuration trial has the documented rights", pod_probe),
 ]
 
 if __name__ == "__main__":

@@ -1,0 +1,56 @@
+/* See probe_image.h. The archive has the format of `docker save`. */
+#include "node/images/probe_image.h"
+
+#include "base/arch.h"
+#include "base/buf.h"
+#include "base/str_buffer.h"
+#include "codec/archive/tar_write.h"
+#include "port/crypto.h"
+#include "port/file.h"
+#include "port/probe_program.h"
+
+enum { OVERHEAD_BYTES = 16 * 1024, CONFIG_BYTES = 256 };
+
+static void put_file(struct buf *tar, const char *name, struct str content)
+{
+    const struct tar_header h = tar_file_header(name, 0755, (uint32_t)content.n, 0);
+    buf_append_str(tar, str_make((const char *)&h, sizeof h));
+    buf_append_str(tar, content);
+    buf_append_str(tar, tar_padding(content.n));
+}
+
+static int open_archive(int *ret_fd, struct err *err)
+{
+    struct buf layer CLEANUP_BUF, archive CLEANUP_BUF;
+    uint8_t digest[SHA256_BYTES];
+    char diff_id[2 * SHA256_BYTES + 1], config[CONFIG_BYTES];
+    buf_init(&layer, probe_program().n + OVERHEAD_BYTES);
+    buf_init(&archive, probe_program().n + OVERHEAD_BYTES);
+    put_file(&layer, PROBE_PROGRAM, probe_program());
+    buf_append_str(&layer, tar_end_mark());
+    sha256_of(buf_str(&layer), digest);
+    hex_encode(diff_id, digest, sizeof digest);
+    STR_MUST_FORMAT(config, sizeof config,
+                    "{\"architecture\":\"" ARCH_NAME "\",\"os\":\"linux\",\"config\":{},"
+                    "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:%s\"]}}",
+                    diff_id);
+    put_file(&archive, "layer.tar", buf_str(&layer));
+    put_file(&archive, "config.json", str_of(config));
+    put_file(&archive, "manifest.json",
+             STR("[{\"Config\":\"config.json\",\"Layers\":[\"layer.tar\"]}]"));
+    buf_append_str(&archive, tar_end_mark());
+    if (layer.failed || archive.failed)
+        return err_set(err, E_NOMEM, "out of memory for the probe image");
+    return file_memory("the probe image", buf_str(&archive), ret_fd, err);
+}
+
+void probe_image_load(struct runtime *runtime, runtime_image_fn *done, void *ctx)
+{
+    struct err err = {0};
+    int fd = -1;
+    const int rc = open_archive(&fd, &err);
+    if (rc < 0)
+        done(ctx, &(struct runtime_result){rc, err.text}, &(struct runtime_image){.id = ""});
+    else
+        runtime->ops->image_load(runtime->self, fd, done, ctx);
+}

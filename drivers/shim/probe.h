@@ -1,0 +1,10 @@
+/* The program of port/probe_program.h. It shares the shim's executable to save space. */
+#ifndef DRIVERS_SHIM_PROBE_H
+#define DRIVERS_SHIM_PROBE_H
+
+#include "port/probe_program.h"
+
+/* Returns the exit code. */
+int probe_main(const char *token_path, const char *scratch_path, const char *host);
+
+#endif
