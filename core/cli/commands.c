@@ -104,20 +104,22 @@ const struct cli_command cli_commands[] = {
      "  --yes                     do not ask for confirmation; also -y"},
     {"reboot", "", reboot_main, "NODE [FLAG...]",
      "Reboots an appliance, and waits until it is Ready again.\n"
+     "  --force                   give pods only 30 seconds; also hurries an earlier request\n"
      "  --no-wait                 return once the request is accepted\n"
-     "  --timeout DURATION        how long to wait (default 30m; 0: no limit)\n"
+     "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"shutdown", "", shutdown_main, "NODE [FLAG...]",
-     "Powers an appliance off.\n"
+     "Powers an appliance off, once its pods have terminated.\n"
+     "  --force                   give pods only 30 seconds; also hurries an earlier request\n"
      "  --no-wait                 return once the request is accepted\n"
-     "  --timeout DURATION        how long to wait (default 30m; 0: no limit)\n"
+     "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"reset", "", reset_main, "NODE [FLAG...]",
      "Removes an appliance from the cluster and erases its state and local volumes.\n"
      "  --force                   even if the cluster loses quorum or its last control plane node\n"
      "  --keep-configuration      keep its keelson.yaml, so that it joins again\n"
      "  --no-wait                 return once the request is accepted\n"
-     "  --timeout DURATION        how long to wait (default 30m; 0: no limit)\n"
+     "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"upgrade", "start", upgrade_start_main, "RELEASE... [FLAG...]",
      "Upgrades the appliances. RELEASE is an image in a registry, or a file for each architecture.\n"

@@ -3,7 +3,7 @@
 #include "cli/node.h"
 #include "cli/session.h"
 
-enum { DEFAULT_TIMEOUT_MS = 30 * 60 * 1000, FAILOVER_MS = 20 * 1000 };
+enum { DEFAULT_TIMEOUT_MS = 60 * 60 * 1000, FAILOVER_MS = 20 * 1000 };
 
 struct power;
 
@@ -183,12 +183,13 @@ static int power_main(const struct power_action *action, int argc, char **argv)
     struct power p = {.action = action, .timeout_ms = DEFAULT_TIMEOUT_MS};
     const char *timeout = NULL;
     const struct args_option options[] = {{"--timeout", &timeout}, {0}};
-    const struct args_switch switches[] = {{"--yes", &p.yes},
-                                           {"-y", &p.yes},
-                                           {"--no-wait", &p.no_wait},
-                                           {action == &reset_action ? "--force" : NULL, &p.force},
-                                           {"--keep-configuration", &p.keep_configuration},
-                                           {0}};
+    const struct args_switch switches[] = {
+        {"--yes", &p.yes},
+        {"-y", &p.yes},
+        {"--no-wait", &p.no_wait},
+        {"--force", &p.force},
+        {action == &reset_action ? "--keep-configuration" : NULL, &p.keep_configuration},
+        {0}};
     struct args args = {
         .options = options, .switches = switches, .ret_words = &p.node, .max_words = 1};
     struct session s;

@@ -33,8 +33,8 @@ struct machine_agent_options {
     bool joined; /* the configuration has `join` */
     int dir_fd;  /* the directory of the `node` process */
     /* Starts to terminate the pods, as for a shutdown; true once that is done, which wakes the
-     * agent. */
-    bool (*terminate_pods)(void *ctx);
+     * agent. See node_terminate_pods of node.h. */
+    bool (*terminate_pods)(void *ctx, bool hurry, struct err *waiting);
     void (*restart)(void *ctx); /* this process, which undoes terminate_pods */
     void (*event)(void *ctx, bool warning, const char *reason, const char *message);
     /* These need a client. The first three are node_hold_image and node_probe_pod_* of node.h. */

@@ -9,6 +9,7 @@ enum { RETRY_MS = 2000 };
 struct power {
     struct machine_agent *agent;
     struct reset reset;
+    bool terminating; /* the pods, for this request or one that it has replaced */
     /* Of the request that was seen last: */
     char request[RESET_ID_BYTES], action[16];
     int64_t seen_ms, retry_at_ms;
@@ -61,9 +62,24 @@ static void operation_finished(void *ctx, const struct operation_result *result)
     }
 }
 
-static void shut_down(struct power *p, enum machine_operation operation)
+static bool terminate_pods(struct power *p, const struct json *request)
 {
     const struct machine_agent_options *o = options_of(p);
+    struct err waiting = {0};
+    p->terminating = true;
+    if (o->terminate_pods(o->ctx, json_path_bool(request, "force", false), &waiting))
+        return true;
+    p->seen_ms = loop_now_ms(o->loop); /* it does not expire while pods use their time */
+    report_phase(p, "InProgress", waiting.text);
+    machine_agent_wake(p->agent, RETRY_MS);
+    return false;
+}
+
+static void shut_down(struct power *p, const struct json *request, enum machine_operation operation)
+{
+    const struct machine_agent_options *o = options_of(p);
+    if (!terminate_pods(p, request))
+        return;
     int64_t wait_ms = p->retry_at_ms - loop_now_ms(o->loop);
     if (wait_ms > 0) {
         machine_agent_wake(p->agent, wait_ms);
@@ -104,9 +120,9 @@ static void act(struct power *p, const struct json *request, const struct json *
     if (loop_now_ms(options_of(p)->loop) - p->seen_ms > POWER_REQUEST_TTL_MS)
         conclude(p, "Expired", "the machine could not begin in time");
     else if (cstr_eq(p->action, "Reboot"))
-        shut_down(p, OPERATION_REBOOT);
+        shut_down(p, request, OPERATION_REBOOT);
     else if (cstr_eq(p->action, "Shutdown"))
-        shut_down(p, OPERATION_SHUTDOWN);
+        shut_down(p, request, OPERATION_SHUTDOWN);
     else if (cstr_eq(p->action, "Reset") && options_of(p)->appliance)
         begin_reset(p, request, node);
     else
@@ -137,6 +153,8 @@ static void sync_power(void *self, const struct json *machine, const struct json
     if (p->reset.request[0]) {
         if ((phase = reset_sync(&p->reset, machine, node)))
             report_phase(p, phase, "");
+    } else if (p->terminating && (!request || (phase[0] && !accepted))) {
+        options_of(p)->restart(options_of(p)->ctx); /* the machine stays up, and takes pods again */
     } else if (!request) {
         machine_agent_set_status(p->agent, "power", NULL);
     } else if (cstr_eq(phase, "Expired") && p->accepting && !p->concluded) {

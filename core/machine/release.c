@@ -13,7 +13,7 @@
 #include "machine/parts.h"
 #include "machine/release_int.h"
 
-enum { CHECK_MS = 1000, READ_AGAIN_MS = 10000 };
+enum { CHECK_MS = 1000, READ_AGAIN_MS = 10000, MAX_ACTIVATIONS = 4 };
 
 void release_request(struct release_part *r, enum machine_operation operation,
                      const struct json *arguments, int fd, operation_done_fn *done)
@@ -125,7 +125,9 @@ static void activated(void *ctx, const struct operation_result *result)
                             r->fetch.version);
         return;
     }
-    release_fetch_fail(r, result->rc, result->message);
+    /* The pods are down meanwhile, so not even a temporary error is waited out for long. */
+    release_fetch_fail(r, ++r->failed_activations < MAX_ACTIVATIONS ? result->rc : -E_INVALID,
+                       result->message);
     r->disk = NULL; /* it may have got part of the way */
     release_finish(r, NULL);
 }
@@ -142,8 +144,16 @@ static bool is_due(struct release_part *r)
 static void activate(const struct step *s)
 {
     struct release_part *r = s->part;
+    struct err waiting = {0};
+    const bool stored = cstr_eq(s->reported, "Rebooting");
+    r->terminating |= stored;
+    if (stored && !r->options->terminate_pods(r->options->ctx, false, &waiting)) {
+        report(s, "Rebooting", waiting.text);
+        machine_agent_wake(r->agent, CHECK_MS);
+        return;
+    }
     report(s, "Rebooting", r->fetch.message);
-    if (!cstr_eq(s->reported, "Rebooting") || !is_due(r))
+    if (!stored || !is_due(r))
         return;
     struct json *arguments = json_clone(s->arena, s->spec);
     json_set_cstr(s->arena, arguments, "nodeUID", json_path_cstr(s->node, "metadata.uid"));
@@ -256,7 +266,9 @@ static void sync_release(void *self, const struct json *machine, const struct js
     bool current = str_is(json_path_str(status, "request"), s.request) &&
                    str_is(json_path_str(status, "version"), s.version);
     s.reported = current ? json_path_cstr(status, "phase") : "";
-    if (json_absent(spec)) {
+    if (r->terminating && !r->busy && !cstr_eq(s.reported, "Rebooting")) {
+        r->options->restart(r->options->ctx); /* the machine stays up, and takes pods again */
+    } else if (json_absent(spec)) {
         if (status && !is_final(json_path_str(status, "phase")))
             machine_agent_set_status(r->agent, "release", NULL);
         release_fetch_abandon(r);

@@ -21,7 +21,9 @@ struct release_fetch {
 struct release_part {
     struct machine_agent *agent;
     const struct machine_agent_options *options;
-    bool busy; /* an operation or a request is under way; there is one at a time */
+    bool busy;        /* an operation or a request is under way; there is one at a time */
+    bool terminating; /* the pods, for an activation */
+    unsigned failed_activations;
     struct arena arena;
     /* The last result of an operation (init/operations/release.h), in the arena; or NULL. */
     const struct json *disk;

@@ -132,7 +132,7 @@ const char *reset_sync(struct reset *r, const struct json *machine, const struct
         reset_node_missing(r);
     else if (!cstr_eq(json_path_cstr(machine, "spec.power.request"), r->request))
         cancel(r);
-    else if (o->terminate_pods(o->ctx) ||
+    else if (o->terminate_pods(o->ctx, true, NULL) ||
              cstr_eq(json_path_cstr(machine, "status.power.phase"), "Leaving"))
         return "Leaving";
     return NULL;

@@ -76,7 +76,6 @@ struct node_role {
     struct machine_operations operations;
     struct machine_agent *agent;
     struct loop_timer agent_start;
-    bool terminating, terminated; /* the pods, for a shutdown or a reset */
     struct facts facts;
     struct offline *offline;
     struct cluster_review review;
@@ -164,18 +163,12 @@ static void warn(void *ctx, const char *reason, const char *message)
 
 static void pods_terminated(void *ctx)
 {
-    struct node_role *r = ctx;
-    r->terminated = true;
-    machine_agent_wake(r->agent, 0);
+    machine_agent_wake(((struct node_role *)ctx)->agent, 0);
 }
 
-static bool terminate_pods(void *ctx)
+static bool terminate_pods(void *ctx, bool hurry, struct err *waiting)
 {
-    struct node_role *r = ctx;
-    if (!r->terminating)
-        node_shut_down(r->node, true, pods_terminated);
-    r->terminating = true;
-    return r->terminated;
+    return node_terminate_pods(((struct node_role *)ctx)->node, hurry, pods_terminated, waiting);
 }
 
 static void restart(void *ctx)
@@ -299,7 +292,6 @@ static void told(void *ctx, struct imsg_in *m)
         take_report(r, m);
     if (m->type == MSG_SHUTDOWN && r->node) {
         uint64_t graceful;
-        r->terminating = true;
         node_shut_down(r->node, imsg_get_u64(m, TAG_VALUE, &graceful) && graceful, pods_ended);
     } else if (m->type == MSG_SHUTDOWN && r->agent) { /* the kubelet is not about to start */
         pods_ended(r);

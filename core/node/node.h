@@ -97,9 +97,12 @@ struct cache *node_self(const struct node *n); /* the same for its own Node */
 
 /* The machine is going down: network and CSI volumes are unmounted, and no new pods taken. graceful: all pods are
  * terminated and become Failed. done gets the options' ctx, within shutdown_limit_ms (port/shutdown.h). A further
- * call only replaces `done`, also if that has run. */
+ * call replaces `done`, also if that has run, and can only shorten the time. */
 void node_shut_down(struct node *n, bool graceful, void (*done)(void *ctx));
-/* Of the stages in `pods.shutdown_grace_period_by_pod_priority`. If that is 0, they take DEFAULT_SHUTDOWN_MS. */
+/* A graceful shutdown that nobody is timing yet: pods get up to SHUTDOWN_PLANNED_MS, unless a call has `hurry`. Call it
+ * until it returns true, which `done` announces. Meanwhile `waiting`, which may be NULL, says what takes the time. */
+bool node_terminate_pods(struct node *n, bool hurry, void (*done)(void *ctx), struct err *waiting);
+/* Of the stages in `pods.shutdown_grace_period_by_pod_priority`. 0: there are none. */
 int64_t node_shutdown_ms(const struct node *n);
 /* The kernel has lost the route to this range, or this address; NULL: perhaps any. */
 void node_routes_lost(struct node *n, const struct net_prefix *range);

@@ -15,10 +15,14 @@ enum recovery { RECOVERED_NOTHING, RECOVERED_STATIC_PODS, RECOVERED_ALL_PODS };
 struct shutdown {
     void (*done)(void *ctx); /* NULL: the machine is not shutting down */
     bool graceful;
+    bool planned; /* begun by node_terminate_pods */
+    bool brief; /* the supervisor allows only SHUTDOWN_BRIEF_GRACE_MS */
     bool has_mounts; /* of network or CSI volumes, when it began */
     enum { SHUTDOWN_WORKLOADS, SHUTDOWN_PROVIDERS, SHUTDOWN_OVER } phase;
     unsigned stage;                       /* counts from 1, through all phases */
     int64_t priority, grace_ms, began_ms; /* of the current stage */
+    int64_t running_ms; /* when one of its pods was last seen running */
+    int64_t deadline_ms; /* until which the default stages are extended */
     int64_t unmount_left_ms;
     struct loop_timer timer;
 };

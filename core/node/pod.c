@@ -36,6 +36,7 @@
 #include "node/resources/topology_manager.h"
 #include "node/resources/resize.h"
 #include "node/sandbox.h"
+#include "node/shutdown.h"
 #include "node/static_pods.h"
 #include "node/status/events.h"
 #include "node/status/status.h"
@@ -196,6 +197,8 @@ static void work_admitting(struct step *s)
         pod_event(p, sandbox_is_running(p) ? POD_EV_STOP : POD_EV_REJECTED);
         return;
     }
+    if (shutdown_defers_pod(p))
+        return;
     if (!cache_synced(p->node->services) && p->source != POD_SOURCE_STATIC) {
         pod_wake_after(p, RETRY_FIRST_MS); /* containers get the services' variables */
         return;
@@ -289,7 +292,7 @@ static void work_stopping(struct step *s)
         p->worker->grace_ms = 1000 * seconds_clamp(json_path_i64(s->spec, "terminationGracePeriodSeconds", 30));
     if (pod_has_grace_override(p) && p->worker->grace_ms > p->worker->grace_override_ms)
         p->worker->grace_ms = p->worker->grace_override_ms;
-    int64_t left = p->worker->stop_at_ms + p->worker->grace_ms - loop_now_ms(p->node->loop);
+    int64_t left = pod_kill_at_ms(p) - loop_now_ms(p->node->loop);
     if (!containers_stop(s, left > 0 ? left : 0) && plugins_release(p))
         pod_event(p, POD_EV_STOPPED);
 }
@@ -300,7 +303,7 @@ static void work_ended(struct step *s)
     struct pod *p = s->pod;
     if (!p->phase)
         p->phase = containers_all_succeeded(s) ? "Succeeded" : "Failed";
-    bool unmounted = volumes_tear_down(s), deleted = p->worker->deleting || p->api_gone;
+    bool unmounted = volumes_tear_down(s), deleted = p->worker->deleting || p->api_gone || shutdown_deletes_pod(s);
     if (deleted && unmounted)
         pod_event(p, POD_EV_DELETE);
     else if (p->discard && unmounted && !sandbox_is_removed(p))
@@ -461,6 +464,11 @@ int64_t pod_grace_ms(const struct pod *p)
     return p->worker->grace_ms;
 }
 
+int64_t pod_kill_at_ms(const struct pod *p)
+{
+    return p->worker->stop_at_ms + p->worker->grace_ms;
+}
+
 void pod_wake(struct pod *p)
 {
     if (p->state != POD_GONE)
@@ -487,7 +495,8 @@ void pod_fail(struct pod *p, const char *reason, const char *message)
 
 static void terminate_within(struct pod *p, int64_t grace_ms, const char *reason, const char *message)
 {
-    p->worker->grace_override_ms = grace_ms;
+    if (!pod_has_grace_override(p) || grace_ms < p->worker->grace_override_ms)
+        p->worker->grace_override_ms = grace_ms;
     pod_fail(p, reason, message);
     pod_wake(p); /* it may be stopping already, with more time */
 }
@@ -496,8 +505,9 @@ void pod_disrupt(struct pod *p, int64_t grace_ms, const char *reason, const char
 {
     if (p->state >= POD_ENDED)
         return;
-    p->disrupted = !p->phase;
-    terminate_within(p, grace_ms, reason, message);
+    const int64_t used_ms = p->state == POD_STOPPING ? loop_now_ms(p->node->loop) - p->worker->stop_at_ms : 0;
+    p->disrupted |= !p->phase;
+    terminate_within(p, grace_ms < INT64_MAX - used_ms ? used_ms + grace_ms : INT64_MAX, reason, message);
 }
 
 void pod_evict(struct pod *p, int64_t grace_ms, const char *message)

@@ -90,7 +90,8 @@ bool pod_retry_pending(const struct pod *p);
 void pod_event(struct pod *p, enum pod_event e);
 /* Ends the pod: final phase Failed. Text is copied; reason "" for none. */
 void pod_fail(struct pod *p, const char *reason, const char *message);
-/* The same for the node's sake, within grace_ms. Nothing once it has ended. */
+/* The same for the node's sake, within grace_ms from now at the latest. Nothing once it has ended.
+ */
 void pod_disrupt(struct pod *p, int64_t grace_ms, const char *reason, const char *message);
 /* The same with reason Evicted, and what it has on the node is removed. Nothing once it has ended.
  */
@@ -103,5 +104,6 @@ bool pod_is_critical(const struct pod *p,
 struct json *pod_tree(const struct pod *p, struct arena *a); /* NULL: no object or no memory */
 bool pod_has_grace_override(const struct pod *p); /* pod_disrupt or pod_evict has been called */
 int64_t pod_grace_ms(const struct pod *p);
+int64_t pod_kill_at_ms(const struct pod *p); /* while it is stopping: the end of that time */
 
 #endif

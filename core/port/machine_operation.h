@@ -51,8 +51,8 @@ enum machine_operation {
 
 enum { OPERATION_JSON_MAX_BYTES = 1024 * 1024 }; /* of the arguments, and of the result */
 
-/* The time that a reboot or shutdown gives the pods if keelson.yaml sets no grace periods. */
-enum { DEFAULT_SHUTDOWN_MS = 46 * 1000 };
+/* For shutdown_limit_ms (shutdown.h), if keelson.yaml sets no grace periods. */
+enum { DEFAULT_SHUTDOWN_MS = 196 * 1000 };
 
 struct operation_result {
     int rc;                  /* 0 or -E_*; -E_UNSUPPORTED: only the appliance can do that */

@@ -11,12 +11,14 @@
 static void *part;
 static char directory[64];
 static struct json *machine, *node;
-static bool terminating, terminated, restarted;
+static bool terminating, terminated, hurried, restarted;
 
-static bool terminate_pods(void *ctx)
+static bool terminate_pods(void *ctx, bool hurry, struct err *waiting)
 {
     (void)ctx;
     terminating = true;
+    hurried = hurry;
+    err_set(waiting, E_AGAIN, "a slow pod");
     return terminated;
 }
 
@@ -97,6 +99,7 @@ static void accept_request(void)
 static void a_reboot_happens_once_and_only_after_it_is_stored(void **state)
 {
     (void)state;
+    terminated = true;
     request("Reboot", "");
     accept_request();
     observe();
@@ -160,6 +163,7 @@ static void an_acceptance_that_arrives_late_is_dropped(void **state)
 static void a_busy_machine_is_tried_again_but_a_failure_is_not(void **state)
 {
     (void)state;
+    terminated = true;
     request("Shutdown", "");
     accept_request();
     fake_respond(OPERATION_SHUTDOWN, -E_BUSY, NULL);
@@ -172,6 +176,29 @@ static void a_busy_machine_is_tried_again_but_a_failure_is_not(void **state)
     observe();
     assert_string_equal(phase(), "Failed");
     assert_int_equal(fake.requests[OPERATION_SHUTDOWN], 2);
+    assert_false(restarted);
+    store();
+    assert_true(restarted);
+}
+
+static void a_reboot_waits_for_pods_without_expiring(void **state)
+{
+    (void)state;
+    request("Reboot", "");
+    accept_request();
+    for (int i = 0; i < 4; i++) {
+        script_turn(&fake.script, POWER_REQUEST_TTL_MS / 2);
+        store();
+    }
+    assert_string_equal(json_path_cstr(fake.status, "power.message"), "a slow pod");
+    assert_false(hurried);
+    request("Reboot", ",'force':true");
+    json_set_cstr(&arena, json_path(machine, "spec.power"), "request", "r2");
+    accept_request();
+    assert_true(hurried && !restarted);
+    terminated = true;
+    observe();
+    fake_respond(OPERATION_REBOOT, 0, NULL);
 }
 
 static void leave(void)
@@ -274,6 +301,7 @@ int main(void)
         TEST(a_request_that_the_api_has_expired_is_dropped),
         TEST(an_acceptance_that_arrives_late_is_dropped),
         TEST(a_busy_machine_is_tried_again_but_a_failure_is_not),
+        TEST(a_reboot_waits_for_pods_without_expiring),
         TEST(a_worker_erases_itself_when_its_node_is_gone_even_after_power_cuts),
         TEST(a_member_erases_itself_only_when_it_has_been_removed),
         TEST(a_forced_reset_does_not_wait_for_the_removal),

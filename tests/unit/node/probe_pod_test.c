@@ -1,0 +1,126 @@
+/* The pod with which trials check the node. */
+#include <unistd.h>
+
+#include "resources_fixture.h"
+
+#define MIRROR() api_get(&w, "pods", "kube-node-lease", "keelson-probe-n1")
+
+static const char *load_error;
+
+static void load(void *self, int fd, runtime_image_fn *done, void *ctx)
+{
+    (void)self;
+    close(fd);
+    done(ctx, &(struct runtime_result){load_error ? -E_NO_SPACE : 0, load_error ? load_error : ""},
+         &(struct runtime_image){.id = "sha256:loaded", .config_json = STR("{}")});
+}
+
+static int start(void **state)
+{
+    static struct runtime_ops ops;
+    setup(state);
+    ops = *w.rt.runtime.ops;
+    ops.image_load = load;
+    w.rt.runtime.ops = &ops;
+    load_error = NULL;
+    return 0;
+}
+
+/* Polls for longer than any back-off here, and returns the failure or "". */
+static const char *check(void)
+{
+    struct err err;
+    int rc = 0;
+    for (int i = 0; i < 8; i++) {
+        world_run(&w, 5000);
+        rc = node_probe_pod_start(w.node, &err);
+    }
+    return rc < 0 ? arena_strdup(&a, err.text) : "";
+}
+
+static const char *after_exit(int code, const char *message)
+{
+    assert_true(rt_container(&w, "probe")->running);
+    w.rt.termination = message;
+    rt_exit(&w, "probe", code);
+    return check();
+}
+
+static void pass(void)
+{
+    assert_string_equal(after_exit(0, rt_container(&w, "probe")->pod_uid), "");
+}
+
+static void each_failure_has_its_cause_until_the_container_passes(void **state)
+{
+    (void)state;
+    w.rt.pod_error = "no veth";
+    load_error = "no space";
+    w.rt.create_error = "no overlay";
+    w.rt.start_error = "no seccomp";
+    assert_string_equal(check(),
+                        "a pod does not get its network: Failed to create pod sandbox: no veth");
+    w.rt.pod_error = NULL;
+    assert_string_equal(check(), "a container does not start: no space");
+    load_error = NULL;
+    assert_string_equal(check(), "a container does not start: no overlay");
+    w.rt.create_error = NULL;
+    assert_string_equal(check(), "a container does not start: no seccomp");
+    w.rt.start_error = NULL;
+    assert_string_not_equal(check(), "");
+    assert_string_equal(after_exit(139, NULL), "a container fails with exit code 139 (Error)");
+    assert_string_equal(after_exit(1, "no DNS"), "no DNS");
+    assert_non_null(strstr(after_exit(0, "another"), "without the data from its volumes"));
+    pass();
+}
+
+static void it_runs_its_own_image_and_leaves_nothing(void **state)
+{
+    (void)state;
+    check();
+    assert_string_equal(rt_container(&w, "probe")->image_id, "sha256:loaded");
+    pass();
+    assert_non_null(strstr(MIRROR(), "Succeeded"));
+    node_probe_pod_stop(w.node);
+    world_run(&w, 500);
+    assert_null(MIRROR());
+    assert_int_equal(rt_count(&w, "image_remove sha256:loaded"), 1);
+    assert_string_not_equal(check(), "");
+    pass();
+}
+
+static void a_result_from_before_a_restart_does_not_count(void **state)
+{
+    (void)state;
+    check();
+    pass();
+    world_restart_node(&w);
+    assert_string_not_equal(check(), "");
+    pass();
+}
+
+static void it_needs_no_room_and_takes_none(void **state)
+{
+    (void)state;
+    w.node->o.max_pods = 1;
+    run("first", "", "");
+    check();
+    assert_true(rt_container(&w, "first")->running);
+    w.node->o.max_pods = 2;
+    run("second", "", "");
+    assert_string_equal(STATUS("second", "phase"), "Running");
+    pass();
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, start, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(each_failure_has_its_cause_until_the_container_passes),
+        TEST(it_runs_its_own_image_and_leaves_nothing),
+        TEST(a_result_from_before_a_restart_does_not_count),
+        TEST(it_needs_no_room_and_takes_none),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
