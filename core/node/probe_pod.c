@@ -8,7 +8,7 @@
 #include "node/pod.h"
 #include "node/static_pods.h"
 #include "node/status/register.h"
-#include "port/probe_program.h"
+#include "port/probe_image.h"
 
 /* The namespace exists in every cluster, and has no workloads and so no network policies. */
 #define NAMESPACE "kube-node-lease"

@@ -4,7 +4,7 @@
  * that look pods up find its mirror. The kubelet admits it always, and it takes no other pod's
  * room.
  *
- * Its container (port/probe_program.h) passes the pod's UID from a downwardAPI volume through an
+ * Its container (port/probe_image.h) passes the pod's UID from a downwardAPI volume through an
  * emptyDir to its termination message. It is run again until that has worked.
  */
 #ifndef NODE_PROBE_POD_H

@@ -9,12 +9,12 @@
 #include "node/containers/env_file.h"
 #include "node/context.h"
 #include "node/images/access.h"
-#include "node/images/probe_image.h"
 #include "node/images/pulls.h"
 #include "node/pod.h"
 #include "node/resources/image_gc.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
+#include "port/probe_image.h"
 #include "pull/cosign.h"
 
 enum {
@@ -200,6 +200,17 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
     pull_free(u);
 }
 
+static void load_probe_image(struct runtime *rt, struct pull *u)
+{
+    struct err err = {0};
+    int fd;
+    const int rc = probe_image_open(&fd, &err);
+    if (rc < 0)
+        loaded(u, &(struct runtime_result){rc, err.text}, NULL);
+    else
+        rt->ops->image_load(rt->self, fd, loaded, u);
+}
+
 void container_pull(struct container *c)
 {
     struct node *n = c->pod->node;
@@ -223,7 +234,7 @@ void container_pull(struct container *c)
     node_text_set(&c->image_name, image);
     pod_ref(c->pod);
     if (c->pod->is_probe)
-        probe_image_load(n->runtime, loaded, u);
+        load_probe_image(n->runtime, u);
     else
         n->runtime->ops->image_get(n->runtime->self, image, looked_up, u);
 }

@@ -3,6 +3,7 @@
 #include "fake_world.h"
 #include "port/file.h"
 #include "port/pod_key.h"
+#include "port/probe_image.h"
 
 struct machine_usage fake_machine;
 struct machine_memory fake_memory;
@@ -79,4 +80,11 @@ struct str pod_key_private(const struct pod_key *k)
 struct str pod_key_request(const struct pod_key *k)
 {
     return pod_key_private(k);
+}
+
+int probe_image_open(int *ret_fd, struct err *err)
+{
+    (void)err;
+    *ret_fd = -1; /* the fake runtime reads no archive */
+    return 0;
 }

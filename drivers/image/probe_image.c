@@ -1,5 +1,5 @@
-/* See probe_image.h. The archive has the format of `docker save`. */
-#include "node/images/probe_image.h"
+/* See port/probe_image.h. The archive has the format of `docker save`. */
+#include "port/probe_image.h"
 
 #include "base/arch.h"
 #include "base/buf.h"
@@ -7,7 +7,8 @@
 #include "codec/archive/tar_write.h"
 #include "port/crypto.h"
 #include "port/file.h"
-#include "port/probe_program.h"
+
+extern const char shim_elf_start[], shim_elf_end[]; /* contains drivers/shim/probe.c */
 
 enum { OVERHEAD_BYTES = 16 * 1024, CONFIG_BYTES = 256 };
 
@@ -19,14 +20,16 @@ static void put_file(struct buf *tar, const char *name, struct str content)
     buf_append_str(tar, tar_padding(content.n));
 }
 
-static int open_archive(int *ret_fd, struct err *err)
+int probe_image_open(int *ret_fd, struct err *err)
 {
+    const struct str program =
+        str_make(shim_elf_start, (uintptr_t)shim_elf_end - (uintptr_t)shim_elf_start);
     struct buf layer CLEANUP_BUF, archive CLEANUP_BUF;
     uint8_t digest[SHA256_BYTES];
     char diff_id[2 * SHA256_BYTES + 1], config[CONFIG_BYTES];
-    buf_init(&layer, probe_program().n + OVERHEAD_BYTES);
-    buf_init(&archive, probe_program().n + OVERHEAD_BYTES);
-    put_file(&layer, PROBE_PROGRAM, probe_program());
+    buf_init(&layer, program.n + OVERHEAD_BYTES);
+    buf_init(&archive, program.n + OVERHEAD_BYTES);
+    put_file(&layer, PROBE_PROGRAM, program);
     buf_append_str(&layer, tar_end_mark());
     sha256_of(buf_str(&layer), digest);
     hex_encode(diff_id, digest, sizeof digest);
@@ -42,15 +45,4 @@ static int open_archive(int *ret_fd, struct err *err)
     if (layer.failed || archive.failed)
         return err_set(err, E_NOMEM, "out of memory for the probe image");
     return file_memory("the probe image", buf_str(&archive), ret_fd, err);
-}
-
-void probe_image_load(struct runtime *runtime, runtime_image_fn *done, void *ctx)
-{
-    struct err err = {0};
-    int fd = -1;
-    const int rc = open_archive(&fd, &err);
-    if (rc < 0)
-        done(ctx, &(struct runtime_result){rc, err.text}, &(struct runtime_image){.id = ""});
-    else
-        runtime->ops->image_load(runtime->self, fd, done, ctx);
 }
