@@ -222,6 +222,11 @@ def pod_network(n: Node) -> None:
     rolls_back(n, "pod-network", "a pod does not get its network: Failed", trialSeconds=trial_seconds(n))
 
 
+def containers(n: Node) -> None:
+    """a release on which no container starts rolls back at the deadline"""
+    rolls_back(n, "containers", "a container does not start: ", trialSeconds=trial_seconds(n))
+
+
 def services(n: Node) -> None:
     """a release whose pods reach no Service rolls back at the deadline"""
     rolls_back(n, "services", "a pod cannot connect to the Service", trialSeconds=trial_seconds(n))

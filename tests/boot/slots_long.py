@@ -6,5 +6,5 @@ import sys
 import slots
 
 sys.exit(slots.main("slots-long", [slots.upgrade, slots.rollback, slots.early_hang, slots.panic, slots.hang,
-                                   slots.pod_network, slots.services, slots.power_cuts, slots.power_cut_in_trial,
+                                   slots.pod_network, slots.containers, slots.services, slots.power_cuts, slots.power_cut_in_trial,
                                    slots.hardware_watchdog, slots.no_second_partition]))

@@ -29,6 +29,7 @@ ARGUMENTS = {
     "panic": "rdinit=/fault/init panic=1",
     "hang": "rdinit=/fault/init panic=1",  # PID 1 stops running
     "pod-network": "module_blacklist=veth",  # pods get no interface
+    "containers": "module_blacklist=overlay",  # containers get no root file system
     "services": "module_blacklist=nft_nat",  # pods reach no Service
 }
 # In a process beside PID 1, once the runtime has started.

@@ -268,7 +268,7 @@ def pod_traffic() -> None:
     trials = {n: log(n).count("is on trial") for n in h.hosts}
     apply("dns", {"dns": {"rewrites": [{"from": "kubernetes.default.svc.cluster.local", "to": "gone.default.svc.cluster.local"}]}},
           trialSeconds=15)
-    reaches("dns", "Failed", "^node4 reverted the change: not confirmed within 15 s: a pod ")
+    reaches("dns", "Failed", "^node4 reverted the change: not confirmed within 15 s: a pod cannot look up")
     request = reported("node4")["request"]
     apply("unrelated", {"pods": {"max_pods": 190}}, nodeName="node4")
     reaches("unrelated", "Progressing", "^node4 is waiting for the NodeConfiguration dns, which has failed on node4")
@@ -281,6 +281,18 @@ def pod_traffic() -> None:
     probes = lambda: get("/api/v1/namespaces/kube-node-lease/pods")["items"]  # noqa: E731
     wait(probes, lambda: not probes())
     same([n for n in h.hosts if "omits the pod network" in log(n)], [])
+
+
+def strict_policies() -> None:
+    """the probe pod runs on a cordoned node, despite a quota and the verification of all images"""
+    kubectl("create", "quota", "none", "-n", "kube-node-lease", "--hard=pods=0")
+    kubectl("cordon", "node4")
+    apply("strict", {"images": {"pull_credentials_verification_policy": "AlwaysVerify"}}, nodeName="node4")
+    reaches("strict", "Applied")
+    kubectl("delete", "quota", "none", "-n", "kube-node-lease")
+    kubectl("uncordon", "node4")
+    delete("strict")
+    expect("rejects its mirror pod" in log("node4") and "the trial omits" not in log("node4"), "no probe has passed")
 
 
 def refused() -> None:
@@ -369,7 +381,7 @@ def undo() -> None:
 
 
 pods: set[int] = set()
-STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, refused, process_does_not_start,
+STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, strict_policies, refused, process_does_not_start,
          keeps_exiting, boots_without_the_api, later_node, undo]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))
