@@ -2,6 +2,7 @@
 #include "backup/uploads.h"
 
 #include "backup/upload.h"
+#include "base/backoff.h"
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -28,7 +29,8 @@ struct target { /* one generation of one Backup */
     int64_t time_s;        /* of its file */
     bool stored, complete; /* that object; and the retention */
     struct err failure;    /* until an attempt succeeds */
-    int64_t retry_ms, retry_at_ms, event_s;
+    int64_t retry_at_ms, event_s;
+    struct backoff backoff;
 };
 
 struct uploads {
@@ -70,7 +72,7 @@ static struct target *target_of(struct uploads *all, const struct json *backup)
     uploads_forget(all, name);
     if (!(t = mem_alloc(sizeof *t)))
         return NULL;
-    *t = (struct target){.all = all, .generation = generation, .retry_ms = FIRST_RETRY_MS};
+    *t = (struct target){.all = all, .generation = generation};
     STR_MUST_FORMAT(t->backup, sizeof t->backup, "%s", name);
     STR_MUST_FORMAT(t->uid, sizeof t->uid, "%s", uid);
     list_push_back(&all->targets, &t->link);
@@ -92,8 +94,8 @@ static void fail(struct target *t, const struct err *why)
         t->event_s = 0;
     }
     t->failure = *why;
-    t->retry_at_ms = loop_now_ms(t->all->o.loop) + t->retry_ms;
-    t->retry_ms = t->retry_ms * 2 < MAX_RETRY_MS ? t->retry_ms * 2 : MAX_RETRY_MS;
+    t->retry_at_ms =
+        loop_now_ms(t->all->o.loop) + backoff_next(&t->backoff, FIRST_RETRY_MS, MAX_RETRY_MS);
 }
 
 static void ended(void *ctx, int rc, bool stored, const struct err *err)
@@ -106,7 +108,7 @@ static void ended(void *ctx, int rc, bool stored, const struct err *err)
     } else {
         log_info("backup %s: uploaded %s", t->backup, t->url);
         t->failure = (struct err){0};
-        t->retry_ms = FIRST_RETRY_MS;
+        backoff_reset(&t->backoff);
     }
     upload_free(t->upload);
     t->upload = NULL;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "wire/conn.h"
@@ -42,7 +43,7 @@ struct bgp_session {
     const struct map *routes;
     struct connection connections[2]; /* we dial with the first */
     struct loop_timer retry;
-    int64_t retry_ms;
+    struct backoff backoff;
     struct bgp_session_options o;
     bool was_established;
     struct err told; /* the last failure, which the log has once */
@@ -94,8 +95,7 @@ static void fail(struct connection *c, const char *why)
     disconnect(c);
     if (spare || loop_timer_armed(&s->retry))
         return;
-    loop_timer_set(c->loop, &s->retry, s->retry_ms);
-    s->retry_ms = 2 * s->retry_ms < RETRY_MAX_MS ? 2 * s->retry_ms : RETRY_MAX_MS;
+    loop_timer_set(c->loop, &s->retry, backoff_next(&s->backoff, RETRY_FIRST_MS, RETRY_MAX_MS));
 }
 
 static void object(struct connection *c, unsigned error, struct str data)
@@ -239,7 +239,7 @@ static void receive(struct connection *c, const struct bgp_message *m)
     } else if (m->type == BGP_ROUTE_REFRESH) {
         notify_all(c, m->refresh);
     } else if (m->type == BGP_KEEPALIVE) { /* it has put up with our routes */
-        c->session->retry_ms = RETRY_FIRST_MS;
+        backoff_reset(&c->session->backoff);
     }
 }
 
@@ -385,8 +385,7 @@ int bgp_session_new(struct role_env *env, const struct json *peer, const struct 
     struct bgp_session *s = mem_alloc(sizeof *s);
     if (!s)
         return -E_NOMEM;
-    *s = (struct bgp_session){
-        .env = env, .peer = peer, .routes = routes, .retry_ms = RETRY_FIRST_MS};
+    *s = (struct bgp_session){.env = env, .peer = peer, .routes = routes};
     for (int i = 0; i < 2; i++) {
         struct connection *c = &s->connections[i];
         *c = (struct connection){.session = s,

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "port/crypto.h"
 #include "port/workstation.h"
 #include "wire/http/http_proxy.h"
@@ -232,7 +233,8 @@ int session_wait(struct session *s, int64_t timeout_ms,
     arena_init(&round, SESSION_ARENA_BYTES);
     int rc = pause_for(s, 0, err);
     const int64_t began_ms = loop_now_ms(s->loop);
-    int64_t delay_ms = POLL_FIRST_MS, outage_ms = -1; /* when the API was last away */
+    struct backoff backoff = {0};
+    int64_t outage_ms = -1; /* when the API was last away */
     while (rc == 0) {
         s->arena = &round;
         rc = check(s, ctx, err);
@@ -250,8 +252,7 @@ int session_wait(struct session *s, int64_t timeout_ms,
         if (rc == 0 && timeout_ms && now_ms - began_ms >= timeout_ms)
             rc = err_set(err, E_TIMEOUT, "timed out: %s", s->progress.last);
         if (rc == 0)
-            rc = pause_for(s, delay_ms, err);
-        delay_ms = 2 * delay_ms < POLL_MAX_MS ? 2 * delay_ms : POLL_MAX_MS;
+            rc = pause_for(s, backoff_next(&backoff, POLL_FIRST_MS, POLL_MAX_MS), err);
     }
     progress_clear(&s->progress);
     return rc < 0 ? rc : 0;

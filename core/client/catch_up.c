@@ -1,26 +1,27 @@
 /* See catch_up.h. */
 #include "client/catch_up.h"
 
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/cache_int.h"
 
-enum { CHECK_MS = 5, RETRY_FIRST_MS = 25, RETRY_MAX_MS = 1600 };
+enum { CHECK_MS = 5, RETRY_FIRST_MS = 25, RETRY_MAX_MS = 1600, QUIET_FAILURES = 6 };
 
 struct catch_up {
     struct catch_up_options o;
     struct client_call *call;
     struct loop_timer timer;
-    int64_t retry_ms;
+    struct backoff backoff;
     int64_t revision; /* 0: not known yet */
 };
 
 static void failed(struct catch_up *c, const char *why)
 {
-    if (c->retry_ms == RETRY_MAX_MS)
+    if (c->backoff.failures >= QUIET_FAILURES)
         log_warn("cannot read the current revision: %s; retrying", why);
-    loop_timer_set(c->o.client->loop, &c->timer, c->retry_ms);
-    c->retry_ms = c->retry_ms * 2 < RETRY_MAX_MS ? c->retry_ms * 2 : RETRY_MAX_MS;
+    loop_timer_set(c->o.client->loop, &c->timer,
+                   backoff_next(&c->backoff, RETRY_FIRST_MS, RETRY_MAX_MS));
 }
 
 static int read_revision(struct str body, int64_t *ret_revision)
@@ -68,7 +69,7 @@ int catch_up_new(const struct catch_up_options *o, struct catch_up **ret_catch_u
     struct catch_up *c = mem_alloc(sizeof *c);
     if (!c)
         return -E_NOMEM;
-    *c = (struct catch_up){.o = *o, .retry_ms = RETRY_FIRST_MS};
+    *c = (struct catch_up){.o = *o};
     loop_timer_init(&c->timer, step, c);
     loop_timer_set(o->client->loop, &c->timer, 0);
     *ret_catch_up = c;

@@ -7,6 +7,7 @@
  */
 #include "client/event_recorder.h"
 
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/map.h"
@@ -60,7 +61,7 @@ struct event_recorder {
     struct loop_timer delay_timer, retry_timer;
     size_t record_count;
     unsigned in_flight, max_in_flight;
-    int64_t retry_ms;
+    struct backoff backoff;
     uint64_t stamp;
     bool overflowed; /* since the queue was last empty */
 };
@@ -166,8 +167,8 @@ static void retry(struct event_recorder *r, struct record *c)
     list_push_front(&r->ready, &c->queued);
     if (loop_timer_armed(&r->retry_timer))
         return;
-    loop_timer_set(r->client->loop, &r->retry_timer, r->retry_ms);
-    r->retry_ms = 2 * r->retry_ms < RETRY_MAX_MS ? 2 * r->retry_ms : RETRY_MAX_MS;
+    loop_timer_set(r->client->loop, &r->retry_timer,
+                   backoff_next(&r->backoff, RETRY_FIRST_MS, RETRY_MAX_MS));
 }
 
 /* Other errors concern one Event, which must not hold up the rest. */
@@ -188,7 +189,7 @@ static void on_reply(void *ctx, const struct client_reply *reply)
         retry(r, c);
         return;
     }
-    r->retry_ms = RETRY_FIRST_MS;
+    backoff_reset(&r->backoff);
     /* It has expired, or an attempt whose response was lost has created it. */
     if (c->created ? reply->rc == -E_NOT_FOUND : reply->rc == -E_EXISTS) {
         c->created = !c->created;
@@ -458,7 +459,6 @@ int event_recorder_new(struct client *client, unsigned max_in_flight,
         return -E_NOMEM;
     r->client = client;
     r->max_in_flight = max_in_flight;
-    r->retry_ms = RETRY_FIRST_MS;
     list_init(&r->by_age);
     list_init(&r->ready);
     list_init(&r->delayed);

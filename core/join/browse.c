@@ -1,6 +1,7 @@
 /* See browse.h. Each round has new sockets, since the node's own addresses may have changed. */
 #include "join/browse.h"
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "port/crypto.h"
 #include "port/multicast.h"
@@ -21,7 +22,7 @@ struct browse {
     size_t socket_count;
     uint16_t id;
     struct loop_timer timer;
-    int64_t round_ms;
+    struct backoff backoff; /* exact: RFC 6762 section 5.2 */
 };
 
 static void close_sockets(struct browse *b)
@@ -103,8 +104,8 @@ static void next_round(void *ctx)
         query_link(b, &links[i], 4);
         query_link(b, &links[i], 6);
     }
-    loop_timer_set(b->site.loop, &b->timer, b->round_ms);
-    b->round_ms = b->round_ms * 2 < ROUND_MAX_MS ? b->round_ms * 2 : ROUND_MAX_MS;
+    loop_timer_set(b->site.loop, &b->timer,
+                   backoff_next_exact(&b->backoff, ROUND_MS, ROUND_MAX_MS));
 }
 
 int browse_new(const struct join_site *site, browse_fn *fn, void *ctx, struct browse **ret_browse)
@@ -112,7 +113,7 @@ int browse_new(const struct join_site *site, browse_fn *fn, void *ctx, struct br
     struct browse *b = mem_alloc(sizeof *b);
     if (!b)
         return -E_NOMEM;
-    *b = (struct browse){.site = *site, .fn = fn, .ctx = ctx, .round_ms = ROUND_MS};
+    *b = (struct browse){.site = *site, .fn = fn, .ctx = ctx};
     loop_timer_init(&b->timer, next_round, b);
     loop_timer_set(site->loop, &b->timer, 0);
     *ret_browse = b;

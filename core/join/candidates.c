@@ -1,6 +1,7 @@
 /* See candidates.h. */
 #include "join/candidates.h"
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "join/browse.h"
 #include "join/lookup.h"
@@ -13,7 +14,7 @@ struct candidates {
     struct browse *browse;
     struct lookup *lookup;
     struct loop_timer timer;
-    int64_t delay_ms;
+    struct backoff backoff;
 };
 
 static void announced(void *ctx, const struct mdns_service *service, const struct net_addr *from)
@@ -35,8 +36,8 @@ static void look_up_later(void *ctx)
     struct candidates *c = ctx;
     lookup_free(c->lookup);
     c->lookup = NULL;
-    loop_timer_set(c->site.loop, &c->timer, c->delay_ms);
-    c->delay_ms = c->delay_ms * 2 < LOOKUP_MAX_MS ? c->delay_ms * 2 : LOOKUP_MAX_MS;
+    loop_timer_set(c->site.loop, &c->timer,
+                   backoff_next(&c->backoff, LOOKUP_FIRST_MS, LOOKUP_MAX_MS));
 }
 
 static void look_up(void *ctx)
@@ -55,8 +56,7 @@ int candidates_new(const struct candidates_options *o, struct candidates **ret_c
     if (!c)
         return -E_NOMEM;
     *c = (struct candidates){.o = *o,
-                             .site = {.loop = env->loop, .net = env->net, .own = &env->start.net},
-                             .delay_ms = LOOKUP_FIRST_MS};
+                             .site = {.loop = env->loop, .net = env->net, .own = &env->start.net}};
     if (o->lan && browse_new(&c->site, announced, c, &c->browse) < 0) {
         mem_free(c);
         return -E_NOMEM;

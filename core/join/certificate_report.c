@@ -6,7 +6,7 @@
 #include "base/str_buffer.h"
 #include "codec/time.h"
 
-enum { RETRY_MS = 5000, TRUST_FIRST_MS = 1000, TRUST_MAX_MS = 60 * 60 * 1000 };
+enum { RETRY_MS = 5000, TRUST_FIRST_MS = 1000, TRUST_MAX_MS = 60 * 60 * 1000, TRUST_CHECKS = 12 };
 
 static void set_time(struct arena *a, struct json *notes, const char *name, int64_t seconds)
 {
@@ -86,11 +86,11 @@ static void check_trust(void *ctx)
     struct certificate_report *r = ctx;
     char own[CERTIFICATE_ID_BYTES];
     trust_id_format(api_client_credentials(r->api)->trust_pem, own);
-    if (cstr_eq(own, r->wanted) || r->trust_delay_ms > TRUST_MAX_MS)
+    if (cstr_eq(own, r->wanted) || r->trust_backoff.failures == TRUST_CHECKS)
         return;
     identity_check_trust(api_client_identity(r->api));
-    loop_timer_set(r->env->loop, &r->trust_timer, r->trust_delay_ms);
-    r->trust_delay_ms *= 2;
+    loop_timer_set(r->env->loop, &r->trust_timer,
+                   backoff_next(&r->trust_backoff, TRUST_FIRST_MS, TRUST_MAX_MS));
 }
 
 static void node_changed(void *ctx, struct object *old, struct object *new)
@@ -108,7 +108,7 @@ static void node_changed(void *ctx, struct object *old, struct object *new)
     if (wanted.n != sizeof r->wanted - 1 || str_is(wanted, r->wanted))
         return;
     STR_MUST_COPY(r->wanted, sizeof r->wanted, wanted);
-    r->trust_delay_ms = TRUST_FIRST_MS;
+    backoff_reset(&r->trust_backoff);
     loop_timer_set(r->env->loop, &r->trust_timer, 0);
 }
 

@@ -3,6 +3,7 @@
 #ifndef JOIN_CERTIFICATE_REPORT_H
 #define JOIN_CERTIFICATE_REPORT_H
 
+#include "base/backoff.h"
 #include "client/cache.h"
 #include "client/node_certificates.h"
 #include "join/api_client.h"
@@ -15,7 +16,7 @@ struct certificate_report { /* zeroed at first; the members are the module's */
     struct cache_listener *listener;
     struct client_call *call;
     struct loop_timer report_timer, trust_timer;
-    int64_t trust_delay_ms;
+    struct backoff trust_backoff;
     int64_t serving_until_s;
     uint64_t serving_issuer;
     char wanted[CERTIFICATE_ID_BYTES];

@@ -58,9 +58,9 @@ static void responded(void *ctx, const struct client_reply *reply)
     if (rc == -E_CONFLICT || (waited_for && reply->rc != -E_UNAUTHORIZED))
         role_env_status(l->env, "%s", err.text);
     if (rc == -E_UNAVAILABLE || rc == -E_CONFLICT) {
-        loop_timer_set(l->env->loop, &l->timer, l->delay_ms);
-        if ((!waited_for || rc == -E_CONFLICT) && l->delay_ms < RETRY_MAX_MS)
-            l->delay_ms *= 2;
+        if (waited_for && rc != -E_CONFLICT)
+            backoff_reset(&l->backoff);
+        loop_timer_set(l->env->loop, &l->timer, backoff_next(&l->backoff, RETRY_MS, RETRY_MAX_MS));
     }
     if (rc == 0 || (rc == -E_UNAVAILABLE && l->may_assume && !l->refused))
         become_ready(l);
@@ -84,7 +84,7 @@ void cluster_learner_start(struct cluster_learner *l, struct role_env *env, stru
             .env = env, .client = client, .may_assume = may_assume, .ready = ready, .ctx = ctx};
         loop_timer_init(&l->timer, request, l);
     }
-    l->delay_ms = RETRY_MS;
+    backoff_reset(&l->backoff);
     loop_timer_set(env->loop, &l->timer, 0);
 }
 

@@ -2,6 +2,7 @@
 #ifndef JOIN_CLUSTER_LEARN_H
 #define JOIN_CLUSTER_LEARN_H
 
+#include "base/backoff.h"
 #include "client/client.h"
 #include "link/role_env.h"
 
@@ -19,7 +20,7 @@ struct cluster_learner {
     struct client *client;
     struct client_call *call;
     struct loop_timer timer;
-    int64_t delay_ms;
+    struct backoff backoff;
     bool may_assume, refused;
     void (*ready)(void *ctx);
     void *ctx;

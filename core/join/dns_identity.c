@@ -12,6 +12,7 @@
  */
 #include "join/dns_identity.h"
 
+#include "base/backoff.h"
 #include "base/identities.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
@@ -36,7 +37,7 @@ struct dns_identity {
     struct join_pair pair; /* names: the node_digest that it was requested with */
     bool loaded;
     struct loop_timer timer, approval;
-    int64_t retry_ms;
+    struct backoff backoff;
 
     /* The attempt under way */
     struct tls_context *tls;
@@ -106,17 +107,15 @@ static void end_attempt(struct dns_identity *d)
 
 static void retry_later(struct dns_identity *d)
 {
-    d->retry_ms = d->retry_ms ? 2 * d->retry_ms : RETRY_FIRST_MS;
-    if (d->retry_ms > RETRY_MAX_MS)
-        d->retry_ms = RETRY_MAX_MS;
     loop_timer_cancel(d->env->loop, &d->approval);
-    loop_timer_set(d->env->loop, &d->timer, d->retry_ms);
+    loop_timer_set(d->env->loop, &d->timer,
+                   backoff_next(&d->backoff, RETRY_FIRST_MS, RETRY_MAX_MS));
 }
 
 static void fail(struct dns_identity *d, const char *message)
 {
     retry_later(d);
-    log_warn("certificate of dns: %s; retrying in %d s", message, (int)(d->retry_ms / 1000));
+    log_warn("certificate of dns: %s; retrying", message);
 }
 
 static void issued(void *ctx, int rc, struct str pem, const char *message)
@@ -142,7 +141,7 @@ static void issued(void *ctx, int rc, struct str pem, const char *message)
     else
         log_info("dns has a new read-only certificate");
     give(d);
-    d->retry_ms = 0;
+    backoff_reset(&d->backoff);
     retry_later(d);
 }
 
@@ -272,7 +271,7 @@ void dns_identity_set(struct dns_identity *d, const struct keys_identity *node,
     sha256_of(node->cert_pem, digest);
     hex_encode(d->node_digest, digest, sizeof digest);
     end_attempt(d);
-    d->retry_ms = 0;
+    backoff_reset(&d->backoff);
     loop_timer_set(d->env->loop, &d->timer, 0);
 }
 

@@ -5,6 +5,7 @@
  */
 #include "join/reverse_tunnel.h"
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "wire/http/http_client.h"
 #include "wire/mux.h"
@@ -22,7 +23,7 @@ struct carrier {
     struct http_call *call;
     struct mux *mux;
     struct loop_timer retry;
-    int64_t retry_ms;
+    struct backoff backoff;
     bool needed; /* is known to be */
 };
 
@@ -45,13 +46,12 @@ static void failed(void *ctx, const char *why)
     struct carrier *t = ctx;
     char text[NET_ADDR_TEXT];
     const int64_t most_ms = t->needed ? RETRY_NEEDED_MS : RETRY_MOST_MS;
-    if (t->retry_ms == RETRY_FIRST_MS)
+    if (!t->backoff.failures)
         log_write(t->needed ? LOG_WARN : LOG_INFO,
                   "cannot open a reverse tunnel to the API server %s: %s; retrying",
                   net_addr_format(&t->server.addr, true, text), why);
     carrier_close(t);
-    loop_timer_set(t->o->loop, &t->retry, t->retry_ms);
-    t->retry_ms = 2 * t->retry_ms < most_ms ? 2 * t->retry_ms : most_ms;
+    loop_timer_set(t->o->loop, &t->retry, backoff_next(&t->backoff, RETRY_FIRST_MS, most_ms));
 }
 
 static void on_head(void *ctx, const struct http_head *head)
@@ -64,7 +64,7 @@ static void on_head(void *ctx, const struct http_head *head)
     carrier_close(t);
     if (conn && mux_new(&o, conn, &t->mux) == 0) {
         t->needed = true;
-        t->retry_ms = RETRY_FIRST_MS;
+        backoff_reset(&t->backoff);
     } else if (status != 204) {
         conn_free(conn);
         failed(t, status == 101 ? "out of memory" : http_status_text(status));
@@ -138,8 +138,7 @@ void reverse_tunnel_set_servers(struct reverse_tunnel *w, const struct client_se
             continue;
         for (t = w->carriers; t->server.addr.family;)
             t++;
-        *t = (struct carrier){
-            .o = &w->o, .server = servers[i], .retry_ms = RETRY_FIRST_MS, .needed = w->o.always};
+        *t = (struct carrier){.o = &w->o, .server = servers[i], .needed = w->o.always};
         loop_timer_init(&t->retry, ask, t);
         loop_timer_set(w->o.loop, &t->retry, 0);
     }

@@ -13,6 +13,7 @@
  */
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/str_buffer.h"
@@ -34,7 +35,8 @@ struct failure {
     uint64_t step; /* see step_hash */
     int rc;
     char message[sizeof((struct err *)0)->text];
-    int64_t retry_at_ms, pause_ms;
+    int64_t retry_at_ms;
+    struct backoff backoff;
 };
 
 struct data_disks {
@@ -46,7 +48,7 @@ struct data_disks {
     struct data_disks_annotation annotation;
     struct map failures; /* by name */
     struct loop_timer poll;
-    int64_t poll_ms;
+    struct backoff poll_backoff;
     uint64_t device_changes;
     bool active, polling, poll_again;
     char preparing[NAME_BYTES]; /* or "" */
@@ -56,7 +58,7 @@ struct data_disks {
 
 static void poll_in(struct data_disks *d, int64_t delay_ms)
 {
-    d->poll_ms = POLL_MIN_MS;
+    backoff_reset(&d->poll_backoff);
     d->poll_again = d->polling;
     if (d->active && !d->polling)
         loop_timer_set(d->options->loop, &d->poll, delay_ms);
@@ -84,11 +86,12 @@ static void note_failure(struct data_disks *d, int rc, const char *message)
         mem_free(f);
         return;
     }
-    f->pause_ms = is_passing(rc)                   ? 0
-                  : f->pause_ms < RETRY_MIN_MS     ? RETRY_MIN_MS
-                  : f->pause_ms < RETRY_MAX_MS / 2 ? 2 * f->pause_ms
-                                                   : RETRY_MAX_MS;
-    f->retry_at_ms = loop_now_ms(d->options->loop) + (f->pause_ms ? f->pause_ms : POLL_MIN_MS);
+    int64_t pause_ms = POLL_MIN_MS;
+    if (is_passing(rc))
+        backoff_reset(&f->backoff);
+    else
+        pause_ms = backoff_next(&f->backoff, RETRY_MIN_MS, RETRY_MAX_MS);
+    f->retry_at_ms = loop_now_ms(d->options->loop) + pause_ms;
     f->step = d->preparing_step;
     f->rc = rc;
     str_shorten(f->message, sizeof f->message, str_of(message));
@@ -121,7 +124,7 @@ static void prepare(struct data_disks *d, struct arena *a, const struct json *di
     str_shorten(d->preparing, sizeof d->preparing, json_path_str(disk, "name"));
     str_shorten(d->preparing_phase, sizeof d->preparing_phase, json_path_str(disk, "phase"));
     d->preparing_step = step_hash(disk);
-    d->poll_ms = POLL_MIN_MS;
+    backoff_reset(&d->poll_backoff);
 }
 
 static bool has_phase(const struct json *disk, const char *phase)
@@ -238,7 +241,7 @@ static void publish(struct data_disks *d, const struct json *found)
     arena_done(&d->arena);
     d->arena = a;
     d->published = disks;
-    d->poll_ms = POLL_MIN_MS;
+    backoff_reset(&d->poll_backoff);
     machine_agent_wake(d->agent, 0);
 }
 
@@ -279,10 +282,10 @@ static void polled(void *ctx, const struct operation_result *r)
     if (due)
         prepare(d, &a, due);
     d->active = r->rc < 0 || json_count(found);
+    const int64_t poll_ms = backoff_next_exact(&d->poll_backoff, POLL_MIN_MS, max_poll_ms(d));
     if (d->active)
-        loop_timer_set(d->options->loop, &d->poll, d->poll_again ? 0 : d->poll_ms);
+        loop_timer_set(d->options->loop, &d->poll, d->poll_again ? 0 : poll_ms);
     d->poll_again = false;
-    d->poll_ms = d->poll_ms < max_poll_ms(d) / 2 ? 2 * d->poll_ms : max_poll_ms(d);
 }
 
 static void poll_status(void *ctx)

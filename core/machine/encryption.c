@@ -8,6 +8,7 @@
  */
 #include <stdio.h>
 
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "base/str_buffer.h"
 #include "machine/parts.h"
@@ -30,7 +31,8 @@ struct encryption {
     struct json *status; /* NULL: not known */
     bool operating, removal_due, just_raised;
     struct client_call *call;
-    int64_t not_before_ms, pause_ms, refresh_ms;
+    int64_t not_before_ms, refresh_ms;
+    struct backoff backoff;
     uint64_t configuration; /* a hash of how far the configuration has come */
     char message[512];      /* what it waits for */
 };
@@ -43,7 +45,7 @@ static int64_t now_ms(const struct encryption *e)
 static void go_on(struct encryption *e)
 {
     e->message[0] = 0;
-    e->pause_ms = PAUSE_MIN_MS;
+    backoff_reset(&e->backoff);
     e->refresh_ms = 0;
     machine_agent_wake(e->agent, 0);
 }
@@ -51,8 +53,7 @@ static void go_on(struct encryption *e)
 static void wait_for(struct encryption *e, const char *message)
 {
     str_shorten(e->message, sizeof e->message, str_of(message));
-    e->not_before_ms = now_ms(e) + e->pause_ms;
-    e->pause_ms = e->pause_ms < PAUSE_MAX_MS / 2 ? 2 * e->pause_ms : PAUSE_MAX_MS;
+    e->not_before_ms = now_ms(e) + backoff_next(&e->backoff, PAUSE_MIN_MS, PAUSE_MAX_MS);
     machine_agent_wake(e->agent, 0);
 }
 
@@ -204,7 +205,7 @@ static int start(struct machine_agent *agent, void **ret_self)
         return -E_NOMEM;
     e->agent = agent;
     e->options = machine_agent_options(agent);
-    e->pause_ms = PAUSE_MIN_MS;
+    backoff_reset(&e->backoff);
     arena_init(&e->arena, LIMIT_RECONCILE_ARENA);
     *ret_self = e;
     return 0;

@@ -34,10 +34,8 @@ void release_fetch_fail(struct release_part *r, int rc, const char *message)
         return;
     }
     set_message(f, "retrying: ", message);
-    f->retry_delay_ms = f->retry_delay_ms ? f->retry_delay_ms * 2 : RETRY_FIRST_MS;
-    if (f->retry_delay_ms > RETRY_MAX_MS)
-        f->retry_delay_ms = RETRY_MAX_MS;
-    f->retry_at_ms = loop_now_ms(r->options->loop) + f->retry_delay_ms;
+    f->retry_at_ms =
+        loop_now_ms(r->options->loop) + backoff_next(&f->backoff, RETRY_FIRST_MS, RETRY_MAX_MS);
 }
 
 /* A failure is expected: there may be no upload, and an image that a pod uses stays. */

@@ -2,6 +2,7 @@
 #ifndef MACHINE_RELEASE_INT_H
 #define MACHINE_RELEASE_INT_H
 
+#include "base/backoff.h"
 #include "machine/pod_probe.h"
 #include "release/manifest.h"
 
@@ -15,7 +16,8 @@ struct release_fetch {
     bool pulling;
     char image_id[RELEASE_IMAGE_ID_BYTES]; /* in the image store; or "" */
     char message[RELEASE_MESSAGE_BYTES];   /* why it was refused, or is being retried */
-    int64_t retry_at_ms, retry_delay_ms;
+    int64_t retry_at_ms;
+    struct backoff backoff;
 };
 
 struct release_part {

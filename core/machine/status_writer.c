@@ -4,7 +4,12 @@
 #include "base/limits.h"
 #include "base/log.h"
 
-enum { RETRY_MIN_MS = 500, RETRY_MAX_MS = 60 * 1000, CACHE_WAIT_MS = 10 * 1000 };
+enum {
+    RETRY_MIN_MS = 500,
+    RETRY_MAX_MS = 60 * 1000,
+    QUIET_FAILURES = 7,
+    CACHE_WAIT_MS = 10 * 1000
+};
 
 struct member {
     struct list link;
@@ -104,12 +109,9 @@ int status_writer_set(struct status_writer *w, const char *member, const struct 
 
 static void retry_later(struct status_writer *w, const char *why)
 {
-    w->retry_ms = w->retry_ms ? 2 * w->retry_ms : RETRY_MIN_MS;
-    if (w->retry_ms > RETRY_MAX_MS) {
-        w->retry_ms = RETRY_MAX_MS;
+    if (w->backoff.failures >= QUIET_FAILURES)
         log_warn("cannot write this node's NodeMachine: %s", why);
-    }
-    loop_timer_set(w->loop, &w->retry, w->retry_ms);
+    loop_timer_set(w->loop, &w->retry, backoff_next(&w->backoff, RETRY_MIN_MS, RETRY_MAX_MS));
 }
 
 static void wait_for_cache(struct status_writer *w)
@@ -152,10 +154,10 @@ static void responded(void *ctx, const struct client_reply *r)
     struct status_writer *w = ctx;
     w->call = NULL;
     if (r->rc == 0) {
-        w->retry_ms = 0;
+        backoff_reset(&w->backoff);
         accept_response(w, r->body);
     } else if (r->status == 409) {
-        w->retry_ms = 0;
+        backoff_reset(&w->backoff);
         wait_for_cache(w);
     } else if (w->base_revision && (r->status == 400 || r->status == 413 || r->status == 422)) {
         reject(w, r->message);
@@ -224,7 +226,7 @@ void status_writer_sync(struct status_writer *w, struct client *client, const st
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     buf_init(&text, LIMIT_BODY_BYTES);
     if (w->call || revision_of(machine) == w->stale_revision ||
-        (w->retry_ms && loop_timer_armed(&w->retry)))
+        (w->backoff.failures && loop_timer_armed(&w->retry)))
         return;
     w->stale_revision = -1;
     loop_timer_cancel(w->loop, &w->retry);

@@ -8,6 +8,7 @@
 #ifndef MACHINE_STATUS_WRITER_H
 #define MACHINE_STATUS_WRITER_H
 
+#include "base/backoff.h"
 #include "client/client.h"
 
 #define NODE_MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
@@ -20,7 +21,7 @@ struct status_writer {
     struct client *client;
     struct client_call *call;
     struct loop_timer retry;
-    int64_t retry_ms;
+    struct backoff backoff;
     int64_t base_revision;  /* that the request in flight changes; 0: it creates the object */
     int64_t stale_revision; /* known to be outdated: wait for the cache; -1: none */
     bool one_at_a_time;     /* to find the member that was rejected */

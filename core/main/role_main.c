@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/mem_cache.h"
 #include "bgp/speaker.h"
@@ -92,7 +93,7 @@ static int open_confined(struct role_env *env, enum role_id id, struct err *err)
 struct cached_memory {
     struct loop *loop;
     struct loop_timer timer;
-    int wait_ms;
+    struct backoff backoff;
 };
 
 static void release_cached_memory(void *ctx)
@@ -100,9 +101,7 @@ static void release_cached_memory(void *ctx)
     enum { FIRST_MS = 1000, MAX_MS = 16 * 1000 };
     struct cached_memory *m = ctx;
     mem_cache_release();
-    if (m->wait_ms < MAX_MS)
-        m->wait_ms = m->wait_ms ? 2 * m->wait_ms : FIRST_MS;
-    loop_timer_set(m->loop, &m->timer, m->wait_ms);
+    loop_timer_set(m->loop, &m->timer, backoff_next_exact(&m->backoff, FIRST_MS, MAX_MS));
 }
 
 static int run(enum role_id id)

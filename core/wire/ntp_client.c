@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
@@ -41,8 +42,8 @@ struct ntp_client {
     struct loop_timer timer;
     uint64_t nonce;
     int64_t sent_ns;
-    int64_t backoff_ms; /* 0: the last poll succeeded */
-    unsigned poll_s;    /* 0: no sample yet */
+    struct backoff backoff;
+    unsigned poll_s; /* 0: no sample yet */
     bool step_pending;
     int64_t step_base_ns;
     struct {
@@ -70,10 +71,8 @@ static void back_off(struct ntp_client *c)
     char text[NTP_SERVER_NAME + 64];
     str_shorten_format(text, sizeof text, "%s: %s", c->servers.names[c->server], c->why);
     c->server = 0;
-    c->backoff_ms = c->backoff_ms ? 2 * c->backoff_ms : MIN_BACKOFF_MS;
-    if (c->backoff_ms > MAX_BACKOFF_MS)
-        c->backoff_ms = MAX_BACKOFF_MS;
-    loop_timer_set(c->o.loop, &c->timer, c->backoff_ms);
+    loop_timer_set(c->o.loop, &c->timer,
+                   backoff_next_exact(&c->backoff, MIN_BACKOFF_MS, MAX_BACKOFF_MS));
     c->o.failed(c->o.ctx, text);
 }
 
@@ -184,7 +183,7 @@ static void measured(struct ntp_client *c, const struct sntp_response *r, int64_
     bool confirmed =
         c->step_pending && llabs(s.base_ns - c->step_base_ns) < MAX_SLEW_NS + s.error_ns;
     cancel(c);
-    c->backoff_ms = 0;
+    backoff_reset(&c->backoff);
     c->step_pending = s.step && c->poll_s && !confirmed;
     c->step_base_ns = s.base_ns;
     if (c->step_pending) {
@@ -227,7 +226,7 @@ static void restart(struct ntp_client *c)
 {
     cancel(c);
     c->server = c->addr = c->addr_count = 0;
-    c->backoff_ms = 0;
+    backoff_reset(&c->backoff);
     if (c->servers.count)
         loop_timer_set(c->o.loop, &c->timer, 0);
 }
@@ -250,7 +249,7 @@ void ntp_client_set_servers(struct ntp_client *c, const struct ntp_servers *serv
 
 void ntp_client_retry(struct ntp_client *c)
 {
-    if (c->backoff_ms)
+    if (c->backoff.failures)
         restart(c);
 }
 

@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "drivers/netif/repair.h"
 #include "drivers/netif/tunnel.h"
@@ -39,7 +40,8 @@ struct network_watch {
     unsigned damaged;   /* enum runtime_network_part, POD_FILTER, POD_LINKS */
     bool check_node;    /* netif_node_intact may be false */
     struct map changed; /* names of pods' links */
-    int64_t repaired_ms, missed_ms, missed_wait_ms, firewall_wait_ms;
+    int64_t repaired_ms, missed_ms, firewall_wait_ms;
+    struct backoff missed_backoff;
     uint64_t ipvs_checksum;
     uint64_t missing_peers; /* tunnel_peers_missing, when they were last written or reported */
 };
@@ -210,10 +212,10 @@ static void read_nft(void *ctx, unsigned events)
     if (loop_timer_armed(&w->missed))
         return;
     const bool recent = w->missed_ms && loop_now_ms(w->e->loop) - w->missed_ms < MISSED_MAX_MS;
-    w->missed_wait_ms = recent ? 2 * w->missed_wait_ms + APART_MS : 0;
-    if (w->missed_wait_ms > MISSED_MAX_MS)
-        w->missed_wait_ms = MISSED_MAX_MS;
-    arm(w, &w->missed, w->missed_wait_ms);
+    if (!recent)
+        backoff_reset(&w->missed_backoff);
+    arm(w, &w->missed,
+        recent ? backoff_next_exact(&w->missed_backoff, APART_MS, MISSED_MAX_MS) : 0);
 }
 
 /* ---- links, addresses, routes ---- */

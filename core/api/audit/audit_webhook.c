@@ -3,6 +3,7 @@
 
 #include "api/problems.h"
 #include "api/server.h"
+#include "base/backoff.h"
 #include "wire/http/url_client.h"
 
 #define PROBLEM "audit-webhook"
@@ -31,7 +32,7 @@ struct audit_webhook {
     struct url_tls *tls;
     struct url_request *request;
     struct loop_timer timer;
-    int64_t backoff_ms;
+    struct backoff backoff;
     uint64_t position, next_sequence; /* of the first unsent event; next_sequence 0: unknown */
     bool overrun;                     /* the log has rotated past unsent events, not yet counted */
     struct batch batch;
@@ -47,12 +48,10 @@ static void retry_later(struct audit_webhook *h, const char *why, int64_t retry_
                     "audit events are not being delivered: %s; check the receiver and "
                     "api.audit_webhook",
                     why);
-    h->backoff_ms = h->backoff_ms ? 2 * h->backoff_ms : BATCH_WAIT_MS;
-    if (h->backoff_ms < retry_after_ms)
-        h->backoff_ms = retry_after_ms;
-    if (h->backoff_ms > MAX_BACKOFF_MS)
-        h->backoff_ms = MAX_BACKOFF_MS;
-    loop_timer_set(h->api->loop, &h->timer, h->backoff_ms);
+    const int64_t delay_ms = backoff_next(&h->backoff, BATCH_WAIT_MS, MAX_BACKOFF_MS);
+    if (retry_after_ms > MAX_BACKOFF_MS)
+        retry_after_ms = MAX_BACKOFF_MS;
+    loop_timer_set(h->api->loop, &h->timer, retry_after_ms > delay_ms ? retry_after_ms : delay_ms);
 }
 
 static void advance(struct audit_webhook *h)
@@ -78,7 +77,7 @@ static void on_end(void *ctx, const struct url_result *result)
         loop_timer_set(h->api->loop, &h->timer, 0);
     } else if (status / 100 == 2) {
         api_problem_clear(h->api, PROBLEM);
-        h->backoff_ms = 0;
+        backoff_reset(&h->backoff);
         h->max_events =
             2 * h->max_events < AUDIT_BATCH_EVENTS ? 2 * h->max_events : AUDIT_BATCH_EVENTS;
         advance(h);

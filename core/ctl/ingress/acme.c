@@ -89,9 +89,8 @@ int64_t acme_note_retry_after(struct acme *m, int64_t max_ms)
 
 static void pause_for(struct acme *m, int64_t retry_after_ms)
 {
-    loop_timer_set(m->o.loop, &m->timer,
-                   retry_after_ms > m->pause_ms ? retry_after_ms : m->pause_ms);
-    m->pause_ms = 2 * m->pause_ms < MAX_PAUSE_MS ? 2 * m->pause_ms : MAX_PAUSE_MS;
+    const int64_t pause_ms = backoff_next(&m->backoff, m->first_pause_ms, MAX_PAUSE_MS);
+    loop_timer_set(m->o.loop, &m->timer, retry_after_ms > pause_ms ? retry_after_ms : pause_ms);
     if (retry_after_ms > 0)
         m->o.changed(m->o.ctx);
 }
@@ -234,7 +233,8 @@ void acme_send(struct acme *m, struct acme_request request)
 {
     m->request = request;
     m->bad_nonces = m->errors = 0;
-    m->pause_ms = MIN_PAUSE_MS;
+    m->first_pause_ms = MIN_PAUSE_MS;
+    backoff_reset(&m->backoff);
     loop_timer_set(m->o.loop, &m->timer, 0);
 }
 

@@ -3,6 +3,7 @@
 #ifndef CTL_INGRESS_ACME_INT_H
 #define CTL_INGRESS_ACME_INT_H
 
+#include "base/backoff.h"
 #include "ctl/ingress/acme.h"
 #include "loop/activity.h"
 #include "port/crypto.h"
@@ -45,7 +46,8 @@ struct acme {
     struct loop_timer timer;
     struct activity_callback timer_callback;
     unsigned bad_nonces, errors;
-    int64_t pause_ms;
+    int64_t first_pause_ms;
+    struct backoff backoff;
     char nonce[ACME_NONCE_BYTES];
 
     /* The last response; valid during its step. */

@@ -108,7 +108,7 @@ static void finalize_uncertain(struct acme *m, const struct json *problem)
         acme_fail_response(m, problem);
     else
         poll_order(m, problem);
-    m->pause_ms = (int64_t)m->finalize_attempts * FINALIZE_PAUSE_MS;
+    m->first_pause_ms = (int64_t)m->finalize_attempts * FINALIZE_PAUSE_MS;
 }
 
 static void finalize(struct acme *m, const struct json *order)

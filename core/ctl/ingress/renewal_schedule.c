@@ -1,6 +1,8 @@
 /* See renewal_schedule.h. */
 #include "ctl/ingress/renewal_schedule.h"
 
+#include "base/backoff.h"
+
 enum { MIN_BACKOFF_S = 120, LIFETIME_PER_JITTER = 30 };
 
 static int64_t fraction_of(const struct cert_info *cert, int64_t span_s)
@@ -21,10 +23,7 @@ int64_t renewal_due_s(const struct cert_info *cert, int64_t window_start_s, int6
 
 int64_t renewal_backoff_s(int64_t attempts, struct prng *prng)
 {
-    int64_t delay_s = MIN_BACKOFF_S;
-    for (; attempts > 1 && delay_s < RENEWAL_MAX_BACKOFF_S; attempts--)
-        delay_s *= 2;
-    if (delay_s > RENEWAL_MAX_BACKOFF_S)
-        delay_s = RENEWAL_MAX_BACKOFF_S;
-    return delay_s - (int64_t)prng_below(prng, (uint64_t)delay_s / 4);
+    const int64_t delay_s =
+        backoff_delay(MIN_BACKOFF_S, RENEWAL_MAX_BACKOFF_S, attempts > 0 ? attempts - 1 : 0);
+    return backoff_jitter(delay_s, prng_next(prng));
 }

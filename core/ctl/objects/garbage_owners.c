@@ -3,6 +3,7 @@
  * The result is kept for as long as the owner has dependents, so that they are still collected
  * after its CRD has gone. See garbage.h.
  */
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "codec/names.h"
 #include "ctl/objects/garbage.h"
@@ -20,7 +21,8 @@ struct owner_lookup {
     struct client_call *call;
     enum owner_state state; /* present, absent or pending */
     bool elsewhere;         /* another namespace has an object of this name and uid */
-    int64_t valid_until_ms, retry_ms;
+    int64_t valid_until_ms;
+    struct backoff backoff;
     const char *uid, *versions;
     char place[];
 };
@@ -71,10 +73,8 @@ static struct owner_lookup *lookup_of(struct garbage *g, const struct graph_reso
     l = mem_alloc(sizeof *l + place_size + uid_size + versions_size);
     if (!l)
         return NULL;
-    *l = (struct owner_lookup){.next = map_get(&g->lookups, str_of(uid)),
-                               .garbage = g,
-                               .state = OWNER_PENDING,
-                               .retry_ms = GARBAGE_RETRY_MS};
+    *l = (struct owner_lookup){
+        .next = map_get(&g->lookups, str_of(uid)), .garbage = g, .state = OWNER_PENDING};
     memcpy(l->place, place, place_size);
     l->uid = memcpy(l->place + place_size, uid, uid_size);
     l->versions = memcpy(l->place + place_size + uid_size, r->type.versions, versions_size);
@@ -119,8 +119,8 @@ static void on_owner(void *lookup, const struct client_reply *reply)
     l->call = NULL;
     if (l->state != OWNER_ABSENT)
         l->state = state_in(reply, l->uid);
-    l->valid_until_ms = loop_now_ms(loop_of(l->garbage)) + l->retry_ms;
-    l->retry_ms = 2 * l->retry_ms < RETRY_MAX_MS ? 2 * l->retry_ms : RETRY_MAX_MS;
+    l->valid_until_ms = loop_now_ms(loop_of(l->garbage)) +
+                        backoff_next(&l->backoff, GARBAGE_RETRY_MS, RETRY_MAX_MS);
     garbage_enqueue_dependents(l->garbage, l->uid);
 }
 

@@ -14,8 +14,7 @@ int64_t csi_now_ms(const struct csi *c)
 
 void csi_backoff_fail(struct csi_backoff *b, int64_t now_ms, int64_t max_ms)
 {
-    b->delay_ms = b->delay_ms ? 2 * b->delay_ms : BACKOFF_FIRST_MS;
-    b->delay_ms = b->delay_ms < max_ms ? b->delay_ms : max_ms;
+    b->delay_ms = backoff_next_exact(&b->growth, BACKOFF_FIRST_MS, max_ms);
     b->due_ms = now_ms + b->delay_ms;
 }
 

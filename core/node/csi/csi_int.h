@@ -5,6 +5,7 @@
 #ifndef NODE_CSI_CSI_INT_H
 #define NODE_CSI_CSI_INT_H
 
+#include "base/backoff.h"
 #include "node/context.h"
 #include "node/csi/messages.h"
 #include "node/plugins/call.h"
@@ -22,6 +23,7 @@ enum {
 struct csi_volume;
 
 struct csi_backoff { /* all zero: no delay */
+    struct backoff growth;
     int64_t due_ms, delay_ms;
 };
 

@@ -1,6 +1,7 @@
 /* One gRPC call to a plugin. Calls are rare, so each connects again: no connection can be stale. */
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "node/context.h"
 #include "node/plugins/plugins_int.h"
 #include "wire/http/grpc_client.h"
@@ -114,7 +115,8 @@ static void connected(void *ctx, const struct runtime_result *r, const struct ru
         if (rc < 0)
             end(c, err_text(rc));
     } else if (r->rc != -E_FORBIDDEN && c->tries < CONNECT_TRIES) {
-        loop_timer_set(c->plugins->node->loop, &c->timer, CONNECT_FIRST_MS << c->tries++);
+        loop_timer_set(c->plugins->node->loop, &c->timer,
+                       backoff_delay(CONNECT_FIRST_MS, INT64_MAX, c->tries++));
     } else {
         end(c, r->message);
     }

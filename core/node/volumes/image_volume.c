@@ -20,9 +20,8 @@ static void report_containers(struct pod *p, const char *reason, const char *mes
 
 static void give_up_for_now(struct volume *v, const char *reason, const struct runtime_result *r)
 {
-    int64_t delay_ms = v->pull_delay_ms ? 2 * v->pull_delay_ms : PULL_FIRST_MS;
-    v->pull_delay_ms = delay_ms < PULL_LONGEST_MS ? delay_ms : PULL_LONGEST_MS;
-    v->pull_at_ms = loop_now_ms(v->pod->node->loop) + v->pull_delay_ms;
+    v->pull_at_ms = loop_now_ms(v->pod->node->loop) +
+                    backoff_next_exact(&v->pull_backoff, PULL_FIRST_MS, PULL_LONGEST_MS);
     v->image_absent = false;
     report_containers(v->pod, reason, r->message);
     volume_set_done(v, r);
@@ -36,7 +35,7 @@ static void mount_image(struct volume *v, const struct runtime_image *image)
                                           .kind = RUNTIME_VOLUME_IMAGE,
                                           .fs_group = -1,
                                           .path = image->id};
-    if (v->pull_delay_ms)
+    if (v->pull_backoff.failures)
         report_containers(v->pod, "ContainerCreating", "");
     v->image_absent = false;
     image_gc_used(n->image_gc, image->id);

@@ -9,6 +9,7 @@
  */
 #include "node/volumes/nfs.h"
 
+#include "base/backoff.h"
 #include "base/field.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -32,7 +33,7 @@ struct nfs_dir {
     struct nfs_mount *mount; /* MOUNTING */
     struct volume *volume;   /* MOUNTING */
     struct loop_timer retry; /* armed during the back-off after a failure */
-    int64_t delay_ms;
+    struct backoff backoff;
     char *unmount_failure; /* RELEASING; or NULL */
     char uid[UID_TEXT];
     char path[];
@@ -102,10 +103,8 @@ static void wake_pod(const struct nfs_dir *d)
 
 static void back_off(struct nfs_dir *d)
 {
-    d->delay_ms = !d->delay_ms                     ? RETRY_FIRST_MS
-                  : 2 * d->delay_ms < RETRY_MAX_MS ? 2 * d->delay_ms
-                                                   : RETRY_MAX_MS;
-    loop_timer_set(d->node->loop, &d->retry, d->delay_ms);
+    loop_timer_set(d->node->loop, &d->retry,
+                   backoff_next(&d->backoff, RETRY_FIRST_MS, RETRY_MAX_MS));
 }
 
 /* ---- unmounting ---- */
@@ -158,7 +157,7 @@ static void release(struct nfs_dir *d)
     if (d->state != DIR_IDLE)
         return;
     d->state = DIR_RELEASING;
-    d->delay_ms = 0;
+    backoff_reset(&d->backoff);
     loop_timer_cancel(d->node->loop, &d->retry);
     unmount(d);
 }

@@ -8,6 +8,7 @@
  * chain that it has until there is a new pair. Keys never leave the node.
  */
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "codec/pem.h"
 #include "codec/time.h"
@@ -42,7 +43,7 @@ struct certificate {
     struct err failure;
     struct client_call *call;
     struct loop_timer timer;
-    int64_t retry_ms;
+    struct backoff backoff;
 };
 
 void certificates_free(struct volume *v)
@@ -70,8 +71,7 @@ static void enter(struct certificate *c, enum certificate_state state, int64_t t
 static void retry(struct certificate *c, const char *why)
 {
     err_set(&c->failure, E_UNAVAILABLE, "requesting a pod certificate: %s", why);
-    enter(c, RESTING, c->retry_ms);
-    c->retry_ms = c->retry_ms * 2 < RETRY_LONGEST_MS ? c->retry_ms * 2 : RETRY_LONGEST_MS;
+    enter(c, RESTING, backoff_next(&c->backoff, RETRY_FIRST_MS, RETRY_LONGEST_MS));
     volumes_changed(c->pod);
 }
 
@@ -226,7 +226,7 @@ static void take_issued(struct step *s, struct certificate *c, const struct json
     c->chain = chain;
     c->key = c->next_key;
     c->next_key = NULL;
-    c->retry_ms = RETRY_FIRST_MS;
+    backoff_reset(&c->backoff);
     int64_t now_ms = loop_realtime_ns(s->pod->node->loop) / 1000000;
     int64_t rest_ms = time_text_ms(json_path_str(status, "beginRefreshAt"), now_ms) - now_ms;
     enter(c, RESTING, rest_ms > MIN_REST_MS ? rest_ms : MIN_REST_MS);
@@ -272,7 +272,7 @@ static struct certificate *certificate_at(struct volume *v, size_t place)
     c = mem_zalloc(sizeof *c);
     if (!c)
         return NULL;
-    *c = (struct certificate){.pod = v->pod, .place = place, .retry_ms = RETRY_FIRST_MS};
+    *c = (struct certificate){.pod = v->pod, .place = place};
     loop_timer_init(&c->timer, on_timer, c);
     list_push_back(&v->certificates, &c->link);
     return c;

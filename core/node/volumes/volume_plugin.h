@@ -6,6 +6,7 @@
 #ifndef NODE_VOLUMES_VOLUME_PLUGIN_H
 #define NODE_VOLUMES_VOLUME_PLUGIN_H
 
+#include "base/backoff.h"
 #include "client/cache.h"
 #include "node/volumes/volumes.h"
 
@@ -36,7 +37,8 @@ struct volume {
     bool applied;          /* this kubelet has set it up */
     bool block;            /* path is a device, for volumeDevices */
     bool image_absent;     /* of an image (image_volume.c): it was looked for */
-    int64_t pull_at_ms, pull_delay_ms;
+    int64_t pull_at_ms;
+    struct backoff pull_backoff;
     struct {
         bool known;
         int64_t bytes, began_ms, due_ms;

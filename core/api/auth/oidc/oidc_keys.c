@@ -5,6 +5,7 @@
 #include "api/auth/oidc/oidc_keys.h"
 
 #include "api/auth/oidc/jwks.h"
+#include "base/backoff.h"
 #include "base/str_buffer.h"
 
 enum {
@@ -19,7 +20,7 @@ struct oidc_keys {
     struct oidc_keys_status status;
     struct url_request *request;
     struct loop_timer timer;
-    int64_t retry_ms;
+    struct backoff backoff;
     int64_t not_before_ms; /* of the next fetch */
     int64_t discovered_ms;
     char jwks_uri[HTTP_URL_BYTES]; /* "": to be discovered */
@@ -35,7 +36,7 @@ static void finish(struct oidc_keys *k, int64_t next_ms)
 static void fail(struct oidc_keys *k, const char *why, int64_t retry_after_ms)
 {
     const char *what = k->jwks_uri[0] ? "key set" : "discovery document";
-    const int64_t now_ms = loop_now_ms(k->o.loop), backoff_ms = k->retry_ms;
+    const int64_t now_ms = loop_now_ms(k->o.loop);
     err_set(&k->status.failure, E_UNAVAILABLE, "%s of the OIDC issuer %s: %s", what, k->o.issuer,
             why);
     if (retry_after_ms > REFRESH_MS)
@@ -43,7 +44,7 @@ static void fail(struct oidc_keys *k, const char *why, int64_t retry_after_ms)
     if (now_ms + retry_after_ms > k->not_before_ms)
         k->not_before_ms = now_ms + retry_after_ms;
     k->jwks_uri[0] = 0;
-    k->retry_ms = 2 * backoff_ms < MAX_RETRY_MS ? 2 * backoff_ms : MAX_RETRY_MS;
+    const int64_t backoff_ms = backoff_next(&k->backoff, MIN_RETRY_MS, MAX_RETRY_MS);
     finish(k, retry_after_ms > backoff_ms ? retry_after_ms : backoff_ms);
 }
 
@@ -86,7 +87,7 @@ static void got_keys(void *ctx, const struct url_result *result)
         return;
     }
     err_clear(&k->status.failure);
-    k->retry_ms = MIN_RETRY_MS;
+    backoff_reset(&k->backoff);
     finish(k, REFRESH_MS);
 }
 
@@ -162,7 +163,6 @@ int oidc_keys_new(const struct oidc_keys_options *o, struct oidc_keys **ret_keys
     if (!k)
         return -E_NOMEM;
     k->o = *o;
-    k->retry_ms = MIN_RETRY_MS;
     loop_timer_init(&k->timer, begin, k);
     loop_timer_set(o->loop, &k->timer, 0);
     *ret_keys = k;
