@@ -1,6 +1,7 @@
 /* Obtains a client certificate through the certificates API. See access.h. */
 #include "cli/access.h"
 #include "client/node_certificates.h"
+#include "codec/condition.h"
 
 #define REQUESTS_PATH "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 
@@ -75,13 +76,11 @@ static int check_issued(struct session *s, void *ctx, struct err *err)
     const int rc = session_get(s, p->path, &object, err);
     if (rc < 0)
         return rc;
-    for (const struct json *c = json_first(json_path(object, "status.conditions")); c;
-         c = c->next) {
-        const char *type = json_path_cstr(c, "type");
-        if (cstr_eq(type, "Denied") || cstr_eq(type, "Failed"))
-            return err_set(err, E_INVALID, "certificate request %s: %s: %s", p->name, type,
-                           json_path_cstr(c, "message"));
-    }
+    const struct json *denied = condition_find(object, "Denied");
+    const struct json *refusal = denied ? denied : condition_find(object, "Failed");
+    if (refusal)
+        return err_set(err, E_INVALID, "certificate request %s: %s: %s", p->name,
+                       json_path_cstr(refusal, "type"), json_path_cstr(refusal, "message"));
     const struct str text = json_path_str(object, "status.certificate");
     if (!text.n) {
         progress_update(&s->progress, "waiting for the certificate of request %s", p->name);

@@ -2,6 +2,7 @@
 #include "client/node_balancer.h"
 
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 
 const char *port_name(const char *protocol, int64_t number, char ret_name[PORT_NAME_BYTES])
 {
@@ -44,8 +45,5 @@ void port_list_add(struct buf *list, struct str name)
 
 struct str port_list_reserved(const struct json *service)
 {
-    for (const struct json *c = json_first(json_path(service, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), NODE_PORTS_CONDITION))
-            return json_path_str(c, "message");
-    return STR("");
+    return json_path_str(condition_find(service, NODE_PORTS_CONDITION), "message");
 }

@@ -1,4 +1,5 @@
 /* Small decisions that several controllers make. See ctl_int.h. */
+#include "codec/condition.h"
 #include "codec/time.h"
 #include "ctl/ctl_int.h"
 
@@ -39,10 +40,7 @@ bool ctl_pod_active(const struct json *pod)
 
 const struct json *ctl_condition(const struct json *object, const char *type)
 {
-    for (struct json *c = json_first(json_path(object, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), type))
-            return c;
-    return NULL;
+    return condition_find(object, type);
 }
 
 bool ctl_pod_ready(const struct json *pod)

@@ -2,6 +2,7 @@
 #include "sched/resize.h"
 
 #include "base/map.h"
+#include "codec/condition.h"
 #include "codec/json_index.h"
 #include "codec/quantity.h"
 
@@ -16,10 +17,8 @@ struct resize {
 
 static bool is_infeasible(const struct json *status)
 {
-    for (const struct json *c = json_first(json_get(status, "conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), "PodResizePending"))
-            return cstr_eq(json_path_cstr(c, "reason"), "Infeasible");
-    return false;
+    const struct json *c = condition_list_find(json_get(status, "conditions"), "PodResizePending");
+    return cstr_eq(json_path_cstr(c, "reason"), "Infeasible");
 }
 
 static bool same_list(const struct json *a, const struct json *b)

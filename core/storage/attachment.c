@@ -1,6 +1,7 @@
 /* See attachment.h. */
 #include "storage/attachment.h"
 
+#include "codec/condition.h"
 #include "port/crypto.h"
 
 const char *attachment_volume_name(struct arena *a, struct str driver, struct str handle)
@@ -48,8 +49,7 @@ static const struct json *find(const struct json *array, const char *member, str
 
 bool attachment_node_ready(const struct json *node)
 {
-    const struct json *ready = find(json_path(node, "status.conditions"), "type", STR("Ready"));
-    return str_is(json_path_str(ready, "status"), "True");
+    return condition_is_true(node, "Ready");
 }
 
 bool attachment_node_out_of_service(const struct json *node)

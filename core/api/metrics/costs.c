@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "codec/condition.h"
 #include "storage/storage.h"
 
 #define ANNOTATION "costs.keelson.dev/"
@@ -94,14 +95,6 @@ static bool annotated(struct object_scan *s, const struct json *object, size_t p
     return false;
 }
 
-bool costs_node_ready(const struct json *node)
-{
-    for (const struct json *k = json_first(json_path(node, "status.conditions")); k; k = k->next)
-        if (str_is(json_path_str(k, "type"), "Ready") && str_is(json_path_str(k, "status"), "True"))
-            return true;
-    return false;
-}
-
 static void take_node(struct object_scan *s, const struct json *node)
 {
     struct costs *c = (struct costs *)s;
@@ -113,7 +106,7 @@ static void take_node(struct object_scan *s, const struct json *node)
         return;
     *n = (struct cost_node){.next = c->first_node, .costs = c, .name = name};
     c->first_node = n;
-    n->ready = c->observer ? c->observer->should_query(node) : costs_node_ready(node);
+    n->ready = c->observer ? c->observer->should_query(node) : condition_is_true(node, "Ready");
     costs_amounts(json_path(node, "status.capacity"), n->unused);
     for (size_t i = 0; i < COST_OF_NODES; i++) {
         if (!annotated(s, node, i, &n->price[i]))

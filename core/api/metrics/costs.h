@@ -116,7 +116,6 @@ void costs_measure(struct costs *c, object_scan_step_fn *then);
 /* After that: fills the views, then takes the step `allocated`. */
 object_scan_step_fn costs_allocate;
 void costs_done(struct costs *c);
-bool costs_node_ready(const struct json *node);
 /* Never NULL: a scan that has failed counts into a row that nobody will see. */
 struct cost_row *costs_row(struct costs *c, struct cost_view *view, struct str name);
 /* A zeroed value under a key of one of the maps. NULL: the scan has failed. */

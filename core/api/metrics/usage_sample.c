@@ -5,6 +5,7 @@
 #include "api/metrics/costs.h"
 #include "api/server.h"
 #include "api/usage/record.h"
+#include "codec/condition.h"
 #include "storage/storage.h"
 
 _Static_assert((int)COST_PARTS == (int)USAGE_COST_PARTS, "the parts are in the stored format");
@@ -31,7 +32,7 @@ struct namespace_entry {
 
 bool usage_node_can_report(const struct json *node)
 {
-    return costs_node_ready(node) &&
+    return condition_is_true(node, "Ready") &&
            json_path_i64(node, "status.daemonEndpoints.kubeletEndpoint.Port", 0) > 0;
 }
 

@@ -6,6 +6,7 @@
 #include "api/status.h"
 #include "api/verbs/connect.h"
 #include "api/write.h"
+#include "codec/condition.h"
 #include "codec/selector.h"
 
 /* The client of api_front. Others who may read pod metrics must not see machines and volumes. */
@@ -26,10 +27,7 @@ struct choice {
 
 static bool is_reachable(const struct json *node)
 {
-    for (const struct json *c = json_first(json_path(node, "status.conditions")); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), "Ready"))
-            return !str_is(json_path_str(c, "status"), "Unknown");
-    return false;
+    return condition_is_true(node, "Ready") || condition_is_false(node, "Ready");
 }
 
 static void choose(struct choice *c, const struct json *node)

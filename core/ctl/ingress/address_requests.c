@@ -6,6 +6,7 @@
  * delivers it to a node. No owner can have an address of a node, a pod or another Service.
  */
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "ctl/ingress/dedicated.h"
 #include "port/address_pool.h"
 
@@ -215,7 +216,7 @@ void requests_check(struct job *j)
 
 static struct verdict pending(struct job *j, const struct json *ip, const struct json *service)
 {
-    const struct json *condition = ctl_condition(service, ADDRESS_POOL_CONDITION);
+    const struct json *condition = condition_find(service, ADDRESS_POOL_CONDITION);
     const char *title = job_text(j, "Service %s/%s", json_path_cstr(service, "metadata.namespace"),
                                  json_path_cstr(service, "metadata.name"));
     if (!service)

@@ -1,6 +1,7 @@
 /* Writes the Services of dedicated addresses and their EndpointSlices, by server-side apply so that
  * a load balancer's own changes stay. See dedicated.h. The garbage collector removes them with
  * their owner. */
+#include "codec/condition.h"
 #include "ctl/ingress/dedicated.h"
 #include "port/address_pool.h"
 
@@ -174,8 +175,7 @@ static bool needs_node_ports(struct job *j, const struct json *request, const st
         return false;
     if (service)
         return json_path_bool(service, "spec.allocateLoadBalancerNodePorts", true) &&
-               !str_is(json_path_str(ctl_condition(service, ADDRESS_POOL_CONDITION), "status"),
-                       "True");
+               !condition_is_true(service, ADDRESS_POOL_CONDITION);
     return annotation_of(j->class, DEDICATED_CLASS).n || !json_count(job_list(j, KIND_POOL, ""));
 }
 

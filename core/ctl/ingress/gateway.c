@@ -1,5 +1,6 @@
 /* Reconciles Gateways. A Gateway's route set holds its ports and certificates. Source:
  * gateway-api.sigs.k8s.io, "API specification". */
+#include "codec/condition.h"
 #include "ctl/ingress/dedicated.h"
 
 enum { STATUS_ADDRESSES = 16 }; /* Gateway API's bound */
@@ -10,9 +11,9 @@ void condition_set(struct job *j, struct json *of, const char *type, bool holds,
     struct json *conditions = json_array_at(j->a, of, "conditions");
     ctl_condition_put(j->a, conditions, type, holds ? "True" : "False", reason,
                       message ? message : "", plan_now_text(j->plan));
-    for (struct json *c = json_first(conditions); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), type))
-            job_copy(j, c, "observedGeneration", json_path(j->object, "metadata.generation"));
+    struct json *c = condition_list_find(conditions, type);
+    if (c)
+        job_copy(j, c, "observedGeneration", json_path(j->object, "metadata.generation"));
 }
 
 void condition_put(struct job *j, struct json *of, const char *type, struct verdict v)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "ctl/ingress/routing.h"
 
 #define LABEL "node-role.kubernetes.io/ingress"
@@ -51,7 +52,7 @@ void nodes_changed(struct routing *r, const char *name, const struct json *node)
     struct str external = address_of(node, "ExternalIP");
     struct net_addr addr;
     STR_MUST_COPY(now.name, sizeof now.name, str_of(name)); /* a DNS subdomain */
-    if (str_is(json_path_str(ctl_condition(node, "Ready"), "status"), "True") &&
+    if (condition_is_true(node, "Ready") &&
         net_addr_parse(external.n ? external : address_of(node, "InternalIP"), false, &addr) == 0)
         net_addr_format(&addr, false, now.address);
     read_addresses(node, &now);

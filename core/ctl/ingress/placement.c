@@ -1,5 +1,6 @@
 /* Decides who is served at a dedicated address, and at which private ports. See dedicated.h. A
  * Gateway's placement is recorded in a condition and changes only when the Gateway asks. */
+#include "codec/condition.h"
 #include "ctl/ingress/dedicated.h"
 #include "ctl/ingress/restriction.h"
 #include "port/crypto.h"
@@ -146,7 +147,7 @@ static void dedicate(struct job *j)
 
 enum placement gateway_placement(const struct json *gateway)
 {
-    const struct json *condition = ctl_condition(gateway, SHARED_CONDITION);
+    const struct json *condition = condition_find(gateway, SHARED_CONDITION);
     if (!condition)
         return PLACEMENT_UNDECIDED;
     return str_is(json_path_str(condition, "reason"), DEDICATED_REASON) ? PLACEMENT_DEDICATED
@@ -174,7 +175,7 @@ static enum placement former_placement(struct job *j)
     const struct json *set = stored_set(j);
     if (set)
         return json_get(set, "nodes") ? PLACEMENT_DEDICATED : PLACEMENT_NODES;
-    return json_get(ctl_condition(j->object, "Accepted"), "observedGeneration") &&
+    return json_get(condition_find(j->object, "Accepted"), "observedGeneration") &&
                    !json_count(json_path(j->object, "status.addresses"))
                ? PLACEMENT_NODES
                : PLACEMENT_UNDECIDED;

@@ -10,6 +10,7 @@
  * with a copy of the disk, and is left alone. A key is a disk ID.
  */
 #include "base/limits.h"
+#include "codec/condition.h"
 #include "ctl/ctl_int.h"
 #include "storage/storage.h"
 
@@ -96,7 +97,7 @@ static void move_member(struct renaming *r)
 
 static bool is_ready(const struct json *node)
 {
-    return str_is(json_path_str(ctl_condition(node, "Ready"), "status"), "True");
+    return condition_is_true(node, "Ready");
 }
 
 static int64_t renewed_s(struct renaming *r, const struct object *lease)

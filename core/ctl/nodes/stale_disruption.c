@@ -4,6 +4,7 @@
  * own condition stays, because it ends a pod without deleting it. Source: KEP-3329.
  */
 #include "base/limits.h"
+#include "codec/condition.h"
 #include "ctl/ctl_int.h"
 
 #define CONDITION "DisruptionTarget"
@@ -17,7 +18,7 @@ struct stale_disruption {
 
 static const struct json *pending_disruption(const struct object *o, const struct json *pod)
 {
-    const struct json *c = o && !o->deleting ? ctl_condition(pod, CONDITION) : NULL;
+    const struct json *c = o && !o->deleting ? condition_find(pod, CONDITION) : NULL;
     const bool pending = c && str_is(json_path_str(c, "status"), "True") &&
                          !str_is(json_path_str(c, "reason"), "TerminationByKubelet") &&
                          !ctl_pod_finished(pod);

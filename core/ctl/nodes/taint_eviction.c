@@ -5,6 +5,7 @@
  * and Tolerations"; upstream's pkg/controller/tainteviction.
  */
 #include "base/limits.h"
+#include "codec/condition.h"
 #include "codec/taint.h"
 #include "ctl/ctl_int.h"
 
@@ -98,7 +99,7 @@ static int64_t seconds_left(const struct json *pod, const struct json *taint, in
     const int64_t seconds = t ? json_path_i64(t, "tolerationSeconds", NEVER) : 0;
     if (seconds <= 0 || seconds == NEVER)
         return seconds;
-    int64_t start_s = ctl_time(json_get(ctl_condition(pod, "PodScheduled"), "lastTransitionTime"));
+    int64_t start_s = ctl_time(json_get(condition_find(pod, "PodScheduled"), "lastTransitionTime"));
     if (!start_s)
         start_s = ctl_time(json_path(pod, "metadata.creationTimestamp"));
     if (start_s < json_path_i64(taint, "since", 0))

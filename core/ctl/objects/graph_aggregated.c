@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "codec/names.h"
 #include "ctl/objects/graph_int.h"
 
@@ -225,7 +226,7 @@ static int follow_api_service(struct graph *g, const char *name, const struct ob
     if (!api && !(api = api_new(g, name, spec)))
         return -E_NOMEM;
     api->priority = json_path_i64(spec, "versionPriority", 0);
-    set_availability(api, ctl_condition(tree, "Available"));
+    set_availability(api, condition_find(tree, "Available"));
     return 0;
 }
 

@@ -1,6 +1,7 @@
 /* Keeps the graph's custom resources in step with the CRDs. See graph.h. */
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/condition.h"
 #include "ctl/objects/graph_int.h"
 #include "schema/gateway_api.h"
 
@@ -15,7 +16,7 @@ const struct json *graph_served_version(const struct json *definition)
 
 static bool is_established(const struct json *definition)
 {
-    return str_is(json_path_str(ctl_condition(definition, "Established"), "status"), "True");
+    return condition_is_true(definition, "Established");
 }
 
 static int put_definition(struct graph *g, const struct json *definition)

@@ -11,6 +11,7 @@
  */
 #include "base/assert.h"
 #include "base/limits.h"
+#include "codec/condition.h"
 #include "ctl/scaling/target.h"
 #include "schema/schema.h"
 
@@ -230,7 +231,7 @@ static int advance(struct run *r, struct plan *p, struct json *migration, const 
                arena_printf(a, "%s; fix that, then create another migration", r->trouble.text));
     } else if (rc >
                0) { /* the first trouble stays: each change of the status brings a new attempt */
-        const char *said = json_path_cstr(ctl_condition(migration, "Running"), "message");
+        const char *said = json_path_cstr(condition_find(migration, "Running"), "message");
         report(r->unit, p, migration, "Running", said[0] ? said : r->trouble.text);
     } else {
         forget_old_versions(r->unit, p, of);
@@ -241,7 +242,7 @@ static int advance(struct run *r, struct plan *p, struct json *migration, const 
 
 static bool is_true(const struct json *migration, const char *type)
 {
-    return cstr_eq(json_path_cstr(ctl_condition(migration, type), "status"), "True");
+    return condition_is_true(migration, type);
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)

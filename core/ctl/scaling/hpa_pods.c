@@ -1,5 +1,6 @@
 /* The pods that an autoscaler's target selects, and whether another autoscaler has them too. */
 #include "base/limits.h"
+#include "codec/condition.h"
 #include "ctl/scaling/hpa.h"
 
 struct selection {
@@ -29,7 +30,7 @@ static struct json *outline(struct arena *a, const struct json *pod)
     static const char *const of_container[] = {"name", "restartPolicy", "resources.requests", NULL};
     static const char *const lists[] = {"containers", "initContainers"};
     struct json *to = json_new(a, JSON_OBJECT), *spec = json_object_at(a, to, "spec");
-    const struct json *ready = ctl_condition(pod, "Ready");
+    const struct json *ready = condition_find(pod, "Ready");
     copy_paths(a, to, pod, of_pod);
     for (size_t i = 0; i < 2; i++)
         for (struct json *c = json_first(json_get(json_get(pod, "spec"), lists[i])); c; c = c->next)

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "ctl/services/load_balancer_int.h"
 
 /* Of the Service that holds the address of a Gateway or IngressClass, which is to be no node's. */
@@ -38,7 +39,7 @@ bool balancer_is_local(const struct json *service)
 
 bool balancer_condition_holds(const struct json *service, const char *type)
 {
-    return cstr_eq(json_path_cstr(ctl_condition(service, type), "status"), "True");
+    return condition_is_true(service, type);
 }
 
 const char *balancer_token(const char *prefix, struct str name, char ret_token[LB_TOKEN_BYTES])

@@ -5,6 +5,7 @@
 #include "base/str_buffer.h"
 #include "client/cloud_provider.h"
 #include "client/cluster_switch.h"
+#include "codec/condition.h"
 #include "ctl/services/load_balancer_int.h"
 
 /* The index has a Node under ADDRESS, and while it can serve, under the others. */
@@ -341,7 +342,7 @@ static void assign(struct listing *l, enum cluster_switch mode)
         balancer_condition_remove(j, NODE_PORTS_CONDITION);
     balancer_condition_put(j, NODE_ADDRESSES_CONDITION, l->serving, reason, message);
     if (!cstr_eq(message,
-                 json_path_cstr(ctl_condition(j->service, NODE_ADDRESSES_CONDITION), "message")))
+                 json_path_cstr(condition_find(j->service, NODE_ADDRESSES_CONDITION), "message")))
         plan_event(j->plan, j->service, conflict || !l->serving ? "Warning" : "Normal", reason,
                    LB_COMPONENT, message);
 }

@@ -1,5 +1,6 @@
 /* Assigns a Service an address for each IP family from an AddressPool. */
 #include "base/limits.h"
+#include "codec/condition.h"
 #include "ctl/services/load_balancer_int.h"
 
 /* The condition's reasons. A release that ignored MetalLB's annotations wrote the former ones. */
@@ -312,7 +313,7 @@ static struct assignment choose_all(struct balancer_job *j)
 static bool predates_metallb(const struct balancer_job *j)
 {
     const struct str reason =
-        json_path_str(ctl_condition(j->service, ADDRESS_POOL_CONDITION), "reason");
+        json_path_str(condition_find(j->service, ADDRESS_POOL_CONDITION), "reason");
     return (str_is(reason, FORMER_ASSIGNED) || str_is(reason, FORMER_UNASSIGNED)) &&
            !str_is(json_str(json_get(json_path(j->service, "metadata.annotations"), OPT_IN)),
                    "true");
@@ -341,7 +342,7 @@ static void record(struct balancer_job *j, const struct assignment *all, bool ig
             json_set_bool(j->a, j->promises, all->address[i], true);
     }
     if (!cstr_eq(all->message,
-                 json_path_cstr(ctl_condition(j->service, ADDRESS_POOL_CONDITION), "message")))
+                 json_path_cstr(condition_find(j->service, ADDRESS_POOL_CONDITION), "message")))
         plan_event(j->plan, j->service, good ? "Normal" : "Warning", former_reason, LB_COMPONENT,
                    all->message);
     balancer_condition_put(j, ADDRESS_POOL_CONDITION, any, ignoring ? former_reason : reason,

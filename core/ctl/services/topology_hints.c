@@ -1,6 +1,7 @@
 /* See topology_hints.h. */
 #include "ctl/services/topology_hints.h"
 
+#include "codec/condition.h"
 #include "codec/quantity.h"
 #include "ctl/ctl_int.h"
 
@@ -44,7 +45,7 @@ static struct place place_of(struct zones *z, const struct json *node)
     const struct json *labels = json_path(node, "metadata.labels");
     struct place p = {
         .zone = zone_named(z, json_cstr(json_get(labels, "topology.kubernetes.io/zone")))};
-    if (!cstr_eq(json_path_cstr(ctl_condition(node, "Ready"), "status"), "True") ||
+    if (!condition_is_true(node, "Ready") ||
         json_get(labels, "node-role.kubernetes.io/control-plane") ||
         json_get(labels, "node-role.kubernetes.io/master"))
         return p;

@@ -1,4 +1,5 @@
 /* The CA's part of a KeyRotation's status, and its events. */
+#include "codec/condition.h"
 #include "keys/rotation/ca_controller_int.h"
 
 #define CONDITION "CARotated"
@@ -17,17 +18,9 @@ const char *ca_list_text(struct arena *a, const struct json *list)
     return text ? text : "";
 }
 
-static struct json *find_condition(const struct json *rotation)
-{
-    struct json *c = json_first(json_path(rotation, "status.conditions"));
-    while (c && !str_is(json_path_str(c, "type"), CONDITION))
-        c = c->next;
-    return c;
-}
-
 bool ca_rotation_is_complete(const struct json *rotation)
 {
-    const struct json *c = find_condition(rotation);
+    const struct json *c = condition_find(rotation, CONDITION);
     const bool revoked = str_is(json_path_str(c, "reason"), "Revoked");
     return str_is(json_path_str(c, "status"), "True") &&
            (revoked || !json_path_bool(rotation, "spec.revokePrevious", false));
@@ -36,7 +29,7 @@ bool ca_rotation_is_complete(const struct json *rotation)
 static void set_condition(struct ca_pass *pass, struct json *rotation, const struct ca_progress *p)
 {
     struct arena *a = pass->arena;
-    struct json *c = find_condition(rotation);
+    struct json *c = condition_find(rotation, CONDITION);
     const char *status = cstr_eq(p->phase, "Complete") ? "True" : "False";
     if (!c)
         c = json_append(a, json_array_at(a, json_get(rotation, "status"), "conditions"),

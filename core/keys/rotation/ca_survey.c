@@ -2,6 +2,7 @@
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "keys/rotation/ca_controller_int.h"
 
 /* With an external etcd, a member that takes longer than this is taken to be off. */
@@ -34,14 +35,6 @@ static void add(struct ca_pass *pass, struct json *list, const char *kind, struc
 
 /* ---- nodes ---- */
 
-static bool is_ready(const struct json *node)
-{
-    for (const struct json *c = json_first(json_path(node, "status.conditions")); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), "Ready"))
-            return str_is(json_path_str(c, "status"), "True");
-    return false;
-}
-
 static void announce_trust(struct ca_pass *pass, const char *name)
 {
     struct arena *a = pass->arena;
@@ -73,7 +66,8 @@ static bool survey_node(void *ctx, struct object *o)
         add(pass, pass->survey.dependents, "node ", name);
     if (!trust.n) {
         add(pass, pass->survey.old_releases, "", name);
-    } else if (pass->stored && is_ready(node) && !(reissued && str_is(trust, pass->trust_id))) {
+    } else if (pass->stored && condition_is_true(node, "Ready") &&
+               !(reissued && str_is(trust, pass->trust_id))) {
         add(pass, pass->survey.lagging_nodes, "node ", name);
         if (json_get(notes, NODE_CLIENT_KEY) &&
             !str_is(json_str(json_get(notes, NODE_WANTED_TRUST)), pass->trust_id))

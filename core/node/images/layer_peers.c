@@ -2,6 +2,7 @@
 #include "node/images/layer_peers.h"
 
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "node/context.h"
 #include "node/images/layer_server.h"
 #include "node/network/routes.h"
@@ -134,7 +135,7 @@ static bool consider(void *ctx, struct object *o)
     const struct json *address = of_type(json_get(status, "addresses"), "InternalIP");
     if (!address)
         address = of_type(json_get(status, "addresses"), "ExternalIP");
-    if (str_is(json_path_str(of_type(json_get(status, "conditions"), "Ready"), "status"), "True") &&
+    if (condition_list_is_true(json_get(status, "conditions"), "Ready") &&
         net_addr_parse(json_path_str(address, "address"), false, &addr) == 0 &&
         !net_addr_is_local(&addr)) {
         addr.port = (uint16_t)json_path_i64(status, "daemonEndpoints.kubeletEndpoint.Port", 0);

@@ -1,6 +1,7 @@
 /* See binding_conditions.h. */
 #include "sched/devices/binding_conditions.h"
 
+#include "codec/condition.h"
 #include "codec/time.h"
 #include "sched/devices/inventory.h"
 
@@ -21,9 +22,8 @@ static int64_t time_left_ms(const struct sched_part *p, const struct json *claim
 
 static const struct json *true_condition(const struct json *device_status, const struct json *type)
 {
-    const struct json *c = json_first(json_get(device_status, "conditions"));
-    while (c && !str_eq(json_path_str(c, "type"), json_str(type)))
-        c = c->next;
+    const struct json *c =
+        condition_list_find(json_get(device_status, "conditions"), json_cstr(type));
     return str_is(json_path_str(c, "status"), "True") ? c : NULL;
 }
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "codec/condition.h"
 #include "codec/selector.h"
 #include "base/str_buffer.h"
 #include "codec/time.h"
@@ -173,10 +174,7 @@ void printers_put_bool(struct printers_row *row, const struct json *j, bool when
 
 const struct json *printers_condition(const struct json *object, const char *type)
 {
-    for (const struct json *c = json_first(json_path(object, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_cstr(json_get(c, "type")), type))
-            return c;
-    return NULL;
+    return condition_find(object, type);
 }
 
 bool printers_condition_true(const struct json *object, const char *type)

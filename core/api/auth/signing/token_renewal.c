@@ -12,6 +12,7 @@
 #include "base/str_buffer.h"
 #include "client/controller.h"
 #include "client/token_annotation.h"
+#include "codec/condition.h"
 
 #define COMPONENT   "token-renewal"
 #define CONDITION   "ServiceAccountRotated"
@@ -219,9 +220,7 @@ static void reconcile_rotation(struct token_renewal *t, const struct key_set *se
     const struct progress now = progress_of(set, o);
     const int64_t generation = json_path_i64(o, "metadata.generation", 0);
     struct json *all = json_array_at(a, json_object_at(a, o, "status"), "conditions");
-    struct json *c = json_first(all);
-    while (c && !str_is(json_path_str(c, "type"), CONDITION))
-        c = c->next;
+    struct json *c = condition_list_find(all, CONDITION);
     if (str_is(json_path_str(c, "reason"), now.reason) &&
         json_path_i64(c, "observedGeneration", 0) == generation)
         return;

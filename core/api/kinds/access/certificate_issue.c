@@ -5,6 +5,7 @@
 #include "api/auth/revocations.h"
 #include "api/client_certificate.h"
 #include "api/status.h"
+#include "codec/condition.h"
 #include "codec/time.h"
 #include "port/credentials.h"
 
@@ -85,14 +86,6 @@ void certificate_withhold_revoked(struct write *w)
     json_set_cstr(w->a, failed, "message", why);
 }
 
-static bool is_approved(const struct json *request)
-{
-    for (const struct json *c = json_first(json_path(request, "status.conditions")); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), "Approved"))
-            return true;
-    return false;
-}
-
 int certificate_check_admin_approval(struct write *w)
 {
     const struct auth_ask everything = {.user = &w->r->user,
@@ -105,8 +98,8 @@ int certificate_check_admin_approval(struct write *w)
                                         .ns = "",
                                         .name = "",
                                         .path = ""};
-    if (!has_client_signer(w) || !is_approved(w->object) || is_approved(w->old) ||
-        auth_allows(w->api, &everything, NULL))
+    if (!has_client_signer(w) || !condition_find(w->object, "Approved") ||
+        condition_find(w->old, "Approved") || auth_allows(w->api, &everything, NULL))
         return 0;
     const struct csr_info *info = read_request(w);
     if (!info)

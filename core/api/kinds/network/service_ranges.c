@@ -3,6 +3,7 @@
 
 #include "api/object.h"
 #include "api/server.h"
+#include "codec/condition.h"
 
 enum { HOST_BITS_MAX = 62, STATIC_MIN = 16, STATIC_MAX = 256, LISTED_MAX = 16 };
 
@@ -14,21 +15,14 @@ struct reading {
     const struct net_prefix *pods; /* left out before the controller has seen the overlap */
 };
 
-static bool is_unready(const struct json *object)
-{
-    for (const struct json *c = json_first(json_path(object, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), "Ready"))
-            return cstr_eq(json_path_cstr(c, "status"), "False");
-    return false;
-}
-
 static bool read_object(void *ctx, struct store_value *v)
 {
     struct reading *r = ctx;
     struct json *object;
     struct net_prefix cidr;
     if (json_parse(r->a, store_value_bytes(v), NULL, &object, NULL) < 0 ||
-        json_path_str(object, "metadata.deletionTimestamp").n || is_unready(object))
+        json_path_str(object, "metadata.deletionTimestamp").n ||
+        condition_is_false(object, "Ready"))
         return true;
     for (const struct json *j = json_first(json_path(object, "spec.cidrs")); j; j = j->next) {
         if (net_prefix_parse(json_str(j), &cidr) < 0 ||
