@@ -9,13 +9,13 @@
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "base/map.h"
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/abi/mountinfo.h"
+#include "kernel-glue/abi/subprocess.h"
 #include "kernel-glue/boot/disks.h"
 #include "port/file.h"
 
@@ -32,8 +32,9 @@ static bool holds_data(const char *type)
 }
 
 /* e is the file system's first mount. A mount may be gone already, with the one above it. */
-static void unmount_file_system(const struct mountinfo_entry *e)
+static int unmount_file_system(const void *first_mount)
 {
+    const struct mountinfo_entry *e = first_mount;
     bool needs_remount = str_starts(str_of(e->source), STR("/dev/"));
     for (const char *device = e->device; e; e = e->next) {
         if (!cstr_eq(e->device, device))
@@ -43,15 +44,14 @@ static void unmount_file_system(const struct mountinfo_entry *e)
         if (disks_detach(e->point) < 0 && errno != ENOENT && errno != EINVAL)
             log_warn("cannot unmount %s: %s", e->point, strerror(errno));
     }
+    return 0;
 }
 
 static void start_unmounting(const struct mountinfo_entry *e)
 {
-    const pid_t pid = fork();
-    if (pid <= 0)
+    pid_t pid;
+    if (subprocess_fork(unmount_file_system, e, &pid) < 0)
         unmount_file_system(e);
-    if (pid == 0)
-        _exit(0);
 }
 
 void unmount_volumes(const char *state_dir)
@@ -76,8 +76,7 @@ void unmount_volumes(const char *state_dir)
         start_unmounting(e);
     }
     sync(); /* also reaches raw devices, and what only a container has mounted */
-    while (wait(NULL) > 0)
-        continue;
+    subprocess_wait_all();
     map_done(&started, NULL);
 }
 
@@ -91,6 +90,11 @@ void unmount_state(const char *state_dir)
         log_err("cannot write out the state partition: %s", strerror(errno));
 }
 
+static int disable_write_cache(const void *path)
+{
+    return file_put(path, "temporary write through\n", NULL) < 0;
+}
+
 /* A disk whose session is being recovered can neither be taken offline nor deleted. This write
  * takes effect at once, but then waits for the disk's pending requests, so each has its own
  * process. */
@@ -98,11 +102,11 @@ void unmount_iscsi_disks(void)
 {
     static const char pattern[] =
         "/sys/class/iscsi_session/*/device/target*/*/scsi_disk/*/cache_type";
+    pid_t pid;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, SIZE_MAX / 2);
     for (const char *const *cache = sysfs_list(&a, pattern); *cache; cache++)
-        if (fork() == 0)
-            _exit(file_put(*cache, "temporary write through\n", NULL) < 0);
-    while (wait(NULL) > 0)
-        continue;
+        if (subprocess_fork(disable_write_cache, *cache, &pid) < 0)
+            log_warn("cannot set %s: %s", *cache, strerror(errno));
+    subprocess_wait_all();
 }

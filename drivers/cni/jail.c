@@ -3,9 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/str_buffer.h"
@@ -14,6 +12,7 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
+#include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
 
 enum {
@@ -166,28 +165,32 @@ static void name_missing_path(const struct jail *jail, struct err *err)
                            json_path_cstr(j, "path"));
 }
 
+struct jailed_call {
+    const struct jail *jail;
+    int (*fn)(const void *ctx, struct err *said);
+    const void *ctx;
+};
+
+static int run_jailed(const void *ctx, void *err)
+{
+    const struct jailed_call *c = ctx;
+    process_die_with_parent();
+    return make_root(c->jail, err) < 0 || drop_rights(err) < 0 || c->fn(c->ctx, err) < 0;
+}
+
 int jail_run(const struct jail *jail, int (*fn)(const void *ctx, struct err *said), const void *ctx,
              struct err *said)
 {
-    struct err *shared =
-        mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    int pidfd, status = -1;
-    pid_t pid;
-    if (shared == MAP_FAILED)
-        return err_set_errno(said, "start the CNI process");
-    int rc = process_clone(PROCESS_NEW_MOUNT | PROCESS_NEW_PID | PROCESS_NEW_IPC | PROCESS_NEW_UTS,
-                           -1, &pid, &pidfd);
-    if (rc == 0 && pid == 0) {
-        process_die_with_parent();
-        _exit(make_root(jail, shared) < 0 || drop_rights(shared) < 0 || fn(ctx, shared) < 0);
-    }
-    if (rc == 0) {
-        waitpid(pid, &status, 0);
-        close(pidfd);
-    }
-    err_set(said, E_UNAVAILABLE, "%.*s", (int)sizeof shared->text - 1,
-            status == 0 || shared->text[0] ? shared->text : "the CNI process failed");
-    munmap(shared, sizeof *shared);
+    const struct jailed_call call = {jail, fn, ctx};
+    const struct subprocess_function child = {.name = "the CNI process",
+                                              .fn = run_jailed,
+                                              .ctx = &call,
+                                              .namespaces = PROCESS_NEW_MOUNT | PROCESS_NEW_PID |
+                                                            PROCESS_NEW_IPC | PROCESS_NEW_UTS};
+    struct err reported, failure = {0};
+    const int status = subprocess_call(&child, &reported, sizeof reported, &failure);
+    err_set(said, E_UNAVAILABLE, "%.*s", (int)sizeof reported.text - 1,
+            reported.text[0] ? reported.text : failure.text);
     if (status != 0)
         name_missing_path(jail, said);
     return status == 0 ? 0 : -E_UNAVAILABLE;

@@ -4,15 +4,15 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/arena.h"
 #include "drivers/cni/jail.h"
+#include "kernel-glue/abi/path.h"
+#include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
 
 #define ATTACHMENTS JAIL_STATE "/attachments"
@@ -95,8 +95,8 @@ static int save(struct work *w, const struct cni_chain *chain, struct err *err)
 
 /* ---- plugins ---- */
 
-static void exec_child(struct work *w, const struct cni_chain *chain, int plugin,
-                       enum cni_verb verb)
+static int start_plugin(struct work *w, const struct cni_chain *chain, int plugin,
+                        enum cni_verb verb, const int streams[3], pid_t *ret_pid, struct err *err)
 {
     const char *argv[] = {join(w, JAIL_PLUGINS, "/", cni_chain_type(chain, plugin)), NULL};
     const bool attachment = verb != CNI_GC && verb != CNI_STATUS;
@@ -108,12 +108,14 @@ static void exec_child(struct work *w, const struct cni_chain *chain, int plugin
                           join(w, "CNI_ARGS", "=", cni_chain_args(chain)),
                           w->call.namespace_fd >= 0 ? "CNI_NETNS=" JAIL_NAMESPACE : NULL,
                           NULL};
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    signal(SIGPIPE, SIG_DFL);
-    execve(argv[0], (char **)(uintptr_t)argv, (char **)(uintptr_t)envp);
-    perror("it cannot be executed, or needs libraries that this node lacks");
+    const struct subprocess s = {.path = argv[0],
+                                 .argv = argv,
+                                 .env = envp,
+                                 .streams = {streams[0], streams[1], streams[2]}};
+    const int rc = subprocess_start(&s, ret_pid, err);
+    return rc < 0
+               ? err_wrap(err, rc, "it cannot be executed, or needs libraries that this node lacks")
+               : 0;
 }
 
 /* Its three streams are files of the jail's small root, which bounds them. */
@@ -123,25 +125,21 @@ static int run_one(struct work *w, struct cni_chain *chain, int plugin, enum cni
     struct buf request CLEANUP_BUF = {0};
     int streams[3], status = -1, rc = 0;
     size_t n = 0;
+    pid_t pid;
     buf_init(&request, CNI_DOCUMENT_BYTES);
     cni_request(chain, plugin, verb, str_make(w->valid.p + 1, w->valid.n - 1), &request);
     for (int i = 0; i < 3; i++)
-        streams[i] = open("/tmp", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-    if (request.failed || pwrite(streams[0], request.data, request.len, 0) != (ssize_t)request.len)
-        return err_set(err, E_TOO_LARGE, "cannot buffer its input");
-    const pid_t pid = fork();
-    if (pid == 0) {
-        for (int i = 0; i < 3; i++)
-            dup2(streams[i], i);
-        exec_child(w, chain, plugin, verb);
-        _exit(127);
-    }
-    if (pid > 0)
-        waitpid(pid, &status, 0);
+        if ((streams[i] = open("/tmp", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600)) < 0)
+            rc = err_set_errno(err, "cannot create its standard streams");
+    if (rc == 0 && (request.failed ||
+                    pwrite(streams[0], request.data, request.len, 0) != (ssize_t)request.len))
+        rc = err_set(err, E_TOO_LARGE, "cannot buffer its input");
+    if (rc == 0 && (rc = start_plugin(w, chain, plugin, verb, streams, &pid, err)) == 0)
+        status = subprocess_wait(pid, "the plugin", 0, NULL);
     for (int i = 1; i < 3 && rc == 0 && n == 0; i++)
         rc = file_read_fd(streams[i], w->text, CNI_DOCUMENT_BYTES, &n, err);
     for (int i = 0; i < 3; i++)
-        close(streams[i]);
+        path_close(&streams[i]);
     if (rc == 0 && status != 0)
         return cni_failure(str_make(w->text, n), err);
     return rc == 0 && verb == CNI_ADD ? cni_result_take(chain, str_make(w->text, n), err) : rc;

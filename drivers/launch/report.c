@@ -3,8 +3,9 @@
 
 #include <errno.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
+
+#include "kernel-glue/abi/subprocess.h"
 
 enum { FAILED_HEAD = 3 };
 
@@ -71,23 +72,35 @@ void launch_report_receive(int from, struct launch_report *ret_report)
     }
 }
 
+struct child_work {
+    launch_work_fn *work;
+    void *ctx;
+    int report_fd;
+};
+
+static int work_and_report(const void *ctx)
+{
+    const struct child_work *w = ctx;
+    struct err err = {0};
+    int fd = -1;
+    if (w->work(w->ctx, &fd, &err) < 0)
+        launch_report_fail(w->report_fd, 1, &err);
+    return launch_report_send(w->report_fd, REPORT_READY, fd) < 0;
+}
+
 int launch_apart(launch_work_fn *work, void *ctx, int *ret_fd, struct err *err)
 {
     struct launch_report r = {.fd = -1};
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
         return err_set_errno(err, "socket");
-    pid_t pid = fork();
-    if (pid == 0) {
-        if (work(ctx, &r.fd, &r.err) < 0)
-            launch_report_fail(ends[1], 1, &r.err);
-        _exit(launch_report_send(ends[1], REPORT_READY, r.fd) < 0);
-    }
+    pid_t pid;
+    const int rc = subprocess_fork(work_and_report, &(struct child_work){work, ctx, ends[1]}, &pid);
     close(ends[1]);
     launch_report_receive(ends[0], &r);
     close(ends[0]);
-    if (pid > 0)
-        waitpid(pid, NULL, 0);
+    if (rc == 0)
+        subprocess_reap(pid);
     if (r.kind != REPORT_READY)
         return r.err.code
                    ? err_set(err, r.err.code, "%s", r.err.text)

@@ -14,6 +14,7 @@
 #include "drivers/plugin/plugin_host.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
+#include "kernel-glue/abi/subprocess.h"
 
 enum {
     DEADLINE_S = 60,
@@ -46,12 +47,22 @@ static void provider_free(struct provider *p)
     mem_free(p);
 }
 
+static bool drop_rights(const void *ctx)
+{
+    const uint32_t *user = ctx;
+    if (setrlimit(RLIMIT_FSIZE, &(struct rlimit){FILE_BYTES, FILE_BYTES}) < 0 || chdir("/") < 0 ||
+        process_close_from(3, false) < 0 || caps_bound(0) < 0 ||
+        caps_user(*user, *user, NULL, 0) < 0 || caps_set(0, 0, 0) < 0 || process_no_new_privs() < 0)
+        return false;
+    process_die_with_parent();
+    return true;
+}
+
 static _Noreturn void exec_child(const struct json *config, const int files[3])
 {
     const char *argv[WORDS + 2] = {json_path_cstr(config, "path")};
     const uint32_t user = (uint32_t)json_path_i64(config, "user", NOBODY);
     size_t count = 1;
-    sigset_t none;
     for (const struct json *j = json_first(json_get(config, "args")); j && count <= WORDS;
          j = j->next)
         argv[count++] = json_cstr(j);
@@ -59,19 +70,11 @@ static _Noreturn void exec_child(const struct json *config, const int files[3])
     setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);
     for (const struct json *j = json_first(json_get(config, "env")); j; j = j->next)
         setenv(j->key.p, json_cstr(j), 1);
-    for (int i = 0; i < 3; i++)
-        if (dup2(files[i], i) < 0)
-            _exit(CANNOT_RUN);
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    signal(SIGPIPE, SIG_DFL);
-    if (setrlimit(RLIMIT_FSIZE, &(struct rlimit){FILE_BYTES, FILE_BYTES}) == 0 && chdir("/") == 0 &&
-        process_close_from(3, false) == 0 && caps_bound(0) == 0 &&
-        caps_user(user, user, NULL, 0) == 0 && caps_set(0, 0, 0) == 0 &&
-        process_no_new_privs() == 0) {
-        process_die_with_parent();
-        execv(argv[0], (char *const *)argv);
-    }
+    subprocess_exec(&(struct subprocess){.path = argv[0],
+                                         .argv = argv,
+                                         .streams = {files[0], files[1], files[2]},
+                                         .prepare = drop_rights,
+                                         .ctx = &user});
     dprintf(2, "cannot run %s as user %u: %s", argv[0], user, strerror(errno));
     _exit(CANNOT_RUN);
 }
@@ -118,7 +121,7 @@ static int start(struct provider *p, const struct json *config, struct str input
     if (rc == 0 && pid == 0)
         exec_child(config, p->files);
     if (rc == 0 && (rc = loop_fd_add(p->loop, &p->exit, p->pidfd, POLL_IN)) < 0)
-        expire(p);
+        subprocess_kill(pid);
     return rc;
 }
 

@@ -3,13 +3,13 @@
 
 #include <signal.h>
 #include <stdio.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/buf.h"
 #include "base/str_buffer.h"
 #include "drivers/launch/hook.h"
 #include "kernel-glue/abi/process.h"
+#include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
 
 enum { MAP_LINES = 340, MAP_BYTES = 4095 }; /* the kernel's bounds */
@@ -84,7 +84,7 @@ int user_namespace_hold(const struct container_id_maps *ids, unsigned others,
 void user_namespace_release(const struct namespace_holder *holder)
 {
     if (process_signal(holder->pidfd, SIGKILL) == 0)
-        waitpid(holder->pid, NULL, 0);
+        subprocess_reap(holder->pid);
     close(holder->pidfd);
 }
 

@@ -1,20 +1,19 @@
 /* Runs host tools: ps(1) to list processes, and systemd-run(1) to create a scope. The container
  * gets a cgroup within that delegated scope, where systemd changes no limits. */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
-#include "kernel-glue/abi/process.h"
+#include "kernel-glue/abi/subprocess.h"
+
+enum { SCOPE_RETRIES = 8, RETRY_FIRST_MS = 10, RETRY_MAX_MS = 2000 };
 
 /* *ret_line is its stdin, stdout and stderr. */
 static int begin(const char *const *args, pid_t *ret_pid, int *ret_line, struct err *err)
@@ -22,32 +21,25 @@ static int begin(const char *const *args, pid_t *ret_pid, int *ret_line, struct 
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) < 0)
         return err_set_errno(err, "%s", args[0]);
-    pid_t pid = fork();
-    if (pid == 0) {
-        for (int fd = 0; fd < 3; fd++)
-            dup2(ends[1], fd);
-        if (process_close_from(3, false) == 0)
-            execvp(args[0], (char *const *)args);
-        dprintf(2, "%s", strerror(errno));
-        _exit(127);
-    }
+    const struct subprocess s = {.argv = args, .streams = {ends[1], ends[1], ends[1]}};
+    const int rc = subprocess_start(&s, ret_pid, err);
     close(ends[1]);
-    if (pid < 0)
-        return err_set_errno(err, "%s", args[0]);
-    *ret_pid = pid;
-    *ret_line = ends[0];
-    return 0;
+    if (rc < 0)
+        close(ends[0]);
+    else
+        *ret_line = ends[0];
+    return rc;
 }
 
 int standalone_ps(struct arena *a, const char *const *args, struct str *ret_text, struct err *err)
 {
     pid_t pid = 0;
-    int line = -1, status = 0, rc = begin(args, &pid, &line, err);
+    int line = -1, rc = begin(args, &pid, &line, err);
     if (rc < 0)
         return rc;
     rc = standalone_read_fd(a, line, ret_text, err);
     close(line);
-    waitpid(pid, &status, 0);
+    const int status = subprocess_wait(pid, args[0], 0, NULL);
     return rc == 0 && status ? err_set(err, E_IO, "ps: %s", ret_text->p) : rc;
 }
 
@@ -81,7 +73,7 @@ static int ask_systemd(struct standalone *c, const char *name, struct scope *sco
     int rc = c->a->failed ? err_set(err, E_NOMEM, "out of memory")
                           : begin(args, &scope->holder, &scope->line, err);
     if (rc < 0)
-        return rc;
+        return err_wrap(err, rc, "--systemd-cgroup");
     /* A NUL comes back when cat runs, and so when the scope is there. */
     send(scope->line, "", 1, MSG_NOSIGNAL);
     size_t have = 0;
@@ -98,10 +90,10 @@ int standalone_scope_hold(struct standalone *c, const char *name, struct scope *
     const char *path;
     int dir, rc = ask_systemd(c, name, scope, err);
     /* After a restart, systemd may not have collected the former scope of this name yet. */
-    for (int pause_ms = 10; rc == -E_UNAVAILABLE && strstr(err->text, "already") && pause_ms < 2000;
-         pause_ms *= 2) {
+    for (struct backoff b = {0};
+         rc == -E_UNAVAILABLE && strstr(err->text, "already") && b.failures < SCOPE_RETRIES;) {
         standalone_scope_release(scope);
-        poll(NULL, 0, pause_ms);
+        poll(NULL, 0, (int)backoff_next_exact(&b, RETRY_FIRST_MS, RETRY_MAX_MS));
         rc = ask_systemd(c, name, scope, err);
     }
     if (rc < 0 || (rc = standalone_cgroup_of_pid(c->a, scope->holder, &path, err)) < 0 ||
@@ -124,8 +116,7 @@ void standalone_scope_release(struct scope *scope)
 {
     if (!scope->holder)
         return;
-    kill(scope->holder, SIGKILL);
-    waitpid(scope->holder, NULL, 0);
+    subprocess_kill(scope->holder);
     scope->holder = 0;
     close(scope->line);
     unlinkat(scope->dir, "holder", AT_REMOVEDIR);

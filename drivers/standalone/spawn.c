@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "codec/json.h"
@@ -16,6 +15,7 @@
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
+#include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
 
 void spawning_init(struct spawning *w, struct standalone *c, const struct container_spec *s,
@@ -214,13 +214,13 @@ int spawning_run(struct spawning *w, struct err *err)
         rc = standalone_record_pid(w->c, p->pid, err);
     if (rc == 0)
         rc = serve(w, report[0], err);
-    waitpid(launcher, NULL, 0);
+    subprocess_reap(launcher);
     snprintf(text, sizeof text, "%d", p->pid);
     if (rc == 0 && p->pidfd_socket)
         rc = hand_over_process(w, err);
     if (rc == 0 && p->pid_file)
         rc = standalone_write(FILE_HERE, p->pid_file, str_of(text), err);
-    if (rc < 0 && p->pid > 0 && kill(p->pid, SIGKILL) == 0)
-        waitpid(p->pid, NULL, 0);
+    if (rc < 0 && p->pid > 0)
+        subprocess_kill(p->pid);
     return rc < 0 ? err_wrap(err, rc, "unable to start container process") : 0;
 }

@@ -39,10 +39,15 @@ static ssize_t read_some(int fd, void *p, size_t size)
     return n;
 }
 
+void subprocess_reap(pid_t pid)
+{
+    reap(pid, NULL);
+}
+
 void subprocess_kill(pid_t pid)
 {
-    kill(pid, SIGKILL);
-    reap(pid, NULL);
+    if (kill(pid, SIGKILL) == 0)
+        reap(pid, NULL);
 }
 
 void subprocess_wait_all(void)

@@ -53,6 +53,8 @@ int subprocess_call(const struct subprocess_function *f, void *result, size_t re
 
 /* Reaps the child. After timeout_s, unless that is 0, kills it and returns -E_TIMEOUT. */
 int subprocess_wait(pid_t pid, const char *name, int timeout_s, struct err *err) MUST_CHECK;
+/* Waits for a child that reports its result in another way. */
+void subprocess_reap(pid_t pid);
 /* Kills and reaps the child. */
 void subprocess_kill(pid_t pid);
 void subprocess_wait_all(void);

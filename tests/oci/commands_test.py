@@ -160,7 +160,7 @@ def hooks_run_in_order_with_the_state(r: Runtime) -> None:
 
 
 def a_hook_that_fails_stops_the_container_or_warns(r: Runtime) -> None:
-    r.cannot_create("exit status 3: why", hooks={"createContainer": hook("echo why; exit 3"), "poststop": hook("touch tidied")})
+    r.cannot_create("exited with status 3: why", hooks={"createContainer": hook("echo why; exit 3"), "poststop": hook("touch tidied")})
     same(os.path.exists("tidied"), True)
     r.cannot_create("timed out", hooks={"prestart": hook("exec sleep 1000", timeout=1)})
     has(r.run("echo ran", hooks={"poststart": hook("false"), "poststop": hook("false")}), "ran", "poststart hook #0", "poststop hook #0")

@@ -7,7 +7,6 @@
  *   3. the other files are removed
  *   4. all free space is overwritten, which holds those files and every earlier copy
  */
-#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -16,6 +15,7 @@
 #include "init/operations/boot_slots.h"
 #include "init/operations/encryption.h"
 #include "init/setup/setup_layers.h"
+#include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 
@@ -43,25 +43,31 @@ static int compute_parts(struct arena *a, struct str file, struct str imported, 
     return 0;
 }
 
+struct split_input {
+    const struct operation_call *call;
+    struct str file, imported;
+};
+
+static int split_in_child(const void *ctx, void *result)
+{
+    const struct split_input *in = ctx;
+    struct parts *p = result;
+    setup_forget_key(in->call->key_fd);
+    if (compute_parts(in->call->arena, in->file, in->imported, p) == 0)
+        p->err.code = 0;
+    return 0;
+}
+
 /* In a child without rights, since this process still needs its own. */
 static int split(struct operation_call *call, struct str file, struct str imported, struct parts *p,
                  struct err *err)
 {
-    int fd, rc = file_memory("parts", STR(""), &fd, err);
-    if (rc < 0)
-        return rc;
-    const pid_t pid = fork();
-    if (pid == 0) {
-        setup_forget_key(call->key_fd);
-        if (compute_parts(call->arena, file, imported, p) == 0)
-            p->err.code = 0;
-        _exit(write(fd, p, sizeof *p) == sizeof *p ? 0 : 1);
-    }
-    const bool complete = pid > 0 && waitpid(pid, NULL, 0) == pid &&
-                          pread(fd, p, sizeof *p, 0) == sizeof *p &&
-                          p->rest_bytes < sizeof p->rest && p->secrets_bytes < sizeof p->secrets;
-    close(fd);
-    if (!complete)
+    const struct split_input in = {call, file, imported};
+    const struct subprocess_function parser = {
+        .name = "the parser", .fn = split_in_child, .ctx = &in};
+    if (subprocess_call(&parser, p, sizeof *p, err) != 0)
+        return err_wrap(err, -E_IO, "cannot read keelson.yaml");
+    if (p->rest_bytes >= sizeof p->rest || p->secrets_bytes >= sizeof p->secrets)
         return err_set(err, E_INTERNAL, "cannot read keelson.yaml: the parser failed");
     return p->err.code ? err_set(err, E_INVALID, "%.500s", p->err.text) : 0;
 }

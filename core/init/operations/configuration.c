@@ -1,7 +1,6 @@
 /* See configuration.h. */
 #include "init/operations/configuration.h"
 
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -10,6 +9,7 @@
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "init/supervisor_configuration.h"
+#include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
 
 enum { TRIAL_MIN_S = 10, TRIAL_MAX_S = 3600 };
@@ -126,33 +126,36 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
     return 0;
 }
 
+struct validation {
+    const struct operation_call *call;
+    const struct config_sources *sources;
+};
+
+static int validate_in_child(const void *ctx, void *result)
+{
+    const struct validation *v = ctx;
+    struct err *verdict = result;
+    struct config_resolved resolved;
+    setup_forget_key(v->call->key_fd);
+    if (setup_confine_parser(verdict) == 0 &&
+        config_sources_resolve(v->call->arena, v->sources, &resolved, verdict) == 0) {
+        verdict->code = 0;
+        if (!v->call->appliance && resolved.config->install[0])
+            err_set(verdict, E_INVALID, CONFIG_INSTALL_ON_HOST);
+    }
+    return 0;
+}
+
 /* In a child without rights, since this process still needs its own. */
 static int validate(const struct operation_call *call, const struct config_sources *sources,
                     struct err *err)
 {
-    struct err verdict = {0};
-    struct config_resolved resolved;
-    int pipe_fds[2];
-    if (pipe(pipe_fds) < 0)
-        return err_set_errno(err, "validate keelson.yaml");
-    pid_t pid = fork();
-    if (pid == 0) {
-        setup_forget_key(call->key_fd);
-        if (setup_confine_parser(&verdict) == 0 &&
-            config_sources_resolve(call->arena, sources, &resolved, &verdict) == 0) {
-            verdict.code = 0;
-            if (!call->appliance && resolved.config->install[0])
-                err_set(&verdict, E_INVALID, CONFIG_INSTALL_ON_HOST);
-        }
-        _exit(write(pipe_fds[1], &verdict, sizeof verdict) == sizeof verdict ? 0 : 1);
-    }
-    close(pipe_fds[1]);
-    bool complete = pid > 0 && read(pipe_fds[0], &verdict, sizeof verdict) == sizeof verdict;
-    close(pipe_fds[0]);
-    if (pid > 0)
-        waitpid(pid, NULL, 0);
-    if (!complete)
-        return err_set(err, E_INTERNAL, "cannot validate keelson.yaml: the parser failed");
+    const struct validation v = {call, sources};
+    const struct subprocess_function parser = {
+        .name = "the parser", .fn = validate_in_child, .ctx = &v};
+    struct err verdict;
+    if (subprocess_call(&parser, &verdict, sizeof verdict, err) != 0)
+        return err_wrap(err, -E_IO, "cannot validate keelson.yaml");
     return verdict.code ? err_set(err, E_INVALID, "%.500s", verdict.text) : 0;
 }
 
