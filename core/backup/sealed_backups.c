@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "base/thread.h"
+#include "port/disk_replace.h"
 #include "port/secret_file.h"
 #include "store/backup/backup.h"
 #include "store/disk/format.h"
@@ -357,22 +358,23 @@ static int take_key(struct directory *d)
     return rc;
 }
 
+static const struct disk_ops sealed_ops = {.open = file_open,
+                                           .close = file_close,
+                                           .read = file_read,
+                                           .write = file_write,
+                                           .sync = file_sync,
+                                           .truncate = file_truncate,
+                                           .allocate = file_allocate,
+                                           .size = file_size,
+                                           .rename = directory_rename,
+                                           .unlink = directory_unlink,
+                                           .sync_dir = directory_sync,
+                                           .list = directory_list,
+                                           .free_bytes = directory_free_bytes,
+                                           .done = directory_done};
+
 int sealed_backups_open(struct disk inner, struct disk *ret_disk)
 {
-    static const struct disk_ops ops = {.open = file_open,
-                                        .close = file_close,
-                                        .read = file_read,
-                                        .write = file_write,
-                                        .sync = file_sync,
-                                        .truncate = file_truncate,
-                                        .allocate = file_allocate,
-                                        .size = file_size,
-                                        .rename = directory_rename,
-                                        .unlink = directory_unlink,
-                                        .sync_dir = directory_sync,
-                                        .list = directory_list,
-                                        .free_bytes = directory_free_bytes,
-                                        .done = directory_done};
     struct directory *d = mem_zalloc(sizeof *d);
     if (!d || take_key(d) < 0) {
         inner.ops->done(inner.ctx);
@@ -381,7 +383,7 @@ int sealed_backups_open(struct disk inner, struct disk *ret_disk)
     }
     d->inner = inner;
     buf_init(&d->clear, SEALED_BACKUPS_NAMES_MAX_BYTES);
-    *ret_disk = (struct disk){&ops, d};
+    *ret_disk = (struct disk){&sealed_ops, d};
     return 0;
 }
 
@@ -414,23 +416,22 @@ int sealed_backups_list_clear(const struct disk *inner, struct buf *out)
     return rc == 0 && out->failed ? -E_NOMEM : rc;
 }
 
-static int copy_encrypted(struct directory *d, struct disk_file *from, const char *name,
-                          uint8_t *chunk)
+struct clear_source {
+    struct disk_file *file;
+    uint8_t *chunk;
+};
+
+static int copy_encrypted(void *ctx, const struct disk *sealed, struct disk_file *to)
 {
-    struct disk_file *to = NULL;
+    const struct clear_source *from = ctx;
+    struct directory *d = sealed->ctx;
     size_t n = CHUNK_BYTES;
-    int rc = file_open(d, CONVERTING, true, &to);
-    if (rc < 0)
-        return rc;
-    rc = file_truncate(d, to, 0);
-    for (uint64_t at = 0; rc == 0 && n == CHUNK_BYTES; at += n)
-        if ((rc = d->stop ? -E_CLOSED : INNER(d, read, from, at, chunk, CHUNK_BYTES, &n)) == 0)
-            rc = file_write(d, to, at, chunk, n);
-    if (rc == 0)
-        rc = file_sync(d, to);
-    file_close(d, to);
-    if (rc < 0 || (rc = directory_rename(d, CONVERTING, name)) < 0)
-        INNER(d, unlink, CONVERTING);
+    int rc = 0;
+    for (uint64_t at = 0; rc == 0 && n == CHUNK_BYTES; at += n) {
+        rc = d->stop ? -E_CLOSED : INNER(d, read, from->file, at, from->chunk, CHUNK_BYTES, &n);
+        if (rc == 0)
+            rc = file_write(d, to, at, from->chunk, n);
+    }
     return rc;
 }
 
@@ -441,9 +442,12 @@ static int convert(struct directory *d, const char *name, uint8_t *chunk)
     int rc = INNER(d, open, name, false, &file);
     if (rc < 0)
         return rc;
-    if (!has_encrypted_copy(&d->inner, name))
-        rc = copy_encrypted(d, file, name, chunk);
-    if (rc == 0 && (rc = INNER(d, sync_dir)) == 0)
+    if (has_encrypted_copy(&d->inner, name))
+        rc = INNER(d, sync_dir);
+    else
+        rc = disk_replace_with(&(struct disk){&sealed_ops, d}, name, CONVERTING, copy_encrypted,
+                               &(struct clear_source){file, chunk});
+    if (rc == 0)
         rc = INNER(d, size, file, &size);
     mem_wipe(chunk, CHUNK_BYTES);
     for (uint64_t at = 0; rc == 0 && at < size; at += CHUNK_BYTES)

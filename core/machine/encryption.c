@@ -205,7 +205,6 @@ static int start(struct machine_agent *agent, void **ret_self)
         return -E_NOMEM;
     e->agent = agent;
     e->options = machine_agent_options(agent);
-    backoff_reset(&e->backoff);
     arena_init(&e->arena, LIMIT_RECONCILE_ARENA);
     *ret_self = e;
     return 0;

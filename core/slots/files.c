@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/str_buffer.h"
+#include "port/disk_replace.h"
 #include "slots/slots_int.h"
 
 enum { PIECE_BYTES = 256 << 10, NAME_BYTES = 128 };
@@ -40,33 +41,12 @@ int slots_file_read(const struct disk *dir, const char *name, struct buf *out, s
     return failed(rc, "read", name, err);
 }
 
-static int begin_replacement(struct open_file *f, const char *name, char *temporary)
-{
-    if (!str_format(temporary, NAME_BYTES, "%s.part", name))
-        return -E_LIMIT;
-    int rc = f->dir->ops->open(f->dir->ctx, temporary, true, &f->file);
-    return rc < 0 ? rc : f->dir->ops->truncate(f->dir->ctx, f->file, 0);
-}
-
-static int end_replacement(struct open_file *f, const char *name, const char *temporary)
-{
-    const struct disk *dir = f->dir;
-    int rc = dir->ops->sync(dir->ctx, f->file);
-    if (rc == 0)
-        rc = dir->ops->rename(dir->ctx, temporary, name);
-    return rc < 0 ? rc : dir->ops->sync_dir(dir->ctx);
-}
-
 int slots_file_write(const struct disk *dir, const char *name, struct str content, struct err *err)
 {
-    CLEANUP_FILE struct open_file f = {.dir = dir};
     char temporary[NAME_BYTES];
-    int rc = begin_replacement(&f, name, temporary);
-    if (rc == 0)
-        rc = dir->ops->write(dir->ctx, f.file, 0, content.p, content.n);
-    if (rc == 0)
-        rc = end_replacement(&f, name, temporary);
-    return failed(rc, "write", name, err);
+    if (!str_format(temporary, sizeof temporary, "%s.part", name))
+        return failed(-E_LIMIT, "write", name, err);
+    return failed(disk_replace(dir, name, temporary, content), "write", name, err);
 }
 
 /* Hashes a file, and writes the same bytes to `copy` unless that is NULL. */
@@ -116,18 +96,31 @@ int slots_file_compare(const char *name, const struct release_file *found,
     return 0;
 }
 
+struct checked_copy {
+    const struct disk *from;
+    const char *name;
+    const struct release_file *expected;
+    struct err *err;
+    int rc;
+};
+
+static int copy_and_check(void *ctx, const struct disk *to, struct disk_file *file)
+{
+    struct checked_copy *c = ctx;
+    struct release_file written = {0};
+    c->rc = transfer(c->from, c->name, &(struct open_file){to, file}, &written, c->err);
+    if (c->rc == 0)
+        c->rc = slots_file_compare(c->name, &written, c->expected, c->err);
+    return c->rc;
+}
+
 int slots_file_copy(const struct disk *from, const char *from_name, const struct disk *to,
                     const char *to_name, const struct release_file *expected, struct err *err)
 {
-    CLEANUP_FILE struct open_file copy = {.dir = to};
-    struct release_file written = {0};
+    struct checked_copy copy = {.from = from, .name = from_name, .expected = expected, .err = err};
     char temporary[NAME_BYTES];
-    int rc = failed(begin_replacement(&copy, to_name, temporary), "write", to_name, err);
-    if (rc == 0 && (rc = transfer(from, from_name, &copy, &written, err)) == 0)
-        rc = slots_file_compare(from_name, &written, expected, err);
-    if (rc == 0)
-        rc = failed(end_replacement(&copy, to_name, temporary), "write", to_name, err);
-    if (rc < 0)
-        (void)to->ops->unlink(to->ctx, temporary); /* else the next staging removes it */
-    return rc;
+    if (!str_format(temporary, sizeof temporary, "%s.part", to_name))
+        return failed(-E_LIMIT, "write", to_name, err);
+    const int rc = disk_replace_with(to, to_name, temporary, copy_and_check, &copy);
+    return copy.rc < 0 ? copy.rc : failed(rc, "write", to_name, err);
 }

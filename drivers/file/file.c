@@ -1,4 +1,5 @@
 /* See file.h. */
+#include "drivers/file/replace.h"
 #include "port/file.h"
 
 #include <errno.h>
@@ -116,8 +117,7 @@ static int write_all(int fd, struct str s)
     return 0;
 }
 
-/* Makes the new name durable: the directory that holds it is synced. */
-static int sync_parent(int at_fd, const char *path)
+static int open_parent(int at_fd, const char *path, int flags)
 {
     char dir[PATH_MAX];
     const char *slash = strrchr(path, '/');
@@ -126,7 +126,13 @@ static int sync_parent(int at_fd, const char *path)
         errno = ENAMETOOLONG;
         return -1;
     }
-    int fd = openat(at_fd, dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return openat(at_fd, dir, flags | O_DIRECTORY | O_CLOEXEC);
+}
+
+/* Makes the new name durable: the directory that holds it is synced. */
+static int sync_parent(int at_fd, const char *path)
+{
+    int fd = open_parent(at_fd, path, O_RDONLY);
     if (fd < 0)
         return -1;
     int rc = fsync(fd);
@@ -134,10 +140,21 @@ static int sync_parent(int at_fd, const char *path)
     return rc;
 }
 
+static int create_new(int at_fd, const char *path, mode_t mode)
+{
+    const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC;
+    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+    CLEANUP_FD int dir = open_parent(at_fd, path, O_PATH);
+    int fd = -1;
+    if (dir >= 0 && path_open_in(dir, name, flags, mode, &fd) < 0 && errno == ENOSYS)
+        fd = openat(dir, name, flags, mode); /* a workstation's kernel may lack openat2 */
+    return fd;
+}
+
 /* Creates PATH.new with the content, durably. */
 static int write_temporary(int at_fd, const char *temporary, struct str content, mode_t mode, struct err *err)
 {
-    int fd = openat(at_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode);
+    int fd = create_new(at_fd, temporary, mode);
     if (fd < 0)
         return err_set_errno(err, "%s: create", temporary);
     int rc = 0;
@@ -221,6 +238,27 @@ static bool replace_through_spare(int at_fd, const char *temporary, const char *
     return replaced;
 }
 
+int file_commit(int at_fd, const char *temporary, const char *path, struct err *err)
+{
+    if (renameat(at_fd, temporary, at_fd, path) < 0 || sync_parent(at_fd, path) < 0)
+        return err_set_errno(err, "%s: replace", path);
+    return 0;
+}
+
+int file_write_unsynced(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
+{
+    char temporary[PATH_MAX];
+    if (!str_format(temporary, sizeof temporary, "%s.%d.new", path, (int)getpid()))
+        return err_set(err, E_TOO_LARGE, "path is too long");
+    unlinkat(at_fd, temporary, 0); /* of a killed process that had this ID */
+    CLEANUP_FD int fd = create_new(at_fd, temporary, mode);
+    if (fd >= 0 && write_all(fd, content) == 0 && renameat(at_fd, temporary, at_fd, path) == 0)
+        return 0;
+    const int rc = err_set_errno(err, "write %s", path);
+    unlinkat(at_fd, temporary, 0);
+    return rc;
+}
+
 int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mode, struct err *err)
 {
     char temporary[PATH_MAX];
@@ -230,8 +268,8 @@ int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mo
     int rc = write_temporary(at_fd, temporary, content, mode, err);
     if (rc == -E_NO_SPACE && replace_through_spare(at_fd, temporary, path, content, mode, err))
         return 0;
-    if (rc == 0 && (renameat(at_fd, temporary, at_fd, path) < 0 || sync_parent(at_fd, path) < 0))
-        rc = err_set_errno(err, "%s: replace", path);
+    if (rc == 0)
+        rc = file_commit(at_fd, temporary, path, err);
     if (rc < 0)
         unlinkat(at_fd, temporary, 0);
     return rc;
@@ -240,10 +278,8 @@ int file_write_atomic(int at_fd, const char *path, struct str content, mode_t mo
 /* Where names cannot be exchanged, a descriptor keeps the old content within reach. */
 static int replace_by_rename(int at_fd, const char *temporary, const char *path, struct err *err)
 {
-    int old = open_to_overwrite(at_fd, path), rc = 0;
-    if (renameat(at_fd, temporary, at_fd, path) < 0 || sync_parent(at_fd, path) < 0)
-        rc = err_set_errno(err, "%s: replace", path);
-    else if (old >= 0 && overwrite(old) < 0)
+    int old = open_to_overwrite(at_fd, path), rc = file_commit(at_fd, temporary, path, err);
+    if (rc == 0 && old >= 0 && overwrite(old) < 0)
         log_warn("%s: cannot overwrite its previous content: %s", path, strerror(errno));
     if (old >= 0)
         close(old);

@@ -4,11 +4,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
+#include "drivers/file/replace.h"
 #include "drivers/install/tree_copy.h"
 #include "port/file.h"
 
@@ -36,8 +36,8 @@ static int copy(const char *source, const char *state_dir, const char *path, str
     if (rc < 0)
         return rc;
     rc = tree_copy(source, temporary, err);
-    if (rc == 0 && (rename(temporary, path) < 0 || fsync(fd) < 0))
-        rc = err_set_errno(err, "%s", path);
+    if (rc == 0)
+        rc = file_commit(FILE_HERE, temporary, path, err);
     if (rc < 0)
         unlink(temporary);
     close(fd);

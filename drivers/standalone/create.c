@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "codec/json.h"
+#include "drivers/file/replace.h"
 #include "drivers/standalone/standalone_int.h"
 #include "port/file.h"
 
@@ -108,7 +109,7 @@ static int put_root(struct spawning *w, struct err *err)
     if (rc == 0 && here) /* in our namespace it outlives the container: delete takes it away */
         rc = mount_attach(p->root_fd, place) < 0
                  ? err_set_errno(err, "mount %s", c->rootfs)
-                 : standalone_write(c->dir, "mounted", STR(""), err);
+                 : file_write_unsynced(c->dir, "mounted", STR(""), 0644, err);
     close(place);
     return rc;
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "codec/json.h"
+#include "drivers/file/replace.h"
 #include "drivers/launch/hook.h"
 #include "drivers/launch/report.h"
 #include "drivers/runtime/cgroup.h"
@@ -219,7 +220,7 @@ int spawning_run(struct spawning *w, struct err *err)
     if (rc == 0 && p->pidfd_socket)
         rc = hand_over_process(w, err);
     if (rc == 0 && p->pid_file)
-        rc = standalone_write(FILE_HERE, p->pid_file, str_of(text), err);
+        rc = file_write_unsynced(FILE_HERE, p->pid_file, str_of(text), 0644, err);
     if (rc < 0 && p->pid > 0)
         subprocess_kill(p->pid);
     return rc < 0 ? err_wrap(err, rc, "unable to start container process") : 0;

@@ -13,8 +13,6 @@
 int standalone_claim(struct standalone *c, struct err *err) MUST_CHECK;
 int standalone_record(struct standalone *c, struct str config, struct err *err) MUST_CHECK;
 int standalone_record_pid(struct standalone *c, int pid, struct err *err) MUST_CHECK;
-/* Whole or not at all, but not durable: no container outlives a power cut. */
-int standalone_write(int at_fd, const char *path, struct str text, struct err *err) MUST_CHECK;
 int standalone_read_fd(struct arena *a, int fd, struct str *ret_text, struct err *err) MUST_CHECK;
 
 /* ---- cgroup.c ---- */

@@ -13,6 +13,7 @@
 
 #include "base/str_buffer.h"
 #include "codec/json.h"
+#include "drivers/file/replace.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/standalone/standalone_int.h"
 #include "kernel-glue/abi/path.h"
@@ -46,23 +47,6 @@ int standalone_read(struct arena *a, int at_fd, const char *path, struct str *re
     int rc = standalone_read_fd(a, fd, ret_text, err);
     close(fd);
     return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
-}
-
-int standalone_write(int at_fd, const char *path, struct str text, struct err *err)
-{
-    char fresh[PATH_MAX + 16];
-    if (!str_format(fresh, sizeof fresh, "%s.%d", path, (int)getpid()))
-        return err_set(err, E_LIMIT, "the path is too long: %s", path);
-    int fd = openat(at_fd, fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644), rc = 0;
-    if (fd < 0)
-        return err_set_errno(err, "write %s", path);
-    errno = ENOSPC; /* of a short write */
-    if (write(fd, text.p, text.n) != (ssize_t)text.n || renameat(at_fd, fresh, at_fd, path) < 0) {
-        rc = err_set_errno(err, "write %s", path);
-        unlinkat(at_fd, fresh, 0);
-    }
-    close(fd);
-    return rc;
 }
 
 static bool is_id(const char *id)
@@ -120,8 +104,8 @@ int standalone_record(struct standalone *c, struct str config, struct err *err)
     json_write(&text, j);
     if (text.failed || c->a->failed)
         return err_set(err, E_TOO_LARGE, "the annotations are too large");
-    int rc = standalone_write(c->dir, "config.json", config, err);
-    return rc < 0 ? rc : standalone_write(c->dir, "container.json", buf_str(&text), err);
+    int rc = file_write_unsynced(c->dir, "config.json", config, 0644, err);
+    return rc < 0 ? rc : file_write_unsynced(c->dir, "container.json", buf_str(&text), 0644, err);
 }
 
 /* "pid start-time", which no later process has. */

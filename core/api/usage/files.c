@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "port/disk_replace.h"
 
 #define SUFFIX    ".v1"
 #define TEMPORARY "compacting"
@@ -163,8 +164,9 @@ static int compact(struct usage_files *f, const struct hour_file *file)
     usage_table_done(&table);
     sum.rows = buf_str(&rows);
     usage_record_write(&out, &sum);
-    rc = rows.failed || out.failed ? -E_NOMEM : write_file(f, TEMPORARY, 0, buf_str(&out));
-    return rc < 0 ? rc : f->disk.ops->rename(f->disk.ctx, TEMPORARY, name_of(file->hour).text);
+    if (rows.failed || out.failed)
+        return -E_NOMEM;
+    return disk_replace(&f->disk, name_of(file->hour).text, TEMPORARY, buf_str(&out));
 }
 
 static void compact_old(struct usage_files *f)

@@ -240,11 +240,6 @@ static int advance(struct run *r, struct plan *p, struct json *migration, const 
     return 0;
 }
 
-static bool is_true(const struct json *migration, const char *type)
-{
-    return condition_is_true(migration, type);
-}
-
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct migrator *u = ctx;
@@ -254,8 +249,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         return err_set(err, -rc, "key: %s", err_text(rc));
     const struct object *o = cache_get(u->migrations, ns, name);
     struct json *migration = object_json(o, a);
-    if (!migration || o->deleting || is_true(migration, "Succeeded") ||
-        is_true(migration, "Failed")) {
+    if (!migration || o->deleting || condition_is_true(migration, "Succeeded") ||
+        condition_is_true(migration, "Failed")) {
         run_free(map_remove(&u->runs, str_of(key)));
         return 0;
     }

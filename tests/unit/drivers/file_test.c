@@ -10,6 +10,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+#include "drivers/file/replace.h"
 #include "port/file.h"
 
 static int make_dir(char *path)
@@ -111,11 +112,31 @@ static void memory_is_read_from_its_beginning_every_time(void **state)
     close(fd);
 }
 
+static void an_unsynced_write_neither_follows_nor_fails_on_a_leftover(void **state)
+{
+    char path[64], text[32], leftover[32];
+    size_t n;
+    int dir = make_dir(path);
+    (void)state;
+    snprintf(leftover, sizeof leftover, "a.%d.new", (int)getpid());
+    assert_int_equal(symlinkat("other", dir, leftover), 0);
+    assert_int_equal(file_write_unsynced(dir, "./a", STR("new"), 0600, NULL), 0);
+    assert_int_equal(file_read(dir, "a", text, sizeof text, &n, NULL), 0);
+    assert_string_equal(text, "new");
+    assert_int_equal(unlinkat(dir, "a", 0), 0);
+    assert_int_equal(mkdirat(dir, "a", 0700), 0);
+    assert_true(file_write_unsynced(dir, "a", STR("new"), 0600, NULL) < 0);
+    assert_int_equal(unlinkat(dir, "a", AT_REMOVEDIR), 0);
+    close(dir);
+    assert_int_equal(rmdir(path), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_file_is_replaced_as_a_whole_and_is_private),
         cmocka_unit_test(a_failed_replacement_leaves_the_old_file),
+        cmocka_unit_test(an_unsynced_write_neither_follows_nor_fails_on_a_leftover),
         cmocka_unit_test(what_does_not_fit_is_an_error_not_a_cut),
         cmocka_unit_test(a_directory_is_made_with_what_leads_to_it),
         cmocka_unit_test(memory_is_read_from_its_beginning_every_time),
