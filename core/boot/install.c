@@ -1,0 +1,124 @@
+/*
+ * The node region of an installer. One on a disk starts at SELECTING, one in memory at FINDING.
+ *
+ *   FINDING --> FETCHING --> SAVING --> SELECTING --> WRITING --> ACTIVATING --> DONE: restart
+ *     | `--the ISO has the file--^          `--installed already----^ ^
+ *     `--a disk has a node--------------------------------------------'
+ *
+ * Until it writes, a failure starts over where keelson.yaml came from. Later ones are final.
+ */
+#include "boot/boot_int.h"
+#include "link/role.h"
+
+enum { FETCHES_PER_LEASE = 4 };
+
+static enum boot_state start(struct boot *b, enum boot_state source, const char *notice)
+{
+    boot_rescue_dismiss(b);
+    boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "%s", notice);
+    b->install.source = source;
+    return source;
+}
+
+enum boot_state boot_install_start_in_memory(struct boot *b)
+{
+    return start(b, BOOT_INSTALL_FINDING, "the installer is looking at the disks");
+}
+
+enum boot_state boot_install_start(struct boot *b, struct str settings)
+{
+    STR_MUST_COPY(b->install.settings, sizeof b->install.settings, settings);
+    return start(b, BOOT_INSTALL_SELECTING, "looking for the disk to install to");
+}
+
+static struct boot_next start_over(struct boot *b, struct str why)
+{
+    boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "not installing: " STR_FMT, STR_ARG(why));
+    return boot_retry_from(b->install.source);
+}
+
+static struct boot_next save_config(struct boot *b, const struct boot_result *r)
+{
+    if (!str_copy(b->install.settings, sizeof b->install.settings, r->settings))
+        return start_over(b, STR("install: is too long"));
+    boot_act(b, BOOT_ACTION_KEEP_FILE)->step = STEP_INSTALL_SAVE;
+    return boot_go(BOOT_INSTALL_SAVING);
+}
+
+static struct boot_next use_disk(struct boot *b, const struct boot_result *r)
+{
+    if (!str_copy(b->install.device, sizeof b->install.device, r->path))
+        return start_over(b, STR("the disk's path is too long"));
+    if (!r->has_file)
+        return boot_go(BOOT_INSTALL_ACTIVATING);
+    boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: writing %s", b->install.device);
+    boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "installing to %s", b->install.device);
+    boot_act(b, BOOT_ACTION_KEEP_FILE)->step = STEP_INSTALL_WRITE;
+    return boot_go(BOOT_INSTALL_WRITING);
+}
+
+struct boot_next boot_install_found(struct boot *b, const struct boot_result *r)
+{
+    if (r->rc < 0)
+        return start_over(b, str_of(r->message));
+    if (r->has_file)
+        return save_config(b, r);
+    if (r->path.n)
+        return use_disk(b, r);
+    boot_act(b, BOOT_ACTION_APPLY_INSTALLER);
+    b->conditions |= BOOT_HAS_NETWORK_CONFIG;
+    boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "%swaiting for DHCP, to download keelson.yaml",
+                b->options.medium == BOOT_FROM_ISO ? "the ISO has no configuration: " : "");
+    b->install.source = BOOT_INSTALL_FETCHING;
+    return boot_go(BOOT_INSTALL_FETCHING);
+}
+
+struct boot_next boot_install_fetched(struct boot *b, const struct boot_result *r)
+{
+    if (r->rc == 0)
+        return save_config(b, r);
+    /* A new lease brings a URL that has been corrected. */
+    if (++b->install.failed_fetches % FETCHES_PER_LEASE == 0)
+        boot_act(b, BOOT_ACTION_RESTART_PROCESSES)->roles = 1U << ROLE_LEASE;
+    return start_over(b, str_of(r->message));
+}
+
+struct boot_next boot_install_saved(struct boot *b, const struct boot_result *r)
+{
+    return r->rc < 0 ? start_over(b, str_of(r->message)) : boot_go(BOOT_INSTALL_SELECTING);
+}
+
+struct boot_next boot_install_selected(struct boot *b, const struct boot_result *r)
+{
+    if (r->rc < 0)
+        return start_over(b, str_of(r->message));
+    boot_act(b, BOOT_ACTION_DETAILS)->details = r->details;
+    return r->path.n ? use_disk(b, r) : start_over(b, r->problem);
+}
+
+struct boot_next boot_install_written(struct boot *b, const struct boot_result *r)
+{
+    if (r->rc == 0)
+        return boot_go(BOOT_INSTALL_ACTIVATING);
+    boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN,
+                "installing to %s failed: %s. Restart the machine to try again", b->install.device,
+                r->message);
+    return boot_go(BOOT_NODE_FAILED);
+}
+
+struct boot_next boot_install_activated(struct boot *b, const struct boot_result *r)
+{
+    const char *device = b->install.device;
+    if (r->rc < 0) {
+        boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN,
+                    "Keelson is installed on %s, but %s. Remove the installer's disk, put %s first "
+                    "in the firmware's boot order, and restart",
+                    device, r->message, device);
+        return boot_go(BOOT_NODE_FAILED);
+    }
+    boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: installed on %s%s", device,
+                  b->options.medium == BOOT_FROM_NETWORK ? ""
+                                                         : "; the installer's disk can be removed");
+    boot_power_shut_down(b, true);
+    return boot_go(BOOT_INSTALL_DONE);
+}
