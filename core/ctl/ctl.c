@@ -1,5 +1,6 @@
 /* The table of controllers and what each of them is made of. See ctl.h. */
 #include "ctl/ctl_int.h"
+#include "ctl/trial/trial.h"
 
 /* account: of kube-system, as which it acts; its default role allows what it does. NULL: the
  * controller manager itself. */
@@ -52,6 +53,7 @@ static const struct {
     {"vac-protection", "volumeattributesclass-protection-controller", vac_protection_start},
     {"configuration", "configuration-controller", configuration_start},
     {"upgrade", "upgrade-controller", upgrade_start},
+    {"trial", "upgrade-controller", trial_start},
     {"token-cleaner", "token-cleaner", token_cleaner_start},
     {"token-signer", "bootstrap-signer", token_signer_start},
     {"account-secrets", NULL, account_secrets_start},

@@ -42,7 +42,8 @@ struct machine_agent_options {
     int (*probe_pod_start)(void *ctx, struct err *err);
     void (*probe_pod_stop)(void *ctx);
     void (*announce_revocations)(void *ctx,
-                                 bool announced); /* node_revocations_announce; or NULL */
+                                 bool announced);      /* node_revocations_announce; or NULL */
+    int (*check_reported)(void *ctx, struct err *err); /* node/status/reported.h; or NULL */
     /* A client of this control plane node's own API server alone. NULL: out of memory. */
     struct client *(*local_client)(void *ctx);
     void *ctx;

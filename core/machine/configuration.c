@@ -6,20 +6,20 @@
  * trial in the supervisor, knows that the trial has ended, and never repeats it. The supervisor
  * reverts by itself (init/supervisor_configuration.h); this part only confirms:
  *
- *   the processes run steadily --> the Node is Ready --> pod traffic works ------------> confirm
- *                                                         `--> a remote request has arrived --^
+ *   the processes run steadily --> the checks of trial.h pass ----------------> confirm
+ *                                             `--> a remote request has arrived --^
  *
  * The detour is for a lone control plane node whose addresses change. Any failure starts over.
- * Pod traffic counts only if it worked before the trial, or no change could pass while it is
- * broken.
+ * The probe pod counts only if it succeeded before the trial, or no change could pass while it
+ * fails.
  */
 #include "base/limits.h"
 #include "base/str_buffer.h"
 #include "client/node_configuration.h"
-#include "codec/ascii.h"
+#include "client/trial.h"
 #include "machine/parts.h"
-#include "machine/pod_probe.h"
 #include "machine/status_writer.h"
+#include "machine/trial.h"
 
 enum { RETRY_MS = 1000, BUSY_MS = 200, CALL_TIMEOUT_MS = 10000, ID_BYTES = 64, PATH_BYTES = 400 };
 enum { PROBE_AGAIN_MS = 300, BASELINE_MS = 30000, FAILURE_BYTES = 512 };
@@ -32,7 +32,8 @@ struct configuration {
     bool operating, adopted;
     struct client_call *call;
     int64_t not_before_ms;
-    struct pod_probe probe;
+    struct pod_probe probe; /* before the trial */
+    struct trial trial;
     bool has_probe_pod;
 
     /* The latest request */
@@ -41,8 +42,8 @@ struct configuration {
     bool tried;
     enum { PODS_UNKNOWN, PODS_WORK, PODS_BROKEN } pods_before;
     int64_t baseline_end_ms;
-    char pod_failure[FAILURE_BYTES]; /* during the trial; or "" */
-    int64_t remote_requests;         /* when the processes were first seen running; -1: not yet */
+    char failure[FAILURE_BYTES]; /* during the trial; or "" */
+    int64_t remote_requests;     /* when the processes were first seen running; -1: not yet */
 };
 
 static bool in_progress(const struct configuration *c)
@@ -85,12 +86,11 @@ static bool operate(struct configuration *c, enum machine_operation operation,
     return c->operating;
 }
 
-static void get(struct configuration *c, const char *collection, const char *subresource,
-                client_reply_fn *done)
+static void get_layers(struct configuration *c, client_reply_fn *done)
 {
     char path[PATH_BYTES];
     const struct client_request r = {.method = "GET", .path = path, .timeout_ms = CALL_TIMEOUT_MS};
-    STR_MUST_FORMAT(path, sizeof path, "%s/%s%s", collection, c->options->node_name, subresource);
+    STR_MUST_FORMAT(path, sizeof path, NODE_MACHINES_PATH "/%s/layers", c->options->node_name);
     int rc = client_do(c->options->client, &r, done, c, &c->call);
     if (rc < 0)
         wait_for(c, "waiting for the API: ", err_text(rc));
@@ -123,13 +123,6 @@ static void got_running(void *ctx, const struct operation_result *r)
     resume_in(c, c->running ? 0 : r->rc == -E_BUSY ? BUSY_MS : 10 * RETRY_MS);
 }
 
-static void probe_pods(struct configuration *c, void (*done)(void *ctx, const char *failure))
-{
-    c->operating = c->has_probe_pod = true;
-    c->probe.done = done;
-    pod_probe_run(&c->probe);
-}
-
 static void remove_probe_pod(struct configuration *c)
 {
     if (c->has_probe_pod)
@@ -153,6 +146,12 @@ static void probed_before(void *ctx, const char *failure)
     c->pods_before = failure ? PODS_BROKEN : PODS_WORK;
     remove_probe_pod(c); /* the trial needs one that got its network afterwards */
     resume_in(c, 0);
+}
+
+static void probe_before(struct configuration *c)
+{
+    c->operating = c->has_probe_pod = true;
+    pod_probe_run(&c->probe);
 }
 
 static void tried(void *ctx, const struct operation_result *r)
@@ -203,6 +202,7 @@ static bool is_steady(struct configuration *c, const struct operation_result *r)
     if (r->rc == 0)
         return true;
     c->remote_requests = -1;
+    trial_clear(&c->trial);
     if (r->rc == -E_CONFLICT)
         c->running = NULL;
     if (r->rc == -E_CONFLICT || r->rc == -E_BUSY)
@@ -241,48 +241,35 @@ static void got_remote_requests(void *ctx, const struct client_reply *r)
     wait_for(c, "waiting for a request from another machine, such as kubectl's", "");
 }
 
-static void probed_in_trial(void *ctx, const char *failure)
+static void health_checked(void *ctx, const char *failure)
 {
     struct configuration *c = ctx;
     c->operating = false;
-    ascii_copy(c->pod_failure, sizeof c->pod_failure, str_of(failure));
+    str_shorten(c->failure, sizeof c->failure, str_of(failure));
     if (failure)
-        wait_for(c, "", c->pod_failure);
+        wait_for(c, "", c->failure);
     else if (c->options->appliance && c->options->control_plane &&
              json_path_bool(c->running, "addressing", false))
-        get(c, NODE_MACHINES_PATH, "/layers", got_remote_requests);
+        get_layers(c, got_remote_requests);
     else
         operate(c, OPERATION_CONFIGURATION_CONFIRM, NULL, confirmed);
-}
-
-static bool is_ready(const struct json *node)
-{
-    for (const struct json *c = json_first(json_path(node, "status.conditions")); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), "Ready"))
-            return str_is(json_path_str(c, "status"), "True");
-    return false;
-}
-
-static void got_node(void *ctx, const struct client_reply *r)
-{
-    struct configuration *c = ctx;
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const struct json *node = read_reply(c, &a, r);
-    if (!node)
-        return;
-    if (!is_ready(node))
-        wait_for(c, "waiting for the node to be Ready", "");
-    else if (json_path_bool(c->running, "checksPods", false))
-        probe_pods(c, probed_in_trial);
-    else
-        probed_in_trial(c, NULL);
+    if (cstr_eq(c->failure, TRIAL_AWAITS_WORKLOADS)) /* the first verdict is about to arrive */
+        resume_in(c, BUSY_MS);
 }
 
 static void checked(void *ctx, const struct operation_result *r)
 {
-    if (is_steady(ctx, r))
-        get(ctx, "/api/v1/nodes", "", got_node);
+    struct configuration *c = ctx;
+    if (!is_steady(c, r))
+        return;
+    const struct trial_options options = {
+        .subject = "configuration",
+        .skips_probe = !json_path_bool(c->running, "checksPods", false),
+        .done = health_checked,
+        .ctx = c,
+    };
+    c->operating = c->has_probe_pod = true;
+    trial_check(&c->trial, &options);
 }
 
 static void check(struct configuration *c)
@@ -290,7 +277,7 @@ static void check(struct configuration *c)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *arguments = json_new(&a, JSON_OBJECT);
-    json_set_cstr(&a, arguments, "failure", c->pod_failure);
+    json_set_cstr(&a, arguments, "failure", c->failure);
     operate(c, OPERATION_CONFIGURATION_CHECK, arguments, checked);
 }
 
@@ -306,7 +293,7 @@ static void take_request(struct configuration *c, const struct json *spec)
     c->remote_requests = -1;
     c->pods_before = PODS_UNKNOWN;
     c->baseline_end_ms = loop_now_ms(c->options->loop) + BASELINE_MS;
-    c->pod_failure[0] = 0;
+    c->failure[0] = 0;
 }
 
 /* Continues what an earlier process has reported. */
@@ -323,6 +310,7 @@ static void adopt(struct configuration *c, const struct json *spec, const struct
 static void conclude(struct configuration *c)
 {
     const char *problem = json_path_cstr(c->running, "problem");
+    trial_clear(&c->trial);
     if (str_is(json_path_str(c->running, "revision"), c->revision)) {
         set_phase(c, "Confirmed", "");
         machine_agent_event(c->agent, false, "ConfigurationApplied", "configuration applied");
@@ -361,9 +349,9 @@ static void advance(struct configuration *c, const struct json *spec, const stru
     if (expired || !str_is(request, c->request))
         refuse(c, "the request expired or was withdrawn before the node could start");
     else if (c->pods_before == PODS_UNKNOWN)
-        probe_pods(c, probed_before);
+        probe_before(c);
     else if (str_is(json_path_str(status, "request"), c->request))
-        get(c, NODE_MACHINES_PATH, "/layers", got_layers);
+        get_layers(c, got_layers);
 }
 
 static void report(struct configuration *c)
@@ -421,7 +409,8 @@ static int start(struct machine_agent *agent, void **ret_self)
     c->agent = agent;
     c->options = machine_agent_options(agent);
     c->remote_requests = -1;
-    c->probe = (struct pod_probe){.options = c->options, .ctx = c};
+    c->probe = (struct pod_probe){.options = c->options, .done = probed_before, .ctx = c};
+    trial_init(&c->trial, agent);
     arena_init(&c->arena, LIMIT_RECONCILE_ARENA);
     *ret_self = c;
     return 0;
@@ -432,6 +421,7 @@ static void stop(void *self)
     struct configuration *c = self;
     c->options->operations.cancel(c->options->operations.self, c);
     pod_probe_cancel(&c->probe);
+    trial_done(&c->trial);
     if (c->call)
         client_cancel(c->options->client, c->call);
     arena_done(&c->arena);

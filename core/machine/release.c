@@ -292,7 +292,7 @@ static int start(struct machine_agent *agent, void **ret_self)
         return -E_NOMEM;
     r->agent = agent;
     r->options = machine_agent_options(agent);
-    r->probe = (struct pod_probe){.options = r->options, .done = release_trial_probed, .ctx = r};
+    trial_init(&r->trial, agent);
     arena_init(&r->arena, LIMIT_RECONCILE_ARENA);
     loop_timer_init(&r->timer, tick, r);
     if (r->options->appliance)
@@ -305,9 +305,7 @@ static void stop(void *self)
 {
     struct release_part *r = self;
     r->options->operations.cancel(r->options->operations.self, r);
-    pod_probe_cancel(&r->probe);
-    if (r->call)
-        client_cancel(r->client, r->call);
+    trial_done(&r->trial);
     loop_timer_cancel(r->options->loop, &r->timer);
     arena_done(&r->arena);
     mem_free(r);

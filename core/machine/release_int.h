@@ -3,7 +3,7 @@
 #define MACHINE_RELEASE_INT_H
 
 #include "base/backoff.h"
-#include "machine/pod_probe.h"
+#include "machine/trial.h"
 #include "release/manifest.h"
 
 enum { RELEASE_MESSAGE_BYTES = 1200, RELEASE_REQUEST_BYTES = 254, RELEASE_IMAGE_ID_BYTES = 72 };
@@ -33,9 +33,7 @@ struct release_part {
     struct loop_timer timer;
     struct release_fetch fetch;
     char concluded_request[RELEASE_REQUEST_BYTES];
-    struct client *client; /* of `call` */
-    struct client_call *call;
-    struct pod_probe probe;
+    struct trial trial;
     char check[RELEASE_MESSAGE_BYTES]; /* the health check that is failing */
 };
 
@@ -58,7 +56,5 @@ void release_fetch_remove_upload(struct release_part *r, const struct json *spec
 
 /* release_trial.c: runs the health checks once, and confirms the release if all pass. */
 void release_trial_check(struct release_part *r);
-/* The `done` of release_part.probe. */
-void release_trial_probed(void *ctx, const char *failure);
 
 #endif

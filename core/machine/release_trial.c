@@ -1,20 +1,12 @@
 /*
- * The health checks of a release on trial, in this order:
- *
- *   1. the node's own API server completes a linearizable read, so its Raft member has caught up;
- *   2. the Node is the one that it was before the reboot, and is Ready in this boot;
- *   3. a pod gets its network, resolves a Service and connects to it.
- *
- * The first that fails is recorded on the disk, for the previous release to report. PID 1 has the
- * deadline.
+ * Confirms a release once it passes the checks of trial.h. The check that fails is recorded on the
+ * disk, for the previous release to report.
  */
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "codec/ascii.h"
 #include "machine/release_int.h"
-
-enum { REQUEST_MS = 10000 };
 
 static void fail(struct release_part *r, const char *what, const char *why)
 {
@@ -43,11 +35,12 @@ static void confirmed(void *ctx, const struct operation_result *result)
         return;
     }
     log_info("release %s is healthy and marked good", r->options->version);
+    trial_clear(&r->trial);
     r->options->probe_pod_stop(r->options->ctx);
     release_finish(r, result);
 }
 
-void release_trial_probed(void *ctx, const char *failure)
+static void checked(void *ctx, const char *failure)
 {
     if (failure)
         fail(ctx, "", failure);
@@ -55,63 +48,17 @@ void release_trial_probed(void *ctx, const char *failure)
         release_request(ctx, OPERATION_RELEASE_CONFIRM, NULL, -1, confirmed);
 }
 
-static void check_node(struct release_part *r, const struct json *node)
-{
-    const struct json *attempt = json_get(r->disk, "attempt");
-    const struct json *ready = json_first(json_path(node, "status.conditions"));
-    while (ready && !str_is(json_path_str(ready, "type"), "Ready"))
-        ready = ready->next;
-    if (str_is(json_path_str(attempt, "phase"), "Rebooting") &&
-        !str_eq(json_path_str(attempt, "nodeUID"), json_path_str(node, "metadata.uid")))
-        fail(r, "the node does not have its own state: ", "its Node has another UID than before");
-    else if (!str_is(json_path_str(node, "status.nodeInfo.bootID"), r->options->boot_id))
-        fail(r, "the node is not Ready: ", "it has not reported its status since the boot");
-    else if (!str_is(json_path_str(ready, "status"), "True"))
-        fail(r, "the node is not Ready: ", json_path_cstr(ready, "message"));
-    else
-        pod_probe_run(&r->probe);
-}
-
-static void read_failed(struct release_part *r, const char *message)
-{
-    fail(r,
-         r->options->control_plane
-             ? "its Raft member has not caught up, or its API server is not serving: "
-             : "the node cannot read its Node from the API: ",
-         message);
-}
-
-static void node_read(void *ctx, const struct client_reply *reply)
-{
-    struct release_part *r = ctx;
-    struct arena a CLEANUP_ARENA;
-    struct json *node;
-    arena_init(&a, LIMIT_RECONCILE_ARENA);
-    r->call = NULL;
-    int rc = reply->rc;
-    if (rc == -E_NOT_FOUND)
-        fail(r, "the node does not have its own state: ", "its Node does not exist");
-    else if (rc < 0)
-        read_failed(r, reply->message);
-    else if ((rc = json_parse(&a, reply->body, NULL, &node, NULL)) < 0)
-        read_failed(r, err_text(rc));
-    else
-        check_node(r, node);
-}
-
 void release_trial_check(struct release_part *r)
 {
-    const struct machine_agent_options *o = r->options;
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const struct client_request request = {
-        .method = "GET",
-        .path = client_path(&a, NULL, "v1", NULL, "nodes", o->node_name, NULL),
-        .timeout_ms = REQUEST_MS};
+    const struct json *attempt = json_get(r->disk, "attempt");
+    const bool requested = str_is(json_path_str(attempt, "phase"), "Rebooting");
+    const struct trial_options options = {
+        .subject = "release",
+        .node_uid = requested ? json_path_cstr(attempt, "nodeUID") : NULL,
+        .local_api = r->options->control_plane,
+        .done = checked,
+        .ctx = r,
+    };
     r->busy = true;
-    r->client = o->control_plane ? o->local_client(o->ctx) : o->client;
-    int rc = r->client && request.path ? client_do(r->client, &request, node_read, r, &r->call)
-                                       : -E_NOMEM;
-    if (rc < 0)
-        read_failed(r, err_text(rc));
+    trial_check(&r->trial, &options);
 }

@@ -36,6 +36,7 @@
 #include "main/process_metrics.h"
 #include "node/metrics/collectors.h"
 #include "node/node.h"
+#include "node/status/reported.h"
 #include "port/crypto.h"
 #include "port/file.h"
 #include "port/multicast.h"
@@ -211,6 +212,11 @@ static void announce_revocations(void *ctx, bool announced)
     node_revocations_announce(((struct node_role *)ctx)->node, announced);
 }
 
+static int check_reported(void *ctx, struct err *err)
+{
+    return node_check_reported(((struct node_role *)ctx)->node, err);
+}
+
 static struct client *local_client(void *ctx)
 {
     return api_client_local(((struct node_role *)ctx)->api);
@@ -242,6 +248,7 @@ static void start_agent(void *ctx)
         .probe_pod_start = probe_pod_start,
         .probe_pod_stop = probe_pod_stop,
         .announce_revocations = announce_revocations,
+        .check_reported = check_reported,
         .local_client = local_client,
         .ctx = r,
     };

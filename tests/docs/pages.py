@@ -42,6 +42,7 @@ RUN_BY = {
     "docs/operate/backup-restore.md#Take a backup#1": TOUR,
     "docs/operate/backup-s3.md": "tests/cluster/store/backup_s3_test.py",
     "docs/operate/certificates.md": "tests/cluster/access/ca_rotation_test.py",
+    "docs/operate/trials.md": "tests/cluster/machine/configuration_test.py",
     "docs/operate/configuration.md": "tests/cluster/machine/configuration_test.py",
     "docs/operate/commands.md": "tests/cluster/cli/guide_test.py",
     **{f"docs/operate/commands.md#{h}": "tests/boot/commands_long.py" for h in ("Reboot a node", "Upgrade", "Shut down a node")},

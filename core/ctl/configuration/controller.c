@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "ctl/trial/trial.h"
 #include "ctl/upgrade/upgrade.h"
 
 #define MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
@@ -111,10 +112,10 @@ static const struct configuration_node *choose(const struct configuration_contro
 
 /* The patch fails if the NodeMachine has changed, so it acts only on what was seen. */
 static void patch_request(struct configuration_controller *c, struct plan *p,
-                          const struct configuration_node *n, struct json *request)
+                          const struct configuration_node *n, struct json *request,
+                          struct json *patch)
 {
     struct arena *a = plan_arena(p);
-    struct json *patch = json_new(a, JSON_OBJECT);
     const char *path = arena_printf(a, MACHINES_PATH "/%s", n->name);
     json_set_path(a, patch, "metadata.resourceVersion",
                   json_clone(a, json_path(n->machine, "metadata.resourceVersion")));
@@ -147,7 +148,16 @@ static void start_node(struct configuration_controller *c, const struct configur
     json_set_i64(a, request, "trialSeconds", trial_s ? trial_s : TRIAL_DEFAULT_S);
     json_set_cstr(a, request, "startTime", plan_now_text(p));
     json_set_bool(a, request, "expired", false);
-    patch_request(c, p, n, request);
+    const struct trial_change change = {
+        .node = cache_get(c->nodes, "", n->name),
+        .machine = cache_get(c->machines, "", n->name),
+        .subject = "configuration",
+        .request = json_path_cstr(request, "request"),
+        .time = json_path_cstr(request, "startTime"),
+    };
+    struct json *patch = json_new(a, JSON_OBJECT);
+    if (trial_add_baseline(c->unit.ctl, p, &change, patch))
+        patch_request(c, p, n, request, patch);
 }
 
 /* By this leader's monotonic clock, from when it first saw the request, so that no wall clock can
@@ -172,7 +182,7 @@ static void expire_if_overdue(struct configuration_controller *c, struct plan *p
     }
     struct json *expired = json_new(plan_arena(p), JSON_OBJECT);
     json_set_bool(plan_arena(p), expired, "expired", true);
-    patch_request(c, p, n, expired);
+    patch_request(c, p, n, expired, json_new(plan_arena(p), JSON_OBJECT));
 }
 
 /* ---- the controller ---- */

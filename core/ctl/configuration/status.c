@@ -1,5 +1,6 @@
 /* The status and the finalizer of NodeConfigurations. See rollout.h. */
 #include "ctl/configuration/rollout.h"
+#include "ctl/trial/trial.h"
 
 enum { MESSAGE_MAX = 1024 };
 
@@ -81,8 +82,10 @@ static const char *describe_failure(struct arena *a, const struct configuration_
     if (!outcome)
         return arena_printf(a, "%s has not reported the end of its trial; check that node",
                             n->name);
-    return arena_printf(a, "%s %s the change%s", n->name,
-                        cstr_eq(outcome, "Refused") ? "refused" : "reverted", node_message(a, n));
+    const char *reason = node_message(a, n);
+    return arena_printf(a, "%s %s the change%s%s", n->name,
+                        cstr_eq(outcome, "Refused") ? "refused" : "reverted", reason,
+                        trial_remedy(reason));
 }
 
 static const char *describe_wait(struct arena *a, const struct configuration_node *n,

@@ -2,6 +2,7 @@
  * An Upgrade's writes to Nodes and NodeMachines. Each names the resourceVersion that it was decided
  * on. See upgrade_int.h.
  */
+#include "ctl/trial/trial.h"
 #include "ctl/upgrade/upgrade_int.h"
 
 #define MERGE_PATCH "application/merge-patch+json"
@@ -65,6 +66,23 @@ static void request_release(struct upgrade_pass *pass, const struct upgrade_node
     patch_machine(pass, n, patch);
 }
 
+static void store_baseline(struct upgrade_pass *pass, const struct upgrade_node *n)
+{
+    const struct upgrade_controller *c = pass->controller;
+    const struct trial_change change = {
+        .node = cache_get(c->nodes, "", n->name),
+        .machine = cache_get(c->machines, "", n->name),
+        .subject = "release",
+        .request = pass->uid,
+        .time = n->start_time,
+    };
+    struct json *patch = new_patch(pass->arena, n->machine_revision, TRIAL_VERDICT, NULL);
+    /* A configuration trial still needs its own. */
+    if (!n->configuring && cstr_eq(n->spec_request, pass->uid) &&
+        trial_add_baseline(c->unit.ctl, pass->plan, &change, patch))
+        patch_machine(pass, n, patch);
+}
+
 /* The request stays until the status has recorded its outcome, and no longer: a node that was given
  * up must not reboot, undrained, whenever it comes back. */
 static bool needs_request(const struct upgrade_pass *pass, const struct upgrade_node *n)
@@ -80,7 +98,8 @@ void upgrade_release_nodes(struct upgrade_pass *pass)
     UPGRADE_EACH_NODE (n, pass) {
         /* Whoever has uncordoned a rebooting node has taken the cordon over. */
         bool taken_over = !n->unschedulable && n->phase != UPGRADE_DRAINING;
-        if (n->has_cordon && (!upgrade_phase_disruptive(n->phase) || taken_over))
+        if (n->has_cordon &&
+            (!upgrade_phase_disruptive(n->phase) || taken_over || n->awaits_workloads))
             set_cordon(pass, n, false);
         if (n->own_request[0] && !needs_request(pass, n) && batch++ < BATCH_MAX)
             withdraw_request(pass, n);
@@ -93,7 +112,10 @@ void upgrade_drive_nodes(struct upgrade_pass *pass)
     if (pass->stopped || upgrade_finished(pass->upgrade) || !json_get(pass->status, "startTime"))
         return;
     UPGRADE_EACH_NODE (n, pass) {
-        if (n->phase == UPGRADE_DRAINING && !n->unschedulable && upgrade_cordons(pass))
+        const bool draining = n->phase == UPGRADE_DRAINING && n->recorded == UPGRADE_DRAINING;
+        if (draining && !n->has_baseline)
+            store_baseline(pass, n);
+        else if (draining && !n->unschedulable && upgrade_cordons(pass))
             set_cordon(pass, n, true);
         if (n->own_request[0] && !cstr_eq(n->own_request, pass->uid))
             continue; /* that of an earlier Upgrade is withdrawn first */

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/version.h"
 #include "client/node_configuration.h"
+#include "client/trial.h"
 #include "ctl/upgrade/upgrade_int.h"
 #include "port/machine_power.h"
 
@@ -29,6 +30,7 @@ static struct upgrade_node *add(struct upgrade_pass *pass, const char *name)
                                .release_request = "",
                                .release_phase = "",
                                .release_message = "",
+                               .baseline_time = "",
                                .message = "",
                                .previous_version = "",
                                .start_time = ""};
@@ -58,6 +60,19 @@ static void read_node(struct upgrade_pass *pass, struct upgrade_node *n, const s
         n->version = upgrade_text(pass, "%s", runtime.p + strlen(RUNTIME_PREFIX));
 }
 
+static void read_baseline(struct upgrade_pass *pass, struct upgrade_node *n,
+                          const struct json *machine)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *baseline = trial_baseline_of(&a, machine);
+    pass->arena->failed |= a.failed;
+    if (!baseline || !str_is(json_path_str(baseline, "request"), pass->uid))
+        return;
+    n->baseline_time = copy(pass, baseline, "time");
+    n->awaits_workloads = trial_awaits_workloads(machine, baseline);
+}
+
 static void read_machine(struct upgrade_pass *pass, struct upgrade_node *n,
                          const struct json *machine)
 {
@@ -79,6 +94,7 @@ static void read_machine(struct upgrade_pass *pass, struct upgrade_node *n,
     n->release_request = copy(pass, machine, "status.release.request");
     n->release_phase = copy(pass, machine, "status.release.phase");
     n->release_message = copy(pass, machine, "status.release.message");
+    read_baseline(pass, n, machine);
 }
 
 static bool load_node(void *ctx, struct object *o)
@@ -154,6 +170,8 @@ int upgrade_nodes_load(struct upgrade_pass *pass)
         n->message = json_path_cstr(e, "message");
         n->previous_version = json_path_cstr(e, "previousVersion");
         n->start_time = json_path_cstr(e, "startTime");
+        /* One from before a pause is outdated. */
+        n->has_baseline = cstr_eq(n->baseline_time, n->start_time);
     }
     return 0;
 }

@@ -1,9 +1,11 @@
 /* The phase of a node, as far as it follows from what the node reports. See upgrade_int.h. */
+#include "ctl/trial/trial.h"
 #include "ctl/upgrade/upgrade_int.h"
 #include "release/manifest.h"
 
-/* A node is given up after its trial and this much more: two boots, of slow firmware. */
-enum { BOOTS_S = 1800 };
+/* A node is given up after its trial and this much more: the termination of its pods, and two boots
+ * of slow firmware. */
+enum { BOOTS_S = 3600 };
 
 void upgrade_timer_free(void *timer)
 {
@@ -70,7 +72,9 @@ static bool observe_outcome(struct upgrade_pass *pass, struct upgrade_node *n)
     if (reports(pass, n, "Refused"))
         set(n, UPGRADE_REFUSED, upgrade_text(pass, "refused the release: %s", n->release_message));
     else if (reports(pass, n, "RolledBack"))
-        set(n, UPGRADE_ROLLED_BACK, upgrade_text(pass, "rolled back: %s", n->release_message));
+        set(n, UPGRADE_ROLLED_BACK,
+            upgrade_text(pass, "rolled back: %s%s", n->release_message,
+                         trial_remedy(n->release_message)));
     else if (runs_release(pass, n))
         set(n, UPGRADE_UPGRADED, "");
     else
@@ -94,6 +98,9 @@ static void observe_reboot(struct upgrade_pass *pass, struct upgrade_node *n)
                          n->release_message[0] ? ": " : "", n->release_message));
     else if (pass->stopped && !n->activate && !upgrade_node_switching(n))
         set(n, UPGRADE_PENDING, "the upgrade has stopped");
+    else if (reports(pass, n, "Rebooting") && n->release_message[0])
+        set(n, UPGRADE_REBOOTING,
+            upgrade_text(pass, "rebooting into %s: %s", pass->version, n->release_message));
     else
         set(n, UPGRADE_REBOOTING, upgrade_text(pass, "rebooting into %s", pass->version));
 }

@@ -138,7 +138,7 @@ static void advance(struct upgrade_pass *pass, struct upgrade_node *n)
 {
     const char *why = NULL;
     if (n->phase == UPGRADE_DRAINING) {
-        why = upgrade_drain(pass, n);
+        why = n->has_baseline ? upgrade_drain(pass, n) : "recording its state before the upgrade";
         if (!why && !(why = check_reboot(pass, n))) {
             n->phase = UPGRADE_REBOOTING;
             n->message = upgrade_text(pass, "rebooting into %s", pass->version);

@@ -5,6 +5,8 @@
 #include "codec/json.h"
 
 #define UPGRADES_PATH "/apis/machine.keelson.dev/v1alpha1/upgrades"
+/* The annotation of a Node that an Upgrade has cordoned. */
+#define UPGRADE_CORDON "machine.keelson.dev/cordoned-by-upgrade"
 
 /* Whether this Upgrade has taken a node out of service, or is about to. While any has, no other
  * rollout may start on a node. */

@@ -12,7 +12,8 @@
  * Invariants
  *  1. A node is cordoned, drained or rebooted only after the Upgrade's status has recorded that
  *     phase. The status is written with its resourceVersion, so a former leader decides nothing.
- *  2. A node is uncordoned before the status says that it is in service again.
+ *  2. A node is cordoned only once its baseline is stored. It is uncordoned when its trial awaits
+ *     its workloads, and at the latest before the status says that it is in service again.
  *  3. Only a node that has the annotation UPGRADE_CORDON is uncordoned, and only a
  *     request that the NodeMachine's annotation UPGRADE_REQUEST names is withdrawn.
  *  4. Memory holds only timers and the responses to evictions. A new leader restarts the timers,
@@ -25,7 +26,6 @@
 #include "ctl/upgrade/upgrade.h"
 
 #define UPGRADE_API       "/apis/machine.keelson.dev/v1alpha1/"
-#define UPGRADE_CORDON    "machine.keelson.dev/cordoned-by-upgrade"
 #define UPGRADE_REQUEST   "machine.keelson.dev/upgrade-request"
 #define UPGRADE_COMPONENT "upgrade-controller"
 #define UPGRADE_KEY       "upgrades" /* the only key of the controller's queue */
@@ -74,6 +74,8 @@ struct upgrade_node {
     const char *own_request; /* the last request that this controller made */
     const char *machine_revision, *version, *spec_request;
     const char *release_request, *release_phase, *release_message;
+    const char *baseline_time; /* of the baseline for this Upgrade's trial (client/trial.h) */
+    bool has_baseline, awaits_workloads;
     /* From the Upgrade's status, and what becomes of it. */
     enum upgrade_phase recorded, phase;
     const char *message, *previous_version, *start_time;

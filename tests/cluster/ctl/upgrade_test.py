@@ -236,6 +236,35 @@ def a_drain_can_time_out_or_be_skipped(c: Control) -> None:
     wait_event(c, "DrainTimedOut", "keep-db")
 
 
+def a_node_is_uncordoned_for_its_workloads_even_if_the_upgrade_is_paused_or_deleted(c: Control) -> None:
+    def annotation(name: str) -> Any:
+        annotations = call(c, "GET", f"{API}/nodemachines/a")["metadata"].get("annotations", {})
+        return json.loads(annotations.get(f"machine.keelson.dev/trial-{name}", "{}"))
+
+    failure = "Pod default/db is not ready"
+    for deleted in False, True:
+        start_over(c, "a", "b")
+        add_pod(c, "db", "a")
+        create(c)
+        stage(c, "a", "b")
+        report(c, "a", "Trial", "a container does not start")
+        wait_status(c, "Progressing", "a container does not start", a="Trial")
+        expect(cordoned(c) == {"a"} and [w["name"] for w in annotation("baseline")["workloads"]] == ["db"], annotation("baseline"))
+        call(c, "PATCH", f"{PODS}/db/status", {"status": {"conditions": [{"type": "Ready", "status": "False"}]}})
+        if deleted:
+            call(c, "DELETE", f"{API}/upgrades/it")
+        else:
+            change(c, paused=True)
+        report(c, "a", "Trial", "waiting for workloads")
+        until(lambda: annotation("verdict"), lambda verdict: verdict.get("failure") == failure)
+        expect(not cordoned(c), cordoned(c))
+        report(c, "a", "RolledBack", f"waiting for workloads: {failure}")
+        if not deleted:
+            wait_status(c, "Failed", failure, "trial-exempt=true")
+            wait_event(c, "NodeRolledBack", failure)
+        until(lambda: annotation("baseline") or annotation("verdict"), lambda left: not left)
+
+
 def no_budget_blocks_the_only_node(c: Control) -> None:
     start_over(c, control_plane="z")
     add_pod(c, "db", "z", "Set")
@@ -375,6 +404,7 @@ def a_full_cluster_is_upgraded(c: Control) -> None:
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_stops_it_before_any_drain,
          a_rollback_stops_it_and_the_old_version_undoes_it, a_drain_respects_budgets_and_can_be_paused,
          a_drain_can_time_out_or_be_skipped, no_budget_blocks_the_only_node, upgrades_take_turns_and_deletion_uncordons,
+         a_node_is_uncordoned_for_its_workloads_even_if_the_upgrade_is_paused_or_deleted,
          unusual_nodes_are_named, the_skew_policy_covers_every_node, a_refused_cordon_is_reported,
          an_encrypted_backup_can_be_required, three_backups_are_kept_and_a_restored_upgrade_stops, a_full_cluster_is_upgraded]
 

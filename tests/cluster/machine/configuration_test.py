@@ -18,10 +18,11 @@ import incidents  # noqa: E402
 import pages  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
-from pods import boot, pod, same, wait_event, wait_ready  # noqa: E402
+from pods import boot, events, inside, pod, same, wait_event, wait_ready  # noqa: E402
 from waiting import retry  # noqa: E402
 
 GUIDE = "docs/operate/configuration.md"
+TRIALS = "docs/operate/trials.md"
 GROUP = "/apis/machine.keelson.dev/v1alpha1"
 PASSWORD, PASSPHRASE = "s3cret-of-the-registry", "passphrase-of-the-backups"
 Json = dict[str, Any]
@@ -128,6 +129,7 @@ def up() -> None:
     for name, node in (("a", "node1"), ("b", "node4"), ("c", "node4")):
         h.api().create(pod(name, nodeName=node, container={"command": ["sleep", "99999"]}))
     wait_ready(h, "a", "b", "c")
+    kubectl("annotate", "pod", "b", "c", "machine.keelson.dev/trial-exempt=true")  # saves 5 s in each trial of node4
     pods.update(sleepers())
     same(len(pods), 3)
 
@@ -295,6 +297,23 @@ def strict_policies() -> None:
     expect("rejects its mirror pod" in log("node4") and "the trial omits" not in log("node4"), "no probe has passed")
 
 
+def workloads() -> None:
+    """a valid change that makes a workload crash is reverted and names it"""
+    name = "db.default.svc.cluster.local"
+    template = pod("web", f"while nslookup -type=a {name}. | grep -q ^Name; do sleep 1; done; sleep 3; exit 1", nodeName="node4")
+    h.api().create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": {"ports": [{"port": 80}]}})
+    retry(lambda: expect("Name:" in inside(h, "b", f"nslookup -type=a {name}."), "db does not resolve"))
+    h.api().create({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {
+        "selector": {"matchLabels": {"app": "web"}}, "template": {key: template[key] for key in ("metadata", "spec")}}})
+    h.api().wait_condition("deployment", "web", "Available")
+    apply("typo", {"dns": {"rewrites": [{"from": name, "to": "bd.default.svc.cluster.local"}]}}, trialSeconds=40)
+    reaches("typo", "Failed", "^node4 reverted the change: .*waiting for workloads: Deployment default/web .*trial-exempt=true")
+    retry(lambda: expect("Deployment default/web" in events(h, "typo"), events(h, "typo")))
+    shell.run(TRIALS, "Exempt a workload")
+    h.api().delete("deployment", "web")
+    delete("typo")
+
+
 def refused() -> None:
     """a node refuses what it cannot apply, and restarts nothing"""
     before = processes()
@@ -381,7 +400,7 @@ def undo() -> None:
 
 
 pods: set[int] = set()
-STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, strict_policies, refused, process_does_not_start,
-         keeps_exiting, boots_without_the_api, later_node, undo]
+STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, strict_policies, workloads, refused,
+         process_does_not_start, keeps_exiting, boots_without_the_api, later_node, undo]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))

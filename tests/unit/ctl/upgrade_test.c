@@ -200,10 +200,10 @@ static void a_node_that_never_returns_fails_the_upgrade(void **state)
     unit_list(&f, MACHINES, 10, machine("a", "0.2.0", "Rebooting", REQUEST("true")));
     unit_pass(&f, 1000);
     expect_status("rebooting into 0.2.1");
-    unit_pass(&f, 39 * 60 * 1000);
+    unit_pass(&f, 69 * 60 * 1000);
     expect_status("rebooting into 0.2.1");
     unit_pass(&f, 2 * 60 * 1000);
-    expect_status("a: has not finished its reboot in 40 minutes");
+    expect_status("a: has not finished its reboot in 70 minutes");
     assert_non_null(strstr(f.events, "NodeTimedOut"));
 }
 

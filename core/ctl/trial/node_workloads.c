@@ -1,0 +1,162 @@
+/* See node_workloads.h. */
+#include "ctl/trial/node_workloads.h"
+
+#include "base/limits.h"
+#include "ctl/objects/graph.h"
+
+enum { OWNERS_MAX = 8 }; /* references can form a cycle */
+
+static void clear_scratch(struct node_workloads *all)
+{
+    plan_arena(all->plan)->failed |= all->scratch.failed;
+    arena_clear(&all->scratch);
+}
+
+static bool is_exempt(const struct json *object)
+{
+    return str_is(json_str(json_get(json_path(object, "metadata.annotations"), TRIAL_EXEMPT)),
+                  "true");
+}
+
+struct node_workload *node_workloads_get(struct node_workloads *all, const struct json *reference)
+{
+    struct arena *a = plan_arena(all->plan);
+    const char *name = trial_workload_name(a, reference);
+    struct node_workload *w = map_get(&all->by_name, str_of(name));
+    if (w)
+        return w;
+    w = arena_alloc(a, sizeof *w);
+    if (!w || map_set(&all->by_name, str_of(name), w, NULL) < 0) {
+        a->failed = true;
+        return NULL;
+    }
+    *w = (struct node_workload){
+        .next = all->first, .reference = json_clone(a, reference), .name = name};
+    all->first = w;
+    return w;
+}
+
+static bool add_pod(void *ctx, struct object *o)
+{
+    struct node_workloads *all = ctx;
+    const struct json *pod = object_json(o, &all->scratch);
+    const struct json *reference = trial_workload_of(&all->scratch, pod);
+    struct node_workload *w = reference ? node_workloads_get(all, reference) : NULL;
+    if (w) {
+        health_workload_add_pod(&w->state, pod, plan_now_s(all->plan) * 1000);
+        w->pod_count++;
+        w->exempt |= is_exempt(pod);
+        if (health_pod_is_active(pod) && !health_pod_is_ready(pod))
+            w->unready_pod = o->name;
+    }
+    clear_scratch(all);
+    return true;
+}
+
+void node_workloads_init(struct node_workloads *all, struct ctl *ctl, struct plan *p,
+                         const char *node)
+{
+    *all = (struct node_workloads){.ctl = ctl, .plan = p};
+    arena_init(&all->scratch, LIMIT_RECONCILE_ARENA);
+    if (cache_set_get(ctl->caches, "/api/v1/pods", &all->pods) < 0 || !cache_synced(all->pods) ||
+        cache_index_add(all->pods, "node", ctl_index_pod_node) < 0 ||
+        cache_index_add(all->pods, "controller", cache_index_controller) < 0)
+        all->incomplete = true;
+    else
+        cache_index_each(all->pods, "node", node, add_pod, all);
+}
+
+void node_workloads_done(struct node_workloads *all)
+{
+    map_done(&all->by_name, NULL);
+    arena_done(&all->scratch);
+}
+
+struct pod_count {
+    struct node_workloads *all;
+    struct health_replicas replicas;
+};
+
+static bool count_pod(void *ctx, struct object *o)
+{
+    struct pod_count *count = ctx;
+    const struct json *pod = object_json(o, &count->all->scratch);
+    if (trial_workload_of(&count->all->scratch, pod)) {
+        count->replicas.desired += health_pod_is_active(pod);
+        count->replicas.ready += health_pod_is_ready(pod);
+    }
+    clear_scratch(count->all);
+    return true;
+}
+
+static struct health_replicas count_replicas(struct node_workloads *all,
+                                             const struct node_workload *w, const struct object *o,
+                                             int64_t min_desired)
+{
+    const char *kind = json_path_cstr(w->reference, "kind");
+    const struct json *object = object_json(o, &all->scratch);
+    struct pod_count count = {.all = all};
+    if (cstr_eq(kind, "Pod"))
+        return (struct health_replicas){w->state.ready + w->state.unready + w->state.evicted,
+                                        w->state.ready};
+    /* Of a custom resource, whatever its kind is called, only the metadata is cached. */
+    if (json_get(object, "spec") && health_workload_replicas(kind, object, &count.replicas)) {
+        /* Its status may still count pods that this node has lost. */
+        const int64_t max_ready = (int64_t)cache_index_count(all->pods, "controller", o->uid) -
+                                  w->pod_count + w->state.ready;
+        if (count.replicas.ready > max_ready)
+            count.replicas.ready = max_ready;
+        return count.replicas;
+    }
+    cache_index_each(all->pods, "controller", o->uid, count_pod, &count);
+    if (count.replicas.desired < min_desired)
+        count.replicas.desired = min_desired;
+    return count.replicas;
+}
+
+/* False if objects of that kind cannot be read now. *ret_object is NULL if it does not exist. */
+static bool look_up(struct node_workloads *all, const struct json *reference, const char *namespace,
+                    const struct object **ret_object)
+{
+    const struct graph *g = all->ctl->graph;
+    const struct graph_resource *r = g && graph_usable(g) ? graph_find(g, reference) : NULL;
+    if (!r || !r->cache || !cache_synced(r->cache)) {
+        all->incomplete |= r && r->type.origin == GRAPH_BUILT_IN;
+        return false;
+    }
+    *ret_object =
+        cache_get(r->cache, r->type.namespaced ? namespace : "", json_path_cstr(reference, "name"));
+    return true;
+}
+
+bool node_workload_resolve(struct node_workloads *all, struct node_workload *w, int64_t min_desired)
+{
+    const char *namespace = json_path_cstr(w->reference, "namespace");
+    const struct json *reference = w->reference;
+    const struct object *o, *first = NULL;
+    w->version = 0;
+    for (int depth = 0; reference && depth < OWNERS_MAX; depth++) {
+        if (!look_up(all, reference, namespace, &o)) {
+            w->version = 0;
+            break;
+        }
+        const struct json *object = o ? object_json(o, &all->scratch) : NULL;
+        if (!o || o->deleting || is_exempt(object)) {
+            clear_scratch(all);
+            return false;
+        }
+        const char *name =
+            arena_printf(plan_arena(all->plan), "%s %s%s%s", json_path_cstr(reference, "kind"),
+                         o->namespace, o->namespace[0] ? "/" : "", o->name);
+        w->name = name ? name : w->name;
+        w->version += (uint32_t)str_hash_stable(str_of(o->uid)) +
+                      (uint32_t)json_path_i64(object, "metadata.generation", 0);
+        first = first ? first : o;
+        reference = trial_controller_of(object);
+    }
+    w->state.cluster =
+        first ? count_replicas(all, w, first, min_desired)
+              : (struct health_replicas){w->state.ready + w->state.unready, w->state.ready};
+    clear_scratch(all);
+    return !w->exempt;
+}

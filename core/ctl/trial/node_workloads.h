@@ -1,0 +1,44 @@
+/* Finds the workloads of one node in the caches. Owners of every kind come from objects/graph.h. */
+#ifndef CTL_TRIAL_NODE_WORKLOADS_H
+#define CTL_TRIAL_NODE_WORKLOADS_H
+
+#include "ctl/trial/trial.h"
+#include "health/workloads.h"
+
+#define TRIAL_EXEMPT    "machine.keelson.dev/trial-exempt"
+#define TRIAL_COMPONENT "trial-controller"
+
+struct node_workload {
+    struct node_workload *next;
+    struct json *reference; /* see trial_workload_of */
+    struct health_workload state;
+    int64_t pod_count; /* on the node, in any phase */
+    bool exempt;
+    const char *unready_pod; /* the name of one on the node, or NULL */
+    /* Set by node_workload_resolve */
+    const char *name; /* of its topmost owner */
+    uint32_t version; /* changes when it or an owner is edited; 0: an owner cannot be read */
+};
+
+/* A lack of memory fails the plan's arena, which holds the results. */
+struct node_workloads {
+    struct ctl *ctl;
+    struct plan *plan;
+    struct cache *pods;
+    struct arena scratch;
+    struct map by_name;
+    struct node_workload *first;
+    bool incomplete; /* a built-in kind has not been listed yet, so the results are unusable */
+};
+
+void node_workloads_init(struct node_workloads *all, struct ctl *ctl, struct plan *p,
+                         const char *node);
+void node_workloads_done(struct node_workloads *all);
+/* Adds it if it has no pods on the node. NULL: out of memory. */
+struct node_workload *node_workloads_get(struct node_workloads *all, const struct json *reference);
+/* Reads its owners, and sets state.cluster. An owner of an unknown kind is taken to want at least
+ * `min_desired` pods. False: it is exempt, or it or an owner is deleted. */
+bool node_workload_resolve(struct node_workloads *all, struct node_workload *w,
+                           int64_t min_desired);
+
+#endif

@@ -1,0 +1,252 @@
+/* See trial.h. */
+#include "machine/trial.h"
+
+#include "base/limits.h"
+#include "base/map.h"
+#include "base/str_buffer.h"
+#include "client/trial.h"
+#include "codec/ascii.h"
+#include "codec/condition.h"
+#include "health/node.h"
+#include "health/workloads.h"
+#include "machine/status_writer.h"
+
+enum { REQUEST_MS = 10000, FAILURE_BYTES = 700 };
+
+static void finish(struct trial *t, const char *what, const char *why)
+{
+    char text[FAILURE_BYTES], plain[FAILURE_BYTES];
+    str_shorten_format(text, sizeof text, "%s%s", what, t->arena.failed ? "out of memory" : why);
+    ascii_copy(plain, sizeof plain, str_of(text));
+    arena_clear(&t->arena);
+    t->options.done(t->options.ctx, plain[0] ? plain : NULL);
+}
+
+/* A failure of the node itself, after which its workloads are judged again. */
+static void fail(struct trial *t, const char *what, const char *why)
+{
+    t->awaits_verdict = t->workloads_passed = false;
+    finish(t, what, why);
+}
+
+static void pass(struct trial *t)
+{
+    t->workloads_passed = !t->arena.failed;
+    finish(t, "", "");
+}
+
+static void read_failed(struct trial *t, const char *why)
+{
+    fail(t,
+         t->options.local_api
+             ? "its Raft member has not caught up, or its API server is not serving: "
+             : "the node is cut off from the API: ",
+         why);
+}
+
+/* The path ends with the node's name. */
+static void get(struct trial *t, const char *prefix, client_reply_fn *done)
+{
+    const struct client_request request = {
+        .method = "GET",
+        .path = arena_printf(&t->arena, "%s%s", prefix, machine_agent_options(t->agent)->node_name),
+        .timeout_ms = REQUEST_MS};
+    const int rc =
+        t->client && request.path ? client_do(t->client, &request, done, t, &t->call) : -E_NOMEM;
+    if (rc < 0)
+        read_failed(t, err_text(rc));
+}
+
+/* *ret_body is NULL if there is no such object. False: the round has ended. */
+static bool decode(struct trial *t, const struct client_reply *reply, struct json **ret_body)
+{
+    int rc = reply->rc == -E_NOT_FOUND ? 0 : reply->rc;
+    t->call = NULL;
+    *ret_body = NULL;
+    if (reply->rc == 0)
+        rc = json_parse(&t->arena, reply->body, &json_options_trusted, ret_body, NULL);
+    if (rc < 0)
+        read_failed(t, reply->rc < 0 ? reply->message : err_text(rc));
+    return rc == 0;
+}
+
+/* ---- the workloads ---- */
+
+/* The name of a workload of the baseline that has a failing pod in the list, or NULL. */
+static const char *find_failing(struct trial *t, const struct json *pods)
+{
+    struct arena *a = &t->arena;
+    const int64_t now_ms = loop_realtime_ns(machine_agent_options(t->agent)->loop) / 1000000;
+    struct map expected = {0};
+    const char *failing = NULL;
+    for (struct json *w = json_first(json_get(t->baseline, "workloads")); w; w = w->next)
+        if (map_set(&expected, str_of(trial_workload_name(a, w)), w, NULL) < 0)
+            a->failed = true;
+    for (const struct json *pod = json_first(pods); pod && !failing; pod = pod->next) {
+        const char *name = trial_workload_name(a, trial_workload_of(a, pod));
+        struct health_workload state = {0};
+        health_workload_add_pod(&state, pod, now_ms);
+        const bool fails =
+            state.unready || state.crashing || (state.evicted && !trial_controller_of(pod));
+        if (fails && map_get(&expected, str_of(name)))
+            failing = name;
+    }
+    map_done(&expected, NULL);
+    return failing;
+}
+
+static void pass_without_verdict(struct trial *t)
+{
+    machine_agent_event(t->agent, true, "WorkloadsNotChecked",
+                        "The leader has given no verdict on the workloads, so the node's own "
+                        "checks decide the trial. The leader may run an older release");
+    pass(t);
+}
+
+static void pods_read(void *ctx, const struct client_reply *reply)
+{
+    struct trial *t = ctx;
+    struct json *list;
+    if (!decode(t, reply, &list))
+        return;
+    const char *failing = find_failing(t, json_get(list, "items"));
+    if (failing)
+        finish(t, TRIAL_AWAITS_WORKLOADS ": ", arena_printf(&t->arena, "%s is not ready", failing));
+    else
+        pass_without_verdict(t);
+}
+
+static void check_workloads(struct trial *t)
+{
+    const int64_t now_ms = loop_now_ms(machine_agent_options(t->agent)->loop);
+    const bool drained = cstr_eq(t->options.subject, "release") &&
+                         json_path_bool(t->node, "spec.unschedulable", false);
+    const struct json *verdict = trial_verdict_of(&t->arena, t->machine, t->baseline);
+    const int64_t sequence = json_path_i64(verdict, "sequence", 0);
+    const char *failure = json_path_cstr(verdict, "failure");
+    const bool is_new = t->awaits_verdict && sequence != t->verdict_sequence;
+    if (is_new || !t->awaits_verdict)
+        t->verdict_seen_ms = now_ms;
+    t->awaits_verdict = true;
+    t->verdict_sequence = sequence;
+    const bool needs_verdict =
+        t->baseline && (drained || json_count(json_get(t->baseline, "workloads")));
+    if (!needs_verdict || t->workloads_passed || (is_new && verdict && !failure[0]))
+        pass(t);
+    else if (now_ms - t->verdict_seen_ms < trial_verdict_timeout_ms(t->machine, t->baseline))
+        finish(t, failure[0] ? TRIAL_AWAITS_WORKLOADS ": " : TRIAL_AWAITS_WORKLOADS, failure);
+    else if (drained) /* the pods that are here may depend on those that cannot return */
+        pass_without_verdict(t);
+    else
+        get(t, "/api/v1/pods?fieldSelector=spec.nodeName%3D", pods_read);
+}
+
+/* ---- the node ---- */
+
+static void probed(void *ctx, const char *failure)
+{
+    if (failure)
+        fail(ctx, failure[0] ? "" : "the probe pod has failed", failure);
+    else
+        check_workloads(ctx);
+}
+
+/* The devices in the NodeMachine may still be those of the previous boot. */
+static void compare(struct trial *t, const char *scan_failure)
+{
+    struct arena *a = &t->arena;
+    struct json *status = t->hardware ? json_clone(a, t->hardware) : json_new(a, JSON_OBJECT);
+    const struct json *data_disks = json_path(t->machine, "status.dataDisks");
+    struct err err = {0};
+    if (data_disks)
+        json_set(a, status, "dataDisks", json_clone(a, data_disks));
+    const int rc = health_node_compare(json_get(t->baseline, "node"), t->node, status, &err);
+    if (rc < 0) {
+        t->hardware = NULL;
+        if (scan_failure)
+            err_wrap(&err, rc, "the hardware scan has failed (%s)", scan_failure);
+        fail(t, "", err.text);
+    } else if (t->options.skips_probe) {
+        check_workloads(t);
+    } else {
+        pod_probe_run(&t->probe);
+    }
+}
+
+static void hardware_read(void *ctx, const struct operation_result *result)
+{
+    struct trial *t = ctx;
+    arena_clear(&t->hardware_arena);
+    t->hardware = result->rc == 0 ? json_clone(&t->hardware_arena, result->body) : NULL;
+    compare(t, result->rc < 0 ? result->message : NULL);
+}
+
+static void machine_read(void *ctx, const struct client_reply *reply)
+{
+    struct trial *t = ctx;
+    const struct machine_operations *o = &machine_agent_options(t->agent)->operations;
+    int rc = 0;
+    if (!decode(t, reply, &t->machine))
+        return;
+    t->baseline = trial_baseline_of(&t->arena, t->machine);
+    if (!str_is(json_path_str(t->baseline, "subject"), t->options.subject))
+        t->baseline = NULL;
+    if (!t->baseline || t->hardware ||
+        (rc = o->request(o->self, OPERATION_HARDWARE, NULL, -1, hardware_read, t)) < 0)
+        compare(t, rc < 0 ? err_text(rc) : NULL);
+}
+
+static void node_read(void *ctx, const struct client_reply *reply)
+{
+    struct trial *t = ctx;
+    const char *boot_id = machine_agent_options(t->agent)->boot_id, *uid = t->options.node_uid;
+    if (!decode(t, reply, &t->node))
+        return;
+    if (!t->node)
+        fail(t, "the node does not have its own state: ", "its Node does not exist");
+    else if (uid && !str_is(json_path_str(t->node, "metadata.uid"), uid))
+        fail(t, "the node does not have its own state: ", "its Node has another UID than before");
+    else if (!str_is(json_path_str(t->node, "status.nodeInfo.bootID"), boot_id))
+        fail(t, "the node is not Ready: ", "it has not reported its status since the boot");
+    else if (t->unreported.code && condition_is_true(t->node, "Ready"))
+        fail(t, "", t->unreported.text);
+    else
+        get(t, NODE_MACHINES_PATH "/", machine_read);
+}
+
+void trial_check(struct trial *t, const struct trial_options *options)
+{
+    const struct machine_agent_options *o = machine_agent_options(t->agent);
+    t->options = *options;
+    t->client = options->local_api ? o->local_client(o->ctx) : o->client;
+    /* Before the Node is read, although a failure to read it explains more. */
+    if (t->awaits_verdict || !o->check_reported || o->check_reported(o->ctx, &t->unreported) == 0)
+        t->unreported.code = 0;
+    get(t, "/api/v1/nodes/", node_read);
+}
+
+void trial_init(struct trial *t, struct machine_agent *agent)
+{
+    *t = (struct trial){
+        .agent = agent,
+        .probe = {.options = machine_agent_options(agent), .done = probed, .ctx = t}};
+    arena_init(&t->arena, LIMIT_RECONCILE_ARENA);
+    arena_init(&t->hardware_arena, LIMIT_RECONCILE_ARENA);
+}
+
+void trial_clear(struct trial *t)
+{
+    arena_done(&t->arena);
+    arena_done(&t->hardware_arena);
+    trial_init(t, t->agent);
+}
+
+void trial_done(struct trial *t)
+{
+    const struct machine_operations *o = &machine_agent_options(t->agent)->operations;
+    o->cancel(o->self, t);
+    pod_probe_cancel(&t->probe);
+    if (t->call)
+        client_cancel(t->client, t->call);
+    trial_clear(t);
+}

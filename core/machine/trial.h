@@ -1,0 +1,56 @@
+/*
+ * The checks that a node passes before it confirms a release or a configuration, in this order:
+ *
+ *   1. it reads its Node, whose status and whose pods' statuses are from the running kubelet;
+ *   2. it is no worse than its baseline (health/node.h);
+ *   3. the probe pod succeeds (pod_probe.h);
+ *   4. the leader finds its workloads ready (client/trial.h). If no leader judges them, those of
+ *      their pods that are on this node must be ready.
+ *
+ * The caller repeats them, and reports each failure as the message of its phase Trial. The
+ * supervisor has the deadline. Nothing is stored: after a restart, all checks run again.
+ */
+#ifndef MACHINE_TRIAL_H
+#define MACHINE_TRIAL_H
+
+#include "machine/pod_probe.h"
+
+struct trial_options {
+    const char *subject;  /* "release" or "configuration" */
+    const char *node_uid; /* that the Node must have; or NULL. Valid until `done`. */
+    /* Reads from this control plane node's own API server, so its Raft member must have caught up.
+     */
+    bool local_api;
+    bool skips_probe;
+    /* failure: NULL, or the first check that fails; valid during the call. */
+    void (*done)(void *ctx, const char *failure);
+    void *ctx;
+};
+
+struct trial {
+    struct machine_agent *agent;
+    struct pod_probe probe;
+
+    /* One round of checks */
+    struct trial_options options;
+    struct client *client;
+    struct client_call *call;
+    struct arena arena;
+    struct json *node, *machine, *baseline;
+    struct err unreported;
+
+    /* Kept while checks 1 to 3 pass */
+    struct arena hardware_arena;
+    const struct json *hardware;
+    bool awaits_verdict, workloads_passed;
+    int64_t verdict_sequence, verdict_seen_ms;
+};
+
+void trial_init(struct trial *t, struct machine_agent *agent);
+void trial_done(struct trial *t);
+/* Runs one round. `done` runs once, perhaps before this returns. */
+void trial_check(struct trial *t, const struct trial_options *options);
+/* Forgets what earlier rounds have found, and frees it. Not during a round. */
+void trial_clear(struct trial *t);
+
+#endif

@@ -1,0 +1,48 @@
+/* See reported.h. */
+#include "node/status/reported.h"
+
+#include "base/limits.h"
+#include "health/workloads.h"
+#include "node/node_int.h"
+#include "node/pod.h"
+#include "node/probes/probes.h"
+#include "node/static_pods.h"
+#include "node/status/status_int.h"
+
+/* A container stays ready across a restart of the kubelet, up to its probe's failureThreshold. */
+static bool has_only_failed_probes(const struct pod *p)
+{
+    for (size_t i = 0; i < p->container_count; i++)
+        if (probes_count(p->containers[i], PROBE_READINESS, PROBE_FAILED) &&
+            !probes_count(p->containers[i], PROBE_READINESS, PROBE_PASSED))
+            return true;
+    return false;
+}
+
+static bool is_outdated(const struct pod *p)
+{
+    const struct object *o = p->source == POD_SOURCE_STATIC ? static_pods_mirror_of(p) : p->object;
+    if (!o || p->api_gone || p->source == POD_SOURCE_CRI ||
+        (p->status->hash && p->status->conditions[CONDITION_READY].value == CONDITION_TRUE &&
+         !has_only_failed_probes(p)))
+        return false;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    return health_pod_is_ready(object_json(o, &a)) || a.failed;
+}
+
+int node_check_reported(struct node *n, struct err *err)
+{
+    struct map_iter it;
+    void *value;
+    if (!node_recovered(n) || !node_private(n)->reached[NODE_READY])
+        return err_set(err, E_AGAIN,
+                       "the node is not Ready: its kubelet has not reported since it started");
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        const struct pod *p = value;
+        if (is_outdated(p))
+            return err_set(err, E_AGAIN, "the pod %s/%s is not ready, although its status says so",
+                           p->namespace, p->name);
+    }
+    return 0;
+}

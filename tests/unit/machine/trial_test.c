@@ -1,0 +1,194 @@
+/* The node's side of a trial, under leaders that do and do not judge its workloads. */
+#include "fake_agent.h"
+
+#include "base/str_buffer.h"
+#include "client/trial.h"
+#include "machine/status_writer.h"
+#include "machine/trial.h"
+
+#define NIC      "{'name':'eth0','busAddress':'0000:00:03.0'}"
+#define WEB      "{'kind':'Pod','namespace':'d','name':'web'}"
+#define READY    "{'type':'Ready','status':'True'}"
+#define PRESSURE ",{'type':'MemoryPressure','status':'True','message':'low'}"
+
+static struct trial trial;
+static struct json *node, *machine, *hardware;
+static const char *pod_condition;
+static bool reported;
+static char outcome[1024];
+
+static const char *text_of_tree(const struct json *value)
+{
+    struct buf text CLEANUP_BUF;
+    buf_init(&text, 4096);
+    json_write(&text, value);
+    return arena_str(&arena, buf_str(&text)).p;
+}
+
+static void annotate(const char *name, const struct json *value)
+{
+    json_set_cstr(&arena, json_path(machine, "metadata.annotations"), name, text_of_tree(value));
+}
+
+static void set_baseline(const char *of_node, const char *workloads)
+{
+    annotate(TRIAL_BASELINE,
+             tree("{'subject':'release','request':'u','node':{%s},'workloads':[%s]}", of_node,
+                  workloads));
+}
+
+static void set_verdict(const char *request, int sequence, const char *failure)
+{
+    annotate(TRIAL_VERDICT,
+             tree("{'request':'%s','sequence':%d,'failure':'%s'}", request, sequence, failure));
+}
+
+static void set_node(bool cordoned, const char *boot_id, const char *conditions)
+{
+    node = tree("{'spec':{'unschedulable':%s},'status':{'nodeInfo':{'bootID':'%s'},'conditions':"
+                "[" READY "%s]}}",
+                cordoned ? "true" : "false", boot_id, conditions);
+}
+
+static int check_reported(void *ctx, struct err *why)
+{
+    (void)ctx;
+    return reported ? 0 : err_set(why, E_AGAIN, "not reported");
+}
+
+static void checked(void *ctx, const char *failure)
+{
+    (void)ctx;
+    STR_MUST_COPY(outcome, sizeof outcome, str_of(failure ? failure : "passed"));
+}
+
+static void respond(const char *path, const struct json *body)
+{
+    struct script_call *c = script_find(&fake.script, "GET", path);
+    if (c)
+        script_answer(c, body ? 200 : 404, body ? text_of_tree(body) : "{}");
+}
+
+static const char *check_after(int seconds)
+{
+    const struct trial_options o = {.subject = "release", .skips_probe = true, .done = checked};
+    outcome[0] = 0;
+    script_turn(&fake.script, seconds * 1000LL);
+    trial_check(&trial, &o);
+    respond("/api/v1/nodes/n", node);
+    respond(NODE_MACHINES_PATH "/n", machine);
+    if (fake.running)
+        fake_respond(OPERATION_HARDWARE, 0, hardware);
+    respond("/api/v1/pods?fieldSelector=spec.nodeName%3Dn",
+            tree("{'items':[{'metadata':{'namespace':'d','name':'broken'}},{'metadata':" WEB
+                 ",'status':{'conditions':[%s]}}]}",
+                 pod_condition));
+    return outcome;
+}
+
+static int begin(void **state)
+{
+    setup(state);
+    fake_open();
+    fake.options.client = &fake.script.client;
+    fake.options.node_name = "n";
+    fake.options.boot_id = "new";
+    fake.options.check_reported = check_reported;
+    reported = true;
+    pod_condition = "";
+    hardware = tree("{}");
+    machine = tree("{'metadata':{'annotations':{}},'spec':{'release':{'request':'u'}},'status':{"
+                   "'interfaces':[" NIC "]}}");
+    set_node(false, "new", "");
+    trial_init(&trial, &fake);
+    return 0;
+}
+
+static int end(void **state)
+{
+    trial_done(&trial);
+    script_done(&fake.script);
+    return teardown(state);
+}
+
+static void without_a_baseline_the_node_checks_decide(void **state)
+{
+    (void)state;
+    set_node(true, "new", PRESSURE);
+    assert_string_equal(check_after(1), "the node has MemoryPressure: low");
+    set_node(true, "new", "");
+    assert_string_equal(check_after(1), "passed");
+    machine = NULL;
+    assert_string_equal(check_after(1), "passed");
+}
+
+static void only_new_pressure_counts(void **state)
+{
+    (void)state;
+    set_node(false, "new", PRESSURE);
+    set_baseline("", "");
+    assert_string_equal(check_after(1), "the node has MemoryPressure: low");
+    set_baseline("'failing':{'MemoryPressure':true}", "");
+    assert_string_equal(check_after(1), "passed");
+}
+
+static void nothing_from_before_the_restart_counts(void **state)
+{
+    (void)state;
+    set_baseline("'interfaces':[" NIC "]", WEB);
+    set_verdict("u", 1, "");
+    set_node(false, "old", "");
+    assert_non_null(strstr(check_after(1), "since the boot"));
+    set_node(false, "new", "");
+    reported = false;
+    assert_string_equal(check_after(1), "not reported");
+    reported = true;
+    assert_string_equal(check_after(1), "the NIC that was eth0 is missing");
+    hardware = tree("{'interfaces':[" NIC "]}");
+    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
+    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
+    set_verdict("earlier", 2, "");
+    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
+    set_verdict("u", 3, "");
+    assert_string_equal(check_after(1), "passed");
+}
+
+static void under_an_older_leader_the_node_judges_its_own_pods(void **state)
+{
+    (void)state;
+    set_baseline("", WEB);
+    for (int i = 1; i <= 3; i++) {
+        set_verdict("u", i, "no");
+        assert_string_equal(check_after(29), TRIAL_AWAITS_WORKLOADS ": no");
+    }
+    assert_string_equal(check_after(31), TRIAL_AWAITS_WORKLOADS ": Pod d/web is not ready");
+    pod_condition = READY;
+    set_verdict("u", 4, "a newer leader is back");
+    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS ": a newer leader is back");
+    assert_string_equal(check_after(31), "passed");
+    assert_int_equal(fake.warnings, 1);
+}
+
+static void a_cordon_that_no_leader_lifts_only_delays(void **state)
+{
+    (void)state;
+    set_baseline("", WEB);
+    set_node(true, "new", "");
+    assert_string_equal(check_after(100), TRIAL_AWAITS_WORKLOADS);
+    assert_string_equal(check_after(31), "passed");
+    assert_int_equal(fake.warnings, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(without_a_baseline_the_node_checks_decide),
+        TEST(only_new_pressure_counts),
+        TEST(nothing_from_before_the_restart_counts),
+        TEST(under_an_older_leader_the_node_judges_its_own_pods),
+        TEST(a_cordon_that_no_leader_lifts_only_delays),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
