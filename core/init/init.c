@@ -9,70 +9,30 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
-#include "drivers/boot/unmount.h"
+#include "base/version.h"
+#include "drivers/install/install_source.h"
 #include "drivers/loop/epoll.h"
 #include "init/init_int.h"
 #include "init/machine.h"
+#include "init/network.h"
 #include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/button.h"
 #include "kernel-glue/boot/early.h"
-#include "kernel-glue/boot/machine.h"
 #include "kernel-glue/boot/power.h"
-#include "port/shutdown.h"
+#include "kernel-glue/boot/uevent.h"
+#include "rescue/rescue.h"
 
-enum {
-    STEP_LIMIT_MS = 60000,
-    CALM_MS = 10000,         /* roles that give way to the start wait no longer */
-    TIMERS_MAX = 150,
-    WATCHDOG_FEED_MS = 10000,
-    VOLUMES_PATIENCE_MS = 10000,
-    STATE_PATIENCE_MS = 60000,
-};
+enum { TIMERS_MAX = 150 };
 
-
-/* Where the API is this machine's own, the roles that wait for it leave the processors to those that make it. */
-enum { WAITING_WEIGHT = 1, WEIGHT = 100 };
-
-void init_meet(struct init *i, unsigned need)
+static void post(struct init *i, enum boot_event_type type)
 {
-    static const struct {
-        unsigned need;
-        enum boot_mark mark;
-    } marks[] = {{NEED_CONFIG, BOOT_CONFIGURED},
-                 {NEED_STATE, BOOT_STATE},
-                 {NEED_CONTAINERS, BOOT_CONTAINERS},
-                 {NEED_ADDRESS, BOOT_ADDRESS}};
-    for (size_t n = 0; n < sizeof marks / sizeof marks[0]; n++)
-        if (marks[n].need & need)
-            boot_times_reached(&i->times, marks[n].mark);
-    unsigned assumed = init_rescue_meeting(i, need);
-    i->met |= need;
-    supervisor_start(&i->sup, i->met | assumed);
-    init_host_update(i);
+    init_event(i, (struct boot_event){.type = type});
 }
 
-static void weigh_waiting(unsigned weight)
+static void stopped(void *ctx)
 {
-    early_cgroup_weight(role_get(ROLE_NODE)->name, weight);
-    early_cgroup_weight(role_get(ROLE_RUNTIME)->name, weight);
-}
-
-static void calm(void *ctx)
-{
-    weigh_waiting(WEIGHT);
-    init_meet(ctx, NEED_CALM);
-}
-
-void init_configured(struct init *i)
-{
-    if (i->sup.start.with_control)
-        weigh_waiting(WAITING_WEIGHT);
-    loop_timer_set(i->loop, &i->calm, CALM_MS);
-}
-
-void init_timer(struct init *i, struct loop_timer *timer, void (*fire)(void *ctx))
-{
-    loop_timer_init(timer, fire, i);
+    struct init *i = ctx;
+    loop_stop(i->loop);
 }
 
 /* Grows the loop's heap of timers once, so that arming one never allocates. */
@@ -80,59 +40,62 @@ static void reserve_timers(struct init *i)
 {
     struct loop_timer timers[TIMERS_MAX];
     for (int n = 0; n < TIMERS_MAX; n++) {
-        init_timer(i, &timers[n], calm);
+        loop_timer_init(&timers[n], stopped, i);
         loop_timer_set(i->loop, &timers[n], 1);
     }
     for (int n = 0; n < TIMERS_MAX; n++)
         loop_timer_cancel(i->loop, &timers[n]);
 }
 
-void init_step(struct init *i, struct setup_step s)
-{
-    s.limit_ms = s.limit_ms ? s.limit_ms : STEP_LIMIT_MS;
-    s.retried = true;
-    s.ctx = i;
-    int rc = supervisor_setup(&i->sup, &s);
-    if (rc < 0 && s.done)
-        s.done(i, rc, err_text(rc), NULL);
-}
-
 /* ---- what roles tell ---- */
-
-static void delivered(void *ctx, int rc, const char *message, struct imsg_in *result)
-{
-    struct init *i = ctx;
-    unsigned char buffer[64];
-    struct imsg_out m;
-    (void)result;
-    if (rc < 0) {
-        log_warn("admin.kubeconfig on the ESP: %s", message);
-        console_error(&i->console, message);
-        return;
-    }
-    imsg_begin(&m, buffer, sizeof buffer, MSG_DELIVERED, 0);
-    supervisor_send(&i->sup, ROLE_KEYS, &m);
-}
 
 static void told_ca(struct init *i, struct imsg_in *m)
 {
     struct str print;
-    int fd = imsg_take_fd(m);
     if (imsg_get(m, TAG_TEXT, &print))
         str_shorten(i->console.fingerprint, sizeof i->console.fingerprint, print);
     console_changed(&i->console);
-    init_recovery_offer(i);
-    if (fd >= 0)
-        init_step(i, (struct setup_step){.argv = {"deliver-esp"}, .fd = fd, .done = delivered});
+    recovery_offer_send(&i->recovery, &i->sup);
+    if (m->fd_count)
+        init_event_with(i, (struct boot_event){.type = BOOT_EVENT_KUBECONFIG}, m);
+}
+
+static void told_recovery(struct init *i, const struct imsg_in *m)
+{
+    char refusal[CONSOLE_MESSAGE_BYTES];
+    str_shorten(refusal, sizeof refusal, recovery_refusal(m));
+    if (refusal[0])
+        console_error(&i->console, refusal);
+    else if (recovery_offer_accepted(&i->recovery, &i->sup))
+        post(i, BOOT_EVENT_RECOVERY_CERTIFIED);
+}
+
+static void told_lease(struct init *i, const struct imsg_in *m)
+{
+    struct machine_net net;
+    if (i->sup.roles[ROLE_LEASE].outdated || machine_net_get(m, &net) < 0)
+        return;
+    init_network_set(&i->sup, &net);
+    console_changed(&i->console);
+    init_event(i, (struct boot_event){.type = BOOT_EVENT_LEASE,
+                                      .has_address = net.addr_count > 0,
+                                      .dhcp_name = str_of(net.host_name)});
+}
+
+static void told_notice(struct init *i, enum console_subject subject, const struct imsg_in *m)
+{
+    char text[CONSOLE_MESSAGE_BYTES];
+    struct str bytes;
+    if (!imsg_get(m, TAG_TEXT, &bytes))
+        return;
+    str_shorten(text, sizeof text, bytes);
+    console_notice(&i->console, subject, text);
 }
 
 static void node_reached(struct init *i, uint64_t mark)
 {
     boot_times_reached(&i->times, mark ? BOOT_POD : BOOT_READY);
-    calm(i);
-    init_storage_mark_in_use(i);
-    init_devices_node_reached(i);
-    init_rescue_node_ready(i);
+    post(i, BOOT_EVENT_NODE_READY);
 }
 
 static void heard(void *ctx, enum role_id from, struct imsg_in *m)
@@ -142,11 +105,19 @@ static void heard(void *ctx, enum role_id from, struct imsg_in *m)
     if (m->type == MSG_CA && from == ROLE_KEYS)
         told_ca(i, m);
     else if (m->type == MSG_RECOVERY && from == ROLE_KEYS)
-        init_recovery_message(i, m);
+        told_recovery(i, m);
     else if (m->type == MSG_CLOCK_FLOOR)
-        init_clock_floor(i, from, m);
-    else if (from == ROLE_LEASE || (m->type == MSG_CLUSTER_NOTICE && from == ROLE_NODE))
-        init_network_message(i, m);
+        init_clock_floor(&i->clock, from, m);
+    else if (m->type == MSG_CLOCK && from == ROLE_LEASE)
+        init_clock_sample(&i->clock, m);
+    else if (m->type == MSG_LEASE && from == ROLE_LEASE)
+        told_lease(i, m);
+    else if (m->type == MSG_NETWORK_NOTICE && from == ROLE_LEASE)
+        told_notice(i, NOTICE_NETWORK, m);
+    else if (m->type == MSG_TIME_NOTICE && from == ROLE_LEASE)
+        told_notice(i, NOTICE_TIME, m);
+    else if (m->type == MSG_CLUSTER_NOTICE && (from == ROLE_LEASE || from == ROLE_NODE))
+        told_notice(i, NOTICE_CLUSTER, m);
     else if (m->type == MSG_REACHED && from == ROLE_NODE && imsg_get_u64(m, TAG_VALUE, &mark))
         node_reached(i, mark);
 }
@@ -156,8 +127,8 @@ static void api_reached(struct init *i)
     if (i->times.ms[BOOT_API])
         return;
     boot_times_reached(&i->times, BOOT_API);
-    init_storage_mark_in_use(i);
-    weigh_waiting(WEIGHT);
+    init_reset_cpu_weights();
+    post(i, BOOT_EVENT_API_SERVING);
 }
 
 static void changed(void *ctx)
@@ -168,19 +139,58 @@ static void changed(void *ctx)
         boot_times_reached(&i->times, BOOT_KEYS);
     if (roles[ROLE_FRONT].state == ROLE_RUNNING && roles[ROLE_CONTROL].state == ROLE_RUNNING)
         api_reached(i);
+    if (roles[ROLE_LOG].state == ROLE_RUNNING)
+        post(i, BOOT_EVENT_JOURNAL_RUNNING);
+    if (i->sup.stopping)
+        post(i, BOOT_EVENT_PODS_STOPPED);
     console_changed(&i->console);
 }
 
-/* ---- the end ---- */
+static void restart(void *ctx)
+{
+    init_event(ctx, (struct boot_event){.type = BOOT_EVENT_SHUTDOWN, .restart = true});
+}
+
+static void operation_done(void *ctx, enum machine_operation operation, struct imsg_in *result)
+{
+    uint64_t seconds;
+    switch (operation) {
+    case OPERATION_RESET:
+    case OPERATION_REBOOT:
+    case OPERATION_RELEASE_ACTIVATE: restart(ctx); break;
+    case OPERATION_SHUTDOWN: post(ctx, BOOT_EVENT_SHUTDOWN); break;
+    case OPERATION_RELEASE_STATUS:
+    case OPERATION_RELEASE_CONFIRM:
+        if (imsg_get_u64(result, TAG_STEP_FIRST, &seconds))
+            init_event(ctx, (struct boot_event){.type = BOOT_EVENT_TRIAL_STATUS, .trial_s = (int64_t)seconds});
+        break;
+    default: break;
+    }
+}
+
+static uint32_t reconfigured(void *ctx)
+{
+    post(ctx, BOOT_EVENT_RECONFIGURED);
+    return 0;
+}
+
+static void waiting_for_secrets(void *ctx, const char *problem)
+{
+    struct init *i = ctx;
+    console_notice(&i->console, NOTICE_SECRETS, problem);
+}
+
+static void clock_stepped(void *ctx)
+{
+    post(ctx, BOOT_EVENT_CLOCK_STEPPED);
+}
+
+/* ---- the kernel's events ---- */
 
 static void signalled(void *ctx, int sig)
 {
-    struct init *i = ctx;
-    if (sig == SIGHUP)
-        return;
-    i->restart = sig == SIGINT; /* Ctrl-Alt-Del */
-    console_line(&i->console, "Keelson: %s", i->restart ? "restarting" : "powering off");
-    supervisor_shut_down(&i->sup);
+    if (sig != SIGHUP) /* SIGINT is Ctrl-Alt-Del */
+        init_event(ctx, (struct boot_event){.type = BOOT_EVENT_BUTTON, .restart = sig == SIGINT});
 }
 
 static void button_event(void *ctx, unsigned events)
@@ -201,58 +211,27 @@ static void watch_button(struct init *i)
         log_warn("the power button is not watched");
 }
 
-static void stopped(void *ctx)
+static void device_event(void *ctx, unsigned events)
 {
     struct init *i = ctx;
-    loop_stop(i->loop);
+    (void)events;
+    const unsigned work = uevent_read(i->uevent_fd);
+    if (work & UEVENT_INVENTORY) {
+        i->sup.report.device_changes++;
+        supervisor_report_changed(&i->sup);
+    }
+    if (work & UEVENT_MODULES)
+        init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_MODULES});
+    if (work & UEVENT_LINKS)
+        init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_LINKS});
 }
 
-static void feed_watchdogs(void *ctx)
+static void watch_devices(struct init *i)
 {
-    struct init *i = ctx;
-    if (!init_trial_may_feed(i))
-        return;
-    machine_watchdog_feed(i->watchdog_fd);
-    machine_watchdog_feed(i->trial.watchdog_fd);
-    if (i->trial.guarded)
-        boot_guard_feed();
-}
-
-static void release_volumes(void)
-{
-    unmount_volumes(INIT_STATE_DIR);
-}
-
-static void release_state(void)
-{
-    unmount_state(INIT_STATE_DIR);
-}
-
-/* Addresses and routes stay in the kernel, so network volumes can still be written. */
-static _Noreturn void finish(struct init *i)
-{
-    const struct power_watchdog watchdog = {feed_watchdogs, i};
-    feed_watchdogs(i);
-    init_trial_record_end(i);
-    supervisor_done(&i->sup); /* lets go of directories on the state partition */
-    if (!power_end_processes(SHUTDOWN_BRIEF_GRACE_MS, watchdog))
-        log_warn("some processes are stuck in the kernel");
-    if (!power_run_step(release_volumes, VOLUMES_PATIENCE_MS, watchdog))
-        log_err("a storage server or disk does not respond: data that was not yet written to it is lost");
-    if (!power_run_step(release_state, STATE_PATIENCE_MS, watchdog))
-        log_err("the state partition does not respond: its journal is replayed at the next boot");
-    power_run_step(unmount_iscsi_disks, VOLUMES_PATIENCE_MS, watchdog);
-    machine_watchdog_disarm(i->watchdog_fd);
-    power_off(i->restart);
-    for (;;)
-        pause();
-}
-
-static void feed(void *ctx)
-{
-    struct init *i = ctx;
-    feed_watchdogs(i);
-    loop_timer_set(i->loop, &i->feed, WATCHDOG_FEED_MS);
+    i->uevent_fd = uevent_open();
+    loop_fd_init(&i->uevents, device_event, i);
+    if (i->uevent_fd < 0 || loop_fd_add(i->loop, &i->uevents, i->uevent_fd, POLL_IN) < 0)
+        log_warn("devices that are plugged in later will not be noticed");
 }
 
 /* ---- the beginning ---- */
@@ -267,6 +246,7 @@ static void bind_sockets(struct init *i)
         {ROLE_SOCKET_API, {.family = 4, .port = 6443}, true},
         {ROLE_SOCKET_PEERS, {.family = 4, .port = 2380}, true},
         {ROLE_SOCKET_KUBELET, {.family = 4, .port = 10250}, true},
+        {ROLE_SOCKET_RESCUE, {.family = 4, .port = RESCUE_PORT}, true},
     };
     for (size_t n = 0; n < sizeof sockets / sizeof sockets[0]; n++) {
         struct err err = {0};
@@ -303,10 +283,10 @@ static int open_all(struct init *i, int kmsg_fd, struct err *err)
         .cgroups = true,
         .changed = changed,
         .message = heard,
-        .operation_done = init_operation_done,
-        .reconfigured = init_config_changed,
-        .waiting = init_config_waiting,
-        .restart = init_config_restart,
+        .operation_done = operation_done,
+        .reconfigured = reconfigured,
+        .waiting = waiting_for_secrets,
+        .restart = restart,
         .signal = signalled,
         .stopped = stopped,
         .ctx = i,
@@ -330,6 +310,26 @@ static void set_start(struct role_start *s)
     STR_MUST_COPY(s->data_dir, sizeof s->data_dir, str_of(INIT_STATE_DIR));
 }
 
+static void prepare_boot(struct init *i)
+{
+    char no_value[1];
+    struct boot_options o = {
+        .version = keelson_version,
+        .state_dir = INIT_STATE_DIR,
+        .installer_dir = INSTALLER_DIR,
+        .disk = i->disk,
+        .clock_is_plausible = init_clock_is_plausible(),
+    };
+    if (install_source_is_memory()) {
+        o.medium = install_source_is_iso() ? BOOT_FROM_ISO : BOOT_FROM_NETWORK;
+        o.reinstall = early_cmdline("keelson.reinstall", no_value, sizeof no_value);
+    } else if (early_cmdline("keelson.disk", i->disk, sizeof i->disk) && cstr_eq(i->disk, "none")) {
+        o.medium = BOOT_WITHOUT_DISK;
+    }
+    boot_init(&i->boot, &o);
+    init_actions_init(i);
+}
+
 _Noreturn void init_main(void)
 {
     static struct init init; /* the one process that is its own world */
@@ -346,7 +346,6 @@ _Noreturn void init_main(void)
     early_hurry(true);
     early_loopback_up();
     power_catch_keys();
-    i->watchdog_fd = -1;
     set_start(&i->start);
     if (open_all(i, kmsg_fd, &err) < 0) {
         log_err("%s", err.text);
@@ -357,20 +356,21 @@ _Noreturn void init_main(void)
     console_line(&i->console, "Keelson %s", i->console.version);
     boot_times_reached(&i->times, BOOT_MOUNTED);
     reserve_timers(i);
-    init_timer(i, &i->calm, calm);
-    init_timer(i, &i->feed, feed);
-    init_trial_start(i);
-    feed(i);
-    init_host_start(i);
-    init_network_start(i);
-    init_devices_start(i);
-    init_storage_start(i);
-    make_cgroups();
+    prepare_boot(i);
+    watchdogs_init(&i->watchdogs, i->loop, &i->boot);
+    i->clock = (struct init_clock){.sup = &i->sup, .console = &i->console, .stepped = clock_stepped, .ctx = i};
+    init_clock_start(&i->clock);
+    init_network_start();
+    watch_devices(i);
     bind_sockets(i);
-    init_rescue_start(i);
+    post(i, BOOT_EVENT_START);
+    make_cgroups();
     watch_button(i);
     int rc = loop_run(i->loop);
     if (rc < 0)
         log_err("event loop: %s", err_text(rc));
-    finish(i);
+    watchdogs_feed(&i->watchdogs);
+    post(i, BOOT_EVENT_PROCESSES_STOPPED);
+    for (;;)
+        pause();
 }

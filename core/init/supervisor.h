@@ -31,6 +31,7 @@
 #include "link/role.h"
 #include "link/start_msg.h"
 #include "loop/loop.h"
+#include "port/boot.h"
 
 enum role_state { ROLE_ABSENT, ROLE_HELD, ROLE_STARTING, ROLE_RUNNING, ROLE_WAITING, ROLE_STOPPING, ROLE_STOPPED };
 
@@ -61,14 +62,14 @@ struct supervised {
 };
 
 /* A one-shot child of the role setup. */
-enum { SETUP_ARGS = 6, SETUP_MOST = 16 + OPERATIONS_RUNNING_MAX, SETUP_NO_LIMIT = -1 };
+enum { SETUP_MOST = 16 + OPERATIONS_RUNNING_MAX };
 struct setup_step {
-    const char *argv[SETUP_ARGS]; /* the step's name and its arguments, NULL-terminated */
+    enum boot_step id;            /* its rule says what happens if it hangs or crashes */
+    struct boot_arguments arguments;
     int fd;                       /* handed over (closed here) or -1 */
     int secret_fd;                /* handed over with fd (stays the caller's); 0: none */
-    bool with_key;                /* it also gets the disk key, if there is one */
-    int64_t limit_ms;             /* then it is killed, with its children; or SETUP_NO_LIMIT */
-    bool retried;                 /* if it is killed it is run again, with twice the time; done is not called */
+    bool with_key;                /* these two override the rule, for an operation */
+    int64_t limit_ms;
     bool gives_way;               /* has the lowest CPU priority for its first 5 s */
     /* rc 0 or -E_*. result: its DONE message with fields and descriptors, or NULL. */
     void (*done)(void *ctx, int rc, const char *message, struct imsg_in *result);

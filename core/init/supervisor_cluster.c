@@ -9,8 +9,6 @@
 #include "port/dns_socket.h"
 #include "port/file.h"
 
-enum { STEP_LIMIT_MS = 60000 };
-
 /* All but those that only serve the machine. */
 #define CLUSTER_ROLES (~(1u << ROLE_LOG | 1u << ROLE_LEASE | 1u << ROLE_RESCUE))
 
@@ -75,7 +73,7 @@ static void store(struct supervisor *s)
 {
     char buffer[CLUSTER_NET_PACKED_BYTES];
     struct setup_step step = {
-        .argv = {"deliver", s->cluster.path}, .limit_ms = STEP_LIMIT_MS, .done = stored, .ctx = s};
+        .id = STEP_WRITE_FILE, .arguments.path = s->cluster.path, .done = stored, .ctx = s};
     s->cluster.stored = true;
     int rc =
         file_memory(CLUSTER_NET_FILE, cluster_net_pack(&s->start.cluster, buffer), &step.fd, NULL);

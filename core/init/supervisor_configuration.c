@@ -11,9 +11,8 @@
 
 enum {
     POLL_MS = 500,
-    SETTLE_MS = 5000, /* that a restarted process must have lived */
-    EXITS_MAX = 5,    /* of one process; a new address alone makes some exit */
-    STEP_LIMIT_MS = 60000,
+    SETTLE_MS = 5000,   /* that a restarted process must have lived */
+    EXITS_MAX = 5,      /* of one process; a new address alone makes some exit */
     RESPONSE_MS = 2000, /* for the caller of a replacement to respond to its client */
 };
 
@@ -46,7 +45,8 @@ void supervisor_configuration_take(struct supervisor *s, struct imsg_in *result)
 
 /* ---- applying ---- */
 
-static int bind_etcd(struct supervisor *s, const struct net_addr *at, struct err *err)
+int supervisor_configuration_bind_etcd(struct supervisor *s, const struct net_addr *at,
+                                       struct err *err)
 {
     struct supervisor_configuration *c = &s->configuration;
     int fd = -1;
@@ -71,7 +71,7 @@ static int apply(struct supervisor *s, struct imsg_in *result, bool trial, uint3
     const struct start_join join = s->start.join; /* flags may have changed it */
     if (!result->fd_count || config_get(result, &config) < 0)
         return err_set(err, E_INTERNAL, "the configuration: malformed result");
-    int rc = bind_etcd(s, &config.etcd_listen, err);
+    int rc = supervisor_configuration_bind_etcd(s, &config.etcd_listen, err);
     if (rc < 0 && trial)
         return rc;
     if (rc < 0)
@@ -127,13 +127,11 @@ bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn
 {
     char path[START_PATH + sizeof CONFIG_STORED_FILE + 1];
     struct err err = {0};
-    struct setup_step step = {.argv = {"config-stored", s->start.data_dir,
-                                       s->configuration.has_imports ? "imported" : NULL},
-                              .with_key = true,
-                              .limit_ms = STEP_LIMIT_MS,
-                              .retried = true,
-                              .done = stored_read,
-                              .ctx = s};
+    struct setup_step step = {
+        .id = STEP_STORED_CONFIG,
+        .arguments = {.directory = s->start.data_dir, .has_imports = s->configuration.has_imports},
+        .done = stored_read,
+        .ctx = s};
     STR_MUST_FORMAT(path, sizeof path, "%s/" CONFIG_STORED_FILE, s->start.data_dir);
     if (!s->configuration.has_imports && !file_exists(FILE_HERE, path))
         return false;
@@ -223,10 +221,8 @@ static void reverted(void *ctx, int rc, const char *message, struct imsg_in *res
 static void revert(struct supervisor *s)
 {
     struct supervisor_configuration *c = &s->configuration;
-    struct setup_step step = {.argv = {"config-revert", c->reason},
-                              .limit_ms = STEP_LIMIT_MS,
-                              .done = reverted,
-                              .ctx = s};
+    struct setup_step step = {
+        .id = STEP_REVERT_CONFIG, .arguments.reason = c->reason, .done = reverted, .ctx = s};
     c->busy = copy_sources(c->previous_fd, &step.fd, NULL) == 0 && supervisor_setup(s, &step) == 0;
 }
 

@@ -48,6 +48,9 @@ struct supervisor_configuration {
 
 /* Takes the sources and the secrets out of the result of the step that read keelson.yaml. */
 void supervisor_configuration_take(struct supervisor *s, struct imsg_in *result);
+/* Binds store.etcd_listen, unless that is unchanged or does not apply. */
+int supervisor_configuration_bind_etcd(struct supervisor *s, const struct net_addr *at,
+                                       struct err *err) MUST_CHECK;
 
 /* For the rest of the supervisor. */
 /* Puts the imported secrets and the stored layers over keelson.yaml. False: there are none, and

@@ -121,9 +121,11 @@ void supervisor_operation_request(struct supervised *caller, struct imsg_in *m)
     if (operation->with_sources)
         give_input(o, s->configuration.running_fd);
     struct setup_step step = {
-        .argv = {"operation", operation->name, s->start.data_dir,
-                 s->start.appliance ? "appliance" : "host",
-                 operation->with_settings ? s->start.settings : ""},
+        .id = STEP_OPERATION,
+        .arguments = {.name = operation->name,
+                      .directory = s->start.data_dir,
+                      .appliance = s->start.appliance,
+                      .settings = operation->with_settings ? s->start.settings : ""},
         .fd = arguments_fd,
         .secret_fd = o->input_fd > 0 ? o->input_fd : 0,
         .with_key = operation->with_key,

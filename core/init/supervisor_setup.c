@@ -11,8 +11,14 @@
 #include "base/str_buffer.h"
 #include "init/supervisor_int.h"
 #include "kernel-glue/boot/spawn.h"
+#include "link/step_msg.h"
 
 enum { RETRY_MS = 1000, GIVE_WAY_MS = 5000, LIMIT_MAX_MS = 30 * 60 * 1000 };
+
+static const struct boot_step_rule *rule_of(const struct setup_child *c)
+{
+    return boot_step_rule(c->step.id);
+}
 
 static void report(struct setup_child *c, int rc, const char *message, struct imsg_in *result)
 {
@@ -56,7 +62,7 @@ static void release(struct setup_child *c)
 
 static void set_limit(struct setup_child *c)
 {
-    if (c->step.gives_way || c->step.limit_ms != SETUP_NO_LIMIT)
+    if (c->step.gives_way || c->step.limit_ms)
         loop_timer_set(c->owner->o.loop, &c->limit, c->step.gives_way ? GIVE_WAY_MS : c->step.limit_ms);
 }
 
@@ -75,11 +81,11 @@ static void timer_fired(void *ctx)
         set_limit(c);
         return;
     }
-    log_warn("setup %s: not done after %lld s: killed", c->step.argv[0], (long long)c->step.limit_ms / 1000);
+    log_warn("setup %s: not done after %lld s: killed", rule_of(c)->name, (long long)c->step.limit_ms / 1000);
     c->timed_out = true;
-    if (c->step.retried && c->step.limit_ms < LIMIT_MAX_MS)
+    if (!rule_of(c)->reports_crash && c->step.limit_ms < LIMIT_MAX_MS)
         c->step.limit_ms *= 2;
-    if (!c->step.retried)
+    if (rule_of(c)->reports_crash)
         report(c, -E_TIMEOUT, "takes too long: killed", NULL);
     kill(-c->pid, SIGKILL); /* its session, with the tools that it runs */
     spawn_signal(c->pid, SIGKILL);
@@ -109,7 +115,7 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
         if (!c->reported)
             readable(c, POLL_IN);
         if (!c->reported || (WIFSIGNALED(status) && exit_signal_is_crash(WTERMSIG(status))))
-            exit_log_wait_status("setup", status, c->step.argv[0]);
+            exit_log_wait_status("setup", status, rule_of(c)->name);
         STR_MUST_FORMAT(message, sizeof message, WIFSIGNALED(status) ? "killed by signal %d" : "exit status %d",
                         WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
         loop_timer_cancel(s->o.loop, &c->limit);
@@ -117,8 +123,8 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
         close(c->control_fd);
         c->control_fd = -1;
         c->pid = 0;
-        if (!c->reported && c->step.retried) {
-            log_warn("setup %s: %s; trying again", c->step.argv[0], c->timed_out ? "timed out" : message);
+        if (!c->reported && !rule_of(c)->reports_crash) {
+            log_warn("setup %s: %s; trying again", rule_of(c)->name, c->timed_out ? "timed out" : message);
             loop_timer_set(s->o.loop, &c->limit, RETRY_MS);
             return true;
         }
@@ -133,11 +139,9 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
 
 static int start_child(struct setup_child *c, struct err *err)
 {
-    const char *argv[SETUP_ARGS + 2] = {"keelson: setup"};
+    const char *argv[] = {"keelson: setup", rule_of(c)->name, c->step.arguments.name, NULL}; /* only a title */
     int pair[2];
     ASSERT(!c->pid && c->control_fd < 0);
-    for (int i = 0; i < SETUP_ARGS && c->step.argv[i]; i++)
-        argv[i + 1] = c->step.argv[i];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pair) < 0)
         return err_set_errno(err, "control socket");
     struct spawn spawn = {
@@ -157,7 +161,7 @@ static int start_child(struct setup_child *c, struct err *err)
     c->control_fd = pair[0];
     rc = loop_fd_add(c->owner->o.loop, &c->control, pair[0], POLL_IN);
     if (rc < 0) /* heard when it ends */
-        log_warn("setup %s: %s", c->step.argv[0], err_text(rc));
+        log_warn("setup %s: %s", rule_of(c)->name, err_text(rc));
     return 0;
 }
 
@@ -168,43 +172,45 @@ static int launch(struct setup_child *c)
     c->reported = c->timed_out = false;
     int rc = start_child(c, &err);
     if (rc < 0) {
-        log_err("setup %s: %s", c->step.argv[0], err.text);
+        log_err("setup %s: %s", rule_of(c)->name, err.text);
         return rc;
     }
-    if (c->step.fd >= 0) {
-        struct imsg_out m;
-        imsg_begin(&m, s->out, sizeof s->out, MSG_SOCKET, 0);
-        imsg_put_u64(&m, TAG_STORED_FORMAT, s->start.stored_format);
+    struct imsg_out m;
+    imsg_begin(&m, s->out, sizeof s->out, MSG_SOCKET, 0);
+    step_arguments_put(&m, c->step.id, &c->step.arguments);
+    imsg_put_u64(&m, TAG_STORED_FORMAT, s->start.stored_format);
+    if (c->step.fd >= 0)
         imsg_put_fd(&m, c->step.fd);
-        if (c->step.secret_fd > 0)
-            imsg_put_fd(&m, c->step.secret_fd);
-        if (c->step.with_key && s->state.key_fd >= 0) {
-            imsg_put(&m, TAG_DISK_KEY, STR(""));
-            imsg_put_fd(&m, s->state.key_fd);
-        }
-        if (imsg_send(c->control_fd, &m) < 0)
-            spawn_signal(c->pid, SIGKILL);
+    if (c->step.secret_fd > 0)
+        imsg_put_fd(&m, c->step.secret_fd);
+    if ((c->step.with_key || rule_of(c)->takes_key) && s->state.key_fd >= 0) {
+        imsg_put(&m, TAG_DISK_KEY, STR(""));
+        imsg_put_fd(&m, s->state.key_fd);
     }
+    if (imsg_send(c->control_fd, &m) < 0)
+        spawn_signal(c->pid, SIGKILL);
     set_limit(c);
     return 0;
 }
 
 int supervisor_setup(struct supervisor *s, const struct setup_step *step)
 {
+    const struct boot_step_rule *rule = boot_step_rule(step->id);
     for (int i = 0; i < SETUP_MOST; i++) {
         struct setup_child *c = &s->setups[i];
         if (c->in_use)
             continue;
         c->step = *step;
+        c->step.limit_ms = step->limit_ms ? step->limit_ms : rule->limit_ms;
         c->in_use = true;
         int rc = launch(c);
-        if (rc < 0 && step->retried)
+        if (rc < 0 && !rule->reports_crash)
             loop_timer_set(s->o.loop, &c->limit, RETRY_MS);
         else if (rc < 0)
             release(c);
-        return step->retried ? 0 : rc;
+        return rule->reports_crash ? rc : 0;
     }
-    log_err("setup %s: %s", step->argv[0], err_text(E_BUSY));
+    log_err("setup %s: %s", rule->name, err_text(E_BUSY));
     if (step->fd >= 0)
         close(step->fd);
     return -E_BUSY;

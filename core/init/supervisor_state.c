@@ -11,7 +11,7 @@
 
 #define DEFAULT_TPM "/dev/tpmrm0"
 
-enum { RETRY_MS = 5000, STEP_LIMIT_MS = 120000, PATH_BYTES = START_PATH + 32 };
+enum { RETRY_MS = 5000, PATH_BYTES = START_PATH + 32 };
 
 static bool has(const struct supervisor *s, const char *name)
 {
@@ -85,11 +85,7 @@ static void raised(void *ctx, int rc, const char *message, struct imsg_in *resul
 
 void supervisor_state_raise(struct supervisor *s, const struct imsg_in *m)
 {
-    struct setup_step step = {.argv = {"raise-format"},
-                              .with_key = true,
-                              .limit_ms = STEP_LIMIT_MS,
-                              .done = raised,
-                              .ctx = s};
+    struct setup_step step = {.id = STEP_RAISE_FORMAT, .done = raised, .ctx = s};
     uint64_t format;
     if (s->state.raising || s->start.appliance || !imsg_get_u64(m, TAG_VALUE, &format) ||
         format < RELEASE_FORMAT_WRITES || s->start.stored_format >= RELEASE_FORMAT_WRITES)
@@ -153,9 +149,9 @@ static void key_opened(void *ctx, int rc, const char *message, struct imsg_in *r
 static bool open_key(struct supervisor *s)
 {
     const char *tpm = s->o.tpm ? s->o.tpm : DEFAULT_TPM;
-    const struct setup_step step = {.argv = {"disk-key", s->start.data_dir, tpm},
+    const struct setup_step step = {.id = STEP_DISK_KEY,
+                                    .arguments = {.directory = s->start.data_dir, .path = tpm},
                                     .fd = -1,
-                                    .limit_ms = STEP_LIMIT_MS,
                                     .done = key_opened,
                                     .ctx = s};
     if (!s->o.tpm && !file_exists(FILE_HERE, tpm) && !has(s, DISK_KEY_DIR))

@@ -26,7 +26,7 @@
 #include "port/secret_file.h"
 #include "store/backup/restore.h"
 
-enum { API_PORT = 6443, KUBELET_PORT = 10250, SETUP_LIMIT_MS = 30000, BIND_TRIES = 40, BIND_PAUSE_US = 50 * 1000 };
+enum { API_PORT = 6443, KUBELET_PORT = 10250, BIND_TRIES = 40, BIND_PAUSE_US = 50 * 1000 };
 
 struct host {
     struct supervisor sup;
@@ -130,12 +130,12 @@ static void heard(void *ctx, enum role_id from, struct imsg_in *m)
     request_recovery(h);
     int fd = imsg_take_fd(m);
     struct setup_step step = {
-        .argv = {"deliver", h->kubeconfig}, .fd = fd, .limit_ms = SETUP_LIMIT_MS, .done = delivered, .ctx = h};
+        .id = STEP_WRITE_FILE, .arguments.path = h->kubeconfig, .fd = fd, .done = delivered, .ctx = h};
     if (fd >= 0 && supervisor_setup(&h->sup, &step) < 0)
         fail(h, "admin.kubeconfig cannot be written");
 }
 
-/* What the supervisor does after a privileged operation, as init/init_operations.c does on the appliance. */
+/* What the supervisor does after a privileged operation, as init/init.c does on the appliance. */
 static void operation_done(void *ctx, enum machine_operation operation, struct imsg_in *result)
 {
     static void (*const actions[OPERATION__COUNT])(struct host *h, struct imsg_in *result) = {
@@ -361,7 +361,7 @@ static void begin(struct host *h)
 {
     struct err err = {0};
     struct setup_step step = {
-        .argv = {"config-file", h->config}, .limit_ms = SETUP_LIMIT_MS, .done = configured, .ctx = h};
+        .id = STEP_PARSE_CONFIG, .arguments.path = h->config, .done = configured, .ctx = h};
     const struct config_flag flags[] = {{"join.endpoints", h->join}, {"join.token", h->token}, {"join.role", h->join_role},
                                         {"join.ca_hash", h->ca_hash}, {"restore", h->restore},
                                         {"store.etcd_listen", h->etcd_flag}, {0}};

@@ -65,6 +65,14 @@ void machine_watchdog_feed(int fd)
         log_debug("watchdog: %s", strerror(errno));
 }
 
+void machine_watchdog_extend(int fd, int max_s)
+{
+    int timeout_s = max_s;
+    while (fd >= 0 && timeout_s > 0 && ioctl(fd, WDIOC_SETTIMEOUT, &(int){timeout_s}) < 0 && errno == EINVAL)
+        timeout_s--;
+    machine_watchdog_feed(fd);
+}
+
 void machine_watchdog_disarm(int fd)
 {
     if (fd < 0)

@@ -11,6 +11,8 @@ enum watchdog_kind { WATCHDOG_FIRST, WATCHDOG_HARDWARE, WATCHDOG_SOFTWARE };
 /* A watchdog, armed with this timeout; -1: none. */
 int machine_watchdog_open(enum watchdog_kind kind, int timeout_s);
 void machine_watchdog_feed(int fd);
+/* Sets the longest timeout up to max_s that the device accepts, and feeds it. */
+void machine_watchdog_extend(int fd, int max_s);
 void machine_watchdog_disarm(int fd); /* and closes */
 
 /* A TPM 2.0: a device as /dev/tpmrm0, or the stream socket of one that is a program. -1, with errno. */

@@ -61,16 +61,16 @@ static int run(struct setup *s, struct arena *a, enum machine_operation operatio
                                   .input_fd = s->secret_fd,
                                   .key_fd = s->key_fd,
                                   .stored_format = s->stored_format,
-                                  .data_dir = s->argv[2],
-                                  .settings = s->argv[4],
-                                  .appliance = cstr_eq(s->argv[3], "appliance"),
+                                  .data_dir = s->in.directory,
+                                  .settings = s->in.settings,
+                                  .appliance = s->in.appliance,
                                   .result = json_new(a, JSON_OBJECT),
                                   .output_fd = -1,
                                   .to_supervisor = s->result};
     if ((rc = handlers[operation](&call, err)) < 0)
         return rc;
     if (a->failed)
-        return err_set(err, E_NOMEM, "%s: out of memory", s->argv[1]);
+        return err_set(err, E_NOMEM, "%s: out of memory", s->in.name);
     if ((rc = operation_write_json(call.result, &result_fd, err)) < 0)
         return rc;
     imsg_put_u64(s->result, TAG_OPERATION_FILES, call.output_fd >= 0 ? 2 : 1);
@@ -83,7 +83,7 @@ static int run(struct setup *s, struct arena *a, enum machine_operation operatio
 int setup_operation(struct setup *s, struct err *err)
 {
     struct arena a;
-    enum machine_operation operation = s->argc == 5 ? operation_find(s->argv[1]) : OPERATION_NONE;
+    enum machine_operation operation = operation_find(s->in.name);
     if (!handlers[operation])
         return err_set(err, E_INVALID, "no such operation");
     arena_init(&a, ARENA_MAX_BYTES);

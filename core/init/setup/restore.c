@@ -6,8 +6,6 @@
 #include "base/log.h"
 #include "port/file.h"
 
-enum { LIMIT_MS = 20 * 60 * 1000 };
-
 int restore_wanted(int data_fd, bool must, struct err *err)
 {
     bool store = file_exists(data_fd, "store/hard") && !file_exists(data_fd, "store/restoring");
@@ -25,14 +23,13 @@ static void finish(struct restore *r, int rc, const char *message)
 }
 
 /* The descriptor that a step closes is another one. */
-static void run_step(struct restore *r, const char *name,
+static void run_step(struct restore *r, enum boot_step id,
                      void (*done)(void *ctx, int rc, const char *message, struct imsg_in *result))
 {
-    struct setup_step step = {.argv = {name, r->data},
+    struct setup_step step = {.id = id,
+                              .arguments.directory = r->data,
                               .fd = dup(r->fd),
                               .secret_fd = r->sup->sockets[ROLE_SOCKET_PASSPHRASE],
-                              .with_key = true,
-                              .limit_ms = LIMIT_MS,
                               .done = done,
                               .ctx = r};
     int rc = step.fd < 0 ? -E_LIMIT : supervisor_setup(r->sup, &step);
@@ -52,10 +49,10 @@ static void keys_restored(void *ctx, int rc, const char *message, struct imsg_in
     if (rc < 0)
         finish(ctx, rc, message);
     else
-        run_step(ctx, "restore-store", state_restored);
+        run_step(ctx, STEP_RESTORE_STORE, state_restored);
 }
 
 void restore_run(struct restore *r)
 {
-    run_step(r, "restore-keys", keys_restored);
+    run_step(r, STEP_RESTORE_KEYS, keys_restored);
 }

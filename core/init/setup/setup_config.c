@@ -37,19 +37,19 @@ int setup_parse_config(struct setup *s, int fd, const char *file, struct err *er
 
 int setup_config_file(struct setup *s, struct err *err)
 {
-    return setup_parse_config(s, s->fd, s->argc > 1 ? s->argv[1] : "keelson.yaml", err);
+    return setup_parse_config(s, s->fd, s->in.path ? s->in.path : "keelson.yaml", err);
 }
 
 int setup_deliver(struct setup *s, struct err *err)
 {
     CLEANUP_FREE char *text = mem_alloc(CONFIG_FILE_MOST);
     size_t n;
-    if (!text || s->argc < 2)
-        return err_set(err, E_INVALID, "deliver wants a path");
+    if (!text)
+        return err_set(err, E_NOMEM, "out of memory");
     int rc = file_read_fd(s->fd, text, CONFIG_FILE_MOST, &n, err);
     if (rc == 0)
-        rc = file_write_atomic(FILE_HERE, s->argv[1], str_make(text, n), 0600, err);
-    if (rc == -E_NO_SPACE && file_exists(FILE_HERE, s->argv[1])) { /* the node is needed to make room */
+        rc = file_write_atomic(FILE_HERE, s->in.path, str_make(text, n), 0600, err);
+    if (rc == -E_NO_SPACE && file_exists(FILE_HERE, s->in.path)) { /* the node is needed to make room */
         log_err("%s; the previous file stays", err->text);
         rc = 0;
     }

@@ -8,6 +8,7 @@
 #include "init/setup/setup_int.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/machine.h"
+#include "port/file.h"
 
 enum { ARENA_BYTES = 8 << 20, LIST_BYTES = 256 };
 
@@ -43,7 +44,7 @@ int setup_system(struct setup *s, struct err *err)
     struct err why = {0};
     if (modules_load(button, &why) < 0) /* now, since a press before its driver is there is lost */
         log_info("no ACPI power button");
-    int rc = s->argc > 1 ? system_image_mount(s->argv[1], err) : 0;
+    int rc = s->in.directory ? system_image_mount(s->in.directory, err) : 0;
     if (rc == 0 && efi_boot_is_secure())
         rc = system_image_verify(err);
     if (modules_create_static_nodes(&why) < 0)
@@ -60,12 +61,15 @@ int setup_modules(struct setup *s, struct err *err)
     int rc = modules_load_for_all_devices(err);
     modules_list_without_driver(PCI_CLASS_STORAGE, &without);
     modules_list_without_driver(PCI_CLASS_ETHERNET, &without);
-    imsg_put_cstr(s->result, TAG_STEP_FIRST, buf_cstr(&without));
+    step_result_put(s->result, &(struct boot_result){.problem = buf_str(&without)});
     return rc;
 }
 
 int setup_links(struct setup *s, struct err *err)
 {
-    (void)s;
-    return device_links_update(err);
+    int rc = device_links_update(err);
+    if (file_exists(FILE_HERE, "/dev/disk/by-label/cidata") ||
+        file_exists(FILE_HERE, "/dev/disk/by-label/CIDATA"))
+        step_result_put(s->result, &(struct boot_result){.has_nocloud = true});
+    return rc;
 }

@@ -1,6 +1,7 @@
 /* The setup steps that find the boot disk and mount its state partition. See setup.h. */
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/disk_layout.h"
+#include "drivers/boot/efi_boot.h"
 #include "drivers/boot/state_fs.h"
 #include "drivers/boot/system_image.h"
 #include "init/operations/boot_slots.h"
@@ -10,19 +11,24 @@ int setup_disk(struct setup *s, struct err *err)
 {
     char path[BLOCK_PATH];
     uint64_t attributes;
-    int rc = boot_disk_find(s->argc > 1 ? s->argv[1] : "", s->argc > 2, path, err);
-    if (rc == 0 && (rc = disk_layout_prepare(path, &attributes, err)) == 0)
-        imsg_put_u64(s->result, TAG_STEP_FIRST, attributes);
-    return rc;
+    int rc = boot_disk_find(s->in.path, s->in.on_trial, path, err);
+    if (rc < 0 || (rc = disk_layout_prepare(path, &attributes, err)) < 0)
+        return rc;
+    const struct boot_result r = {
+        .in_use = attributes & STATE_ATTRIBUTE_IN_USE,
+        .reset = attributes & STATE_ATTRIBUTE_RESET,
+        .keep_configuration = attributes & STATE_ATTRIBUTE_KEEP_CONFIGURATION,
+        .secure_boot = efi_boot_is_secure(),
+    };
+    step_result_put(s->result, &r);
+    return 0;
 }
 
 int setup_state(struct setup *s, struct err *err)
 {
-    if (s->argc < 2)
-        return err_set(err, E_INVALID, "state needs a directory");
-    int rc = state_fs_mount(s->argv[1], s->argc > 2, err);
-    if (rc == 0)
-        imsg_put_u64(s->result, TAG_STEP_FIRST, boot_slots_expect_trial(s->argv[1]));
+    int rc = state_fs_mount(s->in.directory, s->in.checked, err);
+    if (rc == 0 && boot_slots_expect_trial(s->in.directory))
+        step_result_put(s->result, &(struct boot_result){.on_trial = true});
     return rc;
 }
 
@@ -31,7 +37,7 @@ int setup_check(struct setup *s, struct err *err)
     bool repaired;
     int rc = state_fs_check(&repaired, err);
     if (rc == 0)
-        imsg_put_u64(s->result, TAG_STEP_FIRST, repaired);
+        step_result_put(s->result, &(struct boot_result){.repaired = repaired});
     return rc;
 }
 

@@ -121,12 +121,11 @@ int setup_deliver_esp(struct setup *s, struct err *err)
 int setup_open_esp(struct setup *s, struct err *err)
 {
     char path[START_PATH + 8];
-    int fd = -1, rc = s->argc < 2 ? err_set(err, E_INVALID, "open-esp wants a file")
-                                  : setup_mount_esp(true, err);
+    int fd = -1, rc = setup_mount_esp(true, err);
     if (rc < 0)
         return rc;
-    if (!str_format(path, sizeof path, "/esp/%s", s->argv[1]))
-        return err_set(err, E_LIMIT, "the path of the backup is too long: %s", s->argv[1]);
+    if (!str_format(path, sizeof path, "/esp/%s", s->in.path))
+        return err_set(err, E_LIMIT, "the path of the backup is too long: %s", s->in.path);
     rc = file_open(FILE_HERE, path, &fd, err);
     if (rc == 0)
         imsg_put_fd(s->result, fd); /* lives until this process ends */

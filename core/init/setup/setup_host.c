@@ -1,6 +1,5 @@
-/* See setup_host.h. */
-#include "init/setup/setup_host.h"
-
+/* The setup step that settles the machine's identity and, unless that is provisional, mounts its
+ * writable directories. See port/boot.h. */
 #include <unistd.h>
 
 #include "base/log.h"
@@ -10,6 +9,7 @@
 #include "drivers/host/host_paths.h"
 #include "drivers/host/identity.h"
 #include "drivers/host/storage_names.h"
+#include "init/setup/setup_int.h"
 #include "port/file.h"
 
 static int write_os_release(struct err *err)
@@ -45,10 +45,10 @@ static int mount_paths(const char *state_dir, const struct host_identity *id, st
 
 static int resolve(const struct setup *s, struct host_identity *ret_identity, struct err *err)
 {
-    struct host_identity_sources sources = {.configured_name = s->argv[2]};
-    if (s->argc > 3)
-        sources.dhcp_name = config_name_ok(str_of(s->argv[3])) ? s->argv[3] : "";
-    int rc = file_open_dir(FILE_HERE, s->argv[1], &sources.state_fd, err);
+    struct host_identity_sources sources = {.configured_name = s->in.name};
+    if (s->in.dhcp_name)
+        sources.dhcp_name = config_name_ok(str_of(s->in.dhcp_name)) ? s->in.dhcp_name : "";
+    int rc = file_open_dir(FILE_HERE, s->in.directory, &sources.state_fd, err);
     if (rc < 0)
         return rc;
     rc = file_open_dir(FILE_HERE, "/sys", &sources.sys_fd, err);
@@ -64,14 +64,12 @@ int setup_host(struct setup *s, struct err *err)
 {
     struct host_identity id;
     struct err paths = {0};
-    if (s->argc < 3)
-        return err_set(err, E_INVALID, "host needs a directory and a name");
     int rc = resolve(s, &id, err);
     if (rc < 0)
         return rc;
-    bool failed = !id.provisional && mount_paths(s->argv[1], &id, &paths) < 0;
-    imsg_put_cstr(s->result, TAG_HOST_NODE_NAME, id.name);
-    imsg_put_u64(s->result, TAG_HOST_PROVISIONAL, id.provisional);
-    imsg_put_cstr(s->result, TAG_HOST_PATHS_ERROR, failed ? paths.text : "");
+    bool failed = !id.provisional && mount_paths(s->in.directory, &id, &paths) < 0;
+    step_result_put(s->result, &(struct boot_result){.name = str_of(id.name),
+                                                     .provisional = id.provisional,
+                                                     .problem = str_of(failed ? paths.text : "")});
     return 0;
 }

@@ -1,6 +1,4 @@
-/* See setup_install.h. */
-#include "init/setup/setup_install.h"
-
+/* The installer's setup steps that select, write and boot a disk. See port/boot.h. */
 #include <time.h>
 #include <unistd.h>
 
@@ -86,7 +84,7 @@ static int installer_init(struct installer *in, const struct setup *s, struct er
     struct json *settings;
     arena_init(&in->arena, ARENA_BYTES);
     buf_init(&in->config, CONFIG_TEXT_MOST);
-    int rc = json_parse(&in->arena, str_of(s->argc > 1 ? s->argv[1] : ""), NULL, &settings, err);
+    int rc = json_parse(&in->arena, str_of(s->in.settings), NULL, &settings, err);
     if (rc < 0)
         return rc;
     const struct json *disk = json_get(settings, "disk");
@@ -161,7 +159,7 @@ static int put_installed_config(struct installer *in, struct setup *s, struct er
 
 int setup_install_select(struct setup *s, struct err *err)
 {
-    CLEANUP_INSTALLER struct installer in = {.keep = s->argc > 2};
+    CLEANUP_INSTALLER struct installer in = {.keep = s->in.keep_nodes};
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     CLEANUP_BUF struct buf table;
     struct target_layout layout;
@@ -174,17 +172,17 @@ int setup_install_select(struct setup *s, struct err *err)
     if ((rc = find_disks(&in, err)) < 0)
         return rc;
     selection_list(in.disks, in.count, &in.selector, &table);
-    imsg_put(s->result, TAG_INSTALL_DISKS, buf_str(&table));
+    step_result_put(s->result, &(struct boot_result){.details = buf_str(&table)});
     const struct install_candidate *chosen =
         selection_choose(in.disks, in.count, &in.selector, in.wipe, &refusal);
     bool installed = chosen && chosen->content == TARGET_INSTALLED;
     if (!chosen || (!installed &&
                     open_target(&in, chosen->path, RAW_DISK_READ, &disk, &layout, &refusal) < 0)) {
-        imsg_put_cstr(s->result, TAG_INSTALL_REFUSAL, refusal.text);
+        step_result_put(s->result, &(struct boot_result){.problem = str_of(refusal.text)});
         return 0;
     }
     raw_disk_close(&disk);
-    imsg_put_cstr(s->result, TAG_INSTALL_DEVICE, chosen->path);
+    step_result_put(s->result, &(struct boot_result){.path = str_of(chosen->path)});
     return installed ? 0 : put_installed_config(&in, s, err);
 }
 
@@ -195,9 +193,9 @@ int setup_install_write(struct setup *s, struct err *err)
     CLEANUP_FREE char *config = mem_alloc(CONFIG_TEXT_MOST);
     struct target_layout layout;
     size_t config_bytes;
-    if (s->argc < 3 || !config)
-        return err_set(err, E_INVALID, "install-write needs settings, a device and memory");
-    const char *path = s->argv[2];
+    if (!config)
+        return err_set(err, E_NOMEM, "out of memory");
+    const char *path = s->in.path;
     int rc = installer_init(&in, s, err);
     if (rc < 0 || (rc = file_read_fd(s->fd, config, CONFIG_TEXT_MOST, &config_bytes, err)) < 0)
         return rc;
@@ -271,7 +269,7 @@ int setup_install_boot(struct setup *s, struct err *err)
     struct gpt_partition esp, state;
     struct volume_ext4 fs = {0};
     struct err why = {0};
-    int rc = raw_disk_open(&disk, s->argc > 1 ? s->argv[1] : "",
+    int rc = raw_disk_open(&disk, s->in.path,
                            install_source_is_memory() ? RAW_DISK_WRITE : RAW_DISK_READ, err);
     if (rc < 0 || (rc = gpt_read(&disk.io, &table, err)) < 0)
         return rc;
@@ -284,7 +282,7 @@ int setup_install_boot(struct setup *s, struct err *err)
     if ((rc = count_attempt(&table, &volume, fs.mounts, err)) < 0)
         return rc;
     if (boot_entry_select(number, &esp, &why) < 0)
-        log_warn("no boot entry for %s, so the firmware's own order applies: %s", s->argv[1],
+        log_warn("no boot entry for %s, so the firmware's own order applies: %s", s->in.path,
                  why.text);
     return 0;
 }

@@ -1,6 +1,5 @@
-/* See setup_install_config.h. */
-#include "init/setup/setup_install_config.h"
-
+/* The setup steps that obtain keelson.yaml for an installer in memory: from the ISO, or from the
+ * URL of the kernel's command line or of DHCP. Both parse it without rights. See port/boot.h. */
 #include "drivers/host/host_paths.h"
 #include "drivers/install/disk_search.h"
 #include "drivers/install/install_source.h"
@@ -8,7 +7,6 @@
 #include "drivers/net/lwip/dhcp.h"
 #include "drivers/net/socket/socket.h"
 #include "init/init_int.h"
-#include "init/setup/setup_install.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "install/target.h"
@@ -40,7 +38,7 @@ static int put_config(struct setup *s, struct str text, bool downloaded, struct 
                        "it with keelson token create or keelson config new");
     if ((rc = file_memory("keelson.yaml", text, &fd, err)) < 0)
         return rc;
-    imsg_put_cstr(s->result, TAG_INSTALL_SETTINGS, c->install);
+    step_result_put(s->result, &(struct boot_result){.settings = str_of(c->install)});
     imsg_put_fd(s->result, fd);
     return 0;
 }
@@ -89,8 +87,8 @@ int setup_install_find(struct setup *s, struct err *err)
     if (rc == -E_NOT_FOUND) {
         while (*device && !holds_keelson(*device))
             device++;
-        if (*device && s->argc > 1)
-            imsg_put_cstr(s->result, TAG_INSTALL_DEVICE, *device);
+        if (*device && s->in.keep_nodes)
+            step_result_put(s->result, &(struct boot_result){.path = str_of(*device)});
         return 0;
     }
     if (rc < 0 || (rc = setup_confine_parser(err)) < 0)
@@ -170,4 +168,10 @@ int setup_install_fetch(struct setup *s, struct err *err)
     outbound_client_free(client);
     loop_free(d.loop);
     return rc;
+}
+
+int setup_install_save(struct setup *s, struct err *err)
+{
+    s->in.path = INSTALLER_CONFIG;
+    return setup_deliver(s, err);
 }

@@ -30,6 +30,13 @@ int setup_trial_begin(struct setup *s, struct err *err) MUST_CHECK;
 int setup_seed(struct setup *s, struct err *err) MUST_CHECK;
 int setup_config_salvage(struct setup *s, struct err *err) MUST_CHECK;
 int setup_panic_log(struct setup *s, struct err *err) MUST_CHECK;
+int setup_host(struct setup *s, struct err *err) MUST_CHECK;
+int setup_install_find(struct setup *s, struct err *err) MUST_CHECK;
+int setup_install_fetch(struct setup *s, struct err *err) MUST_CHECK;
+int setup_install_save(struct setup *s, struct err *err) MUST_CHECK;
+int setup_install_select(struct setup *s, struct err *err) MUST_CHECK;
+int setup_install_write(struct setup *s, struct err *err) MUST_CHECK;
+int setup_install_boot(struct setup *s, struct err *err) MUST_CHECK;
 
 int setup_recovery_done(struct setup *s, struct err *err) MUST_CHECK;
 /* While the ESP is mounted. A failure is logged: the node boots regardless. */

@@ -94,12 +94,11 @@ int setup_config_stored(struct setup *s, struct err *err)
     struct err problem = {0};
     struct str layers = STR(""), imported = STR("");
     arena_init(&a, ARENA_MAX_BYTES);
-    if (s->argc < 2)
-        return err_set(err, E_INVALID, "config-stored needs a directory");
-    const bool has_imports = s->argc > 2;
-    int stored = setup_read_stored(&a, s->argv[1], CONFIG_STORED_NAME, &layers, &problem);
-    int rc =
-        has_imports ? setup_read_stored(&a, s->argv[1], CONFIG_IMPORTED_NAME, &imported, err) : 0;
+    const bool has_imports = s->in.has_imports;
+    int stored = setup_read_stored(&a, s->in.directory, CONFIG_STORED_NAME, &layers, &problem);
+    int rc = has_imports
+                 ? setup_read_stored(&a, s->in.directory, CONFIG_IMPORTED_NAME, &imported, err)
+                 : 0;
     setup_forget_key(s->key_fd);
     if (rc < 0 || (rc = setup_confine_parser(err)) < 0 ||
         (rc = config_sources_read(&a, s->fd, &sources, err)) < 0 ||
@@ -136,6 +135,6 @@ int setup_config_revert(struct setup *s, struct err *err)
     if (rc < 0 || (rc = config_sources_read(&a, s->fd, &sources, err)) < 0 ||
         (rc = config_sources_resolve(&a, &sources, &resolved, err)) < 0)
         return rc;
-    sources.problem = str_of(s->argc > 1 ? s->argv[1] : "");
+    sources.problem = str_of(s->in.reason);
     return setup_put_configuration(s->result, &sources, resolved.config, err);
 }

@@ -1,6 +1,7 @@
 /* See setup_nocloud.h. */
 #include "init/setup/setup_nocloud.h"
 
+#include "base/log.h"
 #include "base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/install/guest_disks.h"
@@ -82,7 +83,9 @@ int setup_nocloud_read(struct setup *s, struct err *err)
         (rc = nocloud_convert(files, &config, &notes, err)) < 0 ||
         (rc = file_memory("keelson.yaml", buf_str(&config), &fd, err)) < 0)
         return rc;
-    imsg_put(s->result, TAG_STEP_FIRST, buf_str(&notes));
+    for (struct str rest = buf_str(&notes), line; rest.n && str_split(&rest, '\n', &line);)
+        log_warn("the cidata volume: " STR_FMT, STR_ARG(line));
+    step_result_put(s->result, &(struct boot_result){.details = buf_str(&notes)});
     imsg_put_fd(s->result, fd);
     return 0;
 }

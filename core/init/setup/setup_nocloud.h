@@ -1,10 +1,4 @@
-/*
- * The setup steps that give a guest its first keelson.yaml (install/nocloud.h).
- *
- *   nocloud-read     converts the volume's files, without any rights; responds with a descriptor of
- *                    the result, and STEP: lines that say what was ignored
- *   nocloud-write    writes the file that is handed over to the ESP
- */
+/* The setup steps that give a guest its first keelson.yaml (install/nocloud.h). */
 #ifndef INIT_SETUP_SETUP_NOCLOUD_H
 #define INIT_SETUP_SETUP_NOCLOUD_H
 

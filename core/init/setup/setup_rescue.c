@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/str_buffer.h"
 #include "codec/time.h"
 #include "config/config.h"
 #include "drivers/boot/crash_record.h"
@@ -103,10 +104,10 @@ static int collect(const char *directory, struct err *err)
 
 int setup_panic_log(struct setup *s, struct err *err)
 {
-    if (s->argc < 2)
-        return err_set(err, E_INVALID, "panic-log needs a directory");
+    char journal[START_PATH];
+    STR_MUST_FORMAT(journal, sizeof journal, "%s/%s", s->in.directory, role_get(ROLE_LOG)->dir);
     if (!file_exists(FILE_HERE, CRASH_RECORD_DIR))
         return 0;
     int rc = crash_record_mount(err);
-    return rc < 0 ? rc : collect(s->argv[1], err);
+    return rc < 0 ? rc : collect(journal, err);
 }

@@ -54,11 +54,9 @@ static int erase_esp(bool keep_configuration, struct err *err)
 
 int setup_reset(struct setup *s, struct err *err)
 {
-    if (s->argc < 2)
-        return err_set(err, E_INVALID, "reset needs a directory");
-    int rc = erase_state(s->argv[1], s->argc > 2, err);
+    int rc = erase_state(s->in.directory, s->in.keep_configuration, err);
     if (rc == 0)
-        rc = erase_esp(s->argc > 2, err);
+        rc = erase_esp(s->in.keep_configuration, err);
     return rc < 0 ? rc
                   : disk_layout_change_attributes(0,
                                                   STATE_ATTRIBUTE_IN_USE | STATE_ATTRIBUTE_RESET |

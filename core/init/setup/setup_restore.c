@@ -54,9 +54,7 @@ static int begin(struct restoring *r, struct setup *s, enum role_id role, struct
     char path[START_PATH * 2];
     *r = (struct restoring){.fd = s->fd, .dir_fd = -1, .source = {read_at, r, "to restore"}};
     buf_init(&r->keys, KEY_BUNDLE_MOST);
-    if (s->argc < 2)
-        return err_set(err, E_INVALID, "restoring wants a data directory");
-    STR_MUST_FORMAT(path, sizeof path, "%s/%s", s->argv[1], role_get(role)->dir);
+    STR_MUST_FORMAT(path, sizeof path, "%s/%s", s->in.directory, role_get(role)->dir);
     int rc = secret_file_load_key(secret_file_has_key() ? s->key_fd : -1, role_get(role)->name, err);
     if (s->key_fd >= 0)
         close(s->key_fd);

@@ -84,12 +84,10 @@ int setup_disk_key(struct setup *s, struct err *err)
 {
     struct disk_key key = {0};
     int data_fd;
-    if (s->argc < 3)
-        return err_set(err, E_INVALID, "disk-key needs a directory and a TPM");
-    int rc = file_open_dir(FILE_HERE, s->argv[1], &data_fd, err);
+    int rc = file_open_dir(FILE_HERE, s->in.directory, &data_fd, err);
     if (rc < 0)
         return rc;
-    if ((rc = open_key(data_fd, s->argv[2], &key, err)) == 0 && key.present)
+    if ((rc = open_key(data_fd, s->in.path, &key, err)) == 0 && key.present)
         rc = return_key(s, data_fd, &key, err);
     mem_wipe(&key, sizeof key);
     close(data_fd);

@@ -7,9 +7,7 @@
 /* The secret files of DATA/configuration, which belong to `setup`. */
 extern const char *const setup_secret_files[];
 
-/* `disk-key DATA TPM`. Result: the key's descriptor, if there is a key. */
 int setup_disk_key(struct setup *s, struct err *err) MUST_CHECK;
-/* `raise-format`, with the data directory handed over. */
 int setup_raise_format(struct setup *s, struct err *err) MUST_CHECK;
 /* Records the newest stored format, and encrypts the stored configuration. key_fd may be -1. */
 int setup_write_format(int data_fd, int key_fd, struct imsg_out *result,

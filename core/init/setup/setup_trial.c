@@ -16,11 +16,10 @@ int setup_trial_begin(struct setup *s, struct err *err)
     CLEANUP_ARENA struct arena a;
     struct boot_slots b;
     arena_init(&a, ARENA_BYTES);
-    if (s->argc < 2)
-        return err_set(err, E_INVALID, "trial-begin needs a directory");
-    int rc = boot_slots_open(&b, &a, s->argv[1], false, err);
+    int rc = boot_slots_open(&b, &a, s->in.directory, false, err);
     if (rc == 0)
-        imsg_put_u64(s->result, TAG_STEP_FIRST, (uint64_t)slots_trial_seconds(&b.slots));
+        step_result_put(s->result,
+                        &(struct boot_result){.seconds = (uint64_t)slots_trial_seconds(&b.slots)});
     boot_slots_close(&b);
     return rc;
 }
