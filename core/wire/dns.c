@@ -490,20 +490,3 @@ void dns_shuffle(char *message, size_t n, uint64_t seed)
         last = e.data_at;
     }
 }
-
-int dns_first_addr(struct str m, struct net_addr *ret_addr)
-{
-    size_t n = question_size(m), at = HEADER + n;
-    for (unsigned i = 0; n && i < octets_get16(m.p + 6); i++) {
-        struct record_view r;
-        if (record_read(m, &at, &r) < 0)
-            return -E_SYNTAX;
-        bool v4 = r.type == DNS_A && r.data.n == 4, v6 = r.type == DNS_AAAA && r.data.n == 16;
-        if (v4 || v6) {
-            *ret_addr = (struct net_addr){.family = v4 ? 4 : 6};
-            memcpy(ret_addr->ip, r.data.p, r.data.n);
-            return 0;
-        }
-    }
-    return n ? -E_NOT_FOUND : -E_SYNTAX;
-}

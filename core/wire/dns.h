@@ -80,8 +80,6 @@ struct dns_summary {
 int dns_summary(struct str message, struct dns_summary *ret_summary) MUST_CHECK;
 /* Addresses that follow one another under one name in an answer change places, by the seed. */
 void dns_shuffle(char *message, size_t n, uint64_t seed);
-/* First A or AAAA record of an answer. -E_NOT_FOUND. */
-int dns_first_addr(struct str message, struct net_addr *ret_addr) MUST_CHECK;
 
 /* ---- messages of any shape, entry by entry ---- */
 struct dns_reader {

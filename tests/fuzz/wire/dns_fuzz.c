@@ -39,7 +39,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct str m = str_make(data, size);
     struct dns_query q;
     struct dns_summary s;
-    struct net_addr addr;
     if (dns_query_parse(m, &q) == 0) {
         struct buf out CLEANUP_BUF;
         struct dns_record r = {.type = DNS_A, .ttl_s = 1, .addr = {.family = 4}};
@@ -51,8 +50,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (!out.failed && dns_summary(buf_str(&out), &s) < 0)
             __builtin_trap();
     }
-    if (dns_summary(m, &s) == 0)
-        (void)!dns_first_addr(m, &addr);
+    (void)!dns_summary(m, &s);
     pass_on(m);
     char *copy = mem_dup(data, size);
     struct dns_summary after;

@@ -91,7 +91,8 @@ static void every_record_type_is_read_back(void **state)
 {
     struct buf in CLEANUP_BUF, out CLEANUP_BUF;
     struct dns_query q;
-    struct net_addr addr;
+    struct dns_reader reader;
+    struct dns_entry entry;
     const struct dns_record r[] = {
         {.type = DNS_CNAME, .target = "x.y", .ttl_s = 9},
         {.type = DNS_SRV, .target = "a.b.c", .port = 80, .ttl_s = 9},
@@ -110,9 +111,11 @@ static void every_record_type_is_read_back(void **state)
     assert_int_equal(dns_summary(buf_str(&out), &s), 0);
     assert_int_equal(s.answers, 4);
     assert_int_equal(s.ttl_s, 3);
-    assert_int_equal(dns_first_addr(buf_str(&out), &addr), 0);
-    assert_int_equal(addr.family, 6);
-    assert_int_equal(addr.ip[1], 2);
+    assert_int_equal(dns_reader_open(buf_str(&out), &reader), 0);
+    while (reader.answers)
+        assert_int_equal(dns_reader_next(&reader, &entry), 1);
+    assert_int_equal(entry.type, DNS_AAAA);
+    assert_int_equal(entry.data.p[1], 2);
 }
 
 static void addresses_of_one_name_change_places(void **state)
