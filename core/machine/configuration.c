@@ -420,7 +420,6 @@ static void stop(void *self)
 {
     struct configuration *c = self;
     c->options->operations.cancel(c->options->operations.self, c);
-    pod_probe_cancel(&c->probe);
     trial_done(&c->trial);
     if (c->call)
         client_cancel(c->options->client, c->call);

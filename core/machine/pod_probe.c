@@ -6,8 +6,3 @@ void pod_probe_run(struct pod_probe *p)
     struct err err = {0};
     p->done(p->ctx, p->options->probe_pod_start(p->options->ctx, &err) < 0 ? err.text : NULL);
 }
-
-void pod_probe_cancel(struct pod_probe *p)
-{
-    p->options->operations.cancel(p->options->operations.self, p);
-}

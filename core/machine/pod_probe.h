@@ -15,9 +15,8 @@ struct pod_probe {
     void *ctx;
 };
 
-/* Checks once. `done` runs once, perhaps before this returns. The first checks fail while the pod
+/* Checks once. `done` runs once, before this returns. The first checks fail while the pod
  * starts. */
 void pod_probe_run(struct pod_probe *p);
-void pod_probe_cancel(struct pod_probe *p);
 
 #endif

@@ -245,7 +245,6 @@ void trial_done(struct trial *t)
 {
     const struct machine_operations *o = &machine_agent_options(t->agent)->operations;
     o->cancel(o->self, t);
-    pod_probe_cancel(&t->probe);
     if (t->call)
         client_cancel(t->client, t->call);
     trial_clear(t);
