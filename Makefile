@@ -245,7 +245,8 @@ $(BUILD)/release-keys.pem: $(BUILD)/keelson FORCE
 	@image/release-keys $(BUILD)/keelson "$(RELEASE_KEY)" $(TRUSTED_KEYS) >$@.new
 	@cmp -s $@.new $@ && rm $@.new || mv $@.new $@
 $(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio $(ZONES) image/mkuki \
-    $(BUILD)/release-keys.pem image/mkinitramfs image/root-files kernel-glue/config/cmdline
+    $(BUILD)/release-keys.pem image/mkinitramfs image/root-files kernel-glue/config/cmdline \
+    image/mkchainloader $(wildcard image/chainloader/*)
 	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/boot.cpio.zst $(BUILD)/release-keys.pem $(BUILD)/initramfs
 	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
 $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk

@@ -10,7 +10,7 @@
 ARCH=${ARCH:-amd64}
 case $ARCH in
 amd64)
-    arch_triplet=x86_64-linux-gnu arch_efi=x64 arch_loader=BOOTX64.EFI arch_uki_mib=30 arch_esp_mib=34
+    arch_triplet=x86_64-linux-gnu arch_efi=x64 arch_loader=BOOTX64.EFI arch_uki_mib=46 arch_esp_mib=50
     # The last console is /dev/console. On one CPU the kernel would rewrite its locked instructions, which takes an
     # emulator a third of a second.
     arch_cmdline='console=tty0 console=ttyS0,115200 noreplace-smp' ;;

@@ -2,7 +2,7 @@
 # copy of the tree, once for each of ARCHS.
 ARCHS ?= $(if $(filter file,$(origin ARCH)),amd64 arm64,$(ARCH))
 RELEASE_DIR := $(BUILD)/release
-.PHONY: release release-unsigned rebuild release-architecture update-lock
+.PHONY: archive release release-unsigned rebuild release-architecture update-lock
 
 # A node identifies a release by its version, so two different trees must never share one.
 define build_release
@@ -20,6 +20,13 @@ release:
 	$(build_release)
 	@image/sign-release "$(RELEASE_KEY)" $(RELEASE_DIR)
 	@cp $(RELEASE_DIR)/keelson-$(VERSION)-$(firstword $(sort $(ARCHS))).tar $(BUILD)/keelson-$(VERSION).tar
+# Only the upgrade archive, from the build directory.
+archive:
+	@test -n "$(RELEASE_KEY)" || { echo "make $@ RELEASE_KEY=release-key.pem; see docs/operate/releases.md" >&2; exit 2; }
+	@test "$(origin VERSION)" != file || image/version --distinct >/dev/null
+	@image/mkrelease --check "$(VERSION)"
+	+@$(call build,all,$(BUILD)/keelson.efi)
+	@image/mkrelease $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) "$(RELEASE_KEY)" $(BUILD)/keelson-$(VERSION).tar
 rebuild:
 	@image/release rebuild $(RELEASE_DIR)
 update-lock:

@@ -43,9 +43,13 @@ uki_split() (
     "$arch_triplet-objcopy" --preserve-dates "$@" "$parts/stub"
 )
 
-# uki_check_size UKI: disks in the field are upgraded in place, and their ESP cannot grow
+# uki_check_size UKI: installed nodes are upgraded in place, and their partitions cannot grow
 uki_check_size() {
-    [ "$(stat -c %s "$1")" -ge $((arch_uki_mib << 20)) ] || return 0
-    echo "$0: the kernel image has $(stat -c %s "$1") bytes; the limit is $arch_uki_mib MiB. Use fewer MODULES or MICROCODE" >&2
-    exit 1
+    uki_bytes=$(stat -c %s "$1")
+    if [ "$uki_bytes" -gt $((arch_uki_mib << 20)) ]; then
+        echo "$0: the kernel image has $uki_bytes bytes, and installed nodes accept $arch_uki_mib MiB. Use fewer MODULES or MICROCODE" >&2
+        exit 1
+    elif [ "$ARCH" = amd64 ] && [ "$uki_bytes" -gt $((30 << 20)) ]; then
+        echo "$0: warning: the kernel image exceeds 30 MiB, so nodes that run 0.2.0 must upgrade to a smaller release first" >&2
+    fi
 }

@@ -84,7 +84,7 @@ static int restore_image(struct restore *r, struct err *err)
     if ((rc = config_image_put_file(r->image, NAME_IN_IMAGE, backup, err)) == -E_NO_SPACE)
         return err_wrap(err, rc,
                         "build an image with a larger boot partition: make image ESP_MIB=%zu",
-                        64 + (backup.n >> 20) + (backup.n >> 25));
+                        128 + (backup.n >> 20) + (backup.n >> 25));
     if (rc < 0 || (rc = config_file_put(r->image, "the configuration", text, err)) < 0)
         return rc;
     if (!r->info.has_keys && json_absent(json_get(r->keys, "ca")) &&

@@ -74,7 +74,7 @@ int target_plan(const struct gpt_disk *disk, const struct installer_id *id, uint
                 struct target_layout *ret_layout, struct err *err)
 {
     uint64_t mib = MIB / disk->sector_bytes;
-    uint64_t boot = disk->sector_bytes == DISK_BOOT_SECTOR_BYTES ? DISK_BOOT_MIB : 0;
+    uint64_t boot = disk_esp_has_both_slots(disk->sector_bytes, esp_bytes) ? 0 : DISK_BOOT_MIB;
     uint64_t esp = fat_mib(disk, esp_bytes + (DISK_BOOT_MIB - boot) * MIB);
     uint64_t min_mib = 1 + esp + STATE_MIN_MIB + boot + 1;
     if (disk->sectors < min_mib * mib)

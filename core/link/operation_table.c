@@ -104,6 +104,7 @@ static const struct operation operations[OPERATION__COUNT] = {
 
     /* Releases and boot slots */
     [OPERATION_RELEASE_STATUS] = {.name = "release-status",
+                                  .with_settings = true,
                                   .callers = CALLER(NODE),
                                   .limit_s = 120},
     [OPERATION_RELEASE_STAGE] = {.name = "release-stage",

@@ -51,6 +51,13 @@ void release_status_read(void *ctx, const struct operation_result *result)
     if (result->rc < 0 && result->rc != -E_UNSUPPORTED && !cstr_eq(result->message, r->problem))
         log_warn("cannot read the boot slots: %s", result->message);
     str_shorten(r->problem, sizeof r->problem, str_of(result->message));
+    if (result->rc == 0 && !r->disk) {
+        const char *cause = json_path_cstr(result->body, "notFound");
+        machine_agent_set_status(r->agent, "accepts", json_get(result->body, "accepts"));
+        if (cause[0])
+            machine_agent_event(r->agent, true, "BootSlotNotFound",
+                                "The release in the other slot cannot boot: %s", cause);
+    }
     release_finish(r, result);
     if (result->rc == -E_UNSUPPORTED) { /* without a disk; staging says so */
         r->disk = json_new(&r->arena, JSON_OBJECT);

@@ -18,12 +18,10 @@ int release_manifest_verify(struct str text, struct str signature, struct str ke
         keys = str_make(keys.p + n, keys.n - n);
     }
     if (!count)
-        return err_set(err, E_FORBIDDEN,
-                       "this node trusts no release key: add the signer's public key to "
-                       "releases.keys in its configuration");
+        return err_set(err, E_FORBIDDEN, "this node trusts no release key: " RELEASE_TRUST_REMEDY);
     return err_set(err, E_FORBIDDEN,
-                   "its signature matches none of this node's trusted keys (%u): it was altered, "
-                   "or the signer's public key is missing from releases.keys",
+                   "its signature matches none of this node's trusted keys (%u): unless it was "
+                   "altered, " RELEASE_TRUST_REMEDY,
                    count);
 }
 
@@ -56,6 +54,17 @@ static int64_t positive(const struct json *object, const char *member)
     return json_is(j, JSON_INT) && j->i64 > 0 ? j->i64 : 0;
 }
 
+static int check_size(const char *member, const struct release_file *file, uint64_t max_bytes,
+                      struct err *err)
+{
+    if (file->size_bytes > max_bytes)
+        return err_set(err, E_TOO_LARGE,
+                       "its %s image is too large: it has %llu bytes, and the limit is %llu MiB",
+                       member, (unsigned long long)file->size_bytes,
+                       (unsigned long long)max_bytes >> 20);
+    return 0;
+}
+
 static int read_file(const struct json *root, const char *member, uint64_t max_bytes,
                      struct release_file *file, struct err *err)
 {
@@ -65,12 +74,7 @@ static int read_file(const struct json *root, const char *member, uint64_t max_b
     if (!file->size_bytes || digest.n != SHA256_HEX - 1 ||
         hex_decode(file->sha256, SHA256_BYTES, digest) < 0)
         return malformed(err, member);
-    if (file->size_bytes > max_bytes)
-        return err_set(err, E_TOO_LARGE,
-                       "its %s image is too large: it has %llu bytes, and the limit is %llu MiB",
-                       member, (unsigned long long)file->size_bytes,
-                       (unsigned long long)max_bytes >> 20);
-    return 0;
+    return check_size(member, file, max_bytes, err);
 }
 
 int release_manifest_parse(struct str text, struct release_manifest *ret_manifest, struct err *err)
@@ -89,7 +93,7 @@ int release_manifest_parse(struct str text, struct release_manifest *ret_manifes
         (rc = read_version(root, "upgradesFrom", m.upgrades_from, err)) < 0 ||
         (rc = read_word(root, "architecture", "abcdefghijklmnopqrstuvwxyz0123456789_",
                         m.architecture, sizeof m.architecture, err)) < 0 ||
-        (rc = read_file(root, "kernel", RELEASE_KERNEL_MAX_BYTES, &m.kernel, err)) < 0 ||
+        (rc = read_file(root, "kernel", RELEASE_MAX_BYTES, &m.kernel, err)) < 0 ||
         (rc = read_file(root, "system", RELEASE_SYSTEM_MAX_BYTES, &m.system, err)) < 0 ||
         (rc = read_word(root, "system.name", "0123456789abcdef", m.system_name,
                         sizeof m.system_name, err)) < 0)
@@ -121,13 +125,16 @@ void release_manifest_write(const struct release_manifest *m, struct buf *out)
                (unsigned long long)m->system.size_bytes, system, m->system_name);
 }
 
-int release_manifest_check(const struct release_manifest *m, const char *running,
-                           int64_t stored_format, struct err *err)
+int release_manifest_check_size(const struct release_manifest *m, uint64_t kernel_max_bytes,
+                                struct err *err)
+{
+    return check_size("kernel", &m->kernel, kernel_max_bytes, err);
+}
+
+int release_manifest_check_skew(const struct release_manifest *m, const char *running,
+                                struct err *err)
 {
     struct release_version own, target, oldest;
-    if (!cstr_eq(m->architecture, ARCH_NAME))
-        return err_set(err, E_INVALID, "it is for the architecture %s, and this node is " ARCH_NAME,
-                       m->architecture);
     int rc = release_version_parse(str_of(running), &own, err);
     if (rc < 0)
         return err_wrap(err, rc, "the running version %s", running);
@@ -142,6 +149,18 @@ int release_manifest_check(const struct release_manifest *m, const char *running
                        "it upgrades only from %s or later, and this node runs %s: upgrade to %s "
                        "first",
                        m->upgrades_from, running, m->upgrades_from);
+    return 0;
+}
+
+int release_manifest_check(const struct release_manifest *m, const char *running,
+                           int64_t stored_format, struct err *err)
+{
+    if (!cstr_eq(m->architecture, ARCH_NAME))
+        return err_set(err, E_INVALID, "it is for the architecture %s, and this node is " ARCH_NAME,
+                       m->architecture);
+    int rc = release_manifest_check_size(m, RELEASE_KERNEL_MAX_BYTES, err);
+    if (rc < 0 || (rc = release_manifest_check_skew(m, running, err)) < 0)
+        return rc;
     if (stored_format < m->reads_min || stored_format > m->reads_max)
         return err_set(err, E_INVALID,
                        "it reads the stored formats %lld to %lld, and the cluster's data has "

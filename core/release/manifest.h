@@ -26,10 +26,18 @@
 /* Followed by the version: the name of an uploaded release in the image store. */
 #define RELEASE_IMAGE_PREFIX "localhost/keelson-release:"
 
+/* Parts of messages. */
+#define RELEASE_NOT_SIGNED \
+    "it is not signed: build it with make release RELEASE_KEY=release-key.pem"
+#define RELEASE_TRUST_REMEDY                                                                 \
+    "add the signer's public key to releases.keys with a NodeConfiguration, which needs no " \
+    "reboot (docs/operate/releases.md, \"Trust a key\")"
+
 enum {
-    RELEASE_MAX_BYTES = 512 << 20, /* of the archive or the layer */
-    RELEASE_KERNEL_AMD64_MAX_BYTES = 30 << 20,
-    RELEASE_KERNEL_ARM64_MAX_BYTES = 60 << 20, /* its kernel is not compressed */
+    RELEASE_MAX_BYTES = 512 << 20,             /* of the archive or the layer */
+    RELEASE_KERNEL_AMD64_MAX_BYTES = 46 << 20, /* two fit the smallest ESP and KEELSON-BOOT */
+    RELEASE_KERNEL_AMD64_FORMER_MAX_BYTES = 30 << 20, /* what release 0.2.0 accepts */
+    RELEASE_KERNEL_ARM64_MAX_BYTES = 60 << 20,        /* its kernel is not compressed */
     RELEASE_KERNEL_MAX_BYTES =
         ARCH_IS_ARM64 ? RELEASE_KERNEL_ARM64_MAX_BYTES : RELEASE_KERNEL_AMD64_MAX_BYTES,
     RELEASE_SYSTEM_MAX_BYTES = 480 << 20,
@@ -54,13 +62,18 @@ struct release_manifest {
 /* keys: public keys in PEM, one after another. -E_FORBIDDEN. */
 int release_manifest_verify(struct str text, struct str signature, struct str keys,
                             struct err *err) MUST_CHECK;
-/* -E_INVALID; -E_TOO_LARGE: a file exceeds its limit. */
+/* -E_INVALID; -E_TOO_LARGE: the system image exceeds its limit. */
 int release_manifest_parse(struct str text, struct release_manifest *ret_manifest,
                            struct err *err) MUST_CHECK;
 void release_manifest_write(const struct release_manifest *m, struct buf *out);
 /* Whether a node that runs version `running`, with data in stored_format, may change to this
- * release. -E_INVALID. */
+ * release. -E_INVALID, -E_TOO_LARGE. */
 int release_manifest_check(const struct release_manifest *m, const char *running,
                            int64_t stored_format, struct err *err) MUST_CHECK;
+/* Two parts of that check, for another node than this one. */
+int release_manifest_check_skew(const struct release_manifest *m, const char *running,
+                                struct err *err) MUST_CHECK;
+int release_manifest_check_size(const struct release_manifest *m, uint64_t kernel_max_bytes,
+                                struct err *err) MUST_CHECK;
 
 #endif

@@ -4,6 +4,7 @@
  * Both releases read and write the record, so its members keep their meaning.
  */
 #include "base/log.h"
+#include "base/str_buffer.h"
 #include "codec/ascii.h"
 #include "slots/slots_int.h"
 
@@ -139,17 +140,41 @@ static void explain_rollback(const struct slots *s, struct buf *out)
         buf_printf(out, " (last failing check: " STR_FMT ")", STR_ARG(check));
 }
 
+/* An entry is named like its file, without the counter. A slot in another state may have got its
+ * name since the boot, and so has no entry; nor do names without a generation match. */
+const char *slots_other_not_found(const struct slots *s)
+{
+    char entry[SLOT_FILE_BYTES];
+    const struct slot *other = s->other;
+    if (!other || !s->loader_entries.n || !other->generation ||
+        (other->state != SLOT_SPENT && other->state != SLOT_GOOD))
+        return NULL;
+    STR_MUST_FORMAT(entry, sizeof entry, "keelson-%u-%s", other->generation, other->version);
+    if (str_find(s->loader_entries, str_of(entry)) >= 0)
+        return NULL;
+    if (other == &s->at[0] || other->shares_volume)
+        return "systemd-boot does not recognize the slot's kernel image: install another build";
+    return "systemd-boot found no kernel image in slot b, because the firmware hides the XBOOTLDR "
+           "partition KEELSON-BOOT from it or the image is invalid. Turn off Fast Boot in the "
+           "firmware's setup, and upgrade again. If that does not help, reinstall the node from an "
+           "image built with ESP_MIB=128, which has both slots on the ESP";
+}
+
 static int roll_back(struct slots *s, struct err *err)
 {
     CLEANUP_BUF struct buf reason;
     buf_init(&reason, RECORD_BYTES);
     bool skipped = is_attempted(s, s->other) && s->other->state != SLOT_SPENT;
-    if (skipped)
-        buf_puts(&reason, "the machine did not boot the new slot: it must boot systemd-boot from "
-                          "this disk, without a default entry of its own");
+    int rc = skipped ? slot_rename(s, s->other, SLOT_SPENT, s->other->generation, err) : 0;
+    const char *cause = is_attempted(s, s->other) ? slots_other_not_found(s) : NULL;
+    if (cause || skipped)
+        buf_printf(&reason, "the machine did not boot the new slot: %s",
+                   cause ? cause
+                         : "it must boot systemd-boot from this disk, without a default entry of "
+                           "its own. Check the firmware's boot order. In the boot menu (hold "
+                           "Space), press d on a default entry to clear it");
     else
         explain_rollback(s, &reason);
-    int rc = skipped ? slot_rename(s, s->other, SLOT_SPENT, s->other->generation, err) : 0;
     json_set_cstr(s->arena, s->attempt, "phase", "RolledBack");
     set_text(s, "message", buf_str(&reason));
     return rc < 0 ? rc : save(s, err);

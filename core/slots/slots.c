@@ -8,7 +8,7 @@
 
 #define SHARED_SUFFIX "_b" /* no version has an underscore */
 
-enum { LISTING_BYTES = 1 << 20, GENERATION_MAX = 1000000000, DIRECTORY_CLUSTERS_BYTES = 128 << 10 };
+enum { LISTING_BYTES = 1 << 20, GENERATION_MAX = 1000000000 };
 
 static bool take_suffix(struct str *s, struct str suffix)
 {
@@ -71,13 +71,15 @@ static void set_name(struct slot *slot, enum slot_state state, uint32_t generati
                     slot->shares_volume ? SHARED_SUFFIX : "", endings[state]);
 }
 
-struct path {
-    char text[sizeof SLOT_DIRECTORY + SLOT_FILE_BYTES];
-};
-
-static struct path path_of(const struct slot *slot)
+void slot_set_staged(struct slot *slot, const char *version)
 {
-    struct path path;
+    STR_MUST_COPY(slot->version, sizeof slot->version, str_of(version));
+    set_name(slot, SLOT_STAGED, 0);
+}
+
+struct slot_path slot_path_of(const struct slot *slot)
+{
+    struct slot_path path;
     STR_MUST_FORMAT(path.text, sizeof path.text, SLOT_DIRECTORY "/%s", slot->file);
     return path;
 }
@@ -171,8 +173,11 @@ static bool has_prefix(const char *path, const char *prefix)
 }
 
 /* KEELSO~1.EFI is what remains of a long name if the firmware's rename is interrupted. */
-static bool is_image_of(const struct slot *slot, const char *path)
+bool slot_has_name(const void *ctx, const char *path)
 {
+    const struct slot *slot = ctx;
+    if (strcasecmp(path, SLOT_HEAD_PATH) == 0)
+        return false;
     if (has_prefix(path, SLOT_DIRECTORY "/keelson-"))
         return (strcasestr(path, SHARED_SUFFIX) != NULL) == slot->shares_volume;
     return has_prefix(path, SLOT_DIRECTORY "/keelso~");
@@ -180,58 +185,17 @@ static bool is_image_of(const struct slot *slot, const char *path)
 
 static bool is_former_name(const void *slot, const char *path)
 {
-    struct path current = path_of(slot);
-    return is_image_of(slot, path) && strcasecmp(path, current.text) != 0;
-}
-
-/* `keelson migrate` leaves a system image beside the kernel image. */
-static bool is_of_release(const void *slot, const char *path)
-{
-    return is_image_of(slot, path) ||
-           (has_prefix(path, "system/") && str_ends(str_of(path), STR(".img")));
+    struct slot_path current = slot_path_of(slot);
+    return slot_has_name(slot, path) && strcasecmp(path, current.text) != 0;
 }
 
 int slot_rename(const struct slots *s, struct slot *slot, enum slot_state state,
                 uint32_t generation, struct err *err)
 {
-    struct path from = path_of(slot);
+    struct slot_path from = slot_path_of(slot);
     set_name(slot, state, generation);
     int rc = fat_link(&slot->volume, from.text, slot->file, s->now_s, err);
     if (rc == 0)
         rc = fat_purge(&slot->volume, is_former_name, slot, err);
     return rc < 0 ? err_wrap(err, rc, "%s", slot->partition) : 0;
-}
-
-int slot_clear(struct slot *slot, struct err *err)
-{
-    int rc = fat_purge(&slot->volume, is_of_release, slot, err);
-    slot->state = SLOT_EMPTY;
-    return rc < 0 ? err_wrap(err, rc, "%s", slot->partition) : 0;
-}
-
-int slot_write(const struct slots *s, struct slot *slot, const char *version, struct str kernel,
-               struct err *err)
-{
-    STR_MUST_COPY(slot->version, sizeof slot->version, str_of(version));
-    set_name(slot, SLOT_STAGED, 0);
-    struct path path = path_of(slot);
-    int rc = fat_put(&slot->volume, path.text, kernel, s->now_s, err);
-    return rc < 0 ? err_wrap(err, rc, "%s", slot->partition) : 0;
-}
-
-int slot_read_kernel(const struct slot *slot, struct buf *out, struct err *err)
-{
-    struct path path = path_of(slot);
-    int rc = fat_get(&slot->volume, path.text, out, err);
-    return rc < 0 ? err_wrap(err, rc, "%s", slot->partition) : 0;
-}
-
-int slot_capacity(const struct slot *slot, uint64_t *ret_bytes, struct err *err)
-{
-    uint64_t bytes;
-    int rc = fat_free_bytes_after_purge(&slot->volume, is_of_release, slot, &bytes, err);
-    if (rc < 0)
-        return err_wrap(err, rc, "%s", slot->partition);
-    *ret_bytes = bytes > DIRECTORY_CLUSTERS_BYTES ? bytes - DIRECTORY_CLUSTERS_BYTES : 0;
-    return 0;
 }

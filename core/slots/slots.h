@@ -11,7 +11,8 @@
  *   any --stage--> STAGED --activate--> ARMED --boot--> SPENT --confirm--> GOOD
  *                                         ^---activate--- SPENT, GOOD (manual rollback)
  *
- * Where both slots are on one volume, the second has _b after VERSION.
+ * Where both slots are on one volume, the second has _b after VERSION. A kernel image that is too
+ * large for the first volume continues on the second (kernel_image.c).
  *
  * The two slots never hold the same version, so the version says which one is running. The system
  * directory on the state partition has each slot's system image (NAME.img) and manifest
@@ -55,6 +56,8 @@ struct slots {
     void (*find_crash)(int64_t since_s, struct buf *out);
     /* Fails if the firmware would not start this kernel image. NULL: it starts any. */
     int (*check_kernel)(struct str kernel, struct err *err);
+    struct str chainloader;    /* starts a split kernel image; empty: none is split */
+    struct str loader_entries; /* what systemd-boot found at this boot, in lines; empty: unknown */
     /* Set by slots_read. */
     struct slot *booted, *other; /* NULL: this release is in neither slot */
     /* {request, version, generation, trialSeconds, nodeUID, bootID, time, started, check, phase,
@@ -95,6 +98,10 @@ bool slots_on_trial(const struct slots *s);
 int64_t slots_trial_seconds(const struct slots *s);
 /* Whether the system directory has an unfinished attempt to boot this version. */
 bool slots_attempt_is_pending(const struct disk *system, const char *version);
+
+/* If systemd-boot has not found the other slot's kernel image at this boot: the cause and the
+ * remedy. Otherwise NULL. */
+const char *slots_other_not_found(const struct slots *s);
 
 /* Whether slots_settle will write to a volume. */
 bool slots_settle_renames(const struct slots *s);

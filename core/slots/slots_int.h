@@ -6,18 +6,34 @@
 
 #define SLOT_DIRECTORY "EFI/Linux"
 #define ATTEMPT_FILE   "attempt.json"
+/* Under this name, release 0.2.0 removes it with the slot. */
+#define SLOT_HEAD_PATH SLOT_DIRECTORY "/keelson-a.head"
 
-/* slots.c. These update *slot. */
+struct slot_path {
+    char text[sizeof SLOT_DIRECTORY + SLOT_FILE_BYTES];
+};
+
+/* slots.c */
 int slot_rename(const struct slots *s, struct slot *slot, enum slot_state state,
                 uint32_t generation, struct err *err) MUST_CHECK;
-int slot_clear(struct slot *slot, struct err *err) MUST_CHECK;
-int slot_write(const struct slots *s, struct slot *slot, const char *version, struct str kernel,
-               struct err *err) MUST_CHECK;
-int slot_read_kernel(const struct slot *slot, struct buf *out, struct err *err) MUST_CHECK;
-/* The size of the largest kernel image that slot_write can store after slot_clear. */
-int slot_capacity(const struct slot *slot, uint64_t *ret_bytes, struct err *err) MUST_CHECK;
+void slot_set_staged(struct slot *slot, const char *version); /* in memory only */
+struct slot_path slot_path_of(const struct slot *slot);
+/* Whether the path is a present or former name of the slot's file. A fat_select_fn. */
+bool slot_has_name(const void *slot, const char *path);
 /* Fails unless the node runs a good slot and has a second one. */
 int slots_check_changeable(const struct slots *s, struct err *err) MUST_CHECK;
+
+/* kernel_image.c */
+/* How slot_write can store an image after slot_clear; a tail of 0: in one piece. -E_NO_SPACE. */
+int slot_plan(const struct slots *s, const struct slot *slot, uint64_t kernel_bytes,
+              size_t *ret_tail_bytes, struct err *err) MUST_CHECK;
+int slot_clear(const struct slots *s, struct slot *slot, struct err *err) MUST_CHECK;
+int slot_write(const struct slots *s, struct slot *slot, const char *version, struct str kernel,
+               size_t tail_bytes, struct err *err) MUST_CHECK;
+/* What the boot loader starts: the kernel image, or the chainloader. */
+int slot_read_file(const struct slot *slot, struct buf *out, struct err *err) MUST_CHECK;
+int slot_read_kernel(const struct slots *s, const struct slot *slot, struct buf *out,
+                     struct err *err) MUST_CHECK;
 
 /* stage.c: applies check_kernel to the other slot. */
 int slots_check_other_kernel(const struct slots *s, struct err *err) MUST_CHECK;

@@ -32,11 +32,12 @@ static struct release_file measure(struct str content)
     return file;
 }
 
-static int measure_kernel(const struct slot *slot, struct release_file *ret_file, struct err *err)
+static int measure_kernel(const struct slots *s, const struct slot *slot,
+                          struct release_file *ret_file, struct err *err)
 {
     CLEANUP_BUF struct buf kernel;
     buf_init(&kernel, RELEASE_KERNEL_MAX_BYTES + 1);
-    int rc = slot_read_kernel(slot, &kernel, err);
+    int rc = slot_read_kernel(s, slot, &kernel, err);
     if (rc == 0)
         *ret_file = measure(buf_str(&kernel));
     return rc;
@@ -79,7 +80,7 @@ static int record_running(const struct slots *s, struct err *err)
     int rc = slots_file_measure(s->system, image.text, &m.system, err);
     if (rc == -E_NOT_FOUND) /* an upgrade is how such a node gets a system image again */
         return 0;
-    if (rc < 0 || (rc = measure_kernel(s->booted, &m.kernel, err)) < 0)
+    if (rc < 0 || (rc = measure_kernel(s, s->booted, &m.kernel, err)) < 0)
         return rc;
     release_manifest_write(&m, &text);
     return text.failed ? err_set(err, E_NOMEM, "out of memory")
@@ -92,8 +93,25 @@ int slots_check_other_kernel(const struct slots *s, struct err *err)
     buf_init(&kernel, RELEASE_KERNEL_MAX_BYTES + 1);
     if (!s->check_kernel)
         return 0;
-    int rc = slot_read_kernel(s->other, &kernel, err);
-    return rc < 0 ? rc : s->check_kernel(buf_str(&kernel), err);
+    int rc = slot_read_file(s->other, &kernel, err);
+    if (rc < 0 || (rc = s->check_kernel(buf_str(&kernel), err)) < 0)
+        return rc;
+    const size_t file_bytes = buf_len(&kernel); /* differs if the image is split */
+    buf_clear(&kernel);
+    rc = slot_read_kernel(s, s->other, &kernel, err);
+    return rc < 0 || buf_len(&kernel) == file_bytes ? rc : s->check_kernel(buf_str(&kernel), err);
+}
+
+/* Saves a drain and a reboot. Any other image gets its try: this one may be at fault. */
+static int check_not_missed(const struct slots *s, const struct release_manifest *m,
+                            struct err *err)
+{
+    const char *cause = slots_other_not_found(s);
+    struct release_file present;
+    if (cause && measure_kernel(s, s->other, &present, NULL) == 0 &&
+        slots_file_compare(s->other->file, &present, &m->kernel, NULL) == 0)
+        return err_set(err, E_UNSUPPORTED, "it would not boot: %s", cause);
+    return 0;
 }
 
 static int verify_other_slot(const struct slots *s, const struct slots_release *r, struct err *err)
@@ -111,11 +129,12 @@ static int verify_other_slot(const struct slots *s, const struct slots_release *
     if (rc < 0 || (rc = release_manifest_check(&m, s->running_version, r->stored_format, err)) < 0)
         return rc;
     struct name image = name_of(m.system_name, ".img");
-    if ((rc = measure_kernel(s->other, &kernel, err)) < 0 ||
+    if ((rc = measure_kernel(s, s->other, &kernel, err)) < 0 ||
         (rc = slots_file_compare(s->other->file, &kernel, &m.kernel, err)) < 0 ||
         (rc = check_file(s->system, image.text, &m.system, err)) < 0)
         return err_wrap(err, rc, "the copy in the other slot is unusable, so upload it again");
-    return slots_check_other_kernel(s, err);
+    rc = check_not_missed(s, &m, err);
+    return rc < 0 ? rc : slots_check_other_kernel(s, err);
 }
 
 /* The manifest is not parsed before its signature is verified. */
@@ -130,7 +149,7 @@ static int read_manifest(const struct slots_release *r, struct buf *text,
                        "the image is not a Keelson release: it has no " RELEASE_MANIFEST_FILE);
     if (rc == 0 &&
         (rc = slots_file_read(r->files, RELEASE_SIGNATURE_FILE, &signature, err)) == -E_NOT_FOUND)
-        return err_set(err, E_FORBIDDEN, "it is not signed: build it with make release");
+        return err_set(err, E_FORBIDDEN, RELEASE_NOT_SIGNED);
     if (rc < 0 ||
         (rc = release_manifest_verify(buf_str(text), buf_str(&signature), r->keys, err)) < 0 ||
         (rc = release_manifest_parse(buf_str(text), m, err)) < 0)
@@ -140,20 +159,11 @@ static int read_manifest(const struct slots_release *r, struct buf *text,
                : err_set(err, E_INVALID, "the image contains version %s instead", m->version);
 }
 
-static int check_space(const struct slots *s, uint64_t kernel_bytes, uint64_t system_bytes,
-                       struct err *err)
+static int check_space(const struct slots *s, uint64_t system_bytes, struct err *err)
 {
     uint64_t bytes;
-    int rc = slot_capacity(s->other, &bytes, err);
+    const int rc = s->system->ops->free_bytes(s->system->ctx, &bytes);
     if (rc < 0)
-        return rc;
-    if (kernel_bytes > bytes)
-        return err_set(err, E_NO_SPACE,
-                       "its kernel image is too large: it has %llu KiB, and %s has room for %llu "
-                       "KiB. Remove other files from that partition",
-                       (unsigned long long)kernel_bytes >> 10, s->other->partition,
-                       (unsigned long long)bytes >> 10);
-    if ((rc = s->system->ops->free_bytes(s->system->ctx, &bytes)) < 0)
         return err_set(err, -rc, "cannot measure the state partition: %s", err_text(rc));
     if (system_bytes + STATE_RESERVE_BYTES > bytes)
         return err_set(err, E_NO_SPACE,
@@ -203,8 +213,11 @@ static int install(struct slots *s, const struct slots_release *r, const struct 
     struct name image = name_of(m->system_name, ".img"), record = name_of(m->version, ".json");
     buf_init(&kernel, RELEASE_KERNEL_MAX_BYTES + 1);
     bool present = check_file(s->system, image.text, &m->system, NULL) == 0;
-    int rc = check_space(s, m->kernel.size_bytes, present ? 0 : m->system.size_bytes, err);
-    if (rc < 0 || (rc = check_file(r->files, RELEASE_SYSTEM_FILE, &m->system, err)) < 0 ||
+    size_t tail_bytes = 0;
+    int rc = slot_plan(s, s->other, m->kernel.size_bytes, &tail_bytes, err);
+    if (rc < 0 || (rc = check_not_missed(s, m, err)) < 0 ||
+        (rc = check_space(s, present ? 0 : m->system.size_bytes, err)) < 0 ||
+        (rc = check_file(r->files, RELEASE_SYSTEM_FILE, &m->system, err)) < 0 ||
         (rc = record_running(s, err)) < 0 ||
         (rc = slots_file_read(r->files, RELEASE_KERNEL_FILE, &kernel, err)) < 0)
         return rc;
@@ -213,13 +226,14 @@ static int install(struct slots *s, const struct slots_release *r, const struct 
         (s->check_kernel && (rc = s->check_kernel(buf_str(&kernel), err)) < 0))
         return rc;
     log_info("writing release %s to %s", m->version, s->other->partition);
-    if ((rc = slot_clear(s->other, err)) < 0 || (rc = remove_obsolete(s, m->system_name, err)) < 0)
+    if ((rc = slot_clear(s, s->other, err)) < 0 ||
+        (rc = remove_obsolete(s, m->system_name, err)) < 0)
         return rc;
     if (!present)
         rc = slots_file_copy(r->files, RELEASE_SYSTEM_FILE, s->system, image.text, &m->system, err);
     if (rc == 0)
         rc = slots_file_write(s->system, record.text, manifest_text, err);
-    return rc < 0 ? rc : slot_write(s, s->other, m->version, buf_str(&kernel), err);
+    return rc < 0 ? rc : slot_write(s, s->other, m->version, buf_str(&kernel), tail_bytes, err);
 }
 
 int slots_stage(struct slots *s, const struct slots_release *r, struct err *err)

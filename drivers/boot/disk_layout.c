@@ -20,9 +20,17 @@ static uint64_t sectors_of(const struct block_device *d, uint64_t mib)
     return mib * MIB / d->disk.sector_bytes;
 }
 
+bool disk_layout_slots_share_esp(const struct block_device *d)
+{
+    struct gpt_partition p;
+    return !gpt_find(&d->table, PARTITION_BOOT, &p) && gpt_find(&d->table, PARTITION_ESP, &p) &&
+           disk_esp_has_both_slots(d->disk.sector_bytes,
+                                   (p.last - p.first + 1) * d->disk.sector_bytes);
+}
+
 static uint64_t new_boot_sectors(const struct block_device *d)
 {
-    return d->disk.sector_bytes == DISK_BOOT_SECTOR_BYTES ? sectors_of(d, DISK_BOOT_MIB) : 0;
+    return disk_layout_slots_share_esp(d) ? 0 : sectors_of(d, DISK_BOOT_MIB);
 }
 
 int disk_layout_too_small(const struct block_device *d, struct err *err)

@@ -1,12 +1,12 @@
 /*
  * The partitions of the appliance's disk:
  *
- *   KEELSON-ESP    34 MiB, FAT32    boot loader, a kernel image, keelson.yaml
+ *   KEELSON-ESP    50 MiB, FAT32    boot loader, a kernel image, keelson.yaml
  *   KEELSON-STATE  the rest, ext4   all data, and the system image of each kernel image
  *   KEELSON-BOOT   64 MiB, FAT32    the second kernel image of an A/B upgrade (type XBOOTLDR)
  *
- * A flashed image has the first two. KEELSON-BOOT is at the disk's end. With 4096-byte sectors a
- * larger ESP takes its place. Every change survives a power cut and is completed at the next boot.
+ * A flashed image has the first two. KEELSON-BOOT is at the disk's end. An ESP of 128 MiB
+ * or more takes its place. Every change survives a power cut and is completed at the next boot.
  */
 #ifndef DRIVERS_BOOT_DISK_LAYOUT_H
 #define DRIVERS_BOOT_DISK_LAYOUT_H
@@ -27,6 +27,8 @@ int disk_layout_change_attributes(uint64_t set, uint64_t clear, struct err *err)
 /* Creates KEELSON-BOOT if it is missing and there is room. The template is how an empty FAT begins.
  */
 int disk_layout_add_boot_partition(const char *template_path, struct err *err) MUST_CHECK;
+/* Whether both slots are on the ESP. */
+bool disk_layout_slots_share_esp(const struct block_device *d);
 /* Sets the message that names the minimum size, and returns -E_NO_SPACE. */
 int disk_layout_too_small(const struct block_device *d, struct err *err) MUST_CHECK;
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/str_buffer.h"
 #include "codec/little_endian.h"
 #include "drivers/boot/sysfs.h"
@@ -119,6 +120,22 @@ static int record_secure_boot(struct arena *a, struct err *err)
     return rc < 0 ? rc : copy_list(a, VARIABLES "/db" SECURITY, EFI_DB_FILE, err);
 }
 
+/* They only explain a failed upgrade, so the boot continues without them. */
+static void record_entries(void)
+{
+    char text[EFI_ENTRIES_MAX_BYTES];
+    struct err err = {0};
+    size_t size = 0, n = 0;
+    int rc =
+        file_read(FILE_HERE, VARIABLES "/LoaderEntries" LOADER, text, sizeof text, &size, &err);
+    for (size_t i = ATTRIBUTE_BYTES; i < size; i += 2)
+        text[n++] = (char)(text[i] ? tolower((unsigned char)text[i]) : '\n');
+    if (rc == 0)
+        rc = file_write_atomic(FILE_HERE, EFI_ENTRIES_FILE, str_make(text, n), 0600, &err);
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        log_warn("cannot record the boot loader's entries: %s", err.text);
+}
+
 bool efi_boot_is_secure(void)
 {
     return file_exists(FILE_HERE, EFI_DB_FILE);
@@ -144,6 +161,7 @@ int efi_boot_read(struct efi_boot *ret_boot, struct err *err)
                             (unsigned)le_get((const uint8_t *)current.p, 2));
             boot.place = efi_boot_parse_option(variable(&a, name), boot.partition_guid);
         }
+        record_entries();
         if ((rc = record_secure_boot(&a, err)) < 0)
             return rc;
         if ((rc = disks_detach(VARIABLES)) < 0)

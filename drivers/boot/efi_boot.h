@@ -43,6 +43,9 @@ struct efi_boot {
 #define EFI_DB_FILE  "/run/secure-boot.db"
 #define EFI_DBX_FILE "/run/secure-boot.dbx"
 enum { EFI_DB_MAX_BYTES = 256 << 10 };
+/* It always copies the IDs of the entries that systemd-boot has found, one in each line. */
+#define EFI_ENTRIES_FILE "/run/loader-entries"
+enum { EFI_ENTRIES_MAX_BYTES = 32 << 10 };
 
 /* Whether any process has found that Secure Boot is on. */
 bool efi_boot_is_secure(void);

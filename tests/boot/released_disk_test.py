@@ -69,7 +69,7 @@ def write(build: Path, out: Path) -> None:
     pc.unplug()
     run("mcopy", "-i", f"{disk.path}@@1M", LOADER, pc.dir / "loader.efi")
     with disk.path.open("rb") as f:
-        esp = f.read(35 * MIB)
+        esp = f.read(disk.offset())
     for program in (build / "keelson.efi").read_bytes(), (pc.dir / "loader.efi").read_bytes():
         disk.write(esp.index(program), bytes(len(program)))
     start = disk.offset()

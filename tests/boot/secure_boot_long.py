@@ -124,6 +124,24 @@ def modified(n: Node) -> None:
     assert not re.search(r"(control|runtime) +(starting|running)", n.console())
 
 
+def split(n: Node) -> None:
+    """the signed chainloader starts a split kernel image, unless one bit of it is changed"""
+    n.unplug()
+    disk, entry = Disk(n.signed / "keelson-1-amd64.img").copy("split"), f"::EFI/Linux/keelson-1-{releases.current()}.efi"
+    esp = f"-i {disk.path}@@1M"
+    n.shell.script(f"""truncate -s 1G {disk.path}; mcopy {esp} {entry} whole.efi; split -n 2 whole.efi part-
+        objcopy --dump-section .initrd=initrd.zst whole.efi copy.efi
+        zstd -dc initrd.zst | cpio -i --to-stdout '*lib/chainloader.efi' >chainloader.efi
+        mcopy -o {esp} chainloader.efi {entry}; mcopy {esp} part-aa ::EFI/Linux/keelson-a.head""")
+    for expected in "slot a: the firmware refuses the kernel image", ENABLED:
+        n.unplug()
+        flip_bit(n.shell.dir / "part-ab")
+        n.shell.script(f"mcopy -o {esp} part-ab ::EFI/Linux/slot-a.tail")
+        n.power_on(disk)
+        n.wait(expected, SLOW)
+    n.wait_ready()
+
+
 def iso(n: Node) -> None:
     """the signed ISO enrolls the keys of a new machine, and installs a node that boots"""
     file = n.signed / "keelson-1-amd64.iso"
@@ -146,4 +164,4 @@ def netboot(n: Node) -> None:
 
 if __name__ == "__main__":
     run(Path(cluster.TOP, "image/prerequisites"), "secure-boot")
-    sys.exit(Node().run_steps([enroll, deployment, upgrade, modified, iso, netboot]))
+    sys.exit(Node().run_steps([enroll, deployment, upgrade, modified, split, iso, netboot]))

@@ -28,8 +28,8 @@ Object = dict[str, Any]
 
 
 class Node(Pc):
-    def __init__(self, name: str) -> None:
-        super().__init__(Path(cluster.BUILD, name))
+    def __init__(self, name: str, build: Path = releases.BUILD) -> None:
+        super().__init__(Path(cluster.BUILD, name), build)
         self.releases = releases.Releases(self.dir / "releases")
         self.versions = (releases.newer(n) for n in itertools.count(1))
         self.requests = itertools.count(1)
@@ -103,11 +103,11 @@ class Node(Pc):
                 f"count={part['size'] * 512 // MIB}")
             run("fsck.fat", "-n", self.dir / "fat")
 
-    def boot(self) -> None:
+    def boot(self, partitions: int = 3) -> None:
         self.power_on()
         self.wait_ready()
-        until(self.slots, lambda now: now == {"booted": (releases.current(), "Good"), "other": ("", "Empty")})
-        until(self.disk.partitions, lambda found: len(found) == 3)
+        until(self.slots, lambda now: now == {"booted": (self.status()["version"], "Good"), "other": ("", "Empty")})
+        until(self.disk.partitions, lambda found: len(found) == partitions)
         self.uid = self.get("nodes")["metadata"]["uid"]
         self.kubectl("create", "configmap", "kept")
         self.kubectl("cordon", "node1")
@@ -122,7 +122,7 @@ def refusals(n: Node) -> None:
         ("it is not signed", {"signed": False}),
         ("signature matches none", {"key": stranger}),
         ("architecture arm64", {"edit": lambda m, files: m.update(architecture="arm64")}),
-        ("kernel image is too large", {"edit": lambda m, files: m["kernel"].update(size=31 * MIB)}),
+        ("kernel image is too large", {"edit": lambda m, files: m["kernel"].update(size=releases.KERNEL_MAX_BYTES + 1)}),
         ("system.img is truncated", {"edit": lambda m, files: os.truncate(files / "system.img", 100)}),
     ]
     for text, options in cases:

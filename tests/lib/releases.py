@@ -19,6 +19,7 @@ TOP = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("BUILD", TOP / "build")).resolve()
 KERNEL = Path(os.environ.get("KEELSON_DEPS", TOP / "build/deps")) / ("kernel-" + os.environ.get("KERNEL", "debian"))
 VERSION_BYTES = 64  # core/base/version.h
+KERNEL_MAX_BYTES = 46 << 20  # core/release/manifest.h
 UNUSED_MODULES = ("drivers/gpu drivers/net/ethernet drivers/net/usb drivers/scsi drivers/usb arch/x86/kvm "
                   "fs/ceph fs/nfs fs/smb fs/xfs net/ceph net/sctp net/sunrpc").split()
 
@@ -83,9 +84,10 @@ class Releases:
     def config(self) -> str:
         return f"releases:\n  keys:\n    - {json.dumps(self.public_key)}\n"
 
-    def make(self, version: str, fault: str = "", microcode: bool = False, drivers: bool = True) -> Path:
+    def make(self, version: str, fault: str = "", microcode: bool = False, drivers: bool = True, kernel_bytes: int = 0) -> Path:
         """A release that trusts this key and has a system image of its own. fault is a key of ARGUMENTS.
-        Without microcode, or without the drivers and firmware that a virtio guest does not need, it is installed sooner."""
+        Without microcode, or without the drivers and firmware that a virtio guest does not need, it is installed sooner.
+        kernel_bytes pads the kernel image to just under that size."""
         work = self.directory / "work"
         shutil.rmtree(work, ignore_errors=True)
         root = work / "root"
@@ -104,6 +106,10 @@ class Releases:
         (work / "empty").mkdir()
         packed = run("zstd", "-q", "-3", input=run(TOP / "image/mkcpio", root if runs else work / "empty"))
         (work / "initrd").write_bytes((self.build / "boot.cpio.zst").read_bytes() + packed if runs else packed)
+        if kernel_bytes:  # Linux skips zeros between archives
+            parts = [work / "initrd", self.kernel / "vmlinuz", self.kernel / "linux.efi.stub", *[self.build / "microcode.cpio"] * microcode]
+            with (work / "initrd").open("ab") as initrd:
+                initrd.write(bytes(kernel_bytes - sum(part.stat().st_size for part in parts) - 8192))
         (work / "empty.cpio").write_bytes(run(TOP / "image/mkcpio", work / "empty"))
         run(TOP / "image/mkuki", self.kernel, work / "initrd", self.build / "microcode.cpio" if microcode else work / "empty.cpio",
             version, work / "kernel.efi", env={**self.env, "CMDLINE": ARGUMENTS[fault] if fault else ""})
@@ -113,12 +119,12 @@ class Releases:
         return archive
 
     def make_small(self, version: str, edit: "Callable[[dict[str, Any], Path], object] | None" = None,
-                   key: "Path | None" = None, signed: bool = True) -> Path:
+                   key: "Path | None" = None, signed: bool = True, kernel_bytes: int = 5000) -> Path:
         """A release of a few kilobytes that cannot boot. edit changes its manifest or its files before it is signed."""
         work = self.directory / "work"
         shutil.rmtree(work, ignore_errors=True)
         work.mkdir()
-        (work / "kernel.efi").write_bytes(os.urandom(5000))
+        (work / "kernel.efi").write_bytes(os.urandom(kernel_bytes))
         (work / "system.img").write_bytes(os.urandom(8192))
         (work / "system.verity").write_text(os.urandom(32).hex() + " 1\n")
         archive, files = self.directory / f"keelson-{version}.tar", work / "files"

@@ -16,6 +16,10 @@
 #include "port/disk_dir.h"
 #include "port/file.h"
 
+#define CHAINLOADER_FILE "/lib/chainloader.efi"
+
+enum { CHAINLOADER_MAX_BYTES = 64 << 10 };
+
 /* The file of a partition is a pointer to its descriptor. */
 static int fd_of(const struct disk_file *file)
 {
@@ -81,7 +85,7 @@ static int read_partitions(struct boot_slots *b, bool write, struct err *err)
     struct block_device d;
     close_partitions(b);
     int rc = block_device_open(&d, DEVICE_DISK, O_RDONLY, err);
-    int volumes = rc == 0 && d.disk.sector_bytes == DISK_BOOT_SECTOR_BYTES ? SLOT_COUNT : 1;
+    int volumes = rc == 0 && !disk_layout_slots_share_esp(&d) ? SLOT_COUNT : 1;
     for (int i = 0; rc == 0 && i < volumes; i++)
         rc = open_partition(&d, &b->slots.at[i], write ? O_RDWR | O_EXCL : O_RDONLY,
                             &b->partition_fds[i], err);
@@ -104,6 +108,21 @@ static int read_identity(struct boot_slots *b, struct err *err)
     rc = file_read(FILE_HERE, "/proc/sys/kernel/random/boot_id", text, sizeof text, &n, err);
     if (rc == 0)
         STR_MUST_COPY(b->boot_id, sizeof b->boot_id, str_trim(str_make(text, n)));
+    return rc;
+}
+
+/* Leaves *content as it is if there is no such file. */
+static int read_optional(struct arena *a, const char *path, size_t max_bytes, struct str *content,
+                         struct err *err)
+{
+    size_t n = 0;
+    if (!file_exists(FILE_HERE, path))
+        return 0;
+    char *p = arena_alloc(a, max_bytes);
+    const int rc = p ? file_read(FILE_HERE, path, p, max_bytes, &n, err)
+                     : err_set(err, E_NOMEM, "out of memory");
+    if (rc == 0)
+        *content = str_make(p, n);
     return rc;
 }
 
@@ -150,6 +169,11 @@ int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir
         return err_set(err, E_UNSUPPORTED,
                        "this node runs without a disk, so it has no boot slots");
     int rc = read_identity(b, err);
+    if (rc == 0)
+        rc = read_optional(a, CHAINLOADER_FILE, CHAINLOADER_MAX_BYTES, &b->slots.chainloader, err);
+    if (rc == 0)
+        rc = read_optional(a, EFI_ENTRIES_FILE, EFI_ENTRIES_MAX_BYTES, &b->slots.loader_entries,
+                           err);
     if (rc < 0 || (rc = open_system(b, state_dir, err)) < 0 ||
         (rc = read_partitions(b, write, err)) < 0)
         return rc;

@@ -27,6 +27,9 @@ static int with_slots(struct operation_call *call, bool write, slots_action_fn *
         json_set(a, call->result, "slots", slots_describe(&b.slots));
         json_set(a, call->result, "attempt", b.slots.attempt);
         json_set_bool(a, call->result, "onTrial", slots_on_trial(&b.slots));
+        const char *cause = slots_other_not_found(&b.slots);
+        if (cause && b.slots.other->state == SLOT_GOOD)
+            json_set_cstr(a, call->result, "notFound", cause);
         imsg_put_u64(call->to_supervisor, TAG_STEP_FIRST, (uint64_t)slots_trial_seconds(&b.slots));
     }
     boot_slots_close(&b);
@@ -37,11 +40,6 @@ static int note(struct operation_call *call, struct slots *s, struct err *err)
 {
     struct str check = json_path_str(call->arguments, "check");
     return check.n ? slots_note_check(s, check, err) : 0;
-}
-
-int operation_release_status(struct operation_call *call, struct err *err)
-{
-    return with_slots(call, false, note, err);
 }
 
 static int read_version(const struct operation_call *call, const char **ret_version,
@@ -73,6 +71,27 @@ static int read_keys(const struct operation_call *call, struct buf *keys, struct
          key = key->next)
         buf_printf(keys, "%s\n", json_cstr(key));
     return keys->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
+/* A trial must not depend on it. If the keys cannot be read, staging says so. */
+static void describe_accepted(struct operation_call *call)
+{
+    CLEANUP_BUF struct buf keys;
+    struct arena *a = call->arena;
+    buf_init(&keys, (size_t)2 * KEYS_MAX_BYTES);
+    if (read_keys(call, &keys, NULL) < 0)
+        return;
+    struct json *accepts = json_object_at(a, call->result, "accepts");
+    if (buf_len(&keys))
+        json_set_str(a, accepts, "keys", arena_str(a, buf_str(&keys)));
+    json_set_i64(a, accepts, "maxKernelBytes", RELEASE_KERNEL_MAX_BYTES);
+    json_set_cstr(a, accepts, "reportedBy", keelson_version);
+}
+
+int operation_release_status(struct operation_call *call, struct err *err)
+{
+    describe_accepted(call);
+    return with_slots(call, false, note, err);
 }
 
 static int open_layer(const struct operation_call *call, struct str digest, struct disk *ret_files,

@@ -127,9 +127,9 @@ static void a_small_disk_is_refused_with_the_minimum(void **state)
     struct gpt_disk disk = {.sectors = 511 * 2048, .sector_bytes = 512};
     assert_int_equal(target_plan(&disk, &own, DISK_ESP_MIB * MIB, &layout, &err), -E_NO_SPACE);
     assert_non_null(strstr(err.text, "512 MiB"));
-    disk = (struct gpt_disk){.sectors = (ARCH_IS_ARM64 ? 624 : 670) * 256, .sector_bytes = 4096};
+    disk = (struct gpt_disk){.sectors = (ARCH_IS_ARM64 ? 624 : 654) * 256, .sector_bytes = 4096};
     assert_int_equal(target_plan(&disk, &own, DISK_ESP_MIB * MIB, &layout, &err), -E_NO_SPACE);
-    assert_non_null(strstr(err.text, ARCH_IS_ARM64 ? "625 MiB" : "671 MiB"));
+    assert_non_null(strstr(err.text, ARCH_IS_ARM64 ? "625 MiB" : "655 MiB"));
 }
 
 static struct install_candidate disks[] = {

@@ -17,6 +17,8 @@
 
 enum { KERNEL_BYTES = 150 << 10, SYSTEM_BYTES = 3000, VOLUME_SECTORS = 1000, TABLE_SECTORS = 8 };
 
+#define CHAINLOADER "chainloader"
+
 static const char config[] = "name: node1\n";
 
 /* The content of both images is their release's version, repeated. */
@@ -121,6 +123,15 @@ void machine_share_volume(struct machine *m)
     open_volumes(m);
 }
 
+void machine_fill_esp(struct machine *m)
+{
+    static const char other_file[260 << 10];
+    assert_int_equal(
+        fat_put(&m->slots.at[0].volume, "other", str_make(other_file, sizeof other_file), 0, NULL),
+        0);
+    m->slots.chainloader = STR(CHAINLOADER);
+}
+
 void machine_done(struct machine *m)
 {
     close_volumes(m);
@@ -194,6 +205,13 @@ void machine_boot(struct machine *m)
     struct entry e = choose_entry(m);
     snprintf(path, sizeof path, SLOT_DIRECTORY "/%s", e.name);
     assert_int_equal(fat_get(e.volume, path, &content, NULL), 0);
+    if (str_is(buf_str(&content), CHAINLOADER)) {
+        m->split_boots++;
+        buf_clear(&content);
+        assert_int_equal(fat_get(e.volume, "EFI/Linux/keelson-a.head", &content, NULL), 0);
+        assert_int_equal(fat_get(&m->slots.at[1].volume, "EFI/Linux/slot-a.tail", &content, NULL),
+                         0);
+    }
     assert_true(str_copy(m->running, sizeof m->running, str_of(buf_cstr(&content))));
     assert_true(str_eq(buf_str(&content), image_of(m->running, KERNEL_BYTES)));
     if (!m->read_only_firmware)

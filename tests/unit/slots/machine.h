@@ -13,7 +13,7 @@ struct machine {
     struct arena arena;
     struct slots slots;
     char running[VERSION_TEXT_BYTES], system_name[RELEASE_SYSTEM_NAME_BYTES], boot_id[16];
-    int boots;
+    int boots, split_boots;
     bool read_only_firmware;
 };
 
@@ -21,6 +21,8 @@ struct machine {
 void machine_init(struct machine *m, uint64_t seed);
 /* After machine_init: both slots are on the first volume. */
 void machine_share_volume(struct machine *m);
+/* After machine_init: later kernel images of slot a must be split. */
+void machine_fill_esp(struct machine *m);
 void machine_done(struct machine *m);
 /* Loses what was not flushed and boots as systemd-boot does. Fails the test unless the release
  * that it starts is complete and keelson.yaml is intact. */

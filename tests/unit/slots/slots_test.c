@@ -114,7 +114,7 @@ static size_t count_files(const struct machine *m, const char *suffix)
     return count;
 }
 
-enum platform { TWO_VOLUMES, ONE_VOLUME, READ_ONLY_FIRMWARE };
+enum platform { TWO_VOLUMES, ONE_VOLUME, SMALL_ESP, READ_ONLY_FIRMWARE };
 
 /* The later changes show that the cut has cost no space for good. */
 static bool run_history(int change_to_cut, int boot, uint64_t nth, enum platform platform)
@@ -125,8 +125,11 @@ static bool run_history(int change_to_cut, int boot, uint64_t nth, enum platform
     m.read_only_firmware = platform == READ_ONLY_FIRMWARE;
     if (platform == ONE_VOLUME)
         machine_share_volume(&m);
+    if (platform == SMALL_ESP)
+        machine_fill_esp(&m);
     for (int i = 0; i < CHANGES; i++)
         cut |= change(&m, &history[i], boot, i == change_to_cut ? nth : 0);
+    assert_int_equal(m.split_boots > 0, platform == SMALL_ESP);
     assert_int_equal(count_files(&m, ".img"), 2);
     assert_int_equal(count_files(&m, ".json"), 3);
     assert_int_equal(count_files(&m, ".part"), 0);
@@ -143,6 +146,8 @@ static void a_power_cut_at_any_write_boots_the_old_or_the_new(void **state)
             for (int boot = 0; boot < 3; boot++)
                 for (uint64_t nth = 1; run_history(i, boot, nth, platform); nth++)
                     cuts++;
+    for (uint64_t nth = 1; run_history(3, 0, nth, SMALL_ESP); nth++) /* replaces a split image */
+        cuts++;
     print_message("%u power cuts\n", cuts);
     assert_true(cuts > 400);
 }
@@ -218,6 +223,9 @@ static void unsuitable_releases_are_refused_before_any_write(void **state)
     r.manifest.kernel.size_bytes = 400 << 10;
     test_release_sign(&r);
     assert_refused(&m, &r, "has room for");
+    r.manifest.kernel.size_bytes = RELEASE_KERNEL_MAX_BYTES + 1;
+    test_release_sign(&r);
+    assert_refused(&m, &r, "and the limit is");
     r.manifest.system.size_bytes = RELEASE_SYSTEM_MAX_BYTES + 1;
     test_release_sign(&r);
     assert_refused(&m, &r, "system image is too large");
@@ -298,6 +306,56 @@ static void a_slot_that_the_machine_skips_is_disarmed(void **state)
     assert_non_null(strstr(outcome(&m, "message"), "did not boot the new slot"));
     machine_boot(&m);
     assert_string_equal(m.running, FLASHED);
+    test_release_done(&r);
+    machine_done(&m);
+}
+
+static void a_release_that_the_boot_loader_misses_is_not_tried_again(void **state)
+{
+    struct machine m;
+    struct test_release r;
+    (void)state;
+    machine_init(&m, 1);
+    m.slots.loader_entries = STR("keelson-1-" FLASHED ".efi\n");
+    test_release_init(&r, "0.2.2");
+    assert_true(stage(&m, &r, NULL) == 0 && activate(&m, "0.2.2") == 0);
+    m.boot_id[0] = 'x';
+    assert_non_null(strstr(outcome(&m, "message"), "Fast Boot"));
+    assert_refused(&m, &r, "both slots on the ESP");
+    r.request.files = NULL;
+    assert_refused(&m, &r, "both slots on the ESP");
+    m.slots.loader_entries = STR("keelson-1-" FLASHED ".efi\nkeelson-2-0.2.2.efi\n");
+    assert_int_equal(stage(&m, &r, NULL), 0);
+    test_release_done(&r);
+    machine_done(&m);
+}
+
+static int refuse_chainloader(struct str kernel, struct err *err)
+{
+    return kernel.n < 100 ? err_set(err, E_FORBIDDEN, "not signed") : 0;
+}
+
+static void a_split_image_is_verified_for_a_rollback(void **state)
+{
+    const struct change back = {"0.2.4", .in_other_slot = true, .healthy = true};
+    struct machine m;
+    struct test_release r;
+    (void)state;
+    machine_init(&m, 1);
+    machine_fill_esp(&m);
+    change(&m, &history[0], 0, 0);
+    change(&m, &(struct change){back.version, .healthy = true}, 0, 0);
+    change(&m, &(struct change){"0.2.5", .healthy = true}, 0, 0);
+    m.slots.check_kernel = refuse_chainloader;
+    assert_int_equal(activate(&m, back.version), -E_FORBIDDEN);
+    test_release_init(&r, "0.2.2");
+    assert_refused(&m, &r, "chainloader: not signed");
+    m.slots.check_kernel = NULL;
+    change(&m, &back, 0, 0);
+    change(&m, &history[0], 0, 0);
+    assert_int_equal(fat_put(&m.slots.at[1].volume, "EFI/Linux/slot-a.tail", STR("x"), 0, NULL), 0);
+    r.request = (struct slots_release){back.version, RELEASE_FORMAT_WRITES, NULL, STR("")};
+    assert_refused(&m, &r, "other slot is unusable");
     test_release_done(&r);
     machine_done(&m);
 }
@@ -410,6 +468,8 @@ int main(void)
         cmocka_unit_test(altered_releases_are_refused_before_any_write),
         cmocka_unit_test(unsuitable_releases_are_refused_before_any_write),
         cmocka_unit_test(a_kernel_that_the_firmware_would_refuse_is_never_armed),
+        cmocka_unit_test(a_split_image_is_verified_for_a_rollback),
+        cmocka_unit_test(a_release_that_the_boot_loader_misses_is_not_tried_again),
         cmocka_unit_test(a_rollback_says_why),
         cmocka_unit_test(a_slot_that_the_machine_skips_is_disarmed),
         cmocka_unit_test(an_upgrade_is_repeated_after_an_error_at_any_write),
