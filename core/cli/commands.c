@@ -165,11 +165,13 @@ const struct cli_command cli_commands[] = {
      "  --out DIR                 output directory (with --image: the current directory, unless\n"
      "                            it already has an admin.kubeconfig)\n"
      "  --name NAME               node and cluster name (with --image: from DHCP or hardware)\n"
+     "  --release-key FILE        private or public key whose releases the node installs (default:\n"
+     "                            release-key.pem in DIR or the current directory, or a new one)\n"
      "  --endpoint HOST:PORT      API server address for kubectl (default 127.0.0.1:6443)"},
     {"config", "put", config_put_main, "--image IMAGE FILE",
      "Validates a keelson.yaml and writes it into a disk image.\n"
-     "  --image IMAGE             disk image, such as keelson.img; its ca, name and endpoint are\n"
-     "                            kept unless FILE sets them or joins a cluster"},
+     "  --image IMAGE             disk image, such as keelson.img; its ca, name, endpoint and\n"
+     "                            releases are kept unless FILE sets them or joins a cluster"},
     {"config", "validate", config_validate_main, "FILE...",
      "Validates each keelson.yaml as a node does. - is standard input."},
     {"config", "keys", keys_main, "",

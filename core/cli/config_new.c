@@ -12,6 +12,7 @@
 #include "cli/config_file.h"
 #include "cli/config_image.h"
 #include "cli/input.h"
+#include "cli/release_key.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
 #include "keys/pki.h"
@@ -30,17 +31,17 @@ static void put_setting(struct buf *yaml, const char *key, const char *value)
     buf_printf(yaml, same ? "%s: %s\n" : "%s: \"%s\"\n", key, value);
 }
 
-static void put_block(struct buf *out, const char *key, struct str pem)
+static void put_block(struct buf *out, const char *lead, struct str pem)
 {
     struct str line;
-    buf_printf(out, "  %s: |\n", key);
+    buf_printf(out, "  %s |\n", lead);
     while (str_split(&pem, '\n', &line))
         if (line.n)
             buf_printf(out, "    " STR_FMT "\n", STR_ARG(line));
 }
 
-static int make(const char *node_name, const char *endpoint, const char *image, int dir_fd,
-                struct err *err)
+static int make(const char *node_name, const char *endpoint, const char *image,
+                struct str release_key, int dir_fd, struct err *err)
 {
     CLEANUP_BUF struct buf yaml, kubeconfig;
     char server[START_ENDPOINT + 16];
@@ -57,8 +58,10 @@ static int make(const char *node_name, const char *endpoint, const char *image, 
     put_setting(&yaml, "name", node_name);
     put_setting(&yaml, "endpoint", endpoint);
     buf_puts(&yaml, "ca:\n");
-    put_block(&yaml, "cert", buf_str(&ca.cert_pem));
-    put_block(&yaml, "key", buf_str(&ca.key_pem));
+    put_block(&yaml, "cert:", buf_str(&ca.cert_pem));
+    put_block(&yaml, "key:", buf_str(&ca.key_pem));
+    buf_puts(&yaml, "releases:\n  keys:\n");
+    put_block(&yaml, "-", release_key);
     if (!str_format(server, sizeof server, "https://%s", endpoint ? endpoint : "127.0.0.1:6443"))
         rc = err_set(err, E_LIMIT, "the endpoint is too long");
     else
@@ -120,7 +123,7 @@ static void warn_if_public(const char *image)
     close(fd);
 }
 
-static void tell(const char *out, const char *image)
+static void tell(const char *out, const char *image, const struct release_key *key)
 {
     if (image)
         printf("%s is ready to flash. Keep it secret: its keelson.yaml contains the cluster's CA "
@@ -130,6 +133,9 @@ static void tell(const char *out, const char *image)
         printf(
             "%s/keelson.yaml      for the node's boot partition; contains the cluster's CA key\n",
             out);
+    printf("%s   %s\n", key->path,
+           key->created ? "signs your upgrades; new: keep it secret, and back it up"
+                        : "the existing release key, which the node trusts");
     printf("%s/admin.kubeconfig  for kubectl\n"
            "On first boot the node copies the CA to its state partition. Deleting keelson.yaml "
            "from the\n"
@@ -140,13 +146,12 @@ static void tell(const char *out, const char *image)
 
 int config_new_main(int argc, char **argv)
 {
-    const char *name = NULL, *endpoint = NULL, *out = NULL, *image = NULL;
-    const struct args_option options[] = {{"--name", &name},
-                                          {"--endpoint", &endpoint},
-                                          {"--out", &out},
-                                          {"--image", &image},
-                                          {NULL, NULL}};
+    const char *name = NULL, *endpoint = NULL, *out = NULL, *image = NULL, *key_file = NULL;
+    const struct args_option options[] = {
+        {"--name", &name},   {"--endpoint", &endpoint},    {"--out", &out},
+        {"--image", &image}, {"--release-key", &key_file}, {NULL, NULL}};
     struct err err = {0};
+    struct release_key key = {0};
     int dir_fd;
     if (!args_parse(argc, argv, options, NULL))
         return 2;
@@ -162,15 +167,17 @@ int config_new_main(int argc, char **argv)
     out = out ? out : ".";
     int rc = file_make_dir(FILE_HERE, out, 0700, (uid_t)-1, &dir_fd, &err);
     if (rc == 0) {
-        if ((rc = save_former(out, image, &err)) == 0)
-            rc = make(name, endpoint, image, dir_fd, &err);
+        if ((rc = release_key_set_up(&key, key_file, out, &err)) == 0 &&
+            (rc = save_former(out, image, &err)) == 0)
+            rc = make(name, endpoint, image, buf_str(&key.public_pem), dir_fd, &err);
+        buf_done(&key.public_pem);
         close(dir_fd);
     }
     if (rc < 0) {
         fprintf(stderr, "keelson: %s\n", err.text);
         return 1;
     }
-    tell(out, image);
+    tell(out, image, &key);
     if (image)
         warn_if_public(image);
     if (image && str_ends(str_of(image), STR(".iso")))

@@ -19,7 +19,7 @@
 #include "port/crypto.h"
 #include "port/file.h"
 
-static const char *const identity_keys[] = {"ca", "name", "endpoint"};
+static const char *const identity_keys[] = {"ca", "name", "endpoint", "releases"};
 enum { IDENTITY_KEYS = sizeof identity_keys / sizeof identity_keys[0], SUFFIX_BYTES = 4 };
 
 struct put {
@@ -93,7 +93,8 @@ static int put_text(struct put *p, struct str text, struct err *err)
             return err_set(err, E_TOO_LARGE, "%s is too large with the image's CA", p->file);
         text = buf_str(&p->merged_text);
         if ((rc = config_file_check("keelson.yaml", text, err)) < 0)
-            return err_wrap(err, rc, "%s with the ca, name and endpoint of %s", p->file, p->image);
+            return err_wrap(err, rc, "%s with the settings that are kept from %s", p->file,
+                            p->image);
     }
     if (loses_ca(p) &&
         (rc = config_file_save(p->image, buf_str(&p->former_text), p->backup, err)) < 0)

@@ -4,6 +4,7 @@
 #include "base/str_buffer.h"
 #include "cli/commands.h"
 #include "cli/config_file.h"
+#include "cli/release_key.h"
 #include "cli/session.h"
 #include "codec/time.h"
 #include "codec/yaml/yaml.h"
@@ -150,6 +151,8 @@ static int make_config(struct session *s, const struct new_token *t, struct str 
     if (t->name)
         json_set_cstr(a, keys, "name", t->name);
     rc = put_join(s, t, json_set(a, keys, "join", json_new(a, JSON_OBJECT)), err);
+    if (rc == 0)
+        release_keys_inherit(s, keys);
     return rc < 0 ? rc : config_file_format(a, keys, ret_text, err);
 }
 

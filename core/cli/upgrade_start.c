@@ -32,8 +32,9 @@ struct upgrade {
     const char *image; /* or NULL */
     struct file files[RELEASE_FILES_MAX];
     size_t file_count;
-    struct json *nodes;    /* the list of the selected ones */
-    struct json *machines; /* of the selected appliances */
+    struct json *nodes;        /* the list of the selected ones */
+    struct json *machines;     /* of the selected appliances */
+    struct json *all_machines; /* the list */
     struct json *object;
     bool maybe_created;
 };
@@ -49,7 +50,7 @@ static struct file *file_for(struct upgrade *u, const char *architecture)
     return NULL;
 }
 
-static int take_file(struct upgrade *u, const char *path, struct err *err)
+static int take_file(struct arena *a, struct upgrade *u, const char *path, struct err *err)
 {
     struct file *f = &u->files[u->file_count];
     int rc = input_open(path, &f->upload.fd, &f->upload.size_bytes, err);
@@ -60,7 +61,7 @@ static int take_file(struct upgrade *u, const char *path, struct err *err)
     if (f->upload.size_bytes < 0 || f->upload.size_bytes > RELEASE_MAX_BYTES)
         return err_set(err, E_INVALID, "%s: a release is a regular file of at most %d MiB", path,
                        RELEASE_MAX_BYTES >> 20);
-    if ((rc = release_file_read(f->upload.fd, &f->claims, err)) < 0)
+    if ((rc = release_file_read(a, f->upload.fd, &f->claims, err)) < 0)
         return err_wrap(err, rc, "%s", path);
     if (u->version && !cstr_eq(u->version, f->claims.version))
         return err_set(err, E_INVALID, "%s is release %s, not %s", path, f->claims.version,
@@ -75,11 +76,11 @@ static int take_file(struct upgrade *u, const char *path, struct err *err)
     return 0;
 }
 
-static int take_files(struct upgrade *u, struct err *err)
+static int take_files(struct arena *a, struct upgrade *u, struct err *err)
 {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < RELEASE_FILES_MAX && u->words[i]; i++)
-        rc = take_file(u, u->words[i], err);
+        rc = take_file(a, u, u->words[i], err);
     return rc;
 }
 
@@ -89,7 +90,7 @@ static int take_release(struct session *s, struct upgrade *u, struct err *err)
     struct release_version parsed;
     if (u->words[1] || file_exists(FILE_HERE, word) || word[0] == '/' || word[0] == '.' || !slash ||
         str_ends(str_of(word), STR(".tar")))
-        return take_files(u, err);
+        return take_files(s->arena, u, err);
     u->image = word;
     if (u->version)
         return 0;
@@ -168,6 +169,7 @@ static int find_machines(struct session *s, struct upgrade *u, struct err *err)
     if (rc < 0 || (rc = session_get(s, MACHINE_API "/nodemachines", &machines, err)) < 0)
         return rc;
     u->nodes = nodes;
+    u->all_machines = machines;
     u->machines = json_new(s->arena, JSON_ARRAY);
     for (const struct json *n = json_first(json_get(nodes, "items")); n; n = n->next) {
         const struct json *machine = list_find(machines, object_name(n));
@@ -206,6 +208,28 @@ static int check_files(struct upgrade *u, struct err *err)
                            "%s needs the release for the architecture '%s': add that file, or "
                            "leave the node out with --selector",
                            object_name(m), architecture_of(u, m));
+    return 0;
+}
+
+static int check_node(struct session *s, struct upgrade *u, const struct json *machine,
+                      struct err *err)
+{
+    const char *architecture = architecture_of(u, machine);
+    const struct file *f = file_for(u, architecture);
+    if (!f || cstr_eq(running_version(machine), u->version))
+        return 0;
+    for (size_t i = 0; i < f->claims.manifest_count; i++) {
+        const struct release_signed *r = &f->claims.manifests[i];
+        if (cstr_eq(r->manifest.architecture, architecture) &&
+            cstr_eq(r->manifest.version, u->version))
+            return release_check_node(s->arena, r, machine, u->all_machines, err);
+    }
+    if (f->claims.manifest_count >= f->claims.architecture_count)
+        return err_set(err, E_INVALID, "%s has no manifest of release %s for the architecture %s",
+                       f->path, u->version, architecture);
+    terminal_line(
+        stderr, "Warning: %s has no uncompressed manifest, so %s checks it only after the upload.",
+        f->path, object_name(machine));
     return 0;
 }
 
@@ -330,6 +354,9 @@ static int prepare(struct session *s, struct upgrade *u, const char **ret_replac
         (!u->version && (rc = find_previous_version(u, err)) < 0) ||
         (rc = check_files(u, err)) < 0 || (rc = make_object(s->arena, u, err)) < 0)
         return rc;
+    for (const struct json *m = json_first(u->machines); m; m = m->next)
+        if ((rc = check_node(s, u, m, err)) < 0)
+            return rc;
     const struct session_request dry_run = {
         .method = "POST", .path = UPGRADES "?dryRun=All", .object = u->object};
     return session_request(s, &dry_run, NULL, err);

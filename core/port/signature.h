@@ -9,9 +9,13 @@
 #ifndef PORT_SIGNATURE_H
 #define PORT_SIGNATURE_H
 
+#include "base/buf.h"
 #include "base/str.h"
 
 bool signature_key_ok(struct str key_pem);
+/* Appends the public key of a public or an unencrypted private key. False: it is not a usable one.
+ */
+bool signature_public_key(struct str pem, struct buf *out);
 bool signature_verify(struct str key_pem, struct str message, struct str signature);
 
 #endif

@@ -43,5 +43,7 @@ int workstation_output_write(struct workstation_output *o, struct str bytes,
 int workstation_output_commit(struct workstation_output *o, struct err *err) MUST_CHECK;
 /* Discards what was not committed. Only after a successful open. */
 void workstation_output_close(struct workstation_output *o);
+/* Writes a new file with mode 0600. Fails if the name exists. */
+int workstation_create(const char *path, struct str content, struct err *err) MUST_CHECK;
 
 #endif

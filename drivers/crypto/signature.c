@@ -1,7 +1,12 @@
 /* See port/signature.h. */
 #include "port/signature.h"
 
+#include <openssl/pem.h>
+
 #include "drivers/crypto/openssl_util.h"
+
+/* The algorithm and the curve of a SubjectPublicKeyInfo, and the tag of an uncompressed point. */
+#define P256_PREFIX "-----BEGIN PUBLIC KEY-----\nMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE"
 
 enum { RSA_MIN_BITS = 2048 };
 
@@ -30,12 +35,43 @@ static EVP_PKEY *read_key(struct str pem)
     return NULL;
 }
 
+/* Nearly every keelson.yaml has such a key, and starting OpenSSL would slow down each boot. */
+static bool is_public_p256(struct str pem)
+{
+    struct crypto_key *key;
+    if (!str_starts(pem, STR(P256_PREFIX)) || str_find(pem, STR("PRIVATE KEY")) >= 0 ||
+        crypto_key_parse(pem, &key, &(struct err){0}) < 0)
+        return false;
+    crypto_key_free(key);
+    return true;
+}
+
 bool signature_key_ok(struct str key_pem)
 {
+    if (is_public_p256(key_pem))
+        return true;
     EVP_PKEY *key = read_key(key_pem);
     const bool ok = key != NULL;
     EVP_PKEY_free(key);
     return ok;
+}
+
+bool signature_public_key(struct str pem, struct buf *out)
+{
+    EVP_PKEY *key = openssl_read_private_key(pem);
+    BIO *memory = BIO_new(BIO_s_mem());
+    char *text = NULL;
+    if (!key)
+        key = openssl_read_public_key(pem);
+    const long n =
+        key && memory && PEM_write_bio_PUBKEY(memory, key) ? BIO_get_mem_data(memory, &text) : 0;
+    const bool ok = n > 0 && signature_key_ok(str_make(text, (size_t)n));
+    if (ok)
+        buf_append(out, text, (size_t)n);
+    BIO_free(memory);
+    EVP_PKEY_free(key);
+    ERR_clear_error();
+    return ok && !out->failed;
 }
 
 bool signature_verify(struct str key_pem, struct str message, struct str signature)

@@ -94,3 +94,18 @@ void workstation_output_close(struct workstation_output *o)
         unlink(o->temporary);
     close(o->fd);
 }
+
+int workstation_create(const char *path, struct str content, struct err *err)
+{
+    struct workstation_output o = {.name = path,
+                                   .fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)};
+    if (o.fd < 0)
+        return err_set_errno(err, "cannot create %s", path);
+    int rc = workstation_output_write(&o, content, err);
+    if (rc == 0 && fsync(o.fd) < 0)
+        rc = err_set_errno(err, "cannot write %s", path);
+    if (rc < 0)
+        unlink(path);
+    close(o.fd);
+    return rc;
+}

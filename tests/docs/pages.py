@@ -59,6 +59,7 @@ RUN_BY = {
     "docs/operate/upgrade.md": "tests/boot/upgrade_guide.py",
     "docs/operate/web-console.md": "tests/cluster/ui/console_test.py",
     "docs/operate/releases.md": "tests/boot/slots.py",
+    "docs/operate/releases.md#Trust a key": "tests/boot/large_release_long.py",
     "docs/operate/releases.md#Reproduce a release": "tests/boot/release_long.py",
     "docs/operate/rescue.md": RESCUE,
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",

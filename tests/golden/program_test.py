@@ -19,7 +19,7 @@ import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
 
 os.environ["PATH"] += ":/usr/sbin:/sbin"
-OFFSET, ESP = 1024 * 1024, 34 * 1024 * 1024
+OFFSET, ESP = 1024 * 1024, 50 * 1024 * 1024
 
 
 def keelson(*words, status=0, cwd=None):
@@ -53,7 +53,7 @@ def in_image(c, name="keelson.yaml"):
 
 def new_goes_into_an_image(c):
     out = os.path.join(c.dir, "out")
-    said = keelson("config", "new", "--image", c.image, "--endpoint", "192.0.2.10", "--out", out, status=1)
+    said = keelson("config", "new", "--image", c.image, "--endpoint", "192.0.2.10", "--out", out, status=1, cwd=c.dir)
     expect("--endpoint 192.0.2.10" in said, said)
     said = keelson("config", "new", "--name", "a", "--endpoint", "192.0.2.300:6443", "--out", out, status=1)
     expect("--endpoint" in said and "'192.0.2.300' is neither" in said, said)
@@ -65,7 +65,7 @@ def new_goes_into_an_image(c):
     said = keelson("config", "new", "--image", c.image, "--name", "node1", "--endpoint", "192.0.2.10:6443", "--out", out)
     expect("other users can read" in said, said)
     expect(re.match(r"#.*\nname: node1\nendpoint: 192.0.2.10:6443\nca:\n", in_image(c)), in_image(c))
-    expect(os.listdir(out) == ["admin.kubeconfig"], f"{os.listdir(out)}")
+    expect(sorted(os.listdir(out)) == ["admin.kubeconfig", "release-key.pem"], f"{os.listdir(out)}")
     expect(in_image(c, "EFI/BOOT/BOOTX64.EFI") == "a kernel\n", "the image has lost its kernel")
 
 
@@ -108,8 +108,8 @@ def put_keeps_the_identity(c):
     keelson("config", "new", "--image", c.image, "--name", "attic", "--endpoint", "192.0.2.10:6443", "--out", c.dir + "/attic")
     ca = ca_of(in_image(c))
     said = put(c, "{network: {addresses: [192.0.2.10/24]}}\n...\n")
-    expect(re.findall("Kept from the image: (.*)", said) == ["ca", "name: attic", "endpoint: 192.0.2.10:6443"], said)
-    expect(len(ca) == 2 and ca_of(in_image(c)) == ca and "192.0.2.10/24" in in_image(c), in_image(c))
+    expect(re.findall("Kept from the image: (.*)", said) == ["ca", "name: attic", "endpoint: 192.0.2.10:6443", "releases"], said)
+    expect(len(ca) == 3 and ca_of(in_image(c)) == ca and "192.0.2.10/24" in in_image(c), in_image(c))
     put(c, "name: cellar\n")
     now = in_image(c)
     expect(ca_of(now) == ca and "cellar" in now and "192.0.2.10:6443" in now and "attic" not in now and "/24" not in now, now)
@@ -162,6 +162,31 @@ def new_saves_what_it_replaces(c):
         expect([p.read_text() for p in saved] == former and all(p.stat().st_mode & 0o777 == 0o600 for p in saved), f"{saved}")
 
 
+def new_sets_up_one_release_key(c):
+    top = Path(c.dir, "owner")
+    top.mkdir()
+
+    def trusts(key, out, *flags, cwd=top):
+        keelson("config", "new", "--name", "a", "--out", top / out, *flags, cwd=cwd)
+        text = (top / out / "keelson.yaml").read_text()
+        public = subprocess.check_output(["openssl", "pkey", "-in", key, "-pubout"], text=True)
+        expect(ca_of(text)[2:] == ca_of(public) and ca_of(key.read_text())[0] not in ca_of(text), text)
+
+    key, other = top / "first/release-key.pem", top / "other.pem"
+    trusts(key, "first")
+    created = key.read_text()
+    trusts(key, "first")
+    trusts(key, "second", cwd=key.parent)
+    subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", other], check=True)
+    subprocess.run(["openssl", "pkey", "-in", other, "-pubout", "-out", top / "other.pub"], check=True)
+    for file in other, top / "other.pub":
+        trusts(other, "first", "--release-key", file)
+    expect(key.read_text() == created and key.stat().st_mode & 0o777 == 0o600, "the key was replaced, or others can read it")
+    key.write_text("damaged")
+    expect("not a release key" in keelson("config", "new", "--name", "a", "--out", key.parent, status=1), "a damaged key is used")
+    expect(key.read_text() == "damaged" and list(top.rglob("release-key.pem")) == [key], "there is another key")
+
+
 def a_locked_image_is_refused(c):
     former = in_image(c)
     with open(c.image, "rb") as f:
@@ -209,6 +234,6 @@ if __name__ == "__main__":
                             a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
                             a_first_configuration_renews_the_guids, new_saves_what_it_replaces, a_locked_image_is_refused,
                             restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer,
-                            a_host_refuses_to_install], world))
+                            a_host_refuses_to_install, new_sets_up_one_release_key], world))
     finally:
         shutil.rmtree(world.dir)

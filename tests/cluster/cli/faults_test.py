@@ -14,6 +14,7 @@ from typing import Any
 
 from mock_api import DROP, MACHINE, MockAPI, Reply, failure, items
 
+import releases
 import steps
 
 HOSTILE = "\x1b]0;title\x07\x9b2J\u202e\nProblem: forged"
@@ -255,6 +256,34 @@ def a_bad_upgrade_changes_nothing(api: MockAPI) -> None:
     assert all(r.target.endswith("/releases") for r in api.changes())
 
 
+def a_release_is_checked_before_the_upload(api: MockAPI) -> None:
+    signer = releases.Releases(api.dir / "signer")
+    key, stranger = signer.public_key, releases.Releases(api.dir / "stranger").public_key
+
+    def reports(keys: str, by: str = "1.2.0") -> Any:
+        return machine("b", accepts={"keys": keys, "maxKernelBytes": 46 << 20, "reportedBy": by})
+
+    def sized(mib: int) -> dict[str, Any]:
+        return {"edit": lambda m, files: m["kernel"].update(size=mib << 20)}
+
+    old = machine("a", configuration={"effective": [{"key": "releases.keys", "value": json.dumps([key])}]})
+    cases: list[tuple[dict[str, Any], list[Any], int, str]] = [
+        ({}, [old, reports("")], 1, "b would refuse release 1.3.0: this node trusts no release key: add"),
+        ({}, [reports(stranger)], 1, "with a NodeConfiguration"),
+        ({}, [reports("", by="1.3.0")], 0, "Warning: b will refuse the release unless"),
+        ({"signed": False}, [old], 1, "not signed"),
+        ({"edit": lambda m, files: m.update(upgradesFrom="1.2.5")}, [old], 1, "upgrade to 1.2.5 first"),
+        ({"edit": lambda m, files: m.update(architecture="arm64")}, [old], 1, "for the architecture amd64"),
+        (sized(31), [old], 1, "first upgrade to a smaller release"),
+        (sized(47), [reports(key)], 1, "the limit is 46 MiB"),
+        (sized(46), [old, reports(stranger + key)], 0, "Created"),
+    ]
+    for options, machines, status, expected in cases:
+        api.script(upgrade_routes(nodemachines=items(*machines)))
+        output = api.run("upgrade", "start", signer.make_small("1.3.0", **options), "--yes", "--no-wait", status=status)
+        assert expected in output and ("Warning" in output) == ("Warning" in expected) and bool(api.changes()) != bool(status), output
+
+
 def an_upgrade_is_paused_and_rolled_back(api: MockAPI) -> None:
     partial = items(machine("a", "1.3.0", "1.2.0"), machine("b", "1.2.0", "1.1.0"))
     api.script(upgrade_routes(nodemachines=partial, upgrades=items(upgrade("Failed", name="old", created="2020"), upgrade("Progressing", "Trial"))))
@@ -292,4 +321,4 @@ if __name__ == "__main__":
                             a_broken_download_replaces_nothing, destructive_commands_confirm, a_reboot_is_followed_through_an_outage,
                             a_release_file_is_uploaded_and_followed, a_registry_release_takes_the_flags,
                             a_bad_upgrade_changes_nothing, an_upgrade_is_paused_and_rolled_back, an_upgrade_is_cancelled,
-                            health_waits_for_reports_after_a_boot], MockAPI(Path(scratch))))
+                            a_release_is_checked_before_the_upload, health_waits_for_reports_after_a_boot], MockAPI(Path(scratch))))

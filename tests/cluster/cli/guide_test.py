@@ -62,6 +62,8 @@ def files_join_in_their_roles(s: Site) -> None:
     expect("2 of 2 voting members" in s.keelson("health --wait"), "node3 does not vote")
     retry(lambda: expect(s.host("node3").api in s.keelson("token create"), "node3 is not an endpoint"))
     expect("Warning" not in output, output)
+    release_key = (s.shell.dir / "first/keelson.yaml").read_text().partition("BEGIN PUBLIC KEY-----")[2].split()[0]
+    retry(lambda: expect(release_key in s.keelson("token create"), "a joining node lacks the release key"))
 
 
 def a_node_with_a_wrong_token_is_rescued(s: Site) -> None:

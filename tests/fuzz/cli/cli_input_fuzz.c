@@ -50,13 +50,15 @@ static void assess(struct str text)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct str text = str_make(data, size);
+    CLEANUP_ARENA struct arena a;
     struct release_claims file;
     struct err err = {0};
     int fd;
+    arena_init(&a, 1 << 24);
     escape(text);
     assess(text);
     ASSERT(file_memory("release", text, &fd, &err) == 0);
-    if (release_file_read(fd, &file, &err) == 0)
+    if (release_file_read(&a, fd, &file, &err) == 0)
         ASSERT(file.version[0] && file.architecture_count <= RELEASE_FILES_MAX);
     close(fd);
     return 0;
