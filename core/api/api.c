@@ -3,6 +3,7 @@
 
 #include "api/metrics.h"
 #include "api/about/component.h"
+#include "api/about/health_report.h"
 #include "api/about/problem_reports.h"
 #include "api/admission/webhook/webhook.h"
 #include "api/admission/pod_security/configuration.h"
@@ -448,6 +449,10 @@ static void dispatch_current(struct api_request *r)
     }
     if (str_is(r->url.path, "/problems")) {
         problem_reports_serve(r);
+        return;
+    }
+    if (str_is(r->url.path, HEALTH_REPORT_PATH)) {
+        health_report_serve(r);
         return;
     }
     if (component_requested(r)) {

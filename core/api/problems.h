@@ -8,6 +8,8 @@
 
 #include "base/str.h"
 
+#define HEALTH_REPORT_PATH "/health-report" /* about/health_report.h */
+
 struct api;
 struct arena;
 struct json;

@@ -8,6 +8,7 @@
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
 #include "config/config_check.h"
+#include "health/settings.h"
 
 int config_file_read(struct arena *a, const char *path, struct str *ret_text, struct err *err)
 {
@@ -57,6 +58,9 @@ int config_file_check(const char *name, struct str text, struct err *err)
     mem_wipe(config, sizeof *config);
     if (rc < 0)
         input_explain_yaml(text, err);
+    struct health_fault fault;
+    if (rc == 0 && health_settings_take_fault(keys, &(struct health_capacity){0}, &fault))
+        return err_set(err, E_INVALID, "%s: %s: %s", name, fault.key, fault.problem.text);
     return rc < 0 ? rc : check_endpoints(name, keys, err);
 }
 

@@ -1,15 +1,13 @@
-/* What the files of `keelson upgrade` share, and `keelson health` uses. */
+/* What the files of `keelson upgrade` share. */
 #ifndef CLI_UPGRADE_H
 #define CLI_UPGRADE_H
 
 #include "cli/session.h"
+#include "health/cluster.h"
 #include "release/manifest.h"
 
 #define UPGRADES MACHINE_API "/upgrades"
 
-bool upgrade_is_finished(const struct json *upgrade);
-/* Of a list: the oldest Upgrade that is not finished, else the newest, else NULL. */
-const struct json *upgrade_current(const struct json *list);
 /* Shows progress until it has succeeded, or fails with its message. */
 int upgrade_follow(struct session *s, const char *name, int64_t timeout_ms,
                    struct err *err) MUST_CHECK;

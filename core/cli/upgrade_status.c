@@ -9,28 +9,6 @@ static const char *phase_of(const struct json *upgrade)
     return phase[0] ? phase : "Pending";
 }
 
-bool upgrade_is_finished(const struct json *upgrade)
-{
-    return cstr_eq(phase_of(upgrade), "Succeeded") || cstr_eq(phase_of(upgrade), "Failed");
-}
-
-static int compare_times(const struct json *a, const struct json *b, const char *path)
-{
-    return strcmp(json_path_cstr(a, path), json_path_cstr(b, path));
-}
-
-const struct json *upgrade_current(const struct json *list)
-{
-    const struct json *active = NULL, *finished = NULL;
-    for (const struct json *u = json_first(json_get(list, "items")); u; u = u->next) {
-        const struct json **best = upgrade_is_finished(u) ? &finished : &active;
-        const int order = compare_times(u, *best, "metadata.creationTimestamp");
-        if (!*best || (best == &finished ? order >= 0 : order < 0))
-            *best = u;
-    }
-    return active ? active : finished;
-}
-
 static int explain_failure(const struct json *upgrade, struct err *err)
 {
     return err_set(err, E_INVALID, "the upgrade %s to %s failed: %s", object_name(upgrade),

@@ -3,6 +3,7 @@
 #define CLIENT_NODE_CERTIFICATES_H
 
 #include "base/str.h"
+#include "health/expiry.h"
 
 /* Returns the cluster's trust bundle as PEM, the signing CA first. Needs no credentials. */
 #define TRUST_BUNDLE_PATH "/trust-bundle"
@@ -10,9 +11,8 @@
 /* Written by every node. */
 #define NODE_TRUST  "machine.keelson.dev/trust"              /* trust_id of its bundle */
 #define NODE_ISSUER "machine.keelson.dev/certificate-issuer" /* see issuer_id_format */
-/* Written by workers. */
-#define NODE_CLIENT_KEY     "machine.keelson.dev/client-key"         /* cert_public_hash, in hex */
-#define NODE_EXPIRY         "machine.keelson.dev/certificate-expiry" /* the earlier of both, RFC 3339 */
+/* Written by workers, as is NODE_EXPIRY. */
+#define NODE_CLIENT_KEY     "machine.keelson.dev/client-key" /* cert_public_hash, in hex */
 #define NODE_SERVING_EXPIRY "machine.keelson.dev/serving-certificate-expiry"
 /* Written by the control plane. If it is not the worker's NODE_TRUST, that fetches the bundle. */
 #define NODE_WANTED_TRUST "machine.keelson.dev/wanted-trust"
@@ -21,10 +21,7 @@
 #define EXPIRED_NODE_PREFIX "keelson:expired-node:"
 #define EXPIRED_NODES_GROUP "keelson:expired-nodes"
 
-enum {
-    CERTIFICATE_ID_BYTES = 17,
-    CERTIFICATE_WARNING_S = 30 * 24 * 3600, /* before expiry; a worker renews earlier than this */
-};
+enum { CERTIFICATE_ID_BYTES = 17 };
 
 /* A short hash of a bundle's text. */
 void trust_id_format(struct str text, char ret_id[CERTIFICATE_ID_BYTES]);

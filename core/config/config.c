@@ -61,11 +61,10 @@ void config_apply(const struct config *c, struct role_start *start)
     config_virtual_endpoint(start);
 }
 
-int config_settings(struct arena *a, const char *text, const struct json **ret_settings,
-                    struct err *err)
+int config_add_presets(struct arena *a, struct json *root, struct err *err)
 {
-    struct json *root, *preset;
-    int rc = json_parse(a, str_of(text[0] ? text : "{}"), NULL, &root, err);
+    struct json *preset;
+    int rc = 0;
     for (const struct config_key *k = config_keys; rc == 0 && k->path; k++) {
         if (!k->preset || !json_absent(json_path(root, k->path)))
             continue;
@@ -73,7 +72,15 @@ int config_settings(struct arena *a, const char *text, const struct json **ret_s
         if (rc == 0 && !json_set_path(a, root, k->path, preset))
             rc = err_set(err, E_NOMEM, "out of memory");
     }
-    if (rc == 0)
+    return rc;
+}
+
+int config_settings(struct arena *a, const char *text, const struct json **ret_settings,
+                    struct err *err)
+{
+    struct json *root;
+    int rc = json_parse(a, str_of(text[0] ? text : "{}"), NULL, &root, err);
+    if (rc == 0 && (rc = config_add_presets(a, root, err)) == 0)
         *ret_settings = root;
     return rc;
 }

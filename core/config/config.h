@@ -48,6 +48,7 @@ void config_apply(const struct config *c, struct role_start *start);
 /* role_start.settings as a tree in the arena, with the presets of keys that are not given. */
 int config_settings(struct arena *a, const char *text, const struct json **ret_settings,
                     struct err *err) MUST_CHECK;
+int config_add_presets(struct arena *a, struct json *root, struct err *err) MUST_CHECK;
 /* Prints every key with its description, default and former name. */
 void config_print_keys(FILE *out);
 /* file: its name, for messages: "keelson.yaml: line 3, column 5: ...". On failure *ret_config is

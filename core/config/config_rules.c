@@ -1,6 +1,7 @@
 /* The key table's side of port/configuration_rules.h. */
 #include "api/audit/policy_keys.h"
 #include "base/str_buffer.h"
+#include "config/config_capacity.h"
 #include "config/config_cluster.h"
 #include "config/config_layers.h"
 
@@ -84,14 +85,22 @@ static const struct json *find_effective(const struct json *status, const char *
     return entry;
 }
 
-/* The network section of a node's keelson.yaml, as far as its status shows it. Only there do rules
- * span several leaves that can change. */
-static struct json *file_network(struct arena *a, const struct config_leaves *leaves,
-                                 const struct json *status)
+/* Whether a rule spans this leaf and others that can change. */
+static bool depends_on_others(const char *path)
+{
+    for (enum health_key k = 0; k < HEALTH_KEYS; k++)
+        if (cstr_eq(path, health_keys[k]))
+            return true;
+    return str_starts(str_of(path), STR("network."));
+}
+
+/* Those leaves of a node's keelson.yaml, as far as its status shows them. */
+static struct json *reported_file(struct arena *a, const struct config_leaves *leaves,
+                                  const struct json *status)
 {
     struct json *file = json_new(a, JSON_OBJECT), *value;
     for (const struct config_leaf *l = leaves->at; l < leaves->at + leaves->count; l++) {
-        if (!str_starts(str_of(l->key->path), STR("network.")))
+        if (!depends_on_others(l->key->path))
             continue;
         const struct json *entry = find_effective(status, l->key->path);
         struct str text = json_path_str(entry, "value");
@@ -130,7 +139,7 @@ static int predict(struct arena *a, const struct json *before, const struct json
     if (!c)
         return err_set(err, E_NOMEM, "out of memory");
     config_leaves_init(&leaves);
-    const struct json *file = file_network(a, &leaves, status);
+    const struct json *file = reported_file(a, &leaves, status);
     config_merge_init(&old, a, file);
     config_merge_init(&new, a, file);
     bool comparable = config_merge_layers(&old, before, c, NULL) == 0;
@@ -145,8 +154,33 @@ static int predict(struct arena *a, const struct json *before, const struct json
     return 0;
 }
 
+static int check_capacity(struct arena *a, const struct json *before, const struct json *after,
+                          const struct json *node, const struct json *status, struct err *err)
+{
+    CLEANUP_CONFIG struct config *c = mem_alloc(sizeof *c);
+    struct config_leaves leaves;
+    struct config_merge old, new;
+    if (!c)
+        return err_set(err, E_NOMEM, "out of memory");
+    config_leaves_init(&leaves);
+    const struct json *file = reported_file(a, &leaves, status);
+    config_merge_init(&old, a, file);
+    config_merge_init(&new, a, file);
+    const bool comparable = config_merge_layers(&old, before, c, NULL) == 0;
+    const int rc = config_merge_layers(&new, after, c, err);
+    if (rc < 0) /* only the node has the whole file, so it decides whether the layers conflict */
+        return rc == -E_INVALID ? 0 : rc;
+    const struct config_transition t = {.old_layers = before,
+                                        .new_layers = after,
+                                        .old_tree = comparable ? old.tree : file,
+                                        .merged = &new,
+                                        .capacity = health_capacity_of_node(node)};
+    return config_capacity_check(&t, err);
+}
+
 const struct configuration_rules config_rules = {
     .check = check,
     .withhold = withhold,
     .predict = predict,
+    .check_capacity = check_capacity,
 };

@@ -77,6 +77,14 @@ static void put_processes(struct console *c)
     }
 }
 
+/* A `node` process with a status of its own cannot reach the API, and has only old objects. */
+static void put_health(struct console *c)
+{
+    const struct supervised *node = &c->sup->roles[ROLE_NODE];
+    if (node->pid == c->sup->report.health_pid && !node->status[0])
+        put_field(c, "health", c->sup->report.health);
+}
+
 static void put_details(struct console *c)
 {
     char text[CONSOLE_MESSAGE_BYTES];
@@ -101,6 +109,7 @@ static void render(struct console *c)
     if (c->fingerprint[0] || start->with_control)
         put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
     put_processes(c);
+    put_health(c);
     if (c->unhealthy || c->sup->roles[ROLE_RESCUE].pid)
         put_field(c, "port 10270", c->sup->rescue_notice);
     for (int i = 0; i < NOTICE__COUNT; i++)

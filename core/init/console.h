@@ -1,5 +1,5 @@
 /*
- * The status screen: node name, addresses, API endpoint, processes, notices and the last error.
+ * The status screen: node name, addresses, API endpoint, processes, health, notices and the last error.
  * It appears on the monitor and on every serial console, and is redrawn at most once a second when
  * something has changed. It is also redrawn periodically, because kernel messages scroll it away
  * and a serial cable can be plugged in at any time.

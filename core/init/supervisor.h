@@ -141,6 +141,8 @@ struct supervisor {
         bool removed;
         bool changed;    /* since the last report */
         pid_t requester; /* waits for the next one; or 0 */
+        char health[320]; /* printable ASCII, from the process health_pid */
+        pid_t health_pid;
     } report;
     char rescue_notice[RESCUE_NOTICE_BYTES];
     unsigned char in[LIMIT_IMSG_BYTES], out[LIMIT_IMSG_BYTES];

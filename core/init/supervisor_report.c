@@ -2,6 +2,7 @@
 #include <sys/wait.h>
 
 #include "base/str_buffer.h"
+#include "codec/ascii.h"
 #include "init/supervisor_int.h"
 #include "link/machine_report.h"
 
@@ -46,7 +47,13 @@ void supervisor_report_changed(struct supervisor *s)
 void supervisor_report_message(struct supervised *from, const struct imsg_in *m)
 {
     struct supervisor *s = from->owner;
-    if (m->type == MSG_REPORT && from->id == ROLE_NODE) {
+    struct str line;
+    if (m->type == MSG_REPORT && from->id == ROLE_NODE && imsg_get(m, TAG_TEXT, &line)) {
+        ascii_copy(s->report.health, sizeof s->report.health, line);
+        s->report.health_pid = from->pid;
+        if (s->o.changed)
+            s->o.changed(s->o.ctx);
+    } else if (m->type == MSG_REPORT && from->id == ROLE_NODE) {
         s->report.requester = from->pid;
         send_if_due(s);
     } else if (m->type == MSG_REMOVED && from->id == ROLE_CONTROL) {

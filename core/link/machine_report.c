@@ -1,6 +1,7 @@
 /* See machine_report.h. */
 #include "link/machine_report.h"
 
+#include "base/str_buffer.h"
 #include "codec/little_endian.h"
 
 enum {
@@ -14,6 +15,17 @@ enum {
     TAG_PROCESS_ERROR,
     TAG_PROCESS_ERROR_S,
 };
+
+void machine_report_health(struct role_env *env, const char *line)
+{
+    unsigned char buffer[512];
+    char text[320];
+    struct imsg_out m;
+    str_shorten(text, sizeof text, str_of(line));
+    imsg_begin(&m, buffer, sizeof buffer, MSG_REPORT, 0);
+    imsg_put_cstr(&m, TAG_TEXT, text);
+    role_env_send(env, &m);
+}
 
 void machine_report_request(struct role_env *env)
 {

@@ -10,6 +10,8 @@
 #include "port/machine_report.h"
 
 void machine_report_request(struct role_env *env);
+/* The other direction: a MSG_REPORT with TAG_TEXT, the node's health for its screen. */
+void machine_report_health(struct role_env *env, const char *line);
 void machine_report_put(struct imsg_out *m, const struct machine_report *report);
 /* Fields that are missing or malformed are zero. */
 void machine_report_get(const struct imsg_in *m, struct machine_report *ret_report);

@@ -15,6 +15,7 @@ static const struct machine_part *const parts[] = {
     &machine_part_hardware,
     &machine_part_processes,
     &machine_part_power,
+    &machine_part_health,
 
     /* Logs and rescue */
     &machine_part_revocations,

@@ -46,6 +46,7 @@ struct machine_agent_options {
     int (*check_reported)(void *ctx, struct err *err); /* node/status/reported.h; or NULL */
     /* A client of this control plane node's own API server alone. NULL: out of memory. */
     struct client *(*local_client)(void *ctx);
+    void (*show_health)(void *ctx, const char *line); /* on the node's screen; or NULL */
     void *ctx;
 };
 

@@ -6,7 +6,7 @@
 
 /* Hardware, processes and power */
 extern const struct machine_part machine_part_identity, machine_part_hardware,
-    machine_part_processes, machine_part_power;
+    machine_part_processes, machine_part_power, machine_part_health;
 
 /* Logs and rescue */
 extern const struct machine_part machine_part_revocations;

@@ -21,6 +21,7 @@
 #include "ingress/ingress.h"
 #include "init/cluster_review.h"
 #include "init/machine.h"
+#include "init/settings_review.h"
 #include "join/api_client.h"
 #include "join/certificate_report.h"
 #include "join/disk_id.h"
@@ -83,6 +84,7 @@ struct node_role {
     char disk_id[DISK_ID_DIGITS + 1];
     char volumes_dir[START_PATH + 16];
     char os_image[VERSION_TEXT_BYTES + 8];
+    const char *ignored_settings;
     struct err failure;
 };
 
@@ -222,6 +224,11 @@ static struct client *local_client(void *ctx)
     return api_client_local(((struct node_role *)ctx)->api);
 }
 
+static void show_health(void *ctx, const char *line)
+{
+    machine_report_health(((struct node_role *)ctx)->env, line);
+}
+
 static void start_agent(void *ctx)
 {
     struct node_role *r = ctx;
@@ -249,6 +256,7 @@ static void start_agent(void *ctx)
         .probe_pod_stop = probe_pod_stop,
         .announce_revocations = announce_revocations,
         .check_reported = check_reported,
+        .show_health = show_health,
         .local_client = local_client,
         .ctx = r,
     };
@@ -402,6 +410,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .system_uuid = system_uuid,
         .version = KUBERNETES_VERSION "+keelson",
         .settings = r->env->settings,
+        .ignored_settings = r->ignored_settings,
         .data_fd = f->data_fd,
         .data_dir = s->data_dir,
         .volumes_dir = r->volumes_dir,
@@ -552,7 +561,7 @@ static void addresses_changed(void *ctx)
 
 int node_role_run(struct role_env *env, struct err *err)
 {
-    struct node_role r = {.env = env};
+    struct node_role r = {.env = env, .ignored_settings = settings_review(env)};
     learn(&r);
     r.operations = operation_client_init(&r.operation_client, env);
     int rc = runtime_link_new(env->loop, &r.link);

@@ -10,11 +10,11 @@
 #include "drivers/rules/dns_port.h"
 #include "drivers/runtime/engine.h"
 #include "image/images.h"
+#include "init/settings_review.h"
 #include "link/outbound_client.h"
 #include "link/runtime_serve.h"
 #include "oci/spec.h"
 #include "port/file.h"
-#include "port/machine_layout.h"
 #include "port/secret_file.h"
 
 struct runtime_role {
@@ -147,11 +147,7 @@ static int start(struct runtime_role *r, struct err *err)
 int runtime_role_run(struct role_env *env, struct err *err)
 {
     struct runtime_role r = {.env = env};
-    for (enum memory_kind k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++) {
-        const struct json *count = json_get(json_path(env->settings, "pods.hugepages"), memory_kinds[k].size);
-        if (count && machine_huge_pages_set(k, json_i64(count, 0), err) < 0)
-            log_err("pods.hugepages: %s", err->text);
-    }
+    settings_review_huge_pages(env);
     take_over_dns_port();
     int rc = start(&r, err);
     if (rc == 0) {

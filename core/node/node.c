@@ -270,6 +270,11 @@ static void look_at_machine(void *ctx)
         log_warn("cannot read the node's resource usage from /proc: %s", err_text(rc));
 }
 
+struct runtime_check *node_runtime_check(const struct node *n)
+{
+    return &node_private(n)->runtime_check;
+}
+
 static void on_tick(void *ctx)
 {
     struct node *n = ctx;
@@ -277,6 +282,7 @@ static void on_tick(void *ctx)
     if (node_recovered(n))
         pods_reconcile(n);
     plugins_sync(n->plugins);
+    runtime_check_tick(n);
     if (++node_private(n)->ticks % TICKS_A_LOOK == 0)
         node_pods_wake(n);
     if (!node_recovered(n))

@@ -3,6 +3,7 @@
 #define NODE_NODE_INT_H
 
 #include "node/context.h"
+#include "node/runtime_check.h"
 
 enum recovery_read { /* of the runtime's state */
                      READ_NONE,
@@ -36,6 +37,7 @@ struct node_private {
     bool reading;
     bool reached[NODE_MARKS];
     struct shutdown shutdown;
+    struct runtime_check runtime_check;
     struct loop_timer tick; /* retries and orphans */
     struct loop_timer look; /* eviction monitoring */
     unsigned ticks;

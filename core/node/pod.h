@@ -47,10 +47,11 @@ struct pod {
     struct object *object; /* newest version seen; NULL for an orphan */
     char *uid, *namespace, *name;
     enum pod_source source;
-    int64_t seen_ns; /* startTime */
-    bool recovered;  /* was running when the kubelet started */
-    bool is_probe;   /* probe_pod.h */
-    bool api_gone;   /* the API server no longer has it */
+    int64_t seen_ns;   /* startTime */
+    bool recovered;    /* was running when the kubelet started */
+    bool is_probe;     /* probe_pod.h */
+    bool start_failed; /* runtime_check.h: since one of its containers last started */
+    bool api_gone;     /* the API server no longer has it */
 
     enum pod_state state;
     const char *phase; /* final phase, or NULL */

@@ -12,6 +12,7 @@
 #include "node/policy/policies.h"
 #include "node/resources/allocation.h"
 #include "node/resources/resize.h"
+#include "node/runtime_check.h"
 #include "node/status/events.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volumes.h"
@@ -127,6 +128,7 @@ static void file_done(void *ctx, const struct runtime_result *r)
     p->sandbox->files_pending--;
     if (r->rc < 0) {
         events_pod(p, NULL, "Warning", "FailedCreatePodSandBox", "Failed to write the pod's files: %s", r->message);
+        runtime_check_failed(p);
         p->sandbox->files_failed++;
     }
     if (p->sandbox->files_pending == 0) {
@@ -188,6 +190,7 @@ static void create_done(void *ctx, const struct runtime_result *r)
     struct runtime *rt = p->node->runtime;
     if (r->rc < 0) {
         events_pod(p, NULL, "Warning", "FailedCreatePodSandBox", "Failed to create pod sandbox: %s", r->message);
+        runtime_check_failed(p);
         if (sandbox_ever_existed(p))
             rt->ops->pod_stop(rt->self, p->uid, cleared, p);
         else

@@ -29,6 +29,9 @@ struct configuration_rules {
      * -E_INVALID: the node would refuse it. */
     int (*predict)(struct arena *a, const struct json *before, const struct json *after,
                    const struct json *status, uint32_t *ret_roles, struct err *err);
+    /* -E_INVALID if that change would leave this Node (NULL: any) unable to run pods. */
+    int (*check_capacity)(struct arena *a, const struct json *before, const struct json *after,
+                          const struct json *node, const struct json *status, struct err *err);
 };
 
 #endif

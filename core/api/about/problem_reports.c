@@ -174,18 +174,25 @@ static bool add_report(void *ctx, struct store_value *v)
     return true;
 }
 
-void problem_reports_serve(struct api_request *r)
+int problem_reports_list(struct api_request *r, struct json **ret_list)
 {
     struct arena *a = &r->arena;
-    if (!cstr_eq(r->url.verb, "get")) {
-        fail_method(r);
-        return;
-    }
     struct json *list = json_new(a, JSON_OBJECT);
     struct listing l = {r, json_array_at(a, list, "items")};
     if (api_problems_state(r->api).count)
         json_append(a, l.items, own_report(r->api, a));
     if (each_report(r->api, add_report, &l) < 0 || a->failed)
+        return -E_NOMEM;
+    *ret_list = list;
+    return 0;
+}
+
+void problem_reports_serve(struct api_request *r)
+{
+    struct json *list;
+    if (!cstr_eq(r->url.verb, "get"))
+        fail_method(r);
+    else if (problem_reports_list(r, &list) < 0)
         fail_memory(r);
     else
         reply_tree(r, 200, list);

@@ -15,11 +15,14 @@
 
 struct api;
 struct api_request;
+struct json;
 
 /* Until this call, a member's faults are visible only at its own API. -E_NOMEM. */
 int problem_reports_start(struct api *api) MUST_CHECK;
 void problem_reports_tick(struct api *api);
 void problem_reports_free(struct api *api);
 void problem_reports_serve(struct api_request *r);
+/* What that responds with, in the request's arena. -E_NOMEM. */
+int problem_reports_list(struct api_request *r, struct json **ret_list) MUST_CHECK;
 
 #endif

@@ -4,6 +4,7 @@
  */
 #include "api/audit/audit.h"
 #include "api/auth/auth.h"
+#include "api/problems.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "codec/selector.h"
@@ -143,7 +144,8 @@ int auth_require_verb(struct api_request *r, const char *verb)
 int auth_authorize(struct api_request *r)
 {
     struct auth_ask ask;
-    if (user_in(&r->user, "system:masters") || (!r->api->ready && auth_path_open(r))) {
+    const bool authorizes_itself = str_is(r->url.path, HEALTH_REPORT_PATH) && user_in(&r->user, "system:authenticated");
+    if (authorizes_itself || user_in(&r->user, "system:masters") || (!r->api->ready && auth_path_open(r))) {
         audit_annotate(r, "authorization.k8s.io/decision", "allow");
         audit_annotate(r, "authorization.k8s.io/reason", "");
         return 0;

@@ -113,6 +113,9 @@ static int commit(struct write *w)
 {
     if (w->subresource[0] || (!w->is_create && write_spec_same(w)))
         return 0;
+    node_configuration_check_capacity(w);
+    if (w->errors.count)
+        return 0;
     if (node_configuration_each_stored(w->api, MACHINE_GROUP, "nodeconfigurations", warn_if_failed,
                                        w) < 0)
         request_warn(w->r, "cannot tell whether a NodeConfiguration has failed: out of memory");

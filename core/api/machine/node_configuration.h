@@ -19,6 +19,8 @@ void node_configuration_serve_layers(struct api_request *r);
  * reaches its own API whatever its addresses are, so this is how it learns that others still do. */
 void node_configuration_count_request(struct api *api, const char *peer_address);
 
+/* Adds an error to the write if a node that it selects could not run pods afterwards. */
+void node_configuration_check_capacity(struct write *w);
 /* For a dry run: warns of the nodes and processes that the write would affect. after: the object,
  * or NULL if it is deleted. */
 void node_configuration_preview(struct write *w, struct json *after);

@@ -5,12 +5,14 @@
 
 #include "base/log.h"
 #include "codec/ascii.h"
+#include "config/config_capacity.h"
 #include "init/operations/encryption.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "init/supervisor_configuration.h"
 #include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
+#include "port/machine_layout.h"
 
 enum { TRIAL_MIN_S = 10, TRIAL_MAX_S = 3600 };
 
@@ -50,6 +52,25 @@ int operation_configuration_status(struct operation_call *call, struct err *err)
     return 0;
 }
 
+/* Before the process gives up its rights. */
+static int measure(const char *data_dir, struct machine_usage *usage, struct config_transition *t,
+                   struct err *err)
+{
+    struct machine_memory memory;
+    int fd, rc = file_open_dir(FILE_HERE, data_dir, &fd, err);
+    if (rc < 0)
+        return rc;
+    rc = machine_usage_read(fd, usage);
+    close(fd);
+    if (rc < 0)
+        return err_set(err, -rc, "cannot read the node's capacity: %s", err_text(rc));
+    machine_memory_read(&memory);
+    t->usage = usage;
+    t->capacity = health_capacity_of_machine(usage, sysconf(_SC_NPROCESSORS_ONLN));
+    t->huge_bytes = memory.huge_bytes[MEMORY_HUGE_2M] + memory.huge_bytes[MEMORY_HUGE_1G];
+    return 0;
+}
+
 int operation_configuration_try(struct operation_call *call, struct err *err)
 {
     struct arena *a = call->arena;
@@ -61,8 +82,10 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
     if (trial_s < TRIAL_MIN_S || trial_s > TRIAL_MAX_S)
         return err_set(err, E_INVALID, "trialSeconds must be between %d and %d", TRIAL_MIN_S,
                        TRIAL_MAX_S);
-    int rc = resolve_running(call, &sources, &running, err);
-    if (rc < 0)
+    struct machine_usage usage;
+    struct config_transition transition = {.merged = &next.merge};
+    int rc = measure(call->data_dir, &usage, &transition, err);
+    if (rc < 0 || (rc = resolve_running(call, &sources, &running, err)) < 0)
         return rc;
     struct json *document = json_new(a, JSON_OBJECT);
     json_set_str(a, document, "revision", json_path_str(call->arguments, "revision"));
@@ -72,6 +95,11 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
         return err_set(err, E_TOO_LARGE, "the node's NodeConfigurations exceed 1 MiB together");
     sources.layers = buf_str(&text);
     if ((rc = config_sources_resolve(a, &sources, &next, err)) < 0)
+        return rc;
+    transition.old_layers = json_get(running.document, "layers");
+    transition.new_layers = json_get(next.document, "layers");
+    transition.old_tree = running.merge.tree;
+    if ((rc = config_capacity_check(&transition, err)) < 0)
         return rc;
     struct config_change change = config_compare(a, running.merge.tree, next.merge.tree);
     sources.problem = STR("");

@@ -16,6 +16,7 @@
 #include "node/cri/cri.h"
 #include "node/pod.h"
 #include "node/resources/resize.h"
+#include "node/runtime_check.h"
 #include "node/status/events.h"
 
 enum { AGAIN_MS = 10 * 1000, SOURCES_WAIT_MS = 100, START_ERROR = 128, SPEC_BYTES = 1024 * 1024 };
@@ -63,10 +64,12 @@ static void started(void *ctx, const struct runtime_result *r)
         container_ended(c, &e);
         c->now.reason = "StartError";
         c->never_ran = true;
+        runtime_check_failed(c->pod);
         node_text_set(&c->now.message, r->message);
         making_free(m);
         return;
     }
+    runtime_check_started(c->pod);
     node_text_set(&c->now.user, r->message[0] ? r->message : NULL);
     if (!c->now.started_ns)
         c->now.started_ns = now;
@@ -117,6 +120,7 @@ static void created(void *ctx, const struct runtime_result *r)
         return;
     }
     if (r->rc < 0) {
+        runtime_check_failed(c->pod);
         fail(c, r->rc == -E_FORBIDDEN ? "CreateContainerConfigError" : "CreateContainerError", r->message);
         making_free(m);
         return;

@@ -6,7 +6,7 @@
 #ifndef NODE_RESOURCES_EVICTION_H
 #define NODE_RESOURCES_EVICTION_H
 
-#include "node/resources/pressure.h"
+#include "health/pressure.h"
 #include "node/types.h"
 
 enum { EVICTION_POD_GRACE_S = 30 }; /* of a soft eviction, by default */

@@ -3,13 +3,13 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "health/settings.h"
 #include "node/admit.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/qos.h"
 #include "node/resources/allocation_int.h"
-#include "node/resources/pressure.h"
 #include "node/resources/topology_manager.h"
 
 int64_t limits_allocatable(const struct node *n, struct str resource)
@@ -30,23 +30,13 @@ int64_t limits_allocatable(const struct node *n, struct str resource)
     return amount > 0 ? amount : 0;
 }
 
-static int64_t default_system_memory(int64_t capacity_bytes)
-{
-    const int64_t max_bytes = 128LL << 20;
-    return capacity_bytes / 2 < max_bytes ? capacity_bytes / 2 : max_bytes;
-}
-
 void node_reserve(struct node_options *o)
 {
     const struct json *reserved = json_path(o->settings, "pods.system_reserved");
     const struct json *eviction = json_path(o->settings, "pods.eviction");
-    struct cpu_set named;
-    o->reserved_cpu_milli = json_path_i64(reserved, "cpu_milli", 0);
-    if (cpu_set_parse(json_path_str(reserved, "cpus"), &named) == 0 && cpu_set_count(&named))
-        o->reserved_cpu_milli = 1000LL * cpu_set_count(&named);
-    o->reserved_memory_bytes =
-        json_path_i64(reserved, "memory", default_system_memory(o->memory_bytes)) +
-        pressure_reserve(eviction, PRESSURE_MEMORY, o->memory_bytes);
+    o->reserved_cpu_milli = health_reserved_cpu_milli(o->settings);
+    o->reserved_memory_bytes = health_reserved_memory_bytes(o->settings, o->memory_bytes) +
+                               pressure_reserve(eviction, PRESSURE_MEMORY, o->memory_bytes);
     o->reserved_storage_bytes = json_path_i64(reserved, "ephemeral_storage", 0) +
                                 pressure_reserve(eviction, PRESSURE_DISK, o->storage_bytes);
 }

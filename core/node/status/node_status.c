@@ -3,14 +3,17 @@
 
 #include "base/arch.h"
 #include "base/kubernetes.h"
+#include "codec/condition.h"
 #include "codec/quantity.h"
 #include "codec/time.h"
+#include "health/node.h"
 #include "node/context.h"
 #include "node/network/network.h"
 #include "node/network/routes.h"
 #include "node/plugins/plugins.h"
 #include "node/resources/eviction.h"
 #include "node/resources/limits.h"
+#include "node/runtime_check.h"
 #include "node/status/register.h"
 #include "storage/attachment.h"
 #include "storage/storage.h"
@@ -181,6 +184,14 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
         put_condition(n, a, conditions, current, "PodForwardingReady", !blocked[0],
                       blocked[0] ? "HostFirewallBlocksPods" : "HostFirewallAllowsPods",
                       blocked[0] ? blocked : "the host's firewall forwards pod traffic");
+    const char *broken = runtime_check_failure(n);
+    if (broken || condition_find(current, HEALTH_CONTAINERS_FAIL))
+        put_condition(n, a, conditions, current, HEALTH_CONTAINERS_FAIL, broken, broken ? "ProbePodFailed" : "NoKnownFailure",
+                      broken ? broken : "the container runtime has no known failure");
+    const bool ignores = n->o.ignored_settings && n->o.ignored_settings[0];
+    if (ignores || condition_find(current, HEALTH_SETTINGS_IGNORED))
+        put_condition(n, a, conditions, current, HEALTH_SETTINGS_IGNORED, ignores, ignores ? "NoRoomForPods" : "AllSettingsApplied",
+                      ignores ? n->o.ignored_settings : "all settings are in effect");
     json_set_path(a, status, "daemonEndpoints.kubeletEndpoint.Port", json_new_i64(a, n->o.kubelet_port));
     put_info(n, a, status);
     put_handler(a, status, "");

@@ -78,6 +78,11 @@ def health_has_a_meaningful_exit_status(api: MockAPI) -> None:
     for changes, status, expected in cases:
         api.script(cluster(**changes))
         assert expected in (output := api.run("health", status=status)), output
+    broken = items({"metadata": {"namespace": "n", "name": "web"}, "spec": {"replicas": 2}})
+    api.script({**cluster(), "GET /apis/apps/v1/deployments*": ({"items": [], "metadata": {"continue": "next"}}, broken),
+                "GET /apis/apps/v1/daemonsets*": failure(410, "expired")})
+    assert "Note: the Deployment n/web has 0 of 2 pods ready" in (output := api.run("health")), output
+    assert "Note: DaemonSets were not checked: expired" in output and any(r.target.endswith("continue=next") for r in api.requests), output
     api.script(cluster(nodes=(DROP, DROP, failure(503, "no quorum"), items(node("a", "False")), items(node("a")))))
     assert "a is not Ready" in (output := api.run("health", "--wait")) and "is healthy" in output, output
     api.script(cluster(nodes=items(node("a", "False"))))

@@ -4,7 +4,6 @@ import datetime
 import functools
 import json
 import random
-import ssl
 import subprocess
 import sys
 from typing import Any
@@ -51,19 +50,8 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
         return thing("ClientCertificate", spec={"user": "u", "issueTime": days(issued), "expirationTime": days(expires)})
 
     now, ready, on_node = NOW.timestamp() * 1000, [{"type": "Ready", "status": "True"}], {"nodeName": "n"}
-    for left, label in ((31, ""), (29, "Certificate expiring"), (-1, "Certificate expired")):
-        found(label, "certificate", now, days(left), [])
-        found(label, "node", now, [thing("Node", {"annotations": {"machine.keelson.dev/certificate-expiry": days(left)}}, conditions=ready)], [])
     for users, label in (([user(-300, 20)], "Certificate expiring"), ([user(-1, 6)], ""), ([user(-1, 360), user(-300, 20)], "")):
-        found(label, "certificate", now, days(1000), users)
-    found("DiskPressure,Process failed,Overheating", "node", now, [thing("Node", conditions=[*ready, {"type": "DiskPressure", "status": "True"}])],
-          [thing("NodeMachine", processes=[{"lastError": "e", "lastErrorTime": days(-n * MINUTE)} for n in (0.5, 2)],
-                 temperatures=[{"celsius": 100, "criticalCelsius": 100}, {"celsius": 100}])])
-    found("Cordoned", "node", now, [thing("Node", None, {"unschedulable": True}, conditions=ready)], [])
-    status: Any
-    for age, status, label in ((6, {}, ""), (8, {}, "Old backup"), (1, {"phase": "Failed"}, "Backup failed"),
-                               (1, {"nextTime": days(-0.1)}, "Backup overdue"), (1, {"s3": {"phase": "Failed"}}, "Upload failed")):
-        found(label, "backup", now, [thing("Backup", None, {"schedule": "@daily"}, files=[{"time": days(-20)}, {"time": days(-age)}], **status)])
+        found(label, "certificate", now, users)
     for used, label in ((79, ""), (80, "Volume filling up")):
         found(label, "disk", [thing("NodeUsage")], [{**thing("NamespaceUsage"), "volumes": [{"usedBytes": used, "capacityBytes": 100}]}])
     for minutes, label in ((0.5, ""), (2, "Pending")):
@@ -72,14 +60,12 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
     for minutes, label in ((9, "Restarting"), (11, "")):
         crashed = {"restartCount": 2, "lastState": {"terminated": {"exitCode": 1, "finishedAt": days(-minutes * MINUTE)}}}
         found(label, "pod", now, [thing("Pod", None, on_node, conditions=ready, containerStatuses=[crashed])], [])
-    found("Rollout stalled", "workload", [thing("Deployment", conditions=[{"type": "Progressing", "status": "False"}])], [])
-    found("Cannot create pods", "workload", [thing("StatefulSet")], [{**thing("Event"), "reason": "FailedCreate", "involvedObject": {"uid": "x"}}])
+    found("Cannot create pods", "job", [thing("Job")], [{**thing("Event"), "reason": "FailedCreate", "involvedObject": {"uid": "x"}}])
     found("Init:Error", "pod", now, [thing("Pod", None, on_node, initContainerStatuses=[{"state": {"terminated": {"exitCode": 1, "reason": "Error"}}}])], [])
-    for failed_day, jobs, upgrades in ((-3, "", ""), (-1, "Last Job failed", "Upgrade failed")):
+    for failed_day, jobs in ((-3, ""), (-1, "Last Job failed")):
         both = [thing("Job", {"creationTimestamp": days(day), "ownerReferences": [{"kind": "CronJob", "uid": "c", "controller": True}]},
                       phase=phase, conditions=[{"type": phase.replace("Succeeded", "Complete"), "status": "True"}]) for day, phase in ((failed_day, "Failed"), (-2, "Succeeded"))]
-        found(jobs, "workload", [*both, thing("Job", {**both[0]["metadata"], "creationTimestamp": days(0)}), thing("CronJob", {"uid": "c"})], [])
-        found(upgrades, "upgrade", both)
+        found(jobs, "job", [*both, thing("Job", {**both[0]["metadata"], "creationTimestamp": days(0)}), thing("CronJob", {"uid": "c"})], [])
     usage = {"current": {"diskCapacityBytes": 100}, "history": {"start": days(0), "stepSeconds": 60, "diskBytes": [90, 50, -1, 85, -1, 95]}}
     same(evaluate(page, "model.fillingSince", usage), {"since": "2030-06-15T00:03:00.000Z", "exact": True})
 
@@ -87,10 +73,8 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
 def quantities_and_certificates_are_read(shop: Shop, page: Page) -> None:
     for text, value in {"250m": 0.25, "2": 2, "1.5Gi": 3 << 29, "4Ki": 4096, "4k": 4000, "1E": 1e18, "12e6": 12e6}.items():
         same(evaluate(page, "model.parseQuantity", text), value)
-    for lifetime in (10, 20000):  # UTCTime and GeneralizedTime
-        pem = shop.shell.script(f"openssl req -x509 -newkey ed25519 -nodes -keyout key.pem -subj /CN=a -days {lifetime} 2>/dev/null | openssl x509 -enddate")
-        same(evaluate(page, "pem => Date.parse(model.readCertificate(pem).notAfter) / 1000", pem),
-             ssl.cert_time_to_seconds(pem.splitlines()[0].removeprefix("notAfter=")))
+    pem = shop.shell.script("openssl req -x509 -newkey ed25519 -nodes -keyout key.pem -subj /CN=a 2>/dev/null | openssl x509 -pubkey")
+    same(evaluate(page, "pem => btoa(String.fromCharCode(...model.readPublicKey(pem)))", pem), pem.splitlines()[1])
 
 
 def random_objects_survive_the_editor(_: Shop, page: Page) -> None:

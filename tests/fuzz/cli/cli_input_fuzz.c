@@ -2,9 +2,9 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "cli/health.h"
 #include "cli/upgrade.h"
 #include "codec/utf8.h"
+#include "health/node.h"
 #include "port/file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -32,19 +32,22 @@ static void escape(struct str text)
 static void assess(struct str text)
 {
     CLEANUP_ARENA struct arena a = {0};
-    struct health_report report;
+    struct health_cluster cluster;
     struct json *list;
     arena_init(&a, 64 * 1024 * 1024);
     if (json_parse(&a, text, NULL, &list, NULL) < 0)
         return;
-    const struct health_objects objects = {.members = list,
-                                           .nodes = list,
-                                           .machines = list,
-                                           .upgrades = list,
-                                           .configurations = list,
-                                           .leases = list};
-    if (health_assess(&a, &objects, &report) == 0)
-        ASSERT(report.quorum);
+    health_cluster_init(&cluster, &a, 0);
+    for (const struct json *item = json_first(json_get(list, "items")); item; item = item->next) {
+        const struct json *status = json_get(item, "status");
+        struct err err = {0};
+        for (enum health_kind_id kind = 0; kind < HEALTH_KINDS; kind++)
+            health_cluster_add(&cluster, kind, item, status);
+        ASSERT(health_node_compare(list, item, status, &err) == 0 || err.text[0]);
+    }
+    health_cluster_add_reports(&cluster, list);
+    health_cluster_finish(&cluster, 0, 0);
+    ASSERT(health_cluster_spare_members(&cluster) <= cluster.voters);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -36,7 +36,15 @@ static int accept_any(struct arena *a, const struct json *config, bool cluster_w
     *ret_traits = (struct configuration_traits){0};
     return 0;
 }
-const struct configuration_rules config_rules = {.check = accept_any};
+static int always_fits(struct arena *a, const struct json *before, const struct json *after,
+                       const struct json *node, const struct json *status, struct err *err)
+{
+    (void)a, (void)before, (void)after, (void)node, (void)status, (void)err;
+    return 0;
+}
+
+const struct configuration_rules config_rules = {.check = accept_any,
+                                                 .check_capacity = always_fits};
 
 static void ignore(void *ctx, const struct client_reply *r)
 {

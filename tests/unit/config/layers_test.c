@@ -233,6 +233,36 @@ static void a_failed_allocation_never_yields_another_configuration(void **state)
     }
 }
 
+#define HARD(size)    "{name: a, config: {pods: {eviction: {hard: {memory.available: " size "}}}}}"
+#define LAYER_B(pods) "{name: b, config: {pods: {" pods "}}}"
+
+static void only_an_edit_that_exceeds_the_capacity_is_refused(void **state)
+{
+    static const struct {
+        const char *before, *after;
+        int rc;
+    } cases[] = {
+        {"[]", "[" HARD("2Gi") "]", 0},
+        {"[]", "[" HARD("3Gi") "]", -E_INVALID}, /* with the file's reservation */
+        {"[" HARD("2Gi") "]", "[" HARD("2Gi") "," LAYER_B("hugepages: {1Gi: 1}") "]", -E_INVALID},
+        {"[" HARD("9Gi") "]", "[" HARD("8Gi") "]", -E_INVALID},
+        {"[" HARD("9Gi") "]", "[" HARD("9Mi") "]", 0},
+        {"[" HARD("9Gi") "]", "[" HARD("9Gi") "," LAYER_B("hugepages: {1Gi: 1}") "]", 0},
+        {"[" HARD("9Gi") "," LAYER_B("eviction: {hard: {pid.available: 1}}") "]",
+         "[" HARD("9Gi") "]", 0},
+    };
+    const struct config_resolved running = resolve("pods: {reserved: {memory: 1Gi}}", "[]", "");
+    const struct json *node = yaml("status: {capacity: {memory: 4Gi}}");
+    struct json *status = yaml("{}");
+    (void)state;
+    json_set_path(&arena, status, "configuration.effective",
+                  config_merge_effective(&running.merge));
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        if (config_rules.check_capacity(&arena, yaml(cases[i].before), yaml(cases[i].after), node,
+                                        status, &err) != cases[i].rc)
+            fail_msg("%s: %s", cases[i].after, err.text);
+}
+
 static int free_arena(void **state)
 {
     (void)state;
@@ -250,6 +280,7 @@ int main(void)
         cmocka_unit_test(the_two_forms_of_network_replace_each_other),
         cmocka_unit_test(errors_name_the_layer_and_the_key),
         cmocka_unit_test(only_the_readers_of_a_changed_value_restart),
+        cmocka_unit_test(only_an_edit_that_exceeds_the_capacity_is_refused),
         cmocka_unit_test(secrets_are_never_shown),
         cmocka_unit_test(a_dry_run_knows_the_file_and_the_flags_from_status),
         cmocka_unit_test(a_failed_allocation_never_yields_another_configuration),

@@ -112,11 +112,48 @@ static void it_needs_no_room_and_takes_none(void **state)
     pass();
 }
 
+static bool reports_failure(void)
+{
+    return strstr(api_get(&w, "nodes", "", "n1"), "ProbePodFailed");
+}
+
+static void a_node_reports_that_no_container_starts_until_one_does(void **state)
+{
+    (void)state;
+    w.rt.create_error = "no overlay";
+    world_run(&w, 60000);
+    assert_int_equal(rt_count(&w, "pod_create"), 0);
+    run("first", "", "");
+    world_run(&w, 35000);
+    assert_true(reports_failure());
+    assert_non_null(strstr(api_get(&w, "nodes", "", "n1"), "does not start: no overlay"));
+    w.rt.create_error = NULL;
+    world_run(&w, 60000);
+    assert_false(reports_failure());
+    assert_null(MIRROR());
+}
+
+static void a_broken_pod_causes_one_check_and_no_report(void **state)
+{
+    (void)state;
+    w.rt.start_error = "no such file";
+    run("first", "'restartPolicy':'Never',", "");
+    w.rt.start_error = NULL;
+    for (int i = 0; i < 30; i++) {
+        world_run(&w, 5000);
+        assert_false(reports_failure());
+    }
+    assert_int_equal(rt_count(&w, "pod_create"), 2);
+    assert_null(MIRROR());
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, start, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(a_node_reports_that_no_container_starts_until_one_does),
+        TEST(a_broken_pod_causes_one_check_and_no_report),
         TEST(each_failure_has_its_cause_until_the_container_passes),
         TEST(it_runs_its_own_image_and_leaves_nothing),
         TEST(a_result_from_before_a_restart_does_not_count),

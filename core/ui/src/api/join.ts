@@ -1,6 +1,6 @@
 // A bootstrap token and the keelson.yaml that joins with it, as from `keelson token create`.
 import { parse, stringify } from "yaml";
-import { readCertificate } from "../model/certificate";
+import { readPublicKey } from "../model/certificate";
 import { DAY_MS } from "../model/format";
 import { now, request, requestJson } from "./client";
 import { endpointSlices, pathOf, secrets } from "./resources";
@@ -25,7 +25,7 @@ async function describeCluster(): Promise<{ endpoints?: string[]; ca_hash: strin
   ]);
   const cluster: { server: string; "certificate-authority-data": string } = parse(info.data.kubeconfig)
     .clusters[0].cluster;
-  const { publicKeyInfo } = readCertificate(atob(cluster["certificate-authority-data"]));
+  const publicKeyInfo = readPublicKey(atob(cluster["certificate-authority-data"]));
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", publicKeyInfo.slice()));
   const servers = (slice.endpoints ?? []).map(
     ({ addresses: [ip = ""] }) => `${ip.includes(":") ? `[${ip}]` : ip}:${slice.ports?.[0]?.port}`,

@@ -40,17 +40,6 @@ export interface Member extends KubeObject<{ role: string; connected: boolean; m
   spec: { address: string };
 }
 
-interface BackupStatus extends Progress {
-  time: string;
-  nextTime: string;
-  files: { time?: string }[];
-  s3: Progress & { time?: string };
-}
-
-export interface Backup extends KubeObject<BackupStatus> {
-  spec?: { schedule?: string; suspend?: boolean };
-}
-
 interface UpgradeStatus extends Progress {
   completionTime: string;
   totalNodes: number;

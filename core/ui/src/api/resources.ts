@@ -49,7 +49,6 @@ export const namespaces = clusterScoped<k8s.KubeObject>("v1", "Namespace");
 export const nodes = clusterScoped<k8s.KubeNode>("v1", "Node");
 export const machines = clusterScoped<machine.NodeMachine>(MACHINE, "NodeMachine");
 export const members = clusterScoped<machine.Member>(MACHINE, "Member");
-export const backups = clusterScoped<machine.Backup>(MACHINE, "Backup");
 export const upgrades = clusterScoped<machine.Upgrade>(MACHINE, "Upgrade");
 export const clientCertificates = clusterScoped<machine.ClientCertificate>(MACHINE, "ClientCertificate");
 export const nodeUsages = clusterScoped<machine.Usage>(MACHINE, "NodeUsage");

@@ -1,4 +1,4 @@
-// Locates two fields of an X.509 certificate (RFC 5280, section 4.1). Verifies nothing.
+// Locates the public key of an X.509 certificate (RFC 5280, section 4.1). Verifies nothing.
 
 interface Element {
   tag: number;
@@ -20,20 +20,13 @@ function derElements(bytes: Uint8Array = new Uint8Array()): Element[] {
 }
 
 const VERSION_TAG = 0xa0;
-const UTC_TIME_TAG = 0x17;
 
-/** Of the first certificate in the PEM text. notAfter is in RFC 3339. */
-export function readCertificate(pem: string): { notAfter: string; publicKeyInfo: Uint8Array } {
+/** The SubjectPublicKeyInfo of the first certificate in the PEM text. */
+export function readPublicKey(pem: string): Uint8Array {
   const base64 = /-----BEGIN CERTIFICATE-----([^-]*)/.exec(pem)?.[1] ?? "";
   const [certificate] = derElements(Uint8Array.from(atob(base64), (character) => character.charCodeAt(0)));
   const [signed] = derElements(certificate?.content);
-  const [, , , validity, , key] = derElements(signed?.content).filter(({ tag }) => tag !== VERSION_TAG);
-  const [, end] = derElements(validity?.content);
-  if (!end || !key) throw new Error("The cluster's CA certificate cannot be read.");
-  const digits = new TextDecoder().decode(end.content);
-  const century = end.tag !== UTC_TIME_TAG ? "" : digits < "50" ? "20" : "19";
-  return {
-    notAfter: (century + digits).replace(/(....)(..)(..)(..)(..)/, "$1-$2-$3T$4:$5:"),
-    publicKeyInfo: key.whole,
-  };
+  const [, , , , , key] = derElements(signed?.content).filter(({ tag }) => tag !== VERSION_TAG);
+  if (!key) throw new Error("The cluster's CA certificate cannot be read.");
+  return key.whole;
 }

@@ -1,18 +1,14 @@
-// What the overview counts as a problem. docs/operate/web-console.md lists the rules.
-import type { Backup, ClientCertificate, Member, NodeMachine, Upgrade, Usage } from "../api/machine-types";
-import { MACHINE } from "../api/resources";
-import type { Claim, KubeEvent, KubeNode, KubeObject, Pod, Reference, Workload } from "../api/types";
+// What the overview adds to the server's health report. docs/operate/web-console.md lists the rules.
+import type { ClientCertificate, Member, Upgrade, Usage } from "../api/machine-types";
+import type { Claim, KubeEvent, KubeObject, Pod, Reference, Workload } from "../api/types";
 import { referenceTo } from "../router";
-import { count, DAY_MS, formatBytes, HOUR_MS, join, MINUTE_MS } from "./format";
+import { count, DAY_MS, formatBytes, join, MINUTE_MS } from "./format";
 import {
   controllerOf,
   describeExit,
   eventTime,
   fillSeverity,
-  fromCondition,
   isFinished,
-  isReady,
-  nodeState,
   podState,
   replicaCounts,
   type State,
@@ -23,7 +19,6 @@ import {
 const POD_GRACE_MS = MINUTE_MS;
 const RECENT_CRASH_MS = 10 * MINUTE_MS;
 const EXPIRY_WARNING_MS = 30 * DAY_MS;
-const MAX_BACKUP_AGE_MS = 7 * DAY_MS;
 
 export interface Problem extends State {
   /** With an empty name, the list of that kind. */
@@ -46,122 +41,46 @@ function newest<T>(items: T[], timeOf: (item: T) => string | undefined): T | und
   );
 }
 
-function* expiry(
-  now: number,
-  object: Reference,
-  what: string,
-  notAfter: string | undefined,
-  remedy: string,
-  warningMs = EXPIRY_WARNING_MS,
-): Iterable<Problem> {
-  const leftMs = -age(now, notAfter);
-  if (leftMs < warningMs)
-    yield {
-      object,
-      label: leftMs > 0 ? "Certificate expiring" : "Certificate expired",
-      severity: leftMs > 0 ? "warning" : "error",
-      detail: `${what} ${leftMs > 0 ? "expires" : "expired"} on ${notAfter?.slice(0, 10)}. ${remedy}`,
-      since: leftMs > 0 ? new Date(now + leftMs - warningMs).toISOString() : notAfter,
-    };
+interface Finding {
+  reason: string;
+  message: string;
+  since?: string;
+  object: Reference;
 }
 
-export function* certificateProblems(
-  now: number,
-  caNotAfter: string | undefined,
-  clients: ClientCertificate[],
-): Iterable<Problem> {
-  yield* expiry(
-    now,
-    { apiVersion: MACHINE, kind: "KeyRotation", name: "" },
-    "The cluster CA",
-    caNotAfter,
-    "Check its rotation.",
-  );
+/** The response of /health-report: the checks of `keelson health`. */
+export interface HealthReport {
+  problems: Finding[];
+  notes: Finding[];
+  omitted: number;
+  forbidden: string[];
+}
+
+export function* reportedProblems(report?: HealthReport): Iterable<Problem> {
+  for (const [severity, findings = []] of [["error", report?.problems], ["warning", report?.notes]] as const)
+    for (const { reason, message, since, object } of findings)
+      yield { label: reason, severity, detail: message, since, object };
+}
+
+export function* certificateProblems(now: number, clients: ClientCertificate[]): Iterable<Problem> {
   for (const issued of Map.groupBy(clients, ({ spec }) => spec.user).values()) {
     const last = newest(issued, ({ spec }) => spec.expirationTime);
-    if (!last || age(now, last.spec.expirationTime) > 0) continue;
+    if (!last) continue;
     const { user, issueTime, expirationTime } = last.spec;
     const warningMs = Math.min(EXPIRY_WARNING_MS, age(Date.parse(expirationTime), issueTime) / 5);
-    yield* expiry(
-      now,
-      referenceTo(last),
-      `The certificate of ${user}`,
-      expirationTime,
-      "Run keelson access renew.",
-      warningMs,
-    );
-  }
-}
-
-export function* nodeProblems(now: number, nodes: KubeNode[], machines: NodeMachine[]): Iterable<Problem> {
-  const statuses = new Map(machines.map(({ metadata, status }) => [metadata.name, status]));
-  for (const node of nodes) {
-    const notAfter = node.metadata.annotations?.["machine.keelson.dev/certificate-expiry"];
-    yield* expiry(
-      now,
-      referenceTo(node),
-      "The node's certificate",
-      notAfter,
-      "Check its CertificateSigningRequests.",
-    );
-    if (!isReady(node)) {
-      yield about(node, nodeState(node));
-      continue; // All else that it reported is out of date.
-    }
-    if (node.spec?.unschedulable) {
-      const since = node.spec.taints?.find(
-        ({ key }) => key === "node.kubernetes.io/unschedulable",
-      )?.timeAdded;
-      yield about(node, { label: "Cordoned", severity: "warning", detail: "It gets no new pods.", since });
-    }
-    for (const one of node.status?.conditions ?? [])
-      if (one.status === "True" && /Pressure$|^NetworkUnavailable$/.test(one.type))
-        yield about(node, fromCondition(one.type, "error", one));
-    const { processes = [], temperatures = [] } = statuses.get(node.metadata.name) ?? {};
-    for (const { name, state, lastError, lastErrorTime: since } of processes)
-      if (lastError && (state === "Restarting" || age(now, since) < MINUTE_MS))
-        yield about(node, {
-          label: "Process failed",
-          severity: "error",
-          detail: `${name}: ${lastError}`,
-          since,
-        });
-    for (const { chip, label, celsius = 0, criticalCelsius = Infinity } of temperatures)
-      if (celsius >= criticalCelsius)
-        yield about(node, {
-          label: "Overheating",
-          severity: "error",
-          detail: join(" ", chip, label, `is at ${celsius} °C.`),
-        });
+    const leftMs = -age(now, expirationTime);
+    if (leftMs > 0 && leftMs < warningMs)
+      yield about(last, {
+        label: "Certificate expiring",
+        severity: "warning",
+        detail: `The certificate of ${user} expires on ${expirationTime.slice(0, 10)}. Run keelson access renew.`,
+        since: new Date(now + leftMs - warningMs).toISOString(),
+      });
   }
 }
 
 export function isVoter({ status }: Member): boolean {
   return status?.role === "Leader" || status?.role === "Voter";
-}
-
-export function* memberProblems(members: Member[], nodes: KubeNode[]): Iterable<Problem> {
-  const voters = members.filter(isVoter);
-  const spare = voters.filter(({ status }) => status?.connected).length - Math.floor(voters.length / 2) - 1;
-  const risk = spare > 0 ? `${count(spare, "more member")} may fail.` : "One more failure loses quorum.";
-  for (const member of members) {
-    const { metadata, spec, status } = member;
-    const node = nodes.find((one) => one.metadata.name === metadata.name);
-    if (!isVoter(member))
-      yield about(member, {
-        label: "Not voting",
-        severity: "warning",
-        detail: status?.message || "It is joining.",
-        since: metadata.creationTimestamp,
-      });
-    else if (!status?.connected)
-      yield about(member, {
-        label: "Disconnected",
-        severity: "error",
-        detail: `The leader cannot reach ${spec.address}. ${risk}`,
-        since: node && nodeState(node).since,
-      });
-  }
 }
 
 export function isDiskFilling({ current: { diskBytes = 0, diskCapacityBytes = 0 } = {} }: Usage): boolean {
@@ -213,51 +132,6 @@ export function* diskProblems(
     }
 }
 
-export function* backupProblems(now: number, backups: Backup[]): Iterable<Problem> {
-  for (const backup of backups) {
-    const { spec = {}, status = {} } = backup;
-    if (spec.schedule && status.phase === "Failed")
-      yield about(backup, {
-        label: "Backup failed",
-        severity: "error",
-        detail: status.message,
-        since: status.time,
-      });
-    else if (spec.schedule && !spec.suspend && age(now, status.nextTime) > HOUR_MS)
-      yield about(backup, {
-        label: "Backup overdue",
-        severity: "error",
-        detail: "The scheduled backup has not run.",
-        since: status.nextTime,
-      });
-    if (status.s3?.phase === "Failed")
-      yield about(backup, {
-        label: "Upload failed",
-        severity: "error",
-        detail: status.s3.message,
-        since: status.s3.time,
-      });
-  }
-  const last = newest(
-    backups.flatMap((backup) => (backup.status?.files ?? []).map(({ time }) => ({ backup, time }))),
-    ({ time }) => time,
-  );
-  if (!last)
-    yield {
-      object: { apiVersion: MACHINE, kind: "Backup", name: "" },
-      label: "No backup",
-      severity: "warning",
-      detail: 'The cluster keeps no backup. The manual\'s "Backup and restore" shows how to schedule one.',
-    };
-  else if (age(now, last.time) > MAX_BACKUP_AGE_MS)
-    yield about(last.backup, {
-      label: "Old backup",
-      severity: "warning",
-      detail: `The newest backup is from ${last.time?.slice(0, 10)}.`,
-      since: last.time,
-    });
-}
-
 /** The oldest that is not finished, which is the one that runs; else the newest. */
 export function currentUpgrade(upgrades: Upgrade[]): Upgrade | undefined {
   const sorted = upgrades.toSorted(
@@ -266,17 +140,6 @@ export function currentUpgrade(upgrades: Upgrade[]): Upgrade | undefined {
   return (
     sorted.find(({ status }) => status?.phase !== "Succeeded" && status?.phase !== "Failed") ?? sorted.at(-1)
   );
-}
-
-export function* upgradeProblems(upgrades: Upgrade[]): Iterable<Problem> {
-  const upgrade = currentUpgrade(upgrades);
-  if (upgrade?.status?.phase === "Failed")
-    yield about(upgrade, {
-      label: "Upgrade failed",
-      severity: "error",
-      detail: upgrade.status.message,
-      since: upgrade.status.completionTime,
-    });
 }
 
 /** Often only an event says why a pod does not start or is not created. */
@@ -370,9 +233,9 @@ export function explainWorkloads(jobs: Workload[], warnings: KubeEvent[]): (work
   };
 }
 
-export function* workloadProblems(workloads: Workload[], warnings: KubeEvent[]): Iterable<Problem> {
+export function* jobProblems(workloads: Workload[], warnings: KubeEvent[]): Iterable<Problem> {
   const explain = explainWorkloads(workloads, warnings);
   for (const workload of workloads)
-    if (controllerOf(workload)?.kind !== "CronJob" && explain(workload).severity === "error")
+    if (workload.kind.endsWith("Job") && controllerOf(workload)?.kind !== "CronJob" && explain(workload).severity === "error")
       yield about(workload, explain(workload));
 }

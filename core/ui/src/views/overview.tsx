@@ -1,6 +1,6 @@
 // What is wrong, since when and why.
 import type { ComponentChildren, VNode } from "preact";
-import { requestJson, requestText } from "../api/client";
+import { requestJson } from "../api/client";
 import { outage } from "../api/health";
 import { useLoad, useNow, usePoll, useWatch } from "../api/hooks";
 import type { Metric, Usage } from "../api/machine-types";
@@ -8,7 +8,6 @@ import * as api from "../api/resources";
 import type { KubeNode } from "../api/types";
 import { LoadErrors, Meter, Notice, ObjectLink, Page, Section, type Source } from "../components/basics";
 import { stateColumn, Table, timeColumn } from "../components/table";
-import { readCertificate } from "../model/certificate";
 import { formatCpu, HOUR_MS, join, MINUTE_MS, parseQuantity } from "../model/format";
 import * as find from "../model/problems";
 import { isFinished, isReady } from "../model/state";
@@ -70,14 +69,17 @@ function objectText({ object }: find.Problem): string {
 function Problems({
   problems,
   checks,
+  report,
 }: {
   problems: find.Problem[];
   checks: Record<string, Source[]>;
+  report?: find.HealthReport;
 }): VNode {
   const down = useStore(outage);
-  const forbidden = Object.entries(checks)
+  const denied = Object.entries(checks)
     .filter(([, some]) => some.some(({ error }) => error?.code === 403))
     .map(([name]) => name);
+  const forbidden = [...new Set([...denied, ...(report?.forbidden ?? [])])];
   const sources = Object.values(checks)
     .flat()
     .filter(({ error }) => error?.code !== 403);
@@ -107,6 +109,7 @@ function Problems({
           {complete && <Notice severity="ok">No problems found.</Notice>}
         </>
       )}
+      {!!report?.omitted && <Notice>{report.omitted} more are not shown. Run keelson health.</Notice>}
       {forbidden.includes("pods") && (
         <Notice>You may not list pods here. Choose your namespace at the top.</Notice>
       )}
@@ -147,43 +150,31 @@ export function Overview({ namespace }: { namespace: string }): VNode {
   const warnings = useWatch(api.events, { namespace, fieldSelector: "type=Warning" });
   const workloads = useWorkloads(namespace);
   const claims = useWatch(api.claims, { namespace });
-  const machines = useWatch(api.machines);
   const members = useWatch(api.members);
-  const backups = useWatch(api.backups);
-  const upgrades = useWatch(api.upgrades);
   const certificates = useWatch(api.clientCertificates);
   const disks = usePoll<{ items: Usage[] }>(api.pathOf(api.nodeUsages));
   const volumes = usePoll<{ items: Usage[] }>(api.pathOf(api.namespaceUsages, { namespace }));
-  const ca = useLoad(
-    "",
-    async (signal) => readCertificate(await requestText("/trust-bundle", { signal })),
-    HOUR_MS,
-  );
+  const health = usePoll<find.HealthReport>(`/health-report?namespace=${encodeURIComponent(namespace)}`, 10_000);
 
   const usages = disks.data?.items ?? [];
   const fillingSince = useFillingSince(usages);
   const problems = [
-    ...find.memberProblems(members.items, nodes.items),
-    ...find.nodeProblems(now, nodes.items, machines.items),
+    ...find.reportedProblems(health.data),
     ...find.diskProblems(usages, volumes.data?.items ?? [], fillingSince),
-    ...find.certificateProblems(now, ca.data?.notAfter, certificates.items),
-    ...find.upgradeProblems(upgrades.items),
-    ...find.workloadProblems(
+    ...find.certificateProblems(now, certificates.items),
+    ...find.jobProblems(
       workloads.flatMap(({ items }) => items),
       warnings.items,
     ),
     ...find.claimProblems(claims.items, warnings.items),
     ...find.podProblems(now, pods.items, warnings.items),
-    ...(backups.loading || backups.error ? [] : find.backupProblems(now, backups.items)),
   ];
   const checks = {
     nodes: [nodes],
-    machines: [machines],
+    health: [health],
     members: [members],
     disks: [disks],
-    certificates: [ca, certificates],
-    backups: [backups],
-    upgrades: [upgrades],
+    certificates: [certificates],
     workloads,
     pods: [pods],
     volumes: [claims, volumes],
@@ -216,7 +207,7 @@ export function Overview({ namespace }: { namespace: string }): VNode {
         )}
         {nodes.items.length > 0 && disks.data && <CapacityTiles nodes={nodes.items} usages={usages} />}
       </div>
-      <Problems problems={problems} checks={checks} />
+      <Problems problems={problems} checks={checks} report={health.data} />
       {usages.length > 0 && !usages.some(({ current }) => current) && (
         <p class="muted">
           Disks and volumes were not checked: {disks.warnings?.join("; ") || "there is no current sample"}.

@@ -1,5 +1,5 @@
 /* See pressure.h. */
-#include "node/resources/pressure.h"
+#include "health/pressure.h"
 
 #include "base/str_buffer.h"
 #include "codec/quantity.h"
@@ -84,7 +84,7 @@ void pressure_init(struct pressure *p, const struct json *settings)
     }
 }
 
-static int64_t min_of(struct threshold t, int64_t capacity)
+int64_t pressure_threshold(struct threshold t, int64_t capacity)
 {
     int64_t share = (int64_t)((__int128)capacity * t.milli_percent / WHOLE);
     if (!capacity) /* not counted on this machine */
@@ -96,7 +96,7 @@ int64_t pressure_reserve(const struct json *settings, enum pressure_signal signa
 {
     struct pressure p;
     pressure_init(&p, settings);
-    int64_t min = min_of(p.hard[signal], capacity);
+    int64_t min = pressure_threshold(p.hard[signal], capacity);
     return min < capacity ? min : capacity;
 }
 
@@ -117,8 +117,9 @@ bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t
                                             u->pids_free};
     bool found = false;
     for (enum pressure_signal i = 0; i < PRESSURE_SIGNALS; i++) {
-        int64_t hard = min_of(p->hard[i], capacity[i]), soft = min_of(p->soft[i], capacity[i]);
-        int64_t more = min_of(p->reclaim[i], capacity[i]);
+        int64_t hard = pressure_threshold(p->hard[i], capacity[i]),
+                soft = pressure_threshold(p->soft[i], capacity[i]);
+        int64_t more = pressure_threshold(p->reclaim[i], capacity[i]);
         bool below_hard = hard && left[i] - (p->was_hard[i] ? more : 0) < hard;
         bool below_soft = soft && left[i] - (p->was_soft[i] ? more : 0) < soft;
         if (!below_soft)

@@ -1,9 +1,9 @@
 /*
  * Eviction signals and thresholds (memory, disk, inodes, PIDs), and the node conditions that
- * follow, as in upstream's "Node-pressure Eviction". Pure; eviction.h acts on it.
+ * follow, as in upstream's "Node-pressure Eviction". node/resources/eviction.h acts on it.
  */
-#ifndef NODE_RESOURCES_PRESSURE_H
-#define NODE_RESOURCES_PRESSURE_H
+#ifndef HEALTH_PRESSURE_H
+#define HEALTH_PRESSURE_H
 
 #include "codec/json.h"
 #include "port/machine_usage.h"
@@ -43,6 +43,8 @@ void pressure_init(struct pressure *p, const struct json *settings);
 /* Brings the conditions up to date. True when something must be given up now. */
 bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t now_ms,
                       struct threshold_met *ret_threshold_met);
+/* The amount that it stands for at this capacity. */
+int64_t pressure_threshold(struct threshold t, int64_t capacity);
 /* What must stay free of that capacity, and so is not for pods to request. */
 int64_t pressure_reserve(const struct json *settings, enum pressure_signal signal,
                          int64_t capacity);

@@ -1,0 +1,46 @@
+/* The result of the node's health checks, as one line for its screen. */
+#include "base/limits.h"
+#include "base/str_buffer.h"
+#include "health/node.h"
+#include "machine/parts.h"
+
+enum { RECHECK_MS = 10000 }; /* a process failure stops counting without a change of any object */
+
+struct health {
+    struct machine_agent *agent;
+    char shown[HEALTH_MESSAGE_BYTES];
+};
+
+static void sync_health(void *self, const struct json *machine, const struct json *node)
+{
+    struct health *h = self;
+    const struct machine_agent_options *o = machine_agent_options(h->agent);
+    CLEANUP_ARENA struct arena a;
+    struct health_report report;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (!o->show_health)
+        return;
+    health_report_init(&report, &a, loop_realtime_ns(o->loop) / 1000000);
+    health_node_check(&report, node, json_get(machine, "status"));
+    const bool healthy = !a.failed && !json_count(report.problems);
+    const char *line = healthy ? "ok" : health_report_first(&report);
+    if (!healthy)
+        machine_agent_wake(h->agent, RECHECK_MS);
+    if (cstr_eq(line, h->shown))
+        return;
+    STR_MUST_COPY(h->shown, sizeof h->shown, str_of(line));
+    o->show_health(o->ctx, line);
+}
+
+static int start(struct machine_agent *agent, void **ret_self)
+{
+    struct health *h = mem_zalloc(sizeof *h);
+    if (!h)
+        return -E_NOMEM;
+    h->agent = agent;
+    *ret_self = h;
+    return 0;
+}
+
+const struct machine_part machine_part_health = {
+    .name = "health", .start = start, .sync = sync_health, .stop = mem_free};
