@@ -2,6 +2,7 @@
 #ifndef CLI_NODE_H
 #define CLI_NODE_H
 
+#include "codec/condition.h"
 #include "codec/json.h"
 
 static inline const char *object_name(const struct json *object)
@@ -9,17 +10,9 @@ static inline const char *object_name(const struct json *object)
     return json_path_cstr(object, "metadata.name");
 }
 
-static inline const struct json *node_condition(const struct json *node, const char *type)
-{
-    for (const struct json *c = json_first(json_path(node, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), type))
-            return c;
-    return NULL;
-}
-
 static inline bool node_is_ready(const struct json *node)
 {
-    return cstr_eq(json_path_cstr(node_condition(node, "Ready"), "status"), "True");
+    return condition_is_true(node, "Ready");
 }
 
 static inline bool node_is_control_plane(const struct json *node)

@@ -76,7 +76,7 @@ static int check_rebooted(struct session *s, void *ctx, struct err *err)
     }
     if (!node_is_ready(node))
         progress_update(&s->progress, "%s has booted and is not Ready yet: %s", p->node,
-                        json_path_cstr(node_condition(node, "Ready"), "message"));
+                        json_path_cstr(condition_find(node, "Ready"), "message"));
     return node_is_ready(node);
 }
 

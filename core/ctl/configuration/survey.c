@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "codec/condition.h"
 #include "ctl/configuration/rollout.h"
 #include "port/crypto.h"
 
@@ -32,7 +33,7 @@ static struct summary *summarize(const struct object *o)
     copy_path(&a, part, whole, "metadata.labels");
     copy_path(&a, part, whole, "spec.configuration");
     copy_path(&a, part, whole, "status.configuration");
-    json_set_str(&a, part, "ready", json_path_str(ctl_condition(whole, "Ready"), "status"));
+    json_set_str(&a, part, "ready", json_path_str(condition_find(whole, "Ready"), "status"));
     CLEANUP_FREE char *text = a.failed ? NULL : ctl_text(part);
     struct summary *s = text ? mem_alloc(sizeof *s + strlen(text) + 1) : NULL;
     if (s) {
