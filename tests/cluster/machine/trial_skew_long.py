@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+# binary: shipped
+"""Configuration trials of the worker node2, while it or the leader node1 runs the last release. Needs root."""
+
+import os
+import sys
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import hosts  # noqa: E402
+from pods import boot, inside, pod, wait_event, wait_ready  # noqa: E402
+from released_build import last_release_build  # noqa: E402
+from waiting import until  # noqa: E402
+
+OLD, NEW = str(last_release_build() / "keelson"), os.environ["KEELSON"]
+
+
+def switch(h: hosts.Hosts, node: str, binary: str) -> None:
+    h.stop(node)
+    h.install(binary)
+    h.start(node)
+
+
+def change(h: hosts.Hosts, max_pods: int) -> None:
+    h.api().apply({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "it"},
+                   "spec": {"nodeName": "node2", "trialSeconds": 300, "config": {"pods": {"max_pods": max_pods}}}})
+
+
+def reaches(h: hosts.Hosts, phase: str, message: str = "") -> None:
+    def matches(o: Any) -> bool:
+        status = o.get("status", {})
+        return (status.get("observedGeneration"), status.get("phase")) == (o["metadata"]["generation"], phase) \
+            and message in status.get("message", "")
+    until(lambda: h.api().get("nodeconfiguration", "it"), matches)
+
+
+def annotations(h: hosts.Hosts) -> list[str]:
+    return [name for name in h.api().get("nodemachine", "node2")["metadata"].get("annotations", {}) if "/trial-" in name]
+
+
+def old_node(h: hosts.Hosts) -> None:
+    """an old node confirms under a new leader"""
+    h.install(OLD)
+    boot(h)
+    switch(h, "node1", NEW)
+    probe = {"exec": {"command": ["sh", "-c", "! test -e /v/broken"]}, "periodSeconds": 1, "timeoutSeconds": 20}
+    h.api().create(pod("web", volume={"emptyDir": {}}, container={"readinessProbe": probe}))
+    wait_ready(h, "web")
+    change(h, 50)
+    reaches(h, "Applied")
+    until(lambda: annotations(h), lambda names: not names)
+
+
+def old_leader_takes_over(h: hosts.Hosts) -> None:
+    """when an old leader takes over during a trial, the node judges its own pods"""
+    switch(h, "node2", NEW)
+    wait_ready(h, "web")
+    change(h, 51)
+    reaches(h, "Progressing", "Pod default/web has not stayed ready")
+    inside(h, "web", "touch /v/broken")
+    switch(h, "node1", OLD)
+    reaches(h, "Progressing", "Pod default/web is not ready")
+    inside(h, "web", "rm /v/broken")
+    reaches(h, "Applied")
+    wait_event(h, "node2", "WorkloadsNotChecked")
+
+
+def old_leader(h: hosts.Hosts) -> None:
+    """a new node confirms under an old leader, and the next new leader removes the outdated baseline"""
+    change(h, 52)
+    reaches(h, "Applied")
+    switch(h, "node1", NEW)
+    until(lambda: annotations(h), lambda names: not names)
+
+
+hosts.enter_namespace()
+sys.exit(hosts.run(hosts.Hosts(2, control=1), [(step.__doc__, step) for step in (old_node, old_leader_takes_over, old_leader)]))
