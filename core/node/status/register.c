@@ -442,6 +442,11 @@ void registration_refresh(struct registration *r)
         loop_timer_set(r->node->loop, &r->status_timer, 0);
 }
 
+bool registration_reported_ready(const struct registration *r)
+{
+    return r->reported_ready && r->reported_hash && !r->status_call;
+}
+
 bool registration_done(const struct registration *r)
 {
     return r && r->created && r->renewed_ms > 0 &&

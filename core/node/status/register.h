@@ -9,6 +9,8 @@ int registration_new(struct node *n, struct registration **ret_registration) MUS
 void registration_free(struct registration *r);
 void registration_refresh(struct registration *r); /* something in the status changed */
 bool registration_done(const struct registration *r); /* the node is there and the lease is renewed */
+/* The API has accepted the latest status that this process has sent, and it says Ready. */
+bool registration_reported_ready(const struct registration *r);
 
 /* node_status.c: labels for the object, and its status. */
 struct json *node_object(struct node *n, struct arena *a);

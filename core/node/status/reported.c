@@ -3,10 +3,11 @@
 
 #include "base/limits.h"
 #include "health/workloads.h"
-#include "node/node_int.h"
+#include "node/context.h"
 #include "node/pod.h"
 #include "node/probes/probes.h"
 #include "node/static_pods.h"
+#include "node/status/register.h"
 #include "node/status/status_int.h"
 
 /* A container stays ready across a restart of the kubelet, up to its probe's failureThreshold. */
@@ -35,9 +36,9 @@ int node_check_reported(struct node *n, struct err *err)
 {
     struct map_iter it;
     void *value;
-    if (!node_recovered(n) || !node_private(n)->reached[NODE_READY])
+    if (!node_recovered(n) || !registration_reported_ready(n->registration))
         return err_set(err, E_AGAIN,
-                       "the node is not Ready: its kubelet has not reported since it started");
+                       "the node is not Ready: its kubelet has not reported its current status");
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         const struct pod *p = value;
         if (is_outdated(p))
