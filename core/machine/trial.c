@@ -151,15 +151,25 @@ static void probed(void *ctx, const char *failure)
         check_workloads(ctx);
 }
 
+/* The node does not act on a data disk while its configuration is on trial. */
+static void add_data_disks(struct trial *t, struct json *list)
+{
+    const bool deferred = cstr_eq(t->options.subject, "configuration");
+    for (const struct json *d = json_first(json_path(t->machine, "status.dataDisks")); d;
+         d = d->next) {
+        const struct str phase = json_path_str(d, "phase");
+        if (!deferred || (!str_is(phase, "Pending") && !str_is(phase, "Unmounting")))
+            json_append(&t->arena, list, json_clone(&t->arena, d));
+    }
+}
+
 /* The devices in the NodeMachine may still be those of the previous boot. */
 static void compare(struct trial *t, const char *scan_failure)
 {
     struct arena *a = &t->arena;
     struct json *status = t->hardware ? json_clone(a, t->hardware) : json_new(a, JSON_OBJECT);
-    const struct json *data_disks = json_path(t->machine, "status.dataDisks");
     struct err err = {0};
-    if (data_disks)
-        json_set(a, status, "dataDisks", json_clone(a, data_disks));
+    add_data_disks(t, json_array_at(a, status, "dataDisks"));
     const int rc = health_node_compare(json_get(t->baseline, "node"), t->node, status, &err);
     if (rc < 0) {
         t->hardware = NULL;

@@ -13,7 +13,7 @@
 
 static struct trial trial;
 static struct json *node, *machine, *hardware;
-static const char *pod_condition;
+static const char *subject, *pod_condition;
 static bool reported;
 static char outcome[1024];
 
@@ -32,9 +32,8 @@ static void annotate(const char *name, const struct json *value)
 
 static void set_baseline(const char *of_node, const char *workloads)
 {
-    annotate(TRIAL_BASELINE,
-             tree("{'subject':'release','request':'u','node':{%s},'workloads':[%s]}", of_node,
-                  workloads));
+    annotate(TRIAL_BASELINE, tree("{'subject':'%s','request':'u','node':{%s},'workloads':[%s]}",
+                                  subject, of_node, workloads));
 }
 
 static void set_verdict(const char *request, int sequence, const char *failure)
@@ -71,7 +70,7 @@ static void respond(const char *path, const struct json *body)
 
 static const char *check_after(int seconds)
 {
-    const struct trial_options o = {.subject = "release", .skips_probe = true, .done = checked};
+    const struct trial_options o = {.subject = subject, .skips_probe = true, .done = checked};
     outcome[0] = 0;
     script_turn(&fake.script, seconds * 1000LL);
     trial_check(&trial, &o);
@@ -95,6 +94,7 @@ static int begin(void **state)
     fake.options.boot_id = "new";
     fake.options.check_reported = check_reported;
     reported = true;
+    subject = "release";
     pod_condition = "";
     hardware = tree("{}");
     machine = tree("{'metadata':{'annotations':{}},'spec':{'release':{'request':'u'}},'status':{"
@@ -179,6 +179,18 @@ static void a_cordon_that_no_leader_lifts_only_delays(void **state)
     assert_int_equal(fake.warnings, 1);
 }
 
+static void a_data_disk_may_wait_for_the_confirmation_of_a_configuration(void **state)
+{
+    (void)state;
+    json_set_path(&arena, machine, "status.dataDisks", tree("[{'name':'bulk','phase':'Pending'}]"));
+    json_set_path(&arena, machine, "spec.configuration", tree("{'request':'u'}"));
+    set_baseline("'dataDisks':{'bulk':true}", "");
+    assert_string_equal(check_after(1), "the data disk bulk is Pending: ");
+    subject = "configuration";
+    set_baseline("'dataDisks':{'bulk':true}", "");
+    assert_string_equal(check_after(1), "passed");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -189,6 +201,7 @@ int main(void)
         TEST(nothing_from_before_the_restart_counts),
         TEST(under_an_older_leader_the_node_judges_its_own_pods),
         TEST(a_cordon_that_no_leader_lifts_only_delays),
+        TEST(a_data_disk_may_wait_for_the_confirmation_of_a_configuration),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
