@@ -52,8 +52,8 @@ def up() -> None:
 
 def refused() -> None:
     """the API refuses one for a selected node, and both it and the CLI one that fits no node"""
-    for flags in ([], ["--dry-run=server"]):
-        said = offer("typo", {"reserved": {"memory": "10Ti"}}, *flags)
+    for mode in ("none", "server"):
+        said = offer("typo", {"reserved": {"memory": "10Ti"}}, f"--dry-run={mode}")
         expect("on the node node1: pods.system_reserved.memory" in said and "lower it" in said, said)
     expect("pods.pod_pids_limit" in (said := offer("typo", {"pod_pids_limit": 1}, nodeName="absent")), said)
     path = os.path.join(h.dir, "typo.yaml")

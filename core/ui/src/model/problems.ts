@@ -57,7 +57,10 @@ export interface HealthReport {
 }
 
 export function* reportedProblems(report?: HealthReport): Iterable<Problem> {
-  for (const [severity, findings = []] of [["error", report?.problems], ["warning", report?.notes]] as const)
+  for (const [severity, findings = []] of [
+    ["error", report?.problems],
+    ["warning", report?.notes],
+  ] as const)
     for (const { reason, message, since, object } of findings)
       yield { label: reason, severity, detail: message, since, object };
 }
@@ -236,6 +239,10 @@ export function explainWorkloads(jobs: Workload[], warnings: KubeEvent[]): (work
 export function* jobProblems(workloads: Workload[], warnings: KubeEvent[]): Iterable<Problem> {
   const explain = explainWorkloads(workloads, warnings);
   for (const workload of workloads)
-    if (workload.kind.endsWith("Job") && controllerOf(workload)?.kind !== "CronJob" && explain(workload).severity === "error")
+    if (
+      workload.kind.endsWith("Job") &&
+      controllerOf(workload)?.kind !== "CronJob" &&
+      explain(workload).severity === "error"
+    )
       yield about(workload, explain(workload));
 }

@@ -154,7 +154,10 @@ export function Overview({ namespace }: { namespace: string }): VNode {
   const certificates = useWatch(api.clientCertificates);
   const disks = usePoll<{ items: Usage[] }>(api.pathOf(api.nodeUsages));
   const volumes = usePoll<{ items: Usage[] }>(api.pathOf(api.namespaceUsages, { namespace }));
-  const health = usePoll<find.HealthReport>(`/health-report?namespace=${encodeURIComponent(namespace)}`, 10_000);
+  const health = usePoll<find.HealthReport>(
+    `/health-report?namespace=${encodeURIComponent(namespace)}`,
+    10_000,
+  );
 
   const usages = disks.data?.items ?? [];
   const fillingSince = useFillingSince(usages);
