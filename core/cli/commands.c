@@ -116,7 +116,8 @@ const struct cli_command cli_commands[] = {
      "  --yes                     do not ask for confirmation; also -y"},
     {"reset", "", reset_main, "NODE [FLAG...]",
      "Removes an appliance from the cluster and erases its state and local volumes.\n"
-     "  --force                   even if the cluster loses quorum or its last control plane node\n"
+     "  --force                   despite the maintenance lock, and even if the cluster loses quorum\n"
+     "                            or its last control plane node\n"
      "  --keep-configuration      keep its keelson.yaml, so that it joins again\n"
      "  --no-wait                 return once the request is accepted\n"
      "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"

@@ -107,19 +107,3 @@ struct json *node_configurations_layers(const struct node_configurations *set,
     }
     return layers;
 }
-
-const char *node_configuration_outcome(const struct json *machine)
-{
-    struct str request = json_path_str(machine, "spec.configuration.request");
-    const char *phase = json_path_cstr(machine, "status.configuration.phase");
-    bool ended = request.n && phase[0] && !cstr_eq(phase, "Applying") && !cstr_eq(phase, "Trial") &&
-                 str_eq(request, json_path_str(machine, "status.configuration.request"));
-    return ended ? phase : NULL;
-}
-
-bool node_configuration_in_progress(const struct json *machine)
-{
-    return json_path_str(machine, "spec.configuration.request").n &&
-           !json_path_bool(machine, "spec.configuration.expired", false) &&
-           !node_configuration_outcome(machine);
-}

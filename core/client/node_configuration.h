@@ -13,6 +13,7 @@
 #define CLIENT_NODE_CONFIGURATION_H
 
 #include "codec/selector.h"
+#include "port/machine_configuration.h"
 
 #define NODE_CONFIGURATIONS_PATH "/apis/machine.keelson.dev/v1alpha1/nodeconfigurations"
 
@@ -40,10 +41,5 @@ void node_configurations_revision(const struct node_configurations *set, const s
 /* The node's layers as [{name, uid, generation, config}], in the arena. */
 struct json *node_configurations_layers(const struct node_configurations *set,
                                         const struct json *node, struct arena *a);
-
-/* Whether the node of this NodeMachine has a request that has neither ended nor expired. */
-bool node_configuration_in_progress(const struct json *machine);
-/* The phase in which its request has ended, or NULL. */
-const char *node_configuration_outcome(const struct json *machine);
 
 #endif

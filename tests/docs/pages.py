@@ -50,6 +50,7 @@ RUN_BY = {
     "docs/operate/machines.md": "tests/boot/machines_test.py",
     "docs/operate/machines.md#Follow a request": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/machines.md#Grant access": "tests/cluster/machine/machine_api_test.py",
+    "docs/operate/machines.md#The maintenance lock": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/machines.md#Reset a node": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/logs.md": LOGS,
     "docs/operate/logs.md#Read the previous boot": RESCUE_BOOT,

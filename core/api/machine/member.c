@@ -1,6 +1,6 @@
 /* Members: the replicas of the store. See machine.h. */
+#include "api/machine/lock.h"
 #include "api/machine/machine.h"
-#include "api/machine/quorum.h"
 
 #include "codec/names.h"
 #include "port/net.h"
@@ -45,7 +45,7 @@ static int before_delete(struct write *w)
 {
     if (cstr_eq(w->r->user.name, USER_NODE_RENAME)) /* the replica stays, under another name */
         return 0;
-    return quorum_may_leave(w->r, json_path_str(w->old, "spec.id"));
+    return machine_lock_remove_member(w);
 }
 
 const struct kind kind_member = {

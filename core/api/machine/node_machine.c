@@ -6,6 +6,7 @@
  *   spec.MEMBER    also takes `update` on nodemachines/MEMBER, which exists only in RBAC rules
  */
 #include "api/auth/auth.h"
+#include "api/machine/lock.h"
 #include "api/machine/machine.h"
 #include "api/status.h"
 #include "port/machine_power.h"
@@ -72,16 +73,24 @@ static int commit(struct write *w)
     check_lengths(w);
     const struct json *spec = json_get(w->object, "spec"), *old = json_get(w->old, "spec");
     int rc = check_differences(w, spec, old);
-    return rc ? rc : check_differences(w, old, spec);
+    rc = rc ? rc : check_differences(w, old, spec);
+    return rc ? rc : machine_lock_commit_machine(w);
 }
 
-/* A node that accepts a request too late learns so here: its own clock may be wrong. */
+/* A node that accepts a request too late learns so here: its own clock may be wrong. A request
+ * that has ended stays so, or the node could take the maintenance lock with it. */
 static void prepare_update(struct write *w)
 {
+    const int64_t now_ms = w->now_us / 1000;
     struct json *power = json_path(w->object, "status.power");
-    if (!cstr_eq(machine_power_reported_phase(w->object), "InProgress") ||
-        !cstr_eq(machine_power_phase(w->old, w->now_us / 1000), "Expired"))
+    if (!w->subresource[0] || machine_power_is_active(w->old, now_ms) ||
+        !machine_power_is_active(w->object, now_ms))
         return;
+    if (machine_power_reported_phase(w->old)[0]) {
+        json_set_path(w->a, w->object, "status.power",
+                      json_clone(w->a, json_path(w->old, "status.power")));
+        return;
+    }
     json_set_cstr(w->a, power, "phase", "Expired");
     json_set_cstr(w->a, power, "message", "the node did not receive the request in time");
 }
@@ -92,4 +101,5 @@ const struct kind kind_node_machine = {
     .flags = KIND_STATUS | KIND_STATUS_ONLY | KIND_GENERATION,
     .prepare_update = prepare_update,
     .commit = commit,
+    .deleted = machine_lock_deleted,
 };

@@ -5,14 +5,18 @@
 
 #include "api/admission/webhook/webhook.h"
 #include "api/audit/audit.h"
+#include "api/machine/lock.h"
 #include "api/machine/machine.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "port/crypto.h"
 #include "port/machine_power.h"
+#include "storage/data_disks.h"
+#include "storage/storage.h"
 
 enum { MESSAGE_MAX_BYTES = 900 };
 
@@ -23,7 +27,7 @@ struct power {
     const char *action; /* "Reboot" */
     bool reset, force, keep_configuration;
     const struct json *node;
-    struct power_impact impact;
+    unsigned local_volumes; /* PersistentVolumes on its disk */
     char id[37];
 };
 
@@ -46,8 +50,6 @@ static int check_options(const struct power *p)
     if (p->reset && !json_path_str(w->view, "nodeUID").n)
         field_required(&w->errors, FIELD(NULL, "nodeUID"),
                        "a reset erases the machine, and must name the metadata.uid of its Node");
-    if (!p->reset && p->force)
-        field_forbidden(&w->errors, FIELD(NULL, "force"), "applies only to a reset");
     if (!p->reset && p->keep_configuration)
         field_forbidden(&w->errors, FIELD(NULL, "keepConfiguration"), "applies only to a reset");
     return w->errors.count ? fail_invalid(w) : 0;
@@ -78,9 +80,9 @@ static int check_other_activity(const struct power *p)
 {
     const struct json *machine = p->w->old, *earlier = json_path(machine, "spec.power");
     const char *release = json_path_cstr(machine, "status.release.phase");
-    bool forces_reset = p->force && cstr_eq(json_path_cstr(earlier, "action"), "Reset") &&
-                        !json_path_bool(earlier, "force", false);
-    if (machine_power_is_active(machine, p->w->now_us / 1000) && !forces_reset)
+    bool forces_earlier = p->force && cstr_eq(json_path_cstr(earlier, "action"), p->action) &&
+                          !json_path_bool(earlier, "force", false);
+    if (machine_power_is_active(machine, p->w->now_us / 1000) && !forces_earlier)
         return refuse(p, "the %s that %.256s requested at %s has not finished",
                       json_path_cstr(earlier, "action"), json_path_cstr(earlier, "user"),
                       json_path_cstr(earlier, "time"));
@@ -92,60 +94,78 @@ static int check_other_activity(const struct power *p)
     return 0;
 }
 
-/* Why a reset needs `force`, or NULL. */
-static const char *reset_hazard(const struct power *p)
+static bool count_volume(void *ctx, struct store_value *v)
 {
-    const struct power_impact *impact = &p->impact;
-    if (impact->last_control_plane)
-        return "it is the last control plane node, so the cluster would be destroyed";
-    if (impact->voters && impact->available < (impact->voters - 1) / 2 + 1)
-        return arena_printf(p->w->a,
-                            "only %u of the other %u voting members are available, so the cluster "
-                            "would lose quorum; restart or remove the others first",
-                            impact->available, impact->voters - 1);
-    if (p->keep_configuration && !json_path_bool(p->w->old, "status.joined", false))
-        return "its keelson.yaml has no join section, so with keepConfiguration it would create a "
-               "second cluster with the same settings";
-    return NULL;
+    struct power *p = ctx;
+    struct str node, data_disk;
+    const struct companion *labels = companion_of(
+        kind_find(schema_resource_find(STR(""), STR("v1"), STR("persistentvolumes"))), v);
+    p->w->a->failed |= !labels;
+    p->local_volumes += labels && companion_label(labels, STR(STORAGE_LOCAL_NODE), &node) &&
+                        str_eq(node, p->w->name) &&
+                        !companion_label(labels, STR(STORAGE_DISK_LABEL), &data_disk);
+    return labels != NULL;
 }
 
-static int check_impact(struct power *p)
+static int warn_of_local_volumes(struct power *p)
 {
-    struct api_request *r = p->w->r;
-    const struct power_impact *impact = &p->impact;
-    if (power_impact_assess(p->w, &p->impact) < 0)
-        return fail_memory(r);
-    const char *hazard = p->reset ? reset_hazard(p) : NULL;
-    if (hazard && !p->force)
+    struct store_snapshot *snapshot;
+    if (store_snapshot_take(p->w->api->store, &snapshot) < 0)
+        return fail_memory(p->w->r);
+    store_snapshot_range(snapshot, STR("/core/persistentvolumes/"), STR("/core/persistentvolumes0"),
+                         count_volume, p);
+    store_snapshot_release(snapshot);
+    if (p->local_volumes)
+        request_warn(p->w->r, "the reset erases the data of %u local PersistentVolumes",
+                     p->local_volumes);
+    return 0;
+}
+
+static int require_force(const struct power *p, const char *hazard)
+{
+    if (!p->force)
         return refuse(p, "%s. To proceed anyway, set \"force\": true", hazard);
+    request_warn(p->w->r, "forced: %s", hazard);
+    return 0;
+}
+
+static int check_reset(struct power *p, const char *hazard)
+{
+    int rc = hazard ? require_force(p, hazard) : 0;
+    if (rc == 0 && p->keep_configuration && !json_path_bool(p->w->old, "status.joined", false))
+        rc = require_force(p, "its keelson.yaml has no join section, so with keepConfiguration it "
+                              "would create a second cluster with the same settings");
+    return rc ? rc : warn_of_local_volumes(p);
+}
+
+/* A reboot or shutdown may be the repair, so it is never refused. */
+static int take_lock(struct power *p)
+{
+    const char *hazard =
+        machine_lock_take(p->w, p->reset                     ? MAINTENANCE_RESET
+                                : cstr_eq(p->verb, "reboot") ? MAINTENANCE_REBOOT
+                                                             : MAINTENANCE_SHUTDOWN);
+    if (p->w->a->failed)
+        return fail_memory(p->w->r);
+    if (p->reset)
+        return check_reset(p, hazard);
     if (hazard)
-        request_warn(r, "forced: %s", hazard);
-    if (p->reset && impact->local_volumes)
-        request_warn(r, "the reset erases the data of %u local PersistentVolumes",
-                     impact->local_volumes);
-    if (!p->reset && impact->last_control_plane)
-        request_warn(r, "this is the only control plane node: the API is unavailable until it has "
-                        "started again");
-    else if (!p->reset && impact->voters && impact->available < impact->voters / 2 + 1)
-        request_warn(r,
-                     "the cluster loses quorum until this node has started again: only %u of %u "
-                     "voting members remain available",
-                     impact->available, impact->voters);
+        request_warn(p->w->r, "%s", hazard);
     return 0;
 }
 
 static bool is_reachable(const struct json *node)
 {
-    for (const struct json *c = json_first(json_path(node, "status.conditions")); c; c = c->next)
-        if (str_is(json_path_str(c, "type"), "Ready"))
-            return !str_is(json_path_str(c, "status"), "Unknown");
-    return false;
+    const struct json *ready = condition_find(node, "Ready");
+    return ready && !str_is(json_path_str(ready, "status"), "Unknown");
 }
 
 static void set_request(const struct power *p)
 {
     struct write *w = p->w;
     struct arena *a = w->a;
+    const struct json *member =
+        object_load(w->api, a, MACHINE_GROUP, "members", STR(""), w->name, NULL);
     struct json *request = json_new(a, JSON_OBJECT);
     json_set_cstr(a, request, "action", p->action);
     json_set_str(a, request, "bootID", json_path_str(w->old, "status.bootID"));
@@ -153,8 +173,8 @@ static void set_request(const struct power *p)
         json_set_bool(a, request, "force", true);
     if (p->keep_configuration)
         json_set_bool(a, request, "keepConfiguration", true);
-    if (p->reset && p->impact.member_id[0])
-        json_set_cstr(a, request, "memberID", p->impact.member_id);
+    if (p->reset && member)
+        json_set_cstr(a, request, "memberID", json_path_cstr(member, "spec.id"));
     json_set_str(a, request, "nodeUID", json_path_str(p->node, "metadata.uid"));
     json_set_cstr(a, request, "request", p->id);
     json_set_cstr(a, request, "time", w->now);
@@ -261,8 +281,6 @@ static void stored(struct api_request *r, const struct store_result *result)
 static void submit(struct power *p)
 {
     struct write *w = p->w;
-    crypto_uuid(p->id);
-    set_request(p);
     int rc = put_event(p);
     if (rc == 0)
         rc = write_encode(w);
@@ -298,7 +316,11 @@ static void admitted(struct write *w)
                         .keep_configuration = json_path_bool(w->view, "keepConfiguration", false),
                         .node = object_load(w->api, w->a, "", "nodes", STR(""), w->name, NULL)};
     if (write_load(w) != 0 || check_machine(p) != 0 || check_options(p) != 0 ||
-        check_other_activity(p) != 0 || check_impact(p) != 0)
+        check_other_activity(p) != 0)
+        return;
+    crypto_uuid(p->id);
+    set_request(p);
+    if (take_lock(p) != 0)
         return;
     if (!is_reachable(p->node))
         request_warn(w->r,

@@ -174,36 +174,12 @@ void quorum_fail(struct api_request *r)
     fail_code(r, -E_UNAVAILABLE, text.failed ? NULL : buf_cstr(&text));
 }
 
-/* ---- leaving ---- */
+/* ---- recovery ---- */
 
 static int refuse(struct api_request *r, const char *why)
 {
     return fail_conflict(r, r->resource, r->url.name, why);
 }
-
-int quorum_may_leave(struct api_request *r, struct str hex)
-{
-    const struct api *api = r->api;
-    const struct raft_members *m = store_members(api->store);
-    unsigned here = 0, left = 0;
-    bool votes = false;
-    for (uint32_t i = 0; i < m->count; i++) {
-        char id[17];
-        snprintf(id, sizeof id, "%016llx", (unsigned long long)m->at[i].id);
-        bool leaves = str_is(hex, id);
-        votes = votes || (leaves && !m->at[i].learner);
-        left += !leaves && !m->at[i].learner;
-        here += !leaves && !m->at[i].learner && quorum_is_connected(api, &m->at[i]);
-    }
-    if (!votes || (left && here >= left / 2 + 1))
-        return 0;
-    if (!left)
-        return refuse(r, "it is the only voting member: removing it would destroy the cluster");
-    return refuse(r, arena_printf(&r->arena, "of the %u remaining voting members only %u are reachable from %s, so "
-                                             "the cluster would lose quorum. Remove the unreachable members first", left, here, api->node_name));
-}
-
-/* ---- the act ---- */
 
 bool quorum_is_recovery(const struct api_request *r)
 {

@@ -20,10 +20,6 @@ void quorum_explain(struct api *api, struct buf *out);
 /* 503 with that. */
 void quorum_fail(struct api_request *r);
 
-/* May the member of this id (hexadecimal) leave, so that those that are left still decide? 0, or answered
- * with a conflict. */
-int quorum_may_leave(struct api_request *r, struct str hex);
-
 bool quorum_is_recovery(const struct api_request *r); /* and must not wait for the others */
 void quorum_recover(struct api_request *r);
 

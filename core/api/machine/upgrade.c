@@ -1,4 +1,5 @@
 /* Upgrades: defaults and validation. The controller is core/ctl/upgrade. See machine.h. */
+#include "api/machine/lock.h"
 #include "api/machine/machine.h"
 
 #include "pull/reference.h"
@@ -90,4 +91,6 @@ const struct kind kind_upgrade = {
     .set_defaults = set_defaults,
     .validate = validate,
     .validate_update = validate_update,
+    .commit = machine_lock_commit_upgrade,
+    .deleted = machine_lock_deleted,
 };

@@ -1,13 +1,10 @@
 /* Chooses the next node and starts it. See rollout.h. */
 #include "ctl/configuration/rollout.h"
 
-#include <stdlib.h>
-
 #include "ctl/trial/trial.h"
 #include "ctl/upgrade/upgrade.h"
 
 #define MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
-#define MEMBERS_PATH  "/apis/machine.keelson.dev/v1alpha1/members"
 
 enum {
     TRIAL_DEFAULT_S = 120,
@@ -17,59 +14,6 @@ enum {
 };
 
 static const char key[] = "rollout", merge_patch[] = "application/merge-patch+json";
-
-/* ---- what may keep a node from starting ---- */
-
-/* The Raft ID of a node, or 0. */
-static uint64_t member_id(const struct configuration_controller *c, struct arena *a,
-                          const char *name)
-{
-    const struct object *member = cache_get(c->members, "", name);
-    return member ? strtoull(json_path_cstr(object_json(member, a), "spec.id"), NULL, 16) : 0;
-}
-
-/* With one or two voters every restart pauses the API, so it is enough that all are healthy. */
-static bool keeps_quorum(const struct ctl_replicas *r, uint64_t id)
-{
-    const struct raft_members *members = r->members(r->ctx);
-    const struct raft_member *leaving = raft_members_find(members, id);
-    unsigned voters = 0, others = 0;
-    if (!leaving || leaving->learner)
-        return true;
-    for (const struct raft_member *m = members->at; m < members->at + members->count; m++) {
-        voters += !m->learner;
-        others += !m->learner && m->id != id && !upgrade_member_problem(r, m->id);
-    }
-    return others > voters / 2 || others + 1 == voters;
-}
-
-struct upgrade_search {
-    struct arena *arena;
-    const char *name;
-};
-
-static bool find_upgrade(void *ctx, struct object *o)
-{
-    struct upgrade_search *search = ctx;
-    if (upgrade_disrupts_nodes(object_json(o, search->arena)))
-        search->name = o->name;
-    return !search->name;
-}
-
-static const char *find_obstacle(const struct configuration_controller *c, struct arena *a,
-                                 const struct configuration_node *n)
-{
-    const struct ctl_replicas *replicas = c->unit.ctl->replicas;
-    struct upgrade_search upgrade = {.arena = a};
-    cache_each(c->upgrades, find_upgrade, &upgrade);
-    if (upgrade.name)
-        return arena_printf(a, "waiting for the Upgrade %s", upgrade.name);
-    if (replicas && !keeps_quorum(replicas, member_id(c, a, n->name)))
-        return arena_printf(
-            a, "waiting for the other control plane nodes: restarting %s would lose quorum",
-            n->name);
-    return NULL;
-}
 
 /* ---- the order ---- */
 
@@ -91,18 +35,23 @@ static int rank(const struct configuration_controller *c, const struct configura
 
 /* Sets s->obstacle if there are nodes to start, but none can be. */
 static const struct configuration_node *choose(const struct configuration_controller *c,
-                                               struct configuration_survey *s)
+                                               struct configuration_survey *s, struct plan *p)
 {
+    struct maintenance m = {0};
     for (int wanted = 0; wanted <= 4; wanted++)
         for (const struct configuration_node *n = s->nodes; n < s->nodes + s->node_count; n++) {
             if (n->state != CONFIGURATION_NODE_PENDING || !n->reachable || rank(c, n) != wanted ||
                 configuration_blocker(s, n))
                 continue;
-            const char *obstacle = find_obstacle(c, s->arena, n);
+            if (!m.arena)
+                m = ctl_maintenance_load(&c->maintenance, c->upgrades, p);
+            const char *obstacle = maintenance_check(
+                &m, (struct maintenance_request){n->name, MAINTENANCE_CONFIGURATION, false});
             if (!obstacle)
                 return n;
-            s->obstacle = s->obstacle ? s->obstacle : obstacle;
-            if (!node_configuration_is_for_control_plane(n->node))
+            if (!s->obstacle)
+                s->obstacle = arena_printf(s->arena, "%s is waiting: %s", n->name, obstacle);
+            if (maintenance_holders(&m)[0])
                 return NULL;
         }
     return NULL;
@@ -220,7 +169,7 @@ static int reconcile(void *ctx, const char *unused_key, struct arena *a, struct 
         return 0;
     }
     int rc = configuration_survey(c, &s);
-    const struct configuration_node *next = rc == 0 && !s.busy ? choose(c, &s) : NULL;
+    const struct configuration_node *next = rc == 0 && !s.busy ? choose(c, &s, p) : NULL;
     if (rc == 0 && next)
         start_node(c, &s, p, next); /* which brings the next reconcile */
     else if (rc == 0)
@@ -257,7 +206,7 @@ int configuration_start(struct ctl *ctl)
     if ((rc = ctl_unit_listen(u, NODE_CONFIGURATIONS_PATH, changed, &c->configurations)) < 0 ||
         (rc = ctl_unit_listen(u, "/api/v1/nodes", changed, &c->nodes)) < 0 ||
         (rc = ctl_unit_listen(u, MACHINES_PATH, changed, &c->machines)) < 0 ||
-        (rc = ctl_unit_cache(u, MEMBERS_PATH, &c->members)) < 0 ||
+        (rc = ctl_maintenance_init(&c->maintenance, u)) < 0 ||
         (rc = ctl_unit_cache(u, UPGRADES_PATH, &c->upgrades)) < 0)
         return rc;
     return cache_index_add(c->machines, "configured", index_configured);

@@ -20,6 +20,7 @@
 
 #include "client/node_configuration.h"
 #include "ctl/ctl_int.h"
+#include "ctl/nodes/maintenance.h"
 
 #define CONFIGURATION_FINALIZER "machine.keelson.dev/configuration"
 
@@ -54,7 +55,8 @@ struct configuration_survey {
 
 struct configuration_controller {
     struct ctl_unit unit;
-    struct cache *configurations, *nodes, *machines, *members, *upgrades;
+    struct cache *configurations, *nodes, *machines, *upgrades;
+    struct ctl_maintenance maintenance;
     struct map node_summaries, machine_summaries; /* by name, so that only changes are decoded */
     uint64_t timed_request; /* a hash of the one in progress, and when this leader first saw it */
     int64_t timed_since_ms;

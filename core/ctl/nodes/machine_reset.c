@@ -11,7 +11,7 @@
  */
 #include <stdio.h>
 
-#include "ctl/ctl_int.h"
+#include "ctl/nodes/maintenance.h"
 #include "port/machine_power.h"
 
 #define API "/apis/machine.keelson.dev/v1alpha1"
@@ -20,7 +20,8 @@ enum { POLL_MS = 500, QUORUM_POLL_MS = 5000, TRANSFERS_MAX = 10 };
 
 struct resets {
     struct ctl_unit unit;
-    struct cache *machines, *members, *nodes;
+    struct cache *machines;
+    struct ctl_maintenance maintenance;
     unsigned transfers; /* attempts; the controllers are restarted with each leadership */
     struct map told;
 };
@@ -37,24 +38,21 @@ static const struct raft_member *find_replica(const struct ctl_replicas *r, stru
     return NULL;
 }
 
-/* The most advanced of the other voters, provided that they have quorum among them; else 0. */
+/* The most advanced of the other connected voters, or 0. */
 static uint64_t successor_of(const struct ctl_replicas *r, uint64_t leaving)
 {
     const struct raft_members *members = r->members(r->ctx);
-    unsigned voters = 0, connected = 0;
     uint64_t best = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         uint64_t id = members->at[i].id;
         if (id == leaving || members->at[i].learner)
             continue;
-        voters++;
         if (id != r->self(r->ctx) && !r->connected(r->ctx, id))
             continue;
-        connected++;
         if (!best || r->match(r->ctx, id) > r->match(r->ctx, best))
             best = id;
     }
-    return connected >= voters / 2 + 1 ? best : 0;
+    return best;
 }
 
 /* True when the Node may be deleted. */
@@ -65,27 +63,32 @@ static bool remove_member(struct resets *c, struct plan *p, const struct json *m
     const char *name = json_path_cstr(machine, "metadata.name");
     struct str id = json_path_str(machine, "spec.power.memberID");
     const struct raft_member *replica = find_replica(r, id);
-    uint64_t successor = replica ? successor_of(r, replica->id) : 0;
-    if (replica && !successor) {
+    const struct maintenance m = ctl_maintenance_load(&c->maintenance, NULL, p);
+    const char *why =
+        maintenance_check(&m, (struct maintenance_request){name, MAINTENANCE_REMOVAL, false});
+    if (replica && why) {
         if (json_path_bool(machine, "spec.power.force", false))
             return true;
-        ctl_tell_once(&c->told, p, machine, "Warning", "ResetBlocked", "machine-reset-controller",
-                      "Removing this member would cost the cluster its quorum. Restart the other "
-                      "control plane nodes, or request the reset again with force");
+        why = arena_printf(
+            a, "The reset is waiting: %s. To proceed anyway, request it again with force", why);
+        if (why)
+            ctl_tell_once(&c->told, p, machine, "Warning", "ResetBlocked",
+                          "machine-reset-controller", why);
         plan_requeue(p, QUORUM_POLL_MS);
         return false;
     }
     if (replica)
         plan_requeue(p, POLL_MS);
-    if (replica && replica->id == r->self(r->ctx) && c->transfers++ < TRANSFERS_MAX) {
+    const uint64_t successor = replica ? successor_of(r, replica->id) : 0;
+    if (successor && replica->id == r->self(r->ctx) && c->transfers++ < TRANSFERS_MAX) {
         r->transfer(r->ctx, successor);
         return false;
     }
-    const struct object *member = id.n ? cache_get(c->members, "", name) : NULL;
+    const struct object *member = id.n ? cache_get(c->maintenance.members, "", name) : NULL;
     if (member && str_eq(json_path_str(object_json(member, a), "spec.id"), id)) {
         const char *path = arena_printf(a, API "/members/%s", name);
         if (path)
-            plan_delete(p, path, member, NULL, c->members);
+            plan_delete(p, path, member, NULL, c->maintenance.members);
         plan_barrier(p);
     }
     return !replica;
@@ -96,7 +99,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct resets *c = ctx;
     (void)err;
     const struct object *stored = cache_get(c->machines, "", key);
-    const struct object *node = cache_get(c->nodes, "", key);
+    const struct object *node = cache_get(c->maintenance.nodes, "", key);
     const struct json *machine = stored ? object_json(stored, a) : NULL;
     if (!cstr_eq(json_path_cstr(machine, "spec.power.action"), "Reset") ||
         !cstr_eq(machine_power_reported_phase(machine), "Leaving"))
@@ -104,7 +107,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     const char *path = arena_printf(a, "/api/v1/nodes/%s", key);
     if (remove_member(c, p, machine) && path && node &&
         cstr_eq(node->uid, json_path_cstr(machine, "spec.power.nodeUID")))
-        plan_delete(p, path, node, NULL, c->nodes);
+        plan_delete(p, path, node, NULL, c->maintenance.nodes);
     return a->failed ? -E_NOMEM : 0;
 }
 
@@ -131,7 +134,5 @@ int machine_reset_start(struct ctl *ctl)
     struct resets *c = (struct resets *)u;
     u->done = done;
     rc = ctl_unit_listen(u, API "/nodemachines", machine_changed, &c->machines);
-    if (rc == 0)
-        rc = ctl_unit_cache(u, API "/members", &c->members);
-    return rc < 0 ? rc : ctl_unit_cache(u, "/api/v1/nodes", &c->nodes);
+    return rc < 0 ? rc : ctl_maintenance_init(&c->maintenance, u);
 }

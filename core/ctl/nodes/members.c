@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "ctl/ctl_int.h"
+#include "ctl/nodes/maintenance.h"
 #include "ctl/objects/question.h"
 
 enum { LOOK_MS = 1000, LOST_S = 5, TELL_AGAIN_S = 30, KEY_MOST = 512, SEALED_MOST = 64 * 1024 };
@@ -90,34 +91,18 @@ static void change(struct members *m, const struct raft_members *to, uint64_t id
         log_warn("members: %016llx: %s: %s", (unsigned long long)id, what, err_text(rc));
 }
 
-/* Would those that vote then reach a majority? Else the change could never be committed. */
-static bool decides(struct members *m, const struct raft_members *to)
-{
-    const struct ctl_replicas *r = replicas_of(m);
-    unsigned voters = 0, here = 0;
-    for (uint32_t i = 0; i < to->count; i++) {
-        voters += !to->at[i].learner;
-        here += !to->at[i].learner && (to->at[i].id == r->self(r->ctx) || r->connected(r->ctx, to->at[i].id));
-    }
-    return here >= voters / 2 + 1;
-}
-
 /* The first of those that left, if any; never the last voter. */
 static bool remove_one(struct members *m, const struct entries *e, const struct raft_members *now)
 {
     struct raft_members to = *now;
-    unsigned voters = 0;
-    for (uint32_t i = 0; i < now->count; i++)
-        voters += !now->at[i].learner;
+    struct maintenance voters = {0};
+    ctl_maintenance_add_voters(&voters, replicas_of(m));
     for (uint32_t i = 0; i < now->count; i++) {
-        if (find(e, now->at[i].id) || (voters == 1 && !now->at[i].learner))
+        if (find(e, now->at[i].id) || !maintenance_has_quorum_without(&voters, now->at[i].id))
             continue;
         to.at[i] = to.at[--to.count];
-        if (decides(m, &to)) {
-            change(m, &to, now->at[i].id, "leaves: its Member was deleted");
-            return true;
-        }
-        to = *now;
+        change(m, &to, now->at[i].id, "leaves: its Member was deleted");
+        return true;
     }
     return false;
 }

@@ -202,6 +202,10 @@ int upgrade_start(struct ctl *ctl)
         (rc = ctl_unit_listen(u, UPGRADE_API "members", other_changed, &c->members)) < 0 ||
         (rc = ctl_unit_listen(u, UPGRADE_API "backups", other_changed, &c->backups)) < 0 ||
         (rc = ctl_unit_cache(u, "/api/v1/pods", &c->pods)) < 0 ||
+        (rc = ctl_unit_cache(u, "/apis/policy/v1/poddisruptionbudgets", &c->budgets)) < 0 ||
+        (rc = ctl_maintenance_init(&c->maintenance, u)) < 0 ||
+        (rc = cache_index_add(c->budgets, "namespace", cache_index_namespace)) < 0 ||
+        (rc = cache_index_add(c->pods, "namespace", cache_index_namespace)) < 0 ||
         (rc = cache_index_add(c->pods, "node", ctl_index_pod_node)) < 0 ||
         (rc = cache_index_add(c->nodes, INDEX, index_cordon)) < 0 ||
         (rc = cache_index_add(c->machines, INDEX, index_request)) < 0)

@@ -5,11 +5,11 @@
  *  - those without a controller, which nothing would recreate. Their eviction is a dry run, so
  *    that their PodDisruptionBudget still decides;
  *  - those that arrive despite the cordon, which would only come back again.
- * See upgrade_int.h.
+ * budgets.h counts them together. See upgrade_int.h.
  */
 #include "base/limits.h"
 #include "base/str_buffer.h"
-#include "ctl/upgrade/upgrade_int.h"
+#include "ctl/upgrade/budgets.h"
 
 enum {
     RETRY_MS = 2000,
@@ -27,6 +27,7 @@ struct eviction {
 struct drain {
     struct upgrade_pass *pass;
     struct upgrade_timer *timer;
+    struct upgrade_budgets budgets;
     int64_t now_ms;
     size_t remaining;
     const struct object *example; /* the pod that the message names */
@@ -82,10 +83,17 @@ static void evict(struct drain *d, struct eviction *e, const struct object *pod,
         str_shorten_format(e->refusal, sizeof e->refusal, "%s", err_text(rc));
 }
 
-static bool stays(const struct json *pod)
+bool upgrade_is_evicting(const struct upgrade_pass *pass, const char *node,
+                         const struct object *pod)
 {
-    return ctl_pod_finished(pod) ||
-           str_is(json_path_str(ctl_controller_of(pod), "kind"), "DaemonSet") ||
+    const struct upgrade_timer *t = map_get(&pass->controller->timers, str_of(node));
+    const struct eviction *e = t ? map_get(&t->evictions, str_of(pod->uid)) : NULL;
+    return e && pod->controller_uid[0] && (e->call || e->allowed);
+}
+
+bool upgrade_pod_belongs_to_node(const struct json *pod)
+{
+    return str_is(json_path_str(ctl_controller_of(pod), "kind"), "DaemonSet") ||
            json_get(json_path(pod, "metadata.annotations"), "kubernetes.io/config.mirror");
 }
 
@@ -110,12 +118,20 @@ static bool drain_pod(void *ctx, struct object *o)
 {
     struct drain *d = ctx;
     const struct json *pod = object_json(o, d->pass->arena);
-    struct eviction *e = pod && !stays(pod) ? eviction_of(d, o) : NULL;
+    bool stays = !pod || ctl_pod_finished(pod) || upgrade_pod_belongs_to_node(pod);
+    struct eviction *e = stays ? NULL : eviction_of(d, o);
     bool unmanaged = !o->controller_uid[0];
     if (!e)
         return true;
-    if (!o->deleting && !e->call && d->now_ms >= e->retry_ms)
-        evict(d, e, o, unmanaged);
+    if (!o->deleting && !e->call && d->now_ms >= e->retry_ms) {
+        const char *why = unmanaged ? NULL : upgrade_budgets_charge(&d->budgets, pod);
+        if (why) {
+            str_shorten(e->refusal, sizeof e->refusal, str_of(why));
+            e->retry_ms = d->now_ms + RETRY_MS;
+        } else if (!d->pass->arena->failed) {
+            evict(d, e, o, unmanaged);
+        }
+    }
     if (unmanaged && e->allowed && !o->deleting)
         return true;
     const char *refusal = o->deleting ? "" : e->refusal;
@@ -142,16 +158,20 @@ static void warn_once(struct upgrade_pass *pass, bool *reported, const char *rea
     *reported = true;
 }
 
-static const char *describe(struct drain *d, const struct upgrade_node *n)
+/* NULL: nothing. */
+static const char *what_remains(struct drain *d, const struct upgrade_node *n)
 {
     struct upgrade_pass *pass = d->pass;
     const struct object *pod = d->example;
-    if (!d->refusal[0])
+    if (pod && !d->refusal[0])
         return upgrade_text(pass, "waiting for pod %s/%s to terminate (pods left: %zu)",
                             pod->namespace, pod->name, d->remaining);
-    const char *message = upgrade_text(pass, "cannot evict pod %s/%s yet (pods left: %zu): %s",
-                                       pod->namespace, pod->name, d->remaining, d->refusal);
-    warn_once(pass, &d->timer->blocked_reported, "DrainBlocked", n, message);
+    const char *message =
+        pod ? upgrade_text(pass, "cannot evict pod %s/%s yet (pods left: %zu): %s", pod->namespace,
+                           pod->name, d->remaining, d->refusal)
+            : upgrade_budgets_check_reboot(&d->budgets);
+    if (message)
+        warn_once(pass, &d->timer->blocked_reported, "DrainBlocked", n, message);
     return message;
 }
 
@@ -159,6 +179,7 @@ const char *upgrade_drain(struct upgrade_pass *pass, const struct upgrade_node *
 {
     struct drain d = {.pass = pass,
                       .timer = upgrade_timer_of(pass, n),
+                      .budgets = {.pass = pass, .node = n->name},
                       .now_ms = loop_now_ms(pass->controller->unit.client.loop),
                       .refusal = ""};
     if (!upgrade_cordons(pass))
@@ -175,10 +196,10 @@ const char *upgrade_drain(struct upgrade_pass *pass, const struct upgrade_node *
         d.timer->cordoned_ms = d.now_ms;
     d.timer->cordoned = true;
     cache_index_each(pass->controller->pods, "node", n->name, drain_pod, &d);
-    if (!d.remaining)
+    const char *message = what_remains(&d, n);
+    if (!message)
         return NULL;
     int64_t timeout_s = json_path_i64(pass->spec, "drain.timeoutSeconds", -1);
-    const char *message = describe(&d, n);
     if (timeout_s < 0 || (d.now_ms - d.timer->since_ms) / 1000 < timeout_s)
         return message;
     warn_once(pass, &d.timer->timeout_reported, "DrainTimedOut", n, message);

@@ -78,7 +78,8 @@ static void store_baseline(struct upgrade_pass *pass, const struct upgrade_node 
     };
     struct json *patch = new_patch(pass->arena, n->machine_revision, TRIAL_VERDICT, NULL);
     /* A configuration trial still needs its own. */
-    if (!n->configuring && cstr_eq(n->spec_request, pass->uid) &&
+    const unsigned held = maintenance_find(&pass->maintenance, n->name)->causes.held;
+    if (!(held & MAINTENANCE_CONFIGURATION) && cstr_eq(n->spec_request, pass->uid) &&
         trial_add_baseline(c->unit.ctl, pass->plan, &change, patch))
         patch_machine(pass, n, patch);
 }

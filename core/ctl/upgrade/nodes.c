@@ -3,7 +3,6 @@
 
 #include "base/limits.h"
 #include "base/version.h"
-#include "client/node_configuration.h"
 #include "client/trial.h"
 #include "ctl/upgrade/upgrade_int.h"
 #include "port/machine_power.h"
@@ -79,7 +78,6 @@ static void read_machine(struct upgrade_pass *pass, struct upgrade_node *n,
     n->has_machine = true;
     n->appliance = json_path_bool(machine, "status.appliance", false);
     n->control_plane |= json_path_bool(machine, "status.controlPlane", false);
-    n->configuring = node_configuration_in_progress(machine);
     n->going_down = machine_power_is_active(machine, plan_now_s(pass->plan) * 1000);
     n->activate = json_path_bool(machine, "spec.release.activate", false);
     for (const struct json *s = json_first(json_path(machine, "status.slots")); s; s = s->next)

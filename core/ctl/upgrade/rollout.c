@@ -34,12 +34,6 @@ static bool is_worker(const struct upgrade_node *n)
     return !n->control_plane && is_included(n);
 }
 
-static bool is_unavailable_worker(const struct upgrade_node *n)
-{
-    return is_worker(n) &&
-           (is_disrupted(n) || !n->ready || n->going_down || upgrade_node_switching(n));
-}
-
 static bool is_staging(const struct upgrade_node *n)
 {
     return n->phase == UPGRADE_STAGING;
@@ -127,10 +121,26 @@ static bool finish(struct upgrade_pass *pass)
     return true;
 }
 
+static void hold_lock(struct upgrade_pass *pass, const struct upgrade_node *n)
+{
+    maintenance_hold(&pass->maintenance, n->name, MAINTENANCE_UPGRADE,
+                     json_path_cstr(pass->upgrade, "metadata.name"));
+}
+
+static void load_maintenance(struct upgrade_pass *pass)
+{
+    pass->maintenance = ctl_maintenance_load(&pass->controller->maintenance, NULL, pass->plan);
+    maintenance_set_limits(&pass->maintenance, pass->spec, count(pass, is_worker));
+    UPGRADE_EACH_NODE (n, pass) {
+        if (is_disrupted(n))
+            hold_lock(pass, n);
+    }
+}
+
 static const char *check_reboot(struct upgrade_pass *pass, const struct upgrade_node *n)
 {
-    const char *why = upgrade_check_configuration(pass);
-    return why || !n->control_plane ? why : upgrade_check_quorum(pass, n);
+    const struct maintenance_request request = {n->name, MAINTENANCE_UPGRADE, is_disrupted(n)};
+    return maintenance_check(&pass->maintenance, request);
 }
 
 /* The cluster can have changed since the node was started, so each step checks again. */
@@ -151,10 +161,16 @@ static void advance(struct upgrade_pass *pass, struct upgrade_node *n)
         n->message = why;
 }
 
-static void start(struct upgrade_pass *pass, struct upgrade_node *n)
+/* Returns what keeps the node from starting, or NULL. */
+static const char *start(struct upgrade_pass *pass, struct upgrade_node *n)
 {
+    const char *why = check_reboot(pass, n);
+    if (why)
+        return upgrade_text(pass, "%s: %s", n->name, why);
+    hold_lock(pass, n);
     n->phase = UPGRADE_DRAINING;
     n->message = upgrade_cordons(pass) ? "cordoning" : "the only node: its pods are not evicted";
+    return NULL;
 }
 
 /* The leader is last, so that leadership moves once. */
@@ -162,35 +178,27 @@ static const char *start_control_plane(struct upgrade_pass *pass)
 {
     const struct ctl_replicas *replicas = pass->controller->unit.ctl->replicas;
     struct upgrade_node *next = NULL;
-    if (first(pass, is_disrupted))
-        return NULL;
     UPGRADE_EACH_NODE (n, pass) {
         if (n->control_plane && is_staged(n) &&
             (!next || (replicas && cstr_eq(next->name, replicas->node_name))))
             next = n;
     }
-    if (!next)
-        return describe(pass, first(pass, is_unfinished_control_plane));
-    const char *why = upgrade_check_quorum(pass, next);
-    if (why)
-        return upgrade_text(pass, "%s: %s", next->name, why);
-    start(pass, next);
-    return NULL;
+    return next ? start(pass, next) : describe(pass, first(pass, is_unfinished_control_plane));
 }
 
 static const char *start_workers(struct upgrade_pass *pass)
 {
-    int64_t max = ctl_int_or_percent(json_get(pass->spec, "maxUnavailable"), count(pass, is_worker),
-                                     false, 1);
-    int64_t allowed = (max < 1 ? 1 : max) - count(pass, is_unavailable_worker);
+    struct maintenance *m = &pass->maintenance;
+    const char *why = NULL;
     UPGRADE_EACH_NODE (n, pass) {
-        if (is_staged(n) && allowed-- > 0)
-            start(pass, n);
+        if (is_worker(n) && (!n->ready || maintenance_find(m, n->name)->causes.down))
+            maintenance_hold(m, n->name, MAINTENANCE_UNAVAILABLE, NULL);
     }
-    if (!first(pass, is_staged))
-        return NULL;
-    return upgrade_text(pass, "spec.maxUnavailable is used up by unavailable nodes: %s",
-                        names(pass, is_unavailable_worker));
+    UPGRADE_EACH_NODE (n, pass) {
+        if (!why && is_staged(n))
+            why = start(pass, n);
+    }
+    return why;
 }
 
 /* Returns what keeps the next node from starting, or NULL. */
@@ -205,7 +213,7 @@ static const char *start_nodes(struct upgrade_pass *pass)
         return "paused by spec.paused";
     if (!first(pass, is_staged))
         return NULL;
-    if ((why = upgrade_backup(pass)) || (why = upgrade_check_configuration(pass)))
+    if ((why = upgrade_backup(pass)))
         return why;
     return first(pass, is_unfinished_control_plane) ? start_control_plane(pass)
                                                     : start_workers(pass);
@@ -221,9 +229,11 @@ void upgrade_decide(struct upgrade_pass *pass)
 {
     if (pass->stopped || finish(pass))
         return;
+    load_maintenance(pass);
     if (!json_get(pass->status, "startTime")) {
-        const char *why =
-            first(pass, is_unfinished_control_plane) ? upgrade_check_two_members(pass) : NULL;
+        const char *why = first(pass, is_unfinished_control_plane)
+                              ? maintenance_check_two_members(&pass->maintenance)
+                              : NULL;
         if (why) {
             upgrade_set_phase(pass, "Pending", why);
             return;

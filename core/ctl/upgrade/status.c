@@ -49,7 +49,7 @@ bool upgrade_phase_disruptive(enum upgrade_phase phase)
 bool upgrade_disrupts_nodes(const struct json *upgrade)
 {
     for (const struct json *n = json_first(json_path(upgrade, "status.nodes")); n; n = n->next)
-        if (upgrade_phase_disruptive(upgrade_phase_parse(json_path_str(n, "phase"))))
+        if (maintenance_entry_holds(n))
             return true;
     return false;
 }

@@ -8,12 +8,7 @@
 /* The annotation of a Node that an Upgrade has cordoned. */
 #define UPGRADE_CORDON "machine.keelson.dev/cordoned-by-upgrade"
 
-/* Whether this Upgrade has taken a node out of service, or is about to. While any has, no other
- * rollout may start on a node. */
+/* Whether this Upgrade has taken a node out of service, or is about to. */
 bool upgrade_disrupts_nodes(const struct json *upgrade);
-
-struct ctl_replicas;
-/* NULL if a quorum can count on this member; otherwise why not, as in "is not connected". */
-const char *upgrade_member_problem(const struct ctl_replicas *r, uint64_t id);
 
 #endif

@@ -12,6 +12,7 @@
  * Invariants
  *  1. A node is cordoned, drained or rebooted only after the Upgrade's status has recorded that
  *     phase. The status is written with its resourceVersion, so a former leader decides nothing.
+ *     The same write takes the maintenance lock.
  *  2. A node is cordoned only once its baseline is stored. It is uncordoned when its trial awaits
  *     its workloads, and at the latest before the status says that it is in service again.
  *  3. Only a node that has the annotation UPGRADE_CORDON is uncordoned, and only a
@@ -23,6 +24,7 @@
 #define CTL_UPGRADE_UPGRADE_INT_H
 
 #include "ctl/ctl_int.h"
+#include "ctl/nodes/maintenance.h"
 #include "ctl/upgrade/upgrade.h"
 
 #define UPGRADE_API       "/apis/machine.keelson.dev/v1alpha1/"
@@ -48,7 +50,8 @@ enum upgrade_phase {
 
 struct upgrade_controller {
     struct ctl_unit unit;
-    struct cache *upgrades, *nodes, *machines, *members, *backups, *pods;
+    struct cache *upgrades, *nodes, *machines, *members, *backups, *pods, *budgets;
+    struct ctl_maintenance maintenance;
     struct map timers; /* node name -> struct upgrade_timer, for nodes in a disruptive phase */
     bool has_work;     /* changes of nodes are of interest */
 };
@@ -69,7 +72,7 @@ struct upgrade_node {
     bool exists, selected, ready, newly_ready, unschedulable, has_cordon, control_plane;
     const char *node_revision;
     /* From the NodeMachine. */
-    bool has_machine, appliance, configuring, activate, on_trial;
+    bool has_machine, appliance, activate, on_trial;
     bool going_down;         /* by a reboot, shutdown or reset request */
     const char *own_request; /* the last request that this controller made */
     const char *machine_revision, *version, *spec_request;
@@ -94,6 +97,7 @@ struct upgrade_pass {
     bool stopped;               /* it has ended, or is being deleted */
     struct upgrade_node *nodes; /* by name */
     size_t node_count;
+    struct maintenance maintenance; /* with the phases of this reconcile; set by upgrade_decide */
 };
 
 #define UPGRADE_EACH_NODE(n, pass) \
@@ -122,9 +126,6 @@ void upgrade_decide(struct upgrade_pass *pass);
 /* ---- checks.c: each returns NULL, or why the Upgrade or the node cannot go on ---- */
 const char *upgrade_check_skew(struct upgrade_pass *pass);
 const char *upgrade_check_same_cluster(struct upgrade_pass *pass);
-const char *upgrade_check_two_members(struct upgrade_pass *pass);
-const char *upgrade_check_quorum(struct upgrade_pass *pass, const struct upgrade_node *n);
-const char *upgrade_check_configuration(struct upgrade_pass *pass);
 /* Records the members for upgrade_check_same_cluster. */
 void upgrade_record_members(struct upgrade_pass *pass);
 
@@ -137,6 +138,11 @@ const char *upgrade_backup(struct upgrade_pass *pass);
 bool upgrade_cordons(const struct upgrade_pass *pass);
 /* Evicts the node's pods. NULL once it may reboot; otherwise what it waits for. */
 const char *upgrade_drain(struct upgrade_pass *pass, const struct upgrade_node *n);
+/* Whether the eviction of this pod is in flight or has succeeded. */
+bool upgrade_is_evicting(const struct upgrade_pass *pass, const char *node,
+                         const struct object *pod);
+/* Whether it is a DaemonSet's or a static pod. */
+bool upgrade_pod_belongs_to_node(const struct json *pod);
 void upgrade_eviction_free(void *eviction);
 
 /* ---- node_writes.c ---- */

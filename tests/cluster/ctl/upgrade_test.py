@@ -106,16 +106,17 @@ def wait_event(c: Control, reason: str, *words: str) -> None:
 
 def add_pod(c: Control, name: str, node: str, owner: str = "") -> None:
     """The garbage collector leaves a pod alone whose owner is of a group that is not served."""
-    meta: dict[str, Any] = {"name": name, "labels": {"app": name}}
+    meta: dict[str, Any] = {"name": name, "labels": {"app": name.rstrip("0123456789")}}
     if owner:
         meta["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": owner, "name": "it", "uid": "1", "controller": True}]
     retry(lambda: call(c, "POST", PODS, {"metadata": meta, "spec": {"nodeName": node, "containers": [{"name": "a", "image": "a"}]}}))
     call(c, "PATCH", f"{PODS}/{name}/status", {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
 
 
-def protect(c: Control, pod: str) -> None:
-    call(c, "POST", BUDGETS, {"metadata": {"name": f"keep-{pod}"}, "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": pod}}}})
-    retry(lambda: expect(call(c, "GET", f"{BUDGETS}/keep-{pod}")["status"].get("currentHealthy") == 1, "the budget is not counted"))
+def protect(c: Control, pod: str, minimum: int = 1, healthy: int = 1) -> None:
+    call(c, "POST", BUDGETS, {"metadata": {"name": f"keep-{pod}"}, "spec": {
+        "minAvailable": minimum, "selector": {"matchLabels": {"app": pod}}}})
+    retry(lambda: expect(call(c, "GET", f"{BUDGETS}/keep-{pod}")["status"].get("currentHealthy") == healthy, "the budget is not counted"))
 
 
 def evicted(c: Control) -> set[str]:
@@ -218,6 +219,40 @@ def a_drain_respects_budgets_and_can_be_paused(c: Control) -> None:
         call(c, "DELETE", f"{PODS}/{pod}?gracePeriodSeconds=0")
     wait_status(c, "Progressing", a="Rebooting")
     expect(not evicted(c) and len(call(c, "GET", PODS)["items"]) == 2, "the pods that nothing would move must stay")
+
+
+def pods_that_stay_are_counted_together(c: Control) -> None:
+    start_over(c, "a", "b")
+    for pod, node in (("db1", "a"), ("db2", "a"), ("db3", "b")):
+        add_pod(c, pod, node)
+    add_pod(c, "agent", "a", "DaemonSet")
+    protect(c, "agent")  # which could never let it go
+    protect(c, "db", 2, 3)
+    create(c)
+    stage(c, "a", "b")
+    wait_status(c, "Progressing", "default/keep-db needs 2 healthy pods, and would have 1 without the 2", a="Draining")
+    add_pod(c, "db4", "b")
+    wait_status(c, "Progressing", a="Rebooting")
+
+
+def simultaneous_drains_share_a_budget(c: Control) -> None:
+    start_over(c, "a", "b", "c")
+    for pod, node, owner in (("db1", "a", "DaemonSet"), ("db2", "b", "DaemonSet"), ("db3", "c", "Set")):
+        add_pod(c, pod, node, owner)
+    protect(c, "db", 2, 3)
+
+    def blocked() -> dict[str, str]:
+        return {n["name"]: n["phase"] for n in wait_status(c, "Progressing")["nodes"] if "keep-db needs 2" in n.get("message", "")}
+    create(c, maxUnavailable=2)
+    stage(c, "a", "b", "c")
+    waiting = until(blocked, bool)
+    first = "a" if "b" in waiting else "b"
+    report(c, first, "Trial")
+    change(c, maxUnavailable=3)
+    until(blocked, lambda nodes: nodes == {**waiting, "c": "Draining"})
+    expect(not evicted(c), evicted(c))
+    report(c, first, "Confirmed")
+    until(blocked, lambda nodes: len(nodes) == 1)
 
 
 def a_drain_can_time_out_or_be_skipped(c: Control) -> None:
@@ -403,6 +438,7 @@ def a_full_cluster_is_upgraded(c: Control) -> None:
 
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_stops_it_before_any_drain,
          a_rollback_stops_it_and_the_old_version_undoes_it, a_drain_respects_budgets_and_can_be_paused,
+         pods_that_stay_are_counted_together, simultaneous_drains_share_a_budget,
          a_drain_can_time_out_or_be_skipped, no_budget_blocks_the_only_node, upgrades_take_turns_and_deletion_uncordons,
          a_node_is_uncordoned_for_its_workloads_even_if_the_upgrade_is_paused_or_deleted,
          unusual_nodes_are_named, the_skew_policy_covers_every_node, a_refused_cordon_is_reported,

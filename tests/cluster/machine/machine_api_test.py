@@ -22,6 +22,7 @@ from waiting import DEADLINE  # noqa: E402
 PAGE, TEST = "docs/operate/machines.md", "tests/cluster/machine/machine_api_test.py"
 VERSION = "machine.keelson.dev/v1alpha1"
 MACHINES = f"/apis/{VERSION}/nodemachines"
+LOCK = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-maintenance"
 REMOVED = "control ended with status 1: .*this replica was removed from the cluster"
 
 
@@ -186,7 +187,7 @@ def bad_requests(h: Cluster) -> None:
     rejected(h.power("worker", "reset"), "nodeUID: Required value")
     rejected(h.power("worker", "reset", nodeUID=h.uid("node1")), "nodeUID is not the metadata.uid of this Node")
     rejected(h.power("worker", "reboot", nodeUID="x"), "nodeUID is not")
-    rejected(h.power("worker", "reboot", force=True), "applies only to a reset")
+    rejected(h.power("worker", "reboot", keepConfiguration=True), "applies only to a reset")
     rejected(h.power("worker", "reset", nodeUID=uid, keepConfig=True), 'unknown field "keepConfig"')
     rejected(h.power("worker", "reset?keepConfiguration=true", nodeUID=uid), "belongs in the JSON body")
     rejected(h.power("worker", "reboot?dryRun=yes"), "dryRun")
@@ -212,6 +213,8 @@ def recorded(h: Cluster) -> None:
           lambda found: [(e["impersonatedUser"]["username"], e["objectRef"]["subresource"]) for e in found] == [("jane", "reboot")])
     rejected(h.power("worker", "shutdown"), "the Reboot that jane requested")
     h.refused("only by the subresources", "patch", "nodemachine", "worker", "--type=merge", "-p", '{"spec":{"power":null}}')
+    rejected(h.power("worker", "shutdown", force=True), "the Reboot that jane requested")
+    accepted(h.power("worker", "reboot", force=True))
     h.advance("worker", "Completed")
 
 
@@ -224,6 +227,38 @@ def admission(h: Cluster) -> None:
     h.k("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     rejected(h.power("worker", "reset", nodeUID=h.uid("worker"), force=True), "no force here")
     h.api().delete("validatingadmissionpolicybinding", "no-force")
+
+
+def holders(h: Cluster) -> str:
+    return str(json.loads(h.send("GET", LOCK, "", {}))["spec"].get("holderIdentity", ""))
+
+
+def lock_is_held(h: Cluster) -> None:
+    """Plays a configuration controller with a stale cache."""
+    h.send("PATCH", f"{MACHINES}/node3", '{"spec":{"release":{"request":"r","version":"9.0.0","activate":true}}}', {})
+    expect("node3 (upgrade)" in h.follow("The maintenance lock"), holders(h))
+    h.send("DELETE", LOCK, "", {})
+    rejected(h.power("node2", "reset", nodeUID=h.uid("node2")), "node3 is out of service (upgrade)")
+    rejected(h.power("worker", "reset", nodeUID=h.uid("worker")), "held by node3")
+    accepted(h.power("node2", "reboot?dryRun=All"), "loses quorum")
+    h.refused("would lose quorum", "delete", "member", "node2", "--dry-run=server")
+    status, _, text = h.api().request(
+        "PATCH", f"{MACHINES}/worker", '{"spec":{"configuration":{"request":"c"}}}', DEADLINE,
+        Content_Type="application/merge-patch+json", **user("system:serviceaccount:kube-system:configuration-controller"))
+    expect(status == 409 and b"held by node3" in text, text)
+    h.api().delete("nodemachine", "node3")
+    same(holders(h), "")
+    h.api().delete("node", "node3")
+    h.play("node3")
+
+
+def lock_cannot_be_claimed(h: Cluster) -> None:
+    h.advance("worker", "InProgress")  # its reboot has completed
+    h.report("worker", release={"phase": "Trial"})
+    same(holders(h), "")
+    h.send("PATCH", LOCK, '{"spec":{"holderIdentity":"node3 (reset)"}}', {})
+    accepted(h.power("node2", "reset?dryRun=All", nodeUID=h.uid("node2")))
+    h.report("worker", release=None)
 
 
 def reset_worker(h: Cluster) -> None:
@@ -305,6 +340,8 @@ if __name__ == "__main__":
         ("bad requests are refused with the reason", bad_requests),
         ("a request leaves an event and an audit record that name its user", recorded),
         ("admission policies see the request", admission),
+        ("an upgrading member holds the lock until its NodeMachine is deleted", lock_is_held),
+        ("neither a node's status nor a write of the Lease takes the lock", lock_cannot_be_claimed),
         ("a worker's Node is deleted once it is Leaving", reset_worker),
         ("requests that cost quorum warn or are refused, also simultaneous ones", quorum),
         ("a reset waits while it would cost quorum, then removes Member and Node", reset_waits_for_quorum),

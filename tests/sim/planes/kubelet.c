@@ -41,6 +41,7 @@ static void register_node(struct kubelet *k)
     snprintf(body, sizeof body,
              "{\"apiVersion\":\"v1\",\"kind\":\"Node\",\"metadata\":{\"name\":\"%s\",\"labels\":{"
              "\"kubernetes.io/hostname\":\"%s\"},\"annotations\":{\"machine.keelson.dev/volumes\":\"/v\"}},\"status\":{"
+             "\"nodeInfo\":{\"bootID\":\"boot\"},"
              "\"capacity\":{\"cpu\":\"8\",\"memory\":\"32Gi\",\"pods\":\"110\",\"ephemeral-storage\":\"1Ti\"},"
              "\"allocatable\":{\"cpu\":\"8\",\"memory\":\"32Gi\",\"pods\":\"110\",\"ephemeral-storage\":\"1Ti\"},"
              "\"conditions\":[{\"type\":\"Ready\",\"status\":\"True\",\"reason\":\"KubeletReady\"}]}}", k->name, k->name);

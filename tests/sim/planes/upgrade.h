@@ -5,6 +5,7 @@
  *   upgrade_operator.c   the workloads, the Upgrades, and what must hold at the end
  *   upgrade_machine.c    the machines, and what must hold whenever one reboots
  *   configuration.c      NodeConfigurations that are rolled out meanwhile
+ *   maintenance.c        resets that are requested meanwhile, and what may be disrupted at once
  *
  * All read the store of a plane directly, and write through its API.
  */
@@ -62,6 +63,12 @@ struct upgrade_world {
     struct session configurator;
     size_t configuration_step;
     int64_t configurator_revision;
+    struct resets {
+        struct session operators[2], agent;
+        int count, disruptions;
+        int64_t checked_revision;
+        bool wrong_clock; /* some plane has had one */
+    } resets;
 };
 
 #define FIRST_VERSION "0.2.1"
@@ -75,6 +82,8 @@ const struct json *stored_objects(struct store *s, struct arena *a, const char *
 void send_request(struct session *s, const char *method, const char *path, const char *body);
 
 void machine_act(struct upgrade_world *u, struct machine *m);
+
+void resets_act(struct upgrade_world *u, struct arena *a);
 
 void configuration_act(struct upgrade_world *u, struct arena *a);
 bool configuration_on_trial(const struct upgrade_world *u, const struct machine *m);

@@ -144,12 +144,14 @@ static void report(struct machine *m, const struct json *object, struct arena *a
         str_is(json_path_str(status, "release.request"), m->request) &&
         str_is(json_path_str(status, "release.phase"), phase_names[m->phase]))
         return;
-    send_request(
-        &m->agent, "PATCH", arena_printf(a, MACHINE_API "nodemachines/%s/status", m->kubelet.name),
-        arena_printf(a,
-                     "{'metadata':{'resourceVersion':'%lld'},'status':{'appliance':true,"
-                     "'version':'%s','release':{'request':'%s','phase':'%s'}}}",
-                     (long long)m->seen_revision, m->version, m->request, phase_names[m->phase]));
+    send_request(&m->agent, "PATCH",
+                 arena_printf(a, MACHINE_API "nodemachines/%s/status", m->kubelet.name),
+                 arena_printf(a,
+                              "{'metadata':{'resourceVersion':'%lld'},'status':{'appliance':true,"
+                              "'bootID':'boot','controlPlane':%s,"
+                              "'version':'%s','release':{'request':'%s','phase':'%s'}}}",
+                              (long long)m->seen_revision, m->plane ? "true" : "false", m->version,
+                              m->request, phase_names[m->phase]));
 }
 
 static void ignore(void *ctx, const struct client_reply *r)

@@ -230,6 +230,7 @@ void upgrade_act(struct world *w)
         machine_act(u, &u->machines[i]);
     play_outage(u);
     configuration_act(u, &a);
+    resets_act(u, &a);
     struct plane *leader = leading(w);
     if (!leader)
         return;
@@ -275,6 +276,12 @@ const char *upgrade_check_end(struct world *w)
         if (json_path(stored_object(s, &a, MACHINE_KEYS "nodemachines/", name), "spec.release"))
             return "a request is left on a NodeMachine";
     }
+    if (!u->resets.count)
+        return "no reset has been accepted";
+    if (json_path(
+            stored_object(s, &a, "/coordination.k8s.io/leases/kube-system/", "keelson-maintenance"),
+            "spec.holderIdentity"))
+        return "the maintenance lock is still held";
     return all_serve(s, &a) ? configuration_check_end(u) : "the pods have not all come back";
 }
 

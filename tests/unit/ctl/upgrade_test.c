@@ -61,6 +61,7 @@ static void begin(const char *upgrades, const char *nodes, const char *members)
     unit_list(&f, API "members", 10, quoted(members));
     unit_list(&f, API "backups", 10, "");
     unit_list(&f, "/api/v1/pods", 10, "");
+    unit_list(&f, "/apis/policy/v1/poddisruptionbudgets", 10, "");
 }
 
 static const char *machine(const char *name, const char *version, const char *phase,
@@ -134,7 +135,7 @@ static void no_node_starts_during_a_configuration_change(void **state)
     begin(UPGRADE(""), NODE("a"), "");
     unit_list(&f, MACHINES, 10, machine("a", "0.2.0", "Staged", REQUEST("false") "," CONFIGURING));
     unit_pass(&f, 1000);
-    expect_status("waiting for the configuration change on a");
+    expect_status("a: its configuration change has not finished");
     report(machine("a", "0.2.0", "Staged", REQUEST("false")));
     expect_status("Draining");
 }
@@ -145,7 +146,7 @@ static void a_drained_node_waits_for_a_configuration_change_that_began_meanwhile
     begin(UPGRADE("{'name':'a','phase':'Rebooting'}"), NODE("a"), "");
     unit_list(&f, MACHINES, 10, machine("a", "0.2.0", "Staged", REQUEST("false") "," CONFIGURING));
     unit_pass(&f, 1000);
-    expect_status("waiting for the configuration change on a");
+    expect_status("a: its configuration change has not finished");
     assert_null(unit_write(&f, "PATCH", MACHINES));
     report(machine("a", "0.2.0", "Staged", REQUEST("false")));
     expect_status("rebooting into 0.2.1");
@@ -188,7 +189,7 @@ static void a_member_that_is_told_to_reboot_does_not_count_for_quorum(void **sta
     expect_status("c: is rebooting or shutting down");
     unit_event(&f, MACHINES, "ADDED", machine("b", "0.2.0", "Staged", REQUEST("false")));
     unit_pass(&f, 1000);
-    expect_status("b: its reboot would lose quorum: member c is rebooting or shutting down");
+    expect_status("b: its reboot would lose quorum: member c is out of service (reboot)");
     report(machine("c", "0.2.0", "Staged", REQUEST("false")));
     expect_status("Draining");
 }
