@@ -528,7 +528,9 @@ void plane_wipe(struct plane *p)
 /* A replica whose state was replaced begins anew; what else ends one must have been planned. */
 static void stopped(struct plane *p, const char *why)
 {
-    bool planned = sim_disk_dead(p->disk) || p->world->faults || strstr(why, "too far behind");
+    /* A slow disk or a paused plane reports an injected error after the faults have ended. */
+    bool late = strstr(why, "input/output error") && p->world->now_ns < p->world->healed_ns + 10 * SECOND;
+    bool planned = sim_disk_dead(p->disk) || p->world->faults || late || strstr(why, "too far behind");
     trace(p->world, "plane %d: %s", p->number, why);
     if (!planned || strstr(why, "differs"))
         fail(p->world, "plane %d ends: %s", p->number, why);

@@ -131,7 +131,7 @@ struct world {
     struct session admin;
     enum { ADMIN_ADDS, ADMIN_LOOKS, ADMIN_REMOVES } admin_does;
     size_t admin_step;
-    int64_t admin_due_ns, fault_due_ns;
+    int64_t admin_due_ns, fault_due_ns, healed_ns;
     struct map placed; /* uid of a pod: the name of its node */
     uint64_t crashes, cuts, wiped, moves, events, story; /* story: a hash of all that was traced */
 };

@@ -265,6 +265,7 @@ static void heal(struct world *w)
 {
     trace(w, "no faults from here on");
     w->faults = w->lossy = false;
+    w->healed_ns = w->now_ns;
     w->quiet = true;
     streams_lossy(w->streams, false);
     join(w);
