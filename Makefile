@@ -95,7 +95,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-aging check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
+.PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
     sanitizer-packages boot-files test-tools host-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -350,14 +350,14 @@ test:
 test-tools:
 	@image/prerequisites test
 host-programs: asan $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
-test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/aging_sim
+test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/sim/boot_sim $(BUILD)/aging_sim
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
 check_only = $(foreach w,$(ONLY),$(if $(findstring $(w),$(1)),,$(error ONLY: no program's path contains '$(w)')))
 check_number = case '$($(1))' in *[!0-9]*) echo "$(1) takes a whole number, not '$($(1))'" >&2; exit 2 ;; esac
 LONG = $(call only,$(call find_scripts,tests,long))
 HISTORY ?= $(BUILD)/test-long.jsonl
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim exhaustive) $(BUILD)/aging_sim
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim boot_sim exhaustive) $(BUILD)/aging_sim
 test-long:
 	@$(call check_only,$(LONG)) $(call check_number,MINUTES)
 	@image/prerequisites test
@@ -398,6 +398,12 @@ $(BUILD)/aging_sim: $(AGING) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
 check-aging: $(BUILD)/aging_sim
 	@$< seed=$(SEED) years=$(YEARS) trace=$(TRACE)
+# One machine from power-on. Its models come first, and hide the real definitions.
+$(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition,--wrap=supervisor_init
+$(BUILD)/sim/boot_sim: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/boot/*.c)) $(below_ship)
+	@$(link_simulator)
+check-boot: $(BUILD)/sim/boot_sim
+	@$< case=$(CASE) variants=$(VARIANTS) seed=$(SEED) trace=$(TRACE)
 $(eval $(call program,tests/sim/exhaustive.c,$(below_asan)))
 $(BUILD)/sim/exhaustive: $(BUILD)/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 	@$(link_simulator)

@@ -1,0 +1,286 @@
+/*
+ * Sweeps the scenarios with faults. See sim.h.
+ *
+ *   boot_sim [case=SCENARIO[:POINT:FAULT]] [variants=1] [seed=N] [trace=1]
+ *
+ * The seed decides how long each step takes, and what a torn write keeps.
+ */
+#include <errno.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <setjmp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+
+#include "base/assert.h"
+#include "base/log.h"
+#include "tests/sim/boot/process.h"
+
+enum { POINTS_MAX = 8192, BOOTS_MAX = 12, FAILURES_SHOWN = 3, POWER_ON = 1, FAILED };
+
+struct world world;
+struct machine machine;
+const struct scenario *scenario;
+
+static const char *const fault_names[FAULT_COUNT] = {"none",    "power-cut", "torn",   "reordered",
+                                                     "failure", "hang",      "freeze", "dead-disk"};
+
+#define BIT(fault) (1U << FAULT_##fault)
+/* A power cut or a hang at a read leaves the disk as one at the next write does. */
+static const unsigned faults_at[] = {
+    [POINT_PROCESS] = BIT(POWER_CUT) | BIT(FAILURE) | BIT(HANG) | BIT(FREEZE) | BIT(DEAD_DISK),
+    [POINT_CALL] = BIT(POWER_CUT) | BIT(FAILURE) | BIT(HANG),
+    [POINT_READ] = BIT(FAILURE),
+    [POINT_WRITE] = BIT(POWER_CUT) | BIT(FAILURE) | BIT(HANG),
+    [POINT_FLUSH] = BIT(POWER_CUT) | BIT(TORN) | BIT(REORDERED) | BIT(FAILURE) | BIT(HANG),
+};
+
+static struct {
+    bool tracing;
+    int seed, point;
+    enum fault fault;
+    char place[200];
+    jmp_buf power;
+    /* From the run without a fault. A case starts at the last power-on before its point. */
+    struct world *power_ons[BOOTS_MAX];
+    struct {
+        enum point kind;
+        int boot;
+    } points[POINTS_MAX];
+} sim;
+
+static void print_line(const char *fmt, va_list ap)
+{
+    printf("# %8.3f %-22s ", (double)world.now_ms / 1000, current ? current->name : "");
+    vprintf(fmt, ap);
+    putchar('\n');
+}
+
+void trace(const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    if (sim.tracing)
+        print_line(fmt, ap);
+    va_end(ap);
+}
+
+void log_write(enum log_level level, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    if (sim.tracing && level < LOG_DEBUG)
+        print_line(fmt, ap);
+    va_end(ap);
+}
+
+void fail(const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    printf("not ok %s: ", scenario->name);
+    vprintf(fmt, ap);
+    va_end(ap);
+    printf("\n# make check-boot CASE=%s:%d:%s SEED=%d TRACE=1 # %s\n", scenario->name, sim.point,
+           fault_names[sim.fault], sim.seed, world.fault ? sim.place : "no fault");
+    longjmp(sim.power, FAILED);
+}
+
+void assert_failed(const char *file, int line, const char *expr)
+{
+    fail("assertion failed at %s:%d: %s", file, line, expr);
+}
+
+void power_cycle(enum fault loss)
+{
+    for (int i = 0; i < DISK_COUNT; i++)
+        disk_power_cut(&world.disks[i], loss);
+    longjmp(sim.power, POWER_ON);
+}
+
+static bool inject(void)
+{
+    trace("FAULT: %s", fault_names[sim.fault]);
+    switch (world.fault = sim.fault) {
+    case FAULT_FAILURE:
+        errno = EIO;
+        return true;
+    case FAULT_DEAD_DISK:
+        machine.dead_disk = machine.needs_restart = true;
+        return false;
+    case FAULT_HANG:
+        process_hang();
+    case FAULT_FREEZE:
+        kernel_freeze();
+    default:
+        power_cycle(sim.fault);
+    }
+}
+
+bool fault_point(enum point kind, const char *verb, const char *object)
+{
+    if (machine.dead_disk && kind >= POINT_READ)
+        process_hang();
+    if (!world.counting || world.fault) {
+        trace("%s %s", verb, object);
+        return false;
+    }
+    REQUIRE(++world.points < POINTS_MAX, "the scenario has too many fault points");
+    trace("[%d] %s %s", world.points, verb, object);
+    sim.points[world.points].kind = kind;
+    sim.points[world.points].boot = world.boots - 1;
+    if (world.points != sim.point || !sim.fault)
+        return false;
+    str_shorten_format(sim.place, sizeof sim.place, "%s: %s %s", current->name, verb, object);
+    return inject();
+}
+
+static void power_on(void)
+{
+    REQUIRE(world.boots < BOOTS_MAX, "the machine restarts again and again");
+    if (!sim.fault) {
+        free(sim.power_ons[world.boots]);
+        sim.power_ons[world.boots] = world_save();
+    }
+    current = NULL;
+    memory_power_on();
+    machine = (struct machine){.booted_ms = world.now_ms += 5000};
+    if (!world.boots)
+        image_flash(disk_booted());
+    if (world.boots == !scenario->flashed) {
+        world.stage = RUNNING;
+        world.counting = !scenario->request;
+        if (scenario->prepare)
+            scenario->prepare();
+    }
+    STR_MUST_FORMAT(machine.boot_id, sizeof machine.boot_id, "boot-%d", ++world.boots);
+    loader_boot();
+    image_unpack_root();
+    api_disconnect();
+    processes_run_init();
+}
+
+/* Continues from `world`. */
+static bool run(int point, enum fault fault)
+{
+    sim.point = point;
+    sim.fault = fault;
+    if (setjmp(sim.power) == FAILED)
+        return false;
+    if (world.stage != DONE)
+        power_on();
+    REQUIRE(world.fault == sim.fault, "the fault point was not reached");
+    return true;
+}
+
+static bool run_from_start(int point, enum fault fault)
+{
+    world = (struct world){0};
+    prng_init(&world.prng, (uint64_t)sim.seed);
+    return run(point, fault);
+}
+
+static bool sweep(void)
+{
+    int cases = 0, failures = 0;
+    if (!run_from_start(0, FAULT_NONE))
+        return false;
+    const int points = world.points;
+    for (int point = 1; point <= points && failures < FAILURES_SHOWN; point++)
+        for (enum fault fault = 1; fault < FAULT_COUNT; fault++) {
+            if (!(faults_at[sim.points[point].kind] >> fault & 1))
+                continue;
+            world_restore(sim.power_ons[sim.points[point].boot]);
+            failures += !run(point, fault);
+            cases++;
+        }
+    if (!failures)
+        printf("%s %s: %d faults at %d points\n", cases ? "ok" : "not ok", scenario->name, cases,
+               points);
+    return cases && !failures;
+}
+
+static bool replay(const char *text)
+{
+    char *name;
+    const int point = (int)strtol(text, &name, 10);
+    for (enum fault fault = 0; *name == ':' && fault < FAULT_COUNT; fault++)
+        if (cstr_eq(name + 1, fault_names[fault]))
+            return run_from_start(point, fault) && printf("ok %s:%s\n", scenario->name, text);
+    printf("not ok %s: expected POINT:FAULT, as in 7:power-cut or 0:none\n", text);
+    return false;
+}
+
+static void crashed(int number, siginfo_t *info, void *context)
+{
+    (void)context;
+    if (number == SIGSYS)
+        fail("%s makes system call %d: add a model to tests/sim/boot",
+             current ? current->name : "the loader", info->si_syscall);
+    fail("%s", strsignal(number));
+}
+
+/* The code under test erases disks and reboots. Whatever lacks a model must not reach the host. */
+static bool forbid_system_calls(void)
+{
+#define ALLOW(name)                                        \
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_##name, 0, 1), \
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
+    struct sock_filter filter[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        ALLOW(writev),
+        ALLOW(mmap),
+        ALLOW(munmap),
+        ALLOW(mremap),
+        ALLOW(mprotect),
+        ALLOW(madvise),
+        ALLOW(brk),
+        ALLOW(exit_group),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP)};
+    const struct sock_fprog program = {sizeof filter / sizeof filter[0], filter};
+    const struct sigaction action = {.sa_sigaction = crashed, .sa_flags = SA_SIGINFO | SA_NODEFER};
+    return sigaction(SIGSYS, &action, NULL) == 0 && sigaction(SIGSEGV, &action, NULL) == 0 &&
+           prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+           prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
+}
+
+int main(int argc, char **argv)
+{
+    const char *wanted = "";
+    bool variants = false, passed = true, found = false;
+    for (int i = 1; i < argc; i++) {
+        char *value = argv[i];
+        const char *key = strsep(&value, "=");
+        if (value && cstr_eq(key, "case"))
+            wanted = value;
+        else if (value && cstr_eq(key, "seed"))
+            sim.seed = atoi(value);
+        else if (value && cstr_eq(key, "trace"))
+            sim.tracing = atoi(value);
+        else if (value && cstr_eq(key, "variants"))
+            variants = atoi(value);
+        else
+            return printf("not ok %s: expected case=, seed=, trace= or variants=\n", key) != 0;
+    }
+    printf("# seed %d\n", sim.seed);
+    fflush(stdout); /* its first write makes an ioctl */
+    images_init();
+    if (!forbid_system_calls())
+        return printf("not ok seccomp: %s\n", strerror(errno)) != 0;
+    const struct str name = str_make(wanted, strcspn(wanted, ":"));
+    for (scenario = scenarios; scenario->name; scenario++) {
+        if (name.n && !str_is(name, scenario->name))
+            continue;
+        found = true;
+        if (wanted[name.n])
+            passed &= replay(wanted + name.n + 1);
+        else
+            passed &= scenario->is_variant && !variants && !name.n ? replay("0:none") : sweep();
+        fflush(stdout);
+    }
+    if (!found)
+        printf("not ok %s: tests/sim/boot/scenarios.c has no such scenario\n", wanted);
+    return !(found && passed);
+}

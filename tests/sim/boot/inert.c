@@ -1,0 +1,64 @@
+/*
+ * Functions that have no effect on the simulated machine. Each returns 0 (success, false or NULL),
+ * whatever its arguments are. Their headers are left out, so that one definition serves them all.
+ */
+#define INERT(name) long name(void) __attribute__((alias("nothing")))
+
+static long nothing(void)
+{
+    return 0;
+}
+
+/* Owners, locks, space, priorities and confinement */
+INERT(fchown);
+INERT(fchmod);
+INERT(flock);
+INERT(lockf);
+INERT(fallocate);
+INERT(posix_fadvise);
+INERT(setpriority);
+INERT(sigprocmask);
+INERT(signal);
+INERT(confine_apply);
+INERT(landlock_is_available);
+INERT(file_reserve_spare);
+INERT(mem_wipe);
+
+/* The kernel's settings and mounts that hold no data */
+INERT(early_mounts);
+INERT(early_limits);
+INERT(early_hurry);
+INERT(early_loopback_up);
+INERT(early_cgroup);
+INERT(early_cgroup_weight);
+INERT(early_host_name);
+INERT(early_cmdline);
+INERT(early_open_kmsg);
+INERT(power_catch_keys);
+INERT(boot_guard_stop_detectors);
+INERT(machine_entropy_add);
+INERT(mount_clone);
+INERT(mount_set);
+INERT(mount_attach);
+INERT(host_paths_mount);
+INERT(host_paths_set_resolv_conf);
+INERT(storage_names_write);
+INERT(system_image_protect_root);
+INERT(disks_clear_immutable);
+INERT(disks_discard_free_space);
+INERT(unmount_volumes);
+INERT(unmount_iscsi_disks);
+
+/* The list of all settings in a status, which would double the time of a run */
+INERT(config_merge_effective);
+
+/* Devices and the network */
+INERT(machine_cards_up);
+INERT(machine_hold);
+INERT(machine_find_overlap);
+INERT(modules_create_static_nodes);
+INERT(modules_list_without_driver);
+INERT(disk_search_settle);
+INERT(disk_search_resolve);
+INERT(setup_nocloud_find);
+INERT(setup_panic_log);

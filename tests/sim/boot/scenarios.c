@@ -1,0 +1,225 @@
+/* What the owner does, and what must come of it. See struct scenario. */
+#include "config/config_sources.h"
+#include "tests/sim/boot/process.h"
+
+static bool is_ready(void)
+{
+    return machine.ready_ms;
+}
+
+static bool is_in(const char *part, const char *phase)
+{
+    return cstr_eq(api_status(part, "phase"), phase);
+}
+
+/* A fault may defeat one request. The second must succeed. */
+static void request_again(const char *part)
+{
+    const char *message = api_status(part, "message");
+    REQUIRE(message[0], "status.%s gives no cause for its failure", part);
+    REQUIRE(world.fault && world.requests == 1, "the request fails without a fault: %s", message);
+    scenario->request();
+}
+
+static void check_cause(const char *part)
+{
+    const char *message = api_status(part, "message");
+    REQUIRE(world.fault ? message[0] != 0 : strstr(message, scenario->cause) != NULL,
+            "the reported cause is \"%s\"", message);
+    check_running_node();
+}
+
+static void damage_file_system(void)
+{
+    disk_booted()->state_has_errors = true;
+}
+
+static void enlarge_disk(void)
+{
+    disk_init(disk_booted(), 2048);
+}
+
+static void lose_store(void)
+{
+    fs_link(disk_booted()->state.root, "store", NULL);
+    volume_flush(&disk_booted()->state);
+    damage_file_system();
+}
+
+static bool reports_lost_state(void)
+{
+    return strstr(machine.screen, "will not create a new cluster");
+}
+
+static void check_stopped(void)
+{
+    REQUIRE(!machine.serving, "a node without its state serves the API");
+}
+
+static void request_upgrade(void)
+{
+    image_upload();
+    world.crash = NULL;
+    api_set_spec("{'release':{'request':'%d','version':'" NEW_VERSION
+                 "','activate':true,'trialSeconds':%d}}",
+                 ++world.requests, scenario->trial_s);
+}
+
+static bool is_upgraded(void)
+{
+    if (is_ready() && (is_in("release", "Refused") || is_in("release", "RolledBack")))
+        request_again("release");
+    return is_ready() && is_in("release", "Confirmed");
+}
+
+static bool is_rolled_back(void)
+{
+    if (is_ready() && is_in("release", "Refused"))
+        request_again("release");
+    return is_ready() && is_in("release", "RolledBack");
+}
+
+static void check_rolled_back(void)
+{
+    REQUIRE(cstr_eq(running_version, OLD_VERSION), "the new release runs after its rollback");
+    check_cause("release");
+}
+
+static void request_configuration(void)
+{
+    api_set_spec("{'configuration':{'request':'%d','revision':'changed','trialSeconds':%d}}",
+                 ++world.requests, scenario->trial_s);
+}
+
+static bool is_configured(void)
+{
+    if (is_ready() && (is_in("configuration", "Refused") || is_in("configuration", "Reverted")))
+        request_again("configuration");
+    return is_ready() && is_in("configuration", "Confirmed");
+}
+
+static void check_configured(void)
+{
+    REQUIRE(machine.max_pods == scenario->max_pods, "a confirmed configuration is not in effect");
+    check_running_node();
+}
+
+static bool is_reverted(void)
+{
+    REQUIRE(!is_in("configuration", "Confirmed") && !state_file(CONFIG_STORED_FILE).n,
+            "an unhealthy configuration is confirmed");
+    if (is_ready() && is_in("configuration", "Refused"))
+        request_again("configuration");
+    return is_ready() && is_in("configuration", "Reverted");
+}
+
+static void check_reverted(void)
+{
+    REQUIRE(!machine.max_pods, "a reverted configuration is in effect");
+    check_cause("configuration");
+}
+
+static void request_power(void)
+{
+    world.boots_at_request = world.boots;
+    api_set_spec("{'power':{'request':'%d','action':'%s','bootID':'%s','nodeUID':'uid-1','"
+                 "keepConfiguration':%s}}",
+                 ++world.requests, scenario->action, machine.boot_id,
+                 scenario->keep_configuration ? "true" : "false");
+}
+
+static bool is_power_completed(void)
+{
+    if (is_ready() && (is_in("power", "Failed") || is_in("power", "Expired")))
+        request_again("power");
+    return is_ready() && (is_in("power", "Completed") || world.clusters > 1);
+}
+
+static void check_power(void)
+{
+    const int boots = world.boots - world.boots_at_request - (world.stage == VERIFYING);
+    REQUIRE(boots == 1 || (world.fault && boots > 1 && boots <= 3), "one request causes %d boots",
+            boots);
+    REQUIRE(world.fault || world.power_offs == cstr_eq(scenario->action, "Shutdown"),
+            "a reboot and a shutdown are confused");
+    REQUIRE(world.clusters == 1 + cstr_eq(scenario->action, "Reset"),
+            "the node has founded %d clusters", world.clusters);
+    check_running_node();
+}
+
+static void press_power_button(void)
+{
+    world.requests++;
+    world.boots_at_request = world.boots;
+    processes_signal_init(SIGTERM);
+}
+
+static bool has_restarted(void)
+{
+    return is_ready() && world.requests && world.boots > world.boots_at_request;
+}
+
+static void add_blank_disk(void)
+{
+    disk_init(&world.disks[1], 1024);
+}
+
+static void add_backup(void)
+{
+    const struct fat_place esp = disk_esp(disk_booted());
+    MUST(fat_put(&esp, "backup", STR("restored"), START_S, NULL));
+}
+
+static void check_restored(void)
+{
+    REQUIRE(str_is(state_file(STORE_FILE), "restored"), "a new cluster runs instead of the backup");
+    check_running_node();
+}
+
+#define BOOTS .finished = is_ready, .check = check_running_node
+#define UPGRADES \
+    .trial_s = 60, .request = request_upgrade, .finished = is_upgraded, .check = check_running_node
+#define ROLLS_BACK(text)                                                                    \
+    .trial_s = 30, .cause = (text), .request = request_upgrade, .finished = is_rolled_back, \
+    .check = check_rolled_back
+#define FAILS_TRIAL(how, text) .defect = (how), .from_trial = true, ROLLS_BACK(text)
+#define POWER(verb) \
+    .action = (verb), .request = request_power, .finished = is_power_completed, .check = check_power
+
+const struct scenario scenarios[] = {
+    {"first-boot", .flashed = true, BOOTS},
+    {"later-boot", BOOTS},
+    {"lost-state", .prepare = lose_store, .finished = reports_lost_state, .check = check_stopped},
+    {"upgrade", .prepare = image_fill_slot_b, UPGRADES},
+    {"rollback", FAILS_TRIAL(DEFECT_PODS, "no container starts"), .no_hardware_watchdog = true},
+    {"configuration", .max_pods = GOOD_MAX_PODS, .trial_s = 30, .request = request_configuration,
+     .finished = is_configured, .check = check_configured},
+    {"revert", .max_pods = BAD_MAX_PODS, .trial_s = 10, .cause = "no container starts",
+     .request = request_configuration, .finished = is_reverted, .check = check_reverted},
+    {"install", .flashed = true, .config = "install:\n  disk: /dev/vdb\n", .gives_up = "estart",
+     .prepare = add_blank_disk, BOOTS},
+    {"reset", POWER("Reset")},
+    {"restore", .flashed = true, .config = "restore: backup\n",
+     .gives_up = "no cluster runs before the backup is restored", .prepare = add_backup,
+     .finished = is_ready, .check = check_restored},
+    {"shutdown", POWER("Shutdown")},
+
+    {"repair", .is_variant = true, .prepare = damage_file_system, BOOTS},
+    {"larger-disk", .is_variant = true, .prepare = enlarge_disk, BOOTS},
+    {"reboot", .is_variant = true, POWER("Reboot")},
+    {"power-button", .is_variant = true, .action = "Shutdown", .request = press_power_button,
+     .finished = has_restarted, .check = check_power},
+    {"reset-keeping-configuration", .is_variant = true, .keep_configuration = true, POWER("Reset")},
+    {"first-upgrade", .is_variant = true, UPGRADES},
+    {"upgrade-uncounted", .is_variant = true, .read_only_firmware = true, .from_trial = true,
+     UPGRADES},
+    {"rollback-uncounted", .is_variant = true, .read_only_firmware = true,
+     FAILS_TRIAL(DEFECT_PODS, "no container starts")},
+    {"rollback-not-ready", .is_variant = true, FAILS_TRIAL(DEFECT_NOT_READY, "not Ready")},
+    {"rollback-system-image", .is_variant = true, FAILS_TRIAL(DEFECT_SYSTEM_IMAGE, "system image")},
+    {"rollback-hang", .is_variant = true, .no_hardware_watchdog = true,
+     FAILS_TRIAL(DEFECT_FREEZE, "the node hung")},
+    {"slot-b-missed", .is_variant = true, .loader_misses_slot_b = true,
+     ROLLS_BACK("did not boot the new slot")},
+    {0},
+};
