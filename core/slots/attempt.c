@@ -67,7 +67,7 @@ bool slots_on_trial(const struct slots *s)
 
 int64_t slots_trial_seconds(const struct slots *s)
 {
-    if (!slots_on_trial(s) || s->other->state != SLOT_GOOD)
+    if (!slots_on_trial(s) || (s->other->state != SLOT_GOOD && !s->other->unreadable))
         return 0;
     int64_t seconds = is_attempted(s, s->booted) ? json_path_i64(s->attempt, "trialSeconds", 0) : 0;
     return seconds >= RELEASE_TRIAL_MIN_S && seconds <= RELEASE_TRIAL_MAX_S

@@ -110,6 +110,7 @@ int slots_read(struct slots *s, struct err *err)
     for (int i = 0; i < SLOT_COUNT; i++) {
         struct slot *slot = &s->at[i];
         int rc = read_slot(slot, err);
+        slot->unreadable = rc == -E_IO;
         failure = rc < 0 ? rc : failure;
         if (slot->state > SLOT_STAGED && cstr_eq(slot->version, s->running_version) &&
             (!s->booted || slot->generation > s->booted->generation)) {

@@ -41,6 +41,7 @@ struct slot {
     bool shares_volume;      /* with the first slot */
     /* Set by slots_read. */
     enum slot_state state;
+    bool unreadable; /* EMPTY only because of an I/O error, which may pass */
     uint32_t generation;
     char version[VERSION_TEXT_BYTES], file[SLOT_FILE_BYTES];
 };
