@@ -1,5 +1,6 @@
 /* An API server with one Node and its NodeMachine, and the controllers that respond to them. */
 #include "client/client.h"
+#include "client/trial.h"
 #include "tests/sim/boot/process.h"
 
 enum { LATENCY_MS = 10, TEXT_BYTES = 2048 };
@@ -101,7 +102,33 @@ const char *api_status(const char *part, const char *member)
                : "";
 }
 
-static void run_controllers(void)
+static void annotate(const char *key, const struct json *value)
+{
+    CLEANUP_BUF struct buf text;
+    struct json *root = parse(world.node_machine);
+    buf_init(&text, TEXT_BYTES);
+    json_write(&text, value);
+    json_set_str(&api.arena, json_object_at(&api.arena, json_get(root, "metadata"), "annotations"),
+                 key, buf_str(&text));
+    store(&world.node_machine, root);
+}
+
+void api_store_baseline(void)
+{
+    annotate(
+        TRIAL_BASELINE,
+        tree("{'subject':'release','request':'%d','workloads':[{'name':'web'}]}", world.requests));
+}
+
+static void renew_verdict(void)
+{
+    if (str_starts(str_of(api_status("release", "message")), STR(TRIAL_AWAITS_WORKLOADS)))
+        annotate(TRIAL_VERDICT,
+                 tree("{'request':'%d','sequence':%d,'failure':'%s'}", world.requests,
+                      world.revision, has_defect(DEFECT_WORKLOAD) ? "web is not ready" : ""));
+}
+
+static void remove_leaving_node(void)
 {
     if (cstr_eq(api_status("power", "phase"), "Leaving")) {
         world.may_erase = true;
@@ -121,7 +148,7 @@ static int write_machine(const struct client_call *call, struct buf *out)
     store(&world.node_machine, stored ? stored : sent);
     buf_append_str(out, world.node_machine);
     check_status();
-    run_controllers();
+    remove_leaving_node();
     return fault_point(POINT_CALL, "write", "the NodeMachine") ? 500 : 200;
 }
 
@@ -131,6 +158,8 @@ static int serve(const struct client_call *call, struct buf *out)
         return 503;
     if (call->body.n)
         return write_machine(call, out);
+    if (call->object == &world.node_machine)
+        renew_verdict();
     if (strchr(call->path, '?'))
         buf_printf(out, "{\"metadata\":{\"resourceVersion\":\"%d\"},\"items\":[" STR_FMT "]}",
                    world.revision, STR_ARG(*call->object));

@@ -86,6 +86,12 @@ void machine_watchdog_feed(int fd)
         arm(fd - WATCHDOG_FD, machine.watchdogs[fd - WATCHDOG_FD].timeout_ms);
 }
 
+void machine_watchdog_extend(int fd, int max_s)
+{
+    if (fd >= 0)
+        arm(fd - WATCHDOG_FD, max_s * INT64_C(1000));
+}
+
 void machine_watchdog_disarm(int fd)
 {
     if (fd >= 0)

@@ -22,7 +22,7 @@
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 
-enum { START_MAX_MS = 80, TURNS_MAX = 200000 };
+enum { START_MAX_MS = 80, SLOW_MS = 90000, TURNS_MAX = 200000 };
 
 struct message {
     struct message *next;
@@ -91,6 +91,8 @@ int spawn_self(const struct spawn *s, pid_t *ret_pid, struct err *err)
         p->name = p->argv[cstr_eq(p->argv[1], "operation") ? 2 : 1];
     p->fds[SPAWN_CONTROL_FD] = fd_get(s->control_fd);
     p->wake_ms = world.now_ms + 1 + (int64_t)prng_below(&world.prng, START_MAX_MS);
+    if (scenario->slow_step && cstr_eq(p->name, scenario->slow_step))
+        p->wake_ms += SLOW_MS;
     p->next = table.init.next;
     table.init.next = p;
     *ret_pid = p->pid = ++table.last_pid;

@@ -63,6 +63,8 @@ static void request_upgrade(void)
     api_set_spec("{'release':{'request':'%d','version':'" NEW_VERSION
                  "','activate':true,'trialSeconds':%d}}",
                  ++world.requests, scenario->trial_s);
+    if (scenario->has_workload)
+        api_store_baseline();
 }
 
 static bool is_upgraded(void)
@@ -205,16 +207,19 @@ const struct scenario scenarios[] = {
     {"shutdown", POWER("Shutdown")},
 
     {"repair", .is_variant = true, .prepare = damage_file_system, BOOTS},
+    {"slow-step", .is_variant = true, .slow_step = "disk", BOOTS},
     {"larger-disk", .is_variant = true, .prepare = enlarge_disk, BOOTS},
     {"reboot", .is_variant = true, POWER("Reboot")},
     {"power-button", .is_variant = true, .action = "Shutdown", .request = press_power_button,
      .finished = has_restarted, .check = check_power},
     {"reset-keeping-configuration", .is_variant = true, .keep_configuration = true, POWER("Reset")},
-    {"first-upgrade", .is_variant = true, UPGRADES},
+    {"first-upgrade", .is_variant = true, .has_workload = true, UPGRADES},
     {"upgrade-uncounted", .is_variant = true, .read_only_firmware = true, .from_trial = true,
      UPGRADES},
     {"rollback-uncounted", .is_variant = true, .read_only_firmware = true,
      FAILS_TRIAL(DEFECT_PODS, "no container starts")},
+    {"rollback-workload", .is_variant = true, .has_workload = true,
+     FAILS_TRIAL(DEFECT_WORKLOAD, "web is not ready")},
     {"rollback-not-ready", .is_variant = true, FAILS_TRIAL(DEFECT_NOT_READY, "not Ready")},
     {"rollback-system-image", .is_variant = true, FAILS_TRIAL(DEFECT_SYSTEM_IMAGE, "system image")},
     {"rollback-hang", .is_variant = true, .no_hardware_watchdog = true,

@@ -16,8 +16,9 @@
  *   roles.c, node.c, api.c          all other processes, the kubelet and the API server
  *
  * Not shown: a step runs without interleaving, so locks are not tested. Writes through the kernel's
- * or the firmware's FAT driver are atomic. Both releases of an upgrade have this code. There is no
- * TPM, Secure Boot, cidata volume, installer in memory or second node.
+ * or the firmware's FAT driver are atomic, and looking up a name never fails. Both releases of an
+ * upgrade have this code. There is no TPM, Secure Boot, cidata volume, installer in memory or
+ * second node.
  */
 #ifndef TESTS_SIM_BOOT_SIM_H
 #define TESTS_SIM_BOOT_SIM_H
@@ -54,7 +55,14 @@ enum fault {
 };
 
 enum point { POINT_PROCESS, POINT_CALL, POINT_READ, POINT_WRITE, POINT_FLUSH };
-enum defect { DEFECT_NONE, DEFECT_PODS, DEFECT_NOT_READY, DEFECT_SYSTEM_IMAGE, DEFECT_FREEZE };
+enum defect {
+    DEFECT_NONE,
+    DEFECT_PODS,
+    DEFECT_WORKLOAD,
+    DEFECT_NOT_READY,
+    DEFECT_SYSTEM_IMAGE,
+    DEFECT_FREEZE
+};
 enum watchdog_id { GUARD, SOFTWARE_WATCHDOG, HARDWARE_WATCHDOG, WATCHDOG_COUNT };
 
 struct scenario {
@@ -63,8 +71,10 @@ struct scenario {
     bool flashed;       /* starts from the disk image, not from a node that has run */
     const char *config; /* added to keelson.yaml */
     bool no_hardware_watchdog, read_only_firmware, loader_misses_slot_b;
-    enum defect defect; /* of NEW_VERSION */
-    bool from_trial;    /* the faults begin with the boot of NEW_VERSION */
+    enum defect defect;    /* of NEW_VERSION */
+    bool from_trial;       /* the faults begin with the boot of NEW_VERSION */
+    bool has_workload;     /* so a release waits for the leader's verdict */
+    const char *slow_step; /* takes longer than its first time limit */
     int trial_s, max_pods;
     const char *action; /* of spec.power */
     bool keep_configuration;
@@ -174,6 +184,7 @@ struct loop;
 struct client *api_connect(struct loop *loop);
 void api_disconnect(void);
 void api_register_node(bool ready);
+void api_store_baseline(void);
 void api_set_spec(const char *fmt, ...) PRINTF_LIKE(1, 2); /* JSON with ' for " */
 /* A text of status.PART for the owner's last request, or "". */
 const char *api_status(const char *part, const char *member);
