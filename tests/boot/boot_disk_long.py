@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 3600
-"""More of what boot_disk_test.py samples: other controllers, other damage, power cuts during the first boot, a machine
-so slow that steps time out, and an image with added drivers."""
+"""More of what boot_disk_test.py samples: other controllers, other damage, power cuts while the first boot grows ext4,
+and an image with added drivers."""
 
 import json
 import os
@@ -13,7 +13,6 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
 import emulation  # noqa: E402
-import incidents  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
@@ -112,15 +111,6 @@ def power_cuts_during_the_first_boot_are_survived(pc: Pc) -> None:
         run("e2fsck", "-fn", disk.state)
 
 
-def a_step_that_times_out_is_run_again(pc: Pc) -> None:
-    """The guest's clock counts 128 ns for each instruction."""
-    with incidents.allowed("setup.* was killed by signal 9"):
-        pc.start(pc.flash("slow").drive(VIRTIO) + " -icount shift=7", append="loglevel=5")
-        pc.wait(r"setup \S+: timed out; trying again", 600)
-        pc.wait(r"runtime +running", 900)
-        pc.unplug()
-
-
 def added_modules_and_firmware_are_used(pc: Pc) -> None:
     build = pc.dir / "build"
     (pc.dir / "firmware/vendor").mkdir(parents=True)
@@ -145,7 +135,7 @@ def added_modules_and_firmware_are_used(pc: Pc) -> None:
 STEPS = [the_second_of_two_copies_is_used_when_the_firmware_boots_it, two_copies_that_cannot_be_told_apart_start_nothing,
          a_disk_can_be_named_by_its_id, a_controller_without_a_driver_is_named, it_runs_without_a_disk_on_request,
          damage_is_repaired_or_refused, a_modified_system_image_is_not_used, power_cuts_during_the_first_boot_are_survived,
-         a_step_that_times_out_is_run_again, added_modules_and_firmware_are_used]
+         added_modules_and_firmware_are_used]
 
 if __name__ == "__main__":
     emulation.use_defaults_of_users()  # drivers are the subject

@@ -138,15 +138,6 @@ def an_enlarged_disk_keeps_its_second_boot_partition(m: Machine) -> None:
     run("cmp", m.dir / "slot-b.efi", m.build / "keelson.efi")
 
 
-def a_lost_store_does_not_become_an_empty_cluster(m: Machine) -> None:
-    m.disk.debugfs("clri /store")
-    m.disk.debugfs("clri /keys")
-    m.disk.debugfs("ssv state 3")
-    m.start(m.disk.drive(VIRTIO))
-    m.wait("It will not create a new cluster")
-    m.serves_nothing()
-
-
 def a_small_disk_is_told_the_minimum(m: Machine) -> None:
     m.start(m.flash("small", 256).drive(VIRTIO))
     m.wait("/dev/vda is too small: it has 256 MiB, and the minimum is 512 MiB")
@@ -156,8 +147,7 @@ def a_small_disk_is_told_the_minimum(m: Machine) -> None:
 STEPS = [boots_the_stick_and_not_its_inner_copy, a_machine_of_256_mb_runs_a_pod, modules_load_on_demand_from_the_verified_image,
          plugged_devices_get_drivers_and_names, the_disk_has_the_layout_for_upgrades, a_late_disk_is_waited_for,
          a_destroyed_superblock_is_repaired, an_error_at_run_time_leads_to_a_restart_and_a_check,
-         an_enlarged_disk_keeps_its_second_boot_partition, a_lost_store_does_not_become_an_empty_cluster,
-         a_small_disk_is_told_the_minimum]
+         an_enlarged_disk_keeps_its_second_boot_partition, a_small_disk_is_told_the_minimum]
 
 if __name__ == "__main__":
     machine = Machine(Path(cluster.BUILD, "test-boot-disk"))

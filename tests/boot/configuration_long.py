@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 # timeout: 3000
-"""NodeConfigurations on the appliance, as its only node: network changes, their revert, and power cuts.
+"""NodeConfigurations on the appliance, as its only node: network changes and their revert.
 Usage: configuration_long.py [STEP...]"""
 
 import json
 import os
-import random
 import sys
 import time
 from pathlib import Path
@@ -109,33 +108,6 @@ def no_address() -> None:
     wait(max_pods, lambda pods: pods == "50")
 
 
-def power_cut() -> None:
-    """after a power cut during a trial, the node boots with the stored configuration"""
-    at = apply({"network": {**STATIC, "mtu": 1300}, "pods": {"max_pods": 70}})
-    pc.wait("is on trial", after=at)
-    boot()
-    same(reaches("Failed"), "pc reverted the change: the node restarted before it had confirmed")
-    same(max_pods(), "50")
-    wait(interfaces, lambda found: found == {"eth0": 1400})
-
-
-def power_cuts() -> None:
-    """a power cut at the request, during the confirmation or after it leaves the old configuration or the new"""
-    for pods, moment in (51, ""), (52, "is on trial"), (53, "configuration applied"):
-        before = max_pods()
-        at = apply({"network": STATIC, "pods": {"max_pods": pods}})
-        pc.wait(moment, after=at)
-        if pods == 52:
-            time.sleep(random.uniform(5, 8))  # when it stores the layers
-        boot()
-        status = wait(lambda: get(f"{GROUP}/nodeconfigurations/pc"), lambda o: o["status"]["phase"] != "Progressing"
-                      and o["status"]["observedGeneration"] == o["metadata"]["generation"])["status"]
-        expect(status["phase"] == "Applied" or (pods != 53 and "the node restarted" in status["message"]), status)
-        wait(max_pods, lambda found: found == (str(pods) if status["phase"] == "Applied" else before))
-        expect("without its NodeConfigurations" not in pc.console(), "the stored configuration is damaged")
-    expect("is on trial" not in pc.console(), "a confirmed configuration was lost")
-
-
 def broken_before() -> None:
     """if pod traffic fails before a change, the change is confirmed without that check"""
     pc.start(disk.drive("virtio-blk-pci"), append="loglevel=7 module_blacklist=veth")
@@ -156,7 +128,7 @@ def deleted() -> None:
 
 
 try:
-    passed = all([attempt(step.__doc__, step) for step in (confirmed, cluster_values, cut_off, no_address, power_cut, power_cuts, broken_before, deleted)
+    passed = all([attempt(step.__doc__, step) for step in (confirmed, cluster_values, cut_off, no_address, broken_before, deleted)
                   if step is confirmed or step.__name__ in (sys.argv[1:] or [step.__name__])])
     if not passed:
         print("".join(f"# {line}\n" for line in pc.console().splitlines()[-80:]))

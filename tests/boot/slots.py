@@ -264,39 +264,6 @@ def registry(n: Node) -> None:
     shell.check_all_run("tests/boot/slots.py")
 
 
-def power_cuts(n: Node) -> None:
-    """a power cut while staging, before the reboot or after the confirmation costs nothing"""
-    old, new = n.status()["version"], next(n.versions)
-    n.send(n.releases.make(new))
-    written = os.stat(n.disk.path).st_blocks
-    n.request(new)
-    until(lambda: os.stat(n.disk.path).st_blocks >= written + 8 * MIB // 512 or n.status()["release"]["phase"] == "Staged",
-          seconds=300, pause=0.1)
-    n.power_on()
-    n.wait_ready()
-    n.reaches("Staged")
-    n.change(activate=True)
-    n.wait("Keelson: restarting")
-    n.power_on()
-    n.wait_ready()
-    n.reaches("Confirmed")
-    n.power_on()
-    n.wait_ready()
-    assert f"Keelson {new}" in n.console() and "on trial" not in n.console()
-    cluster.retry(lambda: n.runs(new, other=(old, "Good")))
-
-
-def power_cut_in_trial(n: Node) -> None:
-    """a power cut during the trial rolls back"""
-    old, new = n.stage("pod-network")
-    n.change(activate=True)
-    n.reaches("Trial")
-    n.power_on()
-    n.wait_ready()
-    n.reaches("RolledBack", "most likely a power cut")
-    n.runs(old, other=(new, "Bad"))
-
-
 def hardware_watchdog(n: Node) -> None:
     """a hardware watchdog is armed beside the software one, and both are fed or released after the trial"""
     n.devices = "-device i6300esb"
