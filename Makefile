@@ -403,7 +403,7 @@ $(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definitio
 $(BUILD)/sim/boot_sim: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/boot/*.c)) $(below_ship)
 	@$(link_simulator)
 check-boot: $(BUILD)/sim/boot_sim
-	@$< case=$(CASE) variants=$(VARIANTS) seed=$(SEED) trace=$(TRACE)
+	@$< case=$(CASE) quick=$(QUICK) seed=$(SEED) trace=$(TRACE)
 $(eval $(call program,tests/sim/exhaustive.c,$(below_asan)))
 $(BUILD)/sim/exhaustive: $(BUILD)/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 	@$(link_simulator)

@@ -1,9 +1,10 @@
 /*
  * Sweeps the scenarios with faults. See sim.h.
  *
- *   boot_sim [case=SCENARIO[:POINT:FAULT]] [variants=1] [seed=N] [trace=1]
+ *   boot_sim [case=SCENARIO[:POINT:FAULT]] [quick=1] [seed=N] [trace=1]
  *
- * The seed decides how long each step takes, and what a torn write keeps.
+ * The seed decides how long each step takes, and what a torn write keeps. With quick=1, the
+ * variants run only without a fault, and a case with a fault omits its last boot.
  */
 #include <errno.h>
 #include <linux/filter.h>
@@ -23,6 +24,7 @@ enum { POINTS_MAX = 8192, BOOTS_MAX = 12, FAILURES_SHOWN = 3, POWER_ON = 1, FAIL
 struct world world;
 struct machine machine;
 const struct scenario *scenario;
+bool quick;
 
 static const char *const fault_names[FAULT_COUNT] = {"none",    "power-cut", "torn",   "reordered",
                                                      "failure", "hang",      "freeze", "dead-disk"};
@@ -171,6 +173,7 @@ static bool run(int point, enum fault fault)
         return false;
     if (world.stage != DONE)
         power_on();
+    loader_boot(); /* checks the slots once more */
     REQUIRE(world.fault == sim.fault, "the fault point was not reached");
     return true;
 }
@@ -249,7 +252,7 @@ static bool forbid_system_calls(void)
 int main(int argc, char **argv)
 {
     const char *wanted = "";
-    bool variants = false, passed = true, found = false;
+    bool passed = true, found = false;
     for (int i = 1; i < argc; i++) {
         char *value = argv[i];
         const char *key = strsep(&value, "=");
@@ -259,10 +262,10 @@ int main(int argc, char **argv)
             sim.seed = atoi(value);
         else if (value && cstr_eq(key, "trace"))
             sim.tracing = atoi(value);
-        else if (value && cstr_eq(key, "variants"))
-            variants = atoi(value);
+        else if (value && cstr_eq(key, "quick"))
+            quick = atoi(value);
         else
-            return printf("not ok %s: expected case=, seed=, trace= or variants=\n", key) != 0;
+            return printf("not ok %s: expected case=, seed=, trace= or quick=\n", key) != 0;
     }
     printf("# seed %d\n", sim.seed);
     fflush(stdout); /* its first write makes an ioctl */
@@ -277,7 +280,7 @@ int main(int argc, char **argv)
         if (wanted[name.n])
             passed &= replay(wanted + name.n + 1);
         else
-            passed &= scenario->is_variant && !variants && !name.n ? replay("0:none") : sweep();
+            passed &= scenario->is_variant && quick ? replay("0:none") : sweep();
         fflush(stdout);
     }
     if (!found)

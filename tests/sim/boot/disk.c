@@ -23,7 +23,8 @@ static int read_at(void *ctx, uint64_t at, void *p, size_t n)
 static void append(struct sim_disk *disk, struct extent extent)
 {
     REQUIRE(disk->count < EXTENTS_MAX, "the machine writes to its disk without end");
-    disk->extents[disk->count++] = extent;
+    if (extent.size)
+        disk->extents[disk->count++] = extent;
 }
 
 static int write_at(void *ctx, uint64_t at, const void *p, size_t n)

@@ -7,13 +7,15 @@
 
 enum { SHUTDOWN_MS = 15 * 1000, STUCK_SHUTDOWN_MS = 300 * 1000 };
 
-/* After a fault, PID 1 may not know the requested length, and the shutdown may hang too. */
+/* After a failure or a hang, PID 1 may not know the requested length, and the shutdown may hang
+ * too. */
 void check_trial_length(void)
 {
-    const int64_t limit_ms = world.fault ? RELEASE_TRIAL_DEFAULT_S * 1000 +
-                                               (int64_t)shutdown_limit_ms(DEFAULT_SHUTDOWN_MS) +
-                                               STUCK_SHUTDOWN_MS
-                                         : scenario->trial_s * 1000 + SHUTDOWN_MS;
+    const int64_t limit_ms = world.fault >= FAULT_FAILURE
+                                 ? RELEASE_TRIAL_DEFAULT_S * 1000 +
+                                       (int64_t)shutdown_limit_ms(DEFAULT_SHUTDOWN_MS) +
+                                       STUCK_SHUTDOWN_MS
+                                 : scenario->trial_s * 1000 + SHUTDOWN_MS;
     if (!machine.on_trial || world.now_ms - machine.booted_ms <= limit_ms)
         return;
     /* Where the firmware has not counted the boot, PID 1 needs its disk to learn of the trial. */

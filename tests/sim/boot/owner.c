@@ -49,6 +49,6 @@ int64_t owner_turn(void)
     if (world.stage != PREPARING)
         scenario->check();
     world.counting = false;
-    world.stage++;
+    world.stage = quick && world.fault ? DONE : world.stage + 1;
     power_cycle(FAULT_NONE);
 }

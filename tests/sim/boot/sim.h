@@ -67,7 +67,7 @@ enum watchdog_id { GUARD, SOFTWARE_WATCHDOG, HARDWARE_WATCHDOG, WATCHDOG_COUNT }
 
 struct scenario {
     const char *name;
-    bool is_variant;    /* of another; swept only on request */
+    bool is_variant;    /* of another scenario */
     bool flashed;       /* starts from the disk image, not from a node that has run */
     const char *config; /* added to keelson.yaml */
     bool no_hardware_watchdog, read_only_firmware, loader_misses_slot_b;
@@ -120,6 +120,7 @@ extern struct machine {
 } machine;
 
 extern const struct scenario scenarios[], *scenario;
+extern bool quick; /* see boot_sim.c */
 /* The same object as keelson_version, for the loader to set. */
 extern char running_version[VERSION_TEXT_BYTES] __asm__("keelson_version");
 
