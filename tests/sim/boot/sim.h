@@ -46,7 +46,7 @@ enum fault {
     FAULT_NONE,
     FAULT_POWER_CUT, /* all unflushed writes are lost */
     FAULT_TORN,      /* a power cut that keeps a random part of them */
-    FAULT_REORDERED, /* a power cut that keeps the last write and all names */
+    FAULT_REORDERED, /* a power cut that keeps all names, and only the last of several writes */
     FAULT_FAILURE,   /* this one call fails, or the process dies */
     FAULT_HANG,      /* the process stops until it is killed */
     FAULT_FREEZE,    /* all processes stop */
