@@ -5,6 +5,7 @@
 
 #include "codec/little_endian.h"
 #include "config/disk_image/fat_int.h"
+#include "drivers/boot/efi_boot.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/host/host_paths.h"
 #include "port/disk_layout.h"
@@ -183,6 +184,7 @@ void image_unpack_root(void)
     fs_make_dirs(root, "/sys");
     fs_make_dirs(root, HOST_RUN_DIR);
     fs_put(root, SYSTEM_VERITY_FILE, str_of(release_of(running_version)->system_name));
+    fs_put(root, EFI_ENTRIES_FILE, str_of(machine.loader_entries));
     fs_put(root, "/lib/release-keys.pem", str_of(public_key));
     fs_put(root, "/proc/sys/kernel/random/boot_id", str_of(machine.boot_id));
     for (int i = 0; i < DISK_COUNT && world.disks[i].io.sectors; i++)

@@ -1,5 +1,5 @@
 /* kernel-glue: watchdogs, the end of a shutdown, devices and the mounted ESP. */
-#include <errno.h>
+#include <sys/sysinfo.h>
 
 #include "base/mem.h"
 #include "init/machine.h"
@@ -10,6 +10,7 @@
 #include "kernel-glue/boot/power.h"
 #include "kernel-glue/boot/terminals.h"
 #include "kernel-glue/boot/uevent.h"
+#include "port/machine_usage.h"
 #include "tests/sim/boot/process.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
@@ -131,6 +132,24 @@ void power_off(bool restart)
         kernel_freeze();
     disk_booted()->io.sync(disk_booted());
     power_cycle(FAULT_POWER_CUT);
+}
+
+int sysinfo(struct sysinfo *info)
+{
+    *info = (struct sysinfo){.totalram = 1024, .mem_unit = MIB};
+    return 0;
+}
+
+int machine_usage_read(int dir_fd, struct machine_usage *ret_usage)
+{
+    const int64_t bytes = INT64_C(1024) * MIB;
+    *ret_usage = (struct machine_usage){.memory_bytes = bytes,
+                                        .memory_available_bytes = bytes,
+                                        .disk_bytes = bytes,
+                                        .disk_available_bytes = bytes,
+                                        .pids = 32768,
+                                        .pids_free = 32768};
+    return 0;
 }
 
 int uevent_open(void)

@@ -113,6 +113,12 @@ void loader_boot(void)
     const struct menu_entry *best = menu.entries;
     for (size_t i = 1; i < menu.count; i++)
         best = precedes(menu.entries[i].path, best->path) ? &menu.entries[i] : best;
+    machine.loader_entries[0] = 0;
+    for (size_t i = 0; i < menu.count; i++) {
+        const char *name = strrchr(menu.entries[i].path, '/') + 1;
+        STR_MUST_FIT(str_append(machine.loader_entries, sizeof machine.loader_entries, "%.*s%s\n",
+                                (int)strcspn(name, "+"), name, strchr(name, '+') ? ".efi" : ""));
+    }
     trace("POWER ON: %s %s", disk_path(disk_booted()), best->path);
     STR_MUST_COPY(running_version, sizeof running_version, str_of(best->version));
     REQUIRE(!world.confirmed || cstr_eq(best->version, NEW_VERSION),

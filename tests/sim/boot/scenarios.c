@@ -225,6 +225,6 @@ const struct scenario scenarios[] = {
     {"rollback-hang", .is_variant = true, .no_hardware_watchdog = true,
      FAILS_TRIAL(DEFECT_FREEZE, "the node hung")},
     {"slot-b-missed", .is_variant = true, .loader_misses_slot_b = true,
-     ROLLS_BACK("did not boot the new slot")},
+     ROLLS_BACK("hides the XBOOTLDR partition")},
     {0},
 };

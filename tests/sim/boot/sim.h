@@ -17,8 +17,8 @@
  *
  * Not shown: a step runs without interleaving, so locks are not tested. Writes through the kernel's
  * or the firmware's FAT driver are atomic, and looking up a name never fails. Both releases of an
- * upgrade have this code. There is no TPM, Secure Boot, cidata volume, installer in memory or
- * second node.
+ * upgrade have this code. There is no TPM, Secure Boot, cidata volume, split kernel image,
+ * installer in memory or second node.
  */
 #ifndef TESTS_SIM_BOOT_SIM_H
 #define TESTS_SIM_BOOT_SIM_H
@@ -107,7 +107,7 @@ extern struct world {
 /* Zeroed at power-on. */
 extern struct machine {
     int64_t booted_ms, finished_ms, ready_ms;
-    char boot_id[16], screen[4096];
+    char boot_id[16], screen[4096], loader_entries[1024];
     bool on_trial, counted, frozen, dead_disk, has_drivers, has_softdog, state_released, serving,
         has_pods;
     bool needs_restart; /* outside a trial, it need not recover from its fault by itself */
