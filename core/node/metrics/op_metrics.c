@@ -2,6 +2,7 @@
 #include "node/metrics/op_metrics.h"
 
 #include "base/metrics.h"
+#include "base/str_buffer.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/metrics/collectors.h"
@@ -12,6 +13,7 @@ enum counted {
     ERRORS,
     DURATIONS,
     CONTAINERS,
+    TERMINATIONS,
     PODS,
     POD_STARTS,
     EVICTIONS,
@@ -21,6 +23,7 @@ enum counted {
 
 static const char *const by_operation[] = {"operation_type", NULL};
 static const char *const by_kind[] = {"container_type", NULL};
+static const char *const by_exit[] = {"container_type", "exit_code", "reason", NULL};
 static const char *const by_signal[] = {"eviction_signal", NULL};
 static const char *const by_call[] = {"driver_name", "grpc_status_code", "method_name", "migrated",
                                       NULL};
@@ -37,6 +40,8 @@ static const struct metric_spec specs[COUNTED] = {
                    seconds},
     [CONTAINERS] = {"kubelet_started_containers_total", "Number of containers started.",
                     METRIC_COUNTER, by_kind, NULL},
+    [TERMINATIONS] = {"kubelet_terminated_containers_total", "Number of containers terminated.",
+                      METRIC_COUNTER, by_exit, NULL},
     [PODS] = {"kubelet_started_pods_total", "Number of pods started.", METRIC_COUNTER, NULL, NULL},
     [POD_STARTS] = {"kubelet_pod_start_duration_seconds",
                     "Seconds from the kubelet seeing a pod to the pod running.", METRIC_HISTOGRAM,
@@ -70,6 +75,14 @@ static struct metric *metric_of(struct node *n, enum counted which)
     return t->all[which];
 }
 
+static void count_termination(const struct container *c, const char *kind)
+{
+    char code[12];
+    STR_MUST_FORMAT(code, sizeof code, "%d", c->now.exit_code);
+    const struct str labels[] = {str_of(kind), str_of(code), str_of(c->now.reason)};
+    metric_add(metric_of(c->pod->node, TERMINATIONS), labels, 1);
+}
+
 void op_metrics_container(struct container *c, enum container_state next)
 {
     static const char *const operations[CONTAINER_STATES] = {
@@ -93,6 +106,9 @@ void op_metrics_container(struct container *c, enum container_state next)
     }
     if (next == CONTAINER_CREATING)
         metric_add(metric_of(n, CONTAINERS), (struct str[]){str_of(kinds[c->kind])}, 1);
+    if (next == CONTAINER_EXITED && c->now.reason && c->state != CONTAINER_IDLE &&
+        c->state != CONTAINER_BACKOFF)
+        count_termination(c, kinds[c->kind]);
     c->entered_ms = now;
 }
 

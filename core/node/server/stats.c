@@ -1,7 +1,9 @@
 /* The kubelet's read-only endpoints: health, pods, configz, stats and metrics. */
 #include "base/limits.h"
+#include "node/containers/container.h"
 #include "node/context.h"
 #include "node/metrics/snapshot.h"
+#include "node/pod.h"
 #include "node/server/server_int.h"
 #include "wire/zpages.h"
 
@@ -21,6 +23,43 @@ static void write_pods(struct snapshot *s, struct buf *out)
     buf_puts(out, "]}");
 }
 
+static void put_if_running(struct arena *a, struct json *items, const struct pod *p)
+{
+    struct json *containers = json_new(a, JSON_ARRAY);
+    for (size_t i = 0; i < p->container_count; i++) {
+        const struct container *c = p->containers[i];
+        if (!container_alive(c))
+            continue;
+        struct json *entry = json_append(a, containers, json_new(a, JSON_OBJECT));
+        json_set_cstr(a, entry, "name", c->name);
+        json_set_cstr(a, entry, "image", c->image_id ? c->image_id : "");
+    }
+    if (!json_count(containers))
+        return;
+    struct json *pod = json_append(a, items, json_new(a, JSON_OBJECT));
+    struct json *metadata = json_object_at(a, pod, "metadata");
+    json_set_cstr(a, metadata, "name", p->name);
+    json_set_cstr(a, metadata, "namespace", p->namespace);
+    json_set_cstr(a, metadata, "uid", p->uid);
+    json_set(a, json_object_at(a, pod, "spec"), "containers", containers);
+}
+
+/* Unlike /pods, this has pods that the API no longer has. */
+static void write_running_pods(struct snapshot *s, struct buf *out)
+{
+    struct json *list = json_new(&s->a, JSON_OBJECT);
+    json_set_cstr(&s->a, list, "kind", "PodList");
+    json_set_cstr(&s->a, list, "apiVersion", "v1");
+    struct json *items = json_array_at(&s->a, list, "items");
+    void *pod;
+    struct map_iter it;
+    map_iter_init(&s->node->pods, &it);
+    while (map_iter_next(&s->node->pods, &it, NULL, &pod))
+        put_if_running(&s->a, items, pod);
+    if (!s->a.failed)
+        json_write(out, list);
+}
+
 static const char json[] = "application/json", exposition[] = "text/plain; version=0.0.4";
 
 static const struct page {
@@ -34,6 +73,7 @@ static const struct page {
     {"/flagz", "configz", .write_typed = component_write_flags},
     {"/metrics/slis", "metrics", .write_typed = component_write_slis},
     {"/pods", "pods", json, 0, .write = write_pods},
+    {"/runningpods", "pods", json, 0, .write = write_running_pods},
     {"/configz", "configz", json, 0, .write = configz_write},
     {"/stats/summary", "stats", json, SNAPSHOT_GROUPS | SNAPSHOT_DISKS | SNAPSHOT_CLAIMS,
      .write = snapshot_write_summary},

@@ -114,6 +114,19 @@ static void masters_may_ask(void **state)
     assert_true(has(ask("GET", "/stats/summary", ""), "\"workingSetBytes\":700,\"availableBytes\":300"));
 }
 
+static void a_container_in_back_off_is_counted_as_terminated_and_not_running(void **state)
+{
+    (void)state;
+    assert_true(has(ask("GET", "/runningpods/", ""), "\"uid-p1\"},\"spec\":{\"containers\":[{\"name\":\"app\""));
+    for (int i = 0; i < 2; i++) {
+        rt_exit(&w, "app", 139);
+        receive(2000);
+    }
+    assert_true(has(ask("GET", "/runningpods/", ""), "\"items\":[]"));
+    assert_true(has(ask("GET", "/metrics", ""),
+                    "kubelet_terminated_containers_total{container_type=\"container\",exit_code=\"139\",reason=\"Error\"} 2\n"));
+}
+
 /* ---- logs ---- */
 
 static void a_line_that_is_being_written_is_not_the_tail(void **state)
@@ -692,6 +705,7 @@ int main(void)
         T(other_clients_are_forbidden),
         T(a_server_certificate_is_no_client),
         T(masters_may_ask),
+        T(a_container_in_back_off_is_counted_as_terminated_and_not_running),
         T(logs_are_given_without_their_times),
         T(a_line_that_is_being_written_is_not_the_tail),
         T(logs_can_be_cut),
