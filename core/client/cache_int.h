@@ -2,6 +2,7 @@
 #ifndef CLIENT_CACHE_INT_H
 #define CLIENT_CACHE_INT_H
 
+#include "base/backoff.h"
 #include "base/map.h"
 #include "client/cache.h"
 
@@ -9,7 +10,7 @@ struct reflector {
     struct client_call *call; /* the list or watch under way */
     struct loop_timer retry;
     struct loop_task step; /* sends the next request */
-    int64_t retry_ms;    /* next back-off */
+    struct backoff backoff;
     int64_t begun_ms;    /* of the call under way */
     int status;          /* of the answer under way */
     int last_status;     /* of the last response; 0: the last request got none */

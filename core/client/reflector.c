@@ -17,6 +17,7 @@
 #include "wire/url.h"
 
 enum { RETRY_FIRST_MS = 25, RETRY_LONGEST_MS = 30 * 1000, WATCH_SECONDS = 480, BRIEF_WATCH_MS = 1000 };
+enum { QUIET_FAILURES = 6 };
 
 static void put_query(struct cache *c, struct buf *b)
 {
@@ -42,11 +43,11 @@ static void again(struct cache *c, int64_t delay_ms)
 static void failed(struct cache *c, const char *why)
 {
     struct reflector *r = &c->reflector;
-    if (r->retry_ms >= RETRY_FIRST_MS * 64)
+    const int64_t delay_ms = backoff_next(&r->backoff, RETRY_FIRST_MS, RETRY_LONGEST_MS);
+    if (r->backoff.failures > QUIET_FAILURES)
         log_warn("%s %s: %s; retrying in %lld ms", r->watching ? "watch" : "list", c->path, why,
-                 (long long)r->retry_ms);
-    again(c, r->retry_ms);
-    r->retry_ms = r->retry_ms * 2 < RETRY_LONGEST_MS ? r->retry_ms * 2 : RETRY_LONGEST_MS;
+                 (long long)delay_ms);
+    again(c, delay_ms);
 }
 
 static void forget_list(struct reflector *r)
@@ -121,7 +122,7 @@ static void list_ended(struct cache *c, int rc, const char *message)
     if (rc == 0 && r->status == 200) {
         rc = take_chunk(c, &a, list);
         if (rc == 0) {
-            r->retry_ms = RETRY_FIRST_MS;
+            backoff_reset(&r->backoff);
             buf_done(&r->input);
             if (!c->freed)
                 again(c, 0);
@@ -168,14 +169,14 @@ static bool take_event(struct cache *c, struct str line)
         if (str_to_i64(json_path_str(object, "metadata.resourceVersion"), &revision) == 0 &&
             revision > c->revision)
             c->revision = revision;
-        r->retry_ms = RETRY_FIRST_MS; /* or else each outage would double the delay of a quiet watch */
+        backoff_reset(&r->backoff); /* or else each outage would double the delay of a quiet watch */
         return true;
     }
     if (cache_apply(c, object, cstr_eq(type, "DELETED")) < 0) {
         r->relist = true;
         return false;
     }
-    r->retry_ms = RETRY_FIRST_MS;
+    backoff_reset(&r->backoff);
     return true;
 }
 
@@ -240,7 +241,7 @@ static void on_stored(void *ctx, const struct client_stored *object)
     c->depth++; /* a listener may free the cache */
     r->stored_rc = cache_take_stored(c, object, !r->watching);
     if (r->watching && r->stored_rc == 0) {
-        r->retry_ms = RETRY_FIRST_MS;
+        backoff_reset(&r->backoff);
     } else if (r->watching && !c->freed) {
         r->relist = true;
         abandon_watch(c, err_text(r->stored_rc));
@@ -325,7 +326,7 @@ static void step_soon(void *ctx)
 int reflector_start(struct cache *c)
 {
     struct reflector *r = &c->reflector;
-    *r = (struct reflector){.relist = true, .retry_ms = RETRY_FIRST_MS};
+    *r = (struct reflector){.relist = true, .backoff.salt = (uint32_t)str_hash(str_of(c->path))};
     buf_init(&r->input, (size_t)LIMIT_REQUEST_ARENA);
     loop_timer_init(&r->retry, step_soon, c);
     loop_task_init(&r->step, step, c);
@@ -348,7 +349,7 @@ void reflector_stop(struct cache *c)
 
 void reflector_retry_now(struct cache *c)
 {
-    c->reflector.retry_ms = RETRY_FIRST_MS;
+    backoff_reset(&c->reflector.backoff);
     if (loop_timer_armed(&c->reflector.retry))
         again(c, 0);
 }

@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "join/discover.h"
@@ -33,7 +34,7 @@ struct join_find {
     bool discovered; /* nobody but the LAN has named them */
     bool moved; /* this round is for the LAN, whatever is configured or known */
     struct loop_timer next;
-    int64_t delay_ms;
+    struct backoff backoff;
     struct lookup *lookup;
     struct discover *discover;
     struct tls_context *tls;
@@ -71,12 +72,10 @@ static void again(struct join_find *f, const char *fmt, ...)
     va_start(ap, fmt);
     str_shorten_vformat(text, sizeof text, fmt, ap);
     va_end(ap);
-    f->delay_ms = f->delay_ms ? f->delay_ms * 2 : RETRY_FIRST_MS;
-    if (f->delay_ms > RETRY_LONGEST_MS)
-        f->delay_ms = RETRY_LONGEST_MS;
-    log_warn("%s; retrying in %d s", text, (int)(f->delay_ms / 1000));
+    const int64_t delay_ms = backoff_next(&f->backoff, RETRY_FIRST_MS, RETRY_LONGEST_MS);
+    log_warn("%s; retrying in %d s", text, (int)((delay_ms + 500) / 1000));
     f->o.site.say(f->o.site.ctx, text);
-    loop_timer_set(f->o.site.loop, &f->next, f->delay_ms);
+    loop_timer_set(f->o.site.loop, &f->next, delay_ms);
 }
 
 /* ---- servers ---- */

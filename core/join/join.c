@@ -129,7 +129,7 @@ void join_tell_again(struct join *j)
 
 void join_next(struct join *j)
 {
-    j->delay_ms = 0;
+    backoff_reset(&j->backoff);
     loop_timer_set(j->env->loop, &j->next, 0);
 }
 
@@ -147,12 +147,10 @@ void join_again(struct join *j, const char *fmt, ...)
     va_start(ap, fmt);
     str_shorten_vformat(text, sizeof text, fmt, ap);
     va_end(ap);
-    j->delay_ms = j->delay_ms ? j->delay_ms * 2 : RETRY_FIRST_MS;
-    if (j->delay_ms > RETRY_LONGEST_MS)
-        j->delay_ms = RETRY_LONGEST_MS;
-    log_warn("%s; retrying in %d s", text, (int)(j->delay_ms / 1000));
+    const int64_t delay_ms = backoff_next(&j->backoff, RETRY_FIRST_MS, RETRY_LONGEST_MS);
+    log_warn("%s; retrying in %d s", text, (int)((delay_ms + 500) / 1000));
     role_env_status(j->env, "%s", text);
-    loop_timer_set(j->env->loop, &j->next, j->delay_ms);
+    loop_timer_set(j->env->loop, &j->next, delay_ms);
 }
 
 static void end_step(struct join *j)
@@ -338,7 +336,7 @@ static void learned(void *self, const struct client_server *list, size_t count)
     j->server_count = kept;
     for (size_t i = 0; i < count; i++)
         join_servers_add(j->servers, &j->server_count, &list[i]);
-    if (j->delay_ms && loop_timer_armed(&j->next)) /* what has failed may succeed there */
+    if (j->backoff.failures && loop_timer_armed(&j->next)) /* what has failed may succeed there */
         join_next(j);
     join_files_write_servers(j->dir_fd, list, count);
     tell(j);

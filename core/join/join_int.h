@@ -2,6 +2,7 @@
 #ifndef JOIN_JOIN_INT_H
 #define JOIN_JOIN_INT_H
 
+#include "base/backoff.h"
 #include "join/dns_identity.h"
 #include "join/find.h"
 #include "join/join.h"
@@ -31,7 +32,7 @@ struct join {
         bool told;
     } asks[KEYS_PROFILE__COUNT];
     struct loop_timer next, begin;
-    int64_t delay_ms;
+    struct backoff backoff;
     int share; /* of a certificate's life, in parts of 100, that is left when it is renewed */
     uint64_t signer_id;   /* of the CA that the cluster signs with; 0: not known */
     int64_t trust_due_ms; /* when the trust bundle is fetched next */

@@ -95,7 +95,7 @@ static void client_checked(void *ctx, const struct client_reply *reply)
         join_again(j, "checking the node's certificate: %s", reply->message);
     } else {
         j->client_accepted = true;
-        if (j->delay_ms)
+        if (j->backoff.failures)
             role_env_status(j->env, "%s", "");
         join_next(j);
     }

@@ -51,7 +51,7 @@ static void fetched(void *ctx, const struct client_reply *reply)
                    reply->message);
         return;
     }
-    if (reply->rc == 0 && j->delay_ms) /* a step that still fails says so again */
+    if (reply->rc == 0 && j->backoff.failures) /* a step that still fails says so again */
         role_env_status(j->env, "%s", "");
     if (reply->rc == 0 && adopt(j, reply->body, &err) < 0)
         log_warn("cannot store the cluster's trust bundle: %s", err.text);

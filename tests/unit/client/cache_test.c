@@ -142,6 +142,31 @@ static void a_failing_list_is_tried_again_with_patience(void **state)
     script_done(&s);
 }
 
+static void caches_that_fail_together_retry_at_different_times(void **state)
+{
+    enum { CACHES = 20 };
+    struct script s;
+    struct cache *caches[CACHES];
+    char path[32];
+    (void)state;
+    script_init(&s);
+    for (int i = 0; i < CACHES; i++) {
+        snprintf(path, sizeof path, "/apis/g%d/v1/things", i);
+        assert_int_equal(cache_new(&s.client, path, NULL, NULL, &caches[i]), 0);
+    }
+    script_turn(&s, 1);
+    assert_int_equal(s.count, CACHES);
+    for (int i = 0; i < CACHES; i++)
+        script_answer(&s.calls[i], 500, "{}");
+    script_turn(&s, 22);
+    assert_in_range(s.count, CACHES + 1, 2 * CACHES - 1);
+    script_turn(&s, 3);
+    assert_int_equal(s.count, 2 * CACHES);
+    for (int i = 0; i < CACHES; i++)
+        cache_free(caches[i]);
+    script_done(&s);
+}
+
 static void a_late_listener_is_told_what_is_there(void **state)
 {
     struct script s;
@@ -346,6 +371,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_cache_lists_in_chunks_watches_and_resumes),
         cmocka_unit_test(a_failing_list_is_tried_again_with_patience),
+        cmocka_unit_test(caches_that_fail_together_retry_at_different_times),
         cmocka_unit_test(a_late_listener_is_told_what_is_there),
         cmocka_unit_test(a_controller_waits_to_see_its_own_write),
         cmocka_unit_test(many_keys_neither_poll_for_the_caches_nor_fill_a_turn),
