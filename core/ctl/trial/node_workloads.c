@@ -2,6 +2,7 @@
 #include "ctl/trial/node_workloads.h"
 
 #include "base/limits.h"
+#include "codec/taint.h"
 #include "ctl/objects/graph.h"
 
 enum { OWNERS_MAX = 8 }; /* references can form a cycle */
@@ -154,9 +155,51 @@ bool node_workload_resolve(struct node_workloads *all, struct node_workload *w, 
         first = first ? first : o;
         reference = trial_controller_of(object);
     }
+    w->uid = first ? first->uid : NULL;
     w->state.cluster =
         first ? count_replicas(all, w, first, min_desired)
               : (struct health_replicas){w->state.ready + w->state.unready, w->state.ready};
     clear_scratch(all);
     return !w->exempt;
+}
+
+/* The taints that follow from the node's conditions excuse no workload. */
+static bool admits(struct arena *a, const struct json *node, const struct json *tolerations)
+{
+    static const char cordon[] =
+        "{\"key\":\"node.kubernetes.io/unschedulable\",\"effect\":\"NoSchedule\"}";
+    for (const struct json *t = json_first(json_path(node, "spec.taints")); t; t = t->next)
+        if (!str_is(json_path_str(t, "effect"), "PreferNoSchedule") &&
+            !str_starts(json_path_str(t, "key"), STR("node.kubernetes.io/")) &&
+            !taint_tolerated(tolerations, t))
+            return false;
+    return !json_path_bool(node, "spec.unschedulable", false) ||
+           taint_tolerated(tolerations, ctl_tree(a, cordon));
+}
+
+struct pod_search {
+    struct node_workloads *all;
+    const struct json *node;
+    bool found;
+};
+
+static bool find_admitted_pod(void *ctx, struct object *o)
+{
+    struct pod_search *s = ctx;
+    const struct json *pod = object_json(o, &s->all->scratch);
+    s->found = !health_pod_is_ready(pod) &&
+               admits(&s->all->scratch, s->node, json_path(pod, "spec.tolerations"));
+    clear_scratch(s->all);
+    return !s->found;
+}
+
+bool node_workload_can_return(struct node_workloads *all, const struct node_workload *w,
+                              const struct json *node)
+{
+    const bool stayed = str_is(json_path_str(w->reference, "kind"), "Pod");
+    struct pod_search s = {all, node, .found = stayed || admits(&all->scratch, node, NULL)};
+    clear_scratch(all);
+    if (!s.found && w->uid)
+        cache_index_each(all->pods, "controller", w->uid, find_admitted_pod, &s);
+    return s.found;
 }

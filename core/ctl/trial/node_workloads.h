@@ -17,6 +17,7 @@ struct node_workload {
     const char *unready_pod; /* the name of one on the node, or NULL */
     /* Set by node_workload_resolve */
     const char *name; /* of its topmost owner */
+    const char *uid;  /* of the referenced object; NULL: that cannot be read */
     uint32_t version; /* changes when it or an owner is edited; 0: an owner cannot be read */
 };
 
@@ -40,5 +41,8 @@ struct node_workload *node_workloads_get(struct node_workloads *all, const struc
  * `min_desired` pods. False: it is exempt, or it or an owner is deleted. */
 bool node_workload_resolve(struct node_workloads *all, struct node_workload *w,
                            int64_t min_desired);
+/* Of a resolved workload. False if a cordon or a taint keeps its drained pods off the node. */
+bool node_workload_can_return(struct node_workloads *all, const struct node_workload *w,
+                              const struct json *node);
 
 #endif

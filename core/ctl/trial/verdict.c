@@ -30,24 +30,14 @@ struct comparison {
     struct node_workloads all;
     struct arena *arena;
     int64_t now_ms, observation_max_ms;
-    bool can_return;
-    const char *failure; /* or NULL */
-    int64_t rank;        /* of that failure */
+    const struct json *drained_node; /* NULL in a configuration trial */
+    const char *failure;             /* or NULL */
+    int64_t rank;                    /* of that failure */
 };
 
 static struct str annotation(const struct json *object, const char *name)
 {
     return json_str(json_get(json_path(object, "metadata.annotations"), name));
-}
-
-/* Whether the node's owner keeps new pods off it. */
-static bool is_closed(const struct json *node)
-{
-    for (const struct json *t = json_first(json_path(node, "spec.taints")); t; t = t->next)
-        if (!str_is(json_path_str(t, "effect"), "PreferNoSchedule") &&
-            !str_starts(json_path_str(t, "key"), STR("node.kubernetes.io/")))
-            return true;
-    return json_path_bool(node, "spec.unschedulable", false);
 }
 
 static const char *describe_failure(struct arena *a, const struct node_workload *w)
@@ -82,7 +72,9 @@ static void compare_workload(struct comparison *c, const struct json *entry,
     if (!w || !node_workload_resolve(&c->all, w, before.cluster.ready) ||
         (version && w->version && version != w->version))
         return;
-    const bool recovered = health_workload_has_recovered(&before, &w->state, c->can_return);
+    bool recovered = health_workload_has_recovered(&before, &w->state, true);
+    if (!recovered && c->drained_node && !node_workload_can_return(&c->all, w, c->drained_node))
+        recovered = health_workload_has_recovered(&before, &w->state, false);
     if (recovered != seen->recovered || w->state.runs != seen->runs)
         *seen = (struct observed_workload){recovered, w->state.runs, c->now_ms};
     int64_t needed_s = health_workload_observation_s(&before, &w->state);
@@ -111,7 +103,7 @@ static const char *find_failure(struct trial_controller *t, struct plan *p, stru
         .arena = plan_arena(p),
         .now_ms = loop_now_ms(t->unit.client.loop),
         .observation_max_ms = share_ms < OBSERVATION_MAX_MS ? share_ms : OBSERVATION_MAX_MS,
-        .can_return = !drained || !is_closed(node),
+        .drained_node = drained ? node : NULL,
     };
     struct observed_workload *seen = o->workloads;
     if (drained && annotation(node, UPGRADE_CORDON).n)

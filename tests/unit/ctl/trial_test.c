@@ -256,6 +256,26 @@ static void a_pod_with_a_local_volume_must_return_unless_the_owner_keeps_it_off(
     assert_string_equal(verdict_after(1), "StatefulSet d/db is not ready: see its pod db-0");
 }
 
+static void a_taint_excuses_neither_a_pod_that_tolerates_it_nor_an_eviction(void **state)
+{
+    (void)state;
+    node("", "'taints':[{'key':'dedicated','effect':'NoSchedule'}]");
+    owner(APPS "statefulsets", "db", "", 1, 1);
+    pod("db-0", OF_DB, HERE, READY);
+    pod("p", "", HERE, READY);
+    begin_trial(2);
+    owner(APPS "statefulsets", "db", "", 0, 1);
+    pod("db-0", OF_DB, "'tolerations':[{'key':'dedicated','operator':'Exists'}]", "");
+    assert_string_equal(verdict_after(7), "StatefulSet d/db is not ready: it has 0 of 1 pods");
+    node("", "'unschedulable':true");
+    assert_string_equal(verdict_after(4), "");
+    pod("db-0", OF_DB, "'tolerations':[{'operator':'Exists'}]", "");
+    assert_string_equal(verdict_after(1), "StatefulSet d/db is not ready: it has 0 of 1 pods");
+    pod("db-0", OF_DB, "", "");
+    pod("p", "", HERE, FAILED("Evicted"));
+    assert_string_equal(verdict_after(4), "Pod d/p was evicted");
+}
+
 static void another_node_that_goes_down_is_not_held_against_this_one(void **state)
 {
     (void)state;
@@ -339,6 +359,7 @@ int main(void)
         TEST(edited_exempt_and_deleted_workloads_block_nothing),
         TEST(a_replacement_elsewhere_counts_but_an_outdated_status_does_not),
         TEST(a_pod_with_a_local_volume_must_return_unless_the_owner_keeps_it_off),
+        TEST(a_taint_excuses_neither_a_pod_that_tolerates_it_nor_an_eviction),
         TEST(another_node_that_goes_down_is_not_held_against_this_one),
         TEST(an_operator_must_replace_its_pod),
         TEST(a_bare_pod_may_finish_but_not_be_evicted),
