@@ -235,6 +235,22 @@ def pods_that_stay_are_counted_together(c: Control) -> None:
     wait_status(c, "Progressing", a="Rebooting")
 
 
+def overlapping_budgets_all_count(c: Control) -> None:
+    start_over(c, "a", "b")
+    for pod, node, owner in (("db1", "a", "DaemonSet"), ("db2", "b", "DaemonSet"), ("db3", "a", ""), ("web", "b", "")):
+        add_pod(c, pod, node, owner)
+    protect(c, "db", 1, 3)
+    call(c, "POST", BUDGETS, {"metadata": {"name": "whole"}, "spec": {"minAvailable": 2, "selector": {}}})
+    call(c, "PATCH", f"{PODS}/web/status", {"status": {"conditions": [{"type": "Ready", "status": "False"}]}})
+    create(c)
+    stage(c, "a", "b")
+    wait_status(c, "Progressing", "default/db3", "more than one PodDisruptionBudget", a="Draining")
+    call(c, "DELETE", f"{PODS}/db3?gracePeriodSeconds=0")
+    wait_status(c, "Progressing", "default/whole needs 2 healthy pods, and would have 1 without the 1", a="Draining")
+    add_pod(c, "web2", "b")
+    wait_status(c, "Progressing", a="Rebooting")
+
+
 def simultaneous_drains_share_a_budget(c: Control) -> None:
     start_over(c, "a", "b", "c")
     for pod, node, owner in (("db1", "a", "DaemonSet"), ("db2", "b", "DaemonSet"), ("db3", "c", "Set")):
@@ -438,7 +454,7 @@ def a_full_cluster_is_upgraded(c: Control) -> None:
 
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_stops_it_before_any_drain,
          a_rollback_stops_it_and_the_old_version_undoes_it, a_drain_respects_budgets_and_can_be_paused,
-         pods_that_stay_are_counted_together, simultaneous_drains_share_a_budget,
+         pods_that_stay_are_counted_together, overlapping_budgets_all_count, simultaneous_drains_share_a_budget,
          a_drain_can_time_out_or_be_skipped, no_budget_blocks_the_only_node, upgrades_take_turns_and_deletion_uncordons,
          a_node_is_uncordoned_for_its_workloads_even_if_the_upgrade_is_paused_or_deleted,
          unusual_nodes_are_named, the_skew_policy_covers_every_node, a_refused_cordon_is_reported,
