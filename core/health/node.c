@@ -9,6 +9,7 @@
 
 /* A process that keeps failing does so at least every ten seconds. */
 enum { RECENT_FAILURE_MS = 60 * 1000 };
+enum { SAME_REPORT_MS = 5 * 1000 }; /* between the heartbeats of a kubelet's conditions */
 
 /* A condition that must not be True, or a resource that must be allocatable. */
 static const struct check {
@@ -33,11 +34,26 @@ struct failure {
     char text[HEALTH_MESSAGE_BYTES]; /* follows the node's name */
 };
 
+static int64_t heartbeat_ms(const struct json *node, const char *type)
+{
+    return time_text_ms(json_path_str(condition_find(node, type), "lastHeartbeatTime"), 0);
+}
+
+/* After a rollback to release 0.2.0, the kubelet neither renews nor clears the two conditions that
+ * it does not know. */
+static bool has_condition(const struct json *node, const char *type)
+{
+    const bool may_remain =
+        cstr_eq(type, HEALTH_CONTAINERS_FAIL) || cstr_eq(type, HEALTH_SETTINGS_IGNORED);
+    return condition_is_true(node, type) &&
+           (!may_remain || heartbeat_ms(node, "Ready") - heartbeat_ms(node, type) < SAME_REPORT_MS);
+}
+
 static bool fails(const struct check *check, const struct json *node, struct failure *ret_failure)
 {
     if (!check->min_milli) {
         const struct json *c = condition_find(node, check->name);
-        if (!condition_is_true(node, check->name))
+        if (!has_condition(node, check->name))
             return false;
         ret_failure->reason = check->name;
         ret_failure->since = json_path_cstr(c, "lastTransitionTime");
@@ -97,7 +113,7 @@ static void check_software(struct health_report *r, const struct json *node,
     const char *phase = json_path_cstr(machine, "configuration.phase");
     const char *message = json_path_cstr(machine, "configuration.message");
     const struct json *ignored = condition_find(node, HEALTH_SETTINGS_IGNORED);
-    if (condition_is_true(node, HEALTH_SETTINGS_IGNORED))
+    if (has_condition(node, HEALTH_SETTINGS_IGNORED))
         health_report_add(
             r, about(node, true, "Setting ignored", json_path_cstr(ignored, "lastTransitionTime")),
             "%s ignores %s", name, json_path_cstr(ignored, "message"));

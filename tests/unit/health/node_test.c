@@ -55,6 +55,30 @@ static void reports_and_trials_agree(void **state)
                 "not Ready");
 }
 
+static void a_condition_from_before_a_rollback_does_not_count(void **state)
+{
+    static const char *const cases[][3] = {
+        {HEALTH_CONTAINERS_FAIL, "59", "cannot start containers"},
+        {HEALTH_CONTAINERS_FAIL, "30", ""},
+        {HEALTH_SETTINGS_IGNORED, "59", "ignores"},
+        {HEALTH_SETTINGS_IGNORED, "30", ""},
+        {"NetworkUnavailable", "30", "NetworkUnavailable"}, /* a CNI plugin sets it once */
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct json *node = node_with(
+            arena_printf(&arena,
+                         "{conditions: [{type: Ready, status: 'True', lastHeartbeatTime: "
+                         "'2026-01-01T00:01:00Z'},"
+                         " {type: %s, status: 'True', lastHeartbeatTime: '2026-01-01T00:00:%sZ'}]}",
+                         cases[i][0], cases[i][1]));
+        struct health_report report;
+        health_report_init(&report, &arena, 0);
+        health_node_check(&report, node, NULL);
+        expect_text(health_report_first(&report), cases[i][2]);
+    }
+}
+
 static void devices_are_recognized_after_a_kernel_change(void **state)
 {
     static const char *const cases[][3] = {
@@ -100,6 +124,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reports_and_trials_agree),
+        cmocka_unit_test(a_condition_from_before_a_rollback_does_not_count),
         cmocka_unit_test(devices_are_recognized_after_a_kernel_change),
         cmocka_unit_test(an_attached_volume_may_leave),
     };
