@@ -204,13 +204,17 @@ bool health_settings_take_fault(struct json *settings, const struct health_capac
     return true;
 }
 
-/* Whether a threshold, hard or soft, is met once the settings apply. */
-static bool would_evict(const struct json *settings, struct machine_usage usage,
-                        int64_t huge_bytes_now, struct threshold_met *ret_met)
+/* Whether a threshold of the signal, hard or soft, is met once the settings apply. */
+static bool would_evict(const struct json *settings, enum pressure_signal signal,
+                        struct machine_usage usage, int64_t huge_bytes_now,
+                        struct threshold_met *ret_met)
 {
     struct pressure p;
     pressure_init(&p, json_path(settings, "pods.eviction"));
     p.soft_grace_ms = 0;
+    for (enum pressure_signal other = 0; other < PRESSURE_SIGNALS; other++)
+        if (other != signal)
+            p.hard[other] = p.soft[other] = (struct threshold){0};
     const int64_t huge_bytes = json_count(json_path(settings, health_keys[HEALTH_KEY_HUGE_PAGES]))
                                    ? huge_page_bytes(settings)
                                    : huge_bytes_now;
@@ -225,8 +229,11 @@ int health_settings_check_usage(const struct json *before, const struct json *af
                                 struct err *err)
 {
     struct threshold_met met;
-    if (would_evict(before, *usage, huge_bytes, &met) ||
-        !would_evict(after, *usage, huge_bytes, &met))
+    bool evicts = false;
+    for (enum pressure_signal signal = 0; signal < PRESSURE_SIGNALS && !evicts; signal++)
+        evicts = !would_evict(before, signal, *usage, huge_bytes, &met) &&
+                 would_evict(after, signal, *usage, huge_bytes, &met);
+    if (!evicts)
         return 0;
     const struct resource *r = &resources[met.signal];
     return err_set(err, E_INVALID,

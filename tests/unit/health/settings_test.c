@@ -80,6 +80,8 @@ static void a_change_must_not_evict_at_once(void **state)
         {"", "hugepages: {1Gi: 2}", "memory.available would be 0Mi"},
         {"eviction: {hard: {nodefs.available: 90%}}", "eviction: {hard: {nodefs.available: 60%}}",
          ""},
+        {"eviction: {soft: {nodefs.available: 90%}}", "eviction: {hard: {memory.available: 3Gi}}",
+         "memory.available would be 2048Mi"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
