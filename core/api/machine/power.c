@@ -80,12 +80,14 @@ static int check_other_activity(const struct power *p)
 {
     const struct json *machine = p->w->old, *earlier = json_path(machine, "spec.power");
     const char *release = json_path_cstr(machine, "status.release.phase");
-    bool forces_earlier = p->force && cstr_eq(json_path_cstr(earlier, "action"), p->action) &&
-                          !json_path_bool(earlier, "force", false);
+    const char *action = json_path_cstr(earlier, "action");
+    /* A shutdown on battery power cannot wait for the pods of a reboot. */
+    const bool replaces =
+        cstr_eq(action, p->action) || (cstr_eq(action, "Reboot") && cstr_eq(p->action, "Shutdown"));
+    const bool forces_earlier = p->force && replaces && !json_path_bool(earlier, "force", false);
     if (machine_power_is_active(machine, p->w->now_us / 1000) && !forces_earlier)
-        return refuse(p, "the %s that %.256s requested at %s has not finished",
-                      json_path_cstr(earlier, "action"), json_path_cstr(earlier, "user"),
-                      json_path_cstr(earlier, "time"));
+        return refuse(p, "the %s that %.256s requested at %s has not finished", action,
+                      json_path_cstr(earlier, "user"), json_path_cstr(earlier, "time"));
     if (!cstr_eq(release, "Rebooting") && !cstr_eq(release, "Trial"))
         return 0;
     if (p->reset)

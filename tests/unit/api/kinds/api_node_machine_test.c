@@ -64,6 +64,20 @@ static void a_request_that_is_accepted_in_time_does_not_expire(void **state)
     assert_string_equal(at(put_status(f, accepted), "status.power.phase"), "InProgress");
 }
 
+static void a_forced_request_replaces_one_that_waits_for_pods(void **state)
+{
+    static const char force[] = "{\"force\":true}";
+    struct fixture *f = *state;
+    add_machine(f);
+    request_reboot(f);
+    expect(ask(f, "POST", MACHINES "/n/reboot", force), 201);
+    expect(ask(f, "POST", MACHINES "/n/reboot", force), 409);
+    fixture_pass(f, POWER_REQUEST_TTL_MS + 2000);
+    expect(put_status(f, request_reboot(f)), 200);
+    expect(ask(f, "POST", MACHINES "/n/shutdown", force), 201);
+    assert_string_equal(at(ask(f, "GET", MACHINES "/n", NULL), "spec.power.action"), "Shutdown");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup_boot, fixture_teardown)
 
 int main(void)
@@ -71,6 +85,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_request_that_is_accepted_late_has_expired),
         TEST(a_request_that_is_accepted_in_time_does_not_expire),
+        TEST(a_forced_request_replaces_one_that_waits_for_pods),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
