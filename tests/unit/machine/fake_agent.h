@@ -77,7 +77,7 @@ static void fake_cancel(void *self, void *ctx)
         fake.running = OPERATION_NONE;
 }
 
-static void fake_respond(enum machine_operation operation, int rc, const struct json *body)
+static inline void fake_respond(enum machine_operation operation, int rc, const struct json *body)
 {
     assert_int_equal(fake.running, operation);
     fake.running = OPERATION_NONE;
