@@ -25,6 +25,7 @@ archive:
 	@test -n "$(RELEASE_KEY)" || { echo "make $@ RELEASE_KEY=release-key.pem; see docs/operate/releases.md" >&2; exit 2; }
 	@test "$(origin VERSION)" != file || image/version --distinct >/dev/null
 	@image/mkrelease --check "$(VERSION)"
+	@image/prerequisites build
 	+@$(call build,all,$(BUILD)/keelson.efi)
 	@image/mkrelease $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) "$(RELEASE_KEY)" $(BUILD)/keelson-$(VERSION).tar
 rebuild:
