@@ -208,7 +208,6 @@ write_ports() {
 new_config() {
     keelson config new --name "$1" --endpoint "$2" --out "$3" >"$dir/config.log" 2>&1 ||
         { cat "$dir/config.log" >&2; die "keelson config new failed"; }
-    ! grep -qs '^releases:' "$dir/extra.yaml" || sed -i '/^releases:/,$d' "$3/keelson.yaml" # EXTRA_CONFIG's keys win
 }
 
 # blank_disk DIR NAME: as the node finds it when it boots for the first time

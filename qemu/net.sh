@@ -59,7 +59,7 @@ machine_file() {
         alone) cat "$own/config/keelson.yaml" ;;
         *)
             printf 'name: %s\n' "$2"
-            sed -n '/^releases:/,$p' "$1/config/keelson.yaml"
+            sed -n '/^<<:/,$p' "$1/config/keelson.yaml"
             [ "$3" = worker ] || printf 'endpoint: %s:6443\n' "$(address_of node1)"
             printf 'join:\n  endpoints: [%s]\n  token: "%s"\n  ca_hash: "%s"\n  role: %s\n' "$(control_planes "$2")" \
                 "$(cat "$1/config/token")" "$(ca_hash "$1/config/admin.kubeconfig")" "$3" ;;

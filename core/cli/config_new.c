@@ -31,13 +31,22 @@ static void put_setting(struct buf *yaml, const char *key, const char *value)
     buf_printf(yaml, same ? "%s: %s\n" : "%s: \"%s\"\n", key, value);
 }
 
-static void put_block(struct buf *out, const char *lead, struct str pem)
+static void put_block(struct buf *out, const char *indent, const char *lead, struct str pem)
 {
     struct str line;
-    buf_printf(out, "  %s |\n", lead);
+    buf_printf(out, "%s%s |\n", indent, lead);
     while (str_split(&pem, '\n', &line))
         if (line.n)
-            buf_printf(out, "    " STR_FMT "\n", STR_ARG(line));
+            buf_printf(out, "%s  " STR_FMT "\n", indent, STR_ARG(line));
+}
+
+/* Under a merge key, so that a section that a script appends is not a duplicate. */
+static void put_release_key(struct buf *yaml, struct str pem)
+{
+    buf_puts(yaml, "<<: # defaults: a top-level section of the same name replaces them\n"
+                   "  releases:\n"
+                   "    keys:\n");
+    put_block(yaml, "    ", "-", pem);
 }
 
 static int make(const char *node_name, const char *endpoint, const char *image,
@@ -58,10 +67,10 @@ static int make(const char *node_name, const char *endpoint, const char *image,
     put_setting(&yaml, "name", node_name);
     put_setting(&yaml, "endpoint", endpoint);
     buf_puts(&yaml, "ca:\n");
-    put_block(&yaml, "cert:", buf_str(&ca.cert_pem));
-    put_block(&yaml, "key:", buf_str(&ca.key_pem));
-    buf_puts(&yaml, "releases:\n  keys:\n");
-    put_block(&yaml, "-", release_key);
+    put_block(&yaml, "  ", "cert:", buf_str(&ca.cert_pem));
+    put_block(&yaml, "  ", "key:", buf_str(&ca.key_pem));
+    if (release_key.n)
+        put_release_key(&yaml, release_key);
     if (!str_format(server, sizeof server, "https://%s", endpoint ? endpoint : "127.0.0.1:6443"))
         rc = err_set(err, E_LIMIT, "the endpoint is too long");
     else
@@ -133,9 +142,10 @@ static void tell(const char *out, const char *image, const struct release_key *k
         printf(
             "%s/keelson.yaml      for the node's boot partition; contains the cluster's CA key\n",
             out);
-    printf("%s   %s\n", key->path,
-           key->created ? "signs your upgrades; new: keep it secret, and back it up"
-                        : "the existing release key, which the node trusts");
+    if (key->path[0])
+        printf("%s   %s\n", key->path,
+               key->created ? "signs your upgrades; new: keep it secret, and back it up"
+                            : "the existing release key, which the node trusts");
     printf("%s/admin.kubeconfig  for kubectl\n"
            "On first boot the node copies the CA to its state partition. Deleting keelson.yaml "
            "from the\n"

@@ -25,11 +25,23 @@ static int create(const char *path, struct err *err)
                   : workstation_create(path, buf_str(&pem), err);
 }
 
-int release_key_set_up(struct release_key *key, const char *given, const char *dir, struct err *err)
+static int read_public(struct release_key *key, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
     struct str pem;
     arena_init(&a, ARENA_BYTES);
+    const int rc = input_read(&a, key->path, KEY_MAX_BYTES, &pem, err);
+    if (rc < 0 || signature_public_key(pem, &key->public_pem))
+        return rc;
+    return err_set(err, E_INVALID,
+                   "%s is not a release key in unencrypted PEM: Ed25519, ECDSA, or RSA of 2048 "
+                   "bits or more",
+                   key->path);
+}
+
+int release_key_set_up(struct release_key *key, const char *given, const char *dir, struct err *err)
+{
+    struct err why = {0};
     *key = (struct release_key){0};
     buf_init(&key->public_pem, KEY_MAX_BYTES);
     if (!(given ? str_copy(key->path, sizeof key->path, str_of(given))
@@ -40,14 +52,16 @@ int release_key_set_up(struct release_key *key, const char *given, const char *d
         if (!key->created)
             STR_MUST_COPY(key->path, sizeof key->path, STR("./" RELEASE_KEY_FILE));
     }
-    int rc = key->created ? create(key->path, err) : 0;
-    if (rc < 0 || (rc = input_read(&a, key->path, KEY_MAX_BYTES, &pem, err)) < 0)
-        return rc;
-    if (!signature_public_key(pem, &key->public_pem))
-        return err_set(err, E_INVALID,
-                       "%s is not a release key in PEM: Ed25519, ECDSA, or RSA of 2048 bits or "
-                       "more. If it is encrypted, name its public key with --release-key",
-                       key->path);
+    const int rc = key->created ? create(key->path, err) : 0;
+    if (given || key->created)
+        return rc < 0 ? rc : read_public(key, err);
+    if (read_public(key, &why) < 0) {
+        terminal_line(stderr,
+                      "Warning: %s. The node will trust only the keys that are built into its "
+                      "image, unless you name a public key with --release-key.",
+                      why.text);
+        key->path[0] = 0;
+    }
     return 0;
 }
 

@@ -16,7 +16,8 @@ struct release_key {
 
 /* Reads the private or public key in `given`. If that is NULL, reads RELEASE_KEY_FILE in `dir` or
  * else in the working directory, or else creates it in `dir`. Never replaces a file. The caller
- * frees public_pem, also after a failure. */
+ * frees public_pem, also after a failure. A file that was not given and is unusable, such as an
+ * encrypted key, causes a warning and leaves path and public_pem empty. */
 int release_key_set_up(struct release_key *key, const char *given, const char *dir,
                        struct err *err) MUST_CHECK;
 /* The list releases.keys of a NodeMachine's effective configuration. NULL: none, or too long. */

@@ -3,6 +3,7 @@
 and fsck.fat see it."""
 
 import fcntl
+import json
 import os
 import re
 import shutil
@@ -183,8 +184,20 @@ def new_sets_up_one_release_key(c):
         trusts(other, "first", "--release-key", file)
     expect(key.read_text() == created and key.stat().st_mode & 0o777 == 0o600, "the key was replaced, or others can read it")
     key.write_text("damaged")
-    expect("not a release key" in keelson("config", "new", "--name", "a", "--out", key.parent, status=1), "a damaged key is used")
+    expect("not a release key" in keelson("config", "new", "--name", "a", "--out", key.parent, "--release-key", key, status=1),
+           "a damaged key is used")
     expect(key.read_text() == "damaged" and list(top.rglob("release-key.pem")) == [key], "there is another key")
+    subprocess.run(["openssl", "pkey", "-in", other, "-aes128", "-passout", "pass:secret", "-out", key], check=True)
+    p = subprocess.run([KEELSON, "config", "new", "--name", "a", "--out", "."], capture_output=True, text=True, cwd=key.parent)
+    expect(p.returncode == 0 and "--release-key" in p.stderr and key.name not in p.stdout, f"beside an encrypted key: {p}")
+
+
+def an_appended_section_replaces_the_release_key(c):
+    generated, own = (Path(c.dir, "owner", name).read_text() for name in ("second/keelson.yaml", "other.pub"))
+    for appended, trusted in ("", ca_of(generated)[2:]), (f"releases:\n  keys: [{json.dumps(own)}]\n", ca_of(own)):
+        put(c, generated + appended)
+        put(c, "name: b\n")  # rewrites what it keeps, as it was parsed
+        expect(ca_of(in_image(c))[2:] == trusted, in_image(c))
 
 
 def a_locked_image_is_refused(c):
@@ -234,6 +247,7 @@ if __name__ == "__main__":
                             a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
                             a_first_configuration_renews_the_guids, new_saves_what_it_replaces, a_locked_image_is_refused,
                             restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer,
-                            a_host_refuses_to_install, new_sets_up_one_release_key], world))
+                            a_host_refuses_to_install, new_sets_up_one_release_key,
+                            an_appended_section_replaces_the_release_key], world))
     finally:
         shutil.rmtree(world.dir)

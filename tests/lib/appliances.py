@@ -40,7 +40,7 @@ class Appliances(hosts.Hosts):
         os.makedirs(first.dir)
         self.keelson("config", "new", "--name", first.name, "--endpoint", first.api, "--out", first.data)
         with open(os.path.join(first.data, "keelson.yaml")) as f:
-            founder = "".join(line for line in f if not line.startswith("name:")).partition("releases:")[0]
+            founder = "".join(line for line in f if not line.startswith("name:"))
         for h in self.hosts.values():
             self.configure(h, founder if h is first else self.join_text(h.name))
             subprocess.run(["cp", "--sparse=always", f"{cluster.BUILD}/keelson.img", f"{h.dir}/disk.img"], check=True)

@@ -79,8 +79,8 @@ class Pc:
         self.kubeconfig = self.dir / name / "admin.kubeconfig"
         run("cp", "--sparse=always", self.build / "keelson.img", disk.path)
         run(keelson, "config", "new", "--name", name, "--endpoint", f"127.0.0.1:{self.port}", "--out", self.dir / name)
-        text = (self.dir / name / "keelson.yaml").read_text()
-        (self.dir / name / "keelson.yaml").write_text((text.partition("releases:")[0] if "releases:" in config else text) + config)
+        with (self.dir / name / "keelson.yaml").open("a") as f:
+            f.write(config)
         run(keelson, "config", "put", "--image", disk.path, self.dir / name / "keelson.yaml")
         if size_mib:
             os.truncate(disk.path, size_mib * MIB)
