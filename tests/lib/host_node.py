@@ -17,6 +17,8 @@ from waiting import DEADLINE, retry, until
 
 LINK = "10.91.0.2"
 IMAGES = ("busybox", "web-v1")
+# Nodes have mount points in these. A reset removes them, and rmdir detaches a mount in every namespace.
+OWN_DIRECTORIES = 'for d in /var/lib/kubelet /var/log; do mkdir -p $d; mount -t tmpfs -o mode=755 test $d; done; exec "$@"'
 
 
 def enter_namespace():
@@ -27,7 +29,7 @@ def enter_namespace():
         print("ok not run: a node on the host needs root # SKIP")
         sys.exit(0)
     os.environ["HOST_NODE_NAMESPACE"] = "1"
-    os.execvp("unshare", ["unshare", "-n", "-m", sys.executable, *sys.argv])
+    os.execvp("unshare", ["unshare", "-n", "-m", "sh", "-ec", OWN_DIRECTORIES, "sh", sys.executable, *sys.argv])
 
 
 def make_link():
