@@ -52,6 +52,15 @@ void sched_reason(struct sched_part *p, const char *text)
         sched_reasons_note(p->cycle->reasons, text);
 }
 
+enum sched_verdict sched_error(struct sched_part *p, const char *text)
+{
+    struct sched_cycle *c = p->cycle;
+    if (!c->error)
+        c->error = arena_printf(c->arena, "running \"%s\" filter plugin: %s", p->plugin->name, text);
+    sched_reason(p, text); /* preemption only skips the node */
+    return SCHED_NEVER;
+}
+
 static int by_text(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
@@ -375,7 +384,7 @@ static size_t search(struct sched_cycle *c, struct sched_node **fit, size_t *ret
     size_t wanted = enough(s->known_count, c->percent), count = 0, seen = 0;
     choice->hopeful_count = choice->reasons.count = 0;
     c->reasons = &choice->reasons;
-    for (; seen < total && count < wanted; seen++) {
+    for (; seen < total && count < wanted && !c->error; seen++) {
         s->next_node = s->next_node < s->known_count ? s->next_node : 0;
         struct sched_node *n = filter_cache            ? sched_filter_cache_next(filter_cache, SCHED_PASSED)
                                : c->narrowed_by ? c->only[seen]
@@ -399,7 +408,7 @@ static size_t find(struct sched_cycle *c, struct sched_node **fit, struct sched_
 {
     size_t count, nodes = c->state->known_count;
     choice->filter_cache = c->narrowed_by ? NULL : sched_filter_cache_find(c);
-    bool long_search = search(c, fit, &count, choice) * SIEVE_COST >= nodes && !c->narrowed_by;
+    bool long_search = search(c, fit, &count, choice) * SIEVE_COST >= nodes && !c->narrowed_by && !c->error;
     struct sched_filter_cache *better = long_search ? sched_filter_cache_new(c, choice->filter_cache, count) : NULL;
     if (better && !count) {
         choice->filter_cache = better;
@@ -453,6 +462,8 @@ void sched_choose(struct sched_cycle *c, const char *nominated, struct sched_cho
     size_t count = nodes_are(c, SCHED_ANSWERED) ? find_advised(c, fit) : 0;
     if (!count)
         count = find(c, fit, ret_choice);
+    if (c->error)
+        return;
     for (size_t i = 0; asks && i < count; i++)
         ask_about(c->advice, fit[i]);
     if (count && !asks)

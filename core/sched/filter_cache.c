@@ -201,7 +201,7 @@ static struct sched_filter_cache *refresh(struct sched_filter_cache *v, struct s
         look_at(v, c, LIST_OF(at, struct sched_node, changed_link));
     c->reasons = NULL;
     c->asked = c->part_count;
-    v->generation = c->arena->failed ? 0 : s->generation;
+    v->generation = c->arena->failed || c->error ? 0 : s->generation;
     if (own)
         sched_state_touch(s, own->node);
     list_remove(&v->link);

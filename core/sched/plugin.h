@@ -107,6 +107,7 @@ struct sched_cycle {
     struct arena *arena;           /* of the cycle */
     struct sched_reasons *reasons; /* what sched_reason counts into; NULL: nobody asks why */
     const char *refused;           /* pre_filter's reason */
+    const char *error;             /* see sched_error */
     uint32_t refused_by;           /* bit by part: who said no or never */
     struct sched_node **only;      /* when narrowed: the nodes worth a look */
     size_t only_count;
@@ -169,6 +170,8 @@ struct sched_plugin {
 
 /* Why not, in upstream's words ("Insufficient cpu"): counted over nodes; several for one node are fine. */
 void sched_reason(struct sched_part *p, const char *text);
+/* For filter to return: the attempt fails with SchedulerError, even if other nodes fit, and is retried with back-off. */
+enum sched_verdict sched_error(struct sched_part *p, const char *text);
 /* In pre_filter: only these nodes can do (names that no node has are fine). What two plugins name is cut.
  * reason: of the others; NULL names the plugin. */
 void sched_narrow(struct sched_part *p, const struct str *names, size_t count, const char *reason);

@@ -409,6 +409,11 @@ static void run_cycle(struct sched *s, struct sched_item *it, struct sched_advic
         sched_choose(c, it->nominated, &choice);
         if (asking(advice))
             return;
+        if (!choice.node && c->error) {
+            nominate(s, it, NULL);
+            fail(s, it, c->error);
+            return;
+        }
         if (!choice.node && !a.failed) {
             refuse(s, it, c, &choice);
             return;

@@ -54,12 +54,13 @@ static int selects(struct search *s, const struct device_request_option *option,
         s->cost += run.cost;
         if (rc == 0 && result.kind != CEL_BOOL)
             rc = err_set(&why, E_INVALID, "the selector's result is not a bool");
-        if (rc == 0 && s->cost > CEL_LIMIT_CALL)
-            rc = err_set(&why, E_LIMIT, "the selectors cost more than %d on one node",
-                         CEL_LIMIT_CALL);
         if (rc < 0)
-            return err_set(s->err, -rc, "request %s: CEL runtime error: %s", option->name,
+            return err_set(s->err, E_INVALID, "request %s: CEL runtime error: %s", option->name,
                            why.code ? why.text : err_text(rc));
+        if (s->cost > CEL_LIMIT_CALL)
+            return err_set(s->err, E_LIMIT,
+                           "request %s: the selectors cost more than %d on one node", option->name,
+                           CEL_LIMIT_CALL);
         if (!result.boolean)
             return 0;
     }

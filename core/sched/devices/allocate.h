@@ -50,7 +50,8 @@ struct assignments {
 /* Errors of both are reasons for the pod's event. */
 int device_requests_read(const struct inventory *v, struct arena *a, const struct pod_claim *claims,
                          struct device_request **ret_first, struct err *err) MUST_CHECK;
-/* Fills assignments, which point into the arena, and sets each demand's `chosen`. */
+/* Fills assignments, which point into the arena, and sets each demand's `chosen`.
+ * -E_INVALID: a selector has failed, which is an error in the claim or its class. */
 int allocate(struct inventory *v, struct arena *a, struct device_request *device_requests,
              const struct sched_node *node, struct assignments *assignments,
              struct err *err) MUST_CHECK;

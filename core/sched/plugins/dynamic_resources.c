@@ -222,8 +222,9 @@ static enum sched_verdict try_node(struct sched_part *p, const struct sched_node
         if (!json_absent(where) && !node_selector_matches(where, node->name, node->labels))
             return never(p, "resourceclaim not available on the node");
     }
-    if (allocate(p->self, &a, t->device_requests, node, &assignments, &err) < 0)
-        return never(p, err.text);
+    int rc = allocate(p->self, &a, t->device_requests, node, &assignments, &err);
+    if (rc < 0)
+        return rc == -E_INVALID ? sched_error(p, err.text) : never(p, err.text);
     if (t->pod_status && !(node->features & SCHED_DRA_EXTENDED_RESOURCE))
         return never(p, "node(s) must be upgraded to provide extended resources through DRA");
     for (struct pod_claim *c = t->claims; c && keep; c = c->next)

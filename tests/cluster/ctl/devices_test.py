@@ -163,6 +163,10 @@ def refusals(c: Control) -> None:
     create(c, user("lost", "none"), *[o for i, request in enumerate(cases.values()) for o in claimed(f"r{i}", request)])
     for words in (*cases, 'resourceclaim "none" not found'):
         says(c, "/api/v1/events?fieldSelector=reason%3DFailedScheduling", words)
+    for name, numa in ("fits-n1", "< 2"), ("fits-n2", ">= 2"):
+        create(c, *claimed(name, ask(f"a.numa {numa} || a.missing")))
+        says(c, f"{PODS}/{name}", "SchedulerError")
+        says(c, f"{PODS}/{name}", "CEL runtime error: no such key: missing")
     clear(c)
 
 
