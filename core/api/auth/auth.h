@@ -19,6 +19,8 @@ struct str auth_selected(struct arena *a, struct str selector, const char *field
 int auth_ask_of(struct api_request *r, struct auth_ask *ret);
 /* reason gets why: of the grant, or what hinders; it may stay empty. */
 bool auth_allows(struct api *api, const struct auth_ask *ask, struct buf *reason);
+/* Upstream's message for a denied request. NULL: out of memory. */
+const char *auth_denial(struct arena *a, const struct auth_ask *ask, const char *reason);
 /* Answers 403 as upstream words it, unless allowed. */
 int auth_require(struct api_request *r, const struct auth_ask *ask);
 /* The request's own question with another verb ("create" of an update that creates). */

@@ -44,34 +44,39 @@ bool auth_allows(struct api *api, const struct auth_ask *ask, struct buf *reason
     return api->rbac && rbac_allows(api->rbac, ask, reason);
 }
 
-static void forbid(struct api_request *r, const struct auth_ask *ask, const char *reason)
+const char *auth_denial(struct arena *a, const struct auth_ask *ask, const char *reason)
 {
-    struct arena *a = &r->arena;
-    struct json *d = json_new(a, JSON_OBJECT);
     const char *user = quoted(a, ask->user->name), *colon = reason[0] ? ": " : "";
-    if (!ask->is_resource) {
-        fail_status(r, 403, "Forbidden", d, "forbidden: User %s cannot %s path %s%s%s", user,
-                    ask->verb, quoted(a, ask->path), colon, reason);
-        return;
-    }
+    if (!ask->is_resource)
+        return arena_printf(a, "forbidden: User %s cannot %s path %s%s%s", user, ask->verb, quoted(a, ask->path), colon, reason);
     const char *scope = ask->ns[0] ? arena_printf(a, " in the namespace \"%s\"", ask->ns)
                                    : " at the cluster scope";
     const char *name = ask->name[0] ? arena_printf(a, " \"%s\"", ask->name) : "";
-    if (ask->name[0])
-        json_set_cstr(a, d, "name", ask->name);
-    if (ask->group[0])
-        json_set_cstr(a, d, "group", ask->group);
-    json_set_cstr(a, d, "kind", ask->resource);
-    if (!scope || !name || a->failed) {
-        fail_memory(r);
-        return;
-    }
-    fail_status(r, 403, "Forbidden", d,
-                "%s%s%s%s is forbidden: User %s cannot %s resource \"%s%s%s\" in API group "
+    if (!scope || !name)
+        return NULL;
+    return arena_printf(a, "%s%s%s%s is forbidden: User %s cannot %s resource \"%s%s%s\" in API group "
                 "\"%s\"%s%s%s",
                 ask->resource, ask->group[0] ? "." : "", ask->group, name, user, ask->verb,
                 ask->resource, ask->subresource[0] ? "/" : "", ask->subresource, ask->group, scope,
                 colon, reason);
+}
+
+static void forbid(struct api_request *r, const struct auth_ask *ask, const char *reason)
+{
+    struct arena *a = &r->arena;
+    struct json *d = json_new(a, JSON_OBJECT);
+    const char *message = auth_denial(a, ask, reason);
+    if (ask->is_resource) {
+        if (ask->name[0])
+            json_set_cstr(a, d, "name", ask->name);
+        if (ask->group[0])
+            json_set_cstr(a, d, "group", ask->group);
+        json_set_cstr(a, d, "kind", ask->resource);
+    }
+    if (!message || a->failed)
+        fail_memory(r);
+    else
+        fail_status(r, 403, "Forbidden", d, "%s", message);
 }
 
 static const char *text_of(struct arena *a, struct str s)

@@ -6,8 +6,9 @@
 #include "base/limits.h"
 #include "devices/devices.h"
 
-static bool allows(const struct write *w, const char *verb, const char *subresource, const char *ns,
-                   const char *name)
+/* NULL if the writer has the permission. */
+static const char *denial(const struct write *w, const char *verb, const char *subresource,
+                          const char *ns, const char *name)
 {
     const struct auth_ask ask = {.user = &w->r->user,
                                  .verb = verb,
@@ -21,12 +22,16 @@ static bool allows(const struct write *w, const char *verb, const char *subresou
                                  .path = ""};
     struct buf reason CLEANUP_BUF;
     buf_init(&reason, LIMIT_OBJECT_BYTES);
-    return auth_allows(w->api, &ask, &reason);
+    if (auth_allows(w->api, &ask, &reason))
+        return NULL;
+    const char *message =
+        auth_denial(w->a, &ask, buf_len(&reason) && !reason.failed ? buf_cstr(&reason) : "");
+    return message ? message : "forbidden";
 }
 
 bool claim_may_bind(const struct write *w, const char *verb)
 {
-    return allows(w, verb, "binding", "", "");
+    return !denial(w, verb, "binding", "", "");
 }
 
 static bool changes(const struct write *w, const char *path)
@@ -62,16 +67,15 @@ static void authorize_driver(struct write *w, const char *driver)
     const char *associated = patch ? "associated-node:patch" : "associated-node:update";
     const char *arbitrary = patch ? "arbitrary-node:patch" : "arbitrary-node:update";
     const char *ns = json_path_cstr(w->old, "metadata.namespace");
-    if ((local && allows(w, associated, "driver", ns, driver)) ||
-        allows(w, arbitrary, "driver", ns, driver))
+    const char *why = denial(w, local ? associated : arbitrary, "driver", ns, driver);
+    if (!why || (local && !denial(w, arbitrary, "driver", ns, driver)))
         return;
     field_forbidden(
         &w->errors, FIELD(FIELD(NULL, "status"), "devices"),
         arena_printf(w->a,
                      "changing status.devices requires resource=\"resourceclaims/driver\", "
-                     "verb=\"[%s%s%s]\" permission: User \"%s\" lacks it for the driver %s",
-                     local ? associated : "", local ? " " : "", arbitrary, w->r->user.name,
-                     driver));
+                     "verb=\"[%s%s%s]\" permission: %s",
+                     local ? associated : "", local ? " " : "", arbitrary, why));
 }
 
 /* Adds the drivers of those entries of `claim` that `other` lacks or has otherwise. Validation
@@ -92,13 +96,14 @@ void claim_status_authorize(struct write *w)
     const char *verb = w->r->url.verb;
     bool binds = devices_allocated(w->object) != devices_allocated(w->old) ||
                  changes(w, "status.allocation") || changes(w, "status.reservedFor");
-    if (binds && !claim_may_bind(w, verb))
+    const char *why = binds ? denial(w, verb, "binding", "", "") : NULL;
+    if (why)
         field_forbidden(&w->errors, FIELD(FIELD(NULL, "status"), "allocation"),
                         arena_printf(w->a,
                                      "changing status.allocation or status.reservedFor requires "
                                      "resource=\"resourceclaims/binding\", verb=\"%s\" permission: "
-                                     "User \"%s\" lacks it at the cluster scope",
-                                     verb, w->r->user.name));
+                                     "%s",
+                                     verb, why));
     if (!devices_allocated(w->object))
         return; /* the devices' status goes with the allocation */
     struct json *drivers = json_new(w->a, JSON_OBJECT);

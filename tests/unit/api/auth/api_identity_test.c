@@ -126,8 +126,10 @@ static void granular_claim_authorization_can_be_disabled(void **state)
     grant(f, "patch", "resource.k8s.io", "resourceclaims/status");
     const struct answer *a =
         ask_with(f, &jane, "PATCH", CLAIMS "/c/status", type, NULL, TEXT(f, "%s", patch));
-    assert_non_null(strstr(at(a, "message"), "resourceclaims/binding"));
-    assert_non_null(strstr(at(a, "message"), "resourceclaims/driver"));
+    assert_non_null(strstr(at(a, "message"), "cannot patch resource \"resourceclaims/binding\""));
+    assert_non_null(strstr(at(a, "message"),
+                           "is forbidden: User \"jane\" cannot arbitrary-node:patch resource "
+                           "\"resourceclaims/driver\""));
     configure(f, "{'granular_claim_authorization':false}");
     expect(ask_with(f, &jane, "PATCH", CLAIMS "/c/status", type, NULL, TEXT(f, "%s", patch)), 200);
 }
