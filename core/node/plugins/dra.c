@@ -100,8 +100,22 @@ static void note(const struct fetch *f, const struct json *claim, const char *dr
         json_set_str(a, record, copied[i], json_path_str(json_get(claim, "metadata"), copied[i]));
 }
 
-/* NULL, or why the pod may not have it. */
-static const char *take_claim(const struct fetch *f, const struct pod *p, struct str text)
+/* The UID of a deleted claim of the same name that is not yet unprepared, or NULL. A force-deleted
+ * pod frees its claim in the API while it still has the devices. */
+static const char *predecessor(const struct plugins *pl, const struct json *metadata)
+{
+    for (const struct json *pod = json_first(json_get(pl->checkpoint, "claims")); pod;
+         pod = pod->next)
+        for (const struct json *r = json_first(pod); r; r = r->next)
+            if (str_eq(json_path_str(r, "name"), json_path_str(metadata, "name")) &&
+                str_eq(json_path_str(r, "namespace"), json_path_str(metadata, "namespace")) &&
+                !str_eq(json_path_str(r, "uid"), json_path_str(metadata, "uid")))
+                return json_path_cstr(r, "uid");
+    return NULL;
+}
+
+/* The error says why the pod may not have it. */
+static int take_claim(const struct fetch *f, const struct pod *p, struct str text, struct err *err)
 {
     struct arena a CLEANUP_ARENA = {0};
     struct json *claim;
@@ -110,18 +124,24 @@ static const char *take_claim(const struct fetch *f, const struct pod *p, struct
     const struct json *mappings =
         json_path(pod, "status.extendedResourceClaimStatus.requestMappings");
     if (json_parse(&a, text, NULL, &claim, NULL) < 0 || a.failed)
-        return "it cannot be read";
+        return err_set(err, E_INVALID, "it cannot be read");
     if (f->generated && !find(json_path(claim, "metadata.ownerReferences"), "uid", f->uid))
-        return "it was not created for this pod";
+        return err_set(err, E_CONFLICT, "it was not created for this pod");
     if (!find(json_path(claim, "status.reservedFor"), "uid", f->uid))
-        return "it is not reserved for this pod";
+        return err_set(err, E_CONFLICT, "it is not reserved for this pod");
+    const char *old = predecessor(f->plugins, json_get(claim, "metadata"));
+    if (old)
+        return err_set(err, E_CONFLICT,
+                       "old ResourceClaim with same name %s and different UID %s still exists; "
+                       "waiting for its driver to unprepare it",
+                       json_path_cstr(claim, "metadata.name"), old);
     const struct json *results = json_path(claim, "status.allocation.devices.results");
     for (const struct json *r = json_first(results); r; r = r->next)
         if (find(results, "driver", json_path_cstr(r, "driver")) == r)
             note(f, claim, json_path_cstr(r, "driver"), mappings);
     if (!json_count(results))
         note(f, claim, "", NULL);
-    return NULL;
+    return 0;
 }
 
 static void fetched(void *ctx, const struct client_reply *reply)
@@ -130,9 +150,9 @@ static void fetched(void *ctx, const struct client_reply *reply)
     struct pod *p = pods_get(f->plugins->node, f->uid);
     f->call = NULL;
     if (p && p->state == POD_PREPARING) {
-        const char *failure = reply->rc < 0 ? reply->message : take_claim(f, p, reply->body);
-        if (failure) {
-            complain(p, f->entry, failure);
+        struct err err = {0};
+        if (reply->rc < 0 || take_claim(f, p, reply->body, &err) < 0) {
+            complain(p, f->entry, reply->rc < 0 ? reply->message : err.text);
             pod_retry_later(p);
         } else {
             pod_wake(p);
