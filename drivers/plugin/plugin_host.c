@@ -66,6 +66,10 @@ static size_t each_entry(int at_fd, const char *dir,
 
 /* ---- where plugins look ---- */
 
+/* A kubelet always has its socket in the first. */
+static const char *const names[] = {"device-plugins", "pod-resources", "plugins_registry",
+                                    "plugins", "pods"};
+
 static int show(const char *own_path, const char *shown_path)
 {
     CLEANUP_FD int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), own = -1, shown = -1,
@@ -112,9 +116,6 @@ static const char *volume_parent(const struct plugin_host *h, const char *name, 
 void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data_dir,
                       const char *run_dir, const struct json *settings)
 {
-    /* A kubelet always has its socket in the first. */
-    static const char *const names[] = {"device-plugins", "pod-resources", "plugins_registry",
-                                        "plugins", "pods"};
     char own[PATH_BYTES], shown[PATH_BYTES];
     int rc = 0;
     *h = (struct plugin_host){.loop = loop, .settings = settings};
@@ -128,11 +129,30 @@ void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data
         else if ((rc = show(own, shown)) < 0)
             log_warn("%s: %s; configure plugins with %s as the kubelet directory", shown,
                      rc == -E_BUSY ? "another kubelet has files there" : err_text(rc), h->dir);
+        else
+            h->mounted_count++;
         if (cstr_eq(names[i], "plugins"))
             h->plugins_parent = volume_parent(h, names[i], rc == 0);
         if (cstr_eq(names[i], "pods"))
             h->pods_parent = volume_parent(h, names[i], rc == 0);
     }
+}
+
+int plugin_host_check_path(const struct plugin_host *h, const char *path, struct err *err)
+{
+    char own[PATH_BYTES], shown[PATH_BYTES];
+    struct stat x, y;
+    for (size_t i = 0; i < h->mounted_count; i++) {
+        STR_MUST_FORMAT(own, sizeof own, "%s/%s", h->dir, names[i]);
+        STR_MUST_FORMAT(shown, sizeof shown, RUNTIME_KUBELET_DIR "/%s", names[i]);
+        if (path_below(shown, path) && (stat(own, &x) < 0 || stat(shown, &y) < 0 ||
+                                        x.st_dev != y.st_dev || x.st_ino != y.st_ino))
+            return err_set(
+                err, E_CONFLICT,
+                "%s was unmounted or removed while the node ran; restart keelson to mount it again",
+                shown);
+    }
+    return 0;
 }
 
 /* ---- sockets, named through descriptors: their paths may be too long for an address ---- */

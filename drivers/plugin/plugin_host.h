@@ -23,11 +23,16 @@ struct plugin_host {
     char dir[PLUGIN_HOST_PATH], run_dir[PLUGIN_HOST_PATH];
     const struct json *settings;
     const char *plugins_parent, *pods_parent; /* RUNTIME_KUBELET_DIR, or else dir */
+    size_t mounted_count;                     /* directories mounted below RUNTIME_KUBELET_DIR */
 };
 
 /* Before any pod starts. What fails is logged. settings: keelson.yaml, checked; kept. */
 void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data_dir,
                       const char *run_dir, const struct json *settings);
+/* Fails if the path is in one of these directories and its mount has since been removed: the node
+ * would not see what a plugin creates there. */
+int plugin_host_check_path(const struct plugin_host *h, const char *path,
+                           struct err *err) MUST_CHECK;
 /* plugin_open of port/runtime.h. */
 void plugin_host_open(const struct plugin_host *h, enum runtime_plugin_file what, const char *name,
                       struct str input, runtime_streams_fn *done, void *ctx);

@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "drivers/plugin/plugin_host.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "drivers/volume/resolve.h"
@@ -238,9 +239,15 @@ static int check_host_path(void *ctx, struct worker_output *out)
 void pod_volumes_host_path(void *self, const char *path, const char *type, runtime_done_fn *done,
                            void *ctx)
 {
+    const struct engine *e = self;
+    struct err err = {0};
+    int rc = e->o.plugins ? plugin_host_check_path(e->o.plugins, path, &err) : 0;
+    if (rc < 0) {
+        engine_done(done, ctx, rc, &err);
+        return;
+    }
     const bool typed = type && type[0];
     struct volume_call *c = typed ? mem_alloc(sizeof *c) : NULL;
-    struct err err = {0};
     if (!c) {
         engine_done(done, ctx, typed ? -E_NOMEM : 0, NULL);
         return;

@@ -22,7 +22,7 @@ enum { RESPONSE_S = 10, WIPE_AFTER_MS = 30 * 1000, IDENTITY_BYTES = 80 };
 struct watched_plugin {
     char path[PLUGIN_PATH_BYTES], identity[IDENTITY_BYTES]; /* identities ascend with time */
     struct plugin_call *call;
-    bool seen, on_response;
+    bool seen, on_response, failure_logged;
     struct dra_driver driver; /* without a version: it is none */
 };
 
@@ -216,6 +216,10 @@ static void got_info(struct plugins *pl, const char *path, const char *failure, 
     struct watched_plugin *r = map_get(&pl->plugin_watcher, str_of(path));
     struct err err = {0};
     r->call = NULL;
+    if (failure && !r->failure_logged)
+        log_warn("the plugin at %s does not respond: %s; check its pod, or delete a stale socket",
+                 path, failure);
+    r->failure_logged = failure != NULL;
     if (failure)
         depart(pl, r);
     if (failure || r->on_response)
@@ -274,7 +278,11 @@ static void listed(void *ctx, const struct runtime_result *result, const struct 
     void *value;
     uint8_t tag;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    pl->unlisted = plugins_read_file(&a, result, s, &all, NULL) < 0;
+    struct err err = {0};
+    int rc = plugins_read_file(&a, result, s, &all, &err);
+    if (rc < 0 && !pl->unlisted)
+        log_warn("new plugins cannot register: listing plugins_registry: %s", err.text);
+    pl->unlisted = rc < 0;
     if (pl->unlisted)
         return;
     for (size_t at = 0;

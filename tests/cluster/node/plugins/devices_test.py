@@ -228,6 +228,22 @@ def a_driver_provides_the_resource_of_a_plugin_that_has_gone(h: Node) -> None:
     until(lambda: not h.api().find("resourceclaim", claim))
 
 
+def a_recreated_claim_waits_until_the_old_one_is_unprepared(h: Node) -> None:
+    objects = dra("ResourceClaim", "again", REQUESTS), with_claim("again", {"resourceClaimName": "again"})
+    apply(h, *objects)
+    wait_ready(h, "again")
+    uid = get(h, "resourceclaim", "again")["metadata"]["uid"]
+    h.driver.failure = "still busy"
+    h.api().delete("pod", "again", gracePeriodSeconds=0)
+    h.api().delete("resourceclaim", "again")
+    apply(h, *objects)
+    wait_event(h, "again", f"different UID {uid} still exists")
+    h.driver.failure = ""
+    wait_ready(h, "again")
+    same(h.driver.calls[-3:], ["prepare again", "unprepare again", "prepare again"])
+    h.delete("again")
+
+
 def a_pod_that_has_ended_keeps_the_health_of_its_devices(h: Node) -> None:
     h.api().patch("pod", "late", {"spec": {"activeDeadlineSeconds": 1}})
     until(lambda: get(h, "pod", "late")["status"]["containerStatuses"][0]["state"], lambda state: "terminated" in state)
@@ -272,6 +288,14 @@ def a_device_plugin_registers_by_a_socket_in_plugins_registry(h: Node) -> None:
     h.offers("4", "0", fpga)
 
 
+def a_plugin_pod_is_told_that_its_directory_was_unmounted(h: Node) -> None:
+    registry = "/var/lib/kubelet/plugins_registry"
+    os.rmdir(registry)  # on this test's tmpfs; it detaches the node's mount
+    apply(h, pods.pod("registrar", "true", nodeName="node1", container={"volumeMounts": [{"name": "v", "mountPath": "/v"}]},
+                      volumes=[{"name": "v", "hostPath": {"path": registry, "type": "DirectoryOrCreate"}}]))
+    wait_event(h, "registrar", registry + " was unmounted")
+
+
 def the_slices_of_a_driver_that_stays_away_are_deleted(h: Node) -> None:
     until(lambda: get(h, "resourceslices")["items"], lambda slices: not slices)
 
@@ -286,7 +310,9 @@ if __name__ == "__main__":
         a_new_kubelet_knows_who_has_what,
         after_a_boot_pods_get_the_same_devices_again, the_last_pod_ends_when_its_claim_is_unprepared,
         a_driver_provides_the_resource_of_a_plugin_that_has_gone, a_pod_that_has_ended_keeps_the_health_of_its_devices,
+        a_recreated_claim_waits_until_the_old_one_is_unprepared,
         the_newest_instance_of_a_driver_is_asked_until_it_succeeds, a_resource_written_into_the_capacity_is_counted,
-        a_device_plugin_registers_by_a_socket_in_plugins_registry, the_slices_of_a_driver_that_stays_away_are_deleted)])
+        a_device_plugin_registers_by_a_socket_in_plugins_registry, a_plugin_pod_is_told_that_its_directory_was_unmounted,
+        the_slices_of_a_driver_that_stays_away_are_deleted)])
     sys.stdout.flush()
     os._exit(status)  # a server that a failed step left would be waited for
