@@ -31,6 +31,7 @@ struct json *cdi_edits_of_allocation(struct arena *a, struct str response)
         struct json *m = add_object(a, edits, "mounts");
         json_set_str(a, m, "containerPath", proto_bytes(one, 1));
         json_set_str(a, m, "hostPath", proto_bytes(one, 2));
+        json_set_bool(a, m, "create", true);
         add_text(a, m, "options", STR("rbind"));
         add_text(a, m, "options", STR("rprivate"));
         add_text(a, m, "options", proto_u64(one, 3) ? STR("ro") : STR("rw"));
@@ -246,6 +247,7 @@ static int put_mount(struct arena *a, const struct json *edit, struct json *root
     struct json *mounts = json_array_at(a, root, "mounts"), *m = json_new(a, JSON_OBJECT);
     bool binds = !type[0] || cstr_eq(type, "bind") || plugins_list_has(options, STR("bind")) ||
                  plugins_list_has(options, STR("rbind"));
+    const char *kind = json_path_bool(edit, "create", false) ? "host" : "existing";
     uint32_t at = 0;
     if (path.p[0] != '/' || (binds && source[0] != '/'))
         return err_set(err, E_INVALID, "\"%s\" at \"%s\": both paths must be absolute", source,
@@ -255,7 +257,7 @@ static int put_mount(struct arena *a, const struct json *edit, struct json *root
     json_set_str(a, m, "destination", path);
     json_set_cstr(a, m, "type", binds ? "bind" : type);
     json_set_cstr(a, m, "source",
-                  binds ? arena_printf(a, "existing:%s", volumes_clean_path(a, source)) : source);
+                  binds ? arena_printf(a, "%s:%s", kind, volumes_clean_path(a, source)) : source);
     if (options)
         json_set(a, m, "options", json_clone(a, options));
     remove_where(mounts, "destination", path);

@@ -9,7 +9,8 @@
 #include "codec/json.h"
 
 /* A device plugin's ContainerAllocateResponse as containerEdits, with one member more: "cdi", the
- * names of CDI devices that it asks for. */
+ * names of CDI devices that it asks for. Its mounts have "create": as with containerd, a missing
+ * source becomes a directory. */
 struct json *cdi_edits_of_allocation(struct arena *a, struct str response);
 
 /* A device plugin, unlike a CDI specification, may name a directory as a device. edits: an array of

@@ -91,6 +91,7 @@ def a_container_gets_preferred_devices_with_mounts_and_variables(h: Node) -> Non
     wait_ready(h, "two")
     same(inside(h, "two", "echo $GPUS $MODE $TOOLS /dev/gpu* /opt/gpu/* /etc/too*; head -c3 /dev/gpu-c | wc -c; touch /opt/gpu/x || echo ro"),
          "cd own yes /dev/gpu-c /dev/gpu-d /opt/gpu/tools.json /etc/tools\n3\nro\n")
+    same(inside(h, "two", "stat -c %F /opt/cache"), "directory\n")
     same(h.plugin.started, [["d"], ["c", "d"]])
     same(sorted(peers.texts(h.lister("List", {}), 1, 3, 2, 2)), ["c", "d"])
 

@@ -64,7 +64,8 @@ class DevicePlugin:
         names = sorted(texts(request, 1, 1))
         if self.failure:
             context.abort(grpc.StatusCode.INTERNAL, self.failure)
-        return {1: {1: [{1: "GPUS", 2: "".join(names)}, {1: "MODE", 2: "plug-in"}], 2: {1: "/opt/gpu", 2: self.libraries, 3: 1},
+        return {1: {1: [{1: "GPUS", 2: "".join(names)}, {1: "MODE", 2: "plug-in"}],
+                    2: [{1: "/opt/gpu", 2: self.libraries, 3: 1}, {1: "/opt/cache", 2: self.libraries + "-missing"}],
                     3: [{1: "/dev/gpu-" + name, 2: "/dev/zero", 3: "rw"} for name in names] + self.more_devices,
                     5: {1: "example.com/tools=all"}}}
 
