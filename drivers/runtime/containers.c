@@ -354,9 +354,13 @@ void containers_kill(void *self, const char *id, int signal, runtime_done_fn *do
 static int check_shrinking(int fd, int64_t limit, struct err *err)
 {
     int64_t before = cgroup_read(fd, "memory.max", NULL);
-    if (limit <= 0 || (before >= 0 && limit >= before) || cgroup_working_set(fd) < limit)
+    if (limit <= 0 || (before >= 0 && limit >= before))
         return 0;
-    return err_set(err, E_BUSY, "cannot decrease the memory limit to %lld bytes: more is in use", (long long)limit);
+    int64_t used = cgroup_working_set(fd);
+    if (used < limit)
+        return 0;
+    return err_set(err, E_BUSY, "cannot set the memory limit (%lld) below current usage (%lld)", (long long)limit,
+                   (long long)used);
 }
 
 int engine_limit(struct engine *e, const char *cgroup, struct str json, struct err *err)

@@ -148,9 +148,10 @@ class Faults:
         resize("96Mi")
         whole = f"cat /host/sys/fs/cgroup/kubepods/pod{self.get('limited')['metadata']['uid']}/memory.max"
         until(lambda: int(self.inside(whole)) == 96 << 20, what="the pod's cgroup is resized")
+        until(lambda: self.container("limited")["resources"]["limits"]["memory"] == "96Mi", what="the container is resized")
         self.inside("dd if=/dev/zero of=/dev/shm/held bs=1M count=20", "limited")
         resize("16Mi")
-        until(lambda: "more is in use" in str(self.get("limited")["status"]["conditions"]), what="too low a limit is told")
+        until(lambda: ") below current usage (" in str(self.get("limited")["status"]["conditions"]), what="too low a limit is told")
         got = self.inside("cat /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max", "limited").split()
         expect(got == ["30000", "100000", str(96 << 20)] and self.container("limited")["restartCount"] == 0, got)
         self.remove("limited")
