@@ -130,6 +130,24 @@ int64_t qos_pod_request(const struct json *spec, const char *resource, bool mill
     return sum + value_of(json_get(json_get(spec, "overhead"), resource), milli, 0);
 }
 
+/* A sidecar counts as no smaller than the smallest main container, so that it is not killed before all of them.
+ * What the pod requests beyond its containers is shared equally. */
+static int64_t scored_memory(const struct json *spec, const struct json *container)
+{
+    const struct json *mains = json_get(spec, "containers"), *inits = json_get(spec, "initContainers");
+    int64_t request = qos_request(container, "memory", false), smallest = INT64_MAX;
+    bool all;
+    for (const struct json *c = json_first(mains); c; c = c->next) {
+        const int64_t own = qos_request(c, "memory", false);
+        smallest = own < smallest ? own : smallest;
+    }
+    if (str_is(json_path_str(container, "restartPolicy"), "Always") && request < smallest)
+        request = smallest;
+    const int64_t rest = qos_memory_bytes(spec, "requests") - peak(spec, "memory", false, false, &all);
+    const int64_t count = (int64_t)(json_count(mains) + json_count(inits));
+    return rest > 0 && count && request < INT64_MAX / 2 ? request + rest / count : request;
+}
+
 int qos_oom_score_adj(const struct json *spec, const struct json *container, int64_t capacity_bytes)
 {
     if (json_path_i64(spec, "priority", 0) >= PRIORITY_NODE_CRITICAL ||
@@ -143,7 +161,7 @@ int qos_oom_score_adj(const struct json *spec, const struct json *container, int
     case QOS_BURSTABLE:
         break;
     }
-    int64_t request = qos_request(container, "memory", false);
+    int64_t request = scored_memory(spec, container);
     int64_t score = capacity_bytes > 0 ? 1000 - (int64_t)((double)request * 1000 / (double)capacity_bytes) : 999;
     if (score < 1000 + SCORE_GUARANTEED)
         return 1000 + SCORE_GUARANTEED;

@@ -14,6 +14,7 @@ struct resize { /* resize.c */
     char **record,
         *writing;     /* while a cgroup is written: where its success is noted, and as what */
     int64_t again_ms; /* after a failure: not before */
+    int64_t pending_since_ns; /* wall clock; while deferred or infeasible */
 };
 
 struct pod_allocation {
@@ -27,6 +28,7 @@ struct pod_allocation {
 
 struct container_allocation {
     char *resources;   /* JSON; those that it has been given (resize.h); NULL: not known */
+    bool restart_due;  /* a limit that it inherits has changed, and its policy is to restart */
     bool limits_stale; /* its cgroup is to follow a change of the pod's limits or of the shared CPUs
                         */
 };

@@ -124,8 +124,9 @@ struct json *limits_of_container(struct arena *a, const struct container *c,
             limit = qos_limit(spec, container, "memory", false);
     if (n->o.no_cgroup_limits)
         return w.resources;
-    put_cpu(&w, qos_request(container, "cpu", true), qos_limit(spec, container, "cpu", true),
-            topology_is_exclusive(c));
+    const int64_t cpu_request = qos_cpu_milli(container, "requests");
+    const int64_t cpu_limit = qos_limit(spec, container, "cpu", true);
+    put_cpu(&w, cpu_request < 0 ? cpu_limit : cpu_request, cpu_limit, topology_is_exclusive(c));
     topology_put(c, a, json_get(w.resources, "cpu"));
     put_number(&w, "memory.limit", limit);
     put_protection(&w, c->pod->allocation->qos, request);

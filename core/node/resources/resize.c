@@ -11,6 +11,7 @@
 #include "node/resources/limits.h"
 #include "node/resources/topology_manager.h"
 #include "node/status/events.h"
+#include "quota/quota.h"
 
 enum { AGAIN_MS = 5 * 1000 };
 
@@ -51,6 +52,11 @@ void resize_sandbox_limits(struct step *s, struct runtime_pod *pod)
     node_text_set(&s->pod->allocation->resize.limits, pod->resources_json.p);
 }
 
+static bool is_pending(enum resize_state state)
+{
+    return state == RESIZE_DEFERRED || state == RESIZE_INFEASIBLE;
+}
+
 static void enter(struct pod *p, enum resize_state state, const char *message)
 {
     static const char *const events[RESIZE_STATES] = {[RESIZE_DEFERRED] = "ResizeDeferred",
@@ -59,6 +65,10 @@ static void enter(struct pod *p, enum resize_state state, const char *message)
     enum resize_state before = p->allocation->resize.state;
     if (state != before && events[state])
         events_pod(p, NULL, "Warning", events[state], "%s", message);
+    if (is_pending(state) && !is_pending(before))
+        p->allocation->resize.pending_since_ns = loop_realtime_ns(p->node->loop);
+    if (state == RESIZE_IN_PROGRESS && before < RESIZE_IN_PROGRESS)
+        events_pod(p, NULL, "Normal", "ResizeStarted", "Pod resize started");
     if (state == RESIZE_NONE && before >= RESIZE_IN_PROGRESS)
         events_pod(p, NULL, "Normal", "ResizeCompleted", "Pod resize completed");
     if (state == RESIZE_DEFERRED || state == RESIZE_ERROR)
@@ -119,26 +129,37 @@ static bool differs(const struct json *have, const struct json *want, bool cpu)
 static bool is_behind(struct step *s, const struct json *given, const struct container *c)
 {
     const struct json *have = container_spec(given, c), *want = container_spec(s->spec, c);
-    return differs(have, want, true) || differs(have, want, false);
+    return c->allocation->restart_due || differs(have, want, true) || differs(have, want, false);
 }
 
-static bool needs_restart(const struct json *have, const struct json *want)
+/* A container without a limit has the pod's. */
+static bool changes(struct step *s, const struct json *given, const struct container *c,
+                    const char *resource)
 {
+    const struct json *have = container_spec(given, c), *want = container_spec(s->spec, c);
+    const bool milli = cstr_eq(resource, "cpu");
+    return qos_request(have, resource, milli) != qos_request(want, resource, milli) ||
+           qos_limit(given, have, resource, milli) != qos_limit(s->spec, want, resource, milli);
+}
+
+static bool needs_restart(struct step *s, const struct json *given, const struct container *c)
+{
+    const struct json *want = container_spec(s->spec, c);
     for (const struct json *j = json_first(json_get(want, "resizePolicy")); j; j = j->next)
         if (str_is(json_path_str(j, "restartPolicy"), "RestartContainer") &&
-            differs(have, want, str_is(json_path_str(j, "resourceName"), "cpu")))
+            changes(s, given, c, json_path_cstr(j, "resourceName")))
             return true;
-    return false;
+    return c->allocation->restart_due;
 }
 
 /* One that is just starting or ending wakes the pod when it has. */
 static void resize_container(struct step *s, const struct json *given, struct container *c)
 {
-    const struct json *want = container_spec(s->spec, c);
     if (!container_alive(c)) {
+        c->allocation->restart_due = false;
         node_text_set(&c->allocation->resources, wanted_text(s, c));
         pod_wake(s->pod);
-    } else if (needs_restart(container_spec(given, c), want)) {
+    } else if (needs_restart(s, given, c)) {
         container_replace(s, c, "resize requires restart");
     } else if (container_running(c)) {
         update(s->pod, c, node_json_text(s->a, limits_of_container(s->a, c, s->spec)),
@@ -161,6 +182,51 @@ static bool refresh_limits(struct step *s, const struct json *given)
     return s->pod->allocation->resize.refreshing != NULL;
 }
 
+/* ---- admission ---- */
+
+static bool precedes(const struct step *deferred, const struct step *s)
+{
+    const struct pod_allocation *x = deferred->pod->allocation, *y = s->pod->allocation;
+    const int64_t lead =
+        json_path_i64(deferred->spec, "priority", 0) - json_path_i64(s->spec, "priority", 0);
+    if (lead)
+        return lead > 0;
+    if (x->qos != y->qos)
+        return x->qos == QOS_GUARANTEED;
+    return !is_pending(y->resize.state) || x->resize.pending_since_ns < y->resize.pending_since_ns;
+}
+
+/* A resize that still does not fit holds up no other. */
+static bool goes_first(struct pod *p, const struct step *s)
+{
+    if (p == s->pod || p->state != POD_RUNNING || p->allocation->resize.state != RESIZE_DEFERRED)
+        return false;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    struct step other = {.pod = p, .a = &a, .tree = pod_tree(p, &a)};
+    other.spec = json_get(other.tree, "spec");
+    return other.spec && precedes(&other, s) && admit_resize(&other, NULL) == 0;
+}
+
+/* As admit_resize, but free room is first offered to the deferred resizes that precede this one. */
+static int admit_in_order(struct step *s, struct err *err)
+{
+    const struct pod_requests *has = &s->pod->allocation->requests;
+    const struct map *pods = &s->pod->node->pods;
+    struct map_iter it;
+    void *value;
+    if (qos_pod_request(s->spec, "cpu", true) <= has->cpu_milli &&
+        qos_pod_request(s->spec, "memory", false) <= has->memory_bytes)
+        return 0;
+    int rc = admit_resize(s, err);
+    for (map_iter_init(pods, &it); rc == 0 && map_iter_next(pods, &it, NULL, &value);)
+        if (goes_first(value, s)) {
+            pod_wake(value);
+            rc = err_set(err, E_AGAIN, "The deferred resize of another pod takes precedence");
+        }
+    return rc;
+}
+
 /* ---- the pod ---- */
 
 static int64_t larger_request(const struct json *a, const struct json *b, const char *resource,
@@ -181,14 +247,26 @@ static void reserve(struct pod *p, const struct json *a, const struct json *b)
 }
 
 /* Containers without a limit have the pod's, so they follow it. */
-static void admit_own(struct step *s)
+static void admit_own(struct step *s, const struct json *given)
 {
     struct pod *p = s->pod;
     node_text_set(&p->allocation->resize.own, node_json_text(s->a, json_get(s->spec, "resources")));
     for (size_t i = 0; i < p->container_count; i++)
         p->containers[i]->allocation->limits_stale = true;
+    for (size_t i = 0; i < p->main_end; i++)
+        p->containers[i]->allocation->restart_due = needs_restart(s, given, p->containers[i]);
     enter(p, RESIZE_IN_PROGRESS, NULL);
     pod_wake(p);
+}
+
+/* A container that used its new limit within the pod's old one would be killed. */
+static bool memory_limit_grows(struct step *s)
+{
+    const char *text = s->pod->allocation->resize.limits;
+    struct json *written;
+    return text && json_parse(s->a, str_of(text), NULL, &written, NULL) == 0 &&
+           qos_pod_limit(s->spec, "memory", false) >
+               json_path_i64(written, "memory.limit", INT64_MAX);
 }
 
 void resize_work(struct step *s)
@@ -205,18 +283,22 @@ void resize_work(struct step *s)
     if (!p->allocation->resize.limits) /* found running: the spec may say what it was never given */
         reserve(p, given, given);
     int rc = behind ? topology_check_resize(s, given, &err) : 0;
-    if (rc < 0 || (rc = admit_resize(s, &err)) < 0) {
+    if (rc < 0 || (rc = admit_in_order(s, &err)) < 0) {
         refresh_limits(s, given);
         enter(p, rc == -E_AGAIN ? RESIZE_DEFERRED : RESIZE_INFEASIBLE, err.text);
         return;
     }
     reserve(p, given, s->spec);
     if (differs(given, s->spec, true) || differs(given, s->spec, false)) {
-        admit_own(s);
+        admit_own(s, given);
         return;
     }
     if (behind && p->allocation->resize.state < RESIZE_IN_PROGRESS)
         enter(p, RESIZE_IN_PROGRESS, NULL);
+    if (p->allocation->resize.state >= RESIZE_IN_PROGRESS && memory_limit_grows(s)) {
+        update(p, NULL, limits, &p->allocation->resize.limits, limits);
+        return;
+    }
     for (size_t i = 0; behind && i < p->main_end; i++)
         if (is_behind(s, given, p->containers[i]))
             resize_container(s, given, p->containers[i]);
@@ -232,7 +314,7 @@ void resize_work(struct step *s)
 
 void resize_container_created(struct container *c)
 {
-    c->allocation->limits_stale = false;
+    c->allocation->limits_stale = c->allocation->restart_due = false;
 }
 
 /* ---- status ---- */
@@ -243,13 +325,24 @@ struct resize_status resize_status(const struct pod *p)
     return (struct resize_status){r->state, r->message, r->own_done};
 }
 
+struct json *resize_allocated(struct step *s)
+{
+    struct amounts total;
+    amounts_init(&total, s->a);
+    if (s->pod->allocation->resize.own)
+        pod_spec_total(resize_given_spec(s), "requests", &total);
+    return total.count ? amounts_write(&total, s->a) : NULL;
+}
+
 const char *resize_container_resources(const struct container *c)
 {
     return c->allocation->resources;
 }
 
-void resize_recall_pending(struct pod *p, enum resize_state state, const char *message)
+void resize_recall_pending(struct pod *p, enum resize_state state, const char *message,
+                           int64_t since_ns)
 {
+    p->allocation->resize.pending_since_ns = since_ns;
     p->allocation->resize.state = state;
     node_text_set(&p->allocation->resize.message, message);
 }
@@ -264,9 +357,11 @@ static void recall_resources(char **at, const struct json *resources)
     node_text_set(at, text.failed ? NULL : buf_cstr(&text));
 }
 
-void resize_recall_pod(struct pod *p, const struct json *resources)
+void resize_recall_pod(struct pod *p, const struct json *status)
 {
-    recall_resources(&p->allocation->resize.own, resources);
+    if (json_get(status, "allocatedResources")) /* admitted, perhaps without pod-level resources */
+        node_text_set(&p->allocation->resize.own, "{}");
+    recall_resources(&p->allocation->resize.own, json_get(status, "resources"));
     node_text_set(&p->allocation->resize.own_done, p->allocation->resize.own);
 }
 

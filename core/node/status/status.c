@@ -100,7 +100,7 @@ void status_recall(struct pod *p, const struct json *tree)
             p->status->conditions[i].since_ns = us * 1000;
             if (i == CONDITION_RESIZE_PENDING)
                 resize_recall_pending(p, str_is(json_path_str(c, "reason"), "Deferred") ? RESIZE_DEFERRED : RESIZE_INFEASIBLE,
-                                      json_path_cstr(c, "message"));
+                                      json_path_cstr(c, "message"), us * 1000);
         }
     }
     status_recall_containers(p, status);

@@ -111,7 +111,9 @@ static struct json *build_one(struct step *s, const struct container *c)
     json_set_cstr(a, o, "imageID", shown->id[0] ? image : "");
     if (shown->id[0])
         json_set_cstr(a, o, "containerID", arena_printf(a, "keelson://%s", shown->id));
-    put_resources(a, o, resize_container_resources(c));
+    /* Clients take this for a sign that the container exists. A pending resize is recalled from it. */
+    if (shown->id[0] || resize_status(s->pod).state != RESIZE_NONE)
+        put_resources(a, o, resize_container_resources(c));
     put_mounts(a, o, spec);
     if (c->stop_signal && c->stop_signal != SIGTERM)
         json_set_cstr(a, o, "stopSignal", container_signal_name(a, c->stop_signal));
@@ -144,6 +146,9 @@ void status_put_containers(struct step *s, struct json *status)
     struct pod *p = s->pod;
     if (qos_has_own(s->spec))
         put_resources(s->a, status, resize_status(p).resources);
+    struct json *allocated = resize_allocated(s);
+    if (allocated)
+        json_set(s->a, status, "allocatedResources", allocated);
     for (size_t i = 0; i < p->container_count; i++) {
         const char *list = i < p->init_count ? "initContainerStatuses"
                            : i < p->main_end ? "containerStatuses"
@@ -203,6 +208,7 @@ static void take_user(struct instance *i, const struct json *user)
 static void recall_one(struct container *c, const struct json *o)
 {
     const struct json *t;
+    resize_recall_container(c, json_get(o, "resources"));
     take_id(&c->now, o);
     if (!c->now.id[0])
         return;
@@ -212,7 +218,6 @@ static void recall_one(struct container *c, const struct json *o)
     node_text_set(&c->repo_digest, json_path_cstr(o, "imageID"));
     node_text_set(&c->image_name, json_path_cstr(o, "image"));
     take_user(&c->now, json_path(o, "user.linux"));
-    resize_recall_container(c, json_get(o, "resources"));
     c->stop_signal = spec_signal_number(json_path_str(o, "stopSignal"));
     if ((t = json_path(o, "state.terminated"))) {
         take_terminated(&c->now, t);
@@ -232,7 +237,7 @@ static void recall_one(struct container *c, const struct json *o)
 void status_recall_containers(struct pod *p, const struct json *status)
 {
     static const char *const lists[] = {"initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"};
-    resize_recall_pod(p, json_get(status, "resources"));
+    resize_recall_pod(p, status);
     for (int i = 0; i < 3; i++) {
         for (struct json *o = json_first(json_get(status, lists[i])); o; o = o->next) {
             struct container *c = pod_container(p, json_path_cstr(o, "name"));
