@@ -229,6 +229,7 @@ static void started(void *ctx, struct shim_msg *m)
         r->done(r->ctx, &(struct runtime_result){0, user});
     else if (r->done)
         engine_done(r->done, r->ctx, rc, &err);
+    engine_report_when_known(r->e);
     mem_free(r);
 }
 
@@ -238,6 +239,7 @@ static void start_expired(void *ctx)
 {
     struct task *c = ctx;
     struct reply *r = c->start;
+    struct engine *e = r->e;
     runtime_done_fn *done = r->done;
     char path[ENGINE_PATH_BYTES];
     container_cgroup_path(c, path);
@@ -245,6 +247,7 @@ static void start_expired(void *ctx)
         log_warn("container %s: the processes of its cgroup could not be killed", c->id);
     r->done = NULL;
     done(r->ctx, &(struct runtime_result){-E_TIMEOUT, "the container did not start within 2 minutes; check that its volumes respond"});
+    engine_report_when_known(e);
 }
 
 static int ask_start(struct task *c, const struct prepared *prepared, struct reply *r)

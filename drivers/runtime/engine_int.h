@@ -158,6 +158,7 @@ int pod_source(struct sandbox *p, struct task *c, const char *what, int *ret_fd,
 /* ---- recover.c ---- */
 int engine_recover(struct engine *e, struct err *err) MUST_CHECK;
 void engine_state(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx);
+void engine_report_when_known(struct engine *e); /* answers engine_state, unless a shim or a start is awaited */
 
 /* ---- containers.c ---- */
 void containers_create(void *self, const struct runtime_container *c, runtime_done_fn *done, void *ctx);

@@ -14,6 +14,8 @@
 #include "drivers/volume/kubelet_dir.h"
 #include "kernel-glue/abi/path.h"
 
+enum { START_WAIT_MS = 20000 }; /* then the start is killed, because all other pods wait for the state */
+
 struct state_call {
     struct list link;
     const struct runtime_state_fns *fns;
@@ -112,11 +114,24 @@ static void report(struct engine *e, const struct state_call *s)
     engine_done(s->done, s->ctx, 0, NULL);
 }
 
-static void settle(struct engine *e)
+/* A kubelet that saw such a container as created would start a second copy beside it. */
+static struct task *next_starting(struct engine *e, struct map_iter *it)
+{
+    void *value;
+    while (map_iter_next(&e->containers, it, NULL, &value)) {
+        struct task *c = value;
+        if (c->start && c->start->done)
+            return c;
+    }
+    return NULL;
+}
+
+void engine_report_when_known(struct engine *e)
 {
     struct state_call *s;
-    ASSERT(e->settling > 0);
-    if (--e->settling)
+    struct map_iter it;
+    map_iter_init(&e->containers, &it);
+    if (!LIST_FIRST(&e->waiting, struct state_call, link) || e->settling || next_starting(e, &it))
         return;
     while ((s = LIST_FIRST(&e->waiting, struct state_call, link))) {
         list_remove(&s->link);
@@ -147,13 +162,32 @@ static void shim_state_one(void *ctx, struct shim_msg *m)
     }
 }
 
+/* The shim omits what it is still starting for the previous engine, and the kubelet has seen that start fail. */
+static void kill_interrupted_starts(struct sandbox *p)
+{
+    char path[ENGINE_PATH_BYTES];
+    struct task *c;
+    struct stat st;
+    LIST_EACH(c, &p->containers, link) {
+        if (c->state != RUNTIME_CREATED || c->starting || fstatat(c->dir, "started", &st, 0) < 0)
+            continue;
+        container_cgroup_path(c, path);
+        if (cgroup_kill(p->e->cgroup, path) < 0)
+            log_warn("container %s: the processes of its cgroup could not be killed", c->id);
+    }
+}
+
 static void shim_state_end(void *ctx, struct shim_msg *m)
 {
     struct reply *r = ctx;
     struct engine *e = r->e;
-    (void)m;
+    struct sandbox *p = m ? engine_pod(e, r->id) : NULL;
+    if (p)
+        kill_interrupted_starts(p);
     mem_free(r);
-    settle(e);
+    ASSERT(e->settling > 0);
+    e->settling--;
+    engine_report_when_known(e);
 }
 
 static int ask_state(struct sandbox *p)
@@ -161,6 +195,7 @@ static int ask_state(struct sandbox *p)
     struct reply *r = reply_new(p->e, NULL);
     if (!r)
         return -E_NOMEM;
+    STR_MUST_COPY(r->id, sizeof r->id, str_of(p->uid));
     shim_link_begin(p->link, &p->e->message, SHIM_STATE);
     int rc = shim_link_send(p->link, &p->e->message, NULL, 0, shim_state_end, shim_state_one, r);
     if (rc < 0)
@@ -250,7 +285,12 @@ void engine_state(void *self, const struct runtime_state_fns *fns, runtime_done_
 {
     struct engine *e = self;
     struct state_call now = {.fns = fns, .done = done, .ctx = ctx};
-    if (!e->settling) {
+    struct map_iter it;
+    struct task *c;
+    bool known = !e->settling;
+    for (map_iter_init(&e->containers, &it); (c = next_starting(e, &it)); known = false)
+        loop_timer_set(e->loop, &c->start_deadline, START_WAIT_MS);
+    if (known) {
         report(e, &now);
         return;
     }

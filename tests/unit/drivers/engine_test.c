@@ -196,6 +196,21 @@ static void ask_state(struct fixture *f)
     assert_int_equal(f->rc, 0);
 }
 
+static void expect_success(void *ctx, const struct runtime_result *r)
+{
+    (void)ctx;
+    assert_int_equal(r->rc, 0);
+}
+
+static void the_state_waits_for_a_start_in_progress(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(fixture_create(f, 'f', "\"args\":[\"sleep\",\"1000\"],\"cwd\":\"/\"", "", "", false), 0);
+    f->rt.ops->container_start(f->rt.self, fixture_id('f'), expect_success, NULL);
+    ask_state(f);
+    assert_int_equal(f->container_state, RUNTIME_RUNNING);
+}
+
 static void a_new_engine_goes_on_with_running_containers(void **state)
 {
     struct fixture *f = *state;
@@ -592,6 +607,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(users_are_found_by_name_in_the_image, setup, teardown),
         cmocka_unit_test_setup_teardown(the_images_groups_precede_the_pods, setup, teardown),
         cmocka_unit_test_setup_teardown(counters_include_the_machines_rss, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_state_waits_for_a_start_in_progress, setup, teardown),
         cmocka_unit_test_setup_teardown(a_new_engine_goes_on_with_running_containers, setup, teardown),
         cmocka_unit_test_setup_teardown(an_exit_is_known_without_the_shim, setup, teardown),
         cmocka_unit_test_setup_teardown(only_an_exit_that_nobody_asked_for_is_recovered_as_success, setup, teardown),
