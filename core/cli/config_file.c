@@ -8,6 +8,7 @@
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
 #include "config/config_check.h"
+#include "config/config_mtu.h"
 #include "health/settings.h"
 
 int config_file_read(struct arena *a, const char *path, struct str *ret_text, struct err *err)
@@ -55,9 +56,12 @@ int config_file_check(const char *name, struct str text, struct err *err)
     if (!config)
         return err_set(err, E_NOMEM, "out of memory");
     const int rc = config_read_text(&a, name, text, config, &keys, err);
+    const bool small_mtu = rc == 0 && config_mtu_too_small(keys, &config->cluster);
     mem_wipe(config, sizeof *config);
     if (rc < 0)
         input_explain_yaml(text, err);
+    if (small_mtu)
+        return err_set(err, E_INVALID, "%s: network: " CONFIG_MTU_EXPECTED, name);
     struct health_fault fault;
     if (rc == 0 && health_settings_take_fault(keys, &(struct health_capacity){0}, &fault))
         return err_set(err, E_INVALID, "%s: %s: %s", name, fault.key, fault.problem.text);

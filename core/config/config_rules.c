@@ -4,6 +4,7 @@
 #include "config/config_capacity.h"
 #include "config/config_cluster.h"
 #include "config/config_layers.h"
+#include "config/config_mtu.h"
 
 /* It is too large for the stack, and holds secrets. */
 static void free_config(struct config **c)
@@ -35,6 +36,11 @@ static int check(struct arena *a, const struct json *config, bool cluster_wide,
     if (expected) {
         config_fault_locate(fault, tree, value.json);
         return err_set(&fault->problem, E_INVALID, "expected %s", expected);
+    }
+    const struct json *mtu = config_mtu_too_small(tree, cluster);
+    if (mtu) {
+        config_fault_locate(fault, tree, mtu);
+        return err_set(&fault->problem, E_INVALID, CONFIG_MTU_EXPECTED);
     }
     config_leaves_init(&leaves);
     for (const struct config_leaf *l = leaves.at; l < leaves.at + leaves.count; l++) {

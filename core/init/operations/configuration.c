@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "codec/ascii.h"
 #include "config/config_capacity.h"
+#include "config/config_mtu.h"
 #include "init/operations/encryption.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
@@ -84,6 +85,7 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
                        TRIAL_MAX_S);
     struct machine_usage usage;
     struct config_transition transition = {.merged = &next.merge};
+    const struct cluster_net cluster = cluster_net_stored(call->data_dir);
     int rc = measure(call->data_dir, &usage, &transition, err);
     if (rc < 0 || (rc = resolve_running(call, &sources, &running, err)) < 0)
         return rc;
@@ -101,6 +103,9 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
     transition.old_tree = running.merge.tree;
     if ((rc = config_capacity_check(&transition, err)) < 0)
         return rc;
+    if (config_mtu_too_small(next.merge.tree, &cluster) &&
+        !config_mtu_too_small(running.merge.tree, &cluster))
+        return err_set(err, E_INVALID, "network: " CONFIG_MTU_EXPECTED);
     struct config_change change = config_compare(a, running.merge.tree, next.merge.tree);
     sources.problem = STR("");
     sources.checks_pods = json_path_bool(call->arguments, "checksPods", false);

@@ -263,6 +263,35 @@ static void only_an_edit_that_exceeds_the_capacity_is_refused(void **state)
             fail_msg("%s: %s", cases[i].after, err.text);
 }
 
+static void ipv6_pods_need_an_mtu_of_1280(void **state)
+{
+    static const struct {
+        bool dual_stack;
+        const char *config, *field;
+    } cases[] = {
+        {false, "network: {mtu: 1279}", ""},
+        {true, "network: {mtu: 1280}", ""},
+        {true, "network: {mtu: 1279}", "network.mtu"},
+        {false, "{network: {mtu: 1279}, pods: {ipv6_range: 'fd00:244::/56'}}", "network.mtu"},
+        {true, "network: {interfaces: [{interface: a, dhcp: true, mtu: 900}]}",
+         "network.interfaces[0].mtu"},
+        {true, "network: {interfaces: [{interface: a, addresses: [192.0.2.5/24], mtu: 900}]}", ""},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct cluster_net cluster = cluster_net_default;
+        struct configuration_traits traits;
+        struct configuration_fault fault = {0};
+        if (cases[i].dual_stack)
+            assert_int_equal(net_prefix_parse(STR("fd00:244::/56"), &cluster.pods6), 0);
+        assert_int_equal(
+            config_rules.check(&arena, yaml(cases[i].config), true, &cluster, &traits, &fault),
+            cases[i].field[0] ? -E_INVALID : 0);
+        assert_string_equal(fault.field, cases[i].field);
+    }
+    resolve("{network: {mtu: 1279}, pods: {ipv6_range: 'fd00:244::/56'}}", "[]", ""); /* it boots */
+}
+
 static int free_arena(void **state)
 {
     (void)state;
@@ -281,6 +310,7 @@ int main(void)
         cmocka_unit_test(errors_name_the_layer_and_the_key),
         cmocka_unit_test(only_the_readers_of_a_changed_value_restart),
         cmocka_unit_test(only_an_edit_that_exceeds_the_capacity_is_refused),
+        cmocka_unit_test(ipv6_pods_need_an_mtu_of_1280),
         cmocka_unit_test(secrets_are_never_shown),
         cmocka_unit_test(a_dry_run_knows_the_file_and_the_flags_from_status),
         cmocka_unit_test(a_failed_allocation_never_yields_another_configuration),
