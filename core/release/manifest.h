@@ -28,7 +28,7 @@
 
 /* Parts of messages. */
 #define RELEASE_NOT_SIGNED \
-    "it is not signed: build it with make release RELEASE_KEY=release-key.pem"
+    "it is not signed: build it with make archive RELEASE_KEY=release-key.pem"
 #define RELEASE_TRUST_REMEDY                                                                 \
     "add the signer's public key to releases.keys with a NodeConfiguration, which needs no " \
     "reboot (docs/operate/releases.md, \"Trust a key\")"

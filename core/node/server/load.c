@@ -112,7 +112,7 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
         return;
     }
     if (foreign) {
-        request_fail(q, 422, "the archive is not a Keelson release: upload the file that make release writes");
+        request_fail(q, 422, "the archive is not a Keelson release: upload the file that make archive writes");
         return;
     }
     buf_init(&b, LOAD_BUFFER_BYTES);
@@ -132,6 +132,8 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
         image_gc_loaded(q->server->node->image_gc, image);
         node_images_refresh(q->server->node->images);
         request_free(q);
+    } else if (r->rc == -E_CORRUPT) {
+        request_fail(q, err_http_status(r->rc), "the file is damaged; copy or build it again: %s", r->message);
     } else {
         request_fail(q, err_http_status(r->rc), "%s", r->message); /* frees q, and with it l */
     }
