@@ -26,6 +26,7 @@ static const struct check {
     {"memory", "has no room for pods", 1000LL * HEALTH_MIN_ALLOCATABLE_BYTES},
     {"ephemeral-storage", "has no room for pods", 1000LL * HEALTH_MIN_ALLOCATABLE_BYTES},
     {"pods", "has no room for pods", 1000},
+    {HEALTH_PODS_DO_NOT_FIT, "has more pods than fit", 0},
 };
 enum { CHECK_COUNT = sizeof checks / sizeof checks[0] };
 
@@ -39,12 +40,13 @@ static int64_t heartbeat_ms(const struct json *node, const char *type)
     return time_text_ms(json_path_str(condition_find(node, type), "lastHeartbeatTime"), 0);
 }
 
-/* After a rollback to release 0.2.0, the kubelet neither renews nor clears the two conditions that
+/* After a rollback to release 0.2.0, the kubelet neither renews nor clears the conditions that
  * it does not know. */
 static bool has_condition(const struct json *node, const char *type)
 {
-    const bool may_remain =
-        cstr_eq(type, HEALTH_CONTAINERS_FAIL) || cstr_eq(type, HEALTH_SETTINGS_IGNORED);
+    const bool may_remain = cstr_eq(type, HEALTH_CONTAINERS_FAIL) ||
+                            cstr_eq(type, HEALTH_SETTINGS_IGNORED) ||
+                            cstr_eq(type, HEALTH_PODS_DO_NOT_FIT);
     return condition_is_true(node, type) &&
            (!may_remain || heartbeat_ms(node, "Ready") - heartbeat_ms(node, type) < SAME_REPORT_MS);
 }
@@ -87,6 +89,12 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
     return baseline;
 }
 
+static bool may_have_failed_before(const struct json *baseline, const struct check *check)
+{
+    return baseline ? json_get(json_get(baseline, "failing"), check->name) != NULL
+                    : cstr_eq(check->name, HEALTH_PODS_DO_NOT_FIT);
+}
+
 int health_node_compare(const struct json *baseline, const struct json *node,
                         const struct json *machine, struct err *err)
 {
@@ -95,7 +103,7 @@ int health_node_compare(const struct json *baseline, const struct json *node,
         return err_set(err, E_UNAVAILABLE, "the node is not Ready: %s",
                        json_path_cstr(condition_find(node, "Ready"), "message"));
     for (const struct check *c = checks; c < checks + CHECK_COUNT; c++)
-        if (!json_get(json_get(baseline, "failing"), c->name) && fails(c, node, &failure))
+        if (!may_have_failed_before(baseline, c) && fails(c, node, &failure))
             return err_set(err, E_UNAVAILABLE, "the node %s", failure.text);
     return health_devices_compare(baseline, machine, err);
 }

@@ -47,9 +47,8 @@ static bool may_yield(const struct pod *p)
 
 enum others { ALL, STAYING, CRITICAL };
 
-static struct taken taken_by_others(struct step *s, enum others which)
+static struct taken taken_by_others(const struct node *n, const struct pod *except, enum others which)
 {
-    const struct node *n = s->pod->node;
     struct taken t = {0};
     struct map_iter it;
     struct str key;
@@ -57,7 +56,7 @@ static struct taken taken_by_others(struct step *s, enum others which)
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &key, &value)) {
         const struct pod *p = value;
-        if (p == s->pod || !admit_counts(p) || (which != ALL && pod_has_grace_override(p)) || (which == CRITICAL && may_yield(p)))
+        if (p == except || !admit_counts(p) || (which != ALL && pod_has_grace_override(p)) || (which == CRITICAL && may_yield(p)))
             continue;
         for (size_t r = 0; r < RESOURCES; r++)
             t.of[r] += taken_by(p).of[r];
@@ -79,7 +78,7 @@ int admit_resize(struct step *s, struct err *err)
         if (wants[i] > room[i])
             return err_set(err, E_LIMIT, "Node didn't have enough capacity: %s, requested: %lld, capacity: %lld",
                            names[i], wants[i], room[i]);
-        const struct taken t = taken_by_others(s, ALL);
+        const struct taken t = taken_by_others(n, s->pod, ALL);
         const long long used[] = {t.of[CPU], t.of[MEMORY]};
         if (used[i] + wants[i] > room[i])
             rc = err_set(err, E_AGAIN, "Node didn't have enough resource: %s, requested: %lld, used: %lld, "
@@ -88,14 +87,36 @@ int admit_resize(struct step *s, struct err *err)
     return rc;
 }
 
+static int64_t allocatable(const struct node *n, size_t r)
+{
+    return r == PODS ? n->o.max_pods : limits_allocatable(n, str_of(out_of[r] + strlen(OUT_OF)));
+}
+
+int admit_check_all(const struct node *n, struct err *err)
+{
+    const struct taken used = taken_by_others(n, NULL, STAYING);
+    for (size_t r = 0; r < RESOURCES; r++) {
+        const long long room = allocatable(n, r), wanted = used.of[r], unit = r == CPU ? 1 : 1024;
+        const char *suffix = r == CPU ? "m" : "Ki";
+        if (wanted <= room)
+            continue;
+        if (r == PODS)
+            return err_set(err, E_LIMIT, "it runs %lld, and pods.max_pods is %lld; raise that, or drain the node", wanted, room);
+        return err_set(err, E_LIMIT, "they request %lld%s of %s, and %lld%s is allocatable; correct pods.system_reserved, "
+                       "pods.eviction.hard or pods.hugepages, or drain the node", wanted / unit, suffix,
+                       out_of[r] + strlen(OUT_OF), room / unit, suffix);
+    }
+    return 0;
+}
+
 /* The first that the pod would lack beside those others; RESOURCES: none. */
 static size_t lacking(struct step *s, enum others which, struct err *err)
 {
     const struct node *n = s->pod->node;
-    const struct taken used = taken_by_others(s, which), wanted = taken_by(s->pod);
+    const struct taken used = taken_by_others(n, s->pod, which), wanted = taken_by(s->pod);
     for (size_t r = 0; r < RESOURCES; r++) {
         const char *name = out_of[r] + strlen(OUT_OF);
-        int64_t room = r == PODS ? n->o.max_pods : limits_allocatable(n, str_of(name));
+        int64_t room = allocatable(n, r);
         if (!wanted.of[r] || wanted.of[r] <= room - used.of[r])
             continue;
         err_set(err, E_FORBIDDEN, "Pod was rejected: Node didn't have enough resource: %s, requested: %lld, "

@@ -9,6 +9,8 @@
 int admit_check(struct step *s, const char **ret_reason, struct err *err) MUST_CHECK;
 /* May it have the requests that its spec has now? -E_AGAIN: not beside the other pods; -E_LIMIT: never here. */
 int admit_resize(struct step *s, struct err *err) MUST_CHECK;
+/* -E_LIMIT, with the remedy, if the admitted pods no longer fit because less is allocatable now. */
+int admit_check_all(const struct node *n, struct err *err) MUST_CHECK;
 bool admit_counts(const struct pod *p); /* its requests are taken from what the node has */
 int admit_sysctls(struct step *s, struct err *err) MUST_CHECK; /* sysctls.c */
 

@@ -7,6 +7,7 @@
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "health/node.h"
+#include "node/admit.h"
 #include "node/context.h"
 #include "node/network/network.h"
 #include "node/network/routes.h"
@@ -192,6 +193,11 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     if (ignores || condition_find(current, HEALTH_SETTINGS_IGNORED))
         put_condition(n, a, conditions, current, HEALTH_SETTINGS_IGNORED, ignores, ignores ? "NoRoomForPods" : "AllSettingsApplied",
                       ignores ? n->o.ignored_settings : "all settings are in effect");
+    struct err excess;
+    const bool exceeded = admit_check_all(n, &excess) < 0;
+    if (exceeded || condition_find(current, HEALTH_PODS_DO_NOT_FIT))
+        put_condition(n, a, conditions, current, HEALTH_PODS_DO_NOT_FIT, exceeded, exceeded ? "PodsDoNotFit" : "PodsFit",
+                      exceeded ? excess.text : "the node has room for all its pods");
     json_set_path(a, status, "daemonEndpoints.kubeletEndpoint.Port", json_new_i64(a, n->o.kubelet_port));
     put_info(n, a, status);
     put_handler(a, status, "");

@@ -53,6 +53,8 @@ static void reports_and_trials_agree(void **state)
     }
     expect_text(difference(health_node_baseline(&arena, node_with("{}"), NULL), "{}", "{}"),
                 "not Ready");
+    expect_text(difference(good, HAS(HEALTH_PODS_DO_NOT_FIT), "{}"), "more pods than fit: why");
+    expect_text(difference(NULL, HAS(HEALTH_PODS_DO_NOT_FIT), "{}"), "");
 }
 
 static void a_condition_from_before_a_rollback_does_not_count(void **state)
@@ -62,6 +64,8 @@ static void a_condition_from_before_a_rollback_does_not_count(void **state)
         {HEALTH_CONTAINERS_FAIL, "30", ""},
         {HEALTH_SETTINGS_IGNORED, "59", "ignores"},
         {HEALTH_SETTINGS_IGNORED, "30", ""},
+        {HEALTH_PODS_DO_NOT_FIT, "59", "more pods than fit"},
+        {HEALTH_PODS_DO_NOT_FIT, "30", ""},
         {"NetworkUnavailable", "30", "NetworkUnavailable"}, /* a CNI plugin sets it once */
     };
     (void)state;

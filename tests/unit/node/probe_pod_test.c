@@ -147,12 +147,38 @@ static void a_broken_pod_causes_one_check_and_no_report(void **state)
     assert_null(MIRROR());
 }
 
+static void expect_report(const char *text)
+{
+    world_run(&w, 11000);
+    assert_non_null(strstr(api_get(&w, "nodes", "", "n1"), text));
+}
+
+static void a_node_reports_pods_that_no_longer_fit(void **state)
+{
+    (void)state;
+    run("first", "", ",'resources':{'requests':{'cpu':'100m','memory':'1Mi'}}");
+    run("second", "", "");
+    const struct node_options before = w.node->o;
+    w.node->o.reserved_memory_bytes = before.memory_bytes;
+    expect_report("1024Ki of memory, and 0Ki");
+    w.node->o = before;
+    w.node->o.reserved_cpu_milli = before.cpu_milli - 99;
+    expect_report("100m of cpu, and 99m");
+    w.node->o = before;
+    w.node->o.max_pods = 1;
+    expect_report("it runs 2, and pods.max_pods is 1");
+    w.node->o.max_pods = 2;
+    check();
+    expect_report("PodsFit");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, start, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_node_reports_that_no_container_starts_until_one_does),
+        TEST(a_node_reports_pods_that_no_longer_fit),
         TEST(a_broken_pod_causes_one_check_and_no_report),
         TEST(each_failure_has_its_cause_until_the_container_passes),
         TEST(it_runs_its_own_image_and_leaves_nothing),
