@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "codec/taint.h"
+#include "codec/time.h"
 #include "ctl/objects/graph.h"
 
 enum { OWNERS_MAX = 8 }; /* references can form a cycle */
@@ -37,6 +38,35 @@ struct node_workload *node_workloads_get(struct node_workloads *all, const struc
     return w;
 }
 
+/* Of the first container that is not ready; or NULL. */
+static const char *describe_containers(struct arena *a, const struct json *statuses)
+{
+    const struct json *s = json_first(statuses);
+    while (s && json_path_bool(s, "ready", false))
+        s = s->next;
+    if (!s)
+        return NULL;
+    const char *name = json_path_cstr(s, "name");
+    const struct json *end = json_path(s, "state.terminated");
+    const struct str waiting = json_path_str(s, "state.waiting.reason");
+    if (waiting.n && !str_is(waiting, "CrashLoopBackOff"))
+        return arena_printf(a, "waits for the container %s (%.40s)", name, waiting.p);
+    end = end ? end : json_path(s, "lastState.terminated");
+    if (!end)
+        return arena_printf(a, "runs the container %s, which is not ready", name);
+    return arena_printf(a, "last had exit code %lld (%.40s) in the container %s",
+                        (long long)json_path_i64(end, "exitCode", 0), json_path_cstr(end, "reason"),
+                        name);
+}
+
+/* A rollback deletes the pod with its logs, so this may be all that remains of it. */
+static const char *describe_pod(struct arena *a, const struct json *pod)
+{
+    const char *text = describe_containers(a, json_path(pod, "status.initContainerStatuses"));
+    text = text ? text : describe_containers(a, json_path(pod, "status.containerStatuses"));
+    return text ? text : "is not Ready";
+}
+
 static bool add_pod(void *ctx, struct object *o)
 {
     struct node_workloads *all = ctx;
@@ -48,7 +78,8 @@ static bool add_pod(void *ctx, struct object *o)
         w->pod_count++;
         w->exempt |= is_exempt(pod);
         if (health_pod_is_active(pod) && !health_pod_is_ready(pod))
-            w->unready_pod = o->name;
+            w->unready_pod = arena_printf(plan_arena(all->plan), "%s %s", o->name,
+                                          describe_pod(&all->scratch, pod));
     }
     clear_scratch(all);
     return true;
@@ -202,4 +233,34 @@ bool node_workload_can_return(struct node_workloads *all, const struct node_work
     if (!s.found && w->uid)
         cache_index_each(all->pods, "controller", w->uid, find_admitted_pod, &s);
     return s.found;
+}
+
+struct replacement_count {
+    struct node_workloads *all;
+    const char *node;
+    int64_t drain_start_ms;
+    struct node_workload_pods pods;
+};
+
+static bool count_replacement(void *ctx, struct object *o)
+{
+    struct replacement_count *c = ctx;
+    const struct json *pod = object_json(o, &c->all->scratch);
+    const struct str node = json_path_str(pod, "spec.nodeName");
+    const int64_t created_ms = time_text_ms(json_path_str(pod, "metadata.creationTimestamp"), 0);
+    c->pods.scheduled += node.n && health_pod_is_active(pod);
+    c->pods.replacements +=
+        health_pod_is_ready(pod) && !str_is(node, c->node) && created_ms >= c->drain_start_ms;
+    clear_scratch(c->all);
+    return true;
+}
+
+struct node_workload_pods node_workload_count_pods(struct node_workloads *all,
+                                                   const struct node_workload *w, const char *node,
+                                                   int64_t drain_start_ms)
+{
+    struct replacement_count c = {.all = all, .node = node, .drain_start_ms = drain_start_ms};
+    if (w->uid)
+        cache_index_each(all->pods, "controller", w->uid, count_replacement, &c);
+    return c.pods;
 }

@@ -14,7 +14,7 @@ struct node_workload {
     struct health_workload state;
     int64_t pod_count; /* on the node, in any phase */
     bool exempt;
-    const char *unready_pod; /* the name of one on the node, or NULL */
+    const char *unready_pod; /* the name and state of one on the node, or NULL */
     /* Set by node_workload_resolve */
     const char *name; /* of its topmost owner */
     const char *uid;  /* of the referenced object; NULL: that cannot be read */
@@ -44,5 +44,14 @@ bool node_workload_resolve(struct node_workloads *all, struct node_workload *w,
 /* Of a resolved workload. False if a cordon or a taint keeps its drained pods off the node. */
 bool node_workload_can_return(struct node_workloads *all, const struct node_workload *w,
                               const struct json *node);
+
+struct node_workload_pods {
+    int64_t scheduled;    /* active, on any node */
+    int64_t replacements; /* ready on other nodes, and created since the drain began */
+};
+/* Of a resolved workload. */
+struct node_workload_pods node_workload_count_pods(struct node_workloads *all,
+                                                   const struct node_workload *w, const char *node,
+                                                   int64_t drain_start_ms);
 
 #endif

@@ -11,7 +11,7 @@ ctl_start_fn trial_start;
 struct trial_change {
     const struct object *node, *machine;
     const char *subject, *request;
-    const char *time; /* tells attempts with the same request apart */
+    const char *time; /* when the drain began; tells attempts with the same request apart */
 };
 
 /* Adds the baseline to a merge patch of the NodeMachine. False: the caches are not complete yet, or

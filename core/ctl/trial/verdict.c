@@ -3,6 +3,7 @@
  * holds only how long each workload has been ready, so a new leader observes them again. See
  * trial.h.
  */
+#include "codec/time.h"
 #include "ctl/trial/node_workloads.h"
 #include "ctl/upgrade/upgrade.h"
 
@@ -29,7 +30,8 @@ struct observation {
 struct comparison {
     struct node_workloads all;
     struct arena *arena;
-    int64_t now_ms, observation_max_ms;
+    int64_t now_ms, observation_max_ms, drain_start_ms;
+    struct cache *nodes;
     const struct json *drained_node; /* NULL in a configuration trial */
     const char *failure;             /* or NULL */
     int64_t rank;                    /* of that failure */
@@ -45,7 +47,7 @@ static const char *describe_failure(struct arena *a, const struct node_workload 
     if (str_is(json_path_str(w->reference, "kind"), "Pod"))
         return arena_printf(a, "%s %s", w->name, w->state.evicted ? "was evicted" : "is not ready");
     if (w->unready_pod)
-        return arena_printf(a, "%s is not ready: see its pod %s", w->name, w->unready_pod);
+        return arena_printf(a, "%s is not ready: its pod %s", w->name, w->unready_pod);
     return arena_printf(a, "%s is not ready: it has %lld of %lld pods", w->name,
                         (long long)w->state.cluster.ready, (long long)w->state.cluster.desired);
 }
@@ -56,6 +58,30 @@ const char *trial_remedy(const char *reason)
                ? ". If the change is not at fault, raise spec.trialSeconds, or annotate the "
                  "workload with " TRIAL_EXEMPT "=true"
                : "";
+}
+
+static bool find_cordon(void *ctx, struct object *node)
+{
+    bool *found = ctx;
+    *found = object_mentions(node, STR(UPGRADE_CORDON));
+    return !*found;
+}
+
+/* Whether this node's pods have been replaced, so that those still missing are another node's: they
+ * are starting elsewhere, or may be waiting for a node that the Upgrade keeps cordoned. */
+static bool lacks_only_others(struct comparison *c, const struct health_workload *before,
+                              const struct node_workload *w)
+{
+    if (w->state.unready || str_is(json_path_str(w->reference, "kind"), "DaemonSet"))
+        return false;
+    const struct node_workload_pods pods = node_workload_count_pods(
+        &c->all, w, json_path_cstr(c->drained_node, "metadata.name"), c->drain_start_ms);
+    if (w->state.ready + pods.replacements < before->ready)
+        return false;
+    bool explained = pods.scheduled >= before->cluster.ready;
+    if (!explained)
+        cache_each(c->nodes, find_cordon, &explained);
+    return explained;
 }
 
 /* The verdict names the first that is not ready, or else the one that has changed last. */
@@ -75,6 +101,8 @@ static void compare_workload(struct comparison *c, const struct json *entry,
     bool recovered = health_workload_has_recovered(&before, &w->state, true);
     if (!recovered && c->drained_node && !node_workload_can_return(&c->all, w, c->drained_node))
         recovered = health_workload_has_recovered(&before, &w->state, false);
+    if (!recovered && c->drained_node)
+        recovered = lacks_only_others(c, &before, w);
     if (recovered != seen->recovered || w->state.runs != seen->runs)
         *seen = (struct observed_workload){recovered, w->state.runs, c->now_ms};
     int64_t needed_s = health_workload_observation_s(&before, &w->state);
@@ -103,6 +131,8 @@ static const char *find_failure(struct trial_controller *t, struct plan *p, stru
         .arena = plan_arena(p),
         .now_ms = loop_now_ms(t->unit.client.loop),
         .observation_max_ms = share_ms < OBSERVATION_MAX_MS ? share_ms : OBSERVATION_MAX_MS,
+        .drain_start_ms = time_text_ms(json_path_str(baseline, "time"), INT64_MAX),
+        .nodes = t->nodes,
         .drained_node = drained ? node : NULL,
     };
     struct observed_workload *seen = o->workloads;

@@ -17,6 +17,7 @@
 #define OF_DB          OWNER("apps", "StatefulSet", "db")
 #define OF_THING       OWNER("example.com", "Thing", "pg")
 #define EXEMPT         ",'annotations':{'machine.keelson.dev/trial-exempt':'true'}"
+#define DRAIN_START    "2023-11-14T22:13:20Z"
 #define HERE           "'nodeName':'n'"
 #define READY          "'conditions':[{'type':'Ready','status':'True'}]"
 #define RUN(id)        READY ",'containerStatuses':[{'containerID':'" id "'}]"
@@ -33,7 +34,7 @@ static const char *phase, *message;
 static int record(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     const struct trial_change change = {cache_get(nodes, "", key), cache_get(machines, "", key),
-                                        "release", "u", "now"};
+                                        "release", "u", DRAIN_START};
     struct json *patch = json_new(a, JSON_OBJECT);
     (void)ctx;
     (void)err;
@@ -219,7 +220,8 @@ static void edited_exempt_and_deleted_workloads_block_nothing(void **state)
         owner(APPS "deployments", "web", changes[i], 0, 1);
         assert_string_equal(verdict_after(1), "");
         owner(APPS "deployments", "web", "", 0, 1);
-        assert_string_equal(verdict_after(1), "Deployment d/web is not ready: see its pod web-1-a");
+        assert_string_equal(verdict_after(1),
+                            "Deployment d/web is not ready: its pod web-1-a is not Ready");
     }
     remove_object(APPS "deployments", "web");
     assert_string_equal(verdict_after(1), "");
@@ -253,7 +255,8 @@ static void a_pod_with_a_local_volume_must_return_unless_the_owner_keeps_it_off(
     node("", "'taints':[{'key':'retired','effect':'NoSchedule'}]");
     assert_string_equal(verdict_after(1), "");
     pod("db-0", OF_DB, HERE, "");
-    assert_string_equal(verdict_after(1), "StatefulSet d/db is not ready: see its pod db-0");
+    assert_string_equal(verdict_after(1),
+                        "StatefulSet d/db is not ready: its pod db-0 is not Ready");
 }
 
 static void a_taint_excuses_neither_a_pod_that_tolerates_it_nor_an_eviction(void **state)
@@ -287,6 +290,51 @@ static void another_node_that_goes_down_is_not_held_against_this_one(void **stat
     assert_string_equal(verdict_after(7), "");
     remove_object(PODS, "a");
     assert_string_equal(verdict_after(1), "DaemonSet d/agent is not ready: it has 1 of 2 pods");
+}
+
+static void a_pod_that_another_drain_evicted_is_not_held_against_this_node(void **state)
+{
+    static const char lacks_one[] = "StatefulSet d/db is not ready: it has 1 of 2 pods";
+    (void)state;
+    owner(APPS "statefulsets", "db", "", 2, 2);
+    pod("db-0", OF_DB, HERE, READY);
+    pod("db-1", OF_DB ",'creationTimestamp':'2023-01-01T00:00:00Z'", "'nodeName':'b'", READY);
+    begin_trial(1);
+    objects_send(
+        &f, NODES, "ADDED",
+        "{'metadata':{'name':'b','annotations':{'machine.keelson.dev/cordoned-by-upgrade':'it'}}}");
+    owner(APPS "statefulsets", "db", "", 1, 2);
+    pod("db-0", OF_DB, "", "");
+    assert_string_equal(verdict_after(4), lacks_one);
+    pod("db-0", OF_DB ",'creationTimestamp':'" DRAIN_START "'", "'nodeName':'c'", READY);
+    pod("db-1", OF_DB, "", "");
+    assert_string_equal(verdict_after(4), "");
+    objects_send(&f, NODES, "MODIFIED", "{'metadata':{'name':'b'}}");
+    assert_string_equal(verdict_after(4), lacks_one);
+    pod("db-1", OF_DB, "'nodeName':'b'", "");
+    assert_string_equal(verdict_after(4), "");
+    pod("db-1", OF_DB, HERE, "");
+    assert_non_null(strstr(verdict_after(1), "its pod db-1"));
+}
+
+static void the_verdict_says_why_a_pod_is_not_ready(void **state)
+{
+    static const char *const cases[][2] = {
+        {"'state':{'waiting':{'reason':'ErrImagePull'}}", "the container c (ErrImagePull)"},
+        {"'state':{'running':{}}", "runs the container c, which is not ready"},
+        {"'state':{'waiting':{'reason':'CrashLoopBackOff'}},"
+         "'lastState':{'terminated':{'exitCode':137,'reason':'OOMKilled'}}",
+         "exit code 137 (OOMKilled) in the container c"},
+    };
+    (void)state;
+    add_web();
+    begin_trial(1);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        pod("web-1-a", OF_WEB, HERE,
+            arena_printf(&arena, "'containerStatuses':[{'ready':true},{'name':'c',%s}]",
+                         cases[i][0]));
+        assert_non_null(strstr(verdict_after(1), cases[i][1]));
+    }
 }
 
 static void an_operator_must_replace_its_pod(void **state)
@@ -361,6 +409,8 @@ int main(void)
         TEST(a_pod_with_a_local_volume_must_return_unless_the_owner_keeps_it_off),
         TEST(a_taint_excuses_neither_a_pod_that_tolerates_it_nor_an_eviction),
         TEST(another_node_that_goes_down_is_not_held_against_this_one),
+        TEST(a_pod_that_another_drain_evicted_is_not_held_against_this_node),
+        TEST(the_verdict_says_why_a_pod_is_not_ready),
         TEST(an_operator_must_replace_its_pod),
         TEST(a_bare_pod_may_finish_but_not_be_evicted),
         TEST(the_baseline_omits_jobs_and_what_is_broken_exempt_or_elsewhere),
