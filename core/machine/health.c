@@ -11,6 +11,21 @@ struct health {
     char shown[HEALTH_MESSAGE_BYTES];
 };
 
+static const char *describe_healthy(struct arena *a, const struct json *status)
+{
+    static const char *const subjects[] = {"release", "configuration"};
+    for (size_t i = 0; i < sizeof subjects / sizeof subjects[0]; i++) {
+        const struct json *change = json_get(status, subjects[i]);
+        if (!str_is(json_path_str(change, "phase"), "Trial"))
+            continue;
+        const char *check = json_path_cstr(change, "message");
+        const char *line = arena_printf(a, "a new %s is on trial%s%.500s", subjects[i],
+                                        check[0] ? ": " : "", check);
+        return line ? line : "on trial";
+    }
+    return "ok";
+}
+
 static void sync_health(void *self, const struct json *machine, const struct json *node)
 {
     struct health *h = self;
@@ -23,7 +38,8 @@ static void sync_health(void *self, const struct json *machine, const struct jso
     health_report_init(&report, &a, loop_realtime_ns(o->loop) / 1000000);
     health_node_check(&report, node, json_get(machine, "status"));
     const bool healthy = !a.failed && !json_count(report.problems);
-    const char *line = healthy ? "ok" : health_report_first(&report);
+    const char *line =
+        healthy ? describe_healthy(&a, json_get(machine, "status")) : health_report_first(&report);
     if (!healthy)
         machine_agent_wake(h->agent, RECHECK_MS);
     if (cstr_eq(line, h->shown))

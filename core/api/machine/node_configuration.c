@@ -88,6 +88,10 @@ static void validate(struct write *w)
     if (trial_s < TRIAL_MIN_S || trial_s > TRIAL_MAX_S)
         field_invalid_int(&w->errors, FIELD(f, "trialSeconds"), trial_s,
                           "must be between 10 and 3600");
+    if (!w->is_create && trial_s != json_path_i64(w->old, "spec.trialSeconds", 0) &&
+        str_is(json_path_str(w->old, "status.phase"), "Progressing"))
+        request_warn(w->r, "spec.trialSeconds: a trial that has begun keeps its deadline; the new "
+                           "value applies to later trials");
     check_config(w, FIELD(f, "config"), json_get(spec, "config"));
 }
 

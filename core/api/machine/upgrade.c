@@ -75,6 +75,20 @@ static void validate(struct write *w)
                           "must be between 30 and 3600");
 }
 
+static void warn_of_running_trials(struct write *w)
+{
+    if (json_path_i64(w->object, "spec.trialSeconds", RELEASE_TRIAL_DEFAULT_S) ==
+        json_path_i64(w->old, "spec.trialSeconds", RELEASE_TRIAL_DEFAULT_S))
+        return;
+    for (const struct json *n = json_first(json_path(w->old, "status.nodes")); n; n = n->next)
+        if (str_is(json_path_str(n, "phase"), "Rebooting") ||
+            str_is(json_path_str(n, "phase"), "Trial"))
+            request_warn(w->r,
+                         "spec.trialSeconds: %s has begun its reboot and keeps its deadline; the "
+                         "new value applies to later nodes",
+                         json_path_cstr(n, "name"));
+}
+
 static void validate_update(struct write *w)
 {
     const struct field *f = FIELD(NULL, "spec");
@@ -82,6 +96,7 @@ static void validate_update(struct write *w)
                           json_path(w->old, "spec.version"));
     field_check_immutable(&w->errors, FIELD(f, "image"), json_path(w->object, "spec.image"),
                           json_path(w->old, "spec.image"));
+    warn_of_running_trials(w);
 }
 
 const struct kind kind_upgrade = {

@@ -92,6 +92,8 @@ static void observe_reboot(struct upgrade_pass *pass, struct upgrade_node *n)
         set(n, UPGRADE_TIMED_OUT,
             upgrade_text(pass, "has not finished its reboot in %lld minutes: check its console",
                          (long long)limit_s / 60));
+    else if (reports(pass, n, "Trial") && strstr(n->release_message, "node is shutting down"))
+        set(n, UPGRADE_TRIAL, "rolling back: terminating its pods, then rebooting");
     else if (reports(pass, n, "Trial"))
         set(n, UPGRADE_TRIAL,
             upgrade_text(pass, "checking its health on %s%s%s", pass->version,

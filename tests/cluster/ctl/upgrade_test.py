@@ -157,6 +157,10 @@ def staging_then_backup_then_control_plane_then_workers(c: Control) -> None:
     expect([b["status"]["phase"] for b in call(c, "GET", f"{API}/backups")["items"] if b["metadata"]["name"] == status["backup"]]
            == ["Ready"] and cordoned(c) == {"z", "d"}, status)
     wait_event(c, "BackupTaken", "clear text")
+    said = c.k("patch", "upgrade", "it", "--type=merge", "-p", '{"spec":{"trialSeconds":170}}', check=False)
+    expect("Warning: spec.trialSeconds: z has begun" in said and said.count("Warning") == 1, said)
+    report(c, "z", "Trial", "the node is not Ready: node is shutting down")
+    wait_status(c, "Progressing", "z: rolling back", z="Trial")
     report(c, "z", "Confirmed")
     wait_status(c, "Progressing", z="Upgraded", a="Rebooting", b="Rebooting", c="Staged", d="Staged")
     expect(cordoned(c) == {"a", "b", "d"}, cordoned(c))

@@ -172,14 +172,16 @@ def guide() -> None:
 
 
 def precedence() -> None:
-    """a node's own layer wins, and its pods stay even above the new limit; so does a flag"""
-    apply("worker", {"pods": {"max_pods": 1}}, nodeName="node4", priority=-5)
+    """a node's own layer wins, unless its pods would not fit; so does a flag"""
+    apply("worker", {"pods": {"max_pods": 1}}, nodeName="node4", priority=-5, trialSeconds=20)
+    reaches("worker", "Failed", "^node4 reverted the change: .*it runs 2, and pods.max_pods is 1; .*drain")
+    apply("worker", {"pods": {"max_pods": 2}}, nodeName="node4", priority=-5)
     apply("etcd", {"store": {"etcd_listen": "127.0.0.1:2390"}}, nodeName="node1")
     reaches("worker", "Applied")
     before = processes()
     reaches("etcd", "Applied")
     same(restarted(before), {})
-    same((max_pods("node4"), max_pods("node1")), ("1", "200"))
+    same((max_pods("node4"), max_pods("node1")), ("2", "200"))
     same(effective("node1", "store.etcd_listen"), ("127.0.0.1:2379", "flag"))
     same(sleepers(), pods)
     said = kubectl("delete", "nodeconfiguration", "worker", "--dry-run=server", check=False)
@@ -274,6 +276,8 @@ def pod_traffic() -> None:
     request = reported("node4")["request"]
     apply("unrelated", {"pods": {"max_pods": 190}}, nodeName="node4")
     reaches("unrelated", "Progressing", "^node4 is waiting for the NodeConfiguration dns, which has failed on node4")
+    said = kubectl("patch", "nodeconfiguration", "unrelated", "--dry-run=server", "--type=merge", "-p", '{"spec":{"trialSeconds":200}}', check=False)
+    expect("a trial that has begun keeps its deadline" in said, said)
     reaches("dns", "Failed")
     same(get(f"{GROUP}/nodemachines/node4")["spec"]["configuration"]["request"], request)
     delete("dns")
