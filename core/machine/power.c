@@ -4,12 +4,13 @@
 #include "machine/reset.h"
 #include "port/machine_power.h"
 
-enum { RETRY_MS = 2000 };
+enum { RETRY_MS = 2000, UPGRADE_WAIT_MS = 20000 };
 
 struct power {
     struct machine_agent *agent;
     struct reset reset;
     bool terminating; /* the pods, for this request or one that it has replaced */
+    bool upgrading;   /* the release part reboots once the pods have terminated */
     /* Of the request that was seen last: */
     char request[RESET_ID_BYTES], action[16];
     int64_t seen_ms, retry_at_ms;
@@ -81,6 +82,8 @@ static void shut_down(struct power *p, const struct json *request, enum machine_
     if (!terminate_pods(p, request))
         return;
     int64_t wait_ms = p->retry_at_ms - loop_now_ms(o->loop);
+    if (wait_ms <= 0 && p->upgrading && operation == OPERATION_REBOOT) /* one reboot serves both */
+        wait_ms = p->seen_ms + UPGRADE_WAIT_MS - loop_now_ms(o->loop);
     if (wait_ms > 0) {
         machine_agent_wake(p->agent, wait_ms);
         return;
@@ -150,6 +153,7 @@ static void sync_power(void *self, const struct json *machine, const struct json
     const char *phase = machine_power_reported_phase(machine);
     bool accepted = cstr_eq(phase, "InProgress") || cstr_eq(phase, "Leaving");
     notice(p, request);
+    p->upgrading = str_is(json_path_str(machine, "status.release.phase"), "Rebooting");
     if (p->reset.request[0]) {
         if ((phase = reset_sync(&p->reset, machine, node)))
             report_phase(p, phase, "");

@@ -92,7 +92,10 @@ static int check_other_activity(const struct power *p)
         return 0;
     if (p->reset)
         return refuse(p, "it is trying a new release; wait until that is confirmed or rolled back");
-    request_warn(p->w->r, "the node is trying a new release, and will roll it back");
+    request_warn(p->w->r, "%s",
+                 cstr_eq(release, "Trial")
+                     ? "the node is trying a new release, and will roll it back"
+                     : "the node is already rebooting into a new release");
     return 0;
 }
 

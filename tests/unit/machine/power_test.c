@@ -96,6 +96,20 @@ static void accept_request(void)
     store();
 }
 
+static void a_reboot_hurries_an_upgrade_and_replaces_only_one_that_stalls(void **state)
+{
+    (void)state;
+    terminated = true;
+    json_set(&arena, fake.status, "release", tree("{'phase':'Rebooting'}"));
+    request("Reboot", ",'force':true");
+    accept_request();
+    assert_true(hurried);
+    assert_int_equal(fake.running, OPERATION_NONE);
+    script_turn(&fake.script, 21000);
+    observe();
+    fake_respond(OPERATION_REBOOT, 0, NULL);
+}
+
 static void a_reboot_happens_once_and_only_after_it_is_stored(void **state)
 {
     (void)state;
@@ -297,6 +311,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_reboot_happens_once_and_only_after_it_is_stored),
+        TEST(a_reboot_hurries_an_upgrade_and_replaces_only_one_that_stalls),
         TEST(no_stored_state_makes_a_later_boot_act),
         TEST(a_request_that_the_api_has_expired_is_dropped),
         TEST(an_acceptance_that_arrives_late_is_dropped),
