@@ -26,7 +26,7 @@ static bool has_only_failed_probes(const struct pod *p)
 static bool is_outdated(const struct pod *p)
 {
     const struct object *o = p->source == POD_SOURCE_STATIC ? static_pods_mirror_of(p) : p->object;
-    if (!o || p->api_gone || p->source == POD_SOURCE_CRI ||
+    if (!o || p->api_gone || p->is_probe || p->source == POD_SOURCE_CRI ||
         (p->status->hash && p->status->conditions[CONDITION_READY].value == CONDITION_TRUE &&
          !has_only_failed_probes(p)))
         return false;

@@ -42,7 +42,7 @@ def fails_with(name: str, text: str) -> None:
 def up() -> None:
     """a node ignores such a value in keelson.yaml and runs pods; the CLI and the API report it alike"""
     boot(h)
-    h.api().create(pod("a", nodeName="node1", container={"command": ["sleep", "99999"]}))
+    h.api().create(pod("a", nodeName="node1", container={"command": ["sleep", "99999"], "resources": {"requests": {"memory": "512Mi"}}}))
     wait_ready(h, "a")
     h.kubectl("node1", "annotate", "pod", "a", "machine.keelson.dev/trial-exempt=true")  # shortens the trials
     message = h.api().call("GET", "/health-report")["problems"][0]["message"]
@@ -72,6 +72,14 @@ def later() -> None:
     fails_with("met", "pods would be evicted at once")
 
 
+def requested() -> None:
+    """a reservation that leaves less than the pods request is reported and reverted"""
+    kib = int(h.api().call("GET", "/api/v1/nodes/node1")["status"]["allocatable"]["memory"].removesuffix("Ki"))
+    offer("tight", {"system_reserved": {"memory": f"{kib - 256 * 1024}Ki"}}, trialSeconds=20)
+    until(lambda: h.api().call("GET", "/health-report"), lambda report: "more pods than fit" in str(report["problems"]))
+    fails_with("tight", "they request 524288Ki of memory")
+
+
 def corrected() -> None:
     """a layer corrects the file, and can be deleted again; a broken Deployment is only a note"""
     offer("fix", {"eviction": {"hard": {"memory.available": "20Mi"}}})
@@ -96,6 +104,6 @@ def rights() -> None:
     expect("Forbidden" in (said := h.kubectl("node1", "get", "--as=system:anonymous", "--raw", "/health-report", check=False)), said)
 
 
-STEPS = [up, refused, later, corrected, rights]
+STEPS = [up, refused, later, requested, corrected, rights]
 
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in STEPS]))
