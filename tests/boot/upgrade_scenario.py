@@ -96,6 +96,7 @@ class Scenario:
         self.replicas, self.interval_s = min(2, nodes), interval_s
         self.old, self.new, self.bad = releases.current(), releases.newer(1), releases.newer(2)
         self.versions = dict.fromkeys(self.nodes, self.old)  # that the nodes must run
+        self.upgrade_spec: dict[str, Any] = {}  # for every Upgrade
         self.api_writers: list[writers.ApiWriter] = []
         self.ingress_writer: IngressWriter | None = None
         self.start = time.monotonic()
@@ -147,7 +148,7 @@ class Scenario:
 
     def wait_healthy(self) -> None:
         def check() -> None:
-            nodes = self.get("nodes")["items"]
+            nodes = [n for n in self.get("nodes")["items"] if n["metadata"]["name"] in self.nodes]
             ready = [n["metadata"]["name"] for n in nodes if not n["spec"].get("unschedulable")
                      and any(c["type"] == "Ready" and c["status"] == "True" for c in n["status"]["conditions"])]
             expect(ready == self.nodes, f"Ready and schedulable are only {ready}")
@@ -167,7 +168,7 @@ class Scenario:
     def boot(self) -> None:
         self.cluster.down()  # of a run that was interrupted
         self.cluster.start_registry()
-        self.cluster.tool("up", "--memory", "1024", "--timeout", str(NODE_S), *self.cluster.options, timeout=3 * NODE_S)
+        self.cluster.tool("up", "--memory", str(self.cluster.memory), "--timeout", str(NODE_S), *self.cluster.options, timeout=3 * NODE_S)
 
     def deploy(self) -> None:
         self.kubectl("apply", "--validate=false", "-f-",
@@ -204,7 +205,7 @@ class Scenario:
         before = self.boot_ids()
         for _ in self.controls[1:]:  # the log may have been compacted while a member was away
             incidents.expect_lagging_replica()
-        self.apply("Upgrade", name, **spec)
+        self.apply("Upgrade", name, **{**self.upgrade_spec, **spec})
         seen = self.follow("upgrades", name, ("Succeeded", "Failed"))
         for status in seen:
             phases = {n["name"]: n["phase"] for n in status.get("nodes", [])}
@@ -232,13 +233,13 @@ class Scenario:
         self.versions[node] = self.old
         self.wait_healthy()
 
-    def give_bad_release(self) -> None:
+    def give_bad_release(self, fault: str = "pod-network", cause: str = "a pod does not get its network") -> None:
         trial_s = 30 + 30 * len(self.nodes)  # enough to get as far as the check that fails
-        status, rebooted = self.run_upgrade("bad", version=self.bad, image=self.publish(self.bad, "pod-network"), trialSeconds=trial_s)
+        status, rebooted = self.run_upgrade("bad", version=self.bad, image=self.publish(self.bad, fault), trialSeconds=trial_s)
         failed = {n["name"] for n in status["nodes"] if n["phase"] == "RolledBack"}
         expect(status["phase"] == "Failed" and len(failed) == 1 and rebooted == failed and failed <= set(self.controls),
                f"{status}; rebooted: {rebooted}")
-        expect("a pod does not get its network" in status["message"], f"it does not say why: {status['message']}")
+        expect(cause in status["message"], f"it does not say why: {status['message']}")
         self.wait_healthy()
         expect("NodeRolledBack" in self.kubectl("get", "events", "-A", "--field-selector=involvedObject.name=bad"), "no event")
 

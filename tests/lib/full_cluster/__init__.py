@@ -69,13 +69,14 @@ class FullCluster:
     def close(self) -> None:
         self.cleanup.close()
 
-    def load(self, api: Api) -> None:
+    def load(self, api: Api, webhook_host: str = "127.0.0.1") -> None:
         api.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": admission.LABELS}},
                   named({"apiVersion": "v1", "kind": "ServiceAccount"}, "default"), crds.REPORT_CRD)
         in_parallel(lambda index: self.add_crd(api, index), range(self.crds))
         in_parallel(lambda index: self.add_resources(api, index), range(self.crds))
         in_parallel(lambda index: api.create(self.secret(index)) and None, range(self.secrets))
         webhooks = admission.Webhooks()
+        webhooks.host = webhook_host
         self.cleanup.callback(webhooks.stop)
         api.apply(*admission.policies(self.policies),
                   webhooks.configuration("Mutating", "injector", [admission.writes("", "pods")]),

@@ -49,6 +49,7 @@ class Webhooks(Backend):
     """A mutating webhook adds its name as a label. A validating one refuses objects with the label `refused`."""
 
     address = "127.0.0.1"
+    host = address  # as API servers reach it
 
     def serve(self, h: Any, path: str, review: Object) -> None:
         _, kind, name = path.split("/")
@@ -63,6 +64,6 @@ class Webhooks(Backend):
     def configuration(self, kind: str, name: str, rules: Objects) -> Object:
         """kind: Mutating or Validating."""
         hook = {"name": f"{name}.example.com", "rules": rules, "namespaceSelector": SELECTOR, "failurePolicy": "Fail",
-                "clientConfig": {"url": f"https://{self.address}:{self.port}/{kind}/{name}", "caBundle": self.bundle()},
+                "clientConfig": {"url": f"https://{self.host}:{self.port}/{kind}/{name}", "caBundle": self.bundle()},
                 "sideEffects": "None", "admissionReviewVersions": ["v1"], "timeoutSeconds": 30}
         return {"apiVersion": GROUP, "kind": f"{kind}WebhookConfiguration", "metadata": {"name": name}, "webhooks": [hook]}
