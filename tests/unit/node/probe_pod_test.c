@@ -170,6 +170,12 @@ static void a_node_reports_pods_that_no_longer_fit(void **state)
     w.node->o.max_pods = 2;
     check();
     expect_report("PodsFit");
+    world_run(&w, 3 * TICK_MS); /* from here on, the Node is quiet before each change */
+    w.node->o.max_pods = 1;
+    expect_report("PodsDoNotFit");
+    world_run(&w, 3 * TICK_MS);
+    api_delete_pod(&w, "second", 0);
+    expect_report("PodsFit");
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, start, teardown)
