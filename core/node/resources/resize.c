@@ -280,7 +280,8 @@ void resize_work(struct step *s)
         return;
     for (size_t i = 0; i < p->main_end; i++)
         behind |= is_behind(s, given, p->containers[i]);
-    if (!p->allocation->resize.limits) /* found running: the spec may say what it was never given */
+    /* After a restart or a reboot, the spec may say what the pod was never given. */
+    if (!p->allocation->resize.limits || is_pending(p->allocation->resize.state))
         reserve(p, given, given);
     int rc = behind ? topology_check_resize(s, given, &err) : 0;
     if (rc < 0 || (rc = admit_in_order(s, &err)) < 0) {

@@ -102,6 +102,25 @@ static void a_container_reports_resources_once_it_exists(void **state)
     assert_string_equal(STATUS("p", "containerStatuses.0.resources.requests.cpu"), "100m");
 }
 
+static void a_reboot_does_not_admit_a_deferred_resize(void **state)
+{
+    (void)state;
+    run("holder", "", LARGE);
+    run("p", "", SMALL);
+    change("p", "100m", "2500m");
+    struct fake_pod *p;
+    struct fake_container *c;
+    LIST_EACH (p, &w.rt.pods, link)
+        p->stopped = true;
+    LIST_EACH (c, &w.rt.containers, link)
+        c->removed = true;
+    world_restart_node(&w);
+    world_run(&w, 2 * TICK_MS);
+    assert_string_equal(STATUS("p", "containerStatuses.0.restartCount"), "1");
+    assert_true(says("p", "Deferred"));
+    assert_null(strstr(api_get(&w, "nodes", "", "n1"), "PodsDoNotFit"));
+}
+
 static void oom_scores_count_the_pods_request_and_protect_sidecars(void **state)
 {
     struct json *spec;
@@ -127,6 +146,7 @@ int main(void)
         T(deferred_resizes_go_by_priority_then_class_then_age),
         T(every_pod_reports_its_admitted_requests),
         T(a_container_reports_resources_once_it_exists),
+        T(a_reboot_does_not_admit_a_deferred_resize),
         T(oom_scores_count_the_pods_request_and_protect_sidecars),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
