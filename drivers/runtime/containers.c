@@ -246,7 +246,7 @@ static void start_expired(void *ctx)
     if (cgroup_kill(r->e->cgroup, path) < 0)
         log_warn("container %s: the processes of its cgroup could not be killed", c->id);
     r->done = NULL;
-    done(r->ctx, &(struct runtime_result){-E_TIMEOUT, "the container did not start within 2 minutes; check that its volumes respond"});
+    done(r->ctx, &(struct runtime_result){-E_TIMEOUT, "the container did not start in time; check that its volumes respond"});
     engine_report_when_known(e);
 }
 

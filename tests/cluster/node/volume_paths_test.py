@@ -253,7 +253,7 @@ def hung_start(h: hosts.Hosts) -> None:
     share.ignored.add(LOOKUP)
     try:
         apply(h, pod("starting", "true", host(share.path), container={"workingDir": "/0/dir"}, restartPolicy="Never"))
-        until(lambda: json.dumps(get(h, "pod", "starting")["status"]), lambda status: "did not start within 2 minutes" in status, 300)
+        until(lambda: json.dumps(get(h, "pod", "starting")["status"]), lambda status: "did not start in time" in status, 300)
     finally:
         share.ignored.clear()
     delete(h, "starting")
