@@ -74,6 +74,17 @@ static int measure(const char *data_dir, struct machine_usage *usage, struct con
 
 int operation_configuration_try(struct operation_call *call, struct err *err)
 {
+    struct machine_usage usage;
+    struct config_transition measured = {0};
+    const struct cluster_net cluster = cluster_net_stored(call->data_dir);
+    int rc = measure(call->data_dir, &usage, &measured, err);
+    return rc < 0 ? rc : operation_configuration_try_confined(call, &measured, &cluster, err);
+}
+
+int operation_configuration_try_confined(struct operation_call *call,
+                                         const struct config_transition *measured,
+                                         const struct cluster_net *cluster, struct err *err)
+{
     struct arena *a = call->arena;
     CLEANUP_BUF struct buf text;
     struct config_sources sources;
@@ -83,11 +94,8 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
     if (trial_s < TRIAL_MIN_S || trial_s > TRIAL_MAX_S)
         return err_set(err, E_INVALID, "trialSeconds must be between %d and %d", TRIAL_MIN_S,
                        TRIAL_MAX_S);
-    struct machine_usage usage;
-    struct config_transition transition = {.merged = &next.merge};
-    const struct cluster_net cluster = cluster_net_stored(call->data_dir);
-    int rc = measure(call->data_dir, &usage, &transition, err);
-    if (rc < 0 || (rc = resolve_running(call, &sources, &running, err)) < 0)
+    int rc = resolve_running(call, &sources, &running, err);
+    if (rc < 0)
         return rc;
     struct json *document = json_new(a, JSON_OBJECT);
     json_set_str(a, document, "revision", json_path_str(call->arguments, "revision"));
@@ -98,13 +106,15 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
     sources.layers = buf_str(&text);
     if ((rc = config_sources_resolve(a, &sources, &next, err)) < 0)
         return rc;
+    struct config_transition transition = *measured;
+    transition.merged = &next.merge;
     transition.old_layers = json_get(running.document, "layers");
     transition.new_layers = json_get(next.document, "layers");
     transition.old_tree = running.merge.tree;
     if ((rc = config_capacity_check(&transition, err)) < 0)
         return rc;
-    if (config_mtu_too_small(next.merge.tree, &cluster) &&
-        !config_mtu_too_small(running.merge.tree, &cluster))
+    if (config_mtu_too_small(next.merge.tree, cluster) &&
+        !config_mtu_too_small(running.merge.tree, cluster))
         return err_set(err, E_INVALID, "network: " CONFIG_MTU_EXPECTED);
     struct config_change change = config_compare(a, running.merge.tree, next.merge.tree);
     sources.problem = STR("");

@@ -23,4 +23,12 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
  * new text, dropStored: discard the stored layers, dryRun}. Result: {restart}. */
 int operation_configuration_replace(struct operation_call *call, struct err *err) MUST_CHECK;
 
+struct cluster_net;
+struct config_transition;
+/* The part of operation_configuration_try that runs without rights. */
+int operation_configuration_try_confined(struct operation_call *call,
+                                         const struct config_transition *measured,
+                                         const struct cluster_net *cluster,
+                                         struct err *err) MUST_CHECK;
+
 #endif
