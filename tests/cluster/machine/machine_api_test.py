@@ -213,7 +213,8 @@ def recorded(h: Cluster) -> None:
           lambda found: [(e["impersonatedUser"]["username"], e["objectRef"]["subresource"]) for e in found] == [("jane", "reboot")])
     rejected(h.power("worker", "shutdown"), "the Reboot that jane requested")
     h.refused("only by the subresources", "patch", "nodemachine", "worker", "--type=merge", "-p", '{"spec":{"power":null}}')
-    rejected(h.power("worker", "shutdown", force=True), "the Reboot that jane requested")
+    rejected(h.power("worker", "reset", nodeUID=h.uid("worker"), force=True), "the Reboot that jane requested")
+    accepted(h.power("worker", "shutdown?dryRun=All", force=True))
     accepted(h.power("worker", "reboot", force=True))
     h.advance("worker", "Completed")
 
