@@ -25,7 +25,7 @@ def fill(s: Scenario, database: Database, full: FullCluster) -> None:
     s.deploy()
     database.apply()
     database.scale()
-    full.load(s.cluster.api(), cluster.HOST)
+    full.load(s.cluster.api(), cluster.HOST, clients=1)  # emulated, the last release times out with more
 
 
 def check_data(s: Scenario, database: Database) -> None:

@@ -27,8 +27,8 @@ NAMESPACE = "full"
 CRD_KILOBYTES = (150, 10, 600, 30, 60, 450, 20, 300, 40, 15)
 
 
-def in_parallel(work: Callable[[T], object], items: Iterable[T]) -> None:
-    with ThreadPoolExecutor(4) as pool:
+def in_parallel(work: Callable[[T], object], items: Iterable[T], clients: int = 4) -> None:
+    with ThreadPoolExecutor(clients) as pool:
         for _ in pool.map(work, items):
             pass
 
@@ -69,12 +69,12 @@ class FullCluster:
     def close(self) -> None:
         self.cleanup.close()
 
-    def load(self, api: Api, webhook_host: str = "127.0.0.1") -> None:
+    def load(self, api: Api, webhook_host: str = "127.0.0.1", clients: int = 4) -> None:
         api.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": admission.LABELS}},
                   named({"apiVersion": "v1", "kind": "ServiceAccount"}, "default"), crds.REPORT_CRD)
-        in_parallel(lambda index: self.add_crd(api, index), range(self.crds))
-        in_parallel(lambda index: self.add_resources(api, index), range(self.crds))
-        in_parallel(lambda index: api.create(self.secret(index)) and None, range(self.secrets))
+        in_parallel(lambda index: self.add_crd(api, index), range(self.crds), clients)
+        in_parallel(lambda index: self.add_resources(api, index), range(self.crds), clients)
+        in_parallel(lambda index: api.create(self.secret(index)) and None, range(self.secrets), clients)
         webhooks = admission.Webhooks()
         webhooks.host = webhook_host
         self.cleanup.callback(webhooks.stop)
@@ -84,7 +84,7 @@ class FullCluster:
         retry(lambda: self.check_admission(api))
         self.nodes = workloads.SimulatedNodes(api, self.node_count)
         self.cleanup.callback(self.nodes.stopped.set)
-        in_parallel(lambda index: self.add_pod(api, index), range(self.pods))
+        in_parallel(lambda index: self.add_pod(api, index), range(self.pods), clients)
 
     def add_crd(self, api: Api, index: int) -> None:
         crd, self.examples[index] = crds.generated(self.seed, index, 1000 * CRD_KILOBYTES[index % len(CRD_KILOBYTES)])
