@@ -53,7 +53,8 @@ static void check_edits(struct arena *a, struct str text)
             break;
     for (const struct json *m = json_first(json_get(root, "mounts")); m && !a->failed; m = m->next)
         ASSERT(!str_is(json_path_str(m, "type"), "bind") ||
-               str_starts(json_path_str(m, "source"), STR("existing:/")));
+               str_starts(json_path_str(m, "source"), STR("existing:/")) ||
+               str_starts(json_path_str(m, "source"), STR("host:/")));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
