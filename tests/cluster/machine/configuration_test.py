@@ -100,7 +100,7 @@ def start_time(pid: int) -> int:
 def processes() -> dict[str, dict[str, int]]:
     """The oldest of each title: the runtime's children have its title while they work on the probe pod."""
     return {n: {m[1]: pid for pid, title in sorted(h.processes(n).items(), key=lambda p: -start_time(p[0]))
-                if (m := re.match(r"keelson: (\w+)", title)) and m[1] != "setup"} for n in h.hosts}
+                if (m := re.match(r"keelson: (\w+)", title)) and m[1] not in ("setup", "unpack")} for n in h.hosts}
 
 
 def restarted(before: dict[str, dict[str, int]]) -> dict[str, set[str]]:
