@@ -135,26 +135,40 @@ static bool changes(struct arena *a, const struct config_leaf *l, const struct j
            !str_eq(shown, config_value_text(a, new));
 }
 
+/* A node's reported file, with the layers before and after a change. */
+struct preview {
+    struct config_leaves leaves;
+    const struct json *old_tree;
+    struct config_merge new;
+};
+
+static int merge_preview(struct arena *a, const struct json *before, const struct json *after,
+                         const struct json *status, struct preview *p, struct err *err)
+{
+    CLEANUP_CONFIG struct config *c = mem_alloc(sizeof *c);
+    struct config_merge old;
+    config_leaves_init(&p->leaves);
+    p->old_tree = reported_file(a, &p->leaves, status);
+    config_merge_init(&old, a, p->old_tree);
+    config_merge_init(&p->new, a, p->old_tree);
+    if (!c)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (config_merge_layers(&old, before, c, NULL) == 0)
+        p->old_tree = old.tree;
+    return config_merge_layers(&p->new, after, c, err);
+}
+
 static int predict(struct arena *a, const struct json *before, const struct json *after,
                    const struct json *status, uint32_t *ret_roles, struct err *err)
 {
-    CLEANUP_CONFIG struct config *c = mem_alloc(sizeof *c);
-    struct config_leaves leaves;
-    struct config_merge old, new;
+    struct preview p;
     uint32_t roles = 0;
-    if (!c)
-        return err_set(err, E_NOMEM, "out of memory");
-    config_leaves_init(&leaves);
-    const struct json *file = reported_file(a, &leaves, status);
-    config_merge_init(&old, a, file);
-    config_merge_init(&new, a, file);
-    bool comparable = config_merge_layers(&old, before, c, NULL) == 0;
-    int rc = config_merge_layers(&new, after, c, err);
+    const int rc = merge_preview(a, before, after, status, &p, err);
     if (rc < 0)
         return rc;
-    for (const struct config_leaf *l = leaves.at; l < leaves.at + leaves.count; l++)
-        if (changes(a, l, json_path(comparable ? old.tree : file, l->key->path),
-                    json_path(new.tree, l->key->path), status))
+    for (const struct config_leaf *l = p.leaves.at; l < p.leaves.at + p.leaves.count; l++)
+        if (changes(a, l, json_path(p.old_tree, l->key->path), json_path(p.new.tree, l->key->path),
+                    status))
             roles |= l->restarts;
     *ret_roles = roles;
     return 0;
@@ -163,23 +177,14 @@ static int predict(struct arena *a, const struct json *before, const struct json
 static int check_capacity(struct arena *a, const struct json *before, const struct json *after,
                           const struct json *node, const struct json *status, struct err *err)
 {
-    CLEANUP_CONFIG struct config *c = mem_alloc(sizeof *c);
-    struct config_leaves leaves;
-    struct config_merge old, new;
-    if (!c)
-        return err_set(err, E_NOMEM, "out of memory");
-    config_leaves_init(&leaves);
-    const struct json *file = reported_file(a, &leaves, status);
-    config_merge_init(&old, a, file);
-    config_merge_init(&new, a, file);
-    const bool comparable = config_merge_layers(&old, before, c, NULL) == 0;
-    const int rc = config_merge_layers(&new, after, c, err);
+    struct preview p;
+    const int rc = merge_preview(a, before, after, status, &p, err);
     if (rc < 0) /* only the node has the whole file, so it decides whether the layers conflict */
         return rc == -E_INVALID ? 0 : rc;
     const struct config_transition t = {.old_layers = before,
                                         .new_layers = after,
-                                        .old_tree = comparable ? old.tree : file,
-                                        .merged = &new,
+                                        .old_tree = p.old_tree,
+                                        .merged = &p.new,
                                         .capacity = health_capacity_of_node(node)};
     return config_capacity_check(&t, err);
 }
