@@ -10,6 +10,7 @@
 #include "base/str_buffer.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/antispoof.h"
+#include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/route.h"
 #include "port/file.h"
@@ -147,7 +148,7 @@ static int set_up(const struct net_prefix *pods, const struct net_addr *dns, boo
     int fd, bridge, lo, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err);
     if (rc < 0)
         return rc;
-    const bool fresh = !if_nametoindex(NETIF_BRIDGE);
+    const bool fresh = !link_index(NETIF_BRIDGE);
     rc = route_bridge_make(fd, NETIF_BRIDGE, err);
     if (rc == 0)
         rc = route_link_index(fd, NETIF_BRIDGE, &bridge, err);

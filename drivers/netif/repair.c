@@ -2,7 +2,6 @@
 #include "drivers/netif/repair.h"
 
 #include <inttypes.h>
-#include <net/if.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -55,7 +54,7 @@ static bool leads_to_bridge(int fd, const struct net_prefix *pods)
     bool direct;
     first_pod.ip[first_pod.family == 6 ? 15 : 3] |= 2;
     return owned_way(fd, netif_ip(&first_pod), &link, &direct, NULL) == 0 && direct &&
-           link == (int)if_nametoindex(NETIF_BRIDGE);
+           link == link_index(NETIF_BRIDGE);
 }
 
 bool netif_node_routed(const struct net_prefix *pods)

@@ -1,12 +1,12 @@
 /* See tunnel_peers.h. */
 #include "drivers/netif/tunnel_peers.h"
 
-#include <net/if.h>
 #include <unistd.h>
 
 #include "base/limits.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
+#include "kernel-glue/netlink/links.h"
 
 struct peer {
     uint8_t address[4];
@@ -78,7 +78,7 @@ static int read_kernel(struct buf *peers)
     struct wireguard w = {.fd = -1};
     struct wireguard_keys own;
     /* Without the link the module may be missing, which each attempt would try to load. */
-    int rc = if_nametoindex(TUNNEL_WIREGUARD_LINK) ? wireguard_open(&w, NULL) : -E_NOT_FOUND;
+    int rc = link_index(TUNNEL_WIREGUARD_LINK) ? wireguard_open(&w, NULL) : -E_NOT_FOUND;
     if (rc < 0)
         return rc;
     rc = wireguard_get(&w, TUNNEL_WIREGUARD_LINK, peers, &own, NULL);

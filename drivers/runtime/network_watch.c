@@ -1,7 +1,6 @@
 /* See network_watch.h. */
 #include "drivers/runtime/network_watch.h"
 
-#include <net/if.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -15,6 +14,7 @@
 #include "drivers/rules/ipvs_services.h"
 #include "drivers/rules/tables.h"
 #include "drivers/runtime/pod_network.h"
+#include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/net_events.h"
 #include "kernel-glue/netlink/nft_watch.h"
 
@@ -244,11 +244,10 @@ static bool harms_vxlan(const struct network_watch *w, const struct net_event *e
     uint8_t mac[6];
     if (e->kind == NET_EVENT_FORWARDING_SET)
         return tunnel_peers_misdirected(&w->peers, e->mac, &e->prefix.addr) &&
-               e->index == (int)if_nametoindex(TUNNEL_VXLAN_LINK);
+               e->index == link_index(TUNNEL_VXLAN_LINK);
     netif_mac(&own, mac);
     return e->kind == NET_EVENT_LINK && cstr_eq(e->name, TUNNEL_VXLAN_LINK) &&
-           memcmp(e->mac, mac, sizeof mac) != 0 &&
-           e->index == (int)if_nametoindex(TUNNEL_VXLAN_LINK);
+           memcmp(e->mac, mac, sizeof mac) != 0 && e->index == link_index(TUNNEL_VXLAN_LINK);
 }
 
 /* Our own changes come by too. They remove nothing that is wanted, and leave the state intact. */
@@ -402,7 +401,7 @@ int network_watch_expect(struct network_watch *w, const struct runtime_network *
     w->cluster[six] = n->cluster;
     if (n->dns.family)
         w->dns = n->dns;
-    w->bridge = (int)if_nametoindex(NETIF_BRIDGE);
+    w->bridge = link_index(NETIF_BRIDGE);
     arm(w, &w->audit, AUDIT_MS);
     arm(w, &w->firewall, FIREWALL_MS);
     if (w->damaged)

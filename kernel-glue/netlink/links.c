@@ -59,6 +59,17 @@ int link_find(int fd, const char *name, struct link_facts *ret_facts, struct err
     return 0;
 }
 
+int link_index(const char *name)
+{
+    struct link_facts facts;
+    int fd;
+    if (netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, NULL) < 0)
+        return 0;
+    const int rc = link_find(fd, name, &facts, NULL);
+    close(fd);
+    return rc < 0 ? 0 : facts.index;
+}
+
 /* ---- making: attributes of the link, kind_begin, attributes of the kind, make_end ---- */
 
 struct making {

@@ -13,6 +13,8 @@ struct link_facts {
     bool up;
 };
 int link_find(int fd, const char *name, struct link_facts *ret_facts, struct err *err) MUST_CHECK;
+/* 0 if there is no such link. With CAP_NET_ADMIN, if_nametoindex would then wait for modprobe. */
+int link_index(const char *name);
 
 int link_make(int fd, const char *name, const char *kind, struct err *err) MUST_CHECK;
 /* RFC 7348. It learns nothing and floods nothing. */
