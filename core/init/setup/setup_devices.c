@@ -25,13 +25,24 @@ int setup_nics(struct setup *s, struct err *err)
     return rc;
 }
 
-/* The kernel would ask for each of these; one modprobe for all is faster, and does not hold up the
- * runtime. */
+/* The kernel would ask for each of these while the runtime waits, and get the system image's copy,
+ * which it has to decompress and verify. */
 int setup_pod_modules(struct setup *s, struct err *err)
 {
-    static const char *const names[] = {
-        "bridge",          "nf_tables",    "nft_chain_nat",   "nft_masq", "nft_nat", "nft_numgen",
-        "nft_reject_ipv4", "nft_fib_ipv4", "nft_meta_bridge", "veth",     "overlay", NULL};
+    static const char *const names[] = {"bridge",
+                                        "nf_tables",
+                                        "nft_chain_nat",
+                                        "nft_masq",
+                                        "nft_nat",
+                                        "nft_numgen",
+                                        "nft_reject_ipv4",
+                                        "nft_fib_ipv4",
+                                        "nft_meta_bridge",
+                                        "veth",
+                                        "overlay",
+                                        "nft_ct",
+                                        "nf_conntrack_netlink",
+                                        NULL};
     (void)s;
     int rc = modules_load(names, err);
     early_limits(); /* some settings exist only with their module */
