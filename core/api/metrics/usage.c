@@ -11,7 +11,8 @@
 
 enum {
     MINUTE_MS = 60 * 1000,
-    TICK_OFFSET_MS = 500, /* keeps a tick within its minute while the clock is slewed */
+    TICK_OFFSET_MS = 500,  /* keeps a tick within its minute while the clock is slewed */
+    START_DELAY_MS = 5000, /* stored Nodes look Ready while this machine's kubelet still starts */
     EXTRA_DELAY_MS = 2000,
     EXTRA_ATTEMPTS = 5, /* a Ready node's port may not be serving yet */
     EXTRA_MAX_NODES = 100,
@@ -100,11 +101,11 @@ static void on_extra(void *ctx)
     start_sample(u);
 }
 
-static void sample_soon(struct usage *u)
+static void sample_soon(struct usage *u, int delay_ms)
 {
     u->extra_attempts = EXTRA_ATTEMPTS;
     if (!loop_timer_armed(&u->extra))
-        loop_timer_set(u->api->loop, &u->extra, EXTRA_DELAY_MS);
+        loop_timer_set(u->api->loop, &u->extra, delay_ms);
 }
 
 static bool can_report(const struct store_value *v)
@@ -121,7 +122,7 @@ static void on_node(void *ctx, const struct store_event *e)
     struct usage *u = ctx;
     if ((!u->latest || u->latest->nodes <= EXTRA_MAX_NODES) && !can_report(e->previous) &&
         can_report(e->value))
-        sample_soon(u);
+        sample_soon(u, EXTRA_DELAY_MS);
 }
 
 static void write_metrics(void *ctx, struct buf *out)
@@ -145,7 +146,7 @@ int usage_start(struct api *api, struct usage_directory directory)
     loop_timer_init(&u->tick, on_tick, u);
     loop_timer_init(&u->extra, on_extra, u);
     schedule_tick(u);
-    sample_soon(u);
+    sample_soon(u, START_DELAY_MS);
     int rc = usage_history_new(api->loop, directory, &u->history);
     if (rc == 0)
         rc = store_watch_new(api->store, STR("/core/nodes/"), store_revision(api->store), on_node,

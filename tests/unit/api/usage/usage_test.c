@@ -157,7 +157,7 @@ static int setup(void **state)
             "\"volumes\":[{\"name\":\"v\",\"persistentVolumeClaim\":{\"claimName\":\"data\"}}]}}"),
         201);
     assert_int_equal(usage_start(f->api, (struct usage_directory){open_disk, NULL}), 0);
-    fixture_pass(f, 2000);
+    fixture_pass(f, 5000);
     settle();
     get(API "/costs?fieldSelector=window=1m", 200);
     return 0;
