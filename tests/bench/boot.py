@@ -1,5 +1,5 @@
 """Boot time and idle memory of the appliance, beside those of the last release, in alternating runs.
-RELEASE_BUILD names that release's build directory; without it the release is built from git."""
+LAST_RELEASE_BUILD names that release's build directory; without it the release is built from git."""
 
 import json
 import os
@@ -14,7 +14,7 @@ import host
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
 import emulation  # noqa: E402
 from pc import MIB, Disk, Pc  # noqa: E402
-from released_build import RELEASE, release_build  # noqa: E402
+from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 
 RUNS = int(os.environ.get("RUNS", "5"))
 MEMORY_MIB = 1024
@@ -55,9 +55,9 @@ def measure_pair(method: Callable[[Path], dict[str, float]], builds: tuple[Path,
 
 
 def rows(table: Any) -> None:
-    builds = Path(host.BUILD), release_build()
+    builds = Path(host.BUILD), last_release_build()
     runs = [measure_pair(measure, builds, run) for run in range(RUNS)]
-    table.title(f"**Boot** in QEMU ({os.environ.get('ACCEL', 'tcg')}, UEFI, 1 GiB) beside {RELEASE}; medians of {RUNS}")
+    table.title(f"**Boot** in QEMU ({os.environ.get('ACCEL', 'tcg')}, UEFI, 1 GiB) beside {LAST_RELEASE}; medians of {RUNS}")
     for what in runs[0][0]:
         ours, theirs = (statistics.median(pair[side][what] for pair in runs) for side in (0, 1))
         table.beside(what, f"{ours:.2f}", f"{theirs:.2f}", theirs / ours)

@@ -22,6 +22,7 @@ import pulls
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
 import host_node  # noqa: E402
 from pc import Pc  # noqa: E402
+from released_build import RELEASE, release_build  # noqa: E402
 
 RUNS = int(os.environ.get("RUNS", "3"))
 BOOTS = int(os.environ.get("BOOTS", "1"))
@@ -84,7 +85,7 @@ def handshake_rates() -> list[float]:
 
 
 def rows(table: Any) -> None:
-    builds = Path(host.BUILD).absolute(), boot.release_build()
+    builds = Path(host.BUILD).absolute(), release_build()
 
     def both(measure: Callable[[Path], Metrics], runs: int) -> list[Metrics]:
         pairs = [boot.measure_pair(measure, builds, run) for run in range(runs)]
@@ -94,7 +95,7 @@ def rows(table: Any) -> None:
         table.beside(f"{what} ({limit}: {'met' if within else 'MISSED'})", ours, theirs, ratio)
         table.failed |= not within
 
-    table.title(f"**TLS and cryptography** beside {boot.RELEASE}; medians of {RUNS}")
+    table.title(f"**TLS and cryptography** beside {RELEASE}; medians of {RUNS}")
     a, b = ((build / "keelson").stat().st_size / 1e6 for build in builds)
     row("binary", f"at most {MAX_BINARY_MB} MB", a <= MAX_BINARY_MB, f"{a:.1f} MB", f"{b:.1f} MB", b / a)
     ours, theirs = both(node_metrics, 1)
