@@ -258,15 +258,6 @@ static void bind_sockets(struct init *i)
     }
 }
 
-static void make_cgroups(void)
-{
-    for (int r = 1; r < ROLE__COUNT; r++) {
-        const struct role *role = role_get((enum role_id)r);
-        if (role->supervised)
-            early_cgroup(role->name, role->memory_min_bytes);
-    }
-}
-
 static int open_all(struct init *i, int kmsg_fd, struct err *err)
 {
     struct poll poll;
@@ -364,7 +355,6 @@ _Noreturn void init_main(void)
     watch_devices(i);
     bind_sockets(i);
     post(i, BOOT_EVENT_START);
-    make_cgroups();
     watch_button(i);
     int rc = loop_run(i->loop);
     if (rc < 0)

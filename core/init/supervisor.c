@@ -15,6 +15,7 @@
 #include "base/str_buffer.h"
 #include "drivers/net/socket/socket.h"
 #include "init/supervisor_int.h"
+#include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/landlock.h"
 #include "kernel-glue/boot/machine.h"
 #include "kernel-glue/boot/spawn.h"
@@ -326,6 +327,8 @@ static int launch(struct supervised *r, struct err *err)
     int pair[2];
     STR_MUST_FORMAT(title, sizeof title, "keelson: %s", role->name);
     STR_MUST_FORMAT(cgroup, sizeof cgroup, "/sys/fs/cgroup/keelson/%s/cgroup.procs", role->name);
+    if (s->o.cgroups)
+        early_cgroup(role->name, role->memory_min_bytes);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pair) < 0)
         return err_set_errno(err, "control socket");
     struct spawn spawn = {

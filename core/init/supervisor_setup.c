@@ -9,7 +9,9 @@
 #include "base/exit_log.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "init/setup/setup.h"
 #include "init/supervisor_int.h"
+#include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/spawn.h"
 #include "link/step_msg.h"
 
@@ -137,6 +139,12 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
     return false;
 }
 
+static int forked_main(int argc, char **argv)
+{
+    confine_set_limits(role_get(ROLE_SETUP)->name, 0);
+    return setup_main(argc, argv);
+}
+
 static int start_child(struct setup_child *c, struct err *err)
 {
     const char *argv[] = {"keelson: setup", rule_of(c)->name, c->step.arguments.name, NULL}; /* only a title */
@@ -149,6 +157,7 @@ static int start_child(struct setup_child *c, struct err *err)
         .control_fd = pair[1],
         .error_fd = c->owner->o.error_fd,
         .die_with_parent = c->owner->o.die_with_parent,
+        .main = rule_of(c)->no_exec ? forked_main : NULL,
     };
     int rc = spawn_self(&spawn, &c->pid, err);
     close(pair[1]);

@@ -125,6 +125,9 @@ struct boot_step_rule {
     bool takes_file;
     bool takes_key;  /* the disk key, if there is one */
     bool in_process; /* PID 1 executes it itself; all others run in a child */
+    /* Its child is only forked, which is faster. It knows PID 1's addresses, so this is only for
+     * steps that stay root and parse no configuration or network data. */
+    bool no_exec;
 };
 
 /* Texts are borrowed until the step has its result. NULL: absent. */

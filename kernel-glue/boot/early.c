@@ -147,6 +147,7 @@ void early_cgroup(const char *role, unsigned long long memory_min_bytes)
 void early_cgroup_weight(const char *role, unsigned weight)
 {
     char path[128], value[32];
+    early_cgroup(role, 0);
     STR_MUST_FORMAT(path, sizeof path, "/sys/fs/cgroup/keelson/%s/cpu.weight", role);
     snprintf(value, sizeof value, "%u", weight);
     int rc = file_put(path, value, NULL);

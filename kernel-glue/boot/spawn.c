@@ -54,6 +54,11 @@ static _Noreturn void child(const struct spawn *s, pid_t parent)
         dup2(nothing, 1);
     }
     syscall(SYS_close_range, SPAWN_CONTROL_FD + 1, ~0U, 0);
+    int argc = 0;
+    while (s->argv[argc])
+        argc++;
+    if (s->main)
+        _exit(s->main(argc, (char **)s->argv));
     execve("/proc/self/exe", (char *const *)s->argv, environment);
     _exit(126);
 }

@@ -14,10 +14,13 @@ struct spawn {
     bool die_with_parent;
     const char *cgroup_procs; /* written to by the child, or NULL; a failure there is ignored */
     int oom_score_adj;
+    /* Called instead of executing the program again, or NULL. The child then keeps a copy of the
+     * parent's memory, which must have one thread. */
+    int (*main)(int argc, char **argv);
 };
 
 /* Allocates nothing. The child has its own session, an empty signal mask, /dev/null as descriptors 0
- * and 1, and nothing else of the parent's. */
+ * and 1, and no other descriptor of the parent's. */
 int spawn_self(const struct spawn *s, pid_t *ret_pid, struct err *err) MUST_CHECK;
 
 /* Replaces this process with this program's `command` and these arguments. Returns only on failure. */

@@ -29,6 +29,7 @@ INERT(early_mounts);
 INERT(early_limits);
 INERT(early_hurry);
 INERT(early_loopback_up);
+INERT(confine_set_limits);
 INERT(early_cgroup);
 INERT(early_cgroup_weight);
 INERT(early_host_name);
