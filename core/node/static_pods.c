@@ -17,11 +17,17 @@ enum { UID_BYTES = 16, AGAIN_MS = 1000, REFUSED_MS = 60 * 1000 };
 struct pod_mirror {
     struct object *object; /* NULL: the API server has none that is current */
     struct client_call *call;
+    bool rejected; /* the last attempt to create it */
 };
 
 const struct object *static_pods_mirror_of(const struct pod *p)
 {
     return p->mirror ? p->mirror->object : NULL;
+}
+
+bool static_pods_awaits_mirror(const struct pod *p)
+{
+    return p->mirror && !p->mirror->object && !p->mirror->rejected;
 }
 
 void static_pods_mirror_free(struct pod *p)
@@ -151,6 +157,7 @@ static void mirror_made(void *ctx, const struct client_reply *r)
         log_warn("static pod %s/%s runs, but the API server rejects its mirror pod: %s",
                  p->namespace, p->name, r->message);
     p->mirror->call = NULL;
+    p->mirror->rejected = refused || r->status >= 500; /* as when a webhook is down */
     status_delay(p, refused ? REFUSED_MS : AGAIN_MS);
 }
 

@@ -18,6 +18,7 @@ bool static_pods_take_mirror(struct node *n, const struct object *o);
 /* At each step of a static pod: gives the step's tree the mirror's status, or sees to a mirror. */
 void static_pods_mirror(struct step *s, struct json *tree);
 const struct object *static_pods_mirror_of(const struct pod *p); /* of any pod; NULL: it has none */
+bool static_pods_awaits_mirror(const struct pod *p); /* it has none, and none was rejected */
 void static_pods_mirror_free(struct pod *p);
 
 #endif

@@ -181,8 +181,10 @@ bool node_workload_resolve(struct node_workloads *all, struct node_workload *w, 
             arena_printf(plan_arena(all->plan), "%s %s%s%s", json_path_cstr(reference, "kind"),
                          o->namespace, o->namespace[0] ? "/" : "", o->name);
         w->name = name ? name : w->name;
-        w->version += (uint32_t)str_hash_stable(str_of(o->uid)) +
-                      (uint32_t)json_path_i64(object, "metadata.generation", 0);
+        /* A mirror pod is replaced by a reboot, or by the very change that is on trial. */
+        if (!json_get(json_path(object, "metadata.annotations"), "kubernetes.io/config.mirror"))
+            w->version += (uint32_t)str_hash_stable(str_of(o->uid)) +
+                          (uint32_t)json_path_i64(object, "metadata.generation", 0);
         first = first ? first : o;
         reference = trial_controller_of(object);
     }

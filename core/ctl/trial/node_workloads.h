@@ -18,7 +18,7 @@ struct node_workload {
     /* Set by node_workload_resolve */
     const char *name; /* of its topmost owner */
     const char *uid;  /* of the referenced object; NULL: that cannot be read */
-    uint32_t version; /* changes when it or an owner is edited; 0: an owner cannot be read */
+    uint32_t version; /* changes when it or an owner is edited; 0: unknown, or a static pod */
 };
 
 /* A lack of memory fails the plan's arena, which holds the results. */

@@ -26,10 +26,12 @@ static bool has_only_failed_probes(const struct pod *p)
 static bool is_outdated(const struct pod *p)
 {
     const struct object *o = p->source == POD_SOURCE_STATIC ? static_pods_mirror_of(p) : p->object;
-    if (!o || p->api_gone || p->is_probe || p->source == POD_SOURCE_CRI ||
+    if (p->api_gone || p->is_probe || p->source == POD_SOURCE_CRI ||
         (p->status->hash && p->status->conditions[CONDITION_READY].value == CONDITION_TRUE &&
          !has_only_failed_probes(p)))
         return false;
+    if (!o) /* the leader would take a static pod for removed */
+        return static_pods_awaits_mirror(p);
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     return health_pod_is_ready(object_json(o, &a)) || a.failed;
@@ -55,7 +57,8 @@ int node_check_reported(struct node *n, struct err *err)
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         const struct pod *p = value;
         if (is_outdated(p))
-            return err_set(err, E_AGAIN, "the pod %s/%s is not ready, although its status says so",
+            return err_set(err, E_AGAIN,
+                           "the pod %s/%s is not ready, and its status is out of date",
                            p->namespace, p->name);
     }
     return 0;

@@ -17,6 +17,7 @@
 #define OF_DB          OWNER("apps", "StatefulSet", "db")
 #define OF_THING       OWNER("example.com", "Thing", "pg")
 #define EXEMPT         ",'annotations':{'machine.keelson.dev/trial-exempt':'true'}"
+#define MIRROR(id)     ",'uid':'" id "','annotations':{'kubernetes.io/config.mirror':'" id "'}"
 #define DRAIN_START    "2023-11-14T22:13:20Z"
 #define HERE           "'nodeName':'n'"
 #define READY          "'conditions':[{'type':'Ready','status':'True'}]"
@@ -397,6 +398,19 @@ static void a_full_baseline_says_how_many_it_omits(void **state)
     assert_non_null(strstr(f.events, arena_printf(&arena, "omits %zu,", COUNT - kept)));
 }
 
+static void a_static_pod_counts_with_a_new_mirror_unless_it_is_removed(void **state)
+{
+    (void)state;
+    pod("p", MIRROR("1"), HERE, READY);
+    begin_trial(1);
+    pod("p", MIRROR("2"), HERE, "");
+    assert_string_equal(verdict_after(4), "Pod d/p is not ready");
+    pod("p", MIRROR("2"), HERE, READY);
+    assert_string_equal(verdict_after(22), "");
+    remove_object(PODS, "p");
+    assert_string_equal(verdict_after(1), "");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -415,6 +429,7 @@ int main(void)
         TEST(a_bare_pod_may_finish_but_not_be_evicted),
         TEST(the_baseline_omits_jobs_and_what_is_broken_exempt_or_elsewhere),
         TEST(a_full_baseline_says_how_many_it_omits),
+        TEST(a_static_pod_counts_with_a_new_mirror_unless_it_is_removed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
