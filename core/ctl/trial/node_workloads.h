@@ -7,6 +7,7 @@
 
 #define TRIAL_EXEMPT    "machine.keelson.dev/trial-exempt"
 #define TRIAL_COMPONENT "trial-controller"
+#define TRIAL_ON_NODE   " on the node "
 
 struct node_workload {
     struct node_workload *next;
@@ -48,6 +49,7 @@ bool node_workload_can_return(struct node_workloads *all, const struct node_work
 struct node_workload_pods {
     int64_t scheduled;    /* active, on any node */
     int64_t replacements; /* ready on other nodes, and created since the drain began */
+    const char *unready;  /* the name, node and state of a scheduled one; or NULL */
 };
 /* Of a resolved workload. */
 struct node_workload_pods node_workload_count_pods(struct node_workloads *all,

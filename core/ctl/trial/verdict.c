@@ -8,6 +8,9 @@
 #include "ctl/upgrade/upgrade.h"
 
 #define MACHINES_PATH "/apis/machine.keelson.dev/v1alpha1/nodemachines"
+#define REMEDY                                                                   \
+    ". If the change is not at fault, raise spec.trialSeconds, or annotate the " \
+    "workload with " TRIAL_EXEMPT "=true"
 
 enum { POLL_MS = 500, OBSERVATION_MAX_MS = 60 * 1000, RENEWALS_PER_TIMEOUT = 6 };
 
@@ -42,22 +45,27 @@ static struct str annotation(const struct json *object, const char *name)
     return json_str(json_get(json_path(object, "metadata.annotations"), name));
 }
 
-static const char *describe_failure(struct arena *a, const struct node_workload *w)
+static const char *describe_failure(struct comparison *c, const struct node_workload *w)
 {
-    if (str_is(json_path_str(w->reference, "kind"), "Pod"))
+    struct arena *a = c->arena;
+    const struct str kind = json_path_str(w->reference, "kind");
+    const char *pod = w->unready_pod;
+    if (str_is(kind, "Pod"))
         return arena_printf(a, "%s %s", w->name, w->state.evicted ? "was evicted" : "is not ready");
-    if (w->unready_pod)
-        return arena_printf(a, "%s is not ready: its pod %s", w->name, w->unready_pod);
+    if (!pod && c->drained_node && !str_is(kind, "DaemonSet"))
+        pod = node_workload_count_pods(&c->all, w, "", c->drain_start_ms).unready;
+    if (pod)
+        return arena_printf(a, "%s is not ready: its pod %s", w->name, pod);
     return arena_printf(a, "%s is not ready: it has %lld of %lld pods", w->name,
                         (long long)w->state.cluster.ready, (long long)w->state.cluster.desired);
 }
 
 const char *trial_remedy(const char *reason)
 {
-    return strstr(reason, TRIAL_AWAITS_WORKLOADS ": ")
-               ? ". If the change is not at fault, raise spec.trialSeconds, or annotate the "
-                 "workload with " TRIAL_EXEMPT "=true"
-               : "";
+    const char *failure = strstr(reason, TRIAL_AWAITS_WORKLOADS ": ");
+    if (failure && strstr(failure, TRIAL_ON_NODE))
+        return ". If that node already runs the new release, run `keelson upgrade rollback`" REMEDY;
+    return failure ? REMEDY : "";
 }
 
 static bool find_cordon(void *ctx, struct object *node)
@@ -115,7 +123,7 @@ static void compare_workload(struct comparison *c, const struct json *entry,
     c->rank = rank;
     c->failure = recovered ? arena_printf(c->arena, "%s has not stayed ready for %lld s", w->name,
                                           (long long)needed_s)
-                           : describe_failure(c->arena, w);
+                           : describe_failure(c, w);
 }
 
 /* "" if all workloads pass. */

@@ -235,6 +235,13 @@ static void a_replacement_elsewhere_counts_but_an_outdated_status_does_not(void 
     begin_trial(1);
     pod("web-1-a", OF_WEB, HERE, FAILED("Terminated"));
     assert_string_equal(verdict_after(5), "Deployment d/web is not ready: it has 0 of 1 pods");
+    assert_null(strstr(trial_remedy(TRIAL_AWAITS_WORKLOADS ": no"), "rollback"));
+    owner(APPS "replicasets", "web-1", OWNER("apps", "Deployment", "web"), 0, 1);
+    pod("web-1-b", OF_WEB, "'nodeName':'other'", "");
+    const char *reason = arena_printf(&arena, TRIAL_AWAITS_WORKLOADS ": %s", verdict_after(1));
+    assert_non_null(strstr(reason, "its pod web-1-b on the node other is not Ready"));
+    assert_non_null(strstr(trial_remedy(reason), "keelson upgrade rollback"));
+    owner(APPS "replicasets", "web-1", OWNER("apps", "Deployment", "web"), 1, 1);
     pod("web-1-b", OF_WEB, "'nodeName':'other'", READY);
     assert_string_equal(verdict_after(4), "");
 }
