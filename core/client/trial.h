@@ -10,16 +10,17 @@
  *
  * These are annotations and a message, because API servers of release 0.2.0 drop unknown fields.
  * Its nodes never reach step 2. Its leaders do nothing, so a node stops waiting for a verdict that
- * is not renewed. The next release reads both annotations: members may be added but not changed.
+ * is not renewed, unless the baseline's verdictRequired says that none of them can take over. The
+ * next release reads both annotations: members may be added but not changed.
  */
 #ifndef CLIENT_TRIAL_H
 #define CLIENT_TRIAL_H
 
 #include "codec/json.h"
 
-/* {subject, request, time, node, workloads: [{apiVersion, kind, namespace, name, version,
- * clusterReady, ready, runs}]}. subject is the member of the NodeMachine's spec and status:
- * "release" or "configuration". */
+/* {subject, request, time, verdictRequired, node, workloads: [{apiVersion, kind, namespace, name,
+ * version, clusterReady, ready, runs}]}. subject is the member of the NodeMachine's spec and
+ * status: "release" or "configuration". */
 #define TRIAL_BASELINE "machine.keelson.dev/trial-baseline"
 /* {request, sequence, failure}. It is positive if failure is "". */
 #define TRIAL_VERDICT          "machine.keelson.dev/trial-verdict"

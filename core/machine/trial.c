@@ -119,8 +119,9 @@ static void pods_read(void *ctx, const struct client_reply *reply)
 static void check_workloads(struct trial *t)
 {
     const int64_t now_ms = loop_now_ms(machine_agent_options(t->agent)->loop);
-    const bool drained = cstr_eq(t->options.subject, "release") &&
-                         json_path_bool(t->node, "spec.unschedulable", false);
+    const bool of_release = cstr_eq(t->options.subject, "release");
+    const bool required = json_path_bool(t->baseline, "verdictRequired", false);
+    const bool drained = of_release && json_path_bool(t->node, "spec.unschedulable", false);
     const struct json *verdict = trial_verdict_of(&t->arena, t->machine, t->baseline);
     const int64_t sequence = json_path_i64(verdict, "sequence", 0);
     const char *failure = json_path_cstr(verdict, "failure");
@@ -129,12 +130,15 @@ static void check_workloads(struct trial *t)
         t->verdict_seen_ms = now_ms;
     t->awaits_verdict = true;
     t->verdict_sequence = sequence;
-    const bool needs_verdict =
-        t->baseline && (drained || json_count(json_get(t->baseline, "workloads")));
+    /* Even without workloads, a verdict shows that the controllers run. */
+    const bool needs_verdict = t->baseline && (drained || (of_release && required) ||
+                                               json_count(json_get(t->baseline, "workloads")));
     if (!needs_verdict || t->workloads_passed || (is_new && verdict && !failure[0]))
         pass(t);
     else if (now_ms - t->verdict_seen_ms < trial_verdict_timeout_ms(t->machine, t->baseline))
         finish(t, failure[0] ? TRIAL_AWAITS_WORKLOADS ": " : TRIAL_AWAITS_WORKLOADS, failure);
+    else if (required)
+        finish(t, TRIAL_AWAITS_WORKLOADS, ", but the leader's controllers give no verdict");
     else if (drained) /* the pods that are here may depend on those that cannot return */
         pass_without_verdict(t);
     else

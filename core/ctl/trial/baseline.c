@@ -1,6 +1,10 @@
 /* Records a node's state before a change. See trial.h. */
+#include "base/limits.h"
 #include "ctl/trial/node_workloads.h"
 #include "health/node.h"
+#include "release/version.h"
+
+#define API "/apis/machine.keelson.dev/v1alpha1/"
 
 enum {
     TRIAL_WORKLOADS_MAX_BYTES = 128 * 1024, /* half of what an object's annotations may hold */
@@ -41,6 +45,47 @@ static void add_workloads(struct node_workloads *all, const struct json *node, s
         plan_event(all->plan, node, "Warning", "WorkloadsNotChecked", TRIAL_COMPONENT, message);
 }
 
+struct leader_search {
+    struct cache *machines, *members;
+    const char *node; /* on trial */
+    struct release_version own;
+    bool found, may_be_older;
+};
+
+/* Takes a Member or a NodeMachine. A host's binary can be replaced at any time. */
+static bool check_leader(void *ctx, struct object *o)
+{
+    struct leader_search *s = ctx;
+    struct release_version running;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct object *machine = cache_get(s->machines, "", o->name);
+    const struct json *status = machine ? json_get(object_json(machine, &a), "status") : NULL;
+    if (!a.failed && !json_path_bool(status, "controlPlane", false) &&
+        !cache_get(s->members, "", o->name))
+        return true;
+    s->found = true;
+    s->may_be_older |=
+        !cstr_eq(o->name, s->node) &&
+        (!json_path_bool(status, "appliance", false) ||
+         release_version_parse(json_path_str(status, "version"), &running, NULL) < 0 ||
+         release_version_compare(&running, &s->own) < 0);
+    return !s->may_be_older;
+}
+
+/* The maintenance lock keeps the other control plane nodes at their releases during the trial. */
+static bool all_leaders_judge(struct ctl *ctl, const char *node)
+{
+    struct leader_search s = {.node = node};
+    if (cache_set_get(ctl->caches, API "nodemachines", &s.machines) < 0 ||
+        cache_set_get(ctl->caches, API "members", &s.members) < 0 || !cache_synced(s.members) ||
+        release_version_parse(str_of(keelson_version), &s.own, NULL) < 0)
+        return false;
+    cache_each(s.members, check_leader, &s);
+    cache_each(s.machines, check_leader, &s);
+    return s.found && !s.may_be_older;
+}
+
 bool trial_add_baseline(struct ctl *ctl, struct plan *p, const struct trial_change *change,
                         struct json *patch)
 {
@@ -51,6 +96,7 @@ bool trial_add_baseline(struct ctl *ctl, struct plan *p, const struct trial_chan
     json_set_cstr(a, baseline, "subject", change->subject);
     json_set_cstr(a, baseline, "request", change->request);
     json_set_cstr(a, baseline, "time", change->time);
+    json_set_bool(a, baseline, "verdictRequired", all_leaders_judge(ctl, change->node->name));
     json_set(a, baseline, "node",
              health_node_baseline(a, node, json_get(object_json(change->machine, a), "status")));
     node_workloads_init(&all, ctl, p, change->node->name);

@@ -1,10 +1,12 @@
 /* The baseline of the node n, and the verdict on its workloads. */
 #include "objects_fixture.h"
 
+#include "base/version.h"
 #include "ctl/objects/graph.h"
 #include "ctl/trial/trial.h"
 
 #define MACHINES "/apis/machine.keelson.dev/v1alpha1/nodemachines"
+#define MEMBERS  "/apis/machine.keelson.dev/v1alpha1/members"
 #define NODES    "/api/v1/nodes"
 #define PODS     "/api/v1/pods"
 #define APPS     "/apis/apps/v1/"
@@ -55,7 +57,7 @@ static void ignore(void *ctx, struct graph_resource *r, struct object *old, stru
 static int start(struct ctl *ctl)
 {
     static const char *const whole[] = {PODS, APPS "replicasets", APPS "statefulsets",
-                                        APPS "daemonsets"};
+                                        APPS "daemonsets", MEMBERS};
     struct cache *cache;
     assert_int_equal(ctl_unit_new(ctl, sizeof *recorder, "recorder", record, &recorder), 0);
     for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++)
@@ -418,6 +420,38 @@ static void a_static_pod_counts_with_a_new_mirror_unless_it_is_removed(void **st
     assert_string_equal(verdict_after(1), "");
 }
 
+static bool requires_verdict(void)
+{
+    take_baseline();
+    return json_path_bool(decoded(TRIAL_BASELINE), "verdictRequired", false);
+}
+
+static void a_verdict_is_required_unless_an_older_leader_is_possible(void **state)
+{
+    static const struct {
+        const char *status, *version;
+        bool required;
+    } peers[] = {
+        {"'controlPlane':true,'appliance':true", keelson_version, true},
+        {"'controlPlane':true,'appliance':true", "99.0.0", true},
+        {"'controlPlane':true,'appliance':true", "0.1.0", false},
+        {"'controlPlane':true", keelson_version, false},
+        {"'appliance':true", "0.1.0", true},
+    };
+    (void)state;
+    assert_false(requires_verdict());
+    objects_send(&f, MEMBERS, "ADDED", "{'metadata':{'name':'n'}}");
+    assert_true(requires_verdict());
+    for (size_t i = 0; i < sizeof peers / sizeof peers[0]; i++) {
+        objects_send(&f, MACHINES, "MODIFIED",
+                     "{'metadata':{'name':'b'},'status':{%s,'version':'%s'}}", peers[i].status,
+                     peers[i].version);
+        assert_int_equal(requires_verdict(), peers[i].required);
+    }
+    objects_send(&f, MEMBERS, "ADDED", "{'metadata':{'name':'without-a-node'}}");
+    assert_false(requires_verdict());
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -437,6 +471,7 @@ int main(void)
         TEST(the_baseline_omits_jobs_and_what_is_broken_exempt_or_elsewhere),
         TEST(a_full_baseline_says_how_many_it_omits),
         TEST(a_static_pod_counts_with_a_new_mirror_unless_it_is_removed),
+        TEST(a_verdict_is_required_unless_an_older_leader_is_possible),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

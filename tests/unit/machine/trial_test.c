@@ -191,6 +191,21 @@ static void a_data_disk_may_wait_for_the_confirmation_of_a_configuration(void **
     assert_string_equal(check_after(1), "passed");
 }
 
+static void silence_fails_where_no_older_leader_is_possible(void **state)
+{
+    (void)state;
+    annotate(TRIAL_BASELINE, tree("{'subject':'release','request':'u','verdictRequired':true}"));
+    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS);
+    assert_non_null(strstr(check_after(31), "give no verdict"));
+    set_node(true, "new", "");
+    assert_non_null(strstr(check_after(31), "give no verdict"));
+    set_verdict("u", 1, "no");
+    assert_string_equal(check_after(1), TRIAL_AWAITS_WORKLOADS ": no");
+    assert_non_null(strstr(check_after(31), "give no verdict"));
+    set_verdict("u", 2, "");
+    assert_string_equal(check_after(1), "passed");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -202,6 +217,7 @@ int main(void)
         TEST(under_an_older_leader_the_node_judges_its_own_pods),
         TEST(a_cordon_that_no_leader_lifts_only_delays),
         TEST(a_data_disk_may_wait_for_the_confirmation_of_a_configuration),
+        TEST(silence_fails_where_no_older_leader_is_possible),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
