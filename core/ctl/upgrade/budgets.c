@@ -158,15 +158,48 @@ static bool add_staying_pod(void *ctx, struct object *o)
     return true;
 }
 
+static bool is_out_of_service(const struct upgrade_pass *pass, const struct upgrade_node *n)
+{
+    return n && n->exists && (!n->ready || is_going_down(pass, n->name));
+}
+
+static bool count_peer(void *ctx, struct object *o)
+{
+    struct count *c = ctx;
+    struct arena scratch CLEANUP_ARENA;
+    arena_init(&scratch, LIMIT_REQUEST_ARENA);
+    const struct json *pod = object_json(o, &scratch);
+    const char *node = json_path_cstr(pod, "spec.nodeName");
+    c->healthy += selector_matches(&c->budget->selector, json_path(pod, "metadata.labels")) &&
+                  node[0] && !cstr_eq(node, c->without_node) &&
+                  !is_out_of_service(c->pass, upgrade_node_find(c->pass, node));
+    c->pass->arena->failed |= scratch.failed;
+    return c->healthy < c->enough;
+}
+
+/* expectedPods omits the deleted pods of nodes that are out of service. Each of those nodes is
+ * taken to return with as many as this one has. */
+static bool is_satisfiable(struct upgrade_budgets *b, const struct budget *budget)
+{
+    struct count c = {b->pass, budget, b->node, .enough = budget->desired};
+    if (budget->expected - budget->staying >= budget->desired)
+        return true;
+    UPGRADE_EACH_NODE (n, b->pass) {
+        if (!cstr_eq(n->name, b->node) && is_out_of_service(b->pass, n))
+            c.healthy += budget->per_node;
+    }
+    cache_index_each(b->pass->controller->pods, "namespace", budget->object->namespace, count_peer,
+                     &c);
+    return c.healthy >= c.enough;
+}
+
 /* `kubectl drain` ignores DaemonSet and static pods. Here they wait for their peers, but not for a
  * budget that could never let them go. */
 static const char *check_staying_pods(struct upgrade_budgets *b, const struct budget *budget)
 {
     const struct object *o = budget->object;
-    const bool unsatisfiable =
-        budget->failed ||
-        (budget->observed && budget->expected - budget->staying < budget->desired);
-    if (!budget->staying || (budget->staying == budget->per_node && unsatisfiable))
+    if (!budget->staying || (budget->staying == budget->per_node &&
+                             (budget->failed || (budget->observed && !is_satisfiable(b, budget)))))
         return NULL;
     if (!budget->observed || budget->failed)
         return upgrade_text(b->pass, "the status of PodDisruptionBudget %s/%s is not current",

@@ -275,6 +275,22 @@ def simultaneous_drains_share_a_budget(c: Control) -> None:
     until(blocked, lambda nodes: len(nodes) == 1)
 
 
+def a_budget_counts_while_a_peer_has_lost_its_pod(c: Control) -> None:
+    start_over(c, "a", "b", "c")
+    for number, node in enumerate("abc"):
+        add_pod(c, f"db{number}", node, "DaemonSet")
+    protect(c, "db", 2, 3)
+    create(c)
+    stage(c, "a", "b", "c")
+    report(c, "a", "Trial")
+    call(c, "DELETE", f"{PODS}/db0?gracePeriodSeconds=0")
+    until(lambda: call(c, "GET", f"{BUDGETS}/keep-db")["status"], lambda status: status["expectedPods"] == 2)
+    change(c, maxUnavailable=2)
+    until(lambda: wait_status(c, "Progressing")["nodes"][1], lambda b: "keep-db needs 2" in b.get("message", ""))
+    call(c, "PATCH", f"{BUDGETS}/keep-db", {"spec": {"minAvailable": 3}})  # which could never let it go
+    wait_status(c, "Progressing", b="Rebooting")
+
+
 def a_drain_can_time_out_or_be_skipped(c: Control) -> None:
     drains: list[dict[str, int]] = [{"timeoutSeconds": 1}, {"skip": True}]
     for drain in drains:
@@ -459,6 +475,7 @@ def a_full_cluster_is_upgraded(c: Control) -> None:
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_stops_it_before_any_drain,
          a_rollback_stops_it_and_the_old_version_undoes_it, a_drain_respects_budgets_and_can_be_paused,
          pods_that_stay_are_counted_together, overlapping_budgets_all_count, simultaneous_drains_share_a_budget,
+         a_budget_counts_while_a_peer_has_lost_its_pod,
          a_drain_can_time_out_or_be_skipped, no_budget_blocks_the_only_node, upgrades_take_turns_and_deletion_uncordons,
          a_node_is_uncordoned_for_its_workloads_even_if_the_upgrade_is_paused_or_deleted,
          unusual_nodes_are_named, the_skew_policy_covers_every_node, a_refused_cordon_is_reported,
