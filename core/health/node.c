@@ -1,6 +1,8 @@
 /* See node.h. docs/operate/commands.md lists what counts as a problem. */
 #include "health/node.h"
 
+#include <stdlib.h>
+
 #include "base/str_buffer.h"
 #include "codec/condition.h"
 #include "codec/quantity.h"
@@ -9,7 +11,8 @@
 
 /* A process that keeps failing does so at least every ten seconds. */
 enum { RECENT_FAILURE_MS = 60 * 1000 };
-enum { SAME_REPORT_MS = 5 * 1000 }; /* between the heartbeats of a kubelet's conditions */
+enum { STATUS_DELAY_MS = 5 * 60 * 1000 }; /* of status.processes in a crash loop */
+enum { SAME_REPORT_MS = 5 * 1000 };       /* between the heartbeats of a kubelet's conditions */
 
 /* A condition that must not be True, or a resource that must be allocatable. */
 static const struct check {
@@ -77,6 +80,14 @@ static bool fails(const struct check *check, const struct json *node, struct fai
     return true;
 }
 
+/* A failure lies in the future if the clock has been set back since. */
+static bool has_failed_within(const struct json *process, int64_t now_ms, int64_t period_ms)
+{
+    return json_path_str(process, "lastError").n &&
+           (llabs(now_ms - time_text_ms(json_path_str(process, "lastErrorTime"), 0)) < period_ms ||
+            str_is(json_path_str(process, "state"), "Restarting"));
+}
+
 struct json *health_node_baseline(struct arena *a, const struct json *node,
                                   const struct json *machine)
 {
@@ -85,6 +96,10 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
     for (const struct check *c = checks; c < checks + CHECK_COUNT; c++)
         if (fails(c, node, &failure))
             json_set_bool(a, json_object_at(a, baseline, "failing"), c->name, true);
+    for (const struct json *p = json_first(json_get(machine, "processes")); p; p = p->next)
+        if (has_failed_within(p, heartbeat_ms(node, "Ready"), STATUS_DELAY_MS + RECENT_FAILURE_MS))
+            json_set_bool(a, json_object_at(a, baseline, "failingProcesses"),
+                          json_path_cstr(p, "name"), true);
     health_devices_record(a, baseline, node, machine);
     return baseline;
 }
@@ -108,6 +123,20 @@ int health_node_compare(const struct json *baseline, const struct json *node,
     return health_devices_compare(baseline, machine, err);
 }
 
+int health_node_compare_processes(const struct json *baseline, const struct json *processes,
+                                  int64_t now_ms, struct err *err)
+{
+    for (const struct json *p = json_first(processes); p; p = p->next) {
+        const char *name = json_path_cstr(p, "name");
+        if (has_failed_within(p, now_ms, RECENT_FAILURE_MS) &&
+            json_path_i64(p, "restarts", 0) > 1 &&
+            !json_get(json_get(baseline, "failingProcesses"), name))
+            return err_set(err, E_UNAVAILABLE, "the process %s keeps failing: %s", name,
+                           json_path_cstr(p, "lastError"));
+    }
+    return 0;
+}
+
 static struct health_finding about(const struct json *node, bool problem, const char *reason,
                                    const char *since)
 {
@@ -127,8 +156,7 @@ static void check_software(struct health_report *r, const struct json *node,
             "%s ignores %s", name, json_path_cstr(ignored, "message"));
     for (const struct json *p = json_first(json_get(machine, "processes")); p; p = p->next) {
         const struct str time = json_path_str(p, "lastErrorTime");
-        const bool failing = r->now_ms - time_text_ms(time, 0) < RECENT_FAILURE_MS ||
-                             str_is(json_path_str(p, "state"), "Restarting");
+        const bool failing = has_failed_within(p, r->now_ms, RECENT_FAILURE_MS);
         if (json_path_str(p, "lastError").n)
             health_report_add(r, about(node, failing, "Process failed", time.p),
                               "%s: the process %s failed at %s (%lld restarts): %s", name,

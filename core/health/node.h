@@ -37,5 +37,9 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
  */
 int health_node_compare(const struct json *baseline, const struct json *node,
                         const struct json *machine, struct err *err) MUST_CHECK;
+/* Likewise for status.processes: one that was not failing in the baseline has restarted more than
+ * once, and has failed in the last minute. now_ms: by the node's clock. */
+int health_node_compare_processes(const struct json *baseline, const struct json *processes,
+                                  int64_t now_ms, struct err *err) MUST_CHECK;
 
 #endif

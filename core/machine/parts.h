@@ -7,6 +7,8 @@
 /* Hardware, processes and power */
 extern const struct machine_part machine_part_identity, machine_part_hardware,
     machine_part_processes, machine_part_power, machine_part_health;
+/* An item of status.processes. */
+struct json *machine_process_json(struct arena *a, const struct process_report *p);
 
 /* Logs and rescue */
 extern const struct machine_part machine_part_revocations;

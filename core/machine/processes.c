@@ -16,7 +16,7 @@ struct processes {
     struct loop_timer settle;
 };
 
-static struct json *process_json(struct arena *a, const struct process_report *p)
+struct json *machine_process_json(struct arena *a, const struct process_report *p)
 {
     struct json *process = json_new(a, JSON_OBJECT);
     char time[TIME_TEXT], state[16];
@@ -48,7 +48,7 @@ static void take_report(void *self, const struct machine_report *report)
     arena_clear(&p->arena);
     p->latest = json_new(&p->arena, JSON_ARRAY);
     for (size_t i = 0; i < report->process_count; i++)
-        json_append(&p->arena, p->latest, process_json(&p->arena, &report->processes[i]));
+        json_append(&p->arena, p->latest, machine_process_json(&p->arena, &report->processes[i]));
     if (!loop_timer_armed(&p->settle))
         loop_timer_set(machine_agent_options(p->status.agent)->loop, &p->settle, SETTLE_MS);
 }

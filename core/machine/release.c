@@ -292,6 +292,11 @@ static void sync_release(void *self, const struct json *machine, const struct js
     }
 }
 
+static void take_report(void *self, const struct machine_report *report)
+{
+    trial_take_report(&((struct release_part *)self)->trial, report);
+}
+
 static int start(struct machine_agent *agent, void **ret_self)
 {
     struct release_part *r = mem_zalloc(sizeof *r);
@@ -319,4 +324,4 @@ static void stop(void *self)
 }
 
 const struct machine_part machine_part_release = {
-    .name = "release", .start = start, .sync = sync_release, .stop = stop};
+    .name = "release", .start = start, .sync = sync_release, .report = take_report, .stop = stop};

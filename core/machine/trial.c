@@ -9,6 +9,7 @@
 #include "codec/condition.h"
 #include "health/node.h"
 #include "health/workloads.h"
+#include "machine/parts.h"
 #include "machine/status_writer.h"
 
 enum { REQUEST_MS = 10000, FAILURE_BYTES = 700 };
@@ -174,11 +175,15 @@ static void compare(struct trial *t, const char *scan_failure)
     struct json *status = t->hardware ? json_clone(a, t->hardware) : json_new(a, JSON_OBJECT);
     struct err err = {0};
     add_data_disks(t, json_array_at(a, status, "dataDisks"));
-    const int rc = health_node_compare(json_get(t->baseline, "node"), t->node, status, &err);
+    const struct json *before = json_get(t->baseline, "node");
+    const int64_t now_ms = loop_realtime_ns(machine_agent_options(t->agent)->loop) / 1000000;
+    const int rc = health_node_compare(before, t->node, status, &err);
     if (rc < 0) {
         t->hardware = NULL;
         if (scan_failure)
             err_wrap(&err, rc, "the hardware scan has failed (%s)", scan_failure);
+        fail(t, "", err.text);
+    } else if (health_node_compare_processes(before, t->failed_processes, now_ms, &err) < 0) {
         fail(t, "", err.text);
     } else if (t->options.skips_probe) {
         check_workloads(t);
@@ -239,18 +244,34 @@ void trial_check(struct trial *t, const struct trial_options *options)
     get(t, "/api/v1/nodes/", node_read);
 }
 
+void trial_take_report(struct trial *t, const struct machine_report *report)
+{
+    struct arena *a = &t->report_arena;
+    arena_clear(a);
+    t->failed_processes = NULL;
+    for (size_t i = 0; i < report->process_count; i++) {
+        if (!report->processes[i].last_error.n)
+            continue;
+        if (!t->failed_processes)
+            t->failed_processes = json_new(a, JSON_ARRAY);
+        json_append(a, t->failed_processes, machine_process_json(a, &report->processes[i]));
+    }
+}
+
 void trial_init(struct trial *t, struct machine_agent *agent)
 {
     *t = (struct trial){
         .agent = agent,
         .probe = {.options = machine_agent_options(agent), .done = probed, .ctx = t}};
     arena_init(&t->arena, LIMIT_RECONCILE_ARENA);
+    arena_init(&t->report_arena, LIMIT_RECONCILE_ARENA);
     arena_init(&t->hardware_arena, LIMIT_RECONCILE_ARENA);
 }
 
 void trial_clear(struct trial *t)
 {
     arena_done(&t->arena);
+    arena_done(&t->report_arena);
     arena_done(&t->hardware_arena);
     trial_init(t, t->agent);
 }

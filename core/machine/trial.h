@@ -30,6 +30,8 @@ struct trial_options {
 struct trial {
     struct machine_agent *agent;
     struct pod_probe probe;
+    struct arena report_arena;
+    struct json *failed_processes; /* or NULL */
 
     /* One round of checks */
     struct trial_options options;
@@ -48,6 +50,9 @@ struct trial {
 
 void trial_init(struct trial *t, struct machine_agent *agent);
 void trial_done(struct trial *t);
+/* Adds the processes to check 2; the NodeMachine's list lags by minutes in a crash loop. For a
+ * configuration, the supervisor checks them instead. */
+void trial_take_report(struct trial *t, const struct machine_report *report);
 /* Runs one round. `done` runs once, perhaps before this returns. */
 void trial_check(struct trial *t, const struct trial_options *options);
 /* Forgets what earlier rounds have found, and frees it. Not during a round. */

@@ -3,6 +3,7 @@
 
 #include "base/str_buffer.h"
 #include "client/trial.h"
+#include "health/node.h"
 #include "machine/status_writer.h"
 #include "machine/trial.h"
 
@@ -206,6 +207,40 @@ static void silence_fails_where_no_older_leader_is_possible(void **state)
     assert_string_equal(check_after(1), "passed");
 }
 
+static void crash(uint64_t restarts, int64_t clock_ahead_s)
+{
+    const int64_t now_s = loop_realtime_ns(fake.options.loop) / 1000000000;
+    const struct process_report bgp = {STR("bgp"), STR("running"), restarts, STR("exit status 1"),
+                                       (uint64_t)(now_s + clock_ahead_s)};
+    trial_take_report(&trial, &(struct machine_report){.processes = {bgp}, .process_count = 1});
+}
+
+static void a_process_must_not_begin_to_crash(void **state)
+{
+    static const char failure[] = "the process bgp keeps failing: exit status 1";
+    (void)state;
+    crash(1, 0);
+    assert_string_equal(check_after(1), "passed");
+    crash(2, 0);
+    assert_string_equal(check_after(50), failure);
+    assert_string_equal(check_after(11), "passed");
+    crash(3, 3600);
+    assert_string_equal(check_after(1), "passed");
+    crash(4, 0);
+    for (int recent = 0; recent < 2; recent++) {
+        const struct json *before = health_node_baseline(
+            &arena,
+            tree("{'status':{'conditions':[{'type':'Ready','lastHeartbeatTime':"
+                 "'2026-01-01T01:04:00Z'}]}}"),
+            tree("{'processes':[{'name':'bgp','lastError':'x','lastErrorTime':"
+                 "'2026-01-01T0%d:00:00Z'}]}",
+                 recent));
+        annotate(TRIAL_BASELINE,
+                 tree("{'subject':'release','request':'u','node':%s}", text_of_tree(before)));
+        assert_string_equal(check_after(1), recent ? "passed" : failure);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -218,6 +253,7 @@ int main(void)
         TEST(a_cordon_that_no_leader_lifts_only_delays),
         TEST(a_data_disk_may_wait_for_the_confirmation_of_a_configuration),
         TEST(silence_fails_where_no_older_leader_is_possible),
+        TEST(a_process_must_not_begin_to_crash),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
