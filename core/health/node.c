@@ -30,6 +30,7 @@ static const struct check {
     {"ephemeral-storage", "has no room for pods", 1000LL * HEALTH_MIN_ALLOCATABLE_BYTES},
     {"pods", "has no room for pods", 1000},
     {HEALTH_PODS_DO_NOT_FIT, "has more pods than fit", 0},
+    {HEALTH_PODS_FORBIDDEN, "could not replace a pod", 0},
 };
 enum { CHECK_COUNT = sizeof checks / sizeof checks[0] };
 
@@ -47,9 +48,9 @@ static int64_t heartbeat_ms(const struct json *node, const char *type)
  * it does not know. */
 static bool has_condition(const struct json *node, const char *type)
 {
-    const bool may_remain = cstr_eq(type, HEALTH_CONTAINERS_FAIL) ||
-                            cstr_eq(type, HEALTH_SETTINGS_IGNORED) ||
-                            cstr_eq(type, HEALTH_PODS_DO_NOT_FIT);
+    const bool may_remain =
+        cstr_eq(type, HEALTH_CONTAINERS_FAIL) || cstr_eq(type, HEALTH_SETTINGS_IGNORED) ||
+        cstr_eq(type, HEALTH_PODS_DO_NOT_FIT) || cstr_eq(type, HEALTH_PODS_FORBIDDEN);
     return condition_is_true(node, type) &&
            (!may_remain || heartbeat_ms(node, "Ready") - heartbeat_ms(node, type) < SAME_REPORT_MS);
 }
@@ -107,7 +108,8 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
 static bool may_have_failed_before(const struct json *baseline, const struct check *check)
 {
     return baseline ? json_get(json_get(baseline, "failing"), check->name) != NULL
-                    : cstr_eq(check->name, HEALTH_PODS_DO_NOT_FIT);
+                    : cstr_eq(check->name, HEALTH_PODS_DO_NOT_FIT) ||
+                          cstr_eq(check->name, HEALTH_PODS_FORBIDDEN);
 }
 
 int health_node_compare(const struct json *baseline, const struct json *node,

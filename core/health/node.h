@@ -14,6 +14,7 @@
 #define HEALTH_CONTAINERS_FAIL  "ContainerRuntimeUnhealthy"
 #define HEALTH_SETTINGS_IGNORED "ConfigurationIgnored"
 #define HEALTH_PODS_DO_NOT_FIT  "AllocatableExceeded"
+#define HEALTH_PODS_FORBIDDEN   "RunningPodsForbidden"
 
 enum { HEALTH_MIN_ALLOCATABLE_BYTES = 8 * 1024 * 1024 }; /* of memory, and of ephemeral storage */
 
@@ -29,7 +30,7 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
 /*
  * 0 if the node is Ready, fails no check that it passed in the baseline, and still has the
  * baseline's devices. Without a baseline (NULL), the checks of the Node must pass, except
- * HEALTH_PODS_DO_NOT_FIT: release 0.2.0 allows that state and does not show it.
+ * HEALTH_PODS_DO_NOT_FIT and HEALTH_PODS_FORBIDDEN, which release 0.2.0 allows and does not show.
  * -E_UNAVAILABLE names the first difference, such as "the node has MemoryPressure: ...".
  *
  * The caller makes sure that both objects were reported after the change. Of `machine`, this reads

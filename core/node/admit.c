@@ -109,6 +109,36 @@ int admit_check_all(const struct node *n, struct err *err)
     return 0;
 }
 
+static int check_settings(struct pod *p, struct err *err)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    struct step s = {.pod = p, .a = &a, .spec = json_get(pod_tree(p, &a), "spec")};
+    const int rc = sandbox_check_class(&s, NULL);
+    if (rc == -E_INVALID || admit_sysctls(&s, NULL) < 0)
+        return err_set(err, E_FORBIDDEN, "pods.%s would reject the pod %s/%s; correct it, or remove the pod",
+                       rc == -E_INVALID ? "runtime_handlers" : "allowed_unsafe_sysctls", p->namespace, p->name);
+    p->allowed = rc == 0 && s.spec;
+    return rc == -E_AGAIN ? rc : 0;
+}
+
+int admit_check_recovered(struct node *n, struct err *err)
+{
+    bool fetching = false;
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        if (!p->recovered || p->allowed || p->source == POD_SOURCE_CRI || !admit_counts(p))
+            continue;
+        const int rc = check_settings(p, err);
+        if (rc == -E_FORBIDDEN)
+            return rc;
+        fetching |= rc == -E_AGAIN;
+    }
+    return fetching ? -E_AGAIN : 0;
+}
+
 /* The first that the pod would lack beside those others; RESOURCES: none. */
 static size_t lacking(struct step *s, enum others which, struct err *err)
 {

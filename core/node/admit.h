@@ -11,6 +11,9 @@ int admit_check(struct step *s, const char **ret_reason, struct err *err) MUST_C
 int admit_resize(struct step *s, struct err *err) MUST_CHECK;
 /* -E_LIMIT, with the remedy, if the admitted pods no longer fit because less is allocatable now. */
 int admit_check_all(const struct node *n, struct err *err) MUST_CHECK;
+/* -E_FORBIDDEN, with the remedy, if the settings would reject a pod that was already running when the kubelet
+ * started. -E_AGAIN: a RuntimeClass is being fetched. */
+int admit_check_recovered(struct node *n, struct err *err) MUST_CHECK;
 bool admit_counts(const struct pod *p); /* its requests are taken from what the node has */
 int admit_sysctls(struct step *s, struct err *err) MUST_CHECK; /* sysctls.c */
 

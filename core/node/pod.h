@@ -49,6 +49,7 @@ struct pod {
     enum pod_source source;
     int64_t seen_ns;   /* startTime */
     bool recovered;    /* was running when the kubelet started */
+    bool allowed;      /* has passed admit_check_recovered */
     bool is_probe;     /* probe_pod.h */
     bool start_failed; /* runtime_check.h: since one of its containers last started */
     bool api_gone;     /* the API server no longer has it */

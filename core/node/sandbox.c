@@ -245,7 +245,7 @@ int sandbox_check_handler(const struct node *n, struct str handler, struct err *
 }
 
 /* There is one runtime, with several names. A class that promises another one must not get this. */
-static int check_handler(struct step *s, struct err *err)
+int sandbox_check_class(struct step *s, struct err *err)
 {
     const char *name = json_path_cstr(s->spec, "runtimeClassName");
     struct json *class = NULL;
@@ -259,7 +259,7 @@ static bool can_be_made(struct step *s)
 {
     struct err err = {0};
     struct str hostname = str_of(sandbox_hostname(s));
-    int rc = check_handler(s, &err);
+    int rc = sandbox_check_class(s, &err);
     if (rc == 0 && hostname.n > FQDN_BYTES)
         rc = err_set(&err, E_LIMIT, "FQDN %s is too long (%d characters is the max, %zu characters requested)",
                      hostname.p, FQDN_BYTES, hostname.n);

@@ -30,6 +30,8 @@ void sandbox_existed_before(struct pod *p); /* as the pod's status shows */
 bool sandbox_work(struct step *s);
 /* -E_INVALID unless it is a name of our runtime. */
 int sandbox_check_handler(const struct node *n, struct str handler, struct err *err) MUST_CHECK;
+/* That for the pod's RuntimeClass: -E_INVALID, or an error of sources_read. */
+int sandbox_check_class(struct step *s, struct err *err) MUST_CHECK;
 /* The name that the pod has in its UTS namespace; in the arena. */
 const char *sandbox_hostname(struct step *s);
 

@@ -198,6 +198,11 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     if (exceeded || condition_find(current, HEALTH_PODS_DO_NOT_FIT))
         put_condition(n, a, conditions, current, HEALTH_PODS_DO_NOT_FIT, exceeded, exceeded ? "PodsDoNotFit" : "PodsFit",
                       exceeded ? excess.text : "the node has room for all its pods");
+    struct err objection;
+    const bool forbids = admit_check_recovered(n, &objection) == -E_FORBIDDEN;
+    if (forbids || condition_find(current, HEALTH_PODS_FORBIDDEN))
+        put_condition(n, a, conditions, current, HEALTH_PODS_FORBIDDEN, forbids, forbids ? "SettingRejectsPod" : "PodsAllowed",
+                      forbids ? objection.text : "the node's settings allow all its pods");
     json_set_path(a, status, "daemonEndpoints.kubeletEndpoint.Port", json_new_i64(a, n->o.kubelet_port));
     put_info(n, a, status);
     put_handler(a, status, "");

@@ -41,6 +41,7 @@ struct registration {
     bool created, status_busy, lease_busy, status_again;
     bool reported_ready; /* the status under way or taken last says so */
     bool pods_fit;       /* when the status was last built */
+    bool pods_allowed;   /* likewise */
     uint64_t reported_hash;
     int64_t agreed_version; /* of the Node object that was found to say what we do; 0 after a change here */
     int64_t reported_ms, status_retry_ms, lease_retry_ms, renewed_ms;
@@ -174,13 +175,14 @@ static void report(struct registration *r)
         status_later(r, RETRY_FIRST_MS);
         return;
     }
-    const bool pods_fit = admit_check_all(n, NULL) == 0;
+    const bool pods_fit = admit_check_all(n, NULL) == 0, pods_allowed = admit_check_recovered(n, NULL) != -E_FORBIDDEN;
     if (o && o->resource_version == r->agreed_version && r->reported_ready && node_ready(n) &&
-        pods_fit == r->pods_fit && now - r->reported_ms < REPORT_MS) {
+        pods_fit == r->pods_fit && pods_allowed == r->pods_allowed && now - r->reported_ms < REPORT_MS) {
         status_later(r, STATUS_MS);
         return;
     }
     r->pods_fit = pods_fit;
+    r->pods_allowed = pods_allowed;
     r->agreed_version = 0;
     struct json *current = o ? object_json(o, &a) : NULL;
     struct json *body = json_new(&a, JSON_OBJECT), *status = node_status(n, &a, current);

@@ -37,13 +37,14 @@ static bool is_outdated(const struct pod *p)
     return health_pod_is_ready(object_json(o, &a)) || a.failed;
 }
 
-static bool has_unreported_excess(const struct node *n)
+static bool has_unreported_condition(struct node *n)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    return admit_check_all(n, NULL) < 0 &&
-           !condition_is_true(object_json(cache_get(n->self, "", n->o.node_name), &a),
-                              HEALTH_PODS_DO_NOT_FIT);
+    const struct object *o = cache_get(n->self, "", n->o.node_name);
+    const struct json *node = o ? object_json(o, &a) : NULL;
+    return (admit_check_all(n, NULL) < 0 && !condition_is_true(node, HEALTH_PODS_DO_NOT_FIT)) ||
+           (admit_check_recovered(n, NULL) < 0 && !condition_is_true(node, HEALTH_PODS_FORBIDDEN));
 }
 
 int node_check_reported(struct node *n, struct err *err)
@@ -51,7 +52,7 @@ int node_check_reported(struct node *n, struct err *err)
     struct map_iter it;
     void *value;
     if (!node_recovered(n) || !registration_reported_ready(n->registration) ||
-        has_unreported_excess(n))
+        has_unreported_condition(n))
         return err_set(err, E_AGAIN,
                        "the node is not Ready: its kubelet has not reported its current status");
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {

@@ -55,6 +55,7 @@ static void reports_and_trials_agree(void **state)
                 "not Ready");
     expect_text(difference(good, HAS(HEALTH_PODS_DO_NOT_FIT), "{}"), "more pods than fit: why");
     expect_text(difference(NULL, HAS(HEALTH_PODS_DO_NOT_FIT), "{}"), "");
+    expect_text(difference(NULL, HAS(HEALTH_PODS_FORBIDDEN), "{}"), "");
 }
 
 static void a_condition_from_before_a_rollback_does_not_count(void **state)
@@ -66,6 +67,8 @@ static void a_condition_from_before_a_rollback_does_not_count(void **state)
         {HEALTH_SETTINGS_IGNORED, "30", ""},
         {HEALTH_PODS_DO_NOT_FIT, "59", "more pods than fit"},
         {HEALTH_PODS_DO_NOT_FIT, "30", ""},
+        {HEALTH_PODS_FORBIDDEN, "59", "could not replace"},
+        {HEALTH_PODS_FORBIDDEN, "30", ""},
         {"NetworkUnavailable", "30", "NetworkUnavailable"}, /* a CNI plugin sets it once */
     };
     (void)state;
