@@ -105,7 +105,7 @@ void power_cycle(enum fault loss)
 static bool inject(void)
 {
     trace("FAULT: %s", fault_names[sim.fault]);
-    switch (world.fault = sim.fault) {
+    switch (world.fault = machine.fault = sim.fault) {
     case FAULT_FAILURE:
         errno = EIO;
         return true;
@@ -136,6 +136,11 @@ bool fault_point(enum point kind, const char *verb, const char *object)
     if (world.points != sim.point || !sim.fault)
         return false;
     str_shorten_format(sim.place, sizeof sim.place, "%s: %s %s", current->name, verb, object);
+    /* An unreadable record or slot counts as empty, so that it cannot block an upgrade. */
+    const bool misread = kind == POINT_READ && cstr_eq(current->name, "release-status");
+    if (misread && cstr_eq(object, "attempt.json"))
+        machine.trial_read_ms = 0;
+    world.cause_may_differ = misread || machine.on_trial || scenario->max_pods;
     return inject();
 }
 

@@ -5,17 +5,43 @@
 #include "release/manifest.h"
 #include "tests/sim/boot/sim.h"
 
-enum { SHUTDOWN_MS = 15 * 1000, STUCK_SHUTDOWN_MS = 300 * 1000 };
+enum {
+    MARGIN_MS = 2000,
+    SHUTDOWN_MS = 15 * 1000,
+    STUCK_SHUTDOWN_MS = 120 * 1000, /* the limits of all that follows the pods */
+    HANG_MS = 60 * 1000,            /* until a step is killed, or a watchdog expires */
+    REBOOT_HANG_MS = 600 * 1000,
+};
 
-/* After a failure or a hang, PID 1 may not know the requested length, and the shutdown may hang
- * too. */
-void check_trial_length(void)
+/* Outside a trial, a machine that freezes may have no watchdog. See check_reboot. */
+static void check_shutdown_length(void)
 {
-    const int64_t limit_ms = world.fault >= FAULT_FAILURE
-                                 ? RELEASE_TRIAL_DEFAULT_S * 1000 +
-                                       (int64_t)shutdown_limit_ms(DEFAULT_SHUTDOWN_MS) +
-                                       STUCK_SHUTDOWN_MS
-                                 : scenario->trial_s * 1000 + SHUTDOWN_MS;
+    int64_t limit_ms = SHUTDOWN_MS;
+    if (machine.fault)
+        limit_ms = (int64_t)shutdown_limit_ms(DEFAULT_SHUTDOWN_MS) + STUCK_SHUTDOWN_MS +
+                   (machine.frozen ? REBOOT_HANG_MS : 0);
+    REQUIRE(world.now_ms - machine.shutdown_ms <= limit_ms || (machine.frozen && !machine.on_trial),
+            "the shutdown has not ended after %lld s", (long long)limit_ms / 1000);
+}
+
+static void check_configuration_trial_length(void)
+{
+    const int64_t limit_ms =
+        scenario->trial_s * 1000 + MARGIN_MS + (machine.fault == FAULT_HANG ? HANG_MS : 0);
+    REQUIRE(world.now_ms - machine.configuration_trial_ms <= limit_ms || machine.frozen ||
+                machine.dead_disk,
+            "the configuration is still on trial after %lld s", (long long)limit_ms / 1000);
+}
+
+/* Until its shutdown begins. A fault can keep PID 1 from reading the requested length. */
+static void check_trial_length(void)
+{
+    int64_t limit_ms = scenario->trial_s * INT64_C(1000);
+    if (machine.fault && !machine.trial_read_ms)
+        limit_ms = RELEASE_TRIAL_DEFAULT_S * INT64_C(1000);
+    else if (machine.fault && machine.trial_read_ms - machine.booted_ms > limit_ms)
+        limit_ms = machine.trial_read_ms - machine.booted_ms;
+    limit_ms += MARGIN_MS + (machine.frozen ? HANG_MS : 0);
     if (!machine.on_trial || world.now_ms - machine.booted_ms <= limit_ms)
         return;
     /* Where the firmware has not counted the boot, PID 1 needs its disk to learn of the trial. */
@@ -24,6 +50,16 @@ void check_trial_length(void)
     REQUIRE(unknown || loader_is_good(running_version), "the trial has not ended after %lld s",
             (long long)limit_ms / 1000);
     machine.on_trial = false;
+}
+
+void check_deadlines(void)
+{
+    if (machine.shutdown_ms)
+        check_shutdown_length();
+    else if (machine.configuration_trial_ms)
+        check_configuration_trial_length();
+    else
+        check_trial_length();
 }
 
 static bool esp_has(const char *name)
@@ -71,12 +107,13 @@ void check_status(void)
 void check_reboot(bool restart)
 {
     const struct watchdog *hardware = &machine.watchdogs[HARDWARE_WATCHDOG];
-    REQUIRE(!restart || !hardware->timeout_ms || hardware->due_ms,
-            "the watchdog is disarmed before reboot()");
-    REQUIRE(world.fault || !machine.has_pods, "the machine goes down without stopping its pods");
-    REQUIRE(world.fault || machine.state_released, "the state partition is left mounted");
-    REQUIRE(world.fault || !world.confirmed,
-            "the machine restarts after it has confirmed a release");
+    const bool has_watchdog =
+        hardware->timeout_ms ||
+        (!scenario->no_hardware_watchdog && !machine.fault && !has_defect(DEFECT_SYSTEM_IMAGE));
+    REQUIRE(!restart || !has_watchdog || hardware->due_ms, "the watchdog is not armed in reboot()");
+    REQUIRE(machine.fault || !machine.has_pods, "the machine goes down without stopping its pods");
+    REQUIRE(machine.fault || machine.state_released, "the state partition is left mounted");
+    REQUIRE(!world.confirmed, "the machine restarts after it has confirmed a release");
 }
 
 /* A step that has failed once may be left to the next boot. */
@@ -88,7 +125,7 @@ void check_running_node(void)
     REQUIRE(disk_partition(disk_booted(), PARTITION_STATE, &state) &&
                 state.attributes == STATE_ATTRIBUTE_IN_USE,
             "the disk of a running node is not marked as in use, or is marked for a reset");
-    if (world.fault == FAULT_FAILURE && world.stage == RUNNING)
+    if (machine.fault == FAULT_FAILURE)
         return;
     REQUIRE(disk_partition(disk_booted(), PARTITION_BOOT, &boot) && boot.first == state.last + 1 &&
                 boot.last + 1 == volume_usable_end(&disk_booted()->io),

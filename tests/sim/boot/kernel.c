@@ -28,8 +28,9 @@ void kernel_sleep_until(int64_t time_ms)
     for (int i = 0; i < WATCHDOG_COUNT; i++)
         if (machine.watchdogs[i].due_ms && machine.watchdogs[i].due_ms <= time_ms)
             time_ms = machine.watchdogs[expired = i].due_ms;
+    processes_observe_init();
     world.now_ms = time_ms;
-    check_trial_length();
+    check_deadlines();
     if (expired < 0)
         return;
     trace("a watchdog resets the machine");

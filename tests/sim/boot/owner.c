@@ -9,11 +9,17 @@ enum {
     PATIENCE_MS = 2400 * 1000, /* longer than the limit for staging a release */
 };
 
+static bool shows(const char *text)
+{
+    return text && strstr(machine.screen, text);
+}
+
+/* PID 1 must end a trial and a shutdown by itself. */
 static bool may_restart(void)
 {
-    return !machine.on_trial &&
+    return !machine.on_trial && !machine.shutdown_ms &&
            (machine.needs_restart ||
-            (world.fault && scenario->gives_up && strstr(machine.screen, scenario->gives_up)));
+            (world.fault && (shows(scenario->gives_up[0]) || shows(scenario->gives_up[1]))));
 }
 
 static int64_t wait_for_outcome(void)

@@ -37,6 +37,7 @@ extern struct process *current;
 _Noreturn void processes_run_init(void);
 _Noreturn void process_exit(int status);
 _Noreturn void process_hang(void);
+void processes_observe_init(void); /* sets machine.shutdown_ms and configuration_trial_ms */
 void processes_signal_init(int number);
 int processes_take_signal(void); /* 0: none */
 

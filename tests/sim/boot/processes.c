@@ -63,6 +63,15 @@ int __wrap_supervisor_init(struct supervisor *s, const struct supervisor_options
     return __real_supervisor_init(s, o, err);
 }
 
+void processes_observe_init(void)
+{
+    const struct init *i = table.init_memory;
+    if (i && i->boot.states[REGION_POWER] > BOOT_POWER_ON)
+        machine.shutdown_ms = machine.shutdown_ms ?: world.now_ms;
+    const bool on_trial = i && i->sup.configuration.state != CONFIGURATION_CONFIRMED;
+    machine.configuration_trial_ms = on_trial ? machine.configuration_trial_ms ?: world.now_ms : 0;
+}
+
 void processes_signal_init(int number)
 {
     table.signals |= 1U << number;
@@ -211,6 +220,7 @@ int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
 
 static void run(struct process *p)
 {
+    const enum fault earlier = machine.fault;
     current = p;
     p->wake_ms = NEVER;
     if (!setjmp(table.leave)) {
@@ -221,6 +231,9 @@ static void run(struct process *p)
             process_exit(setup_main(current->argc, current->argv) << 8);
         role_turn();
     }
+    if (cstr_eq(current->name, "trial-begin") && current->state == EXITED &&
+        machine.fault == earlier)
+        machine.trial_read_ms = world.now_ms;
     current = &table.init;
 }
 

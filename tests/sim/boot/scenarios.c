@@ -18,13 +18,14 @@ static void request_again(const char *part)
     const char *message = api_status(part, "message");
     REQUIRE(message[0], "status.%s gives no cause for its failure", part);
     REQUIRE(world.fault && world.requests == 1, "the request fails without a fault: %s", message);
+    world.cause_may_differ = false;
     scenario->request();
 }
 
 static void check_cause(const char *part)
 {
     const char *message = api_status(part, "message");
-    REQUIRE(world.fault ? message[0] != 0 : strstr(message, scenario->cause) != NULL,
+    REQUIRE(world.cause_may_differ ? message[0] != 0 : strstr(message, scenario->cause) != NULL,
             "the reported cause is \"%s\"", message);
     check_running_node();
 }
@@ -198,11 +199,12 @@ const struct scenario scenarios[] = {
      .finished = is_configured, .check = check_configured},
     {"revert", .max_pods = BAD_MAX_PODS, .trial_s = 10, .cause = "no container starts",
      .request = request_configuration, .finished = is_reverted, .check = check_reverted},
-    {"install", .flashed = true, .config = "install:\n  disk: /dev/vdb\n", .gives_up = "estart",
+    {"install", .flashed = true, .config = "install:\n  disk: /dev/vdb\n",
+     .gives_up = {"Restart the machine to try again", "boot order, and restart"},
      .prepare = add_blank_disk, BOOTS},
     {"reset", POWER("Reset")},
     {"restore", .flashed = true, .config = "restore: backup\n",
-     .gives_up = "no cluster runs before the backup is restored", .prepare = add_backup,
+     .gives_up = {"no cluster runs before the backup is restored"}, .prepare = add_backup,
      .finished = is_ready, .check = check_restored},
     {"shutdown", POWER("Shutdown")},
 

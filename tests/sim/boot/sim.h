@@ -78,10 +78,10 @@ struct scenario {
     int trial_s, max_pods;
     const char *action; /* of spec.power */
     bool keep_configuration;
-    const char *cause;     /* of the rollback without a fault */
-    const char *gives_up;  /* on the screen when a failure needs a restart by hand */
-    void (*prepare)(void); /* optional: with the machine off */
-    void (*request)(void); /* optional: once the node is Ready; the faults begin here */
+    const char *cause;       /* of the rollback without a fault */
+    const char *gives_up[2]; /* on the screen when a failure needs a restart by hand */
+    void (*prepare)(void);   /* optional: with the machine off */
+    void (*request)(void);   /* optional: once the node is Ready; the faults begin here */
     bool (*finished)(void);
     void (*check)(void); /* when it has finished, and again after one more boot */
 };
@@ -94,7 +94,8 @@ extern struct world {
     enum { PREPARING, RUNNING, VERIFYING, DONE } stage;
     bool counting;
     int points, boots, boots_at_request, requests, trials, power_offs, clusters;
-    enum fault fault; /* that has happened */
+    enum fault fault;      /* that has happened */
+    bool cause_may_differ; /* because of that fault */
     struct sim_disk disks[DISK_COUNT];
     int boot_disk;
     bool prefers_second_disk;
@@ -111,6 +112,9 @@ extern struct machine {
     bool on_trial, counted, frozen, dead_disk, has_drivers, has_softdog, state_released, serving,
         has_pods;
     bool needs_restart; /* outside a trial, it need not recover from its fault by itself */
+    enum fault fault;   /* of this boot */
+    /* When PID 1 learned the trial's length, and began these two; 0: it has not. */
+    int64_t trial_read_ms, shutdown_ms, configuration_trial_ms;
     int max_pods;
     struct watchdog {
         int64_t timeout_ms, due_ms; /* due_ms 0: not armed */
@@ -173,7 +177,7 @@ bool has_defect(enum defect defect);
 int64_t owner_turn(void);
 
 /* invariants.c */
-void check_trial_length(void);
+void check_deadlines(void);
 void check_cluster_start(void);
 void check_status(void);
 void check_reboot(bool restart);
