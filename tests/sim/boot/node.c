@@ -124,6 +124,13 @@ static void register_node(void *ctx)
     role_tell(MSG_REACHED, 0);
 }
 
+static void report_crash_loop(struct node *n)
+{
+    const struct process_report bgp = {STR("bgp"), STR("restarting"), 9, STR("exit status 1"), 0};
+    machine_agent_report(n->agent,
+                         &(struct machine_report){.processes = {bgp}, .process_count = 1});
+}
+
 void node_begin(const struct role_start *start)
 {
     static const struct runtime_ops runtime_ops = {.image_get = get_image,
@@ -161,6 +168,8 @@ void node_begin(const struct role_start *start)
         .ctx = n,
     };
     MUST(machine_agent_new(&options, &n->agent));
+    if (has_defect(DEFECT_PROCESS))
+        report_crash_loop(n);
     loop_timer_init(&n->registration, register_node, n);
     loop_timer_init(&n->termination, pods_terminated, n);
     loop_timer_set(n->loop, &n->registration, REGISTER_MS);

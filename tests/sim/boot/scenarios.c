@@ -222,6 +222,7 @@ const struct scenario scenarios[] = {
      FAILS_TRIAL(DEFECT_PODS, "no container starts")},
     {"rollback-workload", .is_variant = true, .has_workload = true,
      FAILS_TRIAL(DEFECT_WORKLOAD, "web is not ready")},
+    {"rollback-process", .is_variant = true, FAILS_TRIAL(DEFECT_PROCESS, "bgp keeps failing")},
     {"rollback-not-ready", .is_variant = true, FAILS_TRIAL(DEFECT_NOT_READY, "not Ready")},
     {"rollback-system-image", .is_variant = true, FAILS_TRIAL(DEFECT_SYSTEM_IMAGE, "system image")},
     {"rollback-hang", .is_variant = true, .no_hardware_watchdog = true,
