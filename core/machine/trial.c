@@ -9,6 +9,7 @@
 #include "codec/condition.h"
 #include "health/node.h"
 #include "health/workloads.h"
+#include "machine/parts.h"
 #include "machine/status_writer.h"
 
 enum { REQUEST_MS = 10000, FAILURE_BYTES = 700 };
@@ -119,8 +120,9 @@ static void pods_read(void *ctx, const struct client_reply *reply)
 static void check_workloads(struct trial *t)
 {
     const int64_t now_ms = loop_now_ms(machine_agent_options(t->agent)->loop);
-    const bool drained = cstr_eq(t->options.subject, "release") &&
-                         json_path_bool(t->node, "spec.unschedulable", false);
+    const bool of_release = cstr_eq(t->options.subject, "release");
+    const bool required = json_path_bool(t->baseline, "verdictRequired", false);
+    const bool drained = of_release && json_path_bool(t->node, "spec.unschedulable", false);
     const struct json *verdict = trial_verdict_of(&t->arena, t->machine, t->baseline);
     const int64_t sequence = json_path_i64(verdict, "sequence", 0);
     const char *failure = json_path_cstr(verdict, "failure");
@@ -129,12 +131,15 @@ static void check_workloads(struct trial *t)
         t->verdict_seen_ms = now_ms;
     t->awaits_verdict = true;
     t->verdict_sequence = sequence;
-    const bool needs_verdict =
-        t->baseline && (drained || json_count(json_get(t->baseline, "workloads")));
+    /* Even without workloads, a verdict shows that the controllers run. */
+    const bool needs_verdict = t->baseline && (drained || (of_release && required) ||
+                                               json_count(json_get(t->baseline, "workloads")));
     if (!needs_verdict || t->workloads_passed || (is_new && verdict && !failure[0]))
         pass(t);
     else if (now_ms - t->verdict_seen_ms < trial_verdict_timeout_ms(t->machine, t->baseline))
         finish(t, failure[0] ? TRIAL_AWAITS_WORKLOADS ": " : TRIAL_AWAITS_WORKLOADS, failure);
+    else if (required)
+        finish(t, TRIAL_AWAITS_WORKLOADS, ", but the leader's controllers give no verdict");
     else if (drained) /* the pods that are here may depend on those that cannot return */
         pass_without_verdict(t);
     else
@@ -170,11 +175,15 @@ static void compare(struct trial *t, const char *scan_failure)
     struct json *status = t->hardware ? json_clone(a, t->hardware) : json_new(a, JSON_OBJECT);
     struct err err = {0};
     add_data_disks(t, json_array_at(a, status, "dataDisks"));
-    const int rc = health_node_compare(json_get(t->baseline, "node"), t->node, status, &err);
+    const struct json *before = json_get(t->baseline, "node");
+    const int64_t now_ms = loop_realtime_ns(machine_agent_options(t->agent)->loop) / 1000000;
+    const int rc = health_node_compare(before, t->node, status, &err);
     if (rc < 0) {
         t->hardware = NULL;
         if (scan_failure)
             err_wrap(&err, rc, "the hardware scan has failed (%s)", scan_failure);
+        fail(t, "", err.text);
+    } else if (health_node_compare_processes(before, t->failed_processes, now_ms, &err) < 0) {
         fail(t, "", err.text);
     } else if (t->options.skips_probe) {
         check_workloads(t);
@@ -235,18 +244,34 @@ void trial_check(struct trial *t, const struct trial_options *options)
     get(t, "/api/v1/nodes/", node_read);
 }
 
+void trial_take_report(struct trial *t, const struct machine_report *report)
+{
+    struct arena *a = &t->report_arena;
+    arena_clear(a);
+    t->failed_processes = NULL;
+    for (size_t i = 0; i < report->process_count; i++) {
+        if (!report->processes[i].last_error.n)
+            continue;
+        if (!t->failed_processes)
+            t->failed_processes = json_new(a, JSON_ARRAY);
+        json_append(a, t->failed_processes, machine_process_json(a, &report->processes[i]));
+    }
+}
+
 void trial_init(struct trial *t, struct machine_agent *agent)
 {
     *t = (struct trial){
         .agent = agent,
         .probe = {.options = machine_agent_options(agent), .done = probed, .ctx = t}};
     arena_init(&t->arena, LIMIT_RECONCILE_ARENA);
+    arena_init(&t->report_arena, LIMIT_RECONCILE_ARENA);
     arena_init(&t->hardware_arena, LIMIT_RECONCILE_ARENA);
 }
 
 void trial_clear(struct trial *t)
 {
     arena_done(&t->arena);
+    arena_done(&t->report_arena);
     arena_done(&t->hardware_arena);
     trial_init(t, t->agent);
 }

@@ -4,8 +4,8 @@
  *   1. it reads its Node, whose status and whose pods' statuses are from the running kubelet;
  *   2. it is no worse than its baseline (health/node.h);
  *   3. the probe pod succeeds (pod_probe.h);
- *   4. the leader finds its workloads ready (client/trial.h). If no leader judges them, those of
- *      their pods that are on this node must be ready.
+ *   4. the leader finds its workloads ready (client/trial.h). If the leader is silent and may be
+ *      too old to judge them, those of their pods that are on this node must be ready.
  *
  * The caller repeats them, and reports each failure as the message of its phase Trial. The
  * supervisor has the deadline. Nothing is stored: after a restart, all checks run again.
@@ -30,6 +30,8 @@ struct trial_options {
 struct trial {
     struct machine_agent *agent;
     struct pod_probe probe;
+    struct arena report_arena;
+    struct json *failed_processes; /* or NULL */
 
     /* One round of checks */
     struct trial_options options;
@@ -48,6 +50,9 @@ struct trial {
 
 void trial_init(struct trial *t, struct machine_agent *agent);
 void trial_done(struct trial *t);
+/* Adds the processes to check 2; the NodeMachine's list lags by minutes in a crash loop. For a
+ * configuration, the supervisor checks them instead. */
+void trial_take_report(struct trial *t, const struct machine_report *report);
 /* Runs one round. `done` runs once, perhaps before this returns. */
 void trial_check(struct trial *t, const struct trial_options *options);
 /* Forgets what earlier rounds have found, and frees it. Not during a round. */

@@ -181,8 +181,10 @@ bool node_workload_resolve(struct node_workloads *all, struct node_workload *w, 
             arena_printf(plan_arena(all->plan), "%s %s%s%s", json_path_cstr(reference, "kind"),
                          o->namespace, o->namespace[0] ? "/" : "", o->name);
         w->name = name ? name : w->name;
-        w->version += (uint32_t)str_hash_stable(str_of(o->uid)) +
-                      (uint32_t)json_path_i64(object, "metadata.generation", 0);
+        /* A mirror pod is replaced by a reboot, or by the very change that is on trial. */
+        if (!json_get(json_path(object, "metadata.annotations"), "kubernetes.io/config.mirror"))
+            w->version += (uint32_t)str_hash_stable(str_of(o->uid)) +
+                          (uint32_t)json_path_i64(object, "metadata.generation", 0);
         first = first ? first : o;
         reference = trial_controller_of(object);
     }
@@ -248,6 +250,9 @@ static bool count_replacement(void *ctx, struct object *o)
     const struct json *pod = object_json(o, &c->all->scratch);
     const struct str node = json_path_str(pod, "spec.nodeName");
     const int64_t created_ms = time_text_ms(json_path_str(pod, "metadata.creationTimestamp"), 0);
+    if (!c->pods.unready && node.n && health_pod_is_active(pod) && !health_pod_is_ready(pod))
+        c->pods.unready = arena_printf(plan_arena(c->all->plan), "%s" TRIAL_ON_NODE "%s %s",
+                                       o->name, node.p, describe_pod(&c->all->scratch, pod));
     c->pods.scheduled += node.n && health_pod_is_active(pod);
     c->pods.replacements +=
         health_pod_is_ready(pod) && !str_is(node, c->node) && created_ms >= c->drain_start_ms;
