@@ -4,7 +4,9 @@
 """Three appliances of the last release hold a full cluster and a database. One fails the trial of a release that starts
 no container, and returns to the last release. Then all upgrade to this build. Clients write all along.
 
-    [SCALE=1] tests/boot/last_release_long.py      the scale of tests/lib/full_cluster
+    [CONTROL=3] [SCALE=0.1] tests/boot/last_release_long.py      control plane nodes; the scale of tests/lib/full_cluster
+
+Emulated, three members of the last release lose their leader while they take scale 1, so last_release_full_long.sh has one.
 """
 
 import os
@@ -19,6 +21,9 @@ from full_cluster import FullCluster  # noqa: E402
 from pc import run  # noqa: E402
 from released_build import last_release_build  # noqa: E402
 from upgrade_scenario import Scenario  # noqa: E402
+
+CONTROL = int(os.environ.get("CONTROL", "3"))
+SCALE = float(os.environ.get("SCALE", "0.1"))
 
 
 def fill(s: Scenario, database: Database, full: FullCluster) -> None:
@@ -37,18 +42,19 @@ def check_data(s: Scenario, database: Database) -> None:
 
 def check_objects(s: Scenario, full: FullCluster) -> None:
     s.kubectl("cordon", *s.nodes)  # only the simulated nodes can run its pods
-    for node in s.nodes:
+    for node in s.controls:
         full.check(s.cluster.api(node))
 
 
 def main() -> int:
     released = last_release_build()
     os.environ["DISK_IMAGE"] = str(released / "keelson.img")
-    s = Scenario("test-last-release", 3, 3, interval_s=2)
+    s = Scenario(f"test-last-release-{CONTROL}", 3, CONTROL, interval_s=2)
     s.cluster.memory = 4096
     s.versions = dict.fromkeys(s.nodes, run(released / "keelson", "version").split()[1])
     s.upgrade_spec = {"nodeSelector": {"matchLabels": {"kubernetes.io/os": "linux"}}}  # not the simulated nodes
-    database, full = Database(s.cluster), FullCluster(float(os.environ.get("SCALE", "1")))
+    s.bad_trial_s += int(120 * SCALE)  # to read the store
+    database, full = Database(s.cluster), FullCluster(SCALE)
     try:
         ok = (steps.attempt("the last release boots", s.boot)
               and steps.attempt("it takes a database and a full cluster", fill, s, database, full)
@@ -56,7 +62,7 @@ def main() -> int:
               and steps.attempt("that node works, and has its data", check_data, s, database)
               and steps.attempt("all nodes upgrade to this build", s.upgrade)
               and steps.attempt("no acknowledged write is lost", check_data, s, database)
-              and steps.attempt("each node serves the full cluster", check_objects, s, full))
+              and steps.attempt("each control plane node serves the full cluster", check_objects, s, full))
         if not ok:
             s.cluster.show_console()
         return int(not ok)

@@ -97,6 +97,7 @@ class Scenario:
         self.old, self.new, self.bad = releases.current(), releases.newer(1), releases.newer(2)
         self.versions = dict.fromkeys(self.nodes, self.old)  # that the nodes must run
         self.upgrade_spec: dict[str, Any] = {}  # for every Upgrade
+        self.bad_trial_s = 30 + 30 * nodes  # enough to get as far as the check that fails
         self.api_writers: list[writers.ApiWriter] = []
         self.ingress_writer: IngressWriter | None = None
         self.start = time.monotonic()
@@ -234,8 +235,7 @@ class Scenario:
         self.wait_healthy()
 
     def give_bad_release(self, fault: str = "pod-network", cause: str = "a pod does not get its network") -> None:
-        trial_s = 30 + 30 * len(self.nodes)  # enough to get as far as the check that fails
-        status, rebooted = self.run_upgrade("bad", version=self.bad, image=self.publish(self.bad, fault), trialSeconds=trial_s)
+        status, rebooted = self.run_upgrade("bad", version=self.bad, image=self.publish(self.bad, fault), trialSeconds=self.bad_trial_s)
         failed = {n["name"] for n in status["nodes"] if n["phase"] == "RolledBack"}
         expect(status["phase"] == "Failed" and len(failed) == 1 and rebooted == failed and failed <= set(self.controls),
                f"{status}; rebooted: {rebooted}")

@@ -105,7 +105,7 @@ static void closed(void *ctx, int rc, const char *why)
     snprintf(e->why, sizeof e->why, "%s", why);
 }
 
-static const struct peer_link_handlers handlers = {opened, message, closed};
+static const struct peer_link_handlers handlers = {opened, message, closed, NULL};
 
 static void incoming(void *ctx, unsigned events)
 {
