@@ -318,7 +318,8 @@ struct runtime_ops {
     /* `out` is a file of JSON: {"groups": [the machine, all pods, each class of them], "pods": {UID: {…,
      * "containers": {ID: {…}}}}}. Each has its cgroup's path as "id" and its files by the parts of their names
      * (cpu.stat.usage_usec; "max" is 0). Machine and pods have "links", the rows of /proc/net/dev. With disks,
-     * "rootfs", "logs", "volumesOnDisk" and each of "volumes" have "bytes" and "inodes". */
+     * "rootfs", "logs", "volumesOnDisk" and each of "volumes" have "bytes" and "inodes". "groups" ends with the
+     * cgroups of the kubelet and the runtime, if they exist, which have upstream's name as "systemContainer". */
     void (*counters)(void *self, bool disks, runtime_streams_fn *done, void *ctx);
     /* Replaces or changes the service rules (port/rules.h) in one transaction. A whole table is applied without the
      * services that the kernel rejects; a change may fail because of one. */

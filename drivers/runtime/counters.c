@@ -200,6 +200,17 @@ static void add_pod(struct count *c, struct json *pods, const struct sandbox *p)
             add_container(c, group, t);
 }
 
+/* Roles have their own cgroups only on an appliance. */
+static void add_system_container(struct count *c, struct json *groups, const char *name,
+                                 const char *path)
+{
+    struct json *group = group_of(c, path);
+    if (!json_path(group, "memory.current"))
+        return;
+    json_set_cstr(&c->a, group, "systemContainer", name);
+    json_append(&c->a, groups, group);
+}
+
 static int count_in_child(void *ctx, struct worker_output *result)
 {
     static const char *const above[] = {"", "kubepods", "kubepods/burstable",
@@ -217,6 +228,8 @@ static int count_in_child(void *ctx, struct worker_output *result)
     struct json *all = json_new(&c->a, JSON_OBJECT), *groups = json_array_at(&c->a, all, "groups");
     for (size_t i = 0; i < sizeof above / sizeof above[0]; i++)
         json_append(&c->a, groups, group_of(c, above[i]));
+    add_system_container(c, groups, "kubelet", "keelson/node");
+    add_system_container(c, groups, "runtime", "keelson/runtime");
     add_links(c, json_first(groups), getpid());
     add_machine_rss(c, json_first(groups));
     map_iter_init(&c->e->pods, &it);

@@ -159,6 +159,8 @@ void snapshot_write_summary(struct snapshot *s, struct buf *out)
     json_set_cstr(&s->a, node, "nodeName", s->node->o.node_name);
     json_array_at(&s->a, all, "pods");
     for (const struct snapshot_row *r = s->rows; r; r = r->next) {
+        const char *system_name =
+            r == s->rows->next ? "pods" : json_path_cstr(r->counters, "systemContainer");
         if (r->container) {
             add_container(s, pod, r);
         } else if (r->pod) {
@@ -166,8 +168,8 @@ void snapshot_write_summary(struct snapshot *s, struct buf *out)
             set_pod(s, pod, r);
         } else if (r == s->rows) {
             set_group(s, node, r->counters);
-        } else if (r == s->rows->next) {
-            set_group(s, item(s, node, "systemContainers", "pods"), r->counters);
+        } else if (system_name[0]) {
+            set_group(s, item(s, node, "systemContainers", system_name), r->counters);
         }
     }
     set_disk(s, part(s, node, "fs"));

@@ -84,6 +84,18 @@ def summary(g: Guest) -> None:
     expect(0 < int(cpu.removesuffix("m")) < 250 and 8 <= int(memory.removesuffix("Mi")) <= 16, f"{cpu} {memory}")
 
 
+def system_containers(g: Guest) -> None:
+    before = scrape(g, "/metrics/cadvisor")
+    found = {c["name"]: c for c in g.get("node", "node1/proxy/stats/summary")["node"]["systemContainers"]}
+    after = scrape(g, "/metrics/cadvisor")
+    expect(sorted(found) == ["kubelet", "pods", "runtime"], str(found))
+    for name, cgroup in ("kubelet", "/keelson/node"), ("runtime", "/keelson/runtime"):
+        least, most = (value(text, "container_cpu_usage_seconds_total", id=cgroup) for text in (before, after))
+        cpu, memory = found[name]["cpu"], found[name]["memory"]
+        expect(0 < least <= cpu["usageCoreNanoSeconds"] / 1e9 <= most, f"{name}: {least}, {cpu}, {most}")
+        expect(0 < memory["rssBytes"] < min(memory["usageBytes"], 64 * MIB), f"{name}: {memory}")
+
+
 def own_work(g: Guest) -> None:
     until(lambda: scrape(g, "/metrics/probes"),
           lambda t: value(t, "prober_probe_total", pod="measured", probe_type="Readiness", result="failed") >= 1)
@@ -96,4 +108,5 @@ def own_work(g: Guest) -> None:
 STEPS = [("metrics are open to whom RBAC lets at nodes/metrics, and nothing else is", rights),
          ("cadvisor's and the resource metrics tell what a container and its pod use", cgroups),
          ("the summary and kubectl top tell the same, and disks", summary),
+         ("the summary has the usage of the kubelet and the runtime", system_containers),
          ("probes, running pods and their starts are counted", own_work)]
