@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 Report = dict[str, Any]
-SECONDS_PER_SPEC = 900
+SECONDS_PER_SPEC = 1800  # the specs that track resource usage take over 20 minutes
 GRACE_SECONDS = 300
 
 
