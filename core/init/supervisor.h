@@ -83,7 +83,7 @@ struct supervisor_options {
     unsigned on;                    /* ROLE_ON_*: which roles are present at all */
     const char *tpm;                /* a path; NULL: /dev/tpmrm0, where there is one */
     int error_fd;                   /* of the roles; -1: this process's */
-    bool cgroups;                   /* /sys/fs/cgroup/keelson/ROLE exist */
+    bool cgroups;                   /* each role gets a cgroup below /sys/fs/cgroup/keelson */
     bool die_with_parent;
     void (*changed)(void *ctx); /* state or status of some role */
     /* Messages that are not the supervisor's own: CA, LEASE, CLOCK. Descriptors left are closed. */

@@ -141,7 +141,7 @@ bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status)
 
 static int forked_main(int argc, char **argv)
 {
-    confine_set_limits(role_get(ROLE_SETUP)->name, 0);
+    confine_set_limits(argv[1], 0); /* its command line stays that of PID 1 */
     return setup_main(argc, argv);
 }
 
