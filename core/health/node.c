@@ -158,7 +158,8 @@ static void check_software(struct health_report *r, const struct json *node,
             "%s ignores %s", name, json_path_cstr(ignored, "message"));
     for (const struct json *p = json_first(json_get(machine, "processes")); p; p = p->next) {
         const struct str time = json_path_str(p, "lastErrorTime");
-        const bool failing = has_failed_within(p, r->now_ms, RECENT_FAILURE_MS);
+        const bool failing = time_text_ms(time, 0) > r->now_ms || /* the reader's clock may lag */
+                             has_failed_within(p, r->now_ms, RECENT_FAILURE_MS);
         if (json_path_str(p, "lastError").n)
             health_report_add(r, about(node, failing, "Process failed", time.p),
                               "%s: the process %s failed at %s (%lld restarts): %s", name,
