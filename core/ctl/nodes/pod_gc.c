@@ -24,6 +24,7 @@ struct pod_gc {
     struct ctl_unit unit;
     struct cache *nodes, *pods;
     struct map out_of_service; /* names of nodes */
+    struct map quarantined;    /* name of a missing node -> int64_t: when its quarantine ends */
 };
 
 static void enqueue_after(struct pod_gc *gc, const char *prefix, const char *ns, const char *name,
@@ -92,6 +93,30 @@ static bool enqueue_orphan(void *gc, struct object *pod)
     return true;
 }
 
+static void start_quarantine(struct pod_gc *gc, const char *node)
+{
+    const int64_t end_ms = loop_now_ms(gc->unit.client.loop) + QUARANTINE_MS;
+    if (map_has(&gc->quarantined, str_of(node)))
+        return;
+    int64_t *copy = mem_dup(&end_ms, sizeof end_ms);
+    if (copy && map_set(&gc->quarantined, str_of(node), copy, NULL) < 0)
+        mem_free(copy);
+    enqueue_after(gc, "", "", node, QUARANTINE_MS);
+}
+
+/* The key may be due for an earlier absence, such as before the Nodes were first listed. */
+static void check_quarantine(struct pod_gc *gc, struct plan *p, const char *node)
+{
+    const int64_t *end_ms = map_get(&gc->quarantined, str_of(node));
+    const int64_t left_ms = end_ms ? *end_ms - loop_now_ms(gc->unit.client.loop) : 0;
+    if (left_ms > 0) {
+        plan_requeue(p, left_ms);
+        return;
+    }
+    mem_free(map_remove(&gc->quarantined, str_of(node)));
+    cache_index_each(gc->pods, "node", node, enqueue_orphan, gc);
+}
+
 /* ---- terminated pods ---- */
 
 /* Ordered as they are deleted: evicted pods first, then by age. "" holds them all. */
@@ -155,7 +180,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     else if (ns[0])
         collect_terminating(gc, p, cache_get(gc->pods, ns, name));
     else if (!cache_get(gc->nodes, "", name))
-        cache_index_each(gc->pods, "node", name, enqueue_orphan, gc);
+        check_quarantine(gc, p, name);
     return 0;
 }
 
@@ -176,8 +201,9 @@ static void node_changed(void *unit, struct object *old, struct object *new)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *node = object_read(new, &a);
     const char *name = (new ? new : old)->name;
+    mem_free(map_remove(&gc->quarantined, str_of(name)));
     if (!new)
-        enqueue_after(gc, "", "", name, QUARANTINE_MS);
+        start_quarantine(gc, name);
     if (!attachment_node_out_of_service(node) || attachment_node_ready(node))
         map_remove(&gc->out_of_service, str_of(name));
     else if (map_set(&gc->out_of_service, str_of(name), gc, NULL) == 0)
@@ -199,12 +225,13 @@ static void pod_changed(void *unit, struct object *old, struct object *new)
     if (new->deleting && (!node[0] || map_has(&gc->out_of_service, str_of(node))))
         ctl_enqueue_self(unit, NULL, new);
     if (node[0] && !cache_get(gc->nodes, "", node))
-        enqueue_after(gc, "", "", node, QUARANTINE_MS);
+        start_quarantine(gc, node);
 }
 
 static void done(struct ctl_unit *u)
 {
     map_done(&((struct pod_gc *)u)->out_of_service, NULL);
+    map_done(&((struct pod_gc *)u)->quarantined, mem_free);
 }
 
 int pod_gc_start(struct ctl *c)

@@ -196,6 +196,20 @@ static void a_node_that_comes_back_keeps_its_pods(void **state)
     assert_null(unit_write(&f, "DELETE", "/api/v1/namespaces"));
 }
 
+static void each_absence_of_a_node_has_its_own_quarantine(void **state)
+{
+    (void)state;
+    begin(pod_gc_start, node("a", "True", ""), pod("p", "a", "", ""));
+    unit_event(&f, NODES, "DELETED", node("a", "True", ""));
+    unit_event(&f, NODES, "ADDED", node("a", "True", ""));
+    seconds(35);
+    unit_event(&f, NODES, "DELETED", node("a", "True", ""));
+    seconds(35);
+    assert_null(unit_write(&f, "PATCH", "/api/v1/namespaces"));
+    seconds(10);
+    expect_end(POD("p"), "node no longer exists", "\"gracePeriodSeconds\":0");
+}
+
 static void orphans_are_found_at_the_start(void **state)
 {
     (void)state;
@@ -268,6 +282,7 @@ int main(void)
         T(every_taint_must_be_tolerated),
         T(pods_of_a_node_that_is_gone_are_deleted_after_a_while),
         T(a_node_that_comes_back_keeps_its_pods),
+        T(each_absence_of_a_node_has_its_own_quarantine),
         T(orphans_are_found_at_the_start),
         T(only_deleted_pods_of_a_node_out_of_service_are_dropped),
     };
