@@ -292,10 +292,10 @@ static void dispatch_verb(struct api_request *r)
 {
     const char *verb = r->url.verb;
     const char *sub = schema_resource_subresource(r->resource);
+    if (machine_handle(r))
+        return;
     if (resource_connects(r->resource))
         connect_handle(r);
-    else if (machine_handle(r))
-        return;
     else if (cstr_eq(schema_resource_group(r->resource), "metrics.k8s.io"))
         connect_metrics(r);
     else if (reviews_owns(r->resource))

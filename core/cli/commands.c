@@ -83,6 +83,7 @@ const struct cli_command cli_commands[] = {
      "  --yes                     do not ask for confirmation; also -y"},
     {"logs", "", logs_main, "NODE [PROCESS...] [FLAG...]",
      "Prints a node's log: all of it, or that of up to four processes or of kernel.\n"
+     "  --follow                  keep printing new lines; also -f\n"
      "  --previous                of the previous boot; also -p\n"
      "  --tail N                  only the last N lines\n"
      "  --since DURATION          only lines newer than this, such as 10m\n"
@@ -181,6 +182,42 @@ const struct cli_command cli_commands[] = {
     {"image", "load", image_load_main, "ARCHIVE [FLAG...]",
      "Imports an OCI or Docker image archive on the nodes, under the image name in the archive.\n"
      "  --node NAME               import only on this node (default: all nodes)"},
+    {"image", "list", image_list_main, "NODE",
+     "Lists a node's images, the largest first."},
+    {"image", "remove", image_remove_main, "NODE IMAGE",
+     "Removes an image that no container uses, by its name or ID, with all its names."},
+    {"disk", "usage", disk_usage_main, "NODE",
+     "Shows what uses a node's disks: volumes, hostPaths, images, pods and logs."},
+    {"files", "list", files_list_main, "NODE PATH | pvc/NAME [PATH] [FLAG...]",
+     "Lists a directory of a hostPath or a local volume, with the space that each entry uses.\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n"},
+    {"files", "copy", files_copy_main, "NODE PATH FILE | pvc/NAME PATH FILE [FLAG...]",
+     "Saves such a file, or a directory as a tar archive. FILE - is standard output.\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n"},
+    {"files", "remove", files_remove_main, "NODE PATH | pvc/NAME PATH [FLAG...]",
+     "Removes such a file, or an empty directory.\n"
+     "  --recursive               a directory with all that is in it; also -r\n"
+     "  --contents                all that is in a directory, but not the directory\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n\n"
+     "  --yes                     do not ask for confirmation; also -y"},
+    {"volume", "export", volume_export_main, "CLAIM FILE [FLAG...]",
+     "Saves a local volume as a tar archive. FILE - is standard output.\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n"},
+    {"volume", "import", volume_import_main, "CLAIM FILE [FLAG...]",
+     "Replaces the files of a local volume that no pod uses with those of such an archive.\n"
+     "  --node NAME               where a claim without a volume gets one (default: the only node)\n"
+     "  --size QUANTITY           create the claim with this size if it does not exist\n"
+     "  --storage-class NAME      of that claim (default: the cluster's default)\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n\n"
+     "  --yes                     do not ask for confirmation; also -y"},
+    {"pcap", "", pcap_main, "NODE FILE [FLAG...]",
+     "Captures a node's packets for tcpdump or Wireshark. FILE - is standard output.\n"
+     "  --interface NAME          only on this interface (default: all)\n"
+     "  --host ADDRESS            only from or to this IP address\n"
+     "  --port PORT               only from or to this TCP, UDP or SCTP port\n"
+     "  --duration DURATION       end after this time (default 30s; at most 1h)\n"
+     "  --max-size QUANTITY       end at this size of the file (default 16Mi; at most 64Mi)\n"
+     "  --packet-size BYTES       keep only so much of each packet (default: all)"},
     {"uninstall", "", uninstall_main, "[FLAG...]",
      "Removes Keelson from this Linux host: service, pods, mounts, cgroups and network.\n"
      "  --delete-data             also delete the cluster's state, images and local volumes\n"

@@ -37,6 +37,15 @@ int upgrade_rollback_main(int argc, char **argv);
 int backup_main(int argc, char **argv);
 int restore_main(int argc, char **argv);
 int image_load_main(int argc, char **argv);
+int image_list_main(int argc, char **argv);
+int image_remove_main(int argc, char **argv);
+int disk_usage_main(int argc, char **argv);
+int files_list_main(int argc, char **argv);
+int files_copy_main(int argc, char **argv);
+int files_remove_main(int argc, char **argv);
+int volume_export_main(int argc, char **argv);
+int volume_import_main(int argc, char **argv);
+int pcap_main(int argc, char **argv);
 int uninstall_main(int argc, char **argv);
 
 #endif

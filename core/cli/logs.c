@@ -1,6 +1,6 @@
 /* `keelson logs` and `keelson support-bundle`, through the API or a node's rescue port. */
 #include "cli/commands.h"
-#include "cli/session.h"
+#include "cli/repair.h"
 #include "codec/names.h"
 #include "codec/time.h"
 #include "port/workstation.h"
@@ -41,7 +41,7 @@ struct log_query {
     const char *words[1 + SOURCES_MAX + 1]; /* the node, then sources */
     const char *tail, *pattern;
     int64_t since_ms;
-    bool previous;
+    bool previous, follow;
 };
 
 /* A character may be split between two pieces; its beginning waits in `pending`. */
@@ -57,7 +57,8 @@ static int print_log(void *ctx, struct str bytes, struct err *err)
     buf_consume(pending, text.n);
     if (pending->failed || escaped.failed)
         return err_set(err, E_NOMEM, "out of memory");
-    if (fwrite(buf_str(&escaped).p, 1, buf_len(&escaped), stdout) != buf_len(&escaped))
+    if (fwrite(buf_str(&escaped).p, 1, buf_len(&escaped), stdout) != buf_len(&escaped) ||
+        fflush(stdout) != 0)
         return err_set_errno(err, "cannot write standard output");
     return 0;
 }
@@ -77,7 +78,7 @@ static int read_log(struct session *s, const struct log_query *q, struct err *er
     char since[TIME_TEXT];
     buf_init(&path, TEXT_MAX_BYTES);
     buf_init(&pending, TEXT_MAX_BYTES);
-    buf_puts(&path, "/logs/?");
+    buf_puts(&path, q->follow ? "followlog?" : "/logs/?");
     if (!q->words[1])
         buf_puts(&path, "query=kernel&query=keelson");
     for (const char *const *source = q->words + 1; *source; source++)
@@ -94,11 +95,11 @@ static int read_log(struct session *s, const struct log_query *q, struct err *er
         time_format(since_ms > 0 ? since_ms * 1000 : 0, since);
         put_parameter(&path, "sinceTime", since);
     }
-    const struct session_request r = {
-        .path = path_on(s, q->words[0], path.failed ? NULL : buf_cstr(&path)),
-        .sink = print_log,
-        .ctx = &pending};
-    const int rc = fetch(s, &r, err);
+    struct session_request r = {.sink = print_log, .ctx = &pending};
+    if (!path.failed)
+        r.path = q->follow ? repair_path(s, q->words[0], buf_cstr(&path), NULL)
+                           : path_on(s, q->words[0], buf_cstr(&path));
+    const int rc = q->follow ? repair_send(s, q->words[0], r, err) : fetch(s, &r, err);
     return rc < 0 ? rc : print_log(&pending, STR(""), err);
 }
 
@@ -110,8 +111,9 @@ int logs_main(int argc, char **argv)
     uint64_t lines;
     const struct args_option options[] = {
         {"--tail", &q.tail}, {"--since", &since}, {"--grep", &q.pattern}, {"--pin", &t.pin}, {0}};
-    const struct args_switch switches[] = {
-        {"--previous", &q.previous}, {"-p", &q.previous}, {"--rescue", &t.rescue}, {0}};
+    const struct args_switch switches[] = {{"--previous", &q.previous}, {"-p", &q.previous},
+                                           {"--follow", &q.follow},     {"-f", &q.follow},
+                                           {"--rescue", &t.rescue},     {0}};
     struct args args = {.options = options,
                         .switches = switches,
                         .ret_words = q.words,
@@ -125,6 +127,8 @@ int logs_main(int argc, char **argv)
         return args_error("logs requires a NODE, or --rescue and an ADDRESS");
     if (t.pin && !t.rescue)
         return args_error("--pin requires --rescue");
+    if (q.follow && (q.previous || t.rescue))
+        return args_error("--follow cannot be used with --previous or --rescue");
     if (q.tail && str_to_u64(str_of(q.tail), &lines) < 0)
         return args_error("--tail '%s': expected a number of lines", q.tail);
     const int rc = open_target(&s, &t, &err);

@@ -14,7 +14,8 @@
 #include "link/role_env.h"
 #include "port/machine_operation.h"
 
-enum { OPERATIONS_RUNNING_MAX = 6 };
+/* Readers of logs and repairs have lower limits, which leave four to the machine agent. */
+enum { OPERATIONS_RUNNING_MAX = 10 };
 
 struct operation {
     const char *name;

@@ -9,6 +9,7 @@ enum { UID_FIRST = 2000000000 }; /* far from what images use */
 enum {
     CHOWN = 1 << 0,
     DAC_OVERRIDE = 1 << 1,
+    DAC_READ_SEARCH = 1 << 2,
     FOWNER = 1 << 3,
     FSETID = 1 << 4,
     NET_ADMIN = 1 << 12,
@@ -79,6 +80,12 @@ const struct confine setup_download_rights = {.uid = UID_FIRST + 96,
                                               .syscalls = SYSCALLS_MEMFD | SYSCALLS_SOCKET_IO |
                                                           SYSCALLS_CONNECT | SYSCALLS_UDP,
                                               .secret = true};
+const struct confine setup_file_reader_rights = {.capabilities = DAC_READ_SEARCH,
+                                                 .syscalls = SYSCALLS_OPEN | SYSCALLS_ATTRIBUTES |
+                                                             SYSCALLS_MEMFD,
+                                                 .secret = true};
+const struct confine setup_file_remover_rights = {.capabilities = DAC_OVERRIDE | FOWNER,
+                                                  .syscalls = SYSCALLS_FILES | SYSCALLS_MEMFD};
 
 struct confine setup_restore_rights(enum role_id id)
 {

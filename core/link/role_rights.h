@@ -16,5 +16,7 @@ const struct confine *role_rights(enum role_id id);
  * directory of this role. */
 extern const struct confine setup_parser_rights, setup_reader_rights, setup_download_rights;
 struct confine setup_restore_rights(enum role_id id);
+/* The same before it reads or removes files of a volume or a hostPath. */
+extern const struct confine setup_file_reader_rights, setup_file_remover_rights;
 
 #endif

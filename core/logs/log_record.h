@@ -51,6 +51,7 @@ struct boot_log {
     } parts[BOOT_LOG_PARTS_MAX];
     size_t part_count;
     int64_t now_us, uptime_us; /* when the LOG_FORMAT_KMSG part was read */
+    bool kernel_overrun;       /* messages before that part were lost */
     /* Why the kernel's or the processes' messages are not available; NULL: they are. */
     const char *kernel_missing, *processes_missing;
 };

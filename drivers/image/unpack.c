@@ -13,8 +13,12 @@ enum { READ_BYTES = 256 * 1024 };
 static int plain(void *ctx, struct str bytes, struct err *err)
 {
     struct unpack *u = ctx;
-    sha256_update(&u->hash, bytes.p, bytes.n);
-    return tar_feed(u->tar, bytes, err);
+    int rc = 0;
+    if (u->o->volume)
+        rc = volume_archive_check_feed(&u->check, bytes, err);
+    else
+        sha256_update(&u->hash, bytes.p, bytes.n);
+    return rc < 0 ? rc : tar_feed(u->tar, bytes, err);
 }
 
 static int read_all(struct unpack *u, struct decompress *d, struct err *err)
@@ -59,6 +63,7 @@ int unpack_layer(const struct unpack_options *o, struct unpack_result *ret_resul
     u->max_bytes = max;
     u->file_fd = u->parent_fd = -1;
     sha256_init(&u->hash);
+    volume_archive_check_init(&u->check);
     buf_init(&u->times, UNPACK_TIMES_BYTES);
     int rc = tar_new(&sink, u, &u->tar);
     if (rc == 0)
@@ -69,6 +74,8 @@ int unpack_layer(const struct unpack_options *o, struct unpack_result *ret_resul
         decompress_skip_checksums(d);
     if (rc == 0)
         rc = read_all(u, d, err);
+    if (rc == 0 && o->volume)
+        rc = volume_archive_check_finish(&u->check, &(struct volume_archive_notes){0}, err);
     if (rc == 0)
         rc = tar_finish(u->tar, err);
     if (rc == 0)

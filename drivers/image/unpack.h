@@ -24,6 +24,10 @@ struct unpack_options {
     int implied_fd;      /* gets the directories that the layer has without listing them: clean paths, each
                             with a NUL behind it; 0: not wanted */
     bool bare;           /* files, links and directories, owned by us: archives of images */
+    /* The archive of a volume (port/volume_archive.h): it has no whiteouts, lists every directory before its
+     * content, and leads through no link. An attribute that cannot be set is an error. */
+    bool volume;
+    int disk_fd; /* with `volume`: a file outside of the root's quota, on the same file system */
 };
 
 #define UNPACK_MAX_BYTES (UINT64_C(64) << 30)
@@ -37,5 +41,8 @@ struct unpack_result {
 /* -E_CORRUPT (digest mismatch, damaged), -E_SYNTAX (malformed or hostile), -E_TOO_LARGE,
  * -E_NO_SPACE, -E_LIMIT, -E_IO, -E_NOMEM; the message names the entry. */
 int unpack_layer(const struct unpack_options *o, struct unpack_result *ret_result, struct err *err) MUST_CHECK;
+
+/* The extended attributes that a volume's archive keeps. */
+bool unpack_volume_xattr_wanted(const char *name);
 
 #endif

@@ -17,6 +17,27 @@ bool unpack_xattr_wanted(const char *name)
     return str_starts(s, STR("user.")) && !str_starts(s, STR("user.overlay."));
 }
 
+bool unpack_volume_xattr_wanted(const char *name)
+{
+    return unpack_xattr_wanted(name) || str_starts(str_of(name), STR("user."));
+}
+
+/* What is created below a directory with a default ACL inherits it. Setting one without entries removes it. */
+static int set_volume_xattrs(struct unpack *u, int fd, const struct tar_entry *e, struct err *err)
+{
+    static const char access[] = "system.posix_acl_access", inherited[] = "system.posix_acl_default";
+    static const uint8_t empty[] = {2, 0, 0, 0};
+    if (u->has_default_acl && (fsetxattr(fd, access, empty, sizeof empty, 0) < 0 ||
+                               (e->type == TAR_DIRECTORY && fsetxattr(fd, inherited, empty, sizeof empty, 0) < 0)))
+        return err_set_errno(err, "cannot remove an inherited ACL");
+    for (const struct tar_xattr *x = e->xattrs; x < e->xattrs + e->xattr_count; x++) {
+        if (unpack_volume_xattr_wanted(x->name) && fsetxattr(fd, x->name, x->value.p, x->value.n, 0) < 0)
+            return err_set_errno(err, "cannot set attribute %s", x->name);
+        u->has_default_acl |= cstr_eq(x->name, inherited);
+    }
+    return 0;
+}
+
 static int set_xattrs(int fd, const struct tar_entry *e, struct err *err)
 {
     for (size_t i = 0; i < e->xattr_count; i++) {
@@ -36,10 +57,10 @@ int unpack_attributes(struct unpack *u, int fd, const struct tar_entry *e, struc
     /* In this order: changing the owner clears set-id bits and capabilities, and an ACL changes the mode. */
     if (fchown(fd, e->uid, e->gid) < 0)
         return err_set_errno(err, "cannot set the owner");
-    int rc = set_xattrs(fd, e, err);
+    int rc = u->o->volume ? set_volume_xattrs(u, fd, e, err) : set_xattrs(fd, e, err);
     if (rc == 0 && fchmod(fd, e->mode) < 0)
         return err_set_errno(err, "cannot set the mode");
-    if (rc < 0 || e->type == TAR_DIRECTORY)
+    if (rc < 0 || (e->type == TAR_DIRECTORY && !u->o->volume))
         return rc;
     const struct timespec times[2] = {{e->mtime_s, e->mtime_ns}, {e->mtime_s, e->mtime_ns}};
     if (futimens(fd, times) < 0 && errno != EINVAL)
@@ -61,6 +82,8 @@ int unpack_attributes_at(int dir_fd, const char *name, const struct tar_entry *e
 
 int unpack_keep_times(struct unpack *u, const struct tar_entry *e, struct err *err)
 {
+    if (u->o->volume)
+        return 0;
     struct unpack_times t = {e->mtime_s, e->mtime_ns, (uint32_t)strlen(u->path) + 1};
     buf_append(&u->times, &t, sizeof t);
     buf_append(&u->times, u->path, t.path_bytes);

@@ -35,14 +35,14 @@ static int whiteout(int dir_fd, const char *name, struct err *err)
 }
 
 /* Makes room for the entry. *ret_opaque: a whiteout stood there; *ret_kept: a directory stays. */
-static int clear_place(int dir_fd, const char *name, const struct tar_entry *e,
+static int clear_place(struct unpack *u, int dir_fd, const char *name, const struct tar_entry *e,
                        bool *ret_opaque, bool *ret_kept, struct err *err)
 {
     struct stat st;
     *ret_opaque = *ret_kept = false;
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return 0;
-    *ret_opaque = unpack_is_whiteout(&st);
+    *ret_opaque = !u->o->volume && unpack_is_whiteout(&st);
     *ret_kept = S_ISDIR(st.st_mode) && e->type == TAR_DIRECTORY;
     if (*ret_kept)
         return 0;
@@ -85,7 +85,8 @@ static int make_hardlink(struct unpack *u, int dir_fd, const char *name, const s
     rc = unpack_open(u, above, O_RDONLY | O_DIRECTORY, &fd);
     if (rc < 0)
         return err_set(err, E_SYNTAX, "hard link to \"%.200s\", which is not in the layer", target);
-    if (fstatat(fd, last, &st, AT_SYMLINK_NOFOLLOW) < 0 || S_ISDIR(st.st_mode) || unpack_is_whiteout(&st))
+    if (fstatat(fd, last, &st, AT_SYMLINK_NOFOLLOW) < 0 || S_ISDIR(st.st_mode) ||
+        (!u->o->volume && unpack_is_whiteout(&st)))
         rc = err_set(err, E_SYNTAX, "hard link to \"%.200s\", which is not a file in the layer", target);
     else if (linkat(fd, last, dir_fd, name, 0) < 0)
         rc = err_set_errno(err, "cannot link to \"%.200s\"", target);
@@ -98,7 +99,7 @@ static int make_device(struct unpack *u, int dir_fd, const char *name, const str
 {
     mode_t type = e->type == TAR_CHAR ? S_IFCHR : e->type == TAR_BLOCK ? S_IFBLK : S_IFIFO;
     dev_t device = e->type == TAR_FIFO ? 0 : makedev(e->dev_major, e->dev_minor);
-    if (e->type == TAR_CHAR && device == makedev(0, 0))
+    if (!u->o->volume && e->type == TAR_CHAR && device == makedev(0, 0))
         return 0; /* a forged whiteout */
     if (mknodat(dir_fd, name, type | e->mode, device) == 0)
         return unpack_attributes_at(dir_fd, name, e, err);
@@ -113,7 +114,7 @@ static int make(struct unpack *u, int dir_fd, const char *name, const struct tar
     bool opaque, kept;
     if (u->o->bare && (e->type == TAR_CHAR || e->type == TAR_BLOCK || e->type == TAR_FIFO))
         return err_set(err, E_SYNTAX, "only files, links and directories are expected");
-    int rc = clear_place(dir_fd, name, e, &opaque, &kept, err);
+    int rc = clear_place(u, dir_fd, name, e, &opaque, &kept, err);
     if (rc < 0)
         return rc;
     switch (e->type) {
@@ -143,7 +144,7 @@ static int place(struct unpack *u, const struct tar_entry *e, struct err *err)
     rc = unpack_parent(u, u->path, &dir_fd, &name, err);
     if (rc < 0)
         return rc;
-    if (u->o->bare || strncmp(name, ".wh.", 4) != 0)
+    if (u->o->bare || u->o->volume || strncmp(name, ".wh.", 4) != 0)
         return make(u, dir_fd, name, e, err);
     if (strcmp(name, ".wh..wh..opq") == 0)
         return unpack_set_opaque(dir_fd, err);
@@ -159,7 +160,11 @@ static int check_space(struct unpack *u, uint64_t bytes, struct err *err)
     if (u->unchecked_bytes < UNPACK_SPACE_CHECK)
         return 0;
     u->unchecked_bytes = 0;
-    return image_space_check(u->o->root_fd, bytes, err);
+    if (!u->o->volume)
+        return image_space_check(u->o->root_fd, bytes, err);
+    if (image_space_check(u->o->disk_fd, bytes, NULL) < 0)
+        return err_set(err, E_NO_SPACE, "the disk is almost full");
+    return 0;
 }
 
 int unpack_entry(void *ctx, const struct tar_entry *e, struct err *err)

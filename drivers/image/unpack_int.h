@@ -8,7 +8,7 @@
 #include "base/map.h"
 #include "codec/archive/tar.h"
 #include "drivers/image/unpack.h"
-#include "port/crypto.h"
+#include "port/volume_archive.h"
 
 enum {
     UNPACK_PATH_BYTES = 4096,
@@ -29,6 +29,11 @@ struct unpack {
 
     char parent_path[UNPACK_PATH_BYTES]; /* of parent_fd; entries mostly share it */
     int parent_fd;                       /* or -1 */
+
+    /* Of a volume. A directory gets its time back after each change, so that no list of them is kept. */
+    struct volume_archive_check check;
+    struct timespec parent_time;
+    bool has_default_acl;
 
     struct map implied; /* directories that no entry has listed so far */
     struct buf times; /* records of directories: struct unpack_times and the path with its NUL */

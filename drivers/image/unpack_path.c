@@ -36,6 +36,8 @@ int unpack_clean(const char *path, char ret_clean[UNPACK_PATH_BYTES], struct err
 
 int unpack_open(struct unpack *u, const char *clean, int flags, int *ret_fd)
 {
+    if (u->o->volume)
+        return path_open_plain(u->o->root_fd, clean[0] ? clean : ".", flags, true, ret_fd);
     return path_open_in(u->o->root_fd, clean[0] ? clean : ".", flags | O_CLOEXEC, 0, ret_fd);
 }
 
@@ -151,6 +153,8 @@ static int make_parents(struct unpack *u, const char *clean, struct err *err)
 
 void unpack_forget_parent(struct unpack *u)
 {
+    if (u->parent_fd >= 0 && u->o->volume)
+        futimens(u->parent_fd, (struct timespec[]){u->parent_time, u->parent_time});
     if (u->parent_fd >= 0)
         close(u->parent_fd);
     u->parent_fd = -1;
@@ -168,7 +172,10 @@ int unpack_parent(struct unpack *u, const char *clean, int *ret_fd, const char *
     unpack_forget_parent(u);
     STR_MUST_COPY(u->parent_path, sizeof u->parent_path, str_make(clean, n));
     int rc = unpack_open(u, u->parent_path, O_RDONLY | O_DIRECTORY, &u->parent_fd);
-    if (rc < 0) {
+    struct stat st;
+    if (rc == 0 && u->o->volume && fstat(u->parent_fd, &st) == 0)
+        u->parent_time = st.st_mtim;
+    if (rc < 0 && !u->o->volume) {
         u->parent_fd = -1;
         char place[UNPACK_PATH_BYTES];
         if ((rc = follow_links(u, u->parent_path, place, err)) < 0 || (rc = make_parents(u, place, err)) < 0)

@@ -30,8 +30,8 @@ static const char *name_of(const char *path)
     return strrchr(path, '/') + 1;
 }
 
-static int open_parent(const struct local_volumes *own, const char *path, int *ret_fd,
-                       struct err *err)
+int local_volume_open_parent(const struct local_volumes *own, const char *path, int *ret_fd,
+                             struct err *err)
 {
     char parent[PATH_MAX];
     struct err why = {0};
@@ -87,7 +87,7 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
     int fd = -1, rc;
     if (v->path[0] != '/')
         return err_set(err, E_INVALID, "%s is not an absolute path", v->path);
-    if ((for_claim || v->make) && (rc = open_parent(own, v->path, &parent_fd, err)) < 0)
+    if ((for_claim || v->make) && (rc = local_volume_open_parent(own, v->path, &parent_fd, err)) < 0)
         return rc;
     if (v->make && create(parent_fd, name_of(v->path)) < 0)
         return err_set_errno(err, "cannot create %s", v->path);
@@ -105,7 +105,7 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
 int local_volume_remove(const struct local_volumes *own, const char *path, struct err *err)
 {
     CLEANUP_FD int parent_fd = -1;
-    int rc = open_parent(own, path, &parent_fd, err);
+    int rc = local_volume_open_parent(own, path, &parent_fd, err);
     if (rc < 0)
         return rc;
     if ((rc = path_remove_tree(parent_fd, name_of(path))) == 0 && fsync(parent_fd) < 0)

@@ -24,6 +24,10 @@ bool local_volume_is_own(const struct local_volumes *own, const char *path);
 int local_volume_open(const struct local_volumes *own, const struct runtime_volume *v, int *ret_fd,
                       struct err *err) MUST_CHECK;
 
+/* Opens the directory that holds the volume of a claim. -E_INVALID for any other path. */
+int local_volume_open_parent(const struct local_volumes *own, const char *path, int *ret_fd,
+                             struct err *err) MUST_CHECK;
+
 /* Removes the volume of a claim, durably. 0 also if there is none, unless its data disk is absent. */
 int local_volume_remove(const struct local_volumes *own, const char *path,
                         struct err *err) MUST_CHECK;

@@ -76,8 +76,8 @@ def an_app_is_served_over_https(site: Site) -> None:
 
 def a_database_keeps_its_data(site: Site) -> None:
     output = site.run_page(DATABASE)
-    assert " Bound " in output and "\nhello\n" in output, output
-    assert b"message" in (site.shell.dir / "build/dump.rdb").read_bytes()
+    before, _, after = output.partition("Imported data-db-0")
+    assert " Bound " in before and "\nhello\n" in before and "\nhello\n" in after, output
 
 
 def the_reference_pages_commands_work(site: Site) -> None:

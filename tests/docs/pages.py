@@ -62,6 +62,8 @@ RUN_BY = {
     "docs/operate/releases.md": "tests/boot/slots.py",
     "docs/operate/releases.md#Trust a key": "tests/boot/large_release_long.py",
     "docs/operate/releases.md#Reproduce a release": "tests/boot/release_long.py",
+    "docs/operate/repair.md": "tests/cluster/machine/repair_test.py",
+    "docs/operate/repair.md#Free a full disk": "tests/boot/repair_long.py",
     "docs/operate/rescue.md": RESCUE,
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
     "docs/operate/troubleshooting.md": OPERATIONS,

@@ -30,6 +30,10 @@ ENTRY_POINTS = {
     "setup, a log or certificate": "setup_config_salvage log_query_parse log_query_run log_query_list bundle_finish pki_issue pki_ca_parse",
     "setup, a configuration from a URL": "config_parse file_memory loop_run url_request_start outbound_client_free",
     "setup, a backup's keys": "setup_restore_keys", "setup, a backup's store": "setup_restore_store",
+    "setup, reading files": "files_list files_read operation_write_json",
+    "setup, removing files": "files_remove operation_write_json",
+    "setup, a volume's archive": "unpack_layer operation_write_json",
+    "setup, a packet capture": "capture_receive output_write output_wait operation_write_json",
 }
 
 # These run before the filter is installed, or only with arguments that no confined process passes.
@@ -55,7 +59,8 @@ LIBC = {
 NO_CALLS = re.compile(r"(mem|str|is)[a-z_]+$|pthread_(?!create)|sem_(init|destroy|trywait)$")
 # The callers of functions whose arguments decide.
 BY_CALLER = {
-    "syscall": {"open2": "openat2", "sockets_send": "sendmmsg", "path_exchange": "renameat2"},
+    "syscall": {"open2": "openat2", "sockets_send": "sendmmsg", "path_exchange": "renameat2",
+                "cached_status": "statx", "path_stat_cached": "statx"},
     "socket": {"netlink_socket_in": "socket(NETLINK_ROUTE)", "multicast_open": "socket(UDP)", "packet_card_of": "socket(UDP)",
                "packet_open": "socket(AF_PACKET)", "sockets_connect_guarded": "socket(TCP)", "udp_relay_connect": "socket(UDP)"},
     "ioctl": {"card_facts": "ioctl(read-interface)"},

@@ -40,6 +40,7 @@ static void put_verbs(struct buf *out, const struct schema_resource *res)
     if (verbs & SCHEMA_CONNECT) {
         bool proxy = cstr_eq(schema_resource_subresource(res), "proxy");
         buf_puts(out, proxy ? ",\"verbs\":[\"create\",\"delete\",\"get\",\"patch\",\"update\"]"
+                      : schema_resource_group(res)[0] ? ",\"verbs\":[\"create\"]" /* repair */
                             : ",\"verbs\":[\"create\",\"get\"]");
         return;
     }

@@ -10,6 +10,8 @@
 #define REVIEWS                                                                                    \
     "create|authentication.k8s.io|tokenreviews\n"                                                  \
     "create|authorization.k8s.io|subjectaccessreviews\n"
+#define READ_FILES "create|machine.keelson.dev|nodemachines/diskusage nodemachines/listfiles nodemachines/listimages " \
+    "nodemachines/readfiles\nget list|core|nodes persistentvolumeclaims persistentvolumes\n"
 #define VIEW_MACHINES READ "|machine.keelson.dev|members nodemachines nodemachines/status\n" READ "|core|nodes\n" \
     READ "|coordination.k8s.io|leases\nget list|machine.keelson.dev|nodeusages\nget|/problems\n"
 
@@ -118,6 +120,10 @@ const struct default_role default_roles_plain[] = {
     {NULL, "keelson:machine-viewer", VIEW_MACHINES, NULL, NULL},
     {NULL, "keelson:machine-operator",
      VIEW_MACHINES "create|machine.keelson.dev|nodemachines/reboot nodemachines/shutdown\n", NULL, NULL},
+    {NULL, "keelson:file-reader", READ_FILES, NULL, NULL},
+    {NULL, "keelson:machine-repairer",
+     READ_FILES "create|machine.keelson.dev|nodemachines/followlog nodemachines/importvolume nodemachines/pcap "
+                "nodemachines/removefiles nodemachines/removeimage\n", NULL, NULL},
     {NULL, "keelson:machine-resetter", VIEW_MACHINES "create|machine.keelson.dev|nodemachines/reset\n", NULL, NULL},
     {NULL, "system:discovery",
      "get|/api /api/* /apis /apis/* /healthz /livez /openapi /openapi/* /readyz /version "

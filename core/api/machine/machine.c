@@ -26,6 +26,10 @@ bool machine_handle(struct api_request *r)
 {
     if (!cstr_eq(schema_resource_group(r->resource), MACHINE_GROUP))
         return false;
+    if (resource_connects(r->resource)) {
+        repair_handle(r);
+        return true;
+    }
     for (size_t i = 0; i < sizeof special / sizeof special[0]; i++)
         if (cstr_eq(schema_resource_plural(r->resource), special[i].resource) &&
             cstr_eq(schema_resource_subresource(r->resource), special[i].subresource)) {

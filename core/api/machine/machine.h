@@ -11,6 +11,7 @@
  *   node_configuration*.c the kind NodeConfiguration, and nodemachines/layers
  *   quorum.c           its subresource `recover`: a survivor goes on without a majority
  *   node_machine.c     the kind NodeMachine; power.c: its subresources `reboot`, `shutdown` and `reset`
+ *   repair.c           the subresources of NodeMachine that are passed to the node
  *   scheduled_scaler.c the kind ScheduledScaler; what it wants is done by core/ctl/scaling/scheduled_scaler.c
  *   upgrade.c          the kind Upgrade; its controller is core/ctl/upgrade
  */
@@ -25,6 +26,7 @@
 bool machine_handle(struct api_request *r);
 
 void backup_content(struct api_request *r);
+void repair_handle(struct api_request *r);
 
 /* Of a Backup's spec.s3, if it has one. */
 void backup_s3_set_defaults(struct write *w);

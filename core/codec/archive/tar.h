@@ -13,6 +13,12 @@
 
 enum tar_type { TAR_FILE, TAR_HARDLINK, TAR_SYMLINK, TAR_CHAR, TAR_BLOCK, TAR_DIRECTORY, TAR_FIFO };
 
+enum { TAR_SPARSE_PIECES = 256 * 1024, TAR_XATTRS = 1024 };
+
+struct tar_piece { /* of a sparse file's data */
+    uint64_t offset, bytes;
+};
+
 struct tar_xattr {
     const char *name;
     struct str value;

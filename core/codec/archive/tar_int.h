@@ -9,14 +9,8 @@
 enum {
     TAR_BLOCK_BYTES = 512,
     TAR_EXTENDED_BYTES = 1024 * 1024,
-    TAR_SPARSE_PIECES = 256 * 1024,
-    TAR_XATTRS = 1024,
 };
 #define TAR_SIZE_MAX (UINT64_C(1) << 62)
-
-struct tar_piece {
-    uint64_t offset, bytes;
-};
 
 enum tar_state { TAR_S_HEADER, TAR_S_EXTENDED, TAR_S_SPARSE_HEADER, TAR_S_SPARSE_MAP, TAR_S_DATA,
                  TAR_S_SKIP, TAR_S_PAD, TAR_S_END };

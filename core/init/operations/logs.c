@@ -40,26 +40,33 @@ static int add_part(struct arena *a, struct boot_log *log, enum log_format forma
 }
 
 /* A host's buffer can be of any size, so only its end is kept. */
-static int add_kernel_buffer(struct arena *a, struct boot_log *log, struct err *err)
+int logs_add_kernel_messages(struct arena *a, int fd, struct boot_log *log, struct err *err)
 {
     CLEANUP_BUF struct buf text;
     char record[KMSG_RECORD_BYTES];
-    int fd, rc = file_open_nonblocking(FILE_HERE, "/dev/kmsg", &fd, err);
     buf_init(&text, (size_t)2 * SOURCE_MAX_BYTES);
-    if (rc < 0)
-        return rc;
     for (ssize_t n; (n = read(fd, record, sizeof record)) > 0 || (n < 0 && errno == EPIPE);) {
         if (n > 0)
             buf_append(&text, record, (size_t)n);
+        log->kernel_overrun |= n < 0 || buf_len(&text) > SOURCE_MAX_BYTES;
         while (buf_len(&text) > SOURCE_MAX_BYTES)
             buf_consume(&text, (size_t)str_find_byte(buf_str(&text), '\n') + 1);
     }
-    close(fd);
     log->now_us = clock_realtime_ns() / 1000;
     log->uptime_us = clock_monotonic_ns() / 1000;
     if (text.failed)
         return err_set(err, E_NOMEM, "/dev/kmsg: out of memory");
     return add_part(a, log, LOG_FORMAT_KMSG, buf_str(&text), err);
+}
+
+static int add_kernel_buffer(struct arena *a, struct boot_log *log, struct err *err)
+{
+    int fd, rc = file_open_nonblocking(FILE_HERE, "/dev/kmsg", &fd, err);
+    if (rc < 0)
+        return rc;
+    rc = logs_add_kernel_messages(a, fd, log, err);
+    close(fd);
+    return rc;
 }
 
 /* ---- the appliance ---- */
@@ -84,21 +91,31 @@ unsigned logs_earlier_boots(const struct operation_call *call)
     return count;
 }
 
-/* The kernel's buffer has what the files lack when the state partition is full or broken. */
-static int read_appliance(struct operation_call *call, int64_t boot, struct boot_log *log,
-                          struct err *err)
+static int add_stored(struct operation_call *call, int64_t boot, struct boot_log *log,
+                      struct err *err)
 {
     struct log_files f;
     int rc = open_files(call, &f, err);
-    if (rc < 0 && boot)
+    if (rc < 0)
         return err_wrap(err, rc, "earlier boots are on the state partition, which is not mounted");
-    if (rc == 0) {
-        rc = log_files_read(&f, boot, call->arena, log, err);
-        close(f.dir_fd);
-    }
+    rc = log_files_read(&f, boot, call->arena, log, err);
+    close(f.dir_fd);
+    return rc;
+}
+
+/* The kernel's buffer has what the files lack when the state partition is full or broken. */
+void logs_add_stored(struct operation_call *call, struct boot_log *log)
+{
+    struct err ignored = {0};
+    add_stored(call, 0, log, &ignored);
+}
+
+static int read_appliance(struct operation_call *call, int64_t boot, struct boot_log *log,
+                          struct err *err)
+{
     if (boot)
-        return rc;
-    err_clear(err);
+        return add_stored(call, boot, log, err);
+    logs_add_stored(call, log);
     return add_kernel_buffer(call->arena, log, err);
 }
 
@@ -158,14 +175,20 @@ static int add_standard_error(struct arena *a, struct boot_log *log, struct err 
     return rc;
 }
 
+bool logs_go_to_journald(const struct stat *standard_error)
+{
+    return S_ISSOCK(standard_error->st_mode) &&
+           file_exists(FILE_HERE, "/run/systemd/journal/socket") &&
+           file_exists(FILE_HERE, JOURNALCTL);
+}
+
 static int read_host(struct arena *a, int64_t boot, struct boot_log *log, struct err *err)
 {
     struct err why = {0};
     struct stat st;
     if (fstat(STDERR_FILENO, &st) < 0)
         return err_set_errno(err, "standard error");
-    if (S_ISSOCK(st.st_mode) && file_exists(FILE_HERE, "/run/systemd/journal/socket") &&
-        file_exists(FILE_HERE, JOURNALCTL))
+    if (logs_go_to_journald(&st))
         return read_journald(a, boot, log, err);
     if (boot)
         return err_set(err, E_UNSUPPORTED,
@@ -176,8 +199,7 @@ static int read_host(struct arena *a, int64_t boot, struct boot_log *log, struct
             arena_printf(a, "the kernel's log is not available on this host: %s", why.text);
     if (S_ISREG(st.st_mode))
         return add_standard_error(a, log, err);
-    log->processes_missing = "the processes' log is not available on this host: the standard error "
-                             "of keelson run is neither the systemd journal nor a file";
+    log->processes_missing = LOGS_PROCESSES_MISSING;
     return 0;
 }
 

@@ -5,6 +5,8 @@
 #ifndef INIT_OPERATIONS_LOGS_H
 #define INIT_OPERATIONS_LOGS_H
 
+#include <sys/stat.h>
+
 #include "init/operations/operations.h"
 #include "logs/log_record.h"
 
@@ -19,12 +21,22 @@ int operation_support_bundle(struct operation_call *call, struct err *err) MUST_
  * publicKey. Also {revocations}, the text of wire/revocation_list.h. */
 int operation_rescue_identity(struct operation_call *call, struct err *err) MUST_CHECK;
 
-/* For the handlers above. */
+/* For the handlers above, and for that which follows the log. */
+
+#define LOGS_PROCESSES_MISSING                                                                \
+    "the processes' log is not available on this host: the standard error of keelson run is " \
+    "neither the systemd journal nor a file"
 
 /* Reads the messages of boot 0, -1, ... into the call's arena. On a Linux host they are in the
  * systemd journal, or in the kernel's buffer and the file that is standard error. */
 int logs_read_boot(struct operation_call *call, int64_t boot, struct boot_log *ret_log,
                    struct err *err) MUST_CHECK;
+/* Adds what the appliance's files have of this boot, if they can be read. */
+void logs_add_stored(struct operation_call *call, struct boot_log *log);
+/* Adds what is unread of /dev/kmsg, which is open and does not block. */
+int logs_add_kernel_messages(struct arena *a, int fd, struct boot_log *log,
+                             struct err *err) MUST_CHECK;
+bool logs_go_to_journald(const struct stat *standard_error);
 unsigned logs_earlier_boots(const struct operation_call *call); /* 0 on a host */
 int logs_drop_rights(struct err *err) MUST_CHECK;
 

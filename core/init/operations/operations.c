@@ -7,6 +7,7 @@
 #include "init/operations/logs.h"
 #include "init/operations/machine.h"
 #include "init/operations/release.h"
+#include "init/operations/repair.h"
 #include "link/operation.h"
 
 enum { ARENA_MAX_BYTES = 64 * OPERATION_JSON_MAX_BYTES };
@@ -25,6 +26,16 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_READ_LOG] = operation_read_log,
     [OPERATION_SUPPORT_BUNDLE] = operation_support_bundle,
     [OPERATION_RESCUE_IDENTITY] = operation_rescue_identity,
+
+    /* Repair */
+    [OPERATION_DISK_USAGE] = operation_disk_usage,
+    [OPERATION_LIST_FILES] = operation_list_files,
+    [OPERATION_READ_FILES] = operation_read_files,
+    [OPERATION_REMOVE_FILES] = operation_remove_files,
+    [OPERATION_UNPACK_VOLUME] = operation_unpack_volume,
+    [OPERATION_FINISH_IMPORT] = operation_finish_import,
+    [OPERATION_CAPTURE] = operation_capture,
+    [OPERATION_FOLLOW_LOG] = operation_follow_log,
 
     /* Configuration */
     [OPERATION_CONFIGURATION_STATUS] = operation_configuration_status,

@@ -5,26 +5,20 @@
  * POST /releases is the same for a release, which then waits in the image store for spec.release
  * to name its version. It takes the place of any earlier upload.
  */
-#include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "base/str_buffer.h"
 #include "node/context.h"
 #include "node/resources/image_gc.h"
+#include "node/server/body_pipe.h"
 #include "node/server/server_int.h"
 #include "node/status/register.h"
 #include "port/image_store.h"
 #include "release/manifest.h"
 
-enum { LOAD_BUFFER_BYTES = 4 * 1024 * 1024, LOAD_HIGH = 256 * 1024 };
+enum { LOAD_BUFFER_BYTES = 4 * 1024 * 1024 };
 
 struct load {
     struct request *request; /* NULL: the client is gone or has its answer */
-    struct loop *loop;
-    struct loop_fd pipe;  /* our end; fd -1 when closed */
-    struct buf waiting;   /* for room in the pipe */
-    bool complete;        /* the archive has come whole */
+    struct body_pipe pipe;
     bool answered;        /* by the runtime */
     struct runtime *runtime;
     int runtime_fd; /* its end of the pipe, until the load starts */
@@ -33,52 +27,11 @@ struct load {
     char earlier_upload[IMAGE_DIGEST_TEXT];
 };
 
-static void close_pipe(struct load *l)
-{
-    int fd = l->pipe.fd;
-    if (fd < 0)
-        return;
-    loop_fd_remove(l->loop, &l->pipe);
-    l->pipe.fd = -1;
-    close(fd);
-}
-
 static void free_when_over(struct load *l)
 {
     if (l->request || !l->answered)
         return;
-    close_pipe(l);
-    buf_done(&l->waiting);
     mem_free(l);
-}
-
-/* Writes what the pipe takes. A reader that is gone has its reason: the runtime's answer tells it. */
-static void push(struct load *l)
-{
-    while (l->pipe.fd >= 0 && buf_len(&l->waiting)) {
-        struct str s = buf_str(&l->waiting);
-        ssize_t n = write(l->pipe.fd, s.p, s.n);
-        if (n > 0) {
-            buf_consume(&l->waiting, (size_t)n);
-        } else if (errno == EAGAIN) {
-            loop_fd_set(l->loop, &l->pipe, POLL_OUT);
-            return;
-        } else if (errno != EINTR) {
-            close_pipe(l);
-        }
-    }
-    if (l->pipe.fd >= 0)
-        loop_fd_set(l->loop, &l->pipe, 0);
-    if (l->complete)
-        close_pipe(l);
-    if (l->request && l->request->http && !l->complete)
-        http_request_pause(l->request->http, false);
-}
-
-static void on_room(void *ctx, unsigned events)
-{
-    (void)events;
-    push(ctx);
 }
 
 /* NULL: the image is not an uploaded release. */
@@ -103,7 +56,7 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
     struct request *q = l->request;
     struct buf b CLEANUP_BUF = {0};
     l->answered = true;
-    close_pipe(l);
+    body_pipe_close(&l->pipe);
     bool foreign = l->release && r->rc == 0 && !release_version_of(image);
     if (foreign)
         l->runtime->ops->image_remove(l->runtime->self, image->id, discarded, NULL);
@@ -142,27 +95,16 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
 /* NULL: the request has failed. */
 static struct load *load_new(struct request *q)
 {
-    int ends[2];
     struct load *l = mem_zalloc(sizeof *l);
-    if (!l || pipe2(ends, O_CLOEXEC) < 0) {
-        mem_free(l);
-        request_fail(q, 503, "cannot load an image archive now");
-        return NULL;
-    }
-    fcntl(ends[1], F_SETFL, O_NONBLOCK);
-    l->loop = q->server->node->loop;
-    buf_init(&l->waiting, LOAD_BUFFER_BYTES);
-    loop_fd_init(&l->pipe, on_room, l);
-    if (loop_fd_add(l->loop, &l->pipe, ends[1], 0) < 0) {
-        close(ends[0]);
-        close(ends[1]);
+    if (l)
+        body_pipe_init(&l->pipe, q->server->node->loop);
+    if (!l || body_pipe_open_upload(&l->pipe, q->http, &l->runtime_fd) < 0) {
         mem_free(l);
         request_fail(q, 503, "cannot load an image archive now");
         return NULL;
     }
     l->request = q;
     l->runtime = q->server->node->runtime;
-    l->runtime_fd = ends[0];
     return q->load = l;
 }
 
@@ -232,22 +174,12 @@ void load_body(struct request *q, struct str bytes)
         refuse_size(q);
         return;
     }
-    if (l->pipe.fd < 0)
-        return; /* nobody reads any more: the rest is thrown away until the answer is there */
-    buf_append_str(&l->waiting, bytes);
-    if (l->waiting.failed) {
-        close_pipe(l);
-        return;
-    }
-    push(l);
-    if (buf_len(&l->waiting) > LOAD_HIGH && q->http)
-        http_request_pause(q->http, true);
+    body_pipe_write(&l->pipe, bytes);
 }
 
 void load_complete(struct request *q)
 {
-    q->load->complete = true;
-    push(q->load);
+    body_pipe_complete(&q->load->pipe);
 }
 
 void load_forget(struct request *q)
@@ -257,6 +189,6 @@ void load_forget(struct request *q)
     if (!l)
         return;
     l->request = NULL;
-    close_pipe(l); /* half an archive is none: the runtime refuses it */
+    body_pipe_close(&l->pipe); /* half an archive is none: the runtime refuses it */
     free_when_over(l);
 }

@@ -12,7 +12,9 @@
 #include "node/images/layer_server.h"
 #include "node/pod.h"
 #include "node/pods.h"
+#include "node/server/body_pipe.h"
 #include "node/server/stream_tokens.h"
+#include "port/repair.h"
 #include "wire/http/http_status.h"
 
 enum { ARENA_BYTES = 1024 * 1024, MOST_PARTS = 6 };
@@ -24,6 +26,7 @@ void request_free(struct request *q)
     if (q->busy)
         return;
     load_forget(q);
+    repair_forget(q->repair);
     review_forget(q);
     log_response_abandon(q->node_log);
     logread_free(q->logread);
@@ -232,15 +235,19 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
         load_begin(q);
     else if (cstr_eq(q->method, "POST") && cstr_eq(q->path, "/releases"))
         load_release_begin(q, head->content_length);
+    else if (str_starts(str_of(q->path), STR(REPAIR_KUBELET_PATH)))
+        repair_respond(q, head);
 }
 
-/* Only an archive of images has a body that matters. */
+/* Only an archive of images or of a volume has a body that matters. */
 static void on_body(void *ctx, struct http_request *r, struct str bytes)
 {
     struct request *q = ctx;
     (void)r;
     if (q && q->load)
         load_body(q, bytes);
+    else if (q && q->repair)
+        body_pipe_write(repair_pipe(q->repair), bytes);
 }
 
 static void on_complete(void *ctx, struct http_request *r)
@@ -249,6 +256,8 @@ static void on_complete(void *ctx, struct http_request *r)
     (void)r;
     if (q && q->load)
         load_complete(q);
+    else if (q && q->repair)
+        body_pipe_complete(repair_pipe(q->repair));
     else if (q)
         route(q);
 }
@@ -269,6 +278,8 @@ static void on_drained(void *ctx, struct http_request *r)
     (void)r;
     if (q && q->node_log)
         log_response_drained(q->node_log);
+    else if (q && q->repair)
+        body_pipe_drained(repair_pipe(q->repair));
     else if (q)
         requests_logs_drained(q);
 }
@@ -284,6 +295,7 @@ int server_new(struct node *n, int listen_fd, struct server **ret_server)
     s->node = n;
     list_init(&s->requests);
     list_init(&s->upgrades);
+    list_init(&s->repairs);
     log_service_init(&s->logs, n->loop, n->o.operations);
     node_revocations_init(&s->revocations, n);
     struct http_server_options o = {.loop = n->loop, .net = n->o.net, .tls = n->o.serving,
@@ -312,6 +324,7 @@ void server_free(struct server *s)
         q->http = NULL;
         request_free(q);
     }
+    repairs_free(s);
     health_slis_done(&s->slis);
     log_service_done(&s->logs);
     node_revocations_done(&s->revocations);

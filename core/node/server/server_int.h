@@ -16,6 +16,7 @@ struct server {
     struct http_server *http;
     struct list requests; /* struct request */
     struct list upgrades; /* struct upgrade */
+    struct list repairs;  /* struct repair */
     unsigned reviews;     /* under way */
     struct log_service logs;
     struct health_slis slis;
@@ -46,6 +47,7 @@ struct request {
     uint32_t attempt;
     struct log_response *node_log; /* or NULL */
     struct load *load; /* an archive of images on its way, or NULL */
+    struct repair *repair; /* or NULL */
     bool busy; /* the runtime's answer is awaited: the request outlives its connection */
 };
 
@@ -77,6 +79,12 @@ void load_release_begin(struct request *q, int64_t content_length);
 void load_body(struct request *q, struct str bytes);
 void load_complete(struct request *q);
 void load_forget(struct request *q);
+
+/* repair.c */
+void repair_respond(struct request *q, const struct http_head *head); /* before its body comes */
+struct body_pipe *repair_pipe(struct repair *r);
+void repair_forget(struct repair *r); /* its request is being freed; accepts NULL */
+void repairs_free(struct server *s);  /* after all requests */
 
 /* stats.c */
 struct snapshot;

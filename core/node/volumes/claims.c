@@ -4,6 +4,7 @@
  */
 #include "node/context.h"
 #include "node/pod.h"
+#include "node/server/server.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
@@ -178,6 +179,10 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
     const char *persistent = json_path_cstr(volume, "metadata.name");
     if (once_a_pod(claim) && other_user(s->pod, persistent)) {
         volume_fail(v, "volume uses the ReadWriteOncePod access mode and is already in use by another pod");
+        return;
+    }
+    if (server_is_importing(s->pod->node->server, persistent)) {
+        volume_fail(v, "an archive is being imported into the volume");
         return;
     }
     v->read_only = json_path_bool(source, "persistentVolumeClaim.readOnly", false);

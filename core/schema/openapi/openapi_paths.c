@@ -277,8 +277,9 @@ static void write_path(struct writer *w, const char *path, const struct action *
 {
     struct arena *a = w->arena;
     struct json *item = json_new(a, JSON_OBJECT), *parameters = json_new(a, JSON_ARRAY);
+    const bool post_only = verbs & SCHEMA_CONNECT && schema_resource_group(w->resource)[0]; /* repair */
     for (size_t i = 0; i < count; i++)
-        if (verbs & actions[i].needs)
+        if (verbs & actions[i].needs && (!post_only || cstr_eq(actions[i].method, "post")))
             json_set(a, item, actions[i].method, operation(w, &actions[i], all_namespaces));
     if (json_count(item) > 0) {
         static const char *const names[] = {"name", "namespace"};

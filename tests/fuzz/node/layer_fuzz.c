@@ -5,6 +5,8 @@
  *   TYPE NAME TEXT     TYPE is tar's type flag; TEXT is the content, or the target of a link
  *   x RECORD...        a pax header; a `*` here is a path component of the maximum length
  *   bare               unpacks as an image archive, not as a layer
+ *   volume             as the first line: frames and unpacks it as the archive of a volume
+ *   cut                leaves out the archive's last byte
  *
  * A child unpacks into /r of a temporary directory to which it is chrooted, so that an escape
  * reaches only the files in `outside`.
@@ -24,6 +26,7 @@
 #include "base/log.h"
 #include "drivers/image/tree.h"
 #include "drivers/image/unpack.h"
+#include "port/volume_archive.h"
 #include "tests/fuzz/child.h"
 #include "tests/lib/tar_make.h"
 
@@ -34,7 +37,7 @@ enum { ENTRIES = 24, LAYER_BYTES = 1 << 20, PAX_BYTES = 6000, PAX_RECORDS = 8, F
 
 static const char *const outside[] = {"/", "/d/", "/d/f", "/f"};
 static int top_fd, host_root_fd = -1;
-static bool bare, has_whiteout;
+static bool bare, volume, cut, has_whiteout;
 
 static void add_pax(struct buf *tar, struct str line)
 {
@@ -72,14 +75,27 @@ static int open_layer(struct str input)
     struct str line;
     buf_init(&tar, LAYER_BYTES);
     has_whiteout = str_find(input, STR(".wh.")) >= 0;
+    if ((volume = str_starts(input, STR("volume\n")))) {
+        volume_archive_put_header(&tar);
+        input = str_make(input.p + strlen("volume\n"), input.n - strlen("volume\n"));
+    }
     for (int i = 0; i < ENTRIES && str_split(&input, '\n', &line); i++)
         if (str_is(line, "bare"))
-            bare = true;
+            bare = !volume;
+        else if (str_is(line, "cut"))
+            cut = true;
         else if (line.n > 2 && line.p[0] == 'x')
             add_pax(&tar, str_make(line.p + 2, line.n - 2));
         else if (line.n > 2)
             add_entry(&tar, line.p[0], str_make(line.p + 2, line.n - 2));
     tar_make_end(&tar);
+    if (volume) {
+        struct sha256 hash;
+        sha256_init(&hash);
+        sha256_update(&hash, tar.data, buf_len(&tar));
+        volume_archive_put_trailer(&tar, &hash, &(struct volume_archive_notes){0});
+    }
+    buf_truncate(&tar, buf_len(&tar) - cut);
     const int fd = memfd_create("layer", 0);
     ASSERT(pwrite(fd, tar.data, buf_len(&tar), 0) == (ssize_t)buf_len(&tar));
     return fd;
@@ -115,11 +131,11 @@ static int check_inside(const char *path, const struct stat *st, int type, struc
     (void)type, (void)at;
     log_debug("%06o %s", st->st_mode, path);
     ASSERT(!bare || (st->st_uid == 0 && !(st->st_mode & S_ISUID) && !st->st_rdev));
-    ASSERT(has_whiteout || !S_ISCHR(st->st_mode) || st->st_rdev);
+    ASSERT(volume || has_whiteout || !S_ISCHR(st->st_mode) || st->st_rdev);
     for (ssize_t i = 0; i < size; i += (ssize_t)strlen(names + i) + 1) {
         const struct str name = str_of(names + i);
         ASSERT(!str_starts(name, STR("trusted.")));
-        ASSERT(!str_starts(name, STR("user.overlay.")) ||
+        ASSERT(volume || !str_starts(name, STR("user.overlay.")) ||
                (has_whiteout && str_is(name, "user.overlay.opaque")));
     }
     return 0;
@@ -145,10 +161,13 @@ static void unpack(struct str input)
     const char *expected = describe_outside(&before);
     o.bare = bare;
     o.root_fd = open("/r", O_RDONLY | O_DIRECTORY);
+    o.volume = volume;
+    o.disk_fd = o.root_fd;
     o.implied_fd = memfd_create("implied", 0);
     const int descriptors = count_descriptors();
     const int rc = unpack_layer(&o, &result, &err);
     log_debug("%s", rc ? err.text : "unpacked");
+    ASSERT(rc || !(volume && cut));
     ASSERT(rc ? err.text[0] != 0 : result.bytes <= LAYER_BYTES);
     ASSERT(cstr_eq(describe_outside(&after), expected));
     nftw("/r", check_inside, FDS, FTW_PHYS); /* stops at paths beyond PATH_MAX */

@@ -1,0 +1,73 @@
+/*
+ * The repair subresources of nodemachines (port/repair.h). Each is authorized as `create`, so that
+ * no read-only role has it, and is then passed to the node. Nothing is written to the store, and no
+ * admission webhook is asked: its pod may be what needs the repair.
+ */
+#include "port/repair.h"
+
+#include "api/machine/machine.h"
+#include "api/object.h"
+#include "api/status.h"
+#include "api/verbs/connect.h"
+#include "base/log.h"
+#include "storage/storage.h"
+
+/* The node learns the volume's path from the store, not from the client. nonzero: answered. */
+static int put_volume(struct api_request *r, struct buf *target)
+{
+    const struct str name = url_param(&r->url, "volume");
+    if (!name.n || r->url.query.count != 1)
+        return fail_bad_request(r, "expected only the parameter volume, a PersistentVolume's name");
+    const struct json *volume =
+        object_load(r->api, &r->work, "", "persistentvolumes", STR(""), name, NULL);
+    if (!volume)
+        return fail_not_found(r, schema_resource_find(STR(""), STR("v1"), STR("persistentvolumes")),
+                              name);
+    if (!str_is(storage_annotation(volume, STORAGE_PROVISIONED_BY), STORAGE_LOCAL) ||
+        !str_eq(json_str(json_get(json_path(volume, "metadata.labels"), STORAGE_LOCAL_NODE)),
+                r->url.name))
+        return fail_bad_request(r, "%s is not a local volume of node " STR_FMT, name.p,
+                                STR_ARG(r->url.name));
+    if (!json_absent(json_path(volume, "metadata.deletionTimestamp")))
+        return fail_bad_request(r, "the volume %s is being deleted", name.p);
+    url_query_append(target, "volume", name);
+    url_query_append(target, "path", json_path_str(volume, "spec.local.path"));
+    url_query_append(target, "namespace", json_path_str(volume, "spec.claimRef.namespace"));
+    url_query_append(target, "claim", json_path_str(volume, "spec.claimRef.name"));
+    buf_printf(target, "&sizeBytes=%lld", (long long)storage_volume_size(volume));
+    return 0;
+}
+
+/* Also without an audit policy. One line, whatever the names contain. */
+static void log_request(struct api_request *r, const char *action)
+{
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, LIMIT_BODY_BYTES);
+    url_encode(&text, r->url.name);
+    buf_puts(&text, " requested by user ");
+    json_write_string(&text, str_of(r->user.name));
+    buf_puts(&text, ": ");
+    json_write_string(&text, r->url.query.text);
+    log_info("%s on node %s", action, buf_cstr(&text));
+}
+
+void repair_handle(struct api_request *r)
+{
+    const char *action = schema_resource_subresource(r->resource);
+    CLEANUP_BUF struct buf target;
+    buf_init(&target, LIMIT_HEADER_BYTES);
+    if (!cstr_eq(r->url.verb, "create")) {
+        fail_method(r);
+        return;
+    }
+    buf_printf(&target, REPAIR_KUBELET_PATH "%s", action);
+    if (cstr_eq(action, "importvolume")) {
+        if (put_volume(r, &target) != 0)
+            return;
+    } else if (r->url.query.text.n) {
+        buf_printf(&target, "?" STR_FMT, STR_ARG(r->url.query.text));
+    }
+    log_request(r, action);
+    connect_to_kubelet(r, r->url.name,
+                       target.failed ? NULL : arena_strdup(&r->arena, buf_cstr(&target)), NULL);
+}

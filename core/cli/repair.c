@@ -1,0 +1,176 @@
+/* See repair.h. */
+#include "cli/repair.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "port/volume_archive.h"
+#include "port/workstation.h"
+#include "wire/url.h"
+
+enum { SORTED_ROWS = 10000, LINES_MAX_BYTES = 16 * 1024 * 1024 };
+
+const char *repair_path(struct session *s, const char *node, const char *action,
+                        const char *const *parameters)
+{
+    CLEANUP_BUF struct buf rest;
+    buf_init(&rest, LINES_MAX_BYTES);
+    buf_printf(&rest, "/%s", action);
+    for (; parameters && parameters[0]; parameters += 2)
+        if (parameters[1])
+            url_query_append(&rest, parameters[0], str_of(parameters[1]));
+    return rest.failed ? NULL
+                       : session_path(s, MACHINE_API "/nodemachines/", node, buf_cstr(&rest));
+}
+
+struct sink {
+    const struct session_request *r;
+    bool failed;
+};
+
+static int pass_on(void *ctx, struct str bytes, struct err *err)
+{
+    struct sink *sink = ctx;
+    const int rc = sink->r->sink(sink->r->ctx, bytes, err);
+    sink->failed = rc < 0;
+    return rc;
+}
+
+int repair_send(struct session *s, const char *node, struct session_request r, struct err *err)
+{
+    const int64_t timeout_ms = s->request_timeout_ms;
+    struct sink sink = {.r = &r};
+    struct session_request post = r;
+    post.method = "POST";
+    post.sink = r.sink ? pass_on : NULL;
+    post.ctx = &sink;
+    s->request_timeout_ms = 0;
+    const int rc = session_request(s, &post, NULL, err);
+    s->request_timeout_ms = timeout_ms;
+    if (rc == 0 || sink.failed)
+        return rc;
+    if (s->status == 200)
+        return err_wrap(err, rc, "the response was cut short (keelson logs %s node may say why)",
+                        node);
+    if (s->status == 404 && cstr_eq(err->text, "404 page not found"))
+        return err_set(err, E_UNSUPPORTED, "node %s runs a release without this: upgrade it", node);
+    return err_wrap(err, rc, "node %s", node);
+}
+
+/* ---- tables ---- */
+
+struct rows {
+    const struct repair_table *table;
+    struct buf pending; /* the beginning of a line */
+    struct arena arena;
+    const struct json *at[SORTED_ROWS];
+    size_t count;
+    bool printed;
+};
+
+static int print_rows(struct rows *r, struct err *err)
+{
+    qsort(r->at, r->count, sizeof r->at[0], r->table->compare);
+    const int rc = r->table->print(r->table->ctx, &r->arena, r->at, r->count, err);
+    arena_clear(&r->arena);
+    r->count = 0;
+    r->printed = true;
+    return rc;
+}
+
+static int add_rows(void *ctx, struct str bytes, struct err *err)
+{
+    struct rows *r = ctx;
+    buf_append_str(&r->pending, bytes);
+    if (r->pending.failed)
+        return err_set(err, E_TOO_LARGE, "a line of the response is too long");
+    for (ptrdiff_t n; (n = str_find_byte(buf_str(&r->pending), '\n')) >= 0;) {
+        const struct str line = arena_str(&r->arena, str_make(buf_str(&r->pending).p, (size_t)n));
+        struct json *row;
+        int rc = json_parse(&r->arena, line, NULL, &row, err);
+        if (rc < 0)
+            return err_wrap(err, rc, "a line of the response is not JSON");
+        buf_consume(&r->pending, (size_t)n + 1);
+        r->at[r->count++] = row;
+        if (r->count == SORTED_ROWS && (rc = print_rows(r, err)) < 0)
+            return rc;
+    }
+    return 0;
+}
+
+int repair_print(struct session *s, const char *node, const char *path,
+                 const struct repair_table *table, struct err *err)
+{
+    CLEANUP_FREE struct rows *r = mem_zalloc(sizeof *r);
+    if (!r)
+        return err_set(err, E_NOMEM, "out of memory");
+    r->table = table;
+    buf_init(&r->pending, LINES_MAX_BYTES);
+    arena_init(&r->arena, SESSION_ARENA_BYTES);
+    int rc = repair_send(s, node,
+                         (struct session_request){.path = path, .sink = add_rows, .ctx = r}, err);
+    if (r->count || (rc == 0 && !r->printed)) {
+        const int printed = print_rows(r, rc < 0 ? NULL : err);
+        rc = rc < 0 ? rc : printed;
+    }
+    buf_done(&r->pending);
+    arena_done(&r->arena);
+    return rc;
+}
+
+/* ---- files ---- */
+
+struct download {
+    struct workstation_output out;
+    struct volume_archive_check check;
+    bool is_archive;
+};
+
+static int write_piece(void *ctx, struct str bytes, struct err *err)
+{
+    struct download *d = ctx;
+    d->is_archive = d->is_archive && volume_archive_check_feed(&d->check, bytes, NULL) == 0;
+    return workstation_output_write(&d->out, bytes, err);
+}
+
+static void warn(uint64_t count, const char *what)
+{
+    if (count)
+        terminal_line(stderr, "Warning: %s: %" PRIu64, what, count);
+}
+
+static int check_archive(struct download *d, bool required, struct err *err)
+{
+    struct volume_archive_notes notes;
+    const int rc = volume_archive_check_finish(&d->check, &notes, err);
+    if (rc < 0)
+        return required ? rc : 0;
+    warn(notes.changed, "files that changed while they were read");
+    warn(notes.omitted, "sockets and mount points that are left out");
+    warn(notes.unlinked, "files whose hard links are stored as copies");
+    return 0;
+}
+
+int repair_download(struct session *s, const char *node, const char *path, const char *file,
+                    bool is_directory, struct err *err)
+{
+    struct download d = {.is_archive = true};
+    int rc = workstation_output_open(&d.out, file, err);
+    if (rc < 0)
+        return rc;
+    volume_archive_check_init(&d.check);
+    const struct session_request r = {
+        .path = repair_path(s, node, "readfiles", (const char *[]){"path", path, NULL}),
+        .sink = write_piece,
+        .ctx = &d,
+        .progress = node};
+    if (workstation_terminal_columns(d.out.fd))
+        rc = err_set(err, E_INVALID, "it may not be text: write it to a file or a pipe");
+    if (rc == 0 && (rc = repair_send(s, node, r, err)) == 0 &&
+        (rc = check_archive(&d, is_directory, err)) == 0)
+        rc = workstation_output_commit(&d.out, err);
+    if (rc == 0 && !d.out.direct)
+        terminal_line(stdout, "Wrote %s.", file);
+    workstation_output_close(&d.out);
+    return rc;
+}

@@ -1,0 +1,132 @@
+/*
+ * The repair actions that depend on which pods use a volume. See repair_int.h.
+ *
+ * An import has two operations. The first unpacks the archive beside the volume, confined there.
+ * The second exchanges the directories if that succeeded, and removes what is left. No pod gets the
+ * volume in the meantime.
+ */
+#include "base/limits.h"
+#include "base/log.h"
+#include "node/context.h"
+#include "node/pod.h"
+#include "node/server/repair_int.h"
+#include "node/volumes/disks.h"
+#include "node/volumes/volumes.h"
+#include "storage/storage.h"
+
+static bool mounts(const struct pod *p, struct str path)
+{
+    for (size_t i = 0; i < volumes_count(p); i++) {
+        const struct str root = str_of(volumes_at(p, i).claim_path);
+        if (root.n && str_starts(path, root) && (path.n == root.n || path.p[root.n] == '/'))
+            return true;
+    }
+    return false;
+}
+
+/* For a pod whose claims have not been looked up yet, as after a restart of this process. */
+static bool names_claim(const struct pod *p, struct str namespace, struct str claim)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *pod = claim.n && str_is(namespace, p->namespace) ? pod_tree(p, &a) : NULL;
+    for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next)
+        if (str_eq(storage_claim_name(&a, pod, v), claim))
+            return true;
+    return a.failed;
+}
+
+/* A pod that has not terminated and has the volume with the request's path, or NULL. */
+static const struct pod *user_of(const struct repair *r)
+{
+    const struct map *pods = &r->server->node->pods;
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(pods, &it); map_iter_next(pods, &it, NULL, &value);) {
+        const struct pod *p = value;
+        if ((p->state < POD_ENDED || pod_any_running(p)) &&
+            (mounts(p, json_path_str(r->arguments, "path")) ||
+             names_claim(p, json_path_str(r->arguments, "namespace"),
+                         json_path_str(r->arguments, "claim"))))
+            return p;
+    }
+    return NULL;
+}
+
+void repair_read_files(struct repair *r)
+{
+    const struct pod *p = user_of(r);
+    if (p)
+        r->warning = arena_printf(&r->arena,
+                                  "299 - \"pod %s/%s is using the volume, so this copy may be "
+                                  "inconsistent\"",
+                                  p->namespace, p->name);
+    repair_stream(r);
+}
+
+bool server_is_importing(struct server *s, const char *volume)
+{
+    struct repair *r;
+    if (!s)
+        return false;
+    LIST_EACH (r, &s->repairs, link)
+        if (cstr_eq(r->importing, volume))
+            return true;
+    return false;
+}
+
+static void finished(void *ctx, const struct operation_result *result)
+{
+    struct repair *r = ctx;
+    if (r->failure.code) {
+        if (result->rc < 0)
+            log_warn("after an import into volume %s: %s", r->importing, result->message);
+        repair_end(r, 0, "");
+        return;
+    }
+    if (result->rc == 0) {
+        log_info("volume %s has been imported", r->importing);
+        disks_made(r->server->node->disks, r->importing);
+    }
+    repair_end(r, result->rc, result->message);
+}
+
+static void unpacked(void *ctx, const struct operation_result *result)
+{
+    struct repair *r = ctx;
+    body_pipe_close(&r->pipe);
+    if (result->rc < 0)
+        err_set(&r->failure, -result->rc, "the volume is unchanged: %s", result->message);
+    json_set_bool(&r->arena, r->arguments, "replace", result->rc == 0);
+    repair_request(r, OPERATION_FINISH_IMPORT, -1, finished);
+}
+
+static int check_unused(const struct repair *r, const char *volume, struct err *err)
+{
+    const struct pod *p = user_of(r);
+    if (!node_recovered(r->server->node))
+        return err_set(err, E_UNAVAILABLE, "the node does not know its pods yet: try again");
+    if (p)
+        return err_set(err, E_CONFLICT,
+                       "pod %s/%s is using the volume: scale its workload to 0, and wait until the "
+                       "pod is gone",
+                       p->namespace, p->name);
+    if (server_is_importing(r->server, volume))
+        return err_set(err, E_CONFLICT, "another import into this volume is in progress");
+    return 0;
+}
+
+void repair_import_volume(struct repair *r)
+{
+    const char *volume = json_path_cstr(r->arguments, "volume");
+    struct err err = {0};
+    int fd = -1, rc = check_unused(r, volume, &err);
+    if (rc == 0 && (rc = body_pipe_open_upload(&r->pipe, r->request->http, &fd)) < 0)
+        err_set(&err, -rc, "cannot create a pipe");
+    if (rc < 0) {
+        repair_end(r, rc, err.text);
+        return;
+    }
+    r->importing = volume;
+    repair_request(r, OPERATION_UNPACK_VOLUME, fd, unpacked);
+}
