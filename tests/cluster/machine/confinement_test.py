@@ -114,7 +114,20 @@ def image_processes(h: hosts.Hosts) -> None:
 def setup_children(h: hosts.Hosts) -> None:
     with following(h.first_process("node2")) as output:
         h.api().text("/api/v1/nodes/node2/proxy/logs/")
-        expect_children(output, {"setup operation read-log": ["setup, a log or certificate"]})
+        volume = Path(h.host("node2").data, "volumes/confined")
+        volume.mkdir()
+        h.api().create({"apiVersion": "v1", "kind": "PersistentVolume", "spec": {
+            "capacity": {"storage": "1Mi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": str(volume)},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "a", "operator": "Exists"}]}]}}},
+            "metadata": {"name": "confined", "labels": {"machine.keelson.dev/node": "node2"},
+                         "annotations": {"pv.kubernetes.io/provisioned-by": "machine.keelson.dev/local"}}})
+        for request in (f"listfiles?path={volume}", f"readfiles?path={volume}", f"removefiles?path={volume}/x",
+                        "importvolume?volume=confined", "followlog?query=none", "pcap?seconds=1&port=9"):
+            h.api().request("POST", f"/apis/machine.keelson.dev/v1alpha1/nodemachines/node2/{request}", "")
+        expect_children(output, {f"setup operation {name}": [f"setup, {row}"] for name, row in (
+            ("read-log", "a log or certificate"), ("follow-log", "a log or certificate"), ("list-files", "reading files"),
+            ("read-files", "reading files"), ("remove-files", "removing files"), ("unpack-volume", "a volume's archive"),
+            ("capture", "a packet capture"))})
     data, log = f"{h.dir}/restored", open(f"{h.dir}/restored.log", "w")
     backup = Path(h.dir, "cluster.backup")
     run(h.binary, "backup", backup, "--plain", "--kubeconfig", h.kubeconfig("node1"))
