@@ -39,17 +39,17 @@ static int print_files(void *ctx, struct arena *a, const struct json *const *row
 {
     struct terminal_table t;
     (void)ctx;
-    terminal_table_init(&t, a, "TYPE", "MODE", "OWNER", "SIZE", "USED", "MODIFIED", "NAME", NULL);
+    terminal_table_init(&t, a, "TYPE", "MODE", "OWNER", "BYTES", "USED", "MODIFIED", "NAME", NULL);
     for (size_t i = 0; i < count; i++) {
         const struct json *row = rows[i];
         const char *type = json_path_cstr(row, "type"), *target = json_path_cstr(row, "target");
-        char size[TERMINAL_SIZE_TEXT], used[TERMINAL_SIZE_TEXT];
+        char used[TERMINAL_SIZE_TEXT];
         terminal_table_add(
             &t, type, arena_printf(a, "%04o", (unsigned)json_path_i64(row, "mode", 0)),
             arena_printf(a, "%u:%u", (unsigned)json_path_i64(row, "uid", 0),
                          (unsigned)json_path_i64(row, "gid", 0)),
             cstr_eq(type, "file")
-                ? terminal_size((uint64_t)json_path_i64(row, "sizeBytes", 0), size)
+                ? arena_printf(a, "%lld", (long long)json_path_i64(row, "sizeBytes", 0))
                 : "-",
             terminal_size((uint64_t)json_path_i64(row, "usedBytes", 0), used),
             json_path_cstr(row, "modified"),

@@ -138,7 +138,7 @@ int operation_unpack_volume(struct operation_call *call, struct err *err)
         (rc = local_volume_open(&i.volumes, &staging, &root_fd, err)) < 0)
         return rc;
     /* A file, because a directory's descriptor would lead out of the confinement. */
-    if ((disk_fd = openat(i.parent_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0)) < 0)
+    if (path_open_in(i.parent_fd, ".", O_TMPFILE | O_WRONLY, 0, &disk_fd) < 0)
         return err_set_errno(err, "cannot create a file beside %s", i.path);
     import_close(&i);
     i.volumes.fd = i.parent_fd = -1;

@@ -15,7 +15,6 @@ import subprocess
 import sys
 import tarfile
 from pathlib import Path
-from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import hosts  # noqa: E402
@@ -36,9 +35,9 @@ class Site(hosts.Hosts):
     volume: Path
     exported: dict[str, object]
 
-    def start_command(self, *words: object, **options: Any) -> subprocess.Popen[bytes]:
+    def start_command(self, *words: object, stdin: int = subprocess.DEVNULL) -> subprocess.Popen[bytes]:
         return subprocess.Popen([self.binary, *map(str, words)], cwd=self.shell.dir, env=self.shell.env,
-                                **{"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, **options})
+                                stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     def keelson(self, *words: object, fails: str = "") -> str:
         command = self.start_command(*words)
@@ -178,7 +177,7 @@ def each_action_has_its_own_permission(s: Site) -> None:
                              subjects=[{"kind": "User", "name": name}]))
 
     def status(user: str, method: str, path: str) -> int:
-        return s.api().request(method, path, "", **{"Impersonate-User": user})[0]
+        return s.api().request(method, path, "", Impersonate_User=user)[0]
     for user, allowed in (("viewer", ()), ("proxy", ()), ("keelson:file-reader", READING), ("keelson:machine-repairer", ACTIONS)):
         for action in ACTIONS:
             assert status(user, "POST", f"{MACHINES}/node2/{action}?unknown=1") == (400 if action in allowed else 403), (user, action)
