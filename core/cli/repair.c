@@ -4,17 +4,18 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "codec/archive/tar_write.h"
 #include "port/volume_archive.h"
 #include "port/workstation.h"
 #include "wire/url.h"
 
-enum { SORTED_ROWS = 10000, LINES_MAX_BYTES = 16 * 1024 * 1024 };
+enum { SORTED_ROWS = 10000, BUFFER_MAX_BYTES = 16 * 1024 * 1024 };
 
 const char *repair_path(struct session *s, const char *node, const char *action,
                         const char *const *parameters)
 {
     CLEANUP_BUF struct buf rest;
-    buf_init(&rest, LINES_MAX_BYTES);
+    buf_init(&rest, BUFFER_MAX_BYTES);
     buf_printf(&rest, "/%s", action);
     for (; parameters && parameters[0]; parameters += 2)
         if (parameters[1])
@@ -31,6 +32,8 @@ struct sink {
 static int pass_on(void *ctx, struct str bytes, struct err *err)
 {
     struct sink *sink = ctx;
+    if (!bytes.n)
+        return 0;
     const int rc = sink->r->sink(sink->r->ctx, bytes, err);
     sink->failed = rc < 0;
     return rc;
@@ -105,7 +108,7 @@ int repair_print(struct session *s, const char *node, const char *path,
     if (!r)
         return err_set(err, E_NOMEM, "out of memory");
     r->table = table;
-    buf_init(&r->pending, LINES_MAX_BYTES);
+    buf_init(&r->pending, BUFFER_MAX_BYTES);
     arena_init(&r->arena, SESSION_ARENA_BYTES);
     int rc = repair_send(s, node,
                          (struct session_request){.path = path, .sink = add_rows, .ctx = r}, err);
@@ -124,13 +127,23 @@ struct download {
     struct workstation_output out;
     struct volume_archive_check check;
     bool is_archive;
+    struct buf unwritten;
 };
 
+/* tar exits when it has read the end mark, so that and the trailer must reach a pipe together. */
 static int write_piece(void *ctx, struct str bytes, struct err *err)
 {
     struct download *d = ctx;
     d->is_archive = d->is_archive && volume_archive_check_feed(&d->check, bytes, NULL) == 0;
-    return workstation_output_write(&d->out, bytes, err);
+    buf_append_str(&d->unwritten, bytes);
+    if (d->unwritten.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    const size_t kept = bytes.n ? tar_end_mark().n + VOLUME_ARCHIVE_TRAILER_BYTES : 0;
+    struct str ready = buf_str(&d->unwritten);
+    ready.n = ready.n > kept ? ready.n - kept : 0;
+    const int rc = workstation_output_write(&d->out, ready, err);
+    buf_consume(&d->unwritten, ready.n);
+    return rc;
 }
 
 static void warn(uint64_t count, const char *what)
@@ -159,6 +172,7 @@ int repair_download(struct session *s, const char *node, const char *path, const
     if (rc < 0)
         return rc;
     volume_archive_check_init(&d.check);
+    buf_init(&d.unwritten, BUFFER_MAX_BYTES);
     const struct session_request r = {
         .path = repair_path(s, node, "readfiles", (const char *[]){"path", path, NULL}),
         .sink = write_piece,
@@ -167,10 +181,12 @@ int repair_download(struct session *s, const char *node, const char *path, const
     if (workstation_terminal_columns(d.out.fd))
         rc = err_set(err, E_INVALID, "it may not be text: write it to a file or a pipe");
     if (rc == 0 && (rc = repair_send(s, node, r, err)) == 0 &&
-        (rc = check_archive(&d, is_directory, err)) == 0)
+        (rc = check_archive(&d, is_directory, err)) == 0 &&
+        (rc = write_piece(&d, STR(""), err)) == 0)
         rc = workstation_output_commit(&d.out, err);
     if (rc == 0 && !d.out.direct)
         terminal_line(stdout, "Wrote %s.", file);
     workstation_output_close(&d.out);
+    buf_done(&d.unwritten);
     return rc;
 }

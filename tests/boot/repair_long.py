@@ -78,7 +78,7 @@ def a_full_disk_is_repaired(shell: pages.Shell) -> None:
 
 
 def the_log_is_followed_and_packets_are_captured(shell: pages.Shell) -> None:
-    with subprocess.Popen(["keelson", "logs", "node1", "control", "-f", "--tail", "1", "--grep", "listimages"], env=shell.env,
+    with subprocess.Popen(["keelson", "logs", "node1", "control", "-f", "--tail", "1", "--grep", "listimages on"], env=shell.env,
                           stdout=subprocess.PIPE, text=True) as follower:
         try:
             assert follower.stdout and follower.stdout.readline() == "-- No entries --\n"

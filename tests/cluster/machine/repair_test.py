@@ -215,7 +215,8 @@ def an_archive_keeps_everything(s: Site) -> None:
     assert (s.shell.dir / "data.tar").stat().st_size < 7 << 20
     with tarfile.open(s.shell.dir / "data.tar") as archive:
         assert {os.path.normpath(name) for name in archive.getnames()} == set(s.exported)
-    s.shell.script("mkdir by-tar; tar -C by-tar --xattrs --xattrs-include='*' --numeric-owner --delay-directory-restore -xpf data.tar")
+    s.shell.script("mkdir by-tar; keelson volume export data - | "
+                   "tar -C by-tar --xattrs --xattrs-include='*' --numeric-owner --delay-directory-restore -xpf -")
     by_tar = describe(s.shell.dir / "by-tar")
     for name in ".", "db/table", "link", "db/link", "empty", "dangling":
         assert by_tar[name] == s.exported[name], (name, by_tar[name], s.exported[name])
