@@ -161,6 +161,21 @@ const struct cli_command cli_commands[] = {
      "  --check                   only verify it\n"
      "  --config FILE             the node's keelson.yaml (default: the image's or the service's)\n"
      "  --yes                     do not ask for confirmation; also -y"},
+    {"objects", "list", objects_list_main, "--file FILE | --from NAME [FLAG...]",
+     "Lists the objects in a backup.\n"
+     "  --file FILE               a backup file\n"
+     "  --from NAME               the newest file of this Backup object\n"
+     "  --namespace NAME          only those of this namespace; also -n\n"
+     "  --config FILE             take the passphrase from this keelson.yaml, not the terminal\n"
+     "  --passphrase-file FILE    take it from this file; - is standard input"},
+    {"objects", "restore", objects_restore_main,
+     "--file FILE | --from NAME [RESOURCE[/NAME]...] [FLAG...]",
+     "Restores objects and their dependents, or a whole namespace, into the running cluster.\n"
+     "It takes the flags of objects list.\n"
+     "  --dry-run                 show what would happen, and change nothing\n"
+     "  --overwrite               replace existing objects that differ from the backup\n"
+     "  --empty-volumes           restore a claim even if its volume is gone, without the data\n"
+     "  --other-cluster           accept the backup of another cluster"},
     {"config", "new", config_new_main, "--image IMAGE | --name NAME --out DIR [FLAG...]",
      "Generates a cluster CA, keelson.yaml for the first node, and admin.kubeconfig for kubectl.\n"
      "  --image IMAGE             write keelson.yaml into this disk image instead of a file\n"

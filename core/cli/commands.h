@@ -36,6 +36,8 @@ int upgrade_cancel_main(int argc, char **argv);
 int upgrade_rollback_main(int argc, char **argv);
 int backup_main(int argc, char **argv);
 int restore_main(int argc, char **argv);
+int objects_list_main(int argc, char **argv);
+int objects_restore_main(int argc, char **argv);
 int image_load_main(int argc, char **argv);
 int image_list_main(int argc, char **argv);
 int image_remove_main(int argc, char **argv);

@@ -2,6 +2,7 @@
 #include "cli/terminal.h"
 
 #include <errno.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -174,4 +175,29 @@ int terminal_confirm(bool yes, const char *word, struct err *err, const char *fm
              : str_eq_nocase(reply, STR("y")) || str_eq_nocase(reply, STR("yes")))
         return 0;
     return err_set(err, E_PERM, "not confirmed; nothing was changed");
+}
+
+int terminal_read_secret(struct arena *a, const char *prompt, struct str *ret_secret,
+                         struct err *err)
+{
+    struct termios before, hidden;
+    char *line = arena_alloc(a, LINE_MAX_BYTES);
+    if (!line)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (tcgetattr(0, &before) < 0)
+        return err_set_errno(err, "standard input");
+    /* Ctrl-C ends the line instead of the process, which would leave the echo off. */
+    hidden = before;
+    hidden.c_lflag = (hidden.c_lflag & ~(tcflag_t)(ECHO | ISIG)) | ICANON;
+    hidden.c_cc[VEOL] = before.c_cc[VINTR];
+    if (tcsetattr(0, TCSAFLUSH, &hidden) < 0)
+        return err_set_errno(err, "standard input");
+    fprintf(stderr, "%s: ", prompt);
+    const ssize_t n = read(0, line, LINE_MAX_BYTES);
+    tcsetattr(0, TCSANOW, &before);
+    fputc('\n', stderr);
+    if (n < 2 || line[n - 1] != '\n')
+        return err_set(err, E_PERM, "nothing was entered");
+    *ret_secret = str_make(line, (size_t)n - 1);
+    return 0;
 }

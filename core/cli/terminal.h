@@ -44,6 +44,9 @@ int terminal_table_print(const struct terminal_table *t, struct err *err) MUST_C
  * NULL: y or yes. -E_PERM: declined, or there is no terminal to read from. */
 int terminal_confirm(bool yes, const char *word, struct err *err, const char *fmt, ...)
     PRINTF_LIKE(4, 5) MUST_CHECK;
+/* Reads a line from the terminal at standard input, without showing it. -E_PERM: interrupted. */
+int terminal_read_secret(struct arena *a, const char *prompt, struct str *ret_secret,
+                         struct err *err) MUST_CHECK;
 
 /* ---- progress ---- */
 

@@ -65,6 +65,7 @@ RUN_BY = {
     "docs/operate/repair.md": "tests/cluster/machine/repair_test.py",
     "docs/operate/repair.md#Free a full disk": "tests/boot/repair_long.py",
     "docs/operate/rescue.md": RESCUE,
+    "docs/operate/restore-objects.md": "tests/cluster/cli/objects_test.py",
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
     "docs/operate/troubleshooting.md": OPERATIONS,
     "docs/operate/troubleshooting.md#Read a node's log": TOUR,

@@ -217,6 +217,14 @@ def both_backups_are_restored(c: Node) -> None:
             restored.discard()
 
 
+def objects_come_back_from_both_backups(c: Node) -> None:
+    for name, mark in zip(("plain.backup", "sealed.backup"), MARKS):
+        c.api.delete("secret", mark)
+        subprocess.run([c.binary, "objects", "restore", "--kubeconfig", c.data + "/admin.kubeconfig", *c.options[:2],
+                        "--file", os.path.join(c.data, name), "--namespace", "default"], check=True, stdout=subprocess.DEVNULL)
+        has_the_marks(c)
+
+
 def a_tpm_protects_the_data_once_the_format_has_risen(c: HostNode) -> None:
     def found() -> list[str]:
         marks = [mark.encode() for mark in MARKS]
@@ -259,7 +267,7 @@ def the_pod_is_removed(c: HostNode) -> None:
 
 Step = Callable[[Node], None]
 COMMON: list[Step] = [keys_snapshot_and_log_open, the_pod_starts_again_with_its_image_volume_and_log, the_stored_backup_is_given_out,
-                      both_backups_are_restored]
+                      both_backups_are_restored, objects_come_back_from_both_backups]
 RELEASES: dict[str, list[Step]] = {
     "0.1.0": [load_balancers_and_classless_ingresses_wait_for_their_switches, metallb_annotations_move_no_address_of_that_release,
               a_tpm_protects_the_data_once_the_format_has_risen],

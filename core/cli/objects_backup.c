@@ -1,0 +1,96 @@
+/* See objects_backup.h. */
+#include "cli/objects_backup.h"
+
+#include <unistd.h>
+
+#include "cli/backup_file.h"
+#include "cli/config_file.h"
+#include "cli/input.h"
+#include "cli/spool.h"
+
+enum { PASSPHRASE_MAX_BYTES = 4096 };
+
+static int find_passphrase(struct arena *a, const struct objects_backup *b,
+                           struct str *ret_passphrase, struct err *err)
+{
+    struct str text = STR("");
+    struct json *keys;
+    int rc = 0;
+    if (b->config) {
+        if ((rc = config_file_read(a, b->config, &text, err)) < 0 ||
+            (rc = config_file_parse(a, b->config, text, &keys, err)) < 0)
+            return rc;
+        text = json_path_str(keys, "backup.passphrase");
+    } else if (b->passphrase_file) {
+        if ((rc = input_read(a, b->passphrase_file, PASSPHRASE_MAX_BYTES, &text, err)) < 0)
+            return rc;
+        text.n -= str_ends(text, STR("\r\n")) ? 2 : str_ends(text, STR("\n"));
+    }
+    *ret_passphrase = text;
+    return 0;
+}
+
+/* Without the right passphrase, backup_read fails before it has visited a value. */
+static int read_source(struct session *s, const struct objects_backup *b,
+                       const struct backup_source *source, const struct backup_visitor *visitor,
+                       struct backup_info *ret_info, struct err *err)
+{
+    struct str passphrase;
+    int rc = find_passphrase(s->arena, b, &passphrase, err);
+    if (rc == 0)
+        rc = backup_read(source, passphrase, visitor, ret_info, err);
+    if (rc != -E_UNAUTHORIZED || b->config || b->passphrase_file)
+        return rc;
+    if (!isatty(0))
+        return err_set(err, E_UNAUTHORIZED,
+                       "backup %s is encrypted: give --config or --passphrase-file", source->name);
+    rc = terminal_read_secret(s->arena, "Backup passphrase", &passphrase, err);
+    return rc < 0 ? rc : backup_read(source, passphrase, visitor, ret_info, err);
+}
+
+static int read_file(struct session *s, const struct objects_backup *b,
+                     const struct backup_visitor *visitor, struct backup_info *ret_info,
+                     struct err *err)
+{
+    int64_t size_bytes;
+    int fd, rc = input_open(b->file, &fd, &size_bytes, err);
+    if (rc < 0)
+        return rc;
+    const struct backup_source source = {.read = backup_file_read_at, .ctx = &fd, .name = b->file};
+    rc = size_bytes < 0 ? err_set(err, E_INVALID, "%s is not a regular file", b->file)
+                        : read_source(s, b, &source, visitor, ret_info, err);
+    close(fd);
+    return rc;
+}
+
+static int write_spool(void *ctx, struct str bytes, struct err *err)
+{
+    return spool_append(ctx, bytes, err);
+}
+
+static int read_spool(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
+{
+    return spool_read(ctx, at, p, n, ret_n);
+}
+
+int objects_backup_read(struct session *s, const struct objects_backup *b,
+                        const struct backup_visitor *visitor, struct backup_info *ret_info,
+                        struct err *err)
+{
+    struct spool *download;
+    if (b->file)
+        return read_file(s, b, visitor, ret_info, err);
+    int rc = spool_new(&download, err);
+    if (rc < 0)
+        return rc;
+    const struct backup_source source = {.read = read_spool, .ctx = download, .name = b->from};
+    const struct session_request request = {
+        .path = session_path(s, MACHINE_API "/backups/", b->from, "/content"),
+        .sink = write_spool,
+        .ctx = download,
+        .progress = "downloading"};
+    if ((rc = session_request(s, &request, NULL, err)) == 0)
+        rc = read_source(s, b, &source, visitor, ret_info, err);
+    spool_free(download);
+    return rc;
+}

@@ -1,0 +1,18 @@
+/* The backup that `keelson objects` reads: a file, or the newest file of a Backup object. */
+#ifndef CLI_OBJECTS_BACKUP_H
+#define CLI_OBJECTS_BACKUP_H
+
+#include "cli/session.h"
+#include "store/backup/backup.h"
+
+struct objects_backup {
+    const char *file, *from;              /* exactly one is set */
+    const char *config, *passphrase_file; /* with neither, a passphrase is read from the terminal */
+};
+
+/* Reads all of it with backup_read. The session must be open if `from` is set. */
+int objects_backup_read(struct session *s, const struct objects_backup *b,
+                        const struct backup_visitor *visitor, struct backup_info *ret_info,
+                        struct err *err) MUST_CHECK;
+
+#endif
