@@ -12,7 +12,7 @@ struct download {
     uint64_t bytes;
 };
 
-int backup_file_read_at(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
+static int read_at(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
 {
     const int *fd = ctx;
     size_t done = 0;
@@ -23,10 +23,15 @@ int backup_file_read_at(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n
     return 0;
 }
 
+struct backup_source backup_file_source(int *fd, const char *name)
+{
+    return (struct backup_source){read_at, fd, name};
+}
+
 int backup_file_verify(int fd, const char *name, struct str passphrase,
                        struct backup_info *ret_info, struct err *err)
 {
-    const struct backup_source source = {backup_file_read_at, &fd, name};
+    const struct backup_source source = backup_file_source(&fd, name);
     return backup_read(&source, passphrase, &(struct backup_visitor){0}, ret_info, err);
 }
 

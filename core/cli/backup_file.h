@@ -4,8 +4,8 @@
 
 #include "store/backup/backup.h"
 
-/* The `read` of a backup_source whose ctx points to a file descriptor. */
-int backup_file_read_at(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n) MUST_CHECK;
+/* Valid while *fd is open. name: for messages. */
+struct backup_source backup_file_source(int *fd, const char *name);
 /* Reads and verifies all of it; errors as for backup_read. */
 int backup_file_verify(int fd, const char *name, struct str passphrase,
                        struct backup_info *ret_info, struct err *err) MUST_CHECK;

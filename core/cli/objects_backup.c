@@ -56,7 +56,7 @@ static int read_file(struct session *s, const struct objects_backup *b,
     int fd, rc = input_open(b->file, &fd, &size_bytes, err);
     if (rc < 0)
         return rc;
-    const struct backup_source source = {.read = backup_file_read_at, .ctx = &fd, .name = b->file};
+    const struct backup_source source = backup_file_source(&fd, b->file);
     rc = size_bytes < 0 ? err_set(err, E_INVALID, "%s is not a regular file", b->file)
                         : read_source(s, b, &source, visitor, ret_info, err);
     close(fd);
@@ -84,8 +84,9 @@ int objects_backup_read(struct session *s, const struct objects_backup *b,
     if (rc < 0)
         return rc;
     const struct backup_source source = {.read = read_spool, .ctx = download, .name = b->from};
+    /* A file without a passphrase is accepted, because the spool encrypts it. */
     const struct session_request request = {
-        .path = session_path(s, MACHINE_API "/backups/", b->from, "/content"),
+        .path = session_path(s, MACHINE_API "/backups/", b->from, "/content?plain=true"),
         .sink = write_spool,
         .ctx = download,
         .progress = "downloading"};
