@@ -105,6 +105,10 @@ def the_first_disk_returns_with_its_data(h: Host) -> None:
     h.attach(FIRST)
     h.node.wait_running("waiting")
     same(h.node.run("waiting", "cat /v/file"), "kept\n")
+    h.api().delete("pod", "waiting")
+    until(lambda: h.shell.script(f"{h.binary} disk usage node1"), lambda usage: " default/a " in usage)
+    h.shell.script(f"{h.binary} volume export a a.tar; {h.binary} files remove pvc/a file -y; {h.binary} volume import a a.tar -y")
+    same((h.directory("a", FIRST) / "file").read_text(), "kept\n")
 
 
 def a_volume_of_an_absent_disk_is_deleted_only_on_request(h: Host) -> None:
@@ -120,6 +124,7 @@ def a_read_only_disk_starts_no_pod(h: Host) -> None:
     h.on_node("mount", "--no-mtab", "-o", "remount,bind,ro", MOUNT_POINT)
     h.node.start("late", "a")
     h.node.wait_failed_mount("late", "has failed: Read-only file system")
+    same(h.shell.script(f"{h.binary} files copy pvc/a file - 2>/dev/null"), "kept\n")
 
 
 if __name__ == "__main__":
