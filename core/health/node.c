@@ -50,7 +50,8 @@ static bool has_condition(const struct json *node, const char *type)
 {
     const bool may_remain =
         cstr_eq(type, HEALTH_CONTAINERS_FAIL) || cstr_eq(type, HEALTH_SETTINGS_IGNORED) ||
-        cstr_eq(type, HEALTH_PODS_DO_NOT_FIT) || cstr_eq(type, HEALTH_PODS_FORBIDDEN);
+        cstr_eq(type, HEALTH_PODS_DO_NOT_FIT) || cstr_eq(type, HEALTH_PODS_FORBIDDEN) ||
+        cstr_eq(type, HEALTH_HOST_PATHS_FULL);
     return condition_is_true(node, type) &&
            (!may_remain || heartbeat_ms(node, "Ready") - heartbeat_ms(node, type) < SAME_REPORT_MS);
 }
@@ -195,6 +196,12 @@ static void check_hardware(struct health_report *r, const struct json *node,
                               "%s: the data disk %s is %s: %s", name, json_path_cstr(d, "name"),
                               phase, json_path_cstr(d, "message"));
     }
+    const struct json *full = condition_find(node, HEALTH_HOST_PATHS_FULL);
+    if (has_condition(node, HEALTH_HOST_PATHS_FULL))
+        health_report_add(
+            r,
+            about(node, true, HEALTH_HOST_PATHS_FULL, json_path_cstr(full, "lastTransitionTime")),
+            "%s: %s", name, json_path_cstr(full, "message"));
     if (!json_path_bool(machine, "clock.synchronized", true))
         health_report_add(r, about(node, false, "Clock not synchronized", NULL),
                           "%s: the clock is not synchronized", name);

@@ -15,6 +15,7 @@
 #define HEALTH_SETTINGS_IGNORED "ConfigurationIgnored"
 #define HEALTH_PODS_DO_NOT_FIT  "AllocatableExceeded"
 #define HEALTH_PODS_FORBIDDEN   "RunningPodsForbidden"
+#define HEALTH_HOST_PATHS_FULL  "HostPathsFull"
 
 enum { HEALTH_MIN_ALLOCATABLE_BYTES = 8 * 1024 * 1024 }; /* of memory, and of ephemeral storage */
 

@@ -130,12 +130,18 @@ bool pressure_observe(struct pressure *p, const struct machine_usage *u, int64_t
         p->was_soft[i] = below_soft && now_ms >= p->soft_due_ms[i];
         if (below_hard || below_soft)
             p->until_ms[signals[i].condition] = now_ms + p->transition_ms + 1;
-        if (!found && (below_hard || p->was_soft[i])) {
+        const bool takes_turn =
+            !found || (p->fruitless[ret_threshold_met->signal] && !p->fruitless[i]);
+        if (takes_turn && (below_hard || p->was_soft[i])) {
             *ret_threshold_met =
                 (struct threshold_met){i, below_hard, below_hard ? hard : soft, left[i]};
             found = true;
         }
     }
+    /* All have had their turn. */
+    if (!found || p->fruitless[ret_threshold_met->signal] ||
+        ret_threshold_met->signal == PRESSURE_SIGNALS - 1)
+        memset(p->fruitless, 0, sizeof p->fruitless);
     for (size_t i = 0; i < PRESSURE_CONDITIONS; i++)
         p->conditions[i] = now_ms < p->until_ms[i];
     return found;

@@ -26,6 +26,7 @@ struct pressure {
     struct threshold hard[PRESSURE_SIGNALS], soft[PRESSURE_SIGNALS];
     struct threshold reclaim[PRESSURE_SIGNALS]; /* a shortage lasts until so much more is free */
     bool was_hard[PRESSURE_SIGNALS], was_soft[PRESSURE_SIGNALS];
+    bool fruitless[PRESSURE_SIGNALS]; /* set by the caller: the later signals get a turn first */
     int64_t soft_grace_ms, transition_ms;
     int64_t soft_due_ms[PRESSURE_SIGNALS]; /* 0: not below it */
     int64_t until_ms[PRESSURE_CONDITIONS];

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "drivers/boot/unmount.h"
+#include "drivers/host/host_quota.h"
 #include "init/init_int.h"
 #include "init/setup/setup_nocloud.h"
 #include "kernel-glue/boot/disks.h"
@@ -105,6 +106,7 @@ static void release_volumes(void)
 
 static void release_state(void)
 {
+    host_quota_lift(INIT_STATE_DIR);
     unmount_state(INIT_STATE_DIR);
 }
 

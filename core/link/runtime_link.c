@@ -7,7 +7,7 @@
 #include "link/runtime_msg.h"
 
 enum { ARENA_BYTES = 32 * 1024 * 1024 };
-enum call_kind { CALL_DONE, CALL_STREAMS, CALL_IMAGE, CALL_USAGE, CALL_ROOM };
+enum call_kind { CALL_DONE, CALL_STREAMS, CALL_IMAGE, CALL_USAGE, CALL_ROOM, CALL_DISK_SPACE };
 
 struct call {
     struct list link;
@@ -19,6 +19,7 @@ struct call {
         runtime_image_fn *image;
         runtime_usage_fn *usage;
         runtime_room_fn *room;
+        runtime_disk_space_fn *disk_space;
     } done;
     const struct runtime_state_fns *state; /* of a `state` call */
     runtime_image_fn *each;                /* of an `image_list` call */
@@ -74,6 +75,7 @@ static void answer(struct call *c, const struct runtime_result *r, const struct 
     struct runtime_streams s = {0, -1, -1, -1};
     struct runtime_usage u;
     struct runtime_room room;
+    struct disk_space space;
     struct runtime_image i;
     struct runtime_result bad = {-E_SYNTAX, "malformed response"};
     bool ok = m && r->rc == 0;
@@ -106,6 +108,12 @@ static void answer(struct call *c, const struct runtime_result *r, const struct 
             c->done.room(c->ctx, &bad, NULL);
         else
             c->done.room(c->ctx, r, ok ? &room : NULL);
+        break;
+    case CALL_DISK_SPACE:
+        if (ok && runtime_get_disk_space(m, &space) < 0)
+            c->done.disk_space(c->ctx, &bad, NULL);
+        else
+            c->done.disk_space(c->ctx, r, ok ? &space : NULL);
         break;
     }
 }
@@ -473,6 +481,19 @@ static void op_volume_room(void *self, const char *path, runtime_room_fn *done, 
     send_call(l, c, RUNTIME_VOLUME_ROOM, -1);
 }
 
+static void op_disk_space(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx)
+{
+    struct runtime_link *l = self;
+    struct call *c = begin(l, CALL_DISK_SPACE, ctx);
+    runtime_put_disk_request(&l->body, request);
+    if (!c) {
+        done(ctx, &(struct runtime_result){-E_NOMEM, "out of memory"}, NULL);
+        return;
+    }
+    c->done.disk_space = done;
+    send_call(l, c, RUNTIME_DISK_SPACE, -1);
+}
+
 static void op_volume_remove(void *self, const char *name, runtime_done_fn *done, void *ctx)
 {
     call_id(self, RUNTIME_VOLUME_REMOVE, RT_NAME, name, done, ctx);
@@ -607,7 +628,7 @@ static const struct runtime_ops ops = {
     .session_close = op_session_close, .dial = op_dial, .log_open = op_log_open, .log_rotate = op_log_rotate,
     .termination_open = op_termination_open, .volume_set = op_volume_set, .volume_room = op_volume_room,
     .volume_remove = op_volume_remove, .volume_open = op_volume_open,
-    .host_path = op_host_path, .volume_dir = op_volume_dir,
+    .host_path = op_host_path, .volume_dir = op_volume_dir, .disk_space = op_disk_space,
     .image_pull = op_image_pull, .image_get = op_image_get, .image_list = op_image_list,
     .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage, .counters = op_counters,
     .plugin_open = op_plugin_open, .layer_open = op_layer_open,

@@ -10,6 +10,7 @@
 #include "base/arena.h"
 #include "base/field.h"
 #include "link/imsg.h"
+#include "port/disk_space.h"
 #include "port/policy.h"
 #include "port/rules.h"
 #include "port/runtime.h"
@@ -27,7 +28,7 @@ enum runtime_msg_type {
     RUNTIME_RULES_APPLY, RUNTIME_NETWORK_SETUP, RUNTIME_ROUTES_APPLY, RUNTIME_VOLUME_REMOVE, RUNTIME_VOLUME_ROOM,
     RUNTIME_POD_STOP, RUNTIME_VOLUME_OPEN,
     RUNTIME_POLICY_APPLY, RUNTIME_ANNOUNCER_OPEN,
-    RUNTIME_PLUGIN_OPEN, RUNTIME_LAYER_OPEN, RUNTIME_VOLUME_DIR,
+    RUNTIME_PLUGIN_OPEN, RUNTIME_LAYER_OPEN, RUNTIME_VOLUME_DIR, RUNTIME_DISK_SPACE,
     /* runtime -> node: parts of an answer, answers */
     RUNTIME_PART_POD = 64, RUNTIME_PART_CONTAINER, RUNTIME_PART_IMAGE, RUNTIME_PART_REJECTED, RUNTIME_ANSWER,
     /* events, id 0 */
@@ -77,6 +78,10 @@ void runtime_put_usage(struct buf *out, const struct runtime_usage *u);
 void runtime_get_usage(const struct imsg_in *m, struct runtime_usage *ret_usage);
 void runtime_put_room(struct buf *out, const struct runtime_room *room);
 int runtime_get_room(const struct imsg_in *m, struct runtime_room *ret_room) MUST_CHECK;
+void runtime_put_disk_request(struct buf *out, const struct disk_space_request *request);
+int runtime_get_disk_request(struct arena *a, const struct imsg_in *m, struct disk_space_request *ret_request) MUST_CHECK;
+void runtime_put_disk_space(struct buf *out, const struct disk_space *space);
+int runtime_get_disk_space(const struct imsg_in *m, struct disk_space *ret_space) MUST_CHECK;
 void runtime_put_rules(struct buf *out, const struct rules_table *t);
 void runtime_put_network(struct buf *out, const struct runtime_network *n);
 int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_network) MUST_CHECK;

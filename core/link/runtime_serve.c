@@ -139,6 +139,18 @@ static void room_done(void *ctx, const struct runtime_result *r, const struct ru
     end_call(c);
 }
 
+static void disk_space_done(void *ctx, const struct runtime_result *r, const struct disk_space *space)
+{
+    struct call *c = ctx;
+    if (current(c)) {
+        struct buf *b = begin_answer(c, r);
+        if (space)
+            runtime_put_disk_space(b, space);
+        send_body(c->s, RUNTIME_ANSWER, c->id, NULL, 0);
+    }
+    end_call(c);
+}
+
 static void usage_done(void *ctx, const struct runtime_result *r, const struct runtime_usage *u)
 {
     struct call *c = ctx;
@@ -329,6 +341,15 @@ static int volume_dir(struct runtime_serve *s, struct imsg_in *m, struct call *c
     return rc;
 }
 
+static int disk_space(struct runtime_serve *s, struct imsg_in *m, struct call *c)
+{
+    struct disk_space_request request;
+    int rc = runtime_get_disk_request(&s->arena, m, &request);
+    if (rc == 0)
+        s->rt.ops->disk_space(s->rt.self, &request, disk_space_done, c);
+    return rc;
+}
+
 static int network_setup(struct runtime_serve *s, struct imsg_in *m, struct call *c)
 {
     struct runtime_network n;
@@ -407,6 +428,7 @@ static int struct_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_CONTAINER_UPDATE: return container_update(s, m, c);
     case RUNTIME_HOST_PATH: return host_path(s, m, c);
     case RUNTIME_VOLUME_DIR: return volume_dir(s, m, c);
+    case RUNTIME_DISK_SPACE: return disk_space(s, m, c);
     case RUNTIME_NETWORK_SETUP: return network_setup(s, m, c);
     case RUNTIME_POLICY_APPLY: return policy_apply(s, m, c);
     case RUNTIME_ROUTES_APPLY: return routes_apply(s, m, c);

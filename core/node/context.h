@@ -47,6 +47,7 @@ struct node {
     struct op_metrics *op_metrics; /* created on first use */
     struct qos_cgroups *qos_cgroups;
     struct volume_manager *volumes;
+    struct volume_space *volume_space;
 };
 
 /* The runtime's state has been read back since it last connected. */

@@ -40,6 +40,7 @@
 #include "node/status/register.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
+#include "node/volumes/volume_space.h"
 #include "node/volumes/volumes.h"
 #include "port/crypto.h"
 
@@ -248,6 +249,7 @@ static void on_connected(void *ctx)
     server_exec_exited(n->server, 0, NULL);
     cri_exec_exited(n->cri, 0, NULL);
     network_lost(n->network);
+    volume_space_refresh(n->volume_space);
     read_state(n);
 }
 
@@ -264,6 +266,8 @@ static void look_at_machine(void *ctx)
     int rc = machine_measure(n, &reading);
     loop_timer_set(n->loop, &node_private(n)->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.monitoring_period_seconds", TICK_MS / 1000));
     n->pids = reading.usage.pids;
+    if (rc == 0)
+        volume_space_sync(n->volume_space, &reading.usage);
     if (rc == 0)
         eviction_sync(n->eviction, &reading.usage);
     else if (!node_private(n)->ticks)
@@ -373,6 +377,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = offline_track(n->o.offline, n->self);
     if (rc == 0)
+        rc = volume_space_new(n, disks_volumes(n->disks), &n->volume_space);
+    if (rc == 0)
         rc = cloud_new(n, &n->cloud);
     if (rc == 0)
         rc = network_new(n, &n->network);
@@ -478,6 +484,7 @@ void node_free(struct node *n)
     image_gc_free(n->image_gc);
     actions_free(n->actions);
     sources_free(n->sources);
+    volume_space_free(n->volume_space);
     disks_free(n->disks);
     events_free(n->events);
     op_metrics_free(n->op_metrics);

@@ -188,6 +188,10 @@ struct runtime_events {
 /* The kernel has rejected this element of a table, and taken the others. Called before `done`. */
 typedef void runtime_rejected_fn(void *ctx, size_t index, const char *reason);
 
+struct disk_space;
+typedef void runtime_disk_space_fn(void *ctx, const struct runtime_result *r, const struct disk_space *space);
+
+struct disk_space_request;
 struct policy_table;
 struct rules_table;
 struct volume_dir_call;
@@ -338,6 +342,8 @@ struct runtime_ops {
     void (*announcer_open)(void *self, const char *link, runtime_streams_fn *done, void *ctx);
     /* See port/volume_dir.h. streams->out is -1 unless the action says otherwise. */
     void (*volume_dir)(void *self, const struct volume_dir_call *call, runtime_streams_fn *done, void *ctx);
+    /* See port/disk_space.h. */
+    void (*disk_space)(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx);
 };
 
 struct runtime {

@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "codec/time.h"
 #include "storage/data_disks.h"
+#include "storage/volume_capacity.h"
 #include "sched/counts/topology_counts.h"
 #include "sched/filter_cache.h"
 #include "sched/resize.h"
@@ -106,7 +107,7 @@ static void node_gone(struct sched_state *s, struct sched_node *n)
     list_remove(&n->changed_link);
     sched_topology_node(s, n, NULL);
     (void)!sched_images_node(s, n, NULL);
-    n->labels = n->taints = n->data_disks = NULL;
+    n->labels = n->taints = n->data_disks = n->capacities = NULL;
     mem_free(n->domains);
     n->domains = NULL;
     struct sched_node *last = s->known[--s->known_count];
@@ -143,6 +144,7 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     labels = labels ? json_clone(&arena, labels) : NULL;
     taints = taints ? json_clone(&arena, taints) : NULL;
     const struct json *data_disks = storage_disks_of_node(&arena, node);
+    const struct json *capacities = storage_capacities_of_node(&arena, node);
     struct resources allocatable, requested;
     resources_of_list(&arena, json_absent(list) ? json_path(node, "status.capacity") : list, &allocatable);
     resources_zero(&arena, &allocatable, &requested);
@@ -158,7 +160,7 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     bool unschedulable = json_path_bool(node, "spec.unschedulable", false);
     unsigned features = features_of(node);
     *ret_other = came || features != n->features || unschedulable != n->unschedulable || !alike(labels, n->labels) ||
-                 !alike(taints, n->taints) || !alike(data_disks, n->data_disks) ||
+                 !alike(taints, n->taints) || !alike(data_disks, n->data_disks) || !alike(capacities, n->capacities) ||
                  !resources_equal(&allocatable, &n->allocatable);
     if (*ret_other && !came)
         node_count(s, n, -1);
@@ -169,6 +171,7 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     n->labels = labels;
     n->taints = taints;
     n->data_disks = data_disks;
+    n->capacities = capacities;
     n->features = features;
     n->unschedulable = unschedulable;
     n->allocatable = allocatable;

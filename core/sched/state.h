@@ -71,6 +71,7 @@ struct sched_node {
     struct arena arena;                 /* of labels, taints and extended resources */
     const struct json *labels;          /* NULL when none */
     const struct json *data_disks;      /* storage/data_disks.h; in the same arena */
+    const struct json *capacities;      /* storage/volume_capacity.h; likewise */
     struct sched_image **images;
     size_t image_count;
     uint32_t *domains; /* by topology: the number of the label's value, or SCHED_NO_DOMAIN */

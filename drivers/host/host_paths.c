@@ -101,7 +101,7 @@ static int mount_directory(int state_fd, const char *path, struct err *err)
 {
     char source[32];
     CLEANUP_FD int source_fd = -1, target_fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    STR_MUST_FORMAT(source, sizeof source, "host%s", path);
+    STR_MUST_FORMAT(source, sizeof source, HOST_STATE_DIR "%s", path);
     if (target_fd < 0 || path_make_dirs(state_fd, source, 0755, 0, 0, &source_fd) < 0)
         return err_set_errno(err, "%s", path);
     if (same_file(source_fd, target_fd))

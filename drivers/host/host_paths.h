@@ -10,6 +10,8 @@
 
 #include "base/str.h"
 
+#define HOST_STATE_DIR "host" /* below STATE */
+
 /* A file here replaces the image's file of the same name in /etc. Rewrite it in place: a mount
  * does not follow a rename. */
 #define HOST_RUN_DIR "/run/host"

@@ -226,6 +226,7 @@ static const struct runtime_ops ops = {
     .volume_set = pod_volumes_set,
     .volume_open = pod_volumes_read,
     .volume_room = local_volumes_room,
+    .disk_space = disk_space_measure,
     .volume_remove = local_volumes_remove,
     .host_path = pod_volumes_host_path,
     .volume_dir = volume_dirs_call,

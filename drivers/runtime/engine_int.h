@@ -235,6 +235,9 @@ void local_volumes_set(struct engine *e, const struct runtime_volume *v, runtime
 void local_volumes_room(void *self, const char *path, runtime_room_fn *done, void *ctx);
 void local_volumes_remove(void *self, const char *name, runtime_done_fn *done, void *ctx);
 
+/* ---- disk_space.c ---- */
+void disk_space_measure(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx);
+
 /* ---- image_volumes.c ---- */
 int image_volumes_set(struct sandbox *p, int volumes, const struct runtime_volume *v, struct err *err) MUST_CHECK;
 const struct sandbox *image_volumes_user(struct engine *e, const char *image_id); /* or NULL */

@@ -12,6 +12,8 @@
 #include "kernel-glue/abi/quota.h"
 
 enum { MODE_UNFINISHED = S_ISVTX | 0700 }; /* until the directory has its project */
+/* One block, so that only empty files and links reach the limit of inodes before that of bytes. */
+enum { BYTES_PER_INODE = 4096 };
 
 bool local_volume_is_own(const struct local_volumes *own, const char *path)
 {
@@ -93,7 +95,9 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
         return err_set_errno(err, "cannot create %s", v->path);
     if ((rc = open_directory(v->path, &fd, err)) < 0)
         return rc;
-    rc = for_claim && v->size_limit_bytes > 0 ? quota_tree_limit(fd, v->size_limit_bytes) : 0;
+    const int64_t bytes = for_claim ? v->size_limit_bytes : 0;
+    if (bytes > 0)
+        rc = quota_tree_limit(fd, (struct quota_amount){bytes, (bytes - 1) / BYTES_PER_INODE + 1});
     if (rc < 0 && rc != -E_UNSUPPORTED) {
         close(fd);
         return err_set(err, -rc, "cannot limit the size of %s: %s", v->path, err_text(rc));

@@ -10,9 +10,6 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* One block, so that only empty files and links can reach the limit of inodes before that of bytes. */
-enum { BYTES_PER_INODE = 4096 };
-
 /* Never 0, which is everybody's. */
 static int project_of(int dir_fd, uint32_t *ret_project)
 {
@@ -25,33 +22,68 @@ static int project_of(int dir_fd, uint32_t *ret_project)
     return 0;
 }
 
-int quota_tree_begin(int dir_fd)
+int quota_tree_add(int root_fd, int fd)
 {
     struct fsxattr x;
+    struct stat st;
     uint32_t project;
-    int rc = project_of(dir_fd, &project);
+    int rc = project_of(root_fd, &project);
     if (rc < 0)
         return rc;
-    if (ioctl(dir_fd, FS_IOC_FSGETXATTR, &x) < 0)
+    if (fstat(fd, &st) < 0 || ioctl(fd, FS_IOC_FSGETXATTR, &x) < 0)
         return -err_from_errno(errno);
     x.fsx_projid = project;
-    x.fsx_xflags |= FS_XFLAG_PROJINHERIT;
-    return ioctl(dir_fd, FS_IOC_FSSETXATTR, &x) < 0 ? -err_from_errno(errno) : 0;
+    if (S_ISDIR(st.st_mode))
+        x.fsx_xflags |= FS_XFLAG_PROJINHERIT;
+    return ioctl(fd, FS_IOC_FSSETXATTR, &x) < 0 ? -err_from_errno(errno) : 0;
 }
 
-int quota_tree_limit(int dir_fd, int64_t bytes)
+int quota_tree_begin(int dir_fd)
+{
+    return quota_tree_add(dir_fd, dir_fd);
+}
+
+bool quota_has_project(int fd)
 {
     struct fsxattr x;
-    struct if_dqblk limit = {.dqb_bhardlimit = ((uint64_t)bytes + 1023) / 1024,
-                             .dqb_ihardlimit = ((uint64_t)bytes + BYTES_PER_INODE - 1) / BYTES_PER_INODE,
-                             .dqb_valid = QIF_LIMITS};
+    return ioctl(fd, FS_IOC_FSGETXATTR, &x) == 0 && x.fsx_projid;
+}
+
+bool quota_is_available(int fd)
+{
+    struct if_dqinfo info;
+    return syscall(__NR_quotactl_fd, fd, QCMD((unsigned)Q_GETINFO, PRJQUOTA), 0, &info) == 0;
+}
+
+static int control_tree(int dir_fd, unsigned command, struct if_dqblk *quota)
+{
+    struct fsxattr x;
     uint32_t project;
     int rc = project_of(dir_fd, &project);
     if (rc < 0)
         return rc;
     if (ioctl(dir_fd, FS_IOC_FSGETXATTR, &x) < 0 || x.fsx_projid != project)
         return -E_UNSUPPORTED;
-    if (syscall(__NR_quotactl_fd, dir_fd, QCMD((unsigned)Q_SETQUOTA, PRJQUOTA), project, &limit) < 0)
+    if (syscall(__NR_quotactl_fd, dir_fd, QCMD(command, PRJQUOTA), project, quota) < 0)
         return errno == ESRCH || errno == ENOSYS || errno == ENOTSUP ? -E_UNSUPPORTED : -err_from_errno(errno);
+    return 0;
+}
+
+int quota_tree_limit(int dir_fd, struct quota_amount limit)
+{
+    struct if_dqblk quota = {.dqb_bhardlimit = ((uint64_t)limit.bytes + QIF_DQBLKSIZE - 1) / QIF_DQBLKSIZE,
+                             .dqb_ihardlimit = (uint64_t)limit.inodes,
+                             .dqb_valid = QIF_LIMITS};
+    return control_tree(dir_fd, Q_SETQUOTA, &quota);
+}
+
+int quota_tree_read(int dir_fd, struct quota_amount *ret_used, struct quota_amount *ret_limit)
+{
+    struct if_dqblk quota = {0};
+    int rc = control_tree(dir_fd, Q_GETQUOTA, &quota);
+    if (rc < 0)
+        return rc;
+    *ret_used = (struct quota_amount){(int64_t)quota.dqb_curspace, (int64_t)quota.dqb_curinodes};
+    *ret_limit = (struct quota_amount){(int64_t)(quota.dqb_bhardlimit * QIF_DQBLKSIZE), (int64_t)quota.dqb_ihardlimit};
     return 0;
 }

@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 # timeout: 1800
-"""The appliance with a full state partition: it reboots, refuses what needs room, and recovers by deletes."""
+"""The appliance whose hostPaths reach their quota, and then with a state partition that a privileged pod has filled:
+it reboots, refuses what needs room, and recovers by deletes."""
 
 import json
 import os
+import re
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -14,13 +17,15 @@ import incidents  # noqa: E402
 import releases  # noqa: E402
 from control import expect  # noqa: E402
 from full_disk import FULL, claim, with_claim  # noqa: E402
-from pc import Pc  # noqa: E402
-from pods import Object, pod, thing, until  # noqa: E402
+from pc import Pc, run  # noqa: E402
+from pods import Object, pod, same, thing, until  # noqa: E402
 from steps import attempt  # noqa: E402
 
 VERSION = "machine.keelson.dev/v1alpha1"
-# Into a host path, which has no quota. ext4 returns what it had set aside for a write once that is on the disk.
+# ext4 returns what it had set aside for a write once that is on the disk.
 FILL = "for i in 1 2 3; do cat /dev/zero >>/v/blocks; sync; done 2>/dev/null"
+MEDIA = {"hostPath": {"path": "/mnt/media"}}
+RECORD = "cat /dev/zero >>/v/old/film; cat /dev/zero >>/v/old/new; echo ended; sleep 10000"
 
 pc = Pc(Path(cluster.BUILD, "full-disk-long"))
 signed = releases.Releases(pc.dir / "releases")
@@ -50,20 +55,87 @@ def configure(max_pods: int) -> None:
     expect(status["phase"] == "Applied" and get("node", "pc")["status"]["capacity"]["pods"] == str(max_pods), status)
 
 
-def fills() -> None:
-    """pods fill the state partition, and the console says so"""
+def inside(name: str, script: str) -> str:
+    return pc.kubectl("exec", name, "--", "sh", "-c", script)
+
+
+def condition(kind: str) -> str:
+    return next((str(c["status"]) for c in pc.api.get("node", "pc")["status"]["conditions"] if c["type"] == kind), "")
+
+
+def wait_recorded() -> None:
+    until(lambda: pc.api.logs("recorder"), lambda log: "ended" in log, 200)
+    same(pc.api.logs("recorder").count("quota exceeded"), 2)
+    until(lambda: condition("HostPathsFull"), lambda status: status == "True", 200)
+
+
+def node_works(max_pods: int) -> None:
+    expect("created" in create(), "a new object is refused")
+    configure(max_pods)
+    inside("data", "fallocate -l 59M /v/rows")
+    pc.api.create(pod(f"critical{max_pods}", "echo x >/written", nodeName="pc", restartPolicy="Never", priorityClassName="system-node-critical"))
+    until(lambda: pc.api.get("pod", f"critical{max_pods}")["status"]["phase"], lambda phase: phase == "Succeeded", 200)
+    free, size = map(int, inside("data", "stat -f -c '%a %b' /").split())
+    expect(free > size // 10 and condition("DiskPressure") == "False", f"{free} of {size} blocks are free")
+    inside("data", "rm /v/rows")
+
+
+def earlier_files() -> None:
+    """files that are in no project, as earlier releases wrote them, keep working"""
+    (pc.dir / "film").write_bytes(b"film" * (1 << 20))
+    run("debugfs", "-w", "-f", "-", disk.state, input="".join(f"mkdir host{path}\n" for path in ("", "/mnt", "/mnt/media", "/mnt/media/old")) +
+        f"cd host/mnt/media/old\nwrite {pc.dir}/film film\nsymlink link film\nsif link uid 7\nmknod pipe p\nsif pipe mode 010640\n")
+    expect(subprocess.run(["e2fsck", "-fy", disk.state], capture_output=True).returncode in (0, 1), "debugfs does not count quota")
     pc.start(disk.drive("virtio-blk-pci"))
     pc.wait_ready()
     pc.load_busybox()
-    configure(50)
-    send("create", claim("data", "60Mi"), with_claim("data", "cat /dev/zero >>/v/blocks; touch /tmp/done; sleep 10000"),
-         pod("host", volume={"hostPath": {"path": "/data/fill", "type": "DirectoryOrCreate"}}, nodeName="pc",
-             priorityClassName="system-node-critical"))
-    pc.kubectl("wait", "--for=condition=Ready", "pod/data", "pod/host", "--timeout=200s")
-    pc.kubectl("exec", "data", "--", "sh", "-c", "until [ -e /tmp/done ]; do sleep 1; done")
-    pc.kubectl("exec", "host", "--", "sh", "-c", FILL)
+    send("create", claim("data", "60Mi"), with_claim("data", "sleep 10000"),
+         pod("recorder", f"until [ -e /v/go ]; do sleep 1; done; {RECORD}", MEDIA, nodeName="pc", terminationGracePeriodSeconds=1))
+    pc.kubectl("wait", "--for=condition=Ready", "pod/data", "pod/recorder", "--timeout=200s")
+    same(inside("recorder", "cd /v; mkdir new; for f in film link pipe; do ln old/$f new/$f; done; head -c 4 new/link; stat -c ' %u' new/link; "
+                            "stat -c '%F %a' new/pipe; rm -r new"), "film 7\nfifo 640\n")
+
+
+def host_paths_stop() -> None:
+    """a hostPath stops at its quota: the store, the configuration, a granted volume and new pods go on"""
+    said = inside("recorder", "mkdir /v/many; cd /v/many; seq 100000 | xargs touch 2>&1 | head -n 1; stat -f -c '%d %c' /")
+    free, inodes = map(int, said.split()[-2:])
+    expect("quota exceeded" in said and free > inodes // 20, said)
+    inside("recorder", "rm -r /v/many; touch /v/go")
+    wait_recorded()
+    health = subprocess.run([pc.build / "keelson", "health", "--kubeconfig", pc.kubeconfig], capture_output=True, text=True)
+    expect(health.returncode == 1 and "have reached their quota" in health.stdout, health)
+    expect("HostPathsFull" in pc.kubectl("get", "events"), "there is no event")
+    node_works(40)
+
+
+def limit_is_lifted() -> None:
+    """a shutdown leaves no limit that an earlier release would keep, and the next boot sets it before pods write"""
+    pc.power_off()
+    project = re.search(r"Project: +(\d+)", run("debugfs", "-R", "stat host", disk.state))
+    assert project
+    _, used, _, limit, *_ = run("debugfs", "-R", f"get_quota project {project[1]}", disk.state).splitlines()[-1].split()
+    expect(int(used) > 4 << 20 and int(limit) == 0, (used, limit))
+    pc.start(disk.drive("virtio-blk-pci"))
+    pc.wait_ready()
+    until(lambda: inside("recorder", "echo up") + inside("data", "echo up"), bool, 200)
+    wait_recorded()
+    node_works(50)
+    inside("recorder", "rm /v/go /v/old/*")
+    until(lambda: condition("HostPathsFull"), lambda status: status == "False", 200)
+
+
+def fills() -> None:
+    """a privileged pod fills the state partition; the console and the Node say so, and no pod is evicted"""
+    send("create", pod("host", volume={"hostPath": {"path": "/data/fill", "type": "DirectoryOrCreate"}}, nodeName="pc",
+                       container={"securityContext": {"privileged": True}}, priorityClassName="system-node-critical"))
+    pc.kubectl("wait", "--for=condition=Ready", "pod/host", "--timeout=200s")
+    inside("data", "fallocate -l 59M /v/rows")
+    inside("host", FILL)
     pc.wait(FULL)
     expect(FULL in create(), "a new object is accepted")
+    until(lambda: str(pc.api.get("node", "pc")["status"]["conditions"]), lambda said: re.search(r"volumes hold 59Mi, pods 0Mi, hostPaths \d\d+Mi", said), 200)
+    same(pc.api.get("pod", "recorder")["status"]["phase"], "Running")
 
 
 def reboots() -> None:
@@ -99,7 +171,8 @@ def recovers() -> None:
 
 try:
     with incidents.allowed("node exited and is restarted"):
-        passed = all([attempt(str(step.__doc__), step) for step in (fills, reboots, configuration, upgrade, recovers)])
+        passed = all([attempt(str(step.__doc__), step) for step in (
+            earlier_files, host_paths_stop, limit_is_lifted, fills, reboots, configuration, upgrade, recovers)])
     if not passed:
         print("".join(f"# {line}\n" for line in pc.console().splitlines()[-40:]))
 finally:

@@ -4,13 +4,13 @@
  * removes before the object goes (core/node/volumes/disks.c).
  *
  * A key is a node: all that is given of its disk is decided one after the other, so that no two
- * claims are promised the same bytes. The size is a promise that is counted, no wall: a pod may write
- * more than it asked for.
+ * claims are promised the same bytes. The node measures how many there are (storage/volume_capacity.h).
  */
 #include "codec/quantity.h"
 #include "ctl/ctl_int.h"
 #include "storage/data_disks.h"
 #include "storage/storage.h"
+#include "storage/volume_capacity.h"
 
 enum { OBJECT_BYTES = 8 * 1024 * 1024 };
 
@@ -34,7 +34,7 @@ struct disk {
     struct plan *p;
     const char *node;
     const struct json *object; /* the Node; NULL: there is none any more */
-    const struct json *data_disks;
+    const struct json *data_disks, *capacities;
     struct pool pools; /* the system disk's, and then those that were needed */
 };
 
@@ -47,6 +47,7 @@ static struct pool *pool_of(struct disk *d, struct str id)
         pool = pool->next;
     if (pool || !storage_disk_by_id(d->data_disks, id, &disk) || !(pool = arena_alloc(d->a, sizeof *pool)))
         return pool;
+    disk.capacity_bytes = storage_capacity(d->capacities, id, disk.capacity_bytes);
     *pool = (struct pool){.next = d->pools.next, .disk = disk};
     return d->pools.next = pool;
 }
@@ -300,8 +301,10 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         return err_set(err, -rc, "key: %s", err_text(rc));
     struct disk d = {.u = u, .a = a, .p = p, .node = name, .object = object_json(cache_get(u->nodes, "", name), a)};
     d.data_disks = storage_disks_of_node(a, d.object);
+    d.capacities = storage_capacities_of_node(a, d.object);
     d.pools.disk.path = storage_annotation(d.object, STORAGE_LOCAL_PATH);
-    d.pools.disk.capacity_bytes = quantity_text_value(json_str(json_get(json_path(d.object, "status.allocatable"), "ephemeral-storage")));
+    d.pools.disk.capacity_bytes = storage_capacity(
+        d.capacities, STR(""), quantity_text_value(json_str(json_get(json_path(d.object, "status.allocatable"), "ephemeral-storage"))));
     char *here = arena_printf(a, "node:%s", name);
     if (here) {
         cache_index_each(u->volumes, "storage", here, count, &d);
@@ -360,10 +363,11 @@ static void claim_changed(void *unit, struct object *old, struct object *new)
         map_remove(&u->told, str_of(old->uid));
 }
 
-static struct str data_disks_of(struct arena *a, const struct object *node)
+static bool same_disks(struct arena *a, const struct object *old, const struct object *new)
 {
-    return object_mentions(node, STR(DATA_DISKS_ANNOTATION)) ? storage_annotation(object_json(node, a), DATA_DISKS_ANNOTATION)
-                                                             : STR("");
+    const struct json *was = object_read(old, a), *is = object_read(new, a);
+    return str_eq(storage_annotation(was, DATA_DISKS_ANNOTATION), storage_annotation(is, DATA_DISKS_ANNOTATION)) &&
+           str_eq(storage_annotation(was, STORAGE_CAPACITY_ANNOTATION), storage_annotation(is, STORAGE_CAPACITY_ANNOTATION));
 }
 
 /* Its heartbeats are no news. */
@@ -371,7 +375,7 @@ static void node_changed(void *unit, struct object *old, struct object *new)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, OBJECT_BYTES);
-    if (!old || !new || !str_eq(data_disks_of(&a, old), data_disks_of(&a, new)))
+    if (!old || !new || !same_disks(&a, old, new))
         ctl_enqueue_self(unit, old, new);
 }
 

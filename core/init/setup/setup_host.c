@@ -7,6 +7,7 @@
 #include "base/version.h"
 #include "config/config.h"
 #include "drivers/host/host_paths.h"
+#include "drivers/host/host_quota.h"
 #include "drivers/host/identity.h"
 #include "drivers/host/storage_names.h"
 #include "init/setup/setup_int.h"
@@ -30,6 +31,9 @@ static int write_line(const char *path, const char *text, struct err *err)
 
 static int mount_paths(const char *state_dir, const struct host_identity *id, struct err *err)
 {
+    struct err why = {0};
+    if (host_quota_begin(state_dir, &why) < 0)
+        log_warn("hostPaths can fill the disk until the next boot: %s", why.text);
     int rc = write_line(HOST_RUN_DIR "/machine-id", id->machine_id, err);
     if (rc == 0)
         rc = write_line(HOST_RUN_DIR "/hostname", id->name, err);
@@ -37,7 +41,6 @@ static int mount_paths(const char *state_dir, const struct host_identity *id, st
         rc = write_os_release(err);
     if (rc == 0)
         rc = host_paths_mount(state_dir, err);
-    struct err why = {0};
     if (rc == 0 && storage_names_write("/", id->machine_id, &why) < 0)
         log_warn("iSCSI, NVMe and NFS lack this node's name until the next boot: %s", why.text);
     return rc;

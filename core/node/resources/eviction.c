@@ -15,11 +15,19 @@
 #include "node/sandbox.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
+#include "node/volumes/volume_space.h"
 
 enum {
     CLEARING_MS = 30 * 1000, /* a pod that will not go does not hold up the next for longer */
     RANKS = 3,
+    MIB = 1 << 20,
+    MESSAGE_BYTES = 384,
 };
+
+/* A pod is large from this share of the threshold on, or from large_at. Below small_at it holds
+ * little more than every pod does. */
+enum { LARGE_SHARE_OF_THRESHOLD = 32 };
+static const int64_t small_at[DISK_UNITS] = {MIB, 256}, large_at[DISK_UNITS] = {64LL * MIB, 16384};
 
 struct candidate {
     char uid[UID_TEXT];
@@ -33,6 +41,9 @@ struct eviction {
     struct threshold_met threshold_met; /* that the pods are being measured for */
     unsigned waiting;                   /* for so many of them */
     struct candidate worst;             /* so far; afterwards the victim */
+    struct candidate worst_small;       /* the same, with the small pods of a full disk */
+    int64_t used_by_all, used_by_small, disk_used[DISK_UNITS];
+    char holders[MESSAGE_BYTES]; /* empty unless no pod is worth evicting */
     int64_t clearing_until_ms, soft_pod_grace_ms;
 };
 
@@ -57,6 +68,13 @@ void eviction_free(struct eviction *e)
 bool eviction_condition(const struct eviction *e, enum pressure_condition condition)
 {
     return e->pressure.conditions[condition];
+}
+
+const char *eviction_message(const struct eviction *e, enum pressure_condition condition)
+{
+    return condition == DISK_PRESSURE && e->holders[0]
+               ? e->holders
+               : pressure_texts[condition].message[eviction_condition(e, condition)];
 }
 
 int eviction_admit_pod(struct step *s, struct err *err)
@@ -84,9 +102,61 @@ static const char *format_quantity(int64_t amount, char text[QUANTITY_TEXT])
     return text;
 }
 
+static bool is_of_disk(const struct threshold_met *s)
+{
+    return s->signal == PRESSURE_DISK || s->signal == PRESSURE_INODES;
+}
+
+static enum disk_unit unit_of(const struct threshold_met *s)
+{
+    return s->signal == PRESSURE_DISK ? DISK_BYTES : DISK_INODES;
+}
+
+static void report_holders(struct eviction *e)
+{
+    const struct threshold_met *s = &e->threshold_met;
+    const struct disk_space *space = volume_space_system(e->node->volume_space);
+    const enum disk_unit unit = unit_of(s);
+    const long long per = unit == DISK_BYTES ? MIB : 1, host = space->host[unit];
+    const long long rest =
+        e->disk_used[unit] - space->volumes[unit] - e->used_by_all - (host > 0 ? host : 0);
+    const char *suffix = unit == DISK_BYTES ? "Mi" : " inodes";
+    const bool first = !e->holders[0];
+    char host_paths[64] = "hostPaths, ";
+    if (host >= 0)
+        STR_MUST_FORMAT(host_paths, sizeof host_paths, "hostPaths %lld%s, ", host / per, suffix);
+    str_shorten_format(e->holders, sizeof e->holders,
+                       "%lld%s free, below the threshold of %lld%s, and evicting pods would not "
+                       "help. Local volumes hold %lld%s, pods %lld%s, %simages and other files "
+                       "%lld%s. Remove files or claims, or enlarge the disk",
+                       s->available / per, suffix, s->threshold / per, suffix,
+                       space->volumes[unit] / per, suffix, e->used_by_all / per, suffix, host_paths,
+                       (rest > 0 ? rest : 0) / per, suffix);
+    if (!first)
+        return;
+    events_node(e->node, "Warning", "NoPodToEvict", "%s", e->holders);
+    registration_refresh(e->node->registration);
+}
+
+static void forget_holders(struct eviction *e)
+{
+    if (e->holders[0])
+        registration_refresh(e->node->registration);
+    e->holders[0] = 0;
+}
+
 static void evict_worst(struct eviction *e)
 {
     const struct threshold_met *s = &e->threshold_met;
+    if (is_of_disk(s) && e->used_by_small >= s->threshold)
+        e->worst = e->worst_small;
+    if (is_of_disk(s) && !e->worst.uid[0]) {
+        e->pressure.fruitless[s->signal] = true;
+        report_holders(e);
+        return;
+    }
+    if (is_of_disk(s))
+        forget_holders(e);
     struct pod *p = pods_get(e->node, e->worst.uid);
     char message[EVENTS_MESSAGE_BYTES], amounts[4][QUANTITY_TEXT];
     int64_t grace_ms = s->hard ? 0 : e->soft_pod_grace_ms;
@@ -105,6 +175,15 @@ static void evict_worst(struct eviction *e)
     pod_evict(p, grace_ms, message);
 }
 
+static void keep_worse(struct candidate *worst, const struct candidate *c)
+{
+    size_t i = 0;
+    while (i < RANKS - 1 && c->rank[i] == worst->rank[i])
+        i++;
+    if (!worst->uid[0] || c->rank[i] > worst->rank[i])
+        *worst = *c;
+}
+
 /* First who uses more than it asked for, then the lower priority, then the larger excess. */
 static void consider(struct eviction *e, const struct pod *p, const struct runtime_usage *u)
 {
@@ -113,6 +192,8 @@ static void consider(struct eviction *e, const struct pod *p, const struct runti
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *spec = json_get(pod_tree(p, &a), "spec");
+    const struct threshold_met *s = &e->threshold_met;
+    e->used_by_all += used[s->signal] > 0 ? used[s->signal] : 0;
     if (!spec || pod_is_critical(p, spec))
         return;
     struct candidate c = {
@@ -123,11 +204,15 @@ static void consider(struct eviction *e, const struct pod *p, const struct runti
     c.rank[1] = -json_path_i64(spec, "priority", 0);
     c.rank[2] = uncounted ? INT64_MAX : c.used - c.request;
     STR_MUST_COPY(c.uid, sizeof c.uid, str_of(p->uid));
-    size_t i = 0;
-    while (i < RANKS - 1 && c.rank[i] == e->worst.rank[i])
-        i++;
-    if (!e->worst.uid[0] || c.rank[i] > e->worst.rank[i])
-        e->worst = c;
+    const bool large = !is_of_disk(s) || uncounted || c.used >= large_at[unit_of(s)] ||
+                       c.used > s->threshold / LARGE_SHARE_OF_THRESHOLD;
+    if (!large && c.used < small_at[unit_of(s)])
+        return;
+    keep_worse(&e->worst_small, &c);
+    if (large)
+        keep_worse(&e->worst, &c);
+    else
+        e->used_by_small += c.used;
 }
 
 static void measured(void *ctx, const struct runtime_result *r, const struct runtime_usage *u)
@@ -142,17 +227,13 @@ static void measured(void *ctx, const struct runtime_result *r, const struct run
         evict_worst(e);
 }
 
-static bool is_of_disk(const struct threshold_met *s)
-{
-    return s->signal == PRESSURE_DISK || s->signal == PRESSURE_INODES;
-}
-
 static void measure_pods(struct eviction *e)
 {
     struct node *n = e->node;
     struct map_iter it;
     void *value;
-    e->worst = (struct candidate){0};
+    e->worst = e->worst_small = (struct candidate){0};
+    e->used_by_all = e->used_by_small = 0;
     e->waiting = 1; /* this function's own */
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
         struct pod *p = value;
@@ -199,6 +280,11 @@ static void report_changes(struct eviction *e, const struct pressure *before)
     }
 }
 
+static bool is_below(const struct pressure *p, enum pressure_signal signal)
+{
+    return p->was_hard[signal] || p->was_soft[signal];
+}
+
 void eviction_sync(struct eviction *e, const struct machine_usage *u)
 {
     struct node *n = e->node;
@@ -210,8 +296,12 @@ void eviction_sync(struct eviction *e, const struct machine_usage *u)
     void *value;
     bool is_short = pressure_observe(&e->pressure, u, now_ms, &s);
     report_changes(e, &before);
+    if (!is_below(&e->pressure, PRESSURE_DISK) && !is_below(&e->pressure, PRESSURE_INODES))
+        forget_holders(e);
     if (!node_recovered(n))
         return;
+    if (e->pressure.conditions[DISK_PRESSURE] && !before.conditions[DISK_PRESSURE])
+        volume_space_refresh(n->volume_space);
     for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);)
         ephemeral_check(value);
     if (!is_short)
@@ -220,6 +310,8 @@ void eviction_sync(struct eviction *e, const struct machine_usage *u)
         (victim && !sandbox_is_removed(victim) && now_ms < e->clearing_until_ms))
         return;
     e->threshold_met = s;
+    e->disk_used[DISK_BYTES] = u->disk_bytes - u->disk_available_bytes;
+    e->disk_used[DISK_INODES] = u->inodes - u->inodes_free;
     events_node(n, "Warning", "EvictionThresholdMet", "Attempting to reclaim %s",
                 pressure_resource(s.signal));
     if (!is_of_disk(&s) || !reclaim_disk(n))

@@ -16,6 +16,7 @@
 #include "node/resources/limits.h"
 #include "node/runtime_check.h"
 #include "node/status/register.h"
+#include "node/volumes/volume_space.h"
 #include "storage/attachment.h"
 #include "storage/storage.h"
 
@@ -167,7 +168,7 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     for (enum pressure_condition i = 0; i < PRESSURE_CONDITIONS; i++) {
         const struct pressure_texts *words = &pressure_texts[i];
         bool holds = eviction_condition(n->eviction, i);
-        put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], words->message[holds]);
+        put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], eviction_message(n->eviction, i));
     }
     bool ready = node_ready(n) && !node_is_shutting_down(n);
     put_condition(n, a, conditions, current, "Ready", ready, ready ? "KubeletReady" : "KubeletNotReady",
@@ -193,6 +194,10 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     if (ignores || condition_find(current, HEALTH_SETTINGS_IGNORED))
         put_condition(n, a, conditions, current, HEALTH_SETTINGS_IGNORED, ignores, ignores ? "NoRoomForPods" : "AllSettingsApplied",
                       ignores ? n->o.ignored_settings : "all settings are in effect");
+    const char *full = volume_space_host_paths_full(n->volume_space);
+    if (full || condition_find(current, HEALTH_HOST_PATHS_FULL))
+        put_condition(n, a, conditions, current, HEALTH_HOST_PATHS_FULL, full, full ? "QuotaReached" : "QuotaNotReached",
+                      full ? full : "hostPaths have room");
     struct err excess;
     const bool exceeded = admit_check_all(n, &excess) < 0;
     if (exceeded || condition_find(current, HEALTH_PODS_DO_NOT_FIT))

@@ -19,6 +19,7 @@
 #include "node/context.h"
 #include "node/status/cloud.h"
 #include "node/status/status.h"
+#include "node/volumes/volume_space.h"
 #include "storage/storage.h"
 
 enum {
@@ -261,6 +262,7 @@ static void looked_up(void *ctx, const struct client_reply *reply)
     }
     if (reply->rc == -E_NOT_FOUND) {
         cloud_register(n, &a, o);
+        volume_space_annotate(n->volume_space, &a, o);
         json_set(&a, o, "status", node_status(n, &a, NULL));
         rc = ask(r, "POST", "/api/v1/nodes", NULL, o, labelled, &r->status_call);
     } else if (reply->rc < 0) {

@@ -198,6 +198,11 @@ void disks_made(struct disks *d, const char *volume)
         tell(j, "application/merge-patch+json", &a, metadata);
 }
 
+struct cache *disks_volumes(const struct disks *d)
+{
+    return d->volumes;
+}
+
 int disks_new(struct node *n, struct disks **ret_disks)
 {
     struct disks *d = mem_zalloc(sizeof *d);

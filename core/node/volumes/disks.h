@@ -11,6 +11,7 @@
 
 int disks_new(struct node *n, struct disks **ret_disks) MUST_CHECK;
 void disks_free(struct disks *d);
+struct cache *disks_volumes(const struct disks *d); /* the PersistentVolumes of this node */
 /* The directory of a volume is there, and data may be in it: a missing one is never made again. */
 void disks_made(struct disks *d, const char *volume);
 

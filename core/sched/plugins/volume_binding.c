@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "client/free_volumes.h"
 #include "codec/quantity.h"
+#include "storage/volume_capacity.h"
 
 struct want { /* a claim that is not bound */
     const struct json *claim;
@@ -239,7 +240,7 @@ static const char *lacks_local_space(struct sched_part *p, const struct want *w,
     struct storage_disk disk = {.capacity_bytes = node->allocatable.storage_bytes - node->requested.storage_bytes};
     if (name.n && !storage_disk_by_name(node->data_disks, name, &disk))
         return "node(s) didn't have the StorageClass's data disk ready";
-    int64_t left = disk.capacity_bytes - volumes_given(self_of(p), node->name, disk.id);
+    int64_t left = storage_capacity(node->capacities, disk.id, disk.capacity_bytes) - volumes_given(self_of(p), node->name, disk.id);
     for (const struct want *o = v->wants; o <= w; o++) {
         if (!takes_local_space(o) || !str_eq(storage_disk_name_of_class(o->class), name))
             continue;

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """docs/storage/data-disks.md on a Linux host. The disks are small file systems in memory."""
 
+import json
 import os
 import subprocess
 import sys
@@ -67,7 +68,7 @@ def volumes_lie_on_the_disk_and_never_exceed_it(h: Host) -> None:
     h.node.start("c", "c", "20Mi")
     h.node.wait_event("c", "did not have enough free storage")
     h.node.expand("a", "75Mi")
-    h.node.wait_event("a", "the data disk of node node1 has 10Mi left for volumes, but the claim requests 15Mi more")
+    h.node.wait_event("a", "Mi left for volumes, but the claim requests 15Mi more")
     removed = h.directory("b", FIRST)
     h.api().delete("pod", "c")
     h.api().delete("pvc", "c")
@@ -75,6 +76,18 @@ def volumes_lie_on_the_disk_and_never_exceed_it(h: Host) -> None:
     h.api().delete("pvc", "b")
     h.node.until(lambda: h.node.get("pvc", "a")["status"]["capacity"], lambda capacity: capacity == {"storage": "75Mi"})
     assert not removed.exists()
+
+
+def other_files_on_the_disk_are_not_granted(h: Host) -> None:
+    (FIRST / "other").write_bytes(bytes(15 << 20))
+    h.node.expand("a", "76Mi")  # a change makes the node measure at once
+    h.node.until(lambda: json.loads(h.node.get("node", "node1")["metadata"]["annotations"]["machine.keelson.dev/volume-capacity"]),
+                 lambda capacities: capacities[h.node.disks()["bulk"]["id"]] <= 85 << 20)
+    h.node.start("d", "d", "20Mi")
+    h.node.wait_event("d", "did not have enough free storage")
+    h.api().delete("pod", "d")
+    h.api().delete("pvc", "d")
+    (FIRST / "other").unlink()
 
 
 def pods_wait_for_a_missing_disk_and_nothing_is_written_in_its_place(h: Host) -> None:
@@ -130,6 +143,6 @@ def a_read_only_disk_starts_no_pod(h: Host) -> None:
 if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(Host(), [(step.__name__.replace("_", " "), step) for step in (
-        a_disk_is_not_touched_before_its_configuration_is_confirmed, volumes_lie_on_the_disk_and_never_exceed_it,
+        a_disk_is_not_touched_before_its_configuration_is_confirmed, volumes_lie_on_the_disk_and_never_exceed_it, other_files_on_the_disk_are_not_granted,
         pods_wait_for_a_missing_disk_and_nothing_is_written_in_its_place, another_disk_serves_new_volumes_only,
         the_first_disk_returns_with_its_data, a_volume_of_an_absent_disk_is_deleted_only_on_request, a_read_only_disk_starts_no_pod)]))

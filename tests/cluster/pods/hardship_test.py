@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""A node on a host whose runtime is killed step by step (EXHAUSTIVE=1: at each), and whose inodes run out."""
+"""A node on a host whose runtime is killed step by step (EXHAUSTIVE=1: at each), and whose disk runs out."""
 import itertools
+import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -11,9 +13,10 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 import mischief  # noqa: E402
 from control import expect  # noqa: E402
-from pods import INSPECTOR, apply, boot, get, inside, kubectl, pod, same, until, wait_ready, wait_status  # noqa: E402
+from full_disk import claim  # noqa: E402
+from pods import INSPECTOR, apply, boot, get, inside, kubectl, pod, same, until, wait_event, wait_ready, wait_status  # noqa: E402
 
-CONFIG = "pods: {eviction: {soft: {nodefs.inodesFree: 50%}, soft_grace_seconds: 1, period_seconds: 1}}\n"
+CONFIG = "pods: {eviction: {soft: {nodefs.inodesFree: 50%}, soft_grace_seconds: 1, period_seconds: 1, transition_seconds: 0}}\n"
 POLITE = "trap exit TERM; sleep 10000 & wait"
 
 
@@ -49,9 +52,40 @@ def orphaned_exec(h: hosts.Hosts) -> None:
     expect("the container runtime has restarted" in said, said)
 
 
-def inodes(h: hosts.Hosts) -> None:
+def volumes(h: hosts.Hosts) -> None:
+    def with_claim(name: str, mib: int) -> None:
+        apply(h, claim(name, f"{mib}Mi"), pod(name, POLITE, {"persistentVolumeClaim": {"claimName": name}}, nodeName=None))
+
+    def offered_mib() -> int:
+        return int(json.loads(get(h, "node", "node1")["metadata"]["annotations"]["machine.keelson.dev/volume-capacity"])["system"]) >> 20
     apply(h, pod("modest", nodeName="node1"))
     wait_ready(h, "modest")
+    with open(f"{h.host('node1').data}/other", "wb") as f:
+        os.posix_fallocate(f.fileno(), 0, 300 << 20)
+    mib = until(offered_mib, lambda mib: 50 < mib < 140)
+    with_claim("all", mib - 4)
+    wait_ready(h, "all")
+    with_claim("more", 20)
+    wait_event(h, "more", "did not have enough free storage")
+    inside(h, "all", f"fallocate -l {mib - 4}M /v/all")
+    disk = os.statvfs(h.host("node1").data)
+    expect(disk.f_bavail > disk.f_blocks // 10, f"a full volume leaves less than the threshold: {disk}")
+    h.api().delete("pod", "more")
+
+
+def host_path(h: hosts.Hosts) -> None:
+    disk = os.statvfs(h.host("node1").data)
+    apply(h, pod("recorder", f"fallocate -l {disk.f_bavail * disk.f_frsize - (20 << 20)} /v/most; {POLITE}",
+                 {"hostPath": {"path": f"{h.host('node1').data}/media", "type": "DirectoryOrCreate"}}, nodeName="node1"))
+    wait_event(h, "node1", "NoPodToEvict")
+    until(lambda: subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True).stdout,
+          lambda said: re.search(r"DiskPressure: .* Local volumes hold \d\d+Mi, pods 0Mi, hostPaths, images and other files 3\d\dMi", said))
+    same([get(h, "pod", name)["status"]["phase"] for name in ("modest", "all", "recorder")], ["Running"] * 3)
+    inside(h, "recorder", "rm /v/most")
+    until(lambda: get(h, "node", "node1")["status"]["conditions"], lambda found: "KubeletHasNoDiskPressure" in str(found))
+
+
+def inodes(h: hosts.Hosts) -> None:
     apply(h, pod("many", "trap 'exit 7' TERM; cd /v; seq 4500 | xargs touch; sleep 10000 & wait", {"emptyDir": {}},
                  nodeName="node1", terminationGracePeriodSeconds=30))
     status = wait_status(h, "many", '"exitCode": 7')
@@ -66,5 +100,7 @@ if __name__ == "__main__":
         ("a node on a small disk", begin),
         ("an exec session ends with the runtime, and its client is told why", orphaned_exec),
         ("killed at a mount, netlink or cgroup step, the runtime goes on and leaves nothing", crashes),
+        ("without quotas, volumes are granted only what is free above the threshold", volumes),
+        ("a hostPath fills the disk: no pod is evicted, and the node says what holds it", host_path),
         ("below a soft threshold of inodes the pod with the most is evicted, with its grace", inodes),
     ]))

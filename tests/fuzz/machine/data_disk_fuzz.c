@@ -2,6 +2,7 @@
 #include "base/assert.h"
 #include "install/data_disk_layout.h"
 #include "storage/data_disks.h"
+#include "storage/volume_capacity.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -27,6 +28,10 @@ static void read_annotation(struct str text)
                  DATA_DISKS_ANNOTATION, text);
     if (storage_disk_by_name(storage_disks_of_node(&a, node), STR("bulk"), &disk))
         ASSERT(data_disk_id_ok(disk.id) && disk.capacity_bytes > 0);
+    json_set_str(&a, json_path(node, "metadata.annotations"), STORAGE_CAPACITY_ANNOTATION, text);
+    json_set_path(&a, node, "status.nodeInfo.containerRuntimeVersion", json_new_cstr(&a, "r"));
+    const int64_t bytes = storage_capacity(storage_capacities_of_node(&a, node), STR(""), SECTORS);
+    ASSERT(bytes >= 0 && bytes <= SECTORS);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -42,6 +42,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
     if (runtime_get_routes(&a, &m, &routes) == 0)
         for (size_t i = 0; i < routes.count; i++)
             ASSERT(routes.at[i].kind < TUNNEL_KINDS && routes.at[i].peer.pods[0].bits <= 32);
+    struct disk_space_request disk;
+    if (runtime_get_disk_request(&a, &m, &disk) == 0)
+        ASSERT(disk.directory && field_all_whole(disk.grants) && disk.keep[DISK_BYTES] >= 0);
     struct policy_table policy;
     if (runtime_get_policy(&a, &m, &policy) == 0)
         for (size_t i = 0; i < policy.count; i++)

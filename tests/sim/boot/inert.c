@@ -43,6 +43,8 @@ INERT(mount_set);
 INERT(mount_attach);
 INERT(host_paths_mount);
 INERT(host_paths_set_resolv_conf);
+INERT(host_quota_begin);
+INERT(host_quota_lift);
 INERT(storage_names_write);
 INERT(system_image_protect_root);
 INERT(disks_clear_immutable);

@@ -133,10 +133,36 @@ static void a_claim_grows_while_there_is_room(void **state)
     unit_close(&f);
 }
 
+#define MEASURED(runtime, bytes) \
+    "{\"metadata\":{\"name\":\"n1\",\"resourceVersion\":\"" #bytes "\",\"annotations\":{\"machine.keelson.dev/volumes\":\"/disk/volumes\"," \
+    "\"machine.keelson.dev/volume-capacity\":\"{\\\"runtime\\\":\\\"" runtime "\\\",\\\"system\\\":" #bytes "}\"}},\"status\":{" \
+    "\"nodeInfo\":{\"containerRuntimeVersion\":\"new\"},\"allocatable\":{\"ephemeral-storage\":\"10Gi\"}}}"
+
+static void only_what_the_node_has_measured_is_granted(void **state)
+{
+    struct unit_fixture f;
+    (void)state;
+    open_with(&f, MEASURED("new", 6442450944), volume("5Gi", "", "Bound"), claim("old", "7Gi", ",\"volumeName\":\"pvc-u-old\""));
+    assert_null(unit_write(&f, "PUT", VOLUMES));
+    assert_non_null(strstr(f.events, "node n1 has 1Gi left for volumes, but the claim requests 2Gi more"));
+    unit_event(&f, NODES, "MODIFIED", MEASURED("new", 7516192768));
+    assert_non_null(unit_write(&f, "PUT", VOLUMES "/pvc-u-old"));
+    unit_close(&f);
+
+    open_with(&f, MEASURED("new", 1073741824), "", claim("a", "2Gi", ""));
+    assert_null(unit_write(&f, "POST", VOLUMES));
+    unit_close(&f);
+
+    open_with(&f, MEASURED("rolled back from", 1), "", claim("a", "2Gi", ""));
+    assert_non_null(unit_write(&f, "POST", VOLUMES));
+    unit_close(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_volume_lies_on_the_chosen_node),
+        cmocka_unit_test(only_what_the_node_has_measured_is_granted),
         cmocka_unit_test(two_claims_are_not_promised_the_same_bytes),
         cmocka_unit_test(what_a_directory_cannot_be_is_refused_by_name),
         cmocka_unit_test(a_volume_without_its_claim_is_deleted_and_waits_for_its_node_while_there_is_one),

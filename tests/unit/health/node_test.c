@@ -69,6 +69,7 @@ static void a_condition_from_before_a_rollback_does_not_count(void **state)
         {HEALTH_PODS_DO_NOT_FIT, "30", ""},
         {HEALTH_PODS_FORBIDDEN, "59", "could not replace"},
         {HEALTH_PODS_FORBIDDEN, "30", ""},
+        {HEALTH_HOST_PATHS_FULL, "30", ""},
         {"NetworkUnavailable", "30", "NetworkUnavailable"}, /* a CNI plugin sets it once */
     };
     (void)state;

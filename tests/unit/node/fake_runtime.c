@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "fake_world.h"
+#include "port/disk_space.h"
 #include "port/policy.h"
 
 struct answer {
@@ -380,6 +381,15 @@ static void volume_room(void *self, const char *path, runtime_room_fn *done, voi
     done(ctx, &r, &room);
 }
 
+static void disk_space(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx)
+{
+    const int64_t held = of(self)->volume_bytes;
+    const struct disk_space space = {.available_bytes = fake_machine.disk_available_bytes, .granted_bytes = held,
+                                     .filled_bytes = held, .volumes = {held}, .host = {-1, -1}};
+    (void)request;
+    done(ctx, &(struct runtime_result){0, ""}, &space);
+}
+
 static void volume_remove(void *self, const char *name, runtime_done_fn *done, void *ctx)
 {
     note(of(self), "volume_remove %s.", name);
@@ -506,7 +516,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
         container_kill, container_remove, container_update, exec, exec, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, log_open, volume_room, volume_remove, host_path, image_pull, image_get,
         image_list, image_remove, image_load, NULL, NULL, usage, counters, rules_apply, network_setup, routes_apply, policy_apply, NULL,
-        NULL};
+        NULL, disk_space};
     *rt = (struct fake_runtime){.loop = loop, .runtime = {&ops, rt}};
     rt->image_config = "{\"config\":{\"Entrypoint\":[\"/bin/app\"],\"Cmd\":[\"serve\"],\"Env\":[\"PATH=/bin\",\"COLOR=red\"],"
                        "\"WorkingDir\":\"/srv\",\"User\":\"app\"}}";

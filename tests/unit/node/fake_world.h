@@ -76,6 +76,7 @@ struct fake_runtime {
     const char *pull_error, *start_error, *create_error, *pod_error, *routes_error, *policy_rejection, *policy_error;
     const char *update_error;
     const struct fake_usage *usages;
+    int64_t volume_bytes; /* that all local volumes hold */
     const char *const *pulled; /* images of 4 GiB whose names are their ids; NULL ends them */
     int exec_code;
     const char *exec_error; /* why none can begin; NULL: they can */
@@ -103,6 +104,7 @@ struct world {
     struct fake_runtime rt;
     struct node *node;
     const struct json *settings; /* of the next node that starts */
+    const char *volumes_dir;     /* likewise; NULL: it has no local volumes */
     int cpus;                    /* likewise; 0: four */
     int listener[2]; /* what the node listens on, and the end that announces a connection */
     int pending_fd;
