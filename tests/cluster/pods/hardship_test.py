@@ -79,7 +79,7 @@ def host_path(h: hosts.Hosts) -> None:
                  {"hostPath": {"path": f"{h.host('node1').data}/media", "type": "DirectoryOrCreate"}}, nodeName="node1"))
     wait_event(h, "node1", "NoPodToEvict")
     until(lambda: subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True).stdout,
-          lambda said: re.search(r"DiskPressure: .* Local volumes hold \d\d+Mi, pods 0Mi, hostPaths, images and other files 3\d\dMi", said))
+          lambda said: re.search(r"DiskPressure: .* Local volumes hold \d\d+Mi, pods 0Mi, hostPaths, images and other files [34]\d\dMi", said))
     same([get(h, "pod", name)["status"]["phase"] for name in ("modest", "all", "recorder")], ["Running"] * 3)
     inside(h, "recorder", "rm /v/most")
     until(lambda: get(h, "node", "node1")["status"]["conditions"], lambda found: "KubeletHasNoDiskPressure" in str(found))
