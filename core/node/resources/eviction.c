@@ -21,7 +21,7 @@ enum {
     CLEARING_MS = 30 * 1000, /* a pod that will not go does not hold up the next for longer */
     RANKS = 3,
     MIB = 1 << 20,
-    MESSAGE_BYTES = 384,
+    MESSAGE_BYTES = 512,
 };
 
 /* A pod is large from this share of the threshold on, or from large_at. Below small_at it holds
@@ -128,10 +128,10 @@ static void report_holders(struct eviction *e)
     str_shorten_format(e->holders, sizeof e->holders,
                        "%lld%s free, below the threshold of %lld%s, and evicting pods would not "
                        "help. Local volumes hold %lld%s, pods %lld%s, %simages and other files "
-                       "%lld%s. Remove files or claims, or enlarge the disk",
+                       "%lld%s. Find files to remove with `keelson disk usage %s`",
                        s->available / per, suffix, s->threshold / per, suffix,
                        space->volumes[unit] / per, suffix, e->used_by_all / per, suffix, host_paths,
-                       (rest > 0 ? rest : 0) / per, suffix);
+                       (rest > 0 ? rest : 0) / per, suffix, e->node->o.node_name);
     if (!first)
         return;
     events_node(e->node, "Warning", "NoPodToEvict", "%s", e->holders);

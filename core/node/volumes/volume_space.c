@@ -16,7 +16,7 @@
 #include "storage/storage.h"
 #include "storage/volume_capacity.h"
 
-enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, CALL_TIMEOUT_MS = 10 * 1000, MESSAGE_BYTES = 320 };
+enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, CALL_TIMEOUT_MS = 10 * 1000, MESSAGE_BYTES = 512 };
 enum { SLOW_PAUSE_MS = 30 * 1000, PAUSE_PER_SLOW_MS = 300 };
 /* A published capacity lies up to two steps below the measured one, so that it seldom changes. */
 enum { STEPS_IN_UNGRANTED = 32, MAX_STEP_BYTES = 1 << 30 };
@@ -193,9 +193,10 @@ static void check_host_paths(struct volume_space *s)
             s->host_paths_full, sizeof s->host_paths_full,
             "hostPaths hold %lldMi in %lld files and have reached their quota; the rest of the "
             "disk is in use, granted to local volumes (%lldMi) or kept free for the node (%lldMi). "
-            "Remove files or claims, or enlarge the disk",
+            "Find files to remove with `keelson disk usage %s`",
             (long long)space->host[DISK_BYTES] / MIB, (long long)space->host[DISK_INODES],
-            (long long)space->granted_bytes / MIB, (long long)keep(s, DISK_BYTES) / MIB);
+            (long long)space->granted_bytes / MIB, (long long)keep(s, DISK_BYTES) / MIB,
+            s->node->o.node_name);
         events_node(s->node, "Warning", HEALTH_HOST_PATHS_FULL, "%s", s->host_paths_full);
     }
     registration_refresh(s->node->registration);
