@@ -204,9 +204,11 @@ write_ports() {
     printf "API_PORT=%s\nNODE_PORTS='%s'\n" "$2" "${node_ports# }" >"$1"
 }
 
-# new_config NAME ENDPOINT DIR
+# new_config NAME ENDPOINT DIR: by the binary beside DISK_IMAGE, if any, since an older release knows fewer keys
 new_config() {
-    keelson config new --name "$1" --endpoint "$2" --out "$3" >"$dir/config.log" 2>&1 ||
+    config_binary=$(dirname "${DISK_IMAGE:-$build/keelson.img}")/keelson
+    [ -f "$config_binary" ] || config_binary=$build/keelson
+    "$top/image/run-target" "$config_binary" config new --name "$1" --endpoint "$2" --out "$3" >"$dir/config.log" 2>&1 ||
         { cat "$dir/config.log" >&2; die "keelson config new failed"; }
 }
 

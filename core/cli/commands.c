@@ -103,6 +103,9 @@ const struct cli_command cli_commands[] = {
      "Drops the configuration that such a node received through the API.\n"
      "  --pin sha256//BASE64      trust this key, from the console of a node that never joined\n"
      "  --yes                     do not ask for confirmation; also -y"},
+    {"rescue", "unlock", rescue_unlock_main, "ADDRESS FILE --pin sha256//BASE64",
+     "Unlocks a node whose TPM is cleared or gone, with the recovery passphrase in FILE.\n"
+     "  --pin sha256//BASE64      the node's key, from its console"},
     {"reboot", "", reboot_main, "NODE [FLAG...]",
      "Reboots an appliance, and waits until it is Ready again.\n"
      "  --force                   give pods only 30 seconds; also hurries an earlier request\n"
@@ -177,7 +180,8 @@ const struct cli_command cli_commands[] = {
      "  --empty-volumes           restore a claim even if its volume is gone, without the data\n"
      "  --other-cluster           accept the backup of another cluster"},
     {"config", "new", config_new_main, "--image IMAGE | --name NAME --out DIR [FLAG...]",
-     "Generates a cluster CA, keelson.yaml for the first node, and admin.kubeconfig for kubectl.\n"
+     "Generates a cluster CA, keelson.yaml for the first node, admin.kubeconfig for kubectl, and\n"
+     "recovery-passphrase.txt.\n"
      "  --image IMAGE             write keelson.yaml into this disk image instead of a file\n"
      "  --out DIR                 output directory (with --image: the current directory, unless\n"
      "                            it already has an admin.kubeconfig)\n"
@@ -187,8 +191,8 @@ const struct cli_command cli_commands[] = {
      "  --endpoint HOST:PORT      API server address for kubectl (default 127.0.0.1:6443)"},
     {"config", "put", config_put_main, "--image IMAGE FILE",
      "Validates a keelson.yaml and writes it into a disk image.\n"
-     "  --image IMAGE             disk image, such as keelson.img; its ca, name, endpoint and\n"
-     "                            releases are kept unless FILE sets them or joins a cluster"},
+     "  --image IMAGE             disk image, such as keelson.img; its ca, name, endpoint, releases\n"
+     "                            and encryption are kept unless FILE sets them or joins a cluster"},
     {"config", "validate", config_validate_main, "FILE...",
      "Validates each keelson.yaml as a node does. - is standard input."},
     {"config", "keys", keys_main, "",

@@ -17,6 +17,52 @@
 #include "config/config.h"
 #include "keys/pki.h"
 #include "port/file.h"
+#include "port/workstation.h"
+#include "store/backup/backup.h"
+
+#define PASSPHRASE_FILE "recovery-passphrase.txt"
+
+enum { PASSPHRASE_GROUPS = 6, GROUP_LETTERS = 5 };
+
+/* What the owner keeps beside admin.kubeconfig. */
+struct owner_keys {
+    struct release_key release;
+    char passphrase[CONFIG_PASSPHRASE];
+};
+
+/* 150 bits, without characters that are easily confused. */
+static void generate_passphrase(char ret_text[CONFIG_PASSPHRASE])
+{
+    static const char letters[] = "abcdefghijkmnpqrstuvwxyz23456789";
+    uint8_t random[PASSPHRASE_GROUPS * (GROUP_LETTERS + 1) - 1];
+    crypto_random(random, sizeof random);
+    for (size_t i = 0; i < sizeof random; i++)
+        ret_text[i] = (char)(i % (GROUP_LETTERS + 1) == GROUP_LETTERS
+                                 ? '-'
+                                 : letters[random[i] % (sizeof letters - 1)]);
+    ret_text[sizeof random] = 0;
+}
+
+/* An existing file is never replaced: a node may depend on it. */
+static int set_up_passphrase(const char *out, char ret_text[CONFIG_PASSPHRASE], struct err *err)
+{
+    char path[PATH_MAX], line[CONFIG_PASSPHRASE + 1];
+    size_t n;
+    if (!str_format(path, sizeof path, "%s/" PASSPHRASE_FILE, out))
+        return err_set(err, E_LIMIT, "the path of the output directory is too long");
+    if (!file_exists(FILE_HERE, path)) {
+        generate_passphrase(ret_text);
+        STR_MUST_FORMAT(line, sizeof line, "%s\n", ret_text);
+        return workstation_create(path, str_of(line), err);
+    }
+    const int rc = file_read(FILE_HERE, path, line, sizeof line, &n, err);
+    if (rc < 0)
+        return rc;
+    const struct str text = str_trim(str_make(line, n));
+    if (text.n < BACKUP_PASSPHRASE_LEAST || !str_copy(ret_text, CONFIG_PASSPHRASE, text))
+        return err_set(err, E_INVALID, "%s: expected a passphrase of 12 to 255 bytes", path);
+    return 0;
+}
 
 /* In quotes only if YAML would not read it as this text: `no`, `42`, `[::1]:6443`. */
 static void put_setting(struct buf *yaml, const char *key, const char *value)
@@ -50,7 +96,7 @@ static void put_release_key(struct buf *yaml, struct str pem)
 }
 
 static int make(const char *node_name, const char *endpoint, const char *image,
-                struct str release_key, int dir_fd, struct err *err)
+                const struct owner_keys *keys, int dir_fd, struct err *err)
 {
     CLEANUP_BUF struct buf yaml, kubeconfig;
     char server[START_ENDPOINT + 16];
@@ -69,8 +115,11 @@ static int make(const char *node_name, const char *endpoint, const char *image,
     buf_puts(&yaml, "ca:\n");
     put_block(&yaml, "  ", "cert:", buf_str(&ca.cert_pem));
     put_block(&yaml, "  ", "key:", buf_str(&ca.key_pem));
-    if (release_key.n)
-        put_release_key(&yaml, release_key);
+    buf_puts(&yaml, "encryption:\n  recovery_passphrase: ");
+    json_write(&yaml, &(struct json){.type = JSON_STRING, .string = str_of(keys->passphrase)});
+    buf_putc(&yaml, '\n');
+    if (buf_len(&keys->release.public_pem))
+        put_release_key(&yaml, buf_str(&keys->release.public_pem));
     if (!str_format(server, sizeof server, "https://%s", endpoint ? endpoint : "127.0.0.1:6443"))
         rc = err_set(err, E_LIMIT, "the endpoint is too long");
     else
@@ -146,6 +195,9 @@ static void tell(const char *out, const char *image, const struct release_key *k
         printf("%s   %s\n", key->path,
                key->created ? "signs your upgrades; new: keep it secret, and back it up"
                             : "the existing release key, which the node trusts");
+    printf("%s/" PASSPHRASE_FILE "   unlocks the node if its TPM is cleared or its disk is moved: "
+           "keep it secret, and back it up\n",
+           out);
     printf("%s/admin.kubeconfig  for kubectl\n"
            "On first boot the node copies the CA to its state partition. Deleting keelson.yaml "
            "from the\n"
@@ -161,7 +213,7 @@ int config_new_main(int argc, char **argv)
         {"--name", &name},   {"--endpoint", &endpoint},    {"--out", &out},
         {"--image", &image}, {"--release-key", &key_file}, {NULL, NULL}};
     struct err err = {0};
-    struct release_key key = {0};
+    struct owner_keys keys = {0};
     int dir_fd;
     if (!args_parse(argc, argv, options, NULL))
         return 2;
@@ -177,17 +229,18 @@ int config_new_main(int argc, char **argv)
     out = out ? out : ".";
     int rc = file_make_dir(FILE_HERE, out, 0700, (uid_t)-1, &dir_fd, &err);
     if (rc == 0) {
-        if ((rc = release_key_set_up(&key, key_file, out, &err)) == 0 &&
+        if ((rc = release_key_set_up(&keys.release, key_file, out, &err)) == 0 &&
+            (rc = set_up_passphrase(out, keys.passphrase, &err)) == 0 &&
             (rc = save_former(out, image, &err)) == 0)
-            rc = make(name, endpoint, image, buf_str(&key.public_pem), dir_fd, &err);
-        buf_done(&key.public_pem);
+            rc = make(name, endpoint, image, &keys, dir_fd, &err);
+        buf_done(&keys.release.public_pem);
         close(dir_fd);
     }
     if (rc < 0) {
         fprintf(stderr, "keelson: %s\n", err.text);
         return 1;
     }
-    tell(out, image, &key);
+    tell(out, image, &keys.release);
     if (image)
         warn_if_public(image);
     if (image && str_ends(str_of(image), STR(".iso")))

@@ -19,7 +19,7 @@
 #include "port/crypto.h"
 #include "port/file.h"
 
-static const char *const identity_keys[] = {"ca", "name", "endpoint", "releases"};
+static const char *const identity_keys[] = {"ca", "name", "endpoint", "releases", "encryption"};
 enum { IDENTITY_KEYS = sizeof identity_keys / sizeof identity_keys[0], SUFFIX_BYTES = 4 };
 
 struct put {

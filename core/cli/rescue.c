@@ -1,7 +1,10 @@
 /* `keelson rescue`: a node that the API does not reach, at its rescue port. */
 #include "cli/commands.h"
 #include "cli/config_file.h"
+#include "cli/input.h"
 #include "cli/session.h"
+
+enum { PASSPHRASE_FILE_MAX_BYTES = 1024 };
 
 struct rescue {
     struct session session;
@@ -77,4 +80,30 @@ int rescue_revert_main(int argc, char **argv)
                               "and use only its keelson.yaml.",
                               r.words[0]);
     return session_finish(&r.session, rc < 0 ? rc : change(&r.session, &drop, &err), &err);
+}
+
+static int unlock(struct rescue *r, struct err *err)
+{
+    struct session *s = &r->session;
+    struct session_request post = {.method = "POST", .path = "/unlock"};
+    int rc = input_read(s->arena, r->words[1], PASSPHRASE_FILE_MAX_BYTES, &post.text, err);
+    if (rc == 0 && !str_trim(post.text).n)
+        return err_set(err, E_INVALID, "%s is empty: expected the recovery passphrase",
+                       r->words[1]);
+    if (rc < 0 || (rc = session_open_rescue(s, r->words[0], r->pin, err)) < 0)
+        return rc;
+    return change(s, &post, err);
+}
+
+/* A locked node cannot use its certificates, so a server that has one is some other machine. */
+int rescue_unlock_main(int argc, char **argv)
+{
+    struct rescue r = {0};
+    struct err err = {0};
+    if (!parse(&r, argc, argv, 2))
+        return 2;
+    if (!r.pin)
+        return args_error("rescue unlock requires --pin with the value on the node's console or in "
+                          "its log, so that no other machine receives the passphrase");
+    return session_finish(&r.session, unlock(&r, &err), &err);
 }

@@ -119,6 +119,17 @@ const struct config_key config_keys[] = {
          "backup to restore when the node has no datastore yet: a path on a Linux host, or a file "
          "next to `keelson.yaml` on the appliance. Ignored once a datastore exists"},
 
+    {"encryption", .type = CONFIG_OBJECT},
+    {"encryption.tpm", .type = CONFIG_BOOL, .fixed = true, .default_text = "`true`",
+     .description = "seal the node's keys with its TPM, if it has one. With `false`, the disk "
+                    "alone gives them away"},
+    {"encryption.recovery_passphrase", .type = CONFIG_TEXT, .restarts = RESTART(NODE),
+     .sensitive = true, .withheld = true, .min = BACKUP_PASSPHRASE_LEAST,
+     .max = CONFIG_PASSPHRASE - 1, .expected = "a passphrase of 12 to 255 bytes",
+     .default_text = "the previous one; on a control plane node that never had one, "
+                     "`backup.passphrase`",
+     .description = "passphrase (12 to 255 bytes) that unlocks the disk without the TPM"},
+
     {"boot_partition", .type = CONFIG_OBJECT},
     {"boot_partition.remove_secrets", .type = CONFIG_BOOL, .restarts = RESTART(NODE),
      .default_text = "`false`",

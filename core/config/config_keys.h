@@ -55,6 +55,7 @@ struct config_key {
     bool cluster_wide; /* it must be the same on all nodes */
     bool addressing;   /* it decides whether other machines can reach this one */
     bool sensitive;    /* not a `secret`, but it may hold credentials: it is never shown */
+    bool withheld;     /* `sensitive`, and no role gets it: only setup steps read it */
 
     const char *preset; /* JSON that roles see when the key is absent; not in lists and maps */
     const char *default_text; /* the default in words, where there is no preset */

@@ -247,7 +247,7 @@ static void make_public(const struct config_key *k, struct json *v)
          part = next) {
         const struct config_key *row = row_within(k, part->key);
         next = part->next;
-        if (k->type == CONFIG_OBJECT && (row->secret || json_absent(part)))
+        if (k->type == CONFIG_OBJECT && (row->secret || row->withheld || json_absent(part)))
             json_remove_key(v, part->key);
         else
             make_public(row, part);

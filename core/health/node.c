@@ -168,6 +168,12 @@ static void check_software(struct health_report *r, const struct json *node,
                               (long long)json_path_i64(p, "restarts", 0),
                               json_path_cstr(p, "lastError"));
     }
+    if (json_path_bool(machine, "encryption.tpm", false) &&
+        !json_path_bool(machine, "encryption.recoveryPassphrase", false))
+        health_report_add(r, about(node, false, "No recovery passphrase", NULL),
+                          "%s loses its keys if its TPM is cleared, as by a firmware update: set "
+                          "encryption.recovery_passphrase",
+                          name);
     for (const struct json *slot = json_first(json_get(machine, "slots")); slot; slot = slot->next)
         if (json_path_bool(slot, "booted", false) && !str_is(json_path_str(slot, "state"), "Good"))
             health_report_add(r, about(node, false, "Release on trial", NULL),

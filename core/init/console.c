@@ -110,7 +110,7 @@ static void render(struct console *c)
         put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
     put_processes(c);
     put_health(c);
-    if (c->unhealthy || c->sup->roles[ROLE_RESCUE].pid)
+    if (c->unhealthy || c->sup->state.locked || c->sup->roles[ROLE_RESCUE].pid)
         put_field(c, "port 10270", c->sup->rescue_notice);
     for (int i = 0; i < NOTICE__COUNT; i++)
         put_field(c, "NOTE", c->notices[i]);

@@ -34,6 +34,11 @@ static int copy_sources(int fd, int *ret_fd, struct err *err)
     return 0;
 }
 
+int supervisor_configuration_sources(const struct supervisor *s, int *ret_fd, struct err *err)
+{
+    return copy_sources(s->configuration.running_fd, ret_fd, err);
+}
+
 void supervisor_configuration_take(struct supervisor *s, struct imsg_in *result)
 {
     struct imsg_cursor at = {0};

@@ -56,6 +56,9 @@ int supervisor_configuration_bind_etcd(struct supervisor *s, const struct net_ad
 /* Puts the imported secrets and the stored layers over keelson.yaml. False: there are none, and
  * `loaded` is not called. Its ctx is the supervisor. */
 bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn *loaded);
+/* A new descriptor of the running sources. */
+int supervisor_configuration_sources(const struct supervisor *s, int *ret_fd,
+                                     struct err *err) MUST_CHECK;
 void supervisor_configuration_init(struct supervisor *s);
 void supervisor_configuration_done(struct supervisor *s);
 /* These two ignore other operations. The first replaces *input_fd with the running sources. Once it

@@ -42,6 +42,8 @@ static void finished(void *ctx, int rc, const char *message, struct imsg_in *res
     rc = supervisor_configuration_end(s, operation, rc, result, &err);
     if (rc == 0 && operation == OPERATION_RAISE_FORMAT)
         supervisor_state_take_format(s, result);
+    if (rc == 0 && operation == OPERATION_UNLOCK)
+        supervisor_state_unlock(s, result);
     if (s->roles[o->caller].pid == o->caller_pid)
         respond(s, o->caller, o->request_id, rc, rc ? err.text : "", rc ? NULL : fds);
     for (int i = 0; i < 2 && fds[i] >= 0; i++)
@@ -77,8 +79,11 @@ static int admit(struct supervisor *s, enum role_id from, const struct operation
     }
     if (!slot)
         return err_set(err, E_BUSY, "%s: too many operations are running", operation->name);
-    *ret_slot = slot;
-    return 0;
+    const int rc =
+        operation == operation_get(OPERATION_UNLOCK) ? supervisor_state_admit_unlock(s, err) : 0;
+    if (rc == 0)
+        *ret_slot = slot;
+    return rc;
 }
 
 /* For what has secrets, and so goes to the operation and never to its caller. */

@@ -12,6 +12,7 @@
 #define DEFAULT_TPM "/dev/tpmrm0"
 
 enum { RETRY_MS = 5000, PATH_BYTES = START_PATH + 32 };
+enum { PROMPT_UNLOCK_ATTEMPTS = 5, UNLOCK_PAUSE_MS = 60 * 1000 };
 
 static bool has(const struct supervisor *s, const char *name)
 {
@@ -126,18 +127,35 @@ static void load_configuration(struct supervisor *s)
         configuration_loaded(s, NULL);
 }
 
+static void take_key(struct supervisor *s, struct imsg_in *result)
+{
+    if (s->state.key_fd >= 0)
+        close(s->state.key_fd);
+    s->state.key_fd = imsg_take_fd(result);
+}
+
+/* The rescue port is started at once, so that the console or the log shows its pin. */
+static void lock(struct supervisor *s, const char *problem)
+{
+    supervisor_state_wait(s, problem);
+    if (!s->state.locked && s->sockets[ROLE_SOCKET_RESCUE] >= 0) {
+        supervisor_start(s, s->met);
+        supervisor_activate(s, ROLE_RESCUE);
+    }
+    s->state.locked = true;
+}
+
 static void key_opened(void *ctx, int rc, const char *message, struct imsg_in *result)
 {
     struct supervisor *s = ctx;
     if (s->stopping)
         return;
     if (rc < 0) {
-        supervisor_state_wait(s, message);
+        lock(s, message);
         return;
     }
-    if (s->state.key_fd >= 0)
-        close(s->state.key_fd);
-    s->state.key_fd = imsg_take_fd(result);
+    s->state.locked = false;
+    take_key(s, result);
     supervisor_state_take_format(s, result);
     if ((rc = offer_key(s)) < 0)
         supervisor_state_wait(s, err_text(rc));
@@ -149,15 +167,16 @@ static void key_opened(void *ctx, int rc, const char *message, struct imsg_in *r
 static bool open_key(struct supervisor *s)
 {
     const char *tpm = s->o.tpm ? s->o.tpm : DEFAULT_TPM;
-    const struct setup_step step = {.id = STEP_DISK_KEY,
-                                    .arguments = {.directory = s->start.data_dir, .path = tpm},
-                                    .fd = -1,
-                                    .done = key_opened,
-                                    .ctx = s};
+    struct setup_step step = {.id = STEP_DISK_KEY,
+                              .arguments = {.directory = s->start.data_dir,
+                                            .path = tpm,
+                                            .has_imports = s->configuration.has_imports},
+                              .done = key_opened,
+                              .ctx = s};
     if (!s->o.tpm && !file_exists(FILE_HERE, tpm) && !has(s, DISK_KEY_DIR))
         return false;
-    int rc = supervisor_setup(s, &step);
-    if (rc < 0)
+    int rc = supervisor_configuration_sources(s, &step.fd, NULL);
+    if (rc < 0 || (rc = supervisor_setup(s, &step)) < 0)
         supervisor_state_wait(s, err_text(rc));
     return true;
 }
@@ -165,8 +184,32 @@ static bool open_key(struct supervisor *s)
 static void load_again(void *ctx)
 {
     struct supervisor *s = ctx;
-    if (!s->stopping && (s->state.key_fd >= 0 || !open_key(s)))
+    const bool is_open = s->state.key_fd >= 0 && !s->state.locked;
+    if (!s->stopping && (is_open || !open_key(s)))
         load_configuration(s);
+}
+
+int supervisor_state_admit_unlock(struct supervisor *s, struct err *err)
+{
+    const int64_t now_ms = loop_now_ms(s->o.loop);
+    if (!s->state.locked)
+        return err_set(err, E_CONFLICT, "this node is not locked");
+    if (now_ms < s->state.next_unlock_ms)
+        return err_set(err, E_TOO_MANY, "too many attempts; try again in %lld s",
+                       (long long)(s->state.next_unlock_ms - now_ms + 999) / 1000);
+    if (++s->state.unlock_attempts >= PROMPT_UNLOCK_ATTEMPTS)
+        s->state.next_unlock_ms = now_ms + UNLOCK_PAUSE_MS;
+    return 0;
+}
+
+/* A step that is running has no key yet. If it fails, the next one gets this. */
+void supervisor_state_unlock(struct supervisor *s, struct imsg_in *result)
+{
+    if (!s->state.locked)
+        return;
+    take_key(s, result);
+    if (loop_timer_armed(&s->state.retry))
+        loop_timer_set(s->o.loop, &s->state.retry, 0);
 }
 
 bool supervisor_state_load(struct supervisor *s, bool on_trial, configuration_loaded_fn *loaded)

@@ -1,9 +1,14 @@
 /*
- * The disk key: 32 random bytes that only this machine's TPM can unseal, and that encrypt the
- * node's secret files (port/secret_file.h). It is stored twice, as disk-key/sealed and
- * disk-key/copy in the data directory, each as port/tpm.h returns it.
+ * The disk key: 32 random bytes that encrypt the node's secret files (port/secret_file.h). These
+ * files of the data directory hold it:
  *
- * A key is never replaced or given up while a file needs it.
+ *   disk-key/sealed, disk-key/copy   sealed by the TPM, as port/tpm.h returns it
+ *   disk-key/recovery                under the recovery passphrase (disk_passphrase.h)
+ *   disk-key/plain                   in clear text, followed by its SHA-256. Only if sealing was
+ *                                    turned off after files had been encrypted
+ *
+ * A key is never replaced or given up while a file needs it. The sealed copies are replaced only
+ * with one that the TPM has just unsealed, so a TPM that is absent for a while finds its own again.
  */
 #ifndef KEYS_DISK_KEY_H
 #define KEYS_DISK_KEY_H
@@ -11,8 +16,9 @@
 #include "port/secret_file.h"
 #include "port/tpm.h"
 
-#define DISK_KEY_DIR "disk-key"
-/* Holds the reason why a TPM is present but not used. */
+#define DISK_KEY_DIR        "disk-key"
+#define DISK_KEY_PLAIN_FILE DISK_KEY_DIR "/plain"
+/* Holds the reason why a TPM that is present, or was, is not used. */
 #define DISK_KEY_PROBLEM_FILE DISK_KEY_DIR "/problem"
 
 struct disk_key {
@@ -21,9 +27,18 @@ struct disk_key {
     uint8_t bytes[DISK_KEY_BYTES];
 };
 
-/* Unseals the key, or creates it. tpm.ops is NULL if there is no TPM; `absent` then says why. After
- * a failure, whose message has the remedy, the node must wait and try again. */
-int disk_key_open(int data_fd, struct tpm tpm, const char *absent, struct disk_key *ret_key,
+struct disk_key_options {
+    struct tpm tpm;     /* ops is NULL if there is none */
+    const char *absent; /* why there is none */
+    bool sealing_off;
+    /* Tried if the TPM does not unseal the key. */
+    const uint8_t *unlocked;   /* the key, as disk_passphrase_unlock has returned it; or NULL */
+    struct str passphrases[2]; /* may be empty */
+};
+
+/* Opens the key, or creates it. One that the TPM did not unseal is sealed again if that is
+ * possible. After a failure, whose message has the remedy, the node must wait and try again. */
+int disk_key_open(int data_fd, const struct disk_key_options *o, struct disk_key *ret_key,
                   struct err *err) MUST_CHECK;
 
 #endif

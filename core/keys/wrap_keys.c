@@ -5,14 +5,15 @@
 
 #include "base/log.h"
 #include "port/file.h"
-#include "port/key_wrap.h"
+#include "port/secret_file.h"
 #include "store/crc32c.h"
 #include "store/disk/format.h"
 
 enum {
     COPY_STRIDE = 4096, /* rounded up to it */
     LINE_MOST = 64 + (TPM_SEALED_MOST + 2) / 3 * 4,
-    FILE_MOST = 2 * (WRAP_KEYS_MAX * LINE_MOST + COPY_STRIDE),
+    COPY_LINE_MAX = 64 + (KEY_WRAP_BYTES + 2) / 3 * 4,
+    FILE_MOST = 2 * (WRAP_KEYS_MAX * (LINE_MOST + COPY_LINE_MAX) + COPY_STRIDE),
     DAY_S = 24 * 3600,
     PACKED_HEAD = 20,
 };
@@ -45,6 +46,11 @@ static bool line_read(struct str line, struct wrap_key *ret_key)
         str_to_u64(part[1], &made) < 0 || made > INT64_MAX || base64_decode(bytes, &n, part[3]) < 0 ||
         n > TPM_SEALED_MOST)
         return false;
+    if (str_is(part[2], "disk") && n == KEY_WRAP_BYTES) {
+        *ret_key = (struct wrap_key){.generation = (uint32_t)generation, .made_s = (int64_t)made, .has_copy = true};
+        memcpy(ret_key->copy, bytes, n);
+        return true;
+    }
     bool by_tpm = str_is(part[2], "tpm");
     if (!by_tpm && (!str_is(part[2], "plain") || n != AEAD_KEY_BYTES))
         return false;
@@ -56,6 +62,19 @@ static bool line_read(struct str line, struct wrap_key *ret_key)
         memcpy(ret_key->key, bytes, n);
     mem_wipe(bytes, sizeof bytes);
     return true;
+}
+
+/* Adds the form of another line. */
+static void merge(struct wrap_key *key, struct wrap_key *line)
+{
+    if (line->has_copy && !key->has_copy) {
+        key->has_copy = true;
+        memcpy(key->copy, line->copy, sizeof key->copy);
+    } else if (line->size && !key->size) {
+        line->has_copy = key->has_copy;
+        memcpy(line->copy, key->copy, sizeof key->copy);
+        *key = *line;
+    }
 }
 
 static void lines_read(struct wrap_keys *k, struct str text)
@@ -71,7 +90,10 @@ static void lines_read(struct wrap_keys *k, struct str text)
             continue;
         }
         size_t at = k->count;
-        if (find(k, key.generation) || at == WRAP_KEYS_MAX)
+        struct wrap_key *known = find(k, key.generation);
+        if (known)
+            merge(known, &key);
+        if (known || at == WRAP_KEYS_MAX)
             continue;
         for (; at && k->keys[at - 1].generation > key.generation; at--)
             k->keys[at] = k->keys[at - 1];
@@ -83,22 +105,29 @@ static void lines_read(struct wrap_keys *k, struct str text)
         log_warn("file keys/%s: a line is damaged; using the intact lines", file_name);
 }
 
-static void copy_write(const struct wrap_keys *k, struct buf *out)
+static void line_write(const struct wrap_key *key, const char *form, struct str bytes, struct buf *out)
 {
     char text[LINE_MOST];
     uint8_t sum[4];
-    for (size_t i = 0; i < k->count; i++) {
-        const struct wrap_key *key = &k->keys[i];
-        size_t from = buf_len(out);
-        base64_encode(text, key->bytes, key->size);
-        buf_printf(out, "%u %lld %s %s ", key->generation, (long long)key->made_s, key->by_tpm ? "tpm" : "plain", text);
-        if (out->failed)
-            break;
-        put_u32(sum, crc32c(0, buf_str(out).p + from, buf_len(out) - from));
-        hex_encode(text, sum, sizeof sum);
-        buf_printf(out, "%s\n", text);
-    }
+    size_t from = buf_len(out);
+    base64_encode(text, bytes.p, bytes.n);
+    buf_printf(out, "%u %lld %s %s ", key->generation, (long long)key->made_s, form, text);
     mem_wipe(text, sizeof text);
+    if (out->failed)
+        return;
+    put_u32(sum, crc32c(0, buf_str(out).p + from, buf_len(out) - from));
+    hex_encode(text, sum, sizeof sum);
+    buf_printf(out, "%s\n", text);
+}
+
+static void copy_write(const struct wrap_keys *k, struct buf *out)
+{
+    for (const struct wrap_key *key = k->keys; key < k->keys + k->count; key++) {
+        if (key->size)
+            line_write(key, key->by_tpm ? "tpm" : "plain", str_make(key->bytes, key->size), out);
+        if (key->has_copy)
+            line_write(key, "disk", str_make(key->copy, sizeof key->copy), out);
+    }
 }
 
 static int file_save(const struct wrap_keys *k, struct err *err)
@@ -139,6 +168,52 @@ void wrap_keys_done(struct wrap_keys *k)
     mem_wipe(k, sizeof *k);
 }
 
+static bool is_plain(const struct wrap_key *key)
+{
+    return key->size && !key->by_tpm;
+}
+
+bool wrap_keys_are_recoverable(struct str text)
+{
+    struct wrap_keys k = {0};
+    bool all = true;
+    lines_read(&k, text);
+    for (size_t i = 0; i < k.count; i++)
+        all &= k.keys[i].has_copy || is_plain(&k.keys[i]);
+    wrap_keys_done(&k);
+    return all;
+}
+
+/* ---- the copies under the disk key ---- */
+
+static int copy_make(struct wrap_key *key)
+{
+    uint8_t with[AEAD_KEY_BYTES], generation[4];
+    put_u32(generation, key->generation);
+    int rc = secret_file_derive_key(STR("store.key"), with);
+    if (rc == 0)
+        rc = crypto_key_wrap(with, str_make(generation, 4), key->key, key->copy);
+    mem_wipe(with, sizeof with);
+    key->has_copy = rc == 0;
+    return rc;
+}
+
+static bool copy_open(const struct wrap_key *key, uint8_t ret_key[AEAD_KEY_BYTES])
+{
+    uint8_t with[AEAD_KEY_BYTES], generation[4];
+    put_u32(generation, key->generation);
+    bool opened = key->has_copy && secret_file_has_key() && secret_file_derive_key(STR("store.key"), with) == 0 &&
+                  crypto_key_unwrap(with, str_make(generation, 4), key->copy, ret_key) == 0;
+    mem_wipe(with, sizeof with);
+    return opened;
+}
+
+static void tpm_give_up(struct wrap_keys *k)
+{
+    k->tpm.ops->done(k->tpm.ctx);
+    k->tpm = (struct tpm){0};
+}
+
 /* ---- wrapping ---- */
 
 static const char remedy[] = "Without it this node's store cannot be read. Put the file back, or empty the data "
@@ -159,10 +234,18 @@ static int key_open(struct wrap_keys *k, uint32_t generation, const struct wrap_
     *ret_key = key;
     if (key->open)
         return 0;
-    int rc = k->tpm.ops ? k->tpm.ops->unseal(k->tpm.ctx, str_make(key->bytes, key->size), &secret, err)
-                        : err_set(err, E_PERM, "this machine has no TPM, or hides it");
+    int rc = !key->size   ? err_set(err, E_PERM, "this node's disk key does not open it")
+             : k->tpm.ops ? k->tpm.ops->unseal(k->tpm.ctx, str_make(key->bytes, key->size), &secret, err)
+                          : err_set(err, E_PERM, "this machine has no TPM, or hides it");
     if (rc == 0 && buf_len(&secret) != AEAD_KEY_BYTES)
         rc = err_set(err, E_CORRUPT, "the TPM unsealed something that is not a key");
+    if (rc < 0 && copy_open(key, key->key)) {
+        if (rc == -E_TIMEOUT) /* its response may still come, and be taken for the next one */
+            tpm_give_up(k);
+        err_clear(err);
+        key->open = key->stale = true;
+        return 0;
+    }
     if (rc < 0)
         return err_wrap(err, rc, "file keys/%s is sealed by the TPM of the machine that made it. On another machine, or "
                                  "after the TPM was cleared, restore a backup into an empty data directory, or join the "
@@ -236,23 +319,39 @@ static bool forget(struct wrap_keys *k, const struct seal_keys *keys, int64_t no
     return any;
 }
 
+static int key_seal(struct wrap_keys *k, struct wrap_key *key, struct err *err)
+{
+    CLEANUP_BUF struct buf sealed;
+    buf_init(&sealed, TPM_SEALED_MOST);
+    int rc = k->tpm.ops->seal(k->tpm.ctx, str_make(key->key, sizeof key->key), &sealed, err);
+    if (rc < 0)
+        return rc;
+    key->by_tpm = true;
+    key->stale = false;
+    key->size = (uint16_t)buf_len(&sealed);
+    memcpy(key->bytes, buf_str(&sealed).p, key->size);
+    return 0;
+}
+
+static void key_make_plain(struct wrap_key *key)
+{
+    key->by_tpm = key->stale = key->has_copy = false;
+    key->size = sizeof key->key;
+    memcpy(key->bytes, key->key, sizeof key->key);
+}
+
+static bool seals(const struct wrap_keys *k)
+{
+    return k->tpm.ops && !k->sealing_off;
+}
+
 /* Where there is a TPM, nothing stays in the file plain. */
 static int protect_all(struct wrap_keys *k, struct err *err)
 {
     int rc = 0;
-    for (size_t i = 0; i < k->count && k->tpm.ops && rc == 0; i++) {
-        struct wrap_key *key = &k->keys[i];
-        CLEANUP_BUF struct buf sealed;
-        buf_init(&sealed, TPM_SEALED_MOST);
-        if (key->by_tpm)
-            continue;
-        rc = k->tpm.ops->seal(k->tpm.ctx, str_make(key->key, sizeof key->key), &sealed, err);
-        if (rc < 0)
-            break;
-        key->by_tpm = true;
-        key->size = (uint16_t)buf_len(&sealed);
-        memcpy(key->bytes, buf_str(&sealed).p, key->size);
-    }
+    for (size_t i = 0; i < k->count && seals(k) && rc == 0; i++)
+        if (is_plain(&k->keys[i]))
+            rc = key_seal(k, &k->keys[i], err);
     return rc;
 }
 
@@ -261,17 +360,58 @@ static int key_make(struct wrap_keys *k, uint32_t generation, int64_t made_s, st
 {
     bool sealed = k->count && k->keys[k->count - 1].by_tpm;
     struct wrap_key *key = &k->keys[k->count++];
-    *key = (struct wrap_key){.generation = generation, .made_s = made_s, .open = true, .size = AEAD_KEY_BYTES};
+    *key = (struct wrap_key){.generation = generation, .made_s = made_s, .open = true};
     crypto_random(key->key, sizeof key->key);
-    memcpy(key->bytes, key->key, sizeof key->key);
+    key_make_plain(key);
+    if (!k->sealing_off && secret_file_has_key() && copy_make(key) < 0)
+        return err_set(err, E_NOMEM, "out of memory");
     int rc = protect_all(k, err);
-    if (rc == 0 || sealed)
+    if (rc < 0 && sealed)
         return rc;
-    log_err("the TPM does not seal the key that wraps the store's, which lies on the disk plain therefore: %s", err->text);
-    err_clear(err);
-    k->tpm.ops->done(k->tpm.ctx);
-    k->tpm = (struct tpm){0};
+    if (rc < 0) {
+        log_err("the TPM does not seal the key that wraps the store's%s: %s",
+                key->has_copy ? "" : ", which lies on the disk plain therefore", err->text);
+        err_clear(err);
+        tpm_give_up(k);
+    }
+    if (key->has_copy && !key->by_tpm)
+        key->size = 0;
     return 0;
+}
+
+/* Returns whether its lines have changed. */
+static bool key_update(struct wrap_keys *k, struct wrap_key *key)
+{
+    uint8_t copy[AEAD_KEY_BYTES];
+    struct err err = {0};
+    if (k->sealing_off) {
+        bool changed = !is_plain(key) || key->has_copy;
+        key_make_plain(key);
+        return changed;
+    }
+    bool changed = !copy_open(key, copy) && copy_make(key) == 0;
+    mem_wipe(copy, sizeof copy);
+    if (!k->tpm.ops || (key->size && !key->stale))
+        return changed;
+    if (key_seal(k, key, &err) == 0)
+        return true;
+    log_warn("the TPM does not seal the key that wraps the store's, so the disk key alone protects it: %s", err.text);
+    tpm_give_up(k);
+    return changed;
+}
+
+void wrap_keys_update(struct wrap_keys *k)
+{
+    struct err err = {0};
+    const struct wrap_key *opened;
+    for (size_t i = 0; i < k->count && (k->sealing_off || secret_file_has_key()); i++) {
+        if (key_open(k, k->keys[i].generation, &opened, &err) == 0)
+            k->unsaved |= key_update(k, &k->keys[i]);
+        else
+            log_warn("%s", err.text);
+    }
+    if (k->unsaved && (k->unsaved = file_save(k, &err) < 0))
+        log_err("cannot update keys/%s: %s", file_name, err.text);
 }
 
 static int renew_all(struct wrap_keys *k, struct seal_keys *keys, int64_t made_s, int64_t now_s, struct err *err)
@@ -296,7 +436,7 @@ static int renew_all(struct wrap_keys *k, struct seal_keys *keys, int64_t made_s
         *key = (struct seal_key){.number = keys->count > 1 ? key[-1].number + 1 : 1, .made_s = made_s};
         crypto_random(key->key, sizeof key->key);
         log_info("the datastore has a new encryption key, wrapped with generation %u, which is stored %s", newest(k),
-                 k->keys[k->count - 1].by_tpm ? "sealed by the TPM" : "unencrypted");
+                 k->keys[k->count - 1].by_tpm ? "sealed by the TPM" : k->keys[k->count - 1].size ? "unencrypted" : "under the disk key");
     }
     mem_wipe(&before, sizeof before);
     return rc;
@@ -311,7 +451,7 @@ int wrap_keys_answer(struct wrap_keys *k, struct seal_keys *keys, bool renew, in
     if (rc < 0)
         return rc;
     const struct wrap_key *last = k->count ? &k->keys[k->count - 1] : NULL;
-    if (renew || !last || !keys->count || (k->tpm.ops && !last->by_tpm))
+    if (renew || !last || !keys->count || (seals(k) && is_plain(last)))
         rc = renew_all(k, keys, made_s, now_s, err);
     else if (forget(k, keys, now_s, false))
         rc = file_save(k, err);
@@ -320,6 +460,8 @@ int wrap_keys_answer(struct wrap_keys *k, struct seal_keys *keys, bool renew, in
     for (size_t i = 0; i < keys->count && rc == 0; i++)
         if (keys->keys[i].generation != last->generation && (rc = key_wrap(last, &keys->keys[i])) < 0)
             err_set(err, -rc, "%s", err_text(rc));
+    if (rc == 0)
+        wrap_keys_update(k);
     return rc;
 }
 

@@ -6,6 +6,10 @@
  * base64; CRC32C of what stands before it, in hexadecimal. All lines stand twice, 4 KiB apart, so
  * that damage to one is survived.
  *
+ * A process that has the disk key adds a line of the form "disk" for each key: the key wrapped with one
+ * that is derived from the disk key. Whatever unlocks the disk therefore opens the store, too. Without a
+ * TPM, that is a new key's only line. Release 0.2.0 skips such lines as damaged, and uses the others.
+ *
  * A key wrapped: 12 bytes of nonce, the key under AES-256-GCM, 16 bytes of tag; its number is
  * authenticated.
  */
@@ -13,6 +17,7 @@
 #define KEYS_WRAP_KEYS_H
 
 #include "port/crypto.h"
+#include "port/key_wrap.h"
 #include "port/tpm.h"
 #include "store/disk/seal.h"
 
@@ -21,13 +26,18 @@ enum { WRAP_KEYS_MAX = 8 };
 struct wrap_keys {
     int dir_fd;
     struct tpm tpm;
+    bool sealing_off; /* set after wrap_keys_open: all keys become plain */
+    bool unsaved;
     size_t count;
     struct wrap_key {
         uint32_t generation; /* rising */
         int64_t made_s;
         bool by_tpm;
-        uint16_t size;
+        bool stale;    /* the TPM does not unseal it */
+        uint16_t size; /* 0: it has only its copy */
         uint8_t bytes[TPM_SEALED_MOST]; /* as in the file */
+        bool has_copy;
+        uint8_t copy[KEY_WRAP_BYTES]; /* the form "disk" */
         bool open;
         uint8_t key[AEAD_KEY_BYTES]; /* when open */
     } keys[WRAP_KEYS_MAX];
@@ -49,6 +59,12 @@ void wrap_keys_done(struct wrap_keys *k);
  */
 int wrap_keys_answer(struct wrap_keys *k, struct seal_keys *keys, bool renew, int64_t made_s, int64_t now_s,
                      struct err *err) MUST_CHECK;
+
+/* Gives each key the forms that it lacks, and seals again what this TPM does not unseal. wrap_keys_answer
+ * ends with it. A failure is logged, and the next call tries again. */
+void wrap_keys_update(struct wrap_keys *k);
+/* Whether all keys in this text of the file open without the TPM, given the disk key. */
+bool wrap_keys_are_recoverable(struct str text);
 
 /* The store's keys as they travel between control and keys; secrets: unwrapped, too. */
 void store_keys_pack(const struct seal_keys *keys, bool secrets, struct buf *out);

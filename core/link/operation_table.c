@@ -122,6 +122,10 @@ static const struct operation operations[OPERATION__COUNT] = {
                                        .with_key = true,
                                        .with_sources = true,
                                        .limit_s = 600},
+    [OPERATION_UNLOCK] = {.name = "unlock",
+                          .callers = CALLER(RESCUE),
+                          .on_host = true,
+                          .limit_s = 120},
 
     /* Data disks */
     [OPERATION_DATA_DISKS_STATUS] = {.name = "data-disks-status",

@@ -65,6 +65,32 @@ static void reply(struct request *q, const char *content_type, const char *text)
 
 /* ---- routes ---- */
 
+static void succeed(struct request *q, const char *outcome)
+{
+    char text[TEXT_BYTES];
+    str_shorten_format(
+        text, sizeof text,
+        "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},\"status\":\"Success\","
+        "\"message\":\"%s\",\"code\":200}\n",
+        outcome);
+    reply(q, "application/json", text);
+}
+
+static void operate(struct request *q, enum machine_operation operation, struct json *arguments,
+                    operation_done_fn *done)
+{
+    struct machine_operations *operations = &q->server->operations;
+    char address[NET_ADDR_TEXT];
+    if (!q->dry_run) /* there is no audit log without the API */
+        log_warn("%s %s by %s from %s", q->route->method, q->route->path, q->user,
+                 net_addr_format(http_request_peer(q->http), false, address));
+    int rc = q->arena.failed
+                 ? -E_NOMEM
+                 : operations->request(operations->self, operation, arguments, -1, done, q);
+    if (rc < 0)
+        fail(q, rc, err_text(rc));
+}
+
 static void serve_index(struct request *q)
 {
     char text[TEXT_BYTES];
@@ -73,7 +99,8 @@ static void serve_index(struct request *q)
                        "GET    /logs/\n"
                        "GET    /support-bundle\n"
                        "PUT    /configuration\n"
-                       "DELETE /configuration/api\n",
+                       "DELETE /configuration/api\n"
+                       "POST   /unlock\n",
                        keelson_version, q->server->node_name);
     reply(q, "text/plain; charset=utf-8", text);
 }
@@ -98,7 +125,6 @@ static void serve_logs(struct request *q)
 static void configured(void *ctx, const struct operation_result *result)
 {
     struct request *q = ctx;
-    char text[TEXT_BYTES];
     if (result->rc < 0) {
         if (!q->dry_run)
             log_warn("the configuration is unchanged: %s", result->message);
@@ -110,34 +136,19 @@ static void configured(void *ctx, const struct operation_result *result)
         outcome = "the configuration is valid; nothing was changed";
     else if (q->server->appliance)
         outcome = "the configuration is stored; the node reboots to apply it";
-    str_shorten_format(
-        text, sizeof text,
-        "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},\"status\":\"Success\","
-        "\"message\":\"%s\",\"code\":200}\n",
-        outcome);
-    reply(q, "application/json", text);
+    succeed(q, outcome);
 }
 
 /* A misspelled option must not turn a dry run into a change. */
 static void configure(struct request *q, struct json *arguments)
 {
-    struct machine_operations *operations = &q->server->operations;
-    char address[NET_ADDR_TEXT];
     q->dry_run = str_is(q->query, "dryRun=All");
     if (q->query.n && !q->dry_run) {
         fail(q, -E_BAD_REQUEST, "the only option is dryRun=All");
         return;
     }
     json_set_bool(&q->arena, arguments, "dryRun", q->dry_run);
-    if (!q->dry_run) /* there is no audit log without the API */
-        log_warn("%s %s by %s from %s", q->route->method, q->route->path, q->user,
-                 net_addr_format(http_request_peer(q->http), false, address));
-    int rc = q->arena.failed
-                 ? -E_NOMEM
-                 : operations->request(operations->self, OPERATION_CONFIGURATION_REPLACE, arguments,
-                                       -1, configured, q);
-    if (rc < 0)
-        fail(q, rc, err_text(rc));
+    operate(q, OPERATION_CONFIGURATION_REPLACE, arguments, configured);
 }
 
 static void replace_file(struct request *q)
@@ -162,6 +173,31 @@ static void discard_stored(struct request *q)
     configure(q, arguments);
 }
 
+static void unlocked(void *ctx, const struct operation_result *result)
+{
+    struct request *q = ctx;
+    if (result->rc < 0) {
+        log_warn("cannot unlock the disk: %s", result->message);
+        fail(q, result->rc, result->message);
+    } else {
+        succeed(q, "the disk is unlocked; the node starts");
+    }
+}
+
+static void unlock(struct request *q)
+{
+    struct json *arguments = json_new(&q->arena, JSON_OBJECT);
+    const struct str text = str_trim(buf_str(&q->body));
+    if (q->query.n) {
+        fail(q, -E_BAD_REQUEST, "/unlock has no options");
+    } else if (!text.n || text.n >= CONFIG_PASSPHRASE || !utf8_valid(text)) {
+        fail(q, -E_BAD_REQUEST, "send only the recovery passphrase: up to 255 bytes of UTF-8");
+    } else {
+        json_set_str(&q->arena, arguments, "passphrase", text);
+        operate(q, OPERATION_UNLOCK, arguments, unlocked);
+    }
+}
+
 static int find_route(const char *method, struct str path, const struct route **ret_route,
                       struct err *err)
 {
@@ -169,7 +205,8 @@ static int find_route(const char *method, struct str path, const struct route **
                                           {"GET", "/logs/", serve_logs},
                                           {"GET", "/support-bundle", serve_logs},
                                           {"PUT", "/configuration", replace_file},
-                                          {"DELETE", "/configuration/api", discard_stored}};
+                                          {"DELETE", "/configuration/api", discard_stored},
+                                          {"POST", "/unlock", unlock}};
     if (log_service_route(path) == LOG_ROUTE_LOGS)
         path = STR("/logs/");
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {

@@ -2,8 +2,10 @@
 # guests: 2
 # timeout: 3000
 """Searches whole disks for secrets (docs/security/encryption-at-rest.md): a worker's, and one that release a5e3c93 ran
-on. first_light_test.py does it for a control plane node. Arguments select steps by a word of their names."""
+on. first_light_test.py does it for a control plane node. Unlocks a protected disk whose TPM was cleared.
+Arguments select steps by a word of their names."""
 
+import base64
 import json
 import os
 import subprocess
@@ -16,7 +18,7 @@ import migrate_test  # noqa: E402
 import steps  # noqa: E402
 import stolen_disk  # noqa: E402
 from control import expect  # noqa: E402
-from pc import run  # noqa: E402
+from pc import Disk, Pc, run  # noqa: E402
 from pods import pod, same, thing, until  # noqa: E402
 
 SECRET = "canary-51c07be93a"
@@ -94,6 +96,51 @@ def a_worker_gives_away_nothing() -> None:
         c.down()
 
 
+def a_protected_disk_is_unlocked_after_its_tpm_was_cleared() -> None:
+    """Installed as in the README, so without a name, which delays the network of a locked node."""
+    m = Pc(Path(cluster.BUILD, "test-encryption-cleared"))
+    keelson, disk, port = m.build / "keelson", Disk(m.dir / "disk.img"), cluster.free_port()
+    tpms: list[subprocess.Popen[bytes]] = []
+
+    def boot(chip: str) -> None:
+        (m.dir / chip).mkdir()
+        tpms.append(subprocess.Popen(["swtpm", "socket", "--tpm2", "--tpmstate", f"dir={chip}", "--ctrl",
+                                      f"type=unixio,path={chip}/socket", "--terminate"], cwd=m.dir))
+        until((m.dir / chip / "socket").exists, bool)
+        m.start(f"{disk.drive('virtio-blk-pci')} -chardev socket,id=tpm0,path={chip}/socket "
+                "-tpmdev emulator,id=tpm0,chardev=tpm0 -device tpm-crb,tpmdev=tpm0", firmware=True)
+    try:
+        run("cp", "--sparse=always", m.build / "keelson.img", disk.path)
+        run(keelson, "config", "new", "--image", disk.path, "--endpoint", f"127.0.0.1:{m.port}", "--out", m.dir)
+        (m.dir / "more.yaml").write_text("boot_partition: {remove_secrets: true}\n")
+        run(keelson, "config", "put", "--image", disk.path, m.dir / "more.yaml")
+        os.truncate(disk.path, 2 << 30)
+        m.kubeconfig, passphrase = m.dir / "admin.kubeconfig", m.dir / "recovery-passphrase.txt"
+        boot("before")
+        m.wait_ready()
+        m.api.create(thing("Secret", "pw", stringData={"pw": SECRET}))
+        node = m.api.list("nodes")[0]["metadata"]["name"]
+        stolen_disk.wait_protected(m.kubectl, node)
+        m.unplug()
+        same(stolen_disk.search_image(disk.path, [SECRET.encode(), passphrase.read_bytes().strip()]), set())
+
+        boot("after")
+        m.wait("keelson rescue unlock")
+        pin = m.wait(r"port 10270 .* pin (sha256//\S{44})")[1]
+        m.wait(r"addresses +10\.")
+        m.monitor(f"hostfwd_add net0 tcp:127.0.0.1:{port}-:10270")
+        run(keelson, "rescue", "unlock", f"127.0.0.1:{port}", passphrase, "--pin", pin, "--kubeconfig", m.kubeconfig)
+        m.wait_ready()
+        same(base64.b64decode(m.api.get("secret", "pw")["data"]["pw"]).decode(), SECRET)
+        stolen_disk.wait_protected(m.kubectl, node)
+    finally:
+        m.close()
+        for tpm in tpms:
+            tpm.kill()
+            tpm.wait()
+
+
 if __name__ == "__main__":
-    sys.exit(steps.run([step for step in (a_migrated_disk_loses_its_keys, a_worker_gives_away_nothing)
+    sys.exit(steps.run([step for step in (a_migrated_disk_loses_its_keys, a_worker_gives_away_nothing,
+                                          a_protected_disk_is_unlocked_after_its_tpm_was_cleared)
                         if not sys.argv[1:] or any(word in step.__name__ for word in sys.argv[1:])]))

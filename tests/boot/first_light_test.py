@@ -173,12 +173,14 @@ class FirstLight:
         with open(os.path.join(self.node.dir, "node1", "keelson.yaml"), "rb") as f:
             keys = stolen_disk.scalars_of(f.read())
         assert keys, "keelson.yaml has the CA's key"
+        with open(os.path.join(self.node.dir, "config", "recovery-passphrase.txt"), "rb") as f:
+            keys.append(f.read().strip())
         return stolen_disk.search_image(os.path.join(self.node.dir, "node1", "disk.img"), [CANARY.encode(), *keys])
 
     def boot_secrets_are_removed(self):
         found = self.on_the_disk()
         assert "a PEM key" in found and CANARY not in found, found
-        until(lambda: self.api.get("nodemachine", "node1")["status"]["encryption"]["clear"], lambda clear: clear == ["boot/keelson.yaml"])
+        until(lambda: self.api.get("nodemachine", "node1")["status"]["encryption"]["clear"], lambda clear: {"boot/keelson.yaml", "store"} <= set(clear))
         with tempfile.TemporaryDirectory() as directory:
             shell = pages.Shell(directory)
             shell.env["KUBECONFIG"] = os.path.abspath(os.path.join(self.node.dir, "kubeconfig"))

@@ -64,7 +64,7 @@ def flip_bit(path: Path) -> None:
 def enroll(n: Node) -> None:
     """a node enrolls the keys from the boot menu, and keeps what its TPM has sealed"""
     n.boot()
-    until(lambda: n.status().get("encryption", {}).get("protected"), bool, 300)
+    until(lambda: n.status().get("encryption", {}).get("tpm"), bool, 300)
     assert ENABLED not in n.console()
     n.power_off()
     n.power_on()

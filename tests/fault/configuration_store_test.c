@@ -164,7 +164,8 @@ static int confirm(const char *revision, int failing_step)
         .layers = str_of(arena_printf(&arena, "{\"revision\":\"%s\",\"layers\":[%s]}", revision,
                                       revision[0] ? layer : "")),
         .state = CONFIG_TRIAL};
-    struct operation_call call = {.arena = &arena, .data_dir = disk.data, .to_supervisor = &result};
+    struct operation_call call = {
+        .arena = &arena, .key_fd = -1, .data_dir = disk.data, .to_supervisor = &result};
     imsg_begin(&result, buffer, sizeof buffer, 1, 0);
     assert_int_equal(config_sources_write(&sources, &call.input_fd, &err), 0);
     disk.new = revision;

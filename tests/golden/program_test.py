@@ -66,7 +66,13 @@ def new_goes_into_an_image(c):
     said = keelson("config", "new", "--image", c.image, "--name", "node1", "--endpoint", "192.0.2.10:6443", "--out", out)
     expect("other users can read" in said, said)
     expect(re.match(r"#.*\nname: node1\nendpoint: 192.0.2.10:6443\nca:\n", in_image(c)), in_image(c))
-    expect(sorted(os.listdir(out)) == ["admin.kubeconfig", "release-key.pem"], f"{os.listdir(out)}")
+    expect(sorted(os.listdir(out)) == ["admin.kubeconfig", "recovery-passphrase.txt", "release-key.pem"], f"{os.listdir(out)}")
+    kept = Path(out, "recovery-passphrase.txt")
+    passphrase = kept.read_text().strip()
+    expect(re.fullmatch(r"\w{5}(-\w{5}){5}", passphrase) and kept.stat().st_mode & 0o777 == 0o600, passphrase)
+    expect(f'recovery_passphrase: "{passphrase}"' in in_image(c) and re.search(f"{kept} .*back it up", said), said)
+    keelson("config", "new", "--name", "again", "--out", out)
+    expect(kept.read_text().strip() == passphrase and passphrase in Path(out, "keelson.yaml").read_text(), "it was replaced")
     expect(in_image(c, "EFI/BOOT/BOOTX64.EFI") == "a kernel\n", "the image has lost its kernel")
 
 
@@ -109,7 +115,7 @@ def put_keeps_the_identity(c):
     keelson("config", "new", "--image", c.image, "--name", "attic", "--endpoint", "192.0.2.10:6443", "--out", c.dir + "/attic")
     ca = ca_of(in_image(c))
     said = put(c, "{network: {addresses: [192.0.2.10/24]}}\n...\n")
-    expect(re.findall("Kept from the image: (.*)", said) == ["ca", "name: attic", "endpoint: 192.0.2.10:6443", "releases"], said)
+    expect(re.findall("Kept from the image: (.*)", said) == ["ca", "name: attic", "endpoint: 192.0.2.10:6443", "releases", "encryption"], said)
     expect(len(ca) == 3 and ca_of(in_image(c)) == ca and "192.0.2.10/24" in in_image(c), in_image(c))
     put(c, "name: cellar\n")
     now = in_image(c)

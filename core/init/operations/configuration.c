@@ -8,6 +8,7 @@
 #include "config/config_capacity.h"
 #include "config/config_mtu.h"
 #include "init/operations/encryption.h"
+#include "init/setup/disk_settings.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "init/supervisor_configuration.h"
@@ -164,6 +165,8 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
     rc = store_layers(call, sources.layers, !json_count(json_get(document, "layers")), err);
     if (rc < 0)
         return err_wrap(err, rc, "cannot store the configuration");
+    if (call->key_fd >= 0)
+        disk_settings_apply(call->data_dir, &sources, STR(""), call->key_fd);
     if (call->appliance)
         (void)!file_remove(FILE_HERE, KUBECONFIG_IS_NEW_FILE);
     return 0;

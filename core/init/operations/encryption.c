@@ -7,10 +7,11 @@
 #include "config/config_import.h"
 #include "config/config_sources.h"
 #include "init/operations/boot_slots.h"
+#include "init/setup/disk_settings.h"
 #include "init/setup/setup_layers.h"
 #include "init/setup/setup_state.h"
 #include "join/offline_open.h"
-#include "keys/disk_key.h"
+#include "keys/wrap_keys.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 
@@ -20,6 +21,7 @@ struct findings {
     struct arena *arena;
     struct json *encrypted, *clear;
     const char *prefix;
+    bool store_needs_tpm;
 };
 
 static void add(void *ctx, const char *name, bool encrypted)
@@ -49,6 +51,7 @@ static void find_store(struct findings *f, int data_fd)
     if (!text || file_read(data_fd, "keys/store.key", text, WRAP_FILE_MAX_BYTES, &n, NULL) < 0)
         return;
     add(f, "store", str_find(str_make(text, n), STR(" plain ")) < 0);
+    f->store_needs_tpm = !wrap_keys_are_recoverable(str_make(text, n));
     mem_wipe(text, n);
 }
 
@@ -88,6 +91,9 @@ static int find_in_state(struct operation_call *call, struct findings *f, struct
         add(f, "node/" OFFLINE_DIR, secret_file_has_key());
     if (file_exists(fd, "admin.kubeconfig"))
         add(f, "admin.kubeconfig", false);
+    json_set_bool(f->arena, call->result, "tpm",
+                  call->key_fd >= 0 && !file_exists(fd, DISK_KEY_PROBLEM_FILE) &&
+                      !file_exists(fd, DISK_KEY_PLAIN_FILE));
     if (file_read(fd, DISK_KEY_PROBLEM_FILE, problem, sizeof problem, &n, NULL) == 0)
         json_set_cstr(f->arena, call->result, "message",
                       arena_printf(f->arena, "the TPM is not used: %s", problem));
@@ -130,6 +136,55 @@ static int find_at_boot(struct operation_call *call, struct findings *f, struct 
     return rc == -E_UNSUPPORTED ? 0 : rc;
 }
 
+static void add_message(struct operation_call *call, const char *message)
+{
+    const char *before = json_path_cstr(call->result, "message");
+    json_set_cstr(call->arena, call->result, "message",
+                  arena_printf(call->arena, "%s%s%s", before, before[0] ? "; " : "", message));
+}
+
+/* The key is on the disk, so nothing that it encrypts is protected. */
+static void expose(struct operation_call *call, struct findings *f, const char *why)
+{
+    for (const struct json *name = json_first(f->encrypted); name; name = name->next)
+        json_append(f->arena, f->clear, json_new_str(f->arena, json_str(name)));
+    f->encrypted = json_new(f->arena, JSON_ARRAY);
+    add_message(call, why);
+}
+
+/* file: keelson.yaml as it is stored. One that does not parse may hold anything. */
+static void find_passphrase(struct operation_call *call, struct findings *f, int data_fd,
+                            const struct config_sources *running, struct str file)
+{
+    CLEANUP_DISK_SETTINGS struct disk_settings wanted = {0}, stored = {0};
+    uint8_t key[DISK_KEY_BYTES];
+    struct err err = {0};
+    const bool is_confirmed =
+        running->state == CONFIG_CONFIRMED &&
+        disk_settings_read(running, STR(""), call->key_fd, &wanted, &err) == 0;
+    const bool is_known = disk_settings_read(&(struct config_sources){.file = file}, STR(""),
+                                             call->key_fd, &stored, &err) == 0;
+    if (disk_settings_read_key(call->key_fd, key, &err) < 0) {
+        add_message(call, err.text);
+        return;
+    }
+    const bool is_set = disk_passphrase_is_set(data_fd, key);
+    const bool is_current = !is_confirmed || disk_passphrase_is_current(
+                                                 data_fd, key, disk_settings_passphrase(&wanted));
+    json_set_bool(f->arena, call->result, "recoveryPassphrase",
+                  is_set && is_current && !f->store_needs_tpm);
+    if (!is_current)
+        add_message(call, "the configured recovery passphrase is not stored; see the node's log");
+    if (file_exists(data_fd, DISK_KEY_PLAIN_FILE))
+        expose(call, f, "the disk key is stored in clear text, because of encryption.tpm");
+    else if (is_set && !is_known)
+        expose(call, f, "keelson.yaml is invalid, and may hold the passphrase of the disk");
+    else if (disk_passphrase_matches(data_fd, key, str_of(stored.recovery_passphrase)) ||
+             disk_passphrase_matches(data_fd, key, str_of(stored.backup_passphrase)))
+        expose(call, f, "keelson.yaml holds the passphrase that unlocks the disk");
+    mem_wipe(key, sizeof key);
+}
+
 /* A file that does not parse may hold anything. */
 static bool has_secrets(struct arena *a, struct str file)
 {
@@ -165,23 +220,41 @@ static void set_sorted(struct arena *a, struct json *to, const char *member, str
 int operation_encryption_status(struct operation_call *call, struct err *err)
 {
     struct arena *a = call->arena;
-    struct findings f = {a, json_new(a, JSON_ARRAY), json_new(a, JSON_ARRAY), ""};
-    struct config_sources sources = {.file = STR("")};
-    json_set_bool(a, call->result, "tpm", call->key_fd >= 0);
+    struct findings f = {a, json_new(a, JSON_ARRAY), json_new(a, JSON_ARRAY), "", false};
+    struct config_sources running = {.file = STR("")};
+    int fd;
     json_set_i64(a, call->result, "storedFormat", call->stored_format);
-    int rc = find_in_state(call, &f, err);
-    if (rc == 0 && call->appliance)
-        rc = find_at_boot(call, &f, &sources.file, err);
-    else if (rc == 0 && call->input_fd >= 0)
-        rc = config_sources_read(a, call->input_fd, &sources, err);
+    int rc = call->input_fd < 0 ? 0 : config_sources_read(a, call->input_fd, &running, err);
+    struct str file = call->appliance ? STR("") : running.file;
+    if (rc == 0 && (rc = find_in_state(call, &f, err)) == 0 && call->appliance)
+        rc = find_at_boot(call, &f, &file, err);
+    if (rc == 0 && call->key_fd >= 0 &&
+        (rc = file_open_dir(FILE_HERE, call->data_dir, &fd, err)) == 0) {
+        find_passphrase(call, &f, fd, &running, file);
+        close(fd);
+    }
     setup_forget_key(call->key_fd);
     if (rc < 0 || (rc = setup_confine_parser(err)) < 0)
         return rc;
-    if (has_secrets(a, sources.file))
+    if (has_secrets(a, file))
         add(&f, "keelson.yaml", false);
     set_sorted(a, call->result, "protected", f.encrypted);
     set_sorted(a, call->result, "clear", f.clear);
     return 0;
+}
+
+int operation_unlock(struct operation_call *call, struct err *err)
+{
+    uint8_t key[DISK_KEY_BYTES];
+    int data_fd, key_fd, rc = file_open_dir(FILE_HERE, call->data_dir, &data_fd, err);
+    if (rc < 0)
+        return rc;
+    rc = disk_passphrase_unlock(data_fd, json_path_str(call->arguments, "passphrase"), key, err);
+    close(data_fd);
+    if (rc == 0 && (rc = file_memory("disk-key", str_make(key, sizeof key), &key_fd, err)) == 0)
+        imsg_put_fd(call->to_supervisor, key_fd); /* lives until this process ends */
+    mem_wipe(key, sizeof key);
+    return rc;
 }
 
 int operation_raise_format(struct operation_call *call, struct err *err)

@@ -10,6 +10,8 @@
 
 /* Arguments: {offlineRestart}. Result: the status.encryption of a NodeMachine. */
 int operation_encryption_status(struct operation_call *call, struct err *err) MUST_CHECK;
+/* Arguments: {passphrase}. Gives the supervisor the disk key. -E_FORBIDDEN: it is wrong. */
+int operation_unlock(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Makes this node write the newest stored format. -E_AGAIN while its release is on trial. */
 int operation_raise_format(struct operation_call *call, struct err *err) MUST_CHECK;
 /*

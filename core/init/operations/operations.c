@@ -48,6 +48,7 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_ENCRYPTION_STATUS] = operation_encryption_status,
     [OPERATION_RAISE_FORMAT] = operation_raise_format,
     [OPERATION_REMOVE_BOOT_SECRETS] = operation_remove_boot_secrets,
+    [OPERATION_UNLOCK] = operation_unlock,
 
     /* Data disks */
     [OPERATION_DATA_DISKS_STATUS] = operation_data_disks_status,

@@ -118,9 +118,17 @@ static int open_keys(struct keys_server *k, struct err *err)
     return rc < 0 ? rc : account_keys_open(&k->accounts, k->dir_fd, keys_now_s(k), err);
 }
 
+/* The process has just been given the disk key. */
+static void format_raised(void *ctx)
+{
+    struct keys_server *k = ctx;
+    wrap_keys_update(&k->wraps);
+}
+
 static void start(struct keys_server *k)
 {
     struct role_env *env = k->env;
+    env->format_hook = (struct role_env_hook){format_raised, k};
     for (int i = 1; i < ROLE__COUNT; i++)
         if (role_linked(ROLE_KEYS, (enum role_id)i))
             role_env_on_link(env, (enum role_id)i, linked, &k->links[i]);
@@ -153,6 +161,7 @@ int keys_server_new(struct role_env *env, struct tpm tpm, struct keys_server **r
         loop_fd_init(&l->watch, readable, l);
     }
     int rc = wrap_keys_open(&k->wraps, k->dir_fd, tpm, err);
+    k->wraps.sealing_off = !json_path_bool(env->settings, "encryption.tpm", true);
     if (rc == 0)
         rc = open_keys(k, err);
     if (rc == 0)

@@ -5,6 +5,8 @@
 import base64
 import json
 import os
+import re
+import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -18,15 +20,17 @@ import stolen_disk  # noqa: E402
 from control import expect  # noqa: E402
 from pods import same, thing, until  # noqa: E402
 
-PAGE = "docs/security/encryption-at-rest.md"
+PAGE, RESCUE_PAGE = "docs/security/encryption-at-rest.md", "docs/operate/rescue.md"
 MACHINE = "machine.keelson.dev/v1alpha1"
 SECRET, PASSPHRASE = "plum-jam-4711-2f9d61", "a passphrase of the canary"
-VALUES = [SECRET.encode(), PASSPHRASE.encode()]
+FIRST, SECOND = "the first recovery passphrase", "the second recovery passphrase"
+VALUES = [text.encode() for text in (SECRET, PASSPHRASE, FIRST, SECOND)]
 
 
 class Nodes(hosts.Hosts):
     def __init__(self) -> None:
-        super().__init__(2, control=1)
+        super().__init__(2, control=1, options=("--rescue-listen", "0.0.0.0:10270"))
+        self.shell = pages.Shell(self.dir)
         self.tpms: dict[str, stolen_disk.Tpm] = {}
         self.backups: dict[str, bytes] = {}
         self.values = list(VALUES)
@@ -101,10 +105,8 @@ def a_tpm_that_is_added_encrypts_everything_and_overwrites_the_old_bytes(h: Node
     until(lambda: h.encryption("node1"), lambda status: status.get("clear") == ["admin.kubeconfig"])
     expect({"store", "keys/ca.key", "configuration/applied.json"} <= set(h.encryption("node1")["protected"]), "node1")
     until(lambda: h.encryption("node2"), lambda s: s.get("clear") == ["keelson.yaml"] and "node/serving.pem" in s["protected"])
-    shell = pages.Shell(h.dir)
-    shell.env["KUBECONFIG"] = h.kubeconfig("node1")
-    expect("admin.kubeconfig" in shell.run(PAGE, "Check a node"), "the manual's command")
-    shell.check_all_run("tests/cluster/machine/encryption_test.py")
+    h.shell.env["KUBECONFIG"] = h.kubeconfig("node1")
+    expect("admin.kubeconfig" in h.shell.run(PAGE, "Check a node"), "the manual's command")
 
 
 def backups_are_downloaded_as_they_were_and_new_ones_are_encrypted(h: Nodes) -> None:
@@ -118,13 +120,15 @@ def backups_are_downloaded_as_they_were_and_new_ones_are_encrypted(h: Nodes) -> 
     h.take_backup("encrypted-later", False)
 
 
-def waits(h: Nodes, name: str, *words: str) -> None:
+def waits(h: Nodes, name: str, *words: str) -> str:
+    """Returns the pin of its rescue port."""
     def state() -> dict[str, bytes]:
         return {path: data for path, data in stolen_disk.files(h.host(name).data) if path.split("/")[0] != "images"}
     before, lines = state(), len(h.log(name, 100_000))
     h.start(name, wait=False)
     until(lambda: h.log(name, 100_000)[lines:], lambda said: all(word in said for word in ("waits and changes nothing", *words)))
     expect(state() == before and not {"keys", "control", "node"} & set(h.roles(name)), "it has started")
+    return str(until(lambda: re.findall(r"pin (sha256//\S+)", h.log(name, 100_000)[lines:]))[0])
 
 
 def a_node_waits_for_a_tpm_that_is_missing(h: Nodes) -> None:
@@ -137,11 +141,111 @@ def a_node_waits_for_a_tpm_that_is_missing(h: Nodes) -> None:
     same(*(Path(h.host("node2").data, "disk-key", copy).read_bytes() for copy in ("sealed", "copy")))
 
 
-def a_cleared_tpm_needs_a_restore(h: Nodes) -> None:
+def health_warns_until_a_node_has_a_passphrase(h: Nodes) -> None:
+    def warned() -> list[str]:
+        return re.findall(r"Note: (\w+) loses its keys", h.shell.script("keelson health --wait"))
+    expect(h.encryption("node1")["recoveryPassphrase"], "backup.passphrase serves on a control plane node")
+    same(warned(), ["node2"])
+    h.shell.env["NODE"] = "node2"
+    h.shell.run(PAGE, "Set or change the passphrase")
+    until(warned, lambda names: not names)
+    expect("node/serving.pem" in h.encryption("node2")["protected"], h.encryption("node2"))
+    h.values.append((h.shell.dir / "node2-passphrase.txt").read_text().strip().encode())
+    same(h.found("node2"), {})
+
+
+def unlock(h: Nodes, name: str, passphrase: str, *flags: str) -> str:
+    return subprocess.run([h.binary, "rescue", "unlock", h.host(name).address, "-", "--kubeconfig", h.kubeconfig("node1"), *flags],
+                          input=passphrase, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
+
+
+def restart_after_clearing(h: Nodes, name: str) -> str:
+    h.kill(name)
+    h.tpms[name].clear()
+    return waits(h, name, "the TPM was cleared", "keelson rescue unlock")
+
+
+def starts_by_itself(h: Nodes, name: str) -> None:
+    h.kill(name)
+    h.start(name)
+    h.has_its_secret()
+
+
+def a_worker_is_unlocked_through_its_rescue_port(h: Nodes) -> None:
+    (h.shell.dir / "node2-passphrase.txt").rename(h.shell.dir / "recovery-passphrase.txt")
+    right = (h.shell.dir / "recovery-passphrase.txt").read_text()
+    pin = restart_after_clearing(h, "node2")
+    h.shell.env.update(ADDRESS=h.host("node2").address, PIN=pin)
+    expect("requires --pin" in unlock(h, "node2", right, "--insecure-skip-tls-verify"), "an unverified node gets it")
+    for name in h.hosts:  # node1 has a certificate of the cluster's CA
+        said = unlock(h, name, right, "--pin", "sha256//" + base64.b64encode(bytes(32)).decode())
+        expect("keelson: " in said and "POST /unlock" not in h.log(name, 100_000), said)
+    said = h.shell.script('curl -sk --data-binary @recovery-passphrase.txt "https://$ADDRESS:10270/unlock"')
+    expect("client certificate" in said, said)
+    expect("up to 255 bytes" in unlock(h, "node2", "x" * 256, "--pin", pin), "a long one")
+    expect("wrong passphrase" in unlock(h, "node2", PASSPHRASE, "--pin", pin), "a wrong one")
+    expect("unlocked" in h.shell.run(PAGE, "If the TPM is missing or cleared"), "the manual's command")
+    h.has_its_secret()
+    expect("not locked" in unlock(h, "node2", right, "--pin", pin), "a second time")
+    starts_by_itself(h, "node2")
+
+
+def configure(h: Nodes, text: str) -> None:
+    h.write_config("node1", f"endpoint: {h.host('node1').api}\n{text}\n")
+
+
+def a_passphrase_in_the_file_unlocks_and_the_status_says_so(h: Nodes) -> None:
+    configure(h, f"encryption: {{recovery_passphrase: {FIRST}}}")
+    starts_by_itself(h, "node1")
+    status = until(lambda: h.encryption("node1"), lambda status: "protected" not in status)
+    expect({"store", "keys/ca.key"} <= set(status["clear"]) and "holds the passphrase" in status["message"], status)
+    h.tpms["node1"].stop()
+    starts_by_itself(h, "node1")
+    until(lambda: h.encryption("node1"), lambda status: not status["tpm"] and "there is no TPM" in status["message"])
+    same(h.found("node1"), {})
+    h.tpms["node1"].clear()
+    starts_by_itself(h, "node1")
+    configure(h, "")
+    starts_by_itself(h, "node1")
+    until(lambda: h.encryption("node1"), lambda s: s["tpm"] and s["recoveryPassphrase"] and s["clear"] == ["admin.kubeconfig"])
+
+
+def a_changed_passphrase_ends_the_old_one_and_guesses_are_limited(h: Nodes) -> None:
+    configure(h, f"encryption: {{recovery_passphrase: {SECOND}}}")
+    starts_by_itself(h, "node1")
+    configure(h, f"encryption: {{recovery_passphrase: {FIRST}}}")
+    pin = restart_after_clearing(h, "node1")
+    expect("The one that it has is wrong" in h.log("node1"), h.log("node1"))
+    for wrong in FIRST, PASSPHRASE, "3", "4", "5":
+        expect("wrong passphrase" in unlock(h, "node1", wrong, "--pin", pin), wrong)
+    expect("too many attempts" in unlock(h, "node1", SECOND, "--pin", pin), "a sixth attempt")
+    configure(h, "")
+    h.shell.env.update(ADDRESS=h.host("node1").address, PIN=restart_after_clearing(h, "node1"))
+    (h.shell.dir / "recovery-passphrase.txt").write_text(SECOND + "\n")
+    h.shell.run(RESCUE_PAGE, "1. Extract your credentials")
+    h.shell.run(RESCUE_PAGE, "A node that has never joined")
+    expect("unlocked" in h.shell.run(RESCUE_PAGE, "Unlock the disk"), "curl")
+    h.wait_ready("node1")
+    h.has_its_secret()
+    h.shell.check_all_run("tests/cluster/machine/encryption_test.py")
+
+
+def sealing_is_turned_off_and_on(h: Nodes) -> None:
+    configure(h, "encryption: {tpm: false}")
+    starts_by_itself(h, "node1")
+    until(lambda: h.encryption("node1"), lambda status: not status["tpm"] and "protected" not in status)
+    h.tpms["node1"].clear()
+    starts_by_itself(h, "node1")
+    configure(h, "")
+    starts_by_itself(h, "node1")
+    until(lambda: h.encryption("node1"), lambda status: status["tpm"] and status["clear"] == ["admin.kubeconfig"])
+
+
+def without_the_passphrase_a_backup_is_restored(h: Nodes) -> None:
     ca = Path(h.host("node1").data, "keys/ca.crt").read_text()
     h.kill("node1")
     h.tpms["node1"].clear()
-    waits(h, "node1", "the TPM was cleared", "restore a backup")
+    waits(h, "node1", "the TPM was cleared")
     h.stop("node1")
     h.write_config("node1", f"endpoint: {h.host('node1').api}\nbackup: {{passphrase: {PASSPHRASE}}}\n")
     h.inside("node1", h.binary, "restore", f"{h.dir}/encrypted-later.backup", "--data", h.host("node1").data,
@@ -159,4 +263,6 @@ if __name__ == "__main__":
         secret_values_stay_off_a_disk_without_a_tpm, without_a_tpm_the_search_finds_what_the_status_lists,
         a_tpm_that_is_added_encrypts_everything_and_overwrites_the_old_bytes,
         backups_are_downloaded_as_they_were_and_new_ones_are_encrypted, a_node_waits_for_a_tpm_that_is_missing,
-        a_cleared_tpm_needs_a_restore)]))
+        health_warns_until_a_node_has_a_passphrase, a_worker_is_unlocked_through_its_rescue_port,
+        a_passphrase_in_the_file_unlocks_and_the_status_says_so, a_changed_passphrase_ends_the_old_one_and_guesses_are_limited,
+        sealing_is_turned_off_and_on, without_the_passphrase_a_backup_is_restored)]))

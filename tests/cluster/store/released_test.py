@@ -260,6 +260,17 @@ def the_usage_history_is_read(c: HostNode) -> None:
     expect(min(packed) <= min(served) and max(served) <= max(packed), f"{packed} became {served}")
 
 
+def its_backup_passphrase_now_outlasts_the_tpm(c: HostNode) -> None:
+    Control.stop(c)  # the pod runs on
+    cleanup.close()
+    for name in ("tpm", "tpm-state"):
+        shutil.rmtree(f"{c.data}/{name}")
+    configure(c, tpm=True)
+    c.start()
+    has_the_marks(c)
+    the_secret_files_stay_sealed(c)
+
+
 def the_pod_is_removed(c: HostNode) -> None:
     c.api.delete("pod", "kept")
     retry(lambda: expect(not os.listdir(c.data + "/node/pods"), "its directory is left"))
@@ -271,7 +282,8 @@ COMMON: list[Step] = [keys_snapshot_and_log_open, the_pod_starts_again_with_its_
 RELEASES: dict[str, list[Step]] = {
     "0.1.0": [load_balancers_and_classless_ingresses_wait_for_their_switches, metallb_annotations_move_no_address_of_that_release,
               a_tpm_protects_the_data_once_the_format_has_risen],
-    "0.2.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read]}
+    "0.2.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read,
+              its_backup_passphrase_now_outlasts_the_tpm]}
 
 
 def named(release: str, step: Step) -> tuple[str, Step]:

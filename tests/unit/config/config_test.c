@@ -92,6 +92,8 @@ static void roles_see_no_secret(void **state)
     assert_string_equal(c.settings, "{\"join\":{},\"backup\":{},\"store\":{\"quota\":8388608}}");
     assert_int_equal(config_parse("f", STR("api: {audit_webhook: {url: 'https://a', token: t}}"), &c, &err), 0);
     assert_string_equal(c.settings, "{\"api\":{}}");
+    assert_int_equal(config_parse("f", STR("encryption: {tpm: false, recovery_passphrase: twelve bytes}"), &c, &err), 0);
+    assert_string_equal(c.settings, "{\"encryption\":{\"tpm\":false}}");
     /* One message has a descriptor for each secret and one for the sources; ca and join.token exclude each other. */
     size_t secrets = 0;
     for (const struct config_key *k = config_keys; k->path; k++)

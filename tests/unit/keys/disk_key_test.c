@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "kernel-glue/abi/path.h"
-#include "keys/disk_key.h"
+#include "keys/disk_passphrase.h"
 #include "port/file.h"
 
 #define KEY_TEXT "-----BEGIN EC PRIVATE KEY-----\nsecret\n"
@@ -18,8 +18,9 @@
 struct fixture {
     char path[32], text[256];
     int data_fd, keys_fd;
-    char chip;   /* seals by putting this in front */
+    char chip;   /* seals by putting this in front; 0: there is none */
     int failure; /* of every call, or 0 */
+    struct disk_key_options options;
     struct disk_key key;
     struct err err;
 };
@@ -44,7 +45,9 @@ static int unseal(void *ctx, struct str sealed, struct buf *out, struct err *err
 static int open_key(struct fixture *f)
 {
     static const struct tpm_ops ops = {.seal = seal, .unseal = unseal};
-    const int rc = disk_key_open(f->data_fd, (struct tpm){&ops, f}, "", &f->key, &f->err);
+    f->options.tpm = (struct tpm){f->chip ? &ops : NULL, f};
+    f->options.absent = "there is no TPM";
+    const int rc = disk_key_open(f->data_fd, &f->options, &f->key, &f->err);
     assert_int_equal(secret_file_set_key(rc == 0 && f->key.present ? f->key.bytes : NULL, "keys"),
                      0);
     return rc;
@@ -153,6 +156,119 @@ static void a_node_that_needs_no_key_starts_with_any_tpm(void **state)
     }
 }
 
+static void store(struct fixture *f, const char *text, bool is_fallback)
+{
+    const struct disk_passphrase p = {str_of(text), is_fallback};
+    assert_int_equal(disk_passphrase_store(f->data_fd, f->key.bytes, p, 1, &f->err), 0);
+}
+
+static int unlock(struct fixture *f, const char *text)
+{
+    uint8_t key[DISK_KEY_BYTES];
+    const int rc = disk_passphrase_unlock(f->data_fd, str_of(text), key, &f->err);
+    assert_true(rc < 0 || memcmp(key, f->key.bytes, sizeof key) == 0);
+    return rc;
+}
+
+static void a_passphrase_opens_the_key_and_a_new_tpm_seals_it(void **state)
+{
+    struct fixture *f = *state;
+    encrypt_files(f);
+    f->chip = 'b';
+    assert_int_equal(open_key(f), -E_INVALID);
+    assert_non_null(strstr(f->err.text, "There is no recovery passphrase"));
+    store(f, "right\n", false);
+    assert_int_equal(open_key(f), -E_INVALID);
+    assert_non_null(strstr(f->err.text, "keelson rescue unlock"));
+    f->options.passphrases[0] = STR("wrong");
+    assert_int_equal(open_key(f), -E_INVALID);
+    assert_non_null(strstr(f->err.text, "is wrong"));
+    f->options.passphrases[1] = STR("right");
+    assert_int_equal(open_key(f), 0);
+    f->options = (struct disk_key_options){0};
+    assert_int_equal(open_key(f), 0);
+    assert_int_equal(read_key(f), 0);
+}
+
+static void a_tpm_that_fails_for_one_boot_costs_no_protection(void **state)
+{
+    static const int failures[] = {E_TIMEOUT, E_IO, E_PERM, 0};
+    struct fixture *f = *state;
+    encrypt_files(f);
+    store(f, "right", false);
+    for (size_t i = 0; i < sizeof failures / sizeof failures[0]; i++) {
+        f->failure = failures[i];
+        f->chip = failures[i] ? 'a' : 0;
+        f->options.passphrases[0] = STR("right");
+        assert_int_equal(open_key(f), 0);
+        assert_true(read_key(f) == 0 && file_exists(f->data_fd, DISK_KEY_PROBLEM_FILE));
+        f->options.passphrases[0] = STR("");
+        assert_true(open_key(f) < 0);
+        f->failure = 0;
+        f->chip = 'a';
+        assert_int_equal(open_key(f), 0);
+        assert_false(file_exists(f->data_fd, DISK_KEY_PROBLEM_FILE));
+    }
+}
+
+static void only_a_recovery_passphrase_replaces_another(void **state)
+{
+    struct fixture *f = *state;
+    encrypt_files(f);
+    assert_int_equal(unlock(f, "backup"), -E_NOT_FOUND);
+    store(f, "backup", true);
+    store(f, "next backup", true);
+    assert_true(unlock(f, "backup") == -E_FORBIDDEN && unlock(f, "next backup") == 0);
+    store(f, "next backup", false);
+    store(f, "backup", true);
+    store(f, "", false);
+    assert_true(unlock(f, "backup") == -E_FORBIDDEN && unlock(f, "next backup") == 0);
+    store(f, "own", false);
+    assert_true(unlock(f, "next backup") == -E_FORBIDDEN && unlock(f, "own") == 0);
+}
+
+static void damage_to_the_passphrase_is_noticed_and_repaired(void **state)
+{
+    struct fixture *f = *state;
+    char stored[256];
+    size_t n;
+    encrypt_files(f);
+    store(f, "right", false);
+    assert_int_equal(file_read(f->data_fd, DISK_PASSPHRASE_FILE, stored, sizeof stored, &n, NULL),
+                     0);
+    for (size_t i = 0; i < 2 * n; i++) {
+        stored[i % n] = (char)(stored[i % n] ^ (i < n));
+        const struct str damaged = str_make(stored, i < n ? n : i - n);
+        const int fd = openat(f->data_fd, DISK_PASSPHRASE_FILE, O_WRONLY | O_TRUNC);
+        assert_true(write(fd, damaged.p, damaged.n) == (ssize_t)damaged.n && close(fd) == 0);
+        assert_false(disk_passphrase_is_set(f->data_fd, f->key.bytes));
+        unlock(f, "right"); /* never yields another key */
+        stored[i % n] = (char)(stored[i % n] ^ (i < n));
+    }
+    store(f, "right", false);
+    assert_int_equal(unlock(f, "right"), 0);
+}
+
+static void a_new_key_has_no_passphrase(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(open_key(f), 0);
+    store(f, "right", false);
+    f->chip = 'b';
+    assert_int_equal(open_key(f), 0);
+    assert_int_equal(unlock(f, "right"), -E_NOT_FOUND);
+}
+
+static void without_sealing_a_new_node_gets_no_key(void **state)
+{
+    struct fixture *f = *state;
+    f->options.sealing_off = true;
+    assert_int_equal(open_key(f), 0);
+    assert_false(f->key.present || file_exists(f->data_fd, DISK_KEY_DIR));
+    f->options.sealing_off = false;
+    assert_true(open_key(f) == 0 && f->key.present);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -162,6 +278,12 @@ int main(void)
         TEST(no_damaged_file_and_no_other_process_yields_content),
         TEST(a_key_in_use_is_never_replaced),
         TEST(a_node_that_needs_no_key_starts_with_any_tpm),
+        TEST(a_passphrase_opens_the_key_and_a_new_tpm_seals_it),
+        TEST(a_tpm_that_fails_for_one_boot_costs_no_protection),
+        TEST(only_a_recovery_passphrase_replaces_another),
+        TEST(damage_to_the_passphrase_is_noticed_and_repaired),
+        TEST(a_new_key_has_no_passphrase),
+        TEST(without_sealing_a_new_node_gets_no_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,6 +10,7 @@
 
 #include "keys/wrap_keys.h"
 #include "port/file.h"
+#include "port/secret_file.h"
 
 enum { DAY_S = 24 * 3600, NOW_S = 1800000000, TEXT = 32 * 1024 };
 
@@ -54,6 +55,7 @@ struct fixture {
     char path[64];
     struct chip chip;
     struct tpm tpm; /* what the next opening is given */
+    bool sealing_off;
     struct wrap_keys wraps;
     struct seal_keys store; /* what the store has */
     struct err err;
@@ -77,7 +79,7 @@ static int teardown(void **state)
     close(f->dir);
     int rc = rmdir(f->path);
     free(f);
-    return rc;
+    return rc || secret_file_set_key(NULL, "");
 }
 
 /* One question to a role that has just started. */
@@ -88,6 +90,7 @@ static int answer(struct fixture *f, bool renew, int64_t now_s)
     for (size_t i = 0; i < keys.count; i++)
         memset(keys.keys[i].key, 0, sizeof keys.keys[i].key);
     assert_int_equal(wrap_keys_open(&f->wraps, f->dir, f->tpm, &f->err), 0);
+    f->wraps.sealing_off = f->sealing_off;
     int rc = wrap_keys_answer(&f->wraps, &keys, renew, now_s, now_s, &f->err);
     if (rc == 0) {
         for (size_t i = 0; i < f->store.count; i++)
@@ -270,6 +273,66 @@ static void a_tpm_that_refuses_is_done_without(void **state)
     assert_int_equal(answer(f, false, NOW_S), 0);
 }
 
+static void give_disk_key(uint8_t number)
+{
+    assert_int_equal(secret_file_set_key((uint8_t[DISK_KEY_BYTES]){number}, "keys"), 0);
+}
+
+static void the_disk_key_opens_what_the_tpm_does_not(void **state)
+{
+    struct fixture *f = *state;
+    char text[TEXT];
+    f->tpm = (struct tpm){&chip_ops, &f->chip};
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    assert_false(wrap_keys_are_recoverable(str_make(text, read_file(f, text))));
+    give_disk_key(1);
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    assert_true(wrap_keys_are_recoverable(str_make(text, read_file(f, text))));
+    f->chip.number = 8;
+    give_disk_key(2);
+    assert_int_equal(answer(f, false, NOW_S), -E_INVALID);
+    give_disk_key(1);
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    /* As a release does that knows no copies. */
+    assert_int_equal(secret_file_set_key(NULL, ""), 0);
+    assert_int_equal(answer(f, false, NOW_S), 0);
+}
+
+static void keys_rotate_without_the_tpm_and_are_never_plain(void **state)
+{
+    struct fixture *f = *state;
+    char text[TEXT];
+    give_disk_key(1);
+    f->tpm = (struct tpm){&chip_ops, &f->chip};
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    f->tpm = (struct tpm){0};
+    assert_int_equal(answer(f, true, NOW_S), 0);
+    f->tpm = (struct tpm){&chip_ops, &f->chip};
+    f->chip.refuses = true;
+    assert_int_equal(answer(f, true, NOW_S), 0);
+    read_file(f, text);
+    assert_true(lines(text, " plain ") == 0 && lines(text, " tpm ") == 2 && lines(text, " disk ") == 6);
+    f->chip.refuses = false;
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    read_file(f, text);
+    assert_int_equal(lines(text, " tpm "), 6);
+}
+
+static void without_sealing_the_file_alone_opens_the_store(void **state)
+{
+    struct fixture *f = *state;
+    char text[TEXT];
+    f->tpm = (struct tpm){&chip_ops, &f->chip};
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    f->sealing_off = true;
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    assert_int_equal(answer(f, true, NOW_S), 0);
+    read_file(f, text);
+    assert_true(lines(text, " plain ") == 4 && lines(text, " tpm ") == 0);
+    f->tpm = (struct tpm){0};
+    assert_int_equal(answer(f, false, NOW_S), 0);
+}
+
 static void messages_are_checked(void **state)
 {
     struct fixture *f = *state;
@@ -307,6 +370,9 @@ int main(void)
         TEST(with_a_tpm_nothing_lies_plain),
         TEST(another_machine_is_told_what_to_do),
         TEST(a_tpm_that_refuses_is_done_without),
+        TEST(the_disk_key_opens_what_the_tpm_does_not),
+        TEST(keys_rotate_without_the_tpm_and_are_never_plain),
+        TEST(without_sealing_the_file_alone_opens_the_store),
         TEST(messages_are_checked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
