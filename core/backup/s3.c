@@ -8,14 +8,15 @@
 #include "base/str_buffer.h"
 #include "codec/time.h"
 
-#define ALGORITHM "AWS4-HMAC-SHA256"
+#define ALGORITHM      "AWS4-HMAC-SHA256"
+#define CONTENT_SHA256 "x-amz-content-sha256"
 
 enum {
     CREDENTIAL_BYTES = 16 * 1024,
     ARENA_BYTES = 1024 * 1024,
     DATE_DIGITS = 8,
     MESSAGE_BYTES = 200,
-    MAX_HEADERS = 4,
+    MAX_HEADERS = 5,
 };
 
 enum credential { KEY_ID, SECRET_KEY, SESSION_TOKEN, CREDENTIALS };
@@ -161,17 +162,22 @@ static const char *authorization(const struct s3_bucket *b, struct arena *a,
                                  const struct url_request_options *o, const char *path,
                                  const char *query, const char *now, const char *body_hex)
 {
-    const char *names = "host", *lines = arena_printf(a, "host:%s\n", b->host);
+    const char *names = "", *lines = "";
     const char *scope = arena_printf(a, "%.*s/%s/s3/aws4_request", DATE_DIGITS, now, b->region);
     char hex[SHA256_HEX];
     uint8_t digest[SHA256_BYTES];
     for (const struct http_header *h = o->headers; h < o->headers + o->header_count && !a->failed;
          h++) {
+        if (str_is(h->name, CONTENT_SHA256)) { /* the client adds Host, which sorts here */
+            names = arena_printf(a, "%s;host", names);
+            lines = arena_printf(a, "%shost:%s\n", lines, b->host);
+        }
         names = arena_printf(a, "%s;%s", names, h->name.p);
         lines = arena_printf(a, "%s%s:%s\n", lines, h->name.p, h->value.p);
     }
     if (a->failed)
         return NULL;
+    names += strspn(names, ";");
     sha256_of(str_of(arena_printf(a, "%s\n%s\n%s\n%s\n%s\n%s", o->method, path, query, lines, names,
                                   body_hex)),
               digest);
@@ -189,14 +195,18 @@ int s3_request_start(struct s3_bucket *b, const struct s3_request *q,
     struct arena a CLEANUP_ARENA;
     struct http_header headers[MAX_HEADERS];
     struct url_request_options o = q->http;
-    char now[TIME_TEXT], body_hex[SHA256_HEX];
+    char now[TIME_TEXT], body_hex[SHA256_HEX], md5_text[2 * MD5_BYTES];
     uint8_t empty[SHA256_BYTES];
     arena_init(&a, ARENA_BYTES);
     format_now(b, now);
     sha256_of(STR(""), empty);
     hex_encode(body_hex, q->body_digest ? q->body_digest : empty, SHA256_BYTES);
     o.headers = headers;
-    headers[o.header_count++] = (struct http_header){STR("x-amz-content-sha256"), str_of(body_hex)};
+    if (q->body_md5) {
+        base64_encode(md5_text, q->body_md5, MD5_BYTES);
+        headers[o.header_count++] = (struct http_header){STR("content-md5"), str_of(md5_text)};
+    }
+    headers[o.header_count++] = (struct http_header){STR(CONTENT_SHA256), str_of(body_hex)};
     headers[o.header_count++] = (struct http_header){STR("x-amz-date"), str_of(now)};
     if (b->credentials[SESSION_TOKEN][0])
         headers[o.header_count++] = (struct http_header){STR("x-amz-security-token"),
@@ -232,6 +242,29 @@ static void put_element(const struct s3_bucket *b, struct buf *out, const char *
     buf_append_str(out, str_of(before));
     for (size_t i = 0; i < s.n && i < MESSAGE_BYTES; i++)
         buf_putc(out, (char)(isprint((unsigned char)s.p[i]) ? s.p[i] : '?'));
+}
+
+static bool mentions(struct str text, const char *word)
+{
+    const size_t n = strlen(word);
+    for (size_t i = 0; i + n <= text.n; i++)
+        if (str_eq_nocase(str_make(text.p + i, n), str_make(word, n)))
+            return true;
+    return false;
+}
+
+/* The API has no error code for this, so each server words it differently. */
+bool s3_result_is_locked(const struct url_result *result)
+{
+    static const char *const words[] = {"ObjectLock", "object lock", "WORM", "retention",
+                                        "legal hold"};
+    if (result->rc < 0 || result->status / 100 != 4)
+        return false;
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+        if (mentions(s3_xml_first(result->body, "Code"), words[i]) ||
+            mentions(s3_xml_first(result->body, "Message"), words[i]))
+            return true;
+    return false;
 }
 
 int s3_result_check(const struct s3_bucket *b, const struct url_result *result, struct err *err)

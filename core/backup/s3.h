@@ -7,6 +7,7 @@
 
 #include "codec/json.h"
 #include "port/crypto.h"
+#include "port/md5.h"
 #include "wire/http/url_client.h"
 
 struct s3_bucket;
@@ -22,6 +23,7 @@ struct s3_request {
     const char *key;            /* needs no escaping; NULL: the bucket itself */
     const char *query;          /* escaped and sorted by name; NULL: none */
     const uint8_t *body_digest; /* SHA-256; NULL: no body */
+    const uint8_t *body_md5;    /* a bucket with Object Lock requires it; NULL: no body */
     /* Method, handlers and streaming. URL, headers and TLS settings are filled in. */
     struct url_request_options http;
 };
@@ -31,6 +33,9 @@ int s3_request_start(struct s3_bucket *b, const struct s3_request *q,
 /* 0 for a 2xx response. Otherwise err has the server's explanation, without any credentials. */
 int s3_result_check(const struct s3_bucket *b, const struct url_result *result,
                     struct err *err) MUST_CHECK;
+
+/* Whether the server has refused a request because of a retention period or a legal hold. */
+bool s3_result_is_locked(const struct url_result *result);
 
 /* Appends a value of a query, escaped as the signature requires. */
 void s3_query_escape(struct buf *out, struct str value);

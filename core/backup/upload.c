@@ -23,12 +23,13 @@ struct upload {
     char *piece;
     uint64_t at;
     struct sha256 hash;
+    struct md5 md5;
     struct loop_timer timer;
     struct url_request *request;
-    bool sending;
+    bool sending, probing;
     unsigned pages;
     int64_t *times_s; /* of this Backup's objects; newest first once all are listed */
-    size_t count, capacity;
+    size_t count, capacity, locked;
     bool listed; /* the new object is among them */
 };
 
@@ -39,7 +40,7 @@ static void finish(struct upload *u, int rc, const char *doing, struct err *err)
     loop_timer_cancel(u->o.loop, &u->timer);
     if (rc < 0)
         err_wrap(err, rc, "%s", doing);
-    u->o.done(u->o.ctx, rc, u->o.stored, err);
+    u->o.done(u->o.ctx, &(struct upload_result){rc, u->o.stored, u->locked, *err});
 }
 
 /* False if the upload has ended because of this result. */
@@ -67,12 +68,20 @@ static void send_request(struct upload *u, struct s3_request *q, const char *doi
 static const char deleting[] = "the backup is in the bucket, but deleting an old one failed";
 static const char listing[] = "the backup is in the bucket, but listing the old ones failed";
 
+static const char probing[] = "cannot list the bucket";
+
 static void delete_next(struct upload *u);
 
 static void deleted(void *ctx, const struct url_result *result)
 {
-    if (accept_result(ctx, result, deleting))
-        delete_next(ctx);
+    struct upload *u = ctx;
+    if (s3_result_is_locked(result)) {
+        u->request = NULL;
+        u->locked++;
+    } else if (!accept_result(u, result, deleting)) {
+        return;
+    }
+    delete_next(u);
 }
 
 /* The new object stays even if a wrong clock has dated others after it. */
@@ -162,6 +171,12 @@ static void page_listed(void *ctx, const struct url_result *result)
     }
 }
 
+static void probed(void *ctx, const struct url_result *result)
+{
+    if (accept_result(ctx, result, probing))
+        finish(ctx, 0, NULL, &(struct err){0});
+}
+
 /* token: as it is in the XML; empty for the first page. */
 static void list_page(struct upload *u, struct str token)
 {
@@ -182,16 +197,16 @@ static void list_page(struct upload *u, struct str token)
                            .http = {.method = "GET",
                                     .deadline_ms = REQUEST_MS,
                                     .max_body_bytes = LIST_BODY_BYTES,
-                                    .end = page_listed}};
+                                    .end = u->probing ? probed : page_listed}};
     if (query.failed || plain.failed)
         finish(u, err_set(&err, E_TOO_LARGE, "the continuation token is too long"), listing, &err);
     else
-        send_request(u, &q, listing);
+        send_request(u, &q, u->probing ? probing : listing);
 }
 
 static void retain(struct upload *u)
 {
-    if (u->o.keep)
+    if (u->o.keep || u->probing)
         list_page(u, STR(""));
     else
         finish(u, 0, NULL, &(struct err){0});
@@ -221,13 +236,15 @@ static void writable(void *ctx)
 static void put(struct upload *u)
 {
     char key[KEY_BYTES + BACKUP_FILE_NAME];
-    uint8_t digest[SHA256_BYTES];
+    uint8_t digest[SHA256_BYTES], md5[MD5_BYTES];
     STR_MUST_FORMAT(key, sizeof key, "%s%s", u->directory, u->o.file.name);
     sha256_final(&u->hash, digest);
+    md5_final(&u->md5, md5);
     u->at = 0;
     u->sending = true;
     struct s3_request q = {.key = key,
                            .body_digest = digest,
+                           .body_md5 = md5,
                            .http = {.method = "PUT",
                                     .streamed = true,
                                     .stream_length = (int64_t)u->o.file.size_bytes,
@@ -256,7 +273,7 @@ static void step(void *ctx)
     struct upload *u = ctx;
     struct err err = {0};
     struct str piece = {0};
-    if (u->o.stored) {
+    if (u->o.stored || u->probing) {
         retain(u);
         return;
     }
@@ -272,6 +289,7 @@ static void step(void *ctx)
             loop_timer_set(u->o.loop, &u->timer, 0);
     } else {
         sha256_update(&u->hash, piece.p, piece.n);
+        md5_update(&u->md5, piece.p, piece.n);
         if (last)
             put(u);
         else
@@ -279,7 +297,23 @@ static void step(void *ctx)
     }
 }
 
-int upload_start(const struct upload_options *o, struct upload **ret_upload, struct err *err)
+static int open_file(struct upload *u, struct err *err)
+{
+    const struct upload_options *o = &u->o;
+    if (o->file.size_bytes > (uint64_t)MAX_PUT_GIB << 30)
+        return err_set(err, E_TOO_LARGE,
+                       "%s: it is larger than %d GiB. Download it with `keelson backup --from`",
+                       uploading, MAX_PUT_GIB);
+    u->piece = mem_alloc(PIECE_BYTES);
+    sha256_init(&u->hash);
+    md5_init(&u->md5);
+    const int rc =
+        u->piece ? o->disk->ops->open(o->disk->ctx, o->file.name, false, &u->file) : -E_NOMEM;
+    return rc < 0 ? err_set(err, -rc, "%s: %s: %s", uploading, o->file.name, err_text(rc)) : 0;
+}
+
+static int start(const struct upload_options *o, bool probe, struct upload **ret_upload,
+                 struct err *err)
 {
     struct upload *u = mem_zalloc(sizeof *u);
     if (!u) {
@@ -287,18 +321,11 @@ int upload_start(const struct upload_options *o, struct upload **ret_upload, str
         return err_set(err, E_NOMEM, "out of memory");
     }
     u->o = *o;
-    u->piece = mem_alloc(PIECE_BYTES);
-    sha256_init(&u->hash);
+    u->probing = probe;
     loop_timer_init(&u->timer, step, u);
-    int rc = u->piece ? o->disk->ops->open(o->disk->ctx, o->file.name, false, &u->file) : -E_NOMEM;
-    if (rc < 0)
-        err_set(err, -rc, "%s: %s: %s", uploading, o->file.name, err_text(rc));
-    else if (!str_copy(u->directory, sizeof u->directory, str_of(o->directory)))
+    int rc = probe ? 0 : open_file(u, err);
+    if (rc == 0 && !str_copy(u->directory, sizeof u->directory, str_of(o->directory)))
         rc = err_set(err, E_TOO_LARGE, "%s: spec.s3.prefix is too long", uploading);
-    else if (o->file.size_bytes > (uint64_t)MAX_PUT_GIB << 30)
-        rc = err_set(err, E_TOO_LARGE,
-                     "%s: it is larger than %d GiB. Download it with `keelson backup --from`",
-                     uploading, MAX_PUT_GIB);
     if (rc < 0) {
         upload_free(u);
         return rc;
@@ -306,6 +333,16 @@ int upload_start(const struct upload_options *o, struct upload **ret_upload, str
     loop_timer_set(o->loop, &u->timer, 0);
     *ret_upload = u;
     return 0;
+}
+
+int upload_start(const struct upload_options *o, struct upload **ret_upload, struct err *err)
+{
+    return start(o, false, ret_upload, err);
+}
+
+int upload_probe(const struct upload_options *o, struct upload **ret_upload, struct err *err)
+{
+    return start(o, true, ret_upload, err);
 }
 
 void upload_free(struct upload *u)

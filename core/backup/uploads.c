@@ -28,6 +28,8 @@ struct target { /* one generation of one Backup */
     char url[URL_BYTES];   /* of the last attempt's object */
     int64_t time_s;        /* of its file */
     bool stored, complete; /* that object; and the retention */
+    bool probing, probed;  /* the bucket, before there is a file */
+    size_t locked;         /* old objects that the last retention had to leave */
     struct err failure;    /* until an attempt succeeds */
     int64_t retry_at_ms, event_s;
     struct backoff backoff;
@@ -98,18 +100,28 @@ static void fail(struct target *t, const struct err *why)
         loop_now_ms(t->all->o.loop) + backoff_next(&t->backoff, FIRST_RETRY_MS, MAX_RETRY_MS);
 }
 
-static void ended(void *ctx, int rc, bool stored, const struct err *err)
+static void succeed(struct target *t)
+{
+    t->failure = (struct err){0};
+    backoff_reset(&t->backoff);
+}
+
+static void ended(void *ctx, const struct upload_result *result)
 {
     struct target *t = ctx;
-    t->stored = stored;
-    t->complete = rc == 0;
-    if (rc < 0) {
-        fail(t, err);
+    if (t->probing) {
+        t->probed = result->rc == 0;
     } else {
-        log_info("backup %s: uploaded %s", t->backup, t->url);
-        t->failure = (struct err){0};
-        backoff_reset(&t->backoff);
+        t->stored = result->stored;
+        t->complete = result->rc == 0;
+        t->locked = result->locked;
     }
+    if (result->rc < 0)
+        fail(t, &result->err);
+    else
+        succeed(t);
+    if (result->rc == 0 && !t->probing)
+        log_info("backup %s: uploaded %s", t->backup, t->url);
     upload_free(t->upload);
     t->upload = NULL;
     controller_enqueue(t->all->o.controller, t->backup);
@@ -162,33 +174,42 @@ static int open_bucket(struct uploads *all, struct arena *a, const struct json *
     return rc < 0 ? rc : s3_bucket_new(all->o.loop, urls, spec, secret, ret_bucket, err);
 }
 
+/* Fills in all but the file and the bucket. */
+static int prepare(struct target *t, struct arena *a, const struct json *backup,
+                   struct upload_options *ret_options, struct err *err)
+{
+    const struct json *spec = json_path(backup, "spec.s3");
+    struct str prefix = json_path_str(spec, "prefix"), id = {0};
+    const int rc = cluster_id(t->all->o.store, &id, err);
+    if (rc < 0)
+        return rc;
+    *ret_options = (struct upload_options){
+        .loop = t->all->o.loop,
+        .disk = t->all->o.disk,
+        .directory = arena_printf(a, STR_FMT "%s" STR_FMT "/", STR_ARG(prefix),
+                                  prefix.n && !str_ends(prefix, STR("/")) ? "/" : "", STR_ARG(id)),
+        .keep = (size_t)json_path_i64(spec, "keep", json_path_i64(backup, "spec.keep", 0)),
+        .done = ended,
+        .ctx = t};
+    return ret_options->directory ? 0 : err_set(err, E_NOMEM, "out of memory");
+}
+
 static int attempt(struct target *t, struct arena *a, const struct json *backup,
                    const struct backup_file *file, struct err *err)
 {
     const struct json *spec = json_path(backup, "spec.s3");
-    struct str prefix = json_path_str(spec, "prefix"), id = {0};
+    struct upload_options o = {0};
     if (!file->encrypted && !json_path_bool(spec, "allowPlain", false))
         return err_set(err, E_FORBIDDEN,
                        "%s is not encrypted, so it is not uploaded: wait for an encrypted backup, "
                        "or set spec.s3.allowPlain",
                        file->name);
-    int rc = cluster_id(t->all->o.store, &id, err);
+    int rc = prepare(t, a, backup, &o, err);
     if (rc < 0)
         return rc;
-    struct upload_options o = {
-        .loop = t->all->o.loop,
-        .disk = t->all->o.disk,
-        .file = *file,
-        .directory = arena_printf(a, STR_FMT "%s" STR_FMT "/", STR_ARG(prefix),
-                                  prefix.n && !str_ends(prefix, STR("/")) ? "/" : "", STR_ARG(id)),
-        .keep = (size_t)json_path_i64(spec, "keep", json_path_i64(backup, "spec.keep", 0)),
-        .stored = t->stored && t->time_s == file->time_s,
-        .done = ended,
-        .ctx = t};
-    if (!o.directory)
-        return err_set(err, E_NOMEM, "out of memory");
-    t->stored = o.stored;
-    t->complete = false;
+    o.file = *file;
+    t->stored = o.stored = t->stored && t->time_s == file->time_s;
+    t->complete = t->probing = false;
     t->time_s = file->time_s;
     str_shorten_format(t->url, sizeof t->url, "s3://%s/%s%s", json_path_cstr(spec, "bucket"),
                        o.directory, file->name);
@@ -196,22 +217,46 @@ static int attempt(struct target *t, struct arena *a, const struct json *backup,
     return rc < 0 ? rc : upload_start(&o, &t->upload, err);
 }
 
+/* Without retention the credentials need not allow a listing, so only the Secret is checked. */
+static int probe(struct target *t, struct arena *a, const struct json *backup, struct err *err)
+{
+    struct upload_options o = {0};
+    int rc = prepare(t, a, backup, &o, err);
+    if (rc < 0 || (rc = open_bucket(t->all, a, json_path(backup, "spec.s3"), &o.bucket, err)) < 0)
+        return rc;
+    if (!o.keep) {
+        s3_bucket_free(o.bucket);
+        t->probed = true;
+        succeed(t);
+        return 0;
+    }
+    backup_file_name(o.file.name, str_of(t->backup), 0);
+    t->probing = true;
+    return upload_probe(&o, &t->upload, err);
+}
+
+static bool has_work(const struct target *t, const struct json *backup,
+                     const struct backup_file *newest)
+{
+    if (t->upload || json_path_bool(backup, "spec.suspend", false))
+        return false;
+    return newest ? !t->complete || t->time_s != newest->time_s
+                  : !t->probed && json_path_str(backup, "spec.schedule").n;
+}
+
 static void start_if_due(struct target *t, struct arena *a, const struct json *backup,
                          const struct backup_file *newest)
 {
     const int64_t now_ms = loop_now_ms(t->all->o.loop);
     struct err err = {0};
-    if (t->upload || !newest || (t->complete && t->time_s == newest->time_s) ||
-        json_path_bool(backup, "spec.suspend", false))
-        return;
-    if (now_ms >= t->retry_at_ms) {
-        const int rc = attempt(t, a, backup, newest, &err);
+    if (has_work(t, backup, newest) && now_ms >= t->retry_at_ms) {
+        const int rc = newest ? attempt(t, a, backup, newest, &err) : probe(t, a, backup, &err);
         if (rc == -E_AGAIN)
             t->retry_at_ms = now_ms + ID_WAIT_MS;
         else if (rc < 0)
             fail(t, &err);
     }
-    if (!t->upload)
+    if (has_work(t, backup, newest))
         controller_enqueue_after(t->all->o.controller, t->backup, t->retry_at_ms - now_ms);
 }
 
@@ -225,12 +270,17 @@ static void put_status(const struct target *t, struct arena *a, const struct jso
     time_format(t->time_s * 1000000, time);
     json_set_i64(a, status, "observedGeneration", t->generation);
     json_set_cstr(a, status, "phase",
-                  t->failure.code ? "Failed"
-                  : t->upload     ? "Uploading"
-                  : t->complete   ? "Uploaded"
-                                  : "Waiting");
+                  t->failure.code            ? "Failed"
+                  : t->upload && !t->probing ? "Uploading"
+                  : t->complete              ? "Uploaded"
+                                             : "Waiting");
     if (t->failure.code)
         json_set_cstr(a, status, "message", t->failure.text);
+    else if (t->locked)
+        json_set_cstr(a, status, "message",
+                      arena_printf(a,
+                                   "%zu old backups are locked; each upload tries to delete them",
+                                   t->locked));
     if (t->stored || json_get(before, "url")) {
         json_set_cstr(a, status, "url", t->stored ? t->url : json_path_cstr(before, "url"));
         json_set_cstr(a, status, "time", t->stored ? time : json_path_cstr(before, "time"));

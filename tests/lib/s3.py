@@ -1,5 +1,6 @@
 """S3 servers for tests, and what stands between them and a node. All listen in the test's network namespace, which has no route out."""
 
+import base64
 import contextlib
 import hashlib
 import hmac
@@ -99,11 +100,12 @@ class Seaweed:
 
 
 class Mock(http.server.BaseHTTPRequestHandler):
-    """For what SeaweedFS is not set up for: a session token, a region, pages of two keys, and refusals that quote the request."""
+    """For what SeaweedFS is not set up for: a session token, a region, pages of two keys, a server that refuses to delete locked objects, and refusals that quote the request."""
     protocol_version = "HTTP/1.1"
     TOKEN, REGION = "session/token+" * 100, "eu-test-1"
     objects: dict[str, bytes] = {}
     refused: set[str] = set()  # methods
+    locked: set[str] = set()  # keys
     requests: list[str] = []
 
     def log_message(self, *_: Any) -> None:
@@ -116,7 +118,7 @@ class Mock(http.server.BaseHTTPRequestHandler):
             return False
         url = urllib.parse.urlsplit(self.path)
         query = urllib.parse.urlencode(sorted(urllib.parse.parse_qsl(url.query)), quote_via=urllib.parse.quote)
-        request = "\n".join([self.command, url.path, query, *(f"{name}:{self.headers[name]}" for name in found[2].split(";")), "", found[2],
+        request = "\n".join([self.command, url.path, query, *(f"{name}:{self.headers[name]}" for name in sorted(found[2].split(";"))), "", found[2],
                              hashlib.sha256(body).hexdigest()])
         key = f"AWS4{SECRET_KEY}".encode()
         for part in [*found[1].split("/"), "\n".join(["AWS4-HMAC-SHA256", self.headers["x-amz-date"], found[1], hashlib.sha256(request.encode()).hexdigest()])]:
@@ -136,6 +138,10 @@ class Mock(http.server.BaseHTTPRequestHandler):
         self.requests.append(self.command)
         if not self.is_signed(body) or self.command in self.refused:
             status, text = 403, f"<Error><Code>AccessDenied</Code><Message>{self.headers['x-amz-security-token']} {self.headers['authorization']}</Message></Error>"
+        elif self.command == "PUT" and self.headers["content-md5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+            status, text = 400, "<Error><Code>InvalidRequest</Code><Message>Object Lock needs a checksum</Message></Error>"
+        elif self.command == "DELETE" and key in self.locked:
+            status, text = 403, "<Error><Code>AccessDenied</Code><Message>The object is protected by Object Lock.</Message></Error>"
         elif self.command == "PUT":
             self.objects[key] = body
         elif self.command == "DELETE":
