@@ -8,7 +8,7 @@ SRC := $(DEPS)/src
 CONF := image/config
 LIBS := musl bearssl lwip mbedtls cjson libyaml zlib libzstd nghttp2 openssl
 
-.PHONY: fetch build
+.PHONY: fetch build FORCE
 .DELETE_ON_ERROR:
 
 # ---- sources ----
@@ -57,9 +57,11 @@ files_z := $(filter-out $(SRC)/zlib/gz%,$(wildcard $(SRC)/zlib/*.c))
 flags_z := -DHAVE_UNISTD_H -DHAVE_STDARG_H -D_LARGEFILE64_SOURCE=1
 
 Z := $(SRC)/libzstd/lib
-files_zstd := $(wildcard $(Z)/common/*.c $(Z)/decompress/*.c)
+files_zstd := $(wildcard $(Z)/common/*.c $(Z)/decompress/*.c $(Z)/compress/*.c)
+# The strategies of the levels above 4.
+ZSTD_WITHOUT := GREEDY LAZY LAZY2 BTLAZY2 BTOPT BTULTRA
 flags_zstd := -I$(Z) -DZSTD_DISABLE_ASM -DZSTD_LEGACY_SUPPORT=0 -DXXH_NAMESPACE=ZSTD_ \
-    -DZSTD_TRACE=0
+    -DZSTD_TRACE=0 $(ZSTD_WITHOUT:%=-DZSTD_EXCLUDE_%_BLOCK_COMPRESSOR)
 
 H := $(SRC)/nghttp2/third-party/llhttp
 files_llhttp := $(wildcard $(H)/src/*.c)
@@ -120,11 +122,13 @@ OPENSSL_WITHOUT := shared module dso engine legacy apps tests docs makedepend au
     md4 mdc2 rmd160 whirlpool blake2 argon2 scrypt cmac siphash
 
 B := $(DEPS)/obj/musl/openssl
-$(DEPS)/musl/lib/libssl.a: $(SRC)/openssl/.fetched image/deps.mk | $(DEPS)/musl/include/.headers
+openssl_options := linux-$(MACHINE) --with-rand-seed=getrandom enable-ec_nistp_64_gcc_128 $(OPENSSL_WITHOUT:%=no-%)
+# It takes minutes, so it is built again only if its options have changed.
+openssl_changed := $(shell perl $B/configdata.pm --command-line 2>/dev/null | grep -q 'Configure $(openssl_options)$$' || echo FORCE)
+$(DEPS)/musl/lib/libssl.a: $(SRC)/openssl/.fetched $(openssl_changed) | $(DEPS)/musl/include/.headers
 	@rm -rf $B $(DEPS)/*/include/openssl && mkdir -p $B $(@D)
 	@cd $B && CC='$(subst $(DEPS),../../..,$(cc_musl))' CFLAGS='$(common)' AR=$(CROSS)ar RANLIB=$(CROSS)ranlib \
-	    perl ../../../src/openssl/Configure \
-	    linux-$(MACHINE) --with-rand-seed=getrandom enable-ec_nistp_64_gcc_128 $(OPENSSL_WITHOUT:%=no-%) >configure.log
+	    perl ../../../src/openssl/Configure $(openssl_options) >configure.log
 	@+SOURCE_DATE_EPOCH=0 $(MAKE) -s -C $B build_libs >$B/build.log 2>&1 || { tail -n 20 $B/build.log; exit 1; }
 	@cp -r $(SRC)/openssl/include/openssl $B/include/openssl $(DEPS)/musl/include/
 	@echo "  LIB     openssl" && cp $B/libcrypto.a $B/libssl.a $(@D)

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "backup/sealed_backups.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
@@ -33,7 +34,8 @@ struct job {
     bool removes;
     struct backup_file file;
     struct backup_writer writer;
-    uint64_t wanted_bytes;
+    const char *temporary;
+    uint64_t reserve_bytes;
     _Atomic bool stop;
     int rc;
     struct err err;
@@ -136,6 +138,7 @@ void backup_dir_owners(const struct backup_dir *d, void (*fn)(void *ctx, struct 
 struct source {
     const struct disk *disk;
     struct disk_file *file;
+    const _Atomic bool *stop; /* or NULL */
     int64_t revision;
     bool encrypted;
 };
@@ -143,6 +146,8 @@ struct source {
 static int source_read(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
 {
     struct source *s = ctx;
+    if (s->stop && *s->stop)
+        return -E_CLOSED;
     return s->disk->ops->read(s->disk->ctx, s->file, at, p, n, ret_n);
 }
 
@@ -184,6 +189,18 @@ static int found(void *ctx, const char *name)
 
 /* ---- the thread ---- */
 
+/* Before each piece, since the size of a compressed backup is not known in advance. */
+static int room_check(struct job *j, size_t bytes)
+{
+    enum { MIB = 1024 * 1024 };
+    uint64_t left = 0;
+    int rc = j->disk->ops->free_bytes(j->disk->ctx, &left);
+    if (rc < 0 || left >= bytes + j->reserve_bytes)
+        return rc;
+    return err_set(&j->err, E_NO_SPACE, "the backup would leave less than %.0f MiB of the disk free: keep fewer backups, "
+                                        "or free up space", (double)j->reserve_bytes / MIB);
+}
+
 static int write_all(struct job *j, struct disk_file *file, struct buf *out)
 {
     const struct disk_ops *ops = j->disk->ops;
@@ -194,7 +211,9 @@ static int write_all(struct job *j, struct disk_file *file, struct buf *out)
         more = backup_writer_next(&j->writer, out);
         if (j->stop || more < 0)
             return j->stop ? -E_CLOSED : more;
-        int rc = ops->write(j->disk->ctx, file, j->file.size_bytes, buf_str(out).p, buf_len(out));
+        int rc = room_check(j, buf_len(out));
+        if (rc == 0)
+            rc = ops->write(j->disk->ctx, file, j->file.size_bytes, buf_str(out).p, buf_len(out));
         j->file.size_bytes += buf_len(out);
         unsynced += buf_len(out);
         if (rc == 0 && (!more || unsynced >= SYNC_BYTES)) {
@@ -207,16 +226,22 @@ static int write_all(struct job *j, struct disk_file *file, struct buf *out)
     return 0;
 }
 
-static int room_check(struct job *j)
+/* Opens the file again, so that nothing comes from the buffers that it was written with. */
+static int read_back(struct job *j)
 {
-    enum { MIB = 1024 * 1024 };
-    uint64_t left = 0;
-    int rc = j->disk->ops->free_bytes(j->disk->ctx, &left);
-    if (rc < 0 || left >= j->wanted_bytes + BACKUP_SPARE_BYTES)
+    struct source source = {.disk = j->disk, .stop = &j->stop};
+    const struct backup_source bytes = {source_read, &source, j->file.name};
+    struct err why = {0};
+    int rc = j->disk->ops->open(j->disk->ctx, j->temporary, false, &source.file);
+    if (rc < 0)
         return rc;
-    return err_set(&j->err, E_NO_SPACE, "the disk has %.0f MiB free, but the backup needs about %.0f MiB plus a "
-                                        "reserve of %d MiB: keep fewer backups, or free up space", (double)left / MIB, (double)j->wanted_bytes / MIB,
-                   BACKUP_SPARE_BYTES / MIB);
+    rc = backup_verify(&bytes, &j->writer, &why);
+    j->disk->ops->close(j->disk->ctx, source.file);
+    if (rc != -E_CORRUPT)
+        return rc;
+    log_err("%s", why.text);
+    return err_set(&j->err, E_CORRUPT, "the backup did not read back as it was written, and was discarded: check the "
+                                       "node's disk and memory");
 }
 
 static int write_file(struct job *j)
@@ -225,9 +250,9 @@ static int write_file(struct job *j)
     struct disk_file *file;
     struct buf out CLEANUP_BUF;
     buf_init(&out, OUT_MOST);
-    int rc = room_check(j);
+    int rc = room_check(j, 0);
     if (rc == 0)
-        rc = ops->open(j->disk->ctx, unfinished, true, &file);
+        rc = ops->open(j->disk->ctx, j->temporary, true, &file);
     if (rc < 0)
         return rc;
     rc = ops->truncate(j->disk->ctx, file, 0);
@@ -235,9 +260,11 @@ static int write_file(struct job *j)
         rc = write_all(j, file, &out);
     ops->close(j->disk->ctx, file);
     if (rc == 0)
-        rc = ops->rename(j->disk->ctx, unfinished, j->file.name);
+        rc = read_back(j);
+    if (rc == 0)
+        rc = ops->rename(j->disk->ctx, j->temporary, j->file.name);
     if (rc < 0)
-        ops->unlink(j->disk->ctx, unfinished);
+        ops->unlink(j->disk->ctx, j->temporary);
     return rc < 0 ? rc : ops->sync_dir(j->disk->ctx);
 }
 
@@ -323,16 +350,17 @@ static int job_begin(struct backup_dir *d, backup_dir_done *done, void *ctx)
     return 0;
 }
 
-int backup_dir_write(struct backup_dir *d, struct str backup, int64_t time_s, struct backup_writer *writer,
-                     uint64_t wanted_bytes, backup_dir_done *done, void *ctx)
+int backup_dir_write(struct backup_dir *d, const struct backup_dir_order *order, struct backup_writer *writer,
+                     backup_dir_done *done, void *ctx)
 {
     int rc = d->runs ? -E_BUSY : d->count >= BACKUP_DIR_FILES ? -E_LIMIT : 0;
     if (rc == 0) {
-        d->job = (struct job){.writer = *writer, .wanted_bytes = wanted_bytes};
-        d->job.file.time_s = time_s;
+        d->job = (struct job){.writer = *writer, .temporary = order->encrypt_at_rest ? SEALED_BACKUPS_AT_REST : unfinished};
+        d->job.reserve_bytes = order->reserve_bytes > BACKUP_SPARE_BYTES ? order->reserve_bytes : BACKUP_SPARE_BYTES;
+        d->job.file.time_s = order->time_s;
         d->job.file.encrypted = writer->aead != NULL;
         d->job.file.revision = store_snapshot_revision(writer->snapshot);
-        backup_file_name(d->job.file.name, backup, time_s);
+        backup_file_name(d->job.file.name, order->backup, order->time_s);
         rc = job_begin(d, done, ctx);
     }
     if (rc < 0)
@@ -375,11 +403,7 @@ int backup_dir_open(struct loop *loop, struct disk disk, struct backup_dir **ret
     pthread_mutex_init(&d->lock, NULL);
     pthread_cond_init(&d->wake, NULL);
     loop_fd_init(&d->fd, on_done, d);
-    int rc = disk.ops->unlink(disk.ctx, unfinished);
-    if (rc == 0 || rc == -E_NOT_FOUND)
-        rc = disk.ops->list(disk.ctx, found, d);
-    if (rc == 0 && pipe2(d->fds, O_CLOEXEC | O_NONBLOCK) < 0)
-        rc = -err_from_errno(errno);
+    int rc = pipe2(d->fds, O_CLOEXEC | O_NONBLOCK) < 0 ? -err_from_errno(errno) : 0;
     if (rc == 0)
         rc = loop_fd_add(loop, &d->fd, d->fds[0], POLL_IN);
     if (rc == 0) {
@@ -388,6 +412,16 @@ int backup_dir_open(struct loop *loop, struct disk disk, struct backup_dir **ret
     }
     backup_dir_free(d);
     return err_set(err, -rc, "directory of backups: %s", err_text(rc));
+}
+
+int backup_dir_load(struct backup_dir *d, struct err *err)
+{
+    int rc = d->disk.ops->unlink(d->disk.ctx, unfinished);
+    if (rc == 0 || rc == -E_NOT_FOUND)
+        rc = d->disk.ops->unlink(d->disk.ctx, SEALED_BACKUPS_AT_REST);
+    if (rc == 0 || rc == -E_NOT_FOUND)
+        rc = d->disk.ops->list(d->disk.ctx, found, d);
+    return rc < 0 ? err_set(err, -rc, "directory of backups: %s", err_text(rc)) : 0;
 }
 
 void backup_dir_stop(struct backup_dir *d)

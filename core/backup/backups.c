@@ -7,10 +7,13 @@
 #include "backup/backups.h"
 
 #include <stdio.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "api/local.h"
+#include "api/problems.h"
 #include "backup/backup_dir.h"
+#include "backup/default_backup.h"
 #include "backup/sealed_backups.h"
 #include "backup/uploads.h"
 #include "base/list.h"
@@ -25,10 +28,11 @@
 #include "port/file.h"
 #include "port/zone_dir.h"
 
-#define PATH "/apis/machine.keelson.dev/v1alpha1/backups"
-#define NO_PASSPHRASE "no passphrase to encrypt the backup with"
+#define DEFAULT_KEY "/default" /* of the reconcile that creates it; no Backup has that name */
 
-enum { AGAIN_S = 60, READ_AGAIN_MS = 1000, SLEEP_MOST_S = 600, NAME = 64, VALUE_HEAD = 32 };
+enum { AGAIN_S = 60, AGAIN_MAX_S = 900, READ_AGAIN_MS = 1000, SLEEP_MOST_S = 600, NAME = 64 };
+/* What a Backup with maxDiskPercent leaves free: half as much again as the default eviction threshold. */
+enum { RESERVE_PERCENT = 15, RESERVE_MAX_GIB = 3 };
 
 /* A question to keys or the store, which may outlive who asked. */
 struct asked {
@@ -39,9 +43,9 @@ struct asked {
 struct trouble {
     struct list link;
     char backup[NAME];
-    int64_t again_s;
+    int64_t again_s, delay_s;
     bool told; /* as an Event */
-    bool no_passphrase;
+    bool foreseen; /* by obstacle(), and not by an attempt */
     struct err why;
 };
 
@@ -58,7 +62,9 @@ struct backups {
     struct list troubles;
     struct asked *asked; /* NULL: nothing is asked */
     char writing[NAME];  /* the Backup whose file is being made, or "" */
-    int64_t writing_s;   /* which */
+    struct backup_dir_order order; /* of that file */
+    bool loaded, has_passphrase, has_key;
+    uint64_t disk_bytes;
     struct buf keys;     /* sealed, of that file */
 };
 
@@ -67,6 +73,7 @@ struct wish {
     const char *name;
     const struct json *spec;
     int64_t created_s, now_s;
+    bool never_due; /* a schedule such as February 30 */
     int64_t due_s;  /* the last time a file is for; 0: there was none yet */
     int64_t next_s; /* 0: there is none to come */
     size_t files, ahead; /* ahead: those of them that were dated by a clock that was ahead */
@@ -115,6 +122,7 @@ static void again(struct backups *b)
 {
     cache_each(b->cache, again_object, b);
     backup_dir_owners(b->dir, again_file, b);
+    controller_enqueue(b->controller, DEFAULT_KEY);
 }
 
 void backups_look(struct backups *b)
@@ -134,6 +142,18 @@ static struct trouble *trouble_of(struct backups *b, const char *backup)
     return NULL;
 }
 
+/* The status is the leader's, so the others tell `keelson health` themselves. t NULL: there is no trouble. */
+static void report(struct backups *b, const char *backup, const struct trouble *t)
+{
+    char key[NAME + 16];
+    if (!str_format(key, sizeof key, "backup %s", backup))
+        return;
+    if (t && !store_leading(b->o.store))
+        api_problem_set(b->o.api, key, API_WARNING, "it has no current copy of the Backup %s: %s", backup, t->why.text);
+    else
+        api_problem_clear(b->o.api, key);
+}
+
 static void trouble_end(struct trouble *t)
 {
     if (!t)
@@ -142,7 +162,7 @@ static void trouble_end(struct trouble *t)
     mem_free(t);
 }
 
-static void trouble_begin(struct backups *b, const char *backup, const struct err *why)
+static void trouble_begin(struct backups *b, const char *backup, const struct err *why, bool foreseen)
 {
     struct trouble *t = trouble_of(b, backup);
     if (!t || !cstr_eq(t->why.text, why->text)) /* not at each try */
@@ -155,8 +175,41 @@ static void trouble_begin(struct backups *b, const char *backup, const struct er
     }
     t->told = t->told && cstr_eq(t->why.text, why->text);
     t->why = *why;
-    t->no_passphrase = str_starts(str_of(why->text), STR(NO_PASSPHRASE));
-    t->again_s = loop_realtime_ns(b->loop) / 1000000000 + AGAIN_S;
+    t->foreseen = foreseen;
+    /* An attempt may write much before it runs out of space. */
+    t->delay_s = foreseen ? 0 : !t->delay_s ? AGAIN_S : 2 * t->delay_s < AGAIN_MAX_S ? 2 * t->delay_s : AGAIN_MAX_S;
+    t->again_s = loop_realtime_ns(b->loop) / 1000000000 + t->delay_s;
+}
+
+static bool is_encrypted_at_rest(const struct json *spec)
+{
+    return json_path_bool(spec, "encryptAtRest", false);
+}
+
+/* -E_UNAUTHORIZED: there is no passphrase. */
+static int obstacle(const struct backups *b, const struct wish *w, struct err *err)
+{
+    if (w->never_due)
+        return err_set(err, E_INVALID, "spec.schedule has no time within the next five years");
+    if (!w->next_s && (!w->due_s || (w->newest && w->newest->time_s >= w->due_s)))
+        return 0; /* it has nothing more to write */
+    if (is_encrypted_at_rest(w->spec))
+        return b->has_key ? 0 : err_set(err, E_NOT_FOUND, "the node cannot read or create keys/backup.key: see its log");
+    if (b->has_passphrase || json_path_bool(w->spec, "plain", false))
+        return 0;
+    return err_set(err, E_UNAUTHORIZED, "no passphrase to encrypt the backup with: set backup.passphrase in keelson.yaml, "
+                                        "or set spec.encryptAtRest or spec.plain for backups without the cluster's keys");
+}
+
+/* So that the owner does not learn of it only when the backup is due. */
+static void foresee_trouble(struct backups *b, const struct wish *w)
+{
+    struct trouble *t = trouble_of(b, w->name);
+    struct err why = {0};
+    if (obstacle(b, w, &why) < 0)
+        trouble_begin(b, w->name, &why, true);
+    else if (t && t->foreseen)
+        trouble_end(t);
 }
 
 /* ---- a file ---- */
@@ -164,7 +217,7 @@ static void trouble_begin(struct backups *b, const char *backup, const struct er
 static void write_ended(struct backups *b, int rc, const struct err *err)
 {
     if (rc < 0)
-        trouble_begin(b, b->writing, err);
+        trouble_begin(b, b->writing, err, false);
     else
         trouble_end(trouble_of(b, b->writing));
     b->writing[0] = 0;
@@ -181,9 +234,7 @@ static void write_file(struct backups *b, const struct backup_seal *seal)
 {
     struct backup_writer writer;
     struct backup_seal own = {0};
-    struct store_stats stats;
     struct err err = {0};
-    store_stats(b->o.store, &stats);
     if (seal) {
         own = *seal;
         buf_append_str(&b->keys, seal->keys);
@@ -192,8 +243,7 @@ static void write_file(struct backups *b, const struct backup_seal *seal)
     int rc = b->keys.failed ? -E_NOMEM : api_backup_begin(b->o.api, seal ? &own : NULL, &writer);
     mem_wipe(&own, sizeof own);
     if (rc == 0)
-        rc = backup_dir_write(b->dir, str_of(b->writing), b->writing_s, &writer,
-                              stats.value_bytes + stats.keys * VALUE_HEAD, written, b);
+        rc = backup_dir_write(b->dir, &b->order, &writer, written, b);
     if (rc < 0) {
         err_set(&err, -rc, "%s", err_text(rc));
         write_ended(b, rc, &err);
@@ -210,23 +260,30 @@ static void sealed(void *arg, int rc, const struct backup_seal *seal)
         write_file(b, seal);
         return;
     }
-    if (rc == -E_NOT_FOUND)
-        err_set(&err, E_NOT_FOUND, NO_PASSPHRASE ": set backup.passphrase in "
-                                   "keelson.yaml, or set spec.plain for backups with unencrypted Secrets and "
-                                   "without the cluster's keys");
-    else
-        err_set(&err, -rc, "cannot get the backup encryption key: %s", err_text(rc));
+    err_set(&err, -rc, "cannot get the backup encryption key: %s", err_text(rc));
     write_ended(b, rc, &err);
+}
+
+/* 0: no limit. */
+static uint64_t max_bytes(const struct backups *b, const struct wish *w)
+{
+    return b->disk_bytes / 100 * (uint64_t)json_path_i64(w->spec, "maxDiskPercent", 0);
+}
+
+static uint64_t reserve_bytes(const struct backups *b, const struct wish *w)
+{
+    const uint64_t share = b->disk_bytes / 100 * RESERVE_PERCENT, max = (uint64_t)RESERVE_MAX_GIB << 30;
+    return !max_bytes(b, w) ? 0 : share < max ? share : max;
 }
 
 static int write_begin(struct backups *b, const struct wish *w)
 {
-    bool plain = json_bool(json_get(w->spec, "plain"), false);
+    bool plain = json_bool(json_get(w->spec, "plain"), false) || (is_encrypted_at_rest(w->spec) && !b->has_passphrase);
     int rc = plain ? 0 : ask(b);
     if (rc < 0)
         return rc;
     STR_MUST_FORMAT(b->writing, sizeof b->writing, "%s", w->name);
-    b->writing_s = w->due_s;
+    b->order = (struct backup_dir_order){str_of(b->writing), w->due_s, reserve_bytes(b, w), is_encrypted_at_rest(w->spec)};
     if (plain)
         write_file(b, NULL);
     else if ((rc = keys_client_backup(b->o.keys, sealed, b->asked)) < 0)
@@ -274,10 +331,23 @@ static struct wish wish_of(struct backups *b, struct arena *a, const char *name,
             w.due_s = last / 1000000;
         if (cron_next(&cron, (w.due_s ? w.due_s : w.created_s) * 1000000, NULL, &next) == 0)
             w.next_s = next / 1000000;
+        w.never_due = !w.due_s && !w.next_s;
     }
-    if (json_bool(json_get(w.spec, "suspend"), false))
+    if (json_bool(json_get(w.spec, "suspend"), false)) {
         w.due_s = w.next_s = 0;
+        w.never_due = false;
+    }
     return w;
+}
+
+/* The newest file stays in any case. */
+static bool exceeds_its_share(struct backups *b, const struct wish *w)
+{
+    const uint64_t max = max_bytes(b, w);
+    uint64_t bytes = 0;
+    for (size_t i = 0; max && i < w->files; i++)
+        bytes += file_at(b, w, i)->size_bytes;
+    return w->files > 1 && bytes > max;
 }
 
 /* What is to go: files of an object of this name before this one, and more than are to be kept. */
@@ -286,13 +356,15 @@ static const struct backup_file *superfluous(struct backups *b, const struct wis
     struct str name = str_of(w->name);
     const struct backup_file *f = backup_dir_file(b->dir, name, w->created_s, true, 0);
     int64_t keep = json_path_i64(w->spec, "keep", 1);
-    return f || w->files <= (size_t)(keep > 0 ? keep : 1) ? f : file_at(b, w, w->files - 1);
+    if (f || (w->files <= (size_t)(keep > 0 ? keep : 1) && !exceeds_its_share(b, w)))
+        return f;
+    return file_at(b, w, w->files - 1);
 }
 
 static bool is_due(struct backups *b, const struct wish *w)
 {
     const struct trouble *t = trouble_of(b, w->name);
-    return w->due_s && (!w->newest || w->newest->time_s < w->due_s) && (!t || t->again_s <= w->now_s);
+    return w->due_s && (!w->newest || w->newest->time_s < w->due_s) && (!t || (!t->foreseen && t->again_s <= w->now_s));
 }
 
 static int act(struct backups *b, const struct wish *w)
@@ -341,7 +413,7 @@ static int tell(struct backups *b, struct plan *p, struct arena *a, struct json 
     json_set_cstr(a, status, "node", b->o.node_name);
     if (t)
         json_set_cstr(a, status, "message", t->why.text);
-    if (t && t->no_passphrase)
+    if (t && t->foreseen && t->why.code == E_UNAUTHORIZED)
         json_set_cstr(a, status, "reason", "NoPassphrase");
     if (w->next_s)
         put_time(a, status, "nextTime", w->next_s);
@@ -361,14 +433,22 @@ static int tell(struct backups *b, struct plan *p, struct arena *a, struct json 
     return 0;
 }
 
+static bool owes_default(struct backups *b)
+{
+    return !b->o.external_etcd && store_leading(b->o.store) && default_backup_is_pending(b->o.store);
+}
+
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct backups *b = ctx;
     struct object *object = cache_get(b->cache, "", key);
     (void)err;
+    if (cstr_eq(key, DEFAULT_KEY))
+        return owes_default(b) ? default_backup_reconcile(b->o.store, b->cache, p) : 0;
     if (!object) { /* all of its files go */
         const struct backup_file *f = backup_dir_file(b->dir, str_of(key), INT64_MAX, true, 0);
         trouble_end(trouble_of(b, key));
+        report(b, key, NULL);
         uploads_forget(b->uploads, key);
         return f && !b->writing[0] && !backup_dir_busy(b->dir) ? backup_dir_remove(b->dir, f, removed, b) : 0;
     }
@@ -376,7 +456,9 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (!o)
         return -E_NOMEM;
     struct wish w = wish_of(b, a, key, o, plan_now_s(p));
+    foresee_trouble(b, &w);
     int rc = act(b, &w);
+    report(b, key, trouble_of(b, key));
     if (rc < 0)
         return rc;
     if (!store_leading(b->o.store))
@@ -384,7 +466,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     else if ((rc = tell(b, p, a, o, &w)) < 0)
         return rc;
     const struct trouble *t = trouble_of(b, key);
-    int64_t then_s = t && t->again_s > w.now_s && (!w.next_s || t->again_s < w.next_s) ? t->again_s : w.next_s;
+    int64_t then_s = t && !t->foreseen && t->again_s > w.now_s && (!w.next_s || t->again_s < w.next_s) ? t->again_s : w.next_s;
     if (then_s)
         plan_requeue(p, 1000 * (then_s - w.now_s < SLEEP_MOST_S ? then_s - w.now_s : SLEEP_MOST_S));
     return 0;
@@ -396,6 +478,7 @@ static void changed(void *ctx, struct object *old, struct object *new)
 {
     struct backups *b = ctx;
     controller_enqueue(b->controller, new ? new->name : old->name);
+    controller_enqueue(b->controller, DEFAULT_KEY);
 }
 
 static void synced(void *ctx)
@@ -410,7 +493,7 @@ static int run(struct backups *b)
         .client = &b->client, .name = "backups", .workers = 1, .reconcile = reconcile, .ctx = b};
     int rc = api_account_client(b->o.api, "backup-controller", &b->client);
     if (rc == 0)
-        rc = cache_new(&b->client, PATH, NULL, NULL, &b->cache);
+        rc = cache_new(&b->client, BACKUPS_PATH, NULL, NULL, &b->cache);
     if (rc == 0)
         rc = controller_new(&o, &b->controller);
     struct uploads_options uploads = {.loop = b->loop, .store = b->o.store, .disk = backup_dir_disk(b->dir),
@@ -450,6 +533,7 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
 {
     struct backups *b = mem_zalloc(sizeof *b);
     struct disk disk;
+    struct statvfs fs;
     int fd;
     if (!b)
         return err_set(err, E_NOMEM, "out of memory");
@@ -459,6 +543,7 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
     loop_timer_init(&b->begin, begin, b);
     int rc = file_make_dir(dir_fd, "backups", 0700, (uid_t)-1, &fd, err);
     if (rc == 0) {
+        b->disk_bytes = fstatvfs(fd, &fs) == 0 ? (uint64_t)fs.f_blocks * fs.f_frsize : 0;
         rc = disk_dir_open(fd, &disk);
         close(fd);
         if (rc == 0)
@@ -476,6 +561,21 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
 struct disk *backups_disk(struct backups *b)
 {
     return b ? backup_dir_disk(b->dir) : NULL;
+}
+
+int backups_set_keys(struct backups *b, const struct keys_info *info, struct err *err)
+{
+    if (!b)
+        return 0;
+    const bool first = !b->loaded;
+    b->loaded = true;
+    b->has_passphrase = info->has_backup_passphrase;
+    if (info->backup_key.n == SHA256_BYTES) {
+        sealed_backups_set_key(backup_dir_disk(b->dir), (const uint8_t *)info->backup_key.p);
+        b->has_key = true;
+    }
+    backups_look(b);
+    return first ? backup_dir_load(b->dir, err) : 0;
 }
 
 void backups_encrypt(struct backups *b)

@@ -16,9 +16,11 @@
 struct backups;
 struct url_client;
 
-/* The files lie in a directory of their own below the one that dir_fd is. Blocks for a moment. */
+/* The files lie in a directory of their own below the one that dir_fd is. */
 int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, struct err *err) MUST_CHECK;
 struct disk *backups_disk(struct backups *b); /* for api_backups */
+/* Whenever keys reports; first before backups_start, when it lists the files and blocks for a moment. */
+int backups_set_keys(struct backups *b, const struct keys_info *info, struct err *err) MUST_CHECK;
 void backups_encrypt(struct backups *b);      /* see sealed_backups_migrate */
 void backups_free(struct backups *b);         /* accepts NULL, as all below */
 
@@ -27,6 +29,7 @@ struct backups_options { /* what outlives backups_stop */
     struct api *api;
     struct keys_client *keys;
     const char *node_name;
+    bool external_etcd; /* then there is no default Backup: the nodes' disks hold no objects */
     int (*url_client)(void *ctx, struct url_client **ret_client, struct err *err); /* see uploads.h */
     void *ctx;
 };

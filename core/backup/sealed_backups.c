@@ -12,9 +12,10 @@
 #include "store/backup/backup.h"
 #include "store/disk/format.h"
 
-#define MAGIC      "KEELSEA1"
-#define SUFFIX     ".sealed"
-#define CONVERTING "converting"
+#define MAGIC         "KEELSEA1"
+#define MAGIC_AT_REST "KEELSEA2"
+#define SUFFIX        ".sealed"
+#define CONVERTING    "converting"
 
 enum {
     MAGIC_BYTES = sizeof MAGIC - 1,
@@ -29,8 +30,8 @@ enum {
 
 struct directory {
     struct disk inner;
-    uint8_t key[SHA256_BYTES];
-    atomic_bool has_key, stop;
+    uint8_t key[SHA256_BYTES], at_rest_key[SHA256_BYTES];
+    atomic_bool has_key, has_at_rest_key, stop;
     bool converting;
     pthread_t thread;
     struct buf clear; /* names, for the thread */
@@ -38,7 +39,7 @@ struct directory {
 
 struct file {
     struct disk_file *inner;
-    bool encrypted;
+    bool encrypted, at_rest;
     uint8_t salt[SALT_BYTES];
     struct crypto_aead *aead; /* NULL until it is needed */
     uint64_t index;           /* of the chunk in `plain` */
@@ -80,9 +81,10 @@ static void check_header(struct str start, bool *plain)
 static int prepare_cipher(struct directory *d, struct file *f)
 {
     uint8_t key[SHA256_BYTES];
-    if (f->aead || !d->has_key)
+    if (f->aead || !(f->at_rest ? d->has_at_rest_key : d->has_key))
         return f->aead ? 0 : -E_PERM;
-    int rc = hmac_sha256(str_make(d->key, sizeof d->key), str_make(f->salt, SALT_BYTES), key);
+    int rc = hmac_sha256(str_make(f->at_rest ? d->at_rest_key : d->key, SHA256_BYTES),
+                         str_make(f->salt, SALT_BYTES), key);
     if (rc == 0)
         rc = crypto_aead_new(key, &f->aead);
     mem_wipe(key, sizeof key);
@@ -160,7 +162,10 @@ static int file_open(void *ctx, const char *name, bool create, struct disk_file 
         file_close(d, (struct disk_file *)f);
         return rc;
     }
-    f->encrypted = n == HEADER_BYTES && memcmp(f->stored, MAGIC, MAGIC_BYTES) == 0;
+    f->at_rest = n == HEADER_BYTES && memcmp(f->stored, MAGIC_AT_REST, MAGIC_BYTES) == 0;
+    f->encrypted = f->at_rest || (n == HEADER_BYTES && memcmp(f->stored, MAGIC, MAGIC_BYTES) == 0);
+    if (create)
+        f->at_rest = cstr_eq(name, SEALED_BACKUPS_AT_REST);
     memcpy(f->salt, f->stored + MAGIC_BYTES, SALT_BYTES);
     *ret_file = (struct disk_file *)f;
     return 0;
@@ -198,11 +203,11 @@ static int begin_file(struct directory *d, struct file *f, struct str start)
     crypto_aead_free(f->aead);
     f->aead = NULL;
     f->plain_bytes = 0;
-    f->encrypted = d->has_key && plain;
+    f->encrypted = f->at_rest || (d->has_key && plain);
     if (!f->encrypted)
         return 0;
     crypto_random(f->salt, SALT_BYTES);
-    memcpy(f->stored, MAGIC, MAGIC_BYTES);
+    memcpy(f->stored, f->at_rest ? MAGIC_AT_REST : MAGIC, MAGIC_BYTES);
     memcpy(f->stored + MAGIC_BYTES, f->salt, SALT_BYTES);
     return INNER(d, write, f->inner, 0, f->stored, HEADER_BYTES);
 }
@@ -385,6 +390,15 @@ int sealed_backups_open(struct disk inner, struct disk *ret_disk)
     buf_init(&d->clear, SEALED_BACKUPS_NAMES_MAX_BYTES);
     *ret_disk = (struct disk){&sealed_ops, d};
     return 0;
+}
+
+void sealed_backups_set_key(const struct disk *disk, const uint8_t key[SHA256_BYTES])
+{
+    struct directory *d = disk->ctx;
+    if (d->has_at_rest_key)
+        return;
+    memcpy(d->at_rest_key, key, SHA256_BYTES);
+    d->has_at_rest_key = true;
 }
 
 /* ---- backups from before there was a key ---- */

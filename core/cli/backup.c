@@ -58,8 +58,11 @@ static int download(struct session *s, struct download *d, const char *from, boo
     int rc = session_request(s, &r, NULL, err);
     if (s->status == 400 && strstr(err->text, "?plain=true"))
         return err_set(err, E_INVALID,
-                       "the cluster has no backup.passphrase: set one, or use --plain for a backup "
-                       "with unencrypted Secrets and without the cluster's keys");
+                       "%s, or use --plain for a backup with unencrypted Secrets and without the "
+                       "cluster's keys",
+                       cstr_eq(from, "now")
+                           ? "the cluster has no backup.passphrase: set one"
+                           : "that backup was made without backup.passphrase: take a new one");
     if (rc < 0 || d->out.direct)
         return rc;
     /* Without the passphrase, only HTTP's framing shows that an encrypted backup is complete; and a
@@ -90,8 +93,6 @@ int backup_main(int argc, char **argv)
         return 2;
     if (!file)
         return args_error("backup requires the FILE to write");
-    if (from && plain)
-        return args_error("--plain does not apply to --from: the Backup object decides that");
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = workstation_output_open(&d.out, file, &err)) == 0) {
         rc = download(&s, &d, from ? from : "now", plain, &err);

@@ -140,6 +140,8 @@ static void add_backup(struct health_cluster *c, const struct json *b)
              r->now_ms - due_ms > BACKUP_LATE_MS)
         health_report_add(r, about(HEALTH_BACKUPS, b, false, "Backup overdue", "status.nextTime"),
                           "the scheduled Backup %s has not run", name_of(b));
+    else if (cstr_eq(phase_of(b), "Waiting") && due_ms > r->now_ms)
+        c->first_backup_ahead = true;
     if (str_is(json_path_str(b, "status.s3.phase"), "Failed"))
         health_report_add(r, about(HEALTH_BACKUPS, b, true, "Upload failed", "status.s3.time"),
                           "the upload of the Backup %s has failed: %s", name_of(b),
@@ -260,10 +262,10 @@ static void check_last_backup(struct health_cluster *c)
 {
     char when[TIME_TEXT];
     time_format(c->last_backup_ms * 1000, when);
-    if (!c->last_backup_ms)
+    if (!c->last_backup_ms && !c->first_backup_ahead)
         health_report_add(&c->report, about(HEALTH_BACKUPS, NULL, false, "No backup", NULL),
                           "the cluster keeps no backup; create a Backup with a schedule");
-    else if (c->report.now_ms - c->last_backup_ms > BACKUP_OLD_MS)
+    else if (c->last_backup_ms && c->report.now_ms - c->last_backup_ms > BACKUP_OLD_MS)
         health_report_add(&c->report, about(HEALTH_BACKUPS, NULL, false, "Old backup", NULL),
                           "the newest backup is from %s", when);
 }

@@ -183,6 +183,10 @@ static void info_is(struct keys_client *k, const struct imsg_in *m)
         return;
     if (!imsg_get(m, KEYS_TAG_CERT, &info.recovery_pem))
         info.recovery_pem = STR("");
+    if (!imsg_get(m, KEYS_TAG_BACKUP_KEY, &info.backup_key))
+        info.backup_key = STR("");
+    uint64_t has_passphrase;
+    info.has_backup_passphrase = imsg_get_u64(m, KEYS_TAG_HAS_PASSPHRASE, &has_passphrase) && has_passphrase;
     k->info_fn(k->info_ctx, &info);
 }
 

@@ -21,6 +21,8 @@ struct keys_info {
     struct str ca_set; /* ca_set.h */
     struct str service_account_public_pem;
     struct str recovery_pem; /* the certificate for recovery.pub, or empty; valid during the call */
+    struct str backup_key;   /* backup_key.h, or empty; valid during the call */
+    bool has_backup_passphrase;
 };
 
 int keys_client_new(struct role_env *env, struct keys_client **ret_client) MUST_CHECK;

@@ -51,6 +51,8 @@ enum {
     KEYS_TAG_CA_SET, /* in KEYS_INFO_IS: ca_set.h */
     KEYS_TAG_USAGE, /* keys_usage */
     KEYS_TAG_SECONDS,
+    KEYS_TAG_BACKUP_KEY,     /* in KEYS_INFO_IS to control: backup_key.h; absent if it cannot be read */
+    KEYS_TAG_HAS_PASSPHRASE, /* likewise: 0 or 1 */
 };
 
 /* The signers of the certificates API. */

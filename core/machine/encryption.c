@@ -13,6 +13,7 @@
 #include "base/str_buffer.h"
 #include "machine/parts.h"
 #include "machine/status_writer.h"
+#include "port/secret_file.h"
 #include "release/version.h"
 
 enum {
@@ -124,6 +125,8 @@ static void got_cluster_format(void *ctx, const struct client_reply *r)
     if (r->rc == 0 && json_parse(&a, r->body, &json_options_trusted, &body, NULL) == 0 &&
         json_path_i64(body, "storedFormat", 1) >= RELEASE_FORMAT_WRITES)
         operate(e, OPERATION_RAISE_FORMAT, raised);
+    else if (json_path_i64(e->status, "storedFormat", 0) >= SECRET_FILE_FORMAT)
+        wait_for(e, "");
     else
         wait_for(e, "secrets stay in clear text until all control plane nodes run this release");
 }
@@ -183,6 +186,7 @@ static void sync_encryption(void *self, const struct json *machine, const struct
     (void)node;
     if (e->operating || e->call)
         return;
+    const int64_t format = json_path_i64(e->status, "storedFormat", 0);
     notice_configuration(e, machine);
     if (e->status || e->message[0])
         report(e);
@@ -190,10 +194,10 @@ static void sync_encryption(void *self, const struct json *machine, const struct
         machine_agent_wake(e->agent, e->not_before_ms - now_ms(e));
     else if (!e->status || e->refresh_ms <= now_ms(e))
         operate(e, OPERATION_ENCRYPTION_STATUS, got_status);
-    else if (json_path_i64(e->status, "storedFormat", 0) < RELEASE_FORMAT_WRITES)
-        get_cluster_format(e);
-    else if (e->removal_due)
+    else if (e->removal_due && format >= SECRET_FILE_FORMAT)
         operate(e, OPERATION_REMOVE_BOOT_SECRETS, removed);
+    else if (format < RELEASE_FORMAT_WRITES)
+        get_cluster_format(e);
     else
         machine_agent_wake(e->agent, e->refresh_ms - now_ms(e));
 }

@@ -153,7 +153,8 @@ int runtime_role_run(struct role_env *env, struct err *err)
     if (rc == 0) {
         role_env_on_link(env, ROLE_NODE, linked, &r);
         role_env_on_addrs(env, addrs_changed, &r);
-        env->format_hook = (struct role_env_hook){format_raised, &r};
+        if (env->start.stored_format < SECRET_FILE_FORMAT)
+            env->format_hook = (struct role_env_hook){format_raised, &r};
         role_env_ready(env);
         rc = role_env_loop(env, err);
     }

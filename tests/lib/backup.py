@@ -4,6 +4,7 @@ import functools
 import hashlib
 import hmac
 import struct
+import subprocess
 
 
 class Damaged(Exception):
@@ -39,7 +40,7 @@ def crc32c(data):
 
 
 class Backup:
-    """revision, time, sealed, cluster, program; values: key -> (value, create, modification, version), unless sealed;
+    """revision, time, sealed, compressed, cluster, program; values: key -> (value, create, modification, version), and their text, unless sealed;
     sections: of each its kind, number and payload; seal_key(passphrase, purpose) of a sealed one."""
 
     def __init__(self, data):
@@ -63,16 +64,16 @@ class Backup:
             raise Damaged("SHA-256")
         self._header()
         if not self.sealed:
-            for kind, number, payload in self.sections:
-                if kind == 4:
-                    self._values(payload)
+            values = b"".join(payload for kind, _, payload in self.sections if kind == 4)
+            self.text = subprocess.check_output(["zstd", "-dc"], input=values) if self.compressed else values
+            self._values(self.text)
             if len(self.values) != count:
                 raise Damaged("count")
 
     def _header(self):
         payload = self.sections[0][2]
         self.revision, self.time, flags = struct.unpack_from("<qqI", payload)
-        self.sealed = bool(flags & 1)
+        self.sealed, self.compressed = bool(flags & 1), bool(flags & 2)
         texts, at = [], 20
         for _ in range(2):
             n, = struct.unpack_from("<H", payload, at)

@@ -159,7 +159,7 @@ const struct default_role default_roles_controllers[] = {
          "create get patch update|discovery.k8s.io|endpointslices\n" EVENTS),
     /* Ours: each control-plane node writes the files that Backup objects ask for. */
     ROLE("backup-controller",
-         "get list watch|machine.keelson.dev|backups\n"
+         "create get list watch|machine.keelson.dev|backups\n"
          "patch update|machine.keelson.dev|backups/status\n" EVENTS),
     ROLE("ca-rotation-controller",
          "create|machine.keelson.dev|keyrotations\nupdate|machine.keelson.dev|keyrotations/status\n"

@@ -7,7 +7,7 @@
  *   file: open -> pieces
  *
  * Without a passphrase to seal with, what holds every Secret is given only to who asks for that:
- * ?plain=true.
+ * ?plain=true. A Backup's spec.plain has asked for it already.
  */
 #include <stdio.h>
 
@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/version.h"
 #include "store/backup/backup.h"
+#include "store/format.h"
 
 enum {
     OUT_MOST = 4 * 1024 * 1024, /* a piece with the largest value */
@@ -34,6 +35,7 @@ struct content {
     struct disk_file *file;
     uint64_t at;
     struct buf out, keys;
+    struct loop_timer resume;
 };
 
 static void content_free(struct content *c)
@@ -51,9 +53,16 @@ static void cancel(struct api_request *r)
 {
     struct content *c = r->state;
     r->state = NULL;
+    loop_timer_cancel(r->api->loop, &c->resume);
     c->r = NULL;
     if (!c->waits)
         content_free(c);
+}
+
+static void resume(void *ctx)
+{
+    struct content *c = ctx;
+    api_request_drained(c->r);
 }
 
 static struct content *content_new(struct api_request *r)
@@ -64,6 +73,7 @@ static struct content *content_new(struct api_request *r)
     c->r = r;
     buf_init(&c->out, OUT_MOST);
     buf_init(&c->keys, BACKUP_KEYS_MOST);
+    loop_timer_init(&c->resume, resume, c);
     r->state = c;
     r->on_cancel = cancel;
     return c;
@@ -105,12 +115,16 @@ static void pump(struct api_request *r)
         }
         int64_t waiting = r->ops->body(r->ctx, buf_str(&c->out));
         buf_clear(&c->out);
-        if (waiting < 0)
+        if (waiting < 0) {
             request_gone(r);
-        else if (rc == 0)
+        } else if (rc == 0) {
             request_end(r);
-        else if (waiting > UNSENT_BYTES)
+        } else if (waiting > UNSENT_BYTES) {
             return;
+        } else if (c->writing) { /* compressed pieces may never fill the window */
+            loop_timer_set(r->api->loop, &c->resume, 0);
+            return;
+        }
     }
 }
 
@@ -131,7 +145,8 @@ int api_backup_begin(struct api *api, const struct backup_seal *seal, struct bac
     struct backup_options o = {.time_s = api_now_us(api) / 1000000,
                                .cluster = json_path_str(ns, "metadata.uid"),
                                .program = str_of(arena_printf(&a, "keelson %s", keelson_version)),
-                               .seal = seal};
+                               .seal = seal,
+                               .compress = store_format(api->store) >= BACKUP_COMPRESSED_FORMAT};
     int rc = store_snapshot_take(api->store, &o.snapshot);
     if (rc == 0) {
         rc = backup_writer_init(ret_writer, &o);
@@ -227,6 +242,29 @@ static bool listed(const struct json *backup, struct str file)
     return false;
 }
 
+static int read_file(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
+{
+    struct content *c = ctx;
+    return c->disk->ops->read(c->disk->ctx, c->file, at, p, n, ret_n);
+}
+
+static int stop_if_plain(void *ctx, const struct backup_info *info, struct err *err)
+{
+    (void)ctx;
+    (void)err;
+    return info->sealed ? 0 : -E_EOF;
+}
+
+/* Its owner has not chosen clear text, so the caller must. */
+static bool needs_consent(struct content *c, const struct json *backup)
+{
+    const struct backup_source source = {read_file, c, "to download"};
+    struct err err = {0};
+    return json_path_bool(backup, "spec.encryptAtRest", false) && !json_path_bool(backup, "spec.plain", false) &&
+           !url_flag(&c->r->url, "plain") &&
+           backup_read(&source, STR(""), &(struct backup_visitor){.header = stop_if_plain}, NULL, &err) != -E_UNAUTHORIZED;
+}
+
 /* The newest comes first. */
 static void begin_file(struct content *c)
 {
@@ -253,6 +291,9 @@ static void begin_file(struct content *c)
                     "the file is not on this node but on node \"" STR_FMT "\": send the request to its API server", STR_ARG(node));
     else if (rc < 0)
         fail_code(r, rc, NULL);
+    else if (needs_consent(c, b))
+        fail_bad_request(r, "the file was written without backup.passphrase: request ?plain=true to get it with "
+                            "unencrypted Secrets");
     else
         send_pieces(r);
 }

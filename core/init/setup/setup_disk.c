@@ -1,4 +1,5 @@
 /* The setup steps that find the boot disk and mount its state partition. See setup.h. */
+#include "codec/backup_partition.h"
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/efi_boot.h"
@@ -41,10 +42,23 @@ int setup_check(struct setup *s, struct err *err)
     return rc;
 }
 
+/* The mark comes last, because this step runs only until it is set. */
 int setup_mark_in_use(struct setup *s, struct err *err)
 {
     (void)s;
-    return disk_layout_change_attributes(STATE_ATTRIBUTE_IN_USE, 0, err);
+    const int rc = disk_layout_remove_backup(err);
+    return rc < 0 ? rc : disk_layout_change_attributes(STATE_ATTRIBUTE_IN_USE, 0, err);
+}
+
+int setup_open_backup(struct setup *s, struct err *err)
+{
+    int fd;
+    if (!cstr_eq(s->in.path, BACKUP_PARTITION))
+        return setup_open_esp(s, err);
+    const int rc = disk_layout_open_backup(&fd, err);
+    if (rc == 0)
+        imsg_put_fd(s->result, fd); /* lives until this process ends */
+    return rc;
 }
 
 int setup_boot_partition(struct setup *s, struct err *err)

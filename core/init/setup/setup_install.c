@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/backup_partition.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/inventory.h"
@@ -34,12 +35,15 @@ struct installer {
     uint64_t esp_bytes;
     struct install_candidate disks[INVENTORY_DEVICES_MAX];
     size_t count;
+    struct raw_disk medium;                /* open if it has a backup's partition */
+    struct backup_partition_source backup; /* or all zeros */
 };
 
 static void installer_done(struct installer *in)
 {
     arena_done(&in->arena);
     buf_done(&in->config);
+    raw_disk_close(&in->medium);
 }
 
 #define CLEANUP_INSTALLER __attribute__((cleanup(installer_done)))
@@ -135,12 +139,38 @@ static int find_disks(struct installer *in, struct err *err)
     return in->arena.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
+static int open_medium(struct installer *in, struct err *err)
+{
+    struct gpt_partition esp;
+    if (in->source)
+        return raw_disk_open(&in->medium, DEVICE_DISK, RAW_DISK_READ, err);
+    for (const char *const *device = disk_search_list(&in->arena); device && *device; device++) {
+        if (install_source_open_iso(&in->medium, *device, &esp))
+            return 0;
+        raw_disk_close(&in->medium);
+    }
+    return err_set(err, E_UNAVAILABLE, "no drive holds the ISO any more: attach it again");
+}
+
+static int find_backup(struct installer *in, struct err *err)
+{
+    struct gpt table;
+    struct gpt_partition partition;
+    if (!in->source && !install_source_is_iso())
+        return 0;
+    int rc = open_medium(in, err);
+    if (rc < 0 || (rc = gpt_read(&in->medium.io, &table, err)) < 0 ||
+        !gpt_find(&table, BACKUP_PARTITION, &partition))
+        return rc;
+    return backup_partition_open(&in->medium.io, &partition, &in->backup, err);
+}
+
 static int open_target(const struct installer *in, const char *path, enum raw_disk_access access,
                        struct raw_disk *disk, struct target_layout *ret_layout, struct err *err)
 {
     int rc = raw_disk_open(disk, path, access, err);
     if (rc == 0)
-        rc = target_plan(&disk->io, &in->id, in->esp_bytes, ret_layout, err);
+        rc = target_plan(&disk->io, &in->id, in->esp_bytes, in->backup.size_bytes, ret_layout, err);
     return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
 }
 
@@ -159,7 +189,7 @@ static int put_installed_config(struct installer *in, struct setup *s, struct er
 
 int setup_install_select(struct setup *s, struct err *err)
 {
-    CLEANUP_INSTALLER struct installer in = {.keep = s->in.keep_nodes};
+    CLEANUP_INSTALLER struct installer in = {.keep = s->in.keep_nodes, .medium.fd = -1};
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     CLEANUP_BUF struct buf table;
     struct target_layout layout;
@@ -169,7 +199,7 @@ int setup_install_select(struct setup *s, struct err *err)
     if (rc < 0)
         return rc;
     disk_search_settle(&in.arena);
-    if ((rc = find_disks(&in, err)) < 0)
+    if ((rc = find_disks(&in, err)) < 0 || (rc = find_backup(&in, err)) < 0)
         return rc;
     selection_list(in.disks, in.count, &in.selector, &table);
     step_result_put(s->result, &(struct boot_result){.details = buf_str(&table)});
@@ -182,13 +212,14 @@ int setup_install_select(struct setup *s, struct err *err)
         return 0;
     }
     raw_disk_close(&disk);
+    raw_disk_close(&in.medium);
     step_result_put(s->result, &(struct boot_result){.path = str_of(chosen->path)});
     return installed ? 0 : put_installed_config(&in, s, err);
 }
 
 int setup_install_write(struct setup *s, struct err *err)
 {
-    CLEANUP_INSTALLER struct installer in = {0};
+    CLEANUP_INSTALLER struct installer in = {.medium.fd = -1};
     CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
     CLEANUP_FREE char *config = mem_alloc(CONFIG_TEXT_MOST);
     struct target_layout layout;
@@ -203,6 +234,8 @@ int setup_install_write(struct setup *s, struct err *err)
         return err_wrap(err, rc, "nothing was written, because %s",
                         in.source ? "the boot disk must be flashed again"
                                   : "the installer is damaged, or did not fit into memory");
+    if ((rc = find_backup(&in, err)) < 0)
+        return rc;
     /* Opened first, so that the name means the same disk while it is checked once more. */
     if ((rc = open_target(&in, path, RAW_DISK_WRITE, &disk, &layout, err)) < 0 ||
         (rc = find_disks(&in, err)) < 0)
@@ -217,6 +250,9 @@ int setup_install_write(struct setup *s, struct err *err)
         (rc = target_files_write(&disk, path, &layout.table,
                                  in.source ? INIT_STATE_DIR : INSTALLER_DIR,
                                  str_make(config, config_bytes), err)) < 0)
+        return rc;
+    if (layout.backup.first &&
+        (rc = backup_partition_write(&disk.io, layout.backup.first, &in.backup, err)) < 0)
         return rc;
     return target_finish(&disk.io, &layout, err);
 }

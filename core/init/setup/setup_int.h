@@ -12,6 +12,7 @@ int setup_config_esp(struct setup *s, struct err *err) MUST_CHECK;
 int setup_deliver(struct setup *s, struct err *err) MUST_CHECK;
 int setup_deliver_esp(struct setup *s, struct err *err) MUST_CHECK;
 int setup_open_esp(struct setup *s, struct err *err) MUST_CHECK;
+int setup_open_backup(struct setup *s, struct err *err) MUST_CHECK;
 int setup_restore_keys(struct setup *s, struct err *err) MUST_CHECK;
 int setup_restore_store(struct setup *s, struct err *err) MUST_CHECK;
 int setup_modules(struct setup *s, struct err *err) MUST_CHECK;

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
+#include "codec/backup_partition.h"
 #include "codec/time.h"
 #include "config/config.h"
 #include "drivers/loop/epoll.h"
@@ -24,6 +25,7 @@
 
 struct restoring {
     int fd, dir_fd;
+    uint64_t at, size_bytes; /* of the backup within the file or partition */
     char passphrase[CONFIG_PASSPHRASE];
     size_t passphrase_size;
     struct backup_source source;
@@ -35,8 +37,10 @@ static int read_at(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
 {
     const struct restoring *r = ctx;
     size_t done = 0;
+    const uint64_t left = at < r->size_bytes ? r->size_bytes - at : 0;
+    n = n < left ? n : (size_t)left;
     while (done < n) {
-        ssize_t got = pread(r->fd, (char *)p + done, n - done, (off_t)(at + done));
+        ssize_t got = pread(r->fd, (char *)p + done, n - done, (off_t)(r->at + at + done));
         if (got < 0)
             return -E_IO;
         if (got == 0)
@@ -47,12 +51,22 @@ static int read_at(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
     return 0;
 }
 
+static int locate(struct restoring *r, struct err *err)
+{
+    char start[BACKUP_PARTITION_HEADER_BYTES];
+    size_t n;
+    int rc = read_at(r, 0, start, sizeof start, &n);
+    if (rc == 0 && backup_partition_parse(str_make(start, n), &r->size_bytes))
+        r->at = BACKUP_PARTITION_HEADER_BYTES;
+    return rc < 0 ? err_set(err, -rc, "cannot read the backup: %s", err_text(rc)) : 0;
+}
+
 /* Opens what is needed, then gives up all rights but the role's. */
 static int begin(struct restoring *r, struct setup *s, enum role_id role, struct err *err)
 {
     const struct confine as = setup_restore_rights(role);
     char path[START_PATH * 2];
-    *r = (struct restoring){.fd = s->fd, .dir_fd = -1, .source = {read_at, r, "to restore"}};
+    *r = (struct restoring){.fd = s->fd, .dir_fd = -1, .size_bytes = UINT64_MAX, .source = {read_at, r, "to restore"}};
     buf_init(&r->keys, KEY_BUNDLE_MOST);
     STR_MUST_FORMAT(path, sizeof path, "%s/%s", s->in.directory, role_get(role)->dir);
     int rc = secret_file_load_key(secret_file_has_key() ? s->key_fd : -1, role_get(role)->name, err);
@@ -60,7 +74,7 @@ static int begin(struct restoring *r, struct setup *s, enum role_id role, struct
         close(s->key_fd);
     if (rc == 0)
         rc = file_open_dir(FILE_HERE, path, &r->dir_fd, err);
-    if (rc < 0 || (rc = confine_apply(&as, r->dir_fd, err)) < 0 || s->secret_fd < 0)
+    if (rc < 0 || (rc = confine_apply(&as, r->dir_fd, err)) < 0 || (rc = locate(r, err)) < 0 || s->secret_fd < 0)
         return rc;
     rc = file_read_fd(s->secret_fd, r->passphrase, sizeof r->passphrase, &r->passphrase_size, err);
     return rc < 0 ? err_wrap(err, rc, "the passphrase") : 0;

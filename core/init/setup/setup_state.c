@@ -103,15 +103,13 @@ static void update_passphrase(const struct setup *s, struct arena *a, struct con
 static int return_key(struct setup *s, int data_fd, const struct disk_key *key, int *ret_fd,
                       struct err *err)
 {
-    char format_file[PATH_BYTES];
     int fd, rc = file_memory("disk-key", str_make(key->bytes, sizeof key->bytes), &fd, err);
     if (rc < 0)
         return rc;
     imsg_put_fd(s->result, fd); /* lives until this process ends */
     if (key->in_use)            /* whatever has become of the file that says so */
         imsg_put_u64(s->result, TAG_STORED_FORMAT_RESULT, SECRET_FILE_FORMAT);
-    STR_MUST_FORMAT(format_file, sizeof format_file, STORED_FORMAT_FILE, ".", SECRET_FILE_FORMAT);
-    if (key->in_use || file_exists(data_fd, format_file))
+    if (key->in_use || s->stored_format >= SECRET_FILE_FORMAT)
         encrypt_configuration(data_fd, fd);
     *ret_fd = fd;
     return 0;

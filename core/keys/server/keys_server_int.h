@@ -103,6 +103,7 @@ void keys_signing_rotate(struct keys_server *k);
 /* server_backup.c */
 int keys_backups_open(struct keys_server *k, struct err *err) MUST_CHECK;
 void keys_handle_backup(struct keys_link *l, const struct imsg_in *m);
+void keys_backups_put_info(struct keys_link *l, struct imsg_out *info);
 void keys_backups_unlink(struct keys_link *l);
 
 /* server_store.c */

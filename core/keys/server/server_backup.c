@@ -1,6 +1,9 @@
 /* Provides the encryption keys of backups. */
 #include "keys/server/keys_server_int.h"
 
+#include "base/log.h"
+#include "keys/backup_key.h"
+
 enum { DERIVE_POLL_MS = 20 };
 
 static void send_backup_keys(struct keys_link *l, uint32_t id)
@@ -51,6 +54,21 @@ void keys_handle_backup(struct keys_link *l, const struct imsg_in *m)
         k->backup_requests[k->backup_request_count++] = (struct keys_backup_request){l, m->id};
         derive(k);
     }
+}
+
+/* Without the key only those backups fail that need it. */
+void keys_backups_put_info(struct keys_link *l, struct imsg_out *info)
+{
+    uint8_t key[SHA256_BYTES];
+    struct err err = {0};
+    if (!keys_allowed_sign(l->peer))
+        return;
+    imsg_put_u64(info, KEYS_TAG_HAS_PASSPHRASE, l->server->backup.there);
+    if (backup_key_open(l->server->dir_fd, key, &err) < 0)
+        log_err("backups cannot be encrypted at rest: %s", err.text);
+    else
+        imsg_put(info, KEYS_TAG_BACKUP_KEY, str_make(key, sizeof key));
+    mem_wipe(key, sizeof key);
 }
 
 int keys_backups_open(struct keys_server *k, struct err *err)

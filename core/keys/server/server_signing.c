@@ -39,6 +39,7 @@ static void send_info(struct keys_link *l, uint32_t id)
     imsg_put(&out, KEYS_TAG_CA_SET, buf_str(&l->server->ca_set));
     imsg_put(&out, KEYS_TAG_PUBLIC, buf_str(&l->server->accounts.public_pem));
     imsg_put_u64(&out, KEYS_TAG_VALUE, (uint64_t)l->server->accounts.created_s);
+    keys_backups_put_info(l, &out);
     keys_send(l, &out);
 }
 

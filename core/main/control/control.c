@@ -14,6 +14,7 @@
 #include "api/audit/backends.h"
 #include "api/auth/revocations.h"
 #include "api/local.h"
+#include "api/machine/backups.h"
 #include "api/metrics.h"
 #include "api/metrics/usage.h"
 #include "backup/backups.h"
@@ -70,6 +71,7 @@ struct control {
     struct handover handover;
     struct latency latency;
     struct backups *backups;
+    bool has_backup_passphrase;
     struct own_front front;
     struct control_lead *lead; /* NULL: this replica does not lead */
     struct standby *standby;   /* with the API */
@@ -135,7 +137,7 @@ static void start_backups(struct control *c)
 {
     struct backups_options backups = {
         .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name,
-        .url_client = url_client_of, .ctx = c->env};
+        .external_etcd = !c->peers, .url_client = url_client_of, .ctx = c->env};
     backups_start(c->backups, &backups);
 }
 
@@ -424,6 +426,12 @@ static void offer_recovery(struct control *c)
         log_err("the recovery certificate: %s", err.text);
 }
 
+static struct api_backups backups_of(struct control *c)
+{
+    return (struct api_backups){
+        .seal = c->has_backup_passphrase ? keys_client_backup : NULL, .ctx = c->keys, .disk = backups_disk(c->backups)};
+}
+
 static void start_api(struct control *c)
 {
     struct err err = {0};
@@ -441,7 +449,7 @@ static void start_api(struct control *c)
         .service_account_public_pem = buf_str(&c->account_pem),
         .cluster = &c->env->start.cluster,
         .sign = keys_client_sign,
-        .backups = {.seal = keys_client_backup, .ctx = c->keys, .disk = backups_disk(c->backups)},
+        .backups = backups_of(c),
         .zones = zone_dir,
         .settings = json_get(c->env->settings, "api"),
         .web_console = c->env->start.web_console,
@@ -523,7 +531,11 @@ static void keys_known(void *ctx, const struct keys_info *info)
         buf_append_str(&c->ca_set, info->ca_set);
     }
     struct err key_err = {0};
-    if (c->api && api_account_keys(c->api, info->service_account_public_pem, &key_err) < 0)
+    c->has_backup_passphrase = info->has_backup_passphrase;
+    if (c->api)
+        api_backups_set(c->api, backups_of(c));
+    if (backups_set_keys(c->backups, info, &key_err) < 0 ||
+        (c->api && api_account_keys(c->api, info->service_account_public_pem, &key_err) < 0))
         give_up(c, key_err.code, key_err.text);
     start_api(c);
 }

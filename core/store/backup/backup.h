@@ -5,13 +5,17 @@
  * Little-endian. "KEELBAK1", u32 format version, u32 least version that a reader must know. Then
  * sections: u32 kind, u32 payload size, u64 number (from 0), payload, u32 CRC32C of all of that.
  * Kinds with BACKUP_OPTIONAL set are skipped by who does not know them; others are refused.
- *   HEADER   first: i64 revision, i64 seconds since 1970, u32 flags (1: sealed), u16 size and text
- *            of the cluster's id, the same of the program that wrote it; what follows is skipped
+ *   HEADER   first: i64 revision, i64 seconds since 1970, u32 flags (1: sealed, 2: compressed), u16
+ *            size and text of the cluster's id, the same of the program that wrote it; what follows
+ *            is skipped
  *   SEAL     second if sealed: u32 rounds, 16 bytes salt, 16 bytes id, 32 bytes check
  *   KEYS     at most one, sealed: files of the role keys (core/keys/key_bundle.h)
  *   VALUES   u16 key size, u32 value size, i64 create, modification revision, version, key, value;
  *            again; keys strictly rising over all of them. The last one is empty
  *   TRAILER  last: u64 sections before it, u64 values, 32 bytes SHA-256 of the file up to here
+ *
+ * Compressed (version 2): the payload of each VALUES but the empty one is one zstd frame, which is
+ * then sealed. Other backups are written as version 1.
  *
  * Sealed: master key = PBKDF2-HMAC-SHA-256(passphrase, salt, rounds); for each purpose the key is
  * HMAC-SHA-256(master, purpose || id), id being new for each backup, and check is that of purpose
@@ -28,13 +32,13 @@
 #include "store/store.h"
 
 enum {
-    BACKUP_VERSION = 1,      /* written */
-    BACKUP_READABLE_FROM = 1, /* by readers from this version on */
+    BACKUP_VERSION = 2,      /* the newest that is read */
+    BACKUP_COMPRESSED_FORMAT = 3, /* the stored format from which on all members read version 2 */
     BACKUP_TEXT = 80,        /* bytes of a text in the header, terminated */
     BACKUP_SALT = 16,
     BACKUP_ROUNDS = 600 * 1000, /* of PBKDF2: half a second of one processor */
     BACKUP_PASSPHRASE_LEAST = 12, /* characters */
-    BACKUP_PIECE_BYTES = 256 * 1024, /* about what one call of backup_writer_next adds */
+    BACKUP_PIECE_BYTES = 256 * 1024, /* about what one call of backup_writer_next reads */
     BACKUP_KEYS_MOST = 48 * 1024,
     BACKUP_OPTIONAL = (int)0x80000000u,
 };
@@ -66,21 +70,23 @@ struct backup_options {
     int64_t time_s;
     struct str cluster, program;     /* cut at BACKUP_TEXT; borrowed for the call */
     const struct backup_seal *seal;  /* NULL: in plain; borrowed for the call, its keys until the end */
+    bool compress;
 };
 
 struct backup_writer {
     struct store_snapshot *snapshot;
     struct crypto_aead *aead; /* NULL: plain */
     struct backup_seal seal;
+    bool compress;
     int64_t time_s;
     char cluster[BACKUP_TEXT], program[BACKUP_TEXT];
     struct sha256 sum;
-    uint8_t header_sum[SHA256_BYTES];
+    uint8_t header_sum[SHA256_BYTES], file_sum[SHA256_BYTES]; /* file_sum: of the trailer */
     uint64_t number, values;
     enum { BACKUP_AT_HEADER, BACKUP_AT_VALUES, BACKUP_AT_TRAILER, BACKUP_AT_END } at;
     size_t next_size;
     char next[STORE_KEY_MAX + 1]; /* least key not yet written */
-    struct buf plain;
+    struct buf plain, compressed;
 };
 
 int backup_writer_init(struct backup_writer *w, const struct backup_options *o) MUST_CHECK;
@@ -122,5 +128,9 @@ struct backup_visitor {
 int backup_read(const struct backup_source *source, struct str passphrase,
                 const struct backup_visitor *visitor, struct backup_info *ret_info,
                 struct err *err) MUST_CHECK;
+/* Reads back what a writer has completed. Needs no passphrase, and so checks KEYS only by its
+ * checksums. -E_CORRUPT: it is not that backup. */
+int backup_verify(const struct backup_source *source, const struct backup_writer *w,
+                  struct err *err) MUST_CHECK;
 
 #endif

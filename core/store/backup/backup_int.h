@@ -3,6 +3,7 @@
 #define STORE_BACKUP_BACKUP_INT_H
 
 #include "base/limits.h"
+#include "codec/archive/zstd_frame.h"
 #include "store/backup/backup.h"
 
 enum {
@@ -18,9 +19,10 @@ enum {
     BACKUP_VALUE_HEAD = 30,
     BACKUP_TRAILER_BYTES = 16 + SHA256_BYTES,
     BACKUP_HEADER_FIXED = 20,
-    BACKUP_SEALED = 1, /* flag of the header */
-    BACKUP_SECTION_MOST =
-        BACKUP_PIECE_BYTES + BACKUP_VALUE_HEAD + STORE_KEY_MAX + LIMIT_OBJECT_BYTES + AEAD_TAG_BYTES,
+    BACKUP_SEALED = 1, /* flags of the header */
+    BACKUP_COMPRESSED = 2,
+    BACKUP_VALUES_MAX_BYTES = BACKUP_PIECE_BYTES + BACKUP_VALUE_HEAD + STORE_KEY_MAX + LIMIT_OBJECT_BYTES,
+    BACKUP_SECTION_MOST = ZSTD_FRAME_MAX_BYTES(BACKUP_VALUES_MAX_BYTES) + AEAD_TAG_BYTES,
     BACKUP_ROUNDS_MOST = 5 * 1000 * 1000,
 };
 

@@ -10,14 +10,16 @@
 struct reader {
     const struct backup_source *source;
     const struct backup_visitor *visitor;
+    const struct backup_writer *writer; /* of backup_verify; it lends aead */
     struct backup_info info;
     struct str passphrase;
     struct err *err;
     uint64_t at, number;
     struct sha256 sum;
     struct buf section, plain; /* head, payload and checksum; what was sealed */
+    struct buf values;         /* what was compressed */
     uint8_t header_sum[SHA256_BYTES];
-    bool have_header, have_seal, values_end;
+    bool have_header, have_seal, compressed, values_end;
     uint8_t master[SHA256_BYTES], id[BACKUP_SALT];
     struct crypto_aead *aead;
     size_t last_size; /* key of the newest value; 0: none yet */
@@ -99,8 +101,10 @@ static int read_header(struct reader *r, struct str payload)
     uint32_t flags = get_u32(payload.p + 16);
     i->revision = (int64_t)get_u64(payload.p);
     i->time_s = (int64_t)get_u64(payload.p + 8);
+    uint32_t known = BACKUP_SEALED | (i->version >= 2 ? BACKUP_COMPRESSED : 0);
     i->sealed = flags & BACKUP_SEALED;
-    if (i->revision < 1 || i->time_s < 0 || i->time_s > BACKUP_TIME_MOST || flags & ~(uint32_t)BACKUP_SEALED || !take_text(&rest, i->cluster) ||
+    r->compressed = flags & BACKUP_COMPRESSED;
+    if (i->revision < 1 || i->time_s < 0 || i->time_s > BACKUP_TIME_MOST || flags & ~known || !take_text(&rest, i->cluster) ||
         !take_text(&rest, i->program))
         return corrupt(r, "a bad header");
     sha256_of(buf_str(&r->section), r->header_sum);
@@ -118,6 +122,10 @@ static int read_seal(struct reader *r, struct str payload)
         return corrupt(r, "a bad seal");
     r->have_seal = true;
     memcpy(r->id, payload.p + 4 + BACKUP_SALT, BACKUP_SALT);
+    if (r->writer) {
+        r->aead = r->writer->aead;
+        return 0;
+    }
     if (!r->passphrase.n)
         return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted: set backup.passphrase in keelson.yaml",
                        r->source->name);
@@ -141,6 +149,8 @@ static int read_keys(struct reader *r, struct str payload)
     if (!r->aead || r->info.has_keys || r->last_size || payload.n > BACKUP_KEYS_MOST)
         return corrupt(r, "keys in the wrong place");
     r->info.has_keys = true;
+    if (r->writer)
+        return 0;
     buf_clear(&r->plain);
     int rc = backup_keys_open(r->master, r->id, payload, &r->plain);
     if (rc == -E_CORRUPT)
@@ -154,6 +164,20 @@ static int read_keys(struct reader *r, struct str payload)
 }
 
 /* ---- values ---- */
+
+static int visit_value(struct reader *r, const char *head, struct str key, struct str bytes)
+{
+    struct store_value *v;
+    int rc = store_value_new(key, bytes, r->visitor->attach_free, &v);
+    if (rc < 0)
+        return failed(r, rc);
+    v->create_revision = (int64_t)get_u64(head + 6);
+    v->mod_revision = (int64_t)get_u64(head + 14);
+    v->version = (int64_t)get_u64(head + 22);
+    rc = r->visitor->value(r->visitor->ctx, v, r->err);
+    store_value_unref(v);
+    return rc;
+}
 
 static int take_value(struct reader *r, struct str *rest)
 {
@@ -171,21 +195,21 @@ static int take_value(struct reader *r, struct str *rest)
         return corrupt(r, "a value with invalid revisions");
     if (r->last_size && str_cmp(str_make(r->last, r->last_size), key) >= 0)
         return corrupt(r, "keys out of order");
-    struct store_value *v;
-    int rc = store_value_new(key, str_make(key.p + key_size, size), r->visitor->attach_free, &v);
-    if (rc < 0)
-        return failed(r, rc);
-    v->create_revision = created;
-    v->mod_revision = modified;
-    v->version = version;
     memcpy(r->last, key.p, key_size);
     r->last_size = key_size;
     r->info.values++;
-    if (r->visitor->value)
-        rc = r->visitor->value(r->visitor->ctx, v, r->err);
-    store_value_unref(v);
     *rest = str_make(key.p + key_size + size, left - key_size - size);
-    return rc;
+    return r->visitor->value ? visit_value(r, p, key, str_make(key.p + key_size, size)) : 0;
+}
+
+static int decompress(struct reader *r, struct str *payload)
+{
+    buf_clear(&r->values);
+    int rc = zstd_frame_decompress(*payload, BACKUP_VALUES_MAX_BYTES, &r->values);
+    if (rc < 0)
+        return rc == -E_CORRUPT ? corrupt(r, "values that cannot be decompressed") : failed(r, rc);
+    *payload = buf_str(&r->values);
+    return 0;
 }
 
 static int read_values(struct reader *r, struct str payload)
@@ -207,7 +231,7 @@ static int read_values(struct reader *r, struct str payload)
         payload = buf_str(&r->plain);
     }
     r->values_end = payload.n == 0;
-    int rc = 0;
+    int rc = r->compressed && payload.n ? decompress(r, &payload) : 0;
     while (payload.n && rc == 0)
         rc = take_value(r, &payload);
     return rc;
@@ -222,7 +246,8 @@ static int read_trailer(struct reader *r, struct str payload)
     if (payload.n != BACKUP_TRAILER_BYTES || !r->values_end || get_u64(payload.p) != r->number ||
         get_u64(payload.p + 8) != r->info.values)
         return corrupt(r, "a trailer that does not match the contents");
-    if (memcmp(payload.p + 16, sum, SHA256_BYTES) != 0)
+    if (memcmp(payload.p + 16, sum, SHA256_BYTES) != 0 ||
+        (r->writer && memcmp(r->writer->file_sum, sum, SHA256_BYTES) != 0))
         return corrupt(r, "SHA-256 checksum mismatch");
     int rc = r->source->read(r->source->ctx, r->at, &more, 1, &got);
     if (rc < 0)
@@ -279,8 +304,8 @@ static int read_section(struct reader *r)
     return rc < 0 ? rc : 1;
 }
 
-int backup_read(const struct backup_source *source, struct str passphrase,
-                const struct backup_visitor *visitor, struct backup_info *ret_info, struct err *err)
+static int read_all(const struct backup_source *source, struct str passphrase, const struct backup_writer *writer,
+                    const struct backup_visitor *visitor, struct backup_info *ret_info, struct err *err)
 {
     static const struct backup_visitor nobody;
     struct reader *r = mem_zalloc(sizeof *r);
@@ -289,10 +314,12 @@ int backup_read(const struct backup_source *source, struct str passphrase,
     r->source = source;
     r->visitor = visitor ? visitor : &nobody;
     r->passphrase = passphrase;
+    r->writer = writer;
     r->err = err;
     sha256_init(&r->sum);
     buf_init(&r->section, BACKUP_SECTION_HEAD + BACKUP_SECTION_MOST + 4);
     buf_init(&r->plain, BACKUP_SECTION_MOST);
+    buf_init(&r->values, BACKUP_VALUES_MAX_BYTES);
     int rc = read_preamble(r);
     if (rc == 0) {
         while ((rc = read_section(r)) > 0)
@@ -304,7 +331,20 @@ int backup_read(const struct backup_source *source, struct str passphrase,
     }
     buf_done(&r->section);
     buf_done(&r->plain);
-    crypto_aead_free(r->aead);
+    buf_done(&r->values);
+    if (!writer)
+        crypto_aead_free(r->aead);
     mem_free_secret(r, sizeof *r);
     return rc;
+}
+
+int backup_read(const struct backup_source *source, struct str passphrase,
+                const struct backup_visitor *visitor, struct backup_info *ret_info, struct err *err)
+{
+    return read_all(source, passphrase, NULL, visitor, ret_info, err);
+}
+
+int backup_verify(const struct backup_source *source, const struct backup_writer *w, struct err *err)
+{
+    return read_all(source, STR(""), w, NULL, NULL, err);
 }

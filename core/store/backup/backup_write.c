@@ -17,6 +17,7 @@ int backup_writer_init(struct backup_writer *w, const struct backup_options *o)
     }
     *w = (struct backup_writer){.snapshot = store_snapshot_ref(o->snapshot),
                                 .aead = aead,
+                                .compress = o->compress,
                                 .time_s = o->time_s};
     if (o->seal)
         w->seal = *o->seal;
@@ -25,6 +26,7 @@ int backup_writer_init(struct backup_writer *w, const struct backup_options *o)
     str_shorten(w->program, sizeof w->program, o->program);
     sha256_init(&w->sum);
     buf_init(&w->plain, BACKUP_SECTION_MOST);
+    buf_init(&w->compressed, BACKUP_SECTION_MOST);
     return 0;
 }
 
@@ -34,6 +36,7 @@ void backup_writer_done(struct backup_writer *w)
         store_snapshot_release(w->snapshot);
     crypto_aead_free(w->aead);
     buf_done(&w->plain);
+    buf_done(&w->compressed);
     *w = (struct backup_writer){0};
 }
 
@@ -82,7 +85,7 @@ static void put_header(struct backup_writer *w, struct buf *out)
     char fixed[BACKUP_HEADER_FIXED];
     put_u64(fixed, (uint64_t)store_snapshot_revision(w->snapshot));
     put_u64(fixed + 8, (uint64_t)w->time_s);
-    put_u32(fixed + 16, w->aead ? BACKUP_SEALED : 0);
+    put_u32(fixed + 16, (w->aead ? BACKUP_SEALED : 0) | (w->compress ? BACKUP_COMPRESSED : 0));
     buf_clear(&w->plain);
     buf_append(&w->plain, fixed, sizeof fixed);
     put_text(&w->plain, w->cluster);
@@ -109,8 +112,8 @@ static void begin(struct backup_writer *w, struct buf *out)
 {
     char preamble[BACKUP_PREAMBLE];
     memcpy(preamble, backup_magic, 8);
-    put_u32(preamble + 8, BACKUP_VERSION);
-    put_u32(preamble + 12, BACKUP_READABLE_FROM);
+    put_u32(preamble + 8, w->compress ? BACKUP_VERSION : 1);
+    put_u32(preamble + 12, w->compress ? BACKUP_VERSION : 1);
     buf_append(out, preamble, sizeof preamble);
     sha256_update(&w->sum, preamble, sizeof preamble);
     put_header(w, out);
@@ -142,16 +145,16 @@ static bool add_value(void *ctx, struct store_value *v)
     return !w->plain.failed && buf_len(&w->plain) < BACKUP_PIECE_BYTES;
 }
 
-static int put_sealed(struct backup_writer *w, struct buf *out)
+static int put_sealed(struct backup_writer *w, struct str payload, struct buf *out)
 {
     char extra[BACKUP_SECTION_HEAD + SHA256_BYTES];
     uint8_t nonce[AEAD_NONCE_BYTES];
     size_t from = buf_len(out);
     backup_nonce(w->number, nonce);
-    section_head(w, BACKUP_VALUES, buf_len(&w->plain) + AEAD_TAG_BYTES, extra);
+    section_head(w, BACKUP_VALUES, payload.n + AEAD_TAG_BYTES, extra);
     memcpy(extra + BACKUP_SECTION_HEAD, w->header_sum, SHA256_BYTES);
     buf_append(out, extra, BACKUP_SECTION_HEAD);
-    int rc = crypto_aead_seal(w->aead, nonce, str_make(extra, sizeof extra), buf_str(&w->plain), out);
+    int rc = crypto_aead_seal(w->aead, nonce, str_make(extra, sizeof extra), payload, out);
     if (rc < 0)
         return rc;
     section_end(w, out, from);
@@ -165,11 +168,19 @@ static int put_values(struct backup_writer *w, struct buf *out)
     store_snapshot_range(w->snapshot, str_make(w->next, w->next_size), STR(""), add_value, w);
     if (w->plain.failed)
         return -E_NOMEM;
-    if (!buf_len(&w->plain))
+    struct str payload = buf_str(&w->plain);
+    if (!payload.n) {
         w->at = BACKUP_AT_TRAILER;
+    } else if (w->compress) {
+        buf_clear(&w->compressed);
+        int rc = zstd_frame_compress(payload, &w->compressed);
+        if (rc < 0)
+            return rc;
+        payload = buf_str(&w->compressed);
+    }
     if (w->aead)
-        return put_sealed(w, out);
-    section_put(w, out, BACKUP_VALUES, buf_str(&w->plain));
+        return put_sealed(w, payload, out);
+    section_put(w, out, BACKUP_VALUES, payload);
     return 0;
 }
 
@@ -182,7 +193,8 @@ static void put_trailer(struct backup_writer *w, struct buf *out)
     put_u64(payload, sections);
     put_u64(payload + 8, w->values);
     sha256_update(&w->sum, head, BACKUP_SECTION_HEAD + 16);
-    sha256_final(&w->sum, (uint8_t *)payload + 16);
+    sha256_final(&w->sum, w->file_sum);
+    memcpy(payload + 16, w->file_sum, SHA256_BYTES);
     size_t from = buf_len(out);
     buf_append(out, head, sizeof head);
     if (out->failed)

@@ -141,6 +141,10 @@ def invalid_upgrades_are_refused(c: Control) -> None:
         expect("immutable" in call(c, "PATCH", f"{API}/upgrades/it", {"spec": spec}, (422,))["message"], spec)
 
 
+def upgrade_backups(c: Control) -> list[str]:
+    return [name for b in c.api.list("backups") if (name := b["metadata"]["name"]) != "default"]
+
+
 def staging_then_backup_then_control_plane_then_workers(c: Control) -> None:
     start_over(c, "a", "b", "c", "d", control_plane="z")
     call(c, "PATCH", "/api/v1/nodes/d", {"spec": {"unschedulable": True}})
@@ -148,9 +152,9 @@ def staging_then_backup_then_control_plane_then_workers(c: Control) -> None:
     stage(c, "z", "a", "b", "c")
     report(c, "d", "Staging", "connection refused")
     wait_status(c, "Progressing", "staging the release on d; d: connection refused", z="Staged", a="Staged", b="Staged", c="Staged")
-    expect(cordoned(c) == {"d"} and not call(c, "GET", f"{API}/backups")["items"], "something began before all had staged")
+    expect(cordoned(c) == {"d"} and not upgrade_backups(c), "something began before all had staged")
     request = request_of(c, "d")
-    expect((request["image"], request["trialSeconds"], request["storedFormat"]) == ("example.com/keelson:new", 90, 2), request)
+    expect((request["image"], request["trialSeconds"], request["storedFormat"]) == ("example.com/keelson:new", 90, 3), request)
     stage(c, "d")
     report(c, "z", "Trial")
     status = wait_status(c, "Progressing", "z: checking its health", z="Trial", a="Staged")
@@ -445,7 +449,7 @@ def three_backups_are_kept_and_a_restored_upgrade_stops(c: Control) -> None:
         create(c, backup="Auto")
         stage(c, "a")
         backup = wait_status(c, "Progressing", a="Rebooting")["backup"]
-    until(lambda: c.api.list("backups"), lambda backups: len(backups) == 3)
+    until(lambda: upgrade_backups(c), lambda backups: len(backups) == 3)
     restored = Control()
     with open(os.path.join(restored.data, "cluster.backup"), "wb") as f:
         f.write(c.request("GET", f"{API}/backups/{backup}/content")[2])

@@ -17,6 +17,7 @@ import incidents  # noqa: E402
 import pages  # noqa: E402
 import pods  # noqa: E402
 import stolen_disk  # noqa: E402
+from backup import Backup  # noqa: E402
 from control import expect  # noqa: E402
 from pods import same, thing, until  # noqa: E402
 
@@ -52,6 +53,9 @@ class Nodes(hosts.Hosts):
         self.keelson("backup", "--from", backup, str(path))
         return path.read_bytes()
 
+    def backup_files(self) -> list[bytes]:
+        return [data for _, data in stolen_disk.files(self.host("node1").data + "/store/backups")]
+
     def take_backup(self, name: str, plain: bool) -> None:
         pods.apply(self, thing("Backup", name, MACHINE, spec={"plain": plain}))
         until(lambda: self.api().get("backups.machine.keelson.dev", name)["status"], lambda status: status["phase"] == "Ready")
@@ -64,7 +68,7 @@ class Nodes(hosts.Hosts):
 def secret_values_stay_off_a_disk_without_a_tpm(h: Nodes) -> None:
     pods.boot(h)
     pods.apply(h, thing("Secret", "pw", stringData={"pw": SECRET}),
-               *(thing("ConfigMap", f"filler-{n}", data={"text": "x" * 100_000}) for n in range(3)),  # for several chunks
+               *(thing("ConfigMap", f"filler-{n}", data={"text": os.urandom(50_000).hex()}) for n in range(3)),  # for several chunks
                thing("NodeConfiguration", "passphrase", MACHINE,
                      spec={"nodeName": "node1", "config": {"backup": {"passphrase": PASSPHRASE}}}),
                pods.pod("db", "sleep 10000; : $(pw)", {"secret": {"secretName": "pw"}}, {"envFrom": [{"secretRef": {"name": "pw"}}]}))
@@ -86,12 +90,13 @@ def without_a_tpm_the_search_finds_what_the_status_lists(h: Nodes) -> None:
         expect(not status["tpm"] and "protected" not in status, status)
         same({path for path in found if not path.startswith("store/backups/")}, set(status["clear"]) & set(found))
     expect({"keys/ca.key", "keys/sa.key", "configuration/applied.json"} <= set(h.found("node1")), h.found("node1"))
-    expect(any(SECRET in found for found in h.found("node1").values()), "the plain backup")
+    expect(h.backups["plain"] in h.backup_files(), "the plain backup")
     expect("node/serving.pem" in h.found("node2"), h.found("node2"))
 
 
 def a_tpm_that_is_added_encrypts_everything_and_overwrites_the_old_bytes(h: Nodes) -> None:
     old = [open(Path(h.host(name).data, path), "rb") for name in h.hosts for path in h.found(name)]
+    old += [open(path, "rb") for path in Path(h.host("node1").data, "store/backups").glob("plain-*")]
     for name in h.hosts:
         h.kill(name)
         h.tpms[name] = stolen_disk.Tpm(os.path.join(h.dir, f"tpm-{name}"))
@@ -113,10 +118,9 @@ def backups_are_downloaded_as_they_were_and_new_ones_are_encrypted(h: Nodes) -> 
     for name, content in h.backups.items():
         expect(h.download(name) == content, f"{name} has other bytes")
     h.take_backup("later", True)
-    expect(stolen_disk.search(h.backups["later"], VALUES) >= {SECRET}, "a plain backup has the Secrets")
+    expect(stolen_disk.search(Backup(h.backups["later"]).text, VALUES) >= {SECRET}, "a plain backup has the Secrets")
     same(h.found("node1"), {})
-    on_disk = [data for _, data in stolen_disk.files(h.host("node1").data + "/store/backups")]
-    expect(h.backups["encrypted"] in on_disk, "one with a passphrase can be taken from the disk")
+    same([data for data in h.backup_files() if not data.startswith(b"KEELSEA1")], [h.backups["encrypted"]])
     h.take_backup("encrypted-later", False)
 
 

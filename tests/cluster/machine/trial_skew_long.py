@@ -74,4 +74,6 @@ def old_leader(h: hosts.Hosts) -> None:
 
 
 hosts.enter_namespace()
-sys.exit(hosts.run(hosts.Hosts(2, control=1), [(step.__doc__, step) for step in (old_node, old_leader_takes_over, old_leader)]))
+nodes = hosts.Hosts(2, control=1)
+nodes.host("node1").options = [*nodes.host("node1").options, "--role", "control"]  # it reports no version, so the stored format stays
+sys.exit(hosts.run(nodes, [(step.__doc__, step) for step in (old_node, old_leader_takes_over, old_leader)]))

@@ -3,6 +3,7 @@
 # timeout: 600
 """Backups in a bucket: with a mock, then with SeaweedFS, and docs/operate/backup-s3.md."""
 
+import base64
 import http.server
 import json
 import os
@@ -18,6 +19,7 @@ sys.path[:0] = [os.path.join(TESTS, "lib"), os.path.join(TESTS, "docs")]
 import hosts  # noqa: E402
 import pages  # noqa: E402
 import s3  # noqa: E402
+from backup import Backup  # noqa: E402
 from control import expect  # noqa: E402
 from pods import Object, apply, get, kubectl, same, thing, until, wait_event  # noqa: E402
 from s3 import Mock  # noqa: E402
@@ -117,6 +119,28 @@ def retention_deletes_only_its_own(h: hosts.Hosts) -> None:
     same(Mock.requests, ["PUT"])
 
 
+def a_locked_object_waits_for_a_later_upload(h: hosts.Hosts) -> None:
+    old = sorted(key for key in Mock.objects if re.fullmatch(world["key"].split("/")[0] + r"/one-2001\w+\.backup", key))
+    Mock.locked.add(old[0])
+    apply(h, backup("one", mock(keep=1)))
+    reaches(h, "one", "Uploaded", "1 old backups are locked")
+    same([key for key in old if key in Mock.objects], old[:1])
+    Mock.locked.clear()
+    apply(h, backup("one", mock(keep=1), keep=2))
+    expect("message" not in reaches(h, "one", "Uploaded") and old[0] not in Mock.objects, list(Mock.objects))
+
+
+def a_schedule_is_checked_before_it_is_due(h: hosts.Hosts) -> None:
+    later = json.dumps(backup("later", mock(secretName="later"), schedule="@every 24h"))
+    said = subprocess.run(["kubectl", "--kubeconfig", h.kubeconfig("node1"), "create", "-f", "-"], input=later, capture_output=True, text=True, check=True)
+    expect("until the Secret kube-system/later exists" in said.stderr, said)
+    reaches(h, "later", "Failed", "does not exist")
+    put_secret(h, "later", AWS_SESSION_TOKEN="expired-token")
+    reaches(h, "later", "Failed", "cannot list the bucket")
+    put_secret(h, "later", AWS_SESSION_TOKEN=Mock.TOKEN)
+    reaches(h, "later", "Waiting")
+
+
 def a_plain_backup_stays_on_the_node(h: hosts.Hosts) -> None:
     apply(h, thing("Backup", "plain", VERSION, spec={"plain": True}))
     until(lambda: get(h, BACKUPS, "plain").get("status", {}).get("phase"), lambda phase: phase == "Ready")
@@ -125,7 +149,7 @@ def a_plain_backup_stays_on_the_node(h: hosts.Hosts) -> None:
     expect(not any("plain" in key for key in Mock.objects), list(Mock.objects))
     apply(h, backup("plain", mock(allowPlain=True)))
     key = key_of(reaches(h, "plain", "Uploaded"))
-    expect(b"kube-system" in Mock.objects[key], "its content")
+    expect(b"kube-system" in Backup(Mock.objects[key]).text, "its content")
     kubectl(h, "delete", BACKUPS, "--all")
 
 
@@ -144,6 +168,20 @@ def the_guide_uploads_and_downloads(h: hosts.Hosts) -> None:
     shell.check_all_run("tests/cluster/store/backup_s3_test.py")
     expect((shell.dir / "cluster.backup").read_bytes() == next(pathlib.Path(h.host("node1").data, "store/backups").glob("first-*")).read_bytes(),
            "the content")
+
+
+def a_bucket_with_object_lock_keeps_what_retention_hides(h: hosts.Hosts) -> None:
+    server = seaweed()
+    server.request("/locked", "-X", "PUT", "-H", "x-amz-bucket-object-lock-enabled: true")
+    server.request("/locked?object-lock=", "-X", "PUT", "-H", "Content-Type: application/xml", "--data-binary",
+                   "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
+                   "<Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>")
+    apply(h, backup("locked", {"endpoint": world["endpoint"], "bucket": "locked", "keep": 1}, schedule="@every 2s"))
+    first = until(lambda: reaches(h, "locked", "Uploaded").get("url", ""), bool).removeprefix("s3://locked/")
+    until(lambda: server.request("/locked?list-type=2").decode(), lambda listing: first not in listing)
+    versions = server.request("/locked?versions=").decode()
+    expect(any(first in version for version in re.findall(r"<Version>.*?</Version>", versions, re.S)), versions)
+    kubectl(h, "delete", BACKUPS, "locked")
 
 
 def virtual_host_private_ca_and_proxy(h: hosts.Hosts) -> None:
@@ -167,7 +205,7 @@ def a_large_upload_is_streamed_and_survives_a_cut(h: hosts.Hosts) -> None:
         return int(next(line for line in (process / "status").read_text().splitlines() if line.startswith(name)).split()[1])
     server, process = seaweed(), pathlib.Path(f"/proc/{h.roles('node1')['control']}")
     for i in range(24):
-        h.api().create(thing("ConfigMap", f"large{i}", data={"a": "x" * 1_000_000}))
+        h.api().create(thing("ConfigMap", f"large{i}", data={"a": base64.b64encode(os.urandom(750_000)).decode()}))
     apply(h, thing("Backup", "large", VERSION, spec={}))
     until(lambda: get(h, BACKUPS, "large").get("status", {}).get("phase"), lambda phase: phase == "Ready")
     (process / "clear_refs").write_text("5")
@@ -196,6 +234,7 @@ def a_restored_cluster_has_its_own_directory(h: hosts.Hosts) -> None:
 
 hosts.enter_namespace()
 sys.exit(hosts.run(hosts.Hosts(1, options=["--role", "control"], config=CONFIG), [(step.__name__.replace("_", " "), step) for step in (
-    invalid_settings_are_rejected, failures_are_reported_and_retried, retention_deletes_only_its_own, a_plain_backup_stays_on_the_node,
-    the_guide_uploads_and_downloads, virtual_host_private_ca_and_proxy, a_large_upload_is_streamed_and_survives_a_cut,
+    invalid_settings_are_rejected, failures_are_reported_and_retried, retention_deletes_only_its_own, a_locked_object_waits_for_a_later_upload,
+    a_schedule_is_checked_before_it_is_due, a_plain_backup_stays_on_the_node, the_guide_uploads_and_downloads,
+    a_bucket_with_object_lock_keeps_what_retention_hides, virtual_host_private_ca_and_proxy, a_large_upload_is_streamed_and_survives_a_cut,
     a_restored_cluster_has_its_own_directory)]))

@@ -16,6 +16,7 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+import control  # noqa: E402
 import incidents  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
@@ -23,6 +24,7 @@ from delays import slow_disk  # noqa: E402
 from full_cluster import FullCluster, Informers, in_parallel  # noqa: E402
 from released_build import last_release_build  # noqa: E402
 from replicas_test import Nodes, leader, two_join_by_token  # noqa: E402
+from waiting import until  # noqa: E402
 
 MINUTES = float(os.environ.get("FULL_MINUTES", "30"))
 FSYNC_SECONDS = 0.7
@@ -37,6 +39,22 @@ def resident_kb(pid: int) -> int:
 
 def leader_changes(c: Nodes) -> list[str]:
     return [re.findall(r"^etcd_server_leader_changes_seen_total (\S+)", member.api.text("/metrics"), re.M)[0] for member in c.living()]
+
+
+def switch(member: control.Control, binary: Path) -> None:
+    member.stop()
+    os.unlink(member.binary)
+    shutil.copy(binary, member.binary)
+    member.start()
+
+
+def the_last_release_forms_the_cluster_and_is_upgraded(c: Nodes) -> None:
+    """These members report no version, so the stored format stays one that they can roll back from."""
+    control.KEELSON = str(last_release)
+    two_join_by_token(c)
+    for member in c.living():
+        switch(member, Path(KEELSON))
+    until(lambda: len({leader(member) for member in c.living()} - {None}) == 1)
 
 
 def the_cluster_is_filled_without_an_election(c: Nodes) -> None:
@@ -87,10 +105,7 @@ def it_comes_back_after_all_members_are_killed(c: Nodes) -> None:
 def a_member_is_rolled_back_and_upgraded(c: Nodes) -> None:
     member = next(member for member in c.living() if member.name != leader(member) and member.api is not full.nodes.api)
     for binary in last_release, Path(KEELSON):
-        member.stop()
-        os.unlink(member.binary)
-        shutil.copy(binary, member.binary)
-        member.start()
+        switch(member, binary)
         full.check(member.api)
 
 
@@ -98,7 +113,8 @@ last_release = last_release_build() / "keelson"
 nodes = Nodes()
 incidents.expect_lagging_replica()
 try:
-    failed = steps.run([two_join_by_token, the_cluster_is_filled_without_an_election, relists_rollouts_and_slow_disks_cause_no_election,
+    failed = steps.run([the_last_release_forms_the_cluster_and_is_upgraded, the_cluster_is_filled_without_an_election,
+                        relists_rollouts_and_slow_disks_cause_no_election,
                         memory_is_flat, it_comes_back_after_all_members_are_killed, a_member_is_rolled_back_and_upgraded], nodes)
     for node in nodes.all.values() if failed else []:
         print("".join(f"# {node.name}: {line}\n" for line in node.text().splitlines()[-25:]))

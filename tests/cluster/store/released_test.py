@@ -25,6 +25,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
 import host_node
 import stolen_disk
+from backup import Backup
 from control import Control, expect, run
 from host_node import HostNode
 from waiting import DEADLINE, retry, until
@@ -203,6 +204,21 @@ def the_stored_backup_is_given_out(c: HostNode) -> None:
     expect(fetch(c, "stored/content") == Path(c.data, "sealed.backup").read_bytes(), "it has other bytes")
 
 
+def backups_are_compressed_only_once_no_member_can_roll_back(c: Node) -> None:
+    """A control plane without a node reports no version, so its format does not rise by itself."""
+    restored = Control(*c.options[:2], "--restore", os.path.join(c.data, "plain.backup"))
+    try:
+        restored.start()
+        expect(Backup(fetch(restored, "now/content?plain=true")).least == 1, "that release cannot read it")
+        status, _, body = restored.request("POST", BACKUPS, json.dumps({"metadata": {"name": "new"}, "spec": {"encryptAtRest": True}}),
+                                           Content_Type="application/json")
+        expect(status == 422 and b"confirmed on this release" in body, body)
+    finally:
+        restored.discard()
+    until(lambda: Backup(fetch(c, "now/content?plain=true")).compressed)
+    expect(c.request("GET", f"{BACKUPS}/default")[0] == 404, "an older cluster gets the default Backup")
+
+
 def both_backups_are_restored(c: Node) -> None:
     for name in ("plain.backup", "sealed.backup"):
         restored = Control(*c.options[:2], "--restore", os.path.join(c.data, name))
@@ -283,7 +299,7 @@ RELEASES: dict[str, list[Step]] = {
     "0.1.0": [load_balancers_and_classless_ingresses_wait_for_their_switches, metallb_annotations_move_no_address_of_that_release,
               a_tpm_protects_the_data_once_the_format_has_risen],
     "0.2.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read,
-              its_backup_passphrase_now_outlasts_the_tpm]}
+              backups_are_compressed_only_once_no_member_can_roll_back, its_backup_passphrase_now_outlasts_the_tpm]}
 
 
 def named(release: str, step: Step) -> tuple[str, Step]:

@@ -17,6 +17,7 @@ def the_overview_says_what_is_wrong_since_when_and_why(shop: Shop, page: Page) -
     pending = page.shows("Pending", "Pod shop/report-", "Insufficient memory", at=PROBLEM)
     expect(re.search(r" \d+[sm]$", pending), pending)
     page.shows("CrashLoopBackOff", "exited with code 3", at=PROBLEM)
+    shop.api().delete("backups.machine.keelson.dev", "default")
     page.shows("No backup", at=PROBLEM)
     shop.create(MACHINE, "Backup", "first", spec={"plain": True})
     page.loses("No backup", at=PROBLEM)

@@ -55,7 +55,7 @@ static void make_good(struct buf *b, const uint8_t *p, size_t n)
     uint64_t number = 0;
     memcpy(preamble, backup_magic, 8);
     put_u32(preamble + 8, BACKUP_VERSION);
-    put_u32(preamble + 12, BACKUP_READABLE_FROM);
+    put_u32(preamble + 12, 1);
     buf_append(b, preamble, sizeof preamble);
     while (n >= 3) {
         uint32_t kind = (uint32_t)(p[0] & 0x7f) | (uint32_t)(p[0] & 0x80) << 24;

@@ -352,6 +352,12 @@ struct disk *backups_disk(struct backups *b)
     return NULL;
 }
 
+int backups_set_keys(struct backups *b, const struct keys_info *info, struct err *err)
+{
+    (void)b, (void)info, (void)err;
+    return 0;
+}
+
 void backups_encrypt(struct backups *b)
 {
     (void)b;

@@ -24,6 +24,8 @@ struct world {
     struct backup_dir *backups;
     struct disk real;
     uint64_t free_bytes, writes_left; /* what the disk says, and how many writes it takes */
+    bool flips; /* a bit of what is written */
+    struct backup_dir_order order;
     int answers, rc;
     struct err err;
 };
@@ -43,6 +45,9 @@ static int limited_write(void *ctx, struct disk_file *f, uint64_t at, const void
     if (!w->writes_left)
         return -E_NO_SPACE;
     w->writes_left--;
+    w->free_bytes -= n;
+    if (w->flips && at && n > VALUE)
+        ((char *)p)[n / 2] ^= 1;
     return w->real.ops->write(w->real.ctx, f, at, p, n);
 }
 
@@ -111,6 +116,7 @@ static void open_dir(struct world *w)
 {
     w->real = disk_of(w, "backups");
     assert_int_equal(backup_dir_open(w->loop, (struct disk){&limited, w}, &w->backups, &w->err), 0);
+    assert_int_equal(backup_dir_load(w->backups, &w->err), 0);
 }
 
 static void stored(void *ctx, const struct store_result *r)
@@ -186,7 +192,9 @@ static void begin(struct world *w, const char *backup, int64_t time_s)
     assert_int_equal(store_snapshot_take(w->store, &o.snapshot), 0);
     assert_int_equal(backup_writer_init(&writer, &o), 0);
     store_snapshot_release(o.snapshot);
-    assert_int_equal(backup_dir_write(w->backups, str_of(backup), time_s, &writer, VALUES * VALUE, done, w), 0);
+    w->order.backup = str_of(backup);
+    w->order.time_s = time_s;
+    assert_int_equal(backup_dir_write(w->backups, &w->order, &writer, done, w), 0);
 }
 
 static int write_one(struct world *w, const char *backup, int64_t time_s)
@@ -264,9 +272,23 @@ static void a_disk_that_is_nearly_full_is_left_alone(void **state)
 {
     struct world *w = *state;
     w->free_bytes = BACKUP_SPARE_BYTES + MIB;
-    w->writes_left = 0;
     assert_int_equal(write_one(w, "b", TIME_S), -E_NO_SPACE);
-    assert_non_null(strstr(w->err.text, "33 MiB free, but the backup needs about 5"));
+    assert_non_null(strstr(w->err.text, "less than 32 MiB"));
+    assert_true(w->free_bytes >= BACKUP_SPARE_BYTES);
+    w->free_bytes = 102 * MIB;
+    w->order.reserve_bytes = 100 * MIB;
+    assert_int_equal(write_one(w, "b", TIME_S), -E_NO_SPACE);
+    assert_true(w->free_bytes >= w->order.reserve_bytes);
+    assert_int_equal(files_there(w), 0);
+}
+
+static void a_file_that_reads_back_differently_does_not_count(void **state)
+{
+    struct world *w = *state;
+    w->flips = true;
+    assert_int_equal(write_one(w, "b", TIME_S), -E_CORRUPT);
+    assert_non_null(strstr(w->err.text, "did not read back"));
+    assert_null(backup_dir_file(w->backups, STR("b"), 0, false, 0));
     assert_int_equal(files_there(w), 0);
 }
 
@@ -328,7 +350,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_file_is_whole_and_found_again),          T(a_disk_that_is_nearly_full_is_left_alone),
         T(a_disk_that_fills_up_meanwhile_keeps_nothing_of_it), T(the_end_does_not_wait_for_the_whole_file),
-        T(what_is_no_backup_is_passed_over),
+        T(what_is_no_backup_is_passed_over), T(a_file_that_reads_back_differently_does_not_count),
         cmocka_unit_test(a_name_with_an_impossible_date_is_no_backup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -37,6 +37,7 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
         {HEALTH_NODES, "spec: {unschedulable: true}", "NotReady", "Cordoned"},
         {HEALTH_MEMBERS, "status: {role: Voter}", "Disconnected", ""},
         {HEALTH_BACKUPS, "{}", "", "No backup"},
+        {HEALTH_BACKUPS, "status: {phase: Waiting, nextTime: " JUNE("16") "}", "", ""},
         {HEALTH_BACKUPS, BACKUP("09", "nextTime: " JUNE("15")), "", ""},
         {HEALTH_BACKUPS, BACKUP("07", "phase: Done"), "", "Old backup"},
         {HEALTH_BACKUPS, BACKUP("13", "nextTime: " JUNE("14")), "", "Backup overdue"},

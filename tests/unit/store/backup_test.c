@@ -169,6 +169,83 @@ static void one_that_is_cut_off_anywhere_is_refused(void **state)
     assert_int_equal(read_it(f, buf_str(&f->bytes), PASSPHRASE), -E_CORRUPT);
 }
 
+/* ---- compression ---- */
+
+static void write_compressed(struct fixture *f, const struct backup_seal *seal, struct backup_writer *w)
+{
+    struct backup_options o = {.seal = seal, .compress = true};
+    int rc;
+    buf_clear(&f->bytes);
+    assert_int_equal(store_snapshot_take(f->node.store, &o.snapshot), 0);
+    assert_int_equal(backup_writer_init(w, &o), 0);
+    store_snapshot_release(o.snapshot);
+    while ((rc = backup_writer_next(w, &f->bytes)) > 0)
+        ;
+    assert_int_equal(rc, 0);
+}
+
+static void it_is_compressed_before_it_is_encrypted(void **state)
+{
+    struct fixture *f = *state;
+    struct backup_writer w;
+    char *large = calloc(1, LIMIT_OBJECT_BYTES + 1);
+    memset(large, 'x', LIMIT_OBJECT_BYTES);
+    assert_int_equal(node_put(&f->node, "large", large), 0);
+    free(large);
+    backup_store_lines(f->node.store, &f->wanted);
+    backup_seal_make(&f->seal, STR("pem of keys"), &f->sealed_keys);
+    for (int sealed = 0; sealed < 2; sealed++) {
+        write_compressed(f, sealed ? &f->seal : NULL, &w);
+        backup_writer_done(&w);
+        assert_in_range(buf_len(&f->bytes), 0, 1000);
+        assert_int_equal(get_u32(buf_str(&f->bytes).p + 12), 2); /* older readers refuse it */
+        assert_int_equal(read_it(f, buf_str(&f->bytes), PASSPHRASE), 0);
+        assert_true(str_eq(buf_str(&f->lines), buf_str(&f->wanted)));
+    }
+    buf_clear(&f->bytes);
+    backup_write_all(&f->node, NULL, &f->bytes);
+    assert_int_equal(get_u32(buf_str(&f->bytes).p + 12), 1);
+}
+
+static void a_frame_is_bounded_by_what_it_states(void **state)
+{
+    struct fixture *f = *state;
+    const struct str plain = STR("some text, some text, some text, some text");
+    assert_int_equal(zstd_frame_compress(plain, &f->bytes), 0);
+    const struct str frame = buf_str(&f->bytes);
+    assert_int_equal(zstd_frame_decompress(frame, plain.n - 1, &f->lines), -E_CORRUPT);
+    assert_int_equal(zstd_frame_decompress(str_make(frame.p, frame.n - 1), plain.n, &f->lines), -E_CORRUPT);
+    assert_int_equal(zstd_frame_decompress(frame, plain.n, &f->lines), 0);
+    assert_true(str_eq(buf_str(&f->lines), plain));
+    f->bytes.data[5]--; /* the size in the frame's header */
+    assert_int_equal(zstd_frame_decompress(frame, plain.n, &f->lines), -E_CORRUPT);
+    f->bytes.data[5]++;
+    assert_int_equal(zstd_frame_compress(plain, &f->bytes), 0);
+    assert_int_equal(zstd_frame_decompress(buf_str(&f->bytes), 1000, &f->lines), -E_CORRUPT);
+}
+
+static void its_writer_verifies_it_without_the_passphrase(void **state)
+{
+    struct fixture *f = *state;
+    struct backup_writer w, later;
+    struct backup_bytes b;
+    backup_seal_make(&f->seal, STR("pem of keys"), &f->sealed_keys);
+    write_compressed(f, &f->seal, &w);
+    backup_source_init(&b, buf_str(&f->bytes));
+    assert_int_equal(backup_verify(&b.source, &w, &f->err), 0);
+    for (size_t i = 0; i < buf_len(&f->bytes); i++) {
+        f->bytes.data[i] ^= 1;
+        assert_true(backup_verify(&b.source, &w, &f->err) < 0);
+        f->bytes.data[i] ^= 1;
+    }
+    assert_int_equal(node_put(&f->node, "later", "1"), 0);
+    write_compressed(f, &f->seal, &later);
+    backup_source_init(&b, buf_str(&f->bytes));
+    assert_int_equal(backup_verify(&b.source, &w, &f->err), -E_CORRUPT);
+    backup_writer_done(&w);
+    backup_writer_done(&later);
+}
+
 /* ---- versions ---- */
 
 static void section_put(struct buf *b, uint32_t kind, uint64_t number, struct str payload)
@@ -229,9 +306,9 @@ static void what_a_newer_program_added_is_skipped_if_it_says_so(void **state)
     write_newer(&f->bytes, 7, 1, 99);
     assert_int_equal(read_it(f, buf_str(&f->bytes), STR("")), -E_UNSUPPORTED);
     assert_non_null(strstr(f->err.text, "type 99"));
-    write_newer(&f->bytes, 7, 2, 99 | (uint32_t)BACKUP_OPTIONAL);
+    write_newer(&f->bytes, 7, 3, 99 | (uint32_t)BACKUP_OPTIONAL);
     assert_int_equal(read_it(f, buf_str(&f->bytes), STR("")), -E_UNSUPPORTED);
-    assert_non_null(strstr(f->err.text, "version 7 requires reader version 2 or later"));
+    assert_non_null(strstr(f->err.text, "version 7 requires reader version 3 or later"));
 }
 
 /* Even with all sums made good. */
@@ -274,7 +351,7 @@ static void memory_that_runs_out_ends_the_writing(void **state)
     int rc = -E_NOMEM;
     backup_seal_make(&f->seal, STR("pem"), &f->sealed_keys);
     for (uint64_t n = 1; rc; n++) {
-        struct backup_options o = {.seal = &f->seal};
+        struct backup_options o = {.seal = &f->seal, .compress = true};
         struct backup_writer w = {0};
         buf_clear(&f->bytes);
         f->bytes.failed = false;
@@ -300,6 +377,9 @@ int main(void)
         T(it_is_of_one_moment),
         T(every_changed_bit_is_found),
         T(one_that_is_cut_off_anywhere_is_refused),
+        T(it_is_compressed_before_it_is_encrypted),
+        T(a_frame_is_bounded_by_what_it_states),
+        T(its_writer_verifies_it_without_the_passphrase),
         T(what_a_newer_program_added_is_skipped_if_it_says_so),
         T(values_sealed_for_one_header_open_under_no_other),
         T(memory_that_runs_out_is_an_error),
