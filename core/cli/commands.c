@@ -159,10 +159,11 @@ const struct cli_command cli_commands[] = {
      "  --from NAME               the newest file of this Backup object, not a new backup"},
     {"restore", "", restore_main, "FILE --image IMAGE | --data DIR | --check [FLAG...]",
      "Verifies a backup, and makes a node start a cluster from it.\n"
-     "  --image IMAGE             put it into this disk image\n"
+     "  --image IMAGE             put it into this disk image or ISO\n"
      "  --data DIR                restore it on this Linux host, keeping images and volumes\n"
      "  --check                   only verify it\n"
      "  --config FILE             the node's keelson.yaml (default: the image's or the service's)\n"
+     "  --passphrase-file FILE    the backup's passphrase, if keelson.yaml lacks it; - is stdin\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"objects", "list", objects_list_main, "--file FILE | --from NAME [FLAG...]",
      "Lists the objects in a backup.\n"

@@ -11,11 +11,15 @@
 #include "port/disk_dir.h"
 #include "port/file.h"
 
+#define BACKUP_FILE "cluster.backup"
+
 struct access {
     int (*run)(struct fat_place *place, const struct access *access, struct err *err);
     const char *name;
     struct str content;
     struct buf *out;
+    const struct backup_partition_source *backup;
+    const char **ret_name;
 };
 
 static int put_file(struct fat_place *place, const struct access *access, struct err *err)
@@ -39,13 +43,45 @@ static int put_config(struct fat_place *place, const struct access *access, stru
 static int get_file(struct fat_place *place, const struct access *access, struct err *err)
 {
     const int rc = fat_get(place, access->name, access->out, err);
-    return rc == -E_NOT_FOUND ? 0 : rc;
+    return rc == -E_NOT_FOUND || rc > 0 ? 0 : rc;
 }
 
 static int check_unused(struct fat_place *place, const struct access *access, struct err *err)
 {
     (void)access;
     return esp_check_unused(place, err);
+}
+
+static int is_iso(struct fat_place *place, const struct access *access, struct err *err)
+{
+    (void)access;
+    return esp_is_of_iso(place, err);
+}
+
+static int put_backup_file(struct fat_place *place, const struct backup_partition_source *backup,
+                           struct err *err)
+{
+    const size_t n = (size_t)backup->size_bytes;
+    CLEANUP_FREE char *content = mem_alloc(n);
+    const int rc = content ? backup->read(backup->ctx, backup->at, content, n) : -E_NOMEM;
+    if (rc < 0)
+        return err_set(err, -rc, "cannot read the backup: %s", err_text(rc));
+    return fat_put(place, BACKUP_FILE, str_make(content, n), (int64_t)time(NULL), err);
+}
+
+/* The node needs room for new versions of keelson.yaml, and for admin.kubeconfig. */
+static int put_backup(struct fat_place *place, const struct access *access, struct err *err)
+{
+    enum { SPARE_BYTES = 1 << 20 };
+    uint64_t free_bytes = 0;
+    const int iso = esp_is_of_iso(place, err);
+    const int rc = iso < 0 ? iso : fat_free_bytes(place, &free_bytes, err);
+    if (rc < 0)
+        return rc;
+    const bool fits = !iso && access->backup->size_bytes + SPARE_BYTES <= free_bytes;
+    *access->ret_name = fits ? BACKUP_FILE : BACKUP_PARTITION;
+    return fits ? put_backup_file(place, access->backup, err)
+                : esp_append_backup(place, access->backup, err);
 }
 
 static int transfer(const struct disk *disk, const char *name, const struct access *access,
@@ -84,7 +120,7 @@ static int transfer_at(const char *path, const struct access *access, struct err
         return err_set(err, -rc, "%s: %s", dir, err_text(rc));
     rc = transfer(&disk, slash ? slash + 1 : path, access, err);
     disk.ops->done(disk.ctx);
-    return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
+    return rc < 0 ? err_wrap(err, rc, "%s", path) : rc;
 }
 
 /* A hypervisor locks the image of a running guest, whose kernel has the file system mounted. */
@@ -114,6 +150,18 @@ int config_image_get(const char *path, struct buf *out, struct err *err)
 int config_image_put_file(const char *path, const char *name, struct str content, struct err *err)
 {
     return write_at(path, &(struct access){put_file, name, .content = content}, err);
+}
+
+int config_image_put_backup(const char *path, const struct backup_partition_source *backup,
+                            const char **ret_name, struct err *err)
+{
+    return write_at(path, &(struct access){put_backup, .backup = backup, .ret_name = ret_name},
+                    err);
+}
+
+int config_image_is_iso(const char *path, struct err *err)
+{
+    return transfer_at(path, &(struct access){.run = is_iso}, err);
 }
 
 int config_image_check_unused(const char *path, struct err *err)

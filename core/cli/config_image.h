@@ -4,6 +4,7 @@
 
 #include "base/buf.h"
 #include "base/str.h"
+#include "codec/backup_partition.h"
 
 /* Puts yaml into the EFI system partition of the image at path, in place of what was there. On
  * failure the image's files are as they were. */
@@ -13,6 +14,12 @@ int config_image_get(const char *path, struct buf *out, struct err *err) MUST_CH
 /* Creates or replaces a file beside keelson.yaml. */
 int config_image_put_file(const char *path, const char *name, struct str content,
                           struct err *err) MUST_CHECK;
+/* Puts a backup beside keelson.yaml if it fits, where releases up to 0.2.0 find it too, and
+ * otherwise into a partition of its own. *ret_name: the value for `restore`. */
+int config_image_put_backup(const char *path, const struct backup_partition_source *backup,
+                            const char **ret_name, struct err *err) MUST_CHECK;
+/* 1: it is an ISO. 0: it is a disk image. */
+int config_image_is_iso(const char *path, struct err *err) MUST_CHECK;
 /* -E_EXISTS: a machine has booted from the image. */
 int config_image_check_unused(const char *path, struct err *err) MUST_CHECK;
 

@@ -14,6 +14,7 @@
 #include "cli/config_image.h"
 #include "cli/host.h"
 #include "cli/input.h"
+#include "cli/stored_backup.h"
 #include "cli/terminal.h"
 #include "codec/time.h"
 #include "config/config.h"
@@ -22,15 +23,11 @@
 #include "port/workstation.h"
 #include "store/backup/restore.h"
 
-#define NAME_IN_IMAGE "cluster.backup"
-
-enum { IMAGE_BACKUP_MAX_BYTES = 1024 * 1024 * 1024 };
-
 struct restore {
-    const char *file, *image, *data_dir, *config;
+    const char *file, *image, *data_dir, *config, *passphrase_file;
     bool check, yes;
     struct arena arena;
-    int fd;
+    struct backup_source source;
     struct json *keys; /* of keelson.yaml */
     struct backup_info info;
 };
@@ -42,14 +39,42 @@ static int read_config(struct restore *r, const char *path, struct err *err)
     return rc < 0 ? rc : config_file_parse(&r->arena, path, text, &r->keys, err);
 }
 
+/* As the node's backup.passphrase. The line's end is not part of it. */
+static int take_passphrase(struct restore *r, struct err *err)
+{
+    struct str text;
+    const int rc = input_read(&r->arena, r->passphrase_file, CONFIG_PASSPHRASE + 1, &text, err);
+    if (rc < 0)
+        return rc;
+    text.n -= str_ends(text, STR("\r\n")) ? 2 : str_ends(text, STR("\n"));
+    if (text.n < BACKUP_PASSPHRASE_LEAST || text.n >= CONFIG_PASSPHRASE)
+        return err_set(err, E_INVALID, "%s: a passphrase has %d to %d bytes", r->passphrase_file,
+                       BACKUP_PASSPHRASE_LEAST, CONFIG_PASSPHRASE - 1);
+    r->keys = r->keys ? r->keys : json_new(&r->arena, JSON_OBJECT);
+    json_set(&r->arena, json_object_at(&r->arena, r->keys, "backup"), "passphrase",
+             json_new_str(&r->arena, text));
+    return r->arena.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
+static int read_backup(void *ctx, uint64_t at, void *p, size_t n)
+{
+    const struct restore *r = ctx;
+    size_t got = 0;
+    const int rc = r->source.read(r->source.ctx, at, p, n, &got);
+    return rc == 0 && got < n ? -E_EOF : rc;
+}
+
 static int verify(struct restore *r, struct err *err)
 {
     char time[TIME_TEXT];
-    const int rc = backup_file_verify(r->fd, r->file, json_path_str(r->keys, "backup.passphrase"),
-                                      &r->info, err);
+    int rc = r->passphrase_file ? take_passphrase(r, err) : 0;
+    if (rc < 0)
+        return rc;
+    rc = backup_read(&r->source, json_path_str(r->keys, "backup.passphrase"), NULL, &r->info, err);
     if (rc == -E_UNAUTHORIZED)
         return err_wrap(err, rc,
-                        "the node's keelson.yaml (see --config) needs the backup's passphrase");
+                        "the node's keelson.yaml (see --config%s) needs the backup's passphrase",
+                        r->data_dir ? "" : " and --passphrase-file");
     if (rc < 0)
         return rc;
     time_format(r->info.time_s * 1000000, time);
@@ -62,10 +87,29 @@ static int verify(struct restore *r, struct err *err)
 
 /* ---- into an image ---- */
 
+static int format_config(struct restore *r, const char *backup, struct str *ret_text,
+                         struct err *err)
+{
+    json_set_cstr(&r->arena, r->keys, "restore", backup);
+    return config_file_format(&r->arena, r->keys, ret_text, err);
+}
+
+/* The configuration is validated before the image changes, and written last. */
+static int write_image(struct restore *r, struct err *err)
+{
+    const struct backup_partition_source backup = {read_backup, r, 0, r->info.bytes};
+    const char *name = BACKUP_PARTITION;
+    struct str text = {0};
+    int rc = format_config(r, name, &text, err);
+    if (rc < 0 || (rc = config_image_put_backup(r->image, &backup, &name, err)) < 0 ||
+        (rc = format_config(r, name, &text, err)) < 0)
+        return rc;
+    return config_file_put(r->image, "the configuration", text, err);
+}
+
 static int restore_image(struct restore *r, struct err *err)
 {
     CLEANUP_BUF struct buf former = {0};
-    struct str text = {0}, backup = {0};
     buf_init(&former, CONFIG_FILE_MOST);
     int rc = config_image_check_unused(r->image, err);
     if (rc < 0 || (rc = config_image_get(r->image, &former, err)) < 0)
@@ -75,40 +119,41 @@ static int restore_image(struct restore *r, struct err *err)
                                        &r->keys, err);
     if (rc < 0 || (rc = verify(r, err)) < 0)
         return rc;
+    const int iso = config_image_is_iso(r->image, err);
+    if (iso < 0)
+        return iso;
+    if (iso && json_absent(json_path(r->keys, "install.disk")))
+        return err_set(err, E_INVALID,
+                       "%s is an ISO, so its keelson.yaml (see --config) needs install.disk",
+                       r->image);
     if (json_remove(r->keys, "join"))
         terminal_line(stdout, "Left out join: the restored node is the cluster's first member.");
-    json_set_cstr(&r->arena, r->keys, "restore", NAME_IN_IMAGE);
-    if ((rc = config_file_format(&r->arena, r->keys, &text, err)) < 0 ||
-        (rc = input_read(&r->arena, r->file, IMAGE_BACKUP_MAX_BYTES, &backup, err)) < 0)
-        return rc;
-    if ((rc = config_image_put_file(r->image, NAME_IN_IMAGE, backup, err)) == -E_NO_SPACE)
-        return err_wrap(err, rc,
-                        "build an image with a larger boot partition: make image ESP_MIB=%zu",
-                        128 + (backup.n >> 20) + (backup.n >> 25));
-    if (rc < 0 || (rc = config_file_put(r->image, "the configuration", text, err)) < 0)
+    if ((rc = write_image(r, err)) < 0)
         return rc;
     if (!r->info.has_keys && json_absent(json_get(r->keys, "ca")) &&
         str_find(buf_str(&former), STR("PRIVATE KEY")) < 0)
         terminal_line(stderr, "Warning: neither the backup nor keelson.yaml has a CA, so no "
                               "kubeconfig will work. Use --config with the cluster's ca.");
-    terminal_line(stdout, "%s is ready to flash. Power off the old control plane nodes first.",
-                  r->image);
+    terminal_line(stdout, "%s is ready to %s. Power off the old control plane nodes first.",
+                  r->image, iso ? "boot" : "flash");
     return 0;
 }
 
 /* ---- on this host ---- */
 
-static int copy_backup(const struct restore *r, const char *path, struct err *err)
+static int copy_backup(struct restore *r, const char *path, struct err *err)
 {
     struct workstation_output out;
     char bytes[64 * 1024];
-    off_t at = 0;
     int rc = workstation_output_open(&out, path, err);
     if (rc < 0)
         return rc;
-    for (ssize_t n; rc == 0 && (n = pread(r->fd, bytes, sizeof bytes, at)); at += n)
-        rc = n < 0 ? err_set_errno(err, "cannot read %s", r->file)
-                   : workstation_output_write(&out, str_make(bytes, (size_t)n), err);
+    for (uint64_t at = 0; rc == 0 && at < r->info.bytes; at += sizeof bytes) {
+        const size_t n = r->info.bytes - at < sizeof bytes ? r->info.bytes - at : sizeof bytes;
+        rc = read_backup(r, at, bytes, n);
+        rc = rc < 0 ? err_set(err, -rc, "cannot read %s: %s", r->file, err_text(rc))
+                    : workstation_output_write(&out, str_make(bytes, n), err);
+    }
     if (rc == 0)
         rc = workstation_output_commit(&out, err);
     workstation_output_close(&out);
@@ -190,27 +235,41 @@ static int restore_host(struct restore *r, struct err *err)
     return rc;
 }
 
+static int perform(struct restore *r, struct err *err)
+{
+    if (!r->check)
+        return r->image ? restore_image(r, err) : restore_host(r, err);
+    const int rc = r->config ? read_config(r, r->config, err) : 0;
+    return rc < 0 ? rc : verify(r, err);
+}
+
 static int run(struct restore *r, struct err *err)
 {
+    struct stored_backup stored = {0};
     int64_t size_bytes;
-    int rc = input_open(r->file, &r->fd, &size_bytes, err);
+    int fd, rc = input_open(r->file, &fd, &size_bytes, err);
     if (rc < 0)
         return rc;
+    r->source = backup_file_source(&fd, r->file);
     if (size_bytes < 0 || cstr_eq(r->file, "-"))
         rc = err_set(err, E_INVALID, "%s is not a regular file", r->file);
-    else if (!r->check)
-        rc = r->image ? restore_image(r, err) : restore_host(r, err);
-    else if (!r->config || (rc = read_config(r, r->config, err)) == 0)
-        rc = verify(r, err);
-    close(r->fd);
+    else if (stored_backup_is_one(r->file))
+        rc = stored_backup_open(&stored, r->file, &r->source, err);
+    if (rc == 0)
+        rc = perform(r, err);
+    stored_backup_close(&stored);
+    close(fd);
     return rc;
 }
 
 int restore_main(int argc, char **argv)
 {
     struct restore r = {0};
-    const struct args_option options[] = {
-        {"--image", &r.image}, {"--data", &r.data_dir}, {"--config", &r.config}, {0}};
+    const struct args_option options[] = {{"--image", &r.image},
+                                          {"--data", &r.data_dir},
+                                          {"--config", &r.config},
+                                          {"--passphrase-file", &r.passphrase_file},
+                                          {0}};
     const struct args_switch switches[] = {
         {"--check", &r.check}, {"--yes", &r.yes}, {"-y", &r.yes}, {0}};
     const struct args args = {
@@ -220,7 +279,10 @@ int restore_main(int argc, char **argv)
         return 2;
     if (!r.file || !!r.image + !!r.data_dir + r.check != 1)
         return args_error("restore requires a FILE, and one of --image, --data and --check");
-    arena_init(&r.arena, (size_t)IMAGE_BACKUP_MAX_BYTES + CONFIG_FILE_ARENA_BYTES);
+    if (r.passphrase_file && r.data_dir)
+        return args_error("--passphrase-file does not apply to --data: set backup.passphrase in "
+                          "this host's keelson.yaml");
+    arena_init(&r.arena, CONFIG_FILE_ARENA_BYTES);
     const int rc = run(&r, &err);
     arena_done(&r.arena);
     return terminal_exit_status(rc, &err);

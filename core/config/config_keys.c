@@ -116,8 +116,9 @@ const struct config_key config_keys[] = {
      .description = "passphrase (12 to 255 bytes) that encrypts the cluster's keys in each backup"},
     {"restore", .type = CONFIG_TEXT, .fixed = true, KEEP(restore), .expected = "the path of a file",
      .description =
-         "backup to restore when the node has no datastore yet: a path on a Linux host, or a file "
-         "next to `keelson.yaml` on the appliance. Ignored once a datastore exists"},
+         "backup to restore when the node has no datastore yet: a path on a Linux host; on the "
+         "appliance, a file next to `keelson.yaml`, or `KEELSON-BACKUP` for the partition that "
+         "`keelson restore` adds. Ignored once a datastore exists"},
 
     {"encryption", .type = CONFIG_OBJECT},
     {"encryption.tpm", .type = CONFIG_BOOL, .fixed = true, .default_text = "`true`",

@@ -1,6 +1,7 @@
 /* See target.h. */
 #include "install/target.h"
 
+#include "codec/backup_partition.h"
 #include "install/blank.h"
 #include "install/volume.h"
 #include "port/disk_layout.h"
@@ -71,16 +72,20 @@ static uint64_t fat_mib(const struct gpt_disk *disk, uint64_t bytes)
 }
 
 int target_plan(const struct gpt_disk *disk, const struct installer_id *id, uint64_t esp_bytes,
-                struct target_layout *ret_layout, struct err *err)
+                uint64_t backup_bytes, struct target_layout *ret_layout, struct err *err)
 {
     uint64_t mib = MIB / disk->sector_bytes;
     uint64_t boot = disk_esp_has_both_slots(disk->sector_bytes, esp_bytes) ? 0 : DISK_BOOT_MIB;
     uint64_t esp = fat_mib(disk, esp_bytes + (DISK_BOOT_MIB - boot) * MIB);
-    uint64_t min_mib = 1 + esp + STATE_MIN_MIB + boot + 1;
+    uint64_t backup =
+        backup_bytes ? disk_backup_bytes(backup_partition_bytes(backup_bytes)) / MIB : 0;
+    /* The restored store is at least as large as its backup. */
+    uint64_t min_mib = 1 + esp + STATE_MIN_MIB + backup_bytes / MIB + boot + backup + 1;
     if (disk->sectors < min_mib * mib)
         return err_set(err, E_NO_SPACE, "it is too small: the minimum is %llu MiB",
                        (unsigned long long)min_mib);
-    uint64_t state_first = (1 + esp) * mib, boot_first = volume_usable_end(disk) - boot * mib;
+    uint64_t backup_first = volume_usable_end(disk) - backup * mib;
+    uint64_t state_first = (1 + esp) * mib, boot_first = backup_first - boot * mib;
     struct target_layout *l = ret_layout;
     *l = (struct target_layout){
         .table.first_usable = mib,
@@ -95,6 +100,11 @@ int target_plan(const struct gpt_disk *disk, const struct installer_id *id, uint
     if (boot) {
         l->boot = volume_new_partition(PARTITION_BOOT, gpt_type_xbootldr, boot_first, boot * mib);
         gpt_set(&l->table, 3, &l->boot);
+    }
+    if (backup) {
+        l->backup =
+            volume_new_partition(BACKUP_PARTITION, gpt_type_linux, backup_first, backup * mib);
+        gpt_set(&l->table, BACKUP_PARTITION_NUMBER, &l->backup);
     }
     return 0;
 }

@@ -30,6 +30,7 @@ struct installer_id {
 struct target_layout {
     struct gpt table;
     struct gpt_partition esp, state, boot; /* partitions 1, 2 and 3; boot may be all zeros */
+    struct gpt_partition backup;           /* codec/backup_partition.h; or all zeros */
 };
 
 /* Of the disk that the installer runs from, and its keelson.yaml. */
@@ -37,9 +38,11 @@ struct installer_id installer_id_of(const uint8_t disk_guid[GPT_GUID], struct st
 
 /* Only reads. A disk is blank if both ends and samples between them are erased. */
 enum target_content target_inspect(const struct gpt_disk *disk, const struct installer_id *id);
-/* Only computes. esp_bytes: of the installer's disk. -E_NO_SPACE names the minimum size. */
+/* Only computes. esp_bytes: of the installer's disk. backup_bytes: of the backup in a partition
+ * there, or 0. -E_NO_SPACE names the minimum size. */
 int target_plan(const struct gpt_disk *disk, const struct installer_id *id, uint64_t esp_bytes,
-                struct target_layout *ret_layout, struct err *err) MUST_CHECK;
+                uint64_t backup_bytes, struct target_layout *ret_layout,
+                struct err *err) MUST_CHECK;
 /* Destroys what the disk holds, and formats the FAT partitions. */
 int target_begin(const struct gpt_disk *disk, const struct target_layout *layout,
                  struct err *err) MUST_CHECK;

@@ -25,6 +25,14 @@ static inline bool disk_esp_has_both_slots(unsigned sector_bytes, uint64_t esp_b
     return sector_bytes != DISK_BOOT_SECTOR_BYTES || esp_bytes >= (uint64_t)2 * DISK_BOOT_MIB << 20;
 }
 
+/* The size of a backup's partition on the node's disk. KEELSON-BOOT later moves into its place, and
+ * so must fit there. */
+static inline uint64_t disk_backup_bytes(uint64_t needed_bytes)
+{
+    const uint64_t min = (uint64_t)DISK_BOOT_MIB << 20;
+    return needed_bytes > min ? needed_bytes : min;
+}
+
 /* A GPT attribute of KEELSON-STATE: the node has been part of a cluster. It is kept outside the
  * file system so that a node can tell lost state from a first boot. */
 #define STATE_ATTRIBUTE_IN_USE (1ULL << 48)

@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "codec/backup_partition.h"
 #include "kernel-glue/boot/disks.h"
 #include "port/crypto.h"
 #include "port/file.h"
@@ -40,12 +41,12 @@ int disk_layout_too_small(const struct block_device *d, struct err *err)
                    (unsigned long long)(d->disk.sectors / sectors_of(d, 1)), DISK_MIN_MIB);
 }
 
-/* No partition but `except` has a sector from `first` on. */
-static bool is_free_from(const struct gpt *table, uint64_t first, unsigned except)
+/* No partition but `except` has a sector from `first` up to before `end`. */
+static bool is_free(const struct gpt *table, uint64_t first, uint64_t end, unsigned except)
 {
     struct gpt_partition p;
     for (unsigned number = 1; number <= GPT_ENTRIES; number++)
-        if (number != except && gpt_get(table, number, &p) && p.last >= first)
+        if (number != except && gpt_get(table, number, &p) && p.last >= first && p.first < end)
             return false;
     return true;
 }
@@ -78,15 +79,58 @@ static int copy_to_disk(struct block_device *d, int source_fd, uint64_t offset, 
     return rc < 0 ? err_set(err, -rc, "cannot write " PARTITION_BOOT ": %s", err_text(rc)) : 0;
 }
 
+static uint64_t usable_end(const struct block_device *d)
+{
+    return (gpt_last_usable(&d->disk) + 1) / sectors_of(d, 1) * sectors_of(d, 1);
+}
+
+/* Behind the space that the node's own partitions may take. */
+static uint64_t own_end(const struct block_device *d, uint64_t end)
+{
+    struct gpt_partition backup;
+    return gpt_find(&d->table, BACKUP_PARTITION, &backup) ? backup.first : end;
+}
+
+/* In a flashed image it follows the state partition, which must grow before it can be restored. */
+static int move_backup(struct block_device *d, struct err *err)
+{
+    struct gpt_partition from;
+    struct backup_partition_source backup;
+    const unsigned number = gpt_find(&d->table, BACKUP_PARTITION, &from);
+    if (!number || from.last + 1 >= usable_end(d))
+        return 0;
+    int rc = backup_partition_open(&d->disk, &from, &backup, err);
+    if (rc < 0) /* the restore reports a damaged one */
+        return rc == -E_CORRUPT ? 0 : rc;
+    const uint64_t sectors =
+        disk_backup_bytes(backup_partition_bytes(backup.size_bytes)) / d->disk.sector_bytes;
+    if (usable_end(d) - (from.last + 1) < sectors ||
+        !is_free(&d->table, from.last + 1, UINT64_MAX, 0)) {
+        log_warn("%s has no room to move " BACKUP_PARTITION ", so " PARTITION_STATE
+                 " cannot grow: a restore needs a larger disk",
+                 d->path);
+        return 0;
+    }
+    struct gpt_partition to = from;
+    to.first = usable_end(d) - sectors;
+    to.last = usable_end(d) - 1;
+    gpt_set(&d->table, number, &to);
+    if ((rc = backup_partition_write(&d->disk, to.first, &backup, err)) < 0 ||
+        (rc = gpt_write(&d->disk, &d->table, err)) < 0)
+        return rc;
+    return backup_partition_erase(&d->disk, &from, err);
+}
+
 /* On a disk that was enlarged KEELSON-BOOT is in the way: it is copied to the new end first. */
 static int extend(struct block_device *d, unsigned state_number, struct gpt_partition *state,
                   struct err *err)
 {
     struct gpt_partition boot;
-    uint64_t end = (gpt_last_usable(&d->disk) + 1) / sectors_of(d, 1) * sectors_of(d, 1);
+    uint64_t end = own_end(d, usable_end(d));
     unsigned boot_number = gpt_find(&d->table, PARTITION_BOOT, &boot);
     uint64_t size = boot_number ? boot.last - boot.first + 1 : new_boot_sectors(d);
-    if (end <= state->last + 1 + size || !is_free_from(&d->table, state->last + 1, boot_number))
+    if (end <= state->last + 1 + size ||
+        !is_free(&d->table, state->last + 1, own_end(d, UINT64_MAX), boot_number))
         return 0;
     if (boot_number) {
         if (boot.last >= end - size || size % sectors_of(d, 1))
@@ -126,17 +170,19 @@ int disk_layout_prepare(const char *path, uint64_t *ret_attributes, struct err *
     if (!esp || !number)
         return err_set(err, E_NOT_FOUND,
                        "%s has no partitions " PARTITION_ESP " and " PARTITION_STATE, d.path);
-    if (!is_free_from(&d.table, gpt_last_usable(&d.disk) + 1, 0))
+    if (!is_free(&d.table, gpt_last_usable(&d.disk) + 1, UINT64_MAX, 0))
         return d.disk.sectors < sectors_of(&d, DISK_MIN_MIB)
                    ? disk_layout_too_small(&d, err)
                    : err_set(err, E_NO_SPACE,
                              "the partitions of %s end beyond the disk: copy it to one that is "
                              "at least as large as the original",
                              d.path);
-    rc = extend(&d, number, &state, err);
+    if ((rc = move_backup(&d, err)) == 0)
+        rc = extend(&d, number, &state, err);
     if (rc == 0 && d.table.needs_write)
         rc = gpt_write(&d.disk, &d.table, err);
-    const unsigned ours[] = {gpt_find(&d.table, PARTITION_BOOT, &other), esp, number};
+    const unsigned ours[] = {gpt_find(&d.table, BACKUP_PARTITION, &other),
+                             gpt_find(&d.table, PARTITION_BOOT, &other), esp, number};
     for (size_t i = 0; rc == 0 && i < sizeof ours / sizeof ours[0]; i++)
         rc = tell_kernel(&d, ours[i], err);
     if (rc == 0 && (rc = link_devices(&d, esp, number, err)) == 0)
@@ -170,6 +216,48 @@ int disk_layout_change_attributes(uint64_t set, uint64_t clear, struct err *err)
     return gpt_write(&d.disk, &d.table, err);
 }
 
+int disk_layout_open_backup(int *ret_fd, struct err *err)
+{
+    CLEANUP_DEVICE struct block_device d;
+    struct gpt_partition partition;
+    struct backup_partition_source backup;
+    int rc = block_device_open(&d, DEVICE_DISK, O_RDONLY, err);
+    if (rc < 0)
+        return rc;
+    const unsigned number = gpt_find(&d.table, BACKUP_PARTITION, &partition);
+    if (!number)
+        return err_set(err, E_NOT_FOUND,
+                       "%s has no partition " BACKUP_PARTITION
+                       ": prepare a new image with keelson restore",
+                       d.path);
+    rc = backup_partition_open(&d.disk, &partition, &backup, err);
+    return rc < 0 ? rc : block_device_open_partition(&d, number, O_RDONLY, ret_fd, err);
+}
+
+static int erase_backup(struct err *err)
+{
+    CLEANUP_DEVICE struct block_device d;
+    struct gpt_partition backup;
+    const int rc = block_device_open(&d, DEVICE_DISK, O_RDWR, err);
+    if (rc < 0 || !gpt_find(&d.table, BACKUP_PARTITION, &backup))
+        return rc;
+    return backup_partition_erase(&d.disk, &backup, err) < 0 ? -E_IO : 1;
+}
+
+/* Erasing may take minutes, so it does not hold the lock. */
+int disk_layout_remove_backup(struct err *err)
+{
+    CLEANUP_DEVICE struct block_device d = {.fd = -1};
+    struct gpt_partition p;
+    unsigned number;
+    int rc = erase_backup(err);
+    if (rc <= 0 || (rc = open_locked(&d, &number, &p, err)) < 0 ||
+        !(number = gpt_find(&d.table, BACKUP_PARTITION, &p)))
+        return rc;
+    memset(d.table.entries[number - 1], 0, GPT_ENTRY_BYTES);
+    return gpt_write(&d.disk, &d.table, err);
+}
+
 int disk_layout_add_boot_partition(const char *template_path, struct err *err)
 {
     CLEANUP_DEVICE struct block_device d;
@@ -182,8 +270,8 @@ int disk_layout_add_boot_partition(const char *template_path, struct err *err)
     boot.last = state.last + new_boot_sectors(&d);
     while (gpt_get(&d.table, number, &other))
         number++;
-    if (number > GPT_ENTRIES || boot.last > gpt_last_usable(&d.disk) ||
-        !is_free_from(&d.table, boot.first, 0)) {
+    if (number > GPT_ENTRIES || boot.last >= own_end(&d, gpt_last_usable(&d.disk) + 1) ||
+        !is_free(&d.table, boot.first, own_end(&d, UINT64_MAX), 0)) {
         log_info("%s has no room for " PARTITION_BOOT, d.path);
         return 0;
     }

@@ -4,8 +4,9 @@
 #include "codec/ext4.h"
 #include "codec/gpt.h"
 #include "port/crypto.h"
+#include "port/disk_layout.h"
 
-enum { SECTOR = 512, FLASHED_PARTITIONS = 2, STATE_PARTITION = 2 };
+enum { SECTOR = 512, MIB_SECTORS = 2048, FLASHED_PARTITIONS = 2, STATE_PARTITION = 2 };
 
 static int read_at(void *ctx, uint64_t at, void *to, size_t n)
 {
@@ -68,7 +69,8 @@ static bool has_booted(const struct gpt *table)
 {
     struct gpt_partition p;
     for (unsigned number = 1; number <= GPT_ENTRIES; number++)
-        if (gpt_get(table, number, &p) && (number > FLASHED_PARTITIONS || p.attributes))
+        if (gpt_get(table, number, &p) && !cstr_eq(p.name, BACKUP_PARTITION) &&
+            (number > FLASHED_PARTITIONS || p.attributes))
             return true;
     return false;
 }
@@ -117,4 +119,49 @@ int esp_renew_guids(struct fat_place *place, struct err *err)
     }
     rc = gpt_write(&disk, &table, err);
     return rc == -E_NO_SPACE ? err_wrap(err, rc, "the image is cut off") : rc;
+}
+
+int esp_is_of_iso(struct fat_place *place, struct err *err)
+{
+    struct gpt_disk disk;
+    struct gpt table;
+    struct gpt_partition p;
+    const int rc = read_table(place, &disk, &table, err);
+    return rc < 0 ? rc : !gpt_find(&table, PARTITION_STATE, &p);
+}
+
+static int resize(struct fat_place *place, struct gpt_disk *disk, uint64_t sectors, struct err *err)
+{
+    const int rc = place->disk->ops->truncate(place->disk->ctx, place->file, sectors * SECTOR);
+    disk->sectors = sectors;
+    return rc < 0 ? err_set(err, -rc, "cannot resize it: %s", err_text(rc)) : 0;
+}
+
+/* Behind the whole file: an ISO has data outside its partition. */
+int esp_append_backup(struct fat_place *place, const struct backup_partition_source *backup,
+                      struct err *err)
+{
+    struct gpt_disk disk;
+    struct gpt table;
+    struct gpt_partition p = {.name = BACKUP_PARTITION};
+    int rc = read_table(place, &disk, &table, err);
+    if (rc < 0)
+        return rc;
+    const uint64_t former_sectors = disk.sectors;
+    if (!gpt_find(&table, BACKUP_PARTITION, &p)) {
+        p.first = (disk.sectors + MIB_SECTORS - 1) / MIB_SECTORS * MIB_SECTORS;
+        memcpy(p.type, gpt_type_linux, GPT_GUID);
+        new_guid(p.guid);
+    } else if ((rc = backup_partition_erase(&disk, &p, err)) < 0) {
+        return rc;
+    }
+    p.last = p.first + backup_partition_bytes(backup->size_bytes) / SECTOR - 1;
+    gpt_set(&table, BACKUP_PARTITION_NUMBER, &p);
+    if ((rc = resize(place, &disk, p.last + 1 + MIB_SECTORS, err)) < 0)
+        return rc;
+    if ((rc = backup_partition_write(&disk, p.first, backup, err)) == 0)
+        return gpt_write(&disk, &table, err);
+    struct err again = {0};
+    return resize(place, &disk, former_sectors, &again) < 0 ? err_wrap(err, rc, "%s", again.text)
+                                                            : rc;
 }

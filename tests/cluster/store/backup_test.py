@@ -10,6 +10,7 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import empty_image
 from backup import Backup
 from control import Control, expect, run
 from full_cluster import SMALL, FullCluster
@@ -96,6 +97,7 @@ def all_that_is_there_is_in_it(c):
     for o in before:
         expect(o["metadata"]["uid"] in uids, f"{o['kind']} {o['metadata']['name']} is missing")
     expect(b.cluster == c.json("namespace", "kube-system")["metadata"]["uid"], "the cluster's id is another one")
+    expect(b.compressed and os.path.getsize(path) < len(b.text) / 10, "it is not compressed")
 
 
 def only_masters_get_one(c):
@@ -198,6 +200,46 @@ def restored_it_is_the_cluster_of_that_moment(c):
         d.discard()
 
 
+def restore_to_image(c, backup, image, *options, stdin=""):
+    return subprocess.run([c.binary, "restore", backup, "--image", image, *options], input=stdin, capture_output=True, text=True, timeout=DEADLINE)
+
+
+def config_of(image):
+    return subprocess.run(["mtype", "-i", f"{image}@@1M", "::keelson.yaml"], capture_output=True, text=True).stdout
+
+
+def its_passphrase_can_be_given_for_an_image(c, backup):
+    image = os.path.join(c.data, "image")
+    empty_image.make(image)
+    before = os.stat(image).st_mtime_ns
+    expect("--passphrase-file" in restore_to_image(c, backup, image).stderr, "no remedy")
+    expect("different passphrase" in restore_to_image(c, backup, image, "--passphrase-file", "-", stdin="some other passphrase").stderr, "it was taken")
+    expect(os.stat(image).st_mtime_ns == before, "the image has changed")
+    restore_to_image(c, backup, image, "--passphrase-file", "-", stdin=PASSPHRASE + "\n").check_returncode()
+    expect(PASSPHRASE in config_of(image), config_of(image))
+
+
+def one_that_exceeds_the_boot_partition_gets_its_own(c):
+    image, good = os.path.join(c.data, "image"), fetch(c)
+    path = save(c, "large", good)
+    empty_image.make(image)
+    subprocess.run(["mcopy", "-i", f"{image}@@1M", save(c, "filler", bytes(49_500 << 10)), "::"], check=True)
+    size = os.path.getsize(image)
+    expect(restore_to_image(c, save(c, "cut", good[:-1]), image).returncode and os.path.getsize(image) == size, "a truncated one was taken")
+    for _ in range(2):
+        restore_to_image(c, path, image).check_returncode()
+    table = subprocess.run(["/sbin/sfdisk", "--json", image], capture_output=True, text=True, check=True)
+    *_, partition = partitions = json.loads(table.stdout)["partitiontable"]["partitions"]
+    expect(not table.stderr and len(partitions) == 3 and f"restore: {partition['name']}" in config_of(image), table)
+    with open(image, "rb") as f:
+        d = Control("--restore", save(c, "partition", os.pread(f.fileno(), partition["size"] * 512, partition["start"] * 512)))
+    try:
+        d.start()
+        same_state(Backup(good), Backup(fetch(d)))
+    finally:
+        d.discard()
+
+
 def a_sealed_one_brings_the_keys(c):
     s = Control()
     s.options = configured(s, f"backup:\n  passphrase: {PASSPHRASE}\n")
@@ -221,6 +263,7 @@ def a_sealed_one_brings_the_keys(c):
         code, out = refused_start("--restore", path, *configured(s, "backup:\n  passphrase: some other passphrase\n"))
         expect(code != 0 and "different passphrase" in out, f"with another passphrase: {code} {out}")
         s.stop()
+        its_passphrase_can_be_given_for_an_image(s, path)
         with open(os.path.join(s.data, "admin.kubeconfig")) as f:
             kubeconfig = f.read().replace(f":{s.port}", f":{d.port}")
         # As on a machine that is told once and starts many times.
@@ -247,7 +290,7 @@ def a_damaged_one_leaves_nothing_behind(c):
     bad = bytearray(good)
     bad[len(bad) // 2] ^= 4
     for name, data, words in (("flipped", bytes(bad), "corrupt or incomplete"), ("cut", good[:len(good) * 2 // 3], "unexpected end of file"),
-                              ("other", b"\x7fELF" * 100, "not a backup file"), ("newer", good[:8] + b"\2\0\0\0\2\0\0\0" + good[16:], "use a newer release")):
+                              ("other", b"\x7fELF" * 100, "not a backup file"), ("newer", good[:8] + b"\3\0\0\0\3\0\0\0" + good[16:], "use a newer release")):
         path = save(c, name, data)
         d = Control("--restore", path)
         try:
@@ -265,4 +308,5 @@ if __name__ == "__main__":
     run(c, [(f.__name__.replace("_", " "), f) for f in (
         discovery_names_the_group, without_a_passphrase_only_who_says_plain_gets_one, it_is_one_moment_of_a_cluster_at_work,
         all_that_is_there_is_in_it, only_masters_get_one, what_makes_no_sense_is_refused,
-        restored_it_is_the_cluster_of_that_moment, a_sealed_one_brings_the_keys, a_damaged_one_leaves_nothing_behind)])
+        restored_it_is_the_cluster_of_that_moment, a_sealed_one_brings_the_keys, one_that_exceeds_the_boot_partition_gets_its_own,
+        a_damaged_one_leaves_nothing_behind)])

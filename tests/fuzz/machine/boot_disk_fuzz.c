@@ -1,7 +1,9 @@
-/* What a booting node reads of other people's making: a disk's partition table, a boot entry. */
+/* What a booting node reads of other people's making: a disk's partition table, a backup's
+ * partition, a boot entry. */
 #include <zlib.h>
 
 #include "base/assert.h"
+#include "codec/backup_partition.h"
 #include "codec/little_endian.h"
 #include "drivers/boot/efi_boot.h"
 
@@ -55,10 +57,24 @@ static void read_table(const uint8_t *data, size_t size)
     ASSERT(memcmp(table.entries, again.entries, sizeof table.entries) == 0);
 }
 
+/* The input is the start of the partition. */
+static void erase_backup(const uint8_t *data, size_t size)
+{
+    static uint8_t bytes[SECTOR * SECTORS];
+    const struct gpt_disk disk = {read_at, write_at, flush, bytes, SECTORS, SECTOR};
+    const struct gpt_partition p = {.last = SECTORS - 1};
+    struct backup_partition_source backup;
+    memset(bytes, 0, SECTOR);
+    memcpy(bytes, data, size < SECTOR ? size : SECTOR);
+    ASSERT(backup_partition_erase(&disk, &p, NULL) == 0);
+    ASSERT(backup_partition_open(&disk, &p, &backup, NULL) == -E_CORRUPT);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct disk_place place = efi_boot_parse_option(str_make(data, size), "");
     ASSERT(disk_place_match(&place, &place) >= PLACE_POSSIBLE);
     read_table(data, size);
+    erase_backup(data, size);
     return 0;
 }

@@ -1,6 +1,7 @@
 /* The drivers and steps that need a real kernel, tool or store. */
 #include <fcntl.h>
 
+#include "codec/backup_partition.h"
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/device_links.h"
@@ -162,7 +163,17 @@ int boot_entry_select(unsigned number, const struct gpt_partition *esp, struct e
 /* A backup is the name of its cluster. */
 static int restore_file(const struct setup *s, const char *path, struct err *err)
 {
-    return file_write_atomic(FILE_HERE, path, fd_get(s->fd)->inode->content, 0600, err);
+    const struct inode *file = fd_get(s->fd)->inode;
+    char start[BACKUP_PARTITION_HEADER_BYTES + 64];
+    struct str backup = file->content;
+    uint64_t size = 0;
+    if (file->disk) {
+        file->disk->io.read(file->disk, file->offset, start, sizeof start);
+        REQUIRE(backup_partition_parse(str_make(start, sizeof start), &size) && size <= 64,
+                "the partition that is restored holds no backup");
+        backup = str_make(start + BACKUP_PARTITION_HEADER_BYTES, size);
+    }
+    return file_write_atomic(FILE_HERE, path, backup, 0600, err);
 }
 
 int setup_restore_keys(struct setup *s, struct err *err)

@@ -19,7 +19,8 @@ static bool may_restart(void)
 {
     return !machine.on_trial && !machine.shutdown_ms &&
            (machine.needs_restart ||
-            (world.fault && (shows(scenario->gives_up[0]) || shows(scenario->gives_up[1]))));
+            (world.fault && (shows(scenario->gives_up[0]) || shows(scenario->gives_up[1]) ||
+                             shows(scenario->gives_up[2]))));
 }
 
 static int64_t wait_for_outcome(void)

@@ -1,5 +1,7 @@
 /* What the owner does, and what must come of it. See struct scenario. */
+#include "codec/backup_partition.h"
 #include "config/config_sources.h"
+#include "port/disk_layout.h"
 #include "tests/sim/boot/process.h"
 
 static bool is_ready(void)
@@ -179,6 +181,51 @@ static void check_restored(void)
     check_running_node();
 }
 
+static int read_backup(void *ctx, uint64_t at, void *p, size_t n)
+{
+    memcpy(p, (const char *)ctx + at, n);
+    return 0;
+}
+
+/* As `keelson restore` leaves it: at the end of the image, not of the disk. */
+static void add_backup_partition(void)
+{
+    static char backup[] = "restored";
+    struct sim_disk *disk = disk_booted();
+    struct gpt table;
+    const struct gpt_partition p = volume_new_partition(BACKUP_PARTITION, gpt_type_linux,
+                                                        4 * MIB / SECTOR_BYTES, MIB / SECTOR_BYTES);
+    const struct backup_partition_source source = {read_backup, backup, 0, strlen(backup)};
+    disk_init(disk, 6);
+    MUST(gpt_read(&disk->io, &table, NULL));
+    gpt_set(&table, BACKUP_PARTITION_NUMBER, &p);
+    MUST(backup_partition_write(&disk->io, p.first, &source, NULL));
+    MUST(gpt_write(&disk->io, &table, NULL));
+    disk_init(disk, 1024);
+}
+
+static void add_backup_partition_and_blank_disk(void)
+{
+    add_backup_partition();
+    add_blank_disk();
+}
+
+static void check_restored_and_erased(void)
+{
+    struct sim_disk *disk = disk_booted();
+    struct gpt_partition p;
+    char start[2 * BACKUP_PARTITION_HEADER_BYTES];
+    const uint64_t at = volume_usable_end(&disk->io) * SECTOR_BYTES - disk_backup_bytes(0);
+    disk->io.read(disk, at, start, sizeof start);
+    REQUIRE(str_is(state_file(STORE_FILE), "restored"), "a new cluster runs instead of the backup");
+    REQUIRE(!disk_partition(disk, BACKUP_PARTITION, &p) &&
+                str_find(str_make(start, sizeof start), STR("restored")) < 0,
+            "the backup stays on the disk");
+    REQUIRE(disk_partition(disk, PARTITION_STATE, &p) && p.attributes == STATE_ATTRIBUTE_IN_USE &&
+                (p.last - p.first) * SECTOR_BYTES > (uint64_t)512 * MIB,
+            "the state partition has not grown, or is not marked as in use");
+}
+
 #define BOOTS .finished = is_ready, .check = check_running_node
 #define UPGRADES \
     .trial_s = 60, .request = request_upgrade, .finished = is_upgraded, .check = check_running_node
@@ -206,9 +253,18 @@ const struct scenario scenarios[] = {
     {"restore", .flashed = true, .config = "restore: backup\n",
      .gives_up = {"no cluster runs before the backup is restored"}, .prepare = add_backup,
      .finished = is_ready, .check = check_restored},
+    {"restore-partition", .flashed = true, .config = "restore: " BACKUP_PARTITION "\n",
+     .gives_up = {"no cluster runs before the backup is restored"}, .prepare = add_backup_partition,
+     .finished = is_ready, .check = check_restored_and_erased},
     {"shutdown", POWER("Shutdown")},
 
     {"repair", .is_variant = true, .prepare = damage_file_system, BOOTS},
+    {"install-and-restore", .is_variant = true, .flashed = true,
+     .config = "restore: " BACKUP_PARTITION "\ninstall:\n  disk: /dev/vdb\n",
+     .gives_up = {"Restart the machine to try again", "boot order, and restart",
+                  "no cluster runs before the backup is restored"},
+     .prepare = add_backup_partition_and_blank_disk, .finished = is_ready,
+     .check = check_restored_and_erased},
     {"slow-step", .is_variant = true, .slow_step = "disk", BOOTS},
     {"larger-disk", .is_variant = true, .prepare = enlarge_disk, BOOTS},
     {"reboot", .is_variant = true, POWER("Reboot")},

@@ -80,7 +80,7 @@ struct scenario {
     const char *action; /* of spec.power */
     bool keep_configuration;
     const char *cause;       /* of the rollback without a fault */
-    const char *gives_up[2]; /* on the screen when a failure needs a restart by hand */
+    const char *gives_up[3]; /* on the screen when a failure needs a restart by hand */
     void (*prepare)(void);   /* optional: with the machine off */
     void (*request)(void);   /* optional: once the node is Ready; the faults begin here */
     bool (*finished)(void);

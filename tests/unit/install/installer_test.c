@@ -22,7 +22,7 @@ static struct installer_id id_of(const char *config)
 static int install(struct memory_disk *d, const struct installer_id *id, struct target_layout *l)
 {
     struct err err = {0};
-    int rc = target_plan(&d->io, id, DISK_ESP_MIB * MIB, l, &err);
+    int rc = target_plan(&d->io, id, DISK_ESP_MIB * MIB, 0, l, &err);
     if (rc < 0 || (rc = target_begin(&d->io, l, &err)) < 0)
         return rc;
     struct fat_place esp = volume_of(&d->io, &l->esp);
@@ -125,10 +125,10 @@ static void a_small_disk_is_refused_with_the_minimum(void **state)
     struct err err = {0};
     (void)state;
     struct gpt_disk disk = {.sectors = 511 * 2048, .sector_bytes = 512};
-    assert_int_equal(target_plan(&disk, &own, DISK_ESP_MIB * MIB, &layout, &err), -E_NO_SPACE);
+    assert_int_equal(target_plan(&disk, &own, DISK_ESP_MIB * MIB, 0, &layout, &err), -E_NO_SPACE);
     assert_non_null(strstr(err.text, "512 MiB"));
     disk = (struct gpt_disk){.sectors = (ARCH_IS_ARM64 ? 624 : 654) * 256, .sector_bytes = 4096};
-    assert_int_equal(target_plan(&disk, &own, DISK_ESP_MIB * MIB, &layout, &err), -E_NO_SPACE);
+    assert_int_equal(target_plan(&disk, &own, DISK_ESP_MIB * MIB, 0, &layout, &err), -E_NO_SPACE);
     assert_non_null(strstr(err.text, ARCH_IS_ARM64 ? "625 MiB" : "655 MiB"));
 }
 
