@@ -169,6 +169,7 @@ def the_default_is_as_protected_as_the_store(c):
     keelson(c, "backup", "--from", "default", "--plain", path).check_returncode()
     with open(path, "rb") as f:
         expect(b"/core/configmaps/default/fill-7" in Backup(f.read()).values, "its content")
+    expect("configmaps/fill-7" in keelson(c, "objects", "list", "--from", "default").stdout, "its objects cannot be restored")
     c.stop()
     restores_in_place(c, path)
     c.options = configured(c, f"backup: {{passphrase: {PASSPHRASE}}}\n")
