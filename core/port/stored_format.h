@@ -12,6 +12,8 @@
  *
  * Format 2: encrypted secret files (port/secret_file.h) and backups (backup/sealed_backups.h),
  * containers' config.json in memory, and `boot_partition.imported` in keelson.yaml.
+ * Format 3: compressed backups (store/backup/backup.h), and a Backup's `encryptAtRest` and
+ * `maxDiskPercent`.
  */
 #ifndef PORT_STORED_FORMAT_H
 #define PORT_STORED_FORMAT_H
