@@ -61,6 +61,8 @@ void supervisor_state_take_format(struct supervisor *s, const struct imsg_in *re
         format <= s->start.stored_format || format > RELEASE_FORMAT_WRITES)
         return;
     log_info("this node now writes stored format %u", (unsigned)format);
+    /* A role that has derived its own key would not close this one again. */
+    const bool lacks_key = s->state.key_fd >= 0 && s->start.stored_format < SECRET_FILE_FORMAT;
     s->start.stored_format = format;
     if (offer_key(s) < 0)
         log_err("cannot pass on the disk key: restart the node");
@@ -68,7 +70,7 @@ void supervisor_state_take_format(struct supervisor *s, const struct imsg_in *re
         struct imsg_out m;
         imsg_begin(&m, s->out, sizeof s->out, MSG_FORMAT, 0);
         imsg_put_u64(&m, TAG_VALUE, format);
-        if (s->state.key_fd >= 0 && (role_get(id)->sockets >> ROLE_SOCKET_DISK_KEY & 1))
+        if (lacks_key && (role_get(id)->sockets >> ROLE_SOCKET_DISK_KEY & 1))
             imsg_put_fd(&m, s->state.key_fd);
         supervisor_send(s, id, &m);
     }

@@ -219,6 +219,14 @@ def backups_are_compressed_only_once_no_member_can_roll_back(c: Node) -> None:
     expect(c.request("GET", f"{BACKUPS}/default")[0] == 404, "an older cluster gets the default Backup")
 
 
+def no_process_keeps_the_disk_key_once_the_format_has_risen(c: Node) -> None:
+    def holders() -> list[str]:
+        return [role for role, pid in c.roles().items() if role in ("keys", "control", "node") and
+                any("disk-key" in os.path.realpath(fd) for fd in glob.glob(f"/proc/{pid}/fd/*"))]
+    until(lambda: "this node now writes stored format 3" in Path(c.data, "log").read_text(errors="replace"))
+    expect(not holders(), holders())
+
+
 def both_backups_are_restored(c: Node) -> None:
     for name in ("plain.backup", "sealed.backup"):
         restored = Control(*c.options[:2], "--restore", os.path.join(c.data, name))
@@ -299,7 +307,8 @@ RELEASES: dict[str, list[Step]] = {
     "0.1.0": [load_balancers_and_classless_ingresses_wait_for_their_switches, metallb_annotations_move_no_address_of_that_release,
               a_tpm_protects_the_data_once_the_format_has_risen],
     "0.2.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read,
-              backups_are_compressed_only_once_no_member_can_roll_back, its_backup_passphrase_now_outlasts_the_tpm]}
+              backups_are_compressed_only_once_no_member_can_roll_back, no_process_keeps_the_disk_key_once_the_format_has_risen,
+              its_backup_passphrase_now_outlasts_the_tpm]}
 
 
 def named(release: str, step: Step) -> tuple[str, Step]:
