@@ -22,6 +22,7 @@ static const struct check {
 } checks[] = {
     {"MemoryPressure", "has MemoryPressure", 0},
     {"DiskPressure", "has DiskPressure", 0},
+    {HEALTH_HOST_PATHS_FULL, "has full hostPaths", 0},
     {"PIDPressure", "has PIDPressure", 0},
     {"NetworkUnavailable", "has NetworkUnavailable", 0},
     {HEALTH_CONTAINERS_FAIL, "cannot start containers", 0},
@@ -202,12 +203,6 @@ static void check_hardware(struct health_report *r, const struct json *node,
                               "%s: the data disk %s is %s: %s", name, json_path_cstr(d, "name"),
                               phase, json_path_cstr(d, "message"));
     }
-    const struct json *full = condition_find(node, HEALTH_HOST_PATHS_FULL);
-    if (has_condition(node, HEALTH_HOST_PATHS_FULL))
-        health_report_add(
-            r,
-            about(node, true, HEALTH_HOST_PATHS_FULL, json_path_cstr(full, "lastTransitionTime")),
-            "%s: %s", name, json_path_cstr(full, "message"));
     if (!json_path_bool(machine, "clock.synchronized", true))
         health_report_add(r, about(node, false, "Clock not synchronized", NULL),
                           "%s: the clock is not synchronized", name);

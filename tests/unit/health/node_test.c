@@ -33,6 +33,7 @@ static void reports_and_trials_agree(void **state)
         {OFFERS("cpu: 1m, memory: 8Mi, pods: '1', ephemeral-storage: 1Pi"), ""},
         {HAS("MemoryPressure"), "has MemoryPressure: why"},
         {HAS("DiskPressure"), "has DiskPressure"},
+        {HAS(HEALTH_HOST_PATHS_FULL), "has full hostPaths: why"},
         {HAS("PIDPressure"), "has PIDPressure"},
         {HAS(HEALTH_CONTAINERS_FAIL), "cannot start containers: why"},
         {OFFERS("memory: 8191Ki"), "no room for pods: its allocatable memory is 8191Ki"},
