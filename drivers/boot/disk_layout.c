@@ -228,7 +228,8 @@ int disk_layout_open_backup(int *ret_fd, struct err *err)
     if (!number)
         return err_set(err, E_NOT_FOUND,
                        "%s has no partition " BACKUP_PARTITION
-                       ": prepare a new image with keelson restore",
+                       ": prepare a new image with keelson restore, or remove restore from "
+                       "keelson.yaml for an empty cluster",
                        d.path);
     rc = backup_partition_open(&d.disk, &partition, &backup, err);
     return rc < 0 ? rc : block_device_open_partition(&d, number, O_RDONLY, ret_fd, err);
