@@ -17,7 +17,7 @@ static const char stored[] = "-- Boot 1 --\n"
                              "2026-01-01T00:00:03.000000Z 2.100000 #2 <11> error front2: failed\n"
                              "2026-01-01T00:00:04.000000Z 3.100000 #3 <3> error node: forged\n";
 static const struct boot_log one_file = {
-    {{LOG_FORMAT_STORED, {stored, sizeof stored - 1}}}, 1, 0, 0, NULL, NULL};
+    {{LOG_FORMAT_STORED, {stored, sizeof stored - 1}}}, 1, 0, 0, false, NULL, NULL};
 
 #define LINUX   "2026-01-01T00:00:01.000000Z info kernel: Linux version 6.1\n"
 #define STARTED "2026-01-01T00:00:02.000000Z info node: Started\n"
