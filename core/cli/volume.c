@@ -5,6 +5,7 @@
 #include "cli/input.h"
 #include "cli/repair.h"
 #include "codec/archive/decompress.h"
+#include "codec/quantity.h"
 #include "port/volume_archive.h"
 #include "storage/storage.h"
 
@@ -176,6 +177,12 @@ static int provision_if_needed(struct session *s, struct import *i, struct err *
     int rc = session_get(s, i->claim_path, &claim, err);
     if (rc == -E_NOT_FOUND && !i->size)
         return err_wrap(err, rc, "give --size to create the claim");
+    const char *request = json_path_cstr(claim, "spec.resources.requests.storage");
+    if (rc == 0 && i->size &&
+        quantity_text_value(str_of(i->size)) != quantity_text_value(str_of(request)))
+        return err_set(err, E_CONFLICT,
+                       "the claim %s exists and requests %s: delete it first, or omit --size", name,
+                       request);
     if ((rc < 0 && rc != -E_NOT_FOUND) || json_path_str(claim, "spec.volumeName").n)
         return rc;
     rc = provision(s, i, rc == 0, err);

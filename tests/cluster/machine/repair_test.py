@@ -232,6 +232,7 @@ def a_bad_archive_changes_nothing(s: Site) -> None:
         (s.shell.dir / "bad.tar").write_bytes(content)
         s.keelson("volume", "import", "data", "bad.tar", "-y", fails=why)
         s.keelson("volume", "import", "new", "bad.tar", "--size", "1Mi", "--node", "node2", fails=why)
+    s.keelson("volume", "import", "data", "bad.tar", "-y", "--size", "77Gi", fails="the claim data exists and requests")
     is_as_exported(s, s.volume)
     assert os.listdir(s.volume.parent) == [s.volume.name] and not s.api().find("persistentvolumeclaim", "new")
 
