@@ -278,6 +278,11 @@ static void begin_file(struct content *c)
     }
     if (!file.n)
         file = json_path_str(json_first(json_path(b, "status.files")), "name");
+    if (!file.n && json_path_str(b, "status.message").n) {
+        fail_status(r, 404, "NotFound", NULL, "backup \"" STR_FMT "\" has no file: %s", STR_ARG(r->url.name),
+                    json_path_cstr(b, "status.message"));
+        return;
+    }
     if (!file.n || !listed(b, file)) {
         fail_status(r, 404, "NotFound", NULL, "backup \"" STR_FMT "\" has no such file (yet): see its status",
                     STR_ARG(r->url.name));
