@@ -163,6 +163,14 @@ def unlock(h: Nodes, name: str, passphrase: str, *flags: str) -> str:
                           input=passphrase, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
 
 
+def pin_after_unlocking(h: Nodes, name: str) -> str:
+    """The rescue port takes the node's own certificate once it can read it, while it has clients."""
+    def notice() -> str:
+        h.shell.script(f"curl -sk https://{h.host(name).address}:10270/")
+        return str(re.findall(r"rescue port: (.*)", h.log(name, 100_000))[-1])
+    return re.findall(r"sha256//\S+", until(notice, lambda said: said.startswith("cluster certificate")))[0]
+
+
 def restart_after_clearing(h: Nodes, name: str) -> str:
     h.kill(name)
     h.tpms[name].clear()
@@ -190,7 +198,8 @@ def a_worker_is_unlocked_through_its_rescue_port(h: Nodes) -> None:
     expect("wrong passphrase" in unlock(h, "node2", PASSPHRASE, "--pin", pin), "a wrong one")
     expect("unlocked" in h.shell.run(PAGE, "If the TPM is missing or cleared"), "the manual's command")
     h.has_its_secret()
-    expect("not locked" in unlock(h, "node2", right, "--pin", pin), "a second time")
+    said = unlock(h, "node2", right, "--pin", pin_after_unlocking(h, "node2"))
+    expect("not locked" in said, f"a second time: {said}")
     starts_by_itself(h, "node2")
 
 
