@@ -25,6 +25,7 @@ PAGE, RESCUE_PAGE = "docs/security/encryption-at-rest.md", "docs/operate/rescue.
 MACHINE = "machine.keelson.dev/v1alpha1"
 SECRET, PASSPHRASE = "plum-jam-4711-2f9d61", "a passphrase of the canary"
 FIRST, SECOND = "the first recovery passphrase", "the second recovery passphrase"
+PIN = re.compile(r"pin (sha256//\S+)")
 VALUES = [text.encode() for text in (SECRET, PASSPHRASE, FIRST, SECOND)]
 
 
@@ -132,7 +133,7 @@ def waits(h: Nodes, name: str, *words: str) -> str:
     h.start(name, wait=False)
     until(lambda: h.log(name, 100_000)[lines:], lambda said: all(word in said for word in ("waits and changes nothing", *words)))
     expect(state() == before and not {"keys", "control", "node"} & set(h.roles(name)), "it has started")
-    return str(until(lambda: re.findall(r"pin (sha256//\S+)", h.log(name, 100_000)[lines:]))[0])
+    return str(until(lambda: PIN.findall(h.log(name, 100_000)[lines:]))[0])
 
 
 def a_node_waits_for_a_tpm_that_is_missing(h: Nodes) -> None:
@@ -163,12 +164,12 @@ def unlock(h: Nodes, name: str, passphrase: str, *flags: str) -> str:
                           input=passphrase, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
 
 
-def pin_after_unlocking(h: Nodes, name: str) -> str:
+def next_pin(h: Nodes, name: str, old: str) -> str:
     """The rescue port takes the node's own certificate once it can read it, while it has clients."""
-    def notice() -> str:
+    def logged() -> str:
         h.shell.script(f"curl -sk https://{h.host(name).address}:10270/")
-        return str(re.findall(r"rescue port: (.*)", h.log(name, 100_000))[-1])
-    return re.findall(r"sha256//\S+", until(notice, lambda said: said.startswith("cluster certificate")))[0]
+        return str(PIN.findall(h.log(name, 100_000))[-1])
+    return until(logged, lambda pin: pin != old)
 
 
 def restart_after_clearing(h: Nodes, name: str) -> str:
@@ -198,7 +199,7 @@ def a_worker_is_unlocked_through_its_rescue_port(h: Nodes) -> None:
     expect("wrong passphrase" in unlock(h, "node2", PASSPHRASE, "--pin", pin), "a wrong one")
     expect("unlocked" in h.shell.run(PAGE, "If the TPM is missing or cleared"), "the manual's command")
     h.has_its_secret()
-    said = unlock(h, "node2", right, "--pin", pin_after_unlocking(h, "node2"))
+    said = unlock(h, "node2", right, "--pin", next_pin(h, "node2", pin))
     expect("not locked" in said, f"a second time: {said}")
     starts_by_itself(h, "node2")
 
