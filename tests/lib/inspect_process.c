@@ -48,14 +48,19 @@ static const char *read_text(const char *path)
 static void print_root(pid_t pid)
 {
     const pid_t parent = atoi(strstr(read_text(proc(pid, "status")), "PPid:") + strlen("PPid:"));
-    struct stat own, parents;
+    struct statx own, parents;
     struct statvfs fs;
-    if (stat(proc(pid, "root"), &own) < 0 || statvfs(proc(pid, "root"), &fs) < 0 ||
-        stat(proc(parent, "root"), &parents) < 0)
+    if (statx(AT_FDCWD, proc(pid, "root"), 0, STATX_BASIC_STATS, &own) < 0 ||
+        statvfs(proc(pid, "root"), &fs) < 0 ||
+        statx(AT_FDCWD, proc(parent, "root"), 0, STATX_BASIC_STATS, &parents) < 0)
         err(1, "root of %d", pid);
-    const bool same = own.st_dev == parents.st_dev && own.st_ino == parents.st_ino;
+    const bool same = own.stx_dev_major == parents.stx_dev_major &&
+                      own.stx_dev_minor == parents.stx_dev_minor && own.stx_ino == parents.stx_ino;
+    /* A removed directory stays empty. An own root is a mount, and after a failure its directory
+     * may be removed before the process has exited. */
+    const bool empty = own.stx_nlink == 0 && !(own.stx_attributes & STATX_ATTR_MOUNT_ROOT);
     printf("Root: %s\n", same                   ? "host"
-                         : own.st_nlink == 0    ? "empty" /* removed, so it stays empty */
+                         : empty                ? "empty"
                          : fs.f_flag & ST_NODEV ? "own"
                                                 : "own, with devices");
 }
