@@ -4,6 +4,8 @@
 
 #include "config/config_audit.h"
 #include "config/config_check.h"
+#include "config/config_keys_network.h"
+#include "config/config_keys_pods.h"
 #include "config/config_keys_scheduler.h"
 #include "config/config_pods.h"
 #include "config/config_scheduler.h"
@@ -19,35 +21,13 @@
 
 #define KEEP(member) \
     .offset = offsetof(struct config, member), .size = sizeof(((struct config *)0)->member)
-#define SIGNALS      "memory.available, nodefs.available, nodefs.inodesFree or pid.available"
 #define CERTIFICATES "valid PEM certificates"
-#define INTERFACE    "network.interfaces[]."
-#define MTU          .type = CONFIG_INTEGER, .min = 576, .max = UINT16_MAX
-#define LINK                                   \
-    .type = CONFIG_TEXT, .ok = config_link_ok, \
-    .expected = "the name of a network interface, at most 15 characters, or a MAC address"
-#define ROUTES(parent, ...)                                                             \
-    {parent "routes",                                                                   \
-     .type = CONFIG_LIST,                                                               \
-     .max = HOST_MAX_ROUTES,                                                            \
-     .default_text = "none",                                                            \
-     .description = "up to 16 static routes, each with `to` (a CIDR or `default`) and " \
-                    "optionally `via` and `metric`",                                    \
-     __VA_ARGS__},                                                                      \
-        {parent "routes[]", .type = CONFIG_OBJECT, .check = config_check_route},        \
-        {parent "routes[].to", .type = CONFIG_TEXT, .required = true},                  \
-        {parent "routes[].via", .type = CONFIG_IP},                                     \
-    {                                                                                   \
-        parent "routes[].metric", .type = CONFIG_INTEGER, .min = 1, .max = INT32_MAX    \
-    }
 #define PROXY_URL                               \
     .type = CONFIG_TEXT, .ok = config_proxy_ok, \
     .expected = "a proxy URL like http://[USER:PASSWORD@]HOST:PORT, or the same with https"
 #define ONE_OF(...)    .choices = CONFIG_CHOICES(__VA_ARGS__)
 #define RESTART(role)  (1u << ROLE_##role)
 #define RESTART_FRONTS (RESTART(FRONT) | RESTART(FRONT2) | RESTART(FRONT3) | RESTART(FRONT4))
-#define ADDRESSING     .restarts = RESTART(LEASE), .addressing = true
-#define SHUTDOWN       "pods.shutdown_grace_period_by_pod_priority"
 
 #define CLUSTER_DEFAULT(text) .default_text = "the cluster's; " text " in a new one"
 
@@ -151,107 +131,7 @@ const struct config_key config_keys[] = {
     {"install.wipe", .type = CONFIG_BOOL, .default_text = "`false`",
      .description = "erase that disk even if it holds data or another Keelson node"},
 
-    {"network", .type = CONFIG_OBJECT, .check = config_take_network},
-    {"network.interface", LINK, ADDRESSING, .default_text = "the wired NICs that have a link",
-     .description = "NIC to configure, by name or MAC address"},
-    {"network.addresses", .type = CONFIG_LIST, ADDRESSING, .max = HOST_MAX_ADDRESSES,
-     .default_text = "DHCP", .description = "up to 4 static IP addresses in CIDR notation"},
-    {"network.addresses[]", .type = CONFIG_ANY, .check = config_check_address},
-    {"network.gateway", .type = CONFIG_IP, ADDRESSING, .default_text = "from DHCP",
-     .description = "default gateway"},
-    {"network.gateway6", .type = CONFIG_IP, ADDRESSING,
-     .default_text = "with dual stack, from router advertisements",
-     .description = "IPv6 default gateway, when `addresses` has both IP families"},
-    {"network.mtu", MTU, ADDRESSING, .default_text = "from DHCP, or the NIC's",
-     .description = "MTU in bytes"},
-    ROUTES("network.", ADDRESSING),
-    {"network.interfaces", .type = CONFIG_LIST, ADDRESSING, .max = HOST_MAX_INTERFACES,
-     .default_text = "none",
-     .description = "up to 8 NICs, bonds and VLANs, in place of the six keys above. The first one "
-                    "with an address provides the node IP"},
-    {"network.interfaces[]", .type = CONFIG_OBJECT, .check = config_check_interface},
-    {INTERFACE "interface", LINK, .required = true,
-     .description = "a NIC's name or MAC address, or the name of the bond or VLAN to create"},
-    {INTERFACE "dhcp", .type = CONFIG_BOOL, .default_text = "`false`", .description = "use DHCPv4"},
-    {INTERFACE "addresses", .type = CONFIG_LIST, .max = HOST_MAX_ADDRESSES, .default_text = "none",
-     .description = "up to 4 static IP addresses in CIDR notation"},
-    {INTERFACE "addresses[]", .type = CONFIG_ANY, .check = config_check_address},
-    {INTERFACE "gateway", .type = CONFIG_IP, .default_text = "from DHCP",
-     .description = "default gateway"},
-    {INTERFACE "gateway6", .type = CONFIG_IP,
-     .default_text = "with dual stack, from router advertisements",
-     .description = "IPv6 default gateway"},
-    {INTERFACE "mtu", MTU, .default_text = "from DHCP, or the NIC's",
-     .description = "MTU in bytes"},
-    ROUTES(INTERFACE),
-    {INTERFACE "vlan", .type = CONFIG_OBJECT, .default_text = "none",
-     .description = "creates an 802.1Q VLAN with this `id` on `link`, a name or MAC address"},
-    {INTERFACE "vlan.id", .type = CONFIG_INTEGER, .required = true, .min = 1, .max = 4094},
-    {INTERFACE "vlan.link", LINK, .required = true},
-    {INTERFACE "bond", .type = CONFIG_OBJECT},
-    {INTERFACE "bond.interfaces", .type = CONFIG_LIST, .required = true, .min = 1,
-     .max = HOST_MAX_MEMBERS,
-     .description = "creates a bond of up to 8 NICs, given by name or MAC address"},
-    {INTERFACE "bond.interfaces[]", LINK},
-    {INTERFACE "bond.mode", .type = CONFIG_TEXT, ONE_OF(HOST_BOND_MODES),
-     .default_text = "`active-backup`",
-     .description = "`active-backup`, `802.3ad` (LACP), `balance-rr`, `balance-xor`, `broadcast`, "
-                    "`balance-tlb` or `balance-alb`"},
-    {INTERFACE "bond.xmit_hash_policy", .type = CONFIG_TEXT, ONE_OF(HOST_BOND_HASH_POLICIES),
-     .default_text = "`layer2`",
-     .description = "`layer2`, `layer2+3`, `layer3+4`, `encap2+3` or `encap3+4`"},
-    {INTERFACE "bond.lacp_rate", .type = CONFIG_TEXT, ONE_OF(HOST_BOND_LACP_RATES),
-     .default_text = "`slow`", .description = "`slow` or `fast`"},
-    {INTERFACE "bond.miimon", .type = CONFIG_INTEGER, .min = 1, .max = 10000,
-     .default_text = "`100`", .description = "link monitoring interval in milliseconds"},
-    {"network.dns", .type = CONFIG_LIST, .restarts = RESTART(LEASE), .max = MACHINE_MAX_RESOLVERS,
-     .default_text = "from DHCP", .description = "up to 4 upstream DNS servers"},
-    {"network.dns[]", .type = CONFIG_IP},
-    {"network.ntp", .type = CONFIG_LIST, .restarts = RESTART(LEASE), .max = NTP_MAX_SERVERS,
-     .default_text = "from DHCP, or else `" HOST_DEFAULT_NTP_SERVER "`",
-     .description = "up to 4 NTP servers, by name or address. `[]` disables the default server"},
-    {"network.ntp[]", .type = CONFIG_TEXT, .max = NTP_SERVER_NAME - 1, .ok = config_ntp_server_ok,
-     .expected = "an IP address or a lower-case host name"},
-    {"network.search", .type = CONFIG_LIST, .restarts = RESTART(LEASE), .default_text = "from DHCP",
-     .description = "DNS search domains"},
-    {"network.search[]", .type = CONFIG_TEXT, .check = config_check_domain},
-    {"network.reverse_tunnel", .type = CONFIG_BOOL, .restarts = RESTART(NODE), .former = "way_back",
-     .default_text = "enabled when NAT is detected",
-     .description =
-         "keep a reverse tunnel open from this worker, for API servers that cannot connect to it"},
-    {"network.mdns", .type = CONFIG_BOOL, .restarts = RESTART(MDNS), .default_text = "`true`",
-     .description = "announce a control plane node's API on the LAN by mDNS, so that nodes can "
-                    "join with only a token, and find it when its address has changed"},
-    {"network.tunnel", .type = CONFIG_TEXT, .restarts = RESTART(NODE) | RESTART(TUNNEL),
-     ONE_OF("auto", "vxlan", "ipip", "udp", "wireguard", "none"), .default_text = "`auto`",
-     .description = "encapsulation of pod traffic between nodes: `auto`, `vxlan`, `ipip`, `udp`, "
-                    "`wireguard`, or `none` if something else installs the routes"},
-    {"network.tunnel_port", .type = CONFIG_INTEGER, .restarts = RESTART(NODE) | RESTART(TUNNEL),
-     .cluster_wide = true, .min = 1, .max = UINT16_MAX, .preset = "8285",
-     .description = "UDP port of the `udp` tunnel. Must be the same on all nodes"},
-    {"network.cni", .type = CONFIG_BOOL, .fixed = true, .default_text = "`false`",
-     .description = "use CNI plugins for pod interfaces and IP addresses"},
-    {"network.cni_host_paths", .type = CONFIG_LIST, .restarts = RESTART(RUNTIME), .max = 64,
-     .check = config_check_cni_paths},
-    {"network.cni_host_paths[]", .type = CONFIG_OBJECT},
-    {"network.cni_host_paths[].path", .type = CONFIG_TEXT, .required = true, .max = 1024,
-     .ok = config_cni_path_ok,
-     .expected =
-         "an absolute path below /, without `.`, `..` or a final slash, like /var/lib/calico",
-     .description =
-         "file or directory of the host that CNI plugins see at the same path (up to 64)"},
-    {"network.cni_host_paths[].writable", .type = CONFIG_BOOL, .default_text = "`false`",
-     .description = "let the plugins change it"},
-    {"network.encrypt", .type = CONFIG_BOOL, .restarts = RESTART(NODE) | RESTART(TUNNEL),
-     .default_text = "`false`",
-     .description =
-         "require WireGuard for pod traffic between nodes; unencrypted traffic is dropped"},
-    {"network.virtual_ip", .type = CONFIG_IP,
-     .restarts = RESTART(KEYS) | RESTART(CONTROL) | RESTART_FRONTS | RESTART(VIP),
-     .cluster_wide = true, .former = "virtual_address", KEEP(network.virtual_addr),
-     .default_text = "none",
-     .description = "virtual IP for the API, held by the leading control plane node. Must be in "
-                    "the nodes' subnet and the same on all of them"},
+    NETWORK_ROWS,
 
     {"cloud", .type = CONFIG_OBJECT, .restarts = RESTART(NODE)},
     {"cloud.provider", .type = CONFIG_TEXT, ONE_OF("none", "external"), .default_text = "`none`",
@@ -623,162 +503,8 @@ const struct config_key config_keys[] = {
      .preset = "\"rr\"", .restarts = RESTART(NODE),
      .description = "IPVS scheduler: `rr`, `wrr`, `lc`, `wlc`, `lblc`, `lblcr`, `sh`, `dh`, `sed`, "
                     "`nq` or `mh`"},
-    {"pods", .type = CONFIG_OBJECT},
-    {"pods.cluster_cidr_ipv6", .type = CONFIG_TEXT,
-     .restarts =
-         RESTART(CONTROL) | RESTART(NODE) | RESTART(RUNTIME) | RESTART(LEASE) | RESTART(DNS),
-     .cluster_wide = true, .former = "ipv6_range", .ok = config_ipv6_range_ok,
-     .default_text = "none", .expected = "an IPv6 CIDR from /48 to /63, like fd00:244::/56",
-     .description = "adds dual stack to a cluster without `cluster.pod_cidr_ipv6`: each new Node "
-                    "gets a /64 of this CIDR. Must be the same on all nodes"},
-    {"pods.networks", .type = CONFIG_LIST, .restarts = RESTART(RUNTIME), .max = 16,
-     .default_text = "none",
-     .description = "up to 16 macvlan or ipvlan networks that pods can attach to"},
-    {"pods.networks[]", .type = CONFIG_OBJECT, .check = config_check_pod_network},
-    {"pods.networks[].name", .type = CONFIG_TEXT, .required = true, .ok = config_name_ok,
-     .expected = "a name of lower-case letters, digits and '-'"},
-    {"pods.networks[].type", .type = CONFIG_TEXT, ONE_OF("macvlan", "ipvlan"), .required = true},
-    {"pods.networks[].interface", .type = CONFIG_TEXT, .required = true, .max = 15},
-    {"pods.networks[].subnet", .type = CONFIG_TEXT, .required = true},
-    {"pods.networks[].pod_cidr", .type = CONFIG_TEXT, .former = "range", .required = true},
-    {"pods.networks[].namespaces", .type = CONFIG_LIST, .required = true, .min = 1, .max = 256},
-    {"pods.networks[].namespaces[]", .type = CONFIG_TEXT, .max = 63},
-    {"pods.node_cidr_mask_size", .type = CONFIG_INTEGER, .restarts = RESTART(CONTROL),
-     .cluster_wide = true, .former = "block_bits", .min = 20, .max = 29,
-     .default_text = "`cluster.node_cidr_mask_size`",
-     .description = "changes the prefix length of the IPv4 pod CIDRs that new Nodes get. Must be "
-                    "the same on all control plane nodes"},
-    {"pods.max_pods", .type = CONFIG_INTEGER, .restarts = RESTART(NODE), .former = "most", .min = 1,
-     .max = 1000, .preset = "110", .description = "maximum number of pods on this node"},
-    {"pods.cdi_spec_dirs", .type = CONFIG_LIST, .restarts = RESTART(RUNTIME),
-     .former = "cdi_directories", .max = 8, .preset = "[\"/etc/cdi\", \"/var/run/cdi\"]",
-     .description = "directories with CDI device specifications; later ones take precedence"},
-    {"pods.cdi_spec_dirs[]", .type = CONFIG_TEXT},
-    {"pods.pod_pids_limit", .type = CONFIG_INTEGER, .restarts = RESTART(NODE),
-     .former = "processes", .max = 1 << 22, .preset = "4096",
-     .expected = "a number of PIDs up to 4194304, like 8192, or 0 for no limit",
-     .description = "maximum number of PIDs per pod; 0 means no limit"},
-    {"pods.system_reserved", .type = CONFIG_OBJECT, .restarts = RESTART(NODE),
-     .former = "reserved"},
-    {"pods.system_reserved.cpu_milli", .type = CONFIG_INTEGER, .max = 1024000, .preset = "100",
-     .description = "CPU reserved for the system, in millicores"},
-    {"pods.system_reserved.cpus", .type = CONFIG_TEXT, .ok = config_cpus_ok,
-     .expected = "a list of CPUs in quotes, like \"0-1,8\"",
-     .default_text = "the lowest-numbered CPUs",
-     .description = "CPUs reserved for the system (the kubelet's `reservedSystemCPUs`); overrides "
-                    "`cpu_milli`"},
-    {"pods.system_reserved.memory", .type = CONFIG_BYTES, .max = 1LL << 50,
-     .default_text = "128Mi, at most half of the memory",
-     .description = "memory reserved for the system, like 512Mi"},
-    {"pods.system_reserved.ephemeral_storage", .type = CONFIG_BYTES, .former = "storage",
-     .max = 1LL << 50, .default_text = "none",
-     .description = "ephemeral storage reserved for the system"},
-    {"pods.system_reserved.pid", .type = CONFIG_INTEGER, .former = "processes", .max = 1 << 22,
-     .preset = "500", .description = "PIDs reserved for the system, capped at half of all PIDs"},
-    {"pods.max_container_restart_period_seconds", .type = CONFIG_INTEGER, .restarts = RESTART(NODE),
-     .min = 1, .max = 300, .default_text = "`300`",
-     .description = "longest delay of a container's restart in CrashLoopBackOff"},
-    {"pods.cpu_cfs_quota_period_ms", .type = CONFIG_INTEGER, .restarts = RESTART(NODE), .min = 1,
-     .max = 1000, .default_text = "`100`",
-     .description = "period over which the CPU limits of new pods are enforced"},
-    {"pods.cpu_manager_policy", .type = CONFIG_TEXT, .restarts = RESTART(NODE),
-     .former = "cpu_manager", ONE_OF("none", "static"), .default_text = "`none`",
-     .description = "`none` or `static`, which gives exclusive CPUs to containers of Guaranteed "
-                    "pods with integer CPU requests"},
-    {"pods.full_pcpus_only", .type = CONFIG_BOOL, .restarts = RESTART(NODE), .former = "full_cores",
-     .default_text = "`false`",
-     .description = "with the static CPU manager policy, allocate only whole physical cores and "
-                    "reject pods that would split one"},
-    {"pods.memory_manager_policy", .type = CONFIG_TEXT, .restarts = RESTART(NODE),
-     .former = "memory_manager", ONE_OF("none", "static"), .default_text = "`none`",
-     .description = "`none` or `static`, which pins memory and huge pages of Guaranteed pods to "
-                    "the fewest NUMA nodes"},
-    {"pods.topology_manager", .type = CONFIG_OBJECT, .restarts = RESTART(NODE),
-     .former = "topology"},
-    {"pods.topology_manager.policy", .type = CONFIG_TEXT,
-     ONE_OF("none", "best-effort", "restricted", "single-numa-node"), .default_text = "`none`",
-     .description =
-         "NUMA alignment policy: `none`, `best-effort`, `restricted` or `single-numa-node`"},
-    {"pods.topology_manager.scope", .type = CONFIG_TEXT, ONE_OF("container", "pod"),
-     .default_text = "`container`", .description = "align resources per `container` or per `pod`"},
-    {"pods.hugepages", .type = CONFIG_MAP, .restarts = RESTART(RUNTIME) | RESTART(NODE),
-     .former = "huge_pages", .ok = config_page_size_ok, .expected = "2Mi or 1Gi",
-     .default_text = "those already allocated",
-     .description = "number of `2Mi` and `1Gi` huge pages to allocate at startup"},
-    {"pods.hugepages.*", .type = CONFIG_INTEGER, .max = 1 << 24},
-    {"pods.memory_protection", .type = CONFIG_BOOL, .restarts = RESTART(NODE),
-     .default_text = "`true`",
-     .description = "protect requested memory from reclaim: `memory.min` for Guaranteed pods, "
-                    "`memory.low` for Burstable pods"},
-    {"pods.memory_throttling_percent", .type = CONFIG_INTEGER, .restarts = RESTART(NODE), .min = 1,
-     .max = 100, .default_text = "no throttling",
-     .description = "sets a container's `memory.high` to this percentage between its request and "
-                    "its limit (the kubelet's `memoryThrottlingFactor`, times 100)"},
-    {"pods.swap_behavior", .type = CONFIG_TEXT, .restarts = RESTART(NODE), .former = "swap",
-     ONE_OF("NoSwap", "LimitedSwap"), .default_text = "`NoSwap`",
-     .description =
-         "`NoSwap` or `LimitedSwap`, which gives Burstable pods a share of the node's swap"},
-    {"pods.allowed_unsafe_sysctls", .type = CONFIG_LIST, .restarts = RESTART(NODE),
-     .former = "unsafe_sysctls", .max = 64, .default_text = "all namespaced sysctls",
-     .description = "unsafe sysctls or patterns that pods may set, like `net.core.*`"},
-    {"pods.allowed_unsafe_sysctls[]", .type = CONFIG_TEXT},
-    {"pods.runtime_handlers", .type = CONFIG_LIST, .restarts = RESTART(NODE), .max = 16,
-     .preset = "[\"keelson\",\"runc\",\"crun\"]",
-     .description = "RuntimeClass handlers that are aliases of the built-in runtime; no program of "
-                    "that name is run. Pods with other handlers are rejected"},
-    {"pods.runtime_handlers[]", .type = CONFIG_TEXT, .ok = config_name_ok,
-     .expected = "the name of a handler"},
-    {"pods.offline_restart", .type = CONFIG_BOOL, .restarts = RESTART(NODE) | RESTART(DNS),
-     .default_text = "`false`",
-     .description = "keep copies of the node's pods and their Secrets on its disk, and restart the "
-                    "pods after a reboot even if no API server responds"},
-    {"pods.static_pods", .type = CONFIG_LIST, .restarts = RESTART(NODE), .sensitive = true,
-     .former = "static", .max = 32, .check = config_check_static_pods, .default_text = "none",
-     .description = "up to 32 static Pod manifests, which run without the API server"},
-    {"pods.static_pods[]", .type = CONFIG_ANY},
-    {SHUTDOWN, .type = CONFIG_LIST, .restarts = RESTART(NODE), .former = "shutdown", .max = 16},
-    {SHUTDOWN "[]", .type = CONFIG_OBJECT},
-    {SHUTDOWN "[].priority", .type = CONFIG_INTEGER, .required = true, .min = INT32_MIN,
-     .max = INT32_MAX,
-     .description =
-         "graceful node shutdown: this entry applies to pods of this priority and higher"},
-    {SHUTDOWN "[].shutdown_grace_period_seconds", .type = CONFIG_INTEGER, .former = "seconds",
-     .required = true, .max = 3600, .description = "maximum time that these pods get to terminate"},
-    {"pods.eviction", .type = CONFIG_OBJECT, .restarts = RESTART(NODE)},
-    {"pods.eviction.hard", .type = CONFIG_MAP, .ok = config_signal_ok, .expected = SIGNALS,
-     .default_text = "memory 12.5%, at most 100Mi; disk 10%, at most 2Gi; inodes 5%",
-     .description =
-         "hard eviction thresholds by signal, as a quantity or percentage; 0 disables one"},
-    {"pods.eviction.hard.*", .type = CONFIG_ANY, .check = config_check_threshold},
-    {"pods.eviction.soft", .type = CONFIG_MAP, .ok = config_signal_ok, .expected = SIGNALS,
-     .default_text = "none", .description = "soft eviction thresholds by signal"},
-    {"pods.eviction.soft.*", .type = CONFIG_ANY, .check = config_check_threshold},
-    {"pods.eviction.soft_grace_period_seconds", .type = CONFIG_INTEGER,
-     .former = "soft_grace_seconds", .max = 86400, .default_text = "`90`",
-     .description = "how long a soft threshold must be exceeded before pods are evicted"},
-    {"pods.eviction.max_pod_grace_period_seconds", .type = CONFIG_INTEGER,
-     .former = "pod_grace_seconds", .max = 86400, .default_text = "`30`",
-     .description = "maximum termination grace period for a soft eviction"},
-    {"pods.eviction.minimum_reclaim", .type = CONFIG_MAP, .ok = config_signal_ok,
-     .expected = SIGNALS, .default_text = "none",
-     .description = "by signal, how much to reclaim beyond the threshold"},
-    {"pods.eviction.minimum_reclaim.*", .type = CONFIG_ANY, .check = config_check_threshold},
-    {"pods.eviction.monitoring_period_seconds", .type = CONFIG_INTEGER, .former = "period_seconds",
-     .min = 1, .max = 10, .default_text = "`10`",
-     .description = "interval for measuring node resources and pods' storage use"},
-    {"pods.eviction.pressure_transition_period_seconds", .type = CONFIG_INTEGER,
-     .former = "transition_seconds", .max = 86400, .default_text = "`300`",
-     .description = "how long a node pressure condition remains after the pressure ends"},
-    {"pods.image_gc", .type = CONFIG_OBJECT, .restarts = RESTART(NODE),
-     .check = config_check_image_gc},
-    {"pods.image_gc.high_threshold_percent", .type = CONFIG_INTEGER, .former = "high_percent",
-     .required = true, .max = 100, .default_text = "`85`",
-     .description =
-         "disk usage above which unused images are removed; with 100, only under disk pressure"},
-    {"pods.image_gc.low_threshold_percent", .type = CONFIG_INTEGER, .former = "low_percent",
-     .required = true, .max = 100, .default_text = "`80`",
-     .description =
-         "disk usage at which image garbage collection stops. Set both thresholds or neither"},
+
+    PODS_ROWS,
 
     {0},
 };
