@@ -106,6 +106,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->web_console = o->web_console;
     api->console_swept_ms = loop_now_ms(o->loop);
     api->prices = o->prices;
+    api->disabled = o->disabled;
     api->configuration_rules = o->configuration_rules;
     api->pod_security_minor = o->pod_security_minor;
     api->pod_security = pod_security_configuration(o->pod_security);

@@ -128,6 +128,7 @@ struct api_options {
     const struct json *pod_security; /* api.pod_security of keelson.yaml, kept; or NULL */
     unsigned pod_security_minor; /* for namespaces that name no version; 0: latest */
     const struct configuration_rules *configuration_rules; /* kept; NULL: only nodes validate */
+    const struct json *disabled; /* `disable` of keelson.yaml, kept; or NULL */
     const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */
     struct zone_files zones; /* of time zones; without read only UTC and Etc/ are known */
     /* Signs a JWT's "header.payload" (ES256) by the role keys; done is called once, from the loop.

@@ -6,7 +6,9 @@
 #include "api/aggregate/aggregate.h"
 #include "api/catalog.h"
 #include "api/crd/crd.h"
+#include "api/server.h"
 #include "base/map.h"
+#include "link/disable.h"
 
 #include <stdlib.h>
 
@@ -108,15 +110,21 @@ static void add(struct making *m, const char *group, const char *version,
     }
 }
 
-static void add_built_in(struct making *m, struct str group)
+static bool is_listed(const struct api *api, struct str wanted, const char *group)
+{
+    return (!wanted.p || str_is(wanted, group)) &&
+           !(cstr_eq(group, METRICS_GROUP) && disable_has(api->disabled, PART_METRICS_API));
+}
+
+static void add_built_in(struct making *m, const struct api *api, struct str group)
 {
     for (size_t i = 0; i < schema_group_version_count(); i++)
-        if (!group.p || str_is(group, schema_group_version_at(i).group))
+        if (is_listed(api, group, schema_group_version_at(i).group))
             chain_of(m, schema_group_version_at(i));
     m->fixed = m->version_count;
     for (size_t i = 0; m->fixed && i < schema_resource_count(); i++) {
         const struct schema_resource *r = schema_resource_at(i);
-        if (!group.p || str_is(group, schema_resource_group(r)))
+        if (is_listed(api, group, schema_resource_group(r)))
             add(m, schema_resource_group(r), schema_resource_version(r), &r, 1);
     }
 }
@@ -156,7 +164,7 @@ static void place_versions(struct making *m)
 /* Clients take a short name from the first group that has it: the machine's own must hide nobody's. */
 static void place_own_last(struct making *m)
 {
-    static const char *const last[] = {"metrics.k8s.io", "machine.keelson.dev"};
+    static const char *const last[] = {METRICS_GROUP, "machine.keelson.dev"};
     for (size_t i = 0; i < sizeof last / sizeof last[0]; i++)
         for (size_t left = m->version_count, at = 0; left; left--) {
             struct schema_group_version gv = m->versions[at];
@@ -205,7 +213,7 @@ int catalog_of_group(struct api *api, struct arena *a, struct str group, struct 
     m.next = arena_alloc(a, max_resources * sizeof *m.next);
     if (a->failed)
         return -E_NOMEM;
-    add_built_in(&m, group);
+    add_built_in(&m, api, group);
     for (size_t i = 0; i < count; i++)
         add_crd(&m, all[i]);
     LIST_EACH(g, aggregates_all(api), link)

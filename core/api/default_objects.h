@@ -7,6 +7,9 @@
 
 #include "codec/json.h"
 
+/* The ConfigMap of kube-system that records what is created only once. */
+#define DEFAULTS_RECORD "keelson-defaults"
+
 struct api;
 
 /* What a leader does about later changes, once it has found the object correct. */
@@ -24,6 +27,7 @@ struct default_object {
     int (*update)(struct arena *a, struct json *stored, const struct json *wanted);
     enum default_upkeep upkeep;
     const char *manager; /* of its fields; or NULL */
+    const char *version; /* NULL: v1 */
     struct default_object *next;
 };
 
@@ -39,9 +43,10 @@ void defaults_add(struct defaults *d, const struct default_object *o);
 /* Whether the store has any object of a resource. */
 bool defaults_any_stored(struct defaults *d, const char *group, const char *resource);
 
-/* These two add all that are DEFAULT_ONCE, and no others. */
+/* These three add all that are DEFAULT_ONCE, and no others. */
 void defaults_add_initial(struct defaults *d);
-void defaults_add_roles(struct defaults *d); /* auth/default_roles.c */
+void defaults_add_disabled(struct defaults *d); /* deletions */
+void defaults_add_roles(struct defaults *d);    /* auth/default_roles.c */
 
 void defaults_add_cluster(struct defaults *d);
 void defaults_add_serving_bundle(struct defaults *d);

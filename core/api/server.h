@@ -83,7 +83,7 @@ struct api {
     int64_t console_swept_ms;
     unsigned pod_security_minor;
     const struct json *pod_security; /* a PodSecurityConfiguration, or NULL */
-    const struct json *prices;
+    const struct json *prices, *disabled;
     const struct configuration_rules *configuration_rules;
     int64_t remote_requests; /* machine/node_configuration.h */
     struct client *front;  /* of api_front */

@@ -10,6 +10,8 @@
 
 #include "codec/selector.h"
 
+/* Only groups with this label are deleted. */
+#define ADDRESS_GROUPS_LABEL  "machine.keelson.dev/managed-by"
 #define ADDRESS_GROUPS_PATH   "/apis/machine.keelson.dev/v1alpha1/addressgroups"
 #define NETWORK_POLICIES_PATH "/apis/networking.k8s.io/v1/networkpolicies"
 

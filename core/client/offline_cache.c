@@ -251,7 +251,7 @@ static void copy_free(void *ctx)
 int offline_track(struct offline *o, struct cache *cache)
 {
     static const struct cache_handlers handlers = {changed, synced};
-    if (!o)
+    if (!o || !cache)
         return 0;
     struct copy *c = mem_alloc(sizeof *c);
     if (!c)

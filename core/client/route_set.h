@@ -72,6 +72,14 @@
 #define ROUTE_SET_NODES     INGRESS_ANNOTATION "nodes"
 #define ACME_CHALLENGE_PATH "/.well-known/acme-challenge/"
 
+/* How the controller marks what it creates. */
+#define ROUTING_COMPONENT "ingress-controller"
+#define ROUTING_CLASS     "keelson" /* is made when an object names it */
+#define ROUTING_SET_TYPE  INGRESS_ANNOTATION "routes"
+/* Of the Service that holds the address of a Gateway or IngressClass, which is to be no node's. */
+#define DEDICATED_LABEL   INGRESS_ANNOTATION "dedicated-address"
+#define DEDICATED_MANAGER "ingress.keelson.dev" /* of its EndpointSlices */
+
 enum { ROUTE_SET_BYTES = 1000 * 1000, ROUTE_SET_VERSION = 2, ROUTE_SCOPE_BYTES = 48 };
 enum { ROUTE_PRIVATE_PORT_MIN = 61000, ROUTE_PRIVATE_PORTS = 4536 }; /* above the ephemeral ones */
 

@@ -4,6 +4,7 @@
 
 #include "config/config_audit.h"
 #include "config/config_check.h"
+#include "config/config_disable.h"
 #include "config/config_keys_network.h"
 #include "config/config_keys_pods.h"
 #include "config/config_keys_scheduler.h"
@@ -88,6 +89,11 @@ const struct config_key config_keys[] = {
     {"cluster.node_port_range", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`30000-32767`"),
      .expected = "FIRST-LAST, like 30000-32767",
      .description = "ports of NodePort Services, as `FIRST-LAST`"},
+
+    {DISABLE_KEY, .type = CONFIG_LIST, .restarts = RESTART(CONTROL) | RESTART(NODE) | RESTART(DNS),
+     .cluster_wide = true, .max = 64, .check = config_take_disable, .preset = "[]",
+     .description = DISABLE_DESCRIPTION},
+    {DISABLE_KEY "[]", .type = CONFIG_TEXT, .choices = disable_names, .expected = DISABLE_EXPECTED},
 
     {"backup", .type = CONFIG_OBJECT},
     {"backup.passphrase", .type = CONFIG_TEXT, .restarts = RESTART(KEYS), KEEP(passphrase),

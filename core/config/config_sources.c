@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/field.h"
+#include "config/config_disable.h"
 #include "port/file.h"
 
 enum {
@@ -44,9 +45,15 @@ int config_sources_of_host(const char *path, const struct config_flag *flags, in
     arena_init(&a, CONFIG_SOURCES_MAX_BYTES);
     buf_init(&text, CONFIG_SOURCES_MAX_BYTES);
     struct json *tree = json_new(&a, JSON_OBJECT);
-    for (const struct config_flag *f = flags; f->key; f++)
-        if (f->value)
-            json_set_path(&a, tree, f->key, json_new_cstr(&a, f->value));
+    for (const struct config_flag *f = flags; f->key; f++) {
+        if (!f->value)
+            continue;
+        struct json *value = json_new_cstr(&a, f->value);
+        if (cstr_eq(f->key, DISABLE_KEY) &&
+            config_disable_parse(&a, str_of(f->value), &value, err) < 0)
+            return err_wrap(err, -E_INVALID, "--disable");
+        json_set_path(&a, tree, f->key, value);
+    }
     config_redact(tree);
     json_write(&text, tree);
     if (a.failed || text.failed)
@@ -99,6 +106,24 @@ static int add_layers(struct config_resolved *r, struct str text, struct err *er
     return config_merge_layers(&r->merge, layers, r->config, err);
 }
 
+int config_sources_apply_flags(struct arena *a, const struct config_sources *s, struct config *c,
+                               struct err *err)
+{
+    struct json *flags = NULL;
+    const int rc = s->flags.n ? json_parse(a, s->flags, NULL, &flags, err) : 0;
+    return rc < 0 ? rc : config_disable_replace(a, json_get(flags, DISABLE_KEY), c, err);
+}
+
+int config_sources_default(int fd, struct config *c, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    struct config_sources s;
+    arena_init(&a, CONFIG_SOURCES_MAX_BYTES);
+    config_default(c);
+    const int rc = config_sources_read(&a, fd, &s, err);
+    return rc < 0 ? rc : config_sources_apply_flags(&a, &s, c, err);
+}
+
 int config_sources_resolve(struct arena *a, const struct config_sources *s,
                            struct config_resolved *ret_resolved, struct err *err)
 {
@@ -116,6 +141,8 @@ int config_sources_resolve(struct arena *a, const struct config_sources *s,
         return rc;
     if (s->flags.n)
         config_merge_add(&r.merge, flags, "flag");
+    if ((rc = config_sources_apply_flags(a, s, r.config, err)) < 0)
+        return rc;
     if (a->failed)
         return err_set(err, E_NOMEM, "out of memory");
     *ret_resolved = r;

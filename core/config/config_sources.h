@@ -44,7 +44,7 @@ struct config_sources { /* any may be empty */
 /* A new file in memory. */
 int config_sources_write(const struct config_sources *s, int *ret_fd, struct err *err) MUST_CHECK;
 /* The same with only the path of keelson.yaml, which may be NULL, and the flags of `keelson run`.
- */
+ * -E_INVALID: a flag's value. */
 struct config_flag {
     const char *key;   /* NULL ends the list */
     const char *value; /* NULL: not given */
@@ -55,10 +55,16 @@ int config_sources_of_host(const char *path, const struct config_flag *flags, in
 int config_sources_read(struct arena *a, int fd, struct config_sources *ret_sources,
                         struct err *err) MUST_CHECK;
 
+/* Puts --disable into c. The supervisor applies the other flags itself. */
+int config_sources_apply_flags(struct arena *a, const struct config_sources *s, struct config *c,
+                               struct err *err) MUST_CHECK;
+/* The configuration of a host without keelson.yaml. fd: of config_sources_of_host. */
+int config_sources_default(int fd, struct config *c, struct err *err) MUST_CHECK;
+
 struct config_resolved {
     struct config_merge merge;
     struct json *document; /* of the layers; NULL: there are none */
-    struct config *config; /* without the flags; in the arena */
+    struct config *config; /* with no flag but --disable; in the arena */
 };
 int config_sources_resolve(struct arena *a, const struct config_sources *s,
                            struct config_resolved *ret_resolved, struct err *err) MUST_CHECK;

@@ -1,6 +1,7 @@
 /* The table of controllers and what each of them is made of. See ctl.h. */
 #include "ctl/ctl_int.h"
 #include "ctl/trial/trial.h"
+#include "link/disable.h"
 
 /* account: of kube-system, as which it acts; its default role allows what it does. NULL: the
  * controller manager itself. */
@@ -149,6 +150,14 @@ void ctl_index_uid(const struct json *tree, void (*emit)(void *, const char *), 
     emit(arg, json_path_cstr(tree, "metadata.uid"));
 }
 
+/* NULL: the row is disabled. Addresses that stayed in a Service's status would still be served. */
+static ctl_start_fn *start_of(const struct ctl *c, size_t row)
+{
+    if (table[row].start == load_balancer_start && disable_has(c->disabled, PART_LOAD_BALANCERS))
+        return load_balancer_withdraw_start;
+    return disable_has_controller(c->disabled, table[row].name) ? NULL : table[row].start;
+}
+
 int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
 {
     struct ctl *c = mem_zalloc(sizeof *c);
@@ -158,6 +167,7 @@ int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
     c->caches = o->caches;
     c->replicas = o->replicas;
     c->format = o->format;
+    c->disabled = o->disabled;
     c->ca_pem = o->ca_pem;
     c->cluster = o->cluster ? o->cluster : &cluster_net_default;
     c->pod_range = o->pod_range;
@@ -176,7 +186,8 @@ int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         c->account = table[i].account;
         ACTIVITY(c->client->loop, .component = table[i].name);
-        int rc = activity_allowed(c->client->loop) ? table[i].start(c) : 0;
+        ctl_start_fn *start = start_of(c, i);
+        int rc = start && activity_allowed(c->client->loop) ? start(c) : 0;
         if (rc < 0) {
             err_set(err, -rc, "controller %s: %s", table[i].name, err_text(rc));
             ctl_free(c);

@@ -76,6 +76,7 @@ struct ctl_options {
     void *ctx;
     const struct ctl_replicas *replicas; /* outlives ctl; NULL: membership is not ours to keep */
     struct stored_format format;
+    const struct json *disabled; /* `disable` of keelson.yaml, kept; or NULL */
     struct cache_set *caches; /* shared with the scheduler; outlives ctl */
     struct str ca_pem;        /* cluster CA for kube-root-ca.crt; kept */
     uint64_t seed;            /* for name suffixes */

@@ -11,6 +11,7 @@
 #include "base/str_buffer.h"
 #include "client/controller.h"
 #include "ingress/ingress_int.h"
+#include "link/disable.h"
 #include "port/endpoint_address.h"
 
 #define BY_SERVICE "ingress-service"
@@ -298,7 +299,8 @@ static bool serves(const struct ingress_feed *f, const struct object *service)
 
 static void follow(struct ingress_feed *f, const struct object *service)
 {
-    const bool wanted = service && serves(f, service);
+    const bool wanted = service && serves(f, service) &&
+                        !disable_has(json_get(f->env->settings, DISABLE_KEY), PART_INGRESS);
     if (!wanted && !f->sets && !f->link)
         return;
     if (!wanted)

@@ -12,11 +12,25 @@
 /* All but those that only serve the machine. */
 #define CLUSTER_ROLES (~(1u << ROLE_LOG | 1u << ROLE_LEASE | 1u << ROLE_RESCUE))
 
+static void close_dns(struct supervisor *s)
+{
+    for (enum role_socket which = ROLE_SOCKET_DNS_UDP; which <= ROLE_SOCKET_DNS_TCP; which++) {
+        if (s->sockets[which] >= 0)
+            close(s->sockets[which]);
+        s->sockets[which] = -1;
+    }
+    s->cluster.dns = (struct net_addr){0};
+}
+
 static int bind_dns(struct supervisor *s, struct err *err)
 {
     struct net_addr at = cluster_net_dns(&s->start.cluster);
     int udp, tcp;
     at.port = CLUSTER_DNS_SOCKET_PORT;
+    if (s->start.network.dns_off) {
+        close_dns(s);
+        return 0;
+    }
     if (!s->start.with_node || net_addr_same_ip(&at, &s->cluster.dns))
         return 0;
     int rc = machine_bind(&at, false, &udp, err);
@@ -30,6 +44,14 @@ static int bind_dns(struct supervisor *s, struct err *err)
     supervisor_give_socket(s, ROLE_SOCKET_DNS_TCP, tcp);
     s->cluster.dns = at;
     return 0;
+}
+
+void supervisor_cluster_rebind(struct supervisor *s)
+{
+    struct err err = {0};
+    if (s->cluster.path[0] && bind_dns(s, &err) < 0)
+        log_err("cluster DNS does not work on this node: %s. Free that port and restart the node",
+                err.text);
 }
 
 /* `lease` accepts router advertisements only with dual stack. */
@@ -85,7 +107,6 @@ static void store(struct supervisor *s)
 void supervisor_cluster_message(struct supervisor *s, enum role_id from, const struct imsg_in *m)
 {
     const struct cluster_net before = s->start.cluster;
-    struct err err = {0};
     struct str packed;
     if (s->stopping || from != (s->start.with_control ? ROLE_CONTROL : ROLE_NODE) ||
         !imsg_get(m, TAG_CLUSTER, &packed) || !cluster_net_unpack(packed, &s->start.cluster))
@@ -96,9 +117,7 @@ void supervisor_cluster_message(struct supervisor *s, enum role_id from, const s
         store(s);
     if (!changed)
         return;
-    if (bind_dns(s, &err) < 0)
-        log_err("cluster DNS does not work on this node: %s. Free that port and restart the node",
-                err.text);
+    supervisor_cluster_rebind(s);
     if (!s->start.appliance) /* which of the host's addresses count depends on the CIDRs */
         machine_net_of_node(&s->start, &s->start.net);
     supervisor_restart(s, CLUSTER_ROLES | lease_if_outdated(&before, &s->start.cluster));

@@ -19,6 +19,8 @@ struct supervisor_cluster {
 
 /* Once the stored format is known, before roles start. Fails if DNS cannot be bound. */
 int supervisor_cluster_load(struct supervisor *s, struct err *err) MUST_CHECK;
+/* Opens, moves or closes the sockets of cluster DNS after a change. Nothing before the load. */
+void supervisor_cluster_rebind(struct supervisor *s);
 /* MSG_CLUSTER from a role. */
 void supervisor_cluster_message(struct supervisor *s, enum role_id from, const struct imsg_in *m);
 

@@ -87,6 +87,7 @@ static int apply(struct supervisor *s, struct imsg_in *result, bool trial, uint3
     supervisor_configuration_take(s, result);
     config_apply(&config, &s->start);
     s->start.join = join;
+    supervisor_cluster_rebind(s);
     if (s->o.reconfigured)
         *roles |= s->o.reconfigured(s->o.ctx);
     supervisor_restart(s, *roles);

@@ -20,6 +20,12 @@ static bool mdns_wanted(enum role_id id, const struct role_start *start)
     return !start->network.mdns_off && !(start->listen.family == 4 && start->listen.ip[0] == 127);
 }
 
+static bool dns_wanted(enum role_id id, const struct role_start *start)
+{
+    (void)id;
+    return !start->network.dns_off;
+}
+
 static bool vip_wanted(enum role_id id, const struct role_start *start)
 {
     (void)id;
@@ -100,6 +106,7 @@ static const struct role roles[ROLE__COUNT] = {
                   .dir = "dns",
                   .oom_score_adj = -900,
                   .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,
+                  .wanted = dns_wanted,
                   .supervised = true},
     [ROLE_BGP] = {.name = "bgp",
                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,

@@ -613,6 +613,8 @@ void runtime_put_network(struct buf *out, const struct runtime_network *n)
     runtime_put_prefix(out, RT_CLUSTER, &n->cluster);
     if (n->dns.family)
         runtime_put_addr(out, RT_DNS, &n->dns);
+    if (n->dns_disabled)
+        field_put_u64(out, RT_FLAGS, 1);
 }
 
 int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_network)
@@ -624,6 +626,7 @@ int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_net
         rc = get_optional_prefix(m, RT_CLUSTER, &n.cluster);
     if (rc == 0 && imsg_get(m, RT_DNS, &b))
         rc = runtime_get_addr(b, &n.dns);
+    n.dns_disabled = imsg_get(m, RT_FLAGS, &b);
     if (rc == 0)
         *ret_network = n;
     return rc;

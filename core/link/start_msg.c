@@ -78,6 +78,8 @@ void config_network_put(struct imsg_out *m, const struct config_network *n)
 {
     if (n->mdns_off)
         imsg_put(m, TAG_MDNS_OFF, STR(""));
+    if (n->dns_off)
+        imsg_put(m, TAG_DNS_OFF, STR(""));
     if (n->virtual_addr.family)
         start_msg_put_addr(m, TAG_VIRTUAL, &n->virtual_addr);
 }
@@ -85,7 +87,8 @@ void config_network_put(struct imsg_out *m, const struct config_network *n)
 int config_network_get(const struct imsg_in *m, struct config_network *ret_network)
 {
     struct str bytes;
-    struct config_network n = {.mdns_off = imsg_get(m, TAG_MDNS_OFF, &bytes)};
+    struct config_network n = {.mdns_off = imsg_get(m, TAG_MDNS_OFF, &bytes),
+                               .dns_off = imsg_get(m, TAG_DNS_OFF, &bytes)};
     if (imsg_get(m, TAG_VIRTUAL, &bytes) && !start_msg_get_addr(bytes, &n.virtual_addr))
         return -E_SYNTAX;
     *ret_network = n;

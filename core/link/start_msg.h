@@ -69,6 +69,7 @@ enum { CONFIG_PASSPHRASE = 256, CONFIG_DATASTORE = 32768, CONFIG_REGISTRIES = 81
 enum { CONFIG_INTERFACE = 16 };
 struct config_network {
     bool mdns_off; /* a control-plane node does not announce itself */
+    bool dns_off;  /* `disable` names cluster DNS */
     struct net_addr virtual_addr; /* of whichever control-plane node leads; family 0: none */
 };
 
@@ -142,6 +143,7 @@ enum { /* field tags */
     TAG_QUOTA,
     TAG_FRONTS,
     TAG_MDNS_OFF,
+    TAG_DNS_OFF,
     TAG_VIRTUAL,
     TAG_HOST_NAME,
     TAG_ERROR_NS,

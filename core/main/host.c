@@ -41,7 +41,7 @@ struct host {
     const char *role;   /* as --role says, or NULL */
     const char *join, *token, *ca_hash, *join_role; /* flags or NULL; they win over the file */
     const char *tpm;     /* a path, as the flag says, or NULL */
-    const char *etcd_flag; /* as given, or NULL */
+    const char *etcd_flag, *disable; /* as given, or NULL */
     const char *restore; /* a file, as the flag says, or NULL */
     char config_restore[START_PATH];
     struct restore restoring;
@@ -364,15 +364,16 @@ static void begin(struct host *h)
         .id = STEP_PARSE_CONFIG, .arguments.path = h->config, .done = configured, .ctx = h};
     const struct config_flag flags[] = {{"join.endpoints", h->join}, {"join.token", h->token}, {"join.role", h->join_role},
                                         {"join.ca_hash", h->ca_hash}, {"restore", h->restore},
-                                        {"store.etcd_listen", h->etcd_flag}, {0}};
-    if (config_sources_of_host(h->config, flags, &h->sup.configuration.running_fd, &err) < 0) {
+                                        {"store.etcd_listen", h->etcd_flag}, {"disable", h->disable}, {0}};
+    struct config c;
+    if (config_sources_of_host(h->config, flags, &h->sup.configuration.running_fd, &err) < 0 ||
+        config_sources_default(h->sup.configuration.running_fd, &c, &err) < 0) {
         fail(h, err.text);
+        h->status = err.code == E_INVALID ? 2 : 1;
         return;
     }
     step.secret_fd = h->sup.configuration.running_fd;
     if (!h->config) {
-        struct config c;
-        config_default(&c);
         config_apply(&c, &h->start);
         configured_all(h);
         return;
@@ -425,7 +426,7 @@ static int parse(struct host *h, int argc, char **argv, const char **ret_data)
         {"--config", &h->config},  {"--join", &h->join},    {"--token", &h->token},
         {"--ca-hash", &h->ca_hash}, {"--join-role", &h->join_role}, {"--peer-listen", &peers},
         {"--etcd-listen", &etcd},   {"--restore", &h->restore}, {"--tpm", &h->tpm},
-        {"--rescue-listen", &rescue}, {NULL, NULL}};
+        {"--rescue-listen", &rescue}, {"--disable", &h->disable}, {NULL, NULL}};
     if (!args_parse(argc, argv, options, NULL))
         return 2;
     if (!data)

@@ -40,6 +40,7 @@ static const struct cli_command commands[] = {
      "  --data DIR                data directory; created if missing\n"
      "  --role ROLE               all (default), control or node; control does not need root\n"
      "  --config FILE             path of keelson.yaml; flags take precedence\n"
+     "  --disable NAME[,...]      built-in parts and controllers to turn off, such as dns\n"
      "  --listen ADDR:PORT        API server address (default 127.0.0.1:6443)\n"
      "  --peer-listen ADDR:PORT   address for other control plane nodes (default: none)\n"
      "  --etcd-listen ADDR:PORT   serve the etcd v3 API on this loopback address\n"

@@ -27,6 +27,7 @@
 #include "join/disk_id.h"
 #include "join/offline_open.h"
 #include "kernel-glue/boot/packet.h"
+#include "link/disable.h"
 #include "link/machine_report.h"
 #include "link/operation.h"
 #include "link/outbound_client.h"
@@ -477,7 +478,8 @@ static void start_when_ready(struct node_role *r)
         .node_name = r->env->start.node_name,
         .pod_range = o.pod_range,
         .pod_range6 = o.pod_range6,
-        .dns_addr = o.cluster_dns,
+        .dns_addr = r->env->start.network.dns_off ? (struct net_addr){0} : o.cluster_dns,
+        .disabled = json_get(r->env->settings, DISABLE_KEY),
         .service_rejected = node_service_rejected,
         .host_port_rejected = node_host_port_rejected,
         .ctx = r->node,

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "link/disable.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/pod.h"
@@ -29,7 +30,7 @@ enum { AGAIN_MS = 2000 };
     "\"fieldRef\":{\"apiVersion\":\"v1\",\"fieldPath\":\"metadata.uid\"}}]}}],"            \
     "\"containers\":[{\"name\":\"probe\",\"image\":\"keelson.invalid/probe:built-in\","    \
     "\"imagePullPolicy\":\"Never\",\"command\":[\"/" PROBE_PROGRAM "\","                   \
-    "\"/pod/uid\",\"/scratch/uid\",\"kubernetes.default.svc.%s.\"],"                       \
+    "\"/pod/uid\",\"/scratch/uid\",\"%s\",\"%s\"],"                                        \
     "\"terminationMessagePath\":\"" PROBE_MESSAGE_PATH "\","                               \
     "\"resources\":{\"requests\":{\"cpu\":\"0\",\"memory\":\"0\"},"                        \
     "\"limits\":{\"cpu\":\"1\",\"memory\":\"32Mi\"}},"                                     \
@@ -60,12 +61,26 @@ static void delete_outdated_mirror(const struct pod *p)
         static_pods_take_mirror(p->node, mirror);
 }
 
+/* What replaces a disabled part is a workload, and is judged as one. */
+static const char *write_manifest(struct arena *a, struct node *n)
+{
+    const struct json *disabled = json_get(n->o.settings, DISABLE_KEY);
+    const char *host = arena_printf(a, "kubernetes.default.svc.%s.", n->o.cluster_domain);
+    if (disable_has(disabled, PART_DNS)) {
+        const struct object *api = cache_get(node_services(n), "default", "kubernetes");
+        host = json_path_cstr(api ? object_read(api, a) : NULL, "spec.clusterIP");
+    }
+    return host ? arena_printf(a, MANIFEST, host,
+                               disable_has(disabled, PART_SERVICE_PROXY) ? "0" : "443")
+                : NULL;
+}
+
 static int add(struct node *n)
 {
     struct arena a CLEANUP_ARENA;
     struct json *tree;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const char *manifest = arena_printf(&a, MANIFEST, n->o.cluster_domain);
+    const char *manifest = write_manifest(&a, n);
     int rc = manifest ? json_parse(&a, str_of(manifest), NULL, &tree, NULL) : -E_NOMEM;
     if (rc == 0)
         rc = static_pods_add(n, &a, tree);
@@ -153,6 +168,9 @@ int node_probe_pod_start(struct node *n, struct err *err)
     struct pod *p = find(n);
     if (!node_recovered(n))
         return err_set(err, E_AGAIN, "the container runtime is not running");
+    if (!p && !cache_synced(node_services(n)) &&
+        disable_has(json_get(n->o.settings, DISABLE_KEY), PART_DNS))
+        return err_set(err, E_AGAIN, "the node has not read the Services yet");
     if (!p && add(n) < 0)
         return err_set(err, E_NOMEM, "cannot create the probe pod: out of memory");
     if (p && p->is_probe && !p->api_gone && has_passed(p))

@@ -3,10 +3,11 @@
  * So no other image can stand in for it, no pull or signature policy applies, and garbage
  * collection may remove it. Its only file is a static program:
  *
- *   /PROBE_PROGRAM TOKEN-FILE SCRATCH-FILE HOST
+ *   /PROBE_PROGRAM TOKEN-FILE SCRATCH-FILE HOST PORT
  *
  * It copies the token to the scratch file and reads it back, resolves HOST and connects to its
- * port 443. It then exits with 0 and the token as its termination message, or with 1 and the cause.
+ * PORT, unless that is 0. It then exits with 0 and the token as its termination message, or with 1
+ * and the cause.
  */
 #ifndef PORT_PROBE_IMAGE_H
 #define PORT_PROBE_IMAGE_H

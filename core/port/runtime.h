@@ -200,6 +200,7 @@ struct runtime_network {
     struct net_prefix pods;    /* this node's; the bridge has its first address */
     struct net_prefix cluster; /* all nodes' pods, among whom nothing is masqueraded; family 0: none but these */
     struct net_addr dns;       /* service DNS address on lo; family 0: none */
+    bool dns_disabled;         /* that address is removed instead */
 };
 
 struct runtime_route { /* to another node's pods */

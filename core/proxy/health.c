@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "codec/time.h"
+#include "link/disable.h"
 #include "wire/http/http_server.h"
 
 #define TO_BE_DELETED_TAINT "ToBeDeletedByClusterAutoscaler"
@@ -133,7 +134,8 @@ void proxy_health_init(struct proxy_health *h, const struct proxy_options *o)
 {
     *h = (struct proxy_health){.o = o, .paths = {h, h, h}};
     loop_timer_init(&h->listen, start_listening, h);
-    start_listening(h);
+    if (!disable_has(o->disabled, PART_SERVICE_PROXY))
+        start_listening(h);
 }
 
 void proxy_health_done(struct proxy_health *h)

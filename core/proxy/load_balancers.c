@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "link/disable.h"
 #include "proxy/table.h"
 #include "wire/http/http_server.h"
 
@@ -170,11 +171,13 @@ int balancers_set(struct balancers *all, struct str key, const struct json *serv
     int rc = count_local(b, slices, slice_count);
     if (rc < 0)
         return rc;
-    set_health_port(b, (uint16_t)json_path_i64(service, "spec.healthCheckNodePort", 0),
-                    table_has_family(service, 6));
+    if (!disable_has(all->o->disabled, PART_SERVICE_PROXY))
+        set_health_port(b, (uint16_t)json_path_i64(service, "spec.healthCheckNodePort", 0),
+                        table_has_family(service, 6));
     const bool serves = b->local_endpoints ||
                         !cstr_eq(json_path_cstr(service, "spec.externalTrafficPolicy"), "Local");
-    return addresses_offer(b->addresses, &b->offers, serves ? service : NULL);
+    const bool announces = serves && !disable_has(all->o->disabled, PART_LOAD_BALANCERS);
+    return addresses_offer(b->addresses, &b->offers, announces ? service : NULL);
 }
 
 void balancers_done(struct balancers *all)

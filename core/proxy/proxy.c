@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "client/controller.h"
+#include "link/disable.h"
 #include "link/route_feed.h"
 #include "proxy/load_balancers.h"
 #include "proxy/frontends.h"
@@ -48,6 +49,7 @@ struct proxy {
     struct proxy_health health;
     struct proxy_metrics metrics;
     bool host_ports_known;
+    bool dns_delegated; /* see table_input */
     bool in_step; /* the kernel has what was last taken of the claims */
     bool dirty, applying, applying_whole;
     int64_t last_ms;
@@ -55,6 +57,12 @@ struct proxy {
 
 #define HOST_PORTS    "host ports"
 #define LABEL_SERVICE "kubernetes.io/service-name"
+
+/* Without them, the table still has host ports, masquerading and cluster DNS. */
+static bool has_service_rules(const struct proxy_options *o)
+{
+    return !disable_has(o->disabled, PART_SERVICE_PROXY) || !disable_has(o->disabled, PART_LOAD_BALANCERS);
+}
 
 static void schedule(struct proxy *p)
 {
@@ -205,16 +213,22 @@ static int read_service(struct proxy *p, struct str owner)
     const struct json *service = o ? object_json(o, &a) : NULL; /* none has no rules */
     const char *rank =
         arena_printf(&a, "%s %s", json_path_cstr(service, "metadata.creationTimestamp"), key);
+    in.only_at_node = disable_has(p->o.disabled, PART_SERVICE_PROXY);
     buf_init(&slices.trees, TABLE_BYTES);
     cache_index_each(p->slices, "service", key, take_slice, &slices);
     const struct json *const *trees = (const struct json *const *)slices.trees.data;
     const size_t count = buf_len(&slices.trees) / sizeof(void *);
-    int rc = a.failed || slices.trees.failed ? -E_NOMEM : node_balancers_set(p->node_balancers, owner, service, &in);
+    const struct json *balanced = disable_has(p->o.disabled, PART_LOAD_BALANCERS) ? NULL : service;
+    int rc = a.failed || slices.trees.failed ? -E_NOMEM : node_balancers_set(p->node_balancers, owner, balanced, &in);
     if (rc == 0)
         rc = table_add(&in, service, trees, count);
     if (rc == 0)
         rc = balancers_set(&p->balancers, owner, service, trees, count);
     buf_done(&slices.trees);
+    if (rc == 0 && str_is(owner, "kube-system/kube-dns") && in.dns_delegated != p->dns_delegated) {
+        p->dns_delegated = in.dns_delegated;
+        p->in_step = false; /* only a whole table changes the rules for the node's own server */
+    }
     return rc < 0 ? rc : frontends_set(&p->frontends, owner, rank, in.services, in.service_count);
 }
 
@@ -320,12 +334,12 @@ static void apply(void *ctx)
     struct arena a CLEANUP_ARENA = {0};
     struct rules_table t = {.pods = {p->ranges[0], p->ranges[1]},
                             .cluster = {p->o.pod_range, p->o.pod_range6}};
-    if (!cache_synced(p->o.services) || !cache_synced(p->slices) || p->applying ||
+    if (!cache_synced(p->o.services) || (p->slices && !cache_synced(p->slices)) || p->applying ||
         !p->host_ports_known || (p->o.self && !cache_synced(p->o.self)))
         return; /* synced, on_applied and proxy_set_host_ports come back here */
     arena_init(&a, TABLE_BYTES);
     proxy_metrics_begin(&p->metrics);
-    int rc = read_stale(p);
+    int rc = has_service_rules(&p->o) ? read_stale(p) : 0;
     t.partial = p->in_step;
     t.dns = p->o.dns_addr;
     if (rc < 0 || (rc = frontends_take(&p->frontends, &a, &t)) < 0) {
@@ -387,7 +401,8 @@ int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, s
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
 {
     static const struct cache_handlers services = {service_changed, synced},
-                                       slices = {slice_changed, synced}, self = {self_changed, synced};
+                                       slices = {slice_changed, synced}, self = {self_changed, synced},
+                                       only_synced = {NULL, synced};
     struct proxy *p = mem_zalloc(sizeof *p);
     if (!p)
         return -E_NOMEM;
@@ -395,23 +410,22 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     p->metrics.loop = o->client->loop;
     p->balancers.o = p->balancers.addresses.o = &p->o;
     p->balancers.health = &p->health;
-    if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs"))
+    if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs") && !disable_has(o->disabled, PART_SERVICE_PROXY))
         p->scheduler = json_path_cstr(o->settings, "ipvs_scheduler");
     frontends_init(&p->frontends);
     proxy_health_init(&p->health, &p->o);
     loop_timer_init(&p->timer, apply, p);
     loop_timer_init(&p->retry, on_retry, p);
     p->retry_ms = RETRY_MS;
-    int rc =
-        cache_new(o->client, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &p->slices);
-    if (rc == 0)
+    int rc = node_balancers_new(&p->o, read_again, p, &p->node_balancers);
+    if (rc == 0 && (has_service_rules(o) || !disable_has(o->disabled, PART_INGRESS)))
+        rc = cache_new(o->client, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &p->slices);
+    if (rc == 0 && p->slices)
         rc = cache_index_add(p->slices, "service", index_service);
     if (rc == 0)
-        rc = node_balancers_new(&p->o, read_again, p, &p->node_balancers);
-    if (rc == 0)
-        rc = cache_listen(o->services, &services, p, &p->service_listener);
-    if (rc == 0)
-        rc = cache_listen(p->slices, &slices, p, &p->slice_listener);
+        rc = cache_listen(o->services, has_service_rules(o) ? &services : &only_synced, p, &p->service_listener);
+    if (rc == 0 && p->slices)
+        rc = cache_listen(p->slices, has_service_rules(o) ? &slices : &only_synced, p, &p->slice_listener);
     if (rc == 0 && o->self)
         rc = cache_listen(o->self, &self, p, &p->self_listener);
     if (rc < 0) {
@@ -449,5 +463,6 @@ struct cache *proxy_slices(struct proxy *p)
 
 void proxy_write_metrics(const struct proxy *p, struct buf *out)
 {
-    proxy_metrics_write(&p->metrics, out);
+    if (!disable_has(p->o.disabled, PART_SERVICE_PROXY))
+        proxy_metrics_write(&p->metrics, out);
 }

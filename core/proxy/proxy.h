@@ -25,6 +25,7 @@ struct proxy_options {
     struct cache *services;  /* of all namespaces */
     struct cache *self;      /* has this node's Node; may be NULL */
     const struct json *settings; /* `services` of keelson.yaml */
+    const struct json *disabled; /* link/disable.h */
     struct runtime *runtime;
     struct net net;
     /* The link of this node in whose network an address lies. False: there is none. */
@@ -37,7 +38,7 @@ struct proxy_options {
     struct route_feed *routes; /* NULL: this node has no BGP */
     const char *node_name;
     struct net_prefix pod_range, pod_range6; /* all nodes' pods; family 0: none */
-    struct net_addr dns_addr; /* served on this node itself: left out of the rules */
+    struct net_addr dns_addr; /* served on this node itself, unless kube-dns has other endpoints */
     /* Optional: the kernel has rejected a rule of this Service, or the hostPort that leads to this address of a
      * pod. Again at each retry. */
     void (*service_rejected)(void *ctx, const struct object *service, const char *message);
@@ -47,7 +48,7 @@ struct proxy_options {
 
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy) MUST_CHECK;
 void proxy_free(struct proxy *p);
-struct cache *proxy_slices(struct proxy *p);
+struct cache *proxy_slices(struct proxy *p); /* NULL: all parts that read them are disabled */
 /* The runtime has restarted: give it the table again. */
 void proxy_resync(struct proxy *p);
 /* The same after another program has changed the kernel's rules. */

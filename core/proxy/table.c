@@ -20,6 +20,7 @@ struct context {
     const struct json *service, *port;
     const struct json *const *slices;
     size_t slice_count;
+    bool is_dns; /* the Service kube-dns, while this node serves its address */
 };
 
 static int add_backend(struct arena *a, struct backends *b, const struct net_addr *addr)
@@ -70,11 +71,17 @@ static bool has_name(const struct json *hints, const char *name)
     return false;
 }
 
+static bool is_built_in(const struct json *slice)
+{
+    const struct json *labels = json_path(slice, "metadata.labels");
+    return str_ends(json_str(json_get(labels, "endpointslice.kubernetes.io/managed-by")), STR(".keelson.dev"));
+}
+
 /* -E_NOT_FOUND: an endpoint lacks the hints, so those of the others do not count. */
 static int collect_from(const struct context *c, const struct json *slice, const struct choice *by,
                         struct backends *out)
 {
-    uint16_t number = port_in_slice(slice, c->port);
+    uint16_t number = c->is_dns && is_built_in(slice) ? 0 : port_in_slice(slice, c->port);
     struct json *e = number ? json_first(json_get(slice, "endpoints")) : NULL;
     int rc = 0;
     for (; e && rc == 0; e = e->next) {
@@ -253,8 +260,9 @@ bool table_has_family(const struct json *service, uint8_t family)
 static int add_vip(const struct context *c, struct str ip, enum reach reach)
 {
     struct net_addr vip;
-    if (net_addr_parse(ip, false, &vip) < 0 || net_addr_same_ip(&vip, &c->in->dns_addr) ||
-        !table_has_family(c->service, vip.family))
+    if (net_addr_parse(ip, false, &vip) < 0 || !table_has_family(c->service, vip.family))
+        return 0;
+    if (net_addr_same_ip(&vip, &c->in->dns_addr) && !(c->in->dns_delegated && reach == REACH_CLUSTER))
         return 0;
     if (net_addr_same_ip(&vip, &(struct net_addr){.family = vip.family}))
         return 0; /* no packet goes there, and in the kernel's maps it stands for the node's ports */
@@ -301,6 +309,8 @@ static int add_port(struct context *c)
 {
     const struct json *spec = json_get(c->service, "spec");
     int rc = 0;
+    if (c->in->only_at_node)
+        return add_at_node(c);
 
     struct json *ip = json_first(json_get(spec, "clusterIPs"));
     if (!ip)
@@ -318,6 +328,24 @@ static int add_port(struct context *c)
     return rc < 0 ? rc : add_node_port(c, 6);
 }
 
+/* A user's name server gets the queries while it has an endpoint; otherwise the node's own does. */
+static int check_dns_delegation(struct context *c)
+{
+    const bool local = cstr_eq(json_path_cstr(c->service, "spec.internalTrafficPolicy"), "Local");
+    struct backends b = {0};
+    int rc = 0;
+    if (!c->in->dns_addr.family || c->in->only_at_node ||
+        !cstr_eq(json_path_cstr(c->service, "metadata.namespace"), "kube-system") ||
+        !cstr_eq(json_path_cstr(c->service, "metadata.name"), "kube-dns"))
+        return 0;
+    c->is_dns = true;
+    for (c->port = json_first(json_path(c->service, "spec.ports")); c->port && rc == 0 && !b.count; c->port = c->port->next)
+        if (json_path_i64(c->port, "port", 0) == c->in->dns_addr.port)
+            rc = collect(c, c->in->dns_addr.family, local, &b);
+    c->in->dns_delegated = b.count > 0;
+    return rc;
+}
+
 int table_add(struct table_input *in, const struct json *service, const struct json *const *slices,
               size_t slice_count)
 {
@@ -327,6 +355,7 @@ int table_add(struct table_input *in, const struct json *service, const struct j
         cstr_eq(json_path_cstr(service, "spec.clusterIP"), "None") ||
         json_get(json_path(service, "metadata.labels"), "service.kubernetes.io/service-proxy-name"))
         return 0;
+    rc = check_dns_delegation(&c);
     for (struct json *p = json_first(json_path(service, "spec.ports")); p && rc == 0; p = p->next) {
         c.port = p;
         rc = add_port(&c);

@@ -18,12 +18,14 @@ struct table_input {
     const char *node_name;
     struct table_node node;
     bool ipvs;
+    bool only_at_node; /* the service proxy is disabled */
     struct { /* the next Service is a load balancer at these addresses of this node */
         const struct net_addr *addrs;
         size_t addr_count;
         struct str ports; /* a port list of client/node_balancer.h */
     } at_node;
     struct net_addr dns_addr;
+    bool dns_delegated; /* a result: kube-dns has endpoints of a user, and so has rules */
     size_t service_count, service_size;
     struct rules_service *services;
 };

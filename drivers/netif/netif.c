@@ -176,6 +176,18 @@ int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, 
     return set_up(pods, dns, true, err);
 }
 
+int netif_dns_remove(const struct net_addr *dns, struct err *err)
+{
+    int fd, lo, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err);
+    if (rc < 0)
+        return rc;
+    rc = route_link_index(fd, "lo", &lo, err);
+    if (rc == 0)
+        rc = route_address_remove(fd, lo, netif_ip(dns), err);
+    close(fd);
+    return rc;
+}
+
 int netif_node_prepare(const struct net_prefix *pods, const struct net_addr *dns, struct err *err)
 {
     const struct net_addr first = netif_gateway(pods);

@@ -18,6 +18,8 @@ enum { NETIF_NAME_BYTES = 16 };
 int netif_node_setup(const struct net_prefix *pods, const struct net_addr *dns, struct err *err) MUST_CHECK;
 /* The same where CNI plug-ins make the pods' links: the bridge stays empty, and the gateway is theirs. */
 int netif_node_prepare(const struct net_prefix *pods, const struct net_addr *dns, struct err *err) MUST_CHECK;
+/* Takes the address of cluster DNS off lo, if it is there. */
+int netif_dns_remove(const struct net_addr *dns, struct err *err) MUST_CHECK;
 /* The kernel's routes of our kind (owned.h) become these, or change by these, and so do the tunnels
  * (tunnel.h). ret_key: with routes->tell_key. -E_UNAVAILABLE: some nodes cannot be reached;
  * they are left out, and err says which. */

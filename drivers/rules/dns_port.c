@@ -120,10 +120,32 @@ static void put_mapping(struct nft *n, const struct net_addr *dns)
     put_verdicts(n, OUTPUT, dns, true);
 }
 
-void dns_port_put(struct nft *n, const struct net_addr *dns)
+static bool is_delegated(const struct rules_table *t)
 {
+    for (size_t i = 0; i < t->service_count; i++)
+        if (t->services[i].cluster_address && net_addr_same_ip(&t->services[i].vip, &t->dns))
+            return true;
+    return false;
+}
+
+/* The node's own queries come from the DNS address, which every node has. */
+static void put_masquerade(struct nft *n, const struct net_addr *dns)
+{
+    nft_rule(n, "postrouting");
+    match_address(n, &(struct endpoint){.addr = dns, .source = true});
+    nft_masquerade(n);
+    nft_rule_end(n);
+}
+
+void dns_port_put(struct nft *n, const struct rules_table *t)
+{
+    const struct net_addr *dns = &t->dns;
     if (dns->family != n->family)
         return;
+    if (is_delegated(t)) {
+        put_masquerade(n, dns);
+        return;
+    }
     put_verdicts(n, "prerouting", dns, false);
     put_verdicts(n, "output", dns, false);
     put_mapping(n, dns);

@@ -13,12 +13,13 @@
 #define DRIVERS_RULES_DNS_PORT_H
 
 #include "kernel-glue/netlink/nft.h"
-#include "port/net.h"
+#include "port/rules.h"
 
 /* Part of a new table. Call it when the NAT chains "prerouting" and "output" exist and are still
- * empty: it also keeps host ports from capturing queries. Does nothing if dns has another family.
+ * empty: it also keeps host ports from capturing queries. Does nothing if t->dns has another
+ * family. If a Service of the table has that address, the Service gets the queries instead.
  */
-void dns_port_put(struct nft *n, const struct net_addr *dns);
+void dns_port_put(struct nft *n, const struct rules_table *t);
 /* Adds the mapping to a table that exists and lacks it. */
 int dns_port_ensure(const struct net_addr *dns, struct err *err) MUST_CHECK;
 

@@ -161,7 +161,7 @@ static int put_frame(struct nft *n, const struct family *f, const struct rules_t
 {
     const struct net_prefix *pods = &t->pods[f->number == 6];
     put_hooks(n);
-    dns_port_put(n, &t->dns);
+    dns_port_put(n, t);
     services_put_frame(n, f, pods);
     put_dispatch(n, f);
     if (pods->addr.family == 4) { /* which tunnels run on */

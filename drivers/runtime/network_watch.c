@@ -400,7 +400,7 @@ int network_watch_expect(struct network_watch *w, const struct runtime_network *
     w->pods[six] = n->pods;
     w->cluster[six] = n->cluster;
     if (n->dns.family)
-        w->dns = n->dns;
+        w->dns = n->dns_disabled ? (struct net_addr){0} : n->dns;
     w->bridge = link_index(NETIF_BRIDGE);
     arm(w, &w->audit, AUDIT_MS);
     arm(w, &w->firewall, FIREWALL_MS);

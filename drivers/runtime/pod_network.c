@@ -171,13 +171,16 @@ void pod_network_setup(void *self, const struct runtime_network *n, runtime_done
     struct err err = {0};
     struct job *j = NULL;
     struct engine *e = self;
-    int rc = (by_plugins(e) ? netif_node_prepare : netif_node_setup)(&n->pods, &n->dns, &err);
+    const struct net_addr dns = n->dns_disabled ? (struct net_addr){0} : n->dns;
+    int rc = (by_plugins(e) ? netif_node_prepare : netif_node_setup)(&n->pods, &dns, &err);
+    if (rc == 0 && n->dns_disabled)
+        rc = netif_dns_remove(&n->dns, &err);
     if (rc == 0)
         rc = network_watch_open(e, &err);
     if (rc == 0) /* masquerading at once; services come with the first table */
         rc = rules_begin(&n->pods, &n->cluster, &err);
     if (rc == 0)
-        rc = dns_port_ensure(&n->dns, &err);
+        rc = dns_port_ensure(&dns, &err);
     if (rc == 0)
         rc = network_watch_expect(e->network_watch, n, &err);
     if (rc == 0 && by_plugins(self) && n->pods.addr.family == 4 &&

@@ -56,25 +56,25 @@ static int connect_to(const struct addrinfo *service, struct err *err)
     return rc;
 }
 
-static int check_service(const char *host, struct err *err)
+static int check_service(const char *host, const char *port, struct err *err)
 {
     const struct addrinfo hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM};
     struct addrinfo *service;
-    int rc = getaddrinfo(host, "443", &hints, &service);
+    int rc = getaddrinfo(host, port, &hints, &service);
     if (rc != 0)
         return err_set(err, E_UNAVAILABLE, "a pod cannot look up %s in the cluster's DNS: %s", host,
                        rc == EAI_AGAIN ? "it fails or does not respond" : gai_strerror(rc));
-    rc = connect_to(service, err);
+    rc = strcmp(port, "0") == 0 ? 0 : connect_to(service, err);
     freeaddrinfo(service);
     return rc;
 }
 
-int probe_main(const char *token_path, const char *scratch_path, const char *host)
+int probe_main(const char *token_path, const char *scratch_path, const char *host, const char *port)
 {
     char token[TOKEN_BYTES] = "", copy[TOKEN_BYTES] = "";
     struct err err = {0};
-    const bool failed = read_token(token_path, token, &err) < 0 ||
-                        write_text(scratch_path, token, &err) < 0 ||
-                        read_token(scratch_path, copy, &err) < 0 || check_service(host, &err) < 0;
+    const bool failed =
+        read_token(token_path, token, &err) < 0 || write_text(scratch_path, token, &err) < 0 ||
+        read_token(scratch_path, copy, &err) < 0 || check_service(host, port, &err) < 0;
     return write_text(PROBE_MESSAGE_PATH, failed ? err.text : copy, NULL) < 0 || failed;
 }

@@ -5,6 +5,7 @@
 #include "port/probe_image.h"
 
 /* Returns the exit code. */
-int probe_main(const char *token_path, const char *scratch_path, const char *host);
+int probe_main(const char *token_path, const char *scratch_path, const char *host,
+               const char *port);
 
 #endif

@@ -411,8 +411,8 @@ int main(int argc, char **argv)
 {
     if (argc == 2 && cstr_eq(argv[0], LAUNCHER_NAME))
         launcher_main(atoi(argv[1]));
-    if (argc == 4 && cstr_eq(argv[0], "/" PROBE_PROGRAM))
-        return probe_main(argv[1], argv[2], argv[3]);
+    if (argc == 5 && cstr_eq(argv[0], "/" PROBE_PROGRAM))
+        return probe_main(argv[1], argv[2], argv[3], argv[4]);
     if (fcntl(SHIM_FD_LISTEN, F_SETFD, FD_CLOEXEC) < 0) /* not started by the runtime */
         return 1;
     struct shim s = {.listen_fd = SHIM_FD_LISTEN, .conn = -1, .polled_capacity = POLL_FIRST};

@@ -3,8 +3,10 @@
 
 #include "api/auth/node_graph.h"
 #include "api/object.h"
+#include "api/server.h"
 #include "api/status.h"
 #include "base/map.h"
+#include "link/disable.h"
 
 #define NOT_ALLOWED "=\"%s\" is not allowed because service account %s does not reference that "
 
@@ -142,11 +144,19 @@ static const char *check_new_pod(struct mountable *m, const struct json *spec)
     return why ? why : check_containers(m, json_get(spec, "containers"), "container");
 }
 
+/* Nothing would create it. Suites for envtest expect such pods to be accepted. */
+bool pod_may_lack_account(const struct write *w, struct str name)
+{
+    return str_is(name, "default") && disable_has_controller(w->api->disabled, "serviceaccount");
+}
+
 static const char *check_secrets(struct write *w, const char *name)
 {
     const struct json *spec = json_get(w->object, "spec");
     const struct json *account =
         object_load_lazily(w->api, w->a, "", "serviceaccounts", w->ns, str_of(name));
+    if (!account && pod_may_lack_account(w, str_of(name)))
+        return NULL;
     if (!account)
         return arena_printf(w->a,
                             "error looking up service account " STR_FMT

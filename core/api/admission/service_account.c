@@ -2,6 +2,7 @@
  * ServiceAccount: a pod runs as one, which must exist, and gets its token, the cluster's CA and its
  * namespace in a projected volume (plugin/pkg/admission/serviceaccount).
  */
+#include "api/admission/pod_references.h"
 #include "api/object.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -87,6 +88,8 @@ int admit_service_account(struct write *w)
     json_set_str(w->a, spec, "serviceAccount", name);
     const struct json *account =
         object_load_lazily(w->api, w->a, "", "serviceaccounts", w->ns, name);
+    if (!account && pod_may_lack_account(w, name))
+        return w->a->failed ? fail_memory(w->r) : 0;
     if (!account) {
         const char *why = arena_printf(w->a,
                                        "error looking up service account " STR_FMT "/" STR_FMT

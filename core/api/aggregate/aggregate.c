@@ -9,12 +9,16 @@
 
 enum { AGGREGATE_BYTES = 4 * 1024 * 1024 };
 
+/* Not at each change: a member that runs release 0.2.0 creates the APIService again at once. */
+enum { RELEASE_METRICS_MS = 60 * 1000 };
+
 struct aggregates {
     struct api *api;
     struct list all, dead;
     struct store_watch *watch, *definitions; /* APIServices; CustomResourceDefinitions */
     bool stale, unregistered, has_client;
     bool was_ready; /* at the tick before: our own APIServices leave the first second to the node */
+    int64_t release_at_ms; /* of the next own_release_metrics */
     struct client client;
     struct loop_timer bury;
 };
@@ -253,6 +257,10 @@ void aggregates_tick(struct api *api)
     if (api->aggregates->unregistered && api->aggregates->was_ready && crds_loaded(api)) {
         api->aggregates->unregistered = false;
         own_register(api);
+    }
+    if (api->aggregates->was_ready && now >= api->aggregates->release_at_ms) {
+        api->aggregates->release_at_ms = now + RELEASE_METRICS_MS;
+        own_release_metrics(api);
     }
     api->aggregates->was_ready = api->ready;
 }

@@ -20,6 +20,10 @@
 #include "client/client.h"
 #include "wire/http/url_client.h"
 
+/* The one group that is served here and may pass to another server. It has no APIService of ours,
+ * since the chart of that server could not be installed over one. */
+#define METRICS_GROUP "metrics.k8s.io"
+
 enum {
     AGGREGATE_DOCUMENT_BYTES = 4 * 1024 * 1024,   /* of a discovery document */
     AGGREGATE_TEXT = 600,
@@ -86,5 +90,7 @@ void check_stop(struct aggregate *g);
 
 /* ---- own.c ---- */
 void own_register(struct api *api);
+/* Deletes the APIService that release 0.2.0 made for METRICS_GROUP. */
+void own_release_metrics(struct api *api);
 
 #endif

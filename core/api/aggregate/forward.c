@@ -1,7 +1,10 @@
 /* A client's request, answered by another API server. */
 #include "api/aggregate/aggregate.h"
 #include "api/audit/audit.h"
+#include "api/metrics/usage.h"
+#include "api/server.h"
 #include "api/status.h"
+#include "link/disable.h"
 
 enum { UNSENT_BYTES = 512 * 1024 };
 
@@ -144,10 +147,12 @@ static bool path_of(const struct url *u, struct str *ret_group, struct str *ret_
 }
 
 /* Of what is served here only metrics.k8s.io passes to another server, while that is available. None but
- * ours selects by node, as costs do. */
+ * ours selects by node, as costs do; they do so also while ours is disabled. */
 static bool stays_here(struct api_request *r, const struct aggregate *g)
 {
-    return !g->available || str_find(url_param(&r->url, "fieldSelector"), STR("spec.nodeName")) >= 0;
+    if (disable_has(r->api->disabled, PART_METRICS_API))
+        return cstr_eq(r->user.name, USAGE_SAMPLER) && url_param(&r->url, "machine").n;
+    return !g || !g->available || str_find(url_param(&r->url, "fieldSelector"), STR("spec.nodeName")) >= 0;
 }
 
 bool aggregate_handle(struct api_request *r)
@@ -155,13 +160,15 @@ bool aggregate_handle(struct api_request *r)
     struct str group, version;
     if (!path_of(&r->url, &group, &version))
         return false;
-    bool metrics = str_is(group, "metrics.k8s.io") && str_is(version, "v1beta1");
+    bool metrics = str_is(group, METRICS_GROUP) && str_is(version, "v1beta1");
     if (r->resource && !metrics)
         return false;
     struct aggregate *g = aggregate_find(r->api, group, version);
-    if (!g || (metrics && stays_here(r, g)))
+    if (metrics ? stays_here(r, g) : !g)
         return false;
-    if (!g->available)
+    if (!g)
+        fail_no_route(r);
+    else if (!g->available)
         fail_status(r, 503, "ServiceUnavailable", NULL, "service unavailable");
     else
         forward(r, g);

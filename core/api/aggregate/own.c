@@ -40,7 +40,6 @@ static const struct priority {
     {"discovery.k8s.io", "v1", 16200, 15},
     {"flowcontrol.apiserver.k8s.io", "v1", 16100, 21},
     {"resource.k8s.io", "v1", 15900, 15},
-    {"metrics.k8s.io", "v1beta1", 100, 100},
     {"machine.keelson.dev", "v1alpha1", 10, 10},
 };
 
@@ -98,7 +97,8 @@ static void say_available(struct api *api, struct arena *a, const char *name)
 static void settle(struct api *api, struct arena *a, struct schema_group_version gv)
 {
     const char *name = arena_printf(a, "%s.%s", gv.version, gv.group);
-    if (!name || aggregate_find(api, str_of(gv.group), str_of(gv.version)))
+    if (!name || cstr_eq(gv.group, METRICS_GROUP) ||
+        aggregate_find(api, str_of(gv.group), str_of(gv.version)))
         return;
     const struct json *o = object_load(api, a, "apiregistration.k8s.io", "apiservices", STR(""),
                                        str_of(name), NULL);
@@ -122,22 +122,43 @@ static bool served(const struct catalog *all, struct str group, struct str versi
     return false;
 }
 
+static bool is_own(const struct json *o)
+{
+    return !json_path(o, "spec.service") &&
+           json_str(json_get(json_path(o, "metadata.labels"), managed)).n;
+}
+
+/* Unless someone has given it a service since that revision. */
+static void delete_own(struct api *api, struct arena *a, const struct json *o, int64_t revision)
+{
+    const char *path = arena_printf(a, "%s/%s", collection, json_path_cstr(o, "metadata.name"));
+    const char *body = arena_printf(a, "{\"preconditions\":{\"resourceVersion\":\"%lld\"}}",
+                                    (long long)revision);
+    struct client *client = aggregates_client(api);
+    struct client_request r = {.method = "DELETE", .path = path, .body = str_of(body)};
+    if (client && path && body)
+        (void)!client_do(client, &r, sent, NULL, NULL);
+}
+
 static bool look_at(void *ctx, struct store_value *v)
 {
     struct gone *g = ctx;
     struct json *o;
-    if (json_parse(g->a, store_value_bytes(v), NULL, &o, NULL) < 0 ||
-        json_path(o, "spec.service") ||
-        !json_str(json_get(json_path(o, "metadata.labels"), managed)).n ||
-        served(g->all, json_path_str(o, "spec.group"), json_path_str(o, "spec.version")))
-        return true;
-    const char *path =
-        arena_printf(g->a, "%s/%s", collection, json_path_cstr(o, "metadata.name"));
-    struct client *client = aggregates_client(g->api);
-    struct client_request r = {.method = "DELETE", .path = path};
-    if (client && path)
-        (void)!client_do(client, &r, sent, NULL, NULL);
+    if (json_parse(g->a, store_value_bytes(v), NULL, &o, NULL) == 0 && is_own(o) &&
+        !served(g->all, json_path_str(o, "spec.group"), json_path_str(o, "spec.version")))
+        delete_own(g->api, g->a, o, v->mod_revision);
     return true;
+}
+
+void own_release_metrics(struct api *api)
+{
+    struct arena a CLEANUP_ARENA;
+    struct store_value *v;
+    arena_init(&a, OWN_BYTES);
+    const struct json *o = object_load(api, &a, "apiregistration.k8s.io", "apiservices", STR(""),
+                                       STR("v1beta1." METRICS_GROUP), &v);
+    if (o && is_own(o))
+        delete_own(api, &a, o, v->mod_revision);
 }
 
 void own_register(struct api *api)

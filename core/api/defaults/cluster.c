@@ -6,6 +6,7 @@
 #include "base/str_buffer.h"
 #include "client/cluster_switch.h"
 #include "codec/time.h"
+#include "link/disable.h"
 #include "storage/storage.h"
 
 #define OBJECT(group_, resource_, ns_, name_, ...) \
@@ -239,8 +240,7 @@ static void add_dns(struct defaults *d)
 static void add_storage_class(struct defaults *d)
 {
     const struct default_object class = OBJECT("storage.k8s.io", "storageclasses", "", "local");
-    const struct default_object record =
-        OBJECT("", "configmaps", "kube-system", "keelson-defaults");
+    const struct default_object record = OBJECT("", "configmaps", "kube-system", DEFAULTS_RECORD);
     if (exists(d, record))
         return;
     if (exists(d, class))
@@ -265,6 +265,8 @@ void defaults_add_initial(struct defaults *d)
     add(d, OBJECT("scheduling.k8s.io", "priorityclasses", "", "system-cluster-critical"),
         "{'value':2000000000,'description':'Used for system critical pods that must run in the "
         "cluster, but can be moved to another node if necessary.'}");
-    add_dns(d);
-    add_storage_class(d);
+    if (!disable_has(d->api->disabled, PART_DNS))
+        add_dns(d);
+    if (!disable_has(d->api->disabled, PART_LOCAL_STORAGE))
+        add_storage_class(d);
 }

@@ -105,8 +105,9 @@ static void written(void *ctx, const struct client_reply *r)
 static int send_write(struct entry *e, struct arena *a, const struct default_object *o,
                       const char *method, const struct json *body)
 {
-    const char *path = client_path(a, o->group, "v1", o->ns[0] ? o->ns : NULL, o->resource,
-                                   cstr_eq(method, "POST") ? NULL : o->name, NULL);
+    const char *path =
+        client_path(a, o->group, o->version ? o->version : "v1", o->ns[0] ? o->ns : NULL,
+                    o->resource, cstr_eq(method, "POST") ? NULL : o->name, NULL);
     CLEANUP_BUF struct buf text;
     buf_init(&text, LIMIT_BODY_BYTES);
     json_write(&text, body);
@@ -235,6 +236,7 @@ static void run_pass(void *ctx)
     defaults_add_serving_bundle(&d);
     if (!b->initial_done) {
         defaults_add_initial(&d);
+        defaults_add_disabled(&d);
         defaults_add_roles(&d);
     }
     defaults_add_flow_control(&d);

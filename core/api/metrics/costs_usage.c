@@ -74,7 +74,7 @@ static void request_more(struct costs *c)
         q.path = arena_printf(
             &c->object_scan.scratch,
             "/apis/metrics.k8s.io/v1beta1/pods?fieldSelector=spec.nodeName%%3D" STR_FMT "%s",
-            STR_ARG(n->name), c->observer ? "&machine=true" : "");
+            STR_ARG(n->name), c->observer ? "&machine=true" : "&machine=false");
         if (n->ready && q.path && client_do(front, &q, on_response, n, &n->call) == 0)
             c->asking++;
     }

@@ -14,6 +14,9 @@
 #include "api/metrics/object_scan.h"
 #include "api/usage/history.h"
 
+/* The client of api_front. Others who may read pod metrics must not see machines and volumes. */
+#define USAGE_SAMPLER "system:serviceaccount:kube-system:horizontal-pod-autoscaler"
+
 /* For each so many, samples are one more minute apart; the minutes between repeat the last one. */
 enum { USAGE_NODES_PER_MINUTE = 1000, USAGE_PODS_PER_MINUTE = 30000 };
 

@@ -7,6 +7,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "link/disable.h"
 
 enum { TEXT_BYTES = 64 * 1024 };
 
@@ -28,13 +29,19 @@ static const char *not_started(const struct api *api)
 static const struct component {
     const char *name;
     const char *(*problem)(const struct api *api); /* NULL: none */
+    const char *part;                              /* that disables it, or NULL */
 } components[] = {
-    {"controller-manager", not_started},
-    {"scheduler", not_started},
-    {"etcd-0", store_problem},
+    {"controller-manager", not_started, PART_CONTROLLERS},
+    {"scheduler", not_started, PART_SCHEDULER},
+    {"etcd-0", store_problem, NULL},
 };
 
 enum { COMPONENTS = sizeof components / sizeof components[0] };
+
+static bool is_disabled(const struct api *api, const struct component *c)
+{
+    return c->part && disable_has(api->disabled, c->part);
+}
 
 /* In the form that objects are stored in. */
 static struct str describe(struct api_request *r, const struct component *c)
@@ -66,7 +73,8 @@ static void list(struct api_request *r)
         struct str stored = describe(r, &components[i]);
         if (!stored.p)
             rc = -E_NOMEM;
-        if (rc || (s.key_name.n && !str_is(s.key_name, components[i].name)))
+        if (rc || is_disabled(r->api, &components[i]) ||
+            (s.key_name.n && !str_is(s.key_name, components[i].name)))
             continue;
         if (text && !first)
             buf_putc(&out, ',');
@@ -90,7 +98,7 @@ void component_status_handle(struct api_request *r)
         return;
     }
     for (size_t i = 0; i < COMPONENTS; i++)
-        if (str_is(r->url.name, components[i].name)) {
+        if (str_is(r->url.name, components[i].name) && !is_disabled(r->api, &components[i])) {
             struct str stored = describe(r, &components[i]);
             if (stored.p)
                 reply_stored(r, 200, r->resource, stored, 0);

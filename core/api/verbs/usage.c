@@ -1,5 +1,6 @@
 /* Serves metrics.k8s.io by querying kubelets; nothing is stored. A get goes to the object's node.
  * For a list this file selects the relevant nodes, and the transport merges their responses. */
+#include "api/metrics/usage.h"
 #include "api/object.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -8,9 +9,6 @@
 #include "api/write.h"
 #include "codec/condition.h"
 #include "codec/selector.h"
-
-/* The client of api_front. Others who may read pod metrics must not see machines and volumes. */
-#define SAMPLER "system:serviceaccount:kube-system:horizontal-pod-autoscaler"
 
 enum { TARGET_BYTES = 16 * 1024 };
 
@@ -147,7 +145,8 @@ static const char *target_of(struct api_request *r, bool of_nodes)
         {STR("name"), r->url.name},
         {STR("labelSelector"), url_param(&r->url, "labelSelector")},
         {STR("fieldSelector"), url_param(&r->url, "fieldSelector")},
-        {STR("machine"), cstr_eq(r->user.name, SAMPLER) ? url_param(&r->url, "machine") : STR("")},
+        {STR("machine"),
+         cstr_eq(r->user.name, USAGE_SAMPLER) ? url_param(&r->url, "machine") : STR("")},
     };
     struct buf target CLEANUP_BUF;
     buf_init(&target, TARGET_BYTES);

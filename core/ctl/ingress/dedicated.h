@@ -19,7 +19,6 @@
 #define DEDICATED_ADDRESS     INGRESS_ANNOTATION "address"             /* of a class or Gateway */
 #define DEDICATED_CLASS       INGRESS_ANNOTATION "load-balancer-class" /* of a class */
 #define DEDICATED_ANNOTATIONS INGRESS_ANNOTATION "service-annotations" /* of a class */
-#define DEDICATED_LABEL       INGRESS_ANNOTATION "dedicated-address"   /* of a Service */
 enum { DEDICATED_REQUESTS = 16 };                                      /* Gateway API's bound */
 
 /* ---- placement.c ---- */

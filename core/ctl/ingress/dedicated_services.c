@@ -152,7 +152,7 @@ static void settle_slices(struct job *j, const struct json *service, const struc
     }
     for (slice = json_first(slices); slice; slice = slice->next) {
         label(j, slice, "kubernetes.io/service-name", json_path_cstr(service, "metadata.name"));
-        label(j, slice, "endpointslice.kubernetes.io/managed-by", "ingress.keelson.dev");
+        label(j, slice, "endpointslice.kubernetes.io/managed-by", DEDICATED_MANAGER);
         json_set_cstr(j->a, slice, "addressType", six ? "IPv6" : "IPv4");
         add_ports(j, slice, ports, false);
         apply(j, KIND_SLICE, slice);

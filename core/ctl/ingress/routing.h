@@ -24,9 +24,6 @@
 #include "schema/gateway_api.h"
 
 #define ROUTING_CONTROLLER  "keelson.dev/ingress"
-#define ROUTING_COMPONENT   "ingress-controller"
-#define ROUTING_CLASS       "keelson" /* is made when an object names it */
-#define ROUTING_SET_TYPE    INGRESS_ANNOTATION "routes"
 #define ROUTING_SOURCE      INGRESS_ANNOTATION "source"       /* of a set: its job's key */
 #define ROUTING_CLAIMS      INGRESS_ANNOTATION "claims"       /* of a set */
 #define ROUTING_SHARED      INGRESS_ANNOTATION "shared-hosts" /* of a class */

@@ -10,8 +10,7 @@
 #include "client/selector_index.h"
 #include "ctl/ctl_int.h"
 
-#define GROUP      "machine.keelson.dev"
-#define MANAGED_BY GROUP "/managed-by" /* only what has this label is deleted */
+#define GROUP "machine.keelson.dev"
 enum { GATHER_MS = 20 };
 
 struct group {
@@ -346,7 +345,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (!path || (policy && (!g || g->incomplete)))
         return err_set(err, E_NOMEM, "out of memory");
     if (!policy) {
-        if (stored && json_get(json_path(object_json(stored, a), "metadata.labels"), MANAGED_BY))
+        if (stored &&
+            json_get(json_path(object_json(stored, a), "metadata.labels"), ADDRESS_GROUPS_LABEL))
             plan_delete(p, path, stored, NULL, u->stored);
         return 0;
     }
@@ -358,7 +358,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     json_set_cstr(a, object, "kind", "AddressGroup");
     struct json *metadata = json_object_at(a, object, "metadata");
     json_set_cstr(a, metadata, "name", name);
-    json_set_cstr(a, json_object_at(a, metadata, "labels"), MANAGED_BY, "address-group-controller");
+    json_set_cstr(a, json_object_at(a, metadata, "labels"), ADDRESS_GROUPS_LABEL,
+                  "address-group-controller");
     json_set(a, object, "spec", json_clone(a, g->is.spec));
     json_set(a, object, "addresses", now);
     if (a->failed)

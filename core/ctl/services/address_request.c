@@ -116,6 +116,8 @@ void address_request_index(const struct json *service, void (*emit)(void *, cons
     emit_address(LB_REQUESTS, json_path_str(service, "spec.loadBalancerIP"), emit, arg);
     while (str_split(&list, ',', &part))
         emit_address(LB_REQUESTS, part, emit, arg);
+    for (list = json_str(pinned_address_annotation(service)); str_split(&list, ',', &part);)
+        emit_address(LB_REQUESTS, part, emit, arg);
 }
 
 bool address_request_is_specific(const struct address_request *r)

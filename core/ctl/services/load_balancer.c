@@ -3,11 +3,9 @@
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "client/route_set.h"
 #include "codec/condition.h"
 #include "ctl/services/load_balancer_int.h"
-
-/* Of the Service that holds the address of a Gateway or IngressClass, which is to be no node's. */
-#define DEDICATED_LABEL "ingress.keelson.dev/dedicated-address"
 
 enum { KEY_BYTES = 512 };
 
@@ -187,7 +185,7 @@ static enum provider next_provider(struct balancer_job *j, enum provider present
     const bool dedicated = json_get(json_path(j->service, "metadata.labels"), DEDICATED_LABEL);
     if (present == PROVIDER_OTHER)
         return present;
-    if (!wants_address(j->service))
+    if (j->u->withdraws || !wants_address(j->service))
         return PROVIDER_NONE;
     if (!dedicated && node_addresses_requested(j) && !pool_addresses_kept(j))
         return PROVIDER_NODES;
@@ -200,6 +198,7 @@ static enum provider next_provider(struct balancer_job *j, enum provider present
 
 static void decide(struct balancer_job *j)
 {
+    const bool pinned = pinned_address_request(j);
     const enum provider next = next_provider(j, present_provider(j));
     if (next != PROVIDER_OTHER)
         json_remove(json_get(j->status, "loadBalancer"), "ingress");
@@ -213,6 +212,7 @@ static void decide(struct balancer_job *j)
         pool_addresses_assign(j);
     else if (next == PROVIDER_NODES)
         node_addresses_assign(j);
+    pinned_address_report(j, next == PROVIDER_POOL || next == PROVIDER_NODES, pinned);
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
@@ -302,4 +302,26 @@ int load_balancer_start(struct ctl *c)
         rc = ctl_unit_listen(unit, "/apis/machine.keelson.dev/v1alpha1/addresspools", pool_changed,
                              &u->pools);
     return rc < 0 ? rc : node_addresses_start(u);
+}
+
+static void withdraw_changed(void *unit, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA = {0};
+    (void)old;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (new && (json_count(json_path(object_read(new, &a), "status.conditions")) || a.failed))
+        enqueue(unit, new);
+}
+
+int load_balancer_withdraw_start(struct ctl *c)
+{
+    struct ctl_unit *unit;
+    int rc = ctl_unit_new(c, sizeof(struct balancers), "load-balancer", reconcile, &unit);
+    if (rc < 0)
+        return rc;
+    struct balancers *u = (struct balancers *)unit;
+    unit->done = done;
+    u->withdraws = true;
+    rc = ctl_unit_listen(unit, "/api/v1/services", withdraw_changed, &u->services);
+    return rc < 0 ? rc : ctl_unit_cache(unit, "/api/v1/nodes", &u->nodes);
 }

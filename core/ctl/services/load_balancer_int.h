@@ -3,6 +3,7 @@
  *
  *   load_balancer.c     decides who provides a Service's addresses, and writes the status
  *   address_request.c   what a Service requests, in Keelson's terms and in MetalLB's
+ *   pinned_address.c    what it requests in Cilium's and kube-vip's
  *   pool_addresses.c    addresses from AddressPools
  *   node_addresses.c    the nodes' addresses (client/node_balancer.h); node_ports.c: their ports
  *
@@ -38,6 +39,7 @@ struct balancers {
     struct map blocked;  /* keys that wait for the end of a promise */
     struct map reached;  /* first address of a range -> struct net_addr: where its search ended */
     struct map told;
+    bool withdraws; /* the part is disabled: it has only `services` and `nodes` */
 };
 
 struct address_request {
@@ -86,6 +88,13 @@ const char *address_request_sharing_key(const struct json *service);
 const char *address_request_sharing_token(const char *key, char ret_token[LB_TOKEN_BYTES]);
 /* Why the two cannot have one address, or NULL. */
 const char *address_request_conflict(const struct json *service, const struct json *other);
+
+/* ---- pinned_address.c ---- */
+const struct json *pinned_address_annotation(const struct json *service); /* or NULL */
+/* Adds the annotation to j->request. False: there is none, or it does not apply. */
+bool pinned_address_request(struct balancer_job *j);
+/* After the assignment. provided: by this controller; requested: the result of the above. */
+void pinned_address_report(struct balancer_job *j, bool provided, bool requested);
 
 /* ---- pool_addresses.c ---- */
 bool pool_addresses_offered(struct balancer_job *j); /* to Services that request nothing */

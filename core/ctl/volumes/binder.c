@@ -15,6 +15,7 @@
 #include "base/str_buffer.h"
 #include "client/free_volumes.h"
 #include "codec/quantity.h"
+#include "link/disable.h"
 
 #define COMPONENT "persistentvolume-controller"
 #define OLD_PROVISIONER "volume.beta.kubernetes.io/storage-provisioner"
@@ -198,6 +199,11 @@ static void ask_provisioner(struct look *l, const char *provisioner)
     if (cstr_eq(provisioner, STORAGE_LOCAL) && !storage_annotation(l->claim, STORAGE_SELECTED_NODE).n) {
         fail(l, "classes of " STORAGE_LOCAL " must have volumeBindingMode WaitForFirstConsumer: the scheduler "
                                             "selects the node for the volume");
+        return;
+    }
+    if (cstr_eq(provisioner, STORAGE_LOCAL) && disable_has_controller(l->b->unit.ctl->disabled, "local-volumes")) {
+        fail(l, "the provisioner " STORAGE_LOCAL " is turned off: use another StorageClass, or remove " PART_LOCAL_STORAGE
+                " from the configuration key " DISABLE_KEY);
         return;
     }
     bool asked = binder_annotate(l->a, l->claim, OLD_PROVISIONER, provisioner);
@@ -500,5 +506,7 @@ int volume_binder_start(struct ctl *c)
         rc = cache_index_add_ordered(b->claims, "binder", index_claim);
     if (rc == 0)
         rc = free_volumes_index(b->volumes);
+    if (rc == 0)
+        rc = cache_index_add(b->volumes, "storage", storage_index_volume);
     return rc < 0 ? rc : cache_index_add(b->pods, "claim", storage_index_pod_claims);
 }

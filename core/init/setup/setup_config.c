@@ -23,7 +23,8 @@ int setup_parse_config(struct setup *s, int fd, const char *file, struct err *er
         return rc;
     if ((rc = file_read_fd(fd, text, CONFIG_FILE_MOST, &n, err)) < 0)
         return err_wrap(err, rc, "%s", file);
-    if ((rc = config_parse(file, str_make(text, n), c, err)) < 0)
+    if ((rc = config_parse(file, str_make(text, n), c, err)) < 0 ||
+        (rc = config_sources_apply_flags(&a, &sources, c, err)) < 0)
         return rc;
     sources.file = str_make(text, n);
     if ((rc = setup_put_sources(s->result, &sources, err)) < 0)

@@ -31,6 +31,7 @@
 #include "keys/keys_client.h"
 #include "keys/rotation/certificate_usage.h"
 #include "keys/store_keys.h"
+#include "link/disable.h"
 #include "main/control/control_front.h"
 #include "main/control/control_lead.h"
 #include "main/control/control_reach.h"
@@ -457,6 +458,7 @@ static void start_api(struct control *c)
         .pod_security = json_path(c->env->settings, "api.pod_security"),
         .pod_security_minor = (unsigned)json_path_i64(c->env->settings, "api.pod_security_minor_version", 0),
         .configuration_rules = &config_rules,
+        .disabled = json_get(c->env->settings, DISABLE_KEY),
         .prices = json_get(c->env->settings, "costs"),
         .replicas = {.connected = peer_connected, .address = c->peer_address, .go_on_alone = go_on_alone, .ctx = c},
         .ctx = c->keys,

@@ -11,6 +11,7 @@
 #include "ctl/ctl.h"
 #include "ctl/metrics.h"
 #include "keys/rotation/ca_controller.h"
+#include "link/disable.h"
 #include "loop/activity.h"
 #include "port/zone_dir.h"
 #include "port/file.h"
@@ -183,7 +184,8 @@ static void write_metrics(void *ctx, struct buf *out)
 {
     const struct control_lead *l = ctx;
     ctl_write_metrics(l->ctl, out);
-    sched_write_metrics(l->promoted ? l->promoted : l->sched, out);
+    if (l->promoted || l->sched)
+        sched_write_metrics(l->promoted ? l->promoted : l->sched, out);
 }
 
 static int start_clients(struct control_lead *l, struct err *err)
@@ -208,6 +210,7 @@ static int start_clients(struct control_lead *l, struct err *err)
     if ((rc = cache_set_new(&l->client, &l->caches)) < 0)
         return err_set(err, -rc, "caches: %s", err_text(rc));
     o.caches = l->caches;
+    o.disabled = json_get(l->o.env->settings, DISABLE_KEY);
     if ((rc = role_env_url_client(l->o.env, &o.http, err)) < 0)
         return rc;
     set_api_addrs(&l->o.env->start, &o);
@@ -219,7 +222,7 @@ static int start_clients(struct control_lead *l, struct err *err)
         return err_wrap(err, rc, "controllers");
     struct sched_options sched = {.client = &l->sched_client, .caches = l->caches, .http = o.http,
                                   .config = json_get(l->o.env->settings, "scheduler"), .zones = &zone_dir};
-    if (!l->promoted && (rc = sched_new(&sched, &l->sched, err)) < 0)
+    if (!l->promoted && !disable_has(o.disabled, PART_SCHEDULER) && (rc = sched_new(&sched, &l->sched, err)) < 0)
         return err_wrap(err, rc, "scheduler");
     metrics_add_collector(api_metrics_registry(l->o.api), &l->metrics);
     if ((rc = token_renewal_new(l->o.api, &l->tokens)) < 0)

@@ -5,6 +5,7 @@
 #include "api/verbs/node_pods.h"
 #include "base/log.h"
 #include "client/catch_up.h"
+#include "link/disable.h"
 #include "port/zone_dir.h"
 #include "sched/sched.h"
 
@@ -105,7 +106,7 @@ static void pod_changed(void *ctx, const struct store_event *e)
 
 void standby_enable(struct standby *s)
 {
-    s->enabled = true;
+    s->enabled = !disable_has(json_get(s->o.env->settings, DISABLE_KEY), PART_SCHEDULER);
     loop_defer(s->o.env->loop, &s->check);
 }
 

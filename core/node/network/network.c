@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "link/disable.h"
 #include "node/context.h"
 #include "node/network/ipam.h"
 #include "node/pod.h"
@@ -136,7 +137,8 @@ static void ask(struct network *w)
     w->asking = true;
     struct runtime_network net = {
         .pods = w->range[w->family], .cluster = w->family ? w->node->o.pod_range6 : w->node->o.pod_range,
-        .dns = w->node->o.cluster_dns};
+        .dns = w->node->o.cluster_dns,
+        .dns_disabled = disable_has(json_get(w->node->o.settings, DISABLE_KEY), PART_DNS)};
     rt->ops->network_setup(rt->self, &net, done, w);
 }
 

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "client/address_group.h"
+#include "link/disable.h"
 #include "node/context.h"
 #include "node/network/network.h"
 #include "node/pod.h"
@@ -32,7 +33,7 @@ struct subject { /* a pod with an address */
 
 struct policies {
     struct node *node;
-    struct cache *policies, *groups; /* groups: NULL until one is needed */
+    struct cache *policies, *groups; /* NULL: the part is disabled; until one is needed */
     struct map subjects;             /* by uid */
     struct loop_timer timer, repeat_events, retry;
     int64_t requested_ms;
@@ -109,9 +110,11 @@ static void subject_free(void *value)
     mem_free(s);
 }
 
-static bool has_network(const struct pod *p)
+/* While the part is disabled no pod is, and so the runtime gets an empty table. */
+static bool is_subject(const struct pod *p)
 {
-    return !network_is_host(p) && network_addrs(p).count > 0 && p->state != POD_GONE;
+    return p->node->policies->policies && !network_is_host(p) && network_addrs(p).count > 0 &&
+           p->state != POD_GONE;
 }
 
 /* NULL: out of memory. */
@@ -141,7 +144,7 @@ static uint64_t hash_addr(uint64_t h, const struct net_addr *a)
 
 void policies_sync(struct step *s)
 {
-    if (!has_network(s->pod)) {
+    if (!is_subject(s->pod)) {
         policies_forget(s->pod);
         return;
     }
@@ -182,7 +185,7 @@ bool policies_enforced(struct step *s)
 {
     struct policies *w = s->pod->node->policies;
     struct search search = {.pod = s->tree};
-    if (!has_network(s->pod))
+    if (!is_subject(s->pod))
         return true;
     struct subject *subject = subject_of(s->pod);
     if (!subject) {
@@ -266,7 +269,7 @@ static bool find_subjects(struct node *n)
     void *pod;
     map_iter_init(&n->pods, &it);
     while (map_iter_next(&n->pods, &it, &uid, &pod))
-        if (has_network(pod) && !subject_of(pod))
+        if (is_subject(pod) && !subject_of(pod))
             return false;
     return true;
 }
@@ -468,7 +471,7 @@ static void run_round(void *ctx)
     struct round r = {
         .w = w,
         .in = {.arena = &r.arena, .group = use_group, .ctx = &r, .max_entries = MAX_RULE_ENTRIES}};
-    if (!network_up(w->node->network) || !cache_synced(w->policies))
+    if (!network_up(w->node->network) || (w->policies && !cache_synced(w->policies)))
         return;
     if (!w->in_step) {
         members_clear(&w->members);
@@ -500,6 +503,10 @@ int policies_new(struct node *n, struct policies **ret_policies)
     loop_timer_init(&w->repeat_events, repeat_events, w);
     loop_timer_init(&w->retry, schedule, w);
     buf_init(&w->given, ENTRIES_MAX * sizeof(struct policy_entry));
+    if (disable_has(json_get(n->o.settings, DISABLE_KEY), PART_NETWORK_POLICY)) {
+        *ret_policies = w;
+        return 0;
+    }
     int rc = watch(w, NETWORK_POLICIES_PATH, &of_policies, &w->policies);
     if (rc < 0 || (rc = cache_index_add(w->policies, "namespace", cache_index_namespace)) < 0) {
         policies_free(w);

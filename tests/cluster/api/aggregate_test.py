@@ -297,7 +297,8 @@ def metrics(c: Control) -> None:
 
     for service, taken_over in (("hook", True), ("absent", False)):
         spec = {"caBundle": wardle.bundle(), "service": {"namespace": "default", "name": service, "port": 443}}
-        c.api.patch("apiservice", "v1beta1.metrics.k8s.io", {"spec": spec})
+        c.api.apply(thing("APIService", "v1beta1.metrics.k8s.io", "apiregistration.k8s.io/v1", spec={
+            "group": "metrics.k8s.io", "version": "v1beta1", "groupPriorityMinimum": 100, "versionPriority": 100, **spec}))
         cluster.retry(lambda: expect(theirs("/pods") == taken_over, service))
         expect(not theirs("/pods?fieldSelector=spec.nodeName%3Da"), "by node")
         expect(c.k("api-versions").split().count("metrics.k8s.io/v1beta1") == 1, "once in discovery")

@@ -178,6 +178,30 @@ static void hints_count_if_all_ready_endpoints_have_them_and_one_is_for_here(voi
     }
 }
 
+static void only_a_user_s_endpoints_of_kube_dns_take_the_dns_address(void **state)
+{
+    static const struct {
+        const char *namespace, *address, *manager, *ready;
+        size_t rules;
+    } cases[] = {
+        {"default", "\"clusterIP\":\"10.96.0.10\"", "user", "true", 0},
+        {"kube-system", "\"externalIPs\":[\"10.96.0.10\"]", "user", "true", 0},
+        {"kube-system", "\"clusterIP\":\"10.96.0.10\"", "cluster-dns.keelson.dev", "true", 0},
+        {"kube-system", "\"clusterIP\":\"10.96.0.10\"", "user", "false", 0},
+        {"kube-system", "\"clusterIP\":\"10.96.0.10\"", "user", "true", 1},
+    };
+    (void)state;
+    in.dns_addr.port = 53;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        add(arena_printf(&arena, "{\"metadata\":{\"namespace\":\"%s\",\"name\":\"kube-dns\"},\"spec\":{%s,\"ports\":[{\"port\":53}]}}",
+                         cases[i].namespace, cases[i].address),
+            arena_printf(&arena, "{\"metadata\":{\"labels\":{\"endpointslice.kubernetes.io/managed-by\":\"%s\"}},\"ports\":[{\"port\":1}],"
+                                 "\"endpoints\":[{\"addresses\":[\"10.244.0.5\"],\"conditions\":{\"ready\":%s}}]}",
+                         cases[i].manager, cases[i].ready));
+        assert_int_equal(in.service_count, cases[i].rules);
+    }
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 int main(void)
 {
@@ -191,6 +215,7 @@ int main(void)
         T(an_address_that_the_api_has_not_checked_is_no_backend),
         T(a_balancer_without_an_ip_takes_no_port_of_the_node),
         T(what_has_no_rules_gets_none),
+        T(only_a_user_s_endpoints_of_kube_dns_take_the_dns_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
