@@ -11,6 +11,7 @@ static const struct {
     const char *controller, *part;
 } of_parts[] = {
     {"address-group", PART_NETWORK_POLICY},
+    {"dns-endpoints", PART_DNS},
     {"ingress", PART_INGRESS},
     {"load-balancer", PART_LOAD_BALANCERS},
     {"local-volumes", PART_LOCAL_STORAGE},

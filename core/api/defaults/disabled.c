@@ -49,6 +49,12 @@ static bool is_dedicated_slice(const struct json *slice)
     return str_is(label_of(slice, "endpointslice.kubernetes.io/managed-by"), DEDICATED_MANAGER);
 }
 
+static bool is_dns_slice(const struct json *slice)
+{
+    return str_is(label_of(slice, "endpointslice.kubernetes.io/managed-by"),
+                  "cluster-dns.keelson.dev");
+}
+
 static bool is_computed_group(const struct json *group)
 {
     return label_of(group, ADDRESS_GROUPS_LABEL).n;
@@ -62,6 +68,7 @@ static const struct leftover {
     const char *version; /* NULL: v1 */
 } leftovers[] = {
     {PART_DNS, "", "services", "kube-system", "kube-dns", .is_ours = is_unedited},
+    {PART_DNS, "discovery.k8s.io", "endpointslices", "kube-system", .is_ours = is_dns_slice},
     {PART_LOCAL_STORAGE, "storage.k8s.io", "storageclasses", "", "local", .is_ours = is_unedited},
     /* So that the class is created again with the part. */
     {PART_LOCAL_STORAGE, "", "configmaps", "kube-system", DEFAULTS_RECORD, .is_ours = is_unedited},
