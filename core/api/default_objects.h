@@ -47,6 +47,7 @@ bool defaults_any_stored(struct defaults *d, const char *group, const char *reso
 void defaults_add_initial(struct defaults *d);
 void defaults_add_disabled(struct defaults *d); /* deletions */
 void defaults_add_roles(struct defaults *d);    /* auth/default_roles.c */
+void defaults_add_kubeadm(struct defaults *d);  /* a part of defaults_add_initial */
 
 void defaults_add_cluster(struct defaults *d);
 void defaults_add_serving_bundle(struct defaults *d);

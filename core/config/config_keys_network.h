@@ -120,6 +120,12 @@
          .default_text = "enabled when NAT is detected",                                           \
          .description = "keep a reverse tunnel open from this worker, for API servers that "       \
                         "cannot connect to it"},                                                   \
+        {"network.loopback_api_port",                                                              \
+         .type = CONFIG_INTEGER,                                                                   \
+         .restarts = RESTART(NODE),                                                                \
+         .max = UINT16_MAX,                                                                        \
+         .preset = "7445",                                                                         \
+         .description = "TCP port of 127.0.0.1 that leads to an API server; 0 closes it"},         \
         {"network.mdns", .type = CONFIG_BOOL, .restarts = RESTART(MDNS), .default_text = "`true`", \
          .description =                                                                            \
              "announce a control plane node's API on the LAN by mDNS, so that nodes can "          \

@@ -25,6 +25,7 @@ static const struct {
     {"endpointslice", "endpointslice-controller", endpointslice_start},
     {"endpoints", "endpoint-controller", endpoints_start},
     {"endpointslice-mirroring", "endpointslicemirroring-controller", mirroring_start},
+    {"dns-endpoints", "endpointslice-controller", dns_endpoints_start},
     {"storage-migration", "storage-version-migrator-controller", storage_migration_start},
     {"serviceaccount", "service-account-controller", serviceaccount_start},
     {"pod-certificate-cleaner", "podcertificaterequestcleaner", pod_certificate_cleaner_start},

@@ -79,6 +79,7 @@ ctl_start_fn replicaset_start, replication_controller_start, deployment_start, e
 ctl_start_fn machine_reset_start, node_rename_start, stale_disruption_start;
 ctl_start_fn attach_detach_start, revocation_notice_start;
 ctl_start_fn address_groups_start, load_balancer_start, load_balancer_withdraw_start, routing_start;
+ctl_start_fn dns_endpoints_start;
 ctl_start_fn statefulset_start, daemonset_start, mirroring_start, storage_migration_start, pod_certificate_cleaner_start;
 ctl_start_fn configuration_start, upgrade_start;
 ctl_start_fn pod_claims_start, claim_release_start, device_taints_start;

@@ -8,10 +8,13 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/offline.h"
+#include "dns/clients.h"
 #include "dns/resolver.h"
+#include "port/dns_socket.h"
 #include "port/sockets.h"
 
 enum { MAX_STREAMS = 128, STREAM_IDLE_MS = 10 * 1000, SYNC_PATIENCE_MS = 3000 };
+enum { BIND_RETRY_MS = 5000, BACKLOG = 128, REFUSAL_LOG_MS = 10 * 60 * 1000 };
 enum { QUERY_BYTES = 1232 }; /* as our OPT records say */
 
 struct dns {
@@ -21,6 +24,11 @@ struct dns {
     struct forward *forward;
     struct resolver *resolver;
     struct loop_fd udp, tcp;
+    struct loop_fd node_udp, node_tcp; /* at node_addr, if node_open */
+    struct net_addr node_addr;
+    struct loop_timer bind;
+    bool node_open, bind_failed, reading;
+    int64_t refusal_log_due_ms;
     struct loop_timer patience;
     struct loop_task flush;
     struct list streams; /* the longest silent first */
@@ -36,6 +44,20 @@ struct stream {
     struct conn *conn;
     struct buf in;
 };
+
+static bool admits_at_node(struct dns *d, const struct net_addr *peer)
+{
+    char text[NET_ADDR_TEXT];
+    if (net_addr_same_ip(peer, &d->node_addr) || clients_include(&d->zone, peer))
+        return true;
+    if (loop_now_ms(d->loop) >= d->refusal_log_due_ms) {
+        d->refusal_log_due_ms = loop_now_ms(d->loop) + REFUSAL_LOG_MS;
+        log_warn("ignoring queries from %s, which is neither in the cluster's pod CIDR nor a "
+                 "node's InternalIP",
+                 net_addr_format(peer, false, text));
+    }
+    return false;
+}
 
 /* ---- UDP ---- */
 
@@ -55,6 +77,12 @@ static void send_answer(void *ctx, const struct resolver_client *to, struct str 
             conn_finish(s->conn);
         return;
     }
+    if (to->at_node) {
+        if (d->node_open)
+            (void)!d->o.net.ops->send_to(d->o.net.ctx, d->node_udp.fd, answer.p, answer.n,
+                                         &to->addr);
+        return;
+    }
     if (d->out_count == SOCKETS_BATCH || d->out_size + answer.n > sizeof d->out_bytes)
         flush(d);
     char *copy = memcpy(d->out_bytes + d->out_size, answer.p, answer.n);
@@ -63,18 +91,30 @@ static void send_answer(void *ctx, const struct resolver_client *to, struct str 
     loop_defer(d->loop, &d->flush);
 }
 
-static void on_udp(void *ctx, unsigned events)
+static void receive(struct dns *d, bool at_node)
 {
-    struct dns *d = ctx;
     char bytes[SOCKETS_BATCH][QUERY_BYTES];
     struct datagram in[SOCKETS_BATCH];
-    (void)events;
     for (size_t i = 0; i < SOCKETS_BATCH; i++)
         in[i].bytes = bytes[i];
-    const size_t count = sockets_receive(d->udp.fd, in, QUERY_BYTES);
+    const size_t count = sockets_receive(at_node ? d->node_udp.fd : d->udp.fd, in, QUERY_BYTES);
     for (size_t i = 0; i < count; i++)
-        resolver_ask(d->resolver, &(struct resolver_client){.addr = in[i].peer},
-                     str_make(in[i].bytes, in[i].size));
+        if (!at_node || admits_at_node(d, &in[i].peer))
+            resolver_ask(d->resolver,
+                         &(struct resolver_client){.addr = in[i].peer, .at_node = at_node},
+                         str_make(in[i].bytes, in[i].size));
+}
+
+static void on_udp(void *ctx, unsigned events)
+{
+    (void)events;
+    receive(ctx, false);
+}
+
+static void on_node_udp(void *ctx, unsigned events)
+{
+    (void)events;
+    receive(ctx, true);
 }
 
 /* ---- TCP ---- */
@@ -111,15 +151,17 @@ static void stream_data(void *ctx, struct str bytes)
         stream_free(s);
 }
 
-static void on_tcp(void *ctx, unsigned events)
+static void accept_stream(struct dns *d, bool at_node)
 {
     static const struct conn_handlers handlers = {.data = stream_data, .closed = stream_closed};
-    struct dns *d = ctx;
     struct net_addr peer;
     int fd;
-    (void)events;
-    if (d->o.net.ops->accept(d->o.net.ctx, d->tcp.fd, &fd, &peer) < 0)
+    if (d->o.net.ops->accept(d->o.net.ctx, at_node ? d->node_tcp.fd : d->tcp.fd, &fd, &peer) < 0)
         return;
+    if (at_node && !admits_at_node(d, &peer)) {
+        d->o.net.ops->close(d->o.net.ctx, fd);
+        return;
+    }
     if (d->stream_count >= MAX_STREAMS)
         stream_free(LIST_FIRST(&d->streams, struct stream, link));
     struct stream *s = mem_zalloc(sizeof *s);
@@ -137,6 +179,74 @@ static void on_tcp(void *ctx, unsigned events)
     conn_deadline(s->conn, STREAM_IDLE_MS);
 }
 
+static void on_tcp(void *ctx, unsigned events)
+{
+    (void)events;
+    accept_stream(ctx, false);
+}
+
+static void on_node_tcp(void *ctx, unsigned events)
+{
+    (void)events;
+    accept_stream(ctx, true);
+}
+
+/* ---- the sockets at the node's address ---- */
+
+static void close_socket(struct dns *d, struct loop_fd *socket, int fd)
+{
+    loop_fd_remove(d->loop, socket);
+    if (fd >= 0)
+        d->o.net.ops->close(d->o.net.ctx, fd);
+}
+
+static void close_at_node(struct dns *d)
+{
+    loop_timer_cancel(d->loop, &d->bind);
+    if (!d->node_open)
+        return;
+    close_socket(d, &d->node_udp, d->node_udp.fd);
+    close_socket(d, &d->node_tcp, d->node_tcp.fd);
+    d->node_open = false;
+}
+
+static void open_at_node(void *ctx)
+{
+    struct dns *d = ctx;
+    const struct net net = d->o.net;
+    char text[NET_ADDR_TEXT];
+    int udp = -1, tcp = -1, rc;
+    if (!d->reading || d->node_open || !d->node_addr.family)
+        return;
+    if ((rc = net.ops->udp_open(net.ctx, &d->node_addr, &udp)) < 0 ||
+        (rc = net.ops->listen(net.ctx, &d->node_addr, BACKLOG, &tcp)) < 0 ||
+        (rc = loop_fd_add(d->loop, &d->node_udp, udp, POLL_IN)) < 0 ||
+        (rc = loop_fd_add(d->loop, &d->node_tcp, tcp, POLL_IN)) < 0) {
+        close_socket(d, &d->node_udp, udp);
+        close_socket(d, &d->node_tcp, tcp);
+        if (!d->bind_failed)
+            log_warn("cannot listen at %s, an endpoint of kube-dns: is that port free? Retrying",
+                     net_addr_format(&d->node_addr, true, text));
+        loop_timer_set(d->loop, &d->bind, BIND_RETRY_MS);
+    }
+    d->node_open = rc == 0;
+    d->bind_failed = rc < 0;
+}
+
+void dns_set_node_addrs(struct dns *d, const struct net_addr *addrs, size_t count)
+{
+    struct net_addr first = {0};
+    for (size_t i = 0; i < count && !first.family; i++)
+        if (addrs[i].family == 4)
+            first = addrs[i];
+    if (net_addr_same_ip(&first, &d->node_addr))
+        return;
+    close_at_node(d);
+    d->node_addr = first;
+    d->node_addr.port = CLUSTER_DNS_SOCKET_PORT;
+    open_at_node(d);
+}
+
 /* ---- life ---- */
 
 static void begin_reading(void *ctx)
@@ -145,6 +255,8 @@ static void begin_reading(void *ctx)
     loop_timer_cancel(d->loop, &d->patience);
     loop_fd_set(d->loop, &d->udp, POLL_IN);
     loop_fd_set(d->loop, &d->tcp, POLL_IN);
+    d->reading = true;
+    open_at_node(d);
 }
 
 static void synced(void *ctx)
@@ -194,6 +306,8 @@ static int open_zone(struct dns *d)
         rc = cache_new_metadata(c, "/api/v1/namespaces", &d->zone.namespaces);
     if (rc == 0)
         rc = zone_init(&d->zone);
+    if (rc == 0)
+        rc = clients_init(&d->zone);
     struct cache *const all[] = {d->zone.services, d->zone.slices, d->zone.namespaces};
     for (size_t i = 0; i < sizeof all / sizeof all[0] && rc == 0; i++)
         if ((rc = offline_track(d->o.offline, all[i])) == 0)
@@ -205,6 +319,7 @@ static void release(struct dns *d)
 {
     while (!list_empty(&d->streams))
         stream_free(LIST_FIRST(&d->streams, struct stream, link));
+    close_at_node(d);
     resolver_free(d->resolver);
     forward_free(d->forward);
     loop_task_cancel(&d->flush);
@@ -237,6 +352,9 @@ int dns_new(const struct dns_options *o, struct dns **ret_dns, struct err *err)
     list_init(&d->streams);
     loop_fd_init(&d->udp, on_udp, d);
     loop_fd_init(&d->tcp, on_tcp, d);
+    loop_fd_init(&d->node_udp, on_node_udp, d);
+    loop_fd_init(&d->node_tcp, on_node_tcp, d);
+    loop_timer_init(&d->bind, open_at_node, d);
     loop_task_init(&d->flush, flush, d);
     loop_timer_init(&d->patience, begin_reading, d);
     loop_timer_set(d->loop, &d->patience, SYNC_PATIENCE_MS);

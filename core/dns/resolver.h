@@ -16,6 +16,7 @@ struct resolver;
 struct resolver_client {
     void *stream; /* the caller's; NULL: UDP */
     struct net_addr addr;
+    bool at_node; /* the caller's: which of its UDP sockets */
 };
 
 struct resolver_options { /* all is kept */

@@ -17,6 +17,7 @@
 #include "base/limits.h"
 #include "base/map.h"
 #include "base/str_buffer.h"
+#include "client/dns_endpoints.h"
 #include "dns/reverse_name.h"
 
 enum { TTL_S = 5, VERSION_TTL_S = 28800, MAX_LABELS = 8, MAX_CHAIN = 8 };
@@ -76,10 +77,10 @@ static const struct json *ready_addresses(const struct json *endpoint)
     return json_path_bool(endpoint, "conditions.ready", true) ? json_first(json_get(endpoint, "addresses")) : NULL;
 }
 
-/* Only the addresses that have a PTR record. */
+/* Only the addresses that have a PTR record. Nodes keep the names that the LAN has for them. */
 static void index_slice_ip(const struct json *tree, void (*emit)(void *, const char *), void *arg)
 {
-    if (!json_str(json_get(json_path(tree, "metadata.labels"), LABEL_SERVICE)).n)
+    if (!json_str(json_get(json_path(tree, "metadata.labels"), LABEL_SERVICE)).n || dns_slice_is_of_nodes(tree))
         return;
     for (struct json *e = json_first(json_get(tree, "endpoints")); e; e = e->next)
         for (const struct json *ip = ready_addresses(e); ip; ip = ip->next)

@@ -1,11 +1,15 @@
 /* Merges the metrics.k8s.io lists of many kubelets into one. Kubelets are queried concurrently; one
- * that times out is omitted and named in a warning. The request fails only if none responds. */
+ * that times out is omitted and named in a warning. The request fails only if none responds. A
+ * kubelet that does not know the path is upstream's, and is asked for what summary_metrics.h needs.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/str_buffer.h"
 #include "codec/json.h"
 #include "front/front_int.h"
+#include "front/summary_metrics.h"
+#include "wire/url.h"
 
 enum {
     AT_ONCE = 32,
@@ -17,6 +21,8 @@ enum {
     NAME_BYTES = 256,
 };
 
+enum step { STEP_USAGE, STEP_PODS, STEP_SUMMARY };
+
 struct kubelet {
     struct list link;
     struct front_gather *gather;
@@ -24,7 +30,8 @@ struct kubelet {
     struct net_addr addr;
     struct http_call *call;
     int status;
-    struct buf body;
+    enum step step;
+    struct buf body, pods; /* pods: the response to STEP_PODS */
 };
 
 struct front_gather {
@@ -33,6 +40,8 @@ struct front_gather {
     size_t count, under_way, answered;
     struct arena arena;
     const char *target;
+    struct str query; /* of the target */
+    bool of_pods;
     struct json *list; /* the first answer, with the items of all */
     char first_silent[NAME_BYTES];
     struct loop_timer deadline;
@@ -43,6 +52,7 @@ static void kubelet_free(struct kubelet *k)
     list_remove(&k->link);
     http_call_free(k->call);
     buf_done(&k->body);
+    buf_done(&k->pods);
     mem_free(k);
 }
 
@@ -106,7 +116,12 @@ static void write_list(struct front_gather *g, struct buf *out)
         buf_puts(out, i ? "," : "");
         json_write(out, items[i].tree);
     }
-    buf_puts(out, "]}\n");
+    buf_putc(out, ']');
+    if (g->count == 1 && json_get(g->list, "machine")) {
+        buf_puts(out, ",\"machine\":");
+        json_write(out, json_get(g->list, "machine"));
+    }
+    buf_puts(out, "}\n");
 }
 
 static void finish(void *ctx)
@@ -121,7 +136,16 @@ static void finish(void *ctx)
     str_shorten_format(silent, sizeof silent,
                        "%zu of %zu nodes did not report metrics, starting with %s",
                        g->count - g->answered, g->count, g->first_silent);
-    write_list(g, &out);
+    const struct json *first = json_first(json_get(g->list, "items"));
+    const bool named = url_query_find(&g->arena, g->query, "name").n;
+    if (named && g->answered && !first) {
+        front_refuse(c, 404, "NotFound", "no metrics available yet");
+        return;
+    }
+    if (named && first)
+        json_write(&out, first);
+    else
+        write_list(g, &out);
     if (!g->answered || out.failed || g->arena.failed) {
         front_refuse(c, 503, "ServiceUnavailable",
                      g->answered ? "too many metrics for one response: filter by namespace or label"
@@ -141,6 +165,7 @@ static void finish(void *ctx)
 /* ---- asking ---- */
 
 static void request_more(struct front_gather *g);
+static int ask(struct kubelet *k);
 
 static void on_head(void *ctx, const struct http_head *head)
 {
@@ -152,13 +177,20 @@ static void on_body(void *ctx, struct str bytes)
     buf_append_str(&((struct kubelet *)ctx)->body, bytes);
 }
 
-static bool take(struct front_gather *g, struct str body)
+static bool take(struct front_gather *g, const struct kubelet *k)
 {
     struct arena a CLEANUP_ARENA;
-    struct json *list = NULL;
+    struct json *list = NULL, *pods = NULL;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (json_parse(&a, body, NULL, &list, NULL) < 0 ||
-        !json_is(json_get(list, "items"), JSON_ARRAY))
+    if (json_parse(&a, buf_str(&k->body), NULL, &list, NULL) < 0)
+        return false;
+    if (k->step == STEP_SUMMARY) {
+        if (g->of_pods && json_parse(&a, buf_str(&k->pods), NULL, &pods, NULL) < 0)
+            return false;
+        list = summary_metrics_list(&a, &(struct summary_source){str_of(k->name), list, pods},
+                                    g->query);
+    }
+    if (!json_is(json_get(list, "items"), JSON_ARRAY))
         return false;
     if (!g->list)
         g->list = json_clone(&g->arena, list);
@@ -169,12 +201,43 @@ static bool take(struct front_gather *g, struct str body)
     return true;
 }
 
+/* True: a further request to this kubelet is under way. */
+static bool take_next_step(struct kubelet *k)
+{
+    if (k->step == STEP_USAGE && k->status == 404) {
+        k->step = k->gather->of_pods ? STEP_PODS : STEP_SUMMARY;
+        buf_clear(&k->body);
+    } else if (k->step == STEP_PODS && k->status == 200 && !k->body.failed) {
+        k->step = STEP_SUMMARY;
+        k->pods = k->body;
+        buf_init(&k->body, NODE_BYTES);
+    } else {
+        return false;
+    }
+    http_call_free(k->call);
+    k->call = NULL;
+    k->status = 0;
+    return ask(k) == 0;
+}
+
+static const char *target_of(const struct kubelet *k)
+{
+    struct front_gather *g = k->gather;
+    if (k->step != STEP_SUMMARY)
+        return k->step == STEP_PODS ? "/pods" : g->target;
+    return url_query_find(&g->arena, g->query, "machine").n
+               ? "/stats/summary"
+               : "/stats/summary?only_cpu_and_memory=true";
+}
+
 static void on_end(void *ctx, int rc, const char *message)
 {
     struct kubelet *k = ctx;
     struct front_gather *g = k->gather;
     (void)message;
-    if (rc == 0 && k->status == 200 && !k->body.failed && take(g, buf_str(&k->body)))
+    if (rc == 0 && take_next_step(k))
+        return;
+    if (rc == 0 && k->status == 200 && !k->body.failed && take(g, k))
         kubelet_free(k);
     else
         leave_out(k);
@@ -197,7 +260,7 @@ static int ask(struct kubelet *k)
                                     .ctx = k};
     const struct http_call_options get = {.loop = f->loop,
                                           .method = "GET",
-                                          .target = k->gather->target,
+                                          .target = target_of(k),
                                           .host = k->name,
                                           .timeout_ms = 2 * NODE_MS,
                                           .handlers = &handlers,
@@ -268,6 +331,8 @@ void front_gather(struct front_call *c, const struct imsg_in *m)
         leave_out(k);
     if (imsg_get(m, FRONT_TAG_TARGET, &target)) {
         g->target = arena_strndup(&g->arena, target.p, target.n);
+        url_split(g->target ? str_of(g->target) : STR(""), &target, &g->query);
+        g->of_pods = str_ends(target, STR("/pods"));
         request_more(g);
     }
 }

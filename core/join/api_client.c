@@ -9,6 +9,7 @@
 #include "join/api_search.h"
 #include "join/cluster_learn.h"
 #include "join/find.h"
+#include "join/loopback_api.h"
 #include "join/name_claim.h"
 #include "join/reverse_tunnel.h"
 #include "port/tls.h"
@@ -32,6 +33,7 @@ struct api_client {
     struct client_server known[CLIENT_SERVERS];
     size_t known_count;
     struct reverse_tunnel *reverse_tunnel;
+    struct loopback_api *loopback;
     struct api_search *search; /* NULL: this node has its own API server */
     struct loop_task learning;
     bool relearn; /* once the server that was found responds: the endpoints may not have changed */
@@ -136,6 +138,28 @@ void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready)
         reverse_tunnel_set_servers(c->reverse_tunnel, all, all_servers(c, all));
     else
         log_err("cannot open the reverse tunnel to the API servers: %s", rc < 0 ? err.text : "out of memory");
+}
+
+/* The client has already moved away from servers that fail. */
+static size_t relay_targets(void *ctx, struct net_addr targets[CLIENT_SERVERS])
+{
+    struct api_client *c = ctx;
+    struct client_server all[CLIENT_SERVERS];
+    const size_t known = all_servers(c, all);
+    size_t count = 1;
+    targets[0] = *client_https_server(&c->client);
+    for (size_t i = 0; i < known && count < CLIENT_SERVERS; i++)
+        if (!net_addr_same_ip(&all[i].addr, targets) || all[i].addr.port != targets[0].port)
+            targets[count++] = all[i].addr;
+    return count;
+}
+
+int api_client_serve_loopback(struct api_client *c)
+{
+    const struct loopback_api_options o = {
+        .loop = c->env->loop, .net = c->env->net, .servers = relay_targets, .ctx = c,
+        .port = (uint16_t)json_path_i64(c->env->settings, "network.loopback_api_port", 0)};
+    return o.port && !c->loopback ? loopback_api_new(&o, &c->loopback) : 0;
 }
 
 /* first: to be tried before all others, or NULL. */
@@ -365,6 +389,7 @@ void api_client_free(struct api_client *c)
     if (!c)
         return;
     loop_task_cancel(&c->learning);
+    loopback_api_free(c->loopback);
     api_search_free(c->search);
     cluster_learner_done(&c->learner);
     name_claim_free(c->claim);

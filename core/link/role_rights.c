@@ -43,7 +43,7 @@ static const struct confine rights[ROLE__COUNT] = {
                    .paths = PATHS_MACHINE | PATHS_RESOLVER},
     [ROLE_DNS] = {.uid = UID_FIRST + 5,
                   .syscalls = SYSCALLS_FILES | SYSCALLS_SERVER | SYSCALLS_CONNECT | SYSCALLS_UDP |
-                              SYSCALLS_NETLINK,
+                              SYSCALLS_LISTEN | SYSCALLS_NETLINK,
                   .paths = PATHS_CA_BUNDLE},
     [ROLE_LEASE] = {.uid = UID_FIRST + 6,
                     .capabilities = NET_ADMIN | NET_RAW,

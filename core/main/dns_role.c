@@ -15,11 +15,14 @@ struct dns_role {
     struct err failure;
 };
 
-static void set_resolvers(void *ctx)
+static void follow_network(void *ctx)
 {
     struct dns_role *r = ctx;
-    if (r->dns)
-        dns_set_resolvers(r->dns, r->env->start.net.resolvers, r->env->start.net.resolver_count);
+    const struct machine_net *net = &r->env->start.net;
+    if (!r->dns)
+        return;
+    dns_set_resolvers(r->dns, net->resolvers, net->resolver_count);
+    dns_set_node_addrs(r->dns, net->addrs, net->addr_count);
 }
 
 static void connected(void *ctx, struct client *client)
@@ -43,7 +46,7 @@ static void connected(void *ctx, struct client *client)
         loop_stop(env->loop);
         return;
     }
-    set_resolvers(r);
+    follow_network(r);
     role_env_ready(env);
 }
 
@@ -53,7 +56,7 @@ int dns_role_run(struct role_env *env, struct err *err)
     int rc = api_client_new(env, KEYS_DNS_CLIENT, "keelson-dns", connected, &r, &r.api, err);
     if (rc < 0)
         return err_wrap(err, rc, "API client");
-    role_env_on_addrs(env, set_resolvers, &r);
+    role_env_on_addrs(env, follow_network, &r);
     rc = role_env_loop(env, err);
     if (rc == 0 && r.failure.code)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);

@@ -498,6 +498,8 @@ static void connected(void *ctx, struct client *client)
     struct node_role *r = ctx;
     counting_client_init(&r->counted, client);
     r->client = &r->counted.client;
+    if (api_client_serve_loopback(r->api) < 0)
+        give_up(r, "the API on loopback", -E_NOMEM, NULL);
     cluster_review_run(&r->review, r->env);
     start_when_ready(r);
 }

@@ -135,7 +135,7 @@ static int start(struct runtime_role *r, struct err *err)
     struct engine_options engine = {.loop = env->loop, .data_dir = env->start.data_dir, .run_dir = run_dir,
                                     .decode = oci_spec_decode, .decode_resources = oci_resources_decode,
                                     .decode_seccomp = oci_seccomp_decode,
-                                    .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_logs = true,
+                                    .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_on_host = true,
                                     .settings = env->settings,
                                     .specs_on_disk = env->start.stored_format < SECRET_FILE_FORMAT};
     rc = engine_open(&engine, &r->engine, err);

@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
+#include "client/foreign_node.h"
 #include "codec/time.h"
 #include "storage/data_disks.h"
 #include "storage/volume_capacity.h"
@@ -128,10 +129,11 @@ static unsigned features_of(const struct json *node)
 {
     const struct json *f = json_first(json_path(node, "status.declaredFeatures"));
     if (!f && str_starts(json_path_str(node, "status.nodeInfo.containerRuntimeVersion"), STR("keelson://")))
-        return SCHED_RESTART_ALL_CONTAINERS;
+        return SCHED_RESTART_ALL_CONTAINERS | SCHED_LOCAL_VOLUMES;
     while (f && !str_is(json_str(f), "RestartAllContainersOnContainerExits"))
         f = f->next;
-    return SCHED_DRA_EXTENDED_RESOURCE | (f ? SCHED_RESTART_ALL_CONTAINERS : 0);
+    return SCHED_DRA_EXTENDED_RESOURCE | (f ? SCHED_RESTART_ALL_CONTAINERS : 0) |
+           (node_is_foreign(node) ? 0 : SCHED_LOCAL_VOLUMES);
 }
 
 /* The arena is replaced in one step: the old labels are needed to leave their domains. */

@@ -13,13 +13,16 @@
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/boot/tool.h"
+#include "drivers/boot/udev_data.h"
+#include "kernel-glue/abi/path.h"
 #include "port/file.h"
 
-enum { ARENA_BYTES = 64 << 20 };
+enum { ARENA_BYTES = 64 << 20, RECORD_BYTES = 64 << 10 };
 
 struct update {
     struct arena arena;
-    struct map wanted; /* paths of links */
+    struct map wanted; /* paths of links and records */
+    struct buf record; /* of the device at hand */
     int rc;            /* the first failure; the other links are made all the same */
     struct err *err;
 };
@@ -40,6 +43,8 @@ static void add_link(struct update *u, const char *dir, const char *name, const 
                  : err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && (readlink(link, now, sizeof now - 1) < 0 || !cstr_eq(now, target)))
         rc = block_device_link(link, target, err);
+    if (rc == 0)
+        udev_data_put_link(&u->record, link + strlen("/dev/"));
     if (u->rc == 0)
         u->rc = rc;
 }
@@ -52,59 +57,128 @@ static void add_names(struct update *u, bool disk, const struct device_names *na
     add_link(u, disk ? "disk/by-path" : "serial/by-path", names->path, suffix, device);
 }
 
-static void add_content_link(struct update *u, const char *dir, const char *tag, const char *device)
+static const char blkid[] = SYSTEM_DIR "/sbin/blkid";
+
+/* Empty if the content has no such tag; without a pointer if blkid did not finish. */
+static struct str probe(struct update *u, const char *tag, const char *path)
 {
-    static const char blkid[] = SYSTEM_DIR "/sbin/blkid";
-    const char *path = arena_printf(&u->arena, "/dev/%s", device);
     const char *const argv[] = {blkid, "-c/dev/null", "-ovalue", "-s", tag, path, NULL};
     CLEANUP_BUF struct buf value;
     buf_init(&value, 8192);
-    if (path && file_exists(FILE_HERE, blkid) && tool_run(argv, &value, NULL) == 0)
-        add_link(u, dir, device_names_escape(&u->arena, str_trim(buf_str(&value))), "", device);
+    const int status = tool_run(argv, &value, NULL);
+    if (status < 0)
+        return (struct str){0};
+    return status == 0 ? arena_str(&u->arena, str_trim(buf_str(&value))) : STR("");
 }
 
-static void add_content_links(struct update *u, const char *device)
+static void add_content_name(struct update *u, const char *dir, const char *tag, const char *path)
 {
-    add_content_link(u, "disk/by-uuid", "UUID", device);
-    add_content_link(u, "disk/by-label", "LABEL", device);
+    const char *name = device_names_escape(&u->arena, probe(u, tag, path));
+    add_link(u, dir, name, "", sysfs_name(path));
+    udev_data_put(&u->record, cstr_eq(tag, "UUID") ? "ID_FS_UUID" : "ID_FS_LABEL", name);
+    udev_data_put(&u->record, cstr_eq(tag, "UUID") ? "ID_FS_UUID_ENC" : "ID_FS_LABEL_ENC", name);
+}
+
+/* Returns whether the content could be probed. This blkid does not know Ceph's format. */
+static bool add_content(struct update *u, const char *device)
+{
+    static const char bluestore[] = "bluestore block device";
+    char start[sizeof bluestore - 1];
+    const char *path = arena_printf(&u->arena, "/dev/%s", device);
+    CLEANUP_FD int fd =
+        path && file_exists(FILE_HERE, blkid) ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    if (fd < 0 || read(fd, start, sizeof start) != sizeof start)
+        return false;
+    const struct str type =
+        memcmp(start, bluestore, sizeof start) ? probe(u, "TYPE", path) : STR("ceph_bluestore");
+    udev_data_put(&u->record, "ID_FS_TYPE", device_names_escape(&u->arena, type));
+    if (type.n) {
+        add_content_name(u, "disk/by-uuid", "UUID", path);
+        add_content_name(u, "disk/by-label", "LABEL", path);
+    }
+    return type.p != NULL;
+}
+
+/* dir: of a disk or a partition, in /sys. */
+static void add_record(struct update *u, const char *dir)
+{
+    struct err *err = u->rc < 0 ? NULL : u->err;
+    const char *path =
+        arena_printf(&u->arena, UDEV_DATA_DIR "/b%s", sysfs_text(&u->arena, dir, "dev"));
+    const int rc = path && !u->arena.failed && map_set(&u->wanted, str_of(path), u, NULL) == 0
+                       ? udev_data_write(&u->record, path, err)
+                       : err_set(err, E_NOMEM, "out of memory");
+    if (u->rc == 0)
+        u->rc = rc;
+}
+
+struct disk_facts {
+    const char *dir;
+    struct device_names names;
+    bool readable;
+    const struct gpt *table; /* or NULL */
+};
+
+static void begin_device(struct update *u, const struct disk_facts *d, const char *suffix,
+                         const char *device)
+{
+    char guid[GPT_GUID_TEXT];
+    buf_clear(&u->record);
+    add_names(u, true, &d->names, suffix, device);
+    udev_data_put_disk(&u->record, &u->arena, d->dir, &d->names);
+    if (d->table) {
+        udev_data_put(&u->record, "ID_PART_TABLE_TYPE", "gpt");
+        udev_data_put(&u->record, "ID_PART_TABLE_UUID", gpt_guid_format(d->table->disk_guid, guid));
+    }
+}
+
+/* False: dir is no partition. */
+static bool add_partition(struct update *u, const struct disk_facts *d, const char *dir)
+{
+    struct gpt_partition p;
+    char guid[GPT_GUID_TEXT];
+    const char *device = sysfs_name(dir), *number = sysfs_text(&u->arena, dir, "partition"),
+               *suffix = arena_printf(&u->arena, "-part%s", number);
+    if (!number[0] || !suffix)
+        return false;
+    begin_device(u, d, suffix, device);
+    udev_data_put(&u->record, "ID_PART_ENTRY_NUMBER", number);
+    if (d->table && gpt_get(d->table, (unsigned)atoi(number), &p)) {
+        const char *label = device_names_escape(&u->arena, str_of(p.name));
+        add_link(u, "disk/by-partuuid", gpt_guid_format(p.guid, guid), "", device);
+        add_link(u, "disk/by-partlabel", label, "", device);
+        udev_data_put(&u->record, "ID_PART_ENTRY_SCHEME", "gpt");
+        udev_data_put(&u->record, "ID_PART_ENTRY_NAME", label);
+        udev_data_put(&u->record, "ID_PART_ENTRY_UUID", guid);
+        udev_data_put(&u->record, "ID_PART_ENTRY_TYPE", gpt_guid_format(p.type, guid));
+    }
+    if (d->readable && add_content(u, device))
+        add_record(u, dir);
+    return true;
 }
 
 static void add_disk(struct update *u, const char *dir)
 {
     struct arena *a = &u->arena;
-    struct block_device d;
-    struct gpt_partition p;
-    char guid[GPT_GUID_TEXT];
+    struct block_device device;
     const char *name = sysfs_name(dir), *path = arena_printf(a, "/dev/%s", name);
     const char *pattern = arena_printf(a, "%s/%s*", dir, name);
     if (!path || !pattern || strstr(dir, "/virtual/block/") || !file_exists(FILE_HERE, path))
         return;
-    struct device_names names = device_names_of_disk(a, dir);
-    add_names(u, true, &names, "", name);
-    if (cstr_eq(sysfs_text(a, dir, "size"), "0"))
-        return; /* no medium */
-    bool readable = !disk_is_remote(dir), has_table = false, has_partitions = false;
-    if (readable) {
-        has_table = block_device_open(&d, path, O_RDONLY, NULL) == 0;
-        block_device_close(&d);
+    const bool has_medium = !cstr_eq(sysfs_text(a, dir, "size"), "0");
+    struct disk_facts d = {.dir = dir,
+                           .names = device_names_of_disk(a, dir),
+                           .readable = has_medium && !disk_is_remote(dir)};
+    bool has_partitions = false;
+    if (d.readable) {
+        d.table = block_device_open(&device, path, O_RDONLY, NULL) == 0 ? &device.table : NULL;
+        block_device_close(&device);
     }
-    for (const char *const *part = sysfs_list(a, pattern); *part; part++) {
-        const char *number = sysfs_text(a, *part, "partition"),
-                   *suffix = arena_printf(a, "-part%s", number);
-        if (!number[0] || !suffix)
-            continue;
-        has_partitions = true;
-        add_names(u, true, &names, suffix, sysfs_name(*part));
-        if (readable)
-            add_content_links(u, sysfs_name(*part));
-        if (!has_table || !gpt_get(&d.table, (unsigned)atoi(number), &p))
-            continue;
-        add_link(u, "disk/by-partuuid", gpt_guid_format(p.guid, guid), "", sysfs_name(*part));
-        add_link(u, "disk/by-partlabel", device_names_escape(a, str_of(p.name)), "",
-                 sysfs_name(*part));
-    }
-    if (readable && !has_partitions)
-        add_content_links(u, name);
+    for (const char *const *part = sysfs_list(a, pattern); has_medium && *part; part++)
+        has_partitions |= add_partition(u, &d, *part);
+    begin_device(u, &d, "", name);
+    if (!has_medium || (d.readable && (has_partitions || add_content(u, name))))
+        add_record(u, dir);
 }
 
 static void remove_others(struct update *u, const char *pattern)
@@ -123,6 +197,7 @@ int device_links_update(struct err *err)
     struct update u = {.err = err};
     arena_init(&u.arena, ARENA_BYTES);
     map_init(&u.wanted);
+    buf_init(&u.record, RECORD_BYTES);
     const char *boot = *sysfs_list(&u.arena, DEVICE_DISK);
     const char *const *disks = sysfs_list(&u.arena, "/sys/block/*");
     for (int first = 1; first >= 0; first--)
@@ -135,6 +210,8 @@ int device_links_update(struct err *err)
     }
     remove_others(&u, "/dev/disk/by-*/*");
     remove_others(&u, "/dev/serial/by-*/*");
+    remove_others(&u, UDEV_DATA_DIR "/b*");
+    buf_done(&u.record);
     map_done(&u.wanted, NULL);
     arena_done(&u.arena);
     return u.rc;

@@ -1,5 +1,5 @@
 /* The symbolic links of /dev/disk/by-{id,path,uuid,label,partuuid,partlabel} and
- * /dev/serial/by-{id,path}. */
+ * /dev/serial/by-{id,path}, and the disks' records for udev's clients (udev_data.h). */
 #ifndef DRIVERS_BOOT_DEVICE_LINKS_H
 #define DRIVERS_BOOT_DEVICE_LINKS_H
 
@@ -7,7 +7,7 @@
 
 /* Makes them match the devices that are there. Where two devices claim a name, the boot disk wins,
  * else the first. by-uuid and by-label need the system image. A remote disk (sysfs.h) is never
- * read, so it gets only by-id and by-path. */
+ * read, so it gets only by-id and by-path, and no record. */
 int device_links_update(struct err *err) MUST_CHECK;
 
 #endif

@@ -108,17 +108,25 @@ static void add_scsi_ids(struct arena *a, const char *dir, struct device_names *
     struct str ata = sysfs_bytes(a, dir, "device/vpd_pg89");
     struct str id = best_designator(sysfs_bytes(a, dir, "device/vpd_pg83"), &type);
     hex_encode(hex, id.p, id.n);
-    if (ata.n >= IDENTIFY_AT + ATA_MODEL_AT + ATA_MODEL)
-        add_id(names, arena_printf(a, "ata-%s_%s", ata_string(a, ata, ATA_MODEL_AT, ATA_MODEL),
-                                   ata_string(a, ata, ATA_SERIAL_AT, ATA_SERIAL)));
+    struct str unit = sysfs_bytes(a, dir, "device/vpd_pg80");
+    if (ata.n >= IDENTIFY_AT + ATA_MODEL_AT + ATA_MODEL) {
+        names->vendor = NULL; /* "ATA" */
+        names->model = ata_string(a, ata, ATA_MODEL_AT, ATA_MODEL);
+        names->serial = ata_string(a, ata, ATA_SERIAL_AT, ATA_SERIAL);
+        add_id(names, arena_printf(a, "ata-%s_%s", names->model, names->serial));
+    } else if (unit.n > 4) {
+        names->serial = clean(a, str_make(unit.p + 4, unit.n - 4));
+    }
     if (type == DESIGNATOR_VENDOR)
         add_id(names, arena_printf(a, "scsi-0%s_%s_%s", attribute(a, dir, "device/vendor"),
                                    attribute(a, dir, "device/model"), clean(a, id)));
     else if (type > 0)
         add_id(names,
                arena_printf(a, "scsi-%d%s", type, type == DESIGNATOR_T10 ? clean(a, id) : hex));
-    if (type == DESIGNATOR_NAA)
+    if (type == DESIGNATOR_NAA) {
         add_id(names, arena_printf(a, "wwn-0x%s", hex));
+        names->wwn = arena_printf(a, "0x%.16s", hex);
+    }
 }
 
 static void add_nvme_ids(struct arena *a, const char *dir, struct device_names *names)
@@ -126,7 +134,8 @@ static void add_nvme_ids(struct arena *a, const char *dir, struct device_names *
     const char *model = attribute(a, dir, "device/model"),
                *serial = attribute(a, dir, "device/serial");
     const char *nsid = attribute(a, dir, "nsid");
-    add_id(names, arena_printf(a, "nvme-%s", attribute(a, dir, "wwid")));
+    names->wwn = attribute(a, dir, "wwid");
+    add_id(names, arena_printf(a, "nvme-%s", names->wwn));
     add_id(names, arena_printf(a, "nvme-%s_%s_%s", model, serial, nsid));
     if (cstr_eq(nsid, "1"))
         add_id(names, arena_printf(a, "nvme-%s_%s", model, serial));
@@ -165,11 +174,14 @@ static const char *iscsi_path(struct arena *a, const char *dir, const char *scsi
 
 struct device_names device_names_of_disk(struct arena *a, const char *dir)
 {
-    struct device_names names = {.path = bus_path(a, dir)};
+    struct device_names names = {.path = bus_path(a, dir),
+                                 .model = attribute(a, dir, "device/model"),
+                                 .serial = attribute(a, dir, "device/serial")};
     struct disk_place place = disk_place_of(dir);
     struct str name = str_of(sysfs_name(dir));
     const char *address =
         strchr(sysfs_name(ancestor_with(a, dir, "scsi_level")), ':'); /* ":0:1:0" */
+    names.vendor = address ? attribute(a, dir, "device/vendor") : NULL;
     if (place.bus == DISK_BUS_USB && address) {
         const char *id =
             usb_id(a, ancestor_with(a, dir, "idVendor"), attribute(a, dir, "device/vendor"),
@@ -183,7 +195,8 @@ struct device_names device_names_of_disk(struct arena *a, const char *dir)
         add_id(&names, arena_printf(a, "mmc-%s_%s", attribute(a, dir, "device/name"),
                                     attribute(a, dir, "device/serial")));
     } else if (attribute(a, dir, "serial")[0]) {
-        add_id(&names, arena_printf(a, "virtio-%s", attribute(a, dir, "serial")));
+        names.serial = attribute(a, dir, "serial");
+        add_id(&names, arena_printf(a, "virtio-%s", names.serial));
     }
     if (!names.path && address)
         names.path = iscsi_path(a, dir, address);

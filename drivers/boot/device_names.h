@@ -9,8 +9,9 @@
 enum { DEVICE_IDS_MAX = 4 };
 
 struct device_names {
-    const char *ids[DEVICE_IDS_MAX + 1]; /* for by-id; ends with NULL */
-    const char *path;                    /* for by-path; or NULL */
+    const char *ids[DEVICE_IDS_MAX + 1];       /* for by-id; ends with NULL */
+    const char *path;                          /* for by-path; or NULL */
+    const char *vendor, *model, *serial, *wwn; /* of a disk; NULL or empty: unknown */
 };
 
 /* dir is resolved: /sys/devices/... The names live in the arena and contain no '/'. */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/str_buffer.h"
+#include "drivers/cni/named_namespace.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
@@ -108,6 +109,15 @@ static int show_host_paths(const struct json *list, int root, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "network.cni_host_paths") : 0;
 }
 
+static int show_namespace(const struct jail *jail, int root, struct err *err)
+{
+    static const char *const options[] = {"size=4096", "mode=755", NULL};
+    int dir, rc = mount_new("tmpfs", "netns", options, OWN, &dir, err);
+    if (rc == 0)
+        rc = attach(dir, root, NAMED_NAMESPACE_DIR, err);
+    return rc < 0 ? rc : show(jail->namespace_fd, OWN, root, jail->namespace_path, err);
+}
+
 static int make_root(const struct jail *jail, struct err *err)
 {
     static const char *const options[] = {"size=16777216", "mode=755", NULL};
@@ -122,8 +132,7 @@ static int make_root(const struct jail *jail, struct err *err)
     if (mkdirat(root, "tmp", 0700) < 0 || symlinkat("../run", root, "var/run") < 0)
         return err_set_errno(err, "its root");
     if ((rc = show_host_paths(jail->host_paths, root, err)) < 0 ||
-        (jail->namespace_fd >= 0 &&
-         (rc = show(jail->namespace_fd, OWN, root, JAIL_NAMESPACE, err)) < 0))
+        (jail->namespace_fd >= 0 && (rc = show_namespace(jail, root, err)) < 0))
         return rc;
     return mount_pivot(root) < 0 ? err_set_errno(err, "its root") : 0;
 }

@@ -18,15 +18,15 @@
 #include "base/err.h"
 #include "codec/json.h"
 
-#define JAIL_PLUGINS   "/opt/cni/bin"
-#define JAIL_CONFIG    "/etc/cni/net.d"
-#define JAIL_STATE     "/var/lib/cni"
-#define JAIL_NAMESPACE "/netns"
+#define JAIL_PLUGINS "/opt/cni/bin"
+#define JAIL_CONFIG  "/etc/cni/net.d"
+#define JAIL_STATE   "/var/lib/cni"
 
 struct jail {
     const char *dir;
     const struct json *host_paths; /* network.cni_host_paths of keelson.yaml, checked; or NULL */
     int namespace_fd;              /* the pod's network, or -1 */
+    const char *namespace_path;    /* of that: a file in /run/netns, which has no other here */
 };
 
 /* Runs fn there and waits for it; all that it has started ends with it, or with the caller. What it

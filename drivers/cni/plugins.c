@@ -4,18 +4,24 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/arena.h"
+#include "base/str_buffer.h"
 #include "drivers/cni/jail.h"
+#include "drivers/cni/named_namespace.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
 #include "port/file.h"
 
 #define ATTACHMENTS JAIL_STATE "/attachments"
+
+/* As other runtimes name it, and as agents mount it. The ID follows. */
+#define NAMESPACE_PATH "/var" NAMED_NAMESPACE_DIR "/" NAMED_NAMESPACE_PREFIX
 
 struct work {
     struct cni_call call;
@@ -100,14 +106,15 @@ static int start_plugin(struct work *w, const struct cni_chain *chain, int plugi
 {
     const char *argv[] = {join(w, JAIL_PLUGINS, "/", cni_chain_type(chain, plugin)), NULL};
     const bool attachment = verb != CNI_GC && verb != CNI_STATUS;
-    const char *envp[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin:" JAIL_PLUGINS,
-                          "CNI_PATH=" JAIL_PLUGINS,
-                          join(w, "CNI_COMMAND", "=", cni_verb_name(verb)),
-                          attachment ? join(w, "CNI_CONTAINERID", "=", w->call.id) : NULL,
-                          "CNI_IFNAME=eth0",
-                          join(w, "CNI_ARGS", "=", cni_chain_args(chain)),
-                          w->call.namespace_fd >= 0 ? "CNI_NETNS=" JAIL_NAMESPACE : NULL,
-                          NULL};
+    const char *envp[] = {
+        "PATH=/usr/sbin:/usr/bin:/sbin:/bin:" JAIL_PLUGINS,
+        "CNI_PATH=" JAIL_PLUGINS,
+        join(w, "CNI_COMMAND", "=", cni_verb_name(verb)),
+        attachment ? join(w, "CNI_CONTAINERID", "=", w->call.id) : NULL,
+        "CNI_IFNAME=eth0",
+        join(w, "CNI_ARGS", "=", cni_chain_args(chain)),
+        w->call.namespace_fd >= 0 ? join(w, "CNI_NETNS=", NAMESPACE_PATH, w->call.id) : NULL,
+        NULL};
     const struct subprocess s = {.path = argv[0],
                                  .argv = argv,
                                  .env = envp,
@@ -250,7 +257,9 @@ int cni_call(const struct cni_call *call, struct err *said)
     buf_putc(&valid, '\n');
     if (call->verb == CNI_GC)
         list_ids(call->ids_dir, &valid);
-    const struct jail jail = {call->dir, call->host_paths, call->namespace_fd};
+    char path[sizeof NAMESPACE_PATH + NAME_MAX];
+    STR_MUST_FORMAT(path, sizeof path, NAMESPACE_PATH "%s", call->id ? call->id : "");
+    const struct jail jail = {call->dir, call->host_paths, call->namespace_fd, path};
     const struct work w = {.call = *call, .valid = buf_str(&valid)};
     if (rc == 0)
         rc = valid.failed ? err_set(said, E_IO, "the pods cannot be listed")

@@ -317,7 +317,7 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
                     open_kubelet_top(e, &e->kubelet_plugins, "plugins", o->plugins ? o->plugins->plugins_parent : NULL) < 0))
         rc = err_set(err, E_NOMEM, "out of memory");
     if (rc == 0) {
-        e->log_links = log_links_open(o->data_dir, e->logs_dir, o->show_logs);
+        e->log_links = log_links_open(o->data_dir, e->logs_dir, o->show_on_host);
         rc = cgroup_root_open(&e->cgroup, err);
     }
     if (rc == 0) {

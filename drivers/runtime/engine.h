@@ -47,7 +47,7 @@ struct engine_options {
     void *images_self;
     const struct plugin_host *plugins; /* outlives the engine; NULL: there are none */
     bool specs_on_disk; /* an older release may take the pods over: see specs.c */
-    bool show_logs; /* in /var/log, for log shippers */
+    bool show_on_host; /* logs in /var/log, and network namespaces in /run/netns */
 };
 
 struct engine;

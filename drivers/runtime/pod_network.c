@@ -12,6 +12,7 @@
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/dns_port.h"
 #include "drivers/rules/rules.h"
+#include "drivers/runtime/namespace_names.h"
 #include "drivers/runtime/network_watch.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/process.h"
@@ -330,6 +331,8 @@ int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_f
     if (rc == 0)
         rc = pod_network_join(p, ns, json_get(selections, "networks"), &j->summary, err);
     close(ns);
+    if (rc == 0)
+        namespace_names_add(p);
     return rc;
 }
 
@@ -342,5 +345,6 @@ int pod_network_end(const struct sandbox *p, int namespace_fd, struct err *err)
         log_warn("connections of pod %s/%s: %s", p->namespace, p->name, err->text);
     if (rc == 0 && !p->host_network && by_plugins(p->e) && (rc = call(p->e, c, err)) < 0)
         log_warn("pod %s/%s: %s", p->namespace, p->name, err->text);
+    namespace_names_remove(p);
     return rc;
 }

@@ -12,6 +12,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/log_links.h"
+#include "drivers/runtime/namespace_names.h"
 #include "drivers/runtime/pod_network.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/volume.h"
@@ -132,6 +133,7 @@ static void shim_closed(void *ctx)
     char path[ENGINE_PATH_BYTES];
     p->link = NULL;
     p->alive = false;
+    namespace_names_remove(p);
     if (!p->removing && !p->killed)
         log_err("the shim of pod %s/%s exited: its containers are killed", p->namespace, p->name);
     pod_cgroup_path(p, "", path);
@@ -324,6 +326,7 @@ void pod_give_up(struct sandbox *p)
     p->link = NULL;
     p->alive = false;
     shim_link_free(link);
+    namespace_names_remove(p);
     if (!p->cgroup)
         return;
     pod_cgroup_path(p, "", path);

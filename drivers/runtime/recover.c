@@ -11,6 +11,7 @@
 #include "base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/namespace_names.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "kernel-glue/abi/path.h"
 
@@ -278,6 +279,8 @@ int engine_recover(struct engine *e, struct err *err)
     int rc = each_name(e->pods_dir, take_pod, e);
     if (rc == 0 && e->kubelet_pods.fd >= 0)
         rc = each_name(e->kubelet_pods.fd, take_orphan, e);
+    if (rc == 0)
+        namespace_names_recover(e);
     return rc < 0 ? err_set(err, -rc, "recover pods: %s", err_text(rc)) : 0;
 }
 

@@ -67,6 +67,11 @@ def modules_load_on_demand_from_the_verified_image(m: Machine) -> None:
     m.until("test -c /host/dev/watchdog")
 
 
+def udev_record(m: Machine, link: str) -> set[str]:
+    numbers = f"$(cat /sys/class/block/$(basename $(readlink '/host/dev/disk/{link}'))/dev)"
+    return set(m.until(f"cat /host/run/udev/data/b{numbers}").splitlines())
+
+
 def plugged_devices_get_drivers_and_names(m: Machine) -> None:
     data, adapter = Disk(m.dir / "data.img"), "/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_FT1-if00-port0"
     m.api.create(pods.pod("early", "test -c /v && echo device; sleep 1000", {"hostPath": {"path": adapter}}, nodeName="stick"))
@@ -82,6 +87,18 @@ def plugged_devices_get_drivers_and_names(m: Machine) -> None:
     stick, label, inner = m.inside("cd /host/dev/disk; readlink by-id/usb-QEMU_QEMU_HARDDISK_STICK-1-0:0-part2; readlink "
                                    "by-partlabel/KEELSON-STATE; readlink by-id/ata-QEMU_HARDDISK_INNER-1-part2").split()
     assert stick == label != inner and m.inside("readlink /host/dev/disk/by-path/pci-0000:00:1f.2-ata-2-part2") == inner + "\n"
+    plugged = udev_record(m, r"by-label/my\x20data\x2f1")
+    assert {"E:ID_FS_TYPE=ext4", r"E:ID_FS_LABEL_ENC=my\x20data\x2f1", "E:ID_BUS=usb"} <= plugged, plugged
+    partition = udev_record(m, "by-id/ata-QEMU_HARDDISK_INNER-1-part2")
+    assert {"S:disk/by-path/pci-0000:00:1f.2-ata-2-part2", "E:ID_SERIAL=QEMU_HARDDISK_INNER-1", "E:ID_MODEL=QEMU_HARDDISK",
+            "E:ID_SERIAL_SHORT=INNER-1", "E:ID_PART_ENTRY_NAME=KEELSON-STATE", "E:ID_PART_TABLE_TYPE=gpt"} <= partition, partition
+    osd = Disk(m.dir / "osd.img")
+    osd.path.write_bytes(b"bluestore block device\n".ljust(MIB, b"\0"))
+    m.monitor("drive_add 0 id=osd,file=osd.img,format=raw,if=none")
+    m.monitor("device_add usb-storage,id=usb3,drive=osd")
+    record = m.until("grep -l ^E:ID_FS_TYPE=ceph_bluestore /host/run/udev/data/b*[0-9]").strip()
+    m.monitor("device_del usb3")
+    m.until(f"test ! -e {record}")
     m.monitor("device_del adapter")
     m.monitor("device_del usb2")
     m.until("cd /host/dev; ! ls serial/by-id/* && ! ls disk/by-label/my*")

@@ -18,7 +18,7 @@ from waiting import DEADLINE, retry, until
 LINK = "10.91.0.2"
 IMAGES = ("busybox", "web-v1")
 # Nodes have mount points in these. A reset removes them, and rmdir detaches a mount in every namespace.
-OWN_DIRECTORIES = 'for d in /var/lib/kubelet /var/log; do mkdir -p $d; mount -t tmpfs -o mode=755 test $d; done; exec "$@"'
+OWN_DIRECTORIES = 'for d in /var/lib/kubelet /var/log /run/netns; do mkdir -p $d; mount -t tmpfs -o mode=755 test $d; done; exec "$@"'
 
 
 def enter_namespace():

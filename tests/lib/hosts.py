@@ -57,6 +57,8 @@ exec unshare --mount --uts --pid --fork --kill-child --mount-proc sh -euc "$@"' 
 hostname "$0"
 mount -t sysfs sysfs /sys
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
+mkdir -p /run/netns
+mount -t tmpfs -o mode=755 netns /run/netns
 exec "$@"' "$name" "$@"
 """
 

@@ -216,6 +216,9 @@ const struct default_role default_roles_plain[] = {
      * token (authenticate.c opens this one object). */
     {NULL, "keelson:trust-bundle-viewer", "get|/trust-bundle\n", NULL, NULL},
     {"kube-public", "keelson:cluster-info", "get|core|configmaps|cluster-info\n", NULL, NULL},
+    /* Ours: what `kubeadm join` and `kubeadm upgrade node` read. */
+    {"kube-system", "keelson:kubeadm-config", "get|core|configmaps|kubeadm-config kubelet-config\n", NULL, NULL},
+    {NULL, "keelson:kubeadm-get-nodes", "get|core|nodes\n", NULL, NULL},
     {NULL, NULL, NULL, NULL, NULL},
 };
 
@@ -254,6 +257,10 @@ const struct default_binding default_bindings[] = {
     {NULL, "keelson:node-joining", "ClusterRole",
      "system:certificates.k8s.io:certificatesigningrequests:nodeclient",
      "Group:system:bootstrappers:kubeadm:default-node-token"},
+    {NULL, "keelson:kubeadm-get-nodes", "ClusterRole", "keelson:kubeadm-get-nodes",
+     "Group:system:bootstrappers:kubeadm:default-node-token"},
+    {"kube-system", "keelson:kubeadm-config", "Role", "keelson:kubeadm-config",
+     "Group:system:bootstrappers:kubeadm:default-node-token Group:system:nodes"},
     {NULL, "keelson:member-joiner", "ClusterRole", "keelson:member-joiner",
      "Group:system:bootstrappers:keelson:control-plane"},
     {NULL, "keelson:expired-nodes", "ClusterRole", "system:node-bootstrapper", "Group:keelson:expired-nodes"},

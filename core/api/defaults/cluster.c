@@ -259,6 +259,7 @@ void defaults_add_initial(struct defaults *d)
 {
     for (size_t i = 0; i < NAMESPACES; i++)
         add_namespace_contents(d, namespaces[i]);
+    defaults_add_kubeadm(d);
     add(d, OBJECT("scheduling.k8s.io", "priorityclasses", "", "system-node-critical"),
         "{'value':2000001000,'description':"
         "'Used for system critical pods that must not be moved from their current node.'}");

@@ -2,6 +2,7 @@
 #include "api/machine/machine.h"
 #include "api/machine/node_configuration.h"
 #include "api/server.h"
+#include "client/foreign_node.h"
 #include "codec/json_lazy.h"
 #include "health/settings.h"
 
@@ -39,7 +40,7 @@ static bool is_smallest_yet(struct comparison *c, const struct json *node)
 static int compare(struct comparison *c, const struct json *node)
 {
     struct arena *a = &c->scratch;
-    if (!node_configuration_selects(c->own.first, node))
+    if (!node_configuration_selects(c->own.first, node) || node_is_foreign(node))
         return 0;
     c->selected++;
     if (!is_smallest_yet(c, node) && c->selected > COMPARED_NODES)

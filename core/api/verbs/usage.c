@@ -7,6 +7,7 @@
 #include "api/status.h"
 #include "api/verbs/connect.h"
 #include "api/write.h"
+#include "client/foreign_node.h"
 #include "codec/condition.h"
 #include "codec/selector.h"
 
@@ -91,6 +92,18 @@ static void choose_nodes(struct choice *c)
     map_done(&c->seen, NULL);
 }
 
+/* The response of another kubelet has to be converted, which the transport does as it merges. */
+static void query_node(struct choice *c, struct str name)
+{
+    const struct json *node = object_load(c->r->api, &c->r->work, "", "nodes", STR(""), name, NULL);
+    if (node_is_foreign(node))
+        choose(c, node);
+    if (c->first)
+        connect_hand_over(c->r, c->first);
+    else
+        connect_to_kubelet(c->r, name, c->target, NULL);
+}
+
 /* *node becomes the one that "spec.nodeName=NAME" names. */
 static int read_selectors(struct choice *c, struct str *node, struct err *err)
 {
@@ -121,7 +134,7 @@ static void list_usage(struct choice *c)
         return;
     }
     if (node.n) {
-        connect_to_kubelet(r, node, c->target, NULL);
+        query_node(c, node);
         return;
     }
     choose_nodes(c);
@@ -171,7 +184,7 @@ void connect_metrics(struct api_request *r)
             json_path_str(object_load(r->api, &r->work, "", "pods", r->url.ns, r->url.name, NULL),
                           "spec.nodeName");
     if (node.n)
-        connect_to_kubelet(r, node, c.target, NULL);
+        query_node(&c, node);
     else
         fail_not_found(r, r->resource, r->url.name);
 }

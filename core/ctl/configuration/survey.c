@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "client/foreign_node.h"
 #include "codec/condition.h"
 #include "ctl/configuration/rollout.h"
 #include "port/crypto.h"
@@ -33,6 +34,7 @@ static struct summary *summarize(const struct object *o)
     copy_path(&a, part, whole, "metadata.labels");
     copy_path(&a, part, whole, "spec.configuration");
     copy_path(&a, part, whole, "status.configuration");
+    copy_path(&a, part, whole, "status.nodeInfo.containerRuntimeVersion");
     json_set_str(&a, part, "ready", json_path_str(condition_find(whole, "Ready"), "status"));
     CLEANUP_FREE char *text = a.failed ? NULL : ctl_text(part);
     struct summary *s = text ? mem_alloc(sizeof *s + strlen(text) + 1) : NULL;
@@ -211,9 +213,12 @@ static bool add_node(void *ctx, struct object *o)
     struct configuration_controller *c = w->controller;
     struct configuration_survey *s = w->survey;
     const struct object *machine = cache_get(c->machines, "", o->name);
+    struct json *node = summary_of(&c->node_summaries, s->arena, o);
+    if (node_is_foreign(node))
+        return true;
     struct configuration_node *n = &s->nodes[s->node_count++];
     n->name = o->name;
-    n->node = summary_of(&c->node_summaries, s->arena, o);
+    n->node = node;
     n->machine = machine ? summary_of(&c->machine_summaries, s->arena, machine) : NULL;
     if (!n->node || (machine && !n->machine))
         w->rc = -E_NOMEM;

@@ -15,6 +15,7 @@ static const struct {
     {"UDP/4789", "the VXLAN tunnel"}, {"UDP/51871", "the WireGuard tunnel"},
     {"UDP/8285", "the UDP tunnel"},   {"UDP/5353", "multicast DNS"},
     {"UDP/68", "the DHCP client"},    {"UDP/546", "the DHCP client"},
+    {"TCP/10253", "cluster DNS"},     {"UDP/10253", "cluster DNS"},
 };
 
 static void emit_taken(const struct json *service, const char *reserved_prefix,

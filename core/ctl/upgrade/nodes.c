@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/version.h"
+#include "client/foreign_node.h"
 #include "client/trial.h"
 #include "ctl/upgrade/upgrade_int.h"
 #include "port/machine_power.h"
@@ -48,6 +49,7 @@ static void read_node(struct upgrade_pass *pass, struct upgrade_node *n, const s
     struct str runtime = json_path_str(node, "status.nodeInfo.containerRuntimeVersion");
     int64_t ready_s = plan_now_s(pass->plan) - ctl_time(json_get(ready, "lastTransitionTime"));
     n->exists = true;
+    n->foreign = node_is_foreign(node);
     n->selected = !selector || ctl_selects(selector, json_path(node, "metadata.labels"));
     n->ready = str_is(json_path_str(ready, "status"), "True");
     n->newly_ready = n->ready && llabs(ready_s) < REGISTRATION_S;

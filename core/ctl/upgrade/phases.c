@@ -109,7 +109,9 @@ static void observe_reboot(struct upgrade_pass *pass, struct upgrade_node *n)
 
 static void observe_selected(struct upgrade_pass *pass, struct upgrade_node *n)
 {
-    if (n->has_machine ? !n->version[0] : n->newly_ready)
+    if (n->foreign)
+        set(n, UPGRADE_SKIPPED, "runs another kubelet: upgrade it with its own tools");
+    else if (n->has_machine ? !n->version[0] : n->newly_ready)
         set(n, UPGRADE_PENDING, "has not reported its version yet");
     else if (!n->has_machine)
         set(n, UPGRADE_SKIPPED,

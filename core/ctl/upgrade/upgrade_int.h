@@ -69,6 +69,7 @@ struct upgrade_timer {
 struct upgrade_node {
     const char *name;
     /* From the Node. */
+    bool foreign; /* client/foreign_node.h */
     bool exists, selected, ready, newly_ready, unschedulable, has_cordon, control_plane;
     const char *node_revision;
     /* From the NodeMachine. */

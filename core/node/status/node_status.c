@@ -3,10 +3,12 @@
 
 #include "base/arch.h"
 #include "base/kubernetes.h"
+#include "client/dns_endpoints.h"
 #include "codec/condition.h"
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "health/node.h"
+#include "link/disable.h"
 #include "node/admit.h"
 #include "node/context.h"
 #include "node/network/network.h"
@@ -36,6 +38,9 @@ struct json *node_object(struct node *n, struct arena *a)
     json_set_cstr(a, json_object_at(a, meta, "annotations"), ATTACHMENT_MANAGED_NODE, "true");
     if (n->o.volumes_dir[0])
         json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_LOCAL_PATH, n->o.volumes_dir);
+    if (n->o.cluster_dns.family)
+        json_set_cstr(a, json_object_at(a, meta, "annotations"), DNS_SERVED_ANNOTATION,
+                      disable_has(json_get(n->o.settings, DISABLE_KEY), PART_DNS) ? "" : n->o.os_image);
     for (size_t i = 0; n->o.labels[i]; i++) {
         struct str rest = str_of(n->o.labels[i]), key;
         if (str_split(&rest, '=', &key))

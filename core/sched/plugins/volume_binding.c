@@ -238,6 +238,8 @@ static const char *lacks_local_space(struct sched_part *p, const struct want *w,
     const struct volumes_of_pod *v = p->data;
     struct str name = storage_disk_name_of_class(w->class);
     struct storage_disk disk = {.capacity_bytes = node->allocatable.storage_bytes - node->requested.storage_bytes};
+    if (!(node->features & SCHED_LOCAL_VOLUMES))
+        return "node(s) run another kubelet, which has no local volumes";
     if (name.n && !storage_disk_by_name(node->data_disks, name, &disk))
         return "node(s) didn't have the StorageClass's data disk ready";
     int64_t left = storage_capacity(node->capacities, disk.id, disk.capacity_bytes) - volumes_given(self_of(p), node->name, disk.id);

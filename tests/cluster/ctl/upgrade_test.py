@@ -387,13 +387,15 @@ def unusual_nodes_are_named(c: Control) -> None:
     start_over(c, "a", "down", "gone", "other")
     add_node(c, "host", appliance=False)
     add_node(c, "flashed", "0.1.0", machine=False)
+    add_node(c, "kubeadm", machine=False)
+    call(c, "PATCH", "/api/v1/nodes/kubeadm/status", {"status": {"nodeInfo": {"containerRuntimeVersion": "containerd://2.0.0"}}})
     set_ready(c, "down", False)
     create(c, nodeSelector={"matchExpressions": [{"key": "name", "operator": "NotIn", "values": ["other"]}]})
     stage(c, "a", "gone")
     status = wait_status(c, "Progressing", "maxUnavailable", "down", a="Staged", down="Pending", host="Skipped", flashed="Skipped")
     messages = {n["name"]: n.get("message", "") for n in status["nodes"]}
     expect("Linux host" in messages["host"] and "keelson migrate" in messages["flashed"] and "not Ready" in messages["down"]
-           and "other" not in messages, messages)
+           and "another kubelet" in messages["kubeadm"] and "other" not in messages, messages)
     change(c, maxUnavailable=2)
     report(c, "a", "Confirmed")
     report(c, "gone", "Trial")

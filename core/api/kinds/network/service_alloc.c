@@ -194,9 +194,10 @@ void service_ip_check(struct write *w)
 static bool is_nodes_port(struct str protocol, int64_t number)
 {
     if (str_is(protocol, "UDP"))
-        return number == 4789 || number == 8285 || number == 51871;
+        return number == 4789 || number == 8285 || number == 10253 || number == 51871;
     return str_is(protocol, "TCP") &&
-           (number == 6443 || number == 2380 || number == 10250 || number == 10256 || number == 10270);
+           (number == 6443 || number == 2380 || number == 10250 || number == 10253 || number == 10256 ||
+            number == 10270);
 }
 
 /* NULL: a Service may ask for it. */

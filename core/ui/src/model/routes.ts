@@ -32,9 +32,9 @@ function addressesOf({ status }: Ingress | Service): string {
 function podsHop(service: Service, port: ServicePort | undefined, slices: EndpointSlice[]): Hop {
   const { spec } = service;
   if (spec.externalName) return { title: spec.externalName, detail: "External name" };
+  if (!spec.selector && BUILT_IN.includes(keyOf(service)))
+    return { title: "Built in", detail: "Served by the nodes" };
   if (!slices.some(({ endpoints }) => endpoints?.length)) {
-    if (!spec.selector && BUILT_IN.includes(keyOf(service)))
-      return { title: "Built in", detail: "Served by the nodes" };
     const selector = labelPairs(spec.selector).join(", ");
     return {
       title: "No pods",
