@@ -73,7 +73,7 @@ int host_remove_mounts(int data_fd, struct err *err)
         cleanup_note(&rc, detach_below(data_fd, pod_directories[i], &why), &why, err);
     for (size_t i = 0; i < sizeof binds / sizeof binds[0]; i++)
         cleanup_note(&rc, remove_bind(data_fd, binds[i].source, binds[i].target, &why), &why, err);
-    cleanup_note(&rc, named_namespaces_prune(NULL, NULL, &why), &why, err);
+    cleanup_note(&rc, named_namespaces_clean_up(&why), &why, err);
     host_remove_if_empty(AT_FDCWD, RUNTIME_KUBELET_DIR);
     return rc;
 }

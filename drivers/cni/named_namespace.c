@@ -73,3 +73,26 @@ int named_namespaces_prune(bool (*keeps)(void *ctx, const char *uid), void *ctx,
     closedir(dir);
     return rc;
 }
+
+static bool is_empty(void)
+{
+    DIR *dir = opendir(NAMED_NAMESPACE_DIR);
+    unsigned entries = 0;
+    while (dir && readdir(dir))
+        entries++;
+    if (dir)
+        closedir(dir);
+    return entries == 2;
+}
+
+/* A file system of its own there is not our mount. */
+int named_namespaces_clean_up(struct err *err)
+{
+    struct stat dir, parent;
+    const int rc = named_namespaces_prune(NULL, NULL, err);
+    if (rc == 0 && is_empty() && stat(NAMED_NAMESPACE_DIR, &dir) == 0 &&
+        stat(NAMED_NAMESPACE_DIR "/..", &parent) == 0 && dir.st_dev == parent.st_dev &&
+        mount_detach(NAMED_NAMESPACE_DIR) < 0 && errno != EINVAL)
+        return err_set_errno(err, "unmount " NAMED_NAMESPACE_DIR);
+    return rc;
+}

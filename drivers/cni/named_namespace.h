@@ -18,8 +18,10 @@ int named_namespaces_prepare(struct err *err) MUST_CHECK;
 int named_namespace_add(const char *uid, int namespace_fd, struct err *err) MUST_CHECK;
 /* 0 if there is none. */
 int named_namespace_remove(const char *uid, struct err *err) MUST_CHECK;
-/* Removes the names of all pods, except those that `keeps` (may be NULL) selects. */
+/* Removes the names of all pods, except those that `keeps` (or NULL) selects. */
 int named_namespaces_prune(bool (*keeps)(void *ctx, const char *uid), void *ctx,
                            struct err *err) MUST_CHECK;
+/* Removes the names of all pods, and undoes named_namespaces_prepare unless other names remain. */
+int named_namespaces_clean_up(struct err *err) MUST_CHECK;
 
 #endif
