@@ -133,10 +133,10 @@
         {"network.tunnel",                                                                         \
          .type = CONFIG_TEXT,                                                                      \
          .restarts = RESTART(NODE) | RESTART(TUNNEL),                                              \
-         ONE_OF("auto", "vxlan", "ipip", "udp", "wireguard", "none"),                              \
+         ONE_OF("auto", "vxlan", "ipip", "gre", "udp", "wireguard", "none"),                       \
          .default_text = "`auto`",                                                                 \
          .description =                                                                            \
-             "encapsulation of pod traffic between nodes: `auto`, `vxlan`, `ipip`, `udp`, "        \
+             "encapsulation of pod traffic between nodes: `auto`, `vxlan`, `ipip`, `gre`, `udp`, " \
              "`wireguard`, or `none` if something else installs the routes"},                      \
         {"network.tunnel_port",                                                                    \
          .type = CONFIG_INTEGER,                                                                   \

@@ -33,6 +33,7 @@ struct runtime_pod {
     struct str network_json;
     bool host_network, host_pid, host_ipc;
     bool own_users; /* a user namespace; never with one of the three */
+    const char *external_runtime; /* a name in pods.external_runtimes; NULL or "": the built-in one */
     struct net_addr addrs[RUNTIME_MAX_ADDRS]; /* of eth0; none with host_network */
     size_t addr_count;
     const char *const *sysctls; /* "net.core.somaxconn=128", NULL-terminated, or NULL */
@@ -281,7 +282,8 @@ struct runtime_ops {
     void (*resize)(void *self, uint64_t session, uint16_t columns, uint16_t rows);
     /* Due for each session, also after exec_exited. An exec's further output is discarded; its terminal is hung up. */
     void (*session_close)(void *self, uint64_t session);
-    /* Connects inside the pod's network namespace to 127.0.0.1 (then ::1): port-forward. */
+    /* Connects inside the pod's network namespace to 127.0.0.1 (then ::1): port-forward. With an external runtime,
+     * which may have its own network stack, then from the node to the pod's address. */
     void (*dial)(void *self, const char *pod_uid, uint16_t port, runtime_streams_fn *done, void *ctx);
     /* An open log file, read-only, in streams->out. */
     void (*log_open)(void *self, const char *log_path, runtime_streams_fn *done, void *ctx);

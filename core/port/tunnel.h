@@ -10,12 +10,14 @@ enum tunnel_kind {
     TUNNEL_IPIP,
     TUNNEL_UDP,
     TUNNEL_WIREGUARD,
+    TUNNEL_GRE,
     TUNNEL_KINDS
 };
 
 static inline const char *tunnel_name(enum tunnel_kind kind)
 {
-    static const char *const names[TUNNEL_KINDS] = {"auto", "vxlan", "ipip", "udp", "wireguard"};
+    static const char *const names[TUNNEL_KINDS] = {"auto", "vxlan",     "ipip",
+                                                    "udp",  "wireguard", "gre"};
     return names[kind];
 }
 

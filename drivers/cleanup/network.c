@@ -63,9 +63,9 @@ static void collect_pod_link(void *ctx, const struct link_info *link)
 
 static int remove_links(int fd, struct err *err)
 {
-    static const char *const fixed[] = {TUNNEL_VXLAN_LINK,    TUNNEL_IPIP_LINK,
-                                        TUNNEL_UDP_LINK,      TUNNEL_WIREGUARD_LINK,
-                                        TUNNEL_NEXT_KEY_LINK, NETIF_BRIDGE};
+    static const char *const fixed[] = {
+        TUNNEL_VXLAN_LINK,     TUNNEL_IPIP_LINK,     TUNNEL_GRE_LINK, TUNNEL_UDP_LINK,
+        TUNNEL_WIREGUARD_LINK, TUNNEL_NEXT_KEY_LINK, NETIF_BRIDGE};
     CLEANUP_BUF struct buf names = {0};
     struct err why = {0};
     buf_init(&names, CLEANUP_LIST_MAX_BYTES);

@@ -15,7 +15,8 @@ static void neighbor_changed(const struct route_watch *w, const struct net_event
     struct net_prefix peer = {{.family = 4}, 32};
     const unsigned index = (unsigned)e->index;
     memcpy(peer.addr.ip, !a->family ? e->mac + 2 : a->family == 6 ? a->ip + 12 : a->ip, 4);
-    if (index == if_nametoindex(TUNNEL_VXLAN_LINK) || index == if_nametoindex(TUNNEL_UDP_LINK))
+    if (index == if_nametoindex(TUNNEL_VXLAN_LINK) || index == if_nametoindex(TUNNEL_UDP_LINK) ||
+        index == if_nametoindex(TUNNEL_GRE_LINK))
         w->lost(w->ctx, &peer);
 }
 

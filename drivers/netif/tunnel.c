@@ -14,10 +14,9 @@ static const struct {
     const char *link;
     uint32_t overhead_bytes;
 } kinds[TUNNEL_KINDS] = {
-    [TUNNEL_VXLAN] = {TUNNEL_VXLAN_LINK, 50},
-    [TUNNEL_IPIP] = {TUNNEL_IPIP_LINK, 20},
-    [TUNNEL_UDP] = {TUNNEL_UDP_LINK, 28},
-    [TUNNEL_WIREGUARD] = {TUNNEL_WIREGUARD_LINK, 60},
+    [TUNNEL_VXLAN] = {TUNNEL_VXLAN_LINK, 50}, [TUNNEL_IPIP] = {TUNNEL_IPIP_LINK, 20},
+    [TUNNEL_UDP] = {TUNNEL_UDP_LINK, 28},     [TUNNEL_WIREGUARD] = {TUNNEL_WIREGUARD_LINK, 60},
+    [TUNNEL_GRE] = {TUNNEL_GRE_LINK, 24},
 };
 
 int tunnels_begin(struct tunnels *t, const struct runtime_routes *routes, struct err *err)
@@ -56,7 +55,7 @@ static void link_address(const struct tunnel_end *self, enum tunnel_kind kind, u
         netif_mac(&self->pods[0].addr, ret);
     else if (kind == TUNNEL_UDP)
         netif_mac(&(struct net_addr){.family = 4}, ret);
-    else if (kind == TUNNEL_IPIP)
+    else if (kind == TUNNEL_IPIP || kind == TUNNEL_GRE)
         memcpy(ret, self->address[0].ip, 4);
 }
 
@@ -85,6 +84,7 @@ static int make(struct tunnels *t, enum tunnel_kind kind, const uint8_t address[
     t->made |= 1u << kind;
     rc = kind == TUNNEL_VXLAN  ? link_make_vxlan(t->fd, name, TUNNEL_ID, TUNNEL_PORT, address, err)
          : kind == TUNNEL_IPIP ? link_make_ipip(t->fd, name, address, err)
+         : kind == TUNNEL_GRE  ? link_make_gre(t->fd, name, address, err)
          : kind == TUNNEL_UDP  ? make_tap(t, address, err)
                                : link_make(t->fd, name, "wireguard", err);
     return rc < 0 ? rc : link_find(t->fd, name, &t->links[kind], err);
@@ -183,18 +183,21 @@ int tunnel_route(struct tunnels *t, enum tunnel_kind kind, const struct tunnel_e
                  int family, struct err *err)
 {
     const struct net_addr *inner = &peer->pods[0].addr, *outer = &peer->address[0];
-    const bool frames = kind == TUNNEL_VXLAN || kind == TUNNEL_UDP;
-    struct net_addr gateway = frames ? *inner : *outer;
-    uint8_t mac[6];
+    const bool has_neighbors = kind == TUNNEL_VXLAN || kind == TUNNEL_UDP || kind == TUNNEL_GRE;
+    struct net_addr gateway = has_neighbors ? *inner : *outer;
+    uint8_t mac[6] = {0};
     if (kind == TUNNEL_WIREGUARD)
         gateway.family = 0;
     else if (family)
-        gateway = embed(&gateway, frames);
-    netif_mac(kind == TUNNEL_UDP ? outer : inner, mac); /* see relay.h */
+        gateway = embed(&gateway, has_neighbors);
+    if (kind == TUNNEL_GRE)
+        memcpy(mac, outer->ip, 4);
+    else
+        netif_mac(kind == TUNNEL_UDP ? outer : inner, mac); /* see relay.h */
     int rc = tunnel_open(t, kind, err), index = t->links[kind].index;
     if (rc == 0 && kind == TUNNEL_VXLAN)
         rc = link_forwarding(t->fd, index, mac, outer->ip, err);
-    if (rc == 0 && frames)
+    if (rc == 0 && has_neighbors)
         rc = link_neighbor(t->fd, index, netif_ip(&gateway), mac, err);
     return rc < 0 ? rc
                   : owned_route_set(t->fd, index, netif_range(&peer->pods[family]),
@@ -204,12 +207,14 @@ int tunnel_route(struct tunnels *t, enum tunnel_kind kind, const struct tunnel_e
 int tunnels_forget(const struct tunnels *t, enum tunnel_kind kept, const struct net_prefix *range,
                    struct err *err)
 {
-    static const enum tunnel_kind with_entries[] = {TUNNEL_VXLAN, TUNNEL_UDP};
+    static const enum tunnel_kind with_entries[] = {TUNNEL_VXLAN, TUNNEL_UDP, TUNNEL_GRE};
     const struct net_addr six = embed(&range->addr, true);
     uint8_t mac[6];
     int rc = 0;
     netif_mac(&range->addr, mac);
-    for (int i = 0; i < 2 && rc == 0 && range->addr.family == 4; i++) {
+    for (size_t i = 0;
+         i < sizeof with_entries / sizeof with_entries[0] && rc == 0 && range->addr.family == 4;
+         i++) {
         const int index = t->links[with_entries[i]].index;
         if (!index || with_entries[i] == kept)
             continue;

@@ -14,6 +14,7 @@
 #define TUNNEL_LINKS          "keelson-" /* how their names begin */
 #define TUNNEL_VXLAN_LINK     TUNNEL_LINKS "vxlan"
 #define TUNNEL_IPIP_LINK      TUNNEL_LINKS "ipip"
+#define TUNNEL_GRE_LINK       TUNNEL_LINKS "gre"
 #define TUNNEL_UDP_LINK       TUNNEL_LINKS "udp"
 #define TUNNEL_WIREGUARD_LINK TUNNEL_LINKS "wg"
 #define TUNNEL_NEXT_KEY_LINK  TUNNEL_LINKS "wg-next"

@@ -8,7 +8,7 @@
 #include "drivers/rules/tables.h"
 
 #define TABLE RULES_TUNNEL_TABLE
-enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PORT_AT = 2, VXLAN_ID_AT = 12 };
+enum { PROTOCOL_IPIP = 4, PROTOCOL_IPV6 = 41, PROTOCOL_GRE = 47, PORT_AT = 2, VXLAN_ID_AT = 12 };
 enum { BEFORE_TRACKING = -300, BEFORE_MASQUERADE = 90 };
 
 struct filter {
@@ -101,7 +101,8 @@ static void put_spoofing(struct filter *w, uint8_t protocol, uint16_t port)
 static void put_spoofed(struct filter *w, const struct runtime_routes *r)
 {
     const bool ipip = r->guarded >> TUNNEL_IPIP & 1, udp = r->guarded >> TUNNEL_UDP & 1;
-    if (ipip || udp) {
+    const bool gre = r->guarded >> TUNNEL_GRE & 1;
+    if (ipip || gre || udp) {
         nft_base_chain(&w->n, "input", "filter", NFT_HOOK_INPUT, 0);
         nft_base_chain(&w->n, "forward", "filter", NFT_HOOK_FORWARD, 0);
     }
@@ -109,6 +110,8 @@ static void put_spoofed(struct filter *w, const struct runtime_routes *r)
         put_spoofing(w, PROTOCOL_IPIP, 0);
         put_spoofing(w, PROTOCOL_IPV6, 0);
     }
+    if (gre)
+        put_spoofing(w, PROTOCOL_GRE, 0);
     if (udp)
         put_spoofing(w, RULES_UDP, r->udp_port);
 }

@@ -2,7 +2,7 @@
  * nftables rules for the overlay tunnels between nodes, in tables of their own:
  *
  * - What comes out of a tunnel goes to this node's pods and nowhere else.
- * - Pods send no packets of IPIP or of the UDP tunnel, into which they could put any sender.
+ * - Pods send no packets of IPIP, GRE or the UDP tunnel, into which they could put any sender.
  * - A node that has to encrypt exchanges nothing with others' pods but by WireGuard.
  * - What services masquerade on the way to others' pods gets the same address by SNAT: the kernel
  *   ends a masqueraded connection whose route moves to another link.

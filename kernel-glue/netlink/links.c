@@ -18,7 +18,7 @@
 
 enum { REQUEST_BYTES = 1024, ACK = NLM_F_REQUEST | NLM_F_ACK };
 /* Of linux/if_tunnel.h, which clashes with libc's headers. */
-enum { IPTUN_LOCAL = 2, IPTUN_TTL = 4, IPTUN_PROTO = 9 };
+enum { IPTUN_LOCAL = 2, IPTUN_TTL = 4, IPTUN_PROTO = 9, GRE_LOCAL = 6, GRE_TTL = 8 };
 
 static int take_facts(void *ctx, uint16_t type, struct str payload)
 {
@@ -133,6 +133,16 @@ int link_make_ipip(int fd, const char *name, const uint8_t local[4], struct err 
     netlink_put(&m.out, IPTUN_LOCAL, local, 4);
     netlink_put_u8(&m.out, IPTUN_PROTO, 0);
     netlink_put_u8(&m.out, IPTUN_TTL, 64);
+    return make_end(fd, &m, err);
+}
+
+int link_make_gre(int fd, const char *name, const uint8_t local[4], struct err *err)
+{
+    struct making m = make_begin(name);
+    kind_begin(&m, "gre");
+    m.kind = "ip_gre"; /* errors name the module */
+    netlink_put(&m.out, GRE_LOCAL, local, 4);
+    netlink_put_u8(&m.out, GRE_TTL, 64);
     return make_end(fd, &m, err);
 }
 

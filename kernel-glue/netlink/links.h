@@ -9,7 +9,7 @@ struct link_facts {
     int index;  /* 0: there is no such link */
     int master; /* the bridge that it is a port of, or 0 */
     uint32_t mtu;
-    uint8_t address[6]; /* of an IPIP link: its IPv4 address */
+    uint8_t address[6]; /* of an IPIP or GRE link: its IPv4 address */
     bool up;
 };
 int link_find(int fd, const char *name, struct link_facts *ret_facts, struct err *err) MUST_CHECK;
@@ -22,6 +22,8 @@ int link_make_vxlan(int fd, const char *name, uint32_t id, uint16_t port, const 
                     struct err *err) MUST_CHECK;
 /* IPv4 (RFC 2003) and IPv6 (RFC 4213) in IPv4, from `local` to whatever gateway a route has. */
 int link_make_ipip(int fd, const char *name, const uint8_t local[4], struct err *err) MUST_CHECK;
+/* GRE (RFC 2784) from `local` to the IPv4 address that is the link-layer address of a neighbor. */
+int link_make_gre(int fd, const char *name, const uint8_t local[4], struct err *err) MUST_CHECK;
 /* A macvlan in bridge mode or an ipvlan in L2 mode on `parent`, inside of the namespace. */
 int link_make_child(int fd, const char *name, bool ipvlan, int parent, int namespace_fd,
                     struct err *err) MUST_CHECK;

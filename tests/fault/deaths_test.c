@@ -195,12 +195,12 @@ static const struct change {
     {"ipvs", "other backends", services, ON, ON | OTHER | AS_CHANGE, NOTHING},
     {"ipvs", "a restart that finds others", services, ON, ON | OTHER, NOTHING},
     {"ipvs", "switching back", services, ON, 0, CONNECTIONS},
-    {"vxlan ipip wireguard", "the way there", tunnel, 0, ON, NOTHING},
-    {"vxlan ipip wireguard", "a restart", tunnel, ON, ON, NOTHING},
+    {"vxlan ipip gre wireguard", "the way there", tunnel, 0, ON, NOTHING},
+    {"vxlan ipip gre wireguard", "a restart", tunnel, ON, ON, NOTHING},
     {"wireguard", "a new session", tunnel, ON, ON | AS_CHANGE, NOTHING},
     {"wireguard", "making the next key", next_key, 0, ON, NOTHING},
     {"wireguard", "taking an announced key", turned_key, 0, ON, TRAFFIC},
-    {"vxlan ipip wireguard", "switching back", tunnel, ON, 0, NOTHING},
+    {"vxlan ipip gre wireguard", "switching back", tunnel, ON, 0, NOTHING},
 };
 
 /* ---- what comes of it ---- */

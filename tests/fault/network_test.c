@@ -159,11 +159,11 @@ static void a_pod_advertises_no_router_and_no_neighbour_but_itself(void **state)
 
 static void a_pod_sends_no_packets_of_a_tunnel_to_any_node(void **state)
 {
-    static const int protocols[] = {0, IPPROTO_IPIP, IPPROTO_IPV6};
+    static const int protocols[] = {0, IPPROTO_IPIP, IPPROTO_IPV6, IPPROTO_GRE};
     (void)state;
-    for (int i = 0; i < 9; i++) {
-        const int protocol = protocols[i % 3], space = i < 3 ? NODE : PEER;
-        struct net_addr to = i < 6 ? end_of(space).address[0] : pod_address(PEER, 0, 1);
+    for (int i = 0; i < 12; i++) {
+        const int protocol = protocols[i % 4], space = i < 4 ? NODE : PEER;
+        struct net_addr to = i < 8 ? end_of(space).address[0] : pod_address(PEER, 0, 1);
         const int fd = protocol ? socket_in(space, AF_INET, SOCK_RAW, protocol)
                                 : listen_in(space, SOCK_DGRAM, UDP_PORT);
         to.port = UDP_PORT;

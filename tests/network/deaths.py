@@ -26,4 +26,4 @@ def sweep(subject: str, h: Testbed) -> None:
 
 
 STEPS = [(f"traffic outlasts a death between the netlink steps of {subject}, and all converges", partial(sweep, subject))
-         for subject in ("ipvs", "ipip", "wireguard")]
+         for subject in ("ipvs", "ipip", "gre", "wireguard")]

@@ -17,6 +17,7 @@ PROGRAMS = ["socat", "wg"]
 NOTE = "machine.keelson.dev/"
 # Its link, the bytes that it adds, and its packets as the router knows them.
 KINDS = {"vxlan": ("keelson-vxlan", 50, "udp dport 4789"), "ipip": ("keelson-ipip", 20, "meta l4proto { 4, 41 }"),
+         "gre": ("keelson-gre", 24, "meta l4proto 47"),
          "udp": ("keelson-udp", 28, "udp dport 8285"), "wireguard": ("keelson-wg", 60, "udp dport 51871")}
 PINGS_A_SECOND = 10
 
@@ -147,7 +148,7 @@ def change_to(kind: str, h: Testbed) -> None:
             router_passes("")
 
     link, overhead, packets = KINDS[kind]
-    if not h.appliance and kind in ("ipip", "wireguard"):
+    if not h.appliance and kind in ("ipip", "gre", "wireguard"):
         raise hosts.Unsupported("a host's kernel need not have it")
     within_a_second(h, change)
     becomes(lambda: f" mtu {FAR_MTU - overhead} " in h.on("node3", f"ip link show {link}"), True)
@@ -221,6 +222,7 @@ STEPS = [
     ("a connection outlasts the change to the UDP tunnel, with no second of silence", partial(change_to, "udp")),
     ("and the death of node, runtime, dns and tunnel", roles_die),
     ("and the change to IPIP", partial(change_to, "ipip")),
+    ("and the change to GRE", partial(change_to, "gre")),
     ("and the change to WireGuard", partial(change_to, "wireguard")),
     ("and the turning of all keys at once", keys_turn),
     ("no node has seen a change by another program so far", nothing_is_restored),

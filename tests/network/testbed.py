@@ -57,7 +57,7 @@ def process_of(role: str, table: str) -> int:
 class Testbed(hosts.Hosts):
     """Of hosts made of namespaces; guests.py has the same of appliances."""
 
-    appliance = False  # whose kernel has WireGuard, IPIP, ipvlan and IPVS; a host's need not
+    appliance = False  # whose kernel has WireGuard, IPIP, GRE, ipvlan and IPVS; a host's need not
 
     def __init__(self) -> None:
         super().__init__(3, control=1)

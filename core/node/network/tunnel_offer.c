@@ -236,7 +236,7 @@ static void step(void *ctx)
         return;
     }
     report(o, wanted == TUNNEL_KINDS ? "the annotation " SELECTION
-                                       " must be auto, vxlan, ipip, udp or wireguard"
+                                       " must be auto, vxlan, ipip, gre, udp or wireguard"
                                      : NULL);
     set_opened(o, next.open);
     if (new_key || !offer_same(&next, &offered))

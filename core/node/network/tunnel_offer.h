@@ -1,8 +1,8 @@
 /*
- * Negotiation of the overlay tunnel type (VXLAN, IPIP, UDP, WireGuard) through Node annotations. A
- * node opens a type before it offers it, and closes one only a while after the last node has left
- * it. Routes follow the offers as the API server has them, this node's own too: so both ends
- * switch at the same moment, and nothing changes while the control plane is down.
+ * Negotiation of the overlay tunnel type (VXLAN, IPIP, GRE, UDP, WireGuard) through Node
+ * annotations. A node opens a type before it offers it, and closes one only a while after the last
+ * node has left it. Routes follow the offers as the API server has them, this node's own too: so
+ * both ends switch at the same moment, and nothing changes while the control plane is down.
  */
 #ifndef NODE_NETWORK_TUNNEL_OFFER_H
 #define NODE_NETWORK_TUNNEL_OFFER_H
