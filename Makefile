@@ -174,7 +174,7 @@ $(BUILD)/asan/obj/tests/lib/asan_globals.o: CFLAGS_asan += -fno-sanitize=all -fo
 -include $(shell find $(wildcard $(BUILD)/obj $(BUILD)/shim $(BUILD)/asan/obj $(BUILD)/libfuzzer/obj) /dev/null -name '*.d')
 
 # ---- the pods' shim: a second, tiny program carried inside the binary ----
-$(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(BUILD)/core_base.a
+$(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(BUILD)/core_codec.a $(BUILD)/core_base.a
 	@echo "  LD      $@" && : >$@
 	@test -z "$(SHIM)" || { $(CROSS)gcc -nostdlib -static -no-pie -Wl,--gc-sections,--build-id=none,-z,noseparate-code -s -o $@ \
 	    $(M)/lib/crt1.o $(M)/lib/crti.o $(filter %.o,$^) \

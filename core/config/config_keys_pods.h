@@ -194,9 +194,28 @@
          .preset = "[\"keelson\",\"runc\",\"crun\"]",                                              \
          .description =                                                                            \
              "RuntimeClass handlers that are aliases of the built-in runtime; no program of "      \
-             "that name is run. Pods with other handlers are rejected"},                           \
+             "that name is run"},                                                                  \
         {"pods.runtime_handlers[]", .type = CONFIG_TEXT, .ok = config_name_ok,                     \
          .expected = "the name of a handler"},                                                     \
+        {"pods.external_runtimes",                                                                 \
+         .type = CONFIG_MAP,                                                                       \
+         .restarts = RESTART(NODE) | RESTART(RUNTIME),                                             \
+         .max = 16,                                                                                \
+         .ok = config_name_ok,                                                                     \
+         .expected = "at most 16 names of handlers",                                               \
+         .default_text = "none",                                                                   \
+         .description = "OCI runtimes by RuntimeClass handler. A name here overrides an alias"},   \
+        {"pods.external_runtimes.*", .type = CONFIG_OBJECT},                                       \
+        {"pods.external_runtimes.*.path",                                                          \
+         .type = CONFIG_TEXT,                                                                      \
+         .required = true,                                                                         \
+         .max = 1024,                                                                              \
+         .ok = config_cni_path_ok,                                                                 \
+         .expected = "an absolute path without `.` or `..`, like /usr/bin/runsc",                  \
+         .description = "the runtime's executable, which runs as root"},                           \
+        {"pods.external_runtimes.*.args", .type = CONFIG_LIST, .max = 64, .default_text = "none",  \
+         .description = "its global options"},                                                     \
+        {"pods.external_runtimes.*.args[]", .type = CONFIG_TEXT, .max = 1024},                     \
         {"pods.offline_restart", .type = CONFIG_BOOL, .restarts = RESTART(NODE) | RESTART(DNS),    \
          .default_text = "`false`",                                                                \
          .description =                                                                            \

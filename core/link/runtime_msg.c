@@ -150,6 +150,7 @@ void runtime_put_pod(struct buf *out, const struct runtime_pod *p)
     runtime_put_cstr(out, RT_NAMESPACE, p->namespace);
     runtime_put_cstr(out, RT_NAME, p->name);
     runtime_put_cstr(out, RT_HOSTNAME, p->hostname);
+    runtime_put_cstr(out, RT_TYPE, p->external_runtime);
     runtime_put(out, RT_CONTENT, p->network_json);
     runtime_put_cstr(out, RT_CGROUP, p->cgroup);
     field_put_u64(out, RT_FLAGS, (p->host_network ? POD_HOST_NETWORK : 0) | (p->host_pid ? POD_HOST_PID : 0) |
@@ -174,6 +175,8 @@ int runtime_get_pod(struct arena *a, const struct imsg_in *m, struct runtime_pod
         rc = runtime_get_cstr(a, m, RT_NAME, &p.name);
     if (rc == 0)
         rc = optional(a, m, RT_HOSTNAME, &p.hostname);
+    if (rc == 0)
+        rc = optional(a, m, RT_TYPE, &p.external_runtime);
     if (rc == 0)
         rc = runtime_get_cstr(a, m, RT_CGROUP, &p.cgroup);
     if (rc == 0)

@@ -114,7 +114,8 @@ static int check_settings(struct pod *p, struct err *err)
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct step s = {.pod = p, .a = &a, .spec = json_get(pod_tree(p, &a), "spec")};
-    const int rc = sandbox_check_class(&s, NULL);
+    const char *runtime;
+    const int rc = sandbox_find_runtime(&s, &runtime, NULL);
     if (rc == -E_INVALID || admit_sysctls(&s, NULL) < 0)
         return err_set(err, E_FORBIDDEN, "pods.%s would reject the pod %s/%s; correct it, or remove the pod",
                        rc == -E_INVALID ? "runtime_handlers" : "allowed_unsafe_sysctls", p->namespace, p->name);

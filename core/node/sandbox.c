@@ -235,31 +235,43 @@ static bool take_address(struct pod *p)
     return false;
 }
 
+static bool is_external(const struct node *n, struct str handler)
+{
+    return json_get_str(json_path(n->o.settings, "pods.external_runtimes"), handler) != NULL;
+}
+
 int sandbox_check_handler(const struct node *n, struct str handler, struct err *err)
 {
+    if (is_external(n, handler))
+        return err_set(err, E_INVALID, "\"" STR_FMT "\" is an external runtime, which only a RuntimeClass can select",
+                       STR_ARG(handler));
     for (const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers")); j; j = j->next)
         if (str_eq(json_str(j), handler))
             return 0;
-    return err_set(err, E_INVALID, "no runtime for \"" STR_FMT "\" is configured (pods.runtime_handlers in keelson.yaml)",
-                   STR_ARG(handler));
+    return err_set(err, E_INVALID, "no runtime for \"" STR_FMT "\" is configured (pods.runtime_handlers or "
+                   "pods.external_runtimes in keelson.yaml)", STR_ARG(handler));
 }
 
-/* There is one runtime, with several names. A class that promises another one must not get this. */
-int sandbox_check_class(struct step *s, struct err *err)
+/* A class that promises another runtime must never get the built-in one. */
+int sandbox_find_runtime(struct step *s, const char **ret_external, struct err *err)
 {
     const char *name = json_path_cstr(s->spec, "runtimeClassName");
     struct json *class = NULL;
-    if (!name[0])
-        return 0;
-    int rc = sources_read(s->pod, s->a, SOURCE_RUNTIME_CLASS, name, &class, err);
-    return rc < 0 ? rc : sandbox_check_handler(s->pod->node, json_path_str(class, "handler"), err);
+    int rc = name[0] ? sources_read(s->pod, s->a, SOURCE_RUNTIME_CLASS, name, &class, err) : 0;
+    const struct str handler = json_path_str(class, "handler");
+    const bool external = is_external(s->pod->node, handler);
+    if (rc == 0 && name[0] && !external)
+        rc = sandbox_check_handler(s->pod->node, handler, err);
+    if (rc == 0)
+        *ret_external = external ? handler.p : NULL;
+    return rc;
 }
 
-static bool can_be_made(struct step *s)
+static bool can_be_made(struct step *s, const char **ret_runtime)
 {
     struct err err = {0};
     struct str hostname = str_of(sandbox_hostname(s));
-    int rc = sandbox_check_class(s, &err);
+    int rc = sandbox_find_runtime(s, ret_runtime, &err);
     if (rc == 0 && hostname.n > FQDN_BYTES)
         rc = err_set(&err, E_LIMIT, "FQDN %s is too long (%d characters is the max, %zu characters requested)",
                      hostname.p, FQDN_BYTES, hostname.n);
@@ -270,7 +282,7 @@ static bool can_be_made(struct step *s)
     return rc == 0;
 }
 
-static void create(struct step *s)
+static void create(struct step *s, const char *external_runtime)
 {
     struct pod *p = s->pod;
     struct runtime *rt = p->node->runtime;
@@ -280,7 +292,7 @@ static void create(struct step *s)
         .host_pid = json_path_bool(s->spec, "hostPID", false),
         .host_ipc = json_path_bool(s->spec, "hostIPC", false),
         .own_users = !json_path_bool(s->spec, "hostUsers", true),
-        .sysctls = sysctls(s)};
+        .external_runtime = external_runtime, .sysctls = sysctls(s)};
     if (!network_annotations(s, &pod.network_json) || !take_address(p) || s->a->failed) {
         pod_retry_later(p);
         return;
@@ -299,15 +311,16 @@ static void create(struct step *s)
 bool sandbox_work(struct step *s)
 {
     struct pod *p = s->pod;
+    const char *runtime = NULL;
     if (p->sandbox->state == SANDBOX_READY)
         return true;
     if (p->sandbox->busy || p->sandbox->files_pending || pod_retry_pending(p))
         return false;
     env_prefetch(s); /* fetched while the sandbox is made */
-    if (!sandbox_is_running(p) && (wait_for_network(p) || !can_be_made(s)))
+    if (!sandbox_is_running(p) && (wait_for_network(p) || !can_be_made(s, &runtime)))
         return false;
     if (!sandbox_is_running(p))
-        create(s);
+        create(s, runtime);
     else if (!network_by_plugins(p->node->network) || policies_enforced(s)) /* only now it has addresses */
         write_files(s);
     return false;

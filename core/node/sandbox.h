@@ -28,10 +28,11 @@ void sandbox_existed_before(struct pod *p); /* as the pod's status shows */
 
 /* Begins what is missing. True when all is there; otherwise the pod is woken. */
 bool sandbox_work(struct step *s);
-/* -E_INVALID unless it is a name of our runtime. */
+/* -E_INVALID unless it is a name of the built-in runtime. */
 int sandbox_check_handler(const struct node *n, struct str handler, struct err *err) MUST_CHECK;
-/* That for the pod's RuntimeClass: -E_INVALID, or an error of sources_read. */
-int sandbox_check_class(struct step *s, struct err *err) MUST_CHECK;
+/* The external runtime of the pod's RuntimeClass, in the arena; NULL: the built-in one. -E_INVALID if
+ * the node has neither, or an error of sources_read. */
+int sandbox_find_runtime(struct step *s, const char **ret_external, struct err *err) MUST_CHECK;
 /* The name that the pod has in its UTS namespace; in the arena. */
 const char *sandbox_hostname(struct step *s);
 

@@ -262,7 +262,7 @@ static int enter(struct launch *l, struct err *err)
     return launch_enter(l, err);
 }
 
-static int report_user(const struct launch *l, const struct users_identity *who, struct err *err)
+int launch_report_user(const struct launch *l, const struct users_identity *who, struct err *err)
 {
     struct buf text CLEANUP_BUF;
     buf_init(&text, REPORT_USER_BYTES);
@@ -287,7 +287,7 @@ static int become_user(struct launch *l, struct err *err)
         who.group_count = p->group_count;
     }
     if (rc == 0 && !(p->flags & (PLAN_STANDALONE | PLAN_EXEC)))
-        rc = report_user(l, &who, err);
+        rc = launch_report_user(l, &who, err);
     if (rc == 0 && p->flags & PLAN_TERMINAL)
         rc = launch_terminal(l, who.uid, err);
     if (rc < 0 || (rc = set_apparmor(l, err)) < 0)

@@ -22,6 +22,8 @@ struct launch {
 };
 
 void launch_child(struct launch *l) __attribute__((noreturn));
+struct users_identity;
+int launch_report_user(const struct launch *l, const struct users_identity *who, struct err *err) MUST_CHECK;
 
 /* ---- enter.c ---- */
 int launch_enter(struct launch *l, struct err *err) MUST_CHECK;

@@ -137,6 +137,7 @@ static int read_field(struct arena *a, struct plan *p, uint8_t tag, struct str b
     case PLAN_MASK: p->masks[p->mask_count++] = text(a, b); return 0;
     case PLAN_READ_ONLY: p->read_only[p->read_only_count++] = text(a, b); return 0;
     case PLAN_SECCOMP: p->seccomp = arena_str(a, b); return 0;
+    case PLAN_CONFIG: p->config = arena_str(a, b); return 0;
     case PLAN_COLUMNS: p->columns = (unsigned)field_u64(b); return 0;
     case PLAN_ROWS: p->rows = (unsigned)field_u64(b); return 0;
     case PLAN_DEVICE: p->devices[p->device_count++].path = text(a, b); return 0;

@@ -40,6 +40,7 @@ enum plan_flag {
     PLAN_BIDIRECTIONAL = 1 << 22, /* a mount is shared with the node; the plan's other mounts must not reach that */
     PLAN_LINUX32 = 1 << 22,
     PLAN_TELL_MOUNTED = 1 << 23, /* the parent has hooks to run */
+    PLAN_SANDBOX = 1 << 24,      /* starts the sandbox of an external runtime: see drivers/shim/monitor.h */
 };
 
 enum plan_tag {
@@ -65,7 +66,10 @@ enum plan_tag {
     PLAN_STATE,      /* for hook_state */
     PLAN_HOOK,       /* its name; the fields of this hook follow */
     PLAN_HOOK_STAGE, PLAN_HOOK_PATH, PLAN_HOOK_ARG, PLAN_HOOK_ENV, PLAN_HOOK_TIMEOUT,
+    PLAN_CONFIG,     /* the specification, for an external runtime */
 };
+
+#define PLAN_MONITOR_CGROUP "monitor" /* with an external runtime: below the container's, for its execs too */
 
 struct plan_mount {
     const char *destination;
@@ -107,7 +111,7 @@ struct plan {
     size_t mask_count, read_only_count;
     struct plan_device *devices;
     size_t device_count;
-    struct str seccomp;
+    struct str seccomp, config;
     unsigned columns, rows;
     unsigned seccomp_flags, io_priority, root_propagation, join, kept_fds;
     bool has_scheduler;

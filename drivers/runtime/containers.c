@@ -104,7 +104,7 @@ static int check(struct engine *e, const struct runtime_container *c, struct san
     if (engine_container(e, c->id))
         return err_set(err, E_EXISTS, "container %s already exists", c->id);
     *ret_pod = p;
-    return prepare_check(e, c->oci_spec_json, ret_needs_worker, err);
+    return prepare_check(p, c->oci_spec_json, ret_needs_worker, err);
 }
 
 static int fill(struct task *c, const struct runtime_container *from)

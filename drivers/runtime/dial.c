@@ -1,4 +1,4 @@
-/* Connections made inside a pod's network namespace: 127.0.0.1, then ::1. See engine.h. */
+/* Connections made inside a pod's network namespace: 127.0.0.1, then ::1. See port/runtime.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -17,7 +17,8 @@ struct dialing {
     struct loop_timer deadline;
     int sock, ns;
     uint16_t port;
-    int tried; /* families so far */
+    struct net_addr pod; /* tried last, from the node; family 0: not at all */
+    int tried;           /* addresses so far */
     runtime_streams_fn *done;
     void *ctx;
 };
@@ -45,8 +46,13 @@ static int begin(struct dialing *d)
                                .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     struct sockaddr_in6 six = {.sin6_family = AF_INET6, .sin6_port = htons(d->port),
                                .sin6_addr = IN6ADDR_LOOPBACK_INIT};
-    bool v6 = d->tried++ > 0;
-    if (netlink_socket_in(d->ns, v6 ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0, &d->sock) < 0)
+    const bool from_node = d->tried == 2, v6 = from_node ? d->pod.family == 6 : d->tried > 0;
+    d->tried++;
+    if (from_node) {
+        memcpy(&four.sin_addr, d->pod.ip, sizeof four.sin_addr);
+        memcpy(&six.sin6_addr, d->pod.ip, sizeof six.sin6_addr);
+    }
+    if (netlink_socket_in(from_node ? -1 : d->ns, v6 ? AF_INET6 : AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0, &d->sock) < 0)
         return errno;
     int rc = v6 ? connect(d->sock, (struct sockaddr *)&six, sizeof six)
                 : connect(d->sock, (struct sockaddr *)&four, sizeof four);
@@ -61,7 +67,7 @@ static int begin(struct dialing *d)
 
 static void next(struct dialing *d, int why)
 {
-    while (d->tried < 2 && (why = begin(d)) != 0)
+    while (d->tried < (d->pod.family ? 3 : 2) && (why = begin(d)) != 0)
         ;
     if (why)
         end(d, -err_from_errno(why), why == ECONNREFUSED ? "connection refused" : err_text(err_from_errno(why)));
@@ -100,6 +106,8 @@ void pods_dial(void *self, const char *uid, uint16_t port, runtime_streams_fn *d
         return;
     }
     *d = (struct dialing){.e = e, .sock = -1, .ns = -1, .port = port, .done = done, .ctx = ctx};
+    if (p->external && p->addr_count)
+        d->pod = p->addrs[0];
     loop_fd_init(&d->fd, ready, d);
     loop_timer_init(&d->deadline, late, d);
     if (process_namespace_open(p->shim_pid, "net", &d->ns) < 0) {

@@ -46,12 +46,14 @@ struct sandbox {
     char uid[ENGINE_UID_BYTES];
     char *namespace, *name, *hostname, *cgroup;
     bool host_network, host_pid, host_ipc, alive, removing;
+    bool external;       /* it has an external runtime (external.h) */
+    bool awaits_sandbox; /* which has not started it yet: a new engine takes it for dead */
     bool killed; /* on request, shim included */
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
     struct net_addr joined[RUNTIME_MAX_ADDRS]; /* of net1 ... */
     size_t joined_count;
-    bool adding; /* CNI plug-ins are at work: it is told as dead, and neither made nor removed */
+    bool adding; /* CNI plug-ins or an external runtime are at work: it is told as dead, and neither made nor removed */
     bool had_containers; /* in this boot, so they may have mounted something in its volumes */
     unsigned volume_workers;
     int dir, run;     /* DATA/pods/<uid>, RUN/pods/<uid> */
@@ -129,6 +131,7 @@ void record_boot_id(char ret_id[40]);
 
 /* ---- specs.c ---- */
 #define SPECS_DIR "specs" /* in RUN/pods/<uid>; a mount point unless RUN is in memory */
+int specs_open_pod(struct sandbox *p, int *ret_fd, struct err *err) MUST_CHECK; /* always in memory */
 /* The directory for files that repeat the container's config.json. */
 int specs_open_dir(struct task *c, int *ret_fd, struct err *err) MUST_CHECK;
 int specs_write(struct task *c, struct str text, struct err *err) MUST_CHECK;
@@ -152,6 +155,8 @@ void pod_free(struct sandbox *p);
 int pod_open_dirs(struct sandbox *p, struct err *err) MUST_CHECK;
 int pod_connect(struct sandbox *p) MUST_CHECK;
 void pod_cgroup_path(const struct sandbox *p, const char *leaf, char ret_path[ENGINE_PATH_BYTES]);
+/* A new cgroup below the pod's. */
+int pod_make_leaf(struct sandbox *p, const char *name, int *ret_fd, struct err *err) MUST_CHECK;
 /* Source of "pod:..." mounts: an O_PATH descriptor. */
 int pod_source(struct sandbox *p, struct task *c, const char *what, int *ret_fd, struct err *err) MUST_CHECK;
 
@@ -185,7 +190,7 @@ int prepare_start(struct task *c, struct prepared *ret_p, struct err *err) MUST_
 int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *ret_p, struct err *err) MUST_CHECK;
 void prepared_done(struct prepared *p);
 /* *ret_needs_worker: see mount_sources_need_worker. */
-int prepare_check(struct engine *e, struct str json, bool *ret_needs_worker, struct err *err) MUST_CHECK;
+int prepare_check(const struct sandbox *p, struct str json, bool *ret_needs_worker, struct err *err) MUST_CHECK;
 /* Initializes the arena. */
 int prepare_load(const struct task *c, struct arena *a, struct container_spec *ret_spec, struct err *err) MUST_CHECK;
 /* ---- prepare_mounts.c ---- */

@@ -1,5 +1,6 @@
 /* See pod_network.h. */
 #include "drivers/runtime/pod_network.h"
+#include "drivers/runtime/cgroup.h"
 
 #include <limits.h>
 #include <unistd.h>
@@ -293,6 +294,12 @@ int pod_network_restore(const struct sandbox *p, struct err *err)
     int rc = netif_pod_restore(p->uid, err);
     if (rc != -E_NOT_FOUND)
         return rc;
+    if (p->external) { /* its runtime may be bound to the lost interface */
+        char cgroup[ENGINE_PATH_BYTES];
+        log_warn("pod %s/%s lost its interface, and is restarted", p->namespace, p->name);
+        pod_cgroup_path(p, "", cgroup);
+        return cgroup_kill(p->e->cgroup, cgroup);
+    }
     const int ns = pod_network_hold(p);
     if (ns < 0)
         return 0; /* it has just died */

@@ -11,6 +11,7 @@
 #include "base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/external.h"
 #include "drivers/runtime/log_links.h"
 #include "drivers/runtime/namespace_names.h"
 #include "drivers/runtime/pod_network.h"
@@ -173,6 +174,7 @@ static int copy_fields(struct sandbox *p, const struct runtime_pod *from)
     p->host_network = from->host_network;
     p->host_pid = from->host_pid;
     p->host_ipc = from->host_ipc;
+    p->external = p->awaits_sandbox = from->external_runtime && from->external_runtime[0];
     p->addr_count = from->host_network ? 0 : from->addr_count;
     memcpy(p->addrs, from->addrs, sizeof p->addrs);
     return p->namespace && p->name && p->hostname && p->cgroup ? 0 : -E_NOMEM;
@@ -212,12 +214,13 @@ static int make_shm(struct sandbox *p, struct err *err)
     return rc;
 }
 
-/* The shim's own leaf. Never one that was there before: Linux 6.14 and later also kill what is
+/* Never one that was there before: Linux 6.14 and later also kill what is
  * cloned into a cgroup after it was killed once. */
-static int make_leaf(struct sandbox *p, int *ret_fd, struct err *err)
+int pod_make_leaf(struct sandbox *p, const char *name, int *ret_fd, struct err *err)
 {
-    char path[ENGINE_PATH_BYTES], leaf[24] = "shim";
+    char path[ENGINE_PATH_BYTES], leaf[24];
     int fd;
+    STR_MUST_COPY(leaf, sizeof leaf, str_of(name));
     for (int i = 1; i < LEAVES; i++) {
         pod_cgroup_path(p, leaf, path);
         if (path_open_plain(p->e->cgroup, path, O_PATH, true, &fd) < 0)
@@ -225,7 +228,7 @@ static int make_leaf(struct sandbox *p, int *ret_fd, struct err *err)
         close(fd);
         if (cgroup_remove(p->e->cgroup, path) == 0)
             return cgroup_make(p->e->cgroup, path, ret_fd, err);
-        snprintf(leaf, sizeof leaf, "shim.%d", i);
+        STR_MUST_FORMAT(leaf, sizeof leaf, "%s.%d", name, i);
     }
     return err_set(err, E_BUSY, "old processes of the pod do not exit");
 }
@@ -235,7 +238,7 @@ static int make_cgroup(struct sandbox *p, const struct runtime_pod *from, int *r
     char path[ENGINE_PATH_BYTES];
     pod_cgroup_path(p, "", path);
     int rc = engine_limit(p->e, path, from->resources_json.n ? from->resources_json : STR("{}"), err);
-    return rc == 0 ? make_leaf(p, ret_leaf, err) : rc;
+    return rc == 0 ? pod_make_leaf(p, "shim", ret_leaf, err) : rc;
 }
 
 static int start_shim(struct sandbox *p, bool own_users, int cgroup, struct err *err)
@@ -271,7 +274,7 @@ static int check(struct engine *e, const struct runtime_pod *p, struct err *err)
         return err_set(err, E_LIMIT, "pod: its name and namespace may have %d bytes each", NAME_MAX);
     const struct sandbox *have = engine_pod(e, p->uid);
     return have && (have->alive || have->removing || have->adding)
-               ? err_set(err, E_EXISTS, "pod %s already exists", p->uid) : 0;
+               ? err_set(err, E_EXISTS, "pod %s already exists", p->uid) : external_check_pod(e, p, err);
 }
 
 static void said_hello(void *ctx, struct shim_msg *m)
@@ -363,6 +366,8 @@ void pods_create(void *self, const struct runtime_pod *from, runtime_done_fn *do
         rc = make_cgroup(p, from, &leaf, &err);
     if (rc == 0)
         rc = start_shim(p, from->own_users, leaf, &err);
+    if (rc == 0 && p->external)
+        rc = external_begin(p, from->external_runtime, &done, &ctx);
     if (rc == 0)
         rc = pod_network_begin(p, from->network_json, &done, &ctx, &err);
     if (leaf >= 0)

@@ -5,9 +5,11 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/str_buffer.h"
 #include "codec/json.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/external.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
@@ -79,6 +81,8 @@ static int put_process(struct preparation *p, struct task *c, struct arena *a, s
         return err_set(err, E_INVALID, "no command");
     p->flags |= says(s, "dev.keelson.groups", "Strict") ? PLAN_OWN_GROUPS : 0;
     p->flags |= c->pod->first_id ? PLAN_USERS | PLAN_POD_USERS : 0;
+    if (c->pod->external)
+        return prepare_process(p, s, err);
     int rc = security_filter(c, a, s, &p->plan, err);
     if (rc == 0)
         rc = security_load_apparmor(c, a, s, err);
@@ -107,6 +111,8 @@ static int make_cgroup(struct task *c, const struct container_spec *s, int *ret_
     char path[ENGINE_PATH_BYTES];
     int rc;
     container_cgroup_path(c, path);
+    if (!s && c->pod->external)
+        STR_MUST_FORMAT(path + strlen(path), sizeof path - strlen(path), "/%s", PLAN_MONITOR_CGROUP);
     if ((rc = cgroup_make(c->pod->e->cgroup, path, ret_fd, err)) < 0)
         return rc;
     cgroup_end_whole(*ret_fd);
@@ -191,6 +197,15 @@ static int put_bundle(struct preparation *p, struct task *c, struct arena *a, st
     return rc;
 }
 
+static int put_config(struct preparation *p, const struct task *c, struct err *err)
+{
+    struct buf text CLEANUP_BUF;
+    buf_init(&text, PREPARE_PLAN_BYTES);
+    int rc = specs_read(c, &text, err);
+    field_put(&p->plan, PLAN_CONFIG, buf_str(&text));
+    return rc;
+}
+
 static int write_plan(struct task *c, struct arena *a, struct container_spec *s, struct prepared *out, struct err *err)
 {
     bool privileged = says(s, "dev.keelson.privileged", "true");
@@ -217,6 +232,8 @@ static int write_plan(struct task *c, struct arena *a, struct container_spec *s,
         prepare_host_devices(&p);
     if (rc == 0 && s->hook_count)
         rc = put_bundle(&p, c, a, err);
+    if (rc == 0 && c->pod->external)
+        rc = put_config(&p, c, err);
     if (rc == 0)
         rc = seal(&p, out, err);
     if (p.users_fd >= 0)
@@ -299,8 +316,9 @@ static const char *not_for_pods(const struct container_spec *s)
 }
 
 /* What can be told before anything is made. */
-int prepare_check(struct engine *e, struct str json, bool *ret_needs_worker, struct err *err)
+int prepare_check(const struct sandbox *p, struct str json, bool *ret_needs_worker, struct err *err)
 {
+    struct engine *e = p->e;
     struct arena a CLEANUP_ARENA;
     struct container_spec s;
     struct preparation scratch = {0};
@@ -314,6 +332,8 @@ int prepare_check(struct engine *e, struct str json, bool *ret_needs_worker, str
         return err_set(err, E_UNSUPPORTED, "%s: not supported for a pod's container", not_for_pods(&s));
     if (!s.args[0])
         return err_set(err, E_INVALID, "no command");
+    if (p->external && (rc = external_check_container(&s, err)) < 0)
+        return rc;
     buf_init(&scratch.plan, PREPARE_PLAN_BYTES);
     rc = security_profile_check(e, &a, &s, err);
     if (rc == 0)

@@ -138,7 +138,9 @@ int record_pod_write(const struct sandbox *p, struct err *err)
     json_set_cstr(&a, j, "boot", p->e->boot_id);
     if (!p->early_shim)
         json_set_i64(&a, j, "firstId", p->first_id);
-    json_set_i64(&a, j, "shimPid", p->shim_pid);
+    if (p->external)
+        json_set_bool(&a, j, "externalRuntime", true);
+    json_set_i64(&a, j, "shimPid", p->awaits_sandbox ? 0 : p->shim_pid);
     addrs = json_array_at(&a, j, "addrs");
     for (size_t i = 0; i < p->addr_count; i++)
         json_append(&a, addrs, json_new_cstr(&a, net_addr_format(&p->addrs[i], false, text)));
@@ -162,6 +164,7 @@ int record_pod_read(struct sandbox *p, struct err *err)
     p->host_network = json_path_bool(j, "hostNetwork", false);
     p->host_pid = json_path_bool(j, "hostPID", false);
     p->host_ipc = json_path_bool(j, "hostIPC", false);
+    p->external = json_path_bool(j, "externalRuntime", false);
     p->early_shim = !json_get(j, "firstId");
     p->first_id = (uint32_t)json_path_i64(j, "firstId", 0);
     p->shim_pid = cstr_eq(json_path_cstr(j, "boot"), p->e->boot_id) ? (pid_t)json_path_i64(j, "shimPid", 0) : 0;

@@ -22,7 +22,7 @@
 enum { PATH_BYTES = ENGINE_UID_BYTES + 32 };
 
 /* On the appliance all of RUN is in memory already. */
-static int open_specs(struct sandbox *p, int *ret_fd, struct err *err)
+int specs_open_pod(struct sandbox *p, int *ret_fd, struct err *err)
 {
     static const char *const options[] = {"mode=0700", NULL};
     int target, fd, rc = record_dir(p->run, SPECS_DIR, 0700, &target, err);
@@ -48,7 +48,7 @@ int specs_open_dir(struct task *c, int *ret_fd, struct err *err)
     int all;
     if (c->pod->e->o.specs_on_disk)
         return record_dir(c->dir, ".", 0700, ret_fd, err);
-    int rc = open_specs(c->pod, &all, err);
+    int rc = specs_open_pod(c->pod, &all, err);
     if (rc < 0)
         return rc;
     rc = record_dir(all, c->id, 0700, ret_fd, err);

@@ -122,6 +122,8 @@ static int spawn(struct shim *s, struct proc *p, struct launch *l, unsigned name
         l->out = child[1];
         l->error = child[2];
         l->report = report[1];
+        if (p->monitored)
+            monitor_main(&s->external, p->id, l);
         launch_child(l);
     }
     if (rc < 0)
@@ -140,6 +142,7 @@ static int begin(struct shim *s, struct proc *p, struct shim_msg *m, struct laun
 {
     int rc;
     p->request = m->id;
+    p->monitored = s->external.id != NULL;
     p->stdin_once = l->plan->flags & PLAN_STDIN_ONCE;
     rc = spawn(s, p, l, namespaces, cgroup, err);
     for (int i = 0; i < 2; i++)
@@ -147,6 +150,21 @@ static int begin(struct shim *s, struct proc *p, struct shim_msg *m, struct laun
             fcntl(p->out[i], F_SETFL, O_NONBLOCK);
     p->started_ns = shim_now_ns();
     return rc;
+}
+
+/* A pod keeps the runtime of its sandbox, also if a release without external runtimes takes it over. */
+static int choose_runtime(struct monitor_pod *pod, const struct plan *plan, int plan_fd, struct str id, struct err *err)
+{
+    if (plan->flags & PLAN_SANDBOX && !pod->id) {
+        arena_init(&pod->memory, PLAN_ARENA);
+        int rc = load_plan(&pod->memory, plan_fd, &pod->sandbox, err);
+        if (rc < 0)
+            return rc;
+        pod->id = arena_strndup(&pod->memory, id.p, id.n);
+    }
+    if ((pod->id != NULL) != (plan->config.n > 0))
+        return err_set(err, E_CONFLICT, "the pod was created with another runtime: delete the pod");
+    return 0;
 }
 
 /* fds of SHIM_START: plan, container directory, log directory, root, [cgroup], mounts... */
@@ -164,7 +182,7 @@ int proc_start(struct shim *s, struct shim_msg *m, struct err *err)
     if (proc_find(s, id))
         return err_set(err, E_EXISTS, "container already exists");
     int rc = load_plan(&a, m->fds[0], &plan, err);
-    if (rc < 0)
+    if (rc < 0 || (rc = choose_runtime(&s->external, &plan, m->fds[0], id, err)) < 0)
         return rc;
     struct proc *target = NULL, *p;
     if (field_get(m->fields, SHIM_F_TARGET, &name_of_target) &&
@@ -188,7 +206,7 @@ int proc_start(struct shim *s, struct shim_msg *m, struct err *err)
         err_set(err, -rc, "log file " STR_FMT ": %s", STR_ARG(name), err_text(rc));
     else
         rc = begin(s, p, m, &l, has_cgroup ? m->fds[4] : -1,
-                   PROCESS_NEW_MOUNT | (plan.flags & PLAN_NEW_PID ? PROCESS_NEW_PID : 0), err);
+                   PROCESS_NEW_MOUNT | (plan.flags & PLAN_NEW_PID && !s->external.id ? PROCESS_NEW_PID : 0), err);
     if (rc < 0)
         proc_free(p);
     return rc;

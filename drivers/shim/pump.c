@@ -96,6 +96,8 @@ void proc_release(struct proc *p)
             fcntl(p->out[stream], F_SETFL, O_NONBLOCK);
     if (p->outlives_session || p->finished_ns)
         return;
+    if (p->monitored && monitor_signal(p->pid, SIGKILL) == 0)
+        return;
     /* It is not reaped, so the number is still its own. It leads a group once it has started. */
     if (kill(-p->pid, SIGKILL) < 0)
         kill(p->pid, SIGKILL);

@@ -15,6 +15,7 @@
 #include "drivers/launch/launch.h"
 #include "drivers/launch/launcher.h"
 #include "drivers/launch/report.h"
+#include "drivers/shim/bundle.h"
 #include "drivers/shim/probe.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/process.h"
@@ -132,6 +133,8 @@ static void write_exit(const struct proc *p)
 
 static void report_exit(struct shim *s, struct proc *p)
 {
+    if (cstr_eq(p->id, s->external.id)) /* the pod ends with its sandbox */
+        _exit(1);
     if (!p->is_exec) {
         proc_drain(s, p);
         write_exit(p);
@@ -286,7 +289,8 @@ static int kill_one(struct shim *s, struct shim_msg *m, struct err *err)
     if (!p || p->state != PROC_RUNNING)
         return err_set(err, E_NOT_FOUND, "not running");
     p->signalled = true;
-    int rc = process_signal(p->pidfd, (int)field_get_u64(m->fields, SHIM_F_SIGNAL, SIGKILL));
+    const int number = (int)field_get_u64(m->fields, SHIM_F_SIGNAL, SIGKILL);
+    int rc = p->monitored ? monitor_signal(p->pid, number) : process_signal(p->pidfd, number);
     return rc < 0 ? err_set_errno(err, "signal") : 0;
 }
 
@@ -413,6 +417,9 @@ int main(int argc, char **argv)
         launcher_main(atoi(argv[1]));
     if (argc == 5 && cstr_eq(argv[0], "/" PROBE_PROGRAM))
         return probe_main(argv[1], argv[2], argv[3], argv[4]);
+    if (argc == 1 && cstr_eq(argv[0], BUNDLE_PAUSE_PROGRAM))
+        for (signal(SIGCHLD, SIG_IGN);;)
+            pause();
     if (fcntl(SHIM_FD_LISTEN, F_SETFD, FD_CLOEXEC) < 0) /* not started by the runtime */
         return 1;
     struct shim s = {.listen_fd = SHIM_FD_LISTEN, .conn = -1, .polled_capacity = POLL_FIRST};

@@ -12,6 +12,7 @@
 #include "base/list.h"
 #include "drivers/runtime/shim_msg.h"
 #include "drivers/shim/log.h"
+#include "drivers/shim/monitor.h"
 
 enum { SHIM_ID_BYTES = 80, SHIM_DRAIN_READS = 64, SHIM_EARLY_BYTES = 256 * 1024 };
 
@@ -31,6 +32,7 @@ struct proc {
     struct list link;
     enum proc_state state;
     bool is_exec, stdin_once, failed, forgotten;
+    bool monitored; /* pid is a monitor (monitor.h) */
     bool signalled; /* at the runtime's request */
     char id[SHIM_ID_BYTES]; /* of the container */
     uint64_t session;       /* of an exec */
@@ -56,6 +58,7 @@ struct proc {
 struct shim {
     int listen_fd, conn, signals, own_pid_ns;
     struct list procs;
+    struct monitor_pod external;
     struct buf out, scratch;
     char *io; /* SHIM_MSG_BYTES, for messages and output */
     struct pollfd *polled;

@@ -146,12 +146,23 @@ static void put_info(struct node *n, struct arena *a, struct json *status)
         json_set(a, info, "swap", json_new(a, JSON_NULL));
 }
 
-static void put_handler(struct arena *a, struct json *status, const char *name)
+static void put_handler(struct arena *a, struct json *status, const char *name, bool built_in)
 {
     struct json *one = json_append(a, json_array_at(a, status, "runtimeHandlers"), json_new(a, JSON_OBJECT));
     json_set_cstr(a, one, "name", name);
-    json_set_path(a, one, "features.recursiveReadOnlyMounts", json_new_bool(a, true));
-    json_set_path(a, one, "features.userNamespaces", json_new_bool(a, true));
+    json_set_path(a, one, "features.recursiveReadOnlyMounts", json_new_bool(a, built_in));
+    json_set_path(a, one, "features.userNamespaces", json_new_bool(a, built_in));
+}
+
+static void put_handlers(const struct node *n, struct arena *a, struct json *status)
+{
+    const struct json *external = json_path(n->o.settings, "pods.external_runtimes");
+    put_handler(a, status, "", true);
+    for (const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers")); j; j = j->next)
+        if (!json_get_str(external, json_str(j)))
+            put_handler(a, status, json_cstr(j), true);
+    for (const struct json *j = json_first(external); j; j = j->next)
+        put_handler(a, status, j->key.p, false);
 }
 
 static void put_features(struct arena *a, struct json *status)
@@ -215,9 +226,7 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
                       forbids ? objection.text : "the node's settings allow all its pods");
     json_set_path(a, status, "daemonEndpoints.kubeletEndpoint.Port", json_new_i64(a, n->o.kubelet_port));
     put_info(n, a, status);
-    put_handler(a, status, "");
-    for (const struct json *j = json_first(json_path(n->o.settings, "pods.runtime_handlers")); j; j = j->next)
-        put_handler(a, status, json_cstr(j));
+    put_handlers(n, a, status);
     put_features(a, status);
     struct json *images = NULL;
     if (json_parse(a, str_of(node_images_text(n->images)), NULL, &images, NULL) == 0)
