@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "client/dns_endpoints.h"
 #include "client/node_balancer.h"
 #include "port/address_pool.h"
 #include "port/endpoint_address.h"
@@ -71,17 +72,11 @@ static bool has_name(const struct json *hints, const char *name)
     return false;
 }
 
-static bool is_built_in(const struct json *slice)
-{
-    const struct json *labels = json_path(slice, "metadata.labels");
-    return str_ends(json_str(json_get(labels, "endpointslice.kubernetes.io/managed-by")), STR(".keelson.dev"));
-}
-
 /* -E_NOT_FOUND: an endpoint lacks the hints, so those of the others do not count. */
 static int collect_from(const struct context *c, const struct json *slice, const struct choice *by,
                         struct backends *out)
 {
-    uint16_t number = c->is_dns && is_built_in(slice) ? 0 : port_in_slice(slice, c->port);
+    uint16_t number = c->is_dns && dns_slice_is_of_nodes(slice) ? 0 : port_in_slice(slice, c->port);
     struct json *e = number ? json_first(json_get(slice, "endpoints")) : NULL;
     int rc = 0;
     for (; e && rc == 0; e = e->next) {

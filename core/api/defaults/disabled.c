@@ -7,6 +7,7 @@
 #include "api/object.h"
 #include "api/server.h"
 #include "client/address_group.h"
+#include "client/dns_endpoints.h"
 #include "client/route_set.h"
 #include "link/disable.h"
 
@@ -49,12 +50,6 @@ static bool is_dedicated_slice(const struct json *slice)
     return str_is(label_of(slice, "endpointslice.kubernetes.io/managed-by"), DEDICATED_MANAGER);
 }
 
-static bool is_dns_slice(const struct json *slice)
-{
-    return str_is(label_of(slice, "endpointslice.kubernetes.io/managed-by"),
-                  "cluster-dns.keelson.dev");
-}
-
 static bool is_computed_group(const struct json *group)
 {
     return label_of(group, ADDRESS_GROUPS_LABEL).n;
@@ -68,7 +63,8 @@ static const struct leftover {
     const char *version; /* NULL: v1 */
 } leftovers[] = {
     {PART_DNS, "", "services", "kube-system", "kube-dns", .is_ours = is_unedited},
-    {PART_DNS, "discovery.k8s.io", "endpointslices", "kube-system", .is_ours = is_dns_slice},
+    {PART_DNS, "discovery.k8s.io", "endpointslices", "kube-system",
+     .is_ours = dns_slice_is_of_nodes},
     {PART_LOCAL_STORAGE, "storage.k8s.io", "storageclasses", "", "local", .is_ours = is_unedited},
     /* So that the class is created again with the part. */
     {PART_LOCAL_STORAGE, "", "configmaps", "kube-system", DEFAULTS_RECORD, .is_ours = is_unedited},

@@ -195,7 +195,7 @@ static void only_a_user_s_endpoints_of_kube_dns_take_the_dns_address(void **stat
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         add(arena_printf(&arena, "{\"metadata\":{\"namespace\":\"%s\",\"name\":\"kube-dns\"},\"spec\":{%s,\"ports\":[{\"port\":53}]}}",
                          cases[i].namespace, cases[i].address),
-            arena_printf(&arena, "{\"metadata\":{\"labels\":{\"endpointslice.kubernetes.io/managed-by\":\"%s\"}},\"ports\":[{\"port\":1}],"
+            arena_printf(&arena, "{\"metadata\":{\"namespace\":\"kube-system\",\"labels\":{\"endpointslice.kubernetes.io/managed-by\":\"%s\"}},\"ports\":[{\"port\":1}],"
                                  "\"endpoints\":[{\"addresses\":[\"10.244.0.5\"],\"conditions\":{\"ready\":%s}}]}",
                          cases[i].manager, cases[i].ready));
         assert_int_equal(in.service_count, cases[i].rules);
