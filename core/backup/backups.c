@@ -578,6 +578,20 @@ int backups_set_keys(struct backups *b, const struct keys_info *info, struct err
     return first ? backup_dir_load(b->dir, err) : 0;
 }
 
+int backups_write_state(struct backups *b, struct store *store, struct str cluster, struct str backup, int64_t time_s,
+                        backup_dir_done *done, void *ctx)
+{
+    const struct backup_dir_order order = {.backup = backup, .time_s = time_s, .encrypt_at_rest = true};
+    struct backup_options o = {.time_s = time_s, .cluster = cluster, .program = STR("keelson"), .compress = true};
+    struct backup_writer writer;
+    int rc = store_snapshot_take(store, &o.snapshot);
+    if (rc < 0)
+        return rc;
+    rc = backup_writer_init(&writer, &o);
+    store_snapshot_release(o.snapshot);
+    return rc < 0 ? rc : backup_dir_write(b->dir, &order, &writer, done, ctx);
+}
+
 void backups_encrypt(struct backups *b)
 {
     if (b)

@@ -35,6 +35,10 @@ struct backups_options { /* what outlives backups_stop */
 };
 void backups_start(struct backups *b, const struct backups_options *o);
 void backups_stop(struct backups *b);
+/* Before backups_start, and after backups_set_keys: writes the store's state as the file of a Backup
+ * with encryptAtRest that was created at time_s. done is called once, unless this fails. */
+int backups_write_state(struct backups *b, struct store *store, struct str cluster, struct str backup, int64_t time_s,
+                        void (*done)(void *ctx, int rc, const struct err *err), void *ctx) MUST_CHECK;
 void backups_look(struct backups *b); /* another replica is now the leader */
 
 #endif

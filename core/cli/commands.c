@@ -157,8 +157,14 @@ const struct cli_command cli_commands[] = {
      "Downloads a backup of all API objects, encrypted with backup.passphrase.\n"
      "  --plain                   unencrypted, and without the cluster's keys\n"
      "  --from NAME               the newest file of this Backup object, not a new backup"},
-    {"restore", "", restore_main, "FILE --image IMAGE | --data DIR | --check [FLAG...]",
-     "Verifies a backup, and makes a node start a cluster from it.\n"
+    {"restore", "", restore_main, "FILE --in-place | --image IMAGE | --data DIR | --check [FLAG...]",
+     "Verifies a backup, and restores it into the running cluster or as a new one.\n"
+     "  --in-place                replace the running cluster's objects, keeping nodes and volumes\n"
+     "  --from NAME               with --in-place: the newest file of this Backup object, not FILE\n"
+     "  --dry-run                 with --in-place: show what happens to volumes, and change nothing\n"
+     "  --rescue ADDRESS          with --in-place: use this node's rescue port, not the API\n"
+     "  --pin PIN                 with --rescue: the pin on the node's console, in place of the CA\n"
+     "  --old-ca                  with --rescue: accept a backup from before a CA rotation\n"
      "  --image IMAGE             put it into this disk image or ISO\n"
      "  --data DIR                restore it on this Linux host, keeping images and volumes\n"
      "  --check                   only verify it\n"

@@ -35,17 +35,20 @@ static int read_source(struct session *s, const struct objects_backup *b,
                        const struct backup_source *source, const struct backup_visitor *visitor,
                        struct backup_info *ret_info, struct err *err)
 {
+    const struct backup_visitor *first = b->first ? b->first : visitor;
     struct str passphrase;
     int rc = find_passphrase(s->arena, b, &passphrase, err);
     if (rc == 0)
-        rc = backup_read(source, passphrase, visitor, ret_info, err);
-    if (rc != -E_UNAUTHORIZED || b->config || b->passphrase_file)
-        return rc;
-    if (!isatty(0))
-        return err_set(err, E_UNAUTHORIZED,
-                       "backup %s is encrypted: give --config or --passphrase-file", source->name);
-    rc = terminal_read_secret(s->arena, "Backup passphrase", &passphrase, err);
-    return rc < 0 ? rc : backup_read(source, passphrase, visitor, ret_info, err);
+        rc = backup_read(source, passphrase, first, ret_info, err);
+    if (rc == -E_UNAUTHORIZED && !b->config && !b->passphrase_file) {
+        if (!isatty(0))
+            return err_set(err, E_UNAUTHORIZED,
+                           "backup %s is encrypted: give --config or --passphrase-file",
+                           source->name);
+        if ((rc = terminal_read_secret(s->arena, "Backup passphrase", &passphrase, err)) == 0)
+            rc = backup_read(source, passphrase, first, ret_info, err);
+    }
+    return rc < 0 || !b->first ? rc : backup_read(source, passphrase, visitor, ret_info, err);
 }
 
 static int read_file(struct session *s, const struct objects_backup *b,

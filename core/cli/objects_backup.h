@@ -8,6 +8,7 @@
 struct objects_backup {
     const char *file, *from;              /* exactly one is set */
     const char *config, *passphrase_file; /* with neither, a passphrase is read from the terminal */
+    const struct backup_visitor *first; /* NULL, or who reads all of it before the other visitor */
 };
 
 /* Reads all of it with backup_read. The session must be open if `from` is set. */

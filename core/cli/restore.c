@@ -14,6 +14,7 @@
 #include "cli/config_image.h"
 #include "cli/host.h"
 #include "cli/input.h"
+#include "cli/restore_in_place.h"
 #include "cli/stored_backup.h"
 #include "cli/terminal.h"
 #include "codec/time.h"
@@ -275,10 +276,14 @@ int restore_main(int argc, char **argv)
     const struct args args = {
         .options = options, .switches = switches, .ret_words = &r.file, .max_words = 1};
     struct err err = {0};
+    for (int i = 0; i < argc; i++)
+        if (cstr_eq(argv[i], "--in-place"))
+            return restore_in_place_main(argc, argv);
     if (!args_parse_all(argc, argv, &args))
         return 2;
     if (!r.file || !!r.image + !!r.data_dir + r.check != 1)
-        return args_error("restore requires a FILE, and one of --image, --data and --check");
+        return args_error(
+            "restore requires a FILE, and one of --in-place, --image, --data and --check");
     if (r.passphrase_file && r.data_dir)
         return args_error("--passphrase-file does not apply to --data: set backup.passphrase in "
                           "this host's keelson.yaml");

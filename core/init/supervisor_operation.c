@@ -44,6 +44,9 @@ static void finished(void *ctx, int rc, const char *message, struct imsg_in *res
         supervisor_state_take_format(s, result);
     if (rc == 0 && operation == OPERATION_UNLOCK)
         supervisor_state_unlock(s, result);
+    uint64_t restart;
+    if (rc == 0 && operation == OPERATION_RESTORE && imsg_get_u64(result, TAG_STEP_FIRST, &restart))
+        supervisor_restart(s, 1u << ROLE_CONTROL);
     if (s->roles[o->caller].pid == o->caller_pid)
         respond(s, o->caller, o->request_id, rc, rc ? err.text : "", rc ? NULL : fds);
     for (int i = 0; i < 2 && fds[i] >= 0; i++)

@@ -44,6 +44,12 @@ static const struct operation operations[OPERATION__COUNT] = {
                                    .with_key = true,
                                    .on_host = true,
                                    .limit_s = 30},
+    [OPERATION_RESTORE] = {.name = "restore",
+                           .callers = CALLER(RESCUE),
+                           .with_key = true,
+                           .on_host = true,
+                           .exclusive = true,
+                           .limit_s = 600},
 
     /* Repair */
     [OPERATION_DISK_USAGE] = {.name = "disk-usage",

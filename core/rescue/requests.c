@@ -1,6 +1,8 @@
 /* See requests.h. */
 #include "rescue/requests.h"
 
+#include <unistd.h>
+
 #include "base/identities.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
@@ -8,6 +10,8 @@
 #include "codec/utf8.h"
 #include "config/config.h"
 #include "port/credentials.h"
+#include "port/file.h"
+#include "port/secret_file.h"
 #include "wire/http/http_status.h"
 #include "wire/url.h"
 
@@ -22,7 +26,7 @@ struct request {
     const char *user;
     struct buf body;
     struct log_response *log;
-    bool dry_run;
+    bool dry_run, quiet;
 };
 
 struct route {
@@ -77,16 +81,16 @@ static void succeed(struct request *q, const char *outcome)
 }
 
 static void operate(struct request *q, enum machine_operation operation, struct json *arguments,
-                    operation_done_fn *done)
+                    int input_fd, operation_done_fn *done)
 {
     struct machine_operations *operations = &q->server->operations;
     char address[NET_ADDR_TEXT];
-    if (!q->dry_run) /* there is no audit log without the API */
+    if (!q->dry_run && !q->quiet) /* there is no audit log without the API */
         log_warn("%s %s by %s from %s", q->route->method, q->route->path, q->user,
                  net_addr_format(http_request_peer(q->http), false, address));
     int rc = q->arena.failed
                  ? -E_NOMEM
-                 : operations->request(operations->self, operation, arguments, -1, done, q);
+                 : operations->request(operations->self, operation, arguments, input_fd, done, q);
     if (rc < 0)
         fail(q, rc, err_text(rc));
 }
@@ -100,7 +104,8 @@ static void serve_index(struct request *q)
                        "GET    /support-bundle\n"
                        "PUT    /configuration\n"
                        "DELETE /configuration/api\n"
-                       "POST   /unlock\n",
+                       "POST   /unlock\n"
+                       "POST   /restore\n",
                        keelson_version, q->server->node_name);
     reply(q, "text/plain; charset=utf-8", text);
 }
@@ -148,7 +153,7 @@ static void configure(struct request *q, struct json *arguments)
         return;
     }
     json_set_bool(&q->arena, arguments, "dryRun", q->dry_run);
-    operate(q, OPERATION_CONFIGURATION_REPLACE, arguments, configured);
+    operate(q, OPERATION_CONFIGURATION_REPLACE, arguments, -1, configured);
 }
 
 static void replace_file(struct request *q)
@@ -194,8 +199,42 @@ static void unlock(struct request *q)
         fail(q, -E_BAD_REQUEST, "send only the recovery passphrase: up to 255 bytes of UTF-8");
     } else {
         json_set_str(&q->arena, arguments, "passphrase", text);
-        operate(q, OPERATION_UNLOCK, arguments, unlocked);
+        operate(q, OPERATION_UNLOCK, arguments, -1, unlocked);
     }
+}
+
+static void restored(void *ctx, const struct operation_result *result)
+{
+    struct request *q = ctx;
+    if (result->rc < 0) {
+        fail(q, result->rc, result->message);
+        return;
+    }
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, OPERATION_JSON_MAX_BYTES + 1);
+    json_write(&text, result->body);
+    if (text.failed)
+        fail(q, -E_NOMEM, "out of memory");
+    else
+        reply(q, "application/json", buf_cstr(&text));
+}
+
+static void restore(struct request *q)
+{
+    static const char *const names[] = {"name", "step", "cluster", "revision"};
+    struct json *arguments = json_new(&q->arena, JSON_OBJECT);
+    struct url_query query;
+    struct err err = {0};
+    int fd = -1, rc = url_query_parse(&q->arena, q->query, &query, &err);
+    if (rc < 0 || (rc = file_memory("batch", buf_str(&q->body), &fd, &err)) < 0) {
+        fail(q, rc, err.text);
+        return;
+    }
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        json_set_str(&q->arena, arguments, names[i], url_query_get(&query, names[i]));
+    q->quiet = !str_is(url_query_get(&query, "step"), "commit");
+    operate(q, OPERATION_RESTORE, arguments, fd, restored);
+    close(fd);
 }
 
 static int find_route(const char *method, struct str path, const struct route **ret_route,
@@ -206,7 +245,8 @@ static int find_route(const char *method, struct str path, const struct route **
                                           {"GET", "/support-bundle", serve_logs},
                                           {"PUT", "/configuration", replace_file},
                                           {"DELETE", "/configuration/api", discard_stored},
-                                          {"POST", "/unlock", unlock}};
+                                          {"POST", "/unlock", unlock},
+                                          {"POST", "/restore", restore}};
     if (log_service_route(path) == LOG_ROUTE_LOGS)
         path = STR("/logs/");
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
@@ -249,6 +289,13 @@ static int authorize(const struct rescue_server *s, struct http_request *http,
 
 /* ---- from the HTTP server ---- */
 
+static void fail_too_large(struct request *q)
+{
+    fail(q, -E_TOO_LARGE,
+         q->route->serve == restore ? "a batch of values must be smaller than 2 MiB"
+                                    : "keelson.yaml must be smaller than 256 KiB");
+}
+
 static void on_begin(void *server_ctx, struct http_request *http, const struct http_head *head)
 {
     struct rescue_server *s = server_ctx;
@@ -270,15 +317,16 @@ static void on_begin(void *server_ctx, struct http_request *http, const struct h
     }
     *q = (struct request){.server = s, .http = http, .route = route};
     arena_init(&q->arena, ARENA_MAX_BYTES);
-    buf_init(&q->body, CONFIG_FILE_MOST);
+    const int64_t max_bytes = route->serve == restore ? SECRET_FILE_MAX_BYTES : CONFIG_FILE_MOST;
+    buf_init(&q->body, (size_t)max_bytes);
     q->path = arena_str(&q->arena, path);
     q->query = arena_str(&q->arena, query);
     q->user = arena_strdup(&q->arena, peer.common_name);
     http_request_set_ctx(http, q);
     if (q->arena.failed)
         fail(q, -E_NOMEM, "out of memory");
-    else if (head->content_length >= CONFIG_FILE_MOST)
-        fail(q, -E_TOO_LARGE, "keelson.yaml must be smaller than 256 KiB");
+    else if (head->content_length >= max_bytes)
+        fail_too_large(q);
 }
 
 static void on_body(void *ctx, struct http_request *http, struct str bytes)
@@ -289,7 +337,7 @@ static void on_body(void *ctx, struct http_request *http, struct str bytes)
         return;
     buf_append_str(&q->body, bytes);
     if (q->body.failed)
-        fail(q, -E_TOO_LARGE, "keelson.yaml must be smaller than 256 KiB");
+        fail_too_large(q);
 }
 
 static void on_complete(void *ctx, struct http_request *http)

@@ -8,6 +8,7 @@
  *   PUT    /configuration        replaces keelson.yaml; ?dryRun=All only validates
  *   DELETE /configuration/api    discards the configuration that the API has delivered
  *   POST   /unlock               opens the disk key with the recovery passphrase in the body
+ *   POST   /restore              a step of a restore in place (init/operations/restore.h)
  *
  * A client needs a certificate of the cluster's CA (identity.h) in the group system:masters or
  * keelson:admins, which is not in the node's copy of the CertificateRevocations.

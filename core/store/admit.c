@@ -4,6 +4,7 @@
  *
  * The disk's room is every replica's own; the quota of memory is the leader's to keep.
  */
+#include "store/replace.h"
 #include "store/store_int.h"
 
 enum {
@@ -27,7 +28,7 @@ struct change {
 
 uint64_t store_used(const struct store *s)
 {
-    return s->value_bytes + tree_total(s->root) * STORE_KEY_COST;
+    return s->value_bytes + tree_total(s->root) * STORE_KEY_COST - s->area_bytes;
 }
 
 static int64_t cost_at(const struct store *s, struct str key)
@@ -73,6 +74,12 @@ static void measure(const struct store *s, const struct store_op *op, struct cha
 {
     int64_t before = op->end.n ? 0 : cost_at(s, op->key);
     c->any = true;
+    if (replace_is_in_area(op->key)) { /* it needs disk space, but has a quota of its own */
+        c->bytes += op->key.n + op->value.n;
+        c->only_deletes = c->only_deletes && op->is_delete;
+        c->adds_optional = c->adds_optional || !op->is_delete;
+        return;
+    }
     c->growth -= before;
     c->bytes += op->key.n + op->value.n;
     if (op->is_delete)

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "store/order.h"
+#include "store/replace.h"
 #include "store/store_int.h"
 #include "store/value.h"
 
@@ -165,6 +166,8 @@ static void count(struct store *s, const struct store_value *v, bool here)
 {
     uint64_t bytes = (uint64_t)v->size + v->key_size, hash = value_hash(v);
     s->value_bytes += here ? bytes : -bytes;
+    if (replace_is_in_area(store_value_key(v)))
+        s->area_bytes += here ? store_value_quota_bytes(v) : -store_value_quota_bytes(v);
     s->state_hash += here ? hash : -hash;
 }
 
@@ -176,7 +179,7 @@ static bool count_one(void *ctx, struct store_value *v)
 
 void store_count(struct store *s)
 {
-    s->value_bytes = s->state_hash = 0;
+    s->value_bytes = s->area_bytes = s->state_hash = 0;
     tree_range(s->root, STR(""), STR(""), count_one, s);
 }
 
@@ -221,6 +224,11 @@ static bool is_easy(const struct store *s, struct command_reader r)
     return r.ops == 1 && command_next_op(&r, &op) > 0 && !op.is_delete && tree_put_is_easy(s->root, op.key);
 }
 
+static bool is_replacement(struct command_reader r, struct store_op *ret_op)
+{
+    return r.ops == 1 && command_next_op(&r, ret_op) > 0 && !ret_op->is_delete && str_is(ret_op->key, REPLACE_COMMIT);
+}
+
 int store_apply(struct store *s, struct str bytes, struct pending *p, struct store_result *ret)
 {
     struct command_reader r;
@@ -234,6 +242,9 @@ int store_apply(struct store *s, struct str bytes, struct pending *p, struct sto
         *ret = (struct store_result){-E_CONFLICT, failed, s->revision, 0};
         return 0;
     }
+    struct store_op op;
+    if (is_replacement(r, &op))
+        return replace_apply(s, op.value, ret);
     /* With two references on the old root every node it shares is copied, not edited. */
     bool easy = is_easy(s, r);
     struct tree_node *root = easy ? s->root : tree_ref(s->root);

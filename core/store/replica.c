@@ -127,7 +127,7 @@ static void install(struct store *s)
 {
     struct peer_msg_chunk *c = &s->incoming.chunk;
     ASSERT(s->incoming.complete);
-    if (!watch_index_empty(&s->watches)) {
+    if (!watch_index_empty(&s->watches) || s->replacement.due) {
         /* Watches cannot be told what they missed; at the next start they begin anew. */
         replica_fail(s, "this replica fell too far behind and received a snapshot: restarting from it");
         return;
@@ -303,7 +303,10 @@ static int apply_next(struct store *s)
                  (unsigned long long)e->index);
         replica_fail(s, text);
     }
-    if (!rc) {
+    if (!rc && s->replacement.due) {
+        if (p)
+            forward_finish(s, p, &result);
+    } else if (!rc) {
         s->applied = e->index;
         s->applied_term = e->term;
         s->kept_bytes += sizeof(*e) + e->size;
@@ -371,7 +374,7 @@ int replica_advance(struct store *s)
             return rc;
         s->durable_news = false;
     }
-    while (s->applied < s->apply_to && !s->failed) {
+    while (s->applied < s->apply_to && !s->failed && !s->replacement.due) {
         int rc = apply_next(s);
         if (rc)
             return rc;
@@ -405,7 +408,10 @@ void replica_progress(struct store *s)
     forward_check(s);
     reads_serve(s);
     stream_write_if_due(s);
-    snapshot_begin_if_due(s);
+    if (s->replacement.due)
+        replace_write_snapshot(s);
+    else
+        snapshot_begin_if_due(s);
     if (watch_catching(&s->watches))
         loop_defer(s->o.loop, &s->watch_task);
     flush(s);
@@ -431,6 +437,8 @@ static void report_take(struct store *s, const struct worker_report *r)
         s->snapshot_root = NULL;
         if (s->incoming.writing)
             stream_written(s, r->snapshot_ok);
+        if (s->replacement.writing)
+            replace_snapshot_done(s, r->snapshot_ok);
     }
     s->sealing = r->sealing;
     if (r->seal_done)

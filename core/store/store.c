@@ -101,6 +101,7 @@ void store_close(struct store *s)
     watch_index_done(&s->watches);
     history_done(&s->history);
     tree_unref(s->root);
+    tree_unref(s->replacement.root);
     packer_done(&s->packer);
     if (!s->o.order.ops)
         s->disk.ops->done(s->disk.ctx);
@@ -142,7 +143,7 @@ bool store_leading(const struct store *s)
 
 bool store_current(const struct store *s)
 {
-    return !s->o.order.ops && replica_alone(s) && s->leading;
+    return !s->o.order.ops && replica_alone(s) && s->leading && !s->replacement.due;
 }
 
 const struct raft_members *store_members(const struct store *s)

@@ -12,6 +12,7 @@
  *   slow_disk.c what it does while its disk is slow or stuck
  *   outbox.c   Raft's messages, and those that wait for the disk
  *   apply.c    the state machine
+ *   replace.c  the command that replaces the whole state
  */
 #ifndef STORE_STORE_INT_H
 #define STORE_STORE_INT_H
@@ -72,6 +73,16 @@ struct outgoing {
     char bytes[PEER_MSG_RAFT_HEAD];
 };
 
+/* The state after a replacement, while watches still depend on the one before (replace.h). */
+struct replacement {
+    bool due, writing, written;
+    struct tree_node *root;
+    int64_t revision;
+    uint64_t index, term;
+    void (*reopen)(void *ctx);
+    void *ctx;
+};
+
 struct store {
     struct store_options o;
     struct disk disk;
@@ -82,6 +93,8 @@ struct store {
     uint64_t applied, applied_term;
     struct raft_members members; /* as of applied */
     uint64_t value_bytes;
+    uint64_t area_bytes; /* replace_area_bytes */
+    struct replacement replacement;
     uint64_t state_hash;
     struct packer packer;
     struct history history;
@@ -184,6 +197,11 @@ int store_apply(struct store *s, struct str bytes, struct pending *p, struct sto
 void store_replace(struct store *s, struct tree_node *root, const struct snapfile_meta *meta);
 void store_count(struct store *s); /* value_bytes and state_hash anew, from the tree */
 void pending_free(struct pending *p);
+
+/* ---- replace.c ---- */
+int replace_apply(struct store *s, struct str text, struct store_result *ret) MUST_CHECK;
+void replace_write_snapshot(struct store *s); /* while replacement.due */
+void replace_snapshot_done(struct store *s, bool ok);
 
 /* ---- admit.c ---- */
 /* Whether a command may be given, or, as checked bytes behind its origin, proposed: 0, -E_NO_SPACE or

@@ -40,6 +40,7 @@ RUN_BY = {
     "docs/operate/backup-restore.md": GUIDES,
     "docs/operate/backup-restore.md#In QEMU": TOUR,
     "docs/operate/backup-restore.md#Take a backup#1": TOUR,
+    **{f"docs/operate/backup-restore.md#{h}": "tests/cluster/store/in_place_test.py" for h in ("Restore in place", "Without the API")},
     "docs/operate/backup-s3.md": "tests/cluster/store/backup_s3_test.py",
     "docs/operate/certificates.md": "tests/cluster/access/ca_rotation_test.py",
     "docs/operate/trials.md": "tests/cluster/machine/configuration_test.py",

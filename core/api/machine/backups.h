@@ -7,4 +7,7 @@
 /* Replaces api_options.backups, when the node gains or loses its passphrase. */
 void api_backups_set(struct api *api, struct api_backups backups);
 
+/* The subresource `restore`. */
+void backup_restore(struct api_request *r);
+
 #endif

@@ -2,6 +2,7 @@
 #include "api/machine/machine.h"
 
 #include "api/metrics/handlers.h"
+#include "api/machine/backups.h"
 #include "api/machine/power.h"
 #include "api/machine/node_configuration.h"
 #include "api/machine/quorum.h"
@@ -12,6 +13,7 @@ static const struct {
     void (*handle)(struct api_request *r);
 } special[] = {
     {"backups", "content", backup_content},
+    {"backups", "restore", backup_restore},
     {"costs", "", serve_costs},
     {"members", "recover", quorum_recover},
     {"namespaceusages", "", serve_usage},

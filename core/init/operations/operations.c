@@ -8,6 +8,7 @@
 #include "init/operations/machine.h"
 #include "init/operations/release.h"
 #include "init/operations/repair.h"
+#include "init/operations/restore.h"
 #include "link/operation.h"
 
 enum { ARENA_MAX_BYTES = 64 * OPERATION_JSON_MAX_BYTES };
@@ -26,6 +27,7 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_READ_LOG] = operation_read_log,
     [OPERATION_SUPPORT_BUNDLE] = operation_support_bundle,
     [OPERATION_RESCUE_IDENTITY] = operation_rescue_identity,
+    [OPERATION_RESTORE] = operation_restore,
 
     /* Repair */
     [OPERATION_DISK_USAGE] = operation_disk_usage,

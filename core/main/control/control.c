@@ -18,6 +18,7 @@
 #include "api/metrics.h"
 #include "api/metrics/usage.h"
 #include "backup/backups.h"
+#include "backup/restoring.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "config/config_layers.h"
@@ -69,6 +70,7 @@ struct control {
     unsigned looks; /* since the cluster's CA is known */
     struct cluster_record cluster;
     struct recovery recovery;
+    struct restoring restoring;
     struct handover handover;
     struct latency latency;
     struct backups *backups;
@@ -239,7 +241,7 @@ static int open_directory(struct control *c, struct err *err)
     c->dir_fd = role_env_socket(c->env, ROLE_SOCKET_DIR);
     int etcd = role_env_socket(c->env, ROLE_SOCKET_DATASTORE);
     int rc = c->dir_fd < 0 ? err_set(err, E_NOT_FOUND, "datastore directory: %s", err_text(E_NOT_FOUND)) : 0;
-    if (rc == 0)
+    if (rc == 0 && (rc = restoring_open(&c->restoring, c->dir_fd, err)) == 0)
         rc = backups_open(c->env->loop, c->dir_fd, &c->backups, err);
     struct url_client *urls;
     if (rc == 0 && etcd >= 0 && (rc = role_env_url_client(c->env, &urls, err)) == 0) {
@@ -277,7 +279,9 @@ static int open_store(struct control *c, struct seal *seal, struct err *err)
     o.seal = seal;
     o.transport = peers_transport(c->peers);
     crypto_random(&o.seed, sizeof o.seed);
-    return store_open(&o, &c->store, err);
+    if ((rc = store_open(&o, &c->store, err)) == -E_CORRUPT)
+        restoring_set_aside(&c->restoring);
+    return rc;
 }
 
 static void peer_certified(void *ctx, const struct keys_identity *id)
@@ -436,7 +440,9 @@ static struct api_backups backups_of(struct control *c)
 static void start_api(struct control *c)
 {
     struct err err = {0};
-    if (!c->store || !(is_member(c) || store_removed(c->store)) || !cluster_record_settle(&c->cluster, c->env, c->store) ||
+    if (c->restoring.order && c->store && buf_len(&c->ca_pem))
+        restoring_run(&c->restoring, c->store, c->backups);
+    if (c->restoring.order || !c->store || !(is_member(c) || store_removed(c->store)) || !cluster_record_settle(&c->cluster, c->env, c->store) ||
         c->api || !buf_len(&c->ca_pem))
         return;
     struct api_options o = {
@@ -482,6 +488,8 @@ static void start_api(struct control *c)
     if (rc == 0 && json_path_bool(c->env->settings, "monitoring.history", true) &&
         (rc = usage_start(c->api, (struct usage_directory){usage_directory_open, &c->dir_fd})) < 0)
         err_set(&err, -rc, "usage history: %s", err_text(rc));
+    if (rc == 0 && (rc = restoring_serve(&c->restoring, c->store)) < 0)
+        err_set(&err, -rc, "restore in place: %s", err_text(rc));
     if (rc == 0 && (rc = problem_reports_start(c->api)) < 0)
         err_set(&err, -rc, "problem reports: %s", err_text(rc));
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
@@ -678,6 +686,7 @@ void control_free(struct control *c)
     etcd_free(c->etcd);
     if (c->store)
         store_close(c->store);
+    restoring_done(&c->restoring);
     recovery_done(&c->recovery, c->dir_fd);
     backups_free(c->backups);
     ca_member_free(c->ca_member);
@@ -698,6 +707,10 @@ void control_free(struct control *c)
 /* What wants the store. */
 static int start(struct control *c, struct err *err)
 {
+    if (c->restoring.order) {
+        start_api(c);
+        return 0;
+    }
     int rc = start_peers(c, err);
     if (rc == 0)
         rc = start_join(c, err);
@@ -726,8 +739,8 @@ static int unseal(struct control *c, struct err *err)
                                    .failed = give_up,
                                    .ctx = c};
     int rc = store_keys_new(&o, &c->store_keys, err);
-    if (rc == 0)
-        rc = store_keys_ask(c->store_keys, err);
+    if (rc == 0 && (rc = store_keys_ask(c->store_keys, err)) == -E_CORRUPT)
+        restoring_set_aside(&c->restoring);
     return rc < 0 ? rc : control_failure(c, err);
 }
 
@@ -748,6 +761,7 @@ int control_new(struct role_env *env, struct control_thresholds large, struct co
     loop_task_init(&c->lead_task, advance, c);
     loop_timer_init(&c->look, look, c);
     loop_timer_init(&c->format, report_format, c);
+    restoring_init(&c->restoring, env->loop);
     recovery_init(&c->recovery, env->loop);
     int rc = control_reach_new(env, &c->reach);
     rc = rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : open_directory(c, err);
@@ -767,7 +781,8 @@ int control_new(struct role_env *env, struct control_thresholds large, struct co
 
 int control_failure(const struct control *c, struct err *err)
 {
-    return c->failure.code ? err_set(err, c->failure.code, "%s", c->failure.text) : 0;
+    const struct err *failure = c->failure.code ? &c->failure : &c->restoring.failure;
+    return failure->code ? err_set(err, failure->code, "%s", failure->text) : 0;
 }
 
 int control_run(struct role_env *env, struct err *err)

@@ -5,6 +5,7 @@
 #include "base/str_buffer.h"
 #include "store/crc32c.h"
 #include "store/disk/format.h"
+#include "store/replace.h"
 #include "store/value.h"
 
 int backup_writer_init(struct backup_writer *w, const struct backup_options *o)
@@ -128,7 +129,7 @@ static bool add_value(void *ctx, struct store_value *v)
     struct backup_writer *w = ctx;
     struct str key = store_value_key(v);
     char head[BACKUP_VALUE_HEAD];
-    if (str_is(key, BACKUP_CLUSTER_ID_KEY))
+    if (str_is(key, BACKUP_CLUSTER_ID_KEY) || replace_is_in_area(key))
         return true;
     put_u16(head, (uint16_t)v->key_size);
     put_u32(head + 2, v->size);

@@ -24,6 +24,7 @@ from typing import Any, Callable
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
 import host_node
+import incidents
 import stolen_disk
 from backup import Backup
 from control import Control, expect, run
@@ -249,6 +250,15 @@ def objects_come_back_from_both_backups(c: Node) -> None:
         has_the_marks(c)
 
 
+def both_backups_are_restored_in_place(c: Node) -> None:
+    for name, mark in zip(("plain.backup", "sealed.backup"), MARKS):
+        c.api.delete("secret", mark)
+        incidents.expect_restart("control")
+        subprocess.run([c.binary, "restore", os.path.join(c.data, name), "--in-place", "--yes", *c.options[:2],
+                        "--kubeconfig", c.data + "/admin.kubeconfig"], check=True, stdout=subprocess.DEVNULL)
+        retry(lambda: has_the_marks(c))
+
+
 def a_tpm_protects_the_data_once_the_format_has_risen(c: HostNode) -> None:
     def found() -> list[str]:
         marks = [mark.encode() for mark in MARKS]
@@ -324,4 +334,5 @@ if __name__ == "__main__":
     Path(node.data, "keelson.yaml").write_text(CONFIG)
     with cleanup:
         run(node, [("write", write)] if sys.argv[1:2] == ["--write"] else [
-            named(release, step) for release, own in RELEASES.items() for step in (*COMMON, *own, the_pod_is_removed)])
+            named(release, step) for release, own in RELEASES.items()
+            for step in (*COMMON, *own, both_backups_are_restored_in_place, the_pod_is_removed)])

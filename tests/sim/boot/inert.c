@@ -58,6 +58,7 @@ INERT(config_merge_effective);
 /* Devices and the network */
 INERT(machine_cards_up);
 INERT(operation_hardware);
+INERT(operation_restore);
 INERT(machine_hold);
 INERT(machine_find_overlap);
 INERT(modules_create_static_nodes);

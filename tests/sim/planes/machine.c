@@ -358,6 +358,14 @@ int backups_set_keys(struct backups *b, const struct keys_info *info, struct err
     return 0;
 }
 
+int backups_write_state(struct backups *b, struct store *store, struct str cluster,
+                        struct str backup, int64_t time_s,
+                        void (*done)(void *ctx, int rc, const struct err *err), void *ctx)
+{
+    (void)b, (void)store, (void)cluster, (void)backup, (void)time_s, (void)done, (void)ctx;
+    return -E_UNSUPPORTED;
+}
+
 void backups_encrypt(struct backups *b)
 {
     (void)b;

@@ -1,0 +1,36 @@
+/*
+ * What `control` does for a restore in place (store/backup/in_place.h). It restarts when the state
+ * has been replaced, so that no cache or controller outlives it. It discards what a client has
+ * staged and abandoned. And it performs an order from the rescue port (backup/restore_order.h),
+ * in a process that does nothing else; after a power cut, the next one repeats that.
+ */
+#ifndef BACKUP_RESTORING_H
+#define BACKUP_RESTORING_H
+
+#include "backup/backups.h"
+
+struct restoring {
+    struct loop *loop;
+    int dir_fd;
+    struct store *store;
+    struct arena arena;
+    struct json *order; /* a committed one; NULL: none */
+    bool started;
+    int64_t now_s;
+    struct loop_timer stop, idle;
+    struct err failure; /* for the process to exit with */
+};
+
+void restoring_init(struct restoring *r, struct loop *loop);
+void restoring_done(struct restoring *r);
+/* Reads the order. dir_fd: the store's directory; borrowed. Fails if there is none although a
+ * corrupt store was set aside for one, since an empty cluster would start. */
+int restoring_open(struct restoring *r, int dir_fd, struct err *err) MUST_CHECK;
+/* The store cannot be opened: if there is an order, the next process finds an empty store. */
+void restoring_set_aside(struct restoring *r);
+/* Performs the order, and stops the loop. Further calls do nothing. backups has its keys. */
+void restoring_run(struct restoring *r, struct store *store, struct backups *backups);
+/* Without an order, once the API runs. */
+int restoring_serve(struct restoring *r, struct store *store) MUST_CHECK;
+
+#endif

@@ -1,0 +1,12 @@
+/* The rescue port's restore in place: stores what `control` restores when it starts. */
+#ifndef INIT_OPERATIONS_RESTORE_H
+#define INIT_OPERATIONS_RESTORE_H
+
+#include "init/operations/operations.h"
+
+/* {name, step, cluster, revision}: the steps begin, values (the input is a batch), commit and
+ * status, as in the API. It runs with the rights of `control`. After a commit, TAG_STEP_FIRST asks
+ * the supervisor to restart that. */
+int operation_restore(struct operation_call *call, struct err *err) MUST_CHECK;
+
+#endif

@@ -1,0 +1,66 @@
+/*
+ * Restore in place: which values of a backup replace the current ones, as ops for store/replace.h.
+ * The caller gives each list of ops to the store as one command:
+ *
+ *   in_place_begin -> in_place_stage, for each batch -> in_place_merge, until 0 -> in_place_commit
+ *
+ * What describes the machines stays as it is: keys, revocations, Members, Nodes, their
+ * configuration, Upgrades, Backups and bootstrap tokens. If the store is empty, because the former
+ * one was corrupt, the backup's are taken, except those that would make a machine act. Pods and
+ * PersistentVolumes stand for processes and data that a restore does not bring back, so each is
+ * merged from both states (in_place_objects.h).
+ *
+ * A batch is records of: u16 key size, u32 value size (little-endian), key, value.
+ */
+#ifndef STORE_BACKUP_IN_PLACE_H
+#define STORE_BACKUP_IN_PLACE_H
+
+#include "codec/json.h"
+#include "store/replace.h"
+
+#define IN_PLACE_ATTEMPT_KEY REPLACE_AREA "a" /* the name of the restore that owns the area */
+#define IN_PLACE_DONE_KEY    "!restored"      /* the name of the last one that was committed */
+#define IN_PLACE_VOLUMES     "/core/persistentvolumes/"
+#define IN_PLACE_VOLUMES_END "/core/persistentvolumes0"
+
+enum {
+    IN_PLACE_BATCH_VALUES = 512,
+    IN_PLACE_BATCH_BYTES = 256 * 1024, /* and the value that passes this */
+    IN_PLACE_OPS_MAX = IN_PLACE_BATCH_VALUES + 4,
+};
+
+/* Keys and values are in the arena, or borrowed from the arguments. */
+struct in_place_ops {
+    size_t count;
+    struct store_op at[IN_PLACE_OPS_MAX];
+};
+
+void in_place_batch_append(struct buf *batch, struct str key, struct str value);
+
+/* Refuses a backup of another cluster, and a store whose members may not know the command. */
+int in_place_check(struct store *s, struct arena *a, struct str cluster,
+                   struct err *err) MUST_CHECK;
+struct store_op in_place_discard(void); /* of all that is staged */
+/* Discards what an earlier attempt has staged. */
+void in_place_begin(struct str name, struct in_place_ops *ret_ops);
+/* -E_BAD_REQUEST: it is no batch; -E_QUOTA; -E_UNSUPPORTED: of a newer release. */
+int in_place_stage(struct store *s, struct arena *a, struct str batch, struct in_place_ops *ret_ops,
+                   struct err *err) MUST_CHECK;
+
+struct in_place_merge {
+    struct store_snapshot *snapshot; /* taken after the last batch; the caller's */
+    int64_t now_s;
+    struct arena *report_arena;
+    struct json *volumes; /* the report: an array of {name, claim, outcome} */
+    unsigned pass;
+    size_t next_size;
+    char next[STORE_KEY_MAX + 1];
+};
+
+/* 1: these ops, and more may follow; 0: there are none. It may be repeated from the start. */
+int in_place_merge(struct in_place_merge *m, struct arena *a, struct in_place_ops *ret_ops,
+                   struct err *err) MUST_CHECK;
+/* revision: the backup's. Check the arena. */
+struct store_op in_place_commit(struct arena *a, int64_t revision);
+
+#endif

@@ -1,0 +1,266 @@
+#!/usr/bin/env python3
+"""Restore in place on three control plane nodes with local volumes, and then through the rescue port of the last one.
+Needs root."""
+
+import json
+import re
+import struct
+import sys
+from pathlib import Path
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
+import hosts  # noqa: E402
+import incidents  # noqa: E402
+import pages  # noqa: E402
+import pods  # noqa: E402
+from control import Control, expect  # noqa: E402
+from pods import Object, inside, pod, same, thing  # noqa: E402
+from waiting import retry, until  # noqa: E402
+
+PAGE = "docs/operate/backup-restore.md"
+CONFIG = "backup: {passphrase: a passphrase for tests}\n"
+MACHINE = "machine.keelson.dev/v1alpha1"
+SLEEP = "trap exit TERM; sleep 10000 & wait"
+FILLERS = 6  # several batches
+
+
+class Site(hosts.Hosts):
+    def __init__(self) -> None:
+        super().__init__(3, control=3, options=["--rescue-listen", "0.0.0.0:10270"], config=CONFIG)
+        self.shell = pages.Shell(self.dir)
+        (self.shell.dir / "build/keelson").unlink()
+        (self.shell.dir / "build/keelson").symlink_to(self.binary)
+        (self.shell.dir / "keelson.yaml").write_text(CONFIG)
+        self.shell.env["ADDRESS"] = self.host("node1").address
+        self.undo = self.later_volume = ""
+
+    def keelson(self, arguments: str, status: int = 0) -> str:
+        output = self.shell.script(f"keelson {arguments} && echo 0 || echo $?")
+        expect(int(output.split()[-1]) == status, f"{arguments}: {output}")
+        return output
+
+    def restore(self, arguments: str, status: int = 0) -> str:
+        return self.keelson(f"restore --in-place --yes --config keelson.yaml {arguments}", status)
+
+    def step(self, name: str, query: str, body: bytes = b"", at: str = "node1") -> tuple[int, str]:
+        status, _, text = self.api(at).request("POST", f"/apis/{MACHINE}/backups/{name}/restore?step={query}", body)
+        return status, text.decode()
+
+
+def has(output: str, text: str) -> None:
+    expect(text in output, f"no {text!r} in {output}")
+
+
+def mark(h: Site, at: str = "node1") -> str:
+    return str(retry(lambda: h.api(at).get("configmap", "mark"))["data"]["v"])
+
+
+def set_mark(h: Site, value: str) -> None:
+    h.api().apply(thing("ConfigMap", "mark", data={"v": value}))
+
+
+def revision(h: Site, at: str = "node1") -> int:
+    return int(h.api(at).call("GET", "/api/v1/namespaces")["metadata"]["resourceVersion"])
+
+
+def claim(name: str, **spec: object) -> Object:
+    return thing("PersistentVolumeClaim", name, spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}, **spec})
+
+
+def user_of(name: str, claim_name: str) -> Object:
+    return pod(name, SLEEP, {"persistentVolumeClaim": {"claimName": claim_name}}, nodeName="", nodeSelector={"kubernetes.io/hostname": "node1"})
+
+
+def read(h: Site, name: str) -> str:
+    return retry(lambda: inside(h, name, "cat /v/rows"))
+
+
+def write(h: Site, name: str, rows: str) -> None:
+    pods.wait_ready(h, name)
+    inside(h, name, f"echo {rows} >>/v/rows")
+
+
+def volume_of(h: Site, name: str) -> str:
+    return str(h.api().get("pvc", name)["spec"]["volumeName"])
+
+
+def a_cluster_is_backed_up_and_changed(h: Site) -> None:
+    pods.boot(h)
+    kubeconfig = Path(h.dir, "kubeconfig")
+    kubeconfig.write_text(re.sub(r"server: \S+", f"server: https://{h.host('node1').api}", Path(h.kubeconfig("node1")).read_text()))
+    h.shell.env["KUBECONFIG"] = str(kubeconfig)
+    api, template = h.api(), user_of("db", "data")
+    api.apply(claim("data"), claim("doomed"), user_of("doomed", "doomed"),
+              thing("StatefulSet", "db", "apps/v1", spec={"selector": {"matchLabels": {"app": "db"}}, "template": {
+                  "metadata": {"labels": {"app": "db"}}, "spec": template["spec"]}}),
+              *(thing("ConfigMap", f"filler-{i}", data={"v": str(i) * 200_000}) for i in range(FILLERS)))
+    write(h, "db-0", "before")
+    write(h, "doomed", "doomed")
+    api.delete("pvc", "doomed", wait=False)  # its pod holds it
+    h.admit("oldold.0123456789abcdef")
+    set_mark(h, "backup")
+    h.keelson("backup cluster.backup")
+
+    set_mark(h, "later")
+    write(h, "db-0", "after")
+    api.delete("statefulset", "db")
+    api.delete("secret", "bootstrap-token-oldold", namespace="kube-system")
+    api.delete("configmap", "filler-0")
+    api.apply(claim("later"), user_of("later", "later"), thing("ConfigMap", "later"),
+              thing("CertificateRevocation", "mallory", MACHINE, spec={"user": "mallory"}))
+    write(h, "later", "later")
+    h.later_volume = volume_of(h, "later")
+
+
+def a_bad_backup_changes_nothing(h: Site) -> None:
+    (h.shell.dir / "cut.backup").write_bytes((h.shell.dir / "cluster.backup").read_bytes()[:-9])
+    has(h.restore("cut.backup", 1), "corrupt or incomplete")
+    (h.shell.dir / "wrong").write_text("another passphrase")
+    has(h.keelson("restore cluster.backup --in-place --yes --passphrase-file wrong", 1), "different passphrase")
+    other = Control()
+    try:
+        other.start()
+        h.keelson(f"backup --plain --kubeconfig {other.data}/admin.kubeconfig foreign.backup")
+    finally:
+        other.discard()
+    has(h.restore("foreign.backup", 1), "another cluster")
+    has(h.restore('foreign.backup --rescue "$ADDRESS"', 1), "another cluster")
+    same(mark(h), "later")
+    same([b["metadata"]["name"] for b in h.api().list("backups.machine.keelson.dev")], ["default"])
+
+
+def it_needs_its_own_permission(h: Site) -> None:
+    rbac = "rbac.authorization.k8s.io"
+    h.api().apply(thing("ClusterRole", "backups", rbac + "/v1",
+                        rules=[{"apiGroups": ["machine.keelson.dev"], "resources": ["backups", "backups/content"], "verbs": ["*"]}]),
+                  thing("ClusterRoleBinding", "backups", rbac + "/v1", subjects=[{"kind": "User", "name": "bob"}],
+                        roleRef={"apiGroup": rbac, "kind": "ClusterRole", "name": "backups"}))
+    has(h.kubectl("node1", "--as=bob", "create", "--raw", f"/apis/{MACHINE}/backups/x/restore?step=begin", "-f", "/dev/null", check=False),
+        'cannot create resource "backups/restore"')
+
+
+def staged_values_are_invisible_and_a_second_restore_ends_the_first(h: Site) -> None:
+    cluster = h.api().get("ns", "kube-system")["metadata"]["uid"]
+    key, value = b"/core/configmaps/default/staged", b'{"metadata":{"name":"staged","namespace":"default"}}'
+    batch = struct.pack("<HI", len(key), len(value)) + key + value
+    same(h.step("first", f"begin&cluster={cluster}")[0], 200)
+    same(h.step("first", "values", batch, at="node2")[0], 200)
+    same(h.step("first", "values", batch[:-1])[0], 400)
+    same(h.api().find("configmap", "staged"), None)
+    has(h.step("first", "commit&revision=1")[1], "must first have a file")
+    same(h.step("second", f"begin&cluster={cluster}", at="node3")[0], 200)
+    same(h.step("first", "values", batch)[0], 410)
+    same(h.step("second", "values", batch)[0], 200)  # and abandoned
+
+
+def the_rescue_port_refuses_one_of_several_members(h: Site) -> None:
+    incidents.expect_restart("control")
+    has(h.restore('cluster.backup --rescue "$ADDRESS"', 1), "not its cluster's only member")
+    same(mark(h), "later")
+
+
+def the_cluster_goes_back_while_a_member_is_off(h: Site) -> None:
+    h.kill("node3")
+    before = retry(lambda: revision(h))
+    uid = h.api().get("pod", "doomed")["metadata"]["uid"]
+    incidents.expect_restart("control", "control")
+    output = h.shell.run(PAGE, "Restore in place")
+    has(output, f"volume {h.later_volume} (default/later): not in the backup")
+    has(output, "(default/doomed): its claim may be deleted")
+    same(output.count("Restored."), 1)
+    h.undo = output.split("--from ")[1].split()[0]
+    for name in ("node1", "node2"):
+        same(mark(h, name), "backup")
+        expect(int(h.api(name).get("configmap", "mark")["metadata"]["resourceVersion"]) > before, "a revision went back")
+        same((h.api(name).find("configmap", "later"), h.api(name).find("configmap", "staged")), (None, None))
+        event = json.loads(h.api(name).request("GET", f"/api/v1/configmaps?watch=1&resourceVersion={before}&timeoutSeconds=5")[2])
+        same(event.get("object", event)["code"], 410)
+    for i in range(FILLERS):
+        same(h.api().get("configmap", f"filler-{i}")["data"]["v"], str(i) * 200_000)
+    same(read(h, "db-0"), "before\nafter\n")
+    running = h.api().get("pod", "doomed")
+    same((running["metadata"]["uid"], running["status"]["containerStatuses"][0]["restartCount"]), (uid, 0))
+    until(lambda: h.api().find("pod", "later") is None)
+
+
+def machines_and_credentials_stay(h: Site) -> None:
+    same(len(h.api().list("members")), 3)
+    h.api().get("certificaterevocation", "mallory")
+    same(h.api().find("secret", "bootstrap-token-oldold", "kube-system"), None)
+
+
+def the_member_that_was_off_follows(h: Site) -> None:
+    incidents.expect_restart("control")
+    h.start("node3")
+    same(mark(h, "node3"), "backup")
+    same(mark(h), "backup")
+
+
+def no_volume_is_deleted(h: Site) -> None:
+    doomed = volume_of(h, "doomed")
+    h.api().delete("pod", "doomed")
+    for name in (doomed, h.later_volume):
+        until(lambda: h.api().get("pv", name)["status"]["phase"] == "Released")  # noqa: B023
+        expect(Path(h.host("node1").data, "volumes", name, "rows").exists(), f"{name} has lost its data")
+    h.api().patch("pv", h.later_volume, {"spec": {"claimRef": {"name": "again", "uid": None, "resourceVersion": None}}})
+    h.api().apply(claim("again"), user_of("again", "again"))
+    same(read(h, "again"), "later\n")
+
+
+def it_is_undone(h: Site) -> None:
+    incidents.expect_restart("control", "control", "control")
+    h.restore(f"--from {h.undo}")
+    for name in h.hosts:
+        same(mark(h, name), "later")
+    same(h.api().find("statefulset", "db"), None)
+    same(read(h, "later"), "later\n")
+
+
+def the_only_member_is_restored_through_its_rescue_port(h: Site) -> None:
+    h.kill("node2")
+    h.kill("node3")
+    lost = ",".join(f"{h.host(name).address}:{hosts.PEER_PORT}" for name in ("node2", "node3"))
+    incidents.expect_restart("control", "control")
+    retry(lambda: h.api().text(f"/apis/{MACHINE}/members/node1/recover?lost={lost}", "POST"))
+    until(lambda: [m["metadata"]["name"] for m in h.api().list("members")] == ["node1"])
+    output = h.shell.run(PAGE, "Without the API")
+    has(output, f"volume {h.later_volume} (default/later): not in the backup")
+    same(mark(h), "backup")
+    same([m["metadata"]["name"] for m in h.api().list("members")], ["node1"])
+    undo = output.split("--from ")[1].split()[0]
+    until(lambda: h.api().get("backups.machine.keelson.dev", undo).get("status", {}).get("phase") == "Ready")
+    has(h.keelson(f"objects list --from {undo} --namespace default"), "later")
+
+
+def a_corrupt_store_is_restored(h: Site) -> None:
+    set_mark(h, "lost")
+    before = revision(h)
+    h.kill("node1")
+    store = Path(h.host("node1").data, "store")
+    for path in store.glob("snap-*"):
+        with path.open("r+b") as f:
+            f.seek(2000)
+            f.write(b"damage")
+    incidents.expect_restart("control")
+    with incidents.allowed("control ended with status 1: .*snap-"):
+        h.start("node1", wait=False)
+        until(lambda: "control ended with status 1" in h.log("node1"))
+        expect("To undo" not in h.shell.run(PAGE, "Without the API"), "there is no state to go back to")
+    same(mark(h), "backup")
+    expect(revision(h) > before, "a revision went back")
+    same(read(h, "db-0"), "before\nafter\n")
+    same(h.api().find("secret", "bootstrap-token-oldold", "kube-system"), None)
+    until(lambda: [m["metadata"]["name"] for m in h.api().list("members")] == ["node1"])
+    expect(list(store.glob("damaged-snap-*")), "the damaged files are gone")
+    same([path.name for path in store.glob("restore-*")], ["restore-order"])
+    h.shell.check_all_run("tests/cluster/store/in_place_test.py")
+
+
+STEPS = (a_cluster_is_backed_up_and_changed, a_bad_backup_changes_nothing, it_needs_its_own_permission,
+         staged_values_are_invisible_and_a_second_restore_ends_the_first, the_rescue_port_refuses_one_of_several_members,
+         the_cluster_goes_back_while_a_member_is_off, machines_and_credentials_stay, the_member_that_was_off_follows,
+         no_volume_is_deleted, it_is_undone, the_only_member_is_restored_through_its_rescue_port, a_corrupt_store_is_restored)
+
+if __name__ == "__main__":
+    hosts.enter_namespace()
+    sys.exit(hosts.run(Site(), [(step.__name__.replace("_", " "), step) for step in STEPS]))
