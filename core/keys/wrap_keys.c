@@ -240,8 +240,10 @@ static int key_open(struct wrap_keys *k, uint32_t generation, const struct wrap_
     if (rc == 0 && buf_len(&secret) != AEAD_KEY_BYTES)
         rc = err_set(err, E_CORRUPT, "the TPM unsealed something that is not a key");
     if (rc < 0 && copy_open(key, key->key)) {
-        if (rc == -E_TIMEOUT) /* its response may still come, and be taken for the next one */
+        if (rc == -E_TIMEOUT) { /* its response may still come, and be taken for the next one */
             tpm_give_up(k);
+            k->tpm_timed_out = true;
+        }
         err_clear(err);
         key->open = key->stale = true;
         return 0;
@@ -450,6 +452,9 @@ int wrap_keys_answer(struct wrap_keys *k, struct seal_keys *keys, bool renew, in
         rc = key_unwrap(k, &keys->keys[i], err);
     if (rc < 0)
         return rc;
+    /* After a rollback, release 0.2.0 could use the TPM again, but not a key that only the disk key protects. */
+    if (renew && keys->count && k->tpm_timed_out && !k->sealing_off)
+        return err_set(err, E_TIMEOUT, "the TPM has stopped responding, so it cannot seal a new key; reboot the node");
     const struct wrap_key *last = k->count ? &k->keys[k->count - 1] : NULL;
     if (renew || !last || !keys->count || (seals(k) && is_plain(last)))
         rc = renew_all(k, keys, made_s, now_s, err);

@@ -27,7 +27,7 @@ struct wrap_keys {
     int dir_fd;
     struct tpm tpm;
     bool sealing_off; /* set after wrap_keys_open: all keys become plain */
-    bool unsaved;
+    bool unsaved, tpm_timed_out;
     size_t count;
     struct wrap_key {
         uint32_t generation; /* rising */

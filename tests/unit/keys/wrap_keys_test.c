@@ -16,7 +16,7 @@ enum { DAY_S = 24 * 3600, NOW_S = 1800000000, TEXT = 32 * 1024 };
 
 struct chip { /* seals by adding its number to each byte */
     uint8_t number;
-    bool refuses;
+    bool refuses, hangs;
     unsigned seals, unseals;
 };
 
@@ -35,6 +35,8 @@ static int chip_seal(void *ctx, struct str secret, struct buf *out, struct err *
 static int chip_unseal(void *ctx, struct str sealed, struct buf *out, struct err *err)
 {
     struct chip *c = ctx;
+    if (c->hangs)
+        return err_set(err, E_TIMEOUT, "no response");
     if (!sealed.n || sealed.p[0] != (char)c->number)
         return err_set(err, E_INVALID, "another chip's");
     for (size_t i = 1; i < sealed.n; i++)
@@ -318,6 +320,20 @@ static void keys_rotate_without_the_tpm_and_are_never_plain(void **state)
     assert_int_equal(lines(text, " tpm "), 6);
 }
 
+static void a_tpm_that_times_out_leaves_keys_that_an_older_release_opens(void **state)
+{
+    struct fixture *f = *state;
+    give_disk_key(1);
+    f->tpm = (struct tpm){&chip_ops, &f->chip};
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    f->chip.hangs = true;
+    assert_int_equal(answer(f, false, NOW_S), 0);
+    assert_int_equal(answer(f, true, NOW_S), -E_TIMEOUT);
+    f->chip.hangs = false;
+    assert_int_equal(secret_file_set_key(NULL, ""), 0);
+    assert_int_equal(answer(f, false, NOW_S), 0);
+}
+
 static void without_sealing_the_file_alone_opens_the_store(void **state)
 {
     struct fixture *f = *state;
@@ -372,6 +388,7 @@ int main(void)
         TEST(a_tpm_that_refuses_is_done_without),
         TEST(the_disk_key_opens_what_the_tpm_does_not),
         TEST(keys_rotate_without_the_tpm_and_are_never_plain),
+        TEST(a_tpm_that_times_out_leaves_keys_that_an_older_release_opens),
         TEST(without_sealing_the_file_alone_opens_the_store),
         TEST(messages_are_checked),
     };
