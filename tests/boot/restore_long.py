@@ -1,37 +1,56 @@
 #!/usr/bin/env python3
-"""docs/operate/backup-restore.md: a backup that is larger than the boot partition restores with the stock image and the ISO."""
+"""docs/operate/backup-restore.md: the backup of a store that is filled to its quota restores with the stock image and the ISO."""
 
 import base64
 import os
+import random
 import sys
 from pathlib import Path
 
 from uefi_machine import SLOW, UefiMachine, make_media
 
 import cluster
+from api_client import Api, ApiError
 from control import Control
 from installer_test import empty_disk
 from pc import MIB, Disk, run
 from pods import same, thing
 from waiting import until
 
-SECRETS = [base64.b64encode(os.urandom(1_000_000)).decode() for _ in range(26)]
+QUOTA = "116Mi"  # just below the default of a machine with 1 GiB
+
+
+def secret(n: int) -> str:
+    return base64.b64encode(random.Random(n).randbytes(1_000_000)).decode()
+
+
+def fill(api: Api) -> int:
+    """Returns how many Secrets fit."""
+    for n in range(200):
+        try:
+            api.create(thing("Secret", f"s{n}", data={"a": secret(n)}))
+        except ApiError as e:
+            assert "store.quota" in e.message, e
+            return n
+    raise AssertionError("the quota is not enforced")
 
 
 class Machine(UefiMachine):
     def __init__(self) -> None:
         super().__init__(Path(cluster.BUILD, "test-restore"))
         self.backup, source = self.dir / "cluster.backup", Control()
+        Path(source.data, "keelson.yaml").write_text(f"store: {{quota: {QUOTA}}}\n")
+        source.options = ("--config", f"{source.data}/keelson.yaml")
         try:
             source.start()
-            for n, value in enumerate(SECRETS):
-                source.api.create(thing("Secret", f"s{n}", data={"a": value}))
+            self.secrets = fill(source.api)
             run(source.binary, "backup", "--plain", "--kubeconfig", f"{source.data}/admin.kubeconfig", self.backup)
         finally:
             source.discard()
 
     def has_restored(self, disk: Disk) -> None:
-        same(self.api.get("secret", f"s{len(SECRETS) - 1}")["data"]["a"], SECRETS[-1])
+        for n in 0, self.secrets // 2, self.secrets - 1:
+            assert self.api.get("secret", f"s{n}")["data"]["a"] == secret(n), f"s{n} differs"
         until(disk.partitions, lambda found: "KEELSON-BACKUP" not in found and "KEELSON-BOOT" in found)
         self.power_off()
         with self.backup.open("rb") as f:
