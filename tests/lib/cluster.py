@@ -96,7 +96,8 @@ class Cluster:
         incidents.poll()  # `up` and `wipe` remove consoles
         if words[0] in ("kill", "cut", "pause", "slow-disk") and len(self.nodes) > 1:
             incidents.expect_lagging_replica()
-        if words[0] in ("up", "start") and "--direct" in self.options and "--arch" not in self.options:
+        # With a TPM the ACPI tables lie lower, and QEMU loads an uncompressed kernel's initramfs over them.
+        if words[0] in ("up", "start") and "--direct" in self.options and not {"--arch", "--tpm"} & set(self.options):
             env = {"DIRECT_KERNEL": str(emulation.kernel()), "DIRECT_INITRD": str(emulation.initramfs()), **(env or {})}
         argv = [os.path.join(TOP, "qemu", "cluster"), *words, "--dir", self.dir]
         r = subprocess.run(argv, capture_output=True, text=True, timeout=timeout, stdin=subprocess.DEVNULL,
