@@ -27,6 +27,7 @@
 #include "port/disk_dir.h"
 #include "port/file.h"
 #include "port/zone_dir.h"
+#include "store/backup/in_place.h"
 
 #define DEFAULT_KEY "/default" /* of the reconcile that creates it; no Backup has that name */
 
@@ -74,6 +75,7 @@ struct wish {
     const struct json *spec;
     int64_t created_s, now_s;
     bool never_due; /* a schedule such as February 30 */
+    bool missed;    /* it runs once, and this node has no file from before a restore in place */
     int64_t due_s;  /* the last time a file is for; 0: there was none yet */
     int64_t next_s; /* 0: there is none to come */
     size_t files, ahead; /* ahead: those of them that were dated by a clock that was ahead */
@@ -315,6 +317,15 @@ static const struct backup_file *file_at(struct backups *b, const struct wish *w
     return i < w->files ? backup_dir_file(b->dir, str_of(w->name), w->created_s, false, (i + w->ahead) % w->files) : NULL;
 }
 
+/* Then a file written now would have another state than those of the same name on other nodes. */
+static bool predates_restore(struct backups *b, struct arena *a, const char *name)
+{
+    const struct str key = arena_join(a, (struct str[]){STR(IN_PLACE_BACKUPS), str_of(name)}, 2);
+    const struct store_value *restored = store_get(b->o.store, STR(IN_PLACE_DONE_KEY));
+    const struct store_value *backup = restored ? store_get(b->o.store, key) : NULL;
+    return restored && (!backup || backup->create_revision <= restored->mod_revision);
+}
+
 static struct wish wish_of(struct backups *b, struct arena *a, const char *name, const struct json *o, int64_t now_s)
 {
     struct str schedule = json_path_str(o, "spec.schedule");
@@ -325,7 +336,8 @@ static struct wish wish_of(struct backups *b, struct arena *a, const char *name,
     count_files(b, &w);
     w.newest = w.ahead < w.files ? file_at(b, &w, 0) : NULL;
     if (!schedule.n) {
-        w.due_s = w.created_s;
+        w.missed = !w.files && predates_restore(b, a, name);
+        w.due_s = w.missed ? 0 : w.created_s;
     } else if (cron_parse(schedule, &zone_dir, a, &cron, NULL) == 0) {
         if (cron_last(&cron, w.created_s * 1000000, now_s * 1000000, NULL, &last) == 0)
             w.due_s = last / 1000000;
@@ -407,11 +419,15 @@ static void put_files(struct backups *b, struct arena *a, const struct wish *w, 
 static int tell(struct backups *b, struct plan *p, struct arena *a, struct json *o, const struct wish *w)
 {
     struct trouble *t = trouble_of(b, w->name);
+    if (w->missed && json_path_i64(o, "status.revision", 0))
+        return 0; /* the status names a node that has the file */
     struct json *status = json_new(a, JSON_OBJECT);
     json_set_cstr(a, status, "phase",
-                  cstr_eq(b->writing, w->name) ? "Writing" : t ? "Failed" : w->newest ? "Ready" : "Waiting");
+                  cstr_eq(b->writing, w->name) ? "Writing" : t || w->missed ? "Failed" : w->newest ? "Ready" : "Waiting");
     json_set_cstr(a, status, "node", b->o.node_name);
-    if (t)
+    if (w->missed)
+        json_set_cstr(a, status, "message", "a restore replaced the state before it was backed up: create a new Backup");
+    else if (t)
         json_set_cstr(a, status, "message", t->why.text);
     if (t && t->foreseen && t->why.code == E_UNAUTHORIZED)
         json_set_cstr(a, status, "reason", "NoPassphrase");
@@ -561,6 +577,11 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
 struct disk *backups_disk(struct backups *b)
 {
     return b ? backup_dir_disk(b->dir) : NULL;
+}
+
+const struct backup_dir *backups_dir(const struct backups *b)
+{
+    return b->dir;
 }
 
 int backups_set_keys(struct backups *b, const struct keys_info *info, struct err *err)

@@ -14,11 +14,13 @@
 #include "port/disk.h"
 
 struct backups;
+struct backup_dir;
 struct url_client;
 
 /* The files lie in a directory of their own below the one that dir_fd is. */
 int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, struct err *err) MUST_CHECK;
 struct disk *backups_disk(struct backups *b); /* for api_backups */
+const struct backup_dir *backups_dir(const struct backups *b);
 /* Whenever keys reports; first before backups_start, when it lists the files and blocks for a moment. */
 int backups_set_keys(struct backups *b, const struct keys_info *info, struct err *err) MUST_CHECK;
 void backups_encrypt(struct backups *b);      /* see sealed_backups_migrate */

@@ -1,7 +1,7 @@
 /*
  * A restore in place that arrives at the rescue port, on its way to `control`: secret files in the
  * store's directory. "restore-order" is a JSON object {name, cluster, revision, batches, phase,
- * message, volumes}; "restore-order.N" are the batches (store/backup/in_place.h).
+ * onlyMember, message, volumes}; "restore-order.N" are the batches (store/backup/in_place.h).
  *
  *   Staging -> Committed -> Restored or Failed
  */

@@ -1,6 +1,7 @@
 /* See restoring.h. */
 #include "backup/restoring.h"
 
+#include "backup/backup_dir.h"
 #include "backup/restore_order.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -19,6 +20,23 @@ static void stop(void *ctx)
 {
     struct restoring *r = ctx;
     loop_stop(r->loop);
+}
+
+/* Ends the order from the rescue port. */
+static void finish(struct restoring *r, int rc, const char *message)
+{
+    if (rc < 0)
+        log_err("restore in place: %s", message);
+    else
+        log_warn("a backup has replaced the cluster's state: restarting");
+    if (rc == 0 && file_exists(r->dir_fd, SET_ASIDE_FILE) &&
+        file_remove(r->dir_fd, SET_ASIDE_FILE) < 0)
+        err_set(&r->failure, E_IO, "cannot remove " SET_ASIDE_FILE);
+    else if (restore_order_end(r->dir_fd, &r->arena, r->order,
+                               rc < 0 ? RESTORE_ORDER_FAILED : RESTORE_ORDER_RESTORED, message,
+                               &r->failure) < 0)
+        err_wrap(&r->failure, r->failure.code, "recording the restore");
+    loop_timer_set(r->loop, &r->stop, 0);
 }
 
 /* ---- through the API ---- */
@@ -100,42 +118,48 @@ static int set_aside(int dir_fd, struct disk *d, struct err *err)
     return hard_create(d, log_id | 1, false, err);
 }
 
+/* One of several members would become a second cluster. */
+static int check_only_member(const struct restoring *r, struct disk *d, struct err *err)
+{
+    struct hard_file hard;
+    const int rc = hard_open(d, &hard, err);
+    if (rc < 0 && json_path_bool(r->order, "onlyMember", false))
+        return 0;
+    if (rc < 0)
+        return err_wrap(err, rc,
+                        "cannot tell whether the cluster has other members; if it has none, add "
+                        "--only-member");
+    const bool has_others = hard.removed || (hard.others && !hard.alone);
+    hard_close(d, &hard);
+    if (has_others)
+        return err_set(err, E_CONFLICT,
+                       "this node is not its cluster's only member: wipe it and add it again, or "
+                       "restore into a new cluster if the others are lost");
+    return 0;
+}
+
 void restoring_set_aside(struct restoring *r)
 {
     struct err err = {0};
     struct disk disk;
     if (!r->order)
         return;
-    int rc = file_write_atomic(r->dir_fd, SET_ASIDE_FILE, STR(""), 0600, &err);
-    if (rc == 0 && (rc = disk_dir_open(r->dir_fd, &disk)) < 0)
-        err_set(&err, -rc, "%s", err_text(rc));
-    if (rc == 0) {
-        rc = set_aside(r->dir_fd, &disk, &err);
-        disk.ops->done(disk.ctx);
+    int rc = disk_dir_open(r->dir_fd, &disk);
+    if (rc < 0) {
+        finish(r, rc, err_text(rc));
+        return;
     }
-    if (rc < 0)
+    if ((rc = check_only_member(r, &disk, &err)) < 0)
+        finish(r, rc, err.text);
+    else if (file_write_atomic(r->dir_fd, SET_ASIDE_FILE, STR(""), 0600, &err) < 0 ||
+             set_aside(r->dir_fd, &disk, &err) < 0)
         log_err("cannot set the corrupt store aside: %s", err.text);
     else
         log_warn("renamed the corrupt store's files to damaged-*, to restore a backup");
+    disk.ops->done(disk.ctx);
 }
 
 /* ---- an order from the rescue port ---- */
-
-static void finish(struct restoring *r, int rc, const char *message)
-{
-    if (rc < 0)
-        log_err("restore in place: %s", message);
-    else
-        log_warn("a backup has replaced the cluster's state: restarting");
-    if (rc == 0 && file_exists(r->dir_fd, SET_ASIDE_FILE) &&
-        file_remove(r->dir_fd, SET_ASIDE_FILE) < 0)
-        err_set(&r->failure, E_IO, "cannot remove " SET_ASIDE_FILE);
-    else if (restore_order_end(r->dir_fd, &r->arena, r->order,
-                               rc < 0 ? RESTORE_ORDER_FAILED : RESTORE_ORDER_RESTORED, message,
-                               &r->failure) < 0)
-        err_wrap(&r->failure, r->failure.code, "recording the restore");
-    loop_timer_set(r->loop, &r->stop, 0);
-}
 
 static void written(void *ctx)
 {
@@ -182,23 +206,51 @@ static int merge(struct restoring *r, struct in_place_ops *ops, struct err *err)
     return rc;
 }
 
-/* The object that owns the file of the replaced state. The name is a DNS label. */
-static struct store_op undo_backup(struct restoring *r)
+/* Without an object, a Backup's files would be deleted. The name needs no escaping in JSON. */
+static int stage_backup(struct restoring *r, struct str name, int64_t created_s, size_t keep,
+                        bool suspend, struct err *err)
 {
-    const char *name = json_path_cstr(r->order, "name");
     char time[TIME_TEXT];
     uint32_t id[4];
-    time_format(r->now_s * 1000000, time);
+    time_format(created_s * 1000000, time);
     crypto_random(id, sizeof id);
     const char *key =
-        arena_printf(&r->arena, REPLACE_STAGED "/machine.keelson.dev/backups/%s", name);
+        arena_printf(&r->arena, REPLACE_STAGED IN_PLACE_BACKUPS STR_FMT, STR_ARG(name));
     const char *value = arena_printf(
         &r->arena,
-        "{\"metadata\":{\"name\":\"%s\",\"uid\":\"%08x-%04x-4%03x-8%03x-%04x%08x\",\"generation\":"
-        "1,"
-        "\"creationTimestamp\":\"%s\"},\"spec\":{\"encryptAtRest\":true,\"keep\":1}}",
-        name, id[0], id[1] >> 16, id[1] & 0xfff, id[2] & 0xfff, id[2] >> 16, id[3], time);
-    return (struct store_op){.key = str_of(key ? key : ""), .value = str_of(value ? value : "")};
+        "{\"metadata\":{\"name\":\"" STR_FMT "\",\"uid\":\"%08x-%04x-4%03x-8%03x-%04x%08x\","
+        "\"generation\":1,\"creationTimestamp\":\"%s\"},"
+        "\"spec\":{\"encryptAtRest\":true,\"keep\":%zu%s}}",
+        STR_ARG(name), id[0], id[1] >> 16, id[1] & 0xfff, id[2] & 0xfff, id[2] >> 16, id[3], time,
+        keep, suspend ? ",\"suspend\":true" : "");
+    if (!key || !value)
+        return err_set(err, E_NOMEM, "out of memory");
+    const struct store_op op = {.key = str_of(key), .value = str_of(value)};
+    const int rc = store_get(r->store, op.key) ? 0 : replace_apply_offline(r->store, &op, 1);
+    return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
+}
+
+struct adoption {
+    struct restoring *restoring;
+    struct str last; /* the name is given for each file */
+    struct err *err;
+    int rc;
+};
+
+/* The corrupt store may have had Backups that are newer than the restored one. */
+static void adopt_files(void *ctx, struct str name)
+{
+    struct adoption *x = ctx;
+    const struct backup_dir *dir = backups_dir(x->restoring->backups);
+    int64_t oldest_s = 0;
+    size_t count = 0;
+    if (str_eq(name, x->last))
+        return;
+    x->last = name;
+    for (const struct backup_file *f; (f = backup_dir_file(dir, name, 0, false, count)); count++)
+        oldest_s = f->time_s;
+    if (x->rc == 0 && count)
+        x->rc = stage_backup(x->restoring, name, oldest_s, count, true, x->err);
 }
 
 static int replace(struct restoring *r, struct in_place_ops *ops, struct err *err)
@@ -207,13 +259,17 @@ static int replace(struct restoring *r, struct in_place_ops *ops, struct err *er
     if (rc < 0 || (rc = merge(r, ops, err)) < 0)
         return rc;
     int64_t revision = json_path_i64(r->order, "revision", 0);
-    ops->count = 1;
     if (json_path_bool(r->order, "undo", false)) {
-        ops->at[0] = undo_backup(r);
-        rc = apply(r, ops, err);
-    } else { /* the lost store's revision is unknown, but below the microseconds since 1970 */
-        revision += r->now_s * 1000000;
+        rc = stage_backup(r, json_path_str(r->order, "name"), r->now_s, 1, false, err);
+    } else {
+        struct adoption adoption = {.restoring = r, .err = err};
+        backup_dir_owners(backups_dir(r->backups), adopt_files, &adoption);
+        rc = adoption.rc;
+        /* The lost store's revision is unknown, but below the microseconds since 1970. */
+        if (revision < r->now_s * 1000000)
+            revision = r->now_s * 1000000;
     }
+    ops->count = 1;
     ops->at[0] = in_place_commit(&r->arena, revision);
     if (r->arena.failed)
         return err_set(err, E_NOMEM, "out of memory");
@@ -256,6 +312,7 @@ void restoring_run(struct restoring *r, struct store *store, struct backups *bac
     if (r->started)
         return;
     r->started = true;
+    r->backups = backups;
     r->store = store;
     r->now_s = loop_realtime_ns(r->loop) / 1000000000;
     if (last && str_eq(store_value_bytes(last), name)) {

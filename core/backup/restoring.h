@@ -13,6 +13,7 @@ struct restoring {
     struct loop *loop;
     int dir_fd;
     struct store *store;
+    struct backups *backups;
     struct arena arena;
     struct json *order; /* a committed one; NULL: none */
     bool started;
@@ -26,7 +27,8 @@ void restoring_done(struct restoring *r);
 /* Reads the order. dir_fd: the store's directory; borrowed. Fails if there is none although a
  * corrupt store was set aside for one, since an empty cluster would start. */
 int restoring_open(struct restoring *r, int dir_fd, struct err *err) MUST_CHECK;
-/* The store cannot be opened: if there is an order, the next process finds an empty store. */
+/* The store cannot be opened: if there is an order, the next process finds an empty store.
+ * The order fails instead if the cluster has, or may have, other members. */
 void restoring_set_aside(struct restoring *r);
 /* Performs the order, and stops the loop. Further calls do nothing. backups has its keys. */
 void restoring_run(struct restoring *r, struct store *store, struct backups *backups);

@@ -165,6 +165,7 @@ const struct cli_command cli_commands[] = {
      "  --rescue ADDRESS          with --in-place: use this node's rescue port, not the API\n"
      "  --pin PIN                 with --rescue: the pin on the node's console, in place of the CA\n"
      "  --old-ca                  with --rescue: accept a backup from before a CA rotation\n"
+     "  --only-member             with --rescue: there are no other members, if the store cannot tell\n"
      "  --image IMAGE             put it into this disk image or ISO\n"
      "  --data DIR                restore it on this Linux host, keeping images and volumes\n"
      "  --check                   only verify it\n"

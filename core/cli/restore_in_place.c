@@ -18,7 +18,7 @@ struct in_place {
     struct session session;
     struct objects_backup backup;
     const char *rescue, *pin;
-    bool selected, dry_run, yes, old_ca;
+    bool selected, dry_run, yes, old_ca, only_member;
     const char *name; /* of this restore, and of the Backup with the replaced state */
     struct backup_info info;
     bool has_ca, staging;
@@ -35,6 +35,8 @@ static int send_step(struct in_place *x, const char *step, struct json **ret_rep
     buf_init(&path, LIMIT_HEADER_BYTES);
     buf_printf(&path, x->rescue ? "/restore?name=%s&" : MACHINE_API "/backups/%s/restore?",
                x->name);
+    if (x->only_member)
+        buf_append_str(&path, STR("onlyMember=true&"));
     buf_printf(&path, "step=%s&revision=%lld&cluster=", step, (long long)x->info.revision);
     url_encode(&path, str_of(x->info.cluster));
     const struct session_request request = {
@@ -122,16 +124,27 @@ static int add_value(void *ctx, struct store_value *v, struct err *err)
 
 /* ---- the commit ---- */
 
+static const char *describe(struct str outcome)
+{
+    static const char *const texts[][2] = {
+        {"Unknown", "not in the backup; kept, with the policy Retain"},
+        {"Deleted", "deleted since the backup; its data may be gone"},
+        {"Undeleted", "was about to be deleted; kept, with the policy Retain"},
+        {"Claimed", "bound since the backup; kept for that claim, with the policy Retain"},
+        {"Rebound", "bound to this claim again, and may hold another's data; set to Retain"},
+    };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        if (str_is(outcome, texts[i][0]))
+            return texts[i][1];
+    return "its claim may be deleted; set to Retain";
+}
+
 static void print_volumes(const struct json *reply)
 {
     for (const struct json *v = json_first(json_get(reply, "volumes")); v; v = v->next) {
-        const struct str outcome = json_path_str(v, "outcome");
         const char *claim = json_path_cstr(v, "claim");
-        terminal_line(
-            stdout, "volume %s (%s): %s", json_path_cstr(v, "name"), claim[0] ? claim : "no claim",
-            str_is(outcome, "Unknown")   ? "not in the backup; kept, with the policy Retain"
-            : str_is(outcome, "Deleted") ? "deleted since the backup; its data may be gone"
-                                         : "its claim may be deleted; set to Retain");
+        terminal_line(stdout, "volume %s (%s): %s", json_path_cstr(v, "name"),
+                      claim[0] ? claim : "no claim", describe(json_path_str(v, "outcome")));
     }
 }
 
@@ -202,14 +215,20 @@ static int prepare(struct in_place *x, struct err *err)
 
 static int commit(struct in_place *x, struct err *err)
 {
+    if (!x->rescue)
+        terminal_line(stdout, "The current state is saved as the Backup %s.", x->name);
     const int rc = session_wait(&x->session, RESTORE_MS, is_restored, x, err);
-    if (rc < 0)
+    const bool locked_out =
+        rc < 0 && !x->rescue && x->result && (x->session.status == 401 || x->session.status == 403);
+    if (rc < 0 && !locked_out)
         return rc;
     x->staging = false;
     progress_clear(&x->session.progress);
     if (x->rescue || !json_equal(json_get(x->result, "volumes"), json_get(x->reply, "volumes")))
         print_volumes(x->result);
     terminal_line(stdout, "Restored.");
+    if (locked_out)
+        terminal_line(stdout, "The restored state does not give you the access that you had.");
     if (x->rescue && !json_path_bool(x->result, "undo", false))
         return 0;
     terminal_line(stdout, "To undo it: keelson restore --in-place --from %s", x->name);
@@ -269,6 +288,7 @@ int restore_in_place_main(int argc, char **argv)
     const struct args_switch switches[] = {{"--in-place", &x.selected},
                                            {"--dry-run", &x.dry_run},
                                            {"--old-ca", &x.old_ca},
+                                           {"--only-member", &x.only_member},
                                            {"--yes", &x.yes},
                                            {"-y", &x.yes},
                                            {0}};
@@ -281,8 +301,8 @@ int restore_in_place_main(int argc, char **argv)
         return args_error("restore --in-place requires either a FILE or --from");
     if (x.rescue && (x.backup.from || x.dry_run))
         return args_error("--from and --dry-run need the API, so they do not apply to --rescue");
-    if (!x.rescue && (x.pin || x.old_ca))
-        return args_error("--pin and --old-ca apply only to --rescue");
+    if (!x.rescue && (x.pin || x.old_ca || x.only_member))
+        return args_error("--pin, --old-ca and --only-member apply only to --rescue");
     buf_init(&x.batch, LIMIT_BODY_BYTES);
     const int rc = run(&x, &err);
     buf_done(&x.batch);

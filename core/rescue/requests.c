@@ -221,7 +221,7 @@ static void restored(void *ctx, const struct operation_result *result)
 
 static void restore(struct request *q)
 {
-    static const char *const names[] = {"name", "step", "cluster", "revision"};
+    static const char *const names[] = {"name", "step", "cluster", "revision", "onlyMember"};
     struct json *arguments = json_new(&q->arena, JSON_OBJECT);
     struct url_query query;
     struct err err = {0};

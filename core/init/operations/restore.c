@@ -44,6 +44,8 @@ static int begin(struct operation_call *call, int dir_fd, struct json *former, s
     struct json *order = json_new(a, JSON_OBJECT);
     json_set_str(a, order, "name", json_path_str(call->arguments, "name"));
     json_set_str(a, order, "cluster", json_path_str(call->arguments, "cluster"));
+    json_set_bool(a, order, "onlyMember",
+                  str_is(json_path_str(call->arguments, "onlyMember"), "true"));
     json_set_cstr(a, order, "phase", RESTORE_ORDER_STAGING);
     const int rc = restore_order_end(dir_fd, a, former, RESTORE_ORDER_FAILED, "superseded", err);
     return rc < 0 ? rc : restore_order_write(dir_fd, a, order, err);

@@ -19,13 +19,15 @@ static const struct kept {
     bool never_restored; /* not into an empty store either */
 } kept[] = {
     {IN_PLACE_DONE_KEY, true},
+    {"!ca/", true}, /* the process `keys` has the current set */
+    {"!console/", true},
     {"!", false},
     {"/certificates.k8s.io/certificatesigningrequests/", true},
     {"/coordination.k8s.io/leases/kube-node-lease/", false},
     {"/coordination.k8s.io/leases/kube-system/", true},
     {"/core/nodes/", false},
     {"/core/secrets/kube-system/bootstrap-token-", true},
-    {MACHINE "backups/", false},
+    {IN_PLACE_BACKUPS, false},
     {MACHINE "certificaterevocations/", false},
     {MACHINE "clientcertificates/", false},
     {MACHINE "keyrotations/", true},
@@ -233,6 +235,10 @@ int in_place_merge(struct in_place_merge *m, struct arena *a, struct in_place_op
 {
     struct step t = {.merge = m, .arena = a, .ops = ret_ops, .err = err};
     ret_ops->count = 0;
+    if (!store_snapshot_get(m->snapshot, STR(REPLACE_STAGED KUBE_SYSTEM)))
+        return err_set(err, E_BAD_REQUEST,
+                       "no backup is staged: its values were not sent, or were discarded because "
+                       "this restore was idle or another one has begun");
     if (m->pass / 2 == sizeof merged / sizeof merged[0])
         return 0;
     const struct str prefix = str_of(merged[m->pass / 2].prefix);

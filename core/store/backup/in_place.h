@@ -6,9 +6,9 @@
  *
  * What describes the machines stays as it is: keys, revocations, Members, Nodes, their
  * configuration, Upgrades, Backups and bootstrap tokens. If the store is empty, because the former
- * one was corrupt, the backup's are taken, except those that would make a machine act. Pods and
- * PersistentVolumes stand for processes and data that a restore does not bring back, so each is
- * merged from both states (in_place_objects.h).
+ * one was corrupt, the backup's are taken, except the CA set, console sessions and those that would
+ * make a machine act. Pods and PersistentVolumes stand for processes and data that a restore does
+ * not bring back, so each is merged from both states (in_place_objects.h).
  *
  * A batch is records of: u16 key size, u32 value size (little-endian), key, value.
  */
@@ -20,6 +20,7 @@
 
 #define IN_PLACE_ATTEMPT_KEY REPLACE_AREA "a" /* the name of the restore that owns the area */
 #define IN_PLACE_DONE_KEY    "!restored"      /* the name of the last one that was committed */
+#define IN_PLACE_BACKUPS     "/machine.keelson.dev/backups/"
 #define IN_PLACE_VOLUMES     "/core/persistentvolumes/"
 #define IN_PLACE_VOLUMES_END "/core/persistentvolumes0"
 
@@ -57,7 +58,8 @@ struct in_place_merge {
     char next[STORE_KEY_MAX + 1];
 };
 
-/* 1: these ops, and more may follow; 0: there are none. It may be repeated from the start. */
+/* 1: these ops, and more may follow; 0: there are none. It may be repeated from the start.
+ * -E_BAD_REQUEST: no backup is staged. */
 int in_place_merge(struct in_place_merge *m, struct arena *a, struct in_place_ops *ret_ops,
                    struct err *err) MUST_CHECK;
 /* revision: the backup's. Check the arena. */

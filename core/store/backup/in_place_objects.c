@@ -67,11 +67,45 @@ static void retain(struct arena *a, struct json *volume)
     json_set_cstr(a, json_object_at(a, volume, "spec"), "persistentVolumeReclaimPolicy", "Retain");
 }
 
+static void cancel_deletion(struct json *volume)
+{
+    json_remove(json_get(volume, "metadata"), "deletionTimestamp");
+    json_remove(json_get(volume, "metadata"), "deletionGracePeriodSeconds");
+}
+
+/* A volume that is still bound keeps its data, whatever its deletionTimestamp. */
+static bool is_being_erased(const struct json *volume)
+{
+    return is_deleting(volume) && !str_is(json_path_str(volume, "status.phase"), "Bound");
+}
+
+/* Its size, node and reclaim policy are today's. Its binding is the backup's, unless that would
+ * offer its data to any claim. */
+static void merge_binding(struct in_place_merge *m, struct arena *a, const struct json *backup,
+                          struct json *current)
+{
+    const struct str claim_then = json_path_str(backup, "spec.claimRef.uid");
+    const bool rebound = !str_eq(json_path_str(current, "spec.claimRef.uid"), claim_then);
+    const char *outcome = rebound                ? claim_then.n ? "Rebound" : "Claimed"
+                          : is_deleting(current) ? "Undeleted"
+                                                 : NULL;
+    if (claim_then.n || !rebound) {
+        copy_member(a, current, backup, "spec", "claimRef");
+        copy_member(a, current, backup, "status", "phase");
+    }
+    if (outcome || str_is(json_path_str(backup, "spec.persistentVolumeReclaimPolicy"), "Retain"))
+        retain(a, current);
+    if (outcome)
+        report(m, current, outcome);
+    cancel_deletion(current);
+}
+
 struct json *in_place_merge_volume(struct in_place_merge *m, struct arena *a, struct json *backup,
                                    struct json *current)
 {
     if (!backup) {
-        if (!is_deleting(current)) {
+        if (!is_being_erased(current)) {
+            cancel_deletion(current);
             retain(a, current);
             report(m, current, "Unknown");
         }
@@ -80,30 +114,21 @@ struct json *in_place_merge_volume(struct in_place_merge *m, struct arena *a, st
     const bool doomed = is_deleting(backup) || loses_claim(m, a, backup);
     const bool has_current_state =
         store_snapshot_get(m->snapshot, STR("/core/namespaces/kube-system"));
-    if (has_current_state && (!current || is_deleting(current))) {
+    if (has_current_state && (!current || is_being_erased(current))) {
         if (doomed)
             return current;
         report(m, backup, "Deleted");
         current = NULL;
     }
-    /* Its size, node and reclaim policy are today's; its binding is the backup's. */
     struct json *volume = current ? current : backup;
-    if (current) {
-        const bool rebound = !str_eq(json_path_str(current, "spec.claimRef.uid"),
-                                     json_path_str(backup, "spec.claimRef.uid"));
-        if (rebound ||
-            str_is(json_path_str(backup, "spec.persistentVolumeReclaimPolicy"), "Retain"))
-            retain(a, volume);
-        copy_member(a, volume, backup, "spec", "claimRef");
-        copy_member(a, volume, backup, "status", "phase");
-    }
+    if (current)
+        merge_binding(m, a, backup, current);
     /* A claim with an owner can be collected as garbage after the restore. */
     const struct json *claim =
         staged(m, a, "persistentvolumeclaims", json_path_cstr(volume, "spec.claimRef.namespace"),
                json_path_cstr(volume, "spec.claimRef.name"));
     if (doomed || json_count(json_path(claim, "metadata.ownerReferences"))) {
-        json_remove(json_get(volume, "metadata"), "deletionTimestamp");
-        json_remove(json_get(volume, "metadata"), "deletionGracePeriodSeconds");
+        cancel_deletion(volume);
         if (!str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Retain"))
             report(m, volume, "Retained");
         retain(a, volume);

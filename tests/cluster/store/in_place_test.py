@@ -194,6 +194,12 @@ def the_member_that_was_off_follows(h: Site) -> None:
     h.start("node3")
     same(mark(h, "node3"), "backup")
     same(mark(h), "backup")
+    # Once it has written a later Backup, it has also looked at the earlier one.
+    h.api().apply(thing("Backup", "newer", MACHINE, spec={"plain": True}))
+    until(lambda: list(Path(h.host("node3").data, "store/backups").glob("newer-*.backup")))
+    status, _, text = h.api("node3").request("GET", f"/apis/{MACHINE}/backups/{h.undo}/content")
+    same(status, 503)
+    expect(re.search(rb"but on node ..node[12]", text), text.decode())
 
 
 def no_volume_is_deleted(h: Site) -> None:
@@ -207,9 +213,19 @@ def no_volume_is_deleted(h: Site) -> None:
     same(read(h, "again"), "later\n")
 
 
-def it_is_undone(h: Site) -> None:
+def it_is_undone_by_a_user_who_loses_access(h: Site) -> None:
+    rbac = "rbac.authorization.k8s.io"
+    h.api().apply(thing("ServiceAccount", "restorer"),
+                  thing("ClusterRoleBinding", "restorer", rbac + "/v1",
+                        subjects=[{"kind": "ServiceAccount", "name": "restorer", "namespace": "default"}],
+                        roleRef={"apiGroup": rbac, "kind": "ClusterRole", "name": "cluster-admin"}))
+    token = h.kubectl("node1", "create", "token", "restorer").strip()
+    config = re.sub(r" *client-key-data: \S+\n", "", Path(h.shell.env["KUBECONFIG"]).read_text())
+    (h.shell.dir / "restorer").write_text(re.sub(r"client-certificate-data: \S+", f"token: {token}", config))
     incidents.expect_restart("control", "control", "control")
-    h.restore(f"--from {h.undo}")
+    output = h.restore(f"--from {h.undo} --kubeconfig restorer")
+    has(output, "saved as the Backup before-restore-")
+    has(output, "Restored.\nThe restored state does not give you the access")
     for name in h.hosts:
         same(mark(h, name), "later")
     same(h.api().find("statefulset", "db"), None)
@@ -248,6 +264,9 @@ def a_corrupt_store_is_restored(h: Site) -> None:
         expect("To undo" not in h.shell.run(PAGE, "Without the API"), "there is no state to go back to")
     same(mark(h), "backup")
     expect(revision(h) > before, "a revision went back")
+    same(int(h.api().get("configmap", "mark")["metadata"]["resourceVersion"]) % 1_000_000, 1)  # the time, and nothing added
+    until(lambda: h.api().get("backups.machine.keelson.dev", "newer").get("status", {}).get("phase") == "Ready")
+    has(h.keelson("objects list --from newer --namespace default"), "mark")
     same(read(h, "db-0"), "before\nafter\n")
     same(h.api().find("secret", "bootstrap-token-oldold", "kube-system"), None)
     until(lambda: [m["metadata"]["name"] for m in h.api().list("members")] == ["node1"])
@@ -256,10 +275,27 @@ def a_corrupt_store_is_restored(h: Site) -> None:
     h.shell.check_all_run("tests/cluster/store/in_place_test.py")
 
 
+def a_corrupt_store_of_one_of_several_members_is_refused(h: Site) -> None:
+    h.kill("node1")
+    store, rescue = Path(h.host("node3").data, "store"), f"cluster.backup --rescue {h.host('node3').address}"
+    (store / "keys").write_bytes(b"damage" * 100)
+    with incidents.allowed("control ended with status 1"):
+        h.start("node3", wait=False)
+        until(lambda: "control ended with status 1" in h.log("node3"))
+        has(h.restore(f"{rescue} --only-member", 1), "not its cluster's only member")
+        (store / "hard").write_bytes(bytes((store / "hard").stat().st_size))
+        has(h.restore(rescue, 1), "add --only-member")
+        same(list(store.glob("damaged-*")), [])
+        incidents.expect_restart("control")
+        has(h.restore(f"{rescue} --only-member"), "Restored.")
+        until(lambda: mark(h, "node3") == "backup")
+
+
 STEPS = (a_cluster_is_backed_up_and_changed, a_bad_backup_changes_nothing, it_needs_its_own_permission,
          staged_values_are_invisible_and_a_second_restore_ends_the_first, the_rescue_port_refuses_one_of_several_members,
          the_cluster_goes_back_while_a_member_is_off, machines_and_credentials_stay, the_member_that_was_off_follows,
-         no_volume_is_deleted, it_is_undone, the_only_member_is_restored_through_its_rescue_port, a_corrupt_store_is_restored)
+         no_volume_is_deleted, it_is_undone_by_a_user_who_loses_access, the_only_member_is_restored_through_its_rescue_port,
+         a_corrupt_store_is_restored, a_corrupt_store_of_one_of_several_members_is_refused)
 
 if __name__ == "__main__":
     hosts.enter_namespace()

@@ -10,6 +10,9 @@ static void restore(struct store *s, struct arena *a, struct str batch)
     static struct in_place_ops ops;
     struct in_place_merge m = {.report_arena = a, .volumes = json_new(a, JSON_ARRAY)};
     struct err err = {0};
+    const struct store_op required = {.key = STR(REPLACE_STAGED "/core/namespaces/kube-system"),
+                                      .value = STR("{}")};
+    ASSERT(replace_apply_offline(s, &required, 1) == 0);
     if (in_place_stage(s, a, batch, &ops, &err) < 0 ||
         replace_apply_offline(s, ops.at, ops.count) < 0)
         return;

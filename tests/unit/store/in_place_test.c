@@ -22,6 +22,9 @@
 #define POD(uid, owners)                                          \
     "{\"metadata\":{\"namespace\":\"kube-system\",\"uid\":\"" uid \
     "\",\"ownerReferences\":[" owners "]},\"spec\":{\"nodeName\":\"n\"}}"
+#define BOUND(metadata, uid)                                                                 \
+    "{\"metadata\":{" metadata "},\"status\":{\"phase\":\"Bound\"},\"spec\":{\"claimRef\":{" \
+    "\"namespace\":\"kube-system\",\"name\":\"data\",\"uid\":\"" uid "\"}}}"
 #define CONTROLLER "{\"controller\":true}"
 #define DELETING   "\"deletionTimestamp\":\"2026-01-01T00:00:00Z\""
 
@@ -165,8 +168,10 @@ static void an_empty_store_takes_keys_but_no_requests(void **state)
     (void)state;
     start(&f, 1);
     assert_int_equal(restore(&f, PAIRS("!signing-keys", "then", MACHINE "upgrades/u", "then",
-                                       MACHINE "nodemachines/n", "reset")),
+                                       MACHINE "nodemachines/n", "reset", "!ca/set", "then",
+                                       "!console/session", "then")),
                      0);
+    assert_true(lacks(&f, "!ca/set") && lacks(&f, "!console/session"));
     assert_true(has(&f, "!signing-keys", "then") && lacks(&f, MACHINE "upgrades/u") &&
                 lacks(&f, MACHINE "nodemachines/n"));
     finish(&f);
@@ -190,6 +195,46 @@ static void volumes_keep_their_data_and_size(void **state)
     assert_true(has(&f, IN_PLACE_VOLUMES "released", "Retain") &&
                 !has(&f, IN_PLACE_VOLUMES "released", "deletion"));
     assert_int_equal(json_count(f.volumes), 2);
+    finish(&f);
+}
+
+static void bound_volumes_are_retained_and_reported(void **state)
+{
+    static const struct {
+        const char *backup, *current, *outcome, *claim;
+    } cases[] = {
+        {NULL, BOUND(DELETING, "b"), "Unknown", "\"b\""},
+        {BOUND("", "a"), BOUND(DELETING, "a"), "Undeleted", "\"a\""},
+        {"{\"status\":{\"phase\":\"Available\"}}", BOUND("", "b"), "Claimed", "\"b\""},
+        {BOUND("", "a"), BOUND("", "b"), "Rebound", "\"a\""},
+    };
+    const char *key = IN_PLACE_VOLUMES "v";
+    struct fixture f;
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        start(&f, 1);
+        put_all(&f, PAIRS(key, cases[i].current));
+        assert_int_equal(restore(&f, PAIRS(CLAIMS "data", "{\"metadata\":{\"uid\":\"a\"}}",
+                                           cases[i].backup ? key : NULL, cases[i].backup)),
+                         0);
+        assert_true(has(&f, key, "Retain") && has(&f, key, "Bound") &&
+                    has(&f, key, cases[i].claim) && !has(&f, key, "deletion"));
+        assert_int_equal(json_count(f.volumes), 1);
+        assert_string_equal(json_path_cstr(json_first(f.volumes), "outcome"), cases[i].outcome);
+        finish(&f);
+    }
+}
+
+static void a_commit_needs_a_staged_backup(void **state)
+{
+    struct fixture f;
+    (void)state;
+    start(&f, 1);
+    put_all(&f, PAIRS("/a/b/c", "now"));
+    in_place_begin(STR("attempt"), &f.ops);
+    assert_int_equal(give(&f), 0);
+    assert_int_equal(commit(&f), -E_BAD_REQUEST);
+    assert_true(has(&f, "/a/b/c", "now"));
     finish(&f);
 }
 
@@ -304,6 +349,8 @@ int main(void)
         cmocka_unit_test(what_describes_machines_stays),
         cmocka_unit_test(an_empty_store_takes_keys_but_no_requests),
         cmocka_unit_test(volumes_keep_their_data_and_size),
+        cmocka_unit_test(bound_volumes_are_retained_and_reported),
+        cmocka_unit_test(a_commit_needs_a_staged_backup),
         cmocka_unit_test(a_newer_pod_terminates_before_its_name_is_free),
         cmocka_unit_test(a_full_store_takes_a_full_backup_and_no_more),
         cmocka_unit_test(the_format_and_the_cluster_are_checked),
