@@ -547,7 +547,7 @@ void replica_on_tick(void *ctx)
     }
     outbox_tick(s);
     replica_flush_soon(s);
-    if (!replica_alone(s) || !list_empty(&s->pending))
+    if (!replica_alone(s) || !s->leading || !list_empty(&s->pending))
         loop_timer_set(s->o.loop, &s->tick, s->o.tick_ms);
 }
 

@@ -273,6 +273,24 @@ static void who_was_removed_while_away_is_told(void **state)
     put(c, 1, "on", "1", true);
 }
 
+static void the_last_member_leads_if_the_leader_fails_while_it_leaves(void **state)
+{
+    struct cluster *c = *state;
+    struct store *leader = c->at[0].node.store, *last = c->at[1].node.store;
+    struct raft_members to = *store_members(leader);
+    static int rc;
+    to.count--;
+    change(c, leader, &to);
+    to.at[0] = to.at[1];
+    to.count = 1;
+    UNTIL(c, store_change_members(leader, &to, changed, &rc) == 0);
+    UNTIL(c, store_members(last)->count == 1);
+    c->at[0].cut = c->at[2].cut = true;
+    assert_false(store_leading(last));
+    UNTIL(c, store_leading(last));
+    put(c, 1, "on", "1", true);
+}
+
 static void only_a_deposed_leaders_own_decisions_are_dropped(void **state)
 {
     struct cluster *c = *state;
@@ -348,6 +366,7 @@ int main(void)
         T(a_survivor_has_all_that_its_log_holds),
         T(who_comes_back_neither_leads_it_nor_follows_it),
         T(who_was_removed_while_away_is_told),
+        T(the_last_member_leads_if_the_leader_fails_while_it_leaves),
         T(only_a_deposed_leaders_own_decisions_are_dropped),
         T(who_is_sent_the_state_knows_the_members),
         T(interrupted_it_is_either_or),
