@@ -226,12 +226,25 @@ static void device_event(void *ctx, unsigned events)
         init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_LINKS});
 }
 
+static void disk_write_event(void *ctx, unsigned events)
+{
+    struct init *i = ctx;
+    (void)events;
+    if (uevent_read_writes(i->disk_writes_fd))
+        init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_LINKS});
+}
+
 static void watch_devices(struct init *i)
 {
     i->uevent_fd = uevent_open();
     loop_fd_init(&i->uevents, device_event, i);
     if (i->uevent_fd < 0 || loop_fd_add(i->loop, &i->uevents, i->uevent_fd, POLL_IN) < 0)
         log_warn("devices that are plugged in later will not be noticed");
+    i->disk_writes_fd = uevent_open_writes();
+    loop_fd_init(&i->disk_writes, disk_write_event, i);
+    if (i->disk_writes_fd < 0 ||
+        loop_fd_add(i->loop, &i->disk_writes, i->disk_writes_fd, POLL_IN) < 0)
+        log_warn("disks that are formatted later will not be noticed");
 }
 
 /* ---- the beginning ---- */

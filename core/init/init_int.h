@@ -23,8 +23,8 @@ struct init {
     struct watchdogs watchdogs;
     struct recovery_offer recovery;
     struct restore restore;
-    int button_fd, uevent_fd;
-    struct loop_fd button, uevents, disk_errors;
+    int button_fd, uevent_fd, disk_writes_fd;
+    struct loop_fd button, uevents, disk_writes, disk_errors;
     struct loop_timer deadline;
     char disk[START_PATH]; /* keelson.disk */
     struct init_step {

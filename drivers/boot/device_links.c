@@ -5,6 +5,7 @@
 #include <glob.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include "base/map.h"
@@ -18,6 +19,7 @@
 #include "port/file.h"
 
 enum { ARENA_BYTES = 64 << 20, RECORD_BYTES = 64 << 10 };
+enum { BLKID_NOT_FOUND = 2, SIGNATURE_AREA_BYTES = 256 << 10 };
 
 struct update {
     struct arena arena;
@@ -59,14 +61,14 @@ static void add_names(struct update *u, bool disk, const struct device_names *na
 
 static const char blkid[] = SYSTEM_DIR "/sbin/blkid";
 
-/* Empty if the content has no such tag; without a pointer if blkid did not finish. */
+/* Empty if the content has no such tag; without a pointer if blkid failed. */
 static struct str probe(struct update *u, const char *tag, const char *path)
 {
     const char *const argv[] = {blkid, "-c/dev/null", "-ovalue", "-s", tag, path, NULL};
     CLEANUP_BUF struct buf value;
     buf_init(&value, 8192);
     const int status = tool_run(argv, &value, NULL);
-    if (status < 0)
+    if (status != 0 && status != BLKID_NOT_FOUND)
         return (struct str){0};
     return status == 0 ? arena_str(&u->arena, str_trim(buf_str(&value))) : STR("");
 }
@@ -79,7 +81,23 @@ static void add_content_name(struct update *u, const char *dir, const char *tag,
     udev_data_put(&u->record, cstr_eq(tag, "UUID") ? "ID_FS_UUID_ENC" : "ID_FS_LABEL_ENC", name);
 }
 
-/* Returns whether the content could be probed. This blkid does not know Ceph's format. */
+/* Whether both ends of the device, where formats keep their signatures, read as zeros. */
+static bool is_blank(int fd)
+{
+    static const char zeros[4096];
+    char block[sizeof zeros];
+    const off_t size = lseek(fd, 0, SEEK_END);
+    for (off_t at = 0; at < size; at += (off_t)sizeof block) {
+        if (at == SIGNATURE_AREA_BYTES && at < size - SIGNATURE_AREA_BYTES)
+            at = size - SIGNATURE_AREA_BYTES;
+        const ssize_t n = pread(fd, block, sizeof block, at);
+        if (n <= 0 || memcmp(block, zeros, (size_t)n))
+            return false;
+    }
+    return size > 0;
+}
+
+/* Returns whether the content could be probed. This blkid knows few formats, and not Ceph's. */
 static bool add_content(struct update *u, const char *device)
 {
     static const char bluestore[] = "bluestore block device";
@@ -91,10 +109,12 @@ static bool add_content(struct update *u, const char *device)
         return false;
     const struct str type =
         memcmp(start, bluestore, sizeof start) ? probe(u, "TYPE", path) : STR("ceph_bluestore");
-    udev_data_put(&u->record, "ID_FS_TYPE", device_names_escape(&u->arena, type));
     if (type.n) {
+        udev_data_put(&u->record, "ID_FS_TYPE", device_names_escape(&u->arena, type));
         add_content_name(u, "disk/by-uuid", "UUID", path);
         add_content_name(u, "disk/by-label", "LABEL", path);
+    } else if (!is_blank(fd)) {
+        udev_data_put(&u->record, "ID_FS_TYPE", "unknown");
     }
     return type.p != NULL;
 }
@@ -192,8 +212,22 @@ static void remove_others(struct update *u, const char *pattern)
     globfree(&links);
 }
 
+int device_links_lock(struct err *err)
+{
+    const int fd = open("/dev", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 && flock(fd, LOCK_EX) == 0)
+        return fd;
+    const int rc = err_set_errno(err, "cannot lock /dev");
+    if (fd >= 0)
+        close(fd);
+    return rc;
+}
+
 int device_links_update(struct err *err)
 {
+    CLEANUP_FD int lock = device_links_lock(err);
+    if (lock < 0)
+        return lock;
     struct update u = {.err = err};
     arena_init(&u.arena, ARENA_BYTES);
     map_init(&u.wanted);

@@ -2,8 +2,8 @@
  * Records of block devices in udev's database, /run/udev/data/bMAJOR:MINOR. libudev, and with it
  * lsblk and udevadm, reads them without a daemon; so does ceph-volume.
  *
- * lsblk takes a record without ID_FS_TYPE to mean that the device is empty. Only devices whose
- * content was probed may therefore have one.
+ * lsblk takes a record without ID_FS_TYPE to mean that the device is empty. Content that is
+ * neither recognized nor blank therefore has the type "unknown".
  */
 #ifndef DRIVERS_BOOT_UDEV_DATA_H
 #define DRIVERS_BOOT_UDEV_DATA_H

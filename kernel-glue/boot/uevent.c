@@ -2,11 +2,14 @@
 #include "kernel-glue/boot/uevent.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <linux/netlink.h>
+#include <sys/inotify.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/str.h"
+#include "base/str_buffer.h"
 
 enum { EVENTS_PER_CALL = 64 };
 
@@ -63,4 +66,35 @@ unsigned uevent_read(int fd)
             work |= work_of(str_make(text, (size_t)n));
     }
     return work;
+}
+
+int uevent_open_writes(void)
+{
+    int fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (fd >= 0 && inotify_add_watch(fd, "/dev", IN_CLOSE_WRITE) < 0) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+static bool is_listed(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    return str_format(path, sizeof path, "%s/%s", dir, name) && access(path, F_OK) == 0;
+}
+
+bool uevent_read_writes(int fd)
+{
+    char events[4096];
+    struct inotify_event e;
+    const ssize_t n = read(fd, events, sizeof events);
+    for (size_t at = 0; (ssize_t)(at + sizeof e) <= n; at += sizeof e + e.len) {
+        const char *name = events + at + sizeof e;
+        memcpy(&e, events + at, sizeof e);
+        if ((e.mask & IN_Q_OVERFLOW) || (e.len && is_listed("/sys/class/block", name) &&
+                                         !is_listed("/sys/devices/virtual/block", name)))
+            return true;
+    }
+    return false;
 }

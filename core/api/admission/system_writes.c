@@ -55,6 +55,9 @@ static const struct exemption {
     {SERVER, "CREATE", "", "configmaps", TOKEN_USAGE_CONFIG_MAP},
     {SERVER, "CREATE", RBAC, "*", "system:cluster-trust-bundle-discovery"},
     {SERVER, "UPDATE", RBAC, "clusterroles", "system:monitoring"},
+    {SERVER, "CREATE", "", "configmaps", "kubeadm-config"},
+    {SERVER, "CREATE", "", "configmaps", "kubelet-config"},
+    {SERVER, "*", RBAC, "*", "keelson:*"},
     /* The rights of the controllers and the scheduler, which a release may extend. */
     {SERVER, "*", RBAC, "*", "system:controller:*"},
     {SERVER, "*", RBAC, "*", "system:kube-controller-manager"},

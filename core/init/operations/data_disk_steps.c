@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "drivers/boot/device_links.h"
 #include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/system_image.h"
@@ -12,6 +13,7 @@
 #include "init/operations/data_disks_int.h"
 #include "install/blank.h"
 #include "install/volume.h"
+#include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disk_users.h"
 #include "kernel-glue/boot/disks.h"
 #include "port/file.h"
@@ -32,6 +34,9 @@ static uint64_t partition_bytes(const struct gpt_disk *disk, const struct data_d
 /* The kernel refuses to read the table again while a partition is open. */
 static int check_unused(const struct raw_disk *disk, struct err *err)
 {
+    CLEANUP_FD int lock = device_links_lock(err); /* an update opens every disk */
+    if (lock < 0)
+        return lock;
     const int user = disk_users_find(disk->fd);
     if (user)
         return err_set(err, E_CONFLICT, "it is in use: process %d has it open", user);

@@ -153,6 +153,11 @@ int machine_usage_read(int dir_fd, struct machine_usage *ret_usage)
     return 0;
 }
 
+int uevent_open_writes(void)
+{
+    return fd_new((struct open_file){0});
+}
+
 int uevent_open(void)
 {
     return fd_new((struct open_file){0});

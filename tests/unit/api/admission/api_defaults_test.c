@@ -99,6 +99,29 @@ static void a_rejection_is_reported_and_holds_up_nothing(void **state)
     expect(ask(f, "GET", ROLES "view", NULL), 404);
 }
 
+static void what_an_upgrade_adds_is_exempt(void **state)
+{
+#define RBAC "/apis/rbac.authorization.k8s.io/v1/"
+    static const char *const added[] = {
+        "/api/v1/namespaces/kube-system/configmaps/kubeadm-config",
+        "/api/v1/namespaces/kube-system/configmaps/kubelet-config",
+        RBAC "namespaces/kube-system/roles/keelson:kubeadm-config",
+        RBAC "namespaces/kube-system/rolebindings/keelson:kubeadm-config",
+        RBAC "clusterrolebindings/keelson:kubeadm-get-nodes",
+        ROLES "keelson:kubeadm-get-nodes",
+        ROLES "keelson:file-reader",
+        ROLES "keelson:machine-repairer",
+        NULL};
+    struct fixture *f = *state;
+    for (const char *const *path = added; *path; path++)
+        change(f, "DELETE", *path, "");
+    deny_all(f);
+    fixture_restart(f);
+    expect_recovery(f);
+    for (const char *const *path = added; *path; path++)
+        expect(ask(f, "GET", *path, NULL), 200);
+}
+
 static void a_name_alone_is_not_exempt(void **state)
 {
     struct fixture *f = *state;
@@ -265,6 +288,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(nothing_is_written_if_nothing_differs),
         TEST(a_rejection_is_reported_and_holds_up_nothing),
+        TEST(what_an_upgrade_adds_is_exempt),
         TEST(a_name_alone_is_not_exempt),
         TEST(an_immutable_object_a_finalizer_and_a_quota_are_named),
         TEST(a_terminating_namespace_comes_back),
