@@ -93,10 +93,14 @@ def plugged_devices_get_drivers_and_names(m: Machine) -> None:
     assert {"S:disk/by-path/pci-0000:00:1f.2-ata-2-part2", "E:ID_SERIAL=QEMU_HARDDISK_INNER-1", "E:ID_MODEL=QEMU_HARDDISK",
             "E:ID_SERIAL_SHORT=INNER-1", "E:ID_PART_ENTRY_NAME=KEELSON-STATE", "E:ID_PART_TABLE_TYPE=gpt"} <= partition, partition
     osd = Disk(m.dir / "osd.img")
-    osd.path.write_bytes(b"bluestore block device\n".ljust(MIB, b"\0"))
+    osd.path.write_bytes(bytes(MIB))
     m.monitor("drive_add 0 id=osd,file=osd.img,format=raw,if=none")
-    m.monitor("device_add usb-storage,id=usb3,drive=osd")
-    record = m.until("grep -l ^E:ID_FS_TYPE=ceph_bluestore /host/run/udev/data/b*[0-9]").strip()
+    m.monitor("device_add usb-storage,id=usb3,drive=osd,serial=OSD-1")
+    record = m.until("grep -l ^E:ID_SERIAL=.*OSD-1 /host/run/udev/data/b*[0-9]").strip()
+    assert "ID_FS_TYPE" not in m.inside(f"cat {record}")
+    for sector, text, kind in (MIB // 512 - 1, "data", "unknown"), (0, "bluestore block device", "ceph_bluestore"):
+        m.inside(f"echo {text} | dd of=$(ls /host/dev/disk/by-id/usb-*OSD-1*) seek={sector} conv=notrunc,fsync")
+        m.until(f"grep -x E:ID_FS_TYPE={kind} {record}")
     m.monitor("device_del usb3")
     m.until(f"test ! -e {record}")
     m.monitor("device_del adapter")
