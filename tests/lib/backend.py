@@ -17,7 +17,8 @@ from waiting import DEADLINE
 
 class Backend:
     """Answers POSTs by serve(handler, path, body), which a test defines. Certified by its own authority for
-    127.0.0.1 (10.0.2.2 for guests), localhost and the service `hook` in `default`; a second authority, `other`, knows nothing of it."""
+    127.0.0.1 (10.0.2.2 for guests, 10.92.0.1 for host nodes), localhost and the service `hook` in `default`;
+    a second authority, `other`, knows nothing of it."""
 
     address = "0.0.0.0"
 
@@ -70,7 +71,7 @@ class Backend:
         openssl("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=hook",
                 "-keyout", self.path("server.key"), "-out", self.path("server.csr"))
         with open(self.path("ext"), "w") as f:
-            f.write("subjectAltName=DNS:localhost,IP:127.0.0.1,IP:10.0.2.2,DNS:hook.default.svc\n")
+            f.write("subjectAltName=DNS:localhost,IP:127.0.0.1,IP:10.0.2.2,IP:10.92.0.1,DNS:hook.default.svc\n")
         openssl("x509", "-req", "-in", self.path("server.csr"), "-CA", self.path("ca.crt"), "-CAkey", self.path("ca.key"),
                 "-CAcreateserial", "-days", "2", "-extfile", self.path("ext"), "-out", self.path("server.crt"))
 

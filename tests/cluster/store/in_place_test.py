@@ -25,14 +25,19 @@ FILLERS = 6  # several batches
 
 
 class Site(hosts.Hosts):
-    def __init__(self) -> None:
-        super().__init__(3, control=3, options=["--rescue-listen", "0.0.0.0:10270"], config=CONFIG)
+    def __init__(self, count: int = 3, config: str = "") -> None:
+        super().__init__(count, control=count, options=["--rescue-listen", "0.0.0.0:10270"], config=CONFIG + config)
         self.shell = pages.Shell(self.dir)
         (self.shell.dir / "build/keelson").unlink()
         (self.shell.dir / "build/keelson").symlink_to(self.binary)
         (self.shell.dir / "keelson.yaml").write_text(CONFIG)
         self.shell.env["ADDRESS"] = self.host("node1").address
         self.undo = self.later_volume = ""
+
+    def log_in(self, name: str = "node1") -> None:
+        kubeconfig = Path(self.dir, "kubeconfig")
+        kubeconfig.write_text(re.sub(r"server: \S+", f"server: https://{self.host(name).api}", Path(self.kubeconfig(name)).read_text()))
+        self.shell.env["KUBECONFIG"] = str(kubeconfig)
 
     def keelson(self, arguments: str, status: int = 0) -> str:
         output = self.shell.script(f"keelson {arguments} && echo 0 || echo $?")
@@ -84,11 +89,16 @@ def volume_of(h: Site, name: str) -> str:
     return str(h.api().get("pvc", name)["spec"]["volumeName"])
 
 
+def damage_snapshots(store: Path) -> None:
+    for path in store.glob("snap-*"):
+        with path.open("r+b") as f:
+            f.seek(2000)
+            f.write(b"damage")
+
+
 def a_cluster_is_backed_up_and_changed(h: Site) -> None:
     pods.boot(h)
-    kubeconfig = Path(h.dir, "kubeconfig")
-    kubeconfig.write_text(re.sub(r"server: \S+", f"server: https://{h.host('node1').api}", Path(h.kubeconfig("node1")).read_text()))
-    h.shell.env["KUBECONFIG"] = str(kubeconfig)
+    h.log_in()
     api, template = h.api(), user_of("db", "data")
     api.apply(claim("data"), claim("doomed"), user_of("doomed", "doomed"),
               thing("StatefulSet", "db", "apps/v1", spec={"selector": {"matchLabels": {"app": "db"}}, "template": {
@@ -253,10 +263,7 @@ def a_corrupt_store_is_restored(h: Site) -> None:
     before = revision(h)
     h.kill("node1")
     store = Path(h.host("node1").data, "store")
-    for path in store.glob("snap-*"):
-        with path.open("r+b") as f:
-            f.seek(2000)
-            f.write(b"damage")
+    damage_snapshots(store)
     incidents.expect_restart("control")
     with incidents.allowed("control ended with status 1: .*snap-"):
         h.start("node1", wait=False)
