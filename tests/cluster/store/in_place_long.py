@@ -161,26 +161,30 @@ def all_members_are_killed_at_the_commit(h: Site) -> None:
         same(common_mark(h), "backup" if restored else "later")
 
 
-def restore_with_a_full_disk(h: Site, name: str) -> None:
+def restore_with_full_disks(h: Site, *names: str) -> bool:
+    """Whether it succeeded. It must once there is space again."""
     change(h)
-    filler = Path(h.host(name).data, "filler")
-    subprocess.run(["dd", "if=/dev/zero", f"of={filler}", "bs=64k"], capture_output=True)
+    fillers = [Path(h.host(name).data, "filler") for name in names]
 
     def is_reported() -> bool:
         """The store notices when it needs a new file."""
+        for filler in fillers:
+            subprocess.run(["dd", "if=/dev/zero", f"of={filler}", "bs=64k", "oflag=append", "conv=notrunc"], capture_output=True)
         with contextlib.suppress(ApiError):
             h.api().update(thing("ConfigMap", "filler-0", data={"v": os.urandom(400_000).hex()}))
-        subprocess.run(["dd", "if=/dev/zero", f"of={filler}", "bs=64k", "oflag=append", "conv=notrunc"], capture_output=True)
-        return b"[-]store-space" in h.api(name).request("GET", "/readyz?verbose")[2]
+        return all(b"[-]store-space" in h.api(name).request("GET", "/readyz?verbose")[2] for name in names)
     until(is_reported, pause=0.02)
     restored, output = Restore(h, "cluster.backup").finish()
-    filler.unlink()
-    h.wait_ready(name)
-    expect(restored or re.search("disk|space", output), output)
+    expect(restored or "disk is full" in output, output)
+    for filler in fillers:
+        filler.unlink()
+    for name in h.hosts:
+        h.wait_ready(name)
     same(common_mark(h), "backup" if restored else "later")
     change(h)
     h.restore("cluster.backup")
     same(common_mark(h), "backup")
+    return restored
 
 
 def the_disks_are_small(h: Site) -> None:
@@ -193,11 +197,15 @@ def the_disks_are_small(h: Site) -> None:
 
 
 def the_disk_of_the_leader_is_full(h: Site) -> None:
-    restore_with_a_full_disk(h, leader(h))
+    restore_with_full_disks(h, leader(h))
 
 
 def the_disk_of_a_follower_is_full(h: Site) -> None:
-    restore_with_a_full_disk(h, max(set(h.hosts) - {leader(h)}))
+    restore_with_full_disks(h, max(set(h.hosts) - {leader(h)}))
+
+
+def it_is_refused_if_all_disks_are_full(h: Site) -> None:
+    same(restore_with_full_disks(h, *h.hosts), False)
 
 
 def the_node_has_a_tpm(h: Site) -> None:
@@ -321,7 +329,8 @@ def run(h: Site, *cases: Callable[[Site], None]) -> int:
 GROUPS: dict[str, Callable[[], int]] = {
     "quota": lambda: run(Site(config=f"store: {{quota: {QUOTA_MIB}Mi}}\n"), a_cluster_is_backed_up, a_full_store_is_restored_and_that_is_undone),
     "kills": lambda: run(Site(), a_cluster_is_backed_up, the_leader_is_killed_during_the_upload, all_members_are_killed_at_the_commit),
-    "disks": lambda: run(Site(), a_cluster_is_backed_up, the_disks_are_small, the_disk_of_the_leader_is_full, the_disk_of_a_follower_is_full),
+    "disks": lambda: run(Site(), a_cluster_is_backed_up, the_disks_are_small, the_disk_of_the_leader_is_full, the_disk_of_a_follower_is_full,
+                         it_is_refused_if_all_disks_are_full),
     "tpm": lambda: run(Site(1), the_node_has_a_tpm, a_healthy_store_is_rescued_despite_kills, a_corrupt_store_is_rescued_despite_kills),
     "access": lambda: run(Site(1, AUDIT), a_cluster_is_backed_up, the_audit_log_has_the_restore_and_no_secret, a_revoked_ca_stays_revoked),
     "etcd": lambda: not steps.attempt("an external etcd is refused", an_external_etcd_is_refused),
