@@ -231,7 +231,10 @@ static int commit(struct in_place *x, struct err *err)
         terminal_line(stdout, "The restored state does not give you the access that you had.");
     if (x->rescue && !json_path_bool(x->result, "undo", false))
         return 0;
-    terminal_line(stdout, "To undo it: keelson restore --in-place --from %s", x->name);
+    const char *file = x->backup.passphrase_file ? x->backup.passphrase_file : x->backup.config;
+    const char *flag = x->backup.passphrase_file ? " --passphrase-file " : " --config ";
+    terminal_line(stdout, "To undo it: keelson restore --in-place --from %s%s%s", x->name,
+                  file ? flag : "", file ? file : "");
     if (json_path_i64(x->result, "unsaved", 0))
         terminal_line(stdout,
                       "That lacks the last changes of %lld objects, made while it was written.",
