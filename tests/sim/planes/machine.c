@@ -371,6 +371,12 @@ void backups_encrypt(struct backups *b)
     (void)b;
 }
 
+const struct backup_dir *backups_dir(const struct backups *b)
+{
+    (void)b;
+    return NULL;
+}
+
 void backups_start(struct backups *b, const struct backups_options *o)
 {
     (void)b, (void)o;
