@@ -62,7 +62,10 @@ def volumes(h: hosts.Hosts) -> None:
     wait_ready(h, "modest")
     with open(f"{h.host('node1').data}/other", "wb") as f:
         os.posix_fallocate(f.fileno(), 0, 300 << 20)
-    mib = until(offered_mib, lambda mib: 50 < mib < 140)
+    # The node may have measured while that file grew. It keeps 10 % as its threshold and 5 % as a margin.
+    disk = os.statvfs(h.host("node1").data)
+    spare_mib = (disk.f_bavail - disk.f_blocks * 15 // 100) * disk.f_frsize >> 20
+    mib = until(offered_mib, lambda mib: 50 < mib <= spare_mib + 1)
     with_claim("all", mib - 4)
     wait_ready(h, "all")
     with_claim("more", 20)
