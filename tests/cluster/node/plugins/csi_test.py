@@ -167,6 +167,7 @@ def usage_and_health_are_reported(h: Cluster) -> None:
 
 def an_inline_volume_has_tokens_and_survives_a_failed_republish_121271(h: Cluster) -> None:
     h.patch("CSIDriver", h.share.name, spec={"requiresRepublish": True, "tokenRequests": [{"audience": "vault"}, {"audience": ""}]})
+    # Shows Volume: csi
     uid = h.run_pod("inline", {"csi": {"driver": h.share.name, "nodePublishSecretRef": {"name": "publish"}}},
                     automountServiceAccountToken=False)
     request = h.share.calls(PUBLISH)[-1].request
