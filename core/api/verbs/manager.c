@@ -93,6 +93,11 @@ static const struct schema_resource *resource_at(const struct write *w, struct s
     return other;
 }
 
+/*
+ * A custom object is neither pruned nor defaulted for the other version: an apply converts its
+ * result there and back, and would lose the fields which that version lacks. No webhook is called
+ * either, so an object that needs one keeps the type that it fits.
+ */
 static int convert(void *ctx, struct str from, struct str to, const struct json *object,
                    struct apply_node *ret_type, struct json **ret_object)
 {
@@ -100,13 +105,15 @@ static int convert(void *ctx, struct str from, struct str to, const struct json 
     const struct schema_resource *source = resource_at(w, from), *target = resource_at(w, to);
     if (!source || !target)
         return -E_NOT_FOUND;
+    const struct crd_version *custom = crd_of(w->resource);
     struct json *copy = json_clone_nodes(w->a, object);
     int rc = copy ? convert_to_stored(w->a, source, copy) : -E_NOMEM;
-    rc = rc ? rc : convert_from_stored(w->a, target, copy);
+    if (rc == 0 && !custom)
+        rc = convert_from_stored(w->a, target, copy);
     if (rc)
         return rc;
     json_set_str(w->a, copy, "apiVersion", to);
-    *ret_type = crd_apply_node(w->a, target);
+    *ret_type = crd_apply_node(w->a, custom && custom->crd->webhook ? w->resource : target);
     *ret_object = copy;
     return w->a->failed ? -E_NOMEM : 0;
 }

@@ -36,14 +36,21 @@ struct apply_node {
     unsigned level;
 };
 
+/* A key of a LIST_KEYED. An element that omits it has its default, if one of the two is set. */
+struct apply_key {
+    struct str name;
+    const char *default_text; /* JSON */
+    const struct json *default_value;
+};
+
 struct apply_ops {
     enum apply_shape (*shape)(struct apply_node n);
     /* Of a STRUCT, a MAP or MAP_ATOMIC: the value at a key; false when the type has no such field.
      * *ret_named: by that very name, not as one of many keys. */
     bool (*field)(struct apply_node n, struct str key, struct apply_node *ret, bool *ret_named);
     struct apply_node (*element)(struct apply_node n); /* of a list */
-    /* The index-th key of LIST_KEYED, or false; *ret_preset: its default as JSON text, or NULL. */
-    bool (*key)(struct apply_node n, uint32_t index, struct str *ret_name, const char **ret_preset);
+    /* The index-th key of LIST_KEYED, or false. */
+    bool (*key)(struct apply_node n, uint32_t index, struct apply_key *ret);
 };
 
 struct apply_node apply_node_of_type(const struct schema_type *type); /* NULL: without a schema */

@@ -24,12 +24,7 @@ static int refuse(struct err *err, const char *why)
     return err_set(err, E_INVALID, "%s", why);
 }
 
-struct list_key {
-    struct str name;
-    const char *preset; /* its default as JSON, or NULL */
-};
-
-static int refuse_keyless(const struct list_key *keys, uint32_t count, struct err *err)
+static int refuse_keyless(const struct apply_key *keys, uint32_t count, struct err *err)
 {
     CLEANUP_BUF struct buf b;
     buf_init(&b, IDENTITY_BYTES);
@@ -46,16 +41,16 @@ static int refuse_keyless(const struct list_key *keys, uint32_t count, struct er
 static int keyed_identity(struct apply_node list, const struct json *element, struct buf *out,
                           struct err *err)
 {
-    struct list_key usual[USUAL_KEYS], *keys = usual, key;
-    CLEANUP_FREE struct list_key *many = NULL;
+    struct apply_key usual[USUAL_KEYS], *keys = usual, key;
+    CLEANUP_FREE struct apply_key *many = NULL;
     uint32_t count = 0, written = 0;
     if (!element || element->type == JSON_NULL)
         return refuse(err, "associative list with keys may not have a null element");
     if (element->type != JSON_OBJECT)
         return refuse(err, "associative list with keys may not have non-map elements");
-    for (uint32_t room = USUAL_KEYS; list.ops->key(list, count, &key.name, &key.preset);) {
+    for (uint32_t room = USUAL_KEYS; list.ops->key(list, count, &key);) {
         if (count == room) {
-            struct list_key *more = mem_calloc(room *= 2, sizeof *more);
+            struct apply_key *more = mem_calloc(room *= 2, sizeof *more);
             if (!more)
                 return err_set(err, E_NOMEM, "out of memory");
             memcpy(more, keys, count * sizeof *more);
@@ -70,7 +65,8 @@ static int keyed_identity(struct apply_node list, const struct json *element, st
     buf_puts(out, "k:{");
     for (uint32_t i = 0; i < count; i++) {
         const struct json *value = json_get_str(element, keys[i].name);
-        if (!value && !keys[i].preset)
+        value = value ? value : keys[i].default_value;
+        if (!value && !keys[i].default_text)
             continue;
         buf_puts(out, written++ ? "," : "");
         json_write_string(out, keys[i].name);
@@ -78,7 +74,7 @@ static int keyed_identity(struct apply_node list, const struct json *element, st
         if (value)
             json_write(out, value);
         else
-            buf_puts(out, keys[i].preset);
+            buf_puts(out, keys[i].default_text);
     }
     buf_putc(out, '}');
     return written || !count ? 0 : refuse_keyless(keys, count, err);

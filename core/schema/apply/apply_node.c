@@ -23,13 +23,11 @@ static struct apply_node any_element(struct apply_node n)
     return n;
 }
 
-static bool no_key(struct apply_node n, uint32_t index, struct str *ret_name,
-                   const char **ret_preset)
+static bool no_key(struct apply_node n, uint32_t index, struct apply_key *ret)
 {
     (void)n;
     (void)index;
-    (void)ret_name;
-    (void)ret_preset;
+    (void)ret;
     return false;
 }
 
@@ -137,8 +135,7 @@ static const char *key_preset(const struct schema_field *key)
 }
 
 /* Keys are kept as one text, "containerPort+protocol". */
-static bool field_key(struct apply_node n, uint32_t index, struct str *ret_name,
-                      const char **ret_preset)
+static bool field_key(struct apply_node n, uint32_t index, struct apply_key *ret)
 {
     const struct schema_field *f = n.at;
     struct str rest = str_of(schema_field_list_keys(f)), part;
@@ -147,8 +144,7 @@ static bool field_key(struct apply_node n, uint32_t index, struct str *ret_name,
             continue;
         const struct schema_type *t = schema_field_type(f);
         const struct schema_field *k = t ? schema_type_field(t, part) : NULL;
-        *ret_name = part;
-        *ret_preset = key_preset(k);
+        *ret = (struct apply_key){.name = part, .default_text = key_preset(k)};
         return part.n > 0;
     }
     return false;
@@ -255,14 +251,13 @@ static struct apply_node custom_element(struct apply_node n)
     return custom_node(json_get(n.at, "items"));
 }
 
-static bool custom_key(struct apply_node n, uint32_t index, struct str *ret_name,
-                       const char **ret_preset)
+static bool custom_key(struct apply_node n, uint32_t index, struct apply_key *ret)
 {
     const struct json *key = json_at(json_get(n.at, "x-kubernetes-list-map-keys"), index);
     if (!json_is(key, JSON_STRING))
         return false;
-    *ret_name = json_str(key);
-    *ret_preset = NULL;
+    const struct json *schema = json_get_str(json_path(n.at, "items.properties"), json_str(key));
+    *ret = (struct apply_key){.name = json_str(key), .default_value = json_get(schema, "default")};
     return true;
 }
 

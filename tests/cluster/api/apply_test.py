@@ -175,8 +175,8 @@ def patch_types(c):
 
 
 PORTS = {"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["containerPort", "protocol"],
-         "items": {"type": "object", "required": ["containerPort", "protocol"], "properties": {
-             "containerPort": {"type": "integer"}, "protocol": {"type": "string"}, "name": {"type": "string"}}}}
+         "items": {"type": "object", "required": ["containerPort"], "properties": {
+             "containerPort": {"type": "integer"}, "protocol": {"type": "string", "default": "TCP"}, "name": {"type": "string"}}}}
 SPEC = {"type": "object", "x-kubernetes-preserve-unknown-fields": True, "properties": {"cron": {"type": "string"}, "ports": PORTS}}
 CRD = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "tabs.example.com"},
        "spec": {"group": "example.com", "scope": "Cluster", "names": {"plural": "tabs", "singular": "tab", "kind": "Tab", "listKind": "TabList"},
@@ -206,12 +206,43 @@ def custom(c):
     expect(status == 409 and [x["field"] for x in o["details"]["causes"]] == ['.spec.ports[containerPort=80,protocol="TCP"].name'], o)
     status, o = tab("  ports:\n  - {name: z, containerPort: 81, protocol: TCP}\n", manager="two")
     expect(status == 200 and len(o["spec"]["ports"]) == 2, o)
+    for _ in range(2):
+        status, o = tab("  ports: [{containerPort: 82}]\n", manager="two")
+        expect(status == 200 and [p["containerPort"] for p in o["spec"]["ports"]] == [80, 82], f"an omitted key is its default: {o}")
+    status, o = tab("  cron: null\n", manager="two", query="&force=true&dryRun=All")
+    expect(status == 200 and o["spec"] == {"replicas": 1, "ports": o["spec"]["ports"][:1]}, f"null and a dropped element are removed: {o}")
     status, o = tab(full, top="unknown: 1\n")
     expect(".unknown: field not declared in schema" in o["message"], o)
     status, o = tab(full + "  cron: b\n", query="&fieldValidation=Strict")
     expect(status == 400 and 'key "cron" already set in map' in o["message"], o)
     c.api.patch("tab", "t", {"metadata": {"finalizers": None}})
     c.api.delete("tab", "t")
+
+
+def field_missing_in_a_managers_version(c: Control) -> None:
+    """Upstream refuses these applies. Our releases stored such objects, which must stay writable."""
+    def version(name: str, fields: dict[str, object]) -> dict[str, object]:
+        spec = {"type": "object", "properties": {"key": {"type": "string"}, "note": {"type": "string"}, **fields}}
+        return {"name": name, "served": True, "storage": name == "v1", "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}}}
+
+    def apply(manager: str, at: str, spec: dict[str, str], expected: int = 200) -> object:
+        config = {"apiVersion": f"example.com/{at}", "kind": "Vault", "metadata": {"name": "v"}, "spec": spec}
+        status, _, body = c.request("PATCH", f"/apis/example.com/{at}/vaults/v?fieldManager={manager}", json.dumps(config),
+                                    Content_Type="application/apply-patch+yaml")
+        expect(status == expected, body)
+        return json.loads(body).get("spec")
+    c.api.create({**CRD, "metadata": {"name": "vaults.example.com"}, "spec": {
+        "group": "example.com", "scope": "Cluster", "names": {"plural": "vaults", "kind": "Vault"},
+        "versions": [version("v1beta1", {}), version("v1", {"policy": {"type": "string", "default": "Ignore"}, "limit": {"type": "string"}})]}})
+    apply("old", "v1beta1", {"key": "a", "note": "n"}, 201)
+    for manager in "third", "stays-old":
+        apply(manager, "v1beta1", {"key": "a"})
+    expect(apply("new", "v1", {"policy": "Fail"}) == {"key": "a", "note": "n", "policy": "Fail"}, "the new field is set")
+    apply("new", "v1", {"key": "b", "policy": "Fail"}, 409)
+    expect(apply("old", "v1", {"key": "a"}) == {"key": "a", "policy": "Fail"}, "only the field that its manager dropped is removed")
+    expect(apply("third", "v1", {"key": "a", "limit": "1"}) == {"key": "a", "policy": "Fail", "limit": "1"},
+           "a manager sets a new field in its first apply of the new version")
+    expect(apply("new", "v1", {}) == {"key": "a", "policy": "Ignore", "limit": "1"}, "a dropped field returns to its default")
 
 
 def refusals(c):
@@ -235,6 +266,7 @@ run(Control(), (
     ("subresources are applied", subresources),
     ("managers are named by option, user agent and account", names),
     ("custom resources are applied, in each of their versions", custom),
+    ("a field that another manager's version lacks does not stop an apply", field_missing_in_a_managers_version),
     ("the documents announce apply patches", patch_types),
     ("bad configurations are refused as upstream words it", refusals),
 ))

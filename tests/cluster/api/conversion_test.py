@@ -154,6 +154,11 @@ def changes(c):
     expect(got["host"] == "d:2" and [m["manager"] for m in got["metadata"]["managedFields"]] == ["me"], got)
     answer = ask(c, "PATCH", path("v2", "applied") + "?fieldManager=you", {**config, "port": "3"}, 409, "application/apply-patch+yaml")
     expect('conflict with "me"' in answer["message"], answer)
+    for version, fields in ("v1", {"replicas": 2}), ("v2", {"replicas": 3}):
+        other = {"apiVersion": f"{GROUP}/{version}", "kind": "CronTab", "metadata": {"name": "applied"}, **fields}
+        ask(c, "PATCH", path(version, "applied") + "?fieldManager=you", other, 200, "application/apply-patch+yaml")
+    got = ask(c, "GET", path("v2", "applied"))
+    expect((got["port"], got["replicas"]) == ("2", 3), f"a manager that changes its version removes no field of the new one: {got}")
     ask(c, "DELETE", path("v2", "applied"))
     ask(c, "GET", path("v1", "applied"), status=404)
 
