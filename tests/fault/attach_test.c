@@ -231,6 +231,35 @@ static void a_deleted_attachment_and_a_lost_list_entry_are_restored(void **state
     assert_true(exists("a") && !detaching("a"));
 }
 
+static void an_attachment_is_not_restored_for_terminating_pods_of_a_failed_node(void **state)
+{
+    (void)state;
+    mount_on_a();
+    expect(request("PATCH", PODS "/old/status",
+                   "{'status':{'containerStatuses':[{'name':'c','state':{'running':{}}}]}}"),
+           200);
+    node_set_ready("a", false);
+    expect(request("DELETE", attachment_path("a", "h"), NULL), 200);
+    finish_detach("a");
+    assert_true(exists("a")); /* its pod is not terminating yet */
+    set_status("a", "{'attached':true}");
+
+    expect(request("DELETE", PODS "/old", NULL), 200);
+    expect(request("DELETE", attachment_path("a", "h"), NULL), 200);
+    finish_detach("a");
+    assert_false(exists("a") || node_lists("a", "h"));
+    node_set_ready("a", true);
+    world_settle(0);
+    assert_true(exists("a"));
+    set_status("a", "{'attached':true}");
+
+    node_set_ready("a", false);
+    expect(request("DELETE", attachment_path("a", "h"), NULL), 200);
+    finish_detach("a");
+    replace_pod_on_b();
+    assert_true(exists("b")); /* without the six minutes of a forced detach */
+}
+
 static void only_pods_that_may_run_need_their_volumes(void **state)
 {
     static const struct {
@@ -408,6 +437,7 @@ int main(void)
         T(a_deleted_node_that_had_unmounted_the_volume_loses_it_at_once),
         T(a_failed_attachment_counts_until_it_is_gone),
         T(a_deleted_attachment_and_a_lost_list_entry_are_restored),
+        T(an_attachment_is_not_restored_for_terminating_pods_of_a_failed_node),
         T(only_pods_that_may_run_need_their_volumes),
         T(shared_volumes_attach_to_many_nodes_and_one_handle_is_one_volume),
         T(drivers_and_nodes_may_do_without_attaching),

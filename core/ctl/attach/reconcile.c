@@ -80,6 +80,16 @@ static bool should_detach(const struct attach_view *v, const struct attach_state
            (!v->node_ready && until_forced_ms(v, s) <= 0);
 }
 
+/* Drivers such as Longhorn delete the attachment of a failed node, and force-delete its pods only
+ * when they find none. Upstream recreates it after up to a minute, which leaves them that time. */
+static bool is_abandoned(const struct attach_view *v)
+{
+    for (size_t i = 0; i < v->pods.count; i++)
+        if (!v->pods.at[i].object->deleting)
+            return false;
+    return !v->attachment && !v->node_ready;
+}
+
 static bool should_list(const struct attach_view *v, const struct attach_state *s)
 {
     return v->node_exists && is_live(v) && !should_detach(v, s) &&
@@ -203,7 +213,7 @@ int attach_reconcile_volume(void *ctx, const char *key, struct arena *a, struct 
             return err_set(err, E_NOMEM, "out of memory");
         attach_enqueue_node(c, a, node);
     }
-    if (v.pods.count && v.node_managed)
+    if (v.pods.count && v.node_managed && !is_abandoned(&v))
         attach(&v, s, p);
     else if (should_detach(&v, s) && !v.listed)
         detach(&v, s, p);
