@@ -14,6 +14,8 @@
 enum {
     RETRY_MS = 2000,
     ARRIVAL_MS = 3000, /* a pod that was being bound while the node was cordoned arrives by then */
+    /* Budgets refuse evictions in any drain, while replicas start or a database switches over. */
+    BLOCKED_MS = 5 * 60 * 1000,
 };
 
 struct eviction {
@@ -170,7 +172,7 @@ static const char *what_remains(struct drain *d, const struct upgrade_node *n)
         pod ? upgrade_text(pass, "cannot evict pod %s/%s yet (pods left: %zu): %s", pod->namespace,
                            pod->name, d->remaining, d->refusal)
             : upgrade_budgets_check_reboot(&d->budgets);
-    if (message)
+    if (message && d->now_ms - d->timer->cordoned_ms >= BLOCKED_MS)
         warn_once(pass, &d->timer->blocked_reported, "DrainBlocked", n, message);
     return message;
 }

@@ -35,6 +35,7 @@ struct look {
     struct disruption_counts *disruption_counts;
     bool by_scale;  /* else it is about a number of pods, and nobody is asked */
     int64_t scales; /* of the pods' controllers together */
+    bool has_unknown_scale; /* of one of them, such as an operator's custom resource */
     int64_t expected, wanted, healthy;
     bool waits;          /* for the answer to a question */
     const char *failure; /* why it cannot be said how many pods there should be; NULL: it can */
@@ -146,6 +147,7 @@ static void sum_scales(struct look *l)
         if (replicas < 0 && !l->waits && l->by_scale)
             l->failure = arena_printf(l->a, "found no controllers for pod \"%s\"", disruption_counts_any_pod(owner));
         l->scales += replicas < 0 ? 0 : replicas;
+        l->has_unknown_scale |= replicas < 0;
     }
     map_done(&seen, NULL);
 }
@@ -221,6 +223,13 @@ static void tell(struct look *l, const char *type, const char *reason, const cha
     ctl_tell_once(&l->disruption_counts->told, l->plan, l->budget, type, reason, DISRUPTION_COMPONENT, message);
 }
 
+/* Operators hold a pod back with a budget until its node is cordoned. Then they move its role to
+ * another pod, as CloudNativePG does with a primary, or remove the budget. */
+static bool may_be_released(const struct look *l)
+{
+    return l->has_unknown_scale || ctl_controller_of(l->budget);
+}
+
 static void warn(struct look *l)
 {
     struct disruption_counts *t = l->disruption_counts;
@@ -239,7 +248,7 @@ static void warn(struct look *l)
         tell(l, "Warning", "UnmanagedPods",
              "Pods without a controller are not counted for a percentage or for spec.maxUnavailable: set "
              "spec.minAvailable to a number, or exclude them from spec.selector");
-    else if (!l->failure && most > 0 && l->wanted >= most)
+    else if (!may_be_released(l) && most > 0 && l->wanted >= most)
         tell(l, "Warning", "DrainBlocked",
              arena_printf(l->a, "%lld of %lld pods must stay available, so none can ever be evicted and draining "
                                 "their nodes will hang: %s, or run more replicas", (long long)l->wanted, (long long)most, field));

@@ -212,7 +212,6 @@ def a_drain_respects_budgets_and_can_be_paused(c: Control) -> None:
     stage(c, "a", "b")
     wait_status(c, "Progressing", "cannot evict pod default/db", "keep-db needs 1 healthy", "pods left: 2", a="Draining")
     expect(evicted(c) == {"web"} and cordoned(c) == {"a"} and not request_of(c, "a").get("activate"), evicted(c))
-    wait_event(c, "DrainBlocked", "keep-db")
     change(c, paused=True)
     wait_status(c, "Paused", a="Staged", b="Staged")
     expect(not cordoned(c), "a paused upgrade leaves a node cordoned")

@@ -236,6 +236,28 @@ static void a_budget_without_a_number_allows_nothing(void **state)
     assert_non_null(strstr(f.events, "allows no eviction"));
 }
 
+static void a_budget_that_an_operator_may_release_gets_no_warning(void **state)
+{
+    static const struct {
+        const char *pod_owner, *budget_owners;
+        bool warns;
+    } cases[] = {{"", "", true}, {"x1", "", false}, {"", "{'controller':true,'kind':'Thing','name':'x1','uid':'u-x1'}", false}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char pods[8192] = "";
+        if (i)
+            unit_close(&f);
+        add_pod(pods, "a", cases[i].pod_owner, "True", "");
+        begin("\"minAvailable\":0", "", pods);
+        store_status();
+        objects_change(&f, BUDGETS, "MODIFIED", "{'metadata':{'namespace':'ns','name':'b','generation':3,'ownerReferences':[%s]},"
+                       "'spec':{'minAvailable':1,'selector':{'matchLabels':{'app':'a'}}}}", cases[i].budget_owners);
+        expect_status(1, 1, 1, 0);
+        store_status();
+        assert_int_equal(strstr(f.events, "DrainBlocked") != NULL, cases[i].warns);
+    }
+}
+
 static void a_budget_that_a_finalizer_holds_is_still_counted(void **state)
 {
     char pods[8192] = "";
@@ -284,7 +306,7 @@ int main(void)
         T(any_number_of_controllers_is_asked),         T(a_pod_with_two_budgets_gets_an_event),
         T(a_number_is_of_the_pods_that_are_there),       T(a_share_is_of_what_the_deployment_is_scaled_to),
         T(evicted_pods_do_not_count_for_a_while),        T(other_controllers_are_asked_for_their_scale),
-        T(a_key_with_a_nul_names_no_evicted_pod),        T(other_controllers_are_asked_for_their_scale),
+        T(a_key_with_a_nul_names_no_evicted_pod),        T(a_budget_that_an_operator_may_release_gets_no_warning),
         T(without_a_scale_nothing_may_go),               T(an_eviction_expires_only_once_the_pod_cache_has_passed_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

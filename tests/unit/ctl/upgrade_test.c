@@ -13,6 +13,9 @@
 #define NODE(name)                                                                     \
     "{'metadata':{'name':'" name "','uid':'" name "','resourceVersion':'9'},'status':" \
     "{'conditions':[{'type':'Ready','status':'True'}]}}"
+#define CORDONED(name)                                                                \
+    "{'metadata':{'name':'" name "','uid':'" name "','resourceVersion':'9'},'spec':{" \
+    "'unschedulable':true},'status':{'conditions':[{'type':'Ready','status':'True'}]}}"
 #define UPGRADE_TO(version, nodes)                                                           \
     "{'metadata':{'name':'it','uid':'u','resourceVersion':'9','generation':1,'finalizers':[" \
     "'machine.keelson.dev/upgrade']},'spec':{'version':'" version                            \
@@ -208,6 +211,27 @@ static void a_node_that_never_returns_fails_the_upgrade(void **state)
     assert_non_null(strstr(f.events, "NodeTimedOut"));
 }
 
+static void a_drain_is_reported_as_blocked_only_after_five_minutes(void **state)
+{
+    (void)state;
+    begin(UPGRADE("{'name':'a','phase':'Draining'}"), CORDONED("a") "," NODE("b"), "");
+    unit_event(&f, "/api/v1/pods", "ADDED",
+               quoted("{'metadata':{'namespace':'ns','name':'db','uid':'p','resourceVersion':'11'},"
+                      "'spec':{'nodeName':'a'}}"));
+    unit_list(&f, MACHINES, 10, machine("a", "0.2.0", "Staged", REQUEST("false")));
+    unit_pass(&f, 1000);
+    struct script_call *c = unit_write(&f, "POST", "/api/v1/namespaces/ns/pods/db/eviction");
+    assert_non_null(c);
+    script_answer(c, 429, quoted("{'details':{'causes':[{'message':'the budget needs db'}]}}"));
+    expect_status("Draining");
+    unit_pass(&f, 4 * 60 * 1000);
+    expect_status("the budget needs db");
+    assert_null(strstr(f.events, "DrainBlocked"));
+    unit_pass(&f, 61 * 1000);
+    expect_status("cannot evict pod ns/db");
+    assert_non_null(strstr(f.events, "DrainBlocked"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +244,7 @@ int main(void)
         cmocka_unit_test_teardown(a_member_that_is_told_to_reboot_does_not_count_for_quorum,
                                   teardown),
         cmocka_unit_test_teardown(a_node_that_never_returns_fails_the_upgrade, teardown),
+        cmocka_unit_test_teardown(a_drain_is_reported_as_blocked_only_after_five_minutes, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
