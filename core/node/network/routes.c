@@ -18,8 +18,8 @@ enum { GATHER_MS = 20, RENEW_MS = 250, LOST_MS = 200, RETRY_MS = 30 * 1000, REFU
 
 struct routes {
     struct node *node;
-    struct cache *nodes; /* NULL: routes are not our business */
-    struct cache_listener *listener;
+    struct cache *nodes;
+    struct cache_listener *listener; /* NULL: network.tunnel is none */
     struct tunnel_manager *tunnel_manager;
     struct peers peers;
     struct loop_timer timer, retry, renew;
@@ -269,9 +269,9 @@ int routes_new(struct node *n, struct routes **ret_routes)
     loop_timer_init(&r->retry, retry, r);
     loop_timer_init(&r->renew, renew, r);
     int rc = tunnel_manager_new(n, &r->tunnel_manager);
+    if (rc == 0 && (rc = cache_new(n->client, "/api/v1/nodes", NULL, NULL, &r->nodes)) == 0)
+        rc = offline_track(n->o.offline, r->nodes);
     if (rc == 0 && !cstr_eq(json_path_cstr(n->o.settings, "network.tunnel"), "none"))
-        rc = cache_new(n->client, "/api/v1/nodes", NULL, NULL, &r->nodes);
-    if (r->nodes && (rc = offline_track(n->o.offline, r->nodes)) == 0)
         rc = cache_listen(r->nodes, &handlers, r, &r->listener);
     if (rc < 0) {
         routes_free(r);
@@ -300,7 +300,7 @@ void routes_free(struct routes *r)
 
 void routes_start(struct routes *r)
 {
-    r->running = r->nodes != NULL;
+    r->running = r->listener != NULL;
     r->requesting = r->again = false; /* a former runtime answers no more */
     r->settled = false;
     tunnel_manager_run(r->tunnel_manager, r->running);
@@ -323,7 +323,7 @@ struct cache *routes_nodes(const struct routes *r)
 
 bool routes_begun(const struct routes *r)
 {
-    return r->begun || !r->nodes;
+    return r->begun || !r->listener;
 }
 
 bool routes_any(const struct routes *r)

@@ -69,13 +69,7 @@ int proxy_sources_want(struct proxy_sources *s, bool wanted)
     s->wanted = wanted;
     if (!wanted || s->listener)
         return 0;
-    int rc = 0;
-    if (!s->nodes && !(s->nodes = routes_nodes(s->node->routes))) {
-        s->owns_nodes = true;
-        if ((rc = cache_new(s->node->client, "/api/v1/nodes", NULL, NULL, &s->nodes)) == 0)
-            rc = offline_track(s->node->o.offline, s->nodes);
-    }
-    return rc < 0 ? rc : cache_listen(s->nodes, &handlers, s, &s->listener);
+    return cache_listen(routes_nodes(s->node->routes), &handlers, s, &s->listener);
 }
 
 static void put_missing(const struct map *from, const struct map *other, struct buf *to)
@@ -110,8 +104,8 @@ void proxy_sources_take(struct proxy_sources *s, struct buf *gone, struct buf *c
     if (!s->stale)
         return;
     buf_init(&c.keys, LIMIT_RECONCILE_ARENA);
-    if (s->wanted && s->nodes)
-        cache_each(s->nodes, collect, &c);
+    if (s->wanted)
+        cache_each(routes_nodes(s->node->routes), collect, &c);
     come->failed |= c.keys.failed;
     for (size_t at = 0; at < buf_len(&c.keys); at += KEY_BYTES)
         come->failed |= map_set(&now, str_make(c.keys.data + at, KEY_BYTES), s, NULL) < 0;
@@ -135,6 +129,4 @@ void proxy_sources_done(struct proxy_sources *s)
     map_done(&s->given, NULL);
     if (s->listener)
         cache_unlisten(s->listener);
-    if (s->owns_nodes && s->nodes)
-        cache_free(s->nodes);
 }

@@ -14,9 +14,8 @@ struct proxy_sources { /* the caller sets the first three, and zeroes the rest *
     struct node *node;
     void (*changed)(void *ctx);
     void *ctx;
-    struct cache *nodes;
     struct cache_listener *listener;
-    bool owns_nodes, wanted, stale;
+    bool wanted, stale;
     struct map given; /* the addresses that the runtime has */
 };
 

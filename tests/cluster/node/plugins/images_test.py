@@ -52,7 +52,9 @@ class Nodes(hosts.Hosts):
         answer = {"kind": "CredentialProviderResponse", "apiVersion": "credentialprovider.kubelet.k8s.io/v1", "cacheKeyType": "Image",
                   "auth": {self.private.host: {"username": "user", "password": "secret"}}}
         trust = [{"host": self.private.host, "skip_verify": True}, {"host": "*", "plain_http": True}]
-        self.config = f"registries: {json.dumps(trust)}\nimages: " + json.dumps({
+        # Nodes that leave the routes to a CNI plugin must find their neighbors too.
+        self.config = "network: {tunnel: none}\n"
+        self.config += f"registries: {json.dumps(trust)}\nimages: " + json.dumps({
             "signatures": {self.signed: [self.keys[key]], self.signed + "/free": [], self.signed + "/types": [self.keys[name] for name in KEY_TYPES]},
             "credential_providers": {"test": {"path": "/bin/sh", "args": ["-c", PROVIDER, self.dir], "env": {"ANSWER": json.dumps(answer)},
                                               "match_images": [self.private.host + "/team"], "cache_seconds": 600},
