@@ -62,6 +62,7 @@ def modules_load_on_demand_from_the_verified_image(m: Machine) -> None:
     assert not re.search(r"^(wireguard|tun|xfs|nft_compat) ", m.inside("cat /proc/modules"), re.M)
     m.inside("ip link add wg9 type wireguard && ip link del wg9; exec 3<>/dev/net/tun; chroot /host /sbin/modprobe nft_compat")
     assert len(re.findall(r"^(wireguard|tun|nft_compat) ", m.inside("cat /proc/modules"), re.M)) == 3
+    m.inside("chroot /host /sbin/modprobe net-pf-16-proto-6")  # as the kernel does for a NETLINK_XFRM socket
     assert re.search(r"/dev/dm-\d+ /lib/modules erofs ro", m.inside("cat /proc/1/mounts"))
     m.inside("cd /host/lib; test -e modules/$(uname -r)/modules.dep && ls firmware/rtl_nic firmware/bnx2x firmware/i915")
     m.until("test -c /host/dev/watchdog")
