@@ -54,6 +54,7 @@ class Nodes(hosts.Hosts):
         trust = [{"host": self.private.host, "skip_verify": True}, {"host": "*", "plain_http": True}]
         # Nodes that leave the routes to a CNI plugin must find their neighbors too.
         self.config = "network: {tunnel: none}\n"
+        self.config += "pods: {image_gc: {high_threshold_percent: 100, low_threshold_percent: 80}}\n"  # however full the disk is
         self.config += f"registries: {json.dumps(trust)}\nimages: " + json.dumps({
             "signatures": {self.signed: [self.keys[key]], self.signed + "/free": [], self.signed + "/types": [self.keys[name] for name in KEY_TYPES]},
             "credential_providers": {"test": {"path": "/bin/sh", "args": ["-c", PROVIDER, self.dir], "env": {"ANSWER": json.dumps(answer)},
