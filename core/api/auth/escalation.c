@@ -194,10 +194,8 @@ int escalation_check_binding(struct write *w)
     if (grants_the_same(w))
         return 0;
     const struct rules *rules = rbac_role(w->api->rbac, kind, w->ns, name);
-    if (!rules) {
-        const struct schema_resource *res = schema_resource_find(
-            STR("rbac.authorization.k8s.io"), STR("v1"), role ? STR("roles") : STR("clusterroles"));
-        return fail_not_found(w->r, res, name);
-    }
+    /* As upstream: the role's name, but the binding's resource. */
+    if (!rules)
+        return fail_not_found(w->r, w->resource, name);
     return confirm(w, rules);
 }

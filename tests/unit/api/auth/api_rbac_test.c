@@ -181,7 +181,7 @@ static void nobody_grants_what_they_do_not_have(void **state)
            201);
     expect_message(
         as(f, "jane", "POST", BINDINGS, META("d") REF("ClusterRole", "none") "," USER("joe") "}"),
-        404, "clusterroles.rbac.authorization.k8s.io \"none\" not found");
+        404, "rolebindings.rbac.authorization.k8s.io \"none\" not found");
     /* The verbs "escalate" and "bind" lift it. */
     expect(ask(f, "POST", ROLES,
                META("lift") "\"rules\":[{\"verbs\":[\"escalate\",\"bind\"],\"apiGroups\":["
