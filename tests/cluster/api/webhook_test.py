@@ -34,7 +34,7 @@ class Reviewer(Backend):
             response["patch"] = base64.b64encode(json.dumps(ops).encode()).decode()
 
         o = request["object"] or {}
-        if path == "/deny":
+        if path in ("/deny", "/a/deny"):
             response.update(allowed=False, status={"message": "not like this", "code": 403, "reason": "Forbidden"})
         elif path == "/deny-silently":
             response.update(allowed=False)
@@ -134,6 +134,8 @@ def denies(c):
         expect(status == 403 and json.loads(body)["reason"] == "Forbidden", body)
     with Hooks(c, hook("deny.example.com", "/deny-silently", ["CREATE"], ["configmaps"])):
         not_created(c, 'admission webhook "deny.example.com" denied the request without explanation', "a")
+    with Hooks(c, hook("slashes.example.com", "//a///deny", ["CREATE"], ["configmaps"])):
+        not_created(c, "denied the request: not like this", "a")
     c.api.create(thing("ConfigMap", "a"))
     cleaned(c, "a")
 

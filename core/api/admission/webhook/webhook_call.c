@@ -3,6 +3,7 @@
  * reached at one of its ready endpoints, without a proxy.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "api/admission/webhook/webhook.h"
 #include "api/endpoint.h"
@@ -121,6 +122,19 @@ static void on_end(void *ctx, const struct url_result *result)
     c->done(c->ctx, result->rc < 0 ? result->rc : -E_UNAVAILABLE, STR(""), text);
 }
 
+/* As client-go does. envtest registers "//path", which a Go server would redirect. */
+static void merge_slashes(char *url)
+{
+    char *authority = strstr(url, "://");
+    if (!authority)
+        return;
+    char *to = authority + strlen("://");
+    for (const char *from = to; *from; from++)
+        if (from[0] != '/' || from[1] != '/')
+            *to++ = *from;
+    *to = '\0';
+}
+
 static int begin(struct webhook_call *c, struct arena *a, struct webhook *h, struct str body,
                  struct err *err)
 {
@@ -143,9 +157,11 @@ static int begin(struct webhook_call *c, struct arena *a, struct webhook *h, str
     if (rc < 0 || (rc = make_tls(c->api, a, h, err)) < 0)
         return rc;
     o.tls = h->tls;
-    o.url = str_of(arena_printf(a, STR_FMT "?timeout=%ds", STR_ARG(o.url), h->timeout_s));
-    if (a->failed)
+    char *url = arena_printf(a, STR_FMT "?timeout=%ds", STR_ARG(o.url), h->timeout_s);
+    if (!url || a->failed)
         return err_set(err, E_NOMEM, "out of memory");
+    merge_slashes(url);
+    o.url = str_of(url);
     str_shorten_format(c->url, sizeof c->url, "%s", o.url.p);
     return url_request_start(c->api->http, &o, &c->request, err);
 }
