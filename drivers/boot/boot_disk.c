@@ -22,9 +22,11 @@ enum {
     ARENA_BYTES = 8 << 20,
     ATTEMPT_MS = 5000,
     POLL_MS = 250,
-    SETTLE_MS = 2000, /* for a copy of the disk to appear, where only the GUID is known */
-    UNLIKELY_AFTER_MS =
-        300000, /* since boot: by then the firmware's description is taken to be wrong */
+    RESTARTS_MAX = 8,
+    /* How long the only disk with the GUID must stay the only one. */
+    SETTLE_MS = 2000,         /* the firmware does not say where it is */
+    CHAINED_SETTLE_MS = 5000, /* the firmware has started a disk without the GUID */
+    ELSEWHERE_SETTLE_MS = 30000,
 };
 
 struct search {
@@ -35,6 +37,7 @@ struct search {
     /* The result of the last scan. */
     enum place_match best;
     unsigned best_count;
+    bool chained; /* another disk is at the firmware's place */
     char path[BLOCK_PATH];
     struct buf seen;
     int64_t candidate_since_ms;
@@ -80,8 +83,10 @@ static void scan(struct search *s)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, ARENA_BYTES);
     buf_clear(&s->seen);
-    s->best = PLACE_NEVER;
+    const enum place_match before = s->best;
+    s->best = PLACE_OTHER_BUS;
     s->best_count = 0;
+    s->chained = false;
     if (s->device && str_starts(str_of(s->device), STR("/dev/disk/")) &&
         device_links_update(NULL) < 0)
         log_debug("some links in /dev/disk are missing");
@@ -93,11 +98,10 @@ static void scan(struct search *s)
         STR_MUST_FORMAT(path, sizeof path, "/dev/%s", sysfs_name(*dir));
         struct disk_place place = disk_place_of(*dir);
         enum place_match match = disk_place_match(&s->place, &place);
-        const char *why = match == PLACE_NEVER ? "on another bus" : rule_out(s, path);
+        const char *why = rule_out(s, path);
         buf_printf(&s->seen, "%s%s (%s)", buf_len(&s->seen) ? ", " : "", sysfs_name(*dir),
-                   why                       ? why
-                   : match == PLACE_UNLIKELY ? "a copy on another port"
-                                             : "matches");
+                   why ? why : "matches");
+        s->chained |= why && match >= PLACE_POSSIBLE;
         if (why || match < s->best)
             continue;
         s->best_count = match == s->best ? s->best_count + 1 : 1;
@@ -105,9 +109,9 @@ static void scan(struct search *s)
         if (s->best_count == 1)
             memcpy(s->path, path, sizeof path);
     }
-    if (s->best != PLACE_POSSIBLE)
+    if (s->best_count != 1)
         s->candidate_since_ms = 0;
-    else if (!s->candidate_since_ms)
+    else if (!s->candidate_since_ms || s->best != before)
         s->candidate_since_ms = uptime_ms();
 }
 
@@ -121,10 +125,11 @@ static bool found(struct search *s)
     }
     if (s->best_count != 1)
         return false;
-    if (s->best == PLACE_UNLIKELY)
-        return uptime_ms() >= UNLIKELY_AFTER_MS;
+    const int64_t settle_ms = s->best == PLACE_POSSIBLE ? SETTLE_MS
+                              : s->chained              ? CHAINED_SETTLE_MS
+                                                        : ELSEWHERE_SETTLE_MS;
     return s->best == PLACE_EXACT || !s->by_firmware ||
-           uptime_ms() - s->candidate_since_ms >= SETTLE_MS;
+           uptime_ms() - s->candidate_since_ms >= settle_ms;
 }
 
 /* One disk controller at a time, since each driver takes time: the firmware's, else all. */
@@ -146,12 +151,15 @@ static int try_controllers(struct search *s, struct err *err)
 
 static int wait_for_disk(struct search *s, int uevent_fd, struct err *err)
 {
-    unsigned work = UEVENT_MODULES;
+    unsigned work = UEVENT_MODULES, restarts = 0;
     for (int64_t end = uptime_ms() + ATTEMPT_MS;; work = uevent_read(uevent_fd)) {
         int rc = work & UEVENT_MODULES ? modules_load_for_all_devices(err) : 0;
+        /* A better match needs its drivers first, and USB needs several in turn. */
+        if (work & UEVENT_MODULES && s->best < PLACE_POSSIBLE && restarts++ < RESTARTS_MAX)
+            s->candidate_since_ms = 0;
         if (rc < 0 || found(s))
             return rc < 0 ? rc : 1;
-        if (uptime_ms() > end && !(s->best == PLACE_POSSIBLE && s->best_count == 1))
+        if (uptime_ms() > end && s->best_count != 1)
             return 0;
         poll(&(struct pollfd){.fd = uevent_fd, .events = POLLIN}, 1, POLL_MS);
     }

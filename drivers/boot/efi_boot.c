@@ -23,6 +23,7 @@ enum node { /* type << 8 | subtype */
             NODE_ACPI = 0x0201,
             NODE_SCSI = 0x0302,
             NODE_USB = 0x0305,
+            NODE_MAC = 0x030b,
             NODE_USB_CLASS = 0x030f,
             NODE_USB_WWID = 0x0310,
             NODE_SATA = 0x0312,
@@ -65,8 +66,8 @@ static bool add_node(struct disk_place *place, enum node kind, const uint8_t *p,
         set_unit(place, DISK_BUS_NVME, le_get(p, 4));
     else if (kind == NODE_SCSI && n >= 4)
         set_unit(place, DISK_BUS_SCSI, le_get(p, 2) << 16 | le_get(p + 2, 2));
-    else if (kind >> 8 == NODE_PARTITION >> 8 && kind != NODE_FILE)
-        return false; /* the firmware's own menu or shell, a CD */
+    else if (kind == NODE_MAC || (kind >> 8 == NODE_PARTITION >> 8 && kind != NODE_FILE))
+        return false; /* the network, the firmware's own menu or shell, a CD */
     else if (kind != NODE_ACPI && kind != NODE_FILE)
         set_unit(place, DISK_BUS_UNKNOWN, 0);
     return true;
@@ -204,7 +205,7 @@ enum place_match disk_place_match(const struct disk_place *booted, const struct 
 {
     bool known = booted->bus != DISK_BUS_UNKNOWN;
     if (known && (booted->bus == DISK_BUS_USB) != (disk->bus == DISK_BUS_USB))
-        return PLACE_NEVER;
+        return PLACE_OTHER_BUS;
     /* USB ports change controllers (EHCI, xHCI) and numbers between the firmware and Linux. */
     if (booted->bus == DISK_BUS_USB || !booted->pci_depth || !disk->pci_depth)
         return PLACE_POSSIBLE;

@@ -2,7 +2,7 @@
  * Where the firmware booted from: the partition's GUID, from the boot loader, and the disk's place
  * in the hardware, from the device path of the boot entry (UEFI specification 2.10, 3.1.3 and
  * chapter 10). Disks that were flashed from one image have the same GUIDs; only their place
- * differs.
+ * differs. The entry names what the firmware started first, which may be another boot loader.
  */
 #ifndef DRIVERS_BOOT_EFI_BOOT_H
 #define DRIVERS_BOOT_EFI_BOOT_H
@@ -27,9 +27,9 @@ struct disk_place {
 };
 
 enum place_match {
-    PLACE_NEVER,    /* one is on USB, the other is not */
-    PLACE_UNLIKELY, /* another controller or port; some firmware counts them differently */
-    PLACE_POSSIBLE, /* the firmware does not say enough */
+    PLACE_OTHER_BUS, /* one is on USB, the other is not */
+    PLACE_UNLIKELY,  /* another controller or port; some firmware counts them differently */
+    PLACE_POSSIBLE,  /* the firmware does not say enough */
     PLACE_EXACT,
 };
 
@@ -51,7 +51,7 @@ enum { EFI_ENTRIES_MAX_BYTES = 32 << 10 };
 bool efi_boot_is_secure(void);
 /* Mounts efivarfs for a moment. Succeeds with an empty result on a machine without UEFI. */
 int efi_boot_read(struct efi_boot *ret_boot, struct err *err) MUST_CHECK;
-/* From an EFI_LOAD_OPTION. Unknown if it is malformed or names another partition. */
+/* From an EFI_LOAD_OPTION. Unknown if it is malformed, or names another partition or a network. */
 struct disk_place efi_boot_parse_option(struct str option, const char *partition_guid);
 /* From a device's resolved directory in /sys. */
 struct disk_place disk_place_of(const char *dir);

@@ -18,6 +18,7 @@ import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
 
 VIRTIO = "virtio-blk-pci"
+GRUB = Path(cluster.BUILD, "test-grub").absolute()
 
 
 def the_second_of_two_copies_is_used_when_the_firmware_boots_it(pc: Pc) -> None:
@@ -36,6 +37,19 @@ def two_copies_that_cannot_be_told_apart_start_nothing(pc: Pc) -> None:
     pc.start(f"-device qemu-xhci {disk.drive('usb-storage,bootindex=1')} {disk.copy('other').drive('usb-storage')}", firmware=True)
     pc.wait("several disks were flashed from the same image")
     assert "running" not in pc.console()
+
+
+def a_disk_is_used_after_chain_loading_from_a_stick(pc: Pc) -> None:
+    disk, stick = pc.flash("chained"), Disk(pc.dir / "grub.img")
+    (pc.dir / "EFI/BOOT").mkdir(parents=True)
+    (pc.dir / "grub.cfg").write_text("search.file /keelson.yaml root\nchainloader /EFI/BOOT/BOOTX64.EFI\nboot\n")
+    run(*"grub-mkimage -O x86_64-efi -p / -c grub.cfg -o EFI/BOOT/BOOTX64.EFI "
+        "part_gpt fat search_fs_file chain boot".split(), "-d", GRUB / "usr/lib/grub/x86_64-efi", cwd=pc.dir)
+    run("mkfs.fat", "-C", stick.path, "16384")
+    run("mcopy", "-s", "-i", stick.path, pc.dir / "EFI", "::")
+    pc.start(f"{disk.drive('nvme,serial=1,bootindex=2')} -device qemu-xhci {stick.drive('usb-storage,bootindex=1')}", firmware=True)
+    pc.wait(r"Keelson \S+  chained")
+    assert "is not there" not in pc.console()
 
 
 def a_disk_can_be_named_by_its_id(pc: Pc) -> None:
@@ -133,12 +147,14 @@ def added_modules_and_firmware_are_used(pc: Pc) -> None:
 
 
 STEPS = [the_second_of_two_copies_is_used_when_the_firmware_boots_it, two_copies_that_cannot_be_told_apart_start_nothing,
-         a_disk_can_be_named_by_its_id, a_controller_without_a_driver_is_named, it_runs_without_a_disk_on_request,
+         a_disk_is_used_after_chain_loading_from_a_stick, a_disk_can_be_named_by_its_id,
+         a_controller_without_a_driver_is_named, it_runs_without_a_disk_on_request,
          damage_is_repaired_or_refused, a_modified_system_image_is_not_used, power_cuts_during_the_first_boot_are_survived,
          added_modules_and_firmware_are_used]
 
 if __name__ == "__main__":
     emulation.use_defaults_of_users()  # drivers are the subject
+    run(Path(cluster.TOP, "image/apt"), "deb", "grub-efi-amd64-bin", GRUB)  # before the network is left
     machine = Pc(Path(cluster.BUILD, f"test-boot-disk-{os.getpid()}"))
     try:
         sys.exit(steps.run([step for step in STEPS if all(word in step.__name__ for word in sys.argv[1:])], machine))

@@ -39,7 +39,8 @@ def a_cd_as_proxmox_writes_it_on_scsi(g: Guest) -> None:
 def a_fat_disk_which_the_next_boot_ignores(g: Guest) -> None:
     g.new_disk()
     volume = Disk(g.dir / "volume.img")
-    run("mkfs.fat", "-C", "-n", "CIDATA", volume.path, "2048")
+    run("truncate", "-s", "4M", volume.path)
+    run("mformat", "-i", volume.path, "-v", "CIDATA", "::")  # Linux shows it as a disk and as a partition
     for name, shown in ("first", "was created from the cidata volume"), ("second", "the cidata volume is ignored"):
         g.unplug()
         run("mcopy", "-o", "-i", volume.path, *g.seed({"user-data": "", "meta-data": f"local-hostname: {name}"}).iterdir(), "::")

@@ -50,15 +50,22 @@ static int read_iso(const char *const *device, struct buf *out, struct err *err)
     int rc = 0;
     for (; *device; device++) {
         CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+        CLEANUP_BUF struct buf second;
         struct gpt_partition esp;
+        buf_init(&second, CONFIG_TEXT_MOST);
         if (!install_source_open_iso(&disk, *device, &esp))
             continue;
-        if (found)
-            return err_set(err, E_CONFLICT, "both %s and %s hold an installer ISO: remove one",
-                           found, *device);
-        found = *device;
         struct fat_place place = volume_of(&disk.io, &esp);
-        rc = fat_get(&place, "keelson.yaml", out, err);
+        if (!found) {
+            found = *device;
+            rc = fat_get(&place, "keelson.yaml", out, err);
+        } else if (fat_get(&place, "keelson.yaml", &second, NULL) != rc ||
+                   !str_eq(buf_str(&second), buf_str(out))) {
+            return err_set(
+                err, E_CONFLICT,
+                "%s and %s hold installer ISOs with different configurations: remove one", found,
+                *device);
+        }
     }
     if (!found)
         return err_set(err, E_UNAVAILABLE,

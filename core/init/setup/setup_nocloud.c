@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "drivers/boot/disk_layout.h"
+#include "drivers/boot/sysfs.h"
 #include "drivers/install/guest_disks.h"
 #include "drivers/install/raw_disk.h"
 #include "drivers/install/tree_copy.h"
@@ -23,6 +24,16 @@ static const char *type_of(const char *device)
     return nocloud_volume_type(guest_disks_read_head(device, head, sizeof head));
 }
 
+static bool is_partition_of(const char *device, const char *disk)
+{
+    char path[2 * BLOCK_PATH];
+    return str_format(path, sizeof path, "/sys/block/%s/%s", sysfs_name(disk),
+                      sysfs_name(device)) &&
+           file_exists(FILE_HERE, path);
+}
+
+/* mformat and hybrid ISOs describe the whole volume as a partition too. The partition is preferred,
+ * because a disk keeps the label of a former file system when it is partitioned. */
 int setup_nocloud_find(struct err *err)
 {
     CLEANUP_ARENA struct arena a;
@@ -37,7 +48,7 @@ int setup_nocloud_find(struct err *err)
     for (const char *const *device = guest_disks_list(&a); *device; device++) {
         if (!type_of(*device))
             continue;
-        if (found)
+        if (found && !is_partition_of(*device, found))
             return err_set(err, E_CONFLICT, "both %s and %s are cidata volumes: detach one", found,
                            *device);
         found = *device;

@@ -18,6 +18,7 @@
 #define ZEROS                "\0\0\0\0\0\0\0\0"
 #define PARTITION(first_byte) \
     "\4\1\x2a\0\1\0\0\0" ZEROS ZEROS first_byte "\0\0\0\0\0\0\0" ZEROS "\2\2"
+#define MAC           "\3\x0b\x25\0" ZEROS ZEROS ZEROS ZEROS "\1"
 #define FIRMWARE_MENU "\4\7\x14\0" ZEROS ZEROS
 
 #define BUS "/sys/devices/pci0000:00/"
@@ -32,11 +33,11 @@ static enum place_match match(struct str option, const char *dir)
     return disk_place_match(&booted, &disk);
 }
 
-static void a_stick_and_an_inner_disk_are_never_confused(void **state)
+static void a_stick_and_an_inner_disk_are_told_apart(void **state)
 {
     (void)state;
-    assert_int_equal(match(OPTION(ROOT PCI("\0\x14") USB), virtio), PLACE_NEVER);
-    assert_int_equal(match(OPTION(ROOT PCI("\0\x17") SATA("\1")), stick), PLACE_NEVER);
+    assert_int_equal(match(OPTION(ROOT PCI("\0\x14") USB), virtio), PLACE_OTHER_BUS);
+    assert_int_equal(match(OPTION(ROOT PCI("\0\x17") SATA("\1")), stick), PLACE_OTHER_BUS);
     /* The firmware used the EHCI controller. */
     assert_int_equal(match(OPTION(ROOT PCI("\0\x1d") USB USB PARTITION("\1")), stick),
                      PLACE_POSSIBLE);
@@ -66,6 +67,7 @@ static void an_entry_that_says_nothing_rules_nothing_out(void **state)
         OPTION(PARTITION("\1")),                               /* short form */
         OPTION(ROOT PCI("\0\x17") SATA("\1") PARTITION("\2")), /* another disk's boot loader */
         OPTION(FIRMWARE_MENU),
+        OPTION(ROOT PCI("\0\3") MAC),
         OPTION(ROOT PCI("\0\x17") "\3\x12\xff\0"), /* a node that is longer than the entry */
         STR(""),
     };
@@ -79,7 +81,7 @@ static void an_entry_that_says_nothing_rules_nothing_out(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_stick_and_an_inner_disk_are_never_confused),
+        cmocka_unit_test(a_stick_and_an_inner_disk_are_told_apart),
         cmocka_unit_test(controllers_are_compared_through_bridges),
         cmocka_unit_test(other_sata_ports_are_unlikely),
         cmocka_unit_test(an_entry_that_says_nothing_rules_nothing_out),
