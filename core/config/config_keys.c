@@ -121,7 +121,7 @@ const struct config_key config_keys[] = {
     {"boot_partition.remove_secrets", .type = CONFIG_BOOL, .restarts = RESTART(NODE),
      .default_text = "`false`",
      .description = "on the appliance, move this file's secrets to the state partition, and erase "
-                    "`admin.kubeconfig` and all other files beside it"},
+                    "`admin.kubeconfig` and the other secrets beside it"},
     {"boot_partition.imported", .type = CONFIG_LIST, .fixed = true, KEEP(imported),
      .default_text = "none",
      .description = "written by the node: the keys whose values it has moved. A value in the file "

@@ -12,7 +12,6 @@
 #include "base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
-#include "port/file.h"
 
 enum { OVERWRITE_MAX_BYTES = 1024 * 1024 };
 
@@ -29,9 +28,6 @@ static bool overwrite(int fd, off_t size)
     return fsync(fd) == 0;
 }
 
-/* The file stays open until its name is gone from the disk. Otherwise a power cut could leave a FAT
- * entry that points to free clusters, and Linux would make the ESP read-only at the next attempt.
- */
 static int remove_entry(int dir_fd, const char *name)
 {
     struct stat st;
@@ -60,16 +56,6 @@ static int erase_entry(int dir_fd, const char *dir, const char *name, struct err
         rc = remove_entry(dir_fd, name);
     }
     return rc < 0 ? err_set(err, -rc, "cannot remove %s: %s", path, err_text(rc)) : 0;
-}
-
-int erase_file(const char *dir, const char *name, struct err *err)
-{
-    int fd, rc = file_open_dir(FILE_HERE, dir, &fd, err);
-    if (rc < 0)
-        return rc;
-    rc = erase_entry(fd, dir, name, err);
-    close(fd);
-    return rc;
 }
 
 static bool is_kept(const char *name, const char *const *keep)

@@ -48,6 +48,9 @@ int fat_free_bytes_after_purge(const struct fat_place *place, fat_select_fn *sel
 /* Appends the file's content to out. -E_NOT_FOUND; -E_TOO_LARGE: out cannot hold it. */
 int fat_get(const struct fat_place *place, const char *path, struct buf *out,
             struct err *err) MUST_CHECK;
+/* Its first n bytes, or fewer if it is shorter. */
+int fat_get_head(const struct fat_place *place, const char *path, size_t n, struct buf *out,
+                 struct err *err) MUST_CHECK;
 /* Appends the names in a directory to out, each followed by '\n'. -E_NOT_FOUND. */
 int fat_list(const struct fat_place *place, const char *path, struct buf *out,
              struct err *err) MUST_CHECK;

@@ -8,7 +8,7 @@
 #include "codec/little_endian.h"
 #include "config/disk_image/fat_int.h"
 
-enum { DEPTH_MAX = 16, PATH_BYTES = 512, BAD_CLUSTER = FAT_CHAIN_END - 8 };
+enum { DEPTH_MAX = 16, PATH_BYTES = 512, BATCH_CLUSTERS = 128, BAD_CLUSTER = FAT_CHAIN_END - 8 };
 
 struct walk {
     struct fat fat;
@@ -85,26 +85,31 @@ int fat_purge(const struct fat_place *place, fat_select_fn *select, const void *
     return rc;
 }
 
-static int overwrite_cluster(struct fat *f, uint32_t cluster, uint8_t *bytes)
+static int overwrite_chain(struct fat *f, const struct fat_chain *chain, uint8_t *bytes)
 {
-    const struct fat_chain chain = {&cluster, 1};
-    const int rc = fat_chain_read(f, &chain, bytes, f->cluster_bytes);
-    if (rc < 0 || (!bytes[0] && memcmp(bytes, bytes + 1, f->cluster_bytes - 1) == 0))
-        return rc;
-    memset(bytes, 0, f->cluster_bytes);
-    return fat_write(f, fat_cluster_at(f, cluster), bytes, f->cluster_bytes);
+    const size_t n = f->cluster_bytes;
+    int rc = fat_chain_read(f, chain, bytes, chain->count * n);
+    for (uint32_t i = 0; rc == 0 && i < chain->count; i++, bytes += n)
+        if (bytes[0] || memcmp(bytes, bytes + 1, n - 1) != 0)
+            rc = fat_write(f, fat_cluster_at(f, chain->clusters[i]), memset(bytes, 0, n), n);
+    return rc;
 }
 
 int fat_overwrite_free_space(const struct fat_place *place, struct err *err)
 {
     struct fat f = {.place = place, .err = err};
+    uint32_t clusters[BATCH_CLUSTERS];
     int rc = fat_open(&f);
-    CLEANUP_FREE uint8_t *bytes = rc == 0 ? mem_alloc(f.cluster_bytes) : NULL;
+    CLEANUP_FREE uint8_t *bytes = rc == 0 ? mem_calloc(BATCH_CLUSTERS, f.cluster_bytes) : NULL;
     if (rc == 0 && !bytes)
         rc = err_set(err, E_NOMEM, "out of memory");
-    for (uint32_t c = 2; bytes && rc == 0 && c < f.end; c++)
-        if (!next_cluster(&f, c))
-            rc = overwrite_cluster(&f, c, bytes);
+    for (uint32_t c = 2; bytes && rc == 0 && c < f.end;) {
+        struct fat_chain batch = {clusters, 0};
+        for (; c < f.end && batch.count < BATCH_CLUSTERS; c++)
+            if (!next_cluster(&f, c))
+                clusters[batch.count++] = c;
+        rc = overwrite_chain(&f, &batch, bytes);
+    }
     if (rc == 0)
         rc = fat_sync(&f);
     fat_close(&f);

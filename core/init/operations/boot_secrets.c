@@ -4,7 +4,7 @@
  *
  *   1. the secrets are stored on the state partition, and read back
  *   2. keelson.yaml is replaced with one that lists them
- *   3. the other files are removed
+ *   3. the other files with secrets are removed
  *   4. all free space is overwritten, which holds those files and every earlier copy
  */
 #include <time.h>
@@ -12,6 +12,7 @@
 
 #include "config/config_import.h"
 #include "config/config_sources.h"
+#include "config/disk_image/esp_secrets.h"
 #include "init/operations/boot_slots.h"
 #include "init/operations/encryption.h"
 #include "init/setup/setup_layers.h"
@@ -112,25 +113,11 @@ static int import(struct operation_call *call, const struct fat_place *esp, bool
     return fat_put(esp, FILE_NAME, rest, (int64_t)time(NULL), err);
 }
 
-struct selection {
-    bool keep_kubeconfig;
-    bool *changed;
-};
-
-static bool is_below(const char *path, struct str directory)
+static bool is_erased(const void *keep_kubeconfig, const char *path, bool secret)
 {
-    return strlen(path) > directory.n && str_eq_nocase(str_make(path, directory.n), directory);
-}
-
-static bool is_removed(const void *ctx, const char *path)
-{
-    const struct selection *s = ctx;
-    const bool kept = is_below(path, STR("EFI/")) || is_below(path, STR("loader/")) ||
-                      str_eq_nocase(str_of(path), STR(FILE_NAME)) ||
-                      str_eq_nocase(str_of(path), STR("recovery.pub")) ||
-                      (s->keep_kubeconfig && str_eq_nocase(str_of(path), STR("admin.kubeconfig")));
-    *s->changed |= !kept;
-    return !kept;
+    return secret && !str_eq_nocase(str_of(path), STR(FILE_NAME)) &&
+           !(*(const bool *)keep_kubeconfig &&
+             str_eq_nocase(str_of(path), STR("admin.kubeconfig")));
 }
 
 static int check(struct operation_call *call, const struct slots *slots, struct err *err)
@@ -153,12 +140,11 @@ int operation_remove_boot_secrets(struct operation_call *call, struct err *err)
     bool changed = false;
     const struct fat_place *esp = &b.slots.at[0].volume;
     int rc = boot_slots_open(&b, call->arena, call->data_dir, true, err);
-    const struct selection selection = {file_exists(FILE_HERE, KUBECONFIG_IS_NEW_FILE), &changed};
+    const bool keep_kubeconfig = file_exists(FILE_HERE, KUBECONFIG_IS_NEW_FILE);
     if (rc == 0 && (rc = check(call, &b.slots, err)) == 0 &&
-        (rc = import(call, esp, &changed, err)) == 0 &&
-        (rc = fat_purge(esp, is_removed, &selection, err)) == 0)
-        rc = fat_overwrite_free_space(esp, err);
+        (rc = import(call, esp, &changed, err)) == 0)
+        rc = esp_secrets_erase(esp, is_erased, &keep_kubeconfig, err);
     boot_slots_close(&b);
-    json_set_bool(call->arena, call->result, "changed", changed);
-    return rc;
+    json_set_bool(call->arena, call->result, "changed", changed || rc > 0);
+    return rc < 0 ? rc : 0;
 }

@@ -6,6 +6,7 @@
 #include "backup/sealed_backups.h"
 #include "config/config_import.h"
 #include "config/config_sources.h"
+#include "config/disk_image/esp_secrets.h"
 #include "init/operations/boot_slots.h"
 #include "init/setup/disk_settings.h"
 #include "init/setup/setup_layers.h"
@@ -108,12 +109,11 @@ static int find_on_esp(struct findings *f, const struct fat_place *esp, struct s
     struct str rest, name;
     buf_init(&names, LISTING_MAX_BYTES);
     buf_init(&text, CONFIG_FILE_MOST);
-    int rc = fat_list(esp, "", &names, err);
+    int rc = esp_secrets_list(esp, &names, err);
     for (rest = buf_str(&names); rc == 0 && rest.n && str_split(&rest, '\n', &name);) {
         if (str_eq_nocase(name, STR("keelson.yaml")))
             rc = fat_get(esp, "keelson.yaml", &text, err);
-        else if (!str_eq_nocase(name, STR("EFI")) && !str_eq_nocase(name, STR("loader")) &&
-                 !str_eq_nocase(name, STR("recovery.pub")))
+        else
             add(f, arena_strndup(f->arena, name.p, name.n), false);
     }
     *ret_file = arena_str(f->arena, buf_str(&text));

@@ -5,11 +5,14 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "config/config_sources.h"
+#include "config/disk_image/esp_secrets.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/erase.h"
 #include "init/setup/setup_int.h"
+#include "install/volume.h"
 #include "kernel-glue/boot/disks.h"
 #include "keys/disk_key.h"
+#include "port/credentials.h"
 #include "port/file.h"
 
 /* Secrets that were imported are part of keelson.yaml, so they are kept with it, and so is the key
@@ -38,18 +41,25 @@ static int erase_state(const char *state, bool keep_configuration, struct err *e
     return rc;
 }
 
+/* The recovery key is no secret, but would make its owner an administrator of the next cluster. */
+static bool is_erased(const void *keep_configuration, const char *path, bool secret)
+{
+    if (*(const bool *)keep_configuration)
+        return strcasestr(path, "admin.kubeconfig") != NULL;
+    return secret || str_eq_nocase(str_of(path), STR(RECOVERY_FILE));
+}
+
+/* No other step uses the ESP before the reset is complete. */
 static int erase_esp(bool keep_configuration, struct err *err)
 {
-    static const char *const kept[] = {"EFI", "loader", NULL};
-    int rc = setup_mount_esp(false, err);
+    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
+    struct gpt_partition partition;
+    int rc = setup_open_boot_disk(&disk, RAW_DISK_WRITE, PARTITION_ESP, &partition, err);
     if (rc < 0)
         return rc;
-    rc = keep_configuration ? erase_file("/esp", "admin.kubeconfig", err)
-                            : erase_directory("/esp", kept, err);
-    int unmounted = disks_unmount("/esp");
-    if (rc == 0 && unmounted < 0)
-        rc = err_set(err, -unmounted, "cannot unmount the ESP: %s", err_text(unmounted));
-    return rc;
+    const struct fat_place esp = volume_of(&disk.io, &partition);
+    rc = esp_secrets_erase(&esp, is_erased, &keep_configuration, err);
+    return rc < 0 ? err_wrap(err, rc, PARTITION_ESP) : 0;
 }
 
 int setup_reset(struct setup *s, struct err *err)

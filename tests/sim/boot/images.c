@@ -151,6 +151,7 @@ void image_flash(struct sim_disk *disk)
     const struct fat_place volume = disk_esp(disk);
     STR_MUST_FORMAT(config, sizeof config, "name: node1\n%s", scenario->config ?: "");
     image_copy_files(disk, &volume, str_of(config));
+    MUST(fat_put(&volume, FIRMWARE_FILE, STR("firmware"), START_S, NULL));
     disk_init(disk, 1024);
 }
 

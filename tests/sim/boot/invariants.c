@@ -70,6 +70,13 @@ static bool esp_has(const char *name)
     return fat_get(&esp, name, &content, NULL) == 0;
 }
 
+static bool esp_sectors_have(struct str text)
+{
+    static char bytes[256 << 10]; /* more than the volume has */
+    disk_booted()->io.read(disk_booted(), disk_esp(disk_booted()).at, bytes, sizeof bytes);
+    return str_find(str_make(bytes, sizeof bytes), text) >= 0;
+}
+
 static void check_erased(void)
 {
     REQUIRE(world.may_erase, "lost state is taken for a first boot");
@@ -78,6 +85,9 @@ static void check_erased(void)
             "the node starts after half a reset");
     REQUIRE(esp_has("keelson.yaml") == scenario->keep_configuration,
             "the reset has ignored keepConfiguration");
+    REQUIRE(esp_sectors_have(STR("name: node1")) == scenario->keep_configuration,
+            "the reset has left keelson.yaml in the free space");
+    REQUIRE(esp_has(FIRMWARE_FILE), "the reset has erased the firmware");
 }
 
 void check_cluster_start(void)

@@ -6,6 +6,8 @@
 
 #include "install/volume.h"
 
+#define FIRMWARE_FILE "start4.elf" /* on the ESP of a flashed disk */
+
 enum { DISK_COUNT = 2, SECTOR_BYTES = 512, MIB = 1 << 20, EXTENTS_MAX = 1024 };
 
 /* Changes of names are numbered. A power cut keeps a prefix of those that are not committed. */

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "config/disk_image/fat.h"
+#include "config/disk_image/esp_secrets.h"
 #include "tests/unit/store/sim_disk.c" /* a disk that forgets */
 
 /* Sectors; a cluster is one. Each of two FATs has one, for 126 clusters from the third entry on. */
@@ -211,6 +211,52 @@ static void damage_is_refused_or_harmless(void **state)
         }
 }
 
+static bool is_secret(const void *ctx, const char *path, bool secret)
+{
+    (void)ctx, (void)path;
+    return secret;
+}
+
+static void secrets_are_erased_and_firmware_stays(void **state)
+{
+    const struct { const char *path; struct str content; } files[] = {
+        {"keelson.yaml", STR("SECRET")}, {"ADMIN~1.KUB", STR("SECRET")}, {".Trashes/keelson.yaml~", STR("SECRET")},
+        {"monday", STR("KEELBAK1 SECRET")}, {"EFI/old.txt", STR("join:\n  token: SECRET")},
+        {"config.txt", STR("arm_64bit=1")}, {"overlays/a.dtbo", STR("tree")}, {"u-boot.bin", STR("\1\0PRIVATE KEY-----")},
+        {"EFI/Linux/keelson-1-1.0.0-a.yaml.efi", STR("kernel")},
+    };
+    enum { SECRETS = 5, FILES = sizeof files / sizeof files[0] };
+    static uint8_t bytes[SECTORS * SECTOR];
+    (void)state;
+    for (uint64_t nth = 1, cut = true; cut; nth++) {
+        struct volume v;
+        CLEANUP_BUF struct buf text;
+        size_t n;
+        buf_init(&text, 1000);
+        format(bytes, false);
+        make(&v, bytes);
+        for (size_t i = 0; i < FILES; i++)
+            assert_int_equal(fat_put(&v.place, files[i].path, files[i].content, 0, NULL), 0);
+        assert_int_equal(esp_secrets_list(&v.place, &text, NULL), 0);
+        assert_string_equal(buf_cstr(&text), "keelson.yaml\nADMIN~1.KUB\n.Trashes/keelson.yaml~\nmonday\nEFI/old.txt\n");
+        sim_disk_die_at(v.sim, nth);
+        const int count = esp_secrets_erase(&v.place, is_secret, NULL, NULL);
+        cut = count < 0;
+        assert_true(cut || count == SECRETS);
+        crash(&v);
+        assert_true(!cut || esp_secrets_erase(&v.place, is_secret, NULL, NULL) >= 0);
+        crash(&v);
+        assert_int_equal(v.disk.ops->read(v.disk.ctx, v.place.file, 0, bytes, sizeof bytes, &n), 0);
+        assert_null(memmem(bytes, n, "SECRET", 6));
+        for (size_t i = SECRETS; i < FILES; i++) {
+            buf_clear(&text);
+            assert_int_equal(fat_get(&v.place, files[i].path, &text, NULL), 0);
+            assert_true(str_eq(buf_str(&text), files[i].content));
+        }
+        drop(&v);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -218,6 +264,7 @@ int main(void)
         cmocka_unit_test(power_goes_at_each_operation),
         cmocka_unit_test(what_does_not_fit_changes_nothing),
         cmocka_unit_test(damage_is_refused_or_harmless),
+        cmocka_unit_test(secrets_are_erased_and_firmware_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
