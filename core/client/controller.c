@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "client/cache_int.h"
+#include "client/not_found.h"
 #include "client/plan_int.h"
 #include "client/queue_metrics.h"
 #include "codec/json_lazy.h"
@@ -247,6 +248,14 @@ static bool namespace_terminates(const struct client_reply *reply)
     return reply->status == 403 && strstr(reply->message, "because it is being terminated");
 }
 
+/* Whether the object has changed or was deleted since the reconcile read it. A patch without a
+ * cache may name an object that never existed, which the user must be told. */
+static bool was_stale(const struct plan_write *w, const struct client_reply *reply)
+{
+    bool was_read = cstr_eq(w->method, "PUT") || (cstr_eq(w->method, "PATCH") && w->seen);
+    return reply->rc == -E_CONFLICT || (was_read && client_object_not_found(reply));
+}
+
 static void on_written(void *ctx, const struct client_reply *reply)
 {
     struct sent *s = ctx;
@@ -262,7 +271,7 @@ static void on_written(void *ctx, const struct client_reply *reply)
         if (w->seen)
             remember(r, w, w->uid ? 0 : revision_of(reply->body));
     } else if (!tolerated(w, reply->rc)) {
-        bool expected = reply->rc == -E_CONFLICT || namespace_terminates(reply);
+        bool expected = was_stale(w, reply) || namespace_terminates(reply);
         if (!expected)
             log_warn("%s %s: %s %s: %s", r->controller->name, r->key, w->method, w->path,
                      reply->message);

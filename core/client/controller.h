@@ -83,7 +83,7 @@ void plan_event_failed(struct plan *p, const struct json *about, const char *rea
 void plan_report_failures(struct plan *p, const struct json *about, const char *component);
 
 /* What the API answered to the write of this method ("POST") that ended the key's last plan; NULL:
- * none did. Conflicts are none. Valid for this reconcile. */
+ * none did. Conflicts and writes to a since deleted object do not count. Valid for this reconcile. */
 const char *plan_failure(const struct plan *p, const char *method);
 /* The arena of the reconcile, for helpers that get only the plan. */
 struct arena *plan_arena(struct plan *p);

@@ -5,12 +5,11 @@
  */
 #include "base/backoff.h"
 #include "base/limits.h"
+#include "client/not_found.h"
 #include "codec/names.h"
 #include "ctl/objects/garbage.h"
 
 #define METADATA "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json"
-/* The 404 for a path that is not served, which says nothing about an object. */
-#define NO_ROUTE "the server could not find the requested resource"
 
 enum { SWEEP_MS = 60 * 1000, RETRY_MAX_MS = 30 * 1000 };
 
@@ -105,7 +104,7 @@ static enum owner_state state_in(const struct client_reply *reply, const char *u
     struct arena a CLEANUP_ARENA;
     struct json *owner = NULL;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (reply->rc == -E_NOT_FOUND && !cstr_eq(reply->message, NO_ROUTE))
+    if (client_object_not_found(reply))
         return OWNER_ABSENT;
     if (reply->rc < 0 || json_parse(&a, reply->body, NULL, &owner, NULL) < 0 ||
         !json_get(owner, "metadata"))

@@ -5,8 +5,10 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 #include <cmocka.h>
 
+#include "base/log.h"
 #include "client/controller.h"
 #include "client/queue_metrics.h"
 #include "script.h"
@@ -310,6 +312,83 @@ static void a_refused_write_brings_the_key_back(void **state)
     script_done(&s);
 }
 
+struct write_case {
+    const char *method, *message;
+    bool cached, reported;
+};
+
+struct writer {
+    const struct write_case *write;
+    struct cache *cache;
+    bool told;
+};
+
+static int write_then_create(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
+{
+    struct writer *w = ctx;
+    const struct cache *seen = w->write->cached ? w->cache : NULL;
+    struct json *pod = json_new(a, JSON_OBJECT);
+    (void)key, (void)err;
+    w->told = plan_failure(p, w->write->method) != NULL;
+    json_set_path(a, pod, "metadata.name", json_new_cstr(a, "x"));
+    if (cstr_eq(w->write->method, "PUT"))
+        plan_update(p, "/first", pod, seen);
+    else if (cstr_eq(w->write->method, "PATCH"))
+        plan_patch(p, "/first", "application/merge-patch+json", pod, seen, PLAN_TOLERATE_NOTHING);
+    else
+        plan_create(p, "/first", pod, seen, PLAN_TOLERATE_NOTHING);
+    plan_event_failed(p, pod, "Failed", "test", "Failed to write");
+    plan_barrier(p);
+    plan_create(p, "/second", pod, NULL, PLAN_TOLERATE_NOTHING);
+    return 0;
+}
+
+static void check_not_found(const struct write_case *write)
+{
+    struct script s;
+    struct writer w = {.write = write};
+    struct controller *c;
+    char text[256];
+    int log[2];
+    script_init(&s);
+    assert_int_equal(cache_new(&s.client, "/api/v1/pods", NULL, NULL, &w.cache), 0);
+    struct controller_options o = {.client = &s.client, .name = "test", .reconcile = write_then_create, .ctx = &w};
+    assert_int_equal(controller_new(&o, &c), 0);
+    controller_enqueue(c, "ns/x");
+    script_turn(&s, 10);
+    assert_int_equal(pipe(log), 0);
+    log_init("test", log[1], LOG_WARN);
+    snprintf(text, sizeof text, "{\"kind\":\"Status\",\"reason\":\"NotFound\",\"message\":\"%s\"}", write->message);
+    script_answer(script_find(&s, write->method, "/first"), 404, text);
+    log_init("test", STDERR_FILENO, LOG_INFO);
+    close(log[1]);
+    assert_int_equal(read(log[0], text, sizeof text) > 0, write->reported);
+    close(log[0]);
+    assert_int_equal(script_find(&s, "POST", "/api/v1/namespaces/default/events") != NULL, write->reported);
+    script_turn(&s, 100);
+    assert_non_null(script_find(&s, write->method, "/first"));
+    assert_int_equal(w.told, write->reported);
+    assert_null(script_find(&s, "POST", "/second"));
+    controller_free(c);
+    cache_free(w.cache);
+    script_done(&s);
+}
+
+static void a_write_to_a_deleted_object_stops_the_plan_without_a_warning(void **state)
+{
+    static const struct write_case cases[] = {
+        {"PUT", "pods x not found", .cached = true},
+        {"PUT", "pods x not found", .cached = false},
+        {"PATCH", "pods x not found", .cached = true},
+        {"PATCH", "pods x not found", .cached = false, .reported = true},
+        {"POST", "namespaces ns not found", .cached = true, .reported = true},
+        {"PUT", "the server could not find the requested resource", .cached = true, .reported = true},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        check_not_found(&cases[i]);
+}
+
 static void reply(void *ctx, const struct client_reply *r)
 {
     char *out = ctx;
@@ -377,6 +456,7 @@ int main(void)
         cmocka_unit_test(many_keys_neither_poll_for_the_caches_nor_fill_a_turn),
         cmocka_unit_test(slow_controllers_share_one_time_slice),
         cmocka_unit_test(a_refused_write_brings_the_key_back),
+        cmocka_unit_test(a_write_to_a_deleted_object_stops_the_plan_without_a_warning),
         cmocka_unit_test(error_answers_carry_code_reason_and_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
