@@ -12,6 +12,7 @@ struct budget {
     struct str label_value; /* that all its pods have, or "" */
     int64_t desired, expected;
     bool observed, failed; /* by the disruption controller */
+    bool always_evicts_unhealthy;
     bool counted, has_down_pods;
     int64_t healthy;           /* if has_down_pods */
     int64_t staying, per_node; /* healthy pods on the node; DaemonSet and static ones among them */
@@ -44,6 +45,8 @@ static bool load_budget(void *ctx, struct object *o)
                        json_path_i64(tree, "metadata.generation", 0);
     budget->failed =
         str_is(json_path_str(condition_find(tree, "DisruptionAllowed"), "reason"), "SyncFailed");
+    budget->always_evicts_unhealthy =
+        str_is(json_path_str(tree, "spec.unhealthyPodEvictionPolicy"), "AlwaysAllow");
     while (*at && strcmp((*at)->object->name, o->name) < 0)
         at = &(*at)->next;
     budget->next = *at;
@@ -126,10 +129,42 @@ static bool has_down_pods(struct upgrade_pass *pass, const struct budget *budget
     return c.down;
 }
 
-/* Unless the budget has pods on a node that is going down, the Eviction API is exact by itself. */
+/* After its node has restarted, a pod is Pending again until its init containers have ended. */
+static bool is_restarting(const struct json *pod)
+{
+    if (!str_is(json_path_str(pod, "status.phase"), "Pending"))
+        return false;
+    const struct json *statuses = json_path(pod, "status.containerStatuses");
+    for (const struct json *c = json_first(statuses); c; c = c->next) {
+        if (json_path(c, "lastState.terminated") || json_path(c, "state.terminated"))
+            return true;
+    }
+    return false;
+}
+
+/* The Eviction API lets any Pending pod go. This is its rule for running pods that are not ready.
+ */
+static const char *check_restarting_pod(struct upgrade_budgets *b, const struct budget *budget,
+                                        const struct json *pod)
+{
+    for (; budget; budget = budget->next)
+        if (!budget->always_evicts_unhealthy &&
+            selector_matches(&budget->selector, json_path(pod, "metadata.labels")) &&
+            count_healthy(b->pass, budget, "", budget->desired) < budget->desired)
+            return upgrade_text(b->pass,
+                                "it is restarting, and PodDisruptionBudget %s needs %lld healthy "
+                                "pods",
+                                budget->object->name, (long long)budget->desired);
+    return NULL;
+}
+
+/* Unless the budget has pods on a node that is going down, the Eviction API is exact for ready
+ * pods. */
 const char *upgrade_budgets_charge(struct upgrade_budgets *b, const struct json *pod)
 {
     struct budget *budget = budgets_in(b, json_path_cstr(pod, "metadata.namespace"));
+    if (is_restarting(pod))
+        return check_restarting_pod(b, budget, pod);
     while (budget && !relies_on(budget, pod)) /* the API evicts no pod that has a second one */
         budget = budget->next;
     if (!budget)

@@ -1,6 +1,7 @@
 /*
  * What the Eviction API cannot know about a PodDisruptionBudget: that the pods which stay on a node
- * stop together when it reboots, and that they may look healthy until then and afterwards.
+ * stop together when it reboots, that they may look healthy until then and afterwards, and that a
+ * Pending pod may be one that is recovering from a power cut.
  *
  * Healthy pods are counted in the pod cache, without those on nodes that are going down and those
  * whose eviction is under way. Only desiredHealthy and expectedPods come from the budget's status.

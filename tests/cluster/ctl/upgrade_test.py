@@ -228,6 +228,26 @@ def a_drain_respects_budgets_and_can_be_paused(c: Control) -> None:
     expect(not evicted(c) and len(call(c, "GET", PODS)["items"]) == 2, "the pods that nothing would move must stay")
 
 
+def pods_that_restart_after_a_power_cut_keep_their_budget(c: Control) -> None:
+    start_over(c, "a", "b")
+    for pod, node in (("db1", "a"), ("db2", "b"), ("db3", "a"), ("web", "a")):
+        add_pod(c, pod, node, "Set")
+    for pod in ("db1", "db2", "db3", "web"):
+        last = {} if pod == "db3" else {"terminated": {"exitCode": 137}}  # db3 has never run
+        call(c, "PATCH", f"{PODS}/{pod}/status", {"status": {
+            "phase": "Pending", "conditions": [{"type": "Ready", "status": "False"}],
+            "containerStatuses": [{"name": "a", "image": "a", "state": {"waiting": {"reason": "PodInitializing"}}, "lastState": last}]}})
+    protect(c, "db", 1, 0)
+    protect(c, "web", 1, 0)
+    call(c, "PATCH", f"{BUDGETS}/keep-web", {"spec": {"unhealthyPodEvictionPolicy": "AlwaysAllow"}})
+    create(c)
+    stage(c, "a", "b")
+    wait_status(c, "Progressing", "cannot evict pod default/db1", "it is restarting", "keep-db needs 1 healthy", a="Draining")
+    until(lambda: evicted(c), lambda pods: pods == {"db3", "web"})
+    call(c, "PATCH", f"{PODS}/db2/status", {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
+    until(lambda: evicted(c), lambda pods: "db1" in pods)
+
+
 def pods_that_stay_are_counted_together(c: Control) -> None:
     start_over(c, "a", "b")
     for pod, node in (("db1", "a"), ("db2", "a"), ("db3", "b")):
@@ -479,6 +499,7 @@ def a_full_cluster_is_upgraded(c: Control) -> None:
 
 STEPS = [invalid_upgrades_are_refused, staging_then_backup_then_control_plane_then_workers, a_refusal_stops_it_before_any_drain,
          a_rollback_stops_it_and_the_old_version_undoes_it, a_drain_respects_budgets_and_can_be_paused,
+         pods_that_restart_after_a_power_cut_keep_their_budget,
          pods_that_stay_are_counted_together, overlapping_budgets_all_count, simultaneous_drains_share_a_budget,
          a_budget_counts_while_a_peer_has_lost_its_pod,
          a_drain_can_time_out_or_be_skipped, no_budget_blocks_the_only_node, upgrades_take_turns_and_deletion_uncordons,
