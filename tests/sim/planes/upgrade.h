@@ -71,8 +71,8 @@ struct upgrade_world {
     } resets;
 };
 
-#define FIRST_VERSION "0.2.1"
-#define OLD_VERSION   "0.2.0"
+#define FIRST_VERSION "0.3.1"
+#define OLD_VERSION   "0.3.0"
 
 /* NULL: there is none. */
 struct json *stored_object(struct store *s, struct arena *a, const char *prefix, const char *name);

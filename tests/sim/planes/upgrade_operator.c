@@ -100,7 +100,7 @@ static bool all_serve(struct store *s, struct arena *a)
 
 static const char *second_version(const struct upgrade_world *u)
 {
-    return u->fate == ROLLS_BACK ? OLD_VERSION : "0.2.2";
+    return u->fate == ROLLS_BACK ? OLD_VERSION : "0.3.2";
 }
 
 static void check_state(struct upgrade_world *u, struct store *s, struct arena *a)

@@ -67,11 +67,11 @@ static void malformed_versions_are_refused(void **state)
     assert_int_equal(release_version_parse(STR("1.2.3-a\0b"), &v, NULL), -E_INVALID);
 }
 
-static void this_build_has_a_version_after_the_first_release(void **state)
+static void this_build_has_a_version_after_the_last_release(void **state)
 {
-    struct release_version own = parsed(keelson_version), first = parsed("0.1.0");
+    struct release_version own = parsed(keelson_version), last = parsed("0.2.0");
     (void)state;
-    assert_true(release_version_compare(&own, &first) > 0);
+    assert_true(release_version_compare(&own, &last) > 0);
 }
 
 static void a_node_moves_by_one_minor_version(void **state)
@@ -102,7 +102,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(versions_are_ordered),
         cmocka_unit_test(malformed_versions_are_refused),
-        cmocka_unit_test(this_build_has_a_version_after_the_first_release),
+        cmocka_unit_test(this_build_has_a_version_after_the_last_release),
         cmocka_unit_test(a_node_moves_by_one_minor_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
