@@ -104,8 +104,13 @@ static int update_entry(struct arena *a, const struct kubeconfig_origin *origin,
     if (!is_regular_file(origin->file))
         return err_set(err, E_INVALID, "'%s' is not a file that can be updated", origin->file);
     int rc = input_read(a, origin->file, KUBECONFIG_MAX_BYTES, &text, err);
-    if (rc < 0 || (rc = yaml_parse(a, text, &kubeconfig_yaml_options, &root, NULL, err)) < 0)
+    if (rc < 0 || (rc = yaml_parse_first(a, text, &kubeconfig_yaml_options, &root, NULL, err)) < 0)
         return rc;
+    if (yaml_parse(a, text, &kubeconfig_yaml_options, &root, NULL, NULL) < 0)
+        return err_set(err, E_INVALID,
+                       "%s has a second YAML document, which an update would lose: move it to "
+                       "another file",
+                       origin->file);
     struct json *entry = json_at(json_get(root, is_user ? "users" : "clusters"), origin->index);
     if (!same_name(entry, origin))
         return err_set(err, E_CONFLICT, "%s has changed meanwhile: try again", origin->file);

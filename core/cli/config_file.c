@@ -55,7 +55,9 @@ int config_file_check(const char *name, struct str text, struct err *err)
     arena_init(&a, (size_t)32 * CONFIG_FILE_MOST); /* as config_parse */
     if (!config)
         return err_set(err, E_NOMEM, "out of memory");
-    const int rc = config_read_text(&a, name, text, config, &keys, err);
+    int rc = config_read_text(&a, name, text, config, &keys, err);
+    if (rc == 0 && config->tolerated.problem.code)
+        rc = err_set(err, E_INVALID, "%s", config->tolerated.problem.text);
     const bool small_mtu = rc == 0 && config_mtu_too_small(keys, &config->cluster);
     mem_wipe(config, sizeof *config);
     if (rc < 0)
@@ -72,7 +74,7 @@ int config_file_parse(struct arena *a, const char *name, struct str text, struct
                       struct err *err)
 {
     struct json *keys = NULL;
-    if (yaml_parse(a, text, NULL, &keys, NULL, NULL) == 0 && json_get(keys, "apiVersion"))
+    if (config_parse_yaml(a, text, &keys, NULL, NULL) == 0 && json_get(keys, "apiVersion"))
         return err_set(err, E_INVALID,
                        "%s is a Kubernetes object or a kubeconfig, not a keelson.yaml; validate an "
                        "object with kubectl apply --dry-run=server",

@@ -219,9 +219,8 @@ int config_new_main(int argc, char **argv)
         return 2;
     if (!image && (!name || !out))
         return args_error("config new requires --name NAME and --out DIR, or --image IMAGE");
-    if (name && !config_name_ok(str_of(name)))
-        return args_error("--name '%s': expected lower-case letters, digits and '-', at most 63",
-                          name);
+    if (name && !config_node_name_ok(str_of(name)))
+        return args_error("--name '%s': expected " CONFIG_NODE_NAME_EXPECTED, name);
     if (!out && file_exists(FILE_HERE, "admin.kubeconfig"))
         return args_error(
             "admin.kubeconfig already exists here and may belong to a cluster: choose another "

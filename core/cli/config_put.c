@@ -78,14 +78,14 @@ static int put_text(struct put *p, struct str text, struct err *err)
     struct err ignored = {0};
     int rc = config_file_check(p->file, text, err);
     if (rc == 0)
-        rc = yaml_parse(&p->arena, text, NULL, &p->config, NULL, err);
+        rc = config_parse_yaml(&p->arena, text, &p->config, NULL, err);
     if (rc == 0)
         rc = config_image_get(p->image, &p->former_text, err);
     if (rc < 0)
         return rc;
     if (json_absent(p->config))
         p->config = json_new(&p->arena, JSON_OBJECT);
-    if (yaml_parse(&p->arena, buf_str(&p->former_text), NULL, &p->former, NULL, &ignored) < 0)
+    if (config_parse_yaml(&p->arena, buf_str(&p->former_text), &p->former, NULL, &ignored) < 0)
         p->former = NULL;
     if (keep_identity(p)) {
         yaml_write(&p->merged_text, p->config);

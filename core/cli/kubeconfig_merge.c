@@ -213,7 +213,7 @@ const struct json_options kubeconfig_yaml_options = {.duplicate = allow_duplicat
 static int take_file(struct reader *r, struct json *merged, struct str text)
 {
     struct json *root;
-    int rc = yaml_parse(r->arena, text, &kubeconfig_yaml_options, &root, &r->marks, r->err);
+    int rc = yaml_parse_first(r->arena, text, &kubeconfig_yaml_options, &root, &r->marks, r->err);
     if (rc < 0 || json_absent(root) || (rc = take_fields(r, root, "the file", file_fields)) < 0)
         return rc;
     const char *kind = json_path_cstr(root, "kind");

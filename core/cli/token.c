@@ -261,9 +261,8 @@ int token_create_main(int argc, char **argv)
         return 2;
     if (t.out && t.image)
         return args_error("token create takes either --out or --image");
-    if (t.name && !config_name_ok(str_of(t.name)))
-        return args_error("--name '%s': expected lower-case letters, digits and '-', at most 63",
-                          t.name);
+    if (t.name && !config_node_name_ok(str_of(t.name)))
+        return args_error("--name '%s': expected " CONFIG_NODE_NAME_EXPECTED, t.name);
     if (!given)
         generate(t.token);
     memcpy(t.id, t.token, ID_LENGTH);

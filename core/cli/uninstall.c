@@ -32,7 +32,8 @@ static const char *const data_entries[] = {"admin.kubeconfig",
                                            RESTORE_PENDING_FILE,
                                            DISK_KEY_DIR,
                                            CLUSTER_NET_FILE,
-                                           NODE_NAME_FILE};
+                                           NODE_NAME_FILE,
+                                           NODE_INTERFACE_FILE};
 /* The administrator's files are in these. */
 static const char *const profile_directories[] = {"seccomp", "apparmor"};
 /* These identify a data directory, so they go last. */

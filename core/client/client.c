@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "client/user_object.h"
 #include "codec/json.h"
 #include "loop/activity.h"
 
@@ -20,7 +21,7 @@ struct whole_call {
     int status;
     struct buf body;
     struct activity_origin origin;
-    char write[]; /* "METHOD PATH"; empty for a GET */
+    char write[]; /* "METHOD PATH"; empty for a GET and for the user's objects */
 };
 
 static void whole_free(struct whole_call *w)
@@ -111,13 +112,13 @@ static void on_end(void *ctx, int rc, const char *message)
     whole_free(ctx);
 }
 
-int client_do(struct client *c, const struct client_request *r, client_reply_fn *done, void *ctx,
-              struct client_call **ret_call)
+static int start(struct client *c, const struct client_request *r, bool own_write,
+                 client_reply_fn *done, void *ctx, struct client_call **ret_call)
 {
     static const struct client_handlers handlers = {on_head, on_data, on_end, NULL};
     if (!activity_allowed(c->loop))
         return -E_UNAVAILABLE;
-    size_t size = cstr_eq(r->method, "GET") ? 1 : strlen(r->method) + strlen(r->path) + 2;
+    size_t size = own_write ? strlen(r->method) + strlen(r->path) + 2 : 1;
     struct whole_call *w = mem_zalloc(sizeof *w + size);
     if (!w)
         return -E_NOMEM;
@@ -137,6 +138,18 @@ int client_do(struct client *c, const struct client_request *r, client_reply_fn 
     if (ret_call)
         *ret_call = (struct client_call *)w;
     return 0;
+}
+
+int client_do(struct client *c, const struct client_request *r, client_reply_fn *done, void *ctx,
+              struct client_call **ret_call)
+{
+    return start(c, r, !cstr_eq(r->method, "GET"), done, ctx, ret_call);
+}
+
+int client_do_user_object(struct client *c, const struct client_request *r, client_reply_fn *done,
+                          void *ctx, struct client_call **ret_call)
+{
+    return start(c, r, false, done, ctx, ret_call);
 }
 
 void client_cancel(struct client *c, struct client_call *call)

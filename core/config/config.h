@@ -11,8 +11,9 @@
 #include "link/start_msg.h"
 #include "port/configuration_rules.h"
 
-enum { CONFIG_FILE_MOST = 256 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536 };
+enum { CONFIG_FILE_MOST = 768 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536 };
 enum { CONFIG_INSTALL = 1024, CONFIG_IMPORTED = 1024, CONFIG_AUDIT_WEBHOOK = 32768 };
+enum { CONFIG_NODE_IP = 128 };
 
 /* What the supervisor needs itself, and what it passes to the roles unparsed. */
 struct config {
@@ -26,6 +27,7 @@ struct config {
     char install[CONFIG_INSTALL];       /* compact JSON, or "" */
     char imported[CONFIG_IMPORTED];     /* likewise */
     struct config_network network;
+    char node_ip[CONFIG_NODE_IP]; /* or "" */
     struct cluster_net cluster;
     char registries[CONFIG_REGISTRIES]; /* compact JSON, or "" */
     char bgp_peers[CONFIG_BGP_PEERS];   /* likewise */
@@ -38,6 +40,10 @@ struct config {
     char settings[START_SETTINGS];      /* see role_start */
 
     char audit_webhook[CONFIG_AUDIT_WEBHOOK]; /* compact JSON, or "" */
+
+    /* The first mistake that earlier releases accepted, if `problem` has a code. A node starts in
+     * spite of it; commands and the API refuse it. It is not sent to the supervisor. */
+    struct configuration_fault tolerated;
 };
 
 void config_default(struct config *c);
@@ -51,6 +57,11 @@ int config_settings(struct arena *a, const char *text, const struct json **ret_s
 int config_add_presets(struct arena *a, struct json *root, struct err *err) MUST_CHECK;
 /* Prints every key with its description, default and former name. */
 void config_print_keys(FILE *out);
+struct yaml_marks;
+/* yaml_parse for every reader of keelson.yaml: where a key takes text, a plain scalar keeps its
+ * spelling, as in `passphrase: 001234567890`. Validates nothing. */
+int config_parse_yaml(struct arena *a, struct str text, struct json **ret_root,
+                      struct yaml_marks *marks, struct err *err) MUST_CHECK;
 /* file: its name, for messages: "keelson.yaml: line 3, column 5: ...". On failure *ret_config is
  * unchanged. */
 int config_parse(const char *file, struct str text, struct config *ret_config,
@@ -95,5 +106,10 @@ bool config_endpoint_ok(struct str text); /* HOST:PORT */
 /* A loopback address with a port, for the etcd API. */
 bool config_etcd_ok(struct str text, struct net_addr *ret_addr);
 bool config_name_ok(struct str name); /* a DNS label (RFC 1123), lower case */
+/* A label or a fully qualified name. It must fit into the value of the label
+ * kubernetes.io/hostname. */
+bool config_node_name_ok(struct str name);
+#define CONFIG_NODE_NAME_EXPECTED \
+    "a host name of lower-case letters, digits, '-' and '.', at most 63 characters"
 
 #endif

@@ -52,6 +52,18 @@ bool config_host_name_ok(struct str text)
     return !names_dns1123_subdomain(text) && digits < text.n && text.p[text.n - 1 - digits] != '.';
 }
 
+bool config_node_name_ok(struct str name)
+{
+    return config_name_ok(name) || (name.n < START_NAME && config_host_name_ok(name));
+}
+
+bool config_is_fraction(struct str quantity)
+{
+    struct quantity q;
+    return quantity_parse(quantity, &q, NULL) == 0 && q.nano &&
+           strchr("mun", quantity.p[quantity.n - 1]);
+}
+
 bool config_endpoint_ok(struct str s)
 {
     static const uint8_t any[16];
@@ -199,7 +211,8 @@ const char *config_check_threshold(struct config_value *v)
     if (quantity_parse(str_make(text.p, text.n - percent), &q, NULL) < 0 || q.nano < 0 ||
         (percent && quantity_milli(&q) >= 100 * 1000))
         return "a quantity like 500Mi, or a percentage below 100 like 10%";
-    return NULL;
+    v->tolerated = config_is_fraction(text);
+    return v->tolerated ? CONFIG_FRACTION_EXPECTED : NULL;
 }
 
 const char *config_check_image_gc(struct config_value *v)

@@ -10,6 +10,11 @@ const char *config_blame(struct config_value *v, const char *path, const char *e
 /* For the check of a list: do two elements have the same `member`? The second is then blamed. */
 bool config_repeats(struct config_value *v, const char *member);
 
+/* Whether a quantity ends in m, u or n, which for bytes is a mistake. */
+bool config_is_fraction(struct str quantity);
+#define CONFIG_FRACTION_EXPECTED "a unit like Mi or Gi, as in 512Mi: `m` means thousandths"
+#define CONFIG_QUOTES_HINT       "; text that looks like a number or a boolean needs quotes"
+
 /* Whether this is a routable unicast address. */
 bool config_host_address_ok(const struct net_addr *a);
 /* PEM text with at least one certificate that can be read, and no others. */

@@ -92,5 +92,9 @@ const char *config_take_join(struct config_value *v)
             (list.failed || !config_join_set(&c->join, c->join_token, part, text)))
             return config_blame(v, keys[part], config_join_expected(part));
     }
-    return NULL;
+    v->tolerated = json_is(json_get(v->json, "token"), JSON_NULL);
+    return v->tolerated ? config_blame(v, "token",
+                                       "a bootstrap token, but the value is empty. A node that has "
+                                       "joined needs none: remove the key")
+                        : NULL;
 }

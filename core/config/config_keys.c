@@ -8,9 +8,12 @@
 #include "config/config_keys_network.h"
 #include "config/config_keys_pods.h"
 #include "config/config_keys_scheduler.h"
+#include "config/config_manifests.h"
+#include "config/config_node.h"
 #include "config/config_pods.h"
 #include "config/config_scheduler.h"
 #include "config/host_network.h"
+#include "config/node_ip.h"
 #include "etcd_store/datastore.h"
 #include "link/route_feed.h"
 #include "port/data_disk.h"
@@ -34,11 +37,11 @@
 
 const struct config_key config_keys[] = {
     {"", .type = CONFIG_OBJECT, .check = config_check_whole},
-    {"name", .type = CONFIG_TEXT, .fixed = true, KEEP(name), .ok = config_name_ok,
-     .expected = "a DNS label: lower-case letters, digits and '-', at most 63 characters",
+    {"name", .type = CONFIG_TEXT, .fixed = true, KEEP(name), .ok = config_node_name_ok,
+     .expected = CONFIG_NODE_NAME_EXPECTED,
      .default_text = "its stored name, else from DHCP or hardware; on a Linux host, its host name",
      .description =
-         "node name: a DNS label (lower-case letters, digits and `-`, up to 63 characters)"},
+         "node name: a lower-case host name, which may be fully qualified; up to 63 characters"},
     {"endpoint", .type = CONFIG_TEXT, .restarts = RESTART(KEYS) | RESTART(CONTROL) | RESTART_FRONTS,
      KEEP(endpoint), .ok = config_endpoint_ok, .expected = "HOST:PORT",
      .default_text = "the virtual IP, else the node's address",
@@ -58,9 +61,10 @@ const struct config_key config_keys[] = {
     {"join.endpoints", .type = CONFIG_LIST, .default_text = "discovered on the LAN by mDNS",
      .description = "up to 8 API servers of the cluster to join, tried in order"},
     {"join.endpoints[]", .type = CONFIG_TEXT, .ok = config_endpoint_ok, .expected = "HOST:PORT"},
-    {"join.token", .type = CONFIG_ANY, KEEP(join_token), .secret = ROLE_SOCKET_TOKEN,
+    {"join.token", .type = CONFIG_ANY, .all_text = true, KEEP(join_token),
+     .secret = ROLE_SOCKET_TOKEN,
      .description = "bootstrap token; needed until the node has joined"},
-    {"join.ca_hash", .type = CONFIG_ANY,
+    {"join.ca_hash", .type = CONFIG_ANY, .all_text = true,
      .default_text = "none: the token's signature authenticates the cluster",
      .description = "hash of the CA's public key, in the format of kubeadm's "
                     "`--discovery-token-ca-cert-hash`"},
@@ -129,7 +133,8 @@ const struct config_key config_keys[] = {
     {"boot_partition.imported[]", .type = CONFIG_TEXT},
 
     {"install", .type = CONFIG_OBJECT, .fixed = true, KEEP(install)},
-    {"install.disk", .type = CONFIG_ANY, .required = true, .check = config_check_disk_selector,
+    {"install.disk", .type = CONFIG_ANY, .all_text = true, .required = true,
+     .check = config_check_disk_selector,
      .expected = "the path of a disk, or a mapping with path, size, model or serial",
      .default_text = "the node runs from the disk that it booted from",
      .description = "disk that the appliance installs itself to: a path, or a mapping with any of "
@@ -138,6 +143,8 @@ const struct config_key config_keys[] = {
      .description = "erase that disk even if it holds data or another Keelson node"},
 
     NETWORK_ROWS,
+
+    NODE_ROWS,
 
     {"cloud", .type = CONFIG_OBJECT, .restarts = RESTART(NODE)},
     {"cloud.provider", .type = CONFIG_TEXT, ONE_OF("none", "external"), .default_text = "`none`",
@@ -285,7 +292,8 @@ const struct config_key config_keys[] = {
      .default_text = "none",
      .description = "up to 32 [data disks](../storage/data-disks.md) for local volumes, by name"},
     {"storage.data_disks.*", .type = CONFIG_OBJECT, .check = config_check_data_disk},
-    {"storage.data_disks.*.disk", .type = CONFIG_ANY, .check = config_check_disk_selector,
+    {"storage.data_disks.*.disk", .type = CONFIG_ANY, .all_text = true,
+     .check = config_check_disk_selector,
      .description = "on the appliance, selects the disk as `install.disk` does. It is formatted if "
                     "it is blank"},
     {"storage.data_disks.*.wipe", .type = CONFIG_TEXT, .ok = config_wipe_code_ok,
@@ -362,6 +370,7 @@ const struct config_key config_keys[] = {
      KEEP(fronts), .min = 1, .max = ROLE_FRONTS, .default_text = "one per two CPUs",
      .description =
          "number of API frontend processes, which accept connections and terminate TLS: 1 to 4"},
+    CERT_SANS_ROWS,
     {"api.web_console", .type = CONFIG_BOOL, .restarts = RESTART_FRONTS | RESTART(CONTROL),
      KEEP(web_console), .default_text = "`true`",
      .description = "serve the web console at `/ui/`, and accept its login links and sessions"},
@@ -511,6 +520,8 @@ const struct config_key config_keys[] = {
                     "`nq` or `mh`"},
 
     PODS_ROWS,
+
+    MANIFESTS_ROWS,
 
     {0},
 };

@@ -30,6 +30,7 @@ struct config_value {
     const struct json *json; /* a failing check may point this at the offending part */
     struct config *config;   /* as parsed so far */
     struct arena *arena;     /* of the tree */
+    bool tolerated;          /* a failing check sets this for a mistake of config.tolerated */
     struct err scratch;      /* buffer for a formatted message */
 };
 
@@ -38,6 +39,7 @@ struct config_key {
     enum config_type type;
     const char *former; /* the last path component in earlier releases; still accepted */
     bool required;      /* if the enclosing object is present */
+    bool all_text;      /* CONFIG_ANY: each scalar in it is text */
     int64_t min, max;   /* of a number, a text's bytes, or a list's or map's size; max 0: none */
     const char *const *choices;  /* a text's enumerated values (CONFIG_CHOICES) */
     bool (*ok)(struct str text); /* validates a text, or each name of a map */

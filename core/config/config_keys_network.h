@@ -94,6 +94,17 @@
          .max = 10000,                                                                             \
          .default_text = "`100`",                                                                  \
          .description = "link monitoring interval in milliseconds"},                               \
+        {"network.node_ip",                                                                        \
+         .type = CONFIG_TEXT,                                                                      \
+         .restarts = RESTART(LEASE) | RESTART(NODE),                                               \
+         KEEP(node_ip),                                                                            \
+         .ok = node_ip_ok,                                                                         \
+         .expected =                                                                               \
+             "an IP address or a CIDR, or one of each IP family with a comma between them",        \
+         .default_text =                                                                           \
+             "on the first interface that is listed, else on that of the default route",           \
+         .description = "the [node IP](../networking/host-network.md#choose-the-node-ip), by "     \
+                        "address or CIDR; also on a Linux host"},                                  \
         {"network.dns",                                                                            \
          .type = CONFIG_LIST,                                                                      \
          .restarts = RESTART(LEASE),                                                               \

@@ -5,7 +5,9 @@
 #include "base/str_buffer.h"
 #include "codec/quantity.h"
 #include "codec/yaml/yaml.h"
+#include "config/config_check.h"
 #include "config/config_cluster.h"
+#include "config/config_manifests.h"
 
 enum { WORDS_BYTES = 400, KEY_LIST_BYTES = 300, PATH_BYTES = 128 };
 
@@ -14,12 +16,21 @@ struct reading {
     struct config *config;
     const struct json *culprit; /* after a failure */
     struct err *expected;
+    const struct json *tolerated; /* the value that config.tolerated is about */
 };
 
 static int wrong(struct reading *r, const struct json *v, const char *expected)
 {
     r->culprit = v;
     return err_set(r->expected, E_INVALID, "expected %s", expected);
+}
+
+static void tolerate(struct reading *r, const struct json *v, const char *expected)
+{
+    if (r->tolerated)
+        return;
+    r->tolerated = v;
+    err_set(&r->config->tolerated.problem, E_INVALID, "expected %s", expected);
 }
 
 /* The name of `row` within `object`; NULL when it is no member of it. */
@@ -47,6 +58,45 @@ static const struct config_key *row_within(const struct config_key *k, struct st
     ASSERT(k->type == CONFIG_OBJECT);
     return NULL;
 }
+
+/* ---- YAML ---- */
+
+static bool is_number_or_bool(const struct json *v)
+{
+    return json_is(v, JSON_INT) || json_is(v, JSON_DOUBLE) || json_is(v, JSON_BOOL);
+}
+
+/* v and `untyped` are the same part of the two trees. Parts that have no row are left to fail. */
+static void restore_spelling(const struct config_key *k, struct json *v, const struct json *untyped)
+{
+    if (is_number_or_bool(v) && json_is(untyped, JSON_STRING) &&
+        (k->type == CONFIG_TEXT || k->all_text)) {
+        v->type = JSON_STRING;
+        v->string = untyped->string;
+    }
+    if (!k->all_text && k->type != CONFIG_OBJECT && k->type != CONFIG_LIST && k->type != CONFIG_MAP)
+        return;
+    const struct json *same = json_first(untyped);
+    for (struct json *part = json_first(v); part && same; part = part->next, same = same->next) {
+        const struct config_key *row = k->all_text ? k : row_within(k, part->key);
+        if (row)
+            restore_spelling(row, part, same);
+    }
+}
+
+int config_parse_yaml(struct arena *a, struct str text, struct json **ret_root,
+                      struct yaml_marks *marks, struct err *err)
+{
+    struct json *root, *untyped;
+    int rc = yaml_parse(a, text, NULL, &root, marks, err);
+    if (rc < 0 || (rc = yaml_parse_untyped(a, text, &untyped, err)) < 0)
+        return rc;
+    restore_spelling(config_keys, root, untyped);
+    *ret_root = root;
+    return 0;
+}
+
+/* ---- validation ---- */
 
 static const char *list_choices(const char *const *choices, char words[WORDS_BYTES])
 {
@@ -227,15 +277,25 @@ static int read_value(struct reading *r, const struct config_key *k, struct json
 {
     char words[WORDS_BYTES], *member = k->size ? (char *)r->config + k->offset : NULL;
     bool has_parts = k->type == CONFIG_OBJECT || k->type == CONFIG_LIST || k->type == CONFIG_MAP;
+    const bool fraction = k->type == CONFIG_BYTES && config_is_fraction(json_str(v));
+    if (k->type == CONFIG_TEXT && is_number_or_bool(v)) { /* kubectl has lost its spelling */
+        r->culprit = v;
+        return err_set(r->expected, E_INVALID, "expected %s" CONFIG_QUOTES_HINT,
+                       expectation(k, words));
+    }
     if (!take(k, v, member))
-        return wrong(r, v, expectation(k, words));
+        return wrong(r, v, fraction ? CONFIG_FRACTION_EXPECTED : expectation(k, words));
+    if (fraction)
+        tolerate(r, v, CONFIG_FRACTION_EXPECTED);
     int rc = has_parts ? read_parts(r, k, v) : 0;
     if (rc < 0)
         return rc;
     struct config_value value = {.json = v, .config = r->config, .arena = r->arena};
     const char *expected = k->check ? k->check(&value) : NULL;
-    if (expected)
+    if (expected && !value.tolerated)
         return wrong(r, value.json ? value.json : v, expected);
+    if (expected)
+        tolerate(r, value.json, expected);
     /* A check may have filled the member in a form of its own. */
     return has_parts && member && !member[0] ? keep_json(r, v, member, k->size) : 0;
 }
@@ -305,6 +365,8 @@ int config_read_tree(struct arena *a, struct json *root, struct config *c,
     fault->field[0] = 0;
     if (rc < 0)
         config_fault_locate(fault, root, r.culprit);
+    else if (r.tolerated)
+        config_fault_locate(&c->tolerated, root, r.tolerated);
     return rc;
 }
 
@@ -314,7 +376,21 @@ static int read_file(struct reading *r, struct json *root)
     struct config_value value = {.json = root, .config = r->config, .arena = r->arena};
     int rc = read_root(r, root);
     const char *expected = rc == 0 ? config_check_file(&value) : NULL;
+    if (rc == 0 && !expected)
+        expected = config_check_manifest_contents(&value);
     return expected ? wrong(r, value.json, expected) : rc;
+}
+
+/* Puts the place of a value before the message. */
+static int locate(const char *file, const struct yaml_marks *marks, const struct json *v,
+                  struct err expected, struct err *err)
+{
+    const struct yaml_mark *m = yaml_mark_of(marks, v);
+    char name[80] = "";
+    if (v->key.n)
+        str_shorten_format(name, sizeof name, "'%.60s': ", v->key.p);
+    return err_set(err, E_INVALID, "%s: line %u, column %u: %s%s", file, m ? m->line : 0,
+                   m ? m->column : 0, name, expected.text);
 }
 
 int config_read_text(struct arena *a, const char *file, struct str text, struct config *c,
@@ -324,19 +400,15 @@ int config_read_text(struct arena *a, const char *file, struct str text, struct 
     struct reading r = {.arena = a, .config = c, .expected = &expected};
     struct yaml_marks marks = {0};
     struct json *root;
-    char name[80] = "";
-    int rc = yaml_parse(a, text, NULL, &root, &marks, err);
+    int rc = config_parse_yaml(a, text, &root, &marks, err);
     if (rc < 0)
         return err_wrap(err, rc, "%s", file);
-    if (read_file(&r, root) == 0) {
-        *ret_root = root;
-        return 0;
-    }
-    const struct yaml_mark *m = yaml_mark_of(&marks, r.culprit);
-    if (r.culprit->key.n)
-        str_shorten_format(name, sizeof name, "'%.60s': ", r.culprit->key.p);
-    return err_set(err, E_INVALID, "%s: line %u, column %u: %s%s", file, m ? m->line : 0,
-                   m ? m->column : 0, name, expected.text);
+    if (read_file(&r, root) < 0)
+        return locate(file, &marks, r.culprit, expected, err);
+    if (r.tolerated)
+        locate(file, &marks, r.tolerated, c->tolerated.problem, &c->tolerated.problem);
+    *ret_root = root;
+    return 0;
 }
 
 int config_parse(const char *file, struct str text, struct config *ret_config, struct err *err)

@@ -4,6 +4,7 @@
 #include "config/config_capacity.h"
 #include "config/config_cluster.h"
 #include "config/config_layers.h"
+#include "config/config_manifests.h"
 #include "config/config_mtu.h"
 
 /* It is too large for the stack, and holds secrets. */
@@ -27,12 +28,18 @@ static int check(struct arena *a, const struct json *config, bool cluster_wide,
     int rc = config_layer_read(a, tree, c, fault);
     if (rc < 0)
         return rc;
+    if (c->tolerated.problem.code) {
+        *fault = c->tolerated;
+        return -E_INVALID;
+    }
     if (audit_policy_check_keys(json_path(tree, "api.audit_policy"), &fault->problem) < 0) {
         STR_MUST_COPY(fault->field, sizeof fault->field, STR("api.audit_policy"));
         return -E_INVALID;
     }
     struct config_value value = {.json = tree};
     const char *expected = config_cluster_conflict(&value, cluster);
+    if (!expected)
+        expected = config_check_manifest_contents(&value);
     if (expected) {
         config_fault_locate(fault, tree, value.json);
         return err_set(&fault->problem, E_INVALID, "expected %s", expected);

@@ -13,6 +13,9 @@
 #include "base/str_buffer.h"
 #include "config/config.h"
 #include "config/config_sources.h"
+#include "config/node_ip.h"
+#include "kernel-glue/netlink/netlink.h"
+#include "kernel-glue/netlink/route.h"
 #include "port/file.h"
 
 static bool usable(const struct net_addr *a)
@@ -85,19 +88,53 @@ static enum address_class classify(const struct ifaddrs *all, const struct ifadd
     return IPV4;
 }
 
-static void read_addresses(const struct cluster_net *c, bool guessed, const struct net_addr *but, struct machine_net *n)
+static bool has_address(const struct machine_net *n, const struct net_addr *a)
+{
+    for (size_t i = 0; i < n->addr_count; i++)
+        if (net_addr_same_ip(&n->addrs[i], a))
+            return true;
+    return false;
+}
+
+struct address_query {
+    const struct cluster_net *cluster;
+    bool guessed; /* the cluster's CIDRs are */
+    struct net_addr but;
+    struct node_ip selected;     /* these are added in any class */
+    char link[CONFIG_INTERFACE]; /* its addresses come first in their class; or "" */
+    char first_link[CONFIG_INTERFACE]; /* set to that of the first address */
+};
+
+static void add_address(struct address_query *q, const struct ifaddrs *i, struct machine_net *n)
+{
+    const struct net_addr a = from_kernel(i->ifa_addr);
+    if (n->addr_count == MACHINE_MAX_ADDRS || net_addr_same_ip(&a, &q->but) || has_address(n, &a))
+        return;
+    if (!n->addr_count)
+        STR_MUST_FORMAT(q->first_link, sizeof q->first_link, "%s", i->ifa_name);
+    n->addrs[n->addr_count++] = a;
+}
+
+static void read_addresses(struct address_query *q, struct machine_net *n)
 {
     struct ifaddrs *list = NULL;
+    bool has_ipv4 = false;
     if (getifaddrs(&list) < 0)
         return;
+    for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
+        const struct net_addr a = from_kernel(i->ifa_addr);
+        if (node_ip_matches(&q->selected, &a) && classify(list, i, q->cluster) != UNUSABLE)
+            add_address(q, i, n);
+    }
     for (enum address_class class = IPV4; class <= IPV6; class++) {
-        if ((class != IPV6 && n->addr_count) || (class == IN_PODS && !guessed))
+        if ((class != IPV6 && has_ipv4) || (class == IN_PODS && !q->guessed))
             continue;
-        for (const struct ifaddrs *i = list; i && n->addr_count < MACHINE_MAX_ADDRS; i = i->ifa_next) {
-            const struct net_addr a = from_kernel(i->ifa_addr);
-            if (classify(list, i, c) == class && !net_addr_same_ip(&a, but))
-                n->addrs[n->addr_count++] = a;
-        }
+        for (int any_link = 0; any_link < 2; any_link++)
+            for (const struct ifaddrs *i = list; i; i = i->ifa_next)
+                if ((any_link || cstr_eq(i->ifa_name, q->link)) && classify(list, i, q->cluster) == class)
+                    add_address(q, i, n);
+        for (size_t i = 0; i < n->addr_count; i++)
+            has_ipv4 |= n->addrs[i].family == 4;
     }
     freeifaddrs(list);
 }
@@ -148,11 +185,62 @@ static void read_resolvers(struct machine_net *n)
         read_resolv_conf("/run/systemd/resolve/resolv.conf", n);
 }
 
-void machine_net_of_node(const struct role_start *start, struct machine_net *ret_net)
+static void find_default_link(char name[CONFIG_INTERFACE])
 {
+    struct err err = {0};
+    int fd, index;
+    name[0] = 0;
+    if (netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, &err) < 0)
+        return;
+    if (route_default_link(fd, &index, &err) < 0 || !if_indextoname((unsigned)index, name))
+        name[0] = 0;
+    close(fd);
+}
+
+/* Sets q->link. False: the stored interface is unknown or has no address. It does not depend on node_ip, so
+ * that the node returns to its address when a change of that key is reverted. */
+static bool prefer_link(const char *data_dir, struct address_query *q)
+{
+    char path[START_PATH + sizeof NODE_INTERFACE_FILE], stored[2 * CONFIG_INTERFACE];
     struct machine_net n = {0};
-    read_addresses(&start->cluster, start->join.role && !start->cluster_known, &start->network.virtual_addr, &n);
-    read_resolvers(&n);
+    struct err err = {0};
+    size_t size;
+    STR_MUST_FORMAT(path, sizeof path, "%s/" NODE_INTERFACE_FILE, data_dir);
+    if (file_read(FILE_HERE, path, stored, sizeof stored, &size, NULL) < 0)
+        return false;
+    if (size && str_copy(q->link, sizeof q->link, str_trim(str_make(stored, size)))) {
+        read_addresses(q, &n);
+        if (n.addr_count && cstr_eq(q->first_link, q->link))
+            return true;
+    }
+    find_default_link(q->link);
+    if (size)
+        return false;
+    read_addresses(q, &n);
+    if (n.addr_count && file_write_atomic(FILE_HERE, path, str_of(q->first_link), 0644, &err) < 0)
+        log_warn("cannot store which interface has the node IP: %s", err.text);
+    return false;
+}
+
+void machine_note_new_node(int data_fd)
+{
+    struct err err = {0};
+    if (!file_exists(data_fd, NODE_INTERFACE_FILE) && !file_exists(data_fd, "node") && !file_exists(data_fd, "store") &&
+        file_write_atomic(data_fd, NODE_INTERFACE_FILE, STR(""), 0644, &err) < 0)
+        log_warn("the node IP may not be that of the default route: %s", err.text);
+}
+
+void machine_net_of_node(const struct role_start *start, const char *node_ip, struct host_net *ret_net)
+{
+    struct address_query q = {.cluster = &start->cluster,
+                              .guessed = start->join.role && !start->cluster_known,
+                              .but = start->network.virtual_addr};
+    struct host_net n = {.preferred = prefer_link(start->data_dir, &q)};
+    n.preferred |= node_ip[0] && node_ip_parse(str_of(node_ip), &q.selected);
+    read_addresses(&q, &n.net);
+    if (node_ip_select(node_ip, &n.net, &n.problem) < 0)
+        n.preferred = false;
+    read_resolvers(&n.net);
     *ret_net = n;
 }
 
@@ -160,15 +248,7 @@ void machine_net_of_host(const char *data_dir, struct machine_net *ret_net)
 {
     const struct cluster_net cluster = cluster_net_stored(data_dir);
     *ret_net = (struct machine_net){0};
-    read_addresses(&cluster, true, &(struct net_addr){0}, ret_net);
-}
-
-static bool has_address(const struct machine_net *n, const struct net_addr *a)
-{
-    for (size_t i = 0; i < n->addr_count; i++)
-        if (net_addr_same_ip(&n->addrs[i], a))
-            return true;
-    return false;
+    read_addresses(&(struct address_query){.cluster = &cluster, .guessed = true}, ret_net);
 }
 
 bool machine_find_overlap(const struct net_prefix *cidr, const struct machine_net *only,
@@ -234,7 +314,7 @@ void machine_keep_name(int data_fd, bool configured, char name[START_NAME])
     char stored[START_NAME + 1];
     struct err err = {0};
     size_t n;
-    bool valid = file_read(data_fd, NODE_NAME_FILE, stored, sizeof stored, &n, NULL) == 0 && config_name_ok(str_of(stored));
+    bool valid = file_read(data_fd, NODE_NAME_FILE, stored, sizeof stored, &n, NULL) == 0 && config_node_name_ok(str_of(stored));
     if (valid && cstr_eq(stored, name))
         return;
     if (valid && !configured) {

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "init/host_addresses.h"
 #include "init/machine.h"
 #include "init/supervisor.h"
 #include "port/dns_socket.h"
@@ -119,6 +120,6 @@ void supervisor_cluster_message(struct supervisor *s, enum role_id from, const s
         return;
     supervisor_cluster_rebind(s);
     if (!s->start.appliance) /* which of the host's addresses count depends on the CIDRs */
-        machine_net_of_node(&s->start, &s->start.net);
+        host_addresses_read(s);
     supervisor_restart(s, CLUSTER_ROLES | lease_if_outdated(&before, &s->start.cluster));
 }

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "config/config_sources.h"
+#include "init/host_addresses.h"
 #include "init/machine.h"
 #include "init/supervisor_int.h"
 #include "port/file.h"
@@ -91,6 +92,7 @@ static int apply(struct supervisor *s, struct imsg_in *result, bool trial, uint3
     if (s->o.reconfigured)
         *roles |= s->o.reconfigured(s->o.ctx);
     supervisor_restart(s, *roles);
+    host_addresses_select(s, config.node_ip);
     return 0;
 }
 
@@ -196,6 +198,8 @@ static bool trial_has_failed(struct supervisor *s)
     if (lease->pid && lease->status_is_own && lease->status[0]) {
         str_shorten_format(err.text, sizeof err.text, "the node had no address: %s", lease->status);
         why = err.text;
+    } else if (c->node_ip[0] && !s->start.net.addr_count) {
+        why = "no address of the host matches network.node_ip";
     } else if (check_processes(s, &err) < 0) {
         why = err.text;
     } else if (c->failure[0]) {

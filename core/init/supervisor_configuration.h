@@ -13,6 +13,7 @@
 #ifndef INIT_SUPERVISOR_CONFIGURATION_H
 #define INIT_SUPERVISOR_CONFIGURATION_H
 
+#include "config/config.h"
 #include "link/operation.h"
 
 struct supervisor;
@@ -36,7 +37,8 @@ struct supervisor_configuration {
     int running_fd, previous_fd; /* sources; -1: none */
     struct net_addr etcd_listen; /* of the socket that is bound */
     bool etcd_listen_is_flag;
-    bool has_imports; /* keelson.yaml is incomplete: see config/config_import.h */
+    char node_ip[CONFIG_NODE_IP]; /* for a Linux host; on the appliance, `lease` selects */
+    bool has_imports;             /* keelson.yaml is incomplete: see config/config_import.h */
     struct loop_timer timer, restart;
     int64_t started_ms, trial_ms;
     uint32_t restarted, watched; /* roles */

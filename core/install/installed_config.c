@@ -2,6 +2,7 @@
 #include "install/installed_config.h"
 
 #include "codec/yaml/yaml.h"
+#include "config/config.h"
 
 enum { ARENA_BYTES = 16 << 20 };
 
@@ -25,13 +26,13 @@ int installed_config(struct str text, struct buf *out, struct err *err)
     struct yaml_marks marks;
     struct json *root, *result;
     arena_init(&a, ARENA_BYTES);
-    int rc = yaml_parse(&a, text, NULL, &root, &marks, err);
+    int rc = config_parse_yaml(&a, text, &root, &marks, err);
     if (rc < 0)
         return err_wrap(err, rc, "keelson.yaml");
     const struct yaml_mark *key = yaml_mark_of(&marks, json_get(root, "install"));
     remove_lines(text, key ? key->line : 0, out);
     json_remove(root, "install");
-    if (!json_count(root) || yaml_parse(&a, buf_str(out), NULL, &result, NULL, NULL) < 0 ||
+    if (!json_count(root) || config_parse_yaml(&a, buf_str(out), &result, NULL, NULL) < 0 ||
         !json_equal(root, result)) {
         buf_clear(out);
         yaml_write(out, root);

@@ -76,8 +76,11 @@ void nocloud_note_ignored(struct buf *notes, const char *where, const struct jso
 static int parse(struct conversion *c, enum nocloud_file file, struct json **ret_root)
 {
     struct json *root = NULL;
-    int rc =
-        c->files[file].n ? yaml_parse(&c->arena, c->files[file], NULL, &root, NULL, c->err) : 0;
+    const struct str text = c->files[file];
+    int rc = 0;
+    if (text.n)
+        rc = file == NOCLOUD_USER_DATA ? config_parse_yaml(&c->arena, text, &root, NULL, c->err)
+                                       : yaml_parse(&c->arena, text, NULL, &root, NULL, c->err);
     if (rc == 0 && json_absent(root) && !(root = json_new(&c->arena, JSON_OBJECT)))
         rc = err_set(c->err, E_NOMEM, "out of memory");
     if (rc == 0 && !json_is(root, JSON_OBJECT))

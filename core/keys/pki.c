@@ -6,6 +6,7 @@
 #include "base/identities.h"
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "codec/json.h"
 #include "codec/pem.h"
 #include "keys/secret_buf.h"
 
@@ -200,6 +201,16 @@ static void add_machine(struct cert_profile *p, const struct pki_subject *s)
         add_ip(p, &s->net->addrs[i]);
 }
 
+static void add_sans(struct cert_profile *p, const struct pki_subject *s)
+{
+    struct net_addr ip;
+    for (const struct json *e = json_first(s->sans); e; e = e->next)
+        if (net_addr_parse(json_str(e), false, &ip) == 0)
+            add_ip(p, &ip);
+        else
+            add_dns(p, json_cstr(e));
+}
+
 /* host, api_name: room for names, which the profile keeps pointing to. */
 static void fill_front(struct cert_profile *p, const struct pki_subject *s, char host[START_ENDPOINT],
                        char api_name[CLUSTER_API_NAME_BYTES])
@@ -227,6 +238,7 @@ static void fill_front(struct cert_profile *p, const struct pki_subject *s, char
     }
     if (s->virtual_addr.family)
         add_ip(p, &s->virtual_addr);
+    add_sans(p, s);
     add_machine(p, s);
 }
 
@@ -373,6 +385,32 @@ static const char *why_not(enum keys_signer signer, const struct csr_info *info,
         return names ? NULL : "a serving certificate needs a DNS name or an IP address";
     default: return "there is no such signer";
     }
+}
+
+int pki_check_not_api(const struct pki_subject *api, struct str csr_pem, struct err *err)
+{
+    CLEANUP_FREE struct csr_info *info = mem_zalloc(sizeof *info);
+    struct cert_profile own = {0};
+    char text[NET_ADDR_TEXT];
+    const char *taken = NULL;
+    const struct str host = str_make(api->endpoint, strcspn(api->endpoint, ":"));
+    const int rc = info ? csr_parse(csr_pem, info, err) : err_set(err, E_NOMEM, "out of memory");
+    if (rc < 0)
+        return rc;
+    add_sans(&own, api);
+    for (size_t i = 0; i < info->dns_count; i++) {
+        /* Earlier releases let a worker have the endpoint's name, but none of theirs had a dot. */
+        if (str_eq_nocase(host, str_of(info->dns[i])) && strchr(info->dns[i], '.'))
+            taken = info->dns[i];
+        for (size_t n = 0; n < own.dns_count; n++)
+            if (str_eq_nocase(str_of(own.dns[n]), str_of(info->dns[i])))
+                taken = info->dns[i];
+    }
+    for (size_t i = 0; i < info->ip_count; i++)
+        for (size_t n = 0; n < own.ip_count; n++)
+            if (net_addr_same_ip(&own.ips[n], &info->ips[i]))
+                taken = net_addr_format(&info->ips[i], false, text);
+    return taken ? err_set(err, E_FORBIDDEN, "%s belongs to the API server, by endpoint or api.cert_sans", taken) : 0;
 }
 
 int pki_grant(const struct pki_ca *ca, enum keys_signer signer, struct str csr_pem, unsigned usage, int64_t seconds,

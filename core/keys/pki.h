@@ -26,6 +26,8 @@ int pki_ca_make_successor(const struct pki_ca *previous, const char *name, int64
 int pki_ca_parse(struct str pem, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
 void pki_ca_done(struct pki_ca *ca);
 
+struct json;
+
 struct pki_subject { /* what the profiles fill in */
     const char *node_name;
     const struct machine_net *net;
@@ -33,6 +35,7 @@ struct pki_subject { /* what the profiles fill in */
     struct net_addr virtual_addr; /* family 0: none */
     uint64_t member; /* KEYS_PEER: id of the replica */
     const struct cluster_net *cluster; /* KEYS_FRONT_SERVING */
+    const struct json *sans; /* likewise: api.cert_sans, or NULL */
 };
 /* Appends the certificate of a role's public key. *ret_not_after_s: when it ends. */
 int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct pki_subject *subject,
@@ -43,6 +46,10 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
  * such a subject, names and usages (enum keys_usage). -E_FORBIDDEN with why. */
 int pki_grant(const struct pki_ca *ca, enum keys_signer signer, struct str csr_pem, unsigned usage,
               int64_t seconds, int64_t now_s, struct buf *out, struct err *err) MUST_CHECK;
+
+/* -E_FORBIDDEN if a request has a name or address that the owner has given the API: a node with such a
+ * certificate would pass for it. */
+int pki_check_not_api(const struct pki_subject *api, struct str csr_pem, struct err *err) MUST_CHECK;
 
 /* Appends a certificate of system:masters for 30 days. Its user is named after the key, so no
  * earlier revocation covers it. */

@@ -109,6 +109,11 @@ static const struct operation operations[OPERATION__COUNT] = {
                                          .on_host = true,
                                          .exclusive = true,
                                          .limit_s = 60},
+    [OPERATION_MANIFESTS] = {.name = "manifests",
+                             .callers = CALLER(CONTROL),
+                             .on_host = true,
+                             .with_sources = true,
+                             .limit_s = 60},
 
     /* Encryption at rest */
     [OPERATION_ENCRYPTION_STATUS] = {.name = "encryption-status",

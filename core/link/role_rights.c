@@ -30,7 +30,7 @@ static const struct confine rights[ROLE__COUNT] = {
     [ROLE_CONTROL] = {.uid = UID_FIRST + 2,
                       .syscalls = SYSCALLS_FILES | SYSCALLS_THREADS | SYSCALLS_SYSINFO |
                                   SYSCALLS_SERVER | SYSCALLS_CONNECT | SYSCALLS_UDP |
-                                  SYSCALLS_NETLINK,
+                                  SYSCALLS_NETLINK | SYSCALLS_MEMFD,
                       .paths = PATHS_CA_BUNDLE | PATHS_RESOLVER | PATHS_TIME_ZONES},
     [ROLE_FRONT] = FRONT(3),
     [ROLE_FRONT2] = FRONT(8),

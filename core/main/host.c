@@ -245,7 +245,7 @@ static void stored_loaded(void *ctx, const char *problem)
         fail(h, err.text);
         return;
     }
-    machine_net_of_node(&h->sup.start, &h->sup.start.net);
+    host_addresses_read(&h->sup);
     if (file[0])
         restore(h, file);
     else
@@ -256,6 +256,7 @@ static void go(struct host *h)
 {
     struct err err = {0};
     set_api(&h->start);
+    machine_note_new_node(h->data_fd);
     machine_keep_name(h->data_fd, h->named, h->start.node_name);
     h->sup.start = h->start;
     h->sup.configuration.etcd_listen = h->etcd;
@@ -350,6 +351,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
     }
     config_apply(&c, &h->start);
     h->named = c.name[0];
+    memcpy(h->sup.configuration.node_ip, c.node_ip, sizeof c.node_ip);
     if (!h->etcd.family)
         h->etcd = c.etcd_listen;
     STR_MUST_FORMAT(h->config_restore, sizeof h->config_restore, "%s", c.restore);

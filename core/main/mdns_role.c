@@ -138,7 +138,7 @@ static void set_host(struct mdns_service *s, const struct mdns_role *r)
     char text[REACH_CA_HASH + START_NAME];
     STR_MUST_FORMAT(text, sizeof text, "%s %s", r->ca_hash, r->env->start.node_name);
     sha256_of(str_of(text), digest);
-    STR_MUST_FORMAT(s->host, sizeof s->host, "%.50s-%02x%02x%02x%02x", r->env->start.node_name, digest[0], digest[1], digest[2],
+    STR_MUST_FORMAT(s->host, sizeof s->host, "%.50s-%02x%02x%02x%02x", s->instance, digest[0], digest[1], digest[2],
                     digest[3]);
 }
 
@@ -147,6 +147,7 @@ static void begin(void *ctx)
     struct mdns_role *r = ctx;
     struct net_addr addrs[MACHINE_MAX_ADDRS];
     struct multicast_link found[MULTICAST_LINKS];
+    const char *name = r->env->start.node_name;
     close_all(r);
     size_t count = r->ca_hash[0] ? multicast_links(addrs, serving_addrs(&r->env->start, addrs), found) : 0;
     for (; r->count < count; r->count++) {
@@ -155,7 +156,7 @@ static void begin(void *ctx)
             .port = r->env->start.listen.port, .member = r->member, .peer_port = r->env->start.peers.port};
         uint32_t seed;
         crypto_random(&seed, sizeof seed);
-        STR_MUST_FORMAT(s.instance, sizeof s.instance, "%s", r->env->start.node_name);
+        STR_MUST_FORMAT(s.instance, sizeof s.instance, "%.*s", (int)strcspn(name, "."), name);
         STR_MUST_FORMAT(s.ca_hash, sizeof s.ca_hash, "%s", r->ca_hash);
         set_host(&s, r);
         for (; s.addr_count < found[r->count].addr_count && s.addr_count < MDNS_ADDRS; s.addr_count++)

@@ -317,15 +317,6 @@ static int copy_options(struct node *n, const struct node_options *o)
         n->o.max_pods = LIMIT_PODS_PER_NODE;
     if (!n->o.kubelet_port)
         n->o.kubelet_port = 10250;
-    size_t count = 0;
-    while (o->labels && o->labels[count])
-        count++;
-    const char **labels = arena_alloc(&node_private(n)->strings, (count + 1) * sizeof *labels);
-    for (size_t i = 0; labels && i < count; i++)
-        labels[i] = keep(n, o->labels[i]);
-    if (labels)
-        labels[count] = NULL;
-    n->o.labels = labels;
     return node_private(n)->strings.failed ? -E_NOMEM : 0;
 }
 

@@ -48,7 +48,6 @@ struct node_options {
     size_t resolver_count;
     struct resolve_source names; /* for the names of NFS servers */
     const char *search; /* the machine's search domains, space-separated, or "" */
-    const char *const *labels; /* "key=value", NULL-terminated, added at registration; or NULL */
 
     const struct tls_config *identity; /* as a client of other nodes; outlives the node; or NULL */
     struct tls_context *serving; /* server, TLS_PEER_OPTIONAL, trusting the cluster's CA */

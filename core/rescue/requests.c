@@ -293,7 +293,7 @@ static void fail_too_large(struct request *q)
 {
     fail(q, -E_TOO_LARGE,
          q->route->serve == restore ? "a batch of values must be smaller than 2 MiB"
-                                    : "keelson.yaml must be smaller than 256 KiB");
+                                    : "keelson.yaml must be smaller than 768 KiB");
 }
 
 static void on_begin(void *server_ctx, struct http_request *http, const struct http_head *head)

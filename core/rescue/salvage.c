@@ -1,7 +1,6 @@
 /* See salvage.h. */
 #include "rescue/salvage.h"
 
-#include "codec/yaml/yaml.h"
 #include "config/config.h"
 
 enum { ARENA_MAX_BYTES = 128 * CONFIG_FILE_MOST, MEMBERS_MAX = 32 };
@@ -49,7 +48,7 @@ static bool next_entry(struct str *rest, struct str *ret_line, struct str *ret_e
 static struct json *parse_mapping(struct arena *a, struct str text)
 {
     struct json *root;
-    bool parsed = yaml_parse(a, text, NULL, &root, NULL, NULL) == 0;
+    bool parsed = config_parse_yaml(a, text, &root, NULL, NULL) == 0;
     return parsed && json_is(root, JSON_OBJECT) ? root : NULL;
 }
 

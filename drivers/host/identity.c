@@ -106,7 +106,7 @@ static int read_identity(int state_fd, struct host_identity *ret_identity, struc
         return err_set(err, E_CORRUPT, "the file 'identity' of the state partition is missing");
     if (rc < 0)
         return rc;
-    if (sscanf(line, "%32[0-9a-f] %63[a-z0-9-]%c", id.machine_id, id.name, &end) != 3 ||
+    if (sscanf(line, "%32[0-9a-f] %63[a-z0-9.-]%c", id.machine_id, id.name, &end) != 3 ||
         strlen(id.machine_id) != HOST_MACHINE_ID_DIGITS || end != '\n')
         return err_set(err, E_CORRUPT, "the file 'identity' of the state partition is damaged");
     *ret_identity = id;

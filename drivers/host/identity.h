@@ -29,7 +29,7 @@ struct host_identity {
 struct host_identity_sources {
     int state_fd;
     int sys_fd;                  /* the directory /sys */
-    const char *configured_name; /* a DNS label, or "" */
+    const char *configured_name; /* a host name, or "" */
     const char *dhcp_name;       /* a DNS label, or ""; NULL while DHCP has not had its turn */
 };
 

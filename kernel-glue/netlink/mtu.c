@@ -76,7 +76,7 @@ static int find_way_out(int fd, unsigned char family, struct way_out *w, struct 
     return rc;
 }
 
-int route_default_mtu(int fd, uint32_t *ret_mtu, struct err *err)
+int route_default_link(int fd, int *ret_index, struct err *err)
 {
     struct way_out w = {0};
     int rc = find_way_out(fd, AF_INET, &w, err);
@@ -84,7 +84,15 @@ int route_default_mtu(int fd, uint32_t *ret_mtu, struct err *err)
         rc = find_way_out(fd, AF_INET6, &w, err);
     if (rc < 0 || !w.index)
         return rc < 0 ? rc : err_set(err, E_NOT_FOUND, "there is no default route");
-    return route_link_mtu_get(fd, w.index, ret_mtu, err);
+    *ret_index = w.index;
+    return 0;
+}
+
+int route_default_mtu(int fd, uint32_t *ret_mtu, struct err *err)
+{
+    int index = 0;
+    const int rc = route_default_link(fd, &index, err);
+    return rc < 0 ? rc : route_link_mtu_get(fd, index, ret_mtu, err);
 }
 
 int route_link_mtu_get(int fd, int index, uint32_t *ret_mtu, struct err *err)

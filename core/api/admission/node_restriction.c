@@ -4,6 +4,7 @@
  * (plugin/pkg/admission/noderestriction).
  */
 
+#include "api/admission/node_restriction.h"
 #include "api/admission/pod_references.h"
 #include "api/admission/token_audience.h"
 #include "api/auth/auth.h"
@@ -124,8 +125,7 @@ static bool under(struct str domain, const char *parent)
                                  domain.p[domain.n - p.n - 1] == '.');
 }
 
-/* May a node set this one of itself? */
-static bool label_allowed(struct str key)
+bool node_restriction_allows_label(struct str key)
 {
     static const char *const known[] = {
         "kubernetes.io/hostname",
@@ -161,7 +161,7 @@ static void forbidden_labels(struct buf *out, const struct json *a, const struct
     CLEANUP_JSON_INDEX struct json_index others = json_index_of(b);
     for (const struct json *m = json_first(a); m; m = m->next) {
         const struct json *other = json_index_get(&others, m->key);
-        if (label_allowed(m->key) || (absent_only ? other != NULL : json_equal(m, other)))
+        if (node_restriction_allows_label(m->key) || (absent_only ? other != NULL : json_equal(m, other)))
             continue;
         buf_puts(out, buf_len(out) ? ", " : "");
         buf_append_str(out, m->key);

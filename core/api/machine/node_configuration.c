@@ -38,6 +38,12 @@ static void warn(struct write *w, const struct configuration_traits *traits)
     if (!json_absent(json_get(api, "audit_webhook")) && json_absent(json_get(api, "audit_policy")))
         request_warn(w->r, "spec.config.api.audit_webhook: no events are sent unless keelson.yaml "
                            "or a NodeConfiguration also sets api.audit_policy");
+    const struct json *taints = json_path(w->object, "spec.config.node.taints");
+    if (json_count(taints) && !json_equal(taints, json_path(w->old, "spec.config.node.taints")))
+        request_warn(w->r,
+                     "spec.config.node.taints: a node sets its taints only when it registers, "
+                     "so change those of existing Nodes with kubectl taint, and put those of "
+                     "a new node into its keelson.yaml");
     if (traits->addressing && store_members(w->api->store)->count == 1)
         request_warn(w->r, "spec.config.network: the only control plane node keeps new network "
                            "settings only if a request from another machine reaches its API "

@@ -29,6 +29,9 @@ struct reader {
     struct yaml_marks *marks;
     struct map anchors; /* name -> the latest struct anchor */
     bool manifest;
+    bool first_only;        /* what follows the first document is not read */
+    bool untyped;           /* values that are plain numbers and booleans stay strings */
+    struct json *documents; /* not NULL: any number of documents are appended to this array */
     uint32_t depth, max_depth, max_nodes;
     uint64_t nodes, text_bytes;
     struct err *err;
@@ -179,6 +182,8 @@ static int read_tagged(struct reader *r, const yaml_event_t *e, struct str text,
         return 0;
     if ((tag || plain) && !yaml_resolve(text, j))
         return fail(r, E_SYNTAX, e->start_mark, "%.20s cannot be written as JSON", text.p);
+    if (r->untyped && !tag && j->type != JSON_NULL)
+        *j = (struct json){.type = JSON_STRING, .string = text};
     bool good = !tag || (cstr_eq(tag, YAML_BOOL_TAG) && j->type == JSON_BOOL) ||
                 (cstr_eq(tag, YAML_NULL_TAG) && j->type == JSON_NULL) ||
                 (cstr_eq(tag, YAML_INT_TAG) && j->type == JSON_INT) ||
@@ -303,7 +308,10 @@ static int read_pair(struct reader *r, struct mapping *map, bool *ret_end)
         goto done_key;
     bool is_merge = k.type == YAML_SCALAR_EVENT && k.data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
                     cstr_eq((const char *)k.data.scalar.value, "<<");
+    const bool untyped = r->untyped;
+    r->untyped = false; /* keys are the same either way */
     rc = read_node(r, &k, &key);
+    r->untyped = untyped;
     r->nodes--; /* a key is not a value */
     rc = rc ? rc : key_text(r, key, k.start_mark, &text);
     rc = rc ? rc : next_event(r, &v);
@@ -380,6 +388,10 @@ static int read_document(struct reader *r, yaml_event_t *e, struct json **root)
     int rc = read_node(r, e, &found);
     if (rc || found->type == JSON_NULL)
         return rc;
+    if (r->documents) {
+        append_to(r->documents, found);
+        return 0;
+    }
     if (*root)
         return fail(r, E_SYNTAX, e->start_mark,
                     "only one document is expected, but a second begins here: send each separately");
@@ -397,7 +409,8 @@ static int read_stream(struct reader *r, struct json **ret)
         int rc = next_event(r, &e);
         if (rc)
             return rc;
-        bool end = e.type == YAML_STREAM_END_EVENT;
+        bool end = e.type == YAML_STREAM_END_EVENT ||
+                   (e.type == YAML_DOCUMENT_END_EVENT && r->first_only && root);
         bool marker = end || e.type == YAML_STREAM_START_EVENT ||
                       e.type == YAML_DOCUMENT_START_EVENT || e.type == YAML_DOCUMENT_END_EVENT;
         if (!marker)
@@ -441,6 +454,21 @@ int yaml_parse(struct arena *a, struct str text, const struct json_options *opti
     return parse(&r, options, ret_root);
 }
 
+int yaml_parse_first(struct arena *a, struct str text, const struct json_options *options,
+                     struct json **ret_root, struct yaml_marks *marks, struct err *err)
+{
+    struct reader r = {.arena = a, .text = text, .marks = marks, .first_only = true, .err = err};
+    if (marks)
+        *marks = (struct yaml_marks){0};
+    return parse(&r, options, ret_root);
+}
+
+int yaml_parse_untyped(struct arena *a, struct str text, struct json **ret_root, struct err *err)
+{
+    struct reader r = {.arena = a, .text = text, .untyped = true, .err = err};
+    return parse(&r, NULL, ret_root);
+}
+
 void yaml_make_whole_numbers_integers(struct json *j)
 {
     if (j->type == JSON_DOUBLE && j->number > -0x1p63 && j->number < 0x1p63 &&
@@ -460,4 +488,18 @@ int yaml_parse_manifest(struct arena *a, struct str text, const struct json_opti
     if (rc == 0)
         yaml_make_whole_numbers_integers(*ret_root);
     return rc;
+}
+
+int yaml_parse_manifests(struct arena *a, struct str text, struct json **ret_documents,
+                         struct err *err)
+{
+    struct reader r = {.arena = a, .text = text, .manifest = true, .err = err};
+    struct json *none;
+    r.documents = json_new(a, JSON_ARRAY);
+    const int rc = r.documents ? parse(&r, NULL, &none) : fail_memory(&r);
+    if (rc < 0)
+        return rc;
+    yaml_make_whole_numbers_integers(r.documents);
+    *ret_documents = r.documents;
+    return 0;
 }

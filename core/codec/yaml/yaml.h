@@ -30,10 +30,20 @@ const struct yaml_mark *yaml_mark_of(const struct yaml_marks *marks,
 int yaml_parse(struct arena *a, struct str text, const struct json_options *options,
                struct json **ret_root, struct yaml_marks *marks, struct err *err) MUST_CHECK;
 
+/* As yaml_parse, but what follows the first document is ignored, as kubectl does in a kubeconfig. */
+int yaml_parse_first(struct arena *a, struct str text, const struct json_options *options,
+                     struct json **ret_root, struct yaml_marks *marks, struct err *err) MUST_CHECK;
+/* The tree of yaml_parse, but numbers and booleans without a tag are the strings that spell them. */
+int yaml_parse_untyped(struct arena *a, struct str text, struct json **ret_root,
+                       struct err *err) MUST_CHECK;
+
 /* As yaml_parse, for an API object, which upstream converts to JSON text first: `<<` also replaces
  * the keys before it, 1.0 is an integer, and the bound on values is that of JSON. */
 int yaml_parse_manifest(struct arena *a, struct str text, const struct json_options *options,
                         struct json **ret_root, struct err *err) MUST_CHECK;
+/* The same for any number of documents: an array of those that have content. */
+int yaml_parse_manifests(struct arena *a, struct str text, struct json **ret_documents,
+                         struct err *err) MUST_CHECK;
 /* Turns each whole number of a tree into an integer, as that conversion does. */
 void yaml_make_whole_numbers_integers(struct json *j);
 

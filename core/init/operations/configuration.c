@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "codec/ascii.h"
 #include "config/config_capacity.h"
+#include "config/config_manifests.h"
 #include "config/config_mtu.h"
 #include "init/operations/encryption.h"
 #include "init/setup/disk_settings.h"
@@ -51,6 +52,22 @@ int operation_configuration_status(struct operation_call *call, struct err *err)
     json_set_bool(a, call->result, "addressing", sources.state == CONFIG_TRIAL_ADDRESSING);
     json_set_bool(a, call->result, "checksPods", sources.checks_pods);
     json_set_str(a, call->result, "problem", sources.problem);
+    return 0;
+}
+
+int operation_manifests(struct operation_call *call, struct err *err)
+{
+    struct config_sources sources;
+    struct config_resolved running;
+    struct json *manifests = NULL;
+    const int rc = resolve_running(call, &sources, &running, err);
+    if (rc < 0)
+        return rc;
+    struct config_value list = {.json = json_get(running.merge.tree, "manifests")};
+    const char *expected = config_manifests_parse(&list, call->arena, &manifests);
+    if (expected)
+        return err_set(err, E_INVALID, "expected %s", expected);
+    json_set(call->arena, call->result, "manifests", manifests);
     return 0;
 }
 
@@ -224,7 +241,7 @@ int operation_configuration_replace(struct operation_call *call, struct err *err
     if (file ? !json_str(file).n : !drop)
         return err_set(err, E_INVALID, "give a keelson.yaml, or drop the stored configuration");
     if (json_str(file).n >= CONFIG_FILE_MOST)
-        return err_set(err, E_TOO_LARGE, "keelson.yaml is larger than 256 KiB");
+        return err_set(err, E_TOO_LARGE, "keelson.yaml is larger than 768 KiB");
     int rc = config_sources_read(call->arena, call->input_fd, &sources, err);
     if (rc < 0)
         return rc;

@@ -22,6 +22,8 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
 /* Validates and replaces keelson.yaml, then restarts the node. Arguments, all optional: {file: the
  * new text, dropStored: discard the stored layers, dryRun}. Result: {restart}. */
 int operation_configuration_replace(struct operation_call *call, struct err *err) MUST_CHECK;
+/* Only reads, and so may run beside the others. Result: {manifests: [{name, hash, objects}]}. */
+int operation_manifests(struct operation_call *call, struct err *err) MUST_CHECK;
 
 struct cluster_net;
 struct config_transition;

@@ -45,6 +45,7 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_CONFIGURATION_CHECK] = operation_configuration_check,
     [OPERATION_CONFIGURATION_CONFIRM] = operation_configuration_confirm,
     [OPERATION_CONFIGURATION_REPLACE] = operation_configuration_replace,
+    [OPERATION_MANIFESTS] = operation_manifests,
 
     /* Encryption at rest */
     [OPERATION_ENCRYPTION_STATUS] = operation_encryption_status,

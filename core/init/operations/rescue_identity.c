@@ -112,9 +112,9 @@ static int issue(struct operation_call *call, const struct pki_ca *ca,
     struct pki_subject subject = {
         .node_name = json_path_cstr(call->arguments, "name"), .net = net, .endpoint = ""};
     buf_init(&pem, PEM_MAX_BYTES);
-    int rc = config_name_ok(str_of(subject.node_name))
+    int rc = config_node_name_ok(str_of(subject.node_name))
                  ? crypto_key_parse(json_path_str(call->arguments, "publicKey"), &key, err)
-                 : err_set(err, E_INVALID, "the node's name is not a DNS label");
+                 : err_set(err, E_INVALID, "the node's name is not a host name");
     if (rc == 0)
         rc = pki_issue(ca, KEYS_KUBELET_SERVING, &subject, key, clock_realtime_ns() / 1000000000,
                        &pem, NULL, err);

@@ -26,6 +26,8 @@ int setup_parse_config(struct setup *s, int fd, const char *file, struct err *er
     if ((rc = config_parse(file, str_make(text, n), c, err)) < 0 ||
         (rc = config_sources_apply_flags(&a, &sources, c, err)) < 0)
         return rc;
+    if (c->tolerated.problem.code)
+        log_warn("%s", c->tolerated.problem.text);
     sources.file = str_make(text, n);
     if ((rc = setup_put_sources(s->result, &sources, err)) < 0)
         return rc;

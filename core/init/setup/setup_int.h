@@ -5,7 +5,7 @@
 #include "drivers/install/raw_disk.h"
 #include "init/setup/setup.h"
 
-enum { CONFIG_TEXT_MOST = 256 * 1024 }; /* of keelson.yaml, and of admin.kubeconfig */
+enum { CONFIG_TEXT_MOST = 768 * 1024 }; /* of keelson.yaml, and of admin.kubeconfig */
 
 int setup_config_file(struct setup *s, struct err *err) MUST_CHECK;
 int setup_config_esp(struct setup *s, struct err *err) MUST_CHECK;

@@ -1,15 +1,22 @@
 /* Issues and renews the certificates of this node's processes, and signs certificate requests. */
 #include "keys/server/keys_server_int.h"
 
+static struct pki_subject subject_of(const struct keys_server *k, uint64_t member)
+{
+    const struct role_start *start = &k->env->start;
+    return (struct pki_subject){.node_name = start->node_name,
+                                .net = &start->net,
+                                .endpoint = start->endpoint,
+                                .virtual_addr = start->network.virtual_addr,
+                                .member = member,
+                                .cluster = &start->cluster,
+                                .sans = json_path(k->env->settings, "api.cert_sans")};
+}
+
 static void issue(struct keys_link *l, struct keys_issued *i)
 {
     struct keys_server *k = l->server;
-    struct pki_subject subject = {k->env->start.node_name,
-                                  &k->env->start.net,
-                                  k->env->start.endpoint,
-                                  k->env->start.network.virtual_addr,
-                                  i->member,
-                                  &k->env->start.cluster};
+    const struct pki_subject subject = subject_of(k, i->member);
     const struct pki_ca *ca = i->profile == KEYS_PEER ? &k->peer_ca : &k->ca;
     CLEANUP_BUF struct buf cert;
     struct err err = {0};
@@ -83,7 +90,10 @@ void keys_handle_grant(struct keys_link *l, const struct imsg_in *m)
         keys_reject(l, m->id, -E_SYNTAX, "malformed request for a certificate");
         return;
     }
-    int rc = pki_grant(&k->ca, (enum keys_signer)signer, csr, (unsigned)usage, (int64_t)seconds,
+    const struct pki_subject api = subject_of(k, 0);
+    int rc = signer == KEYS_SIGNER_KUBELET_SERVING ? pki_check_not_api(&api, csr, &err) : 0;
+    if (rc == 0)
+        rc = pki_grant(&k->ca, (enum keys_signer)signer, csr, (unsigned)usage, (int64_t)seconds,
                        keys_now_s(k), &cert, &err);
     if (rc < 0) {
         keys_reject(l, m->id, rc, err.text);

@@ -44,6 +44,7 @@
 #include "main/control/store_limits.h"
 #include "main/control/usage_directory.h"
 #include "main/process_metrics.h"
+#include "manifests/manifests.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 #include "port/zone_dir.h"
@@ -79,6 +80,7 @@ struct control {
     struct control_lead *lead; /* NULL: this replica does not lead */
     struct standby *standby;   /* with the API */
     struct quarantine *quarantine;
+    struct manifests *manifests;
     struct control_thresholds large;
     struct control_reach *reach;
     struct loop_task lead_task;
@@ -144,20 +146,17 @@ static void start_backups(struct control *c)
     backups_start(c->backups, &backups);
 }
 
-static void ready(struct control *c)
+static void ready(void *ctx)
 {
+    struct control *c = ctx;
     if (!c->ready) {
         role_env_ready(c->env);
         standby_enable(c->standby);
         start_backups(c);
+        c->manifests = manifests_start(c->env, c->api);
         announce(c);
     }
     c->ready = true;
-}
-
-static void lead_started(void *ctx)
-{
-    ready(ctx);
 }
 
 /* Begins or ends what the leader does. */
@@ -184,7 +183,7 @@ static void lead_check(void *ctx)
                                      .ca_pem = buf_str(&c->ca_pem),
                                      .ca_member = c->ca_member,
                                      .standby = c->standby,
-                                     .started = lead_started,
+                                     .started = ready,
                                      .failed = give_up,
                                      .ctx = c};
     int rc = control_lead_new(&o, &c->lead, &err);
@@ -672,6 +671,7 @@ void control_free(struct control *c)
     control_lead_free(c->lead);
     standby_free(c->standby);
     quarantine_free(c->quarantine);
+    manifests_free(c->manifests);
     if (c->api)
         api_front(c->api, NULL);
     own_front_close(&c->front);

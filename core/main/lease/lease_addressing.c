@@ -4,11 +4,14 @@
  * The best port with an address provides the node IP and the preferred routes. Listed interfaces
  * rank in the order of keelson.yaml. Otherwise the "home" NIC, which had the node IP before, comes
  * first, so that neither the order of drivers nor the faster DHCP server decides. It is saved in
- * the file `home`.
+ * the file `home`. A new node prefers a NIC with a default route. network.node_ip overrides all
+ * that, but only for the node IP.
  */
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
+#include "config/host_dns.h"
+#include "config/node_ip.h"
 #include "kernel-glue/netlink/managed.h"
 #include "main/lease/lease_int.h"
 #include "port/file.h"
@@ -18,6 +21,7 @@ enum {
     LEASE_WAIT_MS = 5000,   /* and then a lease */
     LISTED_WAIT_MS = 12000, /* for the first listed interface to get an address */
     FAILOVER_MS = 10000,    /* without a link, before another NIC's address replaces a NIC's */
+    NEW_NODE_MS = 600000,   /* in which a NIC with a default route replaces the first home */
     METRIC_STEP = 100,
     METRIC_NO_LINK = 10000,
     METRIC_IPV6_ADDRESS = 256, /* the kernel's defaults */
@@ -66,11 +70,26 @@ static bool is_home(const struct lease_port *p)
     return memcmp(p->link.mac, p->role->home, sizeof p->role->home) == 0;
 }
 
+static bool has_default_route(const struct lease_port *p)
+{
+    for (size_t i = 0; routable_lease(p) && i < p->lease.route_count; i++)
+        if (!p->lease.routes[i].to.bits)
+            return true;
+    return false;
+}
+
+static bool is_choosing(const struct lease_role *r)
+{
+    return automatic(r) && loop_now_ms(r->env->loop) < r->choosing_until_ms;
+}
+
 static bool better(const struct lease_port *a, const struct lease_port *b)
 {
     int primary = a->role->primary;
     if (a->config != b->config)
         return a->config < b->config;
+    if (is_choosing(a->role) && has_default_route(a) != has_default_route(b))
+        return has_default_route(a);
     if (is_home(a) != is_home(b))
         return is_home(a);
     if (a->link.index == primary || b->link.index == primary)
@@ -93,10 +112,11 @@ static bool better_one_expected(struct lease_role *r, const struct lease_port *b
     for (const struct host_interface *h = r->config.interfaces; h < best->config; h++)
         if (h->dhcp || h->address_count)
             return !lease_reached(r, r->started_ms + LISTED_WAIT_MS);
-    for (size_t i = 0; r->ports[i] != best; i++) {
+    const bool any_other = is_choosing(r) && !has_default_route(best);
+    for (size_t i = 0; i < r->port_count && (any_other || r->ports[i] != best); i++) {
         const struct lease_port *p = r->ports[i];
-        if (!lease_reached(r, p->running ? p->started_ms + LEASE_WAIT_MS
-                                         : p->carrier_ms + LINK_WAIT_MS))
+        if (!in_use(p) && !lease_reached(r, p->running ? p->started_ms + LEASE_WAIT_MS
+                                                       : p->carrier_ms + LINK_WAIT_MS))
             return true;
     }
     return false;
@@ -113,6 +133,8 @@ static void load_home(struct lease_role *r)
     if (file_read(r->dir_fd, "home", text, sizeof text, &n, NULL) == 0 &&
         hex_decode(mac, sizeof mac, str_make(text, n)) == 0)
         memcpy(r->home, mac, sizeof mac);
+    else
+        r->choosing_until_ms = INT64_MAX;
 }
 
 void lease_home_save(struct lease_role *r)
@@ -127,13 +149,17 @@ void lease_home_save(struct lease_role *r)
         log_warn("cannot save which NIC has the node IP: %s", err.text);
 }
 
-/* A NIC stays home as long as it has a lease, with or without a link. */
+/* A NIC stays home as long as it has a lease, with or without a link. The /30 without a
+ * router that a BMC leases never makes one home. */
 static void set_primary(struct lease_role *r, const struct lease_port *p)
 {
     r->primary = p->link.index;
     if (!automatic(r) || !r->home_loaded || is_home(p) ||
-        (is_home(r->ports[0]) && r->ports[0]->state != LEASE_NONE))
+        (is_home(r->ports[0]) && r->ports[0]->state != LEASE_NONE) ||
+        (p->lease.address.bits >= 30 && !has_default_route(p)))
         return;
+    if (is_choosing(r))
+        r->choosing_until_ms = loop_now_ms(r->env->loop) + (has_default_route(p) ? 0 : NEW_NODE_MS);
     memcpy(r->home, p->link.mac, sizeof r->home);
     r->home_unsaved = true;
 }
@@ -213,50 +239,17 @@ static void add_routes(struct plan *plan, const struct lease_port *p, uint32_t m
     }
 }
 
-static void add_resolver(struct machine_net *net, const struct net_addr *addr)
-{
-    for (size_t i = 0; i < net->resolver_count; i++)
-        if (net_addr_same_ip(&net->resolvers[i], addr))
-            return;
-    if (net->resolver_count < MACHINE_MAX_RESOLVERS)
-        net->resolvers[net->resolver_count++] = *addr;
-}
-
-static void add_domain(struct machine_net *net, struct str domain)
-{
-    struct str rest = str_of(net->search), known;
-    size_t used = rest.n;
-    while (str_split(&rest, ' ', &known))
-        if (str_eq(known, domain))
-            return;
-    if (domain.n && !str_append(net->search, sizeof net->search, "%s" STR_FMT, used ? " " : "",
-                                STR_ARG(domain))) {
-        net->search[used] = 0;
-        log_warn("the search domain " STR_FMT " is left out: the list is full", STR_ARG(domain));
-    }
-}
-
 /* What keelson.yaml sets replaces DHCP's. */
 static void add_names(struct machine_net *net, const struct json *settings,
                       const struct dhcp_lease *l)
 {
     struct str rest = str_of(l->search), domain;
     for (size_t i = 0; i < l->dns_count && !json_count(json_get(settings, "dns")); i++)
-        add_resolver(net, &l->dns[i]);
+        host_dns_add_server(net, &l->dns[i]);
     while (!json_count(json_get(settings, "search")) && str_split(&rest, ' ', &domain))
-        add_domain(net, domain);
+        host_dns_add_domain(net, domain);
     if (!net->host_name[0])
         STR_MUST_COPY(net->host_name, sizeof net->host_name, str_of(l->host_name));
-}
-
-static void add_static_names(struct machine_net *net, const struct json *settings)
-{
-    struct net_addr addr;
-    for (const struct json *e = json_first(json_get(settings, "dns")); e; e = e->next)
-        if (net_addr_parse(json_str(e), false, &addr) == 0)
-            add_resolver(net, &addr);
-    for (const struct json *e = json_first(json_get(settings, "search")); e; e = e->next)
-        add_domain(net, json_str(e));
 }
 
 static void add_port(struct plan *plan, const struct lease_port *p, uint32_t metric)
@@ -308,6 +301,7 @@ bool lease_addressing_reconcile(struct lease_role *r, struct machine_net *ret_ne
     CLEANUP_FREE struct managed_entry *entries =
         mem_alloc((r->port_count * (PORT_ADDRESSES + PORT_ROUTES) + 1) * sizeof *entries);
     const struct lease_port *best = NULL;
+    struct err err = {0};
     uint32_t metric = 0;
     if (!entries) {
         lease_failed(r, "cannot apply the configuration", &(struct err){.text = "out of memory"});
@@ -317,7 +311,7 @@ bool lease_addressing_reconcile(struct lease_role *r, struct machine_net *ret_ne
     struct plan plan = {entries, entries + r->port_count * PORT_ADDRESSES, .address_count = 0};
     load_home(r);
     rank(r);
-    add_static_names(&plan.net, r->settings);
+    host_dns_add_configured(&plan.net, r->settings);
     for (size_t i = 0; i < r->port_count; i++) {
         const struct lease_port *p = r->ports[i];
         report_problems(p, automatic(r) && any_connected(r));
@@ -328,6 +322,9 @@ bool lease_addressing_reconcile(struct lease_role *r, struct machine_net *ret_ne
         best = best ? best : p;
     }
     apply(r, &plan);
+    if (best && node_ip_select(json_path_cstr(r->settings, "node_ip"), &plan.net, &err) < 0 &&
+        lease_reached(r, r->started_ms + LEASE_SETTLE_MS))
+        lease_problem(r, "%s", err.text);
     *ret_net = plan.net;
     if (best && !r->primary && better_one_expected(r, best))
         return false;

@@ -66,6 +66,7 @@ struct lease_role {
     int primary;     /* the link that has the node IP; 0: there has been none */
     uint8_t home[6]; /* the MAC address of the NIC that is preferred for it; zeros: none */
     bool home_loaded, home_unsaved;
+    int64_t choosing_until_ms; /* of a new node: until then, a default route outranks `home` */
 
     struct ntp_client *ntp;
     int64_t time_base_ns; /* of the last NTP sample; 0: none */

@@ -82,6 +82,8 @@ static void report_net(struct lease_role *r, const struct machine_net *net)
 
 static const char *waiting_for(const struct lease_role *r)
 {
+    if (r->primary && json_get(r->settings, "node_ip"))
+        return "waiting for an address that matches network.node_ip";
     for (size_t i = 0; i < r->port_count; i++)
         if (r->ports[i]->link.carrier)
             return "waiting for DHCP";

@@ -41,11 +41,6 @@ struct json *node_object(struct node *n, struct arena *a)
     if (n->o.cluster_dns.family)
         json_set_cstr(a, json_object_at(a, meta, "annotations"), DNS_SERVED_ANNOTATION,
                       disable_has(json_get(n->o.settings, DISABLE_KEY), PART_DNS) ? "" : n->o.os_image);
-    for (size_t i = 0; n->o.labels[i]; i++) {
-        struct str rest = str_of(n->o.labels[i]), key;
-        if (str_split(&rest, '=', &key))
-            json_set_key(a, labels, key, json_new_str(a, rest.p ? rest : STR("")));
-    }
     return o;
 }
 

@@ -18,6 +18,7 @@
 #include "node/admit.h"
 #include "node/context.h"
 #include "node/status/cloud.h"
+#include "node/status/configured.h"
 #include "node/status/status.h"
 #include "node/volumes/volume_space.h"
 #include "storage/storage.h"
@@ -262,6 +263,7 @@ static void looked_up(void *ctx, const struct client_reply *reply)
     }
     if (reply->rc == -E_NOT_FOUND) {
         cloud_register(n, &a, o);
+        configured_register(n, &a, o);
         volume_space_annotate(n->volume_space, &a, o);
         json_set(&a, o, "status", node_status(n, &a, NULL));
         rc = ask(r, "POST", "/api/v1/nodes", NULL, o, labelled, &r->status_call);
@@ -274,6 +276,7 @@ static void looked_up(void *ctx, const struct client_reply *reply)
         if (json_path(o, "metadata.annotations"))
             json_set_path(&a, patch, "metadata.annotations", json_clone(&a, json_path(o, "metadata.annotations")));
         cloud_reconcile(n, &a, reply->body, patch);
+        configured_reconcile(n, &a, reply->body, patch);
         remember_uid(r, reply->body);
         r->relabel_ms = 0;
         if (!patch_changes(&a, reply->body, patch)) {

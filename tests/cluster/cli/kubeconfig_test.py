@@ -80,7 +80,8 @@ def files_are_read_as_people_save_them(api: MockAPI) -> None:
     text = (f"---\n# mine\nclusters:\n- name: c\n  cluster:\n    server: {api.url}/\n    certificate-authority-data: |\n        {wrapped}\n"
             "contexts: [{name: c, context: {cluster: c, user: u}}]\ncurrent-context: old\ncurrent-context: c\n"
             "users: [{name: u, user: {token: ' t '}}]\npreferences: {}\n")
-    for content in text.encode(), text.replace("\n", "\r\n").encode("utf-8-sig"), text.encode("utf-16"):
+    for content in text.encode(), text.replace("\n", "\r\n").encode("utf-8-sig"), text.encode("utf-16"), *(
+            f"{text}---\n{second}".encode() for second in ("current-context: other\n", "a: [\n")):
         (api.dir / "saved").write_bytes(content)
         request = call(api, KUBECONFIG="saved")
         assert request.headers["authorization"] == "Bearer t" and request.target.startswith("/api/"), request

@@ -309,6 +309,41 @@ def home(m: Machine) -> None:
     expect("dev eth1" in m.sh("ip route get 203.0.113.1"), m.sh("ip route"))
 
 
+def default_route(m: Machine) -> None:
+    """a new node's IP moves to the NIC with a default route, also after a reboot with only a BMC's link"""
+    m.add_nic(0, "198.51.100.1/30")
+    Dnsmasq("port0", "198.51.100.2", "", "3")
+    m.start()
+    m.has("198.51.100.2")
+    m.reboot()
+    m.has("198.51.100.2")
+    m.add_nic(1, "203.0.113.1/24")
+    Dnsmasq("port1", "203.0.113.10", "", "3")
+    until(m.in_kernel, lambda got: len(got) == 2)
+    m.add_nic(2, "192.0.2.1/24")
+    Dnsmasq("port2", "192.0.2.10")
+    m.has("192.0.2.10", "198.51.100.2", "203.0.113.10")
+    m.reboot(network={"node_ip": "203.0.113.0/24"})
+    m.has("203.0.113.10", "192.0.2.10", "198.51.100.2")
+    same({report[0] for report in m.reports() if report}, {"203.0.113.10"})
+    m.reboot(network={"node_ip": "203.0.113.99"})
+    m.shows(r"no address yet: waiting for an address that matches network.node_ip \(203.0.113.99\); this machine has 192.0.2.10.*")
+    same([report for report in m.reports() if report], [])
+
+
+def isolated(m: Machine) -> None:
+    """a node that began without a default route keeps its IP when another NIC gets one"""
+    m.add_nic(1, "198.51.100.1/24")
+    Dnsmasq("port1", "198.51.100.10", "", "3")
+    m.start()
+    m.has("198.51.100.10")
+    m.stop()
+    m.add_nic(0, "192.0.2.1/24")
+    Dnsmasq("port0", "192.0.2.10")
+    m.reboot()
+    m.has("198.51.100.10", "192.0.2.10")
+
+
 def remembered(m: Machine) -> None:
     """the lease survives restarts and reboots, with or without a server, until it expires"""
     m.add_nic(0, "192.0.2.1/24")
@@ -432,7 +467,7 @@ def false_time(m: Machine) -> None:
 
 SCENARIOS: tuple[Callable[[Machine], None], ...] = (
     options, cloud, late, link_returns, cable_moves, same_lan, home, remembered, tagged, listed, time_servers,
-    default_time_server, false_time, reconfigured)
+    default_time_server, false_time, reconfigured, default_route, isolated)
 
 
 def run(scenario: Callable[[Machine], None]) -> None:

@@ -96,7 +96,7 @@ def bad_requests_change_nothing(c: Cluster) -> None:
             (b"name: node3\nnmae: x\n", "", (), r"line 2, column 1.*422$"), (b"", "", (), r"body is empty.*400$"),
             (b"install: {disk: {serial: none}}\n", "", (), r"only the appliance installs.*422$"),
             (b"name: \xff\n", "", (), r"UTF-8.*400$"), (b"{}", "?dryrun=All", (), r"only option.*400$"),
-            (b"#" * 300000, "", (), "413$"), (b"#" * 300000, "", ("-H", "Transfer-Encoding: chunked"), "413$"),
+            (b"#" * 800000, "", (), "413$"), (b"#" * 800000, "", ("-H", "Transfer-Encoding: chunked"), "413$"),
             (b"{}", "", ("-X", "POST"), r"takes only PUT.*405$"), (b"{}", "?dryRun=All", (), r"nothing was changed.*200$")):
         (c.shell.dir / "body").write_bytes(text)
         response = c.curl(WORKER, f"/configuration{query}", "-T", "body", *options)

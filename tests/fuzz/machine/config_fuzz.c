@@ -10,7 +10,7 @@ static void check(const struct config *c)
     static struct config again; /* both too large for the stack */
     struct imsg_out out;
     struct imsg_in in = {0};
-    ASSERT(!c->name[0] || config_name_ok(str_of(c->name)));
+    ASSERT(!c->name[0] || config_node_name_ok(str_of(c->name)));
     imsg_begin(&out, buffer, sizeof buffer, 1, 0);
     config_put(&out, c);
     ASSERT(!out.failed && imsg_parse(&in, out.p, out.n) == 0);

@@ -116,6 +116,12 @@ void role_env_on_addrs(struct role_env *env, void (*fn)(void *ctx), void *ctx)
     (void)env, (void)fn, (void)ctx; /* addresses change only while a machine is off */
 }
 
+void role_env_on_message(struct role_env *env, void (*fn)(void *ctx, struct imsg_in *m), void *ctx)
+{
+    env->message_fn = fn;
+    env->message_ctx = ctx;
+}
+
 void role_env_on_stop(struct role_env *env, void (*fn)(void *ctx), void *ctx)
 {
     (void)env, (void)fn, (void)ctx; /* machines crash, nobody asks them to stop */

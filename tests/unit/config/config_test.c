@@ -9,7 +9,10 @@
 #include <cmocka.h>
 
 #include "config/config_keys.h"
+#include "config/node_ip.h"
 #include "port/crypto.h"
+
+#define OBJECT "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"
 
 /* PEM text as a block of YAML, below a key that is indented by two. */
 static void put_block(struct buf *out, const char *key, struct str pem)
@@ -94,6 +97,8 @@ static void roles_see_no_secret(void **state)
     assert_string_equal(c.settings, "{\"api\":{}}");
     assert_int_equal(config_parse("f", STR("encryption: {tpm: false, recovery_passphrase: twelve bytes}"), &c, &err), 0);
     assert_string_equal(c.settings, "{\"encryption\":{\"tpm\":false}}");
+    assert_int_equal(config_parse("f", STR("manifests: [{name: a, content: '" OBJECT "'}]"), &c, &err), 0);
+    assert_string_equal(c.settings, "{\"manifests\":[{\"name\":\"a\"}]}");
     /* One message has a descriptor for each secret and one for the sources; ca and join.token exclude each other. */
     size_t secrets = 0;
     for (const struct config_key *k = config_keys; k->path; k++)
@@ -139,6 +144,65 @@ static void every_key_is_read(void **state)
     assert_string_equal(c.registries, "[{\"host\":\"10.0.2.2:5000\",\"plain_http\":true}]");
 }
 
+static void text_keeps_its_spelling(void **state)
+{
+    static const char text[] = "name: 007\n"
+                               "backup: {passphrase: 001234567012}\n"
+                               "join: {token: 012345.0123456789012340}\n"
+                               "registries: [&r {host: a, username: no, password: 1_0}, {<<: *r, host: b}]\n"
+                               "install: {disk: {serial: 0x1F}}\n"
+                               "node: {labels: {a: 1.10, b: On}}\n"
+                               "pods: {most: 010}\n";
+    struct config c;
+    struct err err = {0};
+    (void)state;
+    if (config_parse("f", str_of(text), &c, &err) < 0)
+        fail_msg("%s", err.text);
+    assert_string_equal(c.name, "007");
+    assert_string_equal(c.passphrase, "001234567012");
+    assert_string_equal(c.join_token, "012345.0123456789012340");
+    assert_non_null(strstr(c.registries, "{\"host\":\"b\",\"username\":\"no\",\"password\":\"1_0\"}"));
+    assert_string_equal(c.install, "{\"disk\":{\"serial\":\"0x1F\"}}");
+    assert_non_null(strstr(c.settings, "{\"a\":\"1.10\",\"b\":\"On\"}},\"pods\":{\"max_pods\":8}"));
+    assert_int_equal(c.tolerated.problem.code, 0);
+}
+
+static void mistakes_that_earlier_releases_accepted_are_only_reported(void **state)
+{
+    static const struct {
+        const char *text, *told;
+    } cases[] = {
+        {"pods:\n  reserved: {memory: 512m}", "f: line 2, column 14: 'memory': expected a unit like Mi"},
+        {"pods: {eviction: {hard: {memory.available: 100m}}}", "'memory.available': expected a unit like Mi"},
+        {"join:\n  token:\n", "f: line 2, column 3: 'token': expected a bootstrap token, but the value is empty"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct config c;
+        assert_int_equal(config_parse("f", str_of(cases[i].text), &c, NULL), 0);
+        if (!strstr(c.tolerated.problem.text, cases[i].told))
+            fail_msg("%s: %s", cases[i].text, c.tolerated.problem.text);
+    }
+}
+
+static void the_selected_node_ips_come_first(void **state)
+{
+    static const char *const given[] = {"192.0.2.1", "198.51.100.1", "2001:db8:1::1", "2001:db8:2::1"};
+    static const size_t order[] = {1, 3, 0, 2};
+    struct machine_net before = {.addr_count = 4};
+    struct err err = {0};
+    (void)state;
+    for (size_t i = 0; i < 4; i++)
+        assert_int_equal(net_addr_parse(str_of(given[i]), false, &before.addrs[i]), 0);
+    struct machine_net net = before;
+    assert_int_equal(node_ip_select("198.51.100.0/24, 2001:db8:2::1", &net, &err), 0);
+    for (size_t i = 0; i < 4; i++)
+        assert_true(net_addr_same_ip(&net.addrs[i], &before.addrs[order[i]]));
+    assert_int_equal(node_ip_select("192.0.2.1,2001:db8:3::/64", &net, &err), -E_NOT_FOUND);
+    assert_int_equal(net.addr_count, 0);
+    assert_non_null(strstr(err.text, "has 192.0.2.1, 198.51.100.1"));
+}
+
 static void an_empty_file_means_defaults(void **state)
 {
     struct config c;
@@ -175,6 +239,31 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"api: {audit_webhook: {url: 'http://a', token: t}}", "line 1", "'url': expected an https URL"},
         {"api: {audit_webhook: {url: 'https://a', username: u}}", "line 1", "both username and password"},
         {"name: Node_1\n", "line 1, column 1", "lower-case"},
+        {"name: a.example.\n", "line 1, column 1", "a host name"},
+        {"name: 192.0.2.1\n", "line 1, column 1", "a host name"},
+        {"name: a23456789.a23456789.a23456789.a23456789.a23456789.a23456789.a234\n", "line 1", "at most 63"},
+        {"backup: {passphrase: !!int 123456789012}", "'passphrase'", "needs quotes"},
+        {"store: {quota: 512m}", "'quota'", "as in 512Mi"},
+        {"node: {labels: [a=b]}", "'labels'", "like {disk: ssd}"},
+        {"node: {labels: {a b: c}}", "'a b'", "the key of a label"},
+        {"node: {labels: {a: b c}}", "'a'", "at most 63 letters"},
+        {"node: {labels: {a: [b]}}", "'a'", "a string"},
+        {"node: {labels: {node-role.kubernetes.io/worker: ''}}", "line 1", "kubectl label node"},
+        {"node: {labels: {kubernetes.io/hostname: a}}", "line 1", "sets this one itself"},
+        {"node: {taints: [a=b]}", "line 1", "KEY=VALUE:EFFECT"},
+        {"node: {taints: ['a:noschedule']}", "line 1", "NoSchedule, PreferNoSchedule"},
+        {"node:\n taints:\n - a=b:NoExecute\n - a:NoExecute", "line 4", "only once"},
+        {"api: {cert_sans: ['a.example:6443']}", "line 1", "without a scheme or port"},
+        {"network: {node_ip: eth0}", "'node_ip'", "an IP address or a CIDR"},
+        {"network: {node_ip: 127.0.0.1}", "'node_ip'", "an IP address or a CIDR"},
+        {"network: {node_ip: '192.0.2.1,192.0.2.2'}", "'node_ip'", "one of each IP family"},
+        {"manifests: [{name: a, content: {kind: Pod}}]", "'content'", "content: |"},
+        {"manifests: [{name: a, content: '# nothing'}]", "'content'", "at least one"},
+        {"manifests: [{name: a, content: \"a: b\\n\\nc: !!int secret\"}]", "'content'", "fails at its line 3, column 4"},
+        {"manifests: [{name: a, content: \"" OBJECT "\\n---\\n{apiVersion: v1, kind: Pod}\"}]", "'content'",
+         "document 2 has no valid metadata.name"},
+        {"manifests: [{name: a, content: '{kind: List, items: [{apiVersion: a/b/c}]}'}]", "'content'", "no valid apiVersion"},
+        {"manifests:\n- {name: a, content: '" OBJECT "'}\n- {name: a, content: '" OBJECT "'}", "line 3", "only once"},
         {"endpoint: nowhere\n", "line 1, column 1", "HOST:PORT"},
         {"endpoint: host:99999\n", "line 1, column 1", "HOST:PORT"},
         {"network:\n  addresses: [10.0.0.1]\n", "line 2", "prefix length"},
@@ -420,6 +509,9 @@ int main(void)
         cmocka_unit_test(the_table_is_a_tree_and_each_leaf_is_described),
         cmocka_unit_test(roles_see_no_secret),
         cmocka_unit_test(every_key_is_read),
+        cmocka_unit_test(text_keeps_its_spelling),
+        cmocka_unit_test(mistakes_that_earlier_releases_accepted_are_only_reported),
+        cmocka_unit_test(the_selected_node_ips_come_first),
         cmocka_unit_test(an_empty_file_means_defaults),
         cmocka_unit_test(what_is_wrong_is_named_with_its_place),
         cmocka_unit_test(a_certificate_without_its_key_is_refused),

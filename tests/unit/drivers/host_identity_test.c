@@ -107,8 +107,8 @@ static void a_configured_name_wins_and_outlasts_the_file(void **state)
     const struct machine m = new_machine(NULL);
     const struct host_identity first = boot(&m, "", "attic");
     (void)state;
-    assert_string_equal(boot(&m, "db1", "attic").name, "db1");
-    assert_string_equal(boot(&m, "", "attic").name, "db1");
+    assert_string_equal(boot(&m, "db1.example", "attic").name, "db1.example");
+    assert_string_equal(boot(&m, "", "attic").name, "db1.example");
     assert_string_equal(boot(&m, "", "attic").machine_id, first.machine_id);
     remove_machine(&m);
 }

@@ -189,7 +189,7 @@ static void the_selector_must_match_one_disk_that_may_be_written(void **state)
         {"disk: {serial: '002'}, wipe: true", "/dev/sdc"},
         {"disk: /dev/sde, wipe: true", "is read-only"},
         {"disk: /dev/sdf, wipe: true", "is unreadable"},
-        {"disk: {serial: 001}", "put a number in quotes"},
+        {"disk: {serial: 001}, wipe: true", "/dev/sdb"},
         {"disk: {size: 500}", "a size like"},
         {"disk: {size: '>2T,<1T'}", "a size like"},
         {"disk: {wwid: x}", "'wwid': expected one of path"},
