@@ -249,8 +249,9 @@ $(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode
     image/mkchainloader $(wildcard image/chainloader/*)
 	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/boot.cpio.zst $(BUILD)/release-keys.pem $(BUILD)/initramfs
 	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
-$(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk
-	@image/mkdisk $(FWDIR)/systemd-boot$(call arch,efi).efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
+$(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk image/mkbios image/bios.sh image/grub.cfg
+	@image/mkdisk $(FWDIR)/systemd-boot$(call arch,efi).efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@ \
+	    $(if $(filter amd64,$(ARCH)),$(FWDIR)/grub)
 
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.

@@ -47,7 +47,7 @@ int gpt_read(const struct gpt_disk *disk, struct gpt *ret_table, struct err *err
 /* Writes the backup at the disk's end, the primary table and the protective MBR's size, in an
  * order that leaves a valid table at any power cut. -E_NO_SPACE: a partition does not fit. */
 int gpt_write(const struct gpt_disk *disk, const struct gpt *table, struct err *err) MUST_CHECK;
-/* Fills in a first sector that is all zeros. */
+/* Fills in a first sector that is all zeros behind its boot code. */
 void gpt_make_protective_mbr(const struct gpt_disk *disk, uint8_t *sector);
 bool gpt_is_protective_mbr(const uint8_t *sector);
 uint64_t gpt_last_usable(const struct gpt_disk *disk);

@@ -2,11 +2,16 @@
 #include "install/target.h"
 
 #include "codec/backup_partition.h"
+#include "codec/little_endian.h"
 #include "install/blank.h"
 #include "install/volume.h"
 #include "port/disk_layout.h"
 
+#define BIOS_LOADER_PATH "loader/bios/grub.img"
+
 enum { MIB = 1 << 20, SECTOR_MAX = 4096 };
+enum { BIOS_CODE_BYTES = 440, BIOS_CORE_SECTOR = 64 };
+enum { BIOS_CORE_SECTOR_AT = 0x5c, BIOS_REST_SECTOR_AT = 0x1f4 };
 enum { GUID_HALF = GPT_GUID / 2, STATE_MIN_MIB = DISK_MIN_MIB - DISK_ESP_MIB - DISK_BOOT_MIB - 2 };
 
 static const uint8_t unfinished[SECTOR_MAX] = "Keelson is being installed on this disk.\n";
@@ -117,10 +122,37 @@ int target_begin(const struct gpt_disk *disk, const struct target_layout *layout
     return layout->boot.first ? volume_format(disk, &layout->boot, VOLUME_BOOT_LABEL, err) : 0;
 }
 
+/* As image/bios.sh does. The boot code goes to `first`, the disk's future first sector. */
+static int write_bios_loader(const struct gpt_disk *disk, const struct target_layout *layout,
+                             uint8_t *first, struct err *err)
+{
+    CLEANUP_BUF struct buf file;
+    const struct fat_place esp = volume_of(disk, &layout->esp);
+    struct err why = {0};
+    buf_init(&file, MIB - BIOS_CORE_SECTOR * BIOS_SECTOR_BYTES);
+    /* The ESP was written through its partition, so what is cached of the disk must go. */
+    int rc = disk->sync(disk->ctx);
+    if (rc < 0)
+        return err_set(err, -rc, "cannot write: %s", err_text(rc));
+    rc = fat_get(&esp, BIOS_LOADER_PATH, &file, &why);
+    if (rc == -E_NOT_FOUND || disk->sector_bytes != BIOS_SECTOR_BYTES)
+        return 0;
+    if (rc < 0 || buf_len(&file) < (size_t)2 * BIOS_SECTOR_BYTES)
+        return err_set(err, E_IO, BIOS_LOADER_PATH ": %s", rc < 0 ? why.text : "it is truncated");
+    uint8_t *core = (uint8_t *)file.data + BIOS_SECTOR_BYTES;
+    memcpy(first, file.data, BIOS_CODE_BYTES);
+    le_put(first + BIOS_CORE_SECTOR_AT, 4, BIOS_CORE_SECTOR);
+    le_put(core + BIOS_REST_SECTOR_AT, 4, BIOS_CORE_SECTOR + 1);
+    return volume_write_durably(disk, (uint64_t)BIOS_CORE_SECTOR * BIOS_SECTOR_BYTES, core,
+                                buf_len(&file) - BIOS_SECTOR_BYTES, err);
+}
+
 int target_finish(const struct gpt_disk *disk, const struct target_layout *layout, struct err *err)
 {
     uint8_t first[SECTOR_MAX] = {0};
-    int rc = gpt_write(disk, &layout->table, err);
+    int rc = write_bios_loader(disk, layout, first, err);
+    if (rc == 0)
+        rc = gpt_write(disk, &layout->table, err);
     gpt_make_protective_mbr(disk, first);
     return rc < 0 ? rc : volume_write_durably(disk, 0, first, disk->sector_bytes, err);
 }

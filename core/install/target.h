@@ -14,6 +14,8 @@
 #include "codec/gpt.h"
 #include "port/crypto.h"
 
+enum { BIOS_SECTOR_BYTES = 512 };
+
 enum target_content {
     TARGET_BLANK,
     TARGET_UNFINISHED,
@@ -46,7 +48,8 @@ int target_plan(const struct gpt_disk *disk, const struct installer_id *id, uint
 /* Destroys what the disk holds, and formats the FAT partitions. */
 int target_begin(const struct gpt_disk *disk, const struct target_layout *layout,
                  struct err *err) MUST_CHECK;
-/* The content of all partitions must be durable. */
+/* The content of all partitions must be durable. Installs the ESP's boot loader for a legacy BIOS,
+ * if it has one and the disk's sectors have BIOS_SECTOR_BYTES. */
 int target_finish(const struct gpt_disk *disk, const struct target_layout *layout,
                   struct err *err) MUST_CHECK;
 

@@ -83,7 +83,8 @@ int slots_activate(struct slots *s, const struct slots_activation *a, struct err
     struct slot *other = s->other;
     if (other->state == SLOT_EMPTY || !cstr_eq(other->version, a->version))
         return err_set(err, E_NOT_FOUND, "it is not in the other slot");
-    if ((rc = slots_check_other_kernel(s, err)) < 0)
+    if ((rc = slots_check_other_kernel(s, err)) < 0 ||
+        (s->legacy_bios && (rc = slots_bios_forget_try(s, err)) < 0))
         return rc;
     uint32_t generation =
         (other->generation > s->booted->generation ? other->generation : s->booted->generation) + 1;
@@ -164,9 +165,13 @@ static int roll_back(struct slots *s, struct err *err)
 {
     CLEANUP_BUF struct buf reason;
     buf_init(&reason, RECORD_BYTES);
-    bool skipped = is_attempted(s, s->other) && s->other->state != SLOT_SPENT;
-    int rc = skipped ? slot_rename(s, s->other, SLOT_SPENT, s->other->generation, err) : 0;
+    const bool armed = is_attempted(s, s->other) && s->other->state != SLOT_SPENT;
+    const bool skipped = armed && !(s->legacy_bios && slots_bios_has_tried(s, s->other));
+    int rc = armed ? slot_rename(s, s->other, SLOT_SPENT, s->other->generation, err) : 0;
     const char *cause = is_attempted(s, s->other) ? slots_other_not_found(s) : NULL;
+    if (skipped && s->legacy_bios)
+        cause = "GRUB has not tried it. Check the boot order. If the BIOS cannot read the end of "
+                "a large disk, reinstall the node from an image built with ESP_MIB=128";
     if (cause || skipped)
         buf_printf(&reason, "the machine did not boot the new slot: %s",
                    cause ? cause
@@ -203,7 +208,7 @@ static int settle_running(struct slots *s, struct err *err)
 
 int slots_settle(struct slots *s, struct err *err)
 {
-    /* Firmware that cannot write to the disk has not counted this boot. */
+    /* Neither GRUB nor firmware that cannot write to the disk has renamed the slot. */
     int rc = s->booted && s->booted->state == SLOT_ARMED
                  ? slot_rename(s, s->booted, SLOT_SPENT, s->booted->generation, err)
                  : 0;

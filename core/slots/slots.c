@@ -155,8 +155,8 @@ int slots_check_changeable(const struct slots *s, struct err *err)
 {
     if (!s->booted)
         return err_set(err, E_UNSUPPORTED,
-                       "the running release %s is in neither boot slot: boot this node from its "
-                       "disk through UEFI firmware",
+                       "the running release %s is in neither boot slot: boot this node with "
+                       "the boot loader on its disk",
                        s->running_version);
     if (slots_on_trial(s))
         return err_set(err, E_BUSY, "the running release %s is still on trial", s->running_version);

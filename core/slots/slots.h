@@ -59,6 +59,7 @@ struct slots {
     int (*check_kernel)(struct str kernel, struct err *err);
     struct str chainloader;    /* starts a split kernel image; empty: none is split */
     struct str loader_entries; /* what systemd-boot found at this boot, in lines; empty: unknown */
+    bool legacy_bios;          /* GRUB boots the slots (bios.c) */
     /* Set by slots_read. */
     struct slot *booted, *other; /* NULL: this release is in neither slot */
     /* {request, version, generation, trialSeconds, nodeUID, bootID, time, started, check, phase,
@@ -68,6 +69,8 @@ struct slots {
 
 /* The caller sets the other members first. */
 int slots_read(struct slots *s, struct err *err) MUST_CHECK;
+/* The check_kernel of a machine with a legacy BIOS. */
+int slots_bios_check_kernel(struct str kernel, struct err *err) MUST_CHECK;
 /* Sets shares_volume too. False: not the name of a slot's kernel image. */
 bool slot_parse_name(struct str name, struct slot *ret_slot);
 /* [{name, version, state, booted}], as in NodeMachine. */

@@ -35,6 +35,10 @@ int slot_read_file(const struct slot *slot, struct buf *out, struct err *err) MU
 int slot_read_kernel(const struct slots *s, const struct slot *slot, struct buf *out,
                      struct err *err) MUST_CHECK;
 
+/* bios.c: the record of the kernel image that GRUB has tried. A name can be armed a second time. */
+int slots_bios_forget_try(const struct slots *s, struct err *err) MUST_CHECK;
+bool slots_bios_has_tried(const struct slots *s, const struct slot *slot);
+
 /* stage.c: applies check_kernel to the other slot. */
 int slots_check_other_kernel(const struct slots *s, struct err *err) MUST_CHECK;
 

@@ -10,9 +10,9 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "drivers/boot/bios_boot.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/disk_layout.h"
-#include "drivers/boot/efi_boot.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
 #include "kernel-glue/boot/boot_guard.h"
@@ -33,7 +33,7 @@ struct search {
     const char *device; /* named by its path; or NULL */
     const char *guid;   /* of one of its partitions; "": any */
     struct disk_place place;
-    bool by_firmware;
+    bool by_firmware, by_bios;
     /* The result of the last scan. */
     enum place_match best;
     unsigned best_count;
@@ -154,8 +154,9 @@ static int wait_for_disk(struct search *s, int uevent_fd, struct err *err)
     unsigned work = UEVENT_MODULES, restarts = 0;
     for (int64_t end = uptime_ms() + ATTEMPT_MS;; work = uevent_read(uevent_fd)) {
         int rc = work & UEVENT_MODULES ? modules_load_for_all_devices(err) : 0;
-        /* A better match needs its drivers first, and USB needs several in turn. */
-        if (work & UEVENT_MODULES && s->best < PLACE_POSSIBLE && restarts++ < RESTARTS_MAX)
+        /* The disk that has booted needs its drivers first, and USB needs several in turn. */
+        const bool doubtful = s->best < PLACE_POSSIBLE || s->by_bios;
+        if (work & UEVENT_MODULES && doubtful && restarts++ < RESTARTS_MAX)
             s->candidate_since_ms = 0;
         if (rc < 0 || found(s))
             return rc < 0 ? rc : 1;
@@ -197,7 +198,8 @@ int boot_disk_find(const char *named, bool trial_known, char ret_path[BLOCK_PATH
     else if (named[0])
         return err_set(err, E_INVALID,
                        "keelson.disk=%s is not valid: use PARTUUID=GUID, /dev/NAME or none", named);
-    if ((rc = efi_boot_read(&boot, err)) < 0 && !named[0])
+    s.by_bios = bios_boot_read(&boot);
+    if (!s.by_bios && (rc = efi_boot_read(&boot, err)) < 0 && !named[0])
         return rc;
     if (rc < 0) /* naming the disk is the remedy for firmware whose variables do not work */
         log_warn("%s", err->text);

@@ -2,7 +2,7 @@
  * Finds the disk that the machine booted from, loading drivers until it appears. In this order:
  *
  *   keelson.disk=PARTUUID=GUID or keelson.disk=/dev/... on the kernel's command line
- *   the disk that the firmware booted (efi_boot.h)
+ *   the disk that the firmware booted (efi_boot.h, bios_boot.h)
  *   neither, as when a hypervisor starts the kernel: the first disk with Keelson's partitions
  *
  * Other disks are at most read.

@@ -1,5 +1,5 @@
-"""A/B upgrades of one guest with UEFI firmware, driven through spec.release of its NodeMachine. slots_test.py and
-slots_long.py choose among these steps; each can follow any other."""
+"""A/B upgrades of one guest, driven through spec.release of its NodeMachine. slots_test.py, slots_long.py and
+bios_long.py choose among these steps; each can follow any other."""
 
 import itertools
 import json
@@ -37,11 +37,11 @@ class Node(Pc):
         self.registry = f"{cluster.HOST}:{self.registry_port}"
         self.disk = self.flash("node1", 1024, self.releases.config() +
                                f'registries:\n  - host: "{self.registry}"\n    plain_http: true\n')
-        self.devices = ""
+        self.devices, self.bios = "", False
 
     def power_on(self) -> None:
         """With the firmware's variables erased."""
-        self.start(f"{self.disk.drive('virtio-blk-pci')} {self.devices}", firmware=True)
+        self.start(f"{self.disk.drive('virtio-blk-pci')} {self.devices}", firmware=not self.bios, bios=self.bios)
 
     def get(self, kind: str) -> Object:
         group = "/api/v1" if kind == "nodes" else "/apis/machine.keelson.dev/v1alpha1"
@@ -264,6 +264,14 @@ def registry(n: Node) -> None:
     shell.check_all_run("tests/boot/slots.py")
 
 
+def needs_uefi(n: Node) -> None:
+    """a legacy BIOS refuses a kernel image that GRUB cannot start"""
+    version = next(n.versions)
+    n.send(n.releases.make_small(version))
+    n.request(version)
+    n.reaches("Refused", "this machine boots with a legacy BIOS")
+
+
 def hardware_watchdog(n: Node) -> None:
     """a hardware watchdog is armed beside the software one, and both are fed or released after the trial"""
     n.devices = "-device i6300esb"
@@ -298,9 +306,10 @@ def clean_disk(n: Node) -> None:
     n.check_disk()
 
 
-def main(name: str, chosen: list[Callable[[Node], None]]) -> int:
+def main(name: str, chosen: list[Callable[[Node], None]], bios: bool = False) -> int:
     """Arguments name the steps to run instead."""
     n = Node(name)
+    n.bios = bios
     try:
         passed = steps.attempt("a flashed node reports its slots", n.boot)
         for step in [*([globals()[word] for word in sys.argv[1:]] or chosen), clean_disk]:

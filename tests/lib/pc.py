@@ -87,7 +87,8 @@ class Pc:
         return disk
 
     def start(self, devices: str, firmware: bool = False, memory_mib: int = 512, append: str = "",
-              nic: str = "virtio-net-pci") -> None:
+              nic: str = "virtio-net-pci", bios: bool = False) -> None:
+        """With UEFI firmware, with a legacy BIOS, or else from the kernel."""
         self.unplug()
         accel = os.environ.get("ACCEL", "tcg")
         argv = (f"qemu-system-x86_64 -accel {accel} -cpu {os.environ['TCG_CPU']} -M q35 -smp {os.environ['SMP']} "
@@ -102,7 +103,7 @@ class Pc:
                      "-drive", "if=pflash,format=raw,file=vars.fd"]
             if tuning:
                 argv += ["-smbios", f"type=11,value=io.systemd.stub.kernel-cmdline-extra={tuning.replace(',', ',,')}"]
-        else:
+        elif not bios:
             argv += ["-kernel", str(emulation.kernel(self.build)), "-initrd", str(emulation.initramfs(self.build)),
                      "-append", f"{(self.build / 'cmdline').read_text()} {tuning} {append}"]
         (self.dir / "console.log").unlink(missing_ok=True)

@@ -20,6 +20,7 @@ BUILD = Path(os.environ.get("BUILD", TOP / "build")).resolve()
 KERNEL = Path(os.environ.get("KEELSON_DEPS", TOP / "build/deps")) / ("kernel-" + os.environ.get("KERNEL", "debian"))
 VERSION_BYTES = 64  # core/base/version.h
 KERNEL_MAX_BYTES = 46 << 20  # core/release/manifest.h
+BIOS_SECTION_BYTES = 256 << 10  # image/uki.sh
 UNUSED_MODULES = ("drivers/gpu drivers/net/ethernet drivers/net/usb drivers/scsi drivers/usb arch/x86/kvm "
                   "fs/ceph fs/nfs fs/smb fs/xfs net/ceph net/sctp net/sunrpc").split()
 
@@ -109,7 +110,7 @@ class Releases:
         if kernel_bytes:  # Linux skips zeros between archives
             parts = [work / "initrd", self.kernel / "vmlinuz", self.kernel / "linux.efi.stub", *[self.build / "microcode.cpio"] * microcode]
             with (work / "initrd").open("ab") as initrd:
-                initrd.write(bytes(kernel_bytes - sum(part.stat().st_size for part in parts) - 8192))
+                initrd.write(bytes(kernel_bytes - sum(part.stat().st_size for part in parts) - BIOS_SECTION_BYTES - 8192))
         (work / "empty.cpio").write_bytes(run(TOP / "image/mkcpio", work / "empty"))
         run(TOP / "image/mkuki", self.kernel, work / "initrd", self.build / "microcode.cpio" if microcode else work / "empty.cpio",
             version, work / "kernel.efi", env={**self.env, "CMDLINE": ARGUMENTS[fault] if fault else ""})

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "base/str_buffer.h"
+#include "drivers/boot/bios_boot.h"
 #include "drivers/boot/crash_record.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/efi_boot.h"
@@ -162,14 +163,17 @@ int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir
                   .boot_id = b->boot_id,
                   .now_s = time(NULL),
                   .find_crash = crash_record_find,
-                  .check_kernel = efi_boot_is_secure() ? check_signature : NULL},
+                  .check_kernel = efi_boot_is_secure() ? check_signature : NULL,
+                  .legacy_bios = bios_boot_is_used()},
         .lock_fd = -1,
         .partition_fds = {-1, -1}};
     if (!file_exists(FILE_HERE, DEVICE_DISK))
         return err_set(err, E_UNSUPPORTED,
                        "this node runs without a disk, so it has no boot slots");
     int rc = read_identity(b, err);
-    if (rc == 0)
+    if (b->slots.legacy_bios) /* where the chainloader, an EFI program, is of no use */
+        b->slots.check_kernel = slots_bios_check_kernel;
+    else if (rc == 0)
         rc = read_optional(a, CHAINLOADER_FILE, CHAINLOADER_MAX_BYTES, &b->slots.chainloader, err);
     if (rc == 0)
         rc = read_optional(a, EFI_ENTRIES_FILE, EFI_ENTRIES_MAX_BYTES, &b->slots.loader_entries,

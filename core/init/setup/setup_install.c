@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "codec/backup_partition.h"
+#include "drivers/boot/bios_boot.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/host/inventory.h"
@@ -169,6 +170,10 @@ static int open_target(const struct installer *in, const char *path, enum raw_di
                        struct raw_disk *disk, struct target_layout *ret_layout, struct err *err)
 {
     int rc = raw_disk_open(disk, path, access, err);
+    if (rc == 0 && disk->io.sector_bytes != BIOS_SECTOR_BYTES && bios_boot_is_used())
+        rc = err_set(err, E_UNSUPPORTED,
+                     "a legacy BIOS cannot boot a disk with %u-byte sectors: switch to UEFI",
+                     disk->io.sector_bytes);
     if (rc == 0)
         rc = target_plan(&disk->io, &in->id, in->esp_bytes, in->backup.size_bytes, ret_layout, err);
     return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
@@ -317,7 +322,7 @@ int setup_install_boot(struct setup *s, struct err *err)
     struct fat_place volume = volume_of(&disk.io, &esp);
     if ((rc = count_attempt(&table, &volume, fs.mounts, err)) < 0)
         return rc;
-    if (boot_entry_select(number, &esp, &why) < 0)
+    if (!bios_boot_is_used() && boot_entry_select(number, &esp, &why) < 0)
         log_warn("no boot entry for %s, so the firmware's own order applies: %s", s->in.path,
                  why.text);
     return 0;

@@ -27,6 +27,9 @@ static int install(struct memory_disk *d, const struct installer_id *id, struct 
         return rc;
     struct fat_place esp = volume_of(&d->io, &l->esp);
     rc = fat_put(&esp, "EFI/BOOT/BOOTX64.EFI", STR("loader"), 0, &err);
+    static const char grub[1024] = {'b', [512] = 'c'};
+    if (rc == 0)
+        rc = fat_put(&esp, "loader/bios/grub.img", str_make(grub, sizeof grub), 0, &err);
     return rc < 0 ? rc : target_finish(&d->io, l, &err);
 }
 
@@ -43,6 +46,9 @@ static void assert_complete(struct memory_disk *d)
     uint64_t free_bytes;
     buf_init(&file, 100);
     assert_true(has_protective_mbr(d));
+    const uint8_t *core = d->bytes + (size_t)d->bytes[0x5c] * 512;
+    assert_int_equal(d->bytes[0] == 'b' && core[0] == 'c' && core[0x1f4] == d->bytes[0x5c] + 1,
+                     d->io.sector_bytes == 512);
     assert_int_equal(gpt_read(&d->io, &table, NULL), 0);
     assert_false(table.needs_write);
     assert_int_equal(gpt_find(&table, PARTITION_ESP, &p), 1);

@@ -330,6 +330,32 @@ static void a_release_that_the_boot_loader_misses_is_not_tried_again(void **stat
     machine_done(&m);
 }
 
+static void on_a_legacy_bios_each_activation_gets_one_try(void **state)
+{
+    struct machine m;
+    struct test_release r;
+    (void)state;
+    machine_init(&m, 1);
+    m.slots.legacy_bios = true;
+    test_release_init(&r, "0.2.2");
+    for (int round = 0; round < 3; round++) {
+        const bool tried = round != 1;
+        assert_true(stage(&m, &r, NULL) == 0 && activate(&m, "0.2.2") == 0);
+        assert_false(slots_bios_has_tried(&m.slots, m.slots.other));
+        if (tried)
+            assert_int_equal(fat_put(&m.slots.at[0].volume, "loader/bios/tried",
+                                     STR("tried=keelson-2-0.2.2+1.efi\n"), 0, NULL),
+                             0);
+        m.boot_id[0]++;
+        assert_non_null(strstr(outcome(&m, "message"), tried ? "early kernel panic" : "GRUB"));
+        assert_int_equal(m.slots.other->state, SLOT_SPENT);
+    }
+    m.slots.check_kernel = slots_bios_check_kernel;
+    assert_refused(&m, &r, "needs UEFI");
+    test_release_done(&r);
+    machine_done(&m);
+}
+
 static int refuse_chainloader(struct str kernel, struct err *err)
 {
     return kernel.n < 100 ? err_set(err, E_FORBIDDEN, "not signed") : 0;
@@ -470,6 +496,7 @@ int main(void)
         cmocka_unit_test(a_kernel_that_the_firmware_would_refuse_is_never_armed),
         cmocka_unit_test(a_split_image_is_verified_for_a_rollback),
         cmocka_unit_test(a_release_that_the_boot_loader_misses_is_not_tried_again),
+        cmocka_unit_test(on_a_legacy_bios_each_activation_gets_one_try),
         cmocka_unit_test(a_rollback_says_why),
         cmocka_unit_test(a_slot_that_the_machine_skips_is_disarmed),
         cmocka_unit_test(an_upgrade_is_repeated_after_an_error_at_any_write),
