@@ -216,7 +216,7 @@ TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/tools.mk)
 $(TOOLS): | $(LIBRARIES)
 	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
 FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \
-    firmware-intel-misc firmware-intel-graphics intel-microcode amd64-microcode
+    firmware-intel-misc firmware-intel-graphics firmware-amd-graphics intel-microcode amd64-microcode
 FIRMWARE_arm64 := firmware-realtek firmware-misc-nonfree
 FIRMWARE_PACKAGES ?= $(FIRMWARE_$(ARCH))
 FWDIR := $(DEPS)/firmware-$(shell { cat image/firmware; echo $(FIRMWARE_PACKAGES); } | sha256sum | cut -c1-12)
@@ -234,7 +234,7 @@ $(BUILD)/image-options: FORCE
 MODULE_INPUTS := $(KSTAMP) $(FWDIR) $(TOOLS) $(BUILD)/kernel-choice $(BUILD)/image-options image/modules \
     kernel-glue/config/modules.txt $(shell find $(wildcard $(FIRMWARE) $(filter %.ko %.ko.xz,$(MODULES))) /dev/null -type f)
 image: $(BUILD)/keelson.img
-$(BUILD)/system.img: $(MODULE_INPUTS) image/mksystem
+$(BUILD)/system.img: $(MODULE_INPUTS) image/mksystem image/mkverity
 	@image/mksystem $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system
 $(BUILD)/boot.cpio.zst: $(BUILD)/system.img image/mkboot image/mkcpio
 	@image/mkboot $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system.verity $(BUILD)/boot

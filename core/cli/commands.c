@@ -135,6 +135,7 @@ const struct cli_command cli_commands[] = {
      "  --drain-timeout DURATION  reboot a node after this time even if pods remain\n"
      "  --skip-drain              reboot without evicting pods\n"
      "  --allow-quorum-loss       accept API outages with two control plane nodes\n"
+     "  --allow-module-loss       accept a release that lacks kernel modules in use\n"
      "  --backup MODE             the backup taken first: Auto (default), Encrypted or None\n"
      "  --no-wait                 return once the request is accepted\n"
      "  --timeout DURATION        how long to wait (default: no limit)\n"

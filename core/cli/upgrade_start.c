@@ -28,7 +28,7 @@ struct upgrade {
         *words[RELEASE_FILES_MAX]; /* an image or files; of a rollback: the version, if any */
     const char *version, *selector, *max_unavailable, *backup;
     int64_t trial_ms, drain_ms, timeout_ms;
-    bool skip_drain, allow_quorum_loss, no_wait, yes;
+    bool skip_drain, allow_quorum_loss, allow_module_loss, no_wait, yes;
     const char *image; /* or NULL */
     struct file files[RELEASE_FILES_MAX];
     size_t file_count;
@@ -311,6 +311,8 @@ static int make_object(struct arena *a, struct upgrade *u, struct err *err)
         json_set_path(a, spec, "drain.timeoutSeconds", json_new_i64(a, (u->drain_ms + 999) / 1000));
     if (u->skip_drain)
         json_set_path(a, spec, "drain.skip", json_new_bool(a, true));
+    if (u->allow_module_loss)
+        json_set_bool(a, spec, "allowModuleLoss", true);
     if (u->allow_quorum_loss)
         json_set_bool(a, spec, "allowQuorumLoss", true);
     return u->selector ? put_selector(a, spec, u->selector, err) : 0;
@@ -409,6 +411,7 @@ static int upgrade_main(bool rollback, int argc, char **argv)
                                           {0}};
     const struct args_switch switches[] = {{"--skip-drain", &u.skip_drain},
                                            {"--allow-quorum-loss", &u.allow_quorum_loss},
+                                           {"--allow-module-loss", &u.allow_module_loss},
                                            {"--no-wait", &u.no_wait},
                                            {"--yes", &u.yes},
                                            {"-y", &u.yes},

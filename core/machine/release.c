@@ -187,6 +187,7 @@ static void adopt(const struct step *s, const struct json *status)
     struct err err = {0};
     *f = (struct release_fetch){.stored_format =
                                     json_path_i64(s->spec, "storedFormat", RELEASE_FORMAT_WRITES)};
+    f->allow_module_loss = json_path_bool(s->spec, "allowModuleLoss", false);
     if (!str_copy(f->request, sizeof f->request, str_of(s->request)))
         f->request[0] = 0;
     str_shorten(f->version, sizeof f->version, str_of(s->version));

@@ -113,6 +113,7 @@ static void stage(struct release_part *r, const struct runtime_image *image)
     struct json *arguments = json_new(&a, JSON_OBJECT);
     json_set_cstr(&a, arguments, "version", f->version);
     json_set_i64(&a, arguments, "storedFormat", f->stored_format);
+    json_set_bool(&a, arguments, "allowModuleLoss", f->allow_module_loss);
     json_set_str(&a, arguments, "layer", json_str(json_first(layers)));
     if (a.failed)
         staged(r, &(struct operation_result){.rc = -E_NOMEM, .message = err_text(E_NOMEM)});

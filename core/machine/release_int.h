@@ -13,7 +13,7 @@ struct release_fetch {
     enum { FETCH_WANTED, FETCH_STAGED, FETCH_REFUSED } state;
     char request[RELEASE_REQUEST_BYTES], version[VERSION_TEXT_BYTES];
     int64_t stored_format;
-    bool pulling;
+    bool allow_module_loss, pulling;
     char image_id[RELEASE_IMAGE_ID_BYTES]; /* in the image store; or "" */
     char message[RELEASE_MESSAGE_BYTES];   /* why it was refused, or is being retried */
     int64_t retry_at_ms;

@@ -6,7 +6,7 @@
 
 #define KEY_END "-----END PUBLIC KEY-----"
 
-enum { ARENA_BYTES = 64 * RELEASE_MANIFEST_MAX_BYTES };
+enum { ARENA_BYTES = 64 * RELEASE_MANIFEST_MAX_BYTES, MISSING_BYTES = 256 };
 
 int release_manifest_verify(struct str text, struct str signature, struct str keys, struct err *err)
 {
@@ -167,4 +167,33 @@ int release_manifest_check(const struct release_manifest *m, const char *running
                        "format %lld: choose a release that reads it",
                        (long long)m->reads_min, (long long)m->reads_max, (long long)stored_format);
     return 0;
+}
+
+static bool has_word(struct str words, struct str wanted)
+{
+    for (struct str word; str_split(&words, ' ', &word);)
+        if (str_eq(word, wanted))
+            return true;
+    return false;
+}
+
+int release_manifest_check_modules(struct str text, struct str needed, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    char missing[MISSING_BYTES] = "";
+    struct json *root;
+    arena_init(&a, ARENA_BYTES);
+    const int rc = json_parse(&a, text, NULL, &root, err);
+    if (rc < 0)
+        return err_wrap(err, rc, RELEASE_MANIFEST_FILE);
+    const struct str modules = json_path_str(root, "modules");
+    for (struct str name; modules.n && str_split(&needed, ' ', &name);)
+        if (name.n && !has_word(modules, name) && !has_word(str_of(missing), name))
+            str_shorten_append(missing, sizeof missing, " " STR_FMT, STR_ARG(name));
+    if (!missing[0])
+        return 0;
+    return err_set(err, E_INVALID,
+                   "it lacks kernel modules that this node uses:%s. Build it with them in MODULES, "
+                   "or set allowModuleLoss (--allow-module-loss)",
+                   missing);
 }

@@ -8,6 +8,7 @@
  *
  *   {"kind": "KeelsonRelease", "version": "0.2.0", "architecture": "amd64",
  *    "upgradesFrom": "0.1.0", "formats": {"readsMin": 1, "readsMax": 1, "writes": 1},
+ *    "modules": the names of its kernel modules, separated by spaces; optional,
  *    "kernel": {"size": BYTES, "sha256": HEX},
  *    "system": {"size": BYTES, "sha256": HEX, "name": the first 16 digits of its root hash}}
  */
@@ -70,6 +71,9 @@ void release_manifest_write(const struct release_manifest *m, struct buf *out);
  * release. -E_INVALID, -E_TOO_LARGE. */
 int release_manifest_check(const struct release_manifest *m, const char *running,
                            int64_t stored_format, struct err *err) MUST_CHECK;
+/* -E_INVALID if the manifest lists modules, but not all that are needed. Both lists are separated
+ * by spaces. */
+int release_manifest_check_modules(struct str text, struct str needed, struct err *err) MUST_CHECK;
 /* Two parts of that check, for another node than this one. */
 int release_manifest_check_skew(const struct release_manifest *m, const char *running,
                                 struct err *err) MUST_CHECK;

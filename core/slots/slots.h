@@ -81,6 +81,7 @@ struct slots_release {
     int64_t stored_format;
     const struct disk *files; /* of the release (manifest.h); NULL: it is in the other slot */
     struct str keys;          /* trusted, in PEM */
+    struct str modules;       /* that it must have, separated by spaces */
 };
 
 /* Verifies a release, and then writes it to the other slot. One that is there already is only

@@ -114,6 +114,16 @@ static int check_not_missed(const struct slots *s, const struct release_manifest
     return 0;
 }
 
+static int check_recorded_modules(const struct slots *s, const struct slots_release *r,
+                                  struct err *err)
+{
+    CLEANUP_BUF struct buf text;
+    struct name name = name_of(r->version, ".json");
+    buf_init(&text, RELEASE_MANIFEST_MAX_BYTES);
+    const int rc = slots_file_read(s->system, name.text, &text, err);
+    return rc < 0 ? rc : release_manifest_check_modules(buf_str(&text), r->modules, err);
+}
+
 static int verify_other_slot(const struct slots *s, const struct slots_release *r, struct err *err)
 {
     struct release_manifest m = {0};
@@ -126,7 +136,9 @@ static int verify_other_slot(const struct slots *s, const struct slots_release *
         return err_set(err, E_UNSUPPORTED,
                        "it is in the other slot without a manifest, so it cannot be verified: "
                        "upload it, or name its image in a registry");
-    if (rc < 0 || (rc = release_manifest_check(&m, s->running_version, r->stored_format, err)) < 0)
+    if (rc < 0 ||
+        (rc = release_manifest_check(&m, s->running_version, r->stored_format, err)) < 0 ||
+        (r->modules.n && (rc = check_recorded_modules(s, r, err)) < 0))
         return rc;
     struct name image = name_of(m.system_name, ".img");
     if ((rc = measure_kernel(s, s->other, &kernel, err)) < 0 ||
@@ -249,7 +261,8 @@ int slots_stage(struct slots *s, const struct slots_release *r, struct err *err)
     if (!r->files)
         return verify_other_slot(s, r, err);
     if ((rc = read_manifest(r, &text, &m, err)) < 0 ||
-        (rc = release_manifest_check(&m, s->running_version, r->stored_format, err)) < 0)
+        (rc = release_manifest_check(&m, s->running_version, r->stored_format, err)) < 0 ||
+        (rc = release_manifest_check_modules(buf_str(&text), r->modules, err)) < 0)
         return rc;
     return install(s, r, &m, buf_str(&text), err);
 }

@@ -16,6 +16,7 @@
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/tool.h"
 #include "port/file.h"
+#include "port/kernel_names.h"
 
 #define TRIED_FILE "/run/keelson-modaliases"
 enum { ARENA_BYTES = 32 << 20, TRIED_BYTES = 1 << 20, BATCH = 256, ROUNDS_MAX = 8 };
@@ -187,4 +188,32 @@ void modules_list_without_driver(const char *pci_class, struct buf *out)
             str_starts(str_of(sysfs_text(&a, *dir, "class")), str_of(pci_class)))
             buf_printf(out, "%sPCI %s:%s", buf_len(out) ? ", " : "", vendor + 2, device + 2);
     }
+}
+
+static bool is_in_use(struct arena *a, const char *name)
+{
+    const char *dir = arena_printf(a, "/sys/module/%s", name);
+    const char *holders = arena_printf(a, "/sys/module/%s/holders/*", name);
+    const char *devices = arena_printf(a, "/sys/module/%s/drivers/*/*/driver", name);
+    int64_t users;
+    if (!dir || !holders || !devices ||
+        str_to_i64(str_of(sysfs_text(a, dir, "refcnt")), &users) < 0)
+        return false;
+    for (const char *const *holder = sysfs_list(a, holders); *holder; holder++)
+        users--;
+    return users > 0 || *sysfs_list(a, devices);
+}
+
+void modules_list_in_use(struct buf *out)
+{
+    static const char *const patterns[] = {"/lib/modules/*/*.ko*", "/lib/modules/*/updates/*.ko*"};
+    CLEANUP_ARENA struct arena a;
+    char name[MODULE_NAME_BYTES];
+    arena_init(&a, ARENA_BYTES);
+    for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
+        for (const char *const *path = sysfs_list(&a, patterns[i]); *path; path++) {
+            const char *file = sysfs_name(*path);
+            if (module_name(str_make(file, strcspn(file, ".")), name) && is_in_use(&a, name))
+                buf_printf(out, " %s", name);
+        }
 }

@@ -23,5 +23,8 @@ void modules_forget_tried(void);
 int modules_create_static_nodes(struct err *err) MUST_CHECK;
 /* Appends "PCI vvvv:dddd" for each device of this class that has no driver, separated by commas. */
 void modules_list_without_driver(const char *pci_class, struct buf *out);
+/* Appends a space and the name of each module of the image that drives a device, or has another
+ * user than a module. */
+void modules_list_in_use(struct buf *out);
 
 #endif

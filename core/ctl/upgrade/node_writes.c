@@ -53,6 +53,7 @@ static void request_release(struct upgrade_pass *pass, const struct upgrade_node
 {
     const struct stored_format *format = &pass->controller->unit.ctl->format;
     const struct json *trial = json_get(pass->spec, "trialSeconds");
+    const struct json *loss = json_get(pass->spec, "allowModuleLoss");
     struct arena *a = pass->arena;
     struct json *patch = new_patch(a, n->machine_revision, UPGRADE_REQUEST, pass->uid);
     struct json *release = json_object_at(a, json_object_at(a, patch, "spec"), "release");
@@ -61,6 +62,7 @@ static void request_release(struct upgrade_pass *pass, const struct upgrade_node
     json_set_cstr(a, release, "image", json_path_cstr(pass->spec, "image"));
     json_set_bool(a, release, "activate", activate);
     json_set(a, release, "trialSeconds", trial ? json_clone(a, trial) : json_new(a, JSON_NULL));
+    json_set(a, release, "allowModuleLoss", loss ? json_clone(a, loss) : json_new(a, JSON_NULL));
     if (format->current)
         json_set_i64(a, release, "storedFormat", format->current(format->ctx));
     patch_machine(pass, n, patch);

@@ -4,12 +4,14 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "drivers/boot/modules.h"
 #include "drivers/boot/system_image.h"
 #include "init/operations/boot_slots.h"
 #include "kernel-glue/abi/path.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 #include "port/image_store.h"
+#include "port/kernel_names.h"
 
 #define BUILT_IN_KEYS "/lib/release-keys.pem"
 
@@ -122,13 +124,31 @@ static int64_t format_to_read(const struct operation_call *call)
     return format > call->stored_format ? format : call->stored_format;
 }
 
+static struct str needed_modules(const struct operation_call *call)
+{
+    CLEANUP_BUF struct buf names;
+    struct json *settings;
+    char name[MODULE_NAME_BYTES];
+    buf_init(&names, RELEASE_MANIFEST_MAX_BYTES);
+    if (json_path_bool(call->arguments, "allowModuleLoss", false))
+        return STR("");
+    modules_list_in_use(&names);
+    if (json_parse(call->arena, str_of(call->settings), NULL, &settings, NULL) == 0)
+        for (const struct json *m = json_first(json_path(settings, "kernel.modules")); m;
+             m = m->next)
+            if (module_name(json_str(m), name))
+                buf_printf(&names, " %s", name);
+    return arena_str(call->arena, buf_str(&names));
+}
+
 static int stage(struct operation_call *call, struct slots *s, struct err *err)
 {
     CLEANUP_BUF struct buf keys;
     struct disk files = {0};
     struct str layer = json_path_str(call->arguments, "layer");
     struct slots_release r = {.stored_format = format_to_read(call),
-                              .files = layer.n ? &files : NULL};
+                              .files = layer.n ? &files : NULL,
+                              .modules = needed_modules(call)};
     buf_init(&keys, (size_t)2 * KEYS_MAX_BYTES);
     int rc = read_version(call, &r.version, err);
     if (rc < 0 || (rc = read_keys(call, &keys, err)) < 0 ||

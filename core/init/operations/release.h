@@ -10,7 +10,8 @@
 /* {check}: optional; records the health check that is failing. Also returns `accepts`, as in
  * NodeMachine, and `notFound` with the cause if the boot loader has missed a good slot. */
 int operation_release_status(struct operation_call *call, struct err *err) MUST_CHECK;
-/* {version, storedFormat, layer}: verifies the release in that layer of the image store
+/* {version, storedFormat, allowModuleLoss, layer}: verifies the release in that layer of the image
+ * store
  * ("sha256:HEX") and writes it to the other slot. Without a layer, verifies the other slot. */
 int operation_release_stage(struct operation_call *call, struct err *err) MUST_CHECK;
 /* {request, version, nodeUID, trialSeconds}: PID 1 then reboots into the other slot. */

@@ -227,13 +227,14 @@ def check_files_of_two_architectures(api: MockAPI, amd64: Path) -> None:
 def a_registry_release_takes_the_flags(api: MockAPI) -> None:
     api.script(upgrade_routes(upgrade("Failed", "RolledBack", message="a has no pod network")))
     output = api.run("upgrade", "start", "registry.test:5000/keelson:v1.3.0@sha256:00", "-y", "-l", "zone in (a),!spot", "--trial=2m",
-                     "--max-unavailable=25%", "--drain-timeout=1h", "--backup=none", "--allow-quorum-loss", status=1)
+                     "--max-unavailable=25%", "--drain-timeout=1h", "--backup=none", "--allow-quorum-loss",
+                     "--allow-module-loss", status=1)
     assert "failed: a has no pod network" in output, output
     terms = [{"key": "spot", "operator": "DoesNotExist"}, {"key": "zone", "operator": "In", "values": ["a"]}]
     spec = api.changes()[0].json["spec"]
     assert sorted(spec.pop("nodeSelector")["matchExpressions"], key=lambda t: t["key"]) == terms
     assert spec == {"version": "1.3.0", "image": "registry.test:5000/keelson:v1.3.0@sha256:00", "maxUnavailable": "25%", "backup": "None",
-                    "trialSeconds": 120, "drain": {"timeoutSeconds": 3600}, "allowQuorumLoss": True}, spec
+                    "trialSeconds": 120, "drain": {"timeoutSeconds": 3600}, "allowQuorumLoss": True, "allowModuleLoss": True}, spec
 
 
 def a_bad_upgrade_changes_nothing(api: MockAPI) -> None:

@@ -233,10 +233,11 @@ static void unsuitable_releases_are_refused_before_any_write(void **state)
     assert_refused(&m, &r, "stored formats");
     r.request.files = NULL;
     assert_refused(&m, &r, "not on this node");
-    r.request = (struct slots_release){FLASHED, RELEASE_FORMAT_READS_MAX + 1, NULL, STR("")};
+    r.request =
+        (struct slots_release){FLASHED, RELEASE_FORMAT_READS_MAX + 1, NULL, STR(""), STR("")};
     assert_refused(&m, &r, "stored formats");
     bytes_of(m.sim, "a")[100000] ^= 1;
-    r.request = (struct slots_release){FLASHED, RELEASE_FORMAT_WRITES, NULL, STR("")};
+    r.request = (struct slots_release){FLASHED, RELEASE_FORMAT_WRITES, NULL, STR(""), STR("")};
     assert_refused(&m, &r, "other slot is unusable");
     sim_disk_capacity(m.sim, 1 << 20);
     assert_refused(&m, &r, "on the state partition");
@@ -380,7 +381,7 @@ static void a_split_image_is_verified_for_a_rollback(void **state)
     change(&m, &back, 0, 0);
     change(&m, &history[0], 0, 0);
     assert_int_equal(fat_put(&m.slots.at[1].volume, "EFI/Linux/slot-a.tail", STR("x"), 0, NULL), 0);
-    r.request = (struct slots_release){back.version, RELEASE_FORMAT_WRITES, NULL, STR("")};
+    r.request = (struct slots_release){back.version, RELEASE_FORMAT_WRITES, NULL, STR(""), STR("")};
     assert_refused(&m, &r, "other slot is unusable");
     test_release_done(&r);
     machine_done(&m);
