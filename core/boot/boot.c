@@ -77,10 +77,13 @@ static const struct task {
     [STEP_POD_MODULES] = {boot_report, BOOT_HAS_POD_MODULES, .at_start = true},
     [STEP_SYSTEM_IMAGE] = {boot_devices_system_mounted, .at_start = true},
     [STEP_BOOT_PARTITION] = {.done = boot_report},
+    [STEP_KERNEL] = {boot_devices_kernel_configured, BOOT_HAS_KERNEL | BOOT_MAY_PROBE,
+                     .at_start = true},
     [STEP_MODULES] = {boot_devices_modules_loaded, .at_start = true},
     [STEP_LINKS] = {boot_devices_links_updated, BOOT_HAS_DEVICES, .at_start = true},
     [STEP_SEED] = {boot_network_seed_saved, BOOT_HAS_CLOCK, .at_start = true},
     [STEP_PANIC_LOG] = {.done = boot_rescue_panic_logged},
+    [STEP_TRIM] = {.done = boot_devices_trimmed},
     [STEP_WRITE_KUBECONFIG] = {.done = boot_node_kubeconfig_written},
     [STEP_REMOVE_RECOVERY_KEY] = {.done = boot_node_recovery_key_removed},
 };
@@ -96,6 +99,7 @@ static const struct reaction timers[] = {
     [BOOT_TIMER_ADDRESS] = {.meets = BOOT_HAS_ADDRESS},
     [BOOT_TIMER_CALM] = {.meets = BOOT_IS_CALM},
     [BOOT_TIMER_DEVICES] = {.meets = BOOT_WANTS_DEVICES},
+    [BOOT_TIMER_PROBE] = {.meets = BOOT_MAY_PROBE},
     [BOOT_TIMER_UNHEALTHY] = {boot_rescue_not_ready, BOOT_IS_OVER},
 };
 _Static_assert(sizeof timers / sizeof timers[0] == BOOT_TIMER__COUNT, "a row for each timer");
@@ -131,7 +135,7 @@ static const struct {
 } process_needs[] = {
     {BOOT_HAS_NETWORK_CONFIG, NEED_CONFIG},
     {BOOT_HAS_STATE, NEED_STATE},
-    {BOOT_HAS_SYSTEM, NEED_CONTAINERS},
+    {BOOT_HAS_KERNEL, NEED_CONTAINERS},
     {BOOT_HAS_ADDRESS, NEED_ADDRESS},
     {BOOT_HAS_DATA, NEED_DATA},
     {BOOT_IS_CALM, NEED_CALM},

@@ -93,7 +93,7 @@ enum boot_event_type {
     BOOT_EVENT_TIME,      /* shutdown_limit_ms. boot_deadline_ms has come */
     BOOT_EVENT_STEP_DONE, /* step, result. Exactly one for each BOOT_ACTION_RUN that ends */
     BOOT_EVENT_LEASE,     /* has_address, dhcp_name */
-    BOOT_EVENT_HOTPLUG,   /* step: STEP_MODULES or STEP_LINKS */
+    BOOT_EVENT_HOTPLUG,   /* step: STEP_MODULES, STEP_LINKS or STEP_KERNEL */
     BOOT_EVENT_CLOCK_STEPPED,
     BOOT_EVENT_JOURNAL_RUNNING,
     BOOT_EVENT_API_SERVING,
@@ -130,6 +130,7 @@ enum boot_notice {
     BOOT_NOTICE_RESTORE,
     BOOT_NOTICE_HOST_PATHS,
     BOOT_NOTICE_DRIVERS,
+    BOOT_NOTICE_KERNEL,
     BOOT_NOTICE__COUNT
 };
 
@@ -216,6 +217,7 @@ enum boot_timer {
     BOOT_TIMER_ADDRESS,
     BOOT_TIMER_CALM,
     BOOT_TIMER_DEVICES,
+    BOOT_TIMER_PROBE,
     BOOT_TIMER_UNHEALTHY,
     BOOT_TIMER__COUNT
 };

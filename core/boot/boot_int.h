@@ -85,7 +85,8 @@ boot_task_fn boot_network_seed_saved;
 boot_event_fn boot_network_lease, boot_network_clock_stepped;
 
 /* devices.c */
-boot_task_fn boot_devices_system_mounted, boot_devices_modules_loaded, boot_devices_links_updated;
+boot_task_fn boot_devices_system_mounted, boot_devices_modules_loaded, boot_devices_links_updated,
+    boot_devices_kernel_configured, boot_devices_trimmed;
 boot_event_fn boot_devices_hotplug;
 
 /* install.c */

@@ -1,15 +1,19 @@
 /*
  * The system image, drivers and hotplug. These steps are ordered only by their prerequisites:
  *
- *   PCI NICs, modules of pods --+--> system image --> all drivers --> watchdog, links in /dev
- *   state partition ------------+                          ^-- each device that is plugged in
+ *   PCI NICs, modules of pods --+--> system image --> `kernel:` --> all drivers --> watchdog, /dev
+ *   state partition ------------+    configuration -----^               ^-- each new device
  *
+ * Drivers wait for `kernel:`, which may block them or give them options, but only for 10 s: a node
+ * that cannot read its configuration needs them for its rescue port.
  * A new node has no pod that could need a device. If it has an address, the other drivers
  * therefore wait until it is Ready, for at most 10 s.
  */
 #include "boot/boot_int.h"
 
 enum { WATCHDOG_S = 30, HOTPLUG_DELAY_MS = 100, NEW_NODE_DELAY_MS = 10000 };
+enum { SETTINGS_WAIT_MS = 10000, KERNEL_RETRY_MS = 60000 };
+enum { TRIM_FIRST_MS = 30000, TRIM_CHECK_MS = 3600 * 1000 }; /* data disks are mounted by then */
 
 void boot_devices_system_mounted(struct boot *b, const struct boot_result *r)
 {
@@ -29,10 +33,33 @@ void boot_devices_system_mounted(struct boot *b, const struct boot_result *r)
     else if (b->disk.found)
         boot_request(b, STEP_BOOT_PARTITION, 0);
     b->conditions |= BOOT_HAS_STATE | BOOT_HAS_SYSTEM;
+    if (boot_is_installer_in_memory(b))
+        b->conditions |= BOOT_MAY_PROBE;
+    boot_set_timer(b, BOOT_TIMER_PROBE, SETTINGS_WAIT_MS);
+    if (b->disk.found) /* a new node only begins its first week */
+        boot_request(b, STEP_TRIM, b->disk.in_use ? TRIM_FIRST_MS : 0);
     if (!b->disk.in_use && boot_has(b, BOOT_HAS_LEASE))
         boot_set_timer(b, BOOT_TIMER_DEVICES, NEW_NODE_DELAY_MS);
     else
         b->conditions |= BOOT_WANTS_DEVICES;
+}
+
+/* An interface or a sysctl may still come with its driver. */
+void boot_devices_kernel_configured(struct boot *b, const struct boot_result *r)
+{
+    if (r->rc == 0)
+        boot_show(b, BOOT_NOTICE_KERNEL, "");
+    else if (boot_has(b, BOOT_HAS_DEVICES))
+        boot_notify(b, BOOT_NOTICE_KERNEL, LOG_ERR, "%s", r->message);
+    if (r->rc < 0)
+        boot_request(b, STEP_KERNEL, KERNEL_RETRY_MS);
+}
+
+void boot_devices_trimmed(struct boot *b, const struct boot_result *r)
+{
+    if (r->rc < 0)
+        boot_log(b, LOG_WARN, "cannot trim the disks: %s", r->message);
+    boot_request(b, STEP_TRIM, TRIM_CHECK_MS);
 }
 
 void boot_devices_modules_loaded(struct boot *b, const struct boot_result *r)
@@ -53,6 +80,8 @@ void boot_devices_modules_loaded(struct boot *b, const struct boot_result *r)
 
 void boot_devices_links_updated(struct boot *b, const struct boot_result *r)
 {
+    if (!boot_has(b, BOOT_HAS_DEVICES))
+        boot_request(b, STEP_KERNEL, 0);
     if (!b->config.from_nocloud)
         boot_show(b, BOOT_NOTICE_NOCLOUD,
                   r->has_nocloud ? "the cidata volume is ignored: it is read only at the first "
@@ -63,6 +92,7 @@ void boot_devices_links_updated(struct boot *b, const struct boot_result *r)
 
 void boot_devices_hotplug(struct boot *b, const struct boot_event *e)
 {
-    if (b->steps[e->step].due_ms == BOOT_NEVER) /* the pause after a failure is not cut short */
+    /* The pause after a failure is not cut short, unless this device may be what was missing. */
+    if (b->steps[e->step].due_ms == BOOT_NEVER || e->step == STEP_KERNEL)
         boot_request(b, e->step, HOTPLUG_DELAY_MS);
 }

@@ -35,8 +35,10 @@ struct boot_next boot_node_config_read(struct boot *b, const struct boot_result 
     boot_rescue_config_valid(b);
     if (boot_show(b, BOOT_NOTICE_CONFIG, ""))
         boot_act(b, BOOT_ACTION_ERROR);
-    if (r->settings.n && !b->disk.in_use)
+    if (r->settings.n && !b->disk.in_use) {
+        b->conditions |= BOOT_MAY_PROBE;
         return boot_go(boot_install_start(b, r->settings));
+    }
     if (r->settings.n)
         boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN,
                     "install: is ignored, because a node runs from this disk. To make it an "
@@ -119,6 +121,7 @@ void boot_node_reconfigured(struct boot *b, const struct boot_event *e)
 {
     (void)e;
     boot_show(b, BOOT_NOTICE_CONFIG, "");
+    boot_request(b, STEP_KERNEL, 0);
 }
 
 void boot_node_kubeconfig(struct boot *b, const struct boot_event *e)

@@ -5,6 +5,7 @@
 #include "config/config_audit.h"
 #include "config/config_check.h"
 #include "config/config_disable.h"
+#include "config/config_kernel.h"
 #include "config/config_keys_network.h"
 #include "config/config_keys_pods.h"
 #include "config/config_keys_scheduler.h"
@@ -145,6 +146,8 @@ const struct config_key config_keys[] = {
     NETWORK_ROWS,
 
     NODE_ROWS,
+
+    KERNEL_ROWS,
 
     {"cloud", .type = CONFIG_OBJECT, .restarts = RESTART(NODE)},
     {"cloud.provider", .type = CONFIG_TEXT, ONE_OF("none", "external"), .default_text = "`none`",

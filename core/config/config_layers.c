@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/str_buffer.h"
+#include "config/config_kernel.h"
 
 enum { VALUE_MAX_BYTES = 512 };
 
@@ -164,7 +165,7 @@ static const struct json *value_or_preset(struct arena *a, const struct json *tr
 struct config_change config_compare(struct arena *a, const struct json *before,
                                     const struct json *after)
 {
-    struct config_change change = {0};
+    struct config_change change = {.addressing = config_kernel_affects_network(before, after)};
     struct config_leaves leaves;
     config_leaves_init(&leaves);
     for (const struct config_leaf *l = leaves.at; l < leaves.at + leaves.count; l++) {

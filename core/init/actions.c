@@ -22,6 +22,7 @@ static const enum console_subject subjects[BOOT_NOTICE__COUNT] = {
     [BOOT_NOTICE_RESTORE] = NOTICE_RESTORE,
     [BOOT_NOTICE_HOST_PATHS] = NOTICE_HOST_PATHS,
     [BOOT_NOTICE_DRIVERS] = NOTICE_DRIVERS,
+    [BOOT_NOTICE_KERNEL] = NOTICE_KERNEL,
 };
 
 static void replace_fd(int *fd, int new_fd)

@@ -26,6 +26,7 @@ enum console_subject {
     NOTICE_CLUSTER,
     NOTICE_TIME,
     NOTICE_DRIVERS,
+    NOTICE_KERNEL,
     NOTICE__COUNT,
 };
 

@@ -170,7 +170,9 @@ static void operation_done(void *ctx, enum machine_operation operation, struct i
 
 static uint32_t reconfigured(void *ctx)
 {
-    post(ctx, BOOT_EVENT_RECONFIGURED);
+    struct init *i = ctx;
+    i->kernel_outdated = true;
+    post(i, BOOT_EVENT_RECONFIGURED);
     return 0;
 }
 
@@ -222,6 +224,8 @@ static void device_event(void *ctx, unsigned events)
     }
     if (work & UEVENT_MODULES)
         init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_MODULES});
+    if (work & UEVENT_INTERFACES)
+        init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_KERNEL});
     if (work & UEVENT_LINKS)
         init_event(i, (struct boot_event){.type = BOOT_EVENT_HOTPLUG, .step = STEP_LINKS});
 }

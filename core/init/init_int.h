@@ -32,8 +32,10 @@ struct init {
         enum boot_step id;
         int input_fd; /* for its next run, or -1 */
     } steps[STEP__COUNT];
-    bool executing;          /* the queue of actions */
-    struct imsg_in *message; /* that the current event came with, or NULL */
+    bool has_kernel_settings; /* now or earlier in this boot */
+    bool kernel_outdated;     /* the configuration has changed since STEP_KERNEL last started */
+    bool executing;           /* the queue of actions */
+    struct imsg_in *message;  /* that the current event came with, or NULL */
     struct boot boot;
 };
 

@@ -150,6 +150,12 @@ static struct boot_result summarize_config(const struct imsg_in *m, struct confi
         .name = str_of(c->name), .path = str_of(c->restore), .settings = str_of(c->install)};
 }
 
+static void report_kernel(struct init *i, int rc, const char *message)
+{
+    if (!i->kernel_outdated)
+        supervisor_configuration_kernel_done(&i->sup, rc < 0 ? message : NULL);
+}
+
 static void child_done(void *ctx, int rc, const char *message, struct imsg_in *m)
 {
     const struct init_step *step = ctx;
@@ -163,24 +169,34 @@ static void child_done(void *ctx, int rc, const char *message, struct imsg_in *m
         r.has_nocloud = file_exists(FILE_HERE, DEVICE_NOCLOUD);
     if (step->id == STEP_MODULES)
         early_hurry(false);
+    if (step->id == STEP_KERNEL)
+        report_kernel(step->owner, rc, message);
     init_event_with(step->owner, step_done(step->id, r), r.rc == 0 ? m : NULL);
 }
 
 void init_run_step(struct init *i, const struct boot_action *action)
 {
     struct init_step *step = &i->steps[action->step];
-    const struct setup_step child = {.id = step->id,
-                                     .arguments = action->arguments,
-                                     .fd = step->input_fd,
-                                     .gives_way = action->low_priority,
-                                     .done = child_done,
-                                     .ctx = step};
+    struct setup_step child = {.id = step->id,
+                               .arguments = action->arguments,
+                               .fd = step->input_fd,
+                               .gives_way = action->low_priority,
+                               .done = child_done,
+                               .ctx = step};
     step->input_fd = -1;
     if (boot_step_rule(step->id)->in_process) {
         run_in_process(i, action, child.fd);
         return;
     }
-    const int rc = supervisor_setup(&i->sup, &child);
-    if (rc < 0)
+    if (step->id == STEP_KERNEL) {
+        child.arguments.settings = i->sup.start.settings;
+        i->kernel_outdated = false;
+        i->has_kernel_settings |= supervisor_configuration_has_kernel(&i->sup);
+    }
+    const bool needed = step->id != STEP_KERNEL || i->has_kernel_settings;
+    const int rc = needed ? supervisor_setup(&i->sup, &child) : 0;
+    if (step->id == STEP_KERNEL && (rc < 0 || !needed))
+        report_kernel(i, rc, "no process can be started");
+    if (rc < 0 || !needed)
         init_event(i, step_done(step->id, (struct boot_result){.rc = rc, .message = err_text(rc)}));
 }

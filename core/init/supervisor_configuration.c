@@ -15,6 +15,8 @@ enum {
     SETTLE_MS = 5000,   /* that a restarted process must have lived */
     EXITS_MAX = 5,      /* of one process; a new address alone makes some exit */
     RESPONSE_MS = 2000, /* for the caller of a replacement to respond to its client */
+    REVERT_MAX_MS = 30000,
+    KERNEL = 1U << ROLE_SETUP, /* among the roles that a change restarts */
 };
 
 static void replace_fd(int *fd, int new_fd)
@@ -68,6 +70,19 @@ int supervisor_configuration_bind_etcd(struct supervisor *s, const struct net_ad
     return 0;
 }
 
+bool supervisor_configuration_has_kernel(const struct supervisor *s)
+{
+    return strstr(s->start.settings, "\"kernel\":{") != NULL;
+}
+
+void supervisor_configuration_kernel_done(struct supervisor *s, const char *failure)
+{
+    struct supervisor_configuration *c = &s->configuration;
+    if (c->kernel_pending)
+        str_shorten(c->kernel_failure, sizeof c->kernel_failure, str_of(failure));
+    c->kernel_pending = false;
+}
+
 /* Makes a child's result the running configuration, and restarts *roles, to which it may add.
  * On trial, a port that cannot be bound is a failure, which changes nothing. */
 static int apply(struct supervisor *s, struct imsg_in *result, bool trial, uint32_t *roles,
@@ -89,9 +104,11 @@ static int apply(struct supervisor *s, struct imsg_in *result, bool trial, uint3
     config_apply(&config, &s->start);
     s->start.join = join;
     supervisor_cluster_rebind(s);
+    s->configuration.kernel_pending = trial && s->start.appliance && (*roles & KERNEL);
+    s->configuration.kernel_failure[0] = 0;
     if (s->o.reconfigured)
         *roles |= s->o.reconfigured(s->o.ctx);
-    supervisor_restart(s, *roles);
+    supervisor_restart(s, *roles & ~(uint32_t)KERNEL);
     host_addresses_select(s, config.node_ip);
     return 0;
 }
@@ -157,6 +174,8 @@ bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn
 static int check_processes(const struct supervisor *s, struct err *err)
 {
     const struct supervisor_configuration *c = &s->configuration;
+    if (c->kernel_pending)
+        return err_set(err, E_AGAIN, "the kernel's settings are being applied");
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         const struct supervised *r = &s->roles[id];
         if (!(c->watched >> id & 1) || r->state == ROLE_ABSENT)
@@ -181,6 +200,10 @@ static bool trial_has_failed(struct supervisor *s)
 {
     struct supervisor_configuration *c = &s->configuration;
     struct err err = {0};
+    if (c->kernel_failure[0]) {
+        str_shorten(c->reason, sizeof c->reason, str_of(c->kernel_failure));
+        return true;
+    }
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         const struct supervised *r = &s->roles[id];
         if (!(c->watched >> id & 1) || r->restarts - c->exits_before[id] < EXITS_MAX ||
@@ -244,6 +267,7 @@ static void judge_trial(struct supervisor *s)
         return;
     log_warn("reverting the configuration: %s", c->reason);
     c->state = CONFIGURATION_REVERTING;
+    c->failed_ms = loop_now_ms(s->o.loop);
 }
 
 static void poll_trial(void *ctx)
@@ -254,8 +278,16 @@ static void poll_trial(void *ctx)
         return;
     loop_timer_set(s->o.loop, &c->timer, POLL_MS);
     judge_trial(s);
-    if (c->state == CONFIGURATION_REVERTING && !c->busy)
-        revert(s);
+    if (c->state != CONFIGURATION_REVERTING || c->busy)
+        return;
+    if (s->start.appliance && (c->restarted & KERNEL) &&
+        loop_now_ms(s->o.loop) - c->failed_ms > REVERT_MAX_MS) {
+        log_err("the kernel's settings prevent their own revert: restarting");
+        loop_timer_cancel(s->o.loop, &c->timer);
+        s->o.restart(s->o.ctx);
+        return;
+    }
+    revert(s);
 }
 
 static int start_trial(struct supervisor *s, struct imsg_in *result, struct err *err)

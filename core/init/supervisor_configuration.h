@@ -9,6 +9,9 @@
  *
  * A configuration on trial exists only in memory, so a reboot or a power cut drops it. Confirming
  * it replaces one file atomically. Children parse; the supervisor only holds their results.
+ *
+ * A change of `kernel:` restarts no process. PID 1 applies it, and a failure ends the trial. If the
+ * change keeps even its revert from running, the machine restarts.
  */
 #ifndef INIT_SUPERVISOR_CONFIGURATION_H
 #define INIT_SUPERVISOR_CONFIGURATION_H
@@ -40,11 +43,13 @@ struct supervisor_configuration {
     char node_ip[CONFIG_NODE_IP]; /* for a Linux host; on the appliance, `lease` selects */
     bool has_imports;             /* keelson.yaml is incomplete: see config/config_import.h */
     struct loop_timer timer, restart;
-    int64_t started_ms, trial_ms;
+    int64_t started_ms, trial_ms, failed_ms;
     uint32_t restarted, watched; /* roles */
     uint64_t exits_before[ROLE__COUNT];
     char failure[CONFIGURATION_FAILURE_BYTES]; /* of the node's last check; or "" */
     char reason[320];                          /* for the revert */
+    bool kernel_pending;
+    char kernel_failure[CONFIGURATION_FAILURE_BYTES]; /* or "" */
     configuration_loaded_fn *loaded;
 };
 
@@ -53,6 +58,11 @@ void supervisor_configuration_take(struct supervisor *s, struct imsg_in *result)
 /* Binds store.etcd_listen, unless that is unchanged or does not apply. */
 int supervisor_configuration_bind_etcd(struct supervisor *s, const struct net_addr *at,
                                        struct err *err) MUST_CHECK;
+
+/* Whether the settings may have `kernel:`, which this process does not parse. */
+bool supervisor_configuration_has_kernel(const struct supervisor *s);
+/* The running configuration's `kernel:` has been applied. failure: NULL, or what could not be. */
+void supervisor_configuration_kernel_done(struct supervisor *s, const char *failure);
 
 /* For the rest of the supervisor. */
 /* Puts the imported secrets and the stored layers over keelson.yaml. False: there are none, and

@@ -218,10 +218,17 @@ static int give_proxy_env(struct host *h, struct err *err)
     return rc;
 }
 
+static void warn_of_kernel_settings(const struct host *h)
+{
+    if (supervisor_configuration_has_kernel(&h->sup))
+        log_warn("kernel: is only for the appliance, and is ignored: use this host's sysctl.d, modprobe.d and ethtool");
+}
+
 static uint32_t reconfigured(void *ctx)
 {
     struct role_start *s = &((struct host *)ctx)->sup.start;
     struct net_addr before = s->api;
+    warn_of_kernel_settings(ctx);
     set_api(s);
     return net_addr_same_ip(&before, &s->api) && before.port == s->api.port ? 0 : 1u << ROLE_NODE | 1u << ROLE_DNS;
 }
@@ -261,6 +268,7 @@ static void go(struct host *h)
     h->sup.start = h->start;
     h->sup.configuration.etcd_listen = h->etcd;
     h->sup.configuration.etcd_listen_is_flag = h->etcd_flag;
+    warn_of_kernel_settings(h);
     if (supervisor_make_dirs(&h->sup, h->data_fd, &err) < 0 || bind_all(h, &err) < 0 ||
         give_proxy_env(h, &err) < 0)
         fail(h, err.text);

@@ -49,11 +49,13 @@ enum boot_step {
     STEP_POD_MODULES,
     STEP_SYSTEM_IMAGE,   /* directory, if there is an image. Also makes the root read-only */
     STEP_BOOT_PARTITION, /* creates that of slot b */
+    STEP_KERNEL,         /* settings, which the executor adds. Applies their `kernel:` */
     STEP_MODULES,        /* -> problem: the devices that have no driver */
     STEP_LINKS,          /* -> has_nocloud. Updates /dev/disk and /dev/serial */
 
     STEP_SEED,             /* directory -> seconds: the time when the random seed was last saved */
     STEP_PANIC_LOG,        /* directory. Moves a kernel panic from pstore to the log */
+    STEP_TRIM,             /* directory. Discards free blocks, unless that was done this week */
     STEP_WRITE_KUBECONFIG, /* FILE. To the ESP */
     STEP_REMOVE_RECOVERY_KEY,
 
@@ -108,6 +110,8 @@ enum boot_condition {
     BOOT_HAS_SERVED = 1 << 18, /* the node has served the API or been Ready */
     BOOT_IS_CALM = 1 << 19,    /* Ready, or configured 10 s ago: nothing needs priority any more */
     BOOT_IS_OVER = 1 << 20,    /* Ready, or reported as unhealthy */
+    BOOT_HAS_KERNEL = 1 << 21, /* its settings are applied, as far as they can be */
+    BOOT_MAY_PROBE = 1 << 22,  /* so drivers may load; or they no longer wait for the settings */
 };
 
 enum boot_priority { BOOT_PRIORITY_NORMAL, BOOT_PRIORITY_LOW, BOOT_PRIORITY_LOW_UNTIL_CALM };

@@ -36,7 +36,7 @@ static void add_link(struct update *u, const char *dir, const char *name, const 
     if (!name || strlen(name) + strlen(suffix) > NAME_MAX)
         return;
     const char *link = arena_printf(&u->arena, "/dev/%s/%s%s", dir, name, suffix);
-    const char *target = arena_printf(&u->arena, "../../%s", device);
+    const char *target = arena_printf(&u->arena, "%s../%s", strchr(dir, '/') ? "../" : "", device);
     if (link && map_get(&u->wanted, str_of(link)))
         return;
     struct err *err = u->rc < 0 ? NULL : u->err;
@@ -201,6 +201,21 @@ static void add_disk(struct update *u, const char *dir)
         add_record(u, dir);
 }
 
+/* A hypervisor's channels to its agents, and GPUs. */
+static void add_other_devices(struct update *u)
+{
+    struct arena *a = &u->arena;
+    for (const char *const *dir = sysfs_list(a, "/sys/class/virtio-ports/*"); *dir; dir++)
+        add_link(u, "virtio-ports", device_names_escape(a, str_of(sysfs_text(a, *dir, "name"))), "",
+                 sysfs_name(*dir));
+    for (const char *const *dir = sysfs_list(a, "/sys/class/drm/*"); *dir; dir++) {
+        const char *name = sysfs_name(*dir), *device = arena_printf(a, "dri/%s", name);
+        if (device && !strchr(name, '-') && sysfs_text(a, *dir, "dev")[0]) /* not a connector */
+            add_link(u, "dri/by-path", device_names_path(a, *dir),
+                     name[0] == 'r' ? "-render" : "-card", device);
+    }
+}
+
 static void remove_others(struct update *u, const char *pattern)
 {
     glob_t links;
@@ -242,6 +257,9 @@ int device_links_update(struct err *err)
         struct device_names names = device_names_of_serial_port(&u.arena, *dir);
         add_names(&u, false, &names, "", sysfs_name(*dir));
     }
+    add_other_devices(&u);
+    remove_others(&u, "/dev/virtio-ports/*");
+    remove_others(&u, "/dev/dri/by-path/*");
     remove_others(&u, "/dev/disk/by-*/*");
     remove_others(&u, "/dev/serial/by-*/*");
     remove_others(&u, UDEV_DATA_DIR "/b*");

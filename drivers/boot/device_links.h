@@ -1,5 +1,6 @@
-/* The symbolic links of /dev/disk/by-{id,path,uuid,label,partuuid,partlabel} and
- * /dev/serial/by-{id,path}, and the disks' records for udev's clients (udev_data.h). */
+/* The symbolic links of /dev/disk/by-{id,path,uuid,label,partuuid,partlabel},
+ * /dev/serial/by-{id,path}, /dev/dri/by-path and /dev/virtio-ports, and the disks' records for
+ * udev's clients (udev_data.h). */
 #ifndef DRIVERS_BOOT_DEVICE_LINKS_H
 #define DRIVERS_BOOT_DEVICE_LINKS_H
 

@@ -142,7 +142,7 @@ static void add_nvme_ids(struct arena *a, const char *dir, struct device_names *
 }
 
 /* "pci-0000:00:14.0", and "-usb-0:2:1.0" for a USB interface; NULL if it is not behind PCI. */
-static const char *bus_path(struct arena *a, const char *dir)
+const char *device_names_path(struct arena *a, const char *dir)
 {
     const char *pci = sysfs_name(ancestor_with(a, dir, "subsystem_vendor"));
     const char *port = strchr(sysfs_name(ancestor_with(a, dir, "bInterfaceNumber")), '-');
@@ -174,7 +174,7 @@ static const char *iscsi_path(struct arena *a, const char *dir, const char *scsi
 
 struct device_names device_names_of_disk(struct arena *a, const char *dir)
 {
-    struct device_names names = {.path = bus_path(a, dir),
+    struct device_names names = {.path = device_names_path(a, dir),
                                  .model = attribute(a, dir, "device/model"),
                                  .serial = attribute(a, dir, "device/serial")};
     struct disk_place place = disk_place_of(dir);
@@ -212,7 +212,7 @@ struct device_names device_names_of_disk(struct arena *a, const char *dir)
 struct device_names device_names_of_serial_port(struct arena *a, const char *dir)
 {
     struct device_names names = {0};
-    const char *usb = ancestor_with(a, dir, "idVendor"), *path = bus_path(a, dir);
+    const char *usb = ancestor_with(a, dir, "idVendor"), *path = device_names_path(a, dir);
     const char *port = attribute(a, dir, "device/port_number"), *before = port[0] ? "-port" : "";
     if (!usb[0])
         return names;

@@ -17,6 +17,8 @@ struct device_names {
 /* dir is resolved: /sys/devices/... The names live in the arena and contain no '/'. */
 struct device_names device_names_of_disk(struct arena *a, const char *dir);
 struct device_names device_names_of_serial_port(struct arena *a, const char *dir);
+/* The start of a by-path name: the PCI device, and any USB port. NULL if it has none. */
+const char *device_names_path(struct arena *a, const char *dir);
 /* A label as a file name: unsafe bytes become \xNN. NULL if it is empty. */
 const char *device_names_escape(struct arena *a, struct str label);
 

@@ -22,9 +22,10 @@
 static bool holds_data(const char *type)
 {
     /* overlay's data is on the state partition, and erofs is the system image. */
-    static const char *const others[] = {"rootfs",  "tmpfs",  "devtmpfs", "proc",    "sysfs",
-                                         "cgroup2", "devpts", "mqueue",   "overlay", "hugetlbfs",
-                                         "nsfs",    "bpf",    "efivarfs", "pstore",  "erofs"};
+    static const char *const others[] = {"rootfs",  "tmpfs",   "devtmpfs",  "proc",    "sysfs",
+                                         "cgroup2", "devpts",  "mqueue",    "overlay", "hugetlbfs",
+                                         "nsfs",    "bpf",     "efivarfs",  "pstore",  "erofs",
+                                         "tracefs", "debugfs", "securityfs"};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         if (cstr_eq(type, others[i]))
             return false;

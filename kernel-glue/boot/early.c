@@ -33,6 +33,34 @@ static void root_over_itself(void)
         log_err("the root cannot be moved over itself: %s", strerror(errno));
 }
 
+/* For eBPF, tracing and security agents. The tuned kernel lacks some, and then their directories. */
+static void mount_for_agents(unsigned long flags)
+{
+    static const char *const mounts[][3] = {
+        {"bpf", "/sys/fs/bpf", "mode=0700"},
+        {"tracefs", "/sys/kernel/tracing", NULL},
+        {"debugfs", "/sys/kernel/debug", NULL},
+        {"securityfs", "/sys/kernel/security", NULL},
+    };
+    for (size_t i = 0; i < sizeof mounts / sizeof mounts[0]; i++)
+        if (file_exists(FILE_HERE, mounts[i][1]))
+            mount_one(mounts[i][0], mounts[i][1], flags, mounts[i][2]);
+}
+
+/* The compulsory links of the kernel's admin-guide/devices.rst. */
+static void link_descriptors(void)
+{
+    static const char *const links[][2] = {
+        {"/proc/self/fd", "/dev/fd"},
+        {"/proc/self/fd/0", "/dev/stdin"},
+        {"/proc/self/fd/1", "/dev/stdout"},
+        {"/proc/self/fd/2", "/dev/stderr"},
+    };
+    for (size_t i = 0; i < sizeof links / sizeof links[0]; i++)
+        if (symlink(links[i][0], links[i][1]) < 0)
+            log_warn("%s: %s", links[i][1], strerror(errno));
+}
+
 void early_mounts(void)
 {
     const unsigned long plain = MS_NOSUID | MS_NOEXEC | MS_NODEV;
@@ -49,8 +77,13 @@ void early_mounts(void)
     mount_one("tmpfs", "/run", MS_NOSUID | MS_NODEV, "mode=0755");
     if (mkdir("/run/mount", 0755) < 0) /* util-linux's, which storage drivers share */
         log_warn("/run/mount: %s", strerror(errno));
+    if (mkdir("/run/lock", 0755) < 0) /* likewise, of iscsiadm and lvm */
+        log_warn("/run/lock: %s", strerror(errno));
     mount_one("tmpfs", "/tmp", MS_NOSUID | MS_NODEV, "mode=1777");
     mount_one("mqueue", "/dev/mqueue", plain, NULL);
+    mount_one("hugetlbfs", "/dev/hugepages", MS_NOSUID | MS_NODEV, NULL);
+    mount_for_agents(plain);
+    link_descriptors();
     /* Volumes mounted here show in containers that ask for it, as with other distributions. */
     mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL);
 }
@@ -84,15 +117,22 @@ void early_limits(void)
         {"/proc/sys/fs/nr_open", "1048576"},
         {"/proc/sys/fs/inotify/max_user_instances", "8192"},
         {"/proc/sys/fs/inotify/max_user_watches", "524288"},
+        {"/proc/sys/fs/protected_hardlinks", "1"},
+        {"/proc/sys/fs/protected_symlinks", "1"},
+        {"/proc/sys/fs/protected_regular", "2"},
+        {"/proc/sys/fs/protected_fifos", "1"},
         {"/proc/sys/kernel/pid_max", "4194304"},
         {"/proc/sys/kernel/keys/maxkeys", "2000"},
         {"/proc/sys/kernel/keys/maxbytes", "2000000"},
         {"/proc/sys/kernel/panic", "10"},
         {"/proc/sys/kernel/panic_on_oops", "1"},
         {"/proc/sys/vm/overcommit_memory", "1"},
-        {"/proc/sys/vm/max_map_count", "262144"},
+        {"/proc/sys/vm/max_map_count", "1048576"},
         {"/proc/sys/net/core/somaxconn", "4096"},
         {"/proc/sys/net/ipv4/ip_forward", "1"},
+        {"/proc/sys/net/ipv4/ping_group_range", "0 2147483647"},
+        /* Else a link loses all addresses of a subnet with the first one. */
+        {"/proc/sys/net/ipv4/conf/default/promote_secondaries", "1"},
         {"/proc/sys/net/ipv6/conf/all/forwarding", "1"},
         {"/proc/sys/net/ipv6/conf/all/accept_ra", "2"},
         {"/proc/sys/net/ipv4/neigh/default/gc_thresh1", "1024"},

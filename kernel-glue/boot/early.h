@@ -11,7 +11,7 @@
 
 #include "base/err.h"
 
-/* proc, sysfs, devtmpfs, devpts, cgroup2, tmpfs on /run, /tmp and /dev/shm. The root is bound, moved
+/* The kernel's file systems, /dev/fd, and tmpfs on /run, /tmp and /dev/shm. The root is bound, moved
  * over itself and entered, since the first root file system cannot be pivoted. */
 void early_mounts(void);
 /* Files, inotify, conntrack, neighbours, forwarding; some exist only after their module is loaded,

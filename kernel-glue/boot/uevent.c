@@ -34,6 +34,17 @@ static bool is_inventory(struct str field)
     return false;
 }
 
+static bool has_links_or_group(struct str field)
+{
+    static const char *const subsystems[] = {
+        "SUBSYSTEM=block", "SUBSYSTEM=tty",   "SUBSYSTEM=drm",         "SUBSYSTEM=kfd",
+        "SUBSYSTEM=accel", "SUBSYSTEM=sound", "SUBSYSTEM=video4linux", "SUBSYSTEM=virtio-ports"};
+    for (size_t i = 0; i < sizeof subsystems / sizeof subsystems[0]; i++)
+        if (str_is(field, subsystems[i]))
+            return true;
+    return str_is(field, "DEVNAME=kvm") || str_is(field, "DEVNAME=vsock");
+}
+
 static unsigned work_of(struct str event)
 {
     struct str field;
@@ -44,8 +55,12 @@ static unsigned work_of(struct str event)
     while (str_split(&event, 0, &field)) {
         if (added && str_starts(field, STR("MODALIAS=")))
             work |= UEVENT_MODULES;
-        if (!virtual && (str_is(field, "SUBSYSTEM=block") || str_is(field, "SUBSYSTEM=tty")))
+        if (!virtual && has_links_or_group(field))
             work |= UEVENT_LINKS;
+        /* The veths of pods have no type. */
+        if (added && (virtual_interface ? str_starts(field, STR("DEVTYPE="))
+                                        : str_is(field, "SUBSYSTEM=net")))
+            work |= UEVENT_INTERFACES;
         if (!virtual && !virtual_interface && is_inventory(field))
             work |= UEVENT_INVENTORY;
     }
@@ -61,7 +76,9 @@ unsigned uevent_read(int fd)
         socklen_t size = sizeof from;
         ssize_t n = recvfrom(fd, text, sizeof text, 0, (struct sockaddr *)&from, &size);
         if (n < 0)
-            return errno == ENOBUFS ? UEVENT_MODULES | UEVENT_LINKS | UEVENT_INVENTORY : work;
+            return errno == ENOBUFS
+                       ? UEVENT_MODULES | UEVENT_LINKS | UEVENT_INVENTORY | UEVENT_INTERFACES
+                       : work;
         if (from.nl_pid == 0)
             work |= work_of(str_make(text, (size_t)n));
     }

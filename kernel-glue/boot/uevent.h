@@ -6,9 +6,10 @@
 #include <stdbool.h>
 
 enum uevent_work {
-    UEVENT_MODULES = 1,   /* a device was added that may need a driver */
-    UEVENT_LINKS = 2,     /* a disk, partition or serial port came, went or changed */
-    UEVENT_INVENTORY = 4, /* so did a disk, NIC, sensor, CPU or memory */
+    UEVENT_MODULES = 1,    /* a device was added that may need a driver */
+    UEVENT_LINKS = 2,      /* a device with links or a group in /dev came, went or changed */
+    UEVENT_INVENTORY = 4,  /* so did a disk, NIC, sensor, CPU or memory */
+    UEVENT_INTERFACES = 8, /* a NIC, bond, VLAN, bridge or tunnel was added */
 };
 
 /* A non-blocking socket; -1: none. */

@@ -15,7 +15,10 @@ import pods  # noqa: E402
 import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
 
+STALE_AT = 3500 * MIB  # in a free block
 VIRTIO = "virtio-blk-pci,serial=boot-disk"
+SERVER = ("-device ipmi-bmc-sim,id=bmc -device isa-ipmi-kcs,bmc=bmc -device virtio-serial-pci -chardev null,id=agent "
+          "-device virtserialport,chardev=agent,name=org.qemu.guest_agent.0")
 
 
 class Machine(Pc):
@@ -82,6 +85,7 @@ def plugged_devices_get_drivers_and_names(m: Machine) -> None:
                  "drive_add 0 id=data,file=data.img,format=raw,if=none", "device_add usb-storage,id=usb2,drive=data"):
         m.monitor(line)
     assert m.until(f"readlink /host{adapter}") == "../../ttyUSB0\n"
+    m.until("stat -c %a:%g /host/dev/ttyUSB0 | grep -x 660:20")
     pods.until(lambda: m.api.logs("early"), lambda log: log == "device\n", 200)
     m.api.delete("pod", "early")
     m.until(r"test -b '/host/dev/disk/by-label/my\x20data\x2f1'")
@@ -119,6 +123,7 @@ def check_layout(disk: Disk, journal: str) -> None:
 
 
 def the_disk_has_the_layout_for_upgrades(m: Machine) -> None:
+    m.until("test -e /host/state/trimmed && touch -d @$(($(date +%s) - 8 * 86400)) /host/state/trimmed")
     m.power_off()
     check_layout(m.disk, "32M")
     run("mcopy", "-i", f"{m.disk.path}@@{m.disk.offset('KEELSON-BOOT')}", m.build / "keelson.efi", "::slot-b.efi")
@@ -130,10 +135,11 @@ def a_late_disk_is_waited_for(m: Machine) -> None:
     run("sfdisk", "--part-uuid", m.inner.path, "1", "11111111-2222-4333-8444-555555555555")
     m.disk.write(m.disk.offset() + 1024, bytes(512))
     os.truncate(m.disk.path, 4096 * MIB)
-    m.start(m.inner.drive("virtio-blk-pci") + " -device virtio-scsi-pci", append=f"keelson.disk=PARTUUID={guid}")
+    m.disk.write(STALE_AT, b"stale")
+    m.start(m.inner.drive("virtio-blk-pci") + f" -device virtio-scsi-pci {SERVER}", append=f"keelson.disk=PARTUUID={guid}")
     m.wait(r"waiting for the boot disk: .*vda \(another Keelson disk\)")
     m.serves_nothing()
-    m.monitor(f"drive_add 0 id=late,file={m.disk.path},format=raw,if=none")
+    m.monitor(f"drive_add 0 id=late,file={m.disk.path},format=raw,if=none,discard=unmap")
     m.monitor("device_add scsi-hd,drive=late")
 
 
@@ -141,6 +147,18 @@ def a_destroyed_superblock_is_repaired(m: Machine) -> None:
     m.wait("e2fsck repaired the state partition")
     m.wait_ready()
     m.is_the_same_cluster()
+
+
+def an_ipmi_watchdog_is_armed_and_a_channel_has_its_name(m: Machine) -> None:
+    m.until("test -d /sys/module/ipmi_watchdog && ls -l /proc/1/fd | grep /dev/watchdog$")
+    m.until("test -c /host/dev/virtio-ports/org.qemu.guest_agent.0")
+
+
+def free_space_is_trimmed_after_a_week(m: Machine) -> None:
+    def read() -> bytes:
+        with m.disk.path.open("rb") as f:
+            return os.pread(f.fileno(), 5, STALE_AT)
+    pods.until(read, lambda data: data == bytes(5))
 
 
 def an_error_at_run_time_leads_to_a_restart_and_a_check(m: Machine) -> None:
@@ -168,7 +186,8 @@ def a_small_disk_is_told_the_minimum(m: Machine) -> None:
 
 STEPS = [boots_the_stick_and_not_its_inner_copy, a_machine_of_256_mb_runs_a_pod, modules_load_on_demand_from_the_verified_image,
          plugged_devices_get_drivers_and_names, the_disk_has_the_layout_for_upgrades, a_late_disk_is_waited_for,
-         a_destroyed_superblock_is_repaired, an_error_at_run_time_leads_to_a_restart_and_a_check,
+         a_destroyed_superblock_is_repaired, an_ipmi_watchdog_is_armed_and_a_channel_has_its_name,
+         free_space_is_trimmed_after_a_week, an_error_at_run_time_leads_to_a_restart_and_a_check,
          an_enlarged_disk_keeps_its_second_boot_partition, a_small_disk_is_told_the_minimum]
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
-/* The setup steps that load kernel modules and name devices. See setup.h. */
+/* The setup steps that configure the kernel, load its modules and name devices. See setup.h. */
 #include "base/log.h"
+#include "drivers/boot/device_access.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/efi_boot.h"
+#include "drivers/boot/kernel_settings.h"
 #include "drivers/boot/modules.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/system_image.h"
@@ -60,9 +62,30 @@ int setup_system(struct setup *s, struct err *err)
         rc = system_image_verify(err);
     if (modules_create_static_nodes(&why) < 0)
         log_warn("%s", why.text);
+    if (kernel_settings_note_early_modules(&why) < 0)
+        log_warn("%s", why.text);
     if (system_image_protect_root(&why) < 0)
         log_err("%s", why.text);
     return rc;
+}
+
+int setup_kernel(struct setup *s, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *settings;
+    arena_init(&a, ARENA_BYTES);
+    const int rc = json_parse(&a, str_of(s->in.settings), NULL, &settings, err);
+    return rc < 0 ? rc : kernel_settings_apply(&a, json_get(settings, "kernel"), err);
+}
+
+/* This driver belongs to no device, and can only be /dev/watchdog. */
+static void load_ipmi_watchdog(void)
+{
+    static const char *const names[] = {"ipmi_watchdog", NULL};
+    struct err why = {0};
+    if (file_exists(FILE_HERE, "/sys/bus/platform/devices/ipmi_bmc.0") &&
+        !file_exists(FILE_HERE, "/dev/watchdog") && modules_load(names, &why) < 0)
+        log_warn("no IPMI watchdog: %s", why.text);
 }
 
 int setup_modules(struct setup *s, struct err *err)
@@ -70,6 +93,7 @@ int setup_modules(struct setup *s, struct err *err)
     CLEANUP_BUF struct buf without;
     buf_init(&without, LIST_BYTES);
     int rc = modules_load_for_all_devices(err);
+    load_ipmi_watchdog();
     modules_list_without_driver(PCI_CLASS_STORAGE, &without);
     modules_list_without_driver(PCI_CLASS_ETHERNET, &without);
     step_result_put(s->result, &(struct boot_result){.problem = buf_str(&without)});
@@ -78,6 +102,7 @@ int setup_modules(struct setup *s, struct err *err)
 
 int setup_links(struct setup *s, struct err *err)
 {
+    device_access_update();
     int rc = device_links_update(err);
     if (file_exists(FILE_HERE, "/dev/disk/by-label/cidata") ||
         file_exists(FILE_HERE, "/dev/disk/by-label/CIDATA"))

@@ -113,7 +113,8 @@ static void independent_steps_overlap_and_the_rest_waits_for_ready(void **state)
     FINISH(STEP_POD_MODULES, 0);
     SEND(BOOT_EVENT_JOURNAL_RUNNING);
     static const enum boot_step late[] = {STEP_MODULES,   STEP_LINKS,       STEP_BOOT_PARTITION,
-                                          STEP_PANIC_LOG, STEP_MARK_IN_USE, STEP_NONE};
+                                          STEP_PANIC_LOG, STEP_MARK_IN_USE, STEP_TRIM,
+                                          STEP_NONE};
     for (const enum boot_step *step = late; *step; step++)
         assert_int_equal(m.runs[*step], 0);
     SEND(BOOT_EVENT_NODE_READY);
@@ -152,6 +153,28 @@ static void stored_network_settings_void_the_first_address(void **state)
     assert_false(needs() & NEED_ADDRESS);
     wait_ms(1);
     assert_true(needs() & NEED_ADDRESS);
+}
+
+static void drivers_wait_for_kernel_settings_but_not_forever(void **state)
+{
+    (void)state;
+    m.held[STEP_LOAD_STATE] = true;
+    fails(STEP_KERNEL, "no eth1");
+    SEND(BOOT_EVENT_START);
+    wait_ms(9999);
+    assert_int_equal(m.runs[STEP_MODULES], 0);
+    wait_ms(1);
+    assert_int_equal(m.runs[STEP_MODULES], 1);
+    assert_false(needs() & NEED_CONTAINERS);
+    FINISH(STEP_LOAD_STATE, 0);
+    assert_true(needs() & NEED_CONTAINERS);
+    expect_notice("no eth1");
+    wait_ms(60000);
+    assert_int_equal(m.runs[STEP_KERNEL], 2);
+    m.results[STEP_KERNEL].rc = 0;
+    SEND(BOOT_EVENT_HOTPLUG, .step = STEP_KERNEL);
+    wait_ms(100);
+    assert_string_equal(m.boot.notices[BOOT_NOTICE_KERNEL], "");
 }
 
 static void a_damaged_partition_is_checked_once_a_minute(void **state)
@@ -226,7 +249,7 @@ static void the_rescue_address_is_not_the_clusters(void **state)
     SEND(BOOT_EVENT_LEASE, .has_address = true);
     wait_ms(30000);
     assert_int_equal(m.count[BOOT_ACTION_APPLY_SALVAGED], 1);
-    assert_int_equal(needs(), NEED_CONFIG | NEED_STATE | NEED_CONTAINERS);
+    assert_int_equal(needs(), NEED_CONFIG | NEED_STATE);
     m.results[STEP_READ_CONFIG].rc = 0;
     wait_ms(5000);
     assert_int_equal(needs() & (NEED_DATA | NEED_ADDRESS), NEED_DATA);
@@ -381,6 +404,7 @@ int main(void)
         BOOT_TEST(independent_steps_overlap_and_the_rest_waits_for_ready),
         BOOT_TEST(a_new_node_waits_for_the_clock_and_its_dhcp_name),
         BOOT_TEST(stored_network_settings_void_the_first_address),
+        BOOT_TEST(drivers_wait_for_kernel_settings_but_not_forever),
         BOOT_TEST(a_damaged_partition_is_checked_once_a_minute),
         BOOT_TEST(nothing_uses_the_disk_before_a_reset_is_complete),
         BOOT_TEST(lost_state_starts_no_cluster),

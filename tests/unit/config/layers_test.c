@@ -176,6 +176,22 @@ static void only_the_readers_of_a_changed_value_restart(void **state)
                      ROLE(RUNTIME) | ROLE(LEASE));
 }
 
+static bool affects_network(const char *file, const char *other)
+{
+    return config_compare(&arena, resolve(file, "[]", "").merge.tree,
+                          resolve(other, "[]", "").merge.tree)
+        .addressing;
+}
+
+static void some_kernel_settings_count_as_a_change_of_the_network(void **state)
+{
+    static const char ttl[] = "kernel: {sysctls: {net.ipv4.ip_default_ttl: 1}}";
+    (void)state;
+    assert_true(affects_network("", ttl) && affects_network(ttl, ""));
+    assert_true(affects_network("", "kernel: {offloads: {eth0: {rx: false}}}"));
+    assert_false(affects_network(ttl, "kernel: {sysctls: {net.ipv4.ip_default_ttl: '1', a.b: 1}}"));
+}
+
 static void secrets_are_never_shown(void **state)
 {
     CLEANUP_BUF struct buf text;
@@ -311,6 +327,7 @@ int main(void)
         cmocka_unit_test(only_the_readers_of_a_changed_value_restart),
         cmocka_unit_test(only_an_edit_that_exceeds_the_capacity_is_refused),
         cmocka_unit_test(ipv6_pods_need_an_mtu_of_1280),
+        cmocka_unit_test(some_kernel_settings_count_as_a_change_of_the_network),
         cmocka_unit_test(secrets_are_never_shown),
         cmocka_unit_test(a_dry_run_knows_the_file_and_the_flags_from_status),
         cmocka_unit_test(a_failed_allocation_never_yields_another_configuration),
