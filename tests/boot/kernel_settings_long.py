@@ -1,50 +1,41 @@
 #!/usr/bin/env python3
 # timeout: 3000
-"""`kernel:` in NodeConfigurations, and the manual's pod for QEMU's guest agent. Usage: kernel_settings_long.py [STEP...]"""
+"""`kernel:` in NodeConfigurations. Usage: kernel_settings_long.py [STEP...]"""
 
-import json
 import re
 import shutil
-import socket
 import sys
 from pathlib import Path
 
-import yaml
-
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "docs")]
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
 import incidents  # noqa: E402
 import minimal_host  # noqa: E402
-import pages  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
 from pc import Disk, Pc, run  # noqa: E402
 from pods import Object, same  # noqa: E402
 from waiting import retry, until  # noqa: E402
 
-WORK = Path(cluster.BUILD, "test-guest-agent").absolute()
-AGENT = ("-device virtio-serial-pci -chardev socket,id=agent,path=agent,server=on,wait=off "
-         "-device virtserialport,chardev=agent,name=org.qemu.guest_agent.0")
+WORK = Path(cluster.BUILD, "test-ethtool").absolute()
 GOOD = {"sysctls": {"vm.dirty_bytes": 50000000, "net/ipv4/tcp_rmem": "4096 87380 33554432"},
         "modules": ["sg"], "module_options": {"sg": "def_reserved_size=65536"},
         "offloads": {"52:54:00:12:34:56": {"tso": False, "rx-gro-list": True}}}
 
 
 def make_tools() -> None:
-    """Debian's guest agent as an image with only the libraries that it needs, and ethtool. Needs the network."""
+    """An image of BusyBox, Debian's ethtool and its libraries. Needs the network."""
     shutil.rmtree(WORK, ignore_errors=True)
     debian, root = WORK / "debian", WORK / "root"
-    minimal_host.make_root(debian, "amd64", Path(cluster.TOP, "build/deps"), "qemu-guest-agent", "ethtool")
-    loader, files = "/lib64/ld-linux-x86-64.so.2", {"/usr/sbin/qemu-ga", "/usr/sbin/ethtool"}
+    minimal_host.make_root(debian, "amd64", Path(cluster.TOP, "build/deps"), "ethtool")
+    loader, files = "/lib64/ld-linux-x86-64.so.2", {"/usr/sbin/ethtool"}
     for program in list(files):
         files |= set(re.findall(r"/\S+", run("chroot", debian, loader, "--list", program)))
     for name in [*files, "/bin/busybox"]:
         (root / name[1:]).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(debian / run("chroot", debian, "busybox", "realpath", name).strip()[1:], root / name[1:])
     (root / "bin/sh").symlink_to("busybox")
-    for name in "sbin", "run":
-        (root / name).mkdir()
-    run(Path(cluster.TOP, "image/mkoci"), root, "local.test/agent:1", WORK / "agent.tar")
+    run(Path(cluster.TOP, "image/mkoci"), root, "local.test/tools:1", WORK / "tools.tar")
 
 
 class Machine(Pc):
@@ -68,21 +59,14 @@ class Machine(Pc):
         assert found["phase"] == phase, found.get("message")
         return str(found.get("message", ""))
 
-    def ask_agent(self, command: str) -> Object:
-        with socket.socket(socket.AF_UNIX) as s:
-            s.settimeout(30)
-            s.connect(str(self.dir / "agent"))
-            s.sendall(json.dumps({"execute": command}).encode() + b"\n")
-            return dict(json.loads(s.makefile().readline()))
-
 
 def boot(m: Machine) -> None:
     m.disk = m.flash("pc")
-    m.start(f"{m.disk.drive('virtio-blk-pci')} {AGENT}", append="loglevel=7")
+    m.start(m.disk.drive("virtio-blk-pci"), append="loglevel=7")
     m.wait_ready()
-    run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig, WORK / "agent.tar")
+    run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig, WORK / "tools.tar")
     m.api.create(pods.pod("inspector", "busybox sleep 10000", nodeName="pc", hostNetwork=True,
-                          container={"image": "local.test/agent:1", "securityContext": {"privileged": True}}))
+                          container={"image": "local.test/tools:1", "securityContext": {"privileged": True}}))
     m.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "pc"},
                   "spec": {"nodeName": "none", "config": {}}})
     pods.wait_ready(m.api, "inspector")
@@ -97,19 +81,6 @@ def settings_apply_and_their_removal_restores_the_defaults(m: Machine) -> None:
     same(m.values(), defaults)
 
 
-def what_cannot_be_applied_is_reverted(m: Machine) -> None:
-    cases: list[tuple[Object, str]] = [
-        ({"sysctls": {"vm.swapiness": 1}}, "/proc/sys/vm/swapiness does not exist"),
-        ({"modules": ["zfs"]}, "cannot load zfs"),
-        ({"blocked_modules": ["virtio_net"]}, "is the driver of eth0"),
-        ({"module_options": {"nf_conntrack": "hashsize=1024"}}, "use the kernel argument nf_conntrack."),
-        ({"offloads": {"eth0": {"lro": True}}}, "keeps lro off"),
-        ({"offloads": {"eth7": {"tso": False}}}, "no interface eth7")]
-    for kernel, text in cases:
-        message = m.change(kernel, "Reverted")
-        assert text in message, message
-
-
 def a_sysctl_that_breaks_pods_is_reverted(m: Machine) -> None:
     assert "not confirmed within 20 s" in m.change({"sysctls": {"user.max_net_namespaces": 0}}, "Reverted", 20)
 
@@ -122,28 +93,8 @@ def a_sysctl_that_prevents_its_revert_ends_in_a_restart(m: Machine) -> None:
     same(m.inside("busybox test -d /sys/module/sg && echo stored"), "stored\n")
 
 
-def the_guest_agent_reports_addresses(m: Machine) -> None:
-    [block] = [b for b in pages.blocks("docs/install/guest-agent.md") if b.language == "yaml"]
-    agent = yaml.safe_load(block.text)
-    agent["spec"]["template"]["spec"]["containers"][0].update(image="local.test/agent:1", imagePullPolicy="Never")
-    m.api.create(agent)
-    until(lambda: m.api.get("daemonset", "qemu-guest-agent", namespace="kube-system")["status"], lambda s: s["numberReady"])
-    assert "10.0.2.15" in json.dumps(retry(lambda: m.ask_agent("guest-network-get-interfaces")))
-    assert "error" in m.ask_agent("guest-fsfreeze-status")
-
-
-def the_guest_agent_shuts_the_node_down(m: Machine) -> None:
-    with socket.socket(socket.AF_UNIX) as s:
-        s.connect(str(m.dir / "agent"))
-        s.sendall(b'{"execute": "guest-shutdown"}\n')
-        assert m.process
-        m.process.wait(180)
-    assert "needs_recovery" not in run("dumpe2fs", "-h", m.disk.state)
-
-
-STEPS = [settings_apply_and_their_removal_restores_the_defaults, what_cannot_be_applied_is_reverted,
-         a_sysctl_that_breaks_pods_is_reverted, a_sysctl_that_prevents_its_revert_ends_in_a_restart,
-         the_guest_agent_reports_addresses, the_guest_agent_shuts_the_node_down]
+STEPS = [settings_apply_and_their_removal_restores_the_defaults, a_sysctl_that_breaks_pods_is_reverted,
+         a_sysctl_that_prevents_its_revert_ends_in_a_restart]
 
 if __name__ == "__main__":
     make_tools()

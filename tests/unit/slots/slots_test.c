@@ -357,6 +357,18 @@ static void on_a_legacy_bios_each_activation_gets_one_try(void **state)
     machine_done(&m);
 }
 
+static void missing_modules_are_named(void **state)
+{
+    const struct str manifest = STR("{\"modules\": \"e1000e nvme\"}");
+    struct err err = {0};
+    (void)state;
+    assert_int_equal(release_manifest_check_modules(manifest, STR(" nvme e1000e"), &err), 0);
+    assert_int_equal(release_manifest_check_modules(STR("{}"), STR(" zfs"), &err), 0);
+    assert_int_equal(release_manifest_check_modules(manifest, STR(" e1000 nvme zfs zfs"), &err),
+                     -E_INVALID);
+    assert_non_null(strstr(err.text, "this node uses: e1000 zfs. "));
+}
+
 static int refuse_chainloader(struct str kernel, struct err *err)
 {
     return kernel.n < 100 ? err_set(err, E_FORBIDDEN, "not signed") : 0;
@@ -494,6 +506,7 @@ int main(void)
         cmocka_unit_test(the_node_counts_the_boot_if_the_firmware_cannot),
         cmocka_unit_test(altered_releases_are_refused_before_any_write),
         cmocka_unit_test(unsuitable_releases_are_refused_before_any_write),
+        cmocka_unit_test(missing_modules_are_named),
         cmocka_unit_test(a_kernel_that_the_firmware_would_refuse_is_never_armed),
         cmocka_unit_test(a_split_image_is_verified_for_a_rollback),
         cmocka_unit_test(a_release_that_the_boot_loader_misses_is_not_tried_again),
