@@ -104,7 +104,8 @@ static struct boot_arguments arguments_of(const struct boot *b, enum boot_step s
     case STEP_INSTALL_SELECT:
         a.settings = b->install.settings;
         /* A file on a server changes, if only by a new token, so it identifies no installation. */
-        a.keep_nodes = !o->reinstall && b->install.source == BOOT_INSTALL_FETCHING;
+        a.keep_nodes =
+            !o->reinstall && b->install.source == BOOT_INSTALL_FETCHING && !b->install.submitted;
         break;
     case STEP_INSTALL_WRITE:
     case STEP_INSTALL_BOOT:
@@ -132,4 +133,6 @@ void boot_run(struct boot *b, enum boot_step step)
     a->step = step;
     a->arguments = arguments_of(b, step);
     a->low_priority = has_low_priority(b, step);
+    a->with_backup =
+        b->install.submitted && (step == STEP_INSTALL_SELECT || step == STEP_INSTALL_WRITE);
 }

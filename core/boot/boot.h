@@ -105,6 +105,7 @@ enum boot_event_type {
     BOOT_EVENT_SHUTDOWN,     /* restart. A process has requested it */
     BOOT_EVENT_BUTTON,       /* restart. The power button or Ctrl-Alt-Del */
     BOOT_EVENT_DISK_ERROR,
+    BOOT_EVENT_SUBMITTED,    /* result: as of STEP_INSTALL_FETCH, but from the setup page */
     BOOT_EVENT_PODS_STOPPED, /* the supervisor now stops the processes; may be left out */
     BOOT_EVENT_PROCESSES_STOPPED,
     BOOT_EVENT__COUNT
@@ -136,7 +137,7 @@ enum boot_notice {
 
 /* Comments name the members of boot_action that count. */
 enum boot_action_type {
-    BOOT_ACTION_RUN,               /* step, arguments, low_priority */
+    BOOT_ACTION_RUN,               /* step, arguments, low_priority, with_backup */
     BOOT_ACTION_KEEP_FILE,         /* step: its next run takes the file of this event */
     BOOT_ACTION_START_PROCESSES,   /* needs: all that are met (enum role_need) */
     BOOT_ACTION_RESTART_PROCESSES, /* roles: by 1 << role_id */
@@ -148,6 +149,11 @@ enum boot_action_type {
     BOOT_ACTION_DETAILS, /* details: borrowed from this event */
     BOOT_ACTION_SHOW_RESCUE,
     BOOT_ACTION_HIDE_RESCUE,
+
+    BOOT_ACTION_START_SETUP_PAGE,
+    BOOT_ACTION_STOP_SETUP_PAGE,
+    BOOT_ACTION_KEEP_BACKUP,    /* the next file of this event, if it has one */
+    BOOT_ACTION_END_SUBMISSION, /* text: why it has failed, or "". Drops that backup */
 
     BOOT_ACTION_APPLY_CONFIG,    /* of this event's step; the defaults if that has failed */
     BOOT_ACTION_APPLY_SALVAGED,  /* the same, only for the network and the rescue port */
@@ -189,7 +195,7 @@ struct boot_action {
     enum log_level level;
     unsigned needs, roles;
     int64_t seconds;
-    bool low_priority, hardware_only, add_process_status, planned;
+    bool low_priority, hardware_only, add_process_status, planned, with_backup;
     struct str details;
     char text[BOOT_TEXT_BYTES];
 };
@@ -248,6 +254,7 @@ struct boot {
         enum boot_state source; /* where it starts over */
         char settings[CONFIG_INSTALL], device[START_PATH];
         unsigned failed_fetches;
+        bool submitted; /* keelson.yaml is from the setup page, which waits for the result */
     } install;
     char dhcp_name[START_NAME];
     bool rescue_network; /* `lease` runs before BOOT_HAS_NETWORK_CONFIG */

@@ -6,6 +6,9 @@
  *     `--a disk has a node--------------------------------------------'
  *
  * Until it writes, a failure starts over where keelson.yaml came from. Later ones are final.
+ *
+ * The setup page runs from the first FETCHING until a disk is chosen for a downloaded file, or
+ * until the installation of its own file has ended. That file enters at SAVING.
  */
 #include "boot/boot_int.h"
 #include "link/role.h"
@@ -31,10 +34,31 @@ enum boot_state boot_install_start(struct boot *b, struct str settings)
     return start(b, BOOT_INSTALL_SELECTING, "looking for the disk to install to");
 }
 
+static void end_submission(struct boot *b, const char *failure)
+{
+    if (b->install.submitted)
+        boot_act_text(b, BOOT_ACTION_END_SUBMISSION, "%s", failure);
+    b->install.submitted = false;
+}
+
+static void stop_setup_page(struct boot *b, const char *failure)
+{
+    end_submission(b, failure);
+    boot_act(b, BOOT_ACTION_STOP_SETUP_PAGE);
+}
+
 static struct boot_next start_over(struct boot *b, struct str why)
 {
     boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "not installing: " STR_FMT, STR_ARG(why));
+    end_submission(b, b->notices[BOOT_NOTICE_INSTALL]);
     return boot_retry_from(b->install.source);
+}
+
+/* The notice says why. */
+static struct boot_next give_up(struct boot *b)
+{
+    stop_setup_page(b, b->notices[BOOT_NOTICE_INSTALL]);
+    return boot_go(BOOT_NODE_FAILED);
 }
 
 static struct boot_next save_config(struct boot *b, const struct boot_result *r)
@@ -49,6 +73,8 @@ static struct boot_next use_disk(struct boot *b, const struct boot_result *r)
 {
     if (!str_copy(b->install.device, sizeof b->install.device, r->path))
         return start_over(b, STR("the disk's path is too long"));
+    if (!b->install.submitted)
+        stop_setup_page(b, "");
     if (!r->has_file)
         return boot_go(BOOT_INSTALL_ACTIVATING);
     boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: writing %s", b->install.device);
@@ -66,6 +92,7 @@ struct boot_next boot_install_found(struct boot *b, const struct boot_result *r)
     if (r->path.n)
         return use_disk(b, r);
     boot_act(b, BOOT_ACTION_APPLY_INSTALLER);
+    boot_act(b, BOOT_ACTION_START_SETUP_PAGE);
     b->conditions |= BOOT_HAS_NETWORK_CONFIG;
     boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "%swaiting for DHCP, to download keelson.yaml",
                 b->options.medium == BOOT_FROM_ISO ? "the ISO has no configuration: " : "");
@@ -81,6 +108,20 @@ struct boot_next boot_install_fetched(struct boot *b, const struct boot_result *
     if (++b->install.failed_fetches % FETCHES_PER_LEASE == 0)
         boot_act(b, BOOT_ACTION_RESTART_PROCESSES)->roles = 1U << ROLE_LEASE;
     return start_over(b, str_of(r->message));
+}
+
+/* It takes precedence over a downloaded file for which no disk is chosen yet. */
+void boot_install_submitted(struct boot *b, const struct boot_event *e)
+{
+    const enum boot_state state = b->states[REGION_NODE];
+    if (b->install.submitted || state < BOOT_INSTALL_FETCHING || state > BOOT_INSTALL_SELECTING)
+        return;
+    b->install.submitted = true;
+    if (save_config(b, &e->result).state != BOOT_INSTALL_SAVING)
+        return;
+    boot_act(b, BOOT_ACTION_KEEP_BACKUP);
+    boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "the setup page has sent a configuration");
+    boot_enter(b, BOOT_INSTALL_SAVING);
 }
 
 struct boot_next boot_install_saved(struct boot *b, const struct boot_result *r)
@@ -103,7 +144,7 @@ struct boot_next boot_install_written(struct boot *b, const struct boot_result *
     boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN,
                 "installing to %s failed: %s. Restart the machine to try again", b->install.device,
                 r->message);
-    return boot_go(BOOT_NODE_FAILED);
+    return give_up(b);
 }
 
 struct boot_next boot_install_activated(struct boot *b, const struct boot_result *r)
@@ -114,11 +155,12 @@ struct boot_next boot_install_activated(struct boot *b, const struct boot_result
                     "Keelson is installed on %s, but %s. Remove the installer's disk, put %s first "
                     "in the firmware's boot order, and restart",
                     device, r->message, device);
-        return boot_go(BOOT_NODE_FAILED);
+        return give_up(b);
     }
     boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: installed on %s%s", device,
                   b->options.medium == BOOT_FROM_NETWORK ? ""
                                                          : "; the installer's disk can be removed");
+    stop_setup_page(b, "");
     boot_power_shut_down(b, true);
     return boot_go(BOOT_INSTALL_DONE);
 }

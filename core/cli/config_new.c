@@ -15,33 +15,17 @@
 #include "cli/release_key.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
+#include "keys/passphrase.h"
 #include "keys/pki.h"
 #include "port/file.h"
 #include "port/workstation.h"
 #include "store/backup/backup.h"
-
-#define PASSPHRASE_FILE "recovery-passphrase.txt"
-
-enum { PASSPHRASE_GROUPS = 6, GROUP_LETTERS = 5 };
 
 /* What the owner keeps beside admin.kubeconfig. */
 struct owner_keys {
     struct release_key release;
     char passphrase[CONFIG_PASSPHRASE];
 };
-
-/* 150 bits, without characters that are easily confused. */
-static void generate_passphrase(char ret_text[CONFIG_PASSPHRASE])
-{
-    static const char letters[] = "abcdefghijkmnpqrstuvwxyz23456789";
-    uint8_t random[PASSPHRASE_GROUPS * (GROUP_LETTERS + 1) - 1];
-    crypto_random(random, sizeof random);
-    for (size_t i = 0; i < sizeof random; i++)
-        ret_text[i] = (char)(i % (GROUP_LETTERS + 1) == GROUP_LETTERS
-                                 ? '-'
-                                 : letters[random[i] % (sizeof letters - 1)]);
-    ret_text[sizeof random] = 0;
-}
 
 /* An existing file is never replaced: a node may depend on it. */
 static int set_up_passphrase(const char *out, char ret_text[CONFIG_PASSPHRASE], struct err *err)
@@ -51,7 +35,7 @@ static int set_up_passphrase(const char *out, char ret_text[CONFIG_PASSPHRASE], 
     if (!str_format(path, sizeof path, "%s/" PASSPHRASE_FILE, out))
         return err_set(err, E_LIMIT, "the path of the output directory is too long");
     if (!file_exists(FILE_HERE, path)) {
-        generate_passphrase(ret_text);
+        passphrase_generate(ret_text, PASSPHRASE_RECOVERY_GROUPS);
         STR_MUST_FORMAT(line, sizeof line, "%s\n", ret_text);
         return workstation_create(path, str_of(line), err);
     }

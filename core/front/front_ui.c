@@ -12,10 +12,6 @@
 /* Both policies apply: the first restricts the origin, and the second the path, because 'self'
  * includes what pods serve. One policy would have to name the host, which cannot be an IPv6
  * address. */
-#define ORIGIN_POLICY                                                                            \
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; font-src 'self'; " \
-    "connect-src 'self'; worker-src 'none'; frame-ancestors 'none'; base-uri 'none'; "           \
-    "form-action 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 #define FILES       "*:*" ROOT
 #define PATH_POLICY "script-src " FILES "; style-src " FILES "; img-src " FILES "; font-src " FILES
 
@@ -123,7 +119,7 @@ static void reply_file(struct front_call *c, struct str body)
         {STR("etag"), str_of(etag)},
         {STR("cache-control"), STR("no-cache")},
         {STR("vary"), STR("Accept-Encoding")},
-        {STR("content-security-policy"), STR(ORIGIN_POLICY)},
+        {STR("content-security-policy"), STR(UI_ORIGIN_POLICY)},
         {STR("content-security-policy"), STR(PATH_POLICY)},
         {STR("x-content-type-options"), STR("nosniff")},
         {STR("cross-origin-opener-policy"), STR("same-origin")},

@@ -1,8 +1,13 @@
-/* The web console's files. image/ui generates the table from core/ui/src. */
+/* The files of the web console and the setup page. image/ui generates the tables from core/ui. */
 #ifndef FRONT_UI_FILES_H
 #define FRONT_UI_FILES_H
 
 #include <stddef.h>
+
+#define UI_ORIGIN_POLICY                                                                         \
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; font-src 'self'; " \
+    "connect-src 'self'; worker-src 'none'; frame-ancestors 'none'; base-uri 'none'; "           \
+    "form-action 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 struct ui_file {
     const char *name; /* without a directory, such as "index.html" */
@@ -12,7 +17,7 @@ struct ui_file {
     size_t gzip_size;
 };
 
-extern const struct ui_file ui_files[];
-extern const size_t ui_file_count;
+extern const struct ui_file ui_files[], setup_files[];
+extern const size_t ui_file_count, setup_file_count;
 
 #endif

@@ -120,6 +120,22 @@ static void show_rescue(struct init *i, bool shown)
     console_changed(&i->console);
 }
 
+static void stop_setup_page(struct init *i)
+{
+    supervisor_release(&i->sup, ROLE_INSTALLER);
+    console_setup_page(&i->console, STR(""));
+}
+
+static void end_submission(struct init *i, const char *failure)
+{
+    unsigned char buffer[BOOT_TEXT_BYTES + 64];
+    struct imsg_out m;
+    replace_fd(&i->backup_fd, -1);
+    imsg_begin(&m, buffer, sizeof buffer, MSG_INSTALL, 0);
+    imsg_put_cstr(&m, TAG_TEXT, failure);
+    supervisor_send(&i->sup, ROLE_INSTALLER, &m);
+}
+
 static void confirm_kubeconfig(struct init *i)
 {
     unsigned char buffer[64];
@@ -212,6 +228,18 @@ static void execute(struct init *i, const struct boot_action *a)
         break;
     case BOOT_ACTION_HIDE_RESCUE:
         show_rescue(i, false);
+        break;
+    case BOOT_ACTION_START_SETUP_PAGE:
+        supervisor_activate(&i->sup, ROLE_INSTALLER);
+        break;
+    case BOOT_ACTION_STOP_SETUP_PAGE:
+        stop_setup_page(i);
+        break;
+    case BOOT_ACTION_KEEP_BACKUP:
+        replace_fd(&i->backup_fd, imsg_take_fd(i->message));
+        break;
+    case BOOT_ACTION_END_SUBMISSION:
+        end_submission(i, a->text);
         break;
     case BOOT_ACTION_APPLY_CONFIG:
         apply_config(i);
@@ -320,6 +348,7 @@ static void deadline_reached(void *ctx)
 void init_actions_init(struct init *i)
 {
     loop_timer_init(&i->deadline, deadline_reached, i);
+    i->backup_fd = -1;
     for (enum boot_step id = 0; id < STEP__COUNT; id++)
         i->steps[id] = (struct init_step){.owner = i, .id = id, .input_fd = -1};
 }

@@ -67,7 +67,8 @@ static void put_processes(struct console *c)
     for (int i = 1; i < ROLE__COUNT; i++) {
         const struct supervised *r = &c->sup->roles[i];
         bool spare = i >= ROLE_FRONT2 && i <= ROLE_FRONT4 && r->state == ROLE_HELD;
-        if (r->state == ROLE_ABSENT || spare)
+        bool unused = c->installer && (r->state == ROLE_HELD || r->state == ROLE_STOPPED);
+        if (r->state == ROLE_ABSENT || spare || unused)
             continue;
         put(c, "  %-10s  %-10s", role_get((enum role_id)i)->name, role_state_text(r->state));
         if (r->restarts)
@@ -85,14 +86,40 @@ static void put_health(struct console *c)
         put_field(c, "health", c->sup->report.health);
 }
 
-static void put_details(struct console *c)
+static void put_lines(struct console *c, const char *indent, const char *lines)
 {
     char text[CONSOLE_MESSAGE_BYTES];
-    for (struct str rest = str_of(c->details), line; rest.n && str_split(&rest, '\n', &line);) {
+    for (struct str rest = str_of(lines), line; rest.n && str_split(&rest, '\n', &line);) {
         str_shorten(text, sizeof text, line);
-        put(c, "    ");
+        put(c, "%s", indent);
         put_message(c, text);
     }
+}
+
+static void put_setup_page(struct console *c, const struct role_start *start)
+{
+    char text[NET_ADDR_TEXT];
+    put(c, "\r\n  To install, open the setup page in a browser and enter the code.\r\n\r\n");
+    for (size_t i = 0; i < start->net.addr_count; i++) {
+        struct net_addr at = start->net.addrs[i];
+        at.port = start->listen.port;
+        put(c, "  setup page  https://%s\r\n", net_addr_format(&at, true, text));
+    }
+    if (!start->net.addr_count)
+        put_field(c, "setup page", "waiting for an address from DHCP");
+    put_lines(c, "  ", c->setup_page);
+    put(c, "\r\n");
+}
+
+static void put_api(struct console *c, const struct role_start *start)
+{
+    if (start->endpoint[0])
+        put(c, "  API         https://%s\r\n", start->endpoint);
+    else if (start->with_control)
+        put(c, "  API         port %u of these addresses\r\n", start->listen.port);
+    put_web_console(c, start);
+    if (c->fingerprint[0] || start->with_control)
+        put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
 }
 
 static void render(struct console *c)
@@ -101,20 +128,17 @@ static void render(struct console *c)
     c->screen_bytes = 0;
     put(c, CLEAR_SCREEN "\r\nKeelson %s  %s\r\n", c->version, start->node_name);
     put_addresses(c, start);
-    if (start->endpoint[0])
-        put(c, "  API         https://%s\r\n", start->endpoint);
-    else if (start->with_control)
-        put(c, "  API         port %u of these addresses\r\n", start->listen.port);
-    put_web_console(c, start);
-    if (c->fingerprint[0] || start->with_control)
-        put_field(c, "CA", c->fingerprint[0] ? c->fingerprint : "not known yet");
+    if (c->setup_page[0])
+        put_setup_page(c, start);
+    else if (!c->installer)
+        put_api(c, start);
     put_processes(c);
     put_health(c);
     if (c->unhealthy || c->sup->state.locked || c->sup->roles[ROLE_RESCUE].pid)
         put_field(c, "port 10270", c->sup->rescue_notice);
     for (int i = 0; i < NOTICE__COUNT; i++)
         put_field(c, "NOTE", c->notices[i]);
-    put_details(c);
+    put_lines(c, "    ", c->details);
     put_field(c, "last error", c->error);
 }
 
@@ -218,6 +242,13 @@ void console_notice(struct console *c, enum console_subject subject, const char 
 void console_details(struct console *c, struct str lines)
 {
     str_shorten(c->details, sizeof c->details, lines);
+    console_changed(c);
+}
+
+void console_setup_page(struct console *c, struct str lines)
+{
+    c->installer = true;
+    str_shorten(c->setup_page, sizeof c->setup_page, lines);
     console_changed(c);
 }
 

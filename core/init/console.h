@@ -49,6 +49,8 @@ struct console {
     bool unhealthy; /* shows how to connect to the rescue port */
     char error[CONSOLE_MESSAGE_BYTES], notices[NOTICE__COUNT][CONSOLE_MESSAGE_BYTES];
     char details[CONSOLE_DETAILS_BYTES];
+    bool installer; /* it has no API, and starts few processes */
+    char setup_page[CONSOLE_MESSAGE_BYTES];
     char screen[CONSOLE_SCREEN_BYTES];
     size_t screen_bytes;
     uint64_t screen_hash;
@@ -63,6 +65,8 @@ void console_error(struct console *c, const char *text);
 void console_notice(struct console *c, enum console_subject subject, const char *text);
 /* Replaces the lines that follow the notices, such as a table; "" clears them. */
 void console_details(struct console *c, struct str lines);
+/* On an installer: shows the setup page's addresses and these lines; "" hides them. */
+void console_setup_page(struct console *c, struct str lines);
 /* Prints a line at once, for boot and shutdown. */
 void console_line(struct console *c, const char *fmt, ...) PRINTF_LIKE(2, 3);
 

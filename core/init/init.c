@@ -92,6 +92,20 @@ static void told_notice(struct init *i, enum console_subject subject, const stru
     console_notice(&i->console, subject, text);
 }
 
+static void told_setup_page(struct init *i, const struct imsg_in *m)
+{
+    struct str lines;
+    if (i->sup.roles[ROLE_INSTALLER].demanded && imsg_get(m, TAG_TEXT, &lines))
+        console_setup_page(&i->console, lines);
+}
+
+static void told_install(struct init *i, struct imsg_in *m)
+{
+    struct boot_event event = {.type = BOOT_EVENT_SUBMITTED};
+    if (m->fd_count && imsg_get(m, TAG_SETTINGS, &event.result.settings))
+        init_event_with(i, event, m);
+}
+
 static void node_reached(struct init *i, uint64_t mark)
 {
     boot_times_reached(&i->times, mark ? BOOT_POD : BOOT_READY);
@@ -118,6 +132,10 @@ static void heard(void *ctx, enum role_id from, struct imsg_in *m)
         told_notice(i, NOTICE_TIME, m);
     else if (m->type == MSG_CLUSTER_NOTICE && (from == ROLE_LEASE || from == ROLE_NODE))
         told_notice(i, NOTICE_CLUSTER, m);
+    else if (m->type == MSG_SETUP_PAGE && from == ROLE_INSTALLER)
+        told_setup_page(i, m);
+    else if (m->type == MSG_INSTALL && from == ROLE_INSTALLER)
+        told_install(i, m);
     else if (m->type == MSG_REACHED && from == ROLE_NODE && imsg_get_u64(m, TAG_VALUE, &mark))
         node_reached(i, mark);
 }

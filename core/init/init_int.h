@@ -26,6 +26,7 @@ struct init {
     int button_fd, uevent_fd, disk_writes_fd;
     struct loop_fd button, uevents, disk_writes, disk_errors;
     struct loop_timer deadline;
+    int backup_fd;         /* from the setup page, or -1 */
     char disk[START_PATH]; /* keelson.disk */
     struct init_step {
         struct init *owner;

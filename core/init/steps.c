@@ -180,6 +180,7 @@ void init_run_step(struct init *i, const struct boot_action *action)
     struct setup_step child = {.id = step->id,
                                .arguments = action->arguments,
                                .fd = step->input_fd,
+                               .secret_fd = action->with_backup ? i->backup_fd : -1,
                                .gives_way = action->low_priority,
                                .done = child_done,
                                .ctx = step};

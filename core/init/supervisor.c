@@ -162,22 +162,26 @@ static void set_status(struct supervised *r, const struct imsg_in *m)
     changed(r->owner);
 }
 
+void supervisor_release(struct supervisor *s, enum role_id id)
+{
+    struct imsg_out stop;
+    s->roles[id].demanded = false;
+    s->roles[id].released = s->roles[id].pid != 0;
+    imsg_begin(&stop, s->out, sizeof s->out, MSG_STOP, 0);
+    supervisor_send(s, id, &stop);
+}
+
 static void demand(struct supervised *asker, const struct imsg_in *m)
 {
     struct supervisor *s = asker->owner;
-    struct imsg_out stop;
     uint64_t id, wanted;
     if (!imsg_get_u64(m, TAG_PEER, &id) || !imsg_get_u64(m, TAG_VALUE, &wanted) || !id || id >= ROLE__COUNT ||
         role_get((enum role_id)id)->asked_by != asker->id)
         return;
-    s->roles[id].demanded = wanted;
-    if (wanted) {
-        happen(&s->roles[id], EVENT_DEMANDED);
-        return;
-    }
-    s->roles[id].released = s->roles[id].pid != 0;
-    imsg_begin(&stop, s->out, sizeof s->out, MSG_STOP, 0);
-    supervisor_send(s, (enum role_id)id, &stop);
+    if (wanted)
+        supervisor_activate(s, (enum role_id)id);
+    else
+        supervisor_release(s, (enum role_id)id);
 }
 
 static void listen_for(struct supervised *r, const struct imsg_in *m)

@@ -164,8 +164,10 @@ void supervisor_start(struct supervisor *s, unsigned met);
 /* Stops these roles (1 << role_id) and, once all have exited, starts those that are wanted now. That is no
  * failure: there is no back-off, and it is not counted in `restarts`. */
 void supervisor_restart(struct supervisor *s, uint32_t roles);
-/* Starts a role that has `activated_by` as a connection would. */
+/* Starts a role that has `activated_by` or `asked_by`, as a connection or that role would. */
 void supervisor_activate(struct supervisor *s, enum role_id id);
+/* Ends that demand, and tells the role to stop. */
+void supervisor_release(struct supervisor *s, enum role_id id);
 /* The machine's addresses changed: kept for roles yet to start, told to those that run. */
 void supervisor_set_net(struct supervisor *s, const struct machine_net *net);
 /* Sends once more, e.g. a descriptor for one role. Failure: the role is killed. */

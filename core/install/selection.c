@@ -78,3 +78,22 @@ void selection_list(const struct install_candidate *disks, size_t count,
         buf_printf(out, "%s\n", line);
     }
 }
+
+struct json *selection_describe(struct arena *a, const struct install_candidate *disks,
+                                size_t count)
+{
+    struct json *list = json_new(a, JSON_ARRAY);
+    for (const struct install_candidate *d = disks; d < disks + count; d++) {
+        if (d->is_source)
+            continue;
+        struct json *disk = json_append(a, list, json_new(a, JSON_OBJECT));
+        json_set_cstr(a, disk, "path", d->path);
+        json_set_cstr(a, disk, "model", d->model);
+        json_set_cstr(a, disk, "serial", d->serial);
+        json_set_i64(a, disk, "sizeBytes", (int64_t)d->size_bytes);
+        json_set_cstr(a, disk, "content", d->read_only ? "read-only" : content_text[d->content]);
+        json_set_bool(a, disk, "usable", check_writable(d, true, NULL) == 0);
+        json_set_bool(a, disk, "hasData", check_writable(d, false, NULL) == -E_EXISTS);
+    }
+    return list;
+}

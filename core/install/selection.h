@@ -20,5 +20,8 @@ const struct install_candidate *selection_choose(const struct install_candidate 
 /* Appends a table of the disks, as far as it fits into out's limit. */
 void selection_list(const struct install_candidate *disks, size_t count,
                     const struct disk_selector *selector, struct buf *out);
+/* The same as a list, without the installer's own medium. */
+struct json *selection_describe(struct arena *a, const struct install_candidate *disks,
+                                size_t count);
 
 #endif

@@ -2,14 +2,16 @@
 #include "keys/key_bundle.h"
 
 #include "keys/ca_set.h"
+#include "keys/secret_buf.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 
 enum { FILE_MOST = 32 * 1024 };
 
 /* In the order in which they are written: where there is a certificate, there is its key. */
-static const char *const names[] = {"sa.old", "sa.key", "ca.key", CA_SET_FILE, "ca.crt"};
-enum { NAMES = sizeof names / sizeof names[0] };
+enum { SA_OLD, SA_KEY, CA_KEY, CA_SET, CA_CERT, NAMES };
+static const char *const names[NAMES] = {
+    [SA_OLD] = "sa.old", [SA_KEY] = "sa.key", [CA_KEY] = "ca.key", [CA_SET] = CA_SET_FILE, [CA_CERT] = "ca.crt"};
 
 static int read_one(int dir_fd, const char *name, struct buf *out, struct err *err)
 {
@@ -55,6 +57,32 @@ static int next_file(struct str *rest, struct str found[NAMES])
     return 0;
 }
 
+static int split(struct str bundle, struct str found[NAMES], struct err *err)
+{
+    while (bundle.n)
+        if (next_file(&bundle, found) < 0)
+            return err_set(err, E_CORRUPT, "the keys in the backup are malformed");
+    return 0;
+}
+
+int key_bundle_ca(struct str bundle, struct pki_ca *ret_ca, struct err *err)
+{
+    CLEANUP_CA_SET struct ca_set set = {0};
+    CLEANUP_SECRET_BUF struct buf pem;
+    struct str found[NAMES] = {{0}};
+    buf_init(&pem, (size_t)2 * FILE_MOST);
+    int rc = split(bundle, found, err);
+    if (rc < 0)
+        return rc;
+    if (found[CA_SET].p) {
+        rc = ca_set_parse(found[CA_SET], &set, err);
+        return rc < 0 ? rc : ca_set_signer(&set, CA_CLUSTER, ca_set_file_keys(found[CA_SET]), ret_ca, err);
+    }
+    buf_append_str(&pem, found[CA_CERT]);
+    buf_append_str(&pem, found[CA_KEY]);
+    return pem.failed ? err_set(err, E_NOMEM, "out of memory") : pki_ca_parse(buf_str(&pem), ret_ca, err);
+}
+
 /* 1: the same is there already. */
 static int compare(int dir_fd, const char *name, struct str content, struct err *err)
 {
@@ -76,9 +104,8 @@ int key_bundle_write(int dir_fd, struct str bundle, struct err *err)
 {
     struct str found[NAMES] = {{0}};
     bool there[NAMES] = {false};
-    while (bundle.n)
-        if (next_file(&bundle, found) < 0)
-            return err_set(err, E_CORRUPT, "the keys in the backup are malformed");
+    if (split(bundle, found, err) < 0)
+        return -E_CORRUPT;
     for (size_t i = 0; i < NAMES; i++) {
         int rc = found[i].p ? compare(dir_fd, names[i], found[i], err) : 0;
         if (rc < 0)

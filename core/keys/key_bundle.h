@@ -7,7 +7,7 @@
 #ifndef KEYS_KEY_BUNDLE_H
 #define KEYS_KEY_BUNDLE_H
 
-#include "base/buf.h"
+#include "keys/pki.h"
 
 enum { KEY_BUNDLE_MOST = 40 * 1024 };
 
@@ -16,5 +16,7 @@ int key_bundle_read(int dir_fd, struct buf *out, struct err *err) MUST_CHECK;
 /* Writes them into a directory that has no others: -E_EXISTS when one is there with other content.
  * Nothing is written before all of the text is understood. */
 int key_bundle_write(int dir_fd, struct str bundle, struct err *err) MUST_CHECK;
+/* The CA that signs in the restored cluster. */
+int key_bundle_ca(struct str bundle, struct pki_ca *ret_ca, struct err *err) MUST_CHECK;
 
 #endif

@@ -8,6 +8,7 @@
 #include "base/str_buffer.h"
 #include "codec/json.h"
 #include "codec/pem.h"
+#include "codec/yaml/yaml.h"
 #include "keys/secret_buf.h"
 
 enum { DAY_S = 24 * 3600, PEM_MOST = 64 * 1024 };
@@ -455,16 +456,17 @@ static void put_base64(struct buf *out, const char *field, struct str s)
 static void kubeconfig_write(struct buf *out, const char *cluster, const char *server, struct str ca_pem,
                              struct str cert_pem, struct str key_pem)
 {
-    buf_printf(out, "apiVersion: v1\nkind: Config\nclusters:\n- name: %s\n  cluster:\n    server: %s\n", cluster,
-               server);
+    const struct json name = {.type = JSON_STRING, .string = str_of(cluster)}; /* `no` and `42` need quotes */
+    buf_puts(out, "apiVersion: v1\nkind: Config\nclusters:\n- name: ");
+    yaml_write(out, &name);
+    buf_printf(out, "  cluster:\n    server: %s\n", server);
     put_base64(out, "certificate-authority-data", ca_pem);
     buf_puts(out, "users:\n- name: kubernetes-admin\n  user:\n");
     put_base64(out, "client-certificate-data", cert_pem);
     put_base64(out, "client-key-data", key_pem);
-    buf_printf(out,
-               "contexts:\n- name: kubernetes-admin@%s\n  context:\n    cluster: %s\n"
-               "    user: kubernetes-admin\ncurrent-context: kubernetes-admin@%s\n",
-               cluster, cluster, cluster);
+    buf_printf(out, "contexts:\n- name: kubernetes-admin@%s\n  context:\n    cluster: ", cluster);
+    yaml_write(out, &name);
+    buf_printf(out, "    user: kubernetes-admin\ncurrent-context: kubernetes-admin@%s\n", cluster);
 }
 
 int pki_admin_kubeconfig(const struct pki_ca *ca, const char *cluster, const char *server, int64_t now_s,

@@ -29,6 +29,9 @@ static const struct operation operations[OPERATION__COUNT] = {
                             .callers = CALLER(NODE),
                             .exclusive = true,
                             .limit_s = 60},
+    [OPERATION_INSTALL_HARDWARE] = {.name = "install-hardware",
+                                    .callers = CALLER(INSTALLER),
+                                    .limit_s = 60},
 
     /* Logs and rescue */
     [OPERATION_READ_LOG] = {.name = "read-log",

@@ -159,6 +159,11 @@ static const struct role roles[ROLE__COUNT] = {
                      .activated_by = ROLE_SOCKET_RESCUE,
                      .sockets = SOCKET(RESCUE) | SOCKET(RESCUE_KEY),
                      .supervised = true},
+    [ROLE_INSTALLER] = {.name = "installer",
+                        .on = ROLE_ON_INSTALLER,
+                        .asked_by = ROLE_INIT,
+                        .sockets = SOCKET(API),
+                        .supervised = true},
     [ROLE_PULL] = {.name = "pull", .on = ROLE_ON_NODE | ROLE_ON_WORKER},
     [ROLE_UNPACK] = {.name = "unpack", .on = ROLE_ON_NODE | ROLE_ON_WORKER},
 };

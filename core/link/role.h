@@ -37,6 +37,7 @@ enum role_id {
     ROLE_VIP,  /* has the virtual address while this replica leads */
     ROLE_INGRESS,
     ROLE_RESCUE, /* serves the log and accepts a configuration without the API */
+    ROLE_INSTALLER, /* serves the setup page */
     ROLE__COUNT
 };
 
@@ -51,6 +52,7 @@ enum {
     ROLE_ON_NODE = 2,
     ROLE_ON_APPLIANCE = 4,
     ROLE_ON_WORKER = 8, /* a node that has joined a cluster: its certificates come from there */
+    ROLE_ON_INSTALLER = 16, /* no supervisor has it at its start: such a role is absent until demanded */
 };
 
 enum role_socket { /* bound by init, listening where that applies */

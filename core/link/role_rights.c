@@ -70,6 +70,9 @@ static const struct confine rights[ROLE__COUNT] = {
     [ROLE_RESCUE] = {.uid = UID_FIRST + 40,
                      .syscalls = SYSCALLS_MEMFD | SYSCALLS_SERVER,
                      .secret = true},
+    [ROLE_INSTALLER] = {.uid = UID_FIRST + 41,
+                        .syscalls = SYSCALLS_MEMFD | SYSCALLS_SERVER,
+                        .secret = true},
 };
 
 const struct confine setup_parser_rights = {

@@ -47,6 +47,9 @@ enum start_msg_type {
     MSG_REMOVED,        /* control: the cluster has removed its member of the datastore */
     MSG_CLUSTER,        /* control, or node without one: CLUSTER: the cluster's struct cluster_net, packed */
     MSG_CLUSTER_NOTICE, /* node: TEXT: how it does not fit them, for the console; empty: it does */
+    MSG_SETUP_PAGE,     /* installer: TEXT: lines for the console, which say how to log in */
+    MSG_INSTALL,        /* installer: SETTINGS: install of keelson.yaml as JSON; descriptors: that file, and perhaps a
+                           backup. To it, at the end: TEXT: why it has failed; empty: it is installed */
 };
 
 enum { MACHINE_MAX_ADDRS = 8, MACHINE_MAX_RESOLVERS = 4, MACHINE_SEARCH = 2048 };

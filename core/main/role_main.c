@@ -16,6 +16,7 @@
 #include "drivers/tls/openssl/allocator.h"
 #include "ingress/ingress.h"
 #include "init/setup/setup.h"
+#include "install/page/page.h"
 #include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/spawn.h"
 #include "link/role_env.h"
@@ -64,6 +65,7 @@ static const struct entry_point {
     [ROLE_MDNS] = {.run = mdns_role_run},
     [ROLE_VIP] = {.run = vip_role_run},
     [ROLE_RESCUE] = {.run = rescue_role_run},
+    [ROLE_INSTALLER] = {.run = installer_role_run},
     [ROLE_PULL] = {.main = pull_role_main},
     [ROLE_UNPACK] = {.main = unpack_role_main},
 };

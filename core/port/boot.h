@@ -62,7 +62,8 @@ enum boot_step {
     /* keep_nodes -> FILE and settings from the ISO, or path: a disk with a node, or nothing. */
     STEP_INSTALL_FIND,
     STEP_INSTALL_FETCH, /* -> FILE, settings */
-    /* settings, keep_nodes -> details, and problem or path. FILE unless it is installed already. */
+    /* settings, keep_nodes -> details, and problem or path. FILE unless it is installed already.
+     * It and STEP_INSTALL_WRITE get a backup from the setup page as their last descriptor. */
     STEP_INSTALL_SELECT,
     STEP_INSTALL_SAVE,  /* FILE. Keeps keelson.yaml for the other steps */
     STEP_INSTALL_WRITE, /* settings, path, FILE */

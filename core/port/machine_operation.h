@@ -18,6 +18,7 @@ enum machine_operation {
     OPERATION_RESET,
     OPERATION_REBOOT,
     OPERATION_SHUTDOWN,
+    OPERATION_INSTALL_HARDWARE,
 
     /* Logs and rescue */
     OPERATION_READ_LOG,

@@ -1,20 +1,25 @@
 #!/usr/bin/env python3
 # timeout: 1200
-"""docs/install/installer.md: a USB stick installs to an NVMe disk with 4096-byte sectors, which the firmware then boots."""
+"""docs/install/installer.md: a USB stick installs to an NVMe disk with 4096-byte sectors, which the firmware then boots.
+docs/install/setup-page.md: an installer without a configuration is given one with curl."""
 
+import json
 import os
 import re
+import subprocess
 import sys
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "docs")]
 import cluster  # noqa: E402
+import emulation  # noqa: E402
 import pages  # noqa: E402
 import steps  # noqa: E402
 from pc import MIB, Disk, Pc, run  # noqa: E402
 from pods import same, until  # noqa: E402
 
 PAGE = "docs/install/installer.md"
+SETUP_PAGE = "docs/install/setup-page.md"
 LARGE_SECTORS = "logical_block_size=4096,physical_block_size=4096"
 
 
@@ -46,10 +51,9 @@ def check_file_systems(disk: Disk, sector: int) -> None:
 
 class Machine(Pc):
     def prepare(self) -> None:
-        shell = pages.Shell(str(self.dir))
+        shell = self.shell = pages.Shell(str(self.dir))
         shell.run(PAGE, "1. Prepare the image")
         shell.run(PAGE, "Erase a disk that holds data")
-        shell.check_all_run("tests/boot/installer_test.py")
         self.kubeconfig, self.stick = shell.dir / "admin.kubeconfig", Disk(shell.dir / "installer.img")
         self.kubeconfig.write_text(self.kubeconfig.read_text().replace("192.0.2.10:6443", f"127.0.0.1:{self.port}"))
         os.truncate(self.stick.path, 512 * MIB)
@@ -88,11 +92,40 @@ def the_disk_is_sound_and_has_its_own_guids_and_configuration(m: Machine) -> Non
     assert target != stick
 
 
+def installer_initramfs(m: Pc) -> Path:
+    """That of image/mkinstaller, but not compressed."""
+    run(Path(cluster.TOP, "image/disk-files"), m.build / "keelson.img", m.dir / "root/installer")
+    with (m.dir / "installer.cpio").open("wb") as out:
+        subprocess.run(["cat", emulation.initramfs(m.build)], stdout=out, check=True)
+        subprocess.run([Path(cluster.TOP, "image/mkcpio"), m.dir / "root"], stdout=out, check=True)
+    return m.dir / "installer.cpio"
+
+
+def the_setup_page_installs_with_curl(m: Machine) -> None:
+    disk, small = empty_disk(m, "used", 1024), empty_disk(m, "small", 16)
+    run("fdisk", disk.path, input="g\nw\n")
+    m.start(f"-no-reboot {disk.drive('virtio-blk-pci,serial=V1')} {small.drive('virtio-blk-pci')}", memory_mib=768,
+            initramfs=installer_initramfs(m))
+    shown = m.wait(r"setup page  https://10.0.2.15:6443\s+code +(\S+)\s+fingerprint \w{64}\s+curl pin +(\S+)\s")
+    m.shell.env.update(SERVER=f"https://127.0.0.1:{m.port}", CODE=shown[1], PIN=shown[2])
+    listed = json.loads(m.shell.run(SETUP_PAGE, "With curl", 0))
+    same([(d["path"], d["serial"], d["hasData"]) for d in listed["disks"]], [("/dev/vda", "V1", True), ("/dev/vdb", "", False)])
+    same([nic["driver"] for nic in listed["interfaces"]], ["virtio_net"])
+    m.shell.run(SETUP_PAGE, "With curl", 1)
+    assert "/dev/vdb: it is too small" in m.shell.script("! setup install?disk=/dev/vdb -X POST")
+    assert "Keelson is installed" in m.shell.run(SETUP_PAGE, "With curl", 2)
+    m.shell.check_all_run("tests/boot/installer_test.py")
+    assert m.process and m.process.wait(180) == 0
+    config = run("mtype", "-i", f"{disk.path}@@1M", "::keelson.yaml")
+    assert (m.shell.dir / "recovery-passphrase.txt").read_text().strip() in config and "install:" not in config
+
+
 if __name__ == "__main__":
     machine = Machine(Path(cluster.BUILD, "test-installer"))
     try:
         sys.exit(steps.run([an_ambiguous_match_lists_the_disks_and_writes_nothing,
                             the_only_match_is_installed_and_boots_with_the_stick_still_first,
-                            the_disk_is_sound_and_has_its_own_guids_and_configuration], machine))
+                            the_disk_is_sound_and_has_its_own_guids_and_configuration,
+                            the_setup_page_installs_with_curl], machine))
     finally:
         machine.close()

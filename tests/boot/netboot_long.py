@@ -95,6 +95,7 @@ def mistakes(m: Machine) -> None:
                           ("install: {disk: {size: 9T}}\njoin: {token: abcdef.0123456789abcdef}\n", "install.disk matches no disk")):
         m.file.write_text(text)
         m.wait(message)
+    m.wait("setup page  https://")
     assert "?secret" not in m.console() and "port 10270" not in m.console()
     same(set(re.findall(r"query\[\w+\] (\S+)", (m.dir / "dhcp.log").read_text())), {"boot.test"})  # no public NTP server
     same(m.disk.path.stat().st_mtime_ns, before)

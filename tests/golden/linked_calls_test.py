@@ -21,7 +21,7 @@ BUILD = os.environ.get("BUILD", "build")
 DEPS = os.environ.get("KEELSON_DEPS", "build/deps")
 ROLE = "role_env_open role_env_close poll_epoll_open config_settings mem_cache_release"
 ENTRY_POINTS = {
-    **{name: f"{ROLE} {name}_role_run" for name in ("node", "dns", "ingress", "lease", "tunnel", "mdns", "vip", "rescue")},
+    **{name: f"{ROLE} {name}_role_run" for name in ("node", "dns", "ingress", "lease", "tunnel", "mdns", "vip", "rescue", "installer")},
     **{name: f"{ROLE} {name}_run" for name in ("keys", "control", "front")},
     "journal": f"{ROLE} log_role_run", "bgp": f"{ROLE} bgp_speaker_run",
     "pull": "pull_role_main", "unpack, a layer": "unpack_role_main",

@@ -87,7 +87,7 @@ class Pc:
         return disk
 
     def start(self, devices: str, firmware: bool = False, memory_mib: int = 512, append: str = "",
-              nic: str = "virtio-net-pci", bios: bool = False) -> None:
+              nic: str = "virtio-net-pci", bios: bool = False, initramfs: Path | None = None) -> None:
         """With UEFI firmware, with a legacy BIOS, or else from the kernel."""
         self.unplug()
         accel = os.environ.get("ACCEL", "tcg")
@@ -104,7 +104,7 @@ class Pc:
             if tuning:
                 argv += ["-smbios", f"type=11,value=io.systemd.stub.kernel-cmdline-extra={tuning.replace(',', ',,')}"]
         elif not bios:
-            argv += ["-kernel", str(emulation.kernel(self.build)), "-initrd", str(emulation.initramfs(self.build)),
+            argv += ["-kernel", str(emulation.kernel(self.build)), "-initrd", str(initramfs or emulation.initramfs(self.build)),
                      "-append", f"{(self.build / 'cmdline').read_text()} {tuning} {append}"]
         (self.dir / "console.log").unlink(missing_ok=True)
         self.process = subprocess.Popen(argv, cwd=self.dir, stdin=subprocess.DEVNULL)

@@ -10,6 +10,7 @@
 
 #include "api/auth/console_record.h"
 #include "api/auth/revocations.h"
+#include "api/auth/signed_code.h"
 #include "api/auth/tokens.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -18,7 +19,6 @@
 #include "codec/pem.h"
 #include "codec/time.h"
 
-#define CODE_PREFIX    "keelson-code."
 #define SESSION_PREFIX "keelson-session."
 
 enum { SECRET_BYTES = 32, SWEEP_INTERVAL_MS = 60 * 1000 };
@@ -29,7 +29,8 @@ struct console_login { /* in the request's arena */
     enum presented presented;
     struct str key; /* of the record of a code or session */
     struct json *credential;
-    struct json *response; /* to send once the store has the change */
+    struct signed_code code; /* if it is one. Its record then says that it was used */
+    struct json *response;   /* to send once the store has the change */
 };
 
 static int64_t now_s(struct api *api)
@@ -130,7 +131,7 @@ static int restore_user(struct api_request *r, const struct json *c,
 
 bool console_login_owns(struct str token)
 {
-    return str_starts(token, STR(CODE_PREFIX)) || str_starts(token, STR(SESSION_PREFIX));
+    return str_starts(token, STR(CONSOLE_CODE_PREFIX)) || str_starts(token, STR(SESSION_PREFIX));
 }
 
 static bool has_ended(const struct api_request *r)
@@ -139,7 +140,8 @@ static bool has_ended(const struct api_request *r)
     const struct request_certificate *c = &r->certificate;
     if (!login || login->presented == PRESENTED_CREDENTIAL)
         return false;
-    if (!console_record_is_live(store_get(r->api->store, login->key), now_s(r->api)))
+    const struct store_value *v = store_get(r->api->store, login->key);
+    if (login->code.id.n ? v != NULL : !console_record_is_live(v, now_s(r->api)))
         return true;
     if (!c->user)
         return false;
@@ -153,10 +155,24 @@ int console_login_check(struct api_request *r)
     return has_ended(r) ? fail_ended(r, r->console_login->presented) : 0;
 }
 
+static int authenticate_signed(struct api_request *r, struct str token)
+{
+    struct arena *a = &r->arena;
+    struct console_login login = {.presented = PRESENTED_CODE};
+    int rc = signed_code_verify(a, token, str_of(r->api->ca_pem), now_s(r->api), &login.code);
+    login.credential = login.code.credential;
+    if (rc == 0 && (rc = console_record_key(a, login.code.id, &login.key)) == 0)
+        rc = restore_certificate(r, login.credential);
+    if (rc < 0)
+        return rc == -E_NOMEM ? fail_memory(r) : fail_ended(r, PRESENTED_CODE);
+    rc = attach(r, login);
+    return rc == 0 ? console_login_check(r) : rc;
+}
+
 int console_login_authenticate(struct api_request *r, struct str token,
                                void (*resume)(struct api_request *r))
 {
-    const bool is_code = str_starts(token, STR(CODE_PREFIX));
+    const bool is_code = str_starts(token, STR(CONSOLE_CODE_PREFIX));
     struct console_login login = {.presented = is_code ? PRESENTED_CODE : PRESENTED_SESSION};
     if (!r->api->web_console)
         return fail_disabled(r);
@@ -165,6 +181,8 @@ int console_login_authenticate(struct api_request *r, struct str token,
                     "Unauthorized: a login code is not a token; open its link in a browser");
         return -E_UNAUTHORIZED;
     }
+    if (signed_code_owns(token))
+        return authenticate_signed(r, token);
     if (console_record_key(&r->arena, token, &login.key) < 0)
         return fail_memory(r);
     /* Another member may have stored it a moment ago. */
@@ -254,7 +272,7 @@ static void create_code(struct api_request *r)
             r, 429, "TooManyRequests", NULL,
             "the web console has reached its limit of %d sessions: log in with a token instead",
             CONSOLE_RECORDS_PER_POOL);
-    } else if (rc < 0 || issue(r, &record, CODE_PREFIX, "code", &ops[0]) < 0) {
+    } else if (rc < 0 || issue(r, &record, CONSOLE_CODE_PREFIX, "code", &ops[0]) < 0) {
         fail_memory(r);
     } else {
         ops[1] = (struct store_op){.is_delete = true, .key = room.evict};
@@ -273,10 +291,16 @@ static void session_stored(struct api_request *r, const struct store_result *res
 static void create_session(struct api_request *r)
 {
     const struct console_record record = record_for(r, (int64_t)CONSOLE_SESSION_HOURS * 3600);
-    const struct store_compare unused = {.kind = STORE_COMPARE_EXISTS,
+    const struct signed_code *code = &r->console_login->code;
+    /* Of no user, so that no login evicts it. */
+    const struct console_record used = {
+        .pool = CONSOLE_POOL_CERTIFICATES, .expires_s = code->expires_s, .user = ""};
+    const struct store_compare unused = {.kind = code->id.n ? STORE_COMPARE_MOD_REVISION
+                                                            : STORE_COMPARE_EXISTS,
                                          .key = r->console_login->key};
     struct store_op ops[2] = {{.is_delete = true, .key = unused.key}};
-    if (issue(r, &record, SESSION_PREFIX, "token", &ops[1]) < 0)
+    if (issue(r, &record, SESSION_PREFIX, "token", &ops[1]) < 0 ||
+        (code->id.n && console_record_put(&r->work, code->id, &used, &ops[0]) < 0))
         fail_memory(r);
     else
         request_txn(r, &unused, 1, ops, 2, session_stored);

@@ -7,7 +7,8 @@
  *
  * Both stand for the original credential, which their record (console_record.h) holds and each
  * request checks again. They grant nothing more, so these paths need no authorization. TokenReview
- * does not know them: they are valid only at API servers.
+ * does not know them: they are valid only at API servers. The setup page makes its code without
+ * the API (signed_code.h).
  */
 #ifndef API_AUTH_CONSOLE_LOGIN_H
 #define API_AUTH_CONSOLE_LOGIN_H
@@ -16,6 +17,7 @@
 
 #define CONSOLE_CODE_PATH    "/console/code"
 #define CONSOLE_SESSION_PATH "/console/session"
+#define CONSOLE_CODE_PREFIX  "keelson-code."
 
 enum { CONSOLE_CODE_MINUTES = 5 };
 

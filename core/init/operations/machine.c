@@ -6,6 +6,7 @@
 #include "codec/time.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/host/inventory.h"
+#include "init/setup/setup_int.h"
 #include "kernel-glue/boot/clock.h"
 #include "port/file.h"
 
@@ -24,6 +25,12 @@ int operation_hardware(struct operation_call *call, struct err *err)
     json_set_bool(a, call->result, "clockSynchronized", clock_is_synchronized());
     json_set_bool(a, call->result, "hasSensors", inventory_has_sensors(a, ""));
     return 0;
+}
+
+int operation_install_hardware(struct operation_call *call, struct err *err)
+{
+    const int rc = operation_hardware(call, err);
+    return rc < 0 ? rc : setup_install_list_disks(call->arena, call->result, err);
 }
 
 int operation_temperatures(struct operation_call *call, struct err *err)

@@ -22,6 +22,7 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_RESET] = operation_reset,
     [OPERATION_REBOOT] = operation_shut_down,
     [OPERATION_SHUTDOWN] = operation_shut_down,
+    [OPERATION_INSTALL_HARDWARE] = operation_install_hardware,
 
     /* Logs and rescue */
     [OPERATION_READ_LOG] = operation_read_log,

@@ -1,4 +1,5 @@
 /* The installer's setup steps that select, write and boot a disk. See port/boot.h. */
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -38,6 +39,7 @@ struct installer {
     size_t count;
     struct raw_disk medium;                /* open if it has a backup's partition */
     struct backup_partition_source backup; /* or all zeros */
+    int upload_fd;                         /* that `backup` reads, if it is not on the medium */
 };
 
 static void installer_done(struct installer *in)
@@ -140,6 +142,16 @@ static int find_disks(struct installer *in, struct err *err)
     return in->arena.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
+int setup_install_list_disks(struct arena *a, struct json *result, struct err *err)
+{
+    CLEANUP_INSTALLER struct installer in = {.medium.fd = -1};
+    arena_init(&in.arena, ARENA_BYTES);
+    const int rc = find_disks(&in, err);
+    if (rc == 0)
+        json_set(a, result, "disks", selection_describe(a, in.disks, in.count));
+    return rc;
+}
+
 static int open_medium(struct installer *in, struct err *err)
 {
     struct gpt_partition esp;
@@ -153,10 +165,29 @@ static int open_medium(struct installer *in, struct err *err)
     return err_set(err, E_UNAVAILABLE, "no drive holds the ISO any more: attach it again");
 }
 
-static int find_backup(struct installer *in, struct err *err)
+static int read_upload(void *ctx, uint64_t at, void *p, size_t n)
+{
+    return pread(*(const int *)ctx, p, n, (off_t)at) == (ssize_t)n ? 0 : -E_IO;
+}
+
+static int open_upload(struct installer *in, int fd, struct err *err)
+{
+    struct stat st;
+    if (fstat(fd, &st) < 0)
+        return err_set_errno(err, "the uploaded backup");
+    in->upload_fd = fd;
+    in->backup =
+        (struct backup_partition_source){read_upload, &in->upload_fd, 0, (uint64_t)st.st_size};
+    return 0;
+}
+
+/* upload_fd: a backup from the setup page, or -1. */
+static int find_backup(struct installer *in, int upload_fd, struct err *err)
 {
     struct gpt table;
     struct gpt_partition partition;
+    if (upload_fd >= 0)
+        return open_upload(in, upload_fd, err);
     if (!in->source && !install_source_is_iso())
         return 0;
     int rc = open_medium(in, err);
@@ -204,7 +235,7 @@ int setup_install_select(struct setup *s, struct err *err)
     if (rc < 0)
         return rc;
     disk_search_settle(&in.arena);
-    if ((rc = find_disks(&in, err)) < 0 || (rc = find_backup(&in, err)) < 0)
+    if ((rc = find_disks(&in, err)) < 0 || (rc = find_backup(&in, s->fd, err)) < 0)
         return rc;
     selection_list(in.disks, in.count, &in.selector, &table);
     step_result_put(s->result, &(struct boot_result){.details = buf_str(&table)});
@@ -239,7 +270,7 @@ int setup_install_write(struct setup *s, struct err *err)
         return err_wrap(err, rc, "nothing was written, because %s",
                         in.source ? "the boot disk must be flashed again"
                                   : "the installer is damaged, or did not fit into memory");
-    if ((rc = find_backup(&in, err)) < 0)
+    if ((rc = find_backup(&in, s->secret_fd, err)) < 0)
         return rc;
     /* Opened first, so that the name means the same disk while it is checked once more. */
     if ((rc = open_target(&in, path, RAW_DISK_WRITE, &disk, &layout, err)) < 0 ||

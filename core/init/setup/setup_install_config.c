@@ -159,10 +159,11 @@ int setup_install_fetch(struct setup *s, struct err *err)
     if (!early_cmdline("keelson.config", d.url, sizeof d.url) &&
         file_read(FILE_HERE, INIT_STATE_DIR "/lease/" DHCP_CONFIG_URL_FILE, d.url, sizeof d.url, &n,
                   NULL) < 0)
-        return err_set(err, E_NOT_FOUND, "there is no keelson.yaml: %sset its URL in " URL_SOURCES,
-                       install_source_is_iso()
-                           ? "add it to the ISO with keelson config put --image, or "
-                           : "");
+        return err_set(
+            err, E_NOT_FOUND,
+            "there is no keelson.yaml: %sset its URL in " URL_SOURCES ". Or use the setup page",
+            install_source_is_iso() ? "add it to the ISO with keelson config put --image, or "
+                                    : "");
     int rc = mount_resolv_conf(err);
     if (rc < 0)
         return rc;

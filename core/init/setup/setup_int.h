@@ -40,6 +40,9 @@ int setup_install_save(struct setup *s, struct err *err) MUST_CHECK;
 int setup_install_select(struct setup *s, struct err *err) MUST_CHECK;
 int setup_install_write(struct setup *s, struct err *err) MUST_CHECK;
 int setup_install_boot(struct setup *s, struct err *err) MUST_CHECK;
+/* Sets `disks` to those that an installer in memory could select: path, model, serial, sizeBytes,
+ * content as text, `usable`, and `hasData` if installing needs install.wipe. */
+int setup_install_list_disks(struct arena *a, struct json *result, struct err *err) MUST_CHECK;
 
 int setup_recovery_done(struct setup *s, struct err *err) MUST_CHECK;
 /* While the ESP is mounted. A failure is logged: the node boots regardless. */

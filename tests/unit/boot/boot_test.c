@@ -290,6 +290,58 @@ static void an_installer_downloads_its_file_again_until_a_disk_fits(void **state
     assert_false((needs() & NEED_DATA) || m.count[BOOT_ACTION_SHOW_RESCUE]);
 }
 
+static void start_setup_page(void)
+{
+    prepare(BOOT_FROM_ISO, true);
+    fails(STEP_INSTALL_FETCH, "no URL");
+    m.results[STEP_INSTALL_SELECT] =
+        (struct boot_result){.path = STR("/dev/sda"), .has_file = true};
+    SEND(BOOT_EVENT_START);
+    SEND(BOOT_EVENT_LEASE, .has_address = true);
+    assert_int_equal(m.count[BOOT_ACTION_START_SETUP_PAGE], 1);
+}
+
+static void a_submission_overtakes_a_download_and_can_be_corrected(void **state)
+{
+    (void)state;
+    start_setup_page();
+    m.held[STEP_INSTALL_FETCH] = m.held[STEP_INSTALL_SELECT] = m.held[STEP_INSTALL_WRITE] = true;
+    wait_ms(5000);
+    SEND(BOOT_EVENT_SUBMITTED, .result.settings = STR("first"));
+    FINISH(STEP_INSTALL_FETCH, .settings = STR("downloaded"));
+    assert_string_equal(m.arguments[STEP_INSTALL_SELECT].settings, "first");
+    assert_false(m.arguments[STEP_INSTALL_SELECT].keep_nodes);
+    assert_true(m.last[BOOT_ACTION_RUN].with_backup);
+    FINISH(STEP_INSTALL_SELECT, .problem = STR("too small"));
+    assert_string_equal(m.last[BOOT_ACTION_END_SUBMISSION].text, "not installing: too small");
+    wait_ms(5000);
+    FINISH(STEP_INSTALL_FETCH, .settings = STR("downloaded"));
+    assert_false(m.last[BOOT_ACTION_RUN].with_backup);
+    SEND(BOOT_EVENT_SUBMITTED, .result.settings = STR("second"));
+    FINISH(STEP_INSTALL_SELECT, .path = STR("/dev/of-download"), .has_file = true);
+    FINISH(STEP_INSTALL_SELECT, .path = STR("/dev/sda"), .has_file = true);
+    SEND(BOOT_EVENT_SUBMITTED, .result.settings = STR("late"));
+    assert_string_equal(m.arguments[STEP_INSTALL_WRITE].settings, "second");
+    assert_string_equal(m.arguments[STEP_INSTALL_WRITE].path, "/dev/sda");
+    assert_int_equal(m.count[BOOT_ACTION_STOP_SETUP_PAGE], 0);
+    FINISH(STEP_INSTALL_WRITE, 0);
+    assert_string_equal(m.last[BOOT_ACTION_END_SUBMISSION].text, "");
+    assert_int_equal(m.count[BOOT_ACTION_STOP_SETUP_PAGE], 1);
+}
+
+static void a_download_that_fits_stops_the_setup_page(void **state)
+{
+    (void)state;
+    start_setup_page();
+    m.results[STEP_INSTALL_FETCH] = (struct boot_result){.settings = STR("downloaded")};
+    m.held[STEP_INSTALL_WRITE] = true;
+    wait_ms(5000);
+    assert_int_equal(m.count[BOOT_ACTION_STOP_SETUP_PAGE], 1);
+    SEND(BOOT_EVENT_SUBMITTED, .result.settings = STR("late"));
+    assert_int_equal(m.boot.states[REGION_NODE], BOOT_INSTALL_WRITING);
+    assert_string_equal(m.arguments[STEP_INSTALL_WRITE].settings, "downloaded");
+}
+
 static void devices_that_appear_during_a_scan_cause_one_more(void **state)
 {
     (void)state;
@@ -413,6 +465,8 @@ int main(void)
         BOOT_TEST(the_rescue_address_is_not_the_clusters),
         BOOT_TEST(a_late_salvage_does_not_replace_the_corrected_file),
         BOOT_TEST(an_installer_downloads_its_file_again_until_a_disk_fits),
+        BOOT_TEST(a_submission_overtakes_a_download_and_can_be_corrected),
+        BOOT_TEST(a_download_that_fits_stops_the_setup_page),
         BOOT_TEST(devices_that_appear_during_a_scan_cause_one_more),
         BOOT_TEST(a_trial_ends_whichever_step_hangs_or_fails),
         BOOT_TEST(a_rollback_records_why_and_gives_pods_their_time),

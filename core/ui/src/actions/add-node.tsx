@@ -19,8 +19,8 @@ export default function AddNode(): VNode {
             Download keelson.yaml
           </button>
           <p>
-            For an appliance, flash the disk image and copy this file to its boot partition. On a Linux host,
-            save it as <code>/etc/keelson/keelson.yaml</code> and start the service.
+            For an appliance, paste it into the installer's setup page, or copy it to the boot partition. On a
+            Linux host, save it as <code>/etc/keelson/keelson.yaml</code> and start the service.
           </p>
         </>
       ) : (

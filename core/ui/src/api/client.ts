@@ -55,7 +55,7 @@ export function withQuery(path: string, query: Query = {}): string {
   return pairs.length ? `${path}${path.includes("?") ? "&" : "?"}${new URLSearchParams(pairs)}` : path;
 }
 
-async function responseError(response: Response): Promise<ApiError> {
+export async function responseError(response: Response): Promise<ApiError> {
   const text = await response.text();
   const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
   const status: { message?: string; details?: { causes?: { message?: string }[] } } =

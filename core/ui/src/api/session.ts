@@ -1,9 +1,11 @@
 // Logging in and out, and who the user is.
 import { selectedNamespace } from "../router";
-import { loginMessage, request, requestJson, toApiError, token } from "./client";
+import { loginMessage, request, requestJson, sleep, toApiError, token } from "./client";
 
 const SESSION_PATH = "/console/session";
 const SESSION_PREFIX = "keelson-session.";
+const CODE = /keelson-code\.[\w.-]+/;
+const CODE_ATTEMPTS = 30;
 
 export async function userName(bearer = token.value): Promise<string> {
   const review = await requestJson<{ status: { userInfo: { username: string } } }>(
@@ -27,7 +29,7 @@ async function firstNamespace(bearer: string, user: string, hint: string | null)
   return hint?.match(/^[a-z0-9-]+$/)?.[0] ?? /^system:serviceaccount:([^:]+):/.exec(user)?.[1] ?? "default";
 }
 
-export async function logIn(bearer: string, namespaceHint: string | null = null): Promise<void> {
+async function logIn(bearer: string, namespaceHint: string | null = null): Promise<void> {
   if (!/^[!-~]+$/.test(bearer)) throw new Error("That is not a token: it has spaces or unusual characters.");
   try {
     selectedNamespace.set(await firstNamespace(bearer, await userName(bearer), namespaceHint));
@@ -41,20 +43,36 @@ export async function logIn(bearer: string, namespaceHint: string | null = null)
   token.set(bearer);
 }
 
-/** Uses the link of `keelson ui`, if that is the page's address. */
+/** After an installation, the page can be there before the API is. */
+async function redeem(code: string): Promise<string> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return (await requestJson<{ token: string }>(SESSION_PATH, { method: "POST", bearer: code })).token;
+    } catch (thrown) {
+      const error = toApiError(thrown);
+      if (error.code === 401) throw new Error("This link has expired or was already used. Get a new one.");
+      if (error.code !== 503 || attempt === CODE_ATTEMPTS) throw error;
+      await sleep(2000);
+    }
+  }
+}
+
+/** With a token, or with any text that has a login code in it. */
+export async function logInByText(text: string): Promise<void> {
+  const code = CODE.exec(text)?.[0];
+  await logIn(code ? await redeem(code) : text.trim().replace(/^Bearer\s+/i, ""));
+}
+
+/** Uses a login link, if that is the page's address. */
 export async function logInByLink(): Promise<void> {
   const link = new URLSearchParams(location.hash.slice(1));
   const code = link.get("code");
   if (!code) return;
   history.replaceState(null, "", "#/");
   try {
-    const session = await requestJson<{ token: string }>(SESSION_PATH, { method: "POST", bearer: code });
-    await logIn(session.token, link.get("namespace"));
+    await logIn(await redeem(code), link.get("namespace"));
   } catch (thrown) {
-    const error = toApiError(thrown);
-    loginMessage.set(
-      error.code === 401 ? "This link has expired or was already used. Run keelson ui again." : error.message,
-    );
+    loginMessage.set(toApiError(thrown).message);
     token.set("");
   }
 }

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { loginMessage } from "../api/client";
 import { useTask } from "../api/hooks";
-import { logIn } from "../api/session";
+import { logInByText } from "../api/session";
 import { Failure, Notice, Page } from "../components/basics";
 import { useStore } from "../store";
 
@@ -13,7 +13,7 @@ export function Login(): VNode {
   const submit = (event: Event): void => {
     event.preventDefault();
     loginMessage.set("");
-    void task.run(() => logIn(text.trim().replace(/^Bearer\s+/i, "")));
+    void task.run(() => logInByText(text));
   };
   return (
     <main class="login card stack">
@@ -24,6 +24,8 @@ export function Login(): VNode {
         {message && <Notice severity="warning">{message}</Notice>}
         <p>Run this where you use kubectl, and open the link that it prints:</p>
         <pre class="code">keelson ui</pre>
+        <p>Without that program, run this and paste its output below:</p>
+        <pre class="code">echo 0 | kubectl create --raw /console/code -f -</pre>
         <form class="stack" onSubmit={submit}>
           <label class="field">
             Or paste a token

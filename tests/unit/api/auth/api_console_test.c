@@ -3,7 +3,9 @@
 
 #include "api/auth/console_login.h"
 #include "api/auth/console_record.h"
+#include "api/auth/signed_code.h"
 #include "api/server.h"
+#include "keys/pki.h"
 
 #define ACCOUNT "/api/v1/namespaces/default/serviceaccounts/default"
 #define NEW_CA  "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
@@ -123,6 +125,47 @@ static void records_are_bounded_and_evict_only_their_own_user(void **state)
     assert_int_equal(status_after(f, login(f, account(f)), 0), 200); /* the other pool */
 }
 
+static struct api_peer signed_by(struct fixture *f, const struct pki_ca *ca, int64_t now_s)
+{
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, 4096);
+    assert_int_equal(signed_code_make(ca->key, now_s, &text), 0);
+    return (struct api_peer){.authorization =
+                                 arena_printf(&f->arena, "Bearer %s", buf_cstr(&text))};
+}
+
+static void a_signed_code_needs_the_cas_key_and_works_once(void **state)
+{
+    struct fixture *f = *state;
+    struct pki_ca ca, other;
+    assert_int_equal(pki_ca_make("ca", NOW_S, &ca, NULL), 0);
+    assert_int_equal(pki_ca_make("ca", NOW_S, &other, NULL), 0);
+    char *former = f->api->ca_pem;
+    f->api->ca_pem = arena_printf(&f->arena, "%s", buf_cstr(&ca.cert_pem));
+    const struct api_peer good = signed_by(f, &ca, NOW_S), foreign = signed_by(f, &other, NOW_S);
+    const char *signature = strrchr(foreign.authorization, '.');
+    const struct api_peer refused[] = {
+        foreign,
+        {.authorization =
+             arena_printf(&f->arena, "%.*s%s", (int)(signature - foreign.authorization),
+                          good.authorization, signature)},
+        signed_by(f, &ca, NOW_S - SIGNED_CODE_HOURS * HOUR_S),
+        signed_by(f, &ca, NOW_S + SIGNED_CODE_HOURS * HOUR_S + 1)};
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++)
+        expect(call(f, refused[i], "POST", CONSOLE_SESSION_PATH), 401);
+    expect(call(f, good, "GET", "/api"), 401);
+    const struct api_peer session = bearer(f, call(f, good, "POST", CONSOLE_SESSION_PATH), "token");
+    expect(call(f, session, "GET", "/api/v1/secrets"), 200);
+    for (int i = 0; i <= CONSOLE_RECORDS_PER_USER; i++)
+        login(f, certificate("kubernetes-admin"));
+    fixture_freeze(NOW_S + SIGNED_CODE_HOURS * HOUR_S - 1);
+    fixture_pass(f, 61000);
+    expect(call(f, good, "POST", CONSOLE_SESSION_PATH), 401);
+    f->api->ca_pem = former;
+    pki_ca_done(&ca);
+    pki_ca_done(&other);
+}
+
 static int setup(void **state)
 {
     fixture_freeze(NOW_S);
@@ -140,6 +183,7 @@ int main(void)
         T(a_session_ends_with_its_service_account),
         T(a_session_survives_a_new_ca_but_not_a_revoked_one),
         T(records_are_bounded_and_evict_only_their_own_user),
+        T(a_signed_code_needs_the_cas_key_and_works_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

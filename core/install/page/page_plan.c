@@ -1,0 +1,313 @@
+/* See page_plan.h. */
+#include "install/page/page_plan.h"
+
+#include "api/auth/signed_code.h"
+#include "codec/backup_partition.h"
+#include "codec/time.h"
+#include "codec/yaml/yaml.h"
+#include "config/config.h"
+#include "keys/key_bundle.h"
+#include "keys/passphrase.h"
+#include "keys/secret_buf.h"
+#include "wire/url.h"
+
+enum { ARENA_BYTES = 64 * CONFIG_FILE_MOST };
+
+const char *const page_file_names[] = {
+    [PAGE_KUBECONFIG] = "admin.kubeconfig", [PAGE_PASSPHRASE] = PASSPHRASE_FILE};
+
+/* While a plan is made. */
+struct draft {
+    struct page_plan *plan;
+    struct arena *arena;
+    const struct page_plan_input *in;
+    struct config *given; /* what the user's file says */
+    struct pki_ca ca;
+};
+
+static bool has(const struct json *config, const char *path)
+{
+    return !json_absent(json_path(config, path));
+}
+
+static int read_config(struct draft *d, struct err *err)
+{
+    struct page_plan *p = d->plan;
+    struct json *config;
+    char generated[PASSPHRASE_RECOVERY_GROUPS * PASSPHRASE_GROUP_BYTES];
+    int rc = config_parse("keelson.yaml", d->in->config, d->given, err);
+    if (rc < 0 || (rc = config_parse_yaml(d->arena, d->in->config, &config, NULL, err)) < 0)
+        return rc;
+    if (d->given->tolerated.problem.code)
+        return err_set(err, E_INVALID, "%s", d->given->tolerated.problem.text);
+    p->config = json_absent(config) ? json_new(d->arena, JSON_OBJECT) : config;
+    if (has(config, "install"))
+        return err_set(err, E_INVALID,
+                       "remove install from keelson.yaml: you choose the disk here");
+    struct str passphrase = json_path_str(config, "encryption.recovery_passphrase");
+    if (!passphrase.n) {
+        passphrase_generate(generated, PASSPHRASE_RECOVERY_GROUPS);
+        passphrase = str_of(generated);
+    }
+    json_set_path(d->arena, p->config, "encryption.recovery_passphrase",
+                  json_new_str(d->arena, passphrase));
+    p->files[PAGE_PASSPHRASE] = str_of(arena_printf(d->arena, STR_FMT "\n", STR_ARG(passphrase)));
+    return 0;
+}
+
+static int check_purpose(const struct draft *d, struct err *err)
+{
+    const struct json *config = d->plan->config;
+    const enum page_purpose purpose = d->in->purpose;
+    if (purpose == PAGE_JOIN && !d->given->join_token[0])
+        return err_set(err, E_INVALID,
+                       "keelson.yaml has no join.token: create the file in the cluster's web "
+                       "console, under Nodes, Add node");
+    if (purpose != PAGE_JOIN && has(config, "join"))
+        return err_set(err, E_INVALID, "keelson.yaml has join: remove it, or join that cluster");
+    if (purpose != PAGE_RESTORE && has(config, "restore"))
+        return err_set(err, E_INVALID, "keelson.yaml has restore: remove it, or restore a backup");
+    if (purpose == PAGE_RESTORE && has(config, "store.etcd"))
+        return err_set(err, E_INVALID, "restore does not apply to store.etcd: use etcd's tools");
+    if (purpose == PAGE_RESTORE && !d->in->backup)
+        return err_set(err, E_CONFLICT, "upload the backup first");
+    return 0;
+}
+
+static int take_backup_ca(void *ctx, struct str bundle, struct err *err)
+{
+    struct draft *d = ctx;
+    pki_ca_done(&d->ca);
+    return key_bundle_ca(bundle, &d->ca, err);
+}
+
+static int read_backup(struct draft *d, struct err *err)
+{
+    const struct backup_visitor visitor = {.keys = take_backup_ca, .ctx = d};
+    struct backup_info info;
+    char time[TIME_TEXT];
+    const int rc = backup_read(d->in->backup, str_of(d->given->passphrase), &visitor, &info, err);
+    if (rc < 0) /* E_UNAUTHORIZED would be about the session */
+        return rc == -E_NOMEM ? rc : -(err->code = E_INVALID);
+    struct json *backup = json_object_at(d->arena, d->plan->summary, "backup");
+    time_format(info.time_s * 1000000, time);
+    json_set_cstr(d->arena, backup, "time", time);
+    json_set_i64(d->arena, backup, "objects", (int64_t)info.values);
+    json_set_bool(d->arena, backup, "hasKeys", info.has_keys);
+    json_set_cstr(d->arena, d->plan->config, "restore", BACKUP_PARTITION);
+    return 0;
+}
+
+static const char *cluster_name(const struct draft *d)
+{
+    return d->given->name[0] ? d->given->name : "keelson";
+}
+
+/* In the node's order: that of the backup, that of keelson.yaml, a new one. */
+static int obtain_ca(struct draft *d, struct err *err)
+{
+    if (d->ca.key)
+        return 0;
+    if (d->given->ca_pem[0])
+        return pki_ca_parse(str_of(d->given->ca_pem), &d->ca, err);
+    const int rc = pki_ca_make_backdated(cluster_name(d), d->in->now_s, &d->ca, err);
+    if (rc < 0)
+        return rc;
+    struct json *ca = json_object_at(d->arena, d->plan->config, "ca");
+    json_set_str(d->arena, ca, "cert", buf_str(&d->ca.cert_pem));
+    json_set_str(d->arena, ca, "key", buf_str(&d->ca.key_pem));
+    return 0;
+}
+
+static bool is_own_address(const struct page_plan_input *in, struct str endpoint)
+{
+    struct net_addr at;
+    if (net_addr_parse(endpoint, true, &at) < 0 || at.port != in->port)
+        return false;
+    for (size_t i = 0; i < in->net->addr_count; i++)
+        if (net_addr_same_ip(&in->net->addrs[i], &at))
+            return true;
+    return false;
+}
+
+static bool find_static_address(const struct json *config, struct net_addr *ret_addr)
+{
+    const struct json *network = json_get(config, "network");
+    const struct json *first = json_first(json_get(network, "interfaces"));
+    struct str cidr = json_str(json_first(json_get(first ? first : network, "addresses"))), ip;
+    return str_split(&cidr, '/', &ip) && net_addr_parse(ip, false, ret_addr) == 0;
+}
+
+/* HOST:PORT of the installed node's API. A name or a forwarded port by which the client has come
+ * must be in its certificate, and so becomes `endpoint`. */
+static int choose_endpoint(struct draft *d, const char **ret_endpoint, struct err *err)
+{
+    const struct page_plan_input *in = d->in;
+    struct net_addr at = d->given->network.virtual_addr;
+    char text[NET_ADDR_TEXT];
+    const bool has_port = str_find_byte(in->host, ':') >= 0 && !str_ends(in->host, STR("]"));
+    const char *endpoint =
+        arena_printf(d->arena, STR_FMT "%s", STR_ARG(in->host), has_port ? "" : ":443");
+    const bool direct = is_own_address(in, str_of(endpoint));
+    if (d->given->endpoint[0]) {
+        endpoint = d->given->endpoint;
+    } else if (at.family || (direct && find_static_address(d->plan->config, &at))) {
+        at.port = in->port;
+        endpoint = arena_strdup(d->arena, net_addr_format(&at, true, text));
+    } else if (!config_endpoint_ok(str_of(endpoint))) {
+        return err_set(err, E_INVALID, "the Host header is not HOST:PORT: set endpoint");
+    } else if (!direct) {
+        json_set_cstr(d->arena, d->plan->config, "endpoint", endpoint);
+    }
+    *ret_endpoint = endpoint;
+    return 0;
+}
+
+static int issue_credentials(struct draft *d, struct err *err)
+{
+    CLEANUP_SECRET_BUF struct buf text;
+    struct json *summary = d->plan->summary;
+    char fingerprint[PKI_FINGERPRINT_TEXT];
+    const char *endpoint = NULL;
+    buf_init(&text, CONFIG_FILE_MOST);
+    int rc = choose_endpoint(d, &endpoint, err);
+    if (rc < 0 || (rc = obtain_ca(d, err)) < 0 ||
+        (rc = pki_fingerprint(buf_str(&d->ca.cert_pem), fingerprint, err)) < 0)
+        return rc;
+    const char *server = endpoint ? arena_printf(d->arena, "https://%s", endpoint) : NULL;
+    if (!server)
+        return err_set(err, E_NOMEM, "out of memory");
+    if ((rc = pki_admin_kubeconfig(&d->ca, cluster_name(d), server, d->in->now_s, &text, err)) < 0)
+        return rc;
+    d->plan->files[PAGE_KUBECONFIG] = arena_str(d->arena, buf_str(&text));
+    json_set_cstr(d->arena, summary, "server", server);
+    json_set_cstr(d->arena, summary, "caFingerprint", fingerprint);
+    if (!d->given->web_console)
+        return 0;
+    buf_clear(&text);
+    buf_printf(&text, "%s/ui/#code=", server);
+    if (signed_code_make(d->ca.key, d->in->client_now_s, &text) < 0)
+        return err_set(err, E_NOMEM, "the login link: out of memory");
+    json_set_str(d->arena, summary, "console", buf_str(&text));
+    return 0;
+}
+
+/* Also validates it, as the node will. */
+static int write_config(const struct json *config, struct buf *out, struct config *scratch,
+                        struct err *err)
+{
+    yaml_write(out, config);
+    if (out->failed || buf_len(out) >= CONFIG_FILE_MOST)
+        return err_set(err, E_TOO_LARGE, "keelson.yaml must be smaller than %d KiB",
+                       CONFIG_FILE_MOST >> 10);
+    return config_parse("the resulting keelson.yaml", buf_str(out), scratch, err);
+}
+
+static int complete(struct draft *d, struct err *err)
+{
+    CLEANUP_SECRET_BUF struct buf text;
+    struct page_plan *p = d->plan;
+    buf_init(&text, CONFIG_FILE_MOST);
+    int rc = read_config(d, err);
+    if (rc < 0 || (rc = check_purpose(d, err)) < 0 ||
+        (p->purpose == PAGE_RESTORE && (rc = read_backup(d, err)) < 0) ||
+        (p->purpose != PAGE_JOIN && (rc = issue_credentials(d, err)) < 0))
+        return rc;
+    for (enum page_file f = 0; f < PAGE_FILE__COUNT; f++)
+        if (p->files[f].n)
+            json_append(d->arena, json_array_at(d->arena, p->summary, "files"),
+                        json_new_cstr(d->arena, page_file_names[f]));
+    return d->arena->failed ? err_set(err, E_NOMEM, "out of memory")
+                            : write_config(p->config, &text, d->given, err);
+}
+
+int page_plan_make(struct page_plan *p, const struct page_plan_input *in, struct err *err)
+{
+    struct draft d = {.plan = p, .arena = &p->arena, .in = in, .given = mem_alloc(sizeof *d.given)};
+    page_plan_done(p);
+    arena_init(&p->arena, ARENA_BYTES);
+    p->purpose = in->purpose;
+    p->summary = json_new(&p->arena, JSON_OBJECT);
+    const int rc = d.given ? complete(&d, err) : err_set(err, E_NOMEM, "out of memory");
+    pki_ca_done(&d.ca);
+    mem_free_secret(d.given, sizeof *d.given);
+    if (rc < 0)
+        page_plan_done(p);
+    return rc;
+}
+
+void page_plan_done(struct page_plan *p)
+{
+    arena_done(&p->arena);
+    *p = (struct page_plan){0};
+}
+
+/* ---- the disk ---- */
+
+static int check_ready(const struct page_plan *p, struct err *err)
+{
+    if (!p->config)
+        return err_set(err, E_CONFLICT, "send keelson.yaml to create, join or restore first");
+    for (enum page_file f = 0; f < PAGE_FILE__COUNT; f++)
+        if (p->files[f].n && !p->downloaded[f])
+            return err_set(err, E_CONFLICT, "download %s first: the node will not give it out",
+                           page_file_names[f]);
+    return 0;
+}
+
+static int check_disk(const struct json *disk, struct str erase, struct err *err)
+{
+    const char *path = json_path_cstr(disk, "path"), *content = json_path_cstr(disk, "content");
+    if (!disk)
+        return err_set(err, E_INVALID, "disk must be the path of a disk in /setup/machine");
+    if (!json_path_bool(disk, "usable", false))
+        return err_set(err, E_INVALID, "%s is %s: choose another disk", path, content);
+    if (erase.p && !str_is(erase, path))
+        return err_set(err, E_INVALID, "erase must name the chosen disk, %s", path);
+    if (!erase.p && json_path_bool(disk, "hasData", true))
+        return err_set(err, E_CONFLICT, "%s holds %s. To erase it, add erase=%s", path, content,
+                       path);
+    return 0;
+}
+
+static struct json *selector_of(struct arena *a, const struct json *disk)
+{
+    struct json *selector = json_new(a, JSON_OBJECT);
+    const long long size = json_path_i64(disk, "sizeBytes", 0);
+    json_set_cstr(a, selector, "path", json_path_cstr(disk, "path"));
+    json_set_str(a, selector, "size", str_of(arena_printf(a, ">= %lld, <= %lld", size, size)));
+    for (const char *const *key = CONFIG_CHOICES("model", "serial"); *key; key++)
+        if (json_path_str(disk, *key).n)
+            json_set_str(a, selector, *key, json_path_str(disk, *key));
+    return selector;
+}
+
+int page_plan_install(const struct page_plan *p, const struct json *disks, struct str query,
+                      struct buf *out_config, struct buf *out_install, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    struct url_query q;
+    arena_init(&a, ARENA_BYTES);
+    int rc = check_ready(p, err);
+    if (rc < 0 || (rc = url_query_parse(&a, query, &q, err)) < 0)
+        return rc;
+    const struct str path = url_query_get(&q, "disk"), erase = url_query_get(&q, "erase");
+    if (q.dropped || q.count != (size_t)(path.p != NULL) + (erase.p != NULL))
+        return err_set(err, E_BAD_REQUEST, "the only options are disk and erase");
+    const struct json *disk = json_first(disks);
+    while (disk && !str_eq(json_path_str(disk, "path"), path))
+        disk = disk->next;
+    if ((rc = check_disk(disk, erase, err)) < 0)
+        return rc;
+    struct json *config = json_clone(&a, p->config);
+    struct json *install = json_object_at(&a, config, "install");
+    json_set(&a, install, "disk", selector_of(&a, disk));
+    json_set_bool(&a, install, "wipe", erase.p != NULL);
+    json_write(out_install, install);
+    struct config *scratch = mem_alloc(sizeof *scratch);
+    rc = !scratch || a.failed || out_install->failed
+             ? err_set(err, E_NOMEM, "out of memory")
+             : write_config(config, out_config, scratch, err);
+    mem_free_secret(scratch, sizeof *scratch);
+    return rc;
+}

@@ -1,0 +1,87 @@
+// Requests to the installer. core/install/page/page.h has the routes.
+import { ApiError, type Query, responseError, withQuery } from "../api/client";
+import { Store, tabStore } from "../store";
+
+export const session = tabStore("keelson.setup");
+/** Why the code is asked for again. */
+export const sessionMessage = new Store("");
+
+export interface Disk {
+  path: string;
+  model: string;
+  serial: string;
+  sizeBytes: number;
+  content: string;
+  usable: boolean;
+  hasData: boolean;
+}
+
+export interface Nic {
+  name: string;
+  mac?: string;
+  driver?: string;
+  carrier: boolean;
+  speedMbps?: number;
+}
+
+export interface Machine {
+  version: string;
+  addresses: string[];
+  hardware: { manufacturer?: string; product?: string; memoryBytes?: number; cpu: { threads: number } };
+  disks: Disk[];
+  interfaces: Nic[];
+}
+
+export type Purpose = "create" | "join" | "restore";
+
+interface Summary {
+  files: string[];
+  server?: string;
+  caFingerprint?: string;
+  console?: string;
+  backup?: { time: string; objects: number; hasKeys: boolean };
+}
+
+export interface Plan extends Summary {
+  purpose: Purpose;
+  disk: Disk;
+  /** Of the files, by name. */
+  contents: Record<string, string>;
+}
+
+/** Without a time limit: an upload or the installation takes as long as it takes. */
+async function call(method: string, path: string, query?: Query, body?: BodyInit, bearer = session.value) {
+  const headers = { Authorization: `Bearer ${bearer}` };
+  const response = await fetch(withQuery(`/setup/${path}`, query), { method, headers, body }).catch(() => {
+    throw new ApiError(0, `No response from ${location.host}. See the machine's screen.`);
+  });
+  if (response.ok) return response;
+  if (response.status === 401 && session.value) {
+    sessionMessage.set("The installer has restarted, or someone else has entered the code.");
+    session.set("");
+  }
+  throw await responseError(response);
+}
+
+export async function logIn(code: string): Promise<void> {
+  if (!/^[ -~]+$/.test(code)) throw new Error("The code has only letters, digits and a hyphen.");
+  session.set(await (await call("POST", "session", {}, undefined, code)).text());
+}
+
+export async function loadMachine(): Promise<Machine> {
+  return (await call("GET", "machine")).json();
+}
+
+export async function makePlan(purpose: Purpose, disk: Disk, config: string, backup?: File): Promise<Plan> {
+  if (purpose === "restore") await call("PUT", "backup", {}, backup);
+  const time = Math.floor(Date.now() / 1000);
+  const summary: Summary = await (await call("POST", purpose, { time }, config)).json();
+  const contents: Record<string, string> = {};
+  for (const name of summary.files) contents[name] = await (await call("GET", name)).text();
+  return { ...summary, purpose, disk, contents };
+}
+
+/** erase: the disk's path as the user has typed it, or "". */
+export async function install(disk: Disk, erase: string): Promise<void> {
+  await call("POST", "install", { disk: disk.path, erase });
+}

@@ -1,0 +1,67 @@
+// The installer's setup page.
+import "../styles/base.css";
+import "../styles/layout.css";
+import "../styles/components.css";
+import "./setup.css";
+import { render, type VNode } from "preact";
+import { useState } from "preact/hooks";
+import { useTask } from "../api/hooks";
+import { Failure, Notice, Page } from "../components/basics";
+import { useStore } from "../store";
+import { logIn, type Plan, session, sessionMessage } from "./client";
+import { Field } from "./fields";
+import { Form } from "./form";
+import { Install } from "./install";
+
+function Code(): VNode {
+  const message = useStore(sessionMessage);
+  const [code, setCode] = useState("");
+  const task = useTask();
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    void task.run(() => logIn(code));
+  };
+  return (
+    <form onSubmit={submit}>
+      <Page title="Install Keelson">
+        {message && <Notice severity="warning">{message}</Notice>}
+        <p>
+          The machine's screen and serial port show a code and a fingerprint. Before you enter the code, check
+          that the fingerprint is the SHA-256 fingerprint of this page's certificate, which the browser shows
+          beside the address.
+        </p>
+        <Field label="Code" placeholder="xxxxx-xxxxx" required value={code} onText={setCode} />
+        <Failure error={task.error} />
+        <div class="controls end">
+          <button type="submit" class="primary" aria-disabled={task.busy}>
+            Continue
+          </button>
+        </div>
+      </Page>
+    </form>
+  );
+}
+
+function Steps(): VNode {
+  const [plan, setPlan] = useState<Plan>();
+  return (
+    <>
+      <Form hidden={Boolean(plan)} onPlan={setPlan} />
+      {plan && <Install plan={plan} onBack={() => setPlan(undefined)} />}
+    </>
+  );
+}
+
+function App(): VNode {
+  const current = useStore(session);
+  return (
+    <main class="setup">
+      <span class="brand">
+        <img src="icon.svg" alt="" /> Keelson
+      </span>
+      {current ? <Steps /> : <Code />}
+    </main>
+  );
+}
+
+render(<App />, document.getElementById("app") as HTMLElement);
