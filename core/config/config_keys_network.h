@@ -100,7 +100,7 @@
          KEEP(node_ip),                                                                            \
          .ok = node_ip_ok,                                                                         \
          .expected =                                                                               \
-             "an IP address or a CIDR, or one of each IP family with a comma between them",        \
+             "an IPv4 address or CIDR, or one of each IP family with a comma between them",        \
          .default_text =                                                                           \
              "on the first interface that is listed, else on that of the default route",           \
          .description = "the [node IP](../networking/host-network.md#choose-the-node-ip), by "     \

@@ -29,15 +29,16 @@ bool config_san_ok(struct str text);
          .expected = "KEY=VALUE:EFFECT or KEY:EFFECT, with the effect NoSchedule, "                \
                      "PreferNoSchedule or NoExecute"}
 
-#define CERT_SANS_ROWS                                                                        \
-    {"api.cert_sans",                                                                         \
-     .type = CONFIG_LIST,                                                                     \
-     .restarts = RESTART(KEYS) | RESTART(CONTROL) | RESTART_FRONTS,                           \
-     .max = 32,                                                                               \
-     .default_text = "none",                                                                  \
-     .description = "up to 32 more DNS names and IP addresses for the API's certificate. No " \
-                    "worker gets a certificate for one of them"},                             \
-        {"api.cert_sans[]", .type = CONFIG_TEXT, .ok = config_san_ok,                         \
+#define CERT_SANS_ROWS                                                                     \
+    {"api.cert_sans",                                                                      \
+     .type = CONFIG_LIST,                                                                  \
+     .restarts = RESTART(KEYS) | RESTART(CONTROL) | RESTART_FRONTS,                        \
+     .max = 32,                                                                            \
+     .default_text = "none",                                                               \
+     .description = "up to 32 more DNS names and IP addresses for the API's certificate; " \
+                    "list the same on all control plane nodes. A worker that matches one " \
+                    "gets no serving certificate"},                                        \
+        {"api.cert_sans[]", .type = CONFIG_TEXT, .ok = config_san_ok,                      \
          .expected = "an IP address or a lower-case DNS name, without a scheme or port"}
 
 #endif

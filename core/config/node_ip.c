@@ -20,7 +20,9 @@ bool node_ip_parse(struct str text, struct node_ip *ret_selector)
     for (struct str rest = text, one; text.n && str_split(&rest, ',', &one); s.count++)
         if (s.count == 2 || !parse_one(str_trim(one), &s.wanted[s.count]))
             return false;
-    if (s.count == 2 && s.wanted[0].addr.family == s.wanted[1].addr.family)
+    if (s.count == 2 && s.wanted[0].addr.family == 6)
+        s = (struct node_ip){{s.wanted[1], s.wanted[0]}, 2};
+    if ((s.count && s.wanted[0].addr.family != 4) || s.wanted[1].addr.family == 4)
         return false;
     *ret_selector = s;
     return true;

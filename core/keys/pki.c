@@ -388,6 +388,14 @@ static const char *why_not(enum keys_signer signer, const struct csr_info *info,
     }
 }
 
+/* pattern: a name of a certificate, in which a leading `*` stands for one label. */
+static bool name_matches(const char *pattern, const char *name)
+{
+    if (pattern[0] == '*')
+        return str_eq_nocase(str_of(pattern + 1), str_of(name + strcspn(name, ".")));
+    return str_eq_nocase(str_of(pattern), str_of(name));
+}
+
 int pki_check_not_api(const struct pki_subject *api, struct str csr_pem, struct err *err)
 {
     CLEANUP_FREE struct csr_info *info = mem_zalloc(sizeof *info);
@@ -404,7 +412,7 @@ int pki_check_not_api(const struct pki_subject *api, struct str csr_pem, struct 
         if (str_eq_nocase(host, str_of(info->dns[i])) && strchr(info->dns[i], '.'))
             taken = info->dns[i];
         for (size_t n = 0; n < own.dns_count; n++)
-            if (str_eq_nocase(str_of(own.dns[n]), str_of(info->dns[i])))
+            if (name_matches(own.dns[n], info->dns[i]))
                 taken = info->dns[i];
     }
     for (size_t i = 0; i < info->ip_count; i++)

@@ -1,6 +1,7 @@
 /* The kind NodeConfiguration: defaults, validation and warnings. See node_configuration.h. */
 #include "api/machine/node_configuration.h"
 
+#include "api/admission/node_restriction.h"
 #include "api/machine/machine.h"
 #include "api/server.h"
 #include "codec/names.h"
@@ -26,6 +27,29 @@ static bool requires_protected_label(struct write *w, const struct json *label_s
     return false;
 }
 
+/* node.labels replaces the map of keelson.yaml. A node that loses a selected label with it drops
+ * this layer, gets the label back, and is selected again. */
+static void warn_of_deselection(struct write *w, const struct json *label_selector)
+{
+    const struct json *labels = json_path(w->object, "spec.config.node.labels");
+    struct selector s;
+    if (json_absent(labels) || selector_from_object(w->a, label_selector, &s, NULL) < 0)
+        return;
+    for (uint32_t i = 0; i < s.term_count; i++) {
+        const struct selector_term *t = &s.terms[i];
+        const struct selector one = {.term_count = 1, .terms = t};
+        const bool is_built_in = str_starts(t->key, STR("kubernetes.io/")) ||
+                                 str_starts(t->key, STR("beta.kubernetes.io/"));
+        if (!is_built_in && node_restriction_allows_label(t->key) &&
+            !selector_matches(&one, labels))
+            request_warn(w->r,
+                         "spec.config.node.labels: these replace the labels of keelson.yaml, and "
+                         "do not match the selector's " STR_FMT "; a node that is then no longer "
+                         "selected applies and drops this configuration in a loop",
+                         STR_ARG(t->key));
+    }
+}
+
 static void warn(struct write *w, const struct configuration_traits *traits)
 {
     const struct json *selector = json_path(w->object, "spec.nodeSelector");
@@ -34,6 +58,7 @@ static void warn(struct write *w, const struct configuration_traits *traits)
         request_warn(w->r, "spec.nodeSelector: a node can give itself these labels and so obtain "
                            "the secrets in spec.config; select by a label with the prefix "
                            "node-restriction.kubernetes.io/");
+    warn_of_deselection(w, selector);
     const struct json *api = json_path(w->object, "spec.config.api");
     if (!json_absent(json_get(api, "audit_webhook")) && json_absent(json_get(api, "audit_policy")))
         request_warn(w->r, "spec.config.api.audit_webhook: no events are sent unless keelson.yaml "

@@ -128,7 +128,7 @@ def api_names(h: hosts.Hosts) -> None:
     for name in "api.example", "eu.api.example", "203.0.113.7", CONTROL:
         with socket.create_connection((h.host("node1").address, hosts.API_PORT)) as connection:
             context.wrap_socket(connection, server_hostname=name).close()
-    for number, san in enumerate(("DNS:api.example", "IP:203.0.113.7")):
+    for number, san in enumerate(("DNS:api.example", "DNS:eu.api.example", "IP:203.0.113.7")):
         request = subprocess.run(
             ["openssl", "req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{h.dir}/key",
              "-subj", "/O=system:nodes/CN=system:node:api.example", "-addext", f"subjectAltName={san}"],
@@ -191,6 +191,10 @@ def changed_node(h: hosts.Hosts) -> None:
     same([labels.get(key) for key in ("rack", "gpu", "old", "edited")], ["7", "true", None, "b"])
     wait_event(h, "TaintsNotApplied", f"kubectl taint --overwrite node {WORKER} new=1:NoSchedule dedicated=db:NoSchedule-")
     wait_ip(h, STORAGE_IP)
+    for key, warned in ("old", True), ("rack", False), ("kubernetes.io/hostname", False), ("node-role.kubernetes.io/db", False):
+        selecting = node_configuration("selecting", {"node": {"labels": {"rack": "7"}}}, nodeSelector={"matchLabels": {key: "7"}})
+        said = h.kubectl("node1", "create", "--dry-run=server", "-f", "-", input=json.dumps(selecting), check=False)
+        expect("created" in said and ("in a loop" in said) == warned, said)
 
 
 def missing_ip(h: hosts.Hosts) -> None:

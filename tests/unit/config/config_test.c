@@ -195,7 +195,7 @@ static void the_selected_node_ips_come_first(void **state)
     for (size_t i = 0; i < 4; i++)
         assert_int_equal(net_addr_parse(str_of(given[i]), false, &before.addrs[i]), 0);
     struct machine_net net = before;
-    assert_int_equal(node_ip_select("198.51.100.0/24, 2001:db8:2::1", &net, &err), 0);
+    assert_int_equal(node_ip_select("2001:db8:2::1, 198.51.100.0/24", &net, &err), 0);
     for (size_t i = 0; i < 4; i++)
         assert_true(net_addr_same_ip(&net.addrs[i], &before.addrs[order[i]]));
     assert_int_equal(node_ip_select("192.0.2.1,2001:db8:3::/64", &net, &err), -E_NOT_FOUND);
@@ -264,8 +264,10 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"node: {taints: ['a:noschedule']}", "line 1", "NoSchedule, PreferNoSchedule"},
         {"node:\n taints:\n - a=b:NoExecute\n - a:NoExecute", "line 4", "only once"},
         {"api: {cert_sans: ['a.example:6443']}", "line 1", "without a scheme or port"},
-        {"network: {node_ip: eth0}", "'node_ip'", "an IP address or a CIDR"},
-        {"network: {node_ip: 127.0.0.1}", "'node_ip'", "an IP address or a CIDR"},
+        {"network: {node_ip: eth0}", "'node_ip'", "an IPv4 address or CIDR"},
+        {"network: {node_ip: 127.0.0.1}", "'node_ip'", "an IPv4 address or CIDR"},
+        {"network: {node_ip: '2001:db8::1'}", "'node_ip'", "an IPv4 address or CIDR"},
+        {"network: {node_ip: '2001:db8::1,2001:db8::2'}", "'node_ip'", "one of each IP family"},
         {"network: {node_ip: '192.0.2.1,192.0.2.2'}", "'node_ip'", "one of each IP family"},
         {"manifests: [{name: a, content: {kind: Pod}}]", "'content'", "content: |"},
         {"manifests: [{name: a, content: '# nothing'}]", "'content'", "at least one"},
