@@ -43,6 +43,10 @@ static const char *reserved(struct str name, const struct json *value)
         const char *path, *allowed, *expected;
     } rules[] = {
         {"net/ipv4/ip_forward", "1", "1: pods need forwarding"},
+        {"net/ipv4/conf/all/forwarding", "1", "1: pods need forwarding"},
+        {"net/ipv4/conf/all/send_redirects", "0", "0: pods must get no redirects"},
+        {"kernel/hung_task_panic", NULL, "no value: the node sets this sysctl during boot"},
+        {"kernel/softlockup_panic", NULL, "no value: the node sets this sysctl during boot"},
         {"kernel/modules_disabled", "0", "0: the node loads modules on demand"},
         {"vm/nr_hugepages", NULL, "pods.hugepages in place of this sysctl"},
         {"net/netfilter/nf_conntrack_tcp_timeout_established", NULL,
