@@ -128,8 +128,7 @@ int fat_link(const struct fat_place *place, const char *path, const char *new_na
     return fat_directory_add(&f, &d, str_of(new_name), &file, now_s);
 }
 
-int fat_get_head(const struct fat_place *place, const char *path, size_t n, struct buf *out,
-                 struct err *err)
+int fat_get(const struct fat_place *place, const char *path, struct buf *out, struct err *err)
 {
     CLEANUP_FAT struct fat f = {.place = place, .err = err};
     CLEANUP_DIRECTORY struct fat_directory d = {0};
@@ -139,18 +138,12 @@ int fat_get_head(const struct fat_place *place, const char *path, size_t n, stru
     if (rc < 0 || (rc = look_up(&f, path, NULL, &d, &file)) < 0 ||
         (rc = fat_chain_follow(&f, file.first, f.end, &chain)) < 0 || !file.size_bytes)
         return rc;
-    n = n < file.size_bytes ? n : file.size_bytes;
-    char *room = buf_reserve(out, n);
+    char *room = buf_reserve(out, file.size_bytes);
     if (!room)
         return err_set(err, E_TOO_LARGE, "%s is too large", path);
-    if ((rc = fat_chain_read(&f, &chain, room, n)) == 0)
-        buf_commit(out, n);
+    if ((rc = fat_chain_read(&f, &chain, room, file.size_bytes)) == 0)
+        buf_commit(out, file.size_bytes);
     return rc;
-}
-
-int fat_get(const struct fat_place *place, const char *path, struct buf *out, struct err *err)
-{
-    return fat_get_head(place, path, SIZE_MAX, out, err);
 }
 
 int fat_list(const struct fat_place *place, const char *path, struct buf *out, struct err *err)

@@ -17,6 +17,7 @@ struct fat_place {
 };
 
 enum { FAT_NAME = 260 }; /* characters of one part of a path */
+enum { FAT_HEAD_BYTES = 64 << 10 };
 
 /* Creates or replaces the file, and creates its directories. content is not empty. Whenever this is
  * interrupted, the file has its old content or the new one, and no other file is touched. The old
@@ -39,6 +40,12 @@ typedef bool fat_select_fn(const void *ctx, const char *path);
 /* Removes the selected files, one at a time, and then frees every cluster that no file uses. */
 int fat_purge(const struct fat_place *place, fat_select_fn *select, const void *ctx,
               struct err *err) MUST_CHECK;
+/* head: the file's first FAT_HEAD_BYTES, or nothing if it is damaged. Paths are not unique, because
+ * they have '?' for every character outside ASCII. */
+typedef bool fat_scan_fn(void *ctx, const char *path, struct str head);
+/* Passes every file to select. With `remove` it acts as fat_purge; otherwise it changes nothing. */
+int fat_scan(const struct fat_place *place, fat_scan_fn *select, void *ctx, bool remove,
+             struct err *err) MUST_CHECK;
 /* Fills every free cluster with zeros, writing only those that hold something else. */
 int fat_overwrite_free_space(const struct fat_place *place, struct err *err) MUST_CHECK;
 /* Changes nothing. */
@@ -48,9 +55,6 @@ int fat_free_bytes_after_purge(const struct fat_place *place, fat_select_fn *sel
 /* Appends the file's content to out. -E_NOT_FOUND; -E_TOO_LARGE: out cannot hold it. */
 int fat_get(const struct fat_place *place, const char *path, struct buf *out,
             struct err *err) MUST_CHECK;
-/* Its first n bytes, or fewer if it is shorter. */
-int fat_get_head(const struct fat_place *place, const char *path, size_t n, struct buf *out,
-                 struct err *err) MUST_CHECK;
 /* Appends the names in a directory to out, each followed by '\n'. -E_NOT_FOUND. */
 int fat_list(const struct fat_place *place, const char *path, struct buf *out,
              struct err *err) MUST_CHECK;

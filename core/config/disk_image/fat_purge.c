@@ -15,7 +15,9 @@ struct walk {
     fat_select_fn *select;
     const void *ctx;
     bool remove;
-    bool *used; /* by cluster */
+    bool *used;        /* by cluster */
+    fat_scan_fn *scan; /* in place of select */
+    void *scan_ctx;
 };
 
 static uint32_t next_cluster(const struct fat *f, uint32_t cluster)
@@ -34,6 +36,28 @@ static void mark(struct walk *w, uint32_t first)
     }
 }
 
+/* Returns 1 if the file is selected. */
+static int is_selected(struct walk *w, const char *path, const struct fat_file *file)
+{
+    if (!w->scan)
+        return w->select(w->ctx, path);
+    __attribute__((cleanup(fat_chain_done))) struct fat_chain chain = {0};
+    struct fat *f = &w->fat;
+    struct err *err = f->err, why = {0};
+    const size_t n = file->size_bytes < FAT_HEAD_BYTES ? file->size_bytes : FAT_HEAD_BYTES;
+    CLEANUP_FREE char *head = mem_alloc(n + 1);
+    if (!head)
+        return err_set(err, E_NOMEM, "out of memory");
+    f->err = &why;
+    int rc = fat_chain_follow(f, file->first, f->end, &chain);
+    if (rc == 0)
+        rc = fat_chain_read(f, &chain, head, n);
+    f->err = err;
+    if (rc < 0 && rc != -E_CORRUPT)
+        return err_set(err, -rc, "%s: %s", path, why.text);
+    return w->scan(w->scan_ctx, path, str_make(head, rc == 0 ? n : 0));
+}
+
 static int visit(struct walk *w, uint32_t first, const char *prefix, int depth)
 {
     __attribute__((cleanup(fat_directory_done))) struct fat_directory d = {0};
@@ -50,9 +74,12 @@ static int visit(struct walk *w, uint32_t first, const char *prefix, int depth)
         bool directory = file.attributes & FAT_DIRECTORY;
         bool whole =
             str_format(path, sizeof path, "%s%s%s", prefix, file.name, directory ? "/" : "");
-        if (directory)
+        const int selected = !directory && whole ? is_selected(w, path, &file) : 0;
+        if (selected < 0)
+            rc = selected;
+        else if (directory)
             rc = visit(w, file.first, path, depth + 1);
-        else if (!whole || !w->select(w->ctx, path))
+        else if (!selected)
             mark(w, file.first);
         else if (w->remove)
             rc = fat_directory_remove(f, &d, &file);
@@ -74,15 +101,28 @@ static int sweep(struct walk *w)
     return rc;
 }
 
+static int run(struct walk *w)
+{
+    int rc = sweep(w);
+    if (rc == 0 && w->remove)
+        rc = fat_write_table(&w->fat);
+    fat_close(&w->fat);
+    return rc;
+}
+
 int fat_purge(const struct fat_place *place, fat_select_fn *select, const void *ctx,
               struct err *err)
 {
     struct walk w = {{.place = place, .err = err}, select, ctx, .remove = true};
-    int rc = sweep(&w);
-    if (rc == 0)
-        rc = fat_write_table(&w.fat);
-    fat_close(&w.fat);
-    return rc;
+    return run(&w);
+}
+
+int fat_scan(const struct fat_place *place, fat_scan_fn *select, void *ctx, bool remove,
+             struct err *err)
+{
+    struct walk w = {
+        {.place = place, .err = err}, .remove = remove, .scan = select, .scan_ctx = ctx};
+    return run(&w);
 }
 
 static int overwrite_chain(struct fat *f, const struct fat_chain *chain, uint8_t *bytes)

@@ -257,6 +257,29 @@ static void secrets_are_erased_and_firmware_stays(void **state)
     }
 }
 
+/* Such as two words of one length in Cyrillic. The first file of each pair is no secret. */
+static void names_outside_ascii_hide_no_secret(void **state)
+{
+    static const char *const pairs[][2] = {{"\xe0.txt", "\xe1.txt"}, {"x/notes", "y/notes"}, {"x/one", "y/two"}};
+    static uint8_t bytes[SECTORS * SECTOR];
+    (void)state;
+    for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
+        struct volume v;
+        size_t n;
+        format(bytes, false);
+        make(&v, bytes);
+        assert_int_equal(fat_put(&v.place, pairs[i][0], STR("HARMLESS"), 0, NULL), 0);
+        assert_int_equal(fat_put(&v.place, pairs[i][1], STR("token: SECRET"), 0, NULL), 0);
+        for (int slot = 0; i && slot < 2; slot++) /* the first letter of both directories' long names */
+            assert_int_equal(v.disk.ops->write(v.disk.ctx, v.place.file, DATA * SECTOR + slot * 64 + 2, "\4", 1), 0);
+        assert_int_equal(esp_secrets_erase(&v.place, is_secret, NULL, NULL), 1);
+        assert_int_equal(v.disk.ops->read(v.disk.ctx, v.place.file, 0, bytes, sizeof bytes, &n), 0);
+        assert_null(memmem(bytes, n, "SECRET", 6));
+        assert_non_null(memmem(bytes, n, "HARMLESS", 8));
+        drop(&v);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -265,6 +288,7 @@ int main(void)
         cmocka_unit_test(what_does_not_fit_changes_nothing),
         cmocka_unit_test(damage_is_refused_or_harmless),
         cmocka_unit_test(secrets_are_erased_and_firmware_stays),
+        cmocka_unit_test(names_outside_ascii_hide_no_secret),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
