@@ -18,6 +18,8 @@
 #include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/uevent.h"
 
+#define UNREADABLE "unreadable"
+
 enum {
     ARENA_BYTES = 8 << 20,
     ATTEMPT_MS = 5000,
@@ -71,7 +73,7 @@ static const char *rule_out(const struct search *s, const char *path)
         return "not the one named";
     int rc = block_device_open(&d, path, O_RDONLY, NULL);
     if (rc < 0)
-        return rc == -E_NOT_FOUND ? "no partition table" : "unreadable";
+        return rc == -E_NOT_FOUND ? "no partition table" : UNREADABLE;
     block_device_close(&d);
     if (!gpt_find(&d.table, PARTITION_STATE, &p) || !gpt_find(&d.table, PARTITION_ESP, &p))
         return "no Keelson partitions";
@@ -84,6 +86,7 @@ static void scan(struct search *s)
     arena_init(&a, ARENA_BYTES);
     buf_clear(&s->seen);
     const enum place_match before = s->best;
+    const bool chained_before = s->chained;
     s->best = PLACE_OTHER_BUS;
     s->best_count = 0;
     s->chained = false;
@@ -101,7 +104,8 @@ static void scan(struct search *s)
         const char *why = rule_out(s, path);
         buf_printf(&s->seen, "%s%s (%s)", buf_len(&s->seen) ? ", " : "", sysfs_name(*dir),
                    why ? why : "matches");
-        s->chained |= why && match >= PLACE_POSSIBLE;
+        /* An unreadable one may be the boot disk that is not ready, or an empty card reader. */
+        s->chained |= why && !cstr_eq(why, UNREADABLE) && match >= PLACE_POSSIBLE;
         if (why || match < s->best)
             continue;
         s->best_count = match == s->best ? s->best_count + 1 : 1;
@@ -111,7 +115,8 @@ static void scan(struct search *s)
     }
     if (s->best_count != 1)
         s->candidate_since_ms = 0;
-    else if (!s->candidate_since_ms || s->best != before)
+    else if (!s->candidate_since_ms || s->best != before ||
+             (s->best < PLACE_POSSIBLE && s->chained && !chained_before))
         s->candidate_since_ms = uptime_ms();
 }
 
