@@ -8,6 +8,8 @@
 
 enum { PEM_MAX_BYTES = 4096, YEAR_S = 365 * 24 * 3600, LINES_BYTES = 256, PIN_BYTES = 48 };
 enum { LINGER_MS = 1000 }; /* for the last response to reach its client */
+/* The time also runs while this process waits for a CPU, or checks a backup. */
+enum { HEAD_MS = 60 * 1000 };
 
 struct page {
     struct page_server server; /* first: see show_code */
@@ -65,6 +67,7 @@ static void listed(void *ctx, const struct operation_result *result)
     const struct http_server_options o = {.loop = env->loop,
                                           .net = env->net,
                                           .tls = p->tls,
+                                          .head_ms = HEAD_MS,
                                           .listen_fd = role_env_socket(env, ROLE_SOCKET_API),
                                           .handlers = &page_handlers,
                                           .ctx = &p->server};

@@ -320,7 +320,8 @@ int http_server_take(struct http_server *s, struct conn *c, const struct net_add
 /* Takes fd over in every case. */
 static int adopt(struct http_server *s, int fd, const struct net_addr *peer)
 {
-    struct conn_options o = {.loop = s->loop, .net = s->net, .tls = s->tls, .handshake_ms = HEAD_MS, .group = s->group};
+    struct conn_options o = {
+        .loop = s->loop, .net = s->net, .tls = s->tls, .handshake_ms = s->head_ms, .group = s->group};
     struct conn *c;
     int rc = conn_adopt(&o, fd, &c);
     if (rc < 0)

@@ -37,7 +37,7 @@ struct http_server_options {
     bool http2;         /* plain connections speak HTTP/2 from their first byte on */
     uint32_t streams;   /* of one HTTP/2 connection at once; 0: 250 */
     struct http_body_limit body_limit;           /* zeroed: 4 KB in 30 s */
-    int head_ms;                                 /* for the head of a request; 0: 10 s */
+    int head_ms;                                 /* for the TLS handshake, and for each head; 0: 10 s */
     bool any_upgrade;                            /* as http1_allow_any_upgrade */
     int listen_fd;                               /* taken over on success; non-blocking; -1: none */
     struct conn_group *group;                    /* of accepted connections, or NULL */

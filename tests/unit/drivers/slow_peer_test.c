@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 
+#include "port/crypto.h"
+#include "port/tls.h"
 #include "wire/http/http_server.h"
 
 enum { SEND_QUEUE = 2 * 1024 * 1024, PAYLOAD = 3 * 1024 * 1024, SLOW = 4096, TURNS = 8 };
@@ -82,6 +84,19 @@ static ssize_t net_write(void *ctx, int fd, const void *p, size_t n)
     return n ? (ssize_t)n : -E_AGAIN;
 }
 
+/* Input stands for one waiting connection, which then is the socket. */
+static int net_accept(void *ctx, int listen_fd, int *ret_fd, struct net_addr *ret_peer)
+{
+    struct world *w = ctx;
+    if (!w->input.n)
+        return -E_AGAIN;
+    w->input = STR("");
+    w->open = true;
+    *ret_fd = listen_fd + 1;
+    *ret_peer = (struct net_addr){.family = 4};
+    return 0;
+}
+
 static int net_shutdown(void *ctx, int fd)
 {
     (void)ctx, (void)fd;
@@ -106,6 +121,14 @@ static void net_allow_backpressure(void *ctx, int fd)
     ((struct world *)ctx)->backpressure_allowed = true;
 }
 
+static const struct net_ops net = {.read = net_read,
+                                   .write = net_write,
+                                   .accept = net_accept,
+                                   .shutdown_write = net_shutdown,
+                                   .close = net_close,
+                                   .unacknowledged = net_unacknowledged,
+                                   .allow_backpressure = net_allow_backpressure};
+
 static void on_data(void *ctx, struct str bytes)
 {
     ((struct world *)ctx)->received += bytes.n;
@@ -120,12 +143,6 @@ static void on_closed(void *ctx, int rc, const char *message)
 static int begin(void **state)
 {
     static const struct poll_ops poll = {now_ns, now_ns, poll_set, poll_wait, poll_close};
-    static const struct net_ops net = {.read = net_read,
-                                       .write = net_write,
-                                       .shutdown_write = net_shutdown,
-                                       .close = net_close,
-                                       .unacknowledged = net_unacknowledged,
-                                       .allow_backpressure = net_allow_backpressure};
     static const struct conn_handlers handlers = {.data = on_data, .closed = on_closed};
     struct world *w = test_malloc(sizeof *w);
     *w = (struct world){.open = true, .rate = SLOW};
@@ -302,6 +319,44 @@ static void a_slow_request_head_is_cut_off(void **state)
     assert_in_range(serve(*state, false, STR("GET / HTTP/1.1\r\nX: "), STR("y")), 10, 11);
 }
 
+static struct tls_context *server_context(void)
+{
+    const struct cert_profile profile = {
+        .common_name = "server", .use = CERT_USE_SERVER, .not_before_s = 1, .not_after_s = 2};
+    CLEANUP_BUF struct buf cert_pem, key_pem;
+    struct crypto_key *key;
+    struct tls_context *tls;
+    buf_init(&cert_pem, SLOW);
+    buf_init(&key_pem, SLOW);
+    assert_int_equal(crypto_key_generate(&key, NULL), 0);
+    assert_int_equal(crypto_key_private_pem(key, &key_pem), 0);
+    assert_int_equal(cert_issue(&profile, key, key, STR(""), &cert_pem, NULL), 0);
+    crypto_key_free(key);
+    const struct tls_config config = {
+        .server = true, .cert_chain_pem = buf_str(&cert_pem), .key_pem = buf_str(&key_pem)};
+    assert_int_equal(tls_context_new(&config, &tls, NULL), 0);
+    return tls;
+}
+
+static void a_handshake_has_as_long_as_a_request_head(void **state)
+{
+    static const struct http_server_handlers handlers = {.begin = on_request};
+    struct world *w = *state;
+    const struct http_server_options o = {.loop = w->loop,
+                                          .net = {&net, w},
+                                          .tls = server_context(),
+                                          .head_ms = 60 * 1000,
+                                          .handlers = &handlers};
+    struct http_server *server;
+    conn_free(w->conn);
+    w->conn = NULL;
+    assert_int_equal(http_server_new(&o, &server), 0);
+    w->input = STR("connection");
+    assert_in_range(run(w, 100, STR("")), 60, 61);
+    http_server_free(server);
+    tls_context_free(o.tls);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -316,6 +371,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_http1_reader_that_stalls_is_dropped, begin, end),
         cmocka_unit_test_setup_teardown(an_http2_response_reaches_a_slow_reader, begin, end),
         cmocka_unit_test_setup_teardown(a_slow_request_head_is_cut_off, begin, end),
+        cmocka_unit_test_setup_teardown(a_handshake_has_as_long_as_a_request_head, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
