@@ -114,6 +114,12 @@ class Node(Pc):
         assert "on trial" not in self.console()
 
 
+def without_a_driver(manifest: Object, _files: Path) -> None:
+    """Nothing uses xfs."""
+    names = (releases.BUILD / "system.modules").read_text().split()
+    manifest["modules"] = " ".join(name for name in names if name not in ("virtio_net", "xfs"))
+
+
 def refusals(n: Node) -> None:
     """bad releases are refused, touch no slot and do not stay in the image store"""
     before, version = n.slots(), next(n.versions)
@@ -124,6 +130,7 @@ def refusals(n: Node) -> None:
         ("architecture arm64", {"edit": lambda m, files: m.update(architecture="arm64")}),
         ("kernel image is too large", {"edit": lambda m, files: m["kernel"].update(size=releases.KERNEL_MAX_BYTES + 1)}),
         ("system.img is truncated", {"edit": lambda m, files: os.truncate(files / "system.img", 100)}),
+        ("lacks kernel modules that this node uses: virtio_net.", {"edit": without_a_driver}),
     ]
     for text, options in cases:
         n.send(n.releases.make_small(version, **options))
@@ -139,6 +146,12 @@ def refusals(n: Node) -> None:
     n.reaches("Refused", "not on this node")
     n.has_no_release_image()
     same(n.slots(), before)
+    version = next(n.versions)
+    n.send(n.releases.make_small(version, edit=without_a_driver))
+    n.request(version, allowModuleLoss=True)
+    n.reaches("Staged")
+    n.request(version)  # from the other slot
+    n.reaches("Refused", "lacks kernel modules")
 
 
 def upgrade(n: Node) -> None:
