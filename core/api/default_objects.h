@@ -28,6 +28,7 @@ struct default_object {
     enum default_upkeep upkeep;
     const char *manager; /* of its fields; or NULL */
     const char *version; /* NULL: v1 */
+    bool updates_status; /* `update` changes only the status */
     struct default_object *next;
 };
 
@@ -45,7 +46,7 @@ bool defaults_any_stored(struct defaults *d, const char *group, const char *reso
 
 /* These three add all that are DEFAULT_ONCE, and no others. */
 void defaults_add_initial(struct defaults *d);
-void defaults_add_disabled(struct defaults *d); /* deletions */
+void defaults_add_disabled(struct defaults *d); /* removes what they left */
 void defaults_add_roles(struct defaults *d);    /* auth/default_roles.c */
 void defaults_add_kubeadm(struct defaults *d);  /* a part of defaults_add_initial */
 

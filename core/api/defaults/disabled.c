@@ -1,7 +1,8 @@
 /*
  * Lists for deletion what the disabled parts (link/disable.h) have created. A name alone proves
  * nothing, since a replacement takes the same one: an object is deleted only if its labels, type or
- * field managers show that it is the part's. Volumes and keys are never listed.
+ * field managers show that it is the part's. Volumes and keys are never listed. Users' objects only
+ * lose the addresses that the part has published in their status.
  */
 #include "api/default_objects.h"
 #include "api/object.h"
@@ -55,12 +56,39 @@ static bool is_computed_group(const struct json *group)
     return label_of(group, ADDRESS_GROUPS_LABEL).n;
 }
 
+static bool has_our_addresses(const struct json *object)
+{
+    if (!json_count(json_path(object, "status.loadBalancer.ingress")) &&
+        !json_count(json_path(object, "status.addresses")))
+        return false;
+    const struct json *entries = json_path(object, "metadata.managedFields");
+    for (const struct json *e = json_first(entries); e; e = e->next)
+        if (str_is(json_path_str(e, "manager"), ROUTING_COMPONENT) &&
+            (json_path(e, "fieldsV1.f:status.f:loadBalancer.f:ingress") ||
+             json_path(e, "fieldsV1.f:status.f:addresses")))
+            return true;
+    return false;
+}
+
+static int remove_addresses(struct arena *a, struct json *stored, const struct json *wanted)
+{
+    (void)wanted;
+    if (!has_our_addresses(stored))
+        return 0;
+    struct json *status = json_object_at(a, stored, "status");
+    if (json_get(status, "loadBalancer"))
+        json_set(a, status, "loadBalancer", json_new(a, JSON_OBJECT));
+    json_remove(status, "addresses");
+    return 1;
+}
+
 static const struct leftover {
     const char *part, *group, *resource;
     const char *ns, *name; /* NULL: any */
     bool (*is_ours)(const struct json *object);
     const char *marker;  /* text that all of them contain, so that others are not parsed */
     const char *version; /* NULL: v1 */
+    bool only_addresses;
 } leftovers[] = {
     {PART_DNS, "", "services", "kube-system", "kube-dns", .is_ours = is_unedited},
     {PART_DNS, "discovery.k8s.io", "endpointslices", "kube-system",
@@ -82,6 +110,10 @@ static const struct leftover {
     {PART_INGRESS, "", "services", .is_ours = is_dedicated_service, .marker = DEDICATED_LABEL},
     {PART_INGRESS, "discovery.k8s.io", "endpointslices", .is_ours = is_dedicated_slice,
      .marker = DEDICATED_MANAGER},
+    {PART_INGRESS, "networking.k8s.io", "ingresses", .is_ours = has_our_addresses,
+     .only_addresses = true},
+    {PART_INGRESS, "gateway.networking.k8s.io", "gateways", .is_ours = has_our_addresses,
+     .only_addresses = true},
 };
 
 struct search {
@@ -100,12 +132,17 @@ static bool add_if_ours(void *ctx, struct store_value *v)
     if (s->row->marker && str_find(text, str_of(s->row->marker)) < 0)
         return true;
     if (json_parse(&a, text, NULL, &object, NULL) == 0 && s->row->is_ours(object)) {
-        const struct default_object o = {
+        struct default_object o = {
             .group = s->row->group,
             .version = s->row->version,
             .resource = s->row->resource,
             .ns = arena_strdup(kept, json_path_cstr(object, "metadata.namespace")),
             .name = arena_strdup(kept, json_path_cstr(object, "metadata.name"))};
+        if (s->row->only_addresses) {
+            o.object = json_new(kept, JSON_OBJECT);
+            o.update = remove_addresses;
+            o.updates_status = true;
+        }
         defaults_add(s->d, &o);
     }
     kept->failed |= a.failed;

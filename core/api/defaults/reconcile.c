@@ -105,9 +105,9 @@ static void written(void *ctx, const struct client_reply *r)
 static int send_write(struct entry *e, struct arena *a, const struct default_object *o,
                       const char *method, const struct json *body)
 {
-    const char *path =
-        client_path(a, o->group, o->version ? o->version : "v1", o->ns[0] ? o->ns : NULL,
-                    o->resource, cstr_eq(method, "POST") ? NULL : o->name, NULL);
+    const char *path = client_path(
+        a, o->group, o->version ? o->version : "v1", o->ns[0] ? o->ns : NULL, o->resource,
+        cstr_eq(method, "POST") ? NULL : o->name, o->updates_status ? "status" : NULL);
     CLEANUP_BUF struct buf text;
     buf_init(&text, LIMIT_BODY_BYTES);
     json_write(&text, body);

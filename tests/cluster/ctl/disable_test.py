@@ -111,12 +111,18 @@ def parts_go_and_return(c: Control) -> None:
         return [bool(c.api.list("services", labelSelector="ingress.keelson.dev/dedicated-address")), bool(c.api.find("gatewayclass", "keelson")),
                 bool(c.api.list("secrets", "keelson-ingress")), bool(c.api.list("rolebindings", "keelson-ingress"))]
     until(of_gateway, all)
+    until(lambda: c.api.get("gateway", "own")["status"].get("addresses"))
+    c.api.create(thing("Ingress", "theirs", "networking.k8s.io/v1", spec={
+        "ingressClassName": "other", "defaultBackend": {"service": {"name": "theirs", "port": {"number": 80}}}}))
+    published = {"loadBalancer": {"ingress": [{"ip": "198.51.100.9"}]}}
+    c.api.patch("ingress", "theirs/status", {"status": published})
     # The flag replaces the file's list.
     restart(c, "--config", config_file(c, "disable: [scheduler]\n"), "--disable", "dns,Local-Storage,metrics-api,load-balancers,ingress")
     until(lambda: defaults(c) + of_gateway(), lambda found: not any(found))
     wait_address(c, "pin0")
     same(addresses(c, "theirs"), ["198.51.100.9"])
-    c.api.get("gateway", "own")
+    until(lambda: c.api.get("gateway", "own")["status"], lambda status: not status.get("addresses"))
+    same(c.api.get("ingress", "theirs")["status"], published)
     c.api.get("componentstatus", "scheduler")
     expect("metrics.k8s.io" not in c.api.text("/apis"), "in discovery")
     for path in ("", "/v1beta1", "/v1beta1/nodes", "/v1beta1/pods?fieldSelector=spec.nodeName%3Da&machine=true"):
