@@ -14,16 +14,21 @@
 
 #define RBAC "rbac.authorization.k8s.io"
 
+/* Takes an entry of managedFields. */
+static bool is_own_manager(const struct json *entry)
+{
+    const struct str manager = json_path_str(entry, "manager");
+    return str_is(manager, "kube-apiserver") || str_is(manager, "kube-controller-manager") ||
+           str_is(manager, ROUTING_COMPONENT);
+}
+
 /* Whether no client outside of this process has written to it. */
 static bool is_unedited(const struct json *object)
 {
     const struct json *entries = json_path(object, "metadata.managedFields");
-    for (const struct json *e = json_first(entries); e; e = e->next) {
-        const struct str manager = json_path_str(e, "manager");
-        if (!str_is(manager, "kube-apiserver") && !str_is(manager, "kube-controller-manager") &&
-            !str_is(manager, ROUTING_COMPONENT))
+    for (const struct json *e = json_first(entries); e; e = e->next)
+        if (!is_own_manager(e))
             return false;
-    }
     return json_count(entries) > 0;
 }
 
@@ -63,9 +68,8 @@ static bool has_our_addresses(const struct json *object)
         return false;
     const struct json *entries = json_path(object, "metadata.managedFields");
     for (const struct json *e = json_first(entries); e; e = e->next)
-        if (str_is(json_path_str(e, "manager"), ROUTING_COMPONENT) &&
-            (json_path(e, "fieldsV1.f:status.f:loadBalancer.f:ingress") ||
-             json_path(e, "fieldsV1.f:status.f:addresses")))
+        if (is_own_manager(e) && (json_path(e, "fieldsV1.f:status.f:loadBalancer.f:ingress") ||
+                                  json_path(e, "fieldsV1.f:status.f:addresses")))
             return true;
     return false;
 }

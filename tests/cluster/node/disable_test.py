@@ -113,10 +113,17 @@ def own_endpoints_get_the_queries(h: hosts.Hosts) -> None:
 def parts_leave_nothing(h: hosts.Hosts) -> None:
     content = inside(h, "web", "cat /v/index.html")
     apply(h, thing("StorageClass", "mine", "storage.k8s.io/v1", provisioner="machine.keelson.dev/local", volumeBindingMode="WaitForFirstConsumer"))
-    until(lambda: h.api().get("ingress", "web")["status"]["loadBalancer"])
+    gateway = thing("Gateway", "web", "gateway.networking.k8s.io/v1", spec={
+        "gatewayClassName": "keelson", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP", "hostname": "web.example"}]})
+    apply(h, gateway)
+
+    def published() -> list[object]:
+        return [h.api().get("ingress", "web")["status"]["loadBalancer"], h.api().get("gateway", "web")["status"].get("addresses")]
+    until(published, all)
     disable(h, *sorted(ALL - {"service-proxy"}), "local-storage", "metrics-api")
     only(h, {"service-proxy"})
-    until(lambda: h.api().get("ingress", "web")["status"], lambda status: status == {"loadBalancer": {}})
+    until(published, lambda addresses: not any(addresses))
+    h.api().delete("gateway", "web")
     same(traces(h, "node2"), {"service-proxy"})
     until(lambda: h.api().list("addressgroups") + h.api().list("ingressclasses") + h.api().list("services", "keelson-ingress") +
           h.api().list("services", "kube-system"), lambda left: not left)
