@@ -33,6 +33,7 @@ bool config_san_ok(struct str text);
     {"api.cert_sans",                                                                      \
      .type = CONFIG_LIST,                                                                  \
      .restarts = RESTART(KEYS) | RESTART(CONTROL) | RESTART_FRONTS,                        \
+     .cluster_wide = true,                                                                 \
      .max = 32,                                                                            \
      .default_text = "none",                                                               \
      .description = "up to 32 more DNS names and IP addresses for the API's certificate; " \
