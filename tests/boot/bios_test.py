@@ -54,9 +54,12 @@ class Machine(Pc):
     def put(self, volume: str, file: str, name: str) -> None:
         run("mcopy", "-o", "-i", volume, self.dir / file, f"::EFI/Linux/{name}")
 
-    def boots(self, devices: str = "") -> str:
-        """The release, and GRUB's own arguments."""
+    def boots(self, devices: str = "", keys: str = "") -> str:
+        """The release, and GRUB's own arguments. keys: for the ISO's menu."""
         self.start(f"-no-reboot {devices or self.disk.drive('virtio-blk-pci')}", bios=True, memory_mib=64)
+        for key in keys.split():
+            self.wait("Reinstall or restore")
+            self.monitor(f"sendkey {key}")
         found = self.wait(r" panic=10 .* release=(.*?) +microcode[ ]+initrd\.|Press any key")
         assert found[1], self.console()
         return found[1]
@@ -80,12 +83,22 @@ def a_damaged_kernel_image_is_skipped(m: Machine) -> None:
     assert re.fullmatch(r"old \S+", m.boots())
 
 
-def the_iso_boots_from_a_cd_and_from_a_stick(m: Machine) -> None:
+def the_stock_iso_starts_an_installed_node_unless_told_to_reinstall(m: Machine) -> None:
     iso = Disk(m.dir / "installer.iso")
     os.truncate(m.dir / "new", 33 * MIB)  # for FAT32
     run(releases.TOP / "image/mkiso", m.build / "keelson.img", m.dir / "new", iso.path)
+    stick, disk = f"-device qemu-xhci {iso.drive('usb-storage,bootindex=0')}", m.disk.drive("virtio-blk-pci")
+    same(m.boots(stick, "ret"), "new keelson.bios=")
+    assert "error" not in m.console(), m.console()
+    assert re.fullmatch(r"old \S+", m.boots(f"{stick} {disk}", "ret"))
+    same(m.boots(f"{stick} {disk}", "down ret"), "new keelson.bios= keelson.reinstall")
+
+
+def a_configured_iso_boots_from_a_cd_and_from_a_stick(m: Machine) -> None:
+    iso = Disk(m.dir / "installer.iso")
     run(m.build / "keelson", "config", "new", "--image", iso.path, "--endpoint", "192.0.2.10:6443", "--out", m.dir / "iso")
-    same(m.boots(f"-drive id=cd,file={iso.path},format=raw,if=none,media=cdrom -device ide-cd,drive=cd"), "new keelson.bios=")
+    same(m.boots(f"-drive id=cd,file={iso.path},format=raw,if=none,media=cdrom -device ide-cd,drive=cd,bootindex=0 "
+                 f"{m.disk.drive('virtio-blk-pci')}"), "new keelson.bios=")
     same(m.boots(f"-device qemu-xhci {iso.drive('usb-storage')}"), "new keelson.bios=")
 
 
@@ -93,6 +106,7 @@ if __name__ == "__main__":
     machine = Machine(Path(cluster.BUILD, "test-bios"))
     try:
         sys.exit(steps.run([the_highest_generation_gets_one_try, a_damaged_kernel_image_is_skipped,
-                            the_iso_boots_from_a_cd_and_from_a_stick], machine))
+                            the_stock_iso_starts_an_installed_node_unless_told_to_reinstall,
+                            a_configured_iso_boots_from_a_cd_and_from_a_stick], machine))
     finally:
         machine.close()
