@@ -222,6 +222,7 @@ static struct str *header_field(struct api_request *r, struct str name)
            : str_is(name, "user-agent")    ? &r->user_agent
            : str_is(name, "audit-id")      ? &r->audit_header
            : str_is(name, "origin")        ? &r->origin
+           : str_is(name, "host")          ? &r->host
                                            : NULL;
 }
 

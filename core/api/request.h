@@ -108,7 +108,7 @@ struct api_request {
     struct console_login *console_login; /* auth/console_login.h; or NULL */
     struct accept accept;
     struct str body, content_type;
-    struct str if_none_match, accept_header, user_agent, audit_header, origin;
+    struct str if_none_match, accept_header, user_agent, audit_header, origin, host;
     struct user *as; /* whom the Impersonate- headers name; NULL: there are none */
     const char *impersonation_constraint; /* the verb that allowed that; NULL: `impersonate` */
     const struct schema_resource *resource; /* of the path; NULL for non-resource requests */

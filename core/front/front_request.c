@@ -158,9 +158,10 @@ static int send_request(struct front_call *c, const struct http_head *head)
     imsg_put_cstr(&m, FRONT_TAG_METHOD, head->method);
     imsg_put(&m, FRONT_TAG_TARGET, head->target);
     for (size_t i = 0; i < head->header_count && i < FRONT_HEADERS; i++) {
-        if (own_header(head->headers[i].name) || str_is(head->headers[i].name, "cookie"))
+        const struct str name = head->headers[i].name;
+        if ((own_header(name) && !str_is(name, "host")) || str_is(name, "cookie"))
             continue;
-        imsg_put(&m, FRONT_TAG_HEADER_NAME, head->headers[i].name);
+        imsg_put(&m, FRONT_TAG_HEADER_NAME, name);
         imsg_put(&m, FRONT_TAG_HEADER_VALUE, head->headers[i].value);
     }
     put_peer(&m, c->request, loop_realtime_ns(c->front->loop) / 1000000000);

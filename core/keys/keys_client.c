@@ -11,7 +11,7 @@
 enum { PEM_MOST = 64 * 1024, SIGN_WAITING = 256, INFO_ID = 1, IDENTITY_ID = 16, SIGN_ID = 1024 };
 
 struct identity {
-    struct crypto_key *key;
+    struct crypto_key *key; /* NULL: it comes with each certificate */
     struct buf cert_pem, key_pem, ca_pem;
     void (*fn)(void *ctx, const struct keys_identity *id);
     void *ctx;
@@ -62,11 +62,13 @@ static void ask_identity(struct keys_client *k, enum keys_profile profile)
     struct imsg_out m;
     CLEANUP_BUF struct buf der;
     buf_init(&der, PEM_MOST);
-    if (crypto_key_public_der(k->identities[profile].key, &der) < 0)
+    const struct crypto_key *key = k->identities[profile].key;
+    if (key && crypto_key_public_der(key, &der) < 0)
         return;
     imsg_begin(&m, k->out, sizeof k->out, KEYS_ISSUE, IDENTITY_ID + (uint32_t)profile);
     imsg_put_u64(&m, KEYS_TAG_PROFILE, profile);
-    imsg_put(&m, KEYS_TAG_PUBLIC, buf_str(&der));
+    if (key)
+        imsg_put(&m, KEYS_TAG_PUBLIC, buf_str(&der));
     if (profile == KEYS_PEER)
         imsg_put_u64(&m, KEYS_TAG_VALUE, k->member);
     send(k, &m);
@@ -108,8 +110,8 @@ static void ask_sign(struct keys_client *k, const struct sign *s)
 static void issued(struct keys_client *k, const struct imsg_in *m)
 {
     uint32_t profile = m->id - IDENTITY_ID;
-    struct str cert, ca;
-    if (profile >= KEYS_PROFILE__COUNT || !k->identities[profile].key || !imsg_get(m, KEYS_TAG_CERT, &cert) ||
+    struct str cert, ca, key;
+    if (profile >= KEYS_PROFILE__COUNT || !k->identities[profile].fn || !imsg_get(m, KEYS_TAG_CERT, &cert) ||
         !imsg_get(m, KEYS_TAG_CA, &ca))
         return;
     struct identity *i = &k->identities[profile];
@@ -117,7 +119,11 @@ static void issued(struct keys_client *k, const struct imsg_in *m)
     buf_clear(&i->ca_pem);
     buf_append_str(&i->cert_pem, cert);
     buf_append_str(&i->ca_pem, ca);
-    if (i->cert_pem.failed || i->ca_pem.failed) {
+    if (imsg_get(m, KEYS_TAG_PRIVATE, &key)) {
+        buf_clear(&i->key_pem);
+        buf_append_str(&i->key_pem, key);
+    }
+    if (i->cert_pem.failed || i->key_pem.failed || i->ca_pem.failed) {
         log_err("certificate: out of memory");
         return;
     }
@@ -266,7 +272,7 @@ static void linked(void *ctx, int fd)
     }
     k->fd = fd;
     for (int p = 0; p < KEYS_PROFILE__COUNT; p++)
-        if (k->identities[p].key)
+        if (k->identities[p].fn)
             ask_identity(k, (enum keys_profile)p);
     if (k->info_fn)
         ask_info(k);
@@ -326,8 +332,8 @@ int keys_client_identity(struct keys_client *k, enum keys_profile profile,
 {
     struct identity *i = &k->identities[profile];
     struct err err = {0};
-    struct crypto_key *key;
-    int rc = crypto_key_generate(&key, &err);
+    struct crypto_key *key = NULL;
+    int rc = profile == KEYS_FRONT_SERVING ? 0 : crypto_key_generate(&key, &err);
     if (rc < 0) {
         log_err("%s", err.text);
         return rc;
@@ -335,7 +341,7 @@ int keys_client_identity(struct keys_client *k, enum keys_profile profile,
     buf_init(&i->cert_pem, PEM_MOST);
     buf_init(&i->key_pem, PEM_MOST);
     buf_init(&i->ca_pem, PEM_MOST);
-    if ((rc = crypto_key_private_pem(key, &i->key_pem)) < 0) {
+    if (key && (rc = crypto_key_private_pem(key, &i->key_pem)) < 0) {
         crypto_key_free(key);
         return rc;
     }

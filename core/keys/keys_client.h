@@ -30,7 +30,8 @@ void keys_client_free(struct keys_client *k);
 
 /* Makes a key and asks for its certificate. fn runs from the loop when it is there, and again with
  * each renewed one (the machine's addresses changed, half of its life is over). The context that a
- * former one was made into stays good. One use of each profile. */
+ * former one was made into stays good. One use of each profile. The key of KEYS_FRONT_SERVING comes from
+ * keys, and changes with its certificate (api_identity.h). */
 int keys_client_identity(struct keys_client *k, enum keys_profile profile,
                          void (*fn)(void *ctx, const struct keys_identity *id), void *ctx) MUST_CHECK;
 /* As keys_client_identity with KEYS_PEER, for the replica of that id. ca_pem is the peer CA. */

@@ -10,7 +10,7 @@
 
 enum keys_msg_type {
     KEYS_ISSUE = 1, /* PROFILE, PUBLIC (DER), KEYS_PEER: VALUE (id of the replica); the id stays in use: renewals come under it too */
-    KEYS_ISSUED,    /* CERT, CA */
+    KEYS_ISSUED,    /* CERT, CA; KEYS_FRONT_SERVING, whose request has no PUBLIC: also PRIVATE (api_identity.h) */
     KEYS_SIGN,      /* MESSAGE, VALUE (which key, as KEYS_INFO_IS named it) */
     KEYS_SIGNED,    /* SIGNATURE (64 bytes) */
     KEYS_INFO,
@@ -53,6 +53,7 @@ enum {
     KEYS_TAG_SECONDS,
     KEYS_TAG_BACKUP_KEY,     /* in KEYS_INFO_IS to control: backup_key.h; absent if it cannot be read */
     KEYS_TAG_HAS_PASSPHRASE, /* likewise: 0 or 1 */
+    KEYS_TAG_PRIVATE,        /* PEM */
 };
 
 /* The signers of the certificates API. */

@@ -10,6 +10,7 @@
 #include "codec/pem.h"
 #include "codec/yaml/yaml.h"
 #include "keys/secret_buf.h"
+#include "port/crypto_derive.h"
 
 enum { DAY_S = 24 * 3600, PEM_MOST = 64 * 1024 };
 static const int64_t ca_life_s = 20LL * 365 * DAY_S;
@@ -267,16 +268,16 @@ static int append_chain(const struct pki_ca *ca, int64_t now_s, struct buf *out,
 
 /* Valid from the start of the CA, so that it survives the correction of a clock that was ahead. */
 static int issue(const struct pki_ca *ca, struct cert_profile *p, const struct crypto_key *key, int64_t now_s,
-                 int64_t life_s, struct buf *out, int64_t *ret_not_after_s, struct err *err)
+                 int64_t life_s, bool periodic, struct buf *out, int64_t *ret_not_after_s, struct err *err)
 {
     struct cert_info ca_info;
     int rc = cert_parse(buf_str(&ca->cert_pem), &ca_info, err);
     if (rc < 0)
         return rc;
-    p->issued_s = now_s;
+    p->issued_s = periodic ? now_s - now_s % PKI_API_PERIOD_S : now_s;
     p->not_before_s = ca_info.not_before_s;
-    p->not_after_s = min64((now_s > p->not_before_s ? now_s : p->not_before_s) + life_s, ca_info.not_after_s);
-    rc = cert_issue(p, key, ca->key, buf_str(&ca->cert_pem), out, err);
+    p->not_after_s = min64((p->issued_s > p->not_before_s ? p->issued_s : p->not_before_s) + life_s, ca_info.not_after_s);
+    rc = (periodic ? cert_issue_reproducible : cert_issue)(p, key, ca->key, buf_str(&ca->cert_pem), out, err);
     if (rc == 0)
         rc = append_chain(ca, now_s, out, err);
     if (rc == 0 && ret_not_after_s)
@@ -327,7 +328,7 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
         break;
     default: return err_set(err, E_INVALID, "there is no profile %d", profile);
     }
-    return issue(ca, &p, public_key, now_s, leaf_life_s, out, ret_not_after_s, err);
+    return issue(ca, &p, public_key, now_s, leaf_life_s, profile == KEYS_FRONT_SERVING, out, ret_not_after_s, err);
 }
 
 int pki_issue_recovery(const struct pki_ca *ca, const struct crypto_key *public_key, int64_t now_s, struct buf *out,
@@ -342,7 +343,7 @@ int pki_issue_recovery(const struct pki_ca *ca, const struct crypto_key *public_
         return err_set(err, E_NOMEM, "out of memory");
     sha256_of(buf_str(&der), hash);
     hex_encode(name + strlen(name), hash, 4);
-    return issue(ca, &p, public_key, now_s, 30LL * DAY_S, out, NULL, err);
+    return issue(ca, &p, public_key, now_s, 30LL * DAY_S, false, out, NULL, err);
 }
 
 /* ---- the certificates API ---- */
@@ -488,7 +489,7 @@ int pki_admin_kubeconfig(const struct pki_ca *ca, const char *cluster, const cha
     buf_init(&key_pem, PEM_MOST);
     int rc = crypto_key_generate(&key, err);
     if (rc == 0)
-        rc = issue(ca, &p, key, now_s, admin_life_s, &cert, NULL, err);
+        rc = issue(ca, &p, key, now_s, admin_life_s, false, &cert, NULL, err);
     if (rc == 0)
         rc = crypto_key_private_pem(key, &key_pem);
     if (rc == 0)

@@ -37,7 +37,9 @@ struct pki_subject { /* what the profiles fill in */
     const struct cluster_net *cluster; /* KEYS_FRONT_SERVING */
     const struct json *sans; /* likewise: api.cert_sans, or NULL */
 };
-/* Appends the certificate of a role's public key. *ret_not_after_s: when it ends. */
+enum { PKI_API_PERIOD_S = 90 * 24 * 3600 }; /* counted from 1970 */
+/* Appends the certificate of a role's public key. *ret_not_after_s: when it ends. That of
+ * KEYS_FRONT_SERVING is reproducible, and dated to the start of the period (api_identity.h). */
 int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct pki_subject *subject,
               const struct crypto_key *public_key, int64_t now_s, struct buf *out, int64_t *ret_not_after_s,
               struct err *err) MUST_CHECK;

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "drivers/crypto/crypto_int.h"
+#include "port/crypto_derive.h"
 
 enum { PEM_BYTES = 16 * 1024, SUBJECT_BYTES = 4096 };
 
@@ -158,7 +159,7 @@ static int set_authority_key(struct issuing *i)
                                                id->len + 4);
 }
 
-static int fill(struct issuing *i, const struct cert_profile *p, unsigned key_usage)
+static int fill(struct issuing *i, const struct cert_profile *p, unsigned key_usage, const uint8_t *unique)
 {
     unsigned char serial[CERT_SERIAL_BYTES];
     char from[16], until[16];
@@ -166,6 +167,8 @@ static int fill(struct issuing *i, const struct cert_profile *p, unsigned key_us
     if (cert_subject_text(p, i->subject, sizeof i->subject) < 0)
         return MBEDTLS_ERR_X509_BUFFER_TOO_SMALL;
     cert_serial(p->issued_s, serial);
+    if (unique)
+        memcpy(serial + sizeof serial - CERT_SERIAL_RANDOM_BYTES, unique, CERT_SERIAL_RANDOM_BYTES);
     cert_time(p->not_before_s, from);
     cert_time(p->not_after_s, until);
     mbedtls_x509write_crt_set_version(&i->write, MBEDTLS_X509_CRT_VERSION_3);
@@ -195,9 +198,10 @@ int cert_issue(const struct cert_profile *profile, const struct crypto_key *subj
                       out_pem, err);
 }
 
-int cert_write(const struct cert_profile *profile, unsigned key_usage, const struct crypto_key *subject,
-               const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
-               struct err *err)
+/* unique: in place of the serial number's random bytes, or NULL. */
+static int write_pem(const struct cert_profile *profile, unsigned key_usage, const uint8_t *unique,
+                     const struct crypto_key *subject, const struct crypto_key *issuer_key, struct str issuer_cert_pem,
+                     struct buf *out_pem, struct err *err)
 {
     if (profile->dns_count > CERT_MAX_NAMES || profile->ip_count > CERT_MAX_NAMES)
         return err_set(err, E_LIMIT, "certificate of %s: more than %d names", profile->common_name,
@@ -217,7 +221,7 @@ int cert_write(const struct cert_profile *profile, unsigned key_usage, const str
     mbedtls_x509write_crt_set_issuer_key(&i->write, (mbedtls_pk_context *)&issuer_key->pk);
     int rc = name_issuer(i, profile, issuer_cert_pem, err);
     if (rc == 0) {
-        int code = fill(i, profile, key_usage);
+        int code = fill(i, profile, key_usage, unique);
         if (code == 0)
             code = WITH_RNG(mbedtls_x509write_crt_pem, &i->write, pem, PEM_BYTES);
         rc = code ? crypto_failed(err, code, "issuing a certificate") : 0;
@@ -229,6 +233,27 @@ int cert_write(const struct cert_profile *profile, unsigned key_usage, const str
         return rc;
     buf_puts(out_pem, (char *)pem);
     return out_pem->failed ? err_set(err, E_NOMEM, "certificate: out of memory") : 0;
+}
+
+int cert_write(const struct cert_profile *profile, unsigned key_usage, const struct crypto_key *subject,
+               const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
+               struct err *err)
+{
+    return write_pem(profile, key_usage, NULL, subject, issuer_key, issuer_cert_pem, out_pem, err);
+}
+
+int cert_issue_reproducible(const struct cert_profile *profile, const struct crypto_key *subject,
+                            const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
+                            struct err *err)
+{
+    uint8_t hash[SHA256_BYTES];
+    CLEANUP_BUF struct buf der;
+    buf_init(&der, PEM_BYTES);
+    const int rc = crypto_key_public_der(subject, &der);
+    if (rc < 0)
+        return err_set(err, -rc, "certificate of %s: %s", profile->common_name, err_text(rc));
+    sha256_of(buf_str(&der), hash);
+    return write_pem(profile, MBEDTLS_X509_KU_DIGITAL_SIGNATURE, hash, subject, issuer_key, issuer_cert_pem, out_pem, err);
 }
 
 /* ---- reading ---- */

@@ -9,7 +9,7 @@
 
 #include "base/str.h"
 
-enum { CERT_SERIAL_BYTES = 20 };
+enum { CERT_SERIAL_BYTES = 20, CERT_SERIAL_RANDOM_BYTES = 12 }; /* the random ones are last */
 
 /* issued_s: 0 if it is not to be recorded. */
 void cert_serial(int64_t issued_s, uint8_t ret_serial[CERT_SERIAL_BYTES]);

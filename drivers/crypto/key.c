@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "drivers/crypto/crypto_int.h"
+#include "port/crypto_derive.h"
 
 void crypto_setup(void)
 {
@@ -84,14 +85,15 @@ static psa_key_attributes_t p256_attributes(psa_key_usage_t usage, psa_algorithm
     return a;
 }
 
-int crypto_key_generate(struct crypto_key **ret_key, struct err *err)
+/* scalar: 32 bytes, or NULL for a random one. */
+static int make_key(const uint8_t *scalar, struct crypto_key **ret_key, struct err *err)
 {
     struct crypto_key *k = key_new();
     if (!k)
         return err_set(err, E_NOMEM, "key: out of memory");
     const psa_key_attributes_t attributes = p256_attributes(PSA_KEY_USAGE_EXPORT, PSA_ALG_NONE);
     psa_key_id_t id = PSA_KEY_ID_NULL;
-    int rc = psa_generate_key(&attributes, &id);
+    int rc = scalar ? psa_import_key(&attributes, scalar, SHA256_BYTES, &id) : psa_generate_key(&attributes, &id);
     if (rc == 0)
         rc = mbedtls_pk_copy_from_psa(id, &k->pk);
     psa_destroy_key(id);
@@ -101,6 +103,22 @@ int crypto_key_generate(struct crypto_key **ret_key, struct err *err)
     }
     *ret_key = k;
     return 0;
+}
+
+int crypto_key_generate(struct crypto_key **ret_key, struct err *err)
+{
+    return make_key(NULL, ret_key, err);
+}
+
+int crypto_key_from_secret(const uint8_t secret[SHA256_BYTES], struct crypto_key **ret_key, struct err *err)
+{
+    uint8_t scalar[SHA256_BYTES];
+    memcpy(scalar, secret, sizeof scalar);
+    if (memcmp(scalar, "\xff\xff\xff\xff", 4) == 0) /* only then can it exceed the curve's order */
+        scalar[0] = 0;
+    const int rc = make_key(scalar, ret_key, err);
+    mem_wipe(scalar, sizeof scalar);
+    return rc;
 }
 
 int crypto_key_parse(struct str pem, struct crypto_key **ret_key, struct err *err)

@@ -251,6 +251,17 @@ static void respond(struct api_request *r, const struct store_result *result)
         reply_bytes(r, 200, "application/json", STR("{}\n"));
 }
 
+/* To the address that the client has used, which may be that of a tunnel. -E_NOMEM. */
+static int add_link(struct api_request *r)
+{
+    struct json *response = r->console_login->response;
+    if (r->host.n)
+        json_set_str(&r->work, response, "link",
+                     str_of(arena_printf(&r->work, "https://" STR_FMT "/ui/#code=%s",
+                                         STR_ARG(r->host), json_path_cstr(response, "code"))));
+    return r->work.failed ? -E_NOMEM : 0;
+}
+
 static void create_code(struct api_request *r);
 
 static void code_stored(struct api_request *r, const struct store_result *result)
@@ -272,7 +283,8 @@ static void create_code(struct api_request *r)
             r, 429, "TooManyRequests", NULL,
             "the web console has reached its limit of %d sessions: log in with a token instead",
             CONSOLE_RECORDS_PER_POOL);
-    } else if (rc < 0 || issue(r, &record, CONSOLE_CODE_PREFIX, "code", &ops[0]) < 0) {
+    } else if (rc < 0 || issue(r, &record, CONSOLE_CODE_PREFIX, "code", &ops[0]) < 0 ||
+               add_link(r) < 0) {
         fail_memory(r);
     } else {
         ops[1] = (struct store_op){.is_delete = true, .key = room.evict};

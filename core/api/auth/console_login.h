@@ -1,7 +1,7 @@
 /*
  * Login to the web console, for users whose credential a browser cannot present.
  *
- *   POST /console/code        with a certificate or a token   a code
+ *   POST /console/code        with a certificate or a token   a code, and a link with it
  *   POST /console/session     with the code as bearer token   a session token; the code is used up
  *   DELETE /console/session   with the session token          logout
  *

@@ -14,8 +14,8 @@ enum { KEYS_FILE_MAX = 32 * 1024, KEYS_BACKUPS_MAX = 16 };
 struct keys_issued {
     enum keys_profile profile;
     uint32_t id;
-    struct crypto_key *public_key;
-    uint64_t member; /* KEYS_PEER: ID of the replica */
+    struct crypto_key *public_key; /* NULL for KEYS_FRONT_SERVING */
+    uint64_t member;               /* KEYS_PEER: ID of the replica */
 };
 
 struct keys_link {

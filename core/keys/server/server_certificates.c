@@ -1,6 +1,9 @@
 /* Issues and renews the certificates of this node's processes, and signs certificate requests. */
 #include "keys/server/keys_server_int.h"
 
+#include "keys/api_identity.h"
+#include "keys/secret_buf.h"
+
 static struct pki_subject subject_of(const struct keys_server *k, uint64_t member)
 {
     const struct role_start *start = &k->env->start;
@@ -19,10 +22,15 @@ static void issue(struct keys_link *l, struct keys_issued *i)
     const struct pki_subject subject = subject_of(k, i->member);
     const struct pki_ca *ca = i->profile == KEYS_PEER ? &k->peer_ca : &k->ca;
     CLEANUP_BUF struct buf cert;
+    CLEANUP_SECRET_BUF struct buf key;
     struct err err = {0};
     struct imsg_out m;
     buf_init(&cert, KEYS_FILE_MAX);
-    int rc = pki_issue(ca, i->profile, &subject, i->public_key, keys_now_s(k), &cert, NULL, &err);
+    buf_init(&key, KEYS_FILE_MAX);
+    int rc =
+        i->profile == KEYS_FRONT_SERVING
+            ? api_identity_derive(ca, &subject, keys_now_s(k), &cert, &key, &err)
+            : pki_issue(ca, i->profile, &subject, i->public_key, keys_now_s(k), &cert, NULL, &err);
     if (rc < 0) {
         keys_reject(l, i->id, rc, err.text);
         return;
@@ -30,6 +38,8 @@ static void issue(struct keys_link *l, struct keys_issued *i)
     imsg_begin(&m, k->out, sizeof k->out, KEYS_ISSUED, i->id);
     imsg_put(&m, KEYS_TAG_CERT, buf_str(&cert));
     imsg_put(&m, KEYS_TAG_CA, buf_str(&ca->trust_pem));
+    if (buf_len(&key))
+        imsg_put(&m, KEYS_TAG_PRIVATE, buf_str(&key));
     keys_send(l, &m);
 }
 
@@ -37,7 +47,7 @@ void keys_certificates_renew(struct keys_server *k)
 {
     for (int i = 0; i < ROLE__COUNT; i++)
         for (int p = 0; p < KEYS_PROFILE__COUNT; p++)
-            if (k->links[i].issued[p].public_key && k->links[i].fd >= 0)
+            if (k->links[i].issued[p].profile && k->links[i].fd >= 0)
                 issue(&k->links[i], &k->links[i].issued[p]);
 }
 
@@ -46,8 +56,9 @@ void keys_handle_issue(struct keys_link *l, const struct imsg_in *m)
     uint64_t profile, member = 0;
     struct str der;
     struct err err = {0};
-    struct crypto_key *key;
-    if (!imsg_get_u64(m, KEYS_TAG_PROFILE, &profile) || !imsg_get(m, KEYS_TAG_PUBLIC, &der)) {
+    struct crypto_key *key = NULL;
+    if (!imsg_get_u64(m, KEYS_TAG_PROFILE, &profile) ||
+        (profile != KEYS_FRONT_SERVING && !imsg_get(m, KEYS_TAG_PUBLIC, &der))) {
         keys_reject(l, m->id, -E_SYNTAX, "malformed request for a certificate");
         return;
     }
@@ -60,7 +71,7 @@ void keys_handle_issue(struct keys_link *l, const struct imsg_in *m)
         keys_reject(l, m->id, -E_SYNTAX, "a replica's certificate needs its id");
         return;
     }
-    int rc = crypto_key_public_parse_der(der, &key, &err);
+    int rc = profile == KEYS_FRONT_SERVING ? 0 : crypto_key_public_parse_der(der, &key, &err);
     if (rc < 0) {
         keys_reject(l, m->id, rc, err.text);
         return;

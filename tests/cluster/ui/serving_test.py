@@ -120,6 +120,19 @@ def unread(c: Control) -> None:
     until(lambda: anonymous(c, "/ui/")[0], lambda status: status == 200)
 
 
+def link_from_kubectl(c: Control) -> None:
+    for server in (f"https://127.0.0.1:{c.port}", f"https://localhost:{c.port}"):
+        response = json.loads(c.k("--server", server, "create", "--raw", "/console/code", "-f", os.devnull))
+        same(response["link"], f"{server}/ui/#code={response['code']}")
+
+
+def same_certificate(c: Control) -> None:
+    before = ssl.get_server_certificate(("127.0.0.1", c.port))
+    c.stop()
+    start(c, "frontends: 4")
+    same({ssl.get_server_certificate(("127.0.0.1", c.port)) for _ in range(20)}, {before})
+
+
 def disabled(c: Control) -> None:
     code = json.loads(c.request("POST", "/console/code")[2])["code"]
     c.stop()
@@ -138,4 +151,6 @@ run(Control(), (
     ("a backend cannot set headers that affect the whole origin", backend),
     ("a token in a WebSocket subprotocol authenticates, and is neither echoed nor forwarded", subprotocol),
     ("files that clients do not read take bounded memory", unread),
+    ("kubectl gets a login link to the address that it has used", link_from_kubectl),
+    ("the certificate is the same after a restart, in each front process", same_certificate),
     ("api.web_console turns files and logins off", disabled)))
