@@ -5,7 +5,7 @@
         b.until("return document.querySelector('h1')")
         expect(not b.problems(), "errors or CSP violations")
 
-It accepts any certificate, resolves no names, and reaches only loopback and the nodes of hosts.py. In a network
+It accepts any certificate unless `verify` is set, resolves no names, and reaches only loopback and the nodes of hosts.py. In a network
 namespace, loopback must be up, as it is after Hosts.up()."""
 
 import os
@@ -32,11 +32,11 @@ def find(program: str, package: str) -> str:
 
 
 class Browser:
-    def __init__(self, *flags: str, width: int = 1280, height: int = 800) -> None:
+    def __init__(self, *flags: str, width: int = 1280, height: int = 800, verify: bool = False) -> None:
         self.profile = tempfile.TemporaryDirectory(prefix="keelson-browser-", ignore_cleanup_errors=True)
         options = webdriver.ChromeOptions()
         options.binary_location = find("chromium", "chromium")
-        options.accept_insecure_certs = True
+        options.accept_insecure_certs = not verify
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         options.ignore_local_proxy_environment_variables()
         for flag in (*FLAGS, *flags, f"--window-size={width},{height}", f"--user-data-dir={self.profile.name}"):

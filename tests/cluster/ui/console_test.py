@@ -11,6 +11,7 @@ from typing import Callable
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import access_steps
+import daily_steps
 import editor_steps
 import hosts
 import model_steps
@@ -30,7 +31,7 @@ def all_commands_of_the_guide_have_run(shop: Shop, _: Page) -> None:
 
 STEPS: list[Callable[[Shop, Page], None]] = [
     *access_steps.STEPS, all_commands_of_the_guide_have_run,
-    *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *node_steps.STEPS]
+    *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS, *node_steps.STEPS]
 
 
 def start(shop: Shop) -> None:
@@ -44,12 +45,12 @@ def without_errors(step: Callable[[Shop, Page], None], shop: Shop) -> None:
     same(shop.page.problems(), [])
 
 
-def main() -> int:
+def main(all_steps: list[Callable[[Shop, Page], None]]) -> int:
     hosts.enter_namespace()
-    chosen = [s for s in STEPS if any(word in f"{s.__module__}.{s.__name__}" for word in sys.argv[1:] or [""])]
+    chosen = [s for s in all_steps if any(word in f"{s.__module__}.{s.__name__}" for word in sys.argv[1:] or [""])]
     steps = [(s.__name__.replace("_", " "), functools.partial(without_errors, s)) for s in chosen]
     return int(hosts.run(Shop(), [("the cluster starts and serves the console", start), *steps]))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(STEPS))

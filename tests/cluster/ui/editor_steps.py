@@ -9,9 +9,9 @@ SERIAL = 2 ** 62 + 1
 
 
 def review(page: Page, old: str, new: str) -> None:
-    text = page.field("YAML").get_property("value")
+    text = page.yaml()
     expect(old in text, f"{old!r} is not in {text}")
-    page.fill("YAML", text.replace(old, new))
+    page.paste_yaml(text.replace(old, new))
     page.click("Review changes")
 
 
@@ -35,7 +35,9 @@ def a_custom_resource_is_listed_live_and_edited_after_a_dry_run(shop: Shop, page
     page.click("Save")
     page.shows("Saved.")
     same(shop.get("widget/one")["spec"], {"color": "red", "serial": SERIAL, "size": 4})
-    page.shows("size: 4", at="textarea")
+    page.shows("size: 4", at=".cm-content")
+    shop.patch("widget/one", spec={"color": None, "size": 5})
+    page.shows(f"spec: serial: {SERIAL} size: 5", at=".cm-content")
 
 
 def an_edit_keeps_other_changes_and_stops_at_a_conflict(shop: Shop, page: Page) -> None:
@@ -66,7 +68,7 @@ def deleting_asks_first(shop: Shop, page: Page) -> None:
     shop.create("v1", "Namespace", "old")
     page.go("object/-/Namespace/-/old/yaml")
     page.click("Edit")
-    page.fill("YAML", "unsaved")
+    page.paste_yaml("unsaved")
     page.click("Details")
     page.shows("Unsaved changes to Namespace old")
     page.click("Delete")

@@ -8,6 +8,8 @@ import subprocess
 import sys
 from typing import Any
 
+from selenium.webdriver import Keys
+
 import pages
 from page import Page
 from pods import same
@@ -23,7 +25,7 @@ MINUTE = 1 / (24 * 60)
 @functools.cache
 def bundle() -> str:
     modules = npm.install(npm.locked()) / "node_modules"
-    entry = "".join(f'export * from "./{name}";' for name in ("certificate", "document", "format", "problems", "state"))
+    entry = "".join(f'export * from "./{name}";' for name in ("certificate", "document", "format", "problems", "remedies", "state"))
     return subprocess.check_output([modules / f"@esbuild/linux-{npm.CPU}/bin/esbuild", "--bundle", "--global-name=model"], input=entry,
                                    cwd=pages.TOP / "core/ui/src/model", env={"NODE_PATH": str(modules)}, text=True)
 
@@ -99,4 +101,17 @@ def random_objects_survive_the_editor(_: Shop, page: Page) -> None:
          {"a": [420, True, "12:30", "2030-06-15", ".", "e3", 1000, 15, 1000, 89]})
 
 
-STEPS = [problems_begin_at_the_thresholds_of_the_manual, quantities_and_certificates_are_read, random_objects_survive_the_editor]
+def problems_lead_to_their_remedies(_: Shop, page: Page) -> None:
+    for kind, label, place in (("Backup", "Old backup", "#/backups"), ("Upgrade", "Upgrade failed", "#/upgrade"), ("Node", "DiskPressure", "/x/disk"),
+                               ("Node", "Process failed", "/x/logs"), ("Pod", "ImagePullBackOff", "/x/details"),
+                               ("Node", "No recovery passphrase", "#/create/configuration")):
+        link = evaluate(page, "model.remedyOf", {"label": label, "object": {"kind": kind, "name": "x"}})["href"]
+        same((label, link[-len(place):]), (label, place))
+    page.go(link[2:])
+    page.click("Dry run")
+    page.row("NodeConfiguration", "Valid")
+    page.select_yaml().send_keys(Keys.BACKSPACE)
+
+
+STEPS = [problems_lead_to_their_remedies,
+         problems_begin_at_the_thresholds_of_the_manual, quantities_and_certificates_are_read, random_objects_survive_the_editor]

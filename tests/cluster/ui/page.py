@@ -1,5 +1,8 @@
 """The web console in Chromium, used as a person would: by the text of links, buttons and labels."""
 
+import os
+import time
+from pathlib import Path
 from typing import Any
 
 from selenium.common import exceptions
@@ -12,6 +15,10 @@ from waiting import retry
 # The page changes between finding an element and using it.
 MOVED = (exceptions.StaleElementReferenceException, exceptions.ElementClickInterceptedException)
 SCOPE = "(document.querySelector('dialog[open]') ?? document)"
+CLIPBOARD = """const [target, type, text] = arguments, clipboardData = new DataTransfer();
+    clipboardData.setData('text/plain', text);
+    target.dispatchEvent(new ClipboardEvent(type, {clipboardData, bubbles: true, cancelable: true}));
+    return clipboardData.getData('text/plain')"""
 
 
 class Page(Browser):
@@ -61,6 +68,21 @@ class Page(Browser):
         self.run("arguments[0].focus(); arguments[0].select()", self.field(label))
         self.driver.execute_cdp_cmd("Input.insertText", {"text": text})
 
+    def select_yaml(self) -> Any:
+        editor = self.until("return document.querySelector('.editor:not([hidden]) .cm-content:not([aria-readonly])')")
+        editor.send_keys(Keys.CONTROL, "a")
+        return editor
+
+    def yaml(self) -> str:
+        """By copying, because the editor renders only the visible lines."""
+        return str(self.run(CLIPBOARD, self.select_yaml(), "copy", ""))
+
+    def paste_yaml(self, text: str) -> None:
+        self.run(CLIPBOARD, self.select_yaml(), "paste", text)
+
+    def upload(self, *files: Path) -> None:
+        self.until("return document.querySelector('[type=file]')").send_keys("\n".join(map(str, files)))
+
     def choose(self, label: str, option: str) -> None:
         self.until("return [...arguments[0].options].find(o => o.text === arguments[1])", self.field(label, "select"), option).click()
 
@@ -81,6 +103,25 @@ class Page(Browser):
         self.shows(at="dialog[open]")
         self.click(verb)
         self.loses("", at="dialog")
+
+    def refused(self, action: str, verb: str, error: str, close: bool = True) -> None:
+        self.click(action)
+        self.shows(at="dialog[open]")
+        self.click(verb)
+        self.shows(error, at="dialog [role=alert]")
+        if close:
+            self.confirm("Cancel")
+
+    def capture(self, path: Path) -> None:
+        for variant, width, scheme in (("phone", 390, "light"), ("dark", 1280, "dark"), ("light", 1280, "light")):
+            self.emulate(width, 800, scheme)
+            self.settle()
+            time.sleep(0.3)
+            self.driver.save_screenshot(f"{path}-{variant}.png")
+
+    def picture(self, name: str) -> None:
+        if directory := os.environ.get("SCREENSHOTS"):
+            self.capture(Path(directory, name))
 
     def emulate(self, width: int, height: int, scheme: str = "light") -> None:
         self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})

@@ -12,14 +12,6 @@ from page import Page
 from shop import VIEWS, WEB, Shop
 
 
-def capture(page: Page, path: Path) -> None:
-    for variant, width, scheme in (("phone", 390, "light"), ("dark", 1280, "dark"), ("light", 1280, "light")):
-        page.emulate(width, 800, scheme)
-        page.settle()
-        time.sleep(0.3)
-        page.driver.save_screenshot(f"{path}-{variant}.png")
-
-
 def capture_all(page: Page, directory: Path) -> None:
     for name, path in VIEWS.items():
         page.go(path)
@@ -27,21 +19,21 @@ def capture_all(page: Page, directory: Path) -> None:
             page.click("Connect")
             page.shows("Connected")
             page.press("ls -l /\n")
-        capture(page, directory / name)
+        page.capture(directory / name)
     page.go(VIEWS["node"])
     page.click("Drain")
-    capture(page, directory / "drain")
+    page.capture(directory / "drain")
     page.go("nodes")
     page.click("Add a node")
     page.click("Create token")
-    capture(page, directory / "add-node")
+    page.capture(directory / "add-node")
     page.go(WEB + "/yaml")
     page.click("Edit")
-    page.fill("YAML", page.field("YAML").get_property("value").replace("cpu: 100m", "cpu: 0.25"))
+    page.paste_yaml(page.yaml().replace("cpu: 100m", "cpu: 0.25"))
     page.click("Review changes")
-    capture(page, directory / "diff")
+    page.capture(directory / "diff")
     page.click("Log out")
-    capture(page, directory / "login")
+    page.capture(directory / "login")
 
 
 def main(directory: str, minutes: str = "0") -> int:

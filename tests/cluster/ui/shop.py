@@ -1,7 +1,6 @@
 """Three control plane nodes behind a virtual IP that run shop.yaml, a fourth machine that is off, and a browser."""
 
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -13,13 +12,14 @@ import pages
 from control import KEELSON, expect
 from host_node import wait_kubelets
 from page import Page
-from waiting import retry
+from waiting import retry, until
 
 GUIDE = "docs/operate/web-console.md"
 VIRTUAL_IP = f"{hosts.NETWORK}.100"
 MACHINE = "machine.keelson.dev/v1alpha1"
 DATABASE, WEB = "object/-/Pod/shop/db-0", "object/apps/Deployment/shop/web"
-VIEWS = {"overview": "", **{name: name for name in ("nodes", "workloads", "pods", "network", "volumes", "events", "costs", "resources")},
+VIEWS = {"overview": "", **{name: name for name in ("nodes", "workloads", "pods", "network", "volumes", "events", "costs", "resources",
+                                                    "backups", "upgrade", "search", "create")},
          "node": "object/-/Node/-/node1", "hardware": "object/-/Node/-/node1/hardware", "node-logs": "object/-/Node/-/node1/logs",
          "deployment": WEB, "yaml": WEB + "/yaml", "pod": DATABASE, "logs": DATABASE + "/logs", "terminal": DATABASE + "/terminal",
          "list": "object/-/Service", "namespace": "object/-/Namespace/-/shop"}
@@ -80,11 +80,26 @@ class Shop(hosts.Hosts):
         self.page.shows("Overview", at="h1")
         return link
 
-    def downloaded(self, button: str, name: str) -> str:
+    def log_in_with(self, name: str, rights: dict[str, str]) -> None:
+        """As a new service account. rights: by verbs, resources as RESOURCE.GROUP; both separated by spaces."""
+        rbac = "rbac.authorization.k8s.io/v1"
+        self.create("v1", "ServiceAccount", name)
+        self.create(rbac, "ClusterRole", name, rules=[{"verbs": verbs.split(), "resources": [one.partition(".")[0]], "apiGroups": [one.partition(".")[2]]}
+                                                      for verbs, resources in rights.items() for one in resources.split()])
+        self.create(rbac, "ClusterRoleBinding", name, roleRef={"kind": "ClusterRole", "name": name},
+                    subjects=[{"kind": "ServiceAccount", "name": name, "namespace": "shop"}])
+        self.page.click("Log out")
+        self.page.fill("Or paste a token", self.k("create", "token", name).strip())
+        self.page.click("Log in")
+        self.page.shows(name, at=".user")
+
+    def download(self, button: str, pattern: str) -> Path:
         self.page.driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": self.dir})
         self.page.click(button)
-        retry(lambda: expect(os.path.getsize(Path(self.dir, name)), f"{name} is empty"))
-        return Path(self.dir, name).read_text()
+        return until(lambda: [path for path in Path(self.dir).glob(pattern) if path.stat().st_size], what=pattern)[0]
+
+    def downloaded(self, button: str, name: str) -> str:
+        return self.download(button, name).read_text()
 
     def down(self) -> None:
         if hasattr(self, "page"):

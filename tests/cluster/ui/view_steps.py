@@ -5,10 +5,11 @@ import re
 from control import expect
 from page import Page
 from pods import same
-from shop import MACHINE, VIEWS, Shop
+from shop import VIEWS, Shop
 from waiting import retry
 
 PROBLEM = "[aria-label=problems] tr"
+FIRST_VIEW_BYTES = 35_900  # of scripts and styles, compressed
 
 
 def the_overview_says_what_is_wrong_since_when_and_why(shop: Shop, page: Page) -> None:
@@ -19,14 +20,28 @@ def the_overview_says_what_is_wrong_since_when_and_why(shop: Shop, page: Page) -
     page.shows("CrashLoopBackOff", "exited with code 3", at=PROBLEM)
     shop.api().delete("backups.machine.keelson.dev", "default")
     page.shows("No backup", at=PROBLEM)
-    shop.create(MACHINE, "Backup", "first", spec={"plain": True})
+    page.click("Take a backup")
+    page.shows("No backups")
+    page.click("Take a backup")
+    page.confirm("Back up")
+    page.row("backup-", "Ready")
+    page.go("")
+    page.settle()
     page.loses("No backup", at=PROBLEM)
     shop.create("v1", "PersistentVolumeClaim", "typo", spec={"storageClassName": "absent", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}})
     page.shows("PersistentVolumeClaim shop/typo", "absent", at=PROBLEM)
-    page.click("Pod shop/checkout-*")
-    page.click("Logs")
+    page.click("Read the log")
     page.choose("Run", "Previous")
     page.shows("cannot reach the payment service", at="pre")
+
+
+def the_first_view_loads_only_what_it_shows(_: Shop, page: Page) -> None:
+    page.go("")
+    page.driver.execute_cdp_cmd("Network.clearBrowserCache", {})
+    page.driver.refresh()
+    page.settle()
+    files = dict(page.run(r"return performance.getEntries().filter(e => /\.(js|css)$/.test(e.name)).map(e => [e.name, e.encodedBodySize])"))
+    expect(len(files) == 3 and all(files.values()) and sum(files.values()) <= FIRST_VIEW_BYTES, files)
 
 
 def the_broken_link_of_each_route_is_marked(shop: Shop, page: Page) -> None:
@@ -135,6 +150,7 @@ def pods_events_volumes_and_costs_are_shown(shop: Shop, page: Page) -> None:
     page.shows("Memory", "peak", at=".chart")
 
 
-STEPS = [the_overview_says_what_is_wrong_since_when_and_why, the_broken_link_of_each_route_is_marked, a_long_list_is_paged_filtered_sorted_and_live,
+STEPS = [the_first_view_loads_only_what_it_shows,
+         the_overview_says_what_is_wrong_since_when_and_why, the_broken_link_of_each_route_is_marked, a_long_list_is_paged_filtered_sorted_and_live,
          details_show_secret_values_on_request_and_only_own_events, the_log_of_a_pod_that_is_initializing_is_that_of_its_init_container,
          every_view_loads_and_fits_a_phone, a_node_shows_graphs_hardware_and_its_log, pods_events_volumes_and_costs_are_shown]

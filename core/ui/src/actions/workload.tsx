@@ -5,6 +5,9 @@ import { now, request } from "../api/client";
 import { pathOf, type Subject } from "../api/resources";
 import type { Workload } from "../api/types";
 import { Action, Confirm } from "../components/dialog";
+import { lazy } from "../components/lazy";
+
+const RollBackForm = lazy(() => import("./roll-back"));
 
 function ScaleForm({ resource, object: { metadata, spec } }: Subject<Workload>): VNode {
   const [replicas, setReplicas] = useState(String(spec.replicas ?? 1));
@@ -73,6 +76,14 @@ export function Restart({ resource, object: { metadata, spec } }: Subject<Worklo
       <Confirm verb="Restart" destructive disabled={Boolean(obstacle)} run={restart}>
         <p>{obstacle || "Its pods are replaced, as in a rollout."}</p>
       </Confirm>
+    </Action>
+  );
+}
+
+export function RollBack(subject: Subject<Workload>): VNode {
+  return (
+    <Action label="Roll back" title={`Roll back ${subject.object.metadata.name}`}>
+      <RollBackForm {...subject} />
     </Action>
   );
 }

@@ -38,8 +38,9 @@ export type Query = Record<string, string | number | boolean | undefined>;
 export interface RequestOptions {
   method?: "POST" | "PUT" | "PATCH" | "DELETE";
   query?: Query;
-  /** A value, or JSON text. With PATCH, a merge patch. */
-  body?: object | string;
+  /** A value, JSON text or bytes. With PATCH, a merge patch by default. */
+  body?: object | string | Blob;
+  contentType?: string;
   accept?: string;
   /** In place of the session's token. */
   bearer?: string;
@@ -75,15 +76,16 @@ export async function request(path: string, options: RequestOptions = {}): Promi
     Accept: options.accept ?? "application/json, */*",
     Authorization: `Bearer ${bearer}`,
   });
-  if (body)
-    headers.set("Content-Type", method === "PATCH" ? "application/merge-patch+json" : "application/json");
-  const fieldManager = method && method !== "DELETE" ? "keelson-ui" : undefined;
+  const isJson = body && !(body instanceof Blob);
+  const subtype = !isJson ? "octet-stream" : method === "PATCH" ? "merge-patch+json" : "json";
+  if (body) headers.set("Content-Type", options.contentType ?? `application/${subtype}`);
+  const fieldManager = isJson && method !== "DELETE" ? "keelson-ui" : undefined;
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), options.timeoutMs ?? TIMEOUT_MS);
   const response = await fetch(withQuery(path, { ...options.query, fieldManager }), {
     method,
     headers,
-    body: typeof body === "object" ? JSON.stringify(body) : body,
+    body: typeof body === "string" || body instanceof Blob ? body : JSON.stringify(body),
     signal: signal ? AbortSignal.any([signal, timeout.signal]) : timeout.signal,
     cache: "no-store",
     redirect: "error",

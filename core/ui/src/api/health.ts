@@ -23,7 +23,7 @@ async function check(signal: AbortSignal): Promise<Omit<Outage, "since"> | undef
     if (code === 0)
       return {
         title: "Reconnecting",
-        detail: `${message} If you accepted a certificate warning, reload the page: the certificate changes with each restart. If the node stays down, use another one's address.`,
+        detail: `${message} If another node has taken over the address, reload the page to accept its certificate. If the node stays down, use another one's address.`,
       };
     if (code < 500) return undefined;
     if (message.includes("[-]store-space"))

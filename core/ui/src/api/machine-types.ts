@@ -48,7 +48,17 @@ interface UpgradeStatus extends Progress {
 }
 
 export interface Upgrade extends KubeObject<UpgradeStatus> {
-  spec: { version: string };
+  spec: { version: string; image?: string; allowQuorumLoss?: boolean };
+}
+
+interface BackupStatus extends Progress {
+  nextTime: string;
+  files: { name: string; time: string; sizeBytes: number }[];
+  s3: Progress;
+}
+
+export interface Backup extends KubeObject<BackupStatus> {
+  spec?: { schedule?: string; suspend?: boolean; plain?: boolean };
 }
 
 export interface ClientCertificate extends KubeObject {

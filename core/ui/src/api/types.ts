@@ -44,11 +44,54 @@ export interface Selector {
   matchExpressions?: { key: string; operator: string; values?: string[] }[];
 }
 
+export interface Probe {
+  httpGet?: { scheme: string; host?: string; port: number | string; path?: string };
+  tcpSocket?: { host?: string; port: number | string };
+  grpc?: { port: number; service?: string };
+  exec?: { command?: string[] };
+  initialDelaySeconds?: number;
+  periodSeconds: number;
+  timeoutSeconds: number;
+  failureThreshold: number;
+}
+
+export interface EnvVar {
+  name: string;
+  value?: string;
+  valueFrom?: {
+    secretKeyRef?: { name: string; key: string };
+    configMapKeyRef?: { name: string; key: string };
+    fileKeyRef?: { volumeName: string; path: string; key: string };
+    fieldRef?: { fieldPath: string };
+    resourceFieldRef?: { resource: string };
+  };
+}
+
 export interface Container {
   name: string;
   image?: string;
   restartPolicy?: string;
   resources?: { requests?: Labels; limits?: Labels };
+  command?: string[];
+  args?: string[];
+  ports?: { name?: string; containerPort: number; protocol: string; hostPort?: number }[];
+  env?: EnvVar[];
+  envFrom?: { prefix?: string; secretRef?: { name: string }; configMapRef?: { name: string } }[];
+  volumeMounts?: {
+    name: string;
+    mountPath: string;
+    readOnly?: boolean;
+    subPath?: string;
+    subPathExpr?: string;
+  }[];
+  volumeDevices?: { name: string; devicePath: string }[];
+  startupProbe?: Probe;
+  readinessProbe?: Probe;
+  livenessProbe?: Probe;
+}
+
+export interface PodMetrics extends KubeObject {
+  containers?: { usage: Labels }[];
 }
 
 export interface ContainerState {
@@ -88,6 +131,9 @@ export interface Pod extends KubeObject<PodStatus> {
       emptyDir?: object;
       ephemeral?: object;
       persistentVolumeClaim?: { claimName: string };
+      configMap?: { name: string };
+      secret?: { secretName: string };
+      hostPath?: { path: string };
     }[];
   };
 }
@@ -115,8 +161,8 @@ export interface Workload extends KubeObject<WorkloadStatus> {
     schedule?: string;
     selector?: Selector;
     updateStrategy?: { type?: string; rollingUpdate?: { partition?: number } };
-    template?: { spec: Pod["spec"] };
-    jobTemplate?: { spec: Workload["spec"] };
+    template?: { metadata?: { labels?: Labels }; spec: Pod["spec"] };
+    jobTemplate?: { metadata?: { labels?: Labels; annotations?: Labels }; spec: Workload["spec"] };
   };
 }
 
@@ -147,6 +193,10 @@ export interface KubeEvent extends KubeObject {
 
 export interface Claim extends KubeObject<{ phase: string; capacity: Labels }> {
   spec: { storageClassName?: string; volumeName?: string; resources?: { requests?: Labels } };
+}
+
+export interface Volume extends KubeObject<{ phase: string }> {
+  spec: { local?: { path: string }; claimRef?: { namespace: string; name: string } };
 }
 
 interface LoadBalanced {

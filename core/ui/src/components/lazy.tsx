@@ -1,4 +1,4 @@
-// Components whose libraries are downloaded on first use. Each imports the shell, so that the bundler
+// Components that are downloaded on first use. Each imports the shell, so that the bundler
 // puts all shared code into one file instead of one for each combination of users.
 import type { FunctionComponent } from "preact";
 import { useLoad } from "../api/hooks";

@@ -184,7 +184,9 @@ export function ObjectTable<T extends KubeObject>({
     <Table<T>
       {...rest}
       rows={rows.toSorted(compareNames)}
-      rowKey={({ kind, metadata }) => `${kind}/${metadata.namespace}/${metadata.name}`}
+      rowKey={({ apiVersion, kind, metadata }) =>
+        `${apiVersion}/${kind}/${metadata.namespace}/${metadata.name}`
+      }
       columns={[
         {
           title: "Name",

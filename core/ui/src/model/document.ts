@@ -1,5 +1,5 @@
 // An object as the editor holds it. Maps and bigints keep every key and every 64-bit integer intact.
-import { Document, parse, type ScalarTag, type SchemaOptions, visit } from "yaml";
+import { Document, parse, parseAllDocuments, type ScalarTag, type SchemaOptions, visit } from "yaml";
 
 export type Value = null | boolean | number | bigint | string | Value[] | Mapping;
 export type Mapping = Map<string, Value>;
@@ -23,11 +23,29 @@ const KUBECTL_SCHEMA: SchemaOptions = {
   ],
 };
 
+const READ_OPTIONS = { ...KUBECTL_SCHEMA, merge: true, intAsBigInt: true, mapAsMap: true };
+
 /** Reads YAML or JSON. The message of a syntax error has its position. */
 export function parseDocument(text: string): Mapping {
-  const value: unknown = parse(text, { ...KUBECTL_SCHEMA, merge: true, intAsBigInt: true, mapAsMap: true });
+  const value: unknown = parse(text, READ_OPTIONS);
   if (!(value instanceof Map)) throw new Error("The text is not a YAML mapping.");
   return value;
+}
+
+/** The objects of all documents, with the items of a List in its place. */
+export function parseManifests(text: string): Mapping[] {
+  const manifests = parseAllDocuments(text, READ_OPTIONS).flatMap((document, index) => {
+    if (document.errors[0]) throw document.errors[0];
+    const value: Value = document.toJS(READ_OPTIONS);
+    if (value === null) return [];
+    const items = value instanceof Map && String(value.get("kind")).endsWith("List") && value.get("items");
+    const objects = Array.isArray(items) ? items : [value];
+    if (!objects.every((object) => object instanceof Map))
+      throw new Error(`Document ${index + 1} is not a YAML mapping.`);
+    return objects;
+  });
+  if (!manifests.length) throw new Error("The text has no objects.");
+  return manifests;
 }
 
 export function mappingAt(mapping: Mapping, key: string): Mapping {

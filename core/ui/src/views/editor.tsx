@@ -8,6 +8,7 @@ import { pathOf, type Subject } from "../api/resources";
 import { Failure, LoadErrors, Notice, Placeholder, Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { Diff } from "../components/diff";
+import { YamlEditor } from "../components/yaml-editor";
 import { type Mapping, parseDocument, toYaml } from "../model/document";
 import { type Draft, drafts, dropDraft, keepDraft } from "../model/drafts";
 import { referenceTo } from "../router";
@@ -39,13 +40,13 @@ function DraftEditor({
   finish(saved: boolean): void;
 }): VNode {
   const [review, setReview] = useState<Review>();
-  const area = useRef<HTMLTextAreaElement>(null);
+  const [text, setText] = useState(draft.text);
   const back = useRef<HTMLButtonElement>(null);
   const task = useTask();
   // After a review the focus is on Back, so that pressing Enter twice saves nothing.
-  useLayoutEffect(() => (review ? back : area).current?.focus(), [review]);
+  useLayoutEffect(() => review && back.current?.focus(), [review]);
   const check = async (signal: AbortSignal): Promise<void> =>
-    setReview(await submit(path, draft.base, parseDocument(draft.text), true, signal));
+    setReview(await submit(path, draft.base, parseDocument(text), true, signal));
   const save = async ({ current, merged }: Review, signal: AbortSignal): Promise<void> => {
     const outcome = await submit(path, current, merged, false, signal);
     if (outcome.conflicts.length) setReview(outcome);
@@ -53,18 +54,14 @@ function DraftEditor({
   };
   return (
     <>
-      <textarea
-        ref={area}
-        class="code pane"
-        aria-label="YAML"
+      <YamlEditor
+        text={text}
         hidden={Boolean(review)}
         readOnly={task.busy}
-        wrap="off"
-        spellcheck={false}
-        autocapitalize="off"
-        autocomplete="off"
-        defaultValue={draft.text}
-        onInput={(event) => keepDraft(path, Object.assign(draft, { text: event.currentTarget.value }))}
+        onChange={(next) => {
+          setText(next);
+          keepDraft(path, { ...draft, text: next });
+        }}
       />
       {review && <ReviewResult {...review} />}
       <Failure error={task.error} />
@@ -109,7 +106,7 @@ function Viewer({ resource, object, edit }: Subject & { edit(draft: Draft): void
   return (
     <>
       <LoadErrors sources={[loaded]} />
-      <textarea class="code pane" aria-label="YAML" readOnly wrap="off" spellcheck={false} value={text} />
+      <YamlEditor text={text} readOnly />
       {resource.verbs?.includes("update") && (
         <div class="controls">
           <button

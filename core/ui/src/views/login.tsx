@@ -24,7 +24,7 @@ export function Login(): VNode {
         {message && <Notice severity="warning">{message}</Notice>}
         <p>Run this where you use kubectl, and open the link that it prints:</p>
         <pre class="code">keelson ui</pre>
-        <p>Without that program, run this and paste its output below:</p>
+        <p>With kubectl alone, open the link in the output of this:</p>
         <pre class="code">echo 0 | kubectl create --raw /console/code -f -</pre>
         <form class="stack" onSubmit={submit}>
           <label class="field">

@@ -8,9 +8,9 @@ import type { KubeNode, Pod } from "../api/types";
 import { Failure, LoadErrors, Select } from "../components/basics";
 import { download } from "../components/download";
 import { containerStatus } from "../model/state";
-import { useContainer } from "./pods";
+import { useContainer } from "./pod";
 
-const TAIL_LINES = 1000;
+export const TAIL_LINES = 1000;
 const MAX_CHARACTERS = 200_000;
 const RENDER_MS = 200;
 const REFRESH_MS = 3000;
@@ -18,7 +18,7 @@ const ESCAPE = "\u001b";
 const COLOR_CODES = new RegExp(`${ESCAPE}\\[[0-9;]*[mK]`, "g");
 
 /** After a lost connection it reads the tail again, so that no line is missing or doubled. */
-function useFollowedLog(path: string, follow: boolean, containerID = ""): Loaded<string> {
+export function useFollowedLog(path: string, follow: boolean, containerID = ""): Loaded<string> {
   const [state, setState] = useState<{ path: string; data?: string; error?: ApiError }>();
   useEffect(() => {
     const stopper = new AbortController();
@@ -56,17 +56,19 @@ function useFollowedLog(path: string, follow: boolean, containerID = ""): Loaded
   return state?.path === path ? { ...state, loading: false } : { loading: true };
 }
 
-/** path: of the whole log. */
-function LogView({
+/** path: of the whole log; with readAll, any text that tells it from others. */
+export function LogView({
   log,
   path,
   name,
   children,
+  readAll = async (signal) => (await request(path, { signal })).blob(),
 }: {
   log: Loaded<string>;
   path: string;
   name: string;
   children: ComponentChildren;
+  readAll?(signal: AbortSignal): Promise<BlobPart>;
 }): VNode {
   const box = useRef<HTMLPreElement>(null);
   const [filter, setFilter] = useState("");
@@ -91,8 +93,7 @@ function LogView({
     document.addEventListener("selectionchange", pauseOrFollow);
     return () => document.removeEventListener("selectionchange", pauseOrFollow);
   });
-  const save = async (signal: AbortSignal): Promise<void> =>
-    download(`${name}.log`, await (await request(path, { signal })).blob());
+  const save = async (signal: AbortSignal): Promise<void> => download(`${name}.log`, await readAll(signal));
   return (
     <>
       <div class="controls">

@@ -1,9 +1,11 @@
 // The page of one object of any kind. Some kinds add a summary, tabs and actions.
+import "./shell"; // see components/lazy.tsx
 import type { FunctionComponent, VNode } from "preact";
 import { useRef } from "preact/hooks";
+import { RunNow, Suspend } from "../actions/cron-job";
 import { Delete } from "../actions/delete";
 import { Cordon, Drain, Reboot } from "../actions/node";
-import { Pause, Restart, Scale } from "../actions/workload";
+import { Pause, Restart, RollBack, Scale } from "../actions/workload";
 import { useWatch } from "../api/hooks";
 import { namespaceUsages, type Resource, type Subject } from "../api/resources";
 import type { Condition, KubeObject } from "../api/types";
@@ -12,14 +14,17 @@ import { lazy } from "../components/lazy";
 import { Table, timeColumn } from "../components/table";
 import { join, labelPairs } from "../model/format";
 import { groupOf, objectHref, referenceTo } from "../router";
+import { ContainerSetups } from "./container";
 import { DataSummary } from "./data";
+import { NodeDisk } from "./disk";
 import { ObjectEvents } from "./events";
 import { NodeLog, PodLog } from "./logs";
 import { IngressSummary, ServiceSummary } from "./network";
 import { NodeHardware, NodeSummary } from "./nodes";
-import { PodSummary } from "./pods";
+import { PodSummary } from "./pod";
 import { UsageGraphs } from "./usage";
 import { ClaimSummary } from "./volumes";
+import { WorkloadLog } from "./workload-log";
 import { CronJobSummary, WorkloadSummary } from "./workloads";
 
 const Editor = lazy(() => import("./editor"));
@@ -29,6 +34,8 @@ const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 interface KindView<T = KubeObject> {
   Summary?: FunctionComponent<Subject<T>>;
+  /** Below the events. */
+  Spec?: FunctionComponent<Subject<T>>;
   tabs?: Record<string, FunctionComponent<Subject<T>>>;
   actions?: FunctionComponent<Subject<T>>[];
 }
@@ -38,13 +45,15 @@ function view<T>(parts: KindView<T>): KindView {
   return parts as unknown as KindView;
 }
 
+const WORKLOAD = { Summary: WorkloadSummary, tabs: { Logs: WorkloadLog } };
+
 const KINDS: Record<string, KindView> = {
   "/Node": view({
     Summary: NodeSummary,
-    tabs: { Hardware: NodeHardware, Logs: NodeLog },
+    tabs: { Hardware: NodeHardware, Disk: NodeDisk, Logs: NodeLog },
     actions: [Cordon, Drain, Reboot],
   }),
-  "/Pod": view({ Summary: PodSummary, tabs: { Logs: PodLog, Terminal } }),
+  "/Pod": view({ Summary: PodSummary, Spec: ContainerSetups, tabs: { Logs: PodLog, Terminal } }),
   "/Namespace": {
     Summary: ({ object }) => <UsageGraphs resource={namespaceUsages} name={object.metadata.name} />,
   },
@@ -52,12 +61,12 @@ const KINDS: Record<string, KindView> = {
   "/ConfigMap": view({ Summary: DataSummary }),
   "/Secret": view({ Summary: DataSummary }),
   "/Service": view({ Summary: ServiceSummary }),
-  "apps/DaemonSet": view({ Summary: WorkloadSummary, actions: [Restart] }),
-  "apps/Deployment": view({ Summary: WorkloadSummary, actions: [Scale, Restart, Pause] }),
-  "apps/ReplicaSet": view({ Summary: WorkloadSummary }),
-  "apps/StatefulSet": view({ Summary: WorkloadSummary, actions: [Scale, Restart] }),
-  "batch/CronJob": view({ Summary: CronJobSummary }),
-  "batch/Job": view({ Summary: WorkloadSummary }),
+  "apps/DaemonSet": view({ ...WORKLOAD, actions: [Restart] }),
+  "apps/Deployment": view({ ...WORKLOAD, actions: [Scale, Restart, Pause, RollBack] }),
+  "apps/ReplicaSet": view(WORKLOAD),
+  "apps/StatefulSet": view({ ...WORKLOAD, actions: [Scale, Restart] }),
+  "batch/CronJob": view({ Summary: CronJobSummary, actions: [RunNow, Suspend] }),
+  "batch/Job": view(WORKLOAD),
   "networking.k8s.io/Ingress": view({ Summary: IngressSummary }),
 };
 
@@ -114,7 +123,7 @@ function StatusFields({ object: { status } }: Subject): VNode | null {
 }
 
 function Details(subject: Subject): VNode {
-  const { Summary = StatusFields } = viewOf(subject.resource);
+  const { Summary = StatusFields, Spec } = viewOf(subject.resource);
   const {
     namespace,
     creationTimestamp,
@@ -127,6 +136,7 @@ function Details(subject: Subject): VNode {
     <>
       <Summary {...subject} />
       <ObjectEvents {...subject} />
+      {Spec && <Spec {...subject} />}
       <Conditions {...subject} />
       <Section title="Metadata">
         <Facts
@@ -152,7 +162,7 @@ function Details(subject: Subject): VNode {
   );
 }
 
-export function ObjectPage({
+export default function ObjectPage({
   resource,
   namespace,
   name,

@@ -6,11 +6,13 @@ import { useLoad, useNow, usePoll, useWatch } from "../api/hooks";
 import type { Metric, Usage } from "../api/machine-types";
 import * as api from "../api/resources";
 import type { KubeNode } from "../api/types";
-import { LoadErrors, Meter, Notice, ObjectLink, Page, Section, type Source } from "../components/basics";
+import { LoadErrors, Meter, Notice, Page, Section, type Source } from "../components/basics";
 import { stateColumn, Table, timeColumn } from "../components/table";
 import { formatCpu, HOUR_MS, join, MINUTE_MS, parseQuantity } from "../model/format";
 import * as find from "../model/problems";
+import { remedyOf } from "../model/remedies";
 import { isFinished, isReady } from "../model/state";
+import { objectHref } from "../router";
 import { useStore } from "../store";
 import { EventTable } from "./events";
 import { UpgradeProgress } from "./upgrade";
@@ -65,6 +67,16 @@ function objectText({ object }: find.Problem): string {
   return object.name ? `${object.kind} ${join("/", object.namespace, object.name)}` : `${object.kind}s`;
 }
 
+function objectLink(problem: find.Problem): VNode {
+  const { object } = problem;
+  return <a href={(!object.name && remedyOf(problem).href) || objectHref(object)}>{objectText(problem)}</a>;
+}
+
+function remedyLink(problem: find.Problem): VNode {
+  const { text, href } = remedyOf(problem);
+  return href ? <a href={href}>{text}</a> : <code>{text}</code>;
+}
+
 /** checks: the sources of the problems, by what they cover. */
 function Problems({
   problems,
@@ -97,9 +109,10 @@ function Problems({
               title: "Object",
               style: "text",
               value: objectText,
-              render: (problem) => <ObjectLink to={problem.object}>{objectText(problem)}</ObjectLink>,
+              render: objectLink,
             },
             { title: "Cause", style: "text", value: ({ detail }) => detail },
+            { title: "Remedy", value: (problem) => remedyOf(problem).text, render: remedyLink },
             timeColumn("Since", ({ since }) => since),
           ]}
         />

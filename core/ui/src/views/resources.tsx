@@ -4,9 +4,11 @@ import { useLoad, useWatch } from "../api/hooks";
 import { discover, type Resource } from "../api/resources";
 import type { KubeObject } from "../api/types";
 import { Notice, ObjectLink, Page, Placeholder, Warnings } from "../components/basics";
+import { lazy } from "../components/lazy";
 import { type Column, ObjectTable, Table } from "../components/table";
 import { NONE } from "../router";
-import { ObjectPage } from "./object";
+
+const ObjectPage = lazy(() => import("./object"));
 
 export function Resources(): VNode {
   const discovery = useLoad("", discover);

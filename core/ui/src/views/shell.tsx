@@ -7,6 +7,7 @@ import { namespaces } from "../api/resources";
 import { logOut, userName } from "../api/session";
 import { Age, Notice, Page, Select } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
+import { lazy } from "../components/lazy";
 import { drafts, dropDraft } from "../model/drafts";
 import { href, objectHref, route, selectedNamespace } from "../router";
 import { useStore } from "../store";
@@ -30,7 +31,11 @@ const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: 
     ["volumes", "Volumes", Volumes, /^PersistentVolume(Claim)?$/],
     ["events", "Events", Events],
     ["costs", "Costs", Costs],
+    ["backups", "Backups", lazy(() => import("./backups"))],
+    ["upgrade", "Upgrade", lazy(() => import("./upgrade-start"))],
     ["resources", "Resources", Resources, /./],
+    ["search", "Search", lazy(() => import("./search"))],
+    ["create", "Create", lazy(() => import("./create"))],
   ];
 
 function NamespacePicker(): VNode {
@@ -121,7 +126,10 @@ export function Shell(): VNode {
   const user = useLoad("", () => userName());
   const main = useRef<HTMLElement>(null);
   const page = segments.slice(0, 5).join("/"); // without an object's tab
-  const current = PAGES.find(([, , , kinds]) => kinds?.test(segments[2] ?? ""))?.[0] ?? segments[0];
+  const current =
+    segments[0] === "object"
+      ? PAGES.find(([, , , kinds]) => kinds?.test(segments[2] ?? ""))?.[0]
+      : segments[0];
   const shown = useRef(page);
   useLayoutEffect(() => {
     if (shown.current === page) return;

@@ -1,6 +1,6 @@
 // A terminal in a container. It connects only on request, so that a link cannot run a command.
 import "./shell"; // see components/lazy.tsx
-import "../components/xterm-styles";
+import "../components/adopted-styles";
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal as Xterm } from "@xterm/xterm";
 import type { VNode } from "preact";
@@ -8,7 +8,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Exec } from "../api/exec";
 import { pathOf, pods } from "../api/resources";
 import type { Pod } from "../api/types";
-import { useContainer } from "./pods";
+import { useContainer } from "./pod";
 
 const SHELL = ["sh", "-c", "export TERM=xterm-256color; command -v bash >/dev/null && exec bash; exec sh"];
 /** A WebSocket cannot slow its sender down. */

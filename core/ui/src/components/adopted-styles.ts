@@ -1,5 +1,5 @@
-// xterm.js writes <style> elements and style attributes, which the Content-Security-Policy forbids. Importing
-// this module redirects both to the CSS object model, which only the console's own scripts can reach.
+// xterm.js and CodeMirror write <style> elements or style attributes, which the Content-Security-Policy forbids.
+// Importing this module redirects both to the CSS object model, which only the console's own scripts can reach.
 
 class AdoptedStyle extends HTMLElement {
   private readonly sheet = new CSSStyleSheet();

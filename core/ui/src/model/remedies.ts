@@ -1,0 +1,37 @@
+// Where a problem of the overview is fixed, or its cause is found.
+import { objectHref } from "../router";
+import type { Problem } from "./problems";
+
+/** The first rule that matches "KIND LABEL" applies. Its place is a page or a tab; without one, its text is a command. */
+const RULES: [pattern: RegExp, text: string, place?: string][] = [
+  [/^Backup (No|Old) /, "Take a backup", "#/backups"],
+  [/^Backup /, "Edit the Backup", "yaml"],
+  [/^Node Disk/, "See what fills it", "disk"],
+  [/^Node (Mixed versions|Release)|^Upgrade /, "Go to upgrades", "#/upgrade"],
+  [/^Node No nodes/, "Add a node", "#/nodes"],
+  [/^Node Cordoned/, "Uncordon it", "details"],
+  [/^Node Certificate/, "See its requests", "#/object/certificates.k8s.io/CertificateSigningRequest"],
+  [/^Node (Overheating|Data disk)/, "See the hardware", "hardware"],
+  [/^Node (\w+Pressure|No room)/, "See its pods", "details"],
+  [/^Node (No recovery|Setting|Clock)/, "Configure it", "#/create/configuration"],
+  [/^Node Configuration/, "See the configurations", "#/object/machine.keelson.dev/NodeConfiguration"],
+  [/^Node NotReady/, "See its events", "details"],
+  [/^Member /, "See the nodes", "#/nodes"],
+  [/^NodeConfiguration /, "Edit it", "yaml"],
+  [/^KeyRotation /, "See the rotations", "details"],
+  [/^ClientCertificate /, "keelson access renew"],
+  [/^PersistentVolumeClaim Volume/, "Raise its size", "yaml"],
+  [/^Deployment Rollout/, "Roll it back", "details"],
+  [/^CronJob /, "See its Jobs", "details"],
+  [/^Node |^Job Failed|^Pod (Init:)?(Crash|Restarting|Error|OOM)/, "Read the log", "logs"],
+  [/ Not ready$/, "See its pods", "details"],
+];
+
+export function remedyOf({ object, label }: Problem): { text: string; href?: string } {
+  const [, text, place] = RULES.find(([pattern]) => pattern.test(`${object.kind} ${label}`)) ?? [
+    null,
+    "See its events",
+    "details",
+  ];
+  return { text, href: place && (place.startsWith("#") ? place : objectHref(object, place)) };
+}

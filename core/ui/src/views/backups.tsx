@@ -1,0 +1,155 @@
+// Backups and their files: take, schedule and download.
+import "./shell"; // see components/lazy.tsx
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { now, request, toApiError } from "../api/client";
+import { useWatch } from "../api/hooks";
+import type { Backup } from "../api/machine-types";
+import { backups, pathOf } from "../api/resources";
+import { Page, Section, Select } from "../components/basics";
+import { Action, Confirm } from "../components/dialog";
+import { download } from "../components/download";
+import { Checkbox, TextField } from "../components/fields";
+import { lazy } from "../components/lazy";
+import { ObjectTable, stateColumn, Table } from "../components/table";
+import { formatBytes, formatTime, join, nameSuffix } from "../model/format";
+import type { State } from "../model/state";
+import { href, route } from "../router";
+
+const RestorePage = lazy<object>(() => import("./restore"));
+const SCHEDULES: [string, string][] = [
+  ["", "Once, now"],
+  ["0 * * * *", "Every hour"],
+  ["0 3 * * *", "Every day at 03:00 UTC"],
+];
+
+function TakeForm(): VNode {
+  const [name, setName] = useState(() => `backup-${nameSuffix(now())}`);
+  const [schedule, setSchedule] = useState("");
+  const body = {
+    metadata: { name },
+    spec: { encryptAtRest: true, ...(schedule && { schedule, keep: 7, maxDiskPercent: 10 }) },
+  };
+  return (
+    <Confirm
+      verb={schedule ? "Schedule" : "Back up"}
+      run={() => request(pathOf(backups), { method: "POST", body })}
+    >
+      <TextField label="Name" required value={name} onChange={setName} />
+      <Select label="When" value={schedule} options={SCHEDULES} onChange={setSchedule} />
+      <p>Each control plane node keeps {schedule ? "the last 7 files" : "a file"}.</p>
+    </Confirm>
+  );
+}
+
+function DownloadForm({ backup, file, time }: { backup: Backup; file: string; time: string }): VNode {
+  // Undefined while the file is not known to be in clear text.
+  const [plain, setPlain] = useState(backup.spec?.plain ? false : undefined);
+  const save = async (signal: AbortSignal): Promise<void> => {
+    try {
+      const response = await request(`${pathOf(backups, backup.metadata)}/content`, {
+        query: { file, plain },
+        signal,
+      });
+      download(`${backup.metadata.name}-${time.replace(/[-:]/g, "")}.backup`, await response.blob());
+    } catch (error) {
+      if (!toApiError(error).message.includes("?plain=true")) throw error;
+      setPlain(false);
+      throw new Error("This backup was taken without backup.passphrase, so its download is not encrypted.");
+    }
+  };
+  return (
+    <Confirm verb="Download" disabled={plain === false} run={save}>
+      <p>The file has all objects of {formatTime(time)}. Keep it safe, outside the cluster.</p>
+      {plain !== undefined && (
+        <Checkbox label="Download it with all Secrets in clear text" checked={plain} onChange={setPlain} />
+      )}
+    </Confirm>
+  );
+}
+
+function backupState({ spec, status }: Backup): State {
+  if (status?.s3?.phase === "Failed") return { label: "Upload failed", severity: "error" };
+  const label = spec?.suspend ? "Suspended" : (status?.phase ?? "Waiting");
+  return { label, severity: label === "Ready" ? "ok" : label === "Failed" ? "error" : "neutral" };
+}
+
+function BackupList(): VNode {
+  const list = useWatch(backups);
+  const files = list.items
+    .flatMap((backup) => (backup.status?.files ?? []).map((file) => ({ ...file, backup })))
+    .sort((a, b) => b.time.localeCompare(a.time));
+  return (
+    <Page
+      title="Backups"
+      actions={
+        <>
+          <a class="action" href="#/backups/restore">
+            Restore a file
+          </a>
+          <Action label="Take a backup" title="Take a backup">
+            <TakeForm />
+          </Action>
+        </>
+      }
+    >
+      <p class="muted">
+        A backup has all API objects, but no volume data. Its files are lost with the control plane nodes, so
+        download one regularly.
+      </p>
+      <ObjectTable
+        noun="backups"
+        rows={list.items}
+        sources={[list]}
+        columns={[
+          stateColumn(backupState),
+          { title: "Schedule", value: ({ spec }) => spec?.schedule || "Once" },
+          { title: "Next", value: ({ status }) => status?.nextTime && formatTime(status.nextTime) },
+          {
+            title: "Message",
+            style: "text",
+            value: ({ status }) => join(" ", status?.message, status?.s3?.message),
+          },
+        ]}
+      />
+      {files.length > 0 && (
+        <Section title="Files">
+          <Table
+            noun="files"
+            rows={files}
+            rowKey={({ name }) => name}
+            columns={[
+              { title: "Taken", value: ({ time }) => formatTime(time) },
+              { title: "Backup", style: "text", value: ({ backup }) => backup.metadata.name },
+              {
+                title: "Size",
+                style: "number",
+                value: ({ sizeBytes }) => sizeBytes,
+                render: ({ sizeBytes }) => formatBytes(sizeBytes),
+              },
+              {
+                title: "Actions",
+                style: "number",
+                value: () => undefined,
+                render: ({ backup, name, time }) => (
+                  <>
+                    <Action label="Download" title={`Download ${backup.metadata.name}`}>
+                      <DownloadForm backup={backup} file={name} time={time} />
+                    </Action>{" "}
+                    <a class="action" href={href("backups", "restore", backup.metadata.name, name)}>
+                      Restore
+                    </a>
+                  </>
+                ),
+              },
+            ]}
+          />
+        </Section>
+      )}
+    </Page>
+  );
+}
+
+export default function Backups(): VNode {
+  return route.value[1] === "restore" ? <RestorePage /> : <BackupList />;
+}

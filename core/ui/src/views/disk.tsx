@@ -1,0 +1,125 @@
+// What fills a node's disks, as from `keelson disk usage`.
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { request, requestText } from "../api/client";
+import { useLoad, useWatch } from "../api/hooks";
+import * as api from "../api/resources";
+import type { KubeNode, Pod, Reference, Volume } from "../api/types";
+import { Facts, Meter, ObjectLink, Placeholder, Section } from "../components/basics";
+import { Action, Confirm } from "../components/dialog";
+import { Table } from "../components/table";
+import { formatBytes, join, MINUTE_MS } from "../model/format";
+import { referenceTo } from "../router";
+
+interface Row {
+  kind: string;
+  usedBytes: number;
+  capacityBytes?: number;
+  inodes?: number;
+  path?: string;
+  /** Of an image. */
+  id?: string;
+  names?: string[];
+  loaded?: boolean;
+}
+
+/** The directories of a pod and of its logs end with its UID. */
+function ownerOf({ path }: Row, pods: Pod[], volumes: Volume[]): Reference | undefined {
+  if (!path) return undefined;
+  const volume = volumes.find(({ spec }) => spec.local?.path === path);
+  if (volume?.status?.phase === "Bound" && volume.spec.claimRef)
+    return { ...volume.spec.claimRef, kind: api.claims.kind };
+  const object = volume ?? pods.find(({ metadata: { uid } }) => uid && path.endsWith(uid));
+  return object && referenceTo(object);
+}
+
+export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode {
+  const machine = api.pathOf(api.machines, metadata);
+  const [round, setRound] = useState(0);
+  const usage = useLoad(String(round), async (signal) => {
+    const text = await requestText(`${machine}/diskusage`, {
+      method: "POST",
+      signal,
+      timeoutMs: 10 * MINUTE_MS,
+    });
+    return text
+      .split("\n")
+      .filter(Boolean)
+      .map((line): Row => JSON.parse(line))
+      .sort((a, b) => b.usedBytes - a.usedBytes);
+  });
+  const pods = useWatch(api.pods, { fieldSelector: `spec.nodeName=${metadata.name}` }).items;
+  const volumes = useWatch(api.volumes).items;
+  if (!usage.data) return <Placeholder source={usage} />;
+  const disks = usage.data.filter(({ kind }) => kind === "filesystem");
+  const rows = usage.data
+    .filter((row) => !disks.includes(row))
+    .map((row) => {
+      const owner = ownerOf(row, pods, volumes);
+      return { ...row, owner, name: owner ? join("/", owner.namespace, owner.name) : row.names?.join(" ") };
+    });
+  const removeImage = async (image: string): Promise<void> => {
+    await request(`${machine}/removeimage`, { method: "POST", query: { image } });
+    setRound(round + 1);
+  };
+  return (
+    <>
+      <Facts
+        facts={Object.fromEntries(
+          disks.map((disk) => [
+            disk.path,
+            <Meter key={disk.path} used={disk.usedBytes} capacity={disk.capacityBytes} />,
+          ]),
+        )}
+      />
+      <Section
+        title="Contents"
+        actions={
+          <button type="button" onClick={() => setRound(round + 1)}>
+            Measure again
+          </button>
+        }
+      >
+        <p class="muted">Delete a pod to free its files and logs, or a claim to free its volume.</p>
+        <Table
+          noun="contents"
+          rows={rows}
+          rowKey={({ kind, path, id }) => join(" ", kind, path, id)}
+          columns={[
+            { title: "Kind", value: ({ kind }) => kind },
+            {
+              title: "Used",
+              style: "number",
+              value: ({ usedBytes }) => usedBytes,
+              render: ({ usedBytes }) => formatBytes(usedBytes),
+            },
+            { title: "Inodes", style: "number", value: ({ inodes }) => inodes },
+            {
+              title: "Name",
+              style: "text",
+              value: ({ name }) => name,
+              render: ({ name, owner }) => (owner ? <ObjectLink to={owner}>{name}</ObjectLink> : name),
+            },
+            { title: "Path or ID", style: "text", value: ({ path, id }) => path ?? id?.slice(0, 19) },
+            {
+              title: "Actions",
+              value: () => undefined,
+              render: ({ id, name, loaded }) =>
+                id && (
+                  <Action label="Remove" title={`Remove the image ${name || id}?`}>
+                    <Confirm verb="Remove" destructive run={() => removeImage(id)}>
+                      <p>
+                        {loaded
+                          ? "It came from an archive, which you must load again if a pod needs it."
+                          : "The node pulls it again if a pod needs it."}
+                      </p>
+                    </Confirm>
+                  </Action>
+                ),
+            },
+          ]}
+        />
+      </Section>
+    </>
+  );
+}

@@ -1,0 +1,129 @@
+"""Taking, downloading and restoring backups."""
+
+import hashlib
+import random
+from pathlib import Path
+
+import incidents
+from page import Page
+from pods import same
+from shop import MACHINE, Shop
+from waiting import retry
+
+PASSPHRASE = "correct hörse battery"
+BACKUPS = "backups.machine.keelson.dev"
+LARGE = random.Random(1).randbytes(400_000).hex()
+
+
+def take(page: Page, name: str) -> None:
+    page.go("backups")
+    page.click("Take a backup")
+    page.fill("Name", name)
+    page.confirm("Back up")
+    page.shows(name, at="[aria-label=files]")
+
+
+def check_file(page: Page, path: Path, passphrase: str = "") -> None:
+    page.go("backups")
+    page.click("Restore a file")
+    page.upload(path)
+    page.fill("Passphrase, if it is encrypted", passphrase)
+    page.click("Check")
+
+
+def commit(page: Page) -> None:
+    incidents.expect_restart("control", "control", "control")
+    page.fill("Type restore to confirm", "restore")
+    page.click("Restore")
+    page.shows("Restored.", at=".notice")
+
+
+def mark(shop: Shop, state: str) -> None:
+    retry(lambda: shop.patch("configmap/marker", data={"state": state}))
+
+
+def has_state(shop: Shop, state: str) -> None:
+    data = retry(lambda: shop.get("configmap/marker"))["data"]
+    same((data["state"], data["large"] == LARGE, len(shop.get("secrets")["items"])), (state, True, 600))
+
+
+def a_download_in_clear_text_needs_consent(shop: Shop, page: Page) -> None:
+    shop.create("v1", "ConfigMap", "marker", data={"state": "first", "large": LARGE})  # with the Secrets, several batches
+    for n in range(600):
+        shop.create("v1", "Secret", f"s{n}")
+    take(page, "plain")
+    page.refused("Download", "Download", "not encrypted", close=False)
+    same(page.texts("dialog button[aria-disabled=true]"), ["Download"])
+    page.field("Download it with all Secrets in clear text").click()
+    page.picture("backup-download")
+    shop.shell.script(f"keelson backup --from plain --plain plain.backup; cmp plain.backup {shop.download('Download', 'plain-*.backup')}")
+
+
+def a_stored_backup_is_restored_and_that_is_undone(shop: Shop, page: Page) -> None:
+    mark(shop, "second")
+    shop.create("v1", "PersistentVolume", "newer", spec={"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/mnt/newer"}})
+    page.click("Restore")
+    page.click("Check")
+    page.row("newer", "Not in the backup")
+    same(page.texts("button[aria-disabled=true]"), ["Restore"])
+    page.picture("restore-plan")
+    has_state(shop, "second")
+    commit(page)
+    page.picture("restored")
+    has_state(shop, "first")
+    page.click("before-restore-*")
+    page.click("Check")
+    commit(page)
+    has_state(shop, "second")
+
+
+def an_encrypted_file_is_restored_and_bad_ones_are_refused(shop: Shop, page: Page) -> None:
+    shop.create(MACHINE, "NodeConfiguration", "passphrase", spec={"config": {"backup": {"passphrase": PASSPHRASE}}})
+    retry(lambda: same(shop.get("nodeconfiguration/passphrase")["status"]["phase"], "Applied"), seconds=400)
+    for backup in shop.get(BACKUPS)["items"]:
+        shop.api().delete(BACKUPS, backup["metadata"]["name"])
+    take(page, "secret")
+    page.click("Download")
+    page.shows(at="dialog[open]")
+    file = shop.download("Download", "secret-*.backup")
+    mark(shop, "third")
+    good, bad = file.read_bytes(), Path(shop.dir, "bad.backup")
+    flipped = good[:100_000] + bytes([good[100_000] ^ 1]) + good[100_001:]
+    for content, passphrase, error in (
+            (good, "", "Enter its passphrase"), (good, "wrong", "different passphrase"), (b"kind: Pod", "", "not a backup"),
+            (good[:12] + b"\x09" + good[13:], "", "newer release"), (good[:-100], PASSPHRASE, "corrupt"), (flipped, PASSPHRASE, "corrupt"),
+            (flipped[:-36] + hashlib.sha256(flipped[:-36]).digest() + good[-4:], PASSPHRASE, "corrupt")):
+        bad.write_bytes(content)
+        check_file(page, bad, passphrase)
+        page.shows(error, at="[role=alert]")
+    page.picture("restore-file")
+    has_state(shop, "third")
+    check_file(page, file, PASSPHRASE)
+    commit(page)
+    has_state(shop, "second")
+
+
+def a_backup_is_scheduled(shop: Shop, page: Page) -> None:
+    page.go("backups")
+    page.click("Take a backup")
+    page.fill("Name", "nightly")
+    page.choose("When", "Every day at 03:00 UTC")
+    page.picture("backup-take")
+    page.confirm("Schedule")
+    page.row("nightly", "03:00:00 UTC")
+    same(shop.get(BACKUPS + "/nightly")["spec"]["keep"], 7)
+    page.picture("backups")
+
+
+def who_may_list_backups_can_neither_download_nor_restore(shop: Shop, page: Page) -> None:
+    shop.log_in_with("auditor", {"get list watch": BACKUPS})
+    page.go("backups")
+    page.refused("Download", "Download", "backups/content")
+    check_file(page, next(Path(shop.dir).glob("plain-*.backup")))
+    page.shows("forbidden", "backups/restore", at="[role=alert]")
+    has_state(shop, "second")
+    shop.log_in()
+
+
+STEPS = [a_download_in_clear_text_needs_consent, a_stored_backup_is_restored_and_that_is_undone,
+         an_encrypted_file_is_restored_and_bad_ones_are_refused, a_backup_is_scheduled, who_may_list_backups_can_neither_download_nor_restore]
