@@ -21,18 +21,33 @@ static size_t normalize(struct str text, char ret_text[CODE_BYTES])
     return n;
 }
 
-int page_access_log_in(struct page_access *a, struct str guess, int64_t now_ms, struct err *err)
+/* The client's own, or else the one that ends first. */
+static struct page_pause *find_pause(struct page_access *a, const struct net_addr *client)
+{
+    struct page_pause *first = a->pauses;
+    for (struct page_pause *p = a->pauses; p < a->pauses + PAGE_PAUSES_MAX; p++) {
+        if (net_addr_same_ip(&p->client, client))
+            return p;
+        if (p->until_ms < first->until_ms)
+            first = p;
+    }
+    return first;
+}
+
+int page_access_log_in(struct page_access *a, const struct net_addr *client, struct str guess,
+                       int64_t now_ms, struct err *err)
 {
     char given[CODE_BYTES], code[CODE_BYTES];
     uint8_t random[SHA256_BYTES];
-    if (now_ms < a->paused_until_ms)
+    struct page_pause *pause = find_pause(a, client);
+    if (now_ms < pause->until_ms)
         return err_set(err, E_TOO_MANY, "too many wrong codes: try again in %lld s",
-                       (long long)(a->paused_until_ms - now_ms + 999) / 1000);
+                       (long long)(pause->until_ms - now_ms + 999) / 1000);
     const size_t n = normalize(str_of(a->code), code);
     if (normalize(guess, given) != n || !crypto_equal(given, code, n)) {
         a->wrong_guesses += a->wrong_guesses < PAGE_PROMPT_GUESSES;
         if (a->wrong_guesses == PAGE_PROMPT_GUESSES)
-            a->paused_until_ms = now_ms + PAGE_GUESS_PAUSE_MS;
+            *pause = (struct page_pause){*client, now_ms + PAGE_GUESS_PAUSE_MS};
         return err_set(err, E_UNAUTHORIZED,
                        "wrong code: enter the one that the machine's screen shows now");
     }

@@ -125,7 +125,8 @@ static int serve_page(struct page_request *q, struct err *err)
 static int log_in(struct page_request *q, struct err *err)
 {
     struct page_server *s = q->server;
-    const int rc = page_access_log_in(&s->access, q->token, loop_now_ms(s->env->loop), err);
+    const int rc = page_access_log_in(&s->access, http_request_peer(q->http), q->token,
+                                      loop_now_ms(s->env->loop), err);
     if (rc == -E_UNAUTHORIZED)
         log_client(q, "wrong code");
     if (rc < 0)

@@ -41,7 +41,7 @@ static void try_code(struct arena *a, struct str code)
     struct signed_code verified;
     ASSERT(ca.key || pki_ca_make("ca", NOW_S, &ca, NULL) == 0);
     page_access_init(&access);
-    ASSERT(page_access_log_in(&access, code, 0, NULL) < 0);
+    ASSERT(page_access_log_in(&access, &(struct net_addr){.family = 4}, code, 0, NULL) < 0);
     ASSERT(page_access_check(&access, code, NULL) < 0);
     ASSERT(signed_code_verify(a, code, buf_str(&ca.cert_pem), NOW_S, &verified) < 0);
 }
