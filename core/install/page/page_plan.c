@@ -62,7 +62,7 @@ static int check_purpose(const struct draft *d, struct err *err)
     if (purpose == PAGE_JOIN && !d->given->join_token[0])
         return err_set(err, E_INVALID,
                        "keelson.yaml has no join.token: create the file in the cluster's web "
-                       "console, under Nodes, Add node");
+                       "console, under Nodes, Add a node");
     if (purpose != PAGE_JOIN && has(config, "join"))
         return err_set(err, E_INVALID, "keelson.yaml has join: remove it, or join that cluster");
     if (purpose != PAGE_RESTORE && has(config, "restore"))
@@ -282,6 +282,15 @@ static struct json *selector_of(struct arena *a, const struct json *disk)
     return selector;
 }
 
+/* The installer skips a disk that it has written from the same text (install/target.h), but here
+ * the user has asked to write it again, perhaps with another backup. */
+static void put_unique_comment(struct buf *out)
+{
+    char id[2 * PASSPHRASE_GROUP_BYTES];
+    passphrase_generate(id, 2);
+    buf_printf(out, "# From the setup page, installation %s\n", id);
+}
+
 int page_plan_install(const struct page_plan *p, const struct json *disks, struct str query,
                       struct buf *out_config, struct buf *out_install, struct err *err)
 {
@@ -304,6 +313,7 @@ int page_plan_install(const struct page_plan *p, const struct json *disks, struc
     json_set(&a, install, "disk", selector_of(&a, disk));
     json_set_bool(&a, install, "wipe", erase.p != NULL);
     json_write(out_install, install);
+    put_unique_comment(out_config);
     struct config *scratch = mem_alloc(sizeof *scratch);
     rc = !scratch || a.failed || out_install->failed
              ? err_set(err, E_NOMEM, "out of memory")

@@ -28,7 +28,7 @@ ROUTES = [("GET", "machine"), ("PUT", "backup"), ("POST", "create"), ("POST", "j
 
 class World:
     def __init__(self) -> None:
-        self.token = ""
+        self.token, self.address = "", "127.0.0.1"
         self.installer: Installer | None = None
 
     def boot(self, port: int) -> Installer:
@@ -41,7 +41,8 @@ class World:
 
     def call(self, method: str, path: str, body: str | bytes | None = None, token: str | None = None,
              **headers: str) -> tuple[int, str]:
-        connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=ssl._create_unverified_context(), timeout=DEADLINE)
+        connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=ssl._create_unverified_context(), timeout=DEADLINE,
+                                                 source_address=(self.address, 0))
         token = self.token if token is None else token
         connection.request(method, "/setup/" + path, body, {**({"Authorization": f"Bearer {token}"} if token else {}),
                                                             **{name.replace("_", "-"): value for name, value in headers.items()}})
@@ -89,8 +90,13 @@ def nothing_is_accepted_without_the_code_which_works_once(w: World) -> None:
     w.log_in()
     same([w.call("GET", "machine", token=token)[0] for token in (first, w.token)], [401, 200])
     w.refuses(404, "send keelson.yaml", "GET", FILES[0])
+
+
+def wrong_codes_pause_only_the_logins_of_their_address(w: World) -> None:
     until(lambda: w.call("POST", "session", token="wrong")[0], lambda status: status == 429)
     same(w.call("GET", "machine")[0], 200)
+    w.address = "127.0.0.2"
+    w.log_in()
 
 
 def mistakes_are_refused_with_a_remedy(w: World) -> None:
@@ -131,6 +137,8 @@ def installing_needs_the_downloads_and_erasing_needs_the_disks_name(w: World) ->
         w.refuses(409, "is running", "POST", "create")
         submitted = w.installer.finish()
         same(response.result()[0], 200)
+        pool.submit(w.call, "POST", "install?disk=/dev/nvme0n1")
+        expect(w.installer.finish().config != submitted.config, "the installer would skip a reinstallation with the same settings")
     same((submitted.backup, submitted.install), (None, {"wipe": False, "disk": {
         "path": "/dev/nvme0n1", "size": ">= 500107862016, <= 500107862016", "model": "Fast SSD", "serial": "0012"}}))
     expect(passphrase in submitted.config and "PRIVATE KEY" not in submitted.config, submitted.config)
@@ -144,6 +152,7 @@ if __name__ == "__main__":
     world = World()
     try:
         sys.exit(steps.run([the_screen_names_the_certificate_of_a_confined_process, nothing_is_accepted_without_the_code_which_works_once,
+                            wrong_codes_pause_only_the_logins_of_their_address,
                             mistakes_are_refused_with_a_remedy, the_kubeconfig_has_the_address_of_the_installed_node,
                             installing_needs_the_downloads_and_erasing_needs_the_disks_name], world))
     finally:
