@@ -102,12 +102,16 @@ struct boot_next boot_install_found(struct boot *b, const struct boot_result *r)
 
 struct boot_next boot_install_fetched(struct boot *b, const struct boot_result *r)
 {
-    if (r->rc == 0)
+    if (r->rc == 0 && !r->problem.n)
         return save_config(b, r);
     /* A new lease brings a URL that has been corrected. */
     if (++b->install.failed_fetches % FETCHES_PER_LEASE == 0)
         boot_act(b, BOOT_ACTION_RESTART_PROCESSES)->roles = 1U << ROLE_LEASE;
-    return start_over(b, str_of(r->message));
+    if (r->rc < 0)
+        return start_over(b, str_of(r->message));
+    boot_notify(b, BOOT_NOTICE_INSTALL, LOG_INFO,
+                "to install from a keelson.yaml instead, " STR_FMT, STR_ARG(r->problem));
+    return boot_retry_from(BOOT_INSTALL_FETCHING);
 }
 
 /* It takes precedence over a downloaded file for which no disk is chosen yet. */

@@ -61,7 +61,7 @@ enum boot_step {
 
     /* keep_nodes -> FILE and settings from the ISO, or path: a disk with a node, or nothing. */
     STEP_INSTALL_FIND,
-    STEP_INSTALL_FETCH, /* -> FILE, settings */
+    STEP_INSTALL_FETCH, /* -> FILE and settings, or problem: how to provide a file */
     /* settings, keep_nodes -> details, and problem or path. FILE unless it is installed already.
      * It and STEP_INSTALL_WRITE get a backup from the setup page as their last descriptor. */
     STEP_INSTALL_SELECT,

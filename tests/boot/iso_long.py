@@ -64,7 +64,7 @@ def unconfigured(m: Machine) -> None:
     m.reset_firmware()
     m.switch_on(f"-drive id=cd,file={m.unconfigured},format=raw,if=none,media=cdrom -device qemu-xhci "
                 "-device usb-storage,drive=cd,bootindex=0")
-    m.wait("there is no keelson.yaml: add it to the ISO with keelson config put --image, or set its URL", SLOW)
+    m.wait("keelson.yaml instead, add it to the ISO with keelson config put --image, or set its URL", SLOW)
 
 
 if __name__ == "__main__":

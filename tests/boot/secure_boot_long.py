@@ -159,7 +159,7 @@ def netboot(n: Node) -> None:
     """the signed network boot image starts"""
     n.switch_on(f"-netdev user,id=lan,restrict=on,tftp={n.signed},bootfile=keelson-1-amd64-netboot.efi "
                 "-device virtio-net-pci,netdev=lan,romfile=,bootindex=0")
-    n.wait("there is no keelson.yaml: set its URL", SLOW)
+    n.wait("keelson.yaml instead, set its URL", SLOW)
 
 
 if __name__ == "__main__":

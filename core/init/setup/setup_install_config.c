@@ -150,6 +150,16 @@ static int mount_resolv_conf(struct err *err)
     return disks_bind(HOST_RUN_DIR "/resolv.conf", "/etc/resolv.conf", err);
 }
 
+static int put_no_url(struct setup *s)
+{
+    const char *remedy =
+        install_source_is_iso()
+            ? "add it to the ISO with keelson config put --image, or set its URL in " URL_SOURCES
+            : "set its URL in " URL_SOURCES;
+    step_result_put(s->result, &(struct boot_result){.problem = str_of(remedy)});
+    return 0;
+}
+
 int setup_install_fetch(struct setup *s, struct err *err)
 {
     struct download d = {.setup = s, .err = err};
@@ -159,11 +169,7 @@ int setup_install_fetch(struct setup *s, struct err *err)
     if (!early_cmdline("keelson.config", d.url, sizeof d.url) &&
         file_read(FILE_HERE, INIT_STATE_DIR "/lease/" DHCP_CONFIG_URL_FILE, d.url, sizeof d.url, &n,
                   NULL) < 0)
-        return err_set(
-            err, E_NOT_FOUND,
-            "there is no keelson.yaml: %sset its URL in " URL_SOURCES ". Or use the setup page",
-            install_source_is_iso() ? "add it to the ISO with keelson config put --image, or "
-                                    : "");
+        return put_no_url(s);
     int rc = mount_resolv_conf(err);
     if (rc < 0)
         return rc;

@@ -293,12 +293,13 @@ static void an_installer_downloads_its_file_again_until_a_disk_fits(void **state
 static void start_setup_page(void)
 {
     prepare(BOOT_FROM_ISO, true);
-    fails(STEP_INSTALL_FETCH, "no URL");
+    m.results[STEP_INSTALL_FETCH].problem = STR("set its URL");
     m.results[STEP_INSTALL_SELECT] =
         (struct boot_result){.path = STR("/dev/sda"), .has_file = true};
     SEND(BOOT_EVENT_START);
     SEND(BOOT_EVENT_LEASE, .has_address = true);
     assert_int_equal(m.count[BOOT_ACTION_START_SETUP_PAGE], 1);
+    expect_notice("instead, set its URL");
 }
 
 static void a_submission_overtakes_a_download_and_can_be_corrected(void **state)
