@@ -32,13 +32,16 @@ def make_media(directory: Path, kind: str) -> Path:
 class UefiMachine(Pc):
     supports_secure_boot = False
 
-    def switch_on(self, devices: str) -> None:
+    def switch_on(self, devices: str, bios: bool = False) -> None:
+        """bios: on QEMU's default board, with its legacy BIOS in place of UEFI."""
         self.unplug()
         code, machine = "OVMF_CODE_4M.fd", "q35"
         if self.supports_secure_boot:
             code, machine = "OVMF_CODE_4M.secboot.fd", "q35,smm=on -global driver=cfi.pflash01,property=secure,value=on"
         if not (self.dir / "vars.fd").exists():
             self.reset_firmware()
+        board = "pc" if bios else (f"{machine} -drive if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/{code} "
+                                   "-drive if=pflash,format=raw,file=vars.fd")
         if "-netdev" not in devices:
             devices += (f" -netdev user,id=net0,hostfwd=tcp:127.0.0.1:{self.port}-:6443"
                         " -device virtio-net-pci,netdev=net0,romfile=")
@@ -46,10 +49,8 @@ class UefiMachine(Pc):
         with (self.dir / "console.log").open("wb") as console:
             self.process = subprocess.Popen(
                 f"setpriv --pdeathsig KILL qemu-system-x86_64 -accel {os.environ.get('ACCEL', 'tcg')} "
-                f"-cpu {os.environ['TCG_CPU']} -M {machine} -m 1024 -nodefaults -display none "
-                "-qmp unix:qmp,server=on,wait=off -serial stdio -device virtio-rng-pci "
-                f"-drive if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/{code} "
-                f"-drive if=pflash,format=raw,file=vars.fd {devices}".split(),
+                f"-cpu {os.environ['TCG_CPU']} -M {board} -m 1024 -nodefaults -display none "
+                f"-qmp unix:qmp,server=on,wait=off -serial stdio -device virtio-rng-pci {devices}".split(),
                 cwd=self.dir, stdin=subprocess.PIPE, stdout=console, bufsize=0)
 
     def reset_firmware(self) -> None:

@@ -76,7 +76,7 @@ function ConfigText({ settings, set, required }: Omit<Part, "machine"> & { requi
         value={settings.text}
         onInput={(event) => set("text")(event.currentTarget.value)}
       />
-      {required && <small>Paste the file from the cluster's web console: Nodes, Add node.</small>}
+      {required && <small>Paste the file from the cluster's web console: Nodes, Add a node.</small>}
     </label>
   );
 }

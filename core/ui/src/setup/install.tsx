@@ -38,7 +38,7 @@ function Files({ plan, saved, onSave }: { plan: Plan; saved: string[]; onSave(na
 function Installed({ plan }: { plan: Plan }): VNode {
   return (
     <>
-      <Notice severity="ok">Remove the ISO, so that the machine restarts from {plan.disk.path}.</Notice>
+      <Notice severity="ok">The machine restarts from {plan.disk.path}. You can remove the ISO.</Notice>
       {plan.purpose === "join" && (
         <p>In a minute or two, the node appears under Nodes in the cluster's web console.</p>
       )}
