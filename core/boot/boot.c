@@ -24,6 +24,8 @@ static const struct state {
     [BOOT_NODE_READING_NOCLOUD] = {REGION_NODE, STEP_NOCLOUD_READ, boot_node_nocloud_read},
     [BOOT_NODE_WRITING_NOCLOUD] = {REGION_NODE, STEP_NOCLOUD_WRITE, boot_node_nocloud_written},
     [BOOT_NODE_LOADING] = {REGION_NODE, STEP_LOAD_STATE, boot_node_loaded},
+    [BOOT_NODE_CHECKING_ARGUMENTS] = {REGION_NODE, STEP_ARGUMENTS, boot_node_arguments_checked},
+    [BOOT_NODE_RESTARTING] = {.region = REGION_NODE},
     [BOOT_NODE_FINDING_STORE] = {REGION_NODE, STEP_FIND_STORE, boot_node_store_found},
     [BOOT_NODE_OPENING_BACKUP] = {REGION_NODE, STEP_OPEN_BACKUP, boot_node_backup_opened},
     [BOOT_NODE_RESTORING] = {REGION_NODE, STEP_RESTORE, boot_node_restored},

@@ -48,6 +48,8 @@ enum boot_state {
     BOOT_NODE_READING_NOCLOUD,
     BOOT_NODE_WRITING_NOCLOUD,
     BOOT_NODE_LOADING,
+    BOOT_NODE_CHECKING_ARGUMENTS,
+    BOOT_NODE_RESTARTING, /* into their trial */
     BOOT_NODE_FINDING_STORE,
     BOOT_NODE_OPENING_BACKUP,
     BOOT_NODE_RESTORING,
@@ -215,6 +217,7 @@ struct boot_options {
     const char *disk; /* keelson.disk, or "" */
     bool reinstall;   /* keelson.reinstall */
     bool clock_is_plausible;
+    bool has_new_arguments; /* a trial is about them, not about the release */
 };
 
 enum boot_timer {

@@ -5,6 +5,8 @@
  *    | ^      `--> install.c         |    `--> OPENING_BACKUP --> RESTORING -----^
  *    v |                             `--> FAILED <----'--------------'
  *   READING_NOCLOUD, WRITING_NOCLOUD (if there is no file, but a cidata volume)
+ *
+ * CHECKING_ARGUMENTS follows LOADING. New kernel arguments lead from there to RESTARTING.
  */
 #include "boot/boot_int.h"
 #include "port/credentials.h"
@@ -79,7 +81,20 @@ struct boot_next boot_node_loaded(struct boot *b, const struct boot_result *r)
     if (r->network_changed)
         boot_network_forget(b);
     b->conditions |= BOOT_HAS_LAYERS;
-    return boot_go(BOOT_NODE_FINDING_STORE);
+    /* Without its stored layers, the node does not know which arguments it should have. */
+    return boot_go(problem[0] ? BOOT_NODE_FINDING_STORE : BOOT_NODE_CHECKING_ARGUMENTS);
+}
+
+struct boot_next boot_node_arguments_checked(struct boot *b, const struct boot_result *r)
+{
+    if (r->rc < 0)
+        boot_notify(b, BOOT_NOTICE_CONFIG, LOG_ERR, "kernel.arguments are not in effect: %s",
+                    r->message);
+    if (!r->on_trial)
+        return boot_go(BOOT_NODE_FINDING_STORE);
+    boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: kernel.arguments have changed");
+    boot_power_shut_down(b, true);
+    return boot_go(BOOT_NODE_RESTARTING);
 }
 
 struct boot_next boot_node_restored(struct boot *b, const struct boot_result *r)

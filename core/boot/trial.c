@@ -1,5 +1,5 @@
 /*
- * The trial region: the deadline of a new release's first boot (slots/slots.h).
+ * The trial region: the deadline of the first boot with a new release or new kernel arguments.
  *
  *   UNKNOWN --> NONE --> RUNNING --confirmed, or nothing to return to--> OVER
  *     | `-----------------^ |
@@ -26,7 +26,8 @@ static void stop_guarding(struct boot *b)
 
 static void begin(struct boot *b)
 {
-    boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: this release is on trial");
+    boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: %s on trial",
+                  b->options.has_new_arguments ? "new kernel arguments are" : "this release is");
     set_deadline(b, RELEASE_TRIAL_DEFAULT_S);
     boot_request(b, STEP_TRIAL_WATCHDOG, 0);
 }
@@ -54,8 +55,12 @@ static void roll_back(struct boot *b)
     const char *why = b->notices[BOOT_NOTICE_CONFIG];
     if (!why[0] && !boot_has(b, BOOT_HAS_ADDRESS))
         why = "it got no network address";
-    boot_log(b, LOG_ERR, "release %s did not become healthy during its trial: rolling back",
-             b->options.version);
+    if (b->options.has_new_arguments)
+        boot_log(b, LOG_ERR,
+                 "the node did not become healthy with its new kernel arguments: reverting");
+    else
+        boot_log(b, LOG_ERR, "release %s did not become healthy during its trial: rolling back",
+                 b->options.version);
     if (boot_has(b, BOOT_HAS_STATE))
         boot_act_text(b, BOOT_ACTION_RECORD_TRIAL_END, "timeout %.400s", why)->add_process_status =
             !why[0];

@@ -44,7 +44,10 @@ static const char *reserved(struct str name, const struct json *value)
     } rules[] = {
         {"net/ipv4/ip_forward", "1", "1: pods need forwarding"},
         {"net/ipv4/conf/all/forwarding", "1", "1: pods need forwarding"},
+        {"net/ipv6/conf/all/forwarding", "1", "1: pods need forwarding"},
         {"net/ipv4/conf/all/send_redirects", "0", "0: pods must get no redirects"},
+        {"net/bridge/bridge-nf-call-iptables", "1", "1 or no value: CNI plugins need it"},
+        {"net/bridge/bridge-nf-call-ip6tables", "1", "1 or no value: CNI plugins need it"},
         {"kernel/hung_task_panic", NULL, "no value: the node sets this sysctl during boot"},
         {"kernel/softlockup_panic", NULL, "no value: the node sets this sysctl during boot"},
         {"kernel/modules_disabled", "0", "0: the node loads modules on demand"},
@@ -55,7 +58,11 @@ static const char *reserved(struct str name, const struct json *value)
          "services.conntrack in place of this sysctl"},
     };
     char path[SYSCTL_PATH_BYTES];
-    for (size_t i = 0; sysctl_path(name, path) && i < sizeof rules / sizeof rules[0]; i++)
+    if (!sysctl_path(name, path))
+        return NULL;
+    if (strstr(path, "/conf/keelson0/"))
+        return "no value: the node configures the pod bridge";
+    for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++)
         if (cstr_eq(path + strlen(SYSCTL_DIR), rules[i].path))
             return cstr_eq(json_cstr(value), rules[i].allowed) ? NULL : rules[i].expected;
     return NULL;
@@ -89,6 +96,34 @@ const char *config_check_blocked_modules(struct config_value *v)
                 return "a module that is not also in kernel.modules";
             }
     return NULL;
+}
+
+static const char *join_arguments(struct arena *a, const struct json *list)
+{
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, KERNEL_ARGUMENTS_BYTES + 1);
+    for (const struct json *item = json_first(list); item; item = item->next)
+        for (struct str rest = json_str(item), word; str_split(&rest, ' ', &word);)
+            if (word.n)
+                buf_printf(&text, "%s" STR_FMT, buf_len(&text) ? " " : "", STR_ARG(word));
+    return text.failed ? NULL : arena_strdup(a, buf_cstr(&text));
+}
+
+const char *config_kernel_arguments(struct arena *a, const struct json *tree)
+{
+    return join_arguments(a, json_path(tree, "kernel.arguments"));
+}
+
+const char *config_check_kernel_arguments(struct config_value *v)
+{
+    for (const struct json *item = json_first(v->json); item; item = item->next) {
+        const char *expected = kernel_arguments_check(json_str(item));
+        if (expected) {
+            v->json = item;
+            return expected;
+        }
+    }
+    return join_arguments(v->arena, v->json) ? NULL : KERNEL_ARGUMENTS_LIMIT_TEXT;
 }
 
 static bool same(const struct json *a, const struct json *b)

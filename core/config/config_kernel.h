@@ -11,6 +11,9 @@ bool config_module_options_ok(struct str text);
 bool config_offload_ok(struct str name);
 const char *config_check_sysctl(struct config_value *v);
 const char *config_check_blocked_modules(struct config_value *v);
+const char *config_check_kernel_arguments(struct config_value *v);
+/* kernel.arguments of a tree, separated by single spaces. NULL: out of memory. */
+const char *config_kernel_arguments(struct arena *a, const struct json *tree);
 /* Whether the difference between two trees can keep other machines from reaching this one. */
 bool config_kernel_affects_network(const struct json *before, const struct json *after);
 
@@ -18,6 +21,13 @@ bool config_kernel_affects_network(const struct json *before, const struct json 
 
 #define KERNEL_ROWS                                                                              \
     {"kernel", .type = CONFIG_OBJECT, .check = config_check_blocked_modules},                    \
+        {"kernel.arguments",                                                                     \
+         .type = CONFIG_LIST,                                                                    \
+         .restarts = RESTART(SETUP),                                                             \
+         .check = config_check_kernel_arguments,                                                 \
+         .default_text = "none",                                                                 \
+         .description = "additions to the kernel's command line. A change reboots the node"},    \
+        {"kernel.arguments[]", .type = CONFIG_TEXT},                                             \
         {"kernel.sysctls",                                                                       \
          .type = CONFIG_MAP,                                                                     \
          .restarts = RESTART(SETUP),                                                             \

@@ -176,7 +176,8 @@ static int predict(struct arena *a, const struct json *before, const struct json
     for (const struct config_leaf *l = p.leaves.at; l < p.leaves.at + p.leaves.count; l++)
         if (changes(a, l, json_path(p.old_tree, l->key->path), json_path(p.new.tree, l->key->path),
                     status))
-            roles |= l->restarts;
+            roles |=
+                cstr_eq(l->key->path, "kernel.arguments") ? CONFIGURATION_REBOOTS : l->restarts;
     *ret_roles = roles;
     return 0;
 }

@@ -15,6 +15,7 @@
 #include "init/init_int.h"
 #include "init/machine.h"
 #include "init/network.h"
+#include "init/operations/boot_slots.h"
 #include "kernel-glue/boot/boot_guard.h"
 #include "kernel-glue/boot/button.h"
 #include "kernel-glue/boot/early.h"
@@ -171,12 +172,18 @@ static void restart(void *ctx)
 
 static void operation_done(void *ctx, enum machine_operation operation, struct imsg_in *result)
 {
-    uint64_t seconds;
+    uint64_t seconds, armed;
     switch (operation) {
     case OPERATION_RESET:
     case OPERATION_REBOOT:
+    case OPERATION_ARGUMENTS_REVERT:
     case OPERATION_RELEASE_ACTIVATE: restart(ctx); break;
     case OPERATION_SHUTDOWN: post(ctx, BOOT_EVENT_SHUTDOWN); break;
+    case OPERATION_ARGUMENTS_TRY:
+        if (imsg_get_u64(result, TAG_STEP_FIRST, &armed))
+            restart(ctx);
+        break;
+    case OPERATION_CONFIGURATION_CONFIRM:
     case OPERATION_RELEASE_STATUS:
     case OPERATION_RELEASE_CONFIRM:
         if (imsg_get_u64(result, TAG_STEP_FIRST, &seconds))
@@ -345,6 +352,7 @@ static void prepare_boot(struct init *i)
         .installer_dir = INSTALLER_DIR,
         .disk = i->disk,
         .clock_is_plausible = init_clock_is_plausible(),
+        .has_new_arguments = boot_slots_booted_with() == SLOTS_TRIAL_ARGUMENTS,
     };
     if (install_source_is_memory()) {
         o.medium = install_source_is_iso() ? BOOT_FROM_ISO : BOOT_FROM_NETWORK;

@@ -4,6 +4,7 @@
 #include "drivers/boot/unmount.h"
 #include "drivers/host/host_quota.h"
 #include "init/init_int.h"
+#include "init/operations/kernel_arguments.h"
 #include "init/setup/setup_nocloud.h"
 #include "kernel-glue/boot/disks.h"
 #include "kernel-glue/boot/early.h"
@@ -174,6 +175,15 @@ static void child_done(void *ctx, int rc, const char *message, struct imsg_in *m
     init_event_with(step->owner, step_done(step->id, r), r.rc == 0 ? m : NULL);
 }
 
+/* A node without `kernel:` starts no process for it. */
+static bool is_needed(const struct init *i, enum boot_step step)
+{
+    if (step == STEP_ARGUMENTS)
+        return supervisor_configuration_has_kernel(&i->sup) ||
+               kernel_arguments_are_used(INIT_STATE_DIR);
+    return step != STEP_KERNEL || i->has_kernel_settings;
+}
+
 void init_run_step(struct init *i, const struct boot_action *action)
 {
     struct init_step *step = &i->steps[action->step];
@@ -189,12 +199,13 @@ void init_run_step(struct init *i, const struct boot_action *action)
         run_in_process(i, action, child.fd);
         return;
     }
-    if (step->id == STEP_KERNEL) {
+    if (step->id == STEP_KERNEL || step->id == STEP_ARGUMENTS)
         child.arguments.settings = i->sup.start.settings;
+    if (step->id == STEP_KERNEL) {
         i->kernel_outdated = false;
         i->has_kernel_settings |= supervisor_configuration_has_kernel(&i->sup);
     }
-    const bool needed = step->id != STEP_KERNEL || i->has_kernel_settings;
+    const bool needed = is_needed(i, step->id);
     const int rc = needed ? supervisor_setup(&i->sup, &child) : 0;
     if (step->id == STEP_KERNEL && (rc < 0 || !needed))
         report_kernel(i, rc, "no process can be started");

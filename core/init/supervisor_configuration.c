@@ -297,6 +297,8 @@ static int start_trial(struct supervisor *s, struct imsg_in *result, struct err 
     uint64_t trial_s;
     if (!imsg_get_u64(result, TAG_CONFIG_TRIAL_S, &trial_s))
         return err_set(err, E_INTERNAL, "the configuration: malformed result");
+    if (!trial_s)
+        return 0;
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         enum role_state state = s->roles[id].state;
         running |= (uint32_t)(state == ROLE_RUNNING || state == ROLE_ABSENT) << id;

@@ -25,7 +25,7 @@ struct supervisor;
  * The first descriptor is that of its sources (config/config_sources.h). */
 enum {
     TAG_CONFIG_RESTARTS = TAG_STEP_FIRST + 8, /* roles, by 1 << role_id */
-    TAG_CONFIG_TRIAL_S,
+    TAG_CONFIG_TRIAL_S,                       /* 0: the machine must reboot first */
     TAG_CONFIG_PROBLEM, /* why the stored layers are not used, or the trial is not confirmed */
 };
 

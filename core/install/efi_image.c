@@ -33,7 +33,7 @@ static struct str field_of(struct str rest, struct str prefix)
 int efi_image_parse(struct str file, struct efi_image *ret_image, struct err *err)
 {
     const uint8_t *p = (const uint8_t *)file.p;
-    struct str os_release = STR("");
+    struct str os_release = STR(""), command_line = STR("");
     bool has_kernel = false;
     uint64_t header = has(file, HEADER_OFFSET_AT, 4) ? le_get(p + HEADER_OFFSET_AT, 4) : 0;
     if (!str_starts(file, STR("MZ")) || !has(file, header, HEADER_MIN_BYTES) ||
@@ -48,15 +48,19 @@ int efi_image_parse(struct str file, struct efi_image *ret_image, struct err *er
             return err_set(err, E_SYNTAX, "it is truncated");
         struct str name = str_make(p + at, strnlen(file.p + at, NAME_BYTES));
         has_kernel |= str_is(name, ".linux");
+        const struct str data =
+            str_make(p + le_get(p + at + DATA_AT, 4), le_get(p + at + DATA_SIZE_AT, 4));
         if (str_is(name, ".osrel"))
-            os_release =
-                str_make(p + le_get(p + at + DATA_AT, 4), le_get(p + at + DATA_SIZE_AT, 4));
+            os_release = data;
+        if (str_is(name, ".cmdline"))
+            command_line = str_trim(str_make(data.p, strnlen(data.p, data.n)));
         at += SECTION_BYTES;
     }
     *ret_image = (struct efi_image){
         .is_signed = le_get(p + header + CERTIFICATES_SIZE_AT, 4) != 0,
         .is_keelson = has_kernel && str_is(field_of(os_release, STR("ID=")), "keelson"),
         .version = field_of(os_release, STR("VERSION_ID=")),
+        .command_line = command_line,
     };
     return 0;
 }

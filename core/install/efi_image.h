@@ -7,9 +7,10 @@
 #include "port/crypto.h"
 
 struct efi_image {
-    bool is_signed;     /* it has a certificate table, which is not verified */
-    bool is_keelson;    /* a unified kernel image with ID=keelson */
-    struct str version; /* its VERSION_ID, within the file */
+    bool is_signed;          /* it has a certificate table, which is not verified */
+    bool is_keelson;         /* a unified kernel image with ID=keelson */
+    struct str version;      /* its VERSION_ID, within the file */
+    struct str command_line; /* likewise */
 };
 
 /* -E_SYNTAX: not an EFI program, or truncated. -E_UNSUPPORTED: for another architecture. */

@@ -172,6 +172,14 @@ static const struct operation operations[OPERATION__COUNT] = {
                                    .callers = CALLER(NODE),
                                    .exclusive = true,
                                    .limit_s = 120},
+    [OPERATION_ARGUMENTS_TRY] = {.name = "arguments-try",
+                                 .callers = CALLER(NODE),
+                                 .exclusive = true,
+                                 .limit_s = 120},
+    [OPERATION_ARGUMENTS_REVERT] = {.name = "arguments-revert",
+                                    .callers = CALLER(NODE),
+                                    .exclusive = true,
+                                    .limit_s = 120},
 };
 
 const struct operation *operation_get(uint64_t id)

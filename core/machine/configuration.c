@@ -12,11 +12,15 @@
  * The detour is for a lone control plane node whose addresses change. Any failure starts over.
  * The probe pod counts only if it succeeded before the trial, or no change could pass while it
  * fails.
+ *
+ * New kernel arguments need a reboot before the trial, and another one unless it is confirmed. The
+ * request continues from the record in the boot slots (slots/arguments.h).
  */
 #include "base/limits.h"
 #include "base/str_buffer.h"
 #include "client/node_configuration.h"
 #include "client/trial.h"
+#include "machine/configuration_reboot.h"
 #include "machine/parts.h"
 #include "machine/status_writer.h"
 #include "machine/trial.h"
@@ -35,11 +39,12 @@ struct configuration {
     struct pod_probe probe; /* before the trial */
     struct trial trial;
     bool has_probe_pod;
+    struct configuration_reboot reboot;
 
     /* The latest request */
     char request[ID_BYTES], revision[ID_BYTES], phase[16], message[1024];
     int64_t trial_s;
-    bool tried;
+    bool tried, was_rebooting;
     enum { PODS_UNKNOWN, PODS_WORK, PODS_BROKEN } pods_before;
     int64_t baseline_end_ms;
     char failure[FAILURE_BYTES]; /* during the trial; or "" */
@@ -69,8 +74,32 @@ static void wait_for(struct configuration *c, const char *what, const char *deta
     resume_in(c, RETRY_MS);
 }
 
+static bool arguments_on_trial(const struct configuration *c)
+{
+    return json_path_bool(c->running, "kernelArguments.onTrial", false);
+}
+
+/* The record of this request's reboot, or NULL. */
+static const struct json *own_attempt(const struct configuration *c)
+{
+    const struct json *attempt = json_path(c->running, "kernelArguments.attempt");
+    return str_is(json_path_str(attempt, "request"), c->request) ? attempt : NULL;
+}
+
+/* True if the request cannot end before a reboot, which this starts. */
+static bool revert_arguments(struct configuration *c, const char *why)
+{
+    if (!arguments_on_trial(c))
+        return false;
+    configuration_reboot_revert(&c->reboot, why);
+    resume_in(c, 0);
+    return true;
+}
+
 static void refuse(struct configuration *c, const char *why)
 {
+    if (revert_arguments(c, why))
+        return;
     set_phase(c, "Refused", why);
     machine_agent_event(c->agent, true, "ConfigurationRefused", "configuration refused: %s", why);
     resume_in(c, 0);
@@ -158,15 +187,18 @@ static void tried(void *ctx, const struct operation_result *r)
 {
     struct configuration *c = ctx;
     c->operating = false;
-    c->running = NULL;
     if (r->rc == -E_BUSY || r->rc == -E_UNAVAILABLE) {
         c->tried = false;
         wait_for(c, "", r->message);
     } else if (r->rc < 0) {
         refuse(c, r->message);
     } else {
+        if (json_get(r->body, "kernelArguments"))
+            configuration_reboot_try(&c->reboot, json_path_str(r->body, "kernelArguments"),
+                                     c->request, c->trial_s, c->pods_before == PODS_WORK);
         resume_in(c, 0);
     }
+    c->running = NULL;
 }
 
 static void got_layers(void *ctx, const struct client_reply *r)
@@ -178,14 +210,18 @@ static void got_layers(void *ctx, const struct client_reply *r)
     if (!layers)
         return;
     if (!str_is(json_path_str(layers, "revision"), c->revision)) {
-        set_phase(c, "Superseded", "the NodeConfigurations have changed since the request");
+        static const char why[] = "the NodeConfigurations have changed since the request";
+        if (!revert_arguments(c, why))
+            set_phase(c, "Superseded", why);
         resume_in(c, 0);
-    } else if (r->body.n > OPERATION_JSON_MAX_BYTES - ID_BYTES) {
+    } else if (r->body.n > OPERATION_JSON_MAX_BYTES - 2 * KERNEL_ARGUMENTS_BYTES) {
         refuse(c, "the node's NodeConfigurations exceed 1 MiB together");
     } else if (c->options->control_plane && json_path_bool(layers, "withheld", false)) {
         refuse(c, "secrets of the control plane reach only nodes with the label "
                   "node-role.kubernetes.io/control-plane, which this node lacks");
     } else if (!json_set_i64(&a, layers, "trialSeconds", c->trial_s) ||
+               !json_set_cstr(&a, layers, "kernelArguments",
+                              json_path_cstr(c->running, "kernelArguments.current")) ||
                !json_set_bool(&a, layers, "checksPods", c->pods_before == PODS_WORK)) {
         wait_for(c, "", err_text(E_NOMEM));
     } else {
@@ -264,6 +300,7 @@ static void checked(void *ctx, const struct operation_result *r)
         return;
     const struct trial_options options = {
         .subject = "configuration",
+        .local_api = c->options->control_plane && arguments_on_trial(c),
         .skips_probe = !json_path_bool(c->running, "checksPods", false),
         .done = health_checked,
         .ctx = c,
@@ -305,6 +342,17 @@ static void adopt(struct configuration *c, const struct json *spec, const struct
         return;
     take_request(c, spec);
     set_phase(c, json_path_cstr(status, "phase"), json_path_cstr(status, "message"));
+    c->was_rebooting = cstr_eq(c->phase, "Applying") && node_configuration_is_rebooting(status);
+}
+
+static void continue_after_reboot(struct configuration *c)
+{
+    c->was_rebooting = false;
+    if (!arguments_on_trial(c) || !own_attempt(c))
+        return;
+    c->tried = false;
+    c->pods_before = json_path_bool(own_attempt(c), "checksPods", false) ? PODS_WORK : PODS_BROKEN;
+    set_phase(c, "Applying", "");
 }
 
 static void conclude(struct configuration *c)
@@ -316,9 +364,28 @@ static void conclude(struct configuration *c)
         machine_agent_event(c->agent, false, "ConfigurationApplied", "configuration applied");
         return;
     }
-    set_phase(c, "Reverted", problem[0] ? problem : "the node restarted before it had confirmed");
+    problem = problem[0] ? problem : "the node restarted before it had confirmed";
+    if (revert_arguments(c, problem))
+        return;
+    set_phase(c, "Reverted", problem);
+    const struct json *attempt = own_attempt(c);
+    if (json_get(attempt, "check"))
+        set_phase(c, "Reverted", json_path_cstr(attempt, "check"));
+    else if (json_get(attempt, "message"))
+        str_shorten_format(c->message, sizeof c->message, "kernel.arguments: %s",
+                           json_path_cstr(attempt, "message"));
     machine_agent_event(c->agent, true, "ConfigurationReverted", "configuration reverted: %s",
                         c->message);
+}
+
+static void advance_reboot(struct configuration *c, const struct json *status, bool withdrawn)
+{
+    struct err state = {0};
+    const int rc = configuration_reboot_sync(&c->reboot, status, withdrawn, &state);
+    if (rc < 0)
+        refuse(c, state.text);
+    else
+        set_phase(c, c->reboot.reverts ? "Trial" : "Applying", state.text);
 }
 
 static void advance(struct configuration *c, const struct json *spec, const struct json *status)
@@ -337,8 +404,22 @@ static void advance(struct configuration *c, const struct json *spec, const stru
         check(c);
         return;
     }
-    if (in_progress(c) && c->tried)
+    const bool withdrawn = expired || !str_is(request, c->request);
+    if (c->was_rebooting)
+        continue_after_reboot(c);
+    if (!c->reboot.active && in_progress(c) && c->tried)
         conclude(c);
+    if (!c->reboot.active && (withdrawn || !in_progress(c)))
+        revert_arguments(c, "the request expired or was withdrawn");
+    if (c->reboot.active) {
+        advance_reboot(c, status, withdrawn);
+        return;
+    }
+    if (c->reboot.has_stopped_pods) { /* in vain: take pods again once the API has the outcome */
+        if (str_is(json_path_str(status, "phase"), c->phase))
+            c->options->restart(c->options->ctx);
+        return;
+    }
     if (request.n && !expired && !str_is(request, c->request)) {
         take_request(c, spec);
         set_phase(c, "Applying", "");
@@ -350,7 +431,8 @@ static void advance(struct configuration *c, const struct json *spec, const stru
         refuse(c, "the request expired or was withdrawn before the node could start");
     else if (c->pods_before == PODS_UNKNOWN)
         probe_before(c);
-    else if (str_is(json_path_str(status, "request"), c->request))
+    else if (str_is(json_path_str(status, "request"), c->request) &&
+             !node_configuration_is_rebooting(status))
         get_layers(c, got_layers);
 }
 
@@ -364,6 +446,7 @@ static void report(struct configuration *c)
     json_remove(status, "addressing");
     json_remove(status, "checksPods");
     json_remove(status, "problem");
+    json_remove(status, "kernelArguments");
     if (!json_path_str(status, "revision").n)
         json_remove(status, "revision");
     if (c->request[0])
@@ -410,6 +493,7 @@ static int start(struct machine_agent *agent, void **ret_self)
     c->options = machine_agent_options(agent);
     c->remote_requests = -1;
     c->probe = (struct pod_probe){.options = c->options, .done = probed_before, .ctx = c};
+    c->reboot.agent = agent;
     trial_init(&c->trial, agent);
     arena_init(&c->arena, LIMIT_RECONCILE_ARENA);
     *ret_self = c;
@@ -420,6 +504,7 @@ static void stop(void *self)
 {
     struct configuration *c = self;
     c->options->operations.cancel(c->options->operations.self, c);
+    configuration_reboot_done(&c->reboot);
     trial_done(&c->trial);
     if (c->call)
         client_cancel(c->options->client, c->call);

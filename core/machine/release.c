@@ -57,6 +57,10 @@ void release_status_read(void *ctx, const struct operation_result *result)
         if (cause[0])
             machine_agent_event(r->agent, true, "BootSlotNotFound",
                                 "The release in the other slot cannot boot: %s", cause);
+        if (json_get(result->body, "argumentsProblem"))
+            machine_agent_event(r->agent, true, "KernelArgumentsNotApplied",
+                                "kernel.arguments are not in effect: %s",
+                                json_path_cstr(result->body, "argumentsProblem"));
     }
     release_finish(r, result);
     if (result->rc == -E_UNSUPPORTED) { /* without a disk; staging says so */
@@ -235,7 +239,7 @@ static void reconcile(const struct step *s, const struct json *status)
     bool attempted = str_is(json_path_str(attempt, "request"), s->request) &&
                      str_is(json_path_str(attempt, "version"), s->version);
     bool running = cstr_eq(s->version, r->options->version);
-    if (running && is_on_trial(r))
+    if (running && is_on_trial(r) && !json_get(attempt, "arguments"))
         report(s, "Trial", r->check);
     else if (running)
         conclude(s, "Confirmed", "");

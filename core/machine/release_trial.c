@@ -1,6 +1,7 @@
 /*
  * Confirms a release once it passes the checks of trial.h. The check that fails is recorded on the
- * disk, for the previous release to report.
+ * disk, for the previous release to report. Kernel arguments that the node has found in its
+ * configuration at boot are confirmed likewise.
  */
 #include "base/limits.h"
 #include "base/log.h"
@@ -52,9 +53,10 @@ void release_trial_check(struct release_part *r)
 {
     const struct json *attempt = json_get(r->disk, "attempt");
     const bool requested = str_is(json_path_str(attempt, "phase"), "Rebooting");
+    const bool of_arguments = json_get(attempt, "arguments") != NULL;
     const struct trial_options options = {
-        .subject = "release",
-        .node_uid = requested ? json_path_cstr(attempt, "nodeUID") : NULL,
+        .subject = of_arguments ? "arguments" : "release",
+        .node_uid = requested && !of_arguments ? json_path_cstr(attempt, "nodeUID") : NULL,
         .local_api = r->options->control_plane,
         .done = checked,
         .ctx = r,

@@ -16,7 +16,7 @@
 #include "machine/pod_probe.h"
 
 struct trial_options {
-    const char *subject;  /* "release" or "configuration" */
+    const char *subject;  /* "release", "configuration", or one that has no baseline */
     const char *node_uid; /* that the Node must have; or NULL. Valid until `done`. */
     /* Reads from this control plane node's own API server, so its Raft member must have caught up.
      */

@@ -27,6 +27,7 @@ static const struct boot_step_rule rules[] = {
     [STEP_OPEN_CONFIG] = {"open-config", .after = STEP_SALVAGE_CONFIG, .limit_ms = MINUTE},
     [STEP_SALVAGE_CONFIG] = {"config-salvage", .limit_ms = MINUTE, .takes_file = true},
     [STEP_LOAD_STATE] = {"load-state", BOOT_HAS_STATE, .in_process = true},
+    [STEP_ARGUMENTS] = {"arguments", .limit_ms = 2 * MINUTE, .reports_crash = true},
     [STEP_HOST] = {"host", BOOT_HAS_STATE | BOOT_HAS_CONFIG, .limit_ms = MINUTE,
                    .retry_ms = 5 * SECOND, .no_exec = true},
     [STEP_HOST_DHCP] = {"host-dhcp", BOOT_HAS_ADDRESS, .limit_ms = MINUTE, .retry_ms = 5 * SECOND},

@@ -39,6 +39,8 @@ enum boot_step {
      * Waits for as long as a secret is unreadable. It starts before STEP_HOST, after which a new
      * data directory no longer looks new. */
     STEP_LOAD_STATE,
+    /* directory, settings as for STEP_KERNEL -> on_trial: the next boot tries kernel.arguments. */
+    STEP_ARGUMENTS,
     STEP_HOST,        /* directory, name -> name, provisional, problem: of hostPath directories */
     STEP_HOST_DHCP,   /* the same with dhcp_name, after a provisional result */
     STEP_FIND_STORE,  /* directory, path: of a backup -> has_cluster, needs_restore */

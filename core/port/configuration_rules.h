@@ -17,6 +17,9 @@ struct configuration_traits {
 };
 
 /* Layers are arrays of {name, config}, in ascending precedence. */
+/* Among predicted roles: an appliance reboots. No role has this bit. */
+enum { CONFIGURATION_REBOOTS = 1 };
+
 struct configuration_rules {
     /* Validates one layer. -E_INVALID, -E_NOMEM. */
     int (*check)(struct arena *a, const struct json *config, bool cluster_wide,

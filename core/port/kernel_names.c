@@ -29,3 +29,25 @@ bool module_name(struct str name, char ret_name[MODULE_NAME_BYTES])
         *c = '_';
     return true;
 }
+
+const char *kernel_arguments_check(struct str text)
+{
+    if (text.n > KERNEL_ARGUMENTS_BYTES)
+        return KERNEL_ARGUMENTS_LIMIT_TEXT;
+    for (size_t i = 0; i < text.n; i++) /* the two boot loaders would quote these differently */
+        if (text.p[i] < ' ' || text.p[i] > '~' || strchr("\"'\\", text.p[i]))
+            return "kernel arguments in ASCII without quotes or backslashes, like iommu=pt";
+    for (struct str word, name; str_split(&text, ' ', &word);) {
+        if (!str_split(&word, '=', &name))
+            continue;
+        if (str_is(name, "panic"))
+            return "the sysctl kernel.panic in place of panic=, which a trial depends on";
+        if (name.n && name.p[0] == '-')
+            return "a kernel argument without a leading dash: the image's own cannot be removed";
+        if (name.n && name.p[0] >= '0' && name.p[0] <= '9' && str_find_byte(name, '.') < 0)
+            return "a kernel argument: quote one that has a comma, like \"isolcpus=2,3\"";
+        if (str_starts(name, STR("keelson.")) && !str_is(name, "keelson.debug"))
+            return "no argument of Keelson's own except keelson.debug";
+    }
+    return NULL;
+}

@@ -16,3 +16,8 @@ bool node_configuration_in_progress(const struct json *machine)
            !json_path_bool(machine, "spec.configuration.expired", false) &&
            !node_configuration_outcome(machine);
 }
+
+bool node_configuration_is_rebooting(const struct json *status)
+{
+    return str_starts(json_path_str(status, "message"), STR(CONFIGURATION_REBOOTING));
+}

@@ -5,6 +5,13 @@
 
 #include "codec/json.h"
 
+/* The message of a node that reboots for kernel.arguments starts with this. It is no phase, because
+ * release 0.2.0 takes an unknown phase for the end. */
+#define CONFIGURATION_REBOOTING "rebooting"
+/* What such a boot may take, from PID 1's start, in addition to the request's trialSeconds. */
+enum { CONFIGURATION_BOOT_S = 300 };
+
+bool node_configuration_is_rebooting(const struct json *status);
 /* Whether the node of this NodeMachine has a request that has neither ended nor expired. */
 bool node_configuration_in_progress(const struct json *machine);
 /* The phase in which its request has ended, or NULL. */

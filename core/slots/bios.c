@@ -5,8 +5,7 @@
  */
 #include "slots/slots_int.h"
 
-#define RECORD_PATH    "loader/bios/tried"
-#define GRUB_SIGNATURE "# GRUB Environment Block\n"
+#define RECORD_PATH "loader/bios/tried"
 
 enum { RECORD_BYTES = 512, DESCRIPTION_AT = 256 << 10 /* image/uki.sh */ };
 
@@ -30,10 +29,10 @@ int slots_bios_forget_try(const struct slots *s, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "%s", s->at[0].partition) : 0;
 }
 
-bool slots_bios_has_tried(const struct slots *s, const struct slot *slot)
+bool slots_bios_has_tried(const struct slots *s, struct str name)
 {
     CLEANUP_BUF struct buf record;
     buf_init(&record, RECORD_BYTES + 1);
-    return fat_get(&s->at[0].volume, RECORD_PATH, &record, NULL) == 0 &&
-           str_find(buf_str(&record), str_of(slot->file)) >= 0;
+    return s->legacy_bios && fat_get(&s->at[0].volume, RECORD_PATH, &record, NULL) == 0 &&
+           str_find(buf_str(&record), name) >= 0;
 }

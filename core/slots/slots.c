@@ -57,7 +57,7 @@ bool slot_parse_name(struct str name, struct slot *ret_slot)
     return true;
 }
 
-static void set_name(struct slot *slot, enum slot_state state, uint32_t generation)
+void slot_set_name(struct slot *slot, enum slot_state state, uint32_t generation)
 {
     static const char *const endings[] = {[SLOT_STAGED] = ".staged",
                                           [SLOT_SPENT] = "+0-1.efi",
@@ -74,7 +74,7 @@ static void set_name(struct slot *slot, enum slot_state state, uint32_t generati
 void slot_set_staged(struct slot *slot, const char *version)
 {
     STR_MUST_COPY(slot->version, sizeof slot->version, str_of(version));
-    set_name(slot, SLOT_STAGED, 0);
+    slot_set_name(slot, SLOT_STAGED, 0);
 }
 
 struct slot_path slot_path_of(const struct slot *slot)
@@ -110,6 +110,8 @@ int slots_read(struct slots *s, struct err *err)
     for (int i = 0; i < SLOT_COUNT; i++) {
         struct slot *slot = &s->at[i];
         int rc = read_slot(slot, err);
+        if (rc == 0 && (rc = slot_entries_find(s, slot, err)) < 0)
+            slot->state = SLOT_EMPTY;
         slot->unreadable = rc == -E_IO;
         failure = rc < 0 ? rc : failure;
         if (slot->state > SLOT_STAGED && cstr_eq(slot->version, s->running_version) &&
@@ -123,8 +125,7 @@ int slots_read(struct slots *s, struct err *err)
         return failure;
     if (failure < 0 && err)
         log_warn("%s", err->text);
-    s->attempt = slots_attempt_read(s->arena, s->system);
-    return s->attempt ? 0 : err_set(err, E_NOMEM, "out of memory");
+    return slots_attempt_read(s, err);
 }
 
 struct json *slots_describe(const struct slots *s)
@@ -151,7 +152,7 @@ struct json *slots_describe(const struct slots *s)
     return list;
 }
 
-int slots_check_changeable(const struct slots *s, struct err *err)
+int slots_check_settled(const struct slots *s, struct err *err)
 {
     if (!s->booted)
         return err_set(err, E_UNSUPPORTED,
@@ -160,6 +161,16 @@ int slots_check_changeable(const struct slots *s, struct err *err)
                        s->running_version);
     if (slots_on_trial(s))
         return err_set(err, E_BUSY, "the running release %s is still on trial", s->running_version);
+    if (slots_arguments_on_trial(s))
+        return err_set(err, E_BUSY, "the running kernel arguments are still on trial");
+    return 0;
+}
+
+int slots_check_changeable(const struct slots *s, struct err *err)
+{
+    const int rc = slots_check_settled(s, err);
+    if (rc < 0)
+        return rc;
     if (!s->other->volume.disk)
         return err_set(err, E_UNSUPPORTED,
                        "the boot disk has no partition %s for a second release: enlarge the disk "
@@ -194,7 +205,7 @@ int slot_rename(const struct slots *s, struct slot *slot, enum slot_state state,
                 uint32_t generation, struct err *err)
 {
     struct slot_path from = slot_path_of(slot);
-    set_name(slot, state, generation);
+    slot_set_name(slot, state, generation);
     int rc = fat_link(&slot->volume, from.text, slot->file, s->now_s, err);
     if (rc == 0)
         rc = fat_purge(&slot->volume, is_former_name, slot, err);

@@ -12,7 +12,8 @@
  *                                         ^---activate--- SPENT, GOOD (manual rollback)
  *
  * Where both slots are on one volume, the second has _b after VERSION. A kernel image that is too
- * large for the first volume continues on the second (kernel_image.c).
+ * large for the first volume continues on the second (kernel_image.c). With kernel arguments
+ * (arguments.h), a boot loader entry has the try, and the activation goes straight to SPENT.
  *
  * The two slots never hold the same version, so the version says which one is running. The system
  * directory on the state partition has each slot's system image (NAME.img) and manifest
@@ -34,6 +35,7 @@
 
 enum { SLOT_COUNT = 2, SLOT_FILE_BYTES = 128, SLOTS_TEXT_BYTES = 504 };
 enum slot_state { SLOT_EMPTY, SLOT_STAGED, SLOT_SPENT, SLOT_ARMED, SLOT_GOOD };
+enum slots_boot { SLOTS_NO_ARGUMENTS, SLOTS_GOOD_ARGUMENTS, SLOTS_TRIAL_ARGUMENTS };
 
 struct slot {
     const char *partition;   /* its name, for messages */
@@ -44,6 +46,8 @@ struct slot {
     bool unreadable; /* EMPTY only because of an I/O error, which may pass */
     uint32_t generation;
     char version[VERSION_TEXT_BYTES], file[SLOT_FILE_BYTES];
+    bool has_entries;            /* on its volume (entries.c) */
+    enum slot_state trial_entry; /* EMPTY, ARMED or SPENT */
 };
 
 struct slots {
@@ -57,9 +61,12 @@ struct slots {
     void (*find_crash)(int64_t since_s, struct buf *out);
     /* Fails if the firmware would not start this kernel image. NULL: it starts any. */
     int (*check_kernel)(struct str kernel, struct err *err);
+    int (*find_command_line)(struct str kernel, struct str *ret_text, struct err *err);
     struct str chainloader;    /* starts a split kernel image; empty: none is split */
     struct str loader_entries; /* what systemd-boot found at this boot, in lines; empty: unknown */
     bool legacy_bios;          /* GRUB boots the slots (bios.c) */
+    bool secure_boot;
+    enum slots_boot booted_with;
     /* Set by slots_read. */
     struct slot *booted, *other; /* NULL: this release is in neither slot */
     /* {request, version, generation, trialSeconds, nodeUID, bootID, time, started, check, phase,
@@ -114,7 +121,7 @@ bool slots_settle_renames(const struct slots *s);
 int slots_settle(struct slots *s, struct err *err) MUST_CHECK;
 /* Records the health check that is failing, for the report after a rollback. */
 int slots_note_check(struct slots *s, struct str check, struct err *err) MUST_CHECK;
-/* Marks the running slot good. */
+/* Marks the running slot good, or the kernel arguments that are on trial. */
 int slots_confirm(struct slots *s, struct err *err) MUST_CHECK;
 
 #endif

@@ -13,7 +13,7 @@
 #define MODPROBE_FILE MODPROBE_DIR "/keelson.conf"
 #define EARLY_FILE    "/run/keelson-early-modules"
 
-enum { TEXT_BYTES = 256 << 10, PATH_BYTES = 128 };
+enum { TEXT_BYTES = 256 << 10 };
 
 struct rules {
     struct kernel_update *update;
@@ -41,13 +41,6 @@ static const char *read_text(struct arena *a, const char *path)
     return text && file_read(FILE_HERE, path, text, TEXT_BYTES, &n, NULL) == 0 ? text : "";
 }
 
-static bool is_loaded(const char *name)
-{
-    char path[PATH_BYTES];
-    STR_MUST_FORMAT(path, sizeof path, "/sys/module/%s", name);
-    return file_exists(FILE_HERE, path);
-}
-
 /* argument: what would have the same effect on the kernel's command line. */
 static void add_rule(struct rules *r, const char *key, const char *name, const char *rule,
                      const char *argument)
@@ -58,12 +51,12 @@ static void add_rule(struct rules *r, const char *key, const char *name, const c
         kernel_update_fail(r->update, "%s: out of memory", key);
     } else if (strstr(r->early, word)) {
         kernel_update_fail(r->update,
-                           "%s: %s is loaded before the configuration is read: use the kernel "
-                           "argument %s",
+                           "%s: %s is loaded before the configuration is read: add %s to "
+                           "kernel.arguments instead",
                            key, name, argument);
     } else {
         buf_puts(&r->text, rule);
-        if (is_loaded(name) && !strstr(r->before, rule))
+        if (modules_is_loaded(name) && !strstr(r->before, rule))
             log_warn("%s: %s is loaded already, so this takes effect at the next boot", key, name);
     }
 }
@@ -126,7 +119,7 @@ void kernel_update_modules(struct kernel_update *u)
     write_rules(u);
     for (const struct json *m = json_first(json_get(u->wanted, "modules")); m; m = m->next) {
         struct err why = {0};
-        if (module_name(json_str(m), name) && !is_loaded(name) &&
+        if (module_name(json_str(m), name) && !modules_is_loaded(name) &&
             modules_load((const char *const[]){name, NULL}, &why) < 0)
             kernel_update_fail(u, "kernel.modules: cannot load %s: %s", name, why.text);
     }

@@ -217,3 +217,10 @@ void modules_list_in_use(struct buf *out)
                 buf_printf(out, " %s", name);
         }
 }
+
+bool modules_is_loaded(const char *name)
+{
+    char path[sizeof "/sys/module/" + MODULE_NAME_BYTES];
+    STR_MUST_FORMAT(path, sizeof path, "/sys/module/%s", name);
+    return file_exists(FILE_HERE, path);
+}

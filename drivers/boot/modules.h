@@ -12,6 +12,8 @@
 
 /* names ends with NULL. */
 int modules_load(const char *const *names, struct err *err) MUST_CHECK;
+/* name: as of module_name. */
+bool modules_is_loaded(const char *name);
 /* Loads the drivers of one PCI device, given by its directory in /sys, and of what is behind it. */
 int modules_load_for_pci_device(const char *dir, struct err *err) MUST_CHECK;
 /* Loads the drivers of all devices, and of those that appear as a result. A modalias is tried

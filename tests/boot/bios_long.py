@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""slots.py on a legacy BIOS."""
+"""slots.py and kernel_arguments.py on a legacy BIOS."""
 
 import sys
 
+import kernel_arguments as k
 import slots
 
-sys.exit(slots.main("bios-long", [slots.needs_uefi, slots.early_panic, slots.upgrade, slots.rollback], bios=True))
+sys.exit(slots.main("bios-long", [slots.needs_uefi, k.from_the_api, k.bad_change, k.upgraded, k.rolled_back, slots.rollback],
+                    bios=True))

@@ -10,6 +10,7 @@ from pathlib import Path
 from uefi_machine import SLOW, UefiMachine
 
 import cluster
+import kernel_arguments
 import pages
 import releases
 import slots
@@ -77,6 +78,13 @@ def deployment(n: Node) -> None:
     """it runs a Deployment on a kernel that is locked down"""
     n.kubectl("uncordon", "node1")
     same(n.run_deployment("node1", "mount -t securityfs none /tmp; cat /tmp/lockdown"), "none [integrity] confidentiality\n")
+
+
+def arguments(n: Node) -> None:
+    """kernel.arguments are refused by name"""
+    message = kernel_arguments.change(n, ["nosmt"], "Refused")
+    assert "kernel.arguments: Secure Boot is on" in message and "CMDLINE" in message, message
+    n.api.delete("nodeconfiguration", "arguments")
 
 
 def upgrade(n: Node) -> None:
@@ -164,4 +172,4 @@ def netboot(n: Node) -> None:
 
 if __name__ == "__main__":
     run(Path(cluster.TOP, "image/prerequisites"), "secure-boot")
-    sys.exit(Node().run_steps([enroll, deployment, upgrade, modified, split, iso, netboot]))
+    sys.exit(Node().run_steps([enroll, deployment, arguments, upgrade, modified, split, iso, netboot]))

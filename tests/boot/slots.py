@@ -323,9 +323,10 @@ def main(name: str, chosen: list[Callable[[Node], None]], bios: bool = False) ->
     """Arguments name the steps to run instead."""
     n = Node(name)
     n.bios = bios
+    known = globals() | {step.__name__: step for step in chosen}
     try:
         passed = steps.attempt("a flashed node reports its slots", n.boot)
-        for step in [*([globals()[word] for word in sys.argv[1:]] or chosen), clean_disk]:
+        for step in [*([known[word] for word in sys.argv[1:]] or chosen), clean_disk]:
             passed = passed and steps.attempt(str(step.__doc__), step, n)
         if not passed:
             print("".join(f"# {line}\n" for line in n.console().splitlines()[-400:] if line[:1].strip()))

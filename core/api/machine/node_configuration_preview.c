@@ -70,6 +70,8 @@ static void examine(struct preview *p, const struct json *node)
         buf_puts(&outcome, "selected, but has not reported its configuration yet");
     else if (p->w->api->configuration_rules->predict(a, before, after, status, &roles, &err) < 0)
         buf_printf(&outcome, "would refuse it: %s", err.text);
+    else if ((roles & CONFIGURATION_REBOOTS) && json_get(status, "slots"))
+        buf_puts(&outcome, "would reboot");
     else
         describe_restarts(&outcome, roles, status);
     add(p, name.p, buf_cstr(&outcome));

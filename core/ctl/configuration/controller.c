@@ -9,6 +9,7 @@
 enum {
     TRIAL_DEFAULT_S = 120,
     RESPONSE_S = 120, /* beyond the trial, for a node to report its end */
+    REBOOT_S = 3600,  /* instead: its pods' grace periods, and two boots */
     POLL_MS = 1000,
     BATCH_MS = 50,
 };
@@ -109,8 +110,8 @@ static void start_node(struct configuration_controller *c, const struct configur
         patch_request(c, p, n, request, patch);
 }
 
-/* By this leader's monotonic clock, from when it first saw the request, so that no wall clock can
- * expire a trial early or never. */
+/* By this leader's monotonic clock, so that no wall clock can expire a trial early or never. It
+ * counts from when it first saw the request, or the start or end of a reboot. */
 static void expire_if_overdue(struct configuration_controller *c, struct plan *p,
                               const struct configuration_node *n)
 {
@@ -118,13 +119,16 @@ static void expire_if_overdue(struct configuration_controller *c, struct plan *p
     int64_t now_ms = loop_now_ms(c->unit.client.loop);
     if (!request)
         return;
-    const uint64_t hash = str_hash(json_path_str(request, "request"));
+    const bool rebooting =
+        node_configuration_is_rebooting(json_path(n->machine, "status.configuration"));
+    const uint64_t hash = str_hash(json_path_str(request, "request")) + rebooting;
     if (hash != c->timed_request) {
         c->timed_request = hash;
         c->timed_since_ms = now_ms;
     }
-    int64_t left_ms = c->timed_since_ms - now_ms +
-                      (json_path_i64(request, "trialSeconds", 0) + RESPONSE_S) * 1000;
+    int64_t left_ms =
+        c->timed_since_ms - now_ms +
+        (json_path_i64(request, "trialSeconds", 0) + (rebooting ? REBOOT_S : RESPONSE_S)) * 1000;
     if (left_ms > 0) {
         plan_requeue(p, left_ms);
         return;

@@ -13,9 +13,12 @@
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/efi_boot.h"
 #include "drivers/boot/system_image.h"
+#include "install/efi_image.h"
 #include "install/secure_boot.h"
+#include "kernel-glue/boot/early.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
+#include "slots/arguments.h"
 
 #define CHAINLOADER_FILE "/lib/chainloader.efi"
 
@@ -151,6 +154,31 @@ static int check_signature(struct str kernel, struct err *err)
     return secure_boot_check(kernel, str_make(db, db_bytes), str_make(dbx, dbx_bytes), err);
 }
 
+static int find_command_line(struct str kernel, struct str *ret_text, struct err *err)
+{
+    struct efi_image image;
+    const int rc = efi_image_parse(kernel, &image, err);
+    if (rc == 0)
+        *ret_text = image.command_line;
+    return rc;
+}
+
+enum slots_boot boot_slots_booted_with(void)
+{
+    char value[8];
+    if (!early_cmdline(SLOTS_ARGUMENTS_KEY, value, sizeof value))
+        return SLOTS_NO_ARGUMENTS;
+    return cstr_eq(value, "trial") ? SLOTS_TRIAL_ARGUMENTS : SLOTS_GOOD_ARGUMENTS;
+}
+
+/* With the drivers of the kernel image alone, a node can pass every other check. */
+int boot_slots_confirm(struct slots *s, struct err *err)
+{
+    if (!file_exists(FILE_HERE, SYSTEM_DIR "/share"))
+        return err_set(err, E_CORRUPT, "its system image is missing or damaged");
+    return slots_confirm(s, err);
+}
+
 int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir, bool write,
                     struct err *err)
 {
@@ -164,6 +192,9 @@ int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir
                   .now_s = time(NULL),
                   .find_crash = crash_record_find,
                   .check_kernel = efi_boot_is_secure() ? check_signature : NULL,
+                  .find_command_line = find_command_line,
+                  .secure_boot = efi_boot_is_secure(),
+                  .booted_with = boot_slots_booted_with(),
                   .legacy_bios = bios_boot_is_used()},
         .lock_fd = -1,
         .partition_fds = {-1, -1}};
@@ -200,6 +231,8 @@ bool boot_slots_expect_trial(const char *state_dir)
     char path[256];
     struct disk system;
     int fd;
+    if (boot_slots_booted_with() == SLOTS_TRIAL_ARGUMENTS)
+        return true;
     STR_MUST_FORMAT(path, sizeof path, "%s/system", state_dir);
     if (file_open_dir(FILE_HERE, path, &fd, NULL) < 0)
         return false;

@@ -17,7 +17,11 @@ struct boot_slots {
 int boot_slots_open(struct boot_slots *b, struct arena *a, const char *state_dir, bool write,
                     struct err *err) MUST_CHECK;
 void boot_slots_close(struct boot_slots *b);
-/* Whether this boot is the trial that the previous release prepared. Reads one small file. */
+/* slots_confirm, if the system image is mounted. */
+int boot_slots_confirm(struct slots *s, struct err *err) MUST_CHECK;
+/* From the kernel's command line. */
+enum slots_boot boot_slots_booted_with(void);
+/* Whether this boot is the trial that the previous one prepared. Reads one small file. */
 bool boot_slots_expect_trial(const char *state_dir);
 
 #endif

@@ -6,9 +6,11 @@
 #include "base/log.h"
 #include "codec/ascii.h"
 #include "config/config_capacity.h"
+#include "config/config_kernel.h"
 #include "config/config_manifests.h"
 #include "config/config_mtu.h"
 #include "init/operations/encryption.h"
+#include "init/operations/kernel_arguments.h"
 #include "init/setup/disk_settings.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
@@ -33,8 +35,8 @@ int operation_configuration_status(struct operation_call *call, struct err *err)
     struct arena *a = call->arena;
     struct config_sources sources;
     struct config_resolved running;
-    int rc = resolve_running(call, &sources, &running, err);
-    if (rc < 0)
+    int rc = kernel_arguments_describe(call, err);
+    if (rc < 0 || (rc = resolve_running(call, &sources, &running, err)) < 0)
         return rc;
     struct json *layers = json_clone(a, json_get(running.document, "layers"));
     for (struct json *layer = json_first(layers); layer; layer = layer->next)
@@ -99,6 +101,28 @@ int operation_configuration_try(struct operation_call *call, struct err *err)
     return rc < 0 ? rc : operation_configuration_try_confined(call, &measured, &cluster, err);
 }
 
+static bool layers_set_arguments(const struct config_resolved *r)
+{
+    for (const struct json *l = json_first(json_get(r->document, "layers")); l; l = l->next)
+        if (json_path(l, "config.kernel.arguments"))
+            return true;
+    return false;
+}
+
+/* Arguments in keelson.yaml that have failed hold up no other change. */
+static bool needs_reboot(struct operation_call *call, const struct config_resolved *running,
+                         const struct config_resolved *next)
+{
+    const char *old = config_kernel_arguments(call->arena, running->merge.tree);
+    const char *new = config_kernel_arguments(call->arena, next->merge.tree);
+    if (!call->appliance || cstr_eq(new, json_path_cstr(call->arguments, "kernelArguments")) ||
+        (cstr_eq(old, new) && !layers_set_arguments(next)))
+        return false;
+    json_set_cstr(call->arena, call->result, "kernelArguments", new);
+    imsg_put_u64(call->to_supervisor, TAG_CONFIG_TRIAL_S, 0);
+    return true;
+}
+
 int operation_configuration_try_confined(struct operation_call *call,
                                          const struct config_transition *measured,
                                          const struct cluster_net *cluster, struct err *err)
@@ -134,6 +158,8 @@ int operation_configuration_try_confined(struct operation_call *call,
     if (config_mtu_too_small(next.merge.tree, cluster) &&
         !config_mtu_too_small(running.merge.tree, cluster))
         return err_set(err, E_INVALID, "network: " CONFIG_MTU_EXPECTED);
+    if (needs_reboot(call, &running, &next))
+        return 0;
     struct config_change change = config_compare(a, running.merge.tree, next.merge.tree);
     sources.problem = STR("");
     sources.checks_pods = json_path_bool(call->arguments, "checksPods", false);
@@ -177,7 +203,8 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
     if (json_parse(call->arena, sources.layers, NULL, &document, NULL) < 0)
         return err_set(err, E_NOMEM, "out of memory");
     sources.state = CONFIG_CONFIRMED;
-    if ((rc = setup_put_sources(call->to_supervisor, &sources, err)) < 0)
+    if ((rc = setup_put_sources(call->to_supervisor, &sources, err)) < 0 ||
+        (rc = kernel_arguments_confirm(call, err)) < 0)
         return rc;
     rc = store_layers(call, sources.layers, !json_count(json_get(document, "layers")), err);
     if (rc < 0)

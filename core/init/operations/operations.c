@@ -4,6 +4,7 @@
 #include "init/operations/configuration.h"
 #include "init/operations/data_disks.h"
 #include "init/operations/encryption.h"
+#include "init/operations/kernel_arguments.h"
 #include "init/operations/logs.h"
 #include "init/operations/machine.h"
 #include "init/operations/release.h"
@@ -63,6 +64,8 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_RELEASE_STAGE] = operation_release_stage,
     [OPERATION_RELEASE_ACTIVATE] = operation_release_activate,
     [OPERATION_RELEASE_CONFIRM] = operation_release_confirm,
+    [OPERATION_ARGUMENTS_TRY] = operation_arguments_try,
+    [OPERATION_ARGUMENTS_REVERT] = operation_arguments_revert,
 };
 
 static int run(struct setup *s, struct arena *a, enum machine_operation operation, struct err *err)

@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "drivers/boot/modules.h"
-#include "drivers/boot/system_image.h"
 #include "init/operations/boot_slots.h"
+#include "init/operations/kernel_arguments.h"
 #include "kernel-glue/abi/path.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
@@ -28,7 +28,9 @@ static int with_slots(struct operation_call *call, bool write, slots_action_fn *
     if (rc == 0 && (rc = action(call, &b.slots, err)) == 0) {
         json_set(a, call->result, "slots", slots_describe(&b.slots));
         json_set(a, call->result, "attempt", b.slots.attempt);
-        json_set_bool(a, call->result, "onTrial", slots_on_trial(&b.slots));
+        json_set_bool(a, call->result, "onTrial",
+                      slots_on_trial(&b.slots) || (slots_arguments_on_trial(&b.slots) &&
+                                                   !slots_arguments_are_requested(&b.slots)));
         const char *cause = slots_other_not_found(&b.slots);
         if (cause && b.slots.other->state == SLOT_GOOD)
             json_set_cstr(a, call->result, "notFound", cause);
@@ -38,9 +40,24 @@ static int with_slots(struct operation_call *call, bool write, slots_action_fn *
     return rc;
 }
 
+static void review_arguments(struct operation_call *call, const struct slots *s)
+{
+    struct err why = {0};
+    const char *configured;
+    bool needs_trial = false;
+    int rc = kernel_arguments_configured(call->arena, call->settings, &configured, &why);
+    if (rc == 0 && (rc = slots_arguments_review(s, configured, &needs_trial, &why)) == 0 &&
+        needs_trial)
+        rc = err_set(&why, E_AGAIN, "the next boot tries them");
+    if (rc < 0)
+        json_set_str(call->arena, call->result, "argumentsProblem",
+                     arena_str(call->arena, str_of(why.text)));
+}
+
 static int note(struct operation_call *call, struct slots *s, struct err *err)
 {
     struct str check = json_path_str(call->arguments, "check");
+    review_arguments(call, s);
     return check.n ? slots_note_check(s, check, err) : 0;
 }
 
@@ -136,7 +153,7 @@ static struct str needed_modules(const struct operation_call *call)
     if (json_parse(call->arena, str_of(call->settings), NULL, &settings, NULL) == 0)
         for (const struct json *m = json_first(json_path(settings, "kernel.modules")); m;
              m = m->next)
-            if (module_name(json_str(m), name))
+            if (module_name(json_str(m), name) && modules_is_loaded(name))
                 buf_printf(&names, " %s", name);
     return arena_str(call->arena, buf_str(&names));
 }
@@ -186,13 +203,10 @@ int operation_release_activate(struct operation_call *call, struct err *err)
     return with_slots(call, true, activate, err);
 }
 
-/* With the drivers of the kernel image alone, a node can pass every other check. */
 static int confirm(struct operation_call *call, struct slots *s, struct err *err)
 {
     (void)call;
-    if (!file_exists(FILE_HERE, SYSTEM_DIR "/share"))
-        return err_set(err, E_CORRUPT, "its system image is missing or damaged");
-    return slots_confirm(s, err);
+    return boot_slots_confirm(s, err);
 }
 
 int operation_release_confirm(struct operation_call *call, struct err *err)

@@ -1,6 +1,7 @@
 /*
  * Operations on releases and boot slots. All return the state of the slots,
- * {slots, attempt, onTrial} (slots/slots.h), and tell PID 1 the length of the trial.
+ * {slots, attempt, onTrial} (slots/slots.h), and tell PID 1 the length of the trial. onTrial
+ * includes kernel arguments, unless a configuration change is going to confirm them.
  */
 #ifndef INIT_OPERATIONS_RELEASE_H
 #define INIT_OPERATIONS_RELEASE_H
@@ -8,7 +9,8 @@
 #include "init/operations/operations.h"
 
 /* {check}: optional; records the health check that is failing. Also returns `accepts`, as in
- * NodeMachine, and `notFound` with the cause if the boot loader has missed a good slot. */
+ * NodeMachine, `notFound` with the cause if the boot loader has missed a good slot, and
+ * `argumentsProblem` if kernel.arguments are not in effect. */
 int operation_release_status(struct operation_call *call, struct err *err) MUST_CHECK;
 /* {version, storedFormat, allowModuleLoss, layer}: verifies the release in that layer of the image
  * store

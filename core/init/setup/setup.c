@@ -35,6 +35,7 @@ static int (*const handlers[STEP__COUNT])(struct setup *s, struct err *err) = {
     [STEP_POD_MODULES] = setup_pod_modules,
     [STEP_SYSTEM_IMAGE] = setup_system,
     [STEP_BOOT_PARTITION] = setup_boot_partition,
+    [STEP_ARGUMENTS] = setup_arguments,
     [STEP_KERNEL] = setup_kernel,
     [STEP_MODULES] = setup_modules,
     [STEP_LINKS] = setup_links,

@@ -30,6 +30,7 @@ int setup_kernel(struct setup *s, struct err *err) MUST_CHECK;
 int setup_trim(struct setup *s, struct err *err) MUST_CHECK;
 int setup_trial_watchdog(struct setup *s, struct err *err) MUST_CHECK;
 int setup_trial_begin(struct setup *s, struct err *err) MUST_CHECK;
+int setup_arguments(struct setup *s, struct err *err) MUST_CHECK;
 int setup_seed(struct setup *s, struct err *err) MUST_CHECK;
 int setup_config_salvage(struct setup *s, struct err *err) MUST_CHECK;
 int setup_panic_log(struct setup *s, struct err *err) MUST_CHECK;

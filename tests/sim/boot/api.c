@@ -152,6 +152,14 @@ static int write_machine(const struct client_call *call, struct buf *out)
     return fault_point(POINT_CALL, "write", "the NodeMachine") ? 500 : 200;
 }
 
+static const char *kernel_member(void)
+{
+    const char *argument = scenario->argument, *quote = argument && argument[0] ? "'" : "";
+    return argument ? arena_printf(&api.arena, ",'kernel':{'arguments':[%s%s%s]}", quote, argument,
+                                   quote)
+                    : "";
+}
+
 static int serve(const struct client_call *call, struct buf *out)
 {
     if (!machine.serving)
@@ -165,8 +173,8 @@ static int serve(const struct client_call *call, struct buf *out)
                    world.revision, STR_ARG(*call->object));
     else if (strstr(call->path, "/layers"))
         json_write(out, tree("{'revision':'changed','layers':[{'name':'all','uid':'1','generation':"
-                             "1,'config':{'pods':{'max_pods':%d}}}]}",
-                             scenario->max_pods));
+                             "1,'config':{'pods':{'max_pods':%d}%s}}]}",
+                             scenario->max_pods, kernel_member()));
     else
         buf_append_str(out, *call->object);
     return buf_len(out) ? 200 : 404;

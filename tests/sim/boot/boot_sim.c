@@ -156,7 +156,8 @@ static void power_on(void)
     machine = (struct machine){.booted_ms = world.now_ms += 5000};
     if (!world.boots)
         image_flash(disk_booted());
-    if (world.boots == !scenario->flashed) {
+    if (!world.has_begun && (scenario->flashed || world.stage == RUNNING)) {
+        world.has_begun = true;
         world.stage = RUNNING;
         world.counting = !scenario->request;
         if (scenario->prepare)

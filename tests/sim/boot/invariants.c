@@ -142,3 +142,14 @@ void check_running_node(void)
             "the partitions do not fill the disk");
     REQUIRE(esp_has("admin.kubeconfig"), "the ESP has no admin.kubeconfig");
 }
+
+/* A fault can defeat the one trial that those of keelson.yaml get. */
+void check_arguments(void)
+{
+    const bool reported = strstr(machine.screen, "kernel.arguments");
+    REQUIRE(!loader_has_passed(NO_PODS_ARGUMENT), "unhealthy arguments stay in effect");
+    REQUIRE(loader_has_passed(GOOD_ARGUMENT) == !!scenario->final_argument ||
+                (world.fault && reported),
+            "the command line is \"%s\"", machine.command_line);
+    REQUIRE(!loader_has_trial_entry() || reported, "a trial is left for the next boot");
+}

@@ -61,7 +61,7 @@ static int start_probe(void *ctx, struct err *err)
     if (has_defect(DEFECT_FREEZE))
         kernel_freeze();
     if (has_defect(DEFECT_PODS) || machine.max_pods == BAD_MAX_PODS ||
-        fault_point(POINT_CALL, "run", "the probe pod"))
+        loader_has_passed(NO_PODS_ARGUMENT) || fault_point(POINT_CALL, "run", "the probe pod"))
         return err_set(err, E_UNAVAILABLE, "no container starts");
     world.new_release_probed |= cstr_eq(running_version, NEW_VERSION);
     return 0;

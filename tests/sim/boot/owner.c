@@ -53,8 +53,10 @@ int64_t owner_turn(void)
                                                                          : WATCH_LONG_MS);
     if (world.now_ms < end_ms)
         return end_ms;
-    if (world.stage != PREPARING)
+    if (world.stage != PREPARING) {
         scenario->check();
+        check_arguments();
+    }
     world.counting = false;
     world.stage = quick && world.fault ? DONE : world.stage + 1;
     power_cycle(FAULT_NONE);

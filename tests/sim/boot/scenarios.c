@@ -226,6 +226,15 @@ static void check_restored_and_erased(void)
             "the state partition has not grown, or is not marked as in use");
 }
 
+static bool reports_failed_arguments(void)
+{
+    return is_ready() && strstr(machine.screen, world.fault ? "kernel.arguments" : scenario->cause);
+}
+
+#define IN_FILE(argument) .config = "kernel: {arguments: [" argument "]}\n"
+#define HAS_ARGUMENTS     IN_FILE(GOOD_ARGUMENT), .final_argument = GOOD_ARGUMENT
+#define REQUESTS(word) \
+    .argument = (word), .max_pods = GOOD_MAX_PODS, .trial_s = 30, .request = request_configuration
 #define BOOTS .finished = is_ready, .check = check_running_node
 #define UPGRADES \
     .trial_s = 60, .request = request_upgrade, .finished = is_upgraded, .check = check_running_node
@@ -286,5 +295,20 @@ const struct scenario scenarios[] = {
      FAILS_TRIAL(DEFECT_FREEZE, "the node hung")},
     {"slot-b-missed", .is_variant = true, .loader_misses_slot_b = true,
      ROLLS_BACK("hides the XBOOTLDR partition")},
+    {"arguments", .is_variant = true, REQUESTS(GOOD_ARGUMENT), .final_argument = GOOD_ARGUMENT,
+     .finished = is_configured, .check = check_configured},
+    {"arguments-removed", .is_variant = true, .read_only_firmware = true, IN_FILE(GOOD_ARGUMENT),
+     REQUESTS(""), .finished = is_configured, .check = check_configured},
+    {"arguments-panic", .is_variant = true, HAS_ARGUMENTS, REQUESTS(PANIC_ARGUMENT),
+     .cause = "an early kernel panic", .finished = is_reverted, .check = check_reverted},
+    {"arguments-unhealthy", .is_variant = true, REQUESTS(NO_PODS_ARGUMENT),
+     .cause = "no container starts", .finished = is_reverted, .check = check_reverted},
+    {"arguments-in-file", .is_variant = true, .flashed = true, HAS_ARGUMENTS, BOOTS},
+    {"arguments-in-file-unhealthy", .is_variant = true, .flashed = true, IN_FILE(NO_PODS_ARGUMENT),
+     .cause = "no container starts", .finished = reports_failed_arguments,
+     .check = check_running_node},
+    {"arguments-upgrade", .is_variant = true, HAS_ARGUMENTS, UPGRADES},
+    {"arguments-rollback", .is_variant = true, HAS_ARGUMENTS,
+     FAILS_TRIAL(DEFECT_PANIC, "an early kernel panic")},
     {0},
 };

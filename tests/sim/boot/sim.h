@@ -29,11 +29,15 @@
 #include "codec/json.h"
 #include "tests/sim/boot/storage.h"
 
-#define OLDEST_VERSION "8.0.0"
-#define OLD_VERSION    "9.0.0"
-#define NEW_VERSION    "9.0.1"
-#define LAYER_DIGEST   "1111111111111111111111111111111111111111111111111111111111111111"
-#define NEVER          INT64_MAX
+#define OLDEST_VERSION   "8.0.0"
+#define OLD_VERSION      "9.0.0"
+#define NEW_VERSION      "9.0.1"
+#define LAYER_DIGEST     "1111111111111111111111111111111111111111111111111111111111111111"
+#define IMAGE_ARGUMENTS  "quiet"
+#define GOOD_ARGUMENT    "iommu=pt"
+#define PANIC_ARGUMENT   "mem=1M"
+#define NO_PODS_ARGUMENT "cgroup_disable=pids"
+#define NEVER            INT64_MAX
 
 /* On the state partition. Each holds the name of the cluster. */
 #define KEYS_FILE   "keys/ca.crt"
@@ -62,7 +66,8 @@ enum defect {
     DEFECT_PROCESS,
     DEFECT_NOT_READY,
     DEFECT_SYSTEM_IMAGE,
-    DEFECT_FREEZE
+    DEFECT_FREEZE,
+    DEFECT_PANIC /* before PID 1 */
 };
 enum watchdog_id { GUARD, SOFTWARE_WATCHDOG, HARDWARE_WATCHDOG, WATCHDOG_COUNT };
 
@@ -77,7 +82,9 @@ struct scenario {
     bool has_workload;     /* so a release waits for the leader's verdict */
     const char *slow_step; /* takes longer than its first time limit */
     int trial_s, max_pods;
-    const char *action; /* of spec.power */
+    const char *argument;       /* of the kernel, in the NodeConfiguration; "": an empty list */
+    const char *final_argument; /* that the machine must run with in the end; or NULL */
+    const char *action;         /* of spec.power */
     bool keep_configuration;
     const char *cause;       /* of the rollback without a fault */
     const char *gives_up[3]; /* on the screen when a failure needs a restart by hand */
@@ -93,8 +100,8 @@ extern struct world {
     size_t used_bytes;
     struct prng prng;
     enum { PREPARING, RUNNING, VERIFYING, DONE } stage;
-    bool counting;
-    int points, boots, boots_at_request, requests, trials, power_offs, clusters;
+    bool has_begun, counting;
+    int points, boots, boots_at_request, requests, trials, argument_trials, power_offs, clusters;
     enum fault fault;      /* that has happened */
     bool cause_may_differ; /* because of that fault */
     struct sim_disk disks[DISK_COUNT];
@@ -109,7 +116,7 @@ extern struct world {
 /* Zeroed at power-on. */
 extern struct machine {
     int64_t booted_ms, finished_ms, ready_ms;
-    char boot_id[16], screen[4096], loader_entries[1024];
+    char boot_id[16], screen[4096], loader_entries[1024], command_line[128];
     bool on_trial, counted, frozen, dead_disk, has_drivers, has_softdog, state_released, serving,
         has_pods;
     bool needs_restart; /* outside a trial, it need not recover from its fault by itself */
@@ -165,6 +172,8 @@ void image_unpack_root(void);
 
 /* loader.c */
 void loader_boot(void);
+bool loader_has_passed(const char *argument);
+bool loader_has_trial_entry(void);
 bool loader_is_good(const char *version);
 
 /* kernel.c */
@@ -183,6 +192,7 @@ void check_cluster_start(void);
 void check_status(void);
 void check_reboot(bool restart);
 void check_running_node(void);
+void check_arguments(void);
 
 /* api.c */
 struct client;

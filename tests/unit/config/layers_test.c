@@ -225,6 +225,9 @@ static void a_dry_run_knows_the_file_and_the_flags_from_status(void **state)
                                    "1}, store: {etcd_listen: '127.0.0.1:3'}}}]");
     assert_int_equal(config_rules.predict(&arena, none, same, status, &roles, &err), 0);
     assert_int_equal(roles, ROLE(DNS));
+    const struct json *reboot = yaml("[{name: a, config: {kernel: {arguments: [nosmt]}}}]");
+    assert_int_equal(config_rules.predict(&arena, none, reboot, status, &roles, &err), 0);
+    assert_int_equal(roles, CONFIGURATION_REBOOTS);
     const struct json *far = yaml("[{name: a, config: {network: {virtual_ip: 198.51.100.1}}}]");
     assert_int_equal(config_rules.predict(&arena, none, far, status, &roles, &err), -E_INVALID);
     assert_non_null(strstr(err.text, "network.virtual_ip: expected an address in a subnet"));
