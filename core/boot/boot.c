@@ -24,11 +24,11 @@ static const struct state {
     [BOOT_NODE_READING_NOCLOUD] = {REGION_NODE, STEP_NOCLOUD_READ, boot_node_nocloud_read},
     [BOOT_NODE_WRITING_NOCLOUD] = {REGION_NODE, STEP_NOCLOUD_WRITE, boot_node_nocloud_written},
     [BOOT_NODE_LOADING] = {REGION_NODE, STEP_LOAD_STATE, boot_node_loaded},
-    [BOOT_NODE_CHECKING_ARGUMENTS] = {REGION_NODE, STEP_ARGUMENTS, boot_node_arguments_checked},
-    [BOOT_NODE_RESTARTING] = {.region = REGION_NODE},
     [BOOT_NODE_FINDING_STORE] = {REGION_NODE, STEP_FIND_STORE, boot_node_store_found},
     [BOOT_NODE_OPENING_BACKUP] = {REGION_NODE, STEP_OPEN_BACKUP, boot_node_backup_opened},
     [BOOT_NODE_RESTORING] = {REGION_NODE, STEP_RESTORE, boot_node_restored},
+    [BOOT_NODE_CHECKING_ARGUMENTS] = {REGION_NODE, STEP_ARGUMENTS, boot_node_arguments_checked},
+    [BOOT_NODE_RESTARTING] = {.region = REGION_NODE},
     [BOOT_NODE_RUNNING] = {.region = REGION_NODE},
     [BOOT_NODE_FAILED] = {.region = REGION_NODE},
     [BOOT_INSTALL_FINDING] = {REGION_NODE, STEP_INSTALL_FIND, boot_install_found},
@@ -103,6 +103,7 @@ static const struct reaction timers[] = {
     [BOOT_TIMER_DEVICES] = {.meets = BOOT_WANTS_DEVICES},
     [BOOT_TIMER_PROBE] = {.meets = BOOT_MAY_PROBE},
     [BOOT_TIMER_UNHEALTHY] = {boot_rescue_not_ready, BOOT_IS_OVER},
+    [BOOT_TIMER_RESTART] = {.handle = boot_node_restart},
 };
 _Static_assert(sizeof timers / sizeof timers[0] == BOOT_TIMER__COUNT, "a row for each timer");
 

@@ -48,11 +48,11 @@ enum boot_state {
     BOOT_NODE_READING_NOCLOUD,
     BOOT_NODE_WRITING_NOCLOUD,
     BOOT_NODE_LOADING,
-    BOOT_NODE_CHECKING_ARGUMENTS,
-    BOOT_NODE_RESTARTING, /* into their trial */
     BOOT_NODE_FINDING_STORE,
     BOOT_NODE_OPENING_BACKUP,
     BOOT_NODE_RESTORING,
+    BOOT_NODE_CHECKING_ARGUMENTS,
+    BOOT_NODE_RESTARTING, /* into their trial, once the watchdog has its driver */
     BOOT_NODE_RUNNING,
     BOOT_NODE_FAILED, /* the console says why, until the machine is restarted */
     BOOT_INSTALL_FINDING,
@@ -228,6 +228,7 @@ enum boot_timer {
     BOOT_TIMER_DEVICES,
     BOOT_TIMER_PROBE,
     BOOT_TIMER_UNHEALTHY,
+    BOOT_TIMER_RESTART,
     BOOT_TIMER__COUNT
 };
 

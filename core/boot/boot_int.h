@@ -74,7 +74,8 @@ boot_state_fn boot_node_config_read, boot_node_nocloud_read, boot_node_nocloud_w
     boot_node_loaded, boot_node_arguments_checked, boot_node_store_found, boot_node_backup_opened,
     boot_node_restored;
 boot_task_fn boot_node_kubeconfig_written, boot_node_recovery_key_removed;
-boot_event_fn boot_node_kubeconfig, boot_node_recovery_certified, boot_node_reconfigured;
+boot_event_fn boot_node_kubeconfig, boot_node_recovery_certified, boot_node_restart,
+    boot_node_reconfigured;
 
 /* network.c */
 /* Derives BOOT_HAS_NETWORK_CONFIG and BOOT_HAS_ADDRESS from the other conditions. */

@@ -82,6 +82,8 @@ void boot_devices_links_updated(struct boot *b, const struct boot_result *r)
 {
     if (!boot_has(b, BOOT_HAS_DEVICES))
         boot_request(b, STEP_KERNEL, 0);
+    if (b->states[REGION_NODE] == BOOT_NODE_RESTARTING)
+        boot_set_timer(b, BOOT_TIMER_RESTART, 0);
     if (!b->config.from_nocloud)
         boot_show(b, BOOT_NOTICE_NOCLOUD,
                   r->has_nocloud ? "the cidata volume is ignored: it is read only at the first "

@@ -6,12 +6,12 @@
  *    v |                             `--> FAILED <----'--------------'
  *   READING_NOCLOUD, WRITING_NOCLOUD (if there is no file, but a cidata volume)
  *
- * CHECKING_ARGUMENTS follows LOADING. New kernel arguments lead from there to RESTARTING.
+ * CHECKING_ARGUMENTS precedes RUNNING. New kernel arguments lead from there to RESTARTING.
  */
 #include "boot/boot_int.h"
 #include "port/credentials.h"
 
-enum { CALM_MS = 10000 };
+enum { CALM_MS = 10000, DRIVERS_WAIT_MS = 30000 };
 
 /* With defaults, a machine that was told to join would create a cluster of its own. */
 static struct boot_next refuse_config(struct boot *b, const char *source, const char *message)
@@ -81,8 +81,13 @@ struct boot_next boot_node_loaded(struct boot *b, const struct boot_result *r)
     if (r->network_changed)
         boot_network_forget(b);
     b->conditions |= BOOT_HAS_LAYERS;
-    /* Without its stored layers, the node does not know which arguments it should have. */
-    return boot_go(problem[0] ? BOOT_NODE_FINDING_STORE : BOOT_NODE_CHECKING_ARGUMENTS);
+    return boot_go(BOOT_NODE_FINDING_STORE);
+}
+
+static struct boot_next run(struct boot *b)
+{
+    b->conditions |= BOOT_HAS_DATA;
+    return boot_go(BOOT_NODE_RUNNING);
 }
 
 struct boot_next boot_node_arguments_checked(struct boot *b, const struct boot_result *r)
@@ -91,18 +96,24 @@ struct boot_next boot_node_arguments_checked(struct boot *b, const struct boot_r
         boot_notify(b, BOOT_NOTICE_CONFIG, LOG_ERR, "kernel.arguments are not in effect: %s",
                     r->message);
     if (!r->on_trial)
-        return boot_go(BOOT_NODE_FINDING_STORE);
+        return run(b);
     boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: kernel.arguments have changed");
-    boot_power_shut_down(b, true);
+    b->conditions |= BOOT_WANTS_DEVICES;
+    boot_set_timer(b, BOOT_TIMER_RESTART, boot_has(b, BOOT_HAS_DEVICES) ? 0 : DRIVERS_WAIT_MS);
     return boot_go(BOOT_NODE_RESTARTING);
+}
+
+void boot_node_restart(struct boot *b, const struct boot_event *e)
+{
+    (void)e;
+    boot_power_shut_down(b, true);
 }
 
 struct boot_next boot_node_restored(struct boot *b, const struct boot_result *r)
 {
-    if (r->rc == 0) {
-        b->conditions |= BOOT_HAS_DATA;
-        return boot_go(BOOT_NODE_RUNNING);
-    }
+    /* Without its stored layers, the node does not know which arguments it should have. */
+    if (r->rc == 0)
+        return b->notices[BOOT_NOTICE_CONFIG][0] ? run(b) : boot_go(BOOT_NODE_CHECKING_ARGUMENTS);
     boot_log(b, LOG_ERR, "restore: %s", r->message);
     boot_act_text(b, BOOT_ACTION_ERROR, "restore: %s", r->message);
     boot_show(

@@ -138,6 +138,12 @@ void machine_agent_set_status(struct machine_agent *agent, const char *member,
     }
 }
 
+struct json *machine_agent_get_status(struct machine_agent *agent, struct arena *a,
+                                      const char *member)
+{
+    return status_writer_get(&agent->writer, a, member);
+}
+
 void machine_agent_event(struct machine_agent *agent, bool warning, const char *reason,
                          const char *fmt, ...)
 {

@@ -86,6 +86,9 @@ void machine_agent_wake(struct machine_agent *agent, int64_t delay_ms);
  * start are left as they are. */
 void machine_agent_set_status(struct machine_agent *agent, const char *member,
                               const struct json *value);
+/* What a part of this process has set, in the arena; or NULL. The API's may be of another boot. */
+struct json *machine_agent_get_status(struct machine_agent *agent, struct arena *a,
+                                      const char *member);
 /* Logs the message and, once the kubelet has started, records it as an event on the Node. */
 void machine_agent_event(struct machine_agent *agent, bool warning, const char *reason,
                          const char *fmt, ...) PRINTF_LIKE(4, 5);

@@ -345,11 +345,12 @@ static void adopt(struct configuration *c, const struct json *spec, const struct
     c->was_rebooting = cstr_eq(c->phase, "Applying") && node_configuration_is_rebooting(status);
 }
 
-static void continue_after_reboot(struct configuration *c)
+static void continue_after_reboot(struct configuration *c, const struct json *node)
 {
-    c->was_rebooting = false;
-    if (!arguments_on_trial(c) || !own_attempt(c))
+    c->was_rebooting = arguments_on_trial(c) && own_attempt(c);
+    if (!c->was_rebooting || !configuration_reboot_has_ended(&c->reboot, node))
         return;
+    c->was_rebooting = false;
     c->tried = false;
     c->pods_before = json_path_bool(own_attempt(c), "checksPods", false) ? PODS_WORK : PODS_BROKEN;
     set_phase(c, "Applying", "");
@@ -369,7 +370,10 @@ static void conclude(struct configuration *c)
         return;
     set_phase(c, "Reverted", problem);
     const struct json *attempt = own_attempt(c);
-    if (json_get(attempt, "check"))
+    if (str_is(json_path_str(attempt, "phase"), "Confirmed"))
+        str_shorten_append(c->message, sizeof c->message,
+                           ". The new kernel.arguments stay until the next boot");
+    else if (json_get(attempt, "check"))
         set_phase(c, "Reverted", json_path_cstr(attempt, "check"));
     else if (json_get(attempt, "message"))
         str_shorten_format(c->message, sizeof c->message, "kernel.arguments: %s",
@@ -388,7 +392,8 @@ static void advance_reboot(struct configuration *c, const struct json *status, b
         set_phase(c, c->reboot.reverts ? "Trial" : "Applying", state.text);
 }
 
-static void advance(struct configuration *c, const struct json *spec, const struct json *status)
+static void advance(struct configuration *c, const struct json *spec, const struct json *status,
+                    const struct json *node)
 {
     struct str request = json_path_str(spec, "request");
     bool expired = json_path_bool(spec, "expired", false);
@@ -406,7 +411,9 @@ static void advance(struct configuration *c, const struct json *spec, const stru
     }
     const bool withdrawn = expired || !str_is(request, c->request);
     if (c->was_rebooting)
-        continue_after_reboot(c);
+        continue_after_reboot(c, node);
+    if (c->was_rebooting)
+        return;
     if (!c->reboot.active && in_progress(c) && c->tried)
         conclude(c);
     if (!c->reboot.active && (withdrawn || !in_progress(c)))
@@ -467,7 +474,6 @@ static void sync_configuration(void *self, const struct json *machine, const str
     const struct json *spec = json_path(machine, "spec.configuration");
     const struct json *status = json_path(machine, "status.configuration");
     int64_t pause_ms = c->not_before_ms - loop_now_ms(c->options->loop);
-    (void)node;
     if (!c->adopted)
         adopt(c, spec, status);
     if (c->operating || c->call)
@@ -475,7 +481,7 @@ static void sync_configuration(void *self, const struct json *machine, const str
     if (pause_ms > 0)
         machine_agent_wake(c->agent, pause_ms);
     else if (c->running)
-        advance(c, spec, status);
+        advance(c, spec, status, node);
     else
         operate(c, OPERATION_CONFIGURATION_STATUS, NULL, got_running);
     if (!in_progress(c))

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "codec/condition.h"
 #include "port/machine_configuration.h"
 
 enum { RETRY_MS = 1000 };
@@ -87,6 +88,24 @@ int configuration_reboot_sync(struct configuration_reboot *r, const struct json 
                        CONFIGURATION_REBOOTING " to %s kernel.arguments%s%s",
                        r->reverts ? "revert" : "try", waiting.text[0] ? ": " : "", waiting.text);
     return 0;
+}
+
+bool configuration_reboot_has_ended(struct configuration_reboot *r, const struct json *node)
+{
+    const struct machine_agent_options *o = machine_agent_options(r->agent);
+    CLEANUP_ARENA struct arena a;
+    size_t mounted = 0;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (!r->boot_end_ms)
+        r->boot_end_ms = loop_now_ms(o->loop) + CONFIGURATION_BOOT_S * 1000 / 2;
+    for (const struct json *disk = json_first(machine_agent_get_status(r->agent, &a, "dataDisks"));
+         disk; disk = disk->next)
+        mounted += str_is(json_path_str(disk, "phase"), "Ready");
+    machine_agent_wake(r->agent, RETRY_MS);
+    return loop_now_ms(o->loop) >= r->boot_end_ms ||
+           (mounted >= json_count(json_path(o->settings, "storage.data_disks")) &&
+            str_is(json_path_str(node, "status.nodeInfo.bootID"), o->boot_id) &&
+            condition_is_true(node, "Ready"));
 }
 
 void configuration_reboot_done(struct configuration_reboot *r)

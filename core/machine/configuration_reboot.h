@@ -18,7 +18,7 @@ struct configuration_reboot {
 
     char text[KERNEL_ARGUMENTS_BYTES + 1]; /* the arguments, or the reason of a revert */
     const char *request;
-    int64_t trial_s, retry_at_ms;
+    int64_t trial_s, retry_at_ms, boot_end_ms;
     bool checks_pods, checked, operating;
     struct err failure; /* of the last operation */
 };
@@ -31,6 +31,9 @@ void configuration_reboot_revert(struct configuration_reboot *r, const char *rea
  * reboot. status: status.configuration as the API has it. */
 int configuration_reboot_sync(struct configuration_reboot *r, const struct json *status,
                               bool withdrawn, struct err *message) MUST_CHECK;
+/* In the new boot: whether the node is Ready and has its data disks, which it does not mount during
+ * a trial. Also true after half of the boot's time, so that the trial can name what is missing. */
+bool configuration_reboot_has_ended(struct configuration_reboot *r, const struct json *node);
 void configuration_reboot_done(struct configuration_reboot *r);
 
 #endif

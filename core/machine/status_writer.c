@@ -77,12 +77,26 @@ void status_writer_done(struct status_writer *w)
     }
 }
 
-static struct member *find_or_add(struct status_writer *w, const char *name)
+static struct member *find(struct status_writer *w, const char *name)
 {
     struct member *m;
     LIST_EACH (m, &w->members, link)
         if (cstr_eq(m->name, name))
             return m;
+    return NULL;
+}
+
+struct json *status_writer_get(struct status_writer *w, struct arena *a, const char *member)
+{
+    const struct member *m = find(w, member);
+    return m ? from_text(a, m->wanted) : NULL;
+}
+
+static struct member *find_or_add(struct status_writer *w, const char *name)
+{
+    struct member *m = find(w, name);
+    if (m)
+        return m;
     size_t size = strlen(name) + 1;
     if (!(m = mem_zalloc(sizeof *m + size)))
         return NULL;

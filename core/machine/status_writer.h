@@ -33,6 +33,8 @@ void status_writer_done(struct status_writer *w);
 /* value NULL: the member is to be absent. 1 if that is a change, 0 if not, or -E_NOMEM. */
 int status_writer_set(struct status_writer *w, const char *member,
                       const struct json *value) MUST_CHECK;
+/* What was last set, in the arena; or NULL. */
+struct json *status_writer_get(struct status_writer *w, struct arena *a, const char *member);
 /* Sends what is due. machine NULL: it does not exist. */
 void status_writer_sync(struct status_writer *w, struct client *client, const struct json *machine,
                         const struct json *node);

@@ -40,8 +40,8 @@ const char *kernel_arguments_check(struct str text)
     for (struct str word, name; str_split(&text, ' ', &word);) {
         if (!str_split(&word, '=', &name))
             continue;
-        if (str_is(name, "panic"))
-            return "the sysctl kernel.panic in place of panic=, which a trial depends on";
+        if (str_is(name, "panic") || str_is(name, "sysctl.kernel.panic"))
+            return "kernel.panic in kernel.sysctls instead: a trial depends on the image's panic=";
         if (name.n && name.p[0] == '-')
             return "a kernel argument without a leading dash: the image's own cannot be removed";
         if (name.n && name.p[0] >= '0' && name.p[0] <= '9' && str_find_byte(name, '.') < 0)

@@ -171,6 +171,7 @@ const char *slots_other_not_found(const struct slots *s)
     char entry[SLOT_FILE_BYTES];
     const struct slot *other = s->other;
     if (!other || !s->loader_entries.n || !other->generation ||
+        (slots_is_attempted(s, other) && !slots_has_rebooted(s)) ||
         (other->state != SLOT_SPENT && other->state != SLOT_GOOD))
         return NULL;
     STR_MUST_FORMAT(entry, sizeof entry, "keelson-%u-%s", other->generation, other->version);

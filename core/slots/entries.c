@@ -116,26 +116,19 @@ int slot_entry_write(const struct slots *s, const struct slot *slot, const struc
     return rc < 0 ? err_wrap(err, rc, "%s", slot->partition) : 0;
 }
 
-struct kept_entries {
-    struct slot_path paths[SLOT_COUNT];
-};
-
-static bool is_removed(const void *ctx, const char *path)
+/* kept: how the paths end that stay. */
+static bool is_removed(const void *kept, const char *path)
 {
-    const struct kept_entries *kept = ctx;
     return strncasecmp(path, ENTRY_DIRECTORY "/", sizeof ENTRY_DIRECTORY) == 0 &&
-           is_own_name(str_of(path + sizeof ENTRY_DIRECTORY)) &&
-           strcasecmp(path, kept->paths[0].text) != 0 && strcasecmp(path, kept->paths[1].text) != 0;
+           is_own_name(str_of(path + sizeof ENTRY_DIRECTORY)) && !strcasestr(path, kept);
 }
 
 int slots_entries_remove(const struct slots *s, const struct slot *cleared, struct err *err)
 {
-    struct kept_entries kept = {0};
-    for (int i = 0; i < SLOT_COUNT; i++)
-        if (&s->at[i] != cleared)
-            kept.paths[i] = entry_path(&s->at[i], GOOD_ENDING);
+    const struct slot_path other = entry_path(cleared == s->at ? &s->at[1] : s->at, GOOD_ENDING);
+    const char *kept = cleared ? other.text : GOOD_ENDING;
     for (const struct slot *slot = s->at; slot < s->at + SLOT_COUNT; slot++) {
-        const int rc = slot->has_entries ? fat_purge(&slot->volume, is_removed, &kept, err) : 0;
+        const int rc = slot->has_entries ? fat_purge(&slot->volume, is_removed, kept, err) : 0;
         if (rc < 0)
             return err_wrap(err, rc, "%s", slot->partition);
     }

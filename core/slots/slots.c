@@ -84,14 +84,19 @@ struct slot_path slot_path_of(const struct slot *slot)
     return path;
 }
 
+static void forget(struct slot *slot)
+{
+    *slot = (struct slot){
+        .partition = slot->partition, .volume = slot->volume, .shares_volume = slot->shares_volume};
+}
+
 /* After an interrupted rename the image has two names, and the later one counts. */
 static int read_slot(struct slot *slot, struct err *err)
 {
     CLEANUP_BUF struct buf names;
-    struct slot found = *slot;
     buf_init(&names, LISTING_BYTES);
-    *slot = (struct slot){
-        .partition = slot->partition, .volume = slot->volume, .shares_volume = slot->shares_volume};
+    forget(slot);
+    struct slot found = *slot;
     int rc = slot->volume.disk ? fat_list(&slot->volume, SLOT_DIRECTORY, &names, err) : 0;
     if (rc < 0)
         return rc == -E_NOT_FOUND ? 0 : err_wrap(err, rc, "%s", slot->partition);
@@ -111,7 +116,7 @@ int slots_read(struct slots *s, struct err *err)
         struct slot *slot = &s->at[i];
         int rc = read_slot(slot, err);
         if (rc == 0 && (rc = slot_entries_find(s, slot, err)) < 0)
-            slot->state = SLOT_EMPTY;
+            forget(slot);
         slot->unreadable = rc == -E_IO;
         failure = rc < 0 ? rc : failure;
         if (slot->state > SLOT_STAGED && cstr_eq(slot->version, s->running_version) &&

@@ -6,5 +6,5 @@ import sys
 import kernel_arguments as k
 import slots
 
-sys.exit(slots.main("bios-long", [slots.needs_uefi, k.from_the_api, k.bad_change, k.upgraded, k.rolled_back, slots.rollback],
+sys.exit(slots.main("bios-long", [slots.needs_uefi, k.from_the_api, k.bad_change, k.upgraded, k.downgraded, k.rolled_back],
                     bios=True))

@@ -69,7 +69,7 @@ def bad_file(n: Node) -> None:
 
 
 def from_the_api(n: Node) -> None:
-    """a NodeConfiguration replaces them, although the reboot ends a pod"""
+    """a NodeConfiguration sets kernel arguments, although the reboot ends a pod"""
     n.load_busybox()
     n.api.create(pods.pod("bare", "exec sleep 9999", nodeName="node1"))
     pods.wait_ready(n.api, "bare")
@@ -103,7 +103,13 @@ def rolled_back(n: Node) -> None:
     """they survive a release that panics, which boots only once"""
     position = len(n.console())
     slots.early_panic(n)
-    same(n.console()[position:].count("Rebooting in 10 seconds"), 1)
+    same(n.console()[position:].count("Rebooting in "), 1)
+    runs_with(n, GOOD)
+
+
+def downgraded(n: Node) -> None:
+    """they survive a manual rollback"""
+    slots.rollback(n)
     runs_with(n, GOOD)
 
 

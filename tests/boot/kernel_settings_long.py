@@ -81,6 +81,11 @@ def settings_apply_and_their_removal_restores_the_defaults(m: Machine) -> None:
     same(m.values(), defaults)
 
 
+def gpu_and_thunderbolt_drivers_load(m: Machine) -> None:
+    m.change({"modules": ["sg", "amdgpu", "xe", "thunderbolt"]}, "Confirmed")
+    same(m.inside("cd /sys/module; busybox cat amdgpu/initstate xe/initstate thunderbolt/initstate").split(), ["live"] * 3)
+
+
 def a_sysctl_that_breaks_pods_is_reverted(m: Machine) -> None:
     assert "not confirmed within 20 s" in m.change({"sysctls": {"user.max_net_namespaces": 0}}, "Reverted", 20)
 
@@ -94,7 +99,7 @@ def a_sysctl_that_prevents_its_revert_ends_in_a_restart(m: Machine) -> None:
 
 
 STEPS = [settings_apply_and_their_removal_restores_the_defaults, a_sysctl_that_breaks_pods_is_reverted,
-         a_sysctl_that_prevents_its_revert_ends_in_a_restart]
+         a_sysctl_that_prevents_its_revert_ends_in_a_restart, gpu_and_thunderbolt_drivers_load]
 
 if __name__ == "__main__":
     make_tools()

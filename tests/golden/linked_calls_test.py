@@ -25,7 +25,7 @@ ENTRY_POINTS = {
     **{name: f"{ROLE} {name}_run" for name in ("keys", "control", "front")},
     "journal": f"{ROLE} log_role_run", "bgp": f"{ROLE} bgp_speaker_run",
     "pull": "pull_role_main", "unpack, a layer": "unpack_role_main",
-    "setup, a configuration": "setup_config_file setup_config_revert operation_configuration_status "
+    "setup, a configuration": "setup_config_file setup_config_revert operation_configuration_status_confined "
                               "operation_configuration_try_confined nocloud_convert installed_config operation_write_json",
     "setup, a log or certificate": "setup_config_salvage log_query_parse log_query_run log_query_list bundle_finish pki_issue pki_ca_parse",
     "setup, a configuration from a URL": "config_parse file_memory loop_run url_request_start outbound_client_free",

@@ -311,7 +311,7 @@ static const char *summary(struct listing *l)
     else if (balancer_is_local(j->service) && !l->examined)
         buf_puts(text, "No node for load balancers has a ready endpoint of the Service");
     else
-        buf_puts(text, "No node is Ready, is newer than 0.1, has an address of the Service's IP "
+        buf_puts(text, "No node is Ready, is newer than 0.1.0, has an address of the Service's IP "
                        "family, and lacks the "
                        "label " NODE_EXCLUDED_LABEL);
     j->a->failed |= text->failed;

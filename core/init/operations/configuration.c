@@ -32,11 +32,17 @@ static int resolve_running(struct operation_call *call, struct config_sources *r
 
 int operation_configuration_status(struct operation_call *call, struct err *err)
 {
+    const int rc = kernel_arguments_describe(call, err);
+    return rc < 0 ? rc : operation_configuration_status_confined(call, err);
+}
+
+int operation_configuration_status_confined(struct operation_call *call, struct err *err)
+{
     struct arena *a = call->arena;
     struct config_sources sources;
     struct config_resolved running;
-    int rc = kernel_arguments_describe(call, err);
-    if (rc < 0 || (rc = resolve_running(call, &sources, &running, err)) < 0)
+    int rc = resolve_running(call, &sources, &running, err);
+    if (rc < 0)
         return rc;
     struct json *layers = json_clone(a, json_get(running.document, "layers"));
     for (struct json *layer = json_first(layers); layer; layer = layer->next)

@@ -29,7 +29,9 @@ int operation_manifests(struct operation_call *call, struct err *err) MUST_CHECK
 
 struct cluster_net;
 struct config_transition;
-/* The part of operation_configuration_try that runs without rights. */
+/* The parts of these operations that run without rights. */
+int operation_configuration_status_confined(struct operation_call *call,
+                                            struct err *err) MUST_CHECK;
 int operation_configuration_try_confined(struct operation_call *call,
                                          const struct config_transition *measured,
                                          const struct cluster_net *cluster,

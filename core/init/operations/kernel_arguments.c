@@ -7,13 +7,26 @@
 #include "port/file.h"
 #include "port/machine_configuration.h"
 
-enum { REQUEST_MAX_BYTES = 253 };
+enum { REQUEST_MAX_BYTES = 253, PATH_BYTES = 2 * START_PATH };
+
+static bool find_failed_file(const char *state_dir, char ret_path[PATH_BYTES])
+{
+    STR_MUST_FORMAT(ret_path, PATH_BYTES, "%s/system/" SLOTS_FAILED_ARGUMENTS_FILE, state_dir);
+    return file_exists(FILE_HERE, ret_path);
+}
 
 bool kernel_arguments_are_used(const char *state_dir)
 {
-    char path[2 * START_PATH];
-    STR_MUST_FORMAT(path, sizeof path, "%s/system/" SLOTS_FAILED_ARGUMENTS_FILE, state_dir);
-    return file_exists(FILE_HERE, path);
+    char path[PATH_BYTES];
+    return find_failed_file(state_dir, path);
+}
+
+int kernel_arguments_forget_failure(const char *state_dir, struct err *err)
+{
+    char path[PATH_BYTES];
+    return find_failed_file(state_dir, path)
+               ? file_write_atomic(FILE_HERE, path, STR(""), 0600, err)
+               : 0;
 }
 
 int kernel_arguments_configured(struct arena *a, const char *settings, const char **ret_arguments,
@@ -85,9 +98,12 @@ int kernel_arguments_confirm(struct operation_call *call, struct err *err)
     struct boot_slots b;
     if (!call->appliance || boot_slots_booted_with() != SLOTS_TRIAL_ARGUMENTS)
         return 0;
-    int rc = boot_slots_open(&b, call->arena, call->data_dir, true, err);
-    if (rc == 0 && slots_arguments_on_trial(&b.slots) && slots_arguments_are_requested(&b.slots))
-        rc = boot_slots_confirm(&b.slots, err);
+    int rc = boot_slots_open(&b, call->arena, call->data_dir, false, err);
+    if (rc == 0 && slots_arguments_on_trial(&b.slots) && slots_arguments_are_requested(&b.slots)) {
+        boot_slots_close(&b);
+        if ((rc = boot_slots_open(&b, call->arena, call->data_dir, true, err)) == 0)
+            rc = boot_slots_confirm(&b.slots, err);
+    }
     if (rc == 0 && !slots_trial_seconds(&b.slots))
         imsg_put_u64(call->to_supervisor, TAG_STEP_FIRST, 0);
     boot_slots_close(&b);

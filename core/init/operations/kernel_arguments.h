@@ -17,6 +17,8 @@ bool kernel_arguments_are_used(const char *state_dir);
 int kernel_arguments_describe(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Confirms such a trial, if one is running. */
 int kernel_arguments_confirm(struct operation_call *call, struct err *err) MUST_CHECK;
+/* For a reset: the next boot may try any arguments. */
+int kernel_arguments_forget_failure(const char *state_dir, struct err *err) MUST_CHECK;
 /* Those in the supervisor's settings. */
 int kernel_arguments_configured(struct arena *a, const char *settings, const char **ret_arguments,
                                 struct err *err) MUST_CHECK;

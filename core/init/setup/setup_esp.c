@@ -24,6 +24,17 @@ static int lock_esp(struct err *err)
     return lockf(fd, F_LOCK, 0) < 0 ? err_set_errno(err, "lock the ESP") : 0;
 }
 
+/* A step that changes the boot slots has the partition exclusively. */
+static int mount_when_free(bool read_only, struct err *err)
+{
+    enum { TRIES = 100, PAUSE_US = 100 * 1000 };
+    for (int left = TRIES;; usleep(PAUSE_US)) {
+        const int rc = disks_mount(DEVICE_ESP, "vfat", "/esp", read_only, "umask=0077", err);
+        if (rc != -E_BUSY || !--left)
+            return rc;
+    }
+}
+
 int setup_mount_esp(bool read_only, struct err *err)
 {
     static const char *const modules[] = {"vfat", "nls_cp437", "nls_ascii", NULL};
@@ -31,8 +42,7 @@ int setup_mount_esp(bool read_only, struct err *err)
         return -(err->code = E_IO);
     if (disks_detach("/esp") == 0)
         log_info("a step that was killed had left the ESP mounted");
-    if (modules_load(modules, err) < 0 ||
-        disks_mount(DEVICE_ESP, "vfat", "/esp", read_only, "umask=0077", err) < 0)
+    if (modules_load(modules, err) < 0 || mount_when_free(read_only, err) < 0)
         return -(err->code = E_IO);
     return 0;
 }

@@ -8,6 +8,7 @@
 #include "config/disk_image/esp_secrets.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/erase.h"
+#include "init/operations/kernel_arguments.h"
 #include "init/setup/setup_int.h"
 #include "install/volume.h"
 #include "kernel-glue/boot/disks.h"
@@ -36,6 +37,8 @@ static int erase_state(const char *state, bool keep_configuration, struct err *e
         rc = erase_directory(path, nothing, err);
     if (rc == 0)
         rc = erase_directory(state, keep_imported ? kept : kept + 2, err);
+    if (rc == 0)
+        rc = kernel_arguments_forget_failure(state, err);
     if (rc == 0 && !disks_discard_free_space(state))
         log_info("reset: the disk does not discard erased blocks");
     return rc;

@@ -137,7 +137,8 @@ bool fault_point(enum point kind, const char *verb, const char *object)
         return false;
     str_shorten_format(sim.place, sizeof sim.place, "%s: %s %s", current->name, verb, object);
     /* An unreadable record or slot counts as empty, so that it cannot block an upgrade. */
-    const bool misread = kind == POINT_READ && cstr_eq(current->name, "release-status");
+    const bool misread = kind == POINT_READ && (cstr_eq(current->name, "release-status") ||
+                                                cstr_eq(current->name, "arguments"));
     if (misread && cstr_eq(object, "attempt.json"))
         machine.trial_read_ms = 0;
     world.cause_may_differ = misread || machine.on_trial || scenario->max_pods;

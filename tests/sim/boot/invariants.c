@@ -140,6 +140,7 @@ void check_running_node(void)
     REQUIRE(disk_partition(disk_booted(), PARTITION_BOOT, &boot) && boot.first == state.last + 1 &&
                 boot.last + 1 == volume_usable_end(&disk_booted()->io),
             "the partitions do not fill the disk");
+    REQUIRE(world.boot_disk || esp_has(FIRMWARE_FILE), "the ESP has lost the firmware");
     REQUIRE(esp_has("admin.kubeconfig"), "the ESP has no admin.kubeconfig");
 }
 

@@ -228,7 +228,8 @@ static void check_restored_and_erased(void)
 
 static bool reports_failed_arguments(void)
 {
-    return is_ready() && strstr(machine.screen, world.fault ? "kernel.arguments" : scenario->cause);
+    return is_ready() && !loader_has_passed(NO_PODS_ARGUMENT) &&
+           strstr(machine.screen, world.fault ? "kernel.arguments" : scenario->cause);
 }
 
 #define IN_FILE(argument) .config = "kernel: {arguments: [" argument "]}\n"
@@ -307,6 +308,12 @@ const struct scenario scenarios[] = {
     {"arguments-in-file-unhealthy", .is_variant = true, .flashed = true, IN_FILE(NO_PODS_ARGUMENT),
      .cause = "no container starts", .finished = reports_failed_arguments,
      .check = check_running_node},
+    {"arguments-reset", .is_variant = true, IN_FILE(GOOD_ARGUMENT), .action = "Reset",
+     .request = request_power, .finished = is_power_completed, .check = check_running_node},
+    {"arguments-restore", .is_variant = true, .flashed = true,
+     IN_FILE(GOOD_ARGUMENT) "restore: backup\n", .final_argument = GOOD_ARGUMENT,
+     .gives_up = {"no cluster runs before the backup is restored"}, .prepare = add_backup,
+     .finished = is_ready, .check = check_restored},
     {"arguments-upgrade", .is_variant = true, HAS_ARGUMENTS, UPGRADES},
     {"arguments-rollback", .is_variant = true, HAS_ARGUMENTS,
      FAILS_TRIAL(DEFECT_PANIC, "an early kernel panic")},

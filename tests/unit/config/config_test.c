@@ -253,7 +253,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"kernel: {sysctls: {net.ipv4.conf.keelson0.rp_filter: 1}}", "line 1", "pod bridge"},
         {"kernel:\n arguments:\n - nosmt\n - a=\"b c\"", "line 4", "without quotes"},
         {"kernel: {arguments: [\"a\\nefi b\"]}", "line 1", "in ASCII"},
-        {"kernel: {arguments: [nosmt panic=0]}", "line 1", "the sysctl kernel.panic"},
+        {"kernel: {arguments: [nosmt panic=0]}", "line 1", "in kernel.sysctls instead"},
         {"kernel: {arguments: [console=ttyS0,115200]}", "line 1", "one that has a comma"},
         {"kernel: {arguments: [-quiet]}", "line 1", "cannot be removed"},
         {"kernel: {arguments: [keelson.disk=none]}", "line 1", "Keelson's own"},
