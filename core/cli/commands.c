@@ -126,6 +126,8 @@ const struct cli_command cli_commands[] = {
      "  --no-wait                 return once the request is accepted\n"
      "  --timeout DURATION        how long to wait (default 1h; 0: no limit)\n"
      "  --yes                     do not ask for confirmation; also -y"},
+    {"upgrade", "check", upgrade_check_main, "",
+     "Lists the objects that an upgrade to this program's release may affect."},
     {"upgrade", "start", upgrade_start_main, "RELEASE... [FLAG...]",
      "Upgrades the appliances. RELEASE is an image in a registry, or a file for each architecture.\n"
      "  --version VERSION         version of the image, if its tag is not one\n"

@@ -29,6 +29,7 @@ int rescue_unlock_main(int argc, char **argv);
 int reboot_main(int argc, char **argv);
 int shutdown_main(int argc, char **argv);
 int reset_main(int argc, char **argv);
+int upgrade_check_main(int argc, char **argv);
 int upgrade_start_main(int argc, char **argv);
 int upgrade_status_main(int argc, char **argv);
 int upgrade_pause_main(int argc, char **argv);

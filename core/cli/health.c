@@ -132,30 +132,28 @@ static int check_members(struct session *s, struct examination *e, struct err *e
     return 0;
 }
 
+struct listing {
+    struct health_cluster *cluster;
+    enum health_kind_id id;
+};
+
+static void add_object(void *ctx, const struct json *object)
+{
+    const struct listing *l = ctx;
+    health_cluster_add(l->cluster, l->id, object, NULL);
+}
+
 /* Workloads can be many, so only one page is in memory at a time. They never decide the exit
  * status, and so neither does a failure to list them. */
 static int check_kind(struct session *s, struct health_cluster *c, enum health_kind_id id,
                       struct err *err)
 {
     const struct health_kind *k = &health_kinds[id];
-    struct arena *lasting = s->arena;
-    CLEANUP_ARENA struct arena page;
-    const struct json *list = NULL;
-    arena_init(&page, SESSION_ARENA_BYTES);
-    const char *prefix = arena_printf(lasting, "/apis/%s/%s%s", k->api_version, k->resource,
-                                      k->workload ? "?limit=500&continue=" : "");
-    int rc;
-    do {
-        const char *path =
-            prefix ? session_path(s, prefix, json_path_cstr(list, "metadata.continue"), "") : NULL;
-        arena_clear(&page);
-        s->arena = &page;
-        rc = get_list(s, path, &list, err);
-        s->arena = lasting;
-        for (const struct json *item = first_item(list); item; item = item->next)
-            health_cluster_add(c, id, item, NULL);
-    } while (k->workload && json_path_str(list, "metadata.continue").n);
-    c->listed[id] = list != NULL;
+    const char *path = arena_printf(s->arena, "/apis/%s/%s", k->api_version, k->resource);
+    const int rc = session_each(s, path, k->workload, add_object, &(struct listing){c, id}, err);
+    c->listed[id] = rc == 0;
+    if (s->status == 404)
+        return 0;
     if (rc == 0 || (s->status != 403 && !k->workload))
         return rc;
     health_report_add(&c->report, not_checked, "%ss were not checked: %s", k->kind,

@@ -258,6 +258,30 @@ int session_wait(struct session *s, int64_t timeout_ms,
     return rc < 0 ? rc : 0;
 }
 
+int session_each(struct session *s, const char *path, bool paged,
+                 void (*visit)(void *ctx, const struct json *item), void *ctx, struct err *err)
+{
+    struct arena *lasting = s->arena;
+    CLEANUP_ARENA struct arena page;
+    struct json *list = NULL;
+    arena_init(&page, SESSION_ARENA_BYTES);
+    const char *prefix =
+        path && paged ? arena_printf(lasting, "%s?limit=500&continue=", path) : path;
+    do {
+        const char *next =
+            prefix ? session_path(s, prefix, json_path_cstr(list, "metadata.continue"), "") : NULL;
+        arena_clear(&page);
+        s->arena = &page;
+        const int rc = session_get(s, next, &list, err);
+        s->arena = lasting;
+        if (rc < 0)
+            return rc;
+        for (const struct json *item = json_first(json_get(list, "items")); item; item = item->next)
+            visit(ctx, item);
+    } while (paged && json_path_str(list, "metadata.continue").n);
+    return 0;
+}
+
 int session_get_nodes(struct session *s, const struct json **ret_nodes, struct err *err)
 {
     struct json *list = NULL;

@@ -81,6 +81,11 @@ int session_request(struct session *s, const struct session_request *r, struct j
                     struct err *err) MUST_CHECK;
 int session_get(struct session *s, const char *path, struct json **ret_json,
                 struct err *err) MUST_CHECK;
+/* Visits the items of a list, which are valid only during the call. paged: only a part of the list
+ * is in memory at a time. */
+int session_each(struct session *s, const char *path, bool paged,
+                 void (*visit)(void *ctx, const struct json *item), void *ctx,
+                 struct err *err) MUST_CHECK;
 /* The array of all Nodes. -E_NOT_FOUND: there are none. */
 int session_get_nodes(struct session *s, const struct json **ret_nodes, struct err *err) MUST_CHECK;
 /* PREFIX, the percent-encoded name, SUFFIX; NULL if memory ran out. */

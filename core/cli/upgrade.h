@@ -12,6 +12,10 @@
 int upgrade_follow(struct session *s, const char *name, int64_t timeout_ms,
                    struct err *err) MUST_CHECK;
 
+/* Prints a short form of `upgrade check` if the version brings its changes to one of the
+ * NodeMachines. */
+void upgrade_report_changes(struct session *s, const struct json *machines, const char *version);
+
 enum { RELEASE_FILES_MAX = 4 }; /* of one command, and images in one file */
 
 struct release_signed {

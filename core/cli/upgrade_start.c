@@ -378,6 +378,7 @@ static int run(struct session *s, struct upgrade *u, struct err *err)
                       "Warning: the selected nodes already run %s, so nothing is installed. "
                       "Another build needs another version.",
                       u->version);
+    upgrade_report_changes(s, u->machines, u->version);
     rc = terminal_confirm(u->yes, NULL, err, "%u node%s of %s will reboot into %s%s%s.", count,
                           count == 1 ? "" : "s", s->config.server, u->version,
                           replaced ? ", in place of the paused " : "", replaced ? replaced : "");

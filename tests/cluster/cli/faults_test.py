@@ -237,6 +237,17 @@ def a_registry_release_takes_the_flags(api: MockAPI) -> None:
                     "trialSeconds": 120, "drain": {"timeoutSeconds": 3600}, "allowQuorumLoss": True, "allowModuleLoss": True}, spec
 
 
+def affected_objects_are_reported_before_the_confirmation(api: MockAPI) -> None:
+    services = items(*({"metadata": {"name": f"s{n}", "namespace": "shop"}, "spec": {"type": "ExternalName"}} for n in range(7)))
+    for running, target, reported in ("0.2.0-dev.9", "0.3.0-dev.1", True), ("0.2.0", "0.2.1", False), ("0.3.0-dev.1", "0.3.0", False):
+        api.script({**upgrade_routes(nodemachines=items(machine("a", running))), "GET /api/v1/services*": services,
+                    "GET /api/v1/pods*": failure(403, "forbidden")})
+        output = api.run("upgrade", "start", f"registry.test/keelson:{target}", status=1)
+        assert ("services/s4 -n shop\n  and 2 more" in output) == ("not checked: pods" in output) == reported, output
+        assert "will reboot" in output and not api.changes(), output
+    assert "services/s6" in api.run("upgrade", "check", status=1)
+
+
 def a_bad_upgrade_changes_nothing(api: MockAPI) -> None:
     release = make_release(api.dir / "release.tar")
     (api.dir / "cut.tar").write_bytes(release.read_bytes()[:1 << 20])
@@ -327,4 +338,5 @@ if __name__ == "__main__":
                             a_broken_download_replaces_nothing, destructive_commands_confirm, a_reboot_is_followed_through_an_outage,
                             a_release_file_is_uploaded_and_followed, a_registry_release_takes_the_flags,
                             a_bad_upgrade_changes_nothing, an_upgrade_is_paused_and_rolled_back, an_upgrade_is_cancelled,
+                            affected_objects_are_reported_before_the_confirmation,
                             a_release_is_checked_before_the_upload, health_waits_for_reports_after_a_boot], MockAPI(Path(scratch))))

@@ -1,0 +1,108 @@
+/* `keelson upgrade check`: lists the objects of upgrade_changes.h. It reads each list once. */
+#include "cli/commands.h"
+#include "cli/node.h"
+#include "cli/upgrade.h"
+#include "cli/upgrade_changes.h"
+
+struct search {
+    struct arena *arena;
+    const char *list;
+    struct json *found; /* arrays of names, by summary */
+};
+
+static void examine(void *ctx, const struct json *object)
+{
+    const struct search *s = ctx;
+    const char *namespace = json_path_cstr(object, "metadata.namespace"), *last = NULL;
+    for (const struct upgrade_change *c = upgrade_changes; c->summary; c++) {
+        if ((!cstr_eq(c->lists[0], s->list) && !cstr_eq(c->lists[1], s->list)) ||
+            cstr_eq(c->summary, last) || !upgrade_change_affects(c, object))
+            continue;
+        const char *name = arena_printf(s->arena, "%s/%s%s%s", strrchr(s->list, '/') + 1,
+                                        object_name(object), namespace[0] ? " -n " : "", namespace);
+        last = c->summary;
+        json_append(s->arena, json_array_at(s->arena, s->found, last),
+                    json_new_str(s->arena, str_of(name)));
+    }
+}
+
+static void print(const struct json *found, size_t max_names)
+{
+    if (json_count(found))
+        terminal_line(stdout,
+                      "These changes of " UPGRADE_CHANGES_RELEASE
+                      " may affect your objects. \"Upgrade steps\" in the manual says what to do.");
+    for (const struct json *change = json_first(found); change; change = change->next) {
+        size_t shown = 0;
+        terminal_line(stdout, STR_FMT ":", STR_ARG(change->key));
+        for (const struct json *name = json_first(change); name && shown < max_names;
+             name = name->next, shown++)
+            terminal_line(stdout, "  %s", json_cstr(name));
+        if (shown < json_count(change))
+            terminal_line(stdout, "  and %zu more, which keelson upgrade check lists",
+                          json_count(change) - shown);
+    }
+}
+
+/* Prints what it has found also if it may not read a list. */
+static int report(struct session *s, size_t max_names, struct err *err)
+{
+    struct search search = {.arena = s->arena, .found = json_new(s->arena, JSON_OBJECT)};
+    struct json *listed = json_new(s->arena, JSON_OBJECT);
+    const char *forbidden = "";
+    for (const struct upgrade_change *c = upgrade_changes; c->summary; c++)
+        for (size_t i = 0; i < UPGRADE_CHANGE_LISTS && (search.list = c->lists[i]); i++) {
+            if (json_get(listed, search.list))
+                continue;
+            json_set_bool(s->arena, listed, search.list, true);
+            const int rc = session_each(s, search.list, true, examine, &search, err);
+            if (rc < 0 && s->status != 403 && s->status != 404)
+                return rc;
+            if (s->status == 403)
+                forbidden =
+                    arena_printf(s->arena, "%s %s", forbidden, strrchr(search.list, '/') + 1);
+            if (!forbidden || s->arena->failed)
+                return err_set(err, E_NOMEM, "out of memory");
+        }
+    print(search.found, max_names);
+    if (forbidden[0])
+        return err_set(err, E_FORBIDDEN, "you may not list these, so they were not checked:%s",
+                       forbidden);
+    if (!json_count(search.found))
+        terminal_line(stdout, "No object was found that the changes of " UPGRADE_CHANGES_RELEASE
+                              " affect.");
+    return 0;
+}
+
+/* Development builds count as their release. */
+static bool has_changes(const char *version)
+{
+    struct release_version first, parsed;
+    return release_version_parse(STR(UPGRADE_CHANGES_RELEASE "-0"), &first, NULL) == 0 &&
+           release_version_parse(str_of(version), &parsed, NULL) == 0 &&
+           release_version_compare(&parsed, &first) >= 0;
+}
+
+void upgrade_report_changes(struct session *s, const struct json *machines, const char *version)
+{
+    enum { NAMES_MAX = 5 };
+    struct err err = {0};
+    const struct json *older = json_first(machines);
+    while (older && has_changes(json_path_cstr(older, "status.version")))
+        older = older->next;
+    if (older && has_changes(version) && report(s, NAMES_MAX, &err) < 0)
+        terminal_line(stderr, "Warning: the search for affected objects is incomplete: %s",
+                      err.text);
+    fflush(stdout); /* before the question */
+}
+
+int upgrade_check_main(int argc, char **argv)
+{
+    struct args args = {0};
+    struct session s;
+    struct err err = {0};
+    if (!session_parse(&s, argc, argv, &args))
+        return 2;
+    const int rc = session_open(&s, &err);
+    return session_finish(&s, rc < 0 ? rc : report(&s, SIZE_MAX, &err), &err);
+}
