@@ -83,7 +83,8 @@ class Node(Pc):
         self.api.get("configmap", "kept")
 
     def has_no_release_image(self) -> None:
-        until(lambda: self.get("nodes")["status"].get("images"), lambda images: not images)
+        until(lambda: self.get("nodes")["status"].get("images", []),
+              lambda images: all("busybox" in str(image.get("names")) for image in images))
 
     def stage(self, fault: str = "", microcode: bool = False) -> tuple[str, str]:
         """Returns the running version and the new one."""
