@@ -22,6 +22,9 @@ metadata:
   generateName: settings-
 spec:
   # Keys of keelson.yaml. They apply to all nodes, unless you add nodeName here.
+  # For example:
+  #   encryption: {recovery_passphrase: PASSPHRASE}
+  #   network: {ntp: [SERVER]}   (a Linux host uses its own time service)
   config: {}
 `;
 
