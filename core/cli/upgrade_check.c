@@ -74,13 +74,15 @@ static int report(struct session *s, size_t max_names, struct err *err)
     return 0;
 }
 
-/* Development builds count as their release. */
-static bool has_changes(const char *version)
+/* By minor version, so that development builds count as their release. */
+static int64_t compare_with_own(const char *version)
 {
-    struct release_version first, parsed;
-    return release_version_parse(STR(UPGRADE_CHANGES_RELEASE "-0"), &first, NULL) == 0 &&
-           release_version_parse(str_of(version), &parsed, NULL) == 0 &&
-           release_version_compare(&parsed, &first) >= 0;
+    struct release_version own, other;
+    if (release_version_parse(STR(UPGRADE_CHANGES_RELEASE), &own, NULL) < 0 ||
+        release_version_parse(str_of(version), &other, NULL) < 0)
+        return -1;
+    return other.major != own.major ? (int64_t)other.major - own.major
+                                    : (int64_t)other.minor - own.minor;
 }
 
 void upgrade_report_changes(struct session *s, const struct json *machines, const char *version)
@@ -88,9 +90,14 @@ void upgrade_report_changes(struct session *s, const struct json *machines, cons
     enum { NAMES_MAX = 5 };
     struct err err = {0};
     const struct json *older = json_first(machines);
-    while (older && has_changes(json_path_cstr(older, "status.version")))
+    while (older && compare_with_own(json_path_cstr(older, "status.version")) >= 0)
         older = older->next;
-    if (older && has_changes(version) && report(s, NAMES_MAX, &err) < 0)
+    if (compare_with_own(version) > 0)
+        terminal_line(stdout,
+                      "To find the objects that %s affects, run keelson upgrade check with the "
+                      "program of that release.",
+                      version);
+    if (older && compare_with_own(version) >= 0 && report(s, NAMES_MAX, &err) < 0)
         terminal_line(stderr, "Warning: the search for affected objects is incomplete: %s",
                       err.text);
     fflush(stdout); /* before the question */

@@ -330,7 +330,7 @@ def main(name: str, chosen: list[Callable[[Node], None]], bios: bool = False) ->
         for step in [*([known[word] for word in sys.argv[1:]] or chosen), clean_disk]:
             passed = passed and steps.attempt(str(step.__doc__), step, n)
         if not passed:
-            print("".join(f"# {line}\n" for line in n.console().splitlines()[-400:] if line[:1].strip()))
+            print("".join(f"# {line}\n" for line in n.console().splitlines()[-2000:] if line[:1].strip() and "\x1b" not in line))
     finally:
         n.close()
     return int(not passed)

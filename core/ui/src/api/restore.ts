@@ -1,7 +1,7 @@
 // A restore in place, by the steps of core/api/machine/backup_restore.c, as `keelson restore --in-place` does it.
 import type { BackupFile } from "../model/backup-file";
 import { MINUTE_MS, nameSuffix } from "../model/format";
-import { ApiError, now, request, requestJson, sleep, toApiError } from "./client";
+import { ApiError, loginMessage, now, request, requestJson, sleep, toApiError } from "./client";
 import type { Backup } from "./machine-types";
 import { backups, pathOf } from "./resources";
 
@@ -83,7 +83,9 @@ export class Restore {
     try {
       const { status } = await requestJson<Backup>(pathOf(backups, this));
       if (status?.phase === "Failed")
-        throw new Error(`Nothing was restored, because the current state cannot be saved: ${status.message}`);
+        throw new Error(
+          `Nothing was restored, because the current state cannot be saved: ${status.message}. Cancel, and start again.`,
+        );
       return status?.phase === "Ready";
     } catch (error) {
       if (toApiError(error).code !== 404) throw error;
@@ -110,7 +112,11 @@ export class Restore {
         report = await this.send("commit");
       } catch (error) {
         const { code } = toApiError(error);
-        if (report && code === 403) return { ...report, lockedOut: true };
+        if (report && code === 401)
+          loginMessage.set(
+            `Restored. Your token is newer than the backup: log in again. The Backup ${this.name} undoes the restore.`,
+          );
+        if (report && (code === 401 || code === 403)) return { ...report, lockedOut: true };
         if (code !== 409 && code !== 410) throw error;
       }
       return undefined;

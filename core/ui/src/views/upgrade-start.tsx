@@ -82,6 +82,10 @@ function Confirmation({ plan, cancel }: { plan: UpgradePlan; cancel(): void }): 
         First the nodes verify the release, and the cluster takes a backup. Then one node at a time is drained
         and rebooted. A node that is not healthy afterwards rolls back.
       </p>
+      <p>
+        Follow “Upgrade steps” in the new release's manual first. Its <code>keelson upgrade check</code> lists
+        the objects that they affect.
+      </p>
       <Warnings texts={plan.warnings} />
       {task.busy && <Progress text={progress} />}
       <Failure error={task.error} />
