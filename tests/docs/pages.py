@@ -25,6 +25,7 @@ RUN_BY = {
     "docs/install/air-gap.md": GUIDES,
     "docs/install/arm64.md": "tests/boot/mixed_architectures_long.py",
     "docs/install/download.md": "tests/boot/release_long.py",
+    "docs/install/guest-agent.md": "tests/boot/guest_agent_long.py",
     "docs/install/high-availability.md": GUIDES,
     "docs/install/installer.md": "tests/boot/installer_test.py",
     "docs/install/iso.md": "tests/boot/iso_long.py",
