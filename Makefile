@@ -246,12 +246,19 @@ $(BUILD)/release-keys.pem: $(BUILD)/keelson FORCE
 	@cmp -s $@.new $@ && rm $@.new || mv $@.new $@
 $(BUILD)/keelson.efi: $(BUILD)/keelson $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio $(ZONES) image/mkuki \
     $(BUILD)/release-keys.pem image/mkinitramfs image/root-files kernel-glue/config/cmdline \
-    image/mkchainloader $(wildcard image/chainloader/*)
+    image/mkchainloader image/mkefi $(wildcard image/chainloader/* image/efi/*)
 	@image/mkinitramfs $(BUILD)/keelson $(KDIR) $(ZONES) $(BUILD)/boot.cpio.zst $(BUILD)/release-keys.pem $(BUILD)/initramfs
 	@image/mkuki $(KDIR) $(BUILD)/initramfs.cpio.zst $(BUILD)/microcode.cpio $(VERSION) $@
 $(BUILD)/keelson.img: $(BUILD)/keelson.efi image/mkdisk image/mkbios image/bios.sh image/grub.cfg
 	@image/mkdisk $(FWDIR)/systemd-boot$(call arch,efi).efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@ \
 	    $(if $(filter amd64,$(ARCH)),$(FWDIR)/grub)
+ifeq ($(ARCH),arm64)
+RPI4 := $(DEPS)/rpi4-$(call sum,image/rpi4/fetch)
+$(RPI4): | $(KSTAMP)
+	@flock $(DEPS)/.rpi4-lock sh -c 'test -d $@ || { image/rpi4/fetch $@-new && mv $@-new $@; }'
+$(BUILD)/keelson-rpi4.img: $(RPI4) $(BUILD)/keelson.efi image/mkdisk $(wildcard image/rpi4/*)
+	@image/rpi4/mkdisk $< $(FWDIR)/systemd-bootaa64.efi $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) $@
+endif
 
 # ---- building on all cores, with few lines ----
 # build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.

@@ -34,7 +34,8 @@ update-lock:
 	@image/update-lock $(ONLY)
 
 ARTIFACT := build/release/keelson-$(VERSION)-$(ARCH)
-ARTIFACTS := $(ARTIFACT) $(addprefix $(ARTIFACT),.img.xz .qcow2 .iso -netboot.efi .tar .deb)
+IMAGES := $(ARTIFACT).img.xz $(if $(RPI4),$(ARTIFACT)-rpi4.img.xz)
+ARTIFACTS := $(ARTIFACT) $(IMAGES) $(addprefix $(ARTIFACT),.qcow2 .iso -netboot.efi .tar .deb)
 release-architecture:
 	@image/fetch --npm
 	+@$(call build,all,$(ARTIFACTS))
@@ -44,7 +45,7 @@ release-architecture:
 IMAGE_MAX_BYTES := $(if $(MODULES)$(FIRMWARE)$(MICROCODE)$(filter-out $(FIRMWARE_$(ARCH)),$(FIRMWARE_PACKAGES)),,\
     $(if $(filter amd64,$(ARCH)),80000000))
 # Nearly all of the content is compressed already, so a higher level gains little.
-$(ARTIFACT).img.xz: $(BUILD)/keelson.img
+$(IMAGES): $(ARTIFACT)%.xz: $(BUILD)/keelson%
 	@xz -1 -T1 <$< >$@
 	@for limit in $(IMAGE_MAX_BYTES); do test $$(stat -c %s $@) -lt $$limit || \
 	    { echo "$@ has $$(stat -c %s $@) bytes; it must stay under $$limit" >&2; exit 1; }; done

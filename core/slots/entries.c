@@ -41,7 +41,7 @@ int slot_entries_find(const struct slots *s, struct slot *slot, struct err *err)
 {
     CLEANUP_BUF struct buf names;
     const struct slot_path armed = entry_path(slot, ARMED_ENDING);
-    const struct slot_path spent = entry_path(slot, ".2+0-1.conf");
+    const struct slot_path spent = entry_path(slot, ".2+0"); /* also without -1: image/rpi4 */
     buf_init(&names, LISTING_BYTES);
     const int rc = slot->volume.disk ? fat_list(&slot->volume, ENTRY_DIRECTORY, &names, err) : 0;
     if (rc < 0)
@@ -50,7 +50,7 @@ int slot_entries_find(const struct slots *s, struct slot *slot, struct err *err)
         slot->has_entries |= is_own_name(name);
         if (str_eq_nocase(name, str_of(armed.text + sizeof ENTRY_DIRECTORY)))
             slot->trial_entry = slots_bios_has_tried(s, name) ? SLOT_SPENT : SLOT_ARMED;
-        else if (str_eq_nocase(name, str_of(spent.text + sizeof ENTRY_DIRECTORY)))
+        else if (str_starts(name, str_of(spent.text + sizeof ENTRY_DIRECTORY)))
             slot->trial_entry = SLOT_SPENT;
     }
     return 0;

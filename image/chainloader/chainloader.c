@@ -3,15 +3,14 @@
  * (core/slots/kernel_image.c). It joins the two parts in memory and has the firmware start them. It
  * does not interpret them: with Secure Boot, the firmware verifies the whole image as usual.
  */
-#include "image/chainloader/efi.h"
+#include "image/efi/efi.h"
 
 #define HEAD u"\\EFI\\Linux\\keelson-a.head"
 #define TAIL u"\\EFI\\Linux\\slot-a.tail"
 
 enum { READ_BYTES = 1 << 20, MESSAGE_US = 10 * 1000 * 1000 };
 
-static const struct efi_guid loaded_image_protocol = {
-    0x5b1b31a1, 0x9562, 0x11d2, {0x8e, 0x3f, 0x00, 0xa0, 0xc9, 0x69, 0x72, 0x3b}};
+static const struct efi_guid loaded_image_protocol = EFI_LOADED_IMAGE_PROTOCOL;
 static const struct efi_guid image_path_protocol = {
     0xbc62157e, 0x3e33, 0x4fec, {0x99, 0x20, 0x2d, 0x3b, 0x36, 0xd7, 0x50, 0xdf}};
 static const struct efi_guid device_path_protocol = {

@@ -74,6 +74,22 @@ def prerequisites(device: Node, handles: dict[int, Node]) -> set[Node]:
     return found
 
 
+def check_rpi4(nodes: list[Node], drivers: dict[str, set[str]], shipped: dict[str, set[str]]) -> list[str]:
+    """What image/rpi4 relies on."""
+    named = {n.name: n.properties for n in nodes}
+    # The firmware finds by these where to put the MAC address, and the DMA limits of the chip's revision.
+    problems = [f"no alias {name}" for name in ("ethernet0", "emmc2bus", "pcie0") if name not in named["aliases"]]
+    alias, _, speed = named["chosen"]["stdout-path"].decode().partition(":")
+    console = named[named["aliases"][alias].decode().strip("\0").rpartition("/")[2]]["compatible"].decode().strip("\0")
+    if console != "brcm,bcm2835-aux-uart" or console in drivers or not speed.startswith("115200"):
+        problems.append("the console is not the mini UART at 115200 baud, with a built-in driver")
+    # Drivers create the last three devices, so the tree does not name them.
+    for device in "brcm,bcm2711-rng200", "brcm,bcm2711-thermal", "platform:unimac-mdio", "platform:bcm2835-wdt", "platform:raspberrypi-cpufreq":
+        if not drivers.get(device, set()) & (shipped["boot"] | shipped["system"]):
+            problems.append(f"{device} has no driver")
+    return problems
+
+
 def fetch(directory: Path) -> Path:
     """Returns the module tree."""
     apt = TOP / "image/apt"
@@ -108,6 +124,7 @@ def main(directory: Path) -> int:
                 modules = {m for name in node.properties.get("compatible", b"").decode().split("\0") for m in drivers.get(name, ())}
                 if modules and not modules & shipped[SECTIONS[device.name.partition("@")[0]]]:
                     problems.append(f"{device.name} needs {' or '.join(sorted(modules))}")
+        problems += check_rpi4(nodes, drivers, shipped) if board == "bcm2711-rpi-4-b" else []
         print(f"not ok {board}: {', '.join(sorted(problems))}" if problems else f"ok {board}")
         failed |= bool(problems)
     return int(failed)

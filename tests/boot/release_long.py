@@ -33,6 +33,7 @@ BUILD = releases.BUILD / "-".join(["release-test", *ARCHS])
 FILES, KEY = BUILD / "release", BUILD / "key.pem"
 VERSION = releases.newer(900)
 NAME = f"keelson-{VERSION}"
+RPI4 = f"{NAME}-arm64-rpi4.img.xz"
 SUFFIXES = ("", ".img.xz", ".qcow2", ".iso", "-netboot.efi", ".tar", ".deb", ".spdx.json", "-licenses.txt")
 ENV = {k: v for k, v in os.environ.items() if k not in ("BUILD", "DEPS", "ARCH", "MAKEFLAGS", "SOURCE_DATE_EPOCH")}
 BLOCKS_RUN = BUILD / "blocks-run"  # with this release, also by earlier runs of single steps
@@ -55,6 +56,7 @@ def build(tmp: Path) -> None:
     subprocess.run(["make", "release", f"BUILD={BUILD}", f"VERSION={VERSION}", f"RELEASE_KEY={KEY}",
                     *([f"ARCHS={ARCHS[0]}"] if len(ARCHS) == 1 else [])], cwd=TOP, env=ENV, check=True)
     wanted = {f"{NAME}-{arch}{suffix}" for arch in ARCHS for suffix in SUFFIXES}
+    wanted |= {RPI4} if "arm64" in ARCHS else set()
     wanted |= {f"{NAME}-source.tar", f"{NAME}-multiarch.tar", f"{NAME}.lock", "release-key.pub", "SHA256SUMS.unsigned"}
     assert set(sums(FILES / "SHA256SUMS")) == wanted == set(os.listdir(FILES)) - {"SHA256SUMS", "SHA256SUMS.sig"}, os.listdir(FILES)
     run("sha256sum", "-c", "SHA256SUMS", cwd=FILES)
@@ -92,6 +94,9 @@ def sbom(tmp: Path) -> None:
         packages = {p["name"]: p for p in json.loads(text)["packages"]}
         assert {"musl", "openssl", "llhttp", "libgcc", "e2fsprogs", "kmod", f"linux-image-{arch}", "firmware-realtek", "systemd-boot-efi",
                 "tzdata", "ca-certificates", "preact", "@xterm/xterm", "@esbuild/linux-arm64"} < set(packages), list(packages)
+        for part in "SPDXRef-raspi-firmware", "SPDXRef-u-boot-rpi":
+            holders = [r["spdxElementId"] for r in json.loads(text)["relationships"] if r["relatedSpdxElement"] == part]
+            assert holders == ([f"SPDXRef-{RPI4}"] if arch == "arm64" else []), holders
         licenses = (FILES / f"{NAME}-{arch}-licenses.txt").read_text()
         assert "GNU GENERAL PUBLIC LICENSE" in licenses
         for name, p in packages.items():

@@ -23,14 +23,16 @@ from upgrade_guide import UpgradeGuide  # noqa: E402
 
 PAGE = "docs/operate/releases.md"
 FINAL = ("Confirmed", "RolledBack", "Refused")
-NOT_COUNTED = "Failed to rename"  # systemd-boot
 Object = dict[str, Any]
 
 
 class Node(Pc):
+    arch = "amd64"
+    not_counted = "Failed to rename"  # systemd-boot
+
     def __init__(self, name: str, build: Path = releases.BUILD) -> None:
         super().__init__(Path(cluster.BUILD, name), build)
-        self.releases = releases.Releases(self.dir / "releases")
+        self.releases = releases.Releases(self.dir / "releases", self.arch)
         self.versions = (releases.newer(n) for n in itertools.count(1))
         self.requests = itertools.count(1)
         self.registry_port = cluster.free_port()
@@ -164,7 +166,7 @@ def upgrade(n: Node) -> None:
     n.wait_ready(after=position)
     n.reaches("Confirmed")
     n.wait("this release is on trial", after=position)
-    assert NOT_COUNTED not in n.console(), "the boot loader has not counted the boot"
+    assert n.not_counted not in n.console(), "the boot loader has not counted the boot"
     n.runs(new, other=(old, "Good"))
 
 
@@ -199,8 +201,8 @@ def rolls_back(n: Node, fault: str, reason: str, **more: Any) -> None:
     position = len(n.console())
     n.change(activate=True, **more)
     position += n.wait("Keelson: restarting", after=position).end()
-    n.wait(f"Keelson {old}\\s|{NOT_COUNTED}", 900, after=position)
-    assert NOT_COUNTED not in n.console(), "the boot loader has not counted the boot"
+    n.wait(f"Keelson {old}\\s|{n.not_counted}", 900, after=position)
+    assert n.not_counted not in n.console(), "the boot loader has not counted the boot"
     n.wait_ready(after=position)
     n.reaches("RolledBack", reason)
     n.runs(old, other=(new, "Bad"))

@@ -1,7 +1,7 @@
-/* What the chainloader uses of UEFI 2.10, chapters 4, 7 to 10, 12 and 13. It is compiled with the
- * firmware's calling convention. */
-#ifndef IMAGE_CHAINLOADER_EFI_H
-#define IMAGE_CHAINLOADER_EFI_H
+/* What image/mkefi's programs use of UEFI 2.10, chapters 4, 7 to 10, 12 and 13. They are compiled
+ * with the firmware's calling convention. */
+#ifndef IMAGE_EFI_EFI_H
+#define IMAGE_EFI_EFI_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -9,8 +9,13 @@
 
 typedef uint64_t efi_status; /* 0: success */
 
+#define EFI_ABORTED (1ULL << 63 | 21)
+#define EFI_LOADED_IMAGE_PROTOCOL \
+    {0x5b1b31a1, 0x9562, 0x11d2, {0x8e, 0x3f, 0x00, 0xa0, 0xc9, 0x69, 0x72, 0x3b}}
+
 enum { EFI_LOADER_DATA = 2, EFI_BY_PROTOCOL = 2, EFI_READ = 1, EFI_RESET_COLD = 0 };
 enum { EFI_PATH_END = 0x7f, EFI_PATH_HEADER_BYTES = 4 };
+enum { EFI_VARIABLE_VOLATILE = 2 | 4 }; /* readable before and after ExitBootServices */
 
 struct efi_guid {
     _Alignas(8) uint32_t a;
@@ -33,6 +38,17 @@ struct efi_file {
 struct efi_file_system {
     uint64_t revision;
     efi_status (*open_volume)(struct efi_file_system *, struct efi_file **ret_root);
+};
+
+struct efi_block_io {
+    uint64_t revision;
+    const uint32_t *media_id; /* the first member of the medium's description */
+    void *reset;
+    efi_status (*read)(struct efi_block_io *, uint32_t media_id, uint64_t block, size_t size,
+                       void *p);
+    efi_status (*write)(struct efi_block_io *, uint32_t media_id, uint64_t block, size_t size,
+                        const void *p);
+    efi_status (*flush)(struct efi_block_io *);
 };
 
 struct efi_loaded_image {
@@ -69,13 +85,17 @@ struct efi_boot_services {
 
 struct efi_runtime_services {
     uint64_t header[3];
-    void *unused[10];
+    void *unused_1[8];
+    efi_status (*set_variable)(const uint16_t *name, const struct efi_guid *, uint32_t attributes,
+                               size_t size, const void *p);
+    void *unused_2;
     void (*reset_system)(int type, efi_status status, size_t size, void *data);
 };
 
 struct efi_system {
     uint64_t header[3];
-    void *unused_1[5];
+    const uint16_t *vendor;
+    void *unused_1[4];
     struct efi_console *console;
     void *unused_2[2];
     const struct efi_runtime_services *runtime;

@@ -8,4 +8,4 @@ SECTIONS {
     .data : { *(.data* .bss* .got*) }
     /DISCARD/ : { *(.comment .note*) }
 }
-ASSERT(SIZEOF(.data) == 0, "the chainloader cannot have static variables or pointers")
+ASSERT(SIZEOF(.data) == 0, "an EFI program cannot have static variables or pointers")
