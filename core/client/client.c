@@ -44,6 +44,8 @@ static void on_data(void *ctx, struct str bytes)
 
 static int code_of(int status, const char *reason)
 {
+    if (status == 500) /* the table's first code for it is E_NOMEM */
+        return -E_INTERNAL;
 #define X(name, number, text, http, why)                                                           \
     if (status == (http) && cstr_eq(reason, why))                                                  \
         return -(number);

@@ -240,7 +240,9 @@ static void applied(void *ctx, const struct client_reply *r)
 {
     struct manifests *m = ctx;
     m->call = NULL;
-    if (r->rc < 0) {
+    if (r->rc < 0 && str_starts(str_of(r->message), STR("failed to create typed patch"))) {
+        object_failed(m, "it has an unknown field, or a value of the wrong type", r->message);
+    } else if (r->rc < 0) {
         object_failed(m, r->reason[0] ? r->reason : err_text(r->rc), r->message);
     } else {
         m->progress[m->index] = '1';

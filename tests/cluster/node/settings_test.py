@@ -45,6 +45,7 @@ MANIFESTS = {
         {"apiVersion": "v1", "kind": "List", "items": [item("rbac.authorization.k8s.io/v1", "ClusterRole", "a:b?c")]},
         item("v1", "ConfigMap", "large", data={f"key{i}": "x" * 50 for i in range(7500)})),
     "waiting": documents(item("test.example/v1", "Gadget", "g"), item("v1", "ConfigMap", "beside")),
+    "typo": documents(item("v1", "ConfigMap", "typo", dta={"a": SECRET})),
     "wrong": documents(item("v1", "Service", "wrong", spec={"type": SECRET})),
 }
 
@@ -152,6 +153,7 @@ def manifests(h: hosts.Hosts) -> None:
     api.delete("configmap", "beside")
     api.create(crd("Gadget"))
     wait_event(h, "ManifestFailed", "manifest wrong: Service wrong: Invalid")
+    wait_event(h, "ManifestFailed", "manifest typo: ConfigMap typo: it has an unknown field")
     error = until(lambda: api.get("secret", "keelson-manifest-wrong", "kube-system")["data"]["error"])
     expect(SECRET in base64.b64decode(error).decode(), error)
     shown = json.dumps([api.list("events"), retry(lambda: api.get("nodemachine", CONTROL)["status"]["configuration"])])
