@@ -2,10 +2,12 @@
 #include "install/page/page_plan.h"
 
 #include "api/auth/signed_code.h"
+#include "base/str_buffer.h"
 #include "codec/backup_partition.h"
 #include "codec/time.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
+#include "config/host_network.h"
 #include "keys/key_bundle.h"
 #include "keys/passphrase.h"
 #include "keys/secret_buf.h"
@@ -72,6 +74,48 @@ static int check_purpose(const struct draft *d, struct err *err)
     if (purpose == PAGE_RESTORE && !d->in->backup)
         return err_set(err, E_CONFLICT, "upload the backup first");
     return 0;
+}
+
+static bool is_virtual(const struct host_network *network, const struct host_link *link)
+{
+    for (const struct host_interface *i = network->interfaces;
+         i < network->interfaces + network->count; i++)
+        if ((i->vlan.id || i->bond.member_count) && host_link_equal(&i->link, link))
+            return true;
+    return false;
+}
+
+static int check_nic(const struct draft *d, const struct host_network *network,
+                     const struct host_link *link, struct err *err)
+{
+    char names[sizeof err->text] = "";
+    if (!d->in->nics || !link->text[0] || is_virtual(network, link))
+        return 0;
+    for (const struct json *nic = json_first(d->in->nics); nic; nic = nic->next) {
+        struct host_link own;
+        if (host_link_parse(json_path_str(nic, link->by_mac ? "mac" : "name"), &own) &&
+            host_link_equal(&own, link))
+            return 0;
+        str_shorten_append(names, sizeof names, " %s (%s)", json_path_cstr(nic, "name"),
+                           json_path_cstr(nic, "mac"));
+    }
+    return err_set(err, E_INVALID, "network: this machine has no NIC %s. It has:%s", link->text,
+                   names);
+}
+
+/* A node without its NIC cannot be reached to correct that. */
+static int check_nics(const struct draft *d, struct err *err)
+{
+    struct host_network network;
+    int rc = 0;
+    host_network_read(json_get(d->plan->config, "network"), &network);
+    for (size_t n = 0; rc == 0 && n < network.count; n++) {
+        const struct host_interface *i = &network.interfaces[n];
+        rc = check_nic(d, &network, i->vlan.id ? &i->vlan.parent : &i->link, err);
+        for (size_t m = 0; rc == 0 && m < i->bond.member_count; m++)
+            rc = check_nic(d, &network, &i->bond.members[m], err);
+    }
+    return rc;
 }
 
 static int take_backup_ca(void *ctx, struct str bundle, struct err *err)
@@ -209,7 +253,7 @@ static int complete(struct draft *d, struct err *err)
     struct page_plan *p = d->plan;
     buf_init(&text, CONFIG_FILE_MOST);
     int rc = read_config(d, err);
-    if (rc < 0 || (rc = check_purpose(d, err)) < 0 ||
+    if (rc < 0 || (rc = check_purpose(d, err)) < 0 || (rc = check_nics(d, err)) < 0 ||
         (p->purpose == PAGE_RESTORE && (rc = read_backup(d, err)) < 0) ||
         (p->purpose != PAGE_JOIN && (rc = issue_credentials(d, err)) < 0))
         return rc;

@@ -17,6 +17,7 @@ struct page_plan_input {
     struct str config;
     struct str host; /* by which the client has reached the machine: the Host header */
     const struct machine_net *net;
+    const struct json *nics;            /* [{name, mac}]; NULL: not known */
     uint16_t port;                      /* of the API */
     const struct backup_source *backup; /* or NULL */
     int64_t now_s;

@@ -202,6 +202,7 @@ static int make_plan(struct page_request *q, struct err *err)
                                  .config = buf_str(&q->body),
                                  .host = q->host,
                                  .net = &s->env->start.net,
+                                 .nics = json_get(s->machine, "interfaces"),
                                  .port = s->env->start.listen.port,
                                  .backup = s->backup_fd >= 0 ? &backup : NULL,
                                  .now_s = loop_realtime_ns(s->env->loop) / 1000000000};

@@ -103,6 +103,10 @@ def mistakes_are_refused_with_a_remedy(w: World) -> None:
     for purpose, config, message in (("create", "\nnmae: a", "line 2"), ("create", JOIN, "has join"), ("join", "", "no join.token"),
                                      ("create", "install: {disk: /dev/sda}", "remove install"), ("create", "restore: a", "has restore")):
         w.refuses(422, message, "POST", purpose, config)
+    bond = "network: {interfaces: [{interface: bond0, bond: {interfaces: [eth0, '%s']}}, {interface: lan, dhcp: true, vlan: {id: 2, link: bond0}}]}"
+    w.plan("create", bond % "52:54:00:00:00:02")
+    for config in "network: {interface: enp1s0}", bond % "enp1s0":
+        w.refuses(422, "no NIC enp1s0. It has: eth0 (52:54:00:00:00:01) eth1", "POST", "create", config)
     w.refuses(422, "line 1", "POST", "create", "join: {token: ''}")
     w.refuses(409, "upload the backup", "POST", "restore")
     w.refuses(413, "768 KiB", "POST", "create", content_length=str(768 << 10))
