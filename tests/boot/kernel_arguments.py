@@ -78,7 +78,7 @@ def from_the_api(n: Node) -> None:
     shell = pages.Shell(str(n.dir))
     shell.env.update(KUBECONFIG=str(n.kubeconfig.absolute()))
     shown = shell.run(PAGE, "Kernel arguments")
-    assert GOOD[0] in shown and "nosmt" not in shown, shown
+    assert GOOD[0] in shown and "nosmt" not in shown and not re.search("Unknown.*oops", shown), shown
     shell.check_all_run("tests/boot/kernel_arguments.py")
 
 
