@@ -348,7 +348,10 @@ static void adopt(struct configuration *c, const struct json *spec, const struct
 static void continue_after_reboot(struct configuration *c, const struct json *node)
 {
     c->was_rebooting = arguments_on_trial(c) && own_attempt(c);
-    if (!c->was_rebooting || !configuration_reboot_has_ended(&c->reboot, node))
+    if (!c->was_rebooting)
+        return;
+    set_phase(c, "Applying", CONFIGURATION_REBOOTING ": waiting for the node and its data disks");
+    if (!configuration_reboot_has_ended(&c->reboot, node))
         return;
     c->was_rebooting = false;
     c->tried = false;
