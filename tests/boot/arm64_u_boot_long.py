@@ -35,7 +35,7 @@ def esp_files(disk: Path) -> dict[str, str]:
 
 
 class Board(slots.Node):
-    image, arch, not_counted = IMAGE, "arm64", "cannot count boots"
+    flashed_image, arch, not_counted = IMAGE, "arm64", "cannot count boots"
 
     def power_on(self) -> None:
         self.process = subprocess.Popen(

@@ -63,7 +63,7 @@ class Disk:
 class Pc:
     """Its files are in `directory`, which it empties first and removes in close()."""
 
-    image = Path("keelson.img")  # what flash() writes; relative to the build
+    flashed_image = Path("keelson.img")  # what flash() writes; relative to the build
 
     def __init__(self, directory: Path, build: Path = Path(cluster.BUILD)) -> None:
         isolation.leave_network()
@@ -79,7 +79,7 @@ class Pc:
         """The README's steps. kubectl() then has this node's credentials."""
         disk, keelson = Disk(self.dir / f"{name}.img"), self.build / "keelson"
         self.kubeconfig = self.dir / name / "admin.kubeconfig"
-        run("cp", "--sparse=always", self.build / self.image, disk.path)
+        run("cp", "--sparse=always", self.build / self.flashed_image, disk.path)
         run(keelson, "config", "new", "--name", name, "--endpoint", f"127.0.0.1:{self.port}", "--out", self.dir / name)
         with (self.dir / name / "keelson.yaml").open("a") as f:
             f.write(config)
