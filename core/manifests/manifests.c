@@ -38,7 +38,7 @@ struct manifests {
     /* One manifest of that pass */
     const struct json *manifest, *object;
     uint32_t index;      /* of the object */
-    struct json *record; /* as it was read, or a new one */
+    struct json *record; /* as it was read */
     char *progress;      /* '0' or '1' for each object */
     bool changed;
     const char *summary, *detail; /* of the first failure; NULL: none */
@@ -157,7 +157,6 @@ static void record_written(void *ctx, const struct client_reply *r)
 static void write_record(struct manifests *m)
 {
     struct arena *a = &m->pass;
-    const bool exists = json_path(m->record, "metadata.resourceVersion");
     if (m->summary && !m->changed && str_is(record_get(m, "error"), m->detail)) {
         next_manifest(m, m->manifest->next);
         return;
@@ -167,10 +166,8 @@ static void write_record(struct manifests *m)
     json_set_cstr(a, data, json_path_cstr(m->manifest, "hash"), m->summary ? m->progress : APPLIED);
     if (m->summary)
         json_set_cstr(a, data, "error", m->detail);
-    request(m,
-            (struct client_request){.method = exists ? "PUT" : "POST",
-                                    .path = exists ? record_path(m) : RECORDS},
-            m->record, record_written);
+    request(m, (struct client_request){.method = "PUT", .path = record_path(m)}, m->record,
+            record_written);
 }
 
 static struct json *new_record(struct manifests *m)
@@ -190,14 +187,15 @@ static void record_read(void *ctx, const struct client_reply *r)
     const struct json *objects = json_get(m->manifest, "objects");
     const uint32_t count = json_count(objects);
     m->call = NULL;
-    if (r->rc < 0 && r->rc != -E_NOT_FOUND) {
-        record_failed(m, r->message);
+    if (r->rc < 0) {
+        m->incomplete = true;
+        if (r->rc != -E_EXISTS)
+            record_failed(m, r->message);
         next_manifest(m, m->manifest->next);
         return;
     }
-    m->record = new_record(m);
     m->progress = arena_zalloc(&m->pass, count + 1);
-    if (!m->progress || (r->rc == 0 && json_parse(&m->pass, r->body, NULL, &m->record, NULL) < 0)) {
+    if (!m->progress || json_parse(&m->pass, r->body, NULL, &m->record, NULL) < 0) {
         abort_pass(m, err_text(E_NOMEM));
         return;
     }
@@ -213,6 +211,18 @@ static void record_read(void *ctx, const struct client_reply *r)
     m->changed = false;
     m->summary = m->detail = NULL;
     next_object(m);
+}
+
+/* The record comes first: nothing is applied while a quota forbids it. */
+static void record_looked_up(void *ctx, const struct client_reply *r)
+{
+    struct manifests *m = ctx;
+    m->call = NULL;
+    if (r->rc == -E_NOT_FOUND)
+        request(m, (struct client_request){.method = "POST", .path = RECORDS}, new_record(m),
+                record_read);
+    else
+        record_read(m, r);
 }
 
 /* ---- objects ---- */
@@ -331,7 +341,7 @@ static void next_manifest(struct manifests *m, const struct json *manifest)
     m->manifest = manifest;
     if (manifest)
         request(m, (struct client_request){.method = "GET", .path = record_path(m)}, NULL,
-                record_read);
+                record_looked_up);
     else
         end_pass(m);
 }

@@ -58,6 +58,9 @@ static const struct exemption {
     {SERVER, "CREATE", "", "configmaps", "kubeadm-config"},
     {SERVER, "CREATE", "", "configmaps", "kubelet-config"},
     {SERVER, "*", RBAC, "*", "keelson:*"},
+    /* Without its record, a manifest would be applied again and again. */
+    {"keelson:manifests", "UPDATE", "", "secrets", "keelson-manifest-*"},
+    {"keelson:manifests", "CREATE", "", "secrets", "keelson-manifest-*"},
     /* The rights of the controllers and the scheduler, which a release may extend. */
     {SERVER, "*", RBAC, "*", "system:controller:*"},
     {SERVER, "*", RBAC, "*", "system:kube-controller-manager"},

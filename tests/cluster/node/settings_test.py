@@ -160,14 +160,30 @@ def manifests(h: hosts.Hosts) -> None:
     expect(SECRET not in shown + h.log("node1", 10000), "a manifest's content is shown")
 
 
+def forbid_system_secrets(h: hosts.Hosts) -> None:
+    admission = "admissionregistration.k8s.io/v1"
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["secrets"]}
+    h.api().create(item("v1", "ResourceQuota", "none", "kube-system", spec={"hard": {"secrets": "0"}}))
+    h.api().create(item(admission, "ValidatingAdmissionPolicy", "none", spec={
+        "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "request.namespace != 'kube-system'"}]}))
+    h.api().create(item(admission, "ValidatingAdmissionPolicyBinding", "none", spec={"policyName": "none", "validationActions": ["Deny"]}))
+
+
 def changed_manifests(h: hosts.Hosts) -> None:
-    """each content is applied once, nothing is pruned, and workers get none"""
+    """each content is applied once despite a policy and a quota, nothing is pruned, and workers get none"""
     api = h.api()
     api.delete("configmap", "large")
-    contents = {**MANIFESTS, "wrong": documents(item("v1", "Secret", "corrected", stringData={"a": SECRET}))}
+    forbid_system_secrets(h)
+    contents = {**MANIFESTS, "late": documents(item("v1", "ConfigMap", "late")),
+                "wrong": documents(item("v1", "Secret", "corrected", stringData={"a": SECRET}))}
     roll_out(h, node_configuration("manifests", {"manifests": [{"name": n, "content": c} for n, c in contents.items()]}))
     wait_event(h, "ManifestApplied", "manifest wrong")
     wait_event(h, "ManifestApplied", "manifest waiting")
+    wait_event(h, "ManifestFailed", "manifest late: cannot keep its record")
+    same(api.find("configmap", "late"), None)
+    api.delete("resourcequota", "none", namespace="kube-system")
+    wait_event(h, "ManifestApplied", "manifest late")
+    api.delete("validatingadmissionpolicy", "none")
     api.get("secret", "corrected")
     api.call("GET", "/apis/test.example/v1/namespaces/default/gadgets/g")
     same([api.find("configmap", "large"), api.find("configmap", "beside")], [None, None])
