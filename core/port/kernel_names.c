@@ -38,10 +38,14 @@ const char *kernel_arguments_check(struct str text)
         if (text.p[i] < ' ' || text.p[i] > '~' || strchr("\"'\\", text.p[i]))
             return "kernel arguments in ASCII without quotes or backslashes, like iommu=pt";
     for (struct str word, name; str_split(&text, ' ', &word);) {
-        if (!str_split(&word, '=', &name))
+        struct str value = word;
+        if (!str_split(&value, '=', &name))
             continue;
         if (str_is(name, "panic") || str_is(name, "sysctl.kernel.panic"))
             return "kernel.panic in kernel.sysctls instead: a trial depends on the image's panic=";
+        if (str_is(name, "cgroup_disable") &&
+            (str_find(word, STR("memory")) >= 0 || str_find(word, STR("cpu")) >= 0))
+            return "no cgroup_disable of cpu or memory: pods would run without their limits";
         if (name.n && name.p[0] == '-')
             return "a kernel argument without a leading dash: the image's own cannot be removed";
         if (name.n && name.p[0] >= '0' && name.p[0] <= '9' && str_find_byte(name, '.') < 0)

@@ -36,7 +36,7 @@
 #define IMAGE_ARGUMENTS  "quiet"
 #define GOOD_ARGUMENT    "iommu=pt"
 #define PANIC_ARGUMENT   "mem=1M"
-#define NO_PODS_ARGUMENT "cgroup_disable=pids"
+#define NO_PODS_ARGUMENT "module_blacklist=veth"
 #define NEVER            INT64_MAX
 
 /* On the state partition. Each holds the name of the cluster. */

@@ -255,6 +255,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"kernel: {arguments: [\"a\\nefi b\"]}", "line 1", "in ASCII"},
         {"kernel: {arguments: [nosmt panic=0]}", "line 1", "in kernel.sysctls instead"},
         {"kernel: {arguments: [console=ttyS0,115200]}", "line 1", "one that has a comma"},
+        {"kernel: {arguments: [cgroup_disable=memory]}", "line 1", "without their limits"},
         {"kernel: {arguments: [-quiet]}", "line 1", "cannot be removed"},
         {"kernel: {arguments: [keelson.disk=none]}", "line 1", "Keelson's own"},
         {"kernel: {modules: [a/b]}", "line 1", "the name of a kernel module"},
