@@ -153,6 +153,9 @@ static struct boot_result summarize_config(const struct imsg_in *m, struct confi
 
 static void report_kernel(struct init *i, int rc, const char *message)
 {
+    if (rc == -E_TIMEOUT)
+        message = "kernel: the settings take more than a minute to apply: a module may hang while "
+                  "it loads";
     if (!i->kernel_outdated)
         supervisor_configuration_kernel_done(&i->sup, rc < 0 ? message : NULL);
 }

@@ -41,6 +41,11 @@ def make_tools() -> None:
 class Machine(Pc):
     disk: Disk
 
+    def start_inspector(self) -> None:
+        self.api.create(pods.pod("inspector", "busybox sleep 10000", nodeName="pc", hostNetwork=True,
+                                 container={"image": "local.test/tools:1", "securityContext": {"privileged": True}}))
+        pods.wait_ready(self.api, "inspector")
+
     def inside(self, script: str) -> str:
         return str(retry(lambda: pods.inside(self.api, "inspector", script)))
 
@@ -65,11 +70,9 @@ def boot(m: Machine) -> None:
     m.start(m.disk.drive("virtio-blk-pci"), append="loglevel=7")
     m.wait_ready()
     run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig, WORK / "tools.tar")
-    m.api.create(pods.pod("inspector", "busybox sleep 10000", nodeName="pc", hostNetwork=True,
-                          container={"image": "local.test/tools:1", "securityContext": {"privileged": True}}))
     m.api.create({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "pc"},
                   "spec": {"nodeName": "none", "config": {}}})
-    pods.wait_ready(m.api, "inspector")
+    m.start_inspector()
 
 
 def settings_apply_and_their_removal_restores_the_defaults(m: Machine) -> None:
@@ -82,7 +85,8 @@ def settings_apply_and_their_removal_restores_the_defaults(m: Machine) -> None:
 
 
 def gpu_and_thunderbolt_drivers_load(m: Machine) -> None:
-    m.change({"modules": ["sg", "amdgpu", "xe", "thunderbolt"]}, "Confirmed")
+    for name in "amdgpu", "xe", "thunderbolt":  # together they can take an emulator more than the step's minute
+        m.change({"modules": [name]}, "Confirmed")
     same(m.inside("cd /sys/module; busybox cat amdgpu/initstate xe/initstate thunderbolt/initstate").split(), ["live"] * 3)
 
 
@@ -95,6 +99,12 @@ def a_sysctl_that_prevents_its_revert_ends_in_a_restart(m: Machine) -> None:
     with incidents.allowed(".*"):
         assert "the node restarted" in m.change({"sysctls": {"kernel.threads-max": 20}}, "Reverted", 10)
     m.wait("prevent their own revert", after=position)
+    status = until(lambda: m.api.get("pod", "inspector")["status"],
+                   lambda s: s.get("reason") == "Terminated" or s["containerStatuses"][0]["restartCount"])
+    print("# the pod is", status["phase"])
+    if status["phase"] == "Failed":  # the shutdown was able to stop it
+        m.api.delete("pod", "inspector")
+        m.start_inspector()
     same(m.inside("busybox test -d /sys/module/sg && echo stored"), "stored\n")
 
 
