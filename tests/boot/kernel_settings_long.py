@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 # timeout: 3000
+# guests: 2
 """`kernel:` in NodeConfigurations. Usage: kernel_settings_long.py [STEP...]"""
 
 import re
@@ -85,7 +86,7 @@ def settings_apply_and_their_removal_restores_the_defaults(m: Machine) -> None:
 
 
 def gpu_and_thunderbolt_drivers_load(m: Machine) -> None:
-    for name in "amdgpu", "xe", "thunderbolt":  # together they can take an emulator more than the step's minute
+    for name in "amdgpu", "xe", "thunderbolt":  # emulated on a whole core, amdgpu takes half of the step's minute
         m.change({"modules": [name]}, "Confirmed")
     same(m.inside("cd /sys/module; busybox cat amdgpu/initstate xe/initstate thunderbolt/initstate").split(), ["live"] * 3)
 

@@ -9,9 +9,14 @@
 #include "keys/api_identity.h"
 
 static const int64_t start_s = 240LL * PKI_API_PERIOD_S, day_s = 86400;
-static const struct machine_net both = {{{4, {10, 0, 0, 1}}, {4, {10, 0, 0, 2}}}, 2},
-                                swapped = {{{4, {10, 0, 0, 2}}, {4, {10, 0, 0, 1}}}, 2},
-                                one = {{{4, {10, 0, 0, 1}}}, 1};
+static const struct machine_net both = {.addrs = {{.family = 4, .ip = {10, 0, 0, 1}},
+                                                  {.family = 4, .ip = {10, 0, 0, 2}}},
+                                        .addr_count = 2},
+                                swapped = {.addrs = {{.family = 4, .ip = {10, 0, 0, 2}},
+                                                     {.family = 4, .ip = {10, 0, 0, 1}}},
+                                           .addr_count = 2},
+                                one = {.addrs = {{.family = 4, .ip = {10, 0, 0, 1}}},
+                                       .addr_count = 1};
 static struct err err;
 
 static struct cert_info derive(const struct pki_ca *ca, const struct machine_net *net,

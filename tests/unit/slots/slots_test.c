@@ -342,7 +342,7 @@ static void on_a_legacy_bios_each_activation_gets_one_try(void **state)
     for (int round = 0; round < 3; round++) {
         const bool tried = round != 1;
         assert_true(stage(&m, &r, NULL) == 0 && activate(&m, "0.2.2") == 0);
-        assert_false(slots_bios_has_tried(&m.slots, m.slots.other));
+        assert_false(slots_bios_has_tried(&m.slots, str_of(m.slots.other->file)));
         if (tried)
             assert_int_equal(fat_put(&m.slots.at[0].volume, "loader/bios/tried",
                                      STR("tried=keelson-2-0.2.2+1.efi\n"), 0, NULL),
