@@ -13,8 +13,8 @@ DEPS = Path(os.environ.get("KEELSON_DEPS", TOP / "build/deps")).absolute()
 
 FULL_CPU = "max,cx16=off"  # QEMU 7.2 emulates CMPXCHG16B wrongly (docs/internals/hacking.md)
 # Emulating these is slower than the code that does without them, or they make the guest load more modules.
-# glibc assumes SSSE3 where there is SSE4.
-SLOW_FEATURES = "la57 erms svm smap mpx pku xsave avx avx2 ssse3 sse4.1 sse4.2 aes pclmulqdq".split()
+# glibc assumes SSSE3 where there is SSE4, and OpenSSL where there is SHA-NI, which QEMU emulates since 8.2.
+SLOW_FEATURES = "la57 erms svm smap mpx pku xsave avx avx2 ssse3 sse4.1 sse4.2 aes pclmulqdq sha-ni".split()
 KERNEL_ARGUMENTS = " ".join([
     "mitigations=off init_on_alloc=0 rodata=off hardened_usercopy=off",  # hardening that is not under test
     "norandmaps",  # QEMU translates a program or library again for each address that it runs at
