@@ -62,7 +62,8 @@ SANITIZED += -fno-sanitize=null,object-size
 # Warnings are gcc's and clang-tidy's job.
 CLANG := clang-19 -w
 CC_asan := gcc -isystem $(DEPS)/glibc/include
-CFLAGS_asan := $(SANITIZED)
+# -Og compiles in half the time. ASan keeps every global, so a section for each would only slow the linker.
+CFLAGS_asan := $(SANITIZED) -Og -fno-data-sections -Wno-maybe-uninitialized -Wno-format-truncation
 # The static runtimes are faster. tests/lib/asan_globals.c has the wrappers.
 LDFLAGS_asan := -static-libasan -static-libubsan -Wl,--wrap=__asan_register_globals,--wrap=__asan_unregister_globals
 CC_fuzz := $(CLANG) -isystem $(DEPS)/glibc/include
@@ -162,6 +163,8 @@ endef
 $(foreach f,ship asan fuzz,$(eval $(call flavour,$(f))))
 sanitizer-packages:
 	@image/prerequisites sanitizers
+# Everything spends its time in these.
+$(foreach f,base codec,$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += $(if $(COVERAGE),,-O1)
 # Optimizing a unit test takes longer than running it.
 $(BUILD)/asan/obj/tests/unit/%.o: CFLAGS_asan += -O0
 # Folders whose steps tests can count (tests/lib/steps.h).

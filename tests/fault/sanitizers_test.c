@@ -19,7 +19,7 @@ static struct buf buffer = {.max_bytes = CAP_BYTES};
 const char *__asan_default_options(void); // NOLINT(bugprone-reserved-identifier)
 const char *__asan_default_options(void)  // NOLINT(bugprone-reserved-identifier)
 {
-    return "symbolize=0";
+    return "symbolize=0:detect_stack_use_after_return=1";
 }
 
 static void touch(void *block, ptrdiff_t offset)
@@ -129,6 +129,40 @@ static void buf_use_after_clear(void)
     touch(buffer.data, 0);
 }
 
+static void stack_overflow(void)
+{
+    char local[8];
+    touch(local, sizeof local);
+}
+
+static void *volatile escaped;
+
+__attribute__((noinline)) static void escape(void *local)
+{
+    escaped = local;
+}
+
+__attribute__((noinline)) static void escape_and_return(void)
+{
+    char local[8];
+    escape(local);
+}
+
+static void stack_use_after_return(void)
+{
+    escape_and_return();
+    touch(escaped, 0);
+}
+
+static void stack_use_after_scope(void)
+{
+    {
+        char local[8];
+        escape(local);
+    }
+    touch(escaped, 0);
+}
+
 static void global_overflow(void)
 {
     static char global[8];
@@ -169,6 +203,9 @@ static const struct test_case {
     {NAMED(slab_use_after_give), "use-after-poison"},
     {NAMED(buf_overflow_into_capacity), "use-after-poison"},
     {NAMED(buf_use_after_clear), "use-after-poison"},
+    {NAMED(stack_overflow), "stack-buffer-overflow"},
+    {NAMED(stack_use_after_return), "stack-use-after-return"},
+    {NAMED(stack_use_after_scope), "stack-use-after-scope"},
     {NAMED(global_overflow), "global-buffer-overflow"},
     {NAMED(literal_overflow), "global-buffer-overflow"},
     {NAMED(signed_overflow), "signed integer overflow"},

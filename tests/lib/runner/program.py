@@ -13,8 +13,12 @@ BUILD = Path(os.environ.get("BUILD", "build"))
 OUTPUT = BUILD / "test-output"
 ALLOWED_SKIPS = Path("tests/allowed-skips")
 SANITIZED = ("tests/cluster/", "tests/oci/")
-# Storing a whole stack trace for each allocation takes a twentieth of the time.
-ASAN_OPTIONS = "detect_stack_use_after_return=1:strict_string_checks=1:malloc_context_size=5"
+ASAN_OPTIONS = ":".join([
+    "detect_stack_use_after_return=1:strict_string_checks=1",
+    "malloc_context_size=5",  # storing a whole stack trace for each allocation takes a twentieth of the time
+    # By default, memory is reused so late that page faults and cache misses take up to half of the time.
+    "quarantine_size_mb=32:max_uar_stack_size_log=16:allocator_release_to_os_interval_ms=-1",
+])
 # cmocka 1.1.5 reports a skipped test as `not ok N # SKIP`.
 SKIPPED = re.compile(r"((not )?ok |1\.\.0 ).*# SKIP", re.IGNORECASE)
 
