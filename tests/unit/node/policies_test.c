@@ -164,6 +164,24 @@ static void a_change_does_not_give_two_thousand_peers_again(void **state)
     assert_int_equal(rt_count(&w, "policy_apply 2 pods, 2007 entries for 0"), 2);
 }
 
+static void too_many_peers_match_nothing_and_new_restrictions_apply(void **state)
+{
+    struct buf rules CLEANUP_BUF = {.max_bytes = 1 << 20};
+    (void)state;
+    for (int i = 0; i < 62000; i++)
+        buf_puts(&rules, i ? ",{}" : "{}");
+    put_policy("large", buf_cstr(&rules));
+    put_friends();
+    put_group(0, 53000);
+    assert_true(api_has_event(&w, "FailedNetworkPolicy", "match no peer"));
+    put_policy("new", "");
+    world_run(&w, 1000);
+    assert_int_equal(rt_count(&w, "policy_apply 3 pods, 248010 entries for 0"), 1);
+    put_group(0, 100);
+    world_run(&w, 6000);
+    assert_int_equal(rt_count(&w, "policy_apply 3 pods, 248110 entries for 0"), 1);
+}
+
 static void a_pod_is_told_what_its_policies_allow(void **state)
 {
     (void)state;
@@ -204,6 +222,7 @@ int main(void)
         T(a_pod_is_isolated_before_it_has_a_link_and_through_a_restart),
         T(where_the_kernel_cannot_only_selected_pods_wait_and_say_why),
         T(a_change_does_not_give_two_thousand_peers_again),
+        T(too_many_peers_match_nothing_and_new_restrictions_apply),
         T(a_pod_is_told_what_its_policies_allow),
         cmocka_unit_test(a_policy_has_the_same_number_in_every_process),
     };
