@@ -51,6 +51,8 @@ CFLAGS := -std=gnu17 $(WARN) -ffunction-sections -fdata-sections -fno-strict-ali
 # binutils before 2.43 cannot do this for arm64.
 LDFLAGS_amd64 := -Wl,-z,pack-relative-relocs
 M := $(DEPS)/musl
+# For the absolute and the relative name of an object, since the next make may spell BUILD the other way.
+DEPENDENCIES = -MMD -MP $(addprefix -MT ,$(sort $@ $(abspath $@) $(patsubst $(CURDIR)/%,%,$(abspath $@))))
 
 # Three flavours of the same tree: what ships, what the tests run, what libFuzzer drives.
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
@@ -148,10 +150,10 @@ endef
 define flavour
 $(DIR_$(1))/obj/%.o: %.c $(LIBRARIES) | $(if $(filter asan,$(1)),sanitizer-packages)
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
-	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
+	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) $$(DEPENDENCIES) -c $$< -o $$@
 $(DIR_$(1))/obj/schema_tables.o $(DIR_$(1))/obj/ui_files.o: $(DIR_$(1))/obj/%.o: $(BUILD)/gen/%.c $(LIBRARIES)
 	@echo "  CC      $$(@:$(BUILD)/%=%)" && mkdir -p $$(@D)
-	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) -MMD -MP -c $$< -o $$@
+	@$$(CC_$(1)) $$(CPPFLAGS) $$(CFLAGS) $$(CFLAGS_$(1)) $$(DEPENDENCIES) -c $$< -o $$@
 $(foreach f,$(FOLDERS),$(eval $(call archive,$(1),core_$(f),$(filter core/$(f)/%,$(CORE)),\
     $(if $(filter front,$(f)),$(DIR_$(1))/obj/ui_files.o) \
     $(if $(filter schema,$(f)),$(SCHEMA_TABLES:%=$(DIR_$(1))/obj/schema_tables.o)))))
@@ -185,7 +187,7 @@ $(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(B
 $(BUILD)/shim/%.o: %.c $(LIBRARIES)
 	@echo "  CC      $(@:$(BUILD)/%=%)" && mkdir -p $(@D)
 	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) -Os -fno-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
-	    -MMD -MP -c $< -o $@
+	    $(DEPENDENCIES) -c $< -o $@
 $(BUILD)/obj/shim_elf.o: $(BUILD)/shim.elf
 	@mkdir -p $(@D) && printf '.section .rodata.shim,"a"\n.balign 16\n.globl shim_elf_start,shim_elf_end\nshim_elf_start:\n.incbin "$<"\nshim_elf_end:\n.section .note.GNU-stack,"",@progbits\n' | $(CROSS)gcc -c -x assembler - -o $@
 

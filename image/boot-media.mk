@@ -1,6 +1,7 @@
 # The installer ISO and the network boot image. Both are made from the disk image alone.
 .PHONY: media
-media:
+# After those goals, which build the same files.
+media: $(filter all image,$(MAKECMDGOALS))
 	@image/prerequisites media
 	+@$(call build,all,$(BUILD)/keelson.iso $(BUILD)/keelson-netboot.efi)
 $(BUILD)/keelson.efi: image/uki.sh
