@@ -199,7 +199,11 @@ write_ports() {
         n=$((n + 1))
         host=$(($2 + 10 + n))
         [ $n -lt 10 ] || die "more than 9 GUEST_PORTS"
-        ! port_free "$host" || node_ports="$node_ports $host:$guest"
+        if port_free "$host"; then
+            node_ports="$node_ports $host:$guest"
+        else
+            echo "warning: local port $host is taken, so port $guest is not forwarded; PORT=N moves all ports" >&2
+        fi
     done
     printf "API_PORT=%s\nNODE_PORTS='%s'\n" "$2" "${node_ports# }" >"$1"
 }

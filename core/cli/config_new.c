@@ -183,10 +183,9 @@ static void tell(const char *out, const char *image, const struct release_key *k
            "keep it secret, and back it up\n",
            out);
     printf("%s/admin.kubeconfig  for kubectl\n"
-           "On first boot the node copies the CA to its state partition. Deleting keelson.yaml "
-           "from the\n"
-           "boot partition afterwards does not erase it securely. Keep this copy safe, or destroy "
-           "it.\n",
+           "On first boot the node copies the CA to its state partition. To erase the secrets\n"
+           "from its boot partition afterwards, set boot_partition.remove_secrets. Keep this copy\n"
+           "safe, or destroy it.\n",
            out);
 }
 

@@ -245,8 +245,7 @@ static void print_summary(const struct examination *e)
                       c->connected, c->voters, c->voters / 2 + 1, health_cluster_spare_members(c),
                       c->leader);
     else
-        terminal_line(stdout,
-                      "The API is ready. It lists no voting members, as with an external etcd.");
+        terminal_line(stdout, "The API is ready. It lists no voting members.");
     for (size_t i = 0; i < sizeof expiries / sizeof expiries[0]; i++) {
         time_format(expiries[i].time_ms * 1000, when);
         if (expiries[i].time_ms)
