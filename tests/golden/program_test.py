@@ -239,6 +239,19 @@ def a_host_refuses_to_install(c):
     expect(not Path(c.dir, "data/admin.kubeconfig").exists(), "it has started a cluster")
 
 
+def each_process_has_its_own_hash_key(c):
+    symbols = subprocess.check_output(["nm", os.path.join(cluster.BUILD, "keelson.debug")], text=True)
+    offset = int(re.search(r"^(\w+) b process_key$", symbols, re.M)[1], 16)
+
+    def key():
+        with subprocess.Popen([os.path.join(cluster.BUILD, "keelson"), "help"], stdout=subprocess.PIPE, bufsize=0, pipesize=4096) as p:
+            p.stdout.read(1)  # it has started, and waits for the full pipe
+            base = int(re.search(r"^(\w+)-.*/keelson$", Path(f"/proc/{p.pid}/maps").read_text(), re.M)[1], 16)
+            with open(f"/proc/{p.pid}/mem", "rb") as memory:
+                return os.pread(memory.fileno(), 16, base + offset)
+    expect(key() != key(), "two processes have the same key")
+
+
 class World:
     def __init__(self):
         self.dir = tempfile.mkdtemp(prefix="keelson-program-")
@@ -253,7 +266,7 @@ if __name__ == "__main__":
                             a_ca_that_leaves_the_image_is_saved, put_checks_first, what_is_no_image_is_refused,
                             a_first_configuration_renews_the_guids, new_saves_what_it_replaces, a_locked_image_is_refused,
                             restore_refuses_a_state_partition_that_was_mounted, validate_explains_an_installer,
-                            a_host_refuses_to_install, new_sets_up_one_release_key,
+                            a_host_refuses_to_install, new_sets_up_one_release_key, each_process_has_its_own_hash_key,
                             an_appended_section_replaces_the_release_key], world))
     finally:
         shutil.rmtree(world.dir)

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# binary: shipped
 """Every verb on objects near the size limit, under policies and webhooks.
 
     large_objects_test.py [SHAPE...]    `report` by default; `all` takes every shape"""

@@ -29,8 +29,6 @@ class Node(host_node.HostNode):
         self.config.write_text(f"backup: {{passphrase: {PASSPHRASE}}}\n")
         self.options = ("--config", str(self.config))
         self.shell = pages.Shell(self.data)
-        (self.shell.dir / "build/keelson").unlink()
-        (self.shell.dir / "build/keelson").symlink_to(self.binary)
         self.shell.env["KUBECONFIG"] = self.data + "/admin.kubeconfig"
 
     def keelson(self, arguments: str, status: int = 0) -> str:

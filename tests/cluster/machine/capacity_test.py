@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# binary: shipped
+# timeout: 900
 """Settings under which a node could not run pods, and what the health checks report. Needs root.
 Each step needs the ones before it."""
 
@@ -75,7 +75,7 @@ def later() -> None:
 def requested() -> None:
     """a reservation that leaves less than the pods request is reported and reverted"""
     kib = int(h.api().call("GET", "/api/v1/nodes/node1")["status"]["allocatable"]["memory"].removesuffix("Ki"))
-    offer("tight", {"system_reserved": {"memory": f"{kib - 256 * 1024}Ki"}}, trialSeconds=20)
+    offer("tight", {"system_reserved": {"memory": f"{kib - 256 * 1024}Ki"}}, trialSeconds=40)
     until(lambda: h.api().call("GET", "/health-report"), lambda report: "more pods than fit" in str(report["problems"]))
     fails_with("tight", "they request 524288Ki of memory")
 
@@ -88,7 +88,7 @@ def forbidden() -> None:
     h.kubectl("node1", "annotate", "pod", "b", "machine.keelson.dev/trial-exempt=true")
     for key, typo in ("allowed_unsafe_sysctls", "net.cor.*"), ("runtime_handlers", "curn"):
         until(lambda: h.api().call("GET", "/health-report"), lambda report: "would reject" not in str(report["problems"]))
-        offer(name := key.replace("_", "-"), {key: [typo]}, trialSeconds=25)
+        offer(name := key.replace("_", "-"), {key: [typo]}, trialSeconds=40)
         fails_with(name, f"pods.{key} would reject the pod default/b")
 
 
@@ -100,7 +100,7 @@ def static() -> None:
 
     apply("static", 1, pod("s"))
     wait_ready(h, "s-node1")
-    offer("image", {"static_pods": [pod("s", container={"image": "bsuybox"})]}, priority=2, trialSeconds=25)
+    offer("image", {"static_pods": [pod("s", container={"image": "bsuybox"})]}, priority=2, trialSeconds=40)
     fails_with("image", "default/s-node1 is not ready")
     wait_ready(h, "s-node1")
     apply("none", 3)

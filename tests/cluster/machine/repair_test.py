@@ -104,7 +104,7 @@ def is_as_exported(s: Site, root: Path) -> None:
 def a_pod_has_a_volume(s: Site) -> None:
     boot(s)
     s.shell = pages.Shell(s.dir)
-    s.shell.env.update(KUBECONFIG=s.kubeconfig("node1"), PATH=f"{s.dir}:{s.shell.env['PATH']}")
+    s.shell.env.update(KUBECONFIG=s.kubeconfig("node1"))
     s.api().create(thing("PersistentVolumeClaim", "data", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "64Mi"}}}))
     s.api().create(pod("app", "echo started >/v/app.log; echo up; sleep 999", CLAIM, **ON_WORKER))
     wait_ready(s, "app")

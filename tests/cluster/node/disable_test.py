@@ -10,6 +10,7 @@ import hosts  # noqa: E402
 import name_servers  # noqa: E402
 from control import expect  # noqa: E402
 from pods import Object, apply, boot, events, get, inside, pod, same, thing, until, wait_event, wait_ready  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 DNS, OWN_ANSWER = "10.96.0.10", "192.0.2.77"
 NETWORKING = "networking.k8s.io/v1"
@@ -27,9 +28,9 @@ def on_node1(name: str, script: str, claim_name: str, **more: Object) -> Object:
                nodeSelector={"kubernetes.io/hostname": "node1"}, **more)
 
 
-def fetch(h: hosts.Hosts, address: str) -> bool:
+def fetch(h: hosts.Hosts, address: str, seconds: int = 1) -> bool:
     """From the client pod."""
-    return inside(h, "client", f"timeout 1 wget -q -O- http://{address}/ 2>/dev/null; true").strip().isdigit()
+    return inside(h, "client", f"timeout {seconds} wget -q -O- http://{address}/ 2>/dev/null; true").strip().isdigit()
 
 
 def resolves(h: hosts.Hosts, name: str, address: str, client: str = "client") -> bool:
@@ -63,7 +64,7 @@ def traces(h: hosts.Hosts, node: str) -> set[str]:
 def only(h: hosts.Hosts, parts: set[str]) -> None:
     until(lambda: traces(h, "node1"), lambda found: found == parts)
     until(lambda: working(h), lambda found: found == parts)
-    expect(fetch(h, node1(h, 8082)), "the host port works")
+    expect(fetch(h, node1(h, 8082), DEADLINE), "the host port works")
 
 
 def disable(h: hosts.Hosts, *names: str) -> None:

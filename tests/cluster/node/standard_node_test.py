@@ -17,6 +17,7 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from pods import Object, apply, boot, get, inside, pod, same, thing, until, wait_event, wait_ready  # noqa: E402
+from waiting import DEADLINE  # noqa: E402
 
 HERE = f"{hosts.NETWORK}.1"
 WORKER = "node3"
@@ -33,7 +34,7 @@ def endpoints(h: hosts.Hosts) -> dict[str, tuple[str, bool]]:
 
 
 def by_tcp(address: str) -> bytes:
-    with socket.create_connection((address, 10253), 30) as s:
+    with socket.create_connection((address, 10253), DEADLINE) as s:
         s.sendall(struct.pack("!H", len(QUERY)) + QUERY)
         try:
             return s.recv(512)
@@ -66,7 +67,7 @@ def strangers(h: hosts.Hosts) -> None:
             "nodeInfo": {"containerRuntimeVersion": "containerd://2.0.0"}, "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}}}})
         until(lambda: by_tcp(address), lambda response: response.endswith(API_IP))
         same(endpoints(h)["other"], (HERE, False))
-        udp.settimeout(30)
+        udp.settimeout(DEADLINE)
         udp.send(QUERY)
         response = udp.recv(512)  # not one to the first query
         same((response[:2], response[-4:]), (QUERY[:2], API_IP))

@@ -116,7 +116,8 @@ def restart(h: hosts.Hosts) -> None:
         incidents.kill(pid)
         until(lambda: h.roles(NODE).get(role, pid) != pid)
     for name, container in before.items():
-        until(lambda: inside(h, name, "echo later >/proc/1/fd/1; touch /v/end; echo done", "c"))
+        until(lambda: inside(h, name, "echo up", "c"))
+        inside(h, name, "echo later >/proc/1/fd/1; touch /v/end", "c")
         side = until(lambda: statuses(h, name)["side"], lambda status: status["restartCount"] and status["ready"])
         same([side["lastState"]["terminated"][key] for key in ("exitCode", "message")], [7, "why\n"])
         same(statuses(h, name)["c"]["containerID"], container)

@@ -28,8 +28,6 @@ class Site(hosts.Hosts):
     def __init__(self, count: int = 3, config: str = "") -> None:
         super().__init__(count, control=count, options=["--rescue-listen", "0.0.0.0:10270"], config=CONFIG + config)
         self.shell = pages.Shell(self.dir)
-        (self.shell.dir / "build/keelson").unlink()
-        (self.shell.dir / "build/keelson").symlink_to(self.binary)
         (self.shell.dir / "keelson.yaml").write_text(CONFIG)
         self.shell.env["ADDRESS"] = self.host("node1").address
         self.undo = self.later_volume = ""

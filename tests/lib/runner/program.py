@@ -12,7 +12,7 @@ from runner.process import Exit, supervise
 BUILD = Path(os.environ.get("BUILD", "build"))
 OUTPUT = BUILD / "test-output"
 ALLOWED_SKIPS = Path("tests/allowed-skips")
-SANITIZED = ("tests/cluster/", "tests/oci/")
+SANITIZED = ("tests/cluster/", "tests/oci/", "tests/docs/guides_test.py")
 ASAN_OPTIONS = ":".join([
     "detect_stack_use_after_return=1:strict_string_checks=1",
     "malloc_context_size=5",  # storing a whole stack trace for each allocation takes a twentieth of the time
