@@ -64,7 +64,11 @@ def the_api_fails_over(site: Site) -> None:
 
 
 def an_image_is_loaded_from_an_archive(site: Site) -> None:
-    assert "condition met" in site.run_page("docs/install/air-gap.md")
+    site.shell.script("image/demo web web.tar")
+    site.run_page("docs/install/air-gap.md")
+    assert "condition met" in site.shell.script("kubectl run offline --image=demo/web:1\n"
+                                                "kubectl wait pod/offline --for=condition=Ready --timeout=2m\n"
+                                                "kubectl delete pod offline")
 
 
 def an_app_is_served_over_https(site: Site) -> None:
@@ -75,6 +79,7 @@ def an_app_is_served_over_https(site: Site) -> None:
 
 
 def a_database_keeps_its_data(site: Site) -> None:
+    site.shell.script("image/demo redis redis.tar\nkeelson image load redis.tar\nREDIS_IMAGE=demo/redis:1")
     output = site.run_page(DATABASE)
     before, _, after = output.partition("Imported data-db-0")
     assert " Bound " in before and "\nhello\n" in before and "\nhello\n" in after, output

@@ -147,10 +147,12 @@ class Shell:
         for name in ("image", "qemu"):
             (self.dir / name).symlink_to(TOP / name)
         for path in [*(p for p in BUILD.iterdir() if p.is_file() and p.suffix != ".tar"), TOP / "build/tools", TOP / "build/deps"]:
-            (self.dir / "build" / path.name).symlink_to(path)
+            source = os.environ.get("KEELSON", path) if path.name == "keelson" else path  # sanitized in host tests
+            (self.dir / "build" / path.name).symlink_to(os.path.abspath(source))
         self.env = {k: v for k, v in os.environ.items() if k not in ("BUILD", "KUBECONFIG") and not k.lower().endswith("_proxy")}
         self.env["KUBECACHEDIR"] = os.path.join(directory, "kubectl-cache")
         self.env["PATH"] = f"{self.dir}/build:{self.env['PATH']}"  # for keelson, as docs/README.md says
+        self.env.update(KEELSON_IMG="build/keelson.img", KEELSON_ISO="build/keelson.iso", KEELSON_NETBOOT="build/keelson-netboot.efi")
         self.done: set[Block] = set()
 
     def run(self, page: str, heading: str, index: int | None = None) -> str:
