@@ -8,8 +8,9 @@ enum { NAME_BYTES = 256, GROUP_BYTES = 128 * 1024 * 1024 };
 struct group {
     char namespace[NAME_BYTES], name[NAME_BYTES];
     uint32_t number;
-    bool used;
-    struct object *given; /* NULL: no members */
+    bool used, omitted;
+    struct object *given, *current; /* NULL: no members */
+    size_t count;                   /* of `current` */
 };
 
 static struct str key_of(const char *namespace, const char *name, char key[2 * NAME_BYTES])
@@ -18,17 +19,19 @@ static struct str key_of(const char *namespace, const char *name, char key[2 * N
     return str_of(key);
 }
 
-static void set_given(struct group *g, struct object *o)
+static void hold(struct object **held, struct object *o)
 {
-    if (g->given)
-        object_unref(g->given);
-    g->given = o ? object_ref(o) : NULL;
+    if (*held)
+        object_unref(*held);
+    *held = o ? object_ref(o) : NULL;
 }
 
 static void group_free(void *value)
 {
-    set_given(value, NULL);
-    mem_free(value);
+    struct group *g = value;
+    hold(&g->given, NULL);
+    hold(&g->current, NULL);
+    mem_free(g);
 }
 
 void members_clear(struct members *m)
@@ -85,8 +88,7 @@ static void put_missing(uint32_t number, const struct json *group, const struct 
     map_done(&others, NULL);
 }
 
-static void take_group(struct members *m, struct group *g, struct object *o, struct buf *gone,
-                       struct buf *come)
+static void take_group(struct group *g, struct object *o, struct buf *gone, struct buf *come)
 {
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, GROUP_BYTES);
@@ -95,21 +97,60 @@ static void take_group(struct members *m, struct group *g, struct object *o, str
     come->failed |= a.failed;
     put_missing(g->number, before, now, gone);
     put_missing(g->number, now, before, come);
-    m->count += json_count(json_get(now, "addresses"));
-    m->count -= json_count(json_get(before, "addresses"));
-    set_given(g, o);
+    hold(&g->given, o);
 }
 
-void members_take(struct members *m, const struct cache *groups, struct buf *gone, struct buf *come)
+/* False: out of memory. */
+static bool read_current(struct group *g, const struct cache *groups)
 {
+    struct arena a CLEANUP_ARENA = {0};
+    struct object *o = g->used ? cache_get(groups, g->namespace, g->name) : NULL;
+    if (o == g->current)
+        return true;
+    arena_init(&a, GROUP_BYTES);
+    g->count = o ? json_count(json_get(object_json(o, &a), "addresses")) : 0;
+    hold(&g->current, o);
+    return !a.failed;
+}
+
+/* Returns the number of its members. */
+static size_t omit_largest(struct members *m)
+{
+    struct group *largest = NULL;
     struct map_iter it;
     struct str key;
     void *value;
     for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, &key, &value);) {
         struct group *g = value;
-        struct object *o = g->used ? cache_get(groups, g->namespace, g->name) : NULL;
+        if (!g->omitted && (!largest || g->count > largest->count))
+            largest = g;
+    }
+    largest->omitted = true;
+    m->omitted = largest->namespace;
+    return largest->count;
+}
+
+void members_take(struct members *m, const struct cache *groups, size_t max_count, struct buf *gone,
+                  struct buf *come)
+{
+    struct map_iter it;
+    struct str key;
+    void *value;
+    size_t count = 0;
+    for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, &key, &value);) {
+        struct group *g = value;
+        come->failed |= !read_current(g, groups);
+        g->omitted = false;
+        count += g->count;
+    }
+    m->omitted = NULL;
+    while (count > max_count)
+        count -= omit_largest(m);
+    for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, &key, &value);) {
+        struct group *g = value;
+        struct object *o = g->omitted ? NULL : g->current;
         if (o != g->given)
-            take_group(m, g, o, gone, come);
+            take_group(g, o, gone, come);
         if (!g->used)
             group_free(map_remove(&m->groups, key));
     }

@@ -23,9 +23,6 @@ enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
 enum { REPEAT_EVENTS_MS = 30 * 60 * 1000 }; /* events last an hour */
 enum { ENTRIES_MAX = 300000, MAX_RULE_ENTRIES = 250000, ROUND_BYTES = 256 * 1024 * 1024 };
 
-static const char TOO_MANY[] = "out of memory, or the policies of this node's pods have more than "
-                               "300,000 addresses and ports; use fewer or narrower selectors";
-
 struct subject { /* a pod with an address */
     struct pod *pod;
     uint64_t seen;    /* hash of its labels and its address */
@@ -325,10 +322,20 @@ static void report(struct policies *w, const struct subject *s)
         loop_timer_set(w->node->loop, &w->repeat_events, REPEAT_EVENTS_MS);
 }
 
+static void warn_if_omitted(struct policies *w)
+{
+    if (w->members.omitted)
+        events_node(w->node, "Warning", "FailedNetworkPolicy",
+                    "The NetworkPolicies of this node's pods have more than 300,000 addresses and "
+                    "ports, so the widest selectors match no peer; narrow those in namespace %s",
+                    w->members.omitted);
+}
+
 static void repeat_events(void *ctx)
 {
     struct policies *w = ctx;
     struct map_iter it;
+    warn_if_omitted(w);
     map_iter_init(&w->subjects, &it);
     for (const struct subject *s; (s = next_subject(w, &it));)
         if (s->isolation && !s->unreported && held_addrs(s->pod))
@@ -434,35 +441,20 @@ static void add_fresh(struct round *r)
     }
 }
 
-/* False: out of memory, or too many entries. */
-static bool add_peers(struct round *r)
+/* Groups get the room that all else leaves in a whole table, where each pod may be fresh. */
+static void add_members(struct round *r)
 {
     struct policies *w = r->w;
-    members_take(&w->members, w->groups, &r->former, &r->in.entries);
-    proxy_sources_take(&w->proxies, &r->former, &r->in.entries);
-    add_fresh(r);
-    return !w->given.failed && !r->former.failed && !r->in.entries.failed &&
-           w->members.count + policy_table_of(&w->given, NULL).count <= ENTRIES_MAX;
+    const bool warned = w->members.omitted;
+    const size_t used =
+        policy_table_of(&w->given, NULL).count + w->proxies.given.count + 2 * w->subjects.count;
+    members_take(&w->members, w->groups, used < ENTRIES_MAX ? ENTRIES_MAX - used : 0, &r->former,
+                 &r->in.entries);
+    if (!warned)
+        warn_if_omitted(w);
 }
 
-/* Of a whole table. Selectors then match nothing, so new restrictions still take effect. */
-static bool drop_members(struct round *r)
-{
-    members_clear(&r->w->members);
-    proxy_sources_clear(&r->w->proxies);
-    buf_clear(&r->in.entries);
-    buf_append_str(&r->in.entries, buf_str(&r->w->given));
-    return add_peers(r);
-}
-
-static bool repeat_whole(struct policies *w)
-{
-    w->in_step = false;
-    loop_timer_set(w->node->loop, &w->timer, 0);
-    return true;
-}
-
-/* False: out of memory, or too many entries even without the members. */
+/* False: out of memory, or too many entries. */
 static bool give(struct round *r)
 {
     struct policies *w = r->w;
@@ -470,12 +462,15 @@ static bool give(struct round *r)
         return false;
     if (w->groups && !cache_synced(w->groups))
         return true;
-    if (w->stale && !compare_policies(r))
-        return repeat_whole(w);
-    const bool fits = add_peers(r);
-    if (!fits && w->in_step)
-        return repeat_whole(w);
-    if (!fits && !drop_members(r))
+    if (w->stale && !compare_policies(r)) {
+        w->in_step = false;
+        loop_timer_set(w->node->loop, &w->timer, 0);
+        return true;
+    }
+    proxy_sources_take(&w->proxies, &r->former, &r->in.entries);
+    add_members(r);
+    add_fresh(r);
+    if (w->given.failed || r->former.failed || r->in.entries.failed)
         return false;
     const struct policy_table t = policy_table_of(&r->in.entries, w->in_step ? &r->former : NULL);
     w->begun++;
@@ -487,8 +482,6 @@ static bool give(struct round *r)
     w->requesting = w->in_step = true;
     w->requested_whole = !t.partial;
     w->requested_ms = loop_now_ms(w->node->loop);
-    if (!fits)
-        rejected(w, SIZE_MAX, TOO_MANY);
     w->node->runtime->ops->policy_apply(w->node->runtime->self, &t, rejected, done, w);
     return true;
 }
@@ -511,7 +504,9 @@ static void run_round(void *ctx)
     buf_init(&r.in.entries, w->given.max_bytes);
     buf_init(&r.former, w->given.max_bytes);
     if (!give(&r))
-        done(w, &(struct runtime_result){-E_LIMIT, TOO_MANY});
+        done(w,
+             &(struct runtime_result){-E_LIMIT, "out of memory, or the policies of this node's "
+                                                "pods have more than 300,000 addresses and ports"});
     buf_done(&r.former);
     buf_done(&r.in.entries);
     arena_done(&r.arena);

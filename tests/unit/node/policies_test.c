@@ -172,14 +172,15 @@ static void too_many_peers_match_nothing_and_new_restrictions_apply(void **state
         buf_puts(&rules, i ? ",{}" : "{}");
     put_policy("large", buf_cstr(&rules));
     put_friends();
+    put_group(0, 10);
     put_group(0, 53000);
+    assert_int_equal(rt_count(&w, "policy_apply 0 pods, 0 entries for 10"), 1);
     assert_true(api_has_event(&w, "FailedNetworkPolicy", "match no peer"));
     put_policy("new", "");
     world_run(&w, 1000);
-    assert_int_equal(rt_count(&w, "policy_apply 3 pods, 248010 entries for 0"), 1);
+    assert_int_equal(rt_count(&w, "policy_apply 3 pods"), 1);
     put_group(0, 100);
-    world_run(&w, 6000);
-    assert_int_equal(rt_count(&w, "policy_apply 3 pods, 248110 entries for 0"), 1);
+    assert_int_equal(rt_count(&w, "policy_apply 0 pods, 100 entries for 0"), 1);
 }
 
 static void a_pod_is_told_what_its_policies_allow(void **state)
