@@ -184,8 +184,8 @@ static void tell(const char *out, const char *image, const struct release_key *k
            out);
     printf("%s/admin.kubeconfig  for kubectl\n"
            "On first boot the node copies the CA to its state partition. To erase the secrets\n"
-           "from its boot partition afterwards, set boot_partition.remove_secrets. Keep this copy\n"
-           "safe, or destroy it.\n",
+           "from its boot partition afterwards, set boot_partition.remove_secrets. Keep your own\n"
+           "copy of the CA key safe, or destroy it.\n",
            out);
 }
 

@@ -42,21 +42,21 @@ def informer():
     create("second")
     remove("second")
     w, seen = watch.Watch(), []
-    for e in w.stream(core.list_namespaced_config_map, NAMESPACE, label_selector="by=py", resource_version=old, timeout_seconds=120):
+    for e in w.stream(core.list_namespaced_config_map, NAMESPACE, label_selector="by=py", resource_version=old, timeout_seconds=60):
         seen.append((e["type"], e["object"].metadata.name))
         if len(seen) == 2:
             w.stop()
     assert seen == [("ADDED", "second"), ("DELETED", "second")], seen
     forget_history()
     try:
-        for e in watch.Watch().stream(core.list_namespaced_config_map, NAMESPACE, resource_version=old, timeout_seconds=120):
+        for e in watch.Watch().stream(core.list_namespaced_config_map, NAMESPACE, resource_version=old, timeout_seconds=60):
             raise AssertionError(f"an event of forgotten history: {e}")
     except ApiException as e:
         assert e.status == 410 and "too old resource version" in e.reason, e
     listed = core.list_namespaced_config_map(NAMESPACE, label_selector="by=py")
     create("third")
     for e in w.stream(core.list_namespaced_config_map, NAMESPACE, label_selector="by=py",
-                      resource_version=listed.metadata.resource_version, timeout_seconds=120):
+                      resource_version=listed.metadata.resource_version, timeout_seconds=60):
         assert (e["type"], e["object"].metadata.name) == ("ADDED", "third")
         w.stop()
     remove("first")
@@ -89,7 +89,7 @@ def exec_():
     s = stream(core.connect_get_namespaced_pod_exec, "web", NAMESPACE, command=["sh", "-c", "read a; echo got $a; echo oops >&2; exit 5"],
                stdin=True, stdout=True, stderr=True, tty=False, _preload_content=False)
     s.write_stdin("words\n")
-    s.run_forever(timeout=120)
+    s.run_forever(timeout=60)
     assert s.read_stdout() == "got words\n" and s.read_stderr() == "oops\n"
     assert s.returncode == 5, s.returncode
 
@@ -98,7 +98,7 @@ def port_forward():
     pf = portforward(core.connect_get_namespaced_pod_portforward, "web", NAMESPACE, ports="8080")
     s = pf.socket(8080)
     s.setblocking(True)
-    s.settimeout(120)
+    s.settimeout(60)
     s.sendall(b"GET / HTTP/1.0\r\n\r\n")
     answer = b""
     while b"v1" not in answer:
