@@ -7,6 +7,7 @@ that come and go."""
 import json
 import os
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
@@ -81,7 +82,7 @@ def lease_remembered() -> None:
 def saved_time() -> None:
     """a saved time that is ahead loses against a plausible hardware clock, and replaces a dead one"""
     ntp.silent = True
-    for rtc, good in (("2029-01-01", lambda offset: offset > YEAR), ("utc", right),
+    for rtc, good in ((f"{time.gmtime().tm_year + 3}-01-01", lambda offset: offset > YEAR), ("utc", right),
                       ("2000-01-01", lambda offset: -1800 < offset < 60)):
         founder.power_off()
         founder.boot(rtc=rtc, unplugged=(2,))
