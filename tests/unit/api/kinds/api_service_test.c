@@ -156,7 +156,7 @@ static void balancers_get_a_port_to_ask_at(void **state)
     int64_t port = int_at(a, "spec.healthCheckNodePort");
     assert_in_range(port, 30000, 32767);
     a = ask_with(f, NULL, "PATCH", SERVICES "/s", "application/merge-patch+json", NULL,
-                 J({"spec":{"healthCheckNodePort":31999}}));
+                 J({"spec":{"healthCheckNodePort":30001}})); /* allocated last, so not its own */
     expect(a, 422);
     a = ask_with(f, NULL, "PATCH", SERVICES "/s", "application/merge-patch+json", NULL,
                  J({"spec":{"type":"ClusterIP"}}));
