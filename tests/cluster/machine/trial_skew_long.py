@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""Configuration trials of the worker node2, while it or the leader node1 runs the last release. Needs root."""
+"""Configuration trials of the worker node3, while it or the control plane runs the last release. Needs root."""
 
 import os
 import sys
@@ -15,15 +15,19 @@ from waiting import until  # noqa: E402
 OLD, NEW = str(last_release_build() / "keelson"), os.environ["KEELSON"]
 
 
-def switch(h: hosts.Hosts, node: str, binary: str) -> None:
-    h.stop(node)
+def switch(h: hosts.Hosts, names: list[str], binary: str) -> None:
+    for name in names:
+        h.stop(name)
     h.install(binary)
-    h.start(node)
+    for name in names:
+        h.start(name, wait=False)
+    for name in names:
+        h.wait_ready(name)
 
 
 def change(h: hosts.Hosts, max_pods: int) -> None:
     h.api().apply({"apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "it"},
-                   "spec": {"nodeName": "node2", "trialSeconds": 300, "config": {"pods": {"max_pods": max_pods}}}})
+                   "spec": {"nodeName": "node3", "trialSeconds": 300, "config": {"pods": {"max_pods": max_pods}}}})
 
 
 def reaches(h: hosts.Hosts, phase: str, message: str = "") -> None:
@@ -35,14 +39,14 @@ def reaches(h: hosts.Hosts, phase: str, message: str = "") -> None:
 
 
 def annotations(h: hosts.Hosts) -> list[str]:
-    return [name for name in h.api().get("nodemachine", "node2")["metadata"].get("annotations", {}) if "/trial-" in name]
+    return [name for name in h.api().get("nodemachine", "node3")["metadata"].get("annotations", {}) if "/trial-" in name]
 
 
 def old_node(h: hosts.Hosts) -> None:
     """an old node confirms under a new leader"""
     h.install(OLD)
     boot(h)
-    switch(h, "node1", NEW)
+    switch(h, h.controls, NEW)
     probe = {"exec": {"command": ["sh", "-c", "! test -e /v/broken"]}, "periodSeconds": 1, "timeoutSeconds": 20}
     h.api().create(pod("web", volume={"emptyDir": {}}, container={"readinessProbe": probe}))
     wait_ready(h, "web")
@@ -53,27 +57,26 @@ def old_node(h: hosts.Hosts) -> None:
 
 def old_leader_takes_over(h: hosts.Hosts) -> None:
     """when an old leader takes over during a trial, the node judges its own pods"""
-    switch(h, "node2", NEW)
+    switch(h, ["node3"], NEW)
     wait_ready(h, "web")
     change(h, 51)
     reaches(h, "Progressing", "Pod default/web has not stayed ready")
     inside(h, "web", "touch /v/broken")
-    switch(h, "node1", OLD)
+    switch(h, h.controls, OLD)
     reaches(h, "Progressing", "Pod default/web is not ready")
     inside(h, "web", "rm /v/broken")
     reaches(h, "Applied")
-    wait_event(h, "node2", "WorkloadsNotChecked")
+    wait_event(h, "node3", "WorkloadsNotChecked")
 
 
 def old_leader(h: hosts.Hosts) -> None:
     """a new node confirms under an old leader, and the next new leader removes the outdated baseline"""
     change(h, 52)
     reaches(h, "Applied")
-    switch(h, "node1", NEW)
+    switch(h, h.controls, NEW)
     until(lambda: annotations(h), lambda names: not names)
 
 
 hosts.enter_namespace()
-nodes = hosts.Hosts(2, control=1)
-nodes.host("node1").options = [*nodes.host("node1").options, "--role", "control"]  # it reports no version, so the stored format stays
+nodes = hosts.Hosts(3, control=2, control_options=["--role", "control"])  # the follower reports no version, so the stored format stays
 sys.exit(hosts.run(nodes, [(step.__doc__, step) for step in (old_node, old_leader_takes_over, old_leader)]))
