@@ -46,8 +46,8 @@ def policies_admit_the_proxy(h: Testbed) -> None:
         becomes(lambda: [from_outside(a, 80, "/cgi-bin/who", "-H", "Host: web.test", "-m", "1")[:2] for a in addresses], wanted)
 
     addresses = [host.address for host in h.hosts.values()]
-    h.apply(service("web", "b", type="NodePort", ports=[{"port": 8080, "nodePort": 30781}]))
-    becomes(lambda: from_outside(addresses[0], 30781)[:2], "b ")
+    h.apply(service("web", "b", type="NodePort", ports=[{"port": 8080, "nodePort": 30073}]))
+    becomes(lambda: from_outside(addresses[0], 30073)[:2], "b ")
     by_node(in_namespace("default"), ["", "b ", ""])
     by_node({"namespaceSelector": {}}, ["b "] * 3)
     by_node({"ipBlock": {"cidr": f"{addresses[0]}/32"}}, ["b ", "b ", ""])
@@ -55,10 +55,10 @@ def policies_admit_the_proxy(h: Testbed) -> None:
     expect(h.on("node1", f"echo | busybox nc -w 1 {h.ips['b']} 8080 && echo open; true") == "", "the whole node is admitted")
     # The router gives every SYN to a node port or pod the proxy's tag.
     subprocess.run(["nft", "table ip tag { chain c { type filter hook output priority 0;"
-                    "tcp dport { 30781, 8080 } tcp flags == syn tcp urgptr set 0x6b69; }; }"], check=True)
+                    "tcp dport { 30073, 8080 } tcp flags == syn tcp urgptr set 0x6b69; }; }"], check=True)
     hosts.ip("route", "add", h.ips["b"], "via", addresses[1])
     try:
-        said = [from_outside(address, 30781) for address in addresses] + [from_outside(h.ips["b"], 8080)]
+        said = [from_outside(address, 30073) for address in addresses] + [from_outside(h.ips["b"], 8080)]
         expect(said == [""] * 4, f"another host passes for the proxy: {said}")
     finally:
         hosts.ip("route", "del", h.ips["b"])

@@ -54,7 +54,7 @@ def nothing_is_restored(h: Testbed) -> None:
 
 
 def start_echo(h: Testbed) -> None:
-    h.apply(service("echo", "pass", type="NodePort", ports=[{"port": 8080, "nodePort": 30700}]))
+    h.apply(service("echo", "pass", type="NodePort", ports=[{"port": 8080, "nodePort": 30074}]))
     h.run(pod("echo", "node3", "exec socat TCP6-LISTEN:8080,fork PIPE"))
     h.run(pod("pass", "node2", f"exec socat TCP-LISTEN:8080,fork 'TCP6:[{h.ips['echo6']}]:8080'"))
 
@@ -68,7 +68,7 @@ class Conversation(threading.Thread):
         becomes(lambda: self.connect(h), True)
 
     def connect(self, h: Testbed) -> bool:
-        self.socket = socket.create_connection((h.host("node1").address, 30700), 5)
+        self.socket = socket.create_connection((h.host("node1").address, 30074), 5)
         return self.answers()
 
     def answers(self) -> bool:

@@ -112,7 +112,7 @@ def a_backup_is_listed(c: Node) -> None:
         item("Secret", "password", meta={"ownerReferences": [owner]}, stringData={"password": "generated"}),
         item("Secret", "token", meta={"annotations": {"kubernetes.io/service-account.name": "default"}}, type="kubernetes.io/service-account-token"),
         item("Service", "web", spec={"type": "NodePort", "selector": {"app": "web"}, "ports": [{"port": 80}]}),
-        item("Service", "taken", spec={"type": "NodePort", "clusterIP": "10.96.0.99", "ports": [{"port": 80, "nodePort": 30099}]}),
+        item("Service", "taken", spec={"type": "NodePort", "clusterIP": "10.96.0.99", "ports": [{"port": 80, "nodePort": 30072}]}),
         item("HTTPRoute", "web", "gateway.networking.k8s.io/v1", spec={}), item("Lease", "leader", "coordination.k8s.io/v1"),
         item("HorizontalPodAutoscaler", "idle", "autoscaling/v1", spec={"maxReplicas": 2, "targetCPUUtilizationPercentage": 40,
                                                                         "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "idle"}}),
@@ -218,7 +218,7 @@ def a_namespace_comes_back_with_its_retained_volume(c: Node) -> None:
     c.api.delete("namespace", "shop", "scratch")
     c.api.delete("crd", "widgets.example.test")
     c.api.apply(item("Service", "thief", namespace="default",
-                     spec={"type": "NodePort", "clusterIP": "10.96.0.99", "ports": [{"port": 80, "nodePort": 30099}]}))
+                     spec={"type": "NodePort", "clusterIP": "10.96.0.99", "ports": [{"port": 80, "nodePort": 30072}]}))
     released = until(lambda: c.api.get("pv", volume), lambda v: v["status"]["phase"] == "Released")
     has(c.restore("-n shop --dry-run"), "created namespaces/shop (dry run)", "created statefulsets.apps/db (dry run): not validated")
     same((c.api.find("namespace", "shop"), c.api.find("crd", "widgets.example.test"), c.api.get("pv", volume)), (None, None, released))
