@@ -15,8 +15,8 @@ int operation_unlock(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Makes this node write the newest stored format. -E_AGAIN while its release is on trial. */
 int operation_raise_format(struct operation_call *call, struct err *err) MUST_CHECK;
 /*
- * Moves the secrets of keelson.yaml to the state partition, removes all files from the ESP but that
- * one and the releases, and overwrites its free space. Safe to repeat after a power cut. -E_AGAIN
+ * Moves the secrets of keelson.yaml to the state partition, removes the ESP's other files that
+ * hold secrets, and overwrites its free space. Safe to repeat after a power cut. -E_AGAIN
  * while a release or a configuration is on trial. Result: {changed}.
  */
 int operation_remove_boot_secrets(struct operation_call *call, struct err *err) MUST_CHECK;
