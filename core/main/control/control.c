@@ -150,6 +150,8 @@ static void ready(void *ctx)
 {
     struct control *c = ctx;
     if (!c->ready) {
+        for (unsigned n = 0; n < ROLE_FRONTS; n++) /* earlier, a new cluster rejects its events */
+            control_front_set_usage(c->fronts[n], c->usage);
         role_env_ready(c->env);
         standby_enable(c->standby);
         start_backups(c);
@@ -498,8 +500,7 @@ static void start_api(struct control *c)
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_SCALER_CLIENT, scaler_identified, c)) < 0)
         err_set(&err, -rc, "certificate for autoscalers: %s", err_text(rc));
     for (unsigned n = 0; n < ROLE_FRONTS && rc == 0; n++)
-        if ((rc = control_front_new(c->env, role_front(n), c->api, give_up, c, &c->fronts[n])) == 0)
-            control_front_set_usage(c->fronts[n], c->usage);
+        rc = control_front_new(c->env, role_front(n), c->api, give_up, c, &c->fronts[n]);
     if (rc < 0 && !err.code)
         err_set(&err, -rc, "link to front: %s", err_text(rc));
     if (rc < 0) {
