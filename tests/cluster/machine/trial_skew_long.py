@@ -48,7 +48,7 @@ def old_node(h: hosts.Hosts) -> None:
     boot(h)
     switch(h, h.controls, NEW)
     probe = {"exec": {"command": ["sh", "-c", "! test -e /v/broken"]}, "periodSeconds": 1, "timeoutSeconds": 20}
-    h.api().create(pod("web", volume={"emptyDir": {}}, container={"readinessProbe": probe}))
+    h.api().create(pod("web", nodeName="node3", volume={"emptyDir": {}}, container={"readinessProbe": probe}))
     wait_ready(h, "web")
     change(h, 50)
     reaches(h, "Applied")
