@@ -183,8 +183,7 @@ def names(h: Site) -> None:
     h.found("node2")
     for name in h.hosts:
         spec = pod(name, f"echo {name} >>/v/log; sleep 9999", {"persistentVolumeClaim": {"claimName": name}})
-        del spec["spec"]["nodeName"]
-        spec["metadata"].pop("name")
+        del spec["apiVersion"], spec["kind"], spec["metadata"]["name"], spec["spec"]["nodeName"]
         apply(h, {**CLAIM, "metadata": {"name": name}})
         kubectl(h, "cordon", *(other for other in h.hosts if other != name))
         apply(h, thing("Deployment", name, "apps/v1", spec={"selector": {"matchLabels": {"app": name}}, "template": spec}))
