@@ -52,10 +52,11 @@ static int delete_all(const struct sandbox *p)
     char logs[NAME_MAX + 1];
     if (!str_format(logs, sizeof logs, "%s_%s_%s", p->namespace, p->name, p->uid))
         log_debug("the name of the log directory of pod %s is cut", p->uid);
+    /* The logs go first: after a crash, only the pod's record leads to them. */
+    const int logs_rc = path_remove_tree(e->logs_dir, logs);
     int rc = path_remove_tree(e->run_dir, p->uid);
     if (rc == 0)
         rc = path_remove_tree(e->pods_dir, p->uid);
-    const int logs_rc = path_remove_tree(e->logs_dir, logs);
     return rc < 0 || logs_rc == -E_NOT_FOUND ? rc : logs_rc;
 }
 
