@@ -12,7 +12,7 @@ from typing import Callable
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
-from pods import apply, get, inside, kubectl, pod, same, thing, until, wait_event  # noqa: E402
+from pods import apply, get, kubectl, pod, same, thing, until, wait_event  # noqa: E402
 from site_lan import CLAIM, Site, becomes, run  # noqa: E402
 
 
@@ -178,6 +178,10 @@ def both_ends_move(kind: str, first: int) -> Callable[[Site], None]:
 
 # ---- names ----
 
+def volume_log(h: Site, name: str) -> str:
+    return kubectl(h, "exec", f"deploy/{name}", "--", "cat", "/v/log")
+
+
 def names(h: Site) -> None:
     """a pod on each of two nodes writes to a local volume"""
     h.found("node2")
@@ -187,7 +191,7 @@ def names(h: Site) -> None:
         apply(h, {**CLAIM, "metadata": {"name": name}})
         kubectl(h, "cordon", *(other for other in h.hosts if other != name))
         apply(h, thing("Deployment", name, "apps/v1", spec={"selector": {"matchLabels": {"app": name}}, "template": spec}))
-        becomes(lambda: inside(h, f"deploy/{name}", "cat /v/log"), f"{name}\n")
+        becomes(lambda: volume_log(h, name), f"{name}\n")
         kubectl(h, "uncordon", *h.hosts)
 
 
@@ -203,7 +207,7 @@ def host_name_changes(h: Site) -> None:
         host.host_name = f"dhcp-{name}"
     h.power_cut({name: host.address for name, host in h.hosts.items()})
     for name in h.hosts:
-        becomes(lambda: inside(h, f"deploy/{name}", "cat /v/log"), f"{name}\n" * 2)
+        becomes(lambda: volume_log(h, name), f"{name}\n" * 2)
     same(node_names(h), ["node1", "node2"])
 
 
@@ -218,7 +222,7 @@ def renamed(h: Site) -> None:
     same([(m["metadata"]["name"], m["spec"]["id"]) for m in get(h, "members")["items"]], [("new-node1", member)])
     wait_event(h, "new-node2", "Node node2 was renamed to new-node2")
     for name in h.hosts:
-        becomes(lambda: inside(h, f"deploy/{name}", "cat /v/log"), f"{name}\n" * 3, 300)
+        becomes(lambda: volume_log(h, name), f"{name}\n" * 3, 300)
     said = kubectl(h, "patch", "pv", get(h, "pvc", "node1")["spec"]["volumeName"], "--type=json", "-p",
                    '[{"op":"add","path":"/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/-","value":"x"}]',
                    check=False)
