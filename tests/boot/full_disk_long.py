@@ -154,7 +154,7 @@ def configuration() -> None:
 
 def upgrade() -> None:
     """a release and an Upgrade are refused, with the reason"""
-    uploaded = releases.upload(pc.kubeconfig, "pc", signed.make_small(releases.newer(1)))
+    uploaded = releases.upload(pc.kubeconfig, "pc", signed.make_small(releases.newer(1), kernel_bytes=20 << 20))
     expect(uploaded.returncode and "space" in uploaded.stderr.lower(), uploaded)
     said = send("create", thing("Upgrade", "next", VERSION, spec={"version": releases.newer(1)}))
     expect(FULL in said, said)
