@@ -31,7 +31,7 @@ apiVersion: v1
 kind: List
 items:
 - {apiVersion: lab.example/v1, kind: Mouse, metadata: {name: needle, namespace: lab}, serial: 4611686018427387905}
-- {apiVersion: v1, kind: Secret, metadata: {name: hay, namespace: lab, labels: {has: "needle"}}}
+- {apiVersion: v1, kind: Secret, metadata: {name: hay, namespace: lab, resourceVersion: "7", labels: {has: "needle"}}}
 - {apiVersion: v1, kind: ConfigMap, metadata: {name: needle}, dada: {a: b}}
 """
 UPLOADED = {"secret.json": '{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "api"}, "stringData": {"key": "hunter2"}}',

@@ -72,6 +72,7 @@ export async function* createAll(
   const accepted: Mapping[] = [];
   for (const manifest of manifests) {
     const object = describe(manifest, namespace);
+    mappingAt(manifest, "metadata").delete("resourceVersion"); // as kubectl does, for exported objects
     const newKind = accepted.some((one) => definesKind(one, object));
     try {
       const resource = await findResource(object, newKind && !dryRun ? NEW_KIND_ATTEMPTS : 1, signal);
