@@ -101,9 +101,12 @@ def search_finds_names_and_labels_of_any_kind(_: Shop, page: Page) -> None:
 
 
 def an_uploaded_pod_shows_its_environment_ports_probes_and_mounts(shop: Shop, page: Page) -> None:
-    for name, text in UPLOADED.items():
-        Path(shop.dir, name).write_text(text)
+    for (name, text), encoding in zip(UPLOADED.items(), ("utf-16", "utf-8-sig")):
+        Path(shop.dir, name).write_text(text, encoding)
+    Path(shop.dir, "latin.yaml").write_text("password: Grüße", "latin-1")
     page.go("create")
+    page.upload(Path(shop.dir, "latin.yaml"))
+    page.shows("latin.yaml is not text in UTF-8", at="[role=alert]")
     page.choose("Namespace", "shop")
     page.upload(*(Path(shop.dir, name) for name in UPLOADED))
     page.shows("hunter2", at=".cm-content")

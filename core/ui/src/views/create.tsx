@@ -15,6 +15,7 @@ import { route } from "../router";
 import { Store, useStore } from "../store";
 
 const MAX_FILE_BYTES = 16 << 20;
+const ENCODING_BY_BOM: Record<string, string> = { "255,254": "utf-16le", "254,255": "utf-16be" };
 /** The first text at create/configuration. */
 const CONFIGURATION = `apiVersion: ${MACHINE}
 kind: NodeConfiguration
@@ -37,10 +38,21 @@ token.subscribe(() => {
 });
 addEventListener("beforeunload", (event) => draft.value.trim() && event.preventDefault());
 
+/** File.text() would replace invalid bytes, and so change values unnoticed. */
+async function readText(file: File): Promise<string> {
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  const encoding = ENCODING_BY_BOM[bytes.subarray(0, 2).join()] ?? "utf-8";
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw new Error(`${file.name} is not text in UTF-8 or UTF-16.`);
+  }
+}
+
 async function append(files: File[]): Promise<void> {
   const large = files.find(({ size }) => size > MAX_FILE_BYTES);
   if (large) throw new Error(`${large.name} is larger than ${formatBytes(MAX_FILE_BYTES)}. Use kubectl.`);
-  const texts = [draft.value, ...(await Promise.all(files.map((file) => file.text())))];
+  const texts = [draft.value, ...(await Promise.all(files.map(readText)))];
   draft.set(
     texts
       .filter((text) => text.trim())
