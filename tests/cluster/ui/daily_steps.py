@@ -68,6 +68,9 @@ def the_editor_indents_and_highlights_and_can_be_left_by_keyboard(_: Shop, page:
 
 def pasted_objects_are_created_and_only_failed_ones_are_sent_again(shop: Shop, page: Page) -> None:
     page.go("create")
+    page.paste_yaml("{apiVersion: v1, kind: Namespace, metadata: {name: {{ name }} }}")
+    page.click("Dry run")
+    page.row("Namespace Failed", "{{ placeholder }}")
     page.paste_yaml(PASTED)
     page.click("Dry run")
     page.row("ConfigMap default/needle", "Failed", 'unknown field "dada"')
@@ -79,6 +82,10 @@ def pasted_objects_are_created_and_only_failed_ones_are_sent_again(shop: Shop, p
     page.row("Secret lab/hay", "Created")
     page.row("ConfigMap", "Failed")
     page.picture("create")
+    page.paste_yaml("a: [")
+    page.click("Create objects")
+    page.shows("at line 1", at="[role=alert]")
+    same(page.texts(".badge"), [])
     shop.api().delete("secrets", "hay", namespace="lab")
     page.paste_yaml(PASTED.replace("dada", "data"))
     page.click("Create objects")

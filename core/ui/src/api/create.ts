@@ -15,7 +15,8 @@ export interface Outcome extends State {
 }
 
 function textAt(mapping: Mapping, key: string): string {
-  return String(mapping.get(key) ?? "");
+  const value = mapping.get(key) ?? "";
+  return value instanceof Map ? "" : String(value);
 }
 
 function describe(manifest: Mapping, namespace = ""): Required<Reference> {

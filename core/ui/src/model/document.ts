@@ -88,6 +88,8 @@ export function toYaml(value: Value): string {
 
 /** With sorted keys, so that equal values have equal text. */
 export function toJson(value: Value): string {
+  if (value instanceof Map && [...value.keys()].some((key: Value) => key instanceof Map))
+    throw new Error("A mapping cannot be a key. Fill in each {{ placeholder }}, or put it in quotes.");
   if (value instanceof Map)
     return `{${[...value]
       .map(([key, member]) => `${JSON.stringify(String(key))}:${toJson(member)}`)

@@ -132,7 +132,7 @@ export default function Create({ namespace: selected }: { namespace: string }): 
           Dry run
         </button>
       </div>
-      {rows.length > 0 && (
+      {rows.length > 0 && !task.error && (
         <Table<Outcome>
           noun="results"
           rows={rows.toSorted((a, b) => Number(b.severity === "error") - Number(a.severity === "error"))}
