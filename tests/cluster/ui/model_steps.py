@@ -8,8 +8,6 @@ import subprocess
 import sys
 from typing import Any
 
-from selenium.webdriver import Keys
-
 import pages
 from page import Page
 from pods import same
@@ -110,7 +108,8 @@ def problems_lead_to_their_remedies(_: Shop, page: Page) -> None:
     page.go(link[2:])
     page.click("Dry run")
     page.row("NodeConfiguration", "Valid")
-    page.select_yaml().send_keys(Keys.BACKSPACE)
+    page.click("Create")
+    page.loses("NodeConfiguration", at=".cm-content")
 
 
 STEPS = [problems_lead_to_their_remedies,

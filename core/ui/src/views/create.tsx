@@ -89,6 +89,9 @@ export default function Create({ namespace: selected }: { namespace: string }): 
   const task = useTask();
   useLayoutEffect(() => {
     if (route.value[1] === "configuration" && !draft.value) draft.set(CONFIGURATION);
+    return () => {
+      if (draft.value === CONFIGURATION) draft.set("");
+    };
   }, []);
   return (
     <Page
