@@ -101,6 +101,8 @@ def search_finds_names_and_labels_of_any_kind(_: Shop, page: Page) -> None:
     retry(lambda: same(sorted(page.texts("[data-title=Kind]")), ["ConfigMap", "Mouse", "Secret"]))
     same(page.texts(".notice, details"), [])
     page.picture("search")
+    page.fill("Search all kinds", "lab/hay")
+    retry(lambda: same(page.texts("[data-title=Kind]"), ["Secret"]))
     page.fill("Search all kinds", "needle mouse")
     page.loses("Secret", at="td")
     page.click("needle")

@@ -8,7 +8,7 @@ import { discover, pathOf, type Resource } from "../api/resources";
 import type { KubeObject } from "../api/types";
 import { Page, Warnings } from "../components/basics";
 import { ObjectTable } from "../components/table";
-import { count, labelPairs } from "../model/format";
+import { count, join, labelPairs } from "../model/format";
 import { usePageState } from "../router";
 
 const METADATA = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io, application/json";
@@ -36,7 +36,7 @@ async function addKind(
     for (const {
       metadata: { annotations, managedFields, ...metadata },
     } of page.items ?? []) {
-      const text = [kind, metadata.namespace, metadata.name, ...labelPairs(metadata.labels)]
+      const text = [kind, join("/", metadata.namespace, metadata.name), ...labelPairs(metadata.labels)]
         .join(" ")
         .toLowerCase();
       index.objects.push({ apiVersion, kind, metadata, text });
