@@ -66,6 +66,7 @@ def problems_begin_at_the_thresholds_of_the_manual(_: Shop, page: Page) -> None:
         both = [thing("Job", {"creationTimestamp": days(day), "ownerReferences": [{"kind": "CronJob", "uid": "c", "controller": True}]},
                       phase=phase, conditions=[{"type": phase.replace("Succeeded", "Complete"), "status": "True"}]) for day, phase in ((failed_day, "Failed"), (-2, "Succeeded"))]
         found(jobs, "job", [*both, thing("Job", {**both[0]["metadata"], "creationTimestamp": days(0)}), thing("CronJob", {"uid": "c"})], [])
+    found("Last Job failed, suspended", "job", [*both, thing("CronJob", {"uid": "c"}, {"suspend": True})], [])
     usage = {"current": {"diskCapacityBytes": 100}, "history": {"start": days(0), "stepSeconds": 60, "diskBytes": [90, 50, -1, 85, -1, 95]}}
     same(evaluate(page, "model.fillingSince", usage), {"since": "2030-06-15T00:03:00.000Z", "exact": True})
 

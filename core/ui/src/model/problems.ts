@@ -223,7 +223,8 @@ export function explainWorkloads(jobs: Workload[], warnings: KubeEvent[]): (work
       (one) => one.kind === "Job" && ["error", "neutral"].includes(explain(one).severity),
     );
     const job = newest(decided, ({ metadata }) => metadata.creationTimestamp);
-    if (job && explain(job).severity === "error") return { ...explain(job), label: "Last Job failed" };
+    if (job && explain(job).severity === "error")
+      return { ...explain(job), label: `Last Job failed${workload.spec.suspend ? ", suspended" : ""}` };
     const warning = warningOf.get(workload.metadata.uid);
     const { ready, desired } = replicaCounts(workload);
     if (!warning || state.severity !== "warning" || ready >= desired) return state;
