@@ -91,7 +91,7 @@ def an_upgrade_and_an_upload_each_need_their_right(shop: Shop, page: Page) -> No
 
 def an_upgrade_starts_once_each_node_has_its_file(shop: Shop, page: Page) -> None:
     check(page, release(shop, "arm64"), release(shop))
-    page.shows(f"1 node will reboot into {VERSION}: edge")
+    page.shows(f"1 node will reboot into {VERSION}: edge", "the API and this console are down")
     page.click("Start the upgrade")
     page.shows("Cannot upload to edge: the disk is full", at="[role=alert]")
     page.picture("upgrade-confirm")

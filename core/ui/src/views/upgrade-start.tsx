@@ -83,6 +83,10 @@ function Confirmation({ plan, cancel }: { plan: UpgradePlan; cancel(): void }): 
         and rebooted. A node that is not healthy afterwards rolls back.
       </p>
       <p>
+        With fewer than three control plane nodes, the API and this console are down while one reboots. A
+        cluster's only node is not drained: its pods stop until it is back.
+      </p>
+      <p>
         Follow “Upgrade steps” in the new release's manual first. Its <code>keelson upgrade check</code> lists
         the objects that they affect.
       </p>
