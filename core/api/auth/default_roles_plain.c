@@ -115,7 +115,7 @@ const struct default_role default_roles_plain[] = {
      READ "|gateway.networking.k8s.io|backendtlspolicies gateways grpcroutes httproutes referencegrants tcproutes tlsroutes udproutes\n", "view", NULL},
     {NULL, "keelson:figures", "get|/metrics/costs /metrics/state\nlist|machine.keelson.dev|costs\n"
      "get list|machine.keelson.dev|namespaceusages nodeusages\n", NULL, NULL},
-    {NULL, "keelson:view-usage", "get list|machine.keelson.dev|namespaceusages\n", "view", NULL},
+    {NULL, "keelson:view-usage", "get list|machine.keelson.dev|namespaceusages\nget list|metrics.k8s.io|nodes pods\n", "view", NULL},
     {NULL, "keelson:view-scalers", READ "|machine.keelson.dev|scheduledscalers scheduledscalers/status\n", "view", NULL},
     {NULL, "keelson:machine-viewer", VIEW_MACHINES, NULL, NULL},
     {NULL, "keelson:machine-operator",

@@ -69,6 +69,7 @@ def namespace(h: hosts.Hosts) -> None:
     pods.kubectl(h, "create", "rolebinding", "view", "--clusterrole=view", "--user=viewer")
     table = pods.kubectl(h, "--as=viewer", "get", "namespaceusages")
     expect(re.search(r"default +1 +\d+m +\d+Mi +1 ", table), table)
+    expect("CPU(cores)" in pods.kubectl(h, "--as=viewer", "top", "pods"), "kubectl top")
     for words, refusal in ((["nodeusages"], "Forbidden"), (["namespaceusages", "-A"], "Forbidden"),
                            (["namespaceusage", "kube-system"], "NotFound")):
         said = pods.kubectl(h, "--as=viewer", "get", *words, check=False)
