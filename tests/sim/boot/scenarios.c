@@ -27,7 +27,10 @@ static void request_again(const char *part)
 static void check_cause(const char *part)
 {
     const char *message = api_status(part, "message");
-    REQUIRE(world.cause_may_differ ? message[0] != 0 : strstr(message, scenario->cause) != NULL,
+    /* A watchdog does not tell whether it has ended the trial or the boot after it. */
+    const bool names_hang = world.fault == FAULT_FREEZE && strstr(message, "the node hung");
+    REQUIRE(world.cause_may_differ ? message[0] != 0
+                                   : names_hang || strstr(message, scenario->cause),
             "the reported cause is \"%s\"", message);
     check_running_node();
 }
