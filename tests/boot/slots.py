@@ -28,6 +28,7 @@ Object = dict[str, Any]
 
 class Node(Pc):
     arch = "amd64"
+    has_failed_a_trial = False
     not_counted = "Failed to rename"  # systemd-boot
 
     def __init__(self, name: str, build: Path = releases.BUILD) -> None:
@@ -85,8 +86,11 @@ class Node(Pc):
         self.api.get("configmap", "kept")
 
     def has_no_release_image(self) -> None:
-        until(lambda: self.get("nodes")["status"].get("images", []),
-              lambda images: all("busybox" in str(image.get("names")) for image in images))
+        """A failed trial leaves its probe image, which holds only the shim, to garbage collection or the next trial."""
+        def may_stay(image: Object) -> bool:
+            is_probe = 0 <= image["sizeBytes"] - (self.build / "shim.elf").stat().st_size < 8192
+            return "busybox" in str(image.get("names")) or self.has_failed_a_trial and is_probe
+        until(lambda: self.get("nodes")["status"].get("images", []), lambda images: all(map(may_stay, images)))
 
     def stage(self, fault: str = "", microcode: bool = False) -> tuple[str, str]:
         """Returns the running version and the new one."""
@@ -205,6 +209,7 @@ def rolls_back(n: Node, fault: str, reason: str, **more: Any) -> None:
     assert n.not_counted not in n.console(), "the boot loader has not counted the boot"
     n.wait_ready(after=position)
     n.reaches("RolledBack", reason)
+    n.has_failed_a_trial = True
     n.runs(old, other=(new, "Bad"))
 
 
