@@ -150,7 +150,7 @@ static void ready(void *ctx)
 {
     struct control *c = ctx;
     if (!c->ready) {
-        for (unsigned n = 0; n < ROLE_FRONTS; n++) /* earlier, a new cluster rejects its events */
+        for (unsigned n = 0; n < ROLE_FRONTS; n++) /* expiry Events need the default objects */
             control_front_set_usage(c->fronts[n], c->usage);
         role_env_ready(c->env);
         standby_enable(c->standby);
