@@ -149,7 +149,7 @@ static void start_backups(struct control *c)
 static void ready(void *ctx)
 {
     struct control *c = ctx;
-    if (!c->ready) {
+    if (!c->ready && !c->failure.code) {
         for (unsigned n = 0; n < ROLE_FRONTS; n++) /* expiry Events need the default objects */
             control_front_set_usage(c->fronts[n], c->usage);
         role_env_ready(c->env);
@@ -166,7 +166,7 @@ static void lead_check(void *ctx)
 {
     struct control *c = ctx;
     struct err err = {0};
-    if (!c->standby || !c->cluster.settled || store_leading(c->store) == (c->lead != NULL))
+    if (c->failure.code || !c->standby || !c->cluster.settled || store_leading(c->store) == (c->lead != NULL))
         return;
     backups_look(c->backups);
     if (c->lead) {
