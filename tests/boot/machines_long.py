@@ -68,7 +68,7 @@ def up() -> None:
     """the cluster starts"""
     c.up()
     until(lambda: sorted(m["status"]["role"] for m in get("members")["items"]), lambda roles: roles == ["Leader", "Voter"], WAIT_S)
-    rule = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["DELETE"], "resources": ["nodes", "members"]}
+    rule = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["DELETE"], "resources": ["nodes"]}
     create(thing("ValidatingAdmissionPolicy", "hold", "admissionregistration.k8s.io/v1",
                  spec={"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]}))
 
@@ -109,12 +109,14 @@ def late() -> None:
 def member() -> None:
     """one of two members loses power before its removal and while it erases; the cluster lives on without it"""
     incidents.expect("control ended with status 1: .*this replica was removed from the cluster")
-    hold_deletions()
+    image = {"image": f"{c.registry}/busybox:latest", "imagePullPolicy": "IfNotPresent"}
+    create(pod("slow", "trap 'echo terminating' TERM; echo up; while :; do sleep 1; done", None, image,
+               nodeName="node2", terminationGracePeriodSeconds=30))  # no policy can hold a Member's deletion
+    until(lambda: k("logs", "slow"), lambda log: "up" in log, WAIT_S)
     request("node2", "reset")
-    wait_phase("node2", "Leaving")
+    until(lambda: k("logs", "slow"), lambda log: "terminating" in log, WAIT_S)
     c.kill("node2")
     c.start("node2", wait=False)
-    allow_deletions()
     wait_console("node2", "completing a reset")
     c.kill("node2")
     until(lambda: k("get", "nodes,members,nodemachines", "-o", "name"), lambda names: "node2" not in names, WAIT_S)
