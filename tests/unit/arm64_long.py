@@ -21,10 +21,11 @@ QEMU = arm64.TOP / "build/tools/qemu-user/qemu-aarch64"
 COUNTED = "it counts steps with the sanitizers, which the shipped objects lack"
 # By program, the cases that cannot run here and why. "*" is the whole program.
 SKIPPED: dict[str, dict[str, str]] = {
+    "api/kinds/api_crd_scale": {"unused_crds_are_read_in_steps_and_not_kept": "it asks the sanitizer for the size of the heap"},
     "api/kinds/api_work": {"*": COUNTED},
     "ctl/work": {"*": COUNTED},
     **{f"drivers/{name}": {"*": "qemu-user has no NETLINK_NETFILTER"}
-       for name in ("changes", "dns_port", "engine", "engine_root", "network_watch", "policy", "ports", "routes", "rules")},
+       for name in ("changes", "dns_port", "engine", "engine_root", "engine_sessions", "network_watch", "policy", "ports", "routes", "rules")},
     "drivers/lwip": {"*": "qemu-user has no PACKET_IGNORE_OUTGOING"},
     "drivers/volume_dir": {"*": "qemu-user has no clone3"},
     "drivers/worker": {"*": "qemu-user has no clone3"},

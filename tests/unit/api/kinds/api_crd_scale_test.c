@@ -9,7 +9,8 @@
 
 enum { COUNT = 8, LARGE_BYTES = 600 * 1000, LONG_LIST = 100 };
 
-size_t allocated_bytes(void) __asm__("__sanitizer_get_current_allocated_bytes");
+size_t allocated_bytes(void) __asm__("__sanitizer_get_current_allocated_bytes")
+    __attribute__((weak));
 
 /* In the format, ' stands for ". */
 #define JSON(f, ...) with_quotes(arena_printf(&(f)->arena, __VA_ARGS__))
