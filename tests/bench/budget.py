@@ -1,12 +1,11 @@
 #!/usr/bin/python3
-"""What TLS and cryptography cost, beside the last release in alternating runs: size, memory, boot, API rates and a
+"""What TLS and cryptography cost, beside 0.1.0 in alternating runs: size, memory, boot, API rates and a
 pull; and the ingress's handshakes beside nginx's. Each row has its limit, and a row beyond it fails the run.
 
 RUNS sets the runs of the API, and BOOTS those in QEMU (0: none). Run as a program, this measures the node $KEELSON."""
 
 import json
 import os
-import re
 import shutil
 import statistics
 import subprocess
@@ -80,8 +79,8 @@ def handshake_rates() -> list[float]:
     """Per CPU second, of Keelson and nginx."""
     load = "a full handshake each"
     said = subprocess.check_output([os.path.join(host.TOP, "tests", "bench", "ingress.py"), load], text=True)
-    row = next(line for line in said.splitlines() if load in line)
-    return [float(rate.replace(",", "")) for rate in re.findall(r"\| ([\d,]+) \(", row)[:2]]
+    names, cells = (next(line for line in said.splitlines() if text in line).split(" | ") for text in ("| Keelson |", load))
+    return [float(cells[names.index(name)].split()[0].replace(",", "")) for name in ("Keelson", "nginx")]
 
 
 def rows(table: Any) -> None:

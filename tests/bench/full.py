@@ -1,7 +1,7 @@
 """The full cluster (tests/lib/full_cluster) beside the last release and kube-apiserver with etcd.
 
-FULL_SCALES ("1 10"), IDLE_CRDS (1075), IDLE_SECONDS (300), RUNS (3) and ROUND_SECONDS (10) set the sizes.
-FULL_ROWS ("cluster crds rates idle") selects rows.
+FULL_SCALES ("1 10"), IDLE_CRDS (1075), IDLE_SECONDS (300) and RUNS (3) set the sizes.
+FULL_ROWS ("cluster crds idle") selects rows.
 """
 
 import contextlib
@@ -30,7 +30,7 @@ from full_cluster import FullCluster, Informers, crds  # noqa: E402
 from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 
 SCALES = [float(scale) for scale in os.environ.get("FULL_SCALES", "1 10").split()]
-ROWS = os.environ.get("FULL_ROWS", "cluster crds rates idle").split()
+ROWS = os.environ.get("FULL_ROWS", "cluster crds idle").split()
 IDLE_CRDS = int(os.environ.get("IDLE_CRDS", "1075"))
 IDLE_CRD_KILOBYTES = (5, 8, 10, 12, 15, 20, 25, 35, 60, 210)  # in turn; about 44 MB for 1,075
 SETTLE_SECONDS, SETTLE_ROUNDS, QUIET_CORES = 20, 90, 0.15
@@ -167,11 +167,5 @@ def rows(table: Any) -> None:
              throughput.medians(servers if fits else builds, functools.partial(measure_cluster, scale), runs=1))
     if "crds" in ROWS:
         show(table, f"{IDLE_CRDS:,} CRDs without objects", throughput.medians(servers, measure_crds))
-    if "rates" in ROWS:
-        table.title("**Rates** in an empty cluster")
-        found = throughput.medians(builds, throughput.measure_api)
-        for row, what, _ in throughput.API_ROWS:
-            throughput.compare(table, what, found, row, LAST_RELEASE)
-        throughput.compare(table, "pods created and bound", throughput.medians(builds, throughput.measure_binding), throughput.BIND, LAST_RELEASE)
     if "idle" in ROWS:
         show(table, "An idle single node", {name: idle_writes(program) for name, program in programs.items()})

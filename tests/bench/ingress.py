@@ -15,12 +15,12 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from bed import NODE, Bed, becomes, who  # noqa: E402
 from hosts import die_with_parent, enter_namespace  # noqa: E402
 from network_namespace import Space  # noqa: E402
-from released_build import RELEASE, release_build  # noqa: E402
+from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 
 HOSTS = [f"h{i}.test" for i in range(100)]
 PATHS = ("/api", "/static", "/")
 HOST, BACKEND, ROUNDS, SECONDS = HOSTS[50], 9000, 5, 2
-PORTS = {"Keelson": (80, 443), RELEASE: (80, 443), "nginx": (8080, 8443), "HAProxy": (9080, 9443)}
+PORTS = {"Keelson": (80, 443), LAST_RELEASE: (80, 443), "nginx": (8080, 8443), "HAProxy": (9080, 9443)}
 CORES = sorted(os.sched_getaffinity(0))
 CIPHER = "TLS_AES_128_GCM_SHA256"
 LOADS: dict[str, tuple[str, str, list[str]]] = {
@@ -93,10 +93,10 @@ def start_node(c: Bed) -> str:
 
 def set_up(c: Bed, released: Bed, spaces: dict[str, Space]) -> dict[str, int]:
     os.sched_setaffinity(0, CORES[:1])
-    with spaces[RELEASE]:
+    with spaces[LAST_RELEASE]:
         start_node(released)
     pem = start_node(c)
-    pids = {"Keelson": c.roles()["ingress"], RELEASE: released.roles()["ingress"],
+    pids = {"Keelson": c.roles()["ingress"], LAST_RELEASE: released.roles()["ingress"],
             "nginx": start_nginx(c, pem), "HAProxy": start_haproxy(c, pem)}
     becomes(lambda: {who(host, port=port) for host in HOSTS for port, _ in PORTS.values()}, {200})
     for pid in pids.values():
@@ -143,13 +143,13 @@ def memory_row(what: str, field: str, pids: dict[str, int]) -> None:
 
 
 def main() -> None:
-    release = release_build() / "keelson"
+    release = last_release_build() / "keelson"
     enter_namespace()
     c, released = Bed(), Bed()
     os.unlink(released.binary)
     shutil.copy(release, released.binary)
     # Both nodes listen on the same ports, so the release has a network namespace of its own.
-    spaces = dict.fromkeys(PORTS, Space(os.getpid())) | {RELEASE: Space()}
+    spaces = dict.fromkeys(PORTS, Space(os.getpid())) | {LAST_RELEASE: Space()}
     try:
         pids = set_up(c, released, spaces)
         row("requests a CPU second (a second; p99)", *pids)
@@ -160,7 +160,7 @@ def main() -> None:
             row(load, *("{:,.0f} ({:,.0f}; {:.1f} ms)".format(*map(statistics.median, zip(*turns))) for turns in zip(*rounds)))
         memory_row("resident at most", "VmHWM:", pids)
     finally:
-        for name, bed in (("Keelson", c), (RELEASE, released)):
+        for name, bed in (("Keelson", c), (LAST_RELEASE, released)):
             with spaces[name]:
                 bed.stop()
             shutil.rmtree(bed.data, ignore_errors=True)

@@ -16,7 +16,7 @@ import pods
 from guest import Guest
 
 PODS = "/api/v1/namespaces/default/pods"
-CONFIG = {"most": 510, "block_bits": 23}
+CONFIG = {"max_pods": 510, "node_cidr_mask_size": 23}
 AT_ONCE, IDLE_PODS, IDLE_SECONDS = 100, int(os.environ.get("IDLE_PODS", "500")), 60  # some work comes once a minute
 # A line for each of the processes $all that is ours: name, proportional KB, nanoseconds of CPU.
 LOOK = """for p in $all; do read -r name <$p/comm || continue

@@ -22,7 +22,7 @@ import cluster  # noqa: E402
 import control  # noqa: E402
 import hosts  # noqa: E402
 from network_namespace import Space  # noqa: E402
-from released_build import RELEASE, release_build  # noqa: E402
+from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 from service_layouts import FIRST, Backends, Iptables, Nftables  # noqa: E402
 
 SIZES = [int(n) for n in os.environ.get("SERVICES", "10 1000 10000 30000").split()]
@@ -157,7 +157,7 @@ def medians(pairs: list[tuple[float, float]]) -> tuple[float, float]:
 def compare_with_release(node: Node, released: Node, count: int) -> None:
     """Turns alternate, so that both see the same machine."""
     released.grow(count)
-    where = f"{count:,} Services, beside {RELEASE}"
+    where = f"{count:,} Services, beside {LAST_RELEASE}"
     ours, theirs = medians([(node.connections()[0], released.connections()[0]) for _ in range(ROUNDS)])
     print(json.dumps([f"new connections, {where}", f"{ours:,.0f} /s", f"{theirs:,.0f} /s", ours / theirs]))
     ours, theirs = medians([(node.change_ms(), released.change_ms()) for _ in range(3 * ROUNDS)])
@@ -191,7 +191,7 @@ def rows(table: Any) -> None:
 
 
 def main() -> None:
-    release = release_build() / "keelson"
+    release = last_release_build() / "keelson"
     hosts.enter_namespace()
     h = hosts.Hosts(2)
     try:

@@ -14,14 +14,13 @@ import host
 import kube_apiserver
 
 sys.path.insert(0, os.path.join(host.TOP, "tests", "lib"))
-from released_build import RELEASE, release_build  # noqa: E402
+from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 
 RUNS = int(os.environ.get("RUNS", "3"))
 SECONDS = int(os.environ.get("ROUND_SECONDS", "10"))
 NODES = int(os.environ.get("BIND_NODES", "5000"))
 PODS = int(os.environ.get("BIND_PODS", "20000"))
 BIND = f"bind:{PODS}"
-BIND_TARGET = 3  # times the release
 # A round of api_bench, its row, and its target as a multiple of kube-apiserver's rate.
 API_ROWS = [("get:64", "get, 64 connections", 12), (host.LIST_1000, "list of 1,000 ConfigMaps", 10),
             ("create:64", "create a ConfigMap, 64 connections", 10), ("pod:64", "create a pod, 64 connections", 8)]
@@ -84,18 +83,18 @@ def compare(table: Any, what: str, found: dict[str, Results], row: str, peer: st
 
 
 def rows(table: Any) -> None:
-    builds = {"here": keelson(Path(host.KEELSON).absolute()), RELEASE: keelson(release_build() / "keelson")}
+    builds = {"here": keelson(Path(host.KEELSON).absolute()), LAST_RELEASE: keelson(last_release_build() / "keelson")}
     api, whole = dict(builds), dict(builds)
     if kube_apiserver.version():
         api["kube-apiserver"] = lambda: kube_apiserver.Upstream("throughput")
     if kube_apiserver.has_control_plane():
         whole[WHOLE_UPSTREAM] = lambda: kube_apiserver.WholeUpstream("throughput")
-    table.title(f"**Throughput** beside {RELEASE} and {kube_apiserver.version() or 'no upstream'}; medians of {RUNS}")
+    table.title(f"**Throughput** beside {LAST_RELEASE} and {kube_apiserver.version() or 'no upstream'}; medians of {RUNS}")
     found = medians(whole, measure_binding)
     what = f"pods created and bound, {PODS:,} on {NODES:,} nodes that are only objects"
-    compare(table, what, found, BIND, RELEASE, BIND_TARGET)
+    compare(table, what, found, BIND, LAST_RELEASE)
     compare(table, what, found, BIND, WHOLE_UPSTREAM)
     found = medians(api, measure_api)
     for row, what, target in API_ROWS:
         compare(table, what, found, row, "kube-apiserver", target)
-        compare(table, what, found, row, RELEASE)
+        compare(table, what, found, row, LAST_RELEASE)

@@ -9,6 +9,7 @@ Prints a line for each: what, Gbit/s. Needs root.
 
 import json
 import os
+import statistics
 import subprocess
 import sys
 
@@ -22,7 +23,7 @@ import links  # noqa: E402
 from testbed import Testbed, becomes, pod  # noqa: E402
 
 CLIENT = "iperf3 -J -t 1 --connect-timeout 1000 -c"
-RUNS = 3
+RUNS = 5
 # pod1 -- node1 -- switch -- node2 -- pod2, and a pair of their own between the two pods.
 BY_HAND = """mount -t tmpfs tmpfs /run; ip link add switch up type bridge
 for n in 1 2; do
@@ -51,8 +52,8 @@ def by_hand() -> None:
                                 ("vxlan by hand with NAT", "10.3.2.2", MASQUERADE)):
         subprocess.run(["sh", "-ec", more], check=True)
         argv = f"ip netns exec pod1 {CLIENT} {address}".split()
-        best = max(cluster.retry(lambda: gigabits(subprocess.check_output(argv, text=True)), 10) for _ in range(RUNS))
-        print(f"{what}\t{best:.3g}", flush=True)
+        rate = statistics.median(cluster.retry(lambda: gigabits(subprocess.check_output(argv, text=True)), 10) for _ in range(RUNS))
+        print(f"{what}\t{rate:.3g}", flush=True)
     server.kill()
     server.wait()
 
@@ -69,8 +70,8 @@ def by_kind(h: Testbed, kind: str) -> str:
     becomes(settled, True)
     if conditions():
         return "this kernel lacks it"
-    best = max(cluster.retry(lambda: gigabits(h.shell("a", f"{CLIENT} {h.ips['sink']}")), 20) for _ in range(RUNS))
-    return f"{best:.3g}"
+    rate = statistics.median(cluster.retry(lambda: gigabits(h.shell("a", f"{CLIENT} {h.ips['sink']}")), 20) for _ in range(RUNS))
+    return f"{rate:.3g}"
 
 
 def main() -> None:
