@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A large cluster of hollow nodes on this host; docs/internals/benchmarks.md says what each row does.
+"""A large cluster of hollow nodes on this host (docs/internals/benchmarks.md).
 
 SCALE_NODES (5000) sets all sizes. SCALE_ROWS picks among: bind deployment namespace full leader peers.
 """
