@@ -115,10 +115,18 @@ def a_backup_is_scheduled(shop: Shop, page: Page) -> None:
     page.picture("backups")
 
 
-def who_may_list_backups_can_neither_download_nor_restore(shop: Shop, page: Page) -> None:
+def who_may_list_backups_cannot_download_schedule_or_restore(shop: Shop, page: Page) -> None:
     shop.log_in_with("auditor", {"get list watch": BACKUPS})
     page.go("backups")
     page.refused("Download", "Download", "backups/content")
+    page.click("Take a backup")
+    page.choose("When", "Every hour")
+    page.click("Schedule")
+    page.shows('cannot create resource "backups"', at="dialog [role=alert]")
+    page.confirm("Cancel")
+    page.click("Restore")
+    page.click("Check")
+    page.shows("forbidden", "backups/content", at="[role=alert]")
     check_file(page, next(Path(shop.dir).glob("plain-*.backup")))
     page.shows("forbidden", "backups/restore", at="[role=alert]")
     has_state(shop, "second")
@@ -126,4 +134,4 @@ def who_may_list_backups_can_neither_download_nor_restore(shop: Shop, page: Page
 
 
 STEPS = [a_download_in_clear_text_needs_consent, a_stored_backup_is_restored_and_that_is_undone,
-         an_encrypted_file_is_restored_and_bad_ones_are_refused, a_backup_is_scheduled, who_may_list_backups_can_neither_download_nor_restore]
+         an_encrypted_file_is_restored_and_bad_ones_are_refused, a_backup_is_scheduled, who_may_list_backups_cannot_download_schedule_or_restore]

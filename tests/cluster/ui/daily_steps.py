@@ -203,12 +203,15 @@ def pod_lists_have_cpu_and_memory(_: Shop, page: Page) -> None:
 def a_viewer_is_refused_each_action(shop: Shop, page: Page) -> None:
     shop.log_in_with("reader", {"get list watch": "deployments.apps replicasets.apps cronjobs.batch pods nodes"})
     page.go("create")
-    page.paste_yaml("{apiVersion: v1, kind: ConfigMap, metadata: {name: refused}}")
-    page.click("Create objects")
-    page.row("Failed", "forbidden", "configmaps")
+    for name, action in (("tried", "Dry run"), ("refused", "Create objects")):
+        page.paste_yaml("{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}}" % name)
+        page.click(action)
+        page.row(name, "Failed", "forbidden", "configmaps")
     page.go(CRON_JOB)
     page.refused("Run now", "Run", 'cannot create resource "jobs"')
     page.refused("Suspend", "Suspend", 'cannot patch resource "cronjobs"')
+    shop.patch("cronjob/nightly", spec={"suspend": True})
+    page.refused("Resume", "Resume", 'cannot patch resource "cronjobs"')
     page.go("object/apps/Deployment/shop/talk")
     page.shows("CPU and memory are not shown", "forbidden")
     page.refused("Roll back", "Roll back", 'cannot patch resource "deployments"')

@@ -15,6 +15,8 @@ from releases import Releases
 from shop import MACHINE, Shop
 
 ADDRESS, VERSION = f"{hosts.NETWORK}.1", "0.3.1"
+SOURCES = {"Pull from a registry": {"Image": "keelson.example/release:0.3.2", "Version": "0.3.2"},
+           "Already on the nodes (roll back)": {"Version": "0.2.9"}}
 
 
 class Kubelet(http.server.BaseHTTPRequestHandler):
@@ -63,6 +65,15 @@ def check(page: Page, *files: Path) -> None:
     page.click("Check")
 
 
+def check_source(page: Page, source: str) -> None:
+    page.go("costs")  # empties the form
+    page.go("upgrade")
+    page.choose("Release", source)
+    for label, text in SOURCES[source].items():
+        page.fill(label, text)
+    page.click("Check")
+
+
 def what_does_not_fit_is_refused_before_an_upload(shop: Shop, page: Page) -> None:
     check(page, release(shop))
     page.shows("On Linux hosts, install the new package", at="[role=alert]")
@@ -81,6 +92,9 @@ def an_upgrade_and_an_upload_each_need_their_right(shop: Shop, page: Page) -> No
     shop.log_in_with("observer", rights)
     check(page, release(shop))
     page.shows('cannot create resource "upgrades"', at="[role=alert]")
+    for source in SOURCES:
+        check_source(page, source)
+        page.shows('cannot create resource "upgrades"', at="[role=alert]")
     shop.log_in_with("planner", {**rights, "create": "upgrades.machine.keelson.dev"})
     check(page, release(shop))
     page.click("Start the upgrade")
@@ -106,13 +120,8 @@ def an_upgrade_starts_once_each_node_has_its_file(shop: Shop, page: Page) -> Non
 
 
 def a_release_comes_from_a_registry_or_the_other_slot(shop: Shop, page: Page) -> None:
-    for source, fields in (("Pull from a registry", {"Image": "keelson.example/release:0.3.2", "Version": "0.3.2"}),
-                           ("Already on the nodes (roll back)", {"Version": "0.2.9"})):
-        page.go("upgrade")
-        page.choose("Release", source)
-        for label, text in fields.items():
-            page.fill(label, text)
-        page.click("Check")
+    for source, fields in SOURCES.items():
+        check_source(page, source)
         page.click("Start the upgrade")
         page.shows("Nodes", at="h1")
         same([(u["spec"]["version"], u["spec"].get("image")) for u in shop.get("upgrades")["items"]], [(fields["Version"], fields.get("Image"))])
