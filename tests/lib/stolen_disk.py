@@ -41,8 +41,12 @@ def search(data: bytes, values: Iterable[bytes]) -> set[str]:
 
 
 def files(directory: str) -> Iterator[tuple[str, bytes]]:
-    """Those on the directory's own file system."""
-    for path in sorted(Path(directory).rglob("*")):
+    """Those on the directory's own file system. A running node may remove files and directories meanwhile."""
+    def raise_unless_removed(error: OSError) -> None:
+        if not isinstance(error, FileNotFoundError):
+            raise error
+
+    for path in sorted(Path(parent, name) for parent, _, names in os.walk(directory, onerror=raise_unless_removed) for name in names):
         try:
             if path.is_file() and not path.is_symlink() and path.stat().st_dev == os.stat(directory).st_dev:
                 yield str(path.relative_to(directory)), path.read_bytes()
