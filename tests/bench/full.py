@@ -30,7 +30,8 @@ from full_cluster import FullCluster, Informers, crds  # noqa: E402
 from released_build import LAST_RELEASE, last_release_build  # noqa: E402
 
 SCALES = [float(scale) for scale in os.environ.get("FULL_SCALES", "1 10").split()]
-ROWS = os.environ.get("FULL_ROWS", "cluster crds idle").split()
+ALL_ROWS = "cluster crds idle"
+ROWS = os.environ.get("FULL_ROWS", ALL_ROWS).split()
 IDLE_CRDS = int(os.environ.get("IDLE_CRDS", "1075"))
 IDLE_CRD_KILOBYTES = (5, 8, 10, 12, 15, 20, 25, 35, 60, 210)  # in turn; about 44 MB for 1,075
 SETTLE_SECONDS, SETTLE_ROUNDS, QUIET_CORES = 20, 90, 0.15
@@ -153,6 +154,8 @@ def idle_writes(program: Path) -> Results:
 
 
 def rows(table: Any) -> None:
+    if unknown := [row for row in ROWS if row not in ALL_ROWS.split()]:
+        sys.exit(f"FULL_ROWS has no row '{unknown[0]}': choose among {ALL_ROWS}")
     programs = {"here": Path(host.KEELSON).absolute(), LAST_RELEASE: last_release_build() / "keelson"}
     builds = {name: throughput.keelson(program) for name, program in programs.items()}
     servers = dict(builds)
