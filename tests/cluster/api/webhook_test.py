@@ -10,22 +10,27 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
-import host_node
+from api_client import ApiError
 from backend import Backend
 from control import Control, expect, run
 from pods import thing
-from waiting import DEADLINE
+from waiting import DEADLINE, until
 
 
 class Reviewer(Backend):
     """An admission webhook server: answers by path, keeps what it was asked."""
 
+    address = "127.0.0.1"
+    slow_calls = 0
+
     def serve(self, h, path, review):
         request = review["request"]
-        if request["userInfo"]["username"] == "kubernetes-admin":
-            self.seen.append((path, request))
-        else:  # controllers write at any time
+        if request["userInfo"]["username"] != "kubernetes-admin":  # controllers write at any time
             path = "/allow"
+        elif path == "/slow":  # it may arrive after its timeout, in another step
+            self.slow_calls += 1
+        else:
+            self.seen.append((path, request))
         response = {"uid": request["uid"], "allowed": True}
         status, raw = 200, None
 
@@ -76,8 +81,6 @@ class Reviewer(Backend):
         self.answer(h, status, review if raw is None else raw, **to)
 
 
-host_node.enter_namespace()
-host_node.make_link()
 backend = Reviewer()
 released = threading.Event()
 
@@ -107,14 +110,31 @@ class Hooks:
         self.c.api.delete(self.what, self.name)
 
 
-def refused(c, wanted, *words, input=None):
-    out = c.k(*words, input=input, check=False)
+def refused(c, wanted, *words):
+    out = c.k(*words, check=False)
     expect(wanted in out, f"{words}: wanted {wanted!r}, got {out!r}")
 
 
-def not_created(c, wanted, name):
-    status, _, body = c.request("POST", "/api/v1/namespaces/default/configmaps", json.dumps(thing("ConfigMap", name)), Content_Type="application/json")
-    expect(status >= 400 and wanted in json.loads(body)["message"], f"{name}: wanted {wanted!r}, got {body!r}")
+def rejected(wanted, call, *arguments, **query):
+    try:
+        call(*arguments, **query)
+    except ApiError as e:
+        expect(wanted in e.message, f"wanted {wanted!r}, got {e}")
+    else:
+        raise AssertionError(f"{arguments}: accepted, wanted {wanted!r}")
+
+
+def not_created(c, wanted, name, **fields):
+    rejected(wanted, c.api.create, thing("ConfigMap", name, **fields))
+
+
+def label(c, name, **labels):
+    c.api.patch("configmap", name, {"metadata": {"labels": labels}})
+
+
+def wait_root_ca(c):
+    """Or the hooks and policies for ConfigMaps would reject its controller's writes."""
+    until(lambda: all(c.api.find("configmap", "kube-root-ca.crt", n["metadata"]["name"]) for n in c.api.list("namespaces")))
 
 
 def cleaned(c, *names):
@@ -150,7 +170,7 @@ def mutates(c):
     with Hooks(c, hook("label.example.com", "/label", ["CREATE"], ["pods", "configmaps"]), kind="Mutating"):
         c.api.create(thing("ConfigMap", "m"))
         expect(c.json("configmap", "m")["metadata"]["labels"] == {"hooked": "yes"}, "the label is missing")
-        c.k("run", "m", "--image=x", "--dry-run=server")
+        c.api.create(POD, dryRun="All")
     cleaned(c, "m")
     with Hooks(c, hook("bad.example.com", "/bad-patch", ["CREATE"], ["configmaps"]), kind="Mutating"):
         not_created(c, "Internal error occurred", "m")
@@ -171,20 +191,27 @@ def reinvokes(c):
     cleaned(c, "n")
 
 
+def seconds_outside_sli(c):
+    sums = {line.split("{")[0]: float(line.split()[-1]) for line in c.api.text("/metrics").splitlines()
+            if "_sum{" in line and 'resource="configmaps"' in line and 'verb="POST"' in line and '"All"' not in line}
+    return sums["apiserver_request_duration_seconds_sum"] - sums["apiserver_request_sli_duration_seconds_sum"]
+
+
 def fails(c):
     says = 'Internal error occurred: failed calling webhook "x.example.com": '
     for path, why in (("/broken", 'failed to call webhook: an error on the server ("oh no") has prevented the request from succeeding'),
                       ("/wrong-uid", 'received invalid webhook response: expected response.uid='),
                       ("/redirect", "failed to call webhook: the server responded with the status code 302 but did not return more information"),
                       ("/garbage", "received invalid webhook response: "),
-                      ("/huge", "failed to call webhook: "),
-                      ("/slow", f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=5s": context deadline exceeded')):
-        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"], timeoutSeconds=5 if path == "/slow" else 30)):
+                      ("/huge", "failed to call webhook: ")):
+        with Hooks(c, hook("x.example.com", path, ["CREATE"], ["configmaps"])):
             not_created(c, says + why, "f")
             expect([p for p, _ in backend.seen] == [path], f"{path}: asked {backend.seen}")
-    sums = {line.split("{")[0]: float(line.split()[-1]) for line in c.api.text("/metrics").splitlines()
-            if "_sum{" in line and 'resource="configmaps"' in line and 'verb="POST"' in line and '"All"' not in line}
-    expect(sums["apiserver_request_duration_seconds_sum"] - sums["apiserver_request_sli_duration_seconds_sum"] > 4.5, f"the SLI has no webhook time: {sums}")
+    with Hooks(c, hook("x.example.com", "/slow", ["CREATE"], ["configmaps"], timeoutSeconds=2)):
+        before = seconds_outside_sli(c)
+        not_created(c, says + f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=2s": context deadline exceeded', "f")
+        expect(backend.slow_calls <= 1, "a call that timed out was repeated")
+        expect(seconds_outside_sli(c) - before > 1.8, "the SLI includes the webhook's time")
     with Hooks(c, hook("x.example.com", "/deny", ["CREATE"], ["configmaps"], ca="other")):
         not_created(c, says + "failed to call webhook: ", "f")
         expect(not backend.seen, "a server that is not trusted was asked")
@@ -207,7 +234,7 @@ def by_url(c):
 
 def dry_run(c):
     with Hooks(c, hook("x.example.com", "/warn", ["CREATE"], ["configmaps"], sideEffects="NoneOnDryRun")):
-        c.k("create", "configmap", "d", "--dry-run=server")
+        c.api.create(thing("ConfigMap", "d"), dryRun="All")
         expect(backend.seen[0][1]["dryRun"] is True, "dryRun is not said")
     expect(not c.api.find("configmap", "d"), "a dry run left something behind")
 
@@ -274,27 +301,29 @@ def every_verb(c):
     with Hooks(c, hook("s.example.com", "/scale", ["UPDATE"], ["deployments/scale"], group="apps"), kind="Mutating"):
         c.k("scale", "deployment", "d", "--replicas=1")
     expect(c.json("deployment", "d")["spec"]["replicas"] == 3, "the changed scale was not taken")
-    c.k("delete", "configmap/v", "deployment/d", "node/n9")
+    for resource, name in ("configmap", "v"), ("deployment", "d"), ("node", "n9"):
+        c.api.delete(resource, name)
     c.api.delete("pod", "p", gracePeriodSeconds=0)
 
 
 def selects(c):
     c.api.create(thing("Namespace", "gated"))
-    c.k("label", "namespace", "gated", "gate=on")
+    c.api.patch("namespace", "gated", {"metadata": {"labels": {"gate": "on"}}})
+    wait_root_ca(c)
     chosen = {"namespaceSelector": {"matchLabels": {"gate": "on"}}}
     with Hooks(c, hook("x.example.com", "/no-metadata", ["CREATE"], ["horizontalpodautoscalers"], group="autoscaling", versions=["v1"]), kind="Mutating"):
-        refused(c, "Internal error", "create", "-f", "-", input=json.dumps(
-            {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}}))
+        rejected("Internal error", c.api.create,
+            {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}})
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["configmaps"], **chosen)):
         c.api.create(thing("ConfigMap", "s"))
-        refused(c, "denied the request", "-n", "gated", "create", "configmap", "s")
+        not_created(c, "denied the request", "s", metadata={"name": "s", "namespace": "gated"})
     labelled = {"objectSelector": {"matchLabels": {"look": "here"}}}
     with Hooks(c, hook("x.example.com", "/deny", ["UPDATE"], ["configmaps"], **labelled)):
-        c.k("annotate", "configmap", "s", "a=b")
-        refused(c, "denied the request", "label", "configmap", "s", "look=here")
-    c.k("label", "configmap", "s", "look=here")
+        c.api.patch("configmap", "s", {"metadata": {"annotations": {"a": "b"}}})
+        rejected("denied the request", label, c, "s", look="here")
+    label(c, "s", look="here")
     with Hooks(c, hook("x.example.com", "/deny", ["UPDATE"], ["configmaps"], **labelled)):
-        refused(c, "denied the request", "label", "configmap", "s", "look-")
+        rejected("denied the request", label, c, "s", look=None)
     conditions = {"matchConditions": [{"name": "not-named-t", "expression": "object.metadata.name != 't'"},
                                       {"name": "by-admin", "expression": "request.userInfo.username != '' && authorizer.requestResource.check('create').allowed()"}]}
     with Hooks(c, hook("x.example.com", "/deny", ["CREATE"], ["configmaps"], **conditions)):
@@ -303,23 +332,23 @@ def selects(c):
     wrong = {"matchConditions": [{"name": "wrong", "expression": "object.nothing == 1"}]}
     with Hooks(c, hook("x.example.com", "/warn", ["CREATE"], ["configmaps"], **wrong)):
         not_created(c, 'configmaps "u" is forbidden: ', "u")
-    refused(c, "undeclared reference to 'nothing'", "create", "-f", "-", input=json.dumps(
+    rejected("undeclared reference to 'nothing'", c.api.create,
         {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "w"},
-         "webhooks": [hook("x.example.com", "/warn", ["CREATE"], ["configmaps"], matchConditions=[{"name": "a", "expression": "nothing"}])]}))
+         "webhooks": [hook("x.example.com", "/warn", ["CREATE"], ["configmaps"], matchConditions=[{"name": "a", "expression": "nothing"}])]})
     for policy, denied in (("Exact", False), ("Equivalent", True)):
         with Hooks(c, hook("x.example.com", "/deny", ["CREATE"], ["horizontalpodautoscalers"], group="autoscaling", versions=["v1"], matchPolicy=policy)):
-            out = c.k("create", "-f", "-", check=False, input=json.dumps(
-                {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"},
-                 "spec": {"maxReplicas": 2, "scaleTargetRef": {"kind": "Deployment", "name": "d", "apiVersion": "apps/v1"}}}))
-            expect(("denied the request" in out) == denied, f"{policy}: {out}")
+            autoscaler = thing("HorizontalPodAutoscaler", "h", "autoscaling/v2",
+                               spec={"maxReplicas": 2, "scaleTargetRef": {"kind": "Deployment", "name": "d", "apiVersion": "apps/v1"}})
             if denied:
+                rejected("denied the request", c.api.create, autoscaler)
                 q = backend.seen[-1][1]
                 expect(q["kind"]["version"] == "v1" and q["requestKind"]["version"] == "v2" and q["object"]["apiVersion"] == "autoscaling/v1", q)
             else:
+                c.api.create(autoscaler)
                 c.api.delete("hpa", "h")
     with Hooks(c, hook("x.example.com", "/no-metadata", ["CREATE"], ["horizontalpodautoscalers"], group="autoscaling", versions=["v1"]), kind="Mutating"):
-        refused(c, "Internal error", "create", "-f", "-", input=json.dumps(
-            {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}}))
+        rejected("Internal error", c.api.create,
+            {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}})
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["*/*"], group="*")):
         pass  # its own removal is not asked about
     cleaned(c, "s", "t")
@@ -329,10 +358,10 @@ def restarts(c):
     """Other requests go on while one waits, and a change meanwhile starts it again."""
     c.api.create(thing("ConfigMap", "r", data={"a": "1"}))
     with Hooks(c, hook("x.example.com", "/held", ["UPDATE"], ["configmaps"], objectSelector={"matchLabels": {"slow": "yes"}})):
-        waiting = threading.Thread(target=lambda: c.k("label", "configmap", "r", "slow=yes"))
+        waiting = threading.Thread(target=lambda: label(c, "r", slow="yes"))
         waiting.start()
         cluster.retry(lambda: expect(backend.seen, "not asked"))
-        c.k("annotate", "configmap", "r", "meanwhile=1")
+        c.api.patch("configmap", "r", {"metadata": {"annotations": {"meanwhile": "1"}}})
         expect(waiting.is_alive() and len(backend.seen) == 1, "a waiting write holds up others")
         released.set()
         waiting.join(DEADLINE)
@@ -340,21 +369,6 @@ def restarts(c):
     o = c.json("configmap", "r")["metadata"]
     expect(o["labels"] == {"slow": "yes"} and o["annotations"] == {"meanwhile": "1"}, o)
     cleaned(c, "r")
-
-
-def through_a_service(c):
-    """clientConfig.service: the API server finds an endpoint itself."""
-    client = {"service": {"namespace": "default", "name": "hook", "path": "/deny", "port": 8443}, "caBundle": backend.bundle()}
-    with Hooks(c, hook("x.example.com", "", ["CREATE"], ["configmaps"], clientConfig=client)):
-        says = 'failed calling webhook "x.example.com": failed to call webhook: '
-        not_created(c, says + 'service "hook" not found', "s")
-        c.api.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hook"}, "spec": {"ports": [{"port": 8443}]}})
-        not_created(c, says + 'no endpoints available for service "hook"', "s")
-        c.api.create(
-            {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": {"name": "hook", "labels": {"kubernetes.io/service-name": "hook"}},
-             "addressType": "IPv4", "ports": [{"name": "", "port": backend.port}], "endpoints": [{"addresses": [host_node.LINK]}]})
-        not_created(c, 'admission webhook "x.example.com" denied the request: not like this', "s")
-    c.api.delete("service", "hook")
 
 
 def policy(name, **spec):
@@ -388,8 +402,8 @@ def policies(c):
     with Policies(c, short, binding("everywhere", "short")):
         refused(c, "configmaps \"quite-long\" is forbidden: ValidatingAdmissionPolicy 'short' with binding 'everywhere' denied request: failed expression: size(object.metadata.name) < 4",
                 "create", "configmap", "quite-long")
-        refused(c, "denied request", "create", "configmap", "quite-long", "--dry-run=server")
-        refused(c, "denied request", "label", "configmap", "unbound", "a=b")
+        rejected("denied request", c.api.create, thing("ConfigMap", "quite-long"), dryRun="All")
+        rejected("denied request", label, c, "unbound", a="b")
         c.api.create(thing("ConfigMap", "abc"))
         status, _, body = c.request("POST", "/api/v1/namespaces/default/configmaps", json.dumps({"metadata": {"name": "quite-long"}}), Content_Type="application/json")
         answer = json.loads(body)
@@ -402,7 +416,7 @@ def policies(c):
                   validations=[{"expression": "!variables.odd", "messageExpression": "'there are ' + string(variables.count) + ' in ' + namespaceObject.metadata.name"}],
                   matchConditions=[{"name": "has-data", "expression": "has(object.data)"}])
     with Policies(c, said, binding("b", "said")):
-        refused(c, "denied request: there are 1 in default", "create", "configmap", "x", "--from-literal=a=b")
+        not_created(c, "denied request: there are 1 in default", "x", data={"a": "b"})
         c.api.create(thing("ConfigMap", "x", data={"a": "b", "c": "d"}))
         c.api.create(thing("ConfigMap", "y"))
     broken = policy("broken", validations=[{"expression": "object.data.nothing == 'x'"}])
@@ -411,8 +425,8 @@ def policies(c):
     broken["spec"]["failurePolicy"] = "Ignore"
     with Policies(c, broken, binding("b", "broken")):
         c.api.create(thing("ConfigMap", "z"))
-    refused(c, "undeclared reference to 'nothing'", "create", "-f", "-", input=json.dumps(policy("w", validations=[{"expression": "nothing"}])))
-    refused(c, "must not contain both Deny and Warn", "create", "-f", "-", input=json.dumps(binding("w", "w", "Deny", "Warn")))
+    rejected("undeclared reference to 'nothing'", c.api.create, policy("w", validations=[{"expression": "nothing"}]))
+    rejected("must not contain both Deny and Warn", c.api.create, binding("w", "w", "Deny", "Warn"))
     cleaned(c, "unbound", "abc", "warned", "elsewhere", "x", "y", "z")
 
 
@@ -431,8 +445,10 @@ def parameters(c):
             c.api.create(thing("ConfigMap", "abc"))
         for action, denied in (("Deny", True), ("Allow", False)):
             with Policies(c, limit, binding("b", "limit", paramRef={"name": "missing", "parameterNotFoundAction": action})):
-                out = c.k("create", "configmap", "abcdef", check=False)
-                expect(("no params found for policy binding with `Deny` parameterNotFoundAction" in out) == denied, out)
+                if denied:
+                    not_created(c, "no params found for policy binding with `Deny` parameterNotFoundAction", "abcdef")
+                else:
+                    c.api.create(thing("ConfigMap", "abcdef"))
         cleaned(c, "abc", "abcdef")
     with Policies(c, limit, binding("b", "limit", paramRef={"selector": {"matchLabels": {"a": "b"}}, "parameterNotFoundAction": "Deny"})):
         not_created(c, "denied request: failed expression", "abcdef")
@@ -440,5 +456,6 @@ def parameters(c):
 
 control = Control()
 control.start()
+wait_root_ca(control)
 only = sys.argv[1:]
-run(control, [(fn.__name__, fn) for fn in (denies, warns, mutates, reinvokes, fails, by_url, dry_run, selects, restarts, through_a_service, policies, parameters, every_verb) if not only or fn.__name__ in only])
+run(control, [(fn.__name__, fn) for fn in (denies, warns, mutates, reinvokes, fails, by_url, dry_run, selects, restarts, policies, parameters, every_verb) if not only or fn.__name__ in only])

@@ -43,7 +43,7 @@ def pod(name: str, tag: str = "1.0") -> Object:
 
 def path_of(item: Object, name: str = "") -> str:
     """Without discovery, which each new CRD would repeat."""
-    return Resource(item["apiVersion"], item["kind"].lower() + "s", True).path(NAMESPACE, name)
+    return Resource(item["apiVersion"], item["kind"].lower() + "s", True).path(item.get("metadata", {}).get("namespace", NAMESPACE), name)
 
 
 def expect_refusal(api: Api, item: Object, words: str) -> None:
