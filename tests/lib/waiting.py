@@ -16,6 +16,8 @@ T = TypeVar("T")
 Errors = tuple[type[BaseException], ...]
 
 DEADLINE = 120
+# For keelson.yaml, where an election after a stall would fail a request. A leader that is killed is still replaced at once.
+STABLE_LEADER = "store: {election_timeout_ms: 5000}\n"
 # A failed expectation, a failed command or request, no connection or file, a missing field or item.
 NOT_YET: Errors = (AssertionError, RuntimeError, subprocess.SubprocessError, OSError, http.client.HTTPException, LookupError)
 

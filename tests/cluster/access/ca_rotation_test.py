@@ -20,7 +20,7 @@ import pages  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
 from pods import annotate, apply, boot, get, kubectl, pod, thing, until  # noqa: E402
-from waiting import DEADLINE, retry  # noqa: E402
+from waiting import DEADLINE, STABLE_LEADER, retry  # noqa: E402
 
 PAGE = "docs/operate/certificates.md"
 WORKER = "node4"
@@ -258,15 +258,23 @@ def off_meanwhile(h: hosts.Hosts) -> None:
     first_admin_gets(h, 200)
 
 
+def peer_links(h: hosts.Hosts) -> set[tuple[str, ...]]:
+    """Both addresses of each connection that a member has accepted."""
+    return {tuple(line.split()[2:4]) for name in h.controls
+            for line in h.inside(name, "ss", "-Htn", "state", "established", f"sport = :{hosts.PEER_PORT}").stdout.splitlines()}
+
+
 def revocation(h: hosts.Hosts) -> None:
+    links = until(lambda: peer_links(h), lambda found: len(found) >= 6)
     session = console_session(h)
     opened = witness.Connection(h.host("node2").api, FIRST[0], DEADLINE)
     expect(opened.ask("GET", "/api/v1/nodes")[0] == 200, "before the revocation")
     with Clients(h, witness.tls(h)).add_writers(h, witness.tls(h)):
         guide(h, "Revoke the previous CA")
         published(h, 1)
-        replaced_at = time.time() + 6  # the links between members
-        until(time.time, lambda now: now > replaced_at)
+        distrusted_at = time.monotonic() + 6  # the writers also outlast the timer that closes any remaining link
+        until(lambda: peer_links(h), lambda found: len(found) >= 6 and not found & links)
+        until(time.monotonic, lambda now: now > distrusted_at)
     retry(lambda: first_admin_gets(h, 401))  # the rescue port looks at its files now and then
     expect("session has ended" in with_token(h, session, "get", "--raw", "/api"), "a web console session goes on")
     try:
@@ -290,4 +298,5 @@ if __name__ == "__main__":
         ("after a revocation, certificates of previous CAs are rejected", revocation),
     ]
     chosen = [STEPS[int(n) - 1] for n in sys.argv[1:]] or STEPS
-    sys.exit(hosts.run(hosts.Hosts(4, control=3, options=["--rescue-listen", "0.0.0.0:10270"]), [("three control planes and a worker", start), *chosen]))
+    nodes = hosts.Hosts(4, control=3, options=["--rescue-listen", "0.0.0.0:10270"], config=STABLE_LEADER)
+    sys.exit(hosts.run(nodes, [("three control planes and a worker", start), *chosen]))

@@ -127,10 +127,10 @@ def discovered(h):
     h.forger.wait()
 
 
-def virtual(h, *words, timeout=2, name="node2"):
+def virtual(h, *words, name="node2"):
     """kubectl as the administrator's file has it: at the virtual address."""
     r = subprocess.run(["kubectl", "--kubeconfig", h.kubeconfig(name),
-                        f"--request-timeout={timeout}s", *words], capture_output=True, text=True, timeout=timeout + 5)
+                        "--request-timeout=2s", *words], capture_output=True, text=True, timeout=DEADLINE)
     expect(r.returncode == 0, r.stdout + r.stderr)
     return r.stdout
 
@@ -145,6 +145,17 @@ def one_holder(h, but=None):
         expect(len(found) == 1 and found[0] != but, f"{VIRTUAL} is at {found}")
         return found[0]
     return retry(settled)
+
+
+def only_the_leader_holds_it(h):
+    """Whichever member that is: a stall may cause another election at any time."""
+    def check():
+        for name in h.controls:
+            h.api(name).text("/readyz")
+        leaders = [n for n in h.controls if "\netcd_server_is_leader 1\n" in h.api(n).text("/metrics")]
+        expect(len(leaders) == 1 and holders(h) == leaders, f"{VIRTUAL} is at {holders(h)}, and the leaders are {leaders}")
+        virtual(h, "get", "nodes")
+    retry(check)
 
 
 def one_leader(h):
@@ -178,7 +189,6 @@ def moves(h, old, what):
     took = time.time() - began
     new = one_holder(h, old)
     print(f"# {what}: answers again after {took:.1f} s, from {new}")
-    return new
 
 
 def server_of(h, name):
@@ -206,7 +216,7 @@ def lives_on(h, name, dead):
 
 
 def worker_moves(h):
-    dead = server_of(h, "node3")
+    dead = retry(lambda: server_of(h, "node3"))
     h.kill(dead)
     lives_on(h, "node3", dead)
     h.start(dead)
@@ -238,11 +248,10 @@ def control_killed(h):
 def paused(h):
     old = one_holder(h)
     h.pause(old)
-    new = moves(h, old, "leader paused")
+    moves(h, old, "leader paused")
     h.resume(old)
     began = time.time()
-    expect(one_holder(h) == new, f"{old} has it again")
-    virtual(h, "get", "nodes", timeout=DEADLINE)
+    only_the_leader_holds_it(h)
     print(f"# one holder {time.time() - began:.1f} s after the old one goes on")
 
 
@@ -250,11 +259,9 @@ def parted(h):
     old = one_holder(h)
     h.cut(old)
     h.cut(old, hosts.OUTSIDE)
-    new = moves(h, old, "leader cut off")
+    moves(h, old, "leader cut off")
     h.heal()
-    h.wait_ready(old)
-    expect(one_holder(h) == new, f"{old} has it again")
-    virtual(h, "get", "nodes", timeout=DEADLINE)
+    only_the_leader_holds_it(h)
 
 
 STEPS = [

@@ -16,7 +16,7 @@ from backup import Backup
 from backup_test import PASSPHRASE, configured, fetch, restore_to_image, same_state, save
 from control import Control, expect, run
 from steps import Skip
-from waiting import DEADLINE, until
+from waiting import DEADLINE, STABLE_LEADER, until
 
 PATH = "/apis/machine.keelson.dev/v1alpha1/backups"
 
@@ -88,7 +88,10 @@ def on_schedule_the_newest_are_kept(c):
     older = Backup(fetch(c, f"{PATH}/often/content?file={kept[0]}"))
     expect(older.revision < Backup(fetch(c, f"{PATH}/often/content")).revision, "the newest is not what is given without a name")
     expect(c.request("GET", f"{PATH}/often/content?file=../hard")[0] == 404, "a file that is none of its own")
-    time.sleep(1.5)
+    create(c, "clock", schedule="@every 1s", keep=2)
+    until(lambda: len(files(c, "clock")) >= 2, what="the same schedule to be due twice")
+    c.api.delete("backup", "clock")
+    until(lambda: not files(c, "clock"), what="its files to be removed")
     expect(files(c, "often") == kept, "suspended, and yet it goes on")
 
 
@@ -106,7 +109,7 @@ def a_restart_neither_loses_nor_repeats(c):
 
 
 def a_file_with_a_future_date_does_not_stop_the_schedule(c):
-    directory, ahead = os.path.join(c.data, "store", "backups"), "often-20990101T000000Z.backup"
+    directory, ahead = os.path.join(c.data, "store", "backups"), f"often-{time.gmtime().tm_year + 70}0101T000000Z.backup"
     c.stop()
     before = files(c, "often")
     os.rename(os.path.join(directory, before[-1]), os.path.join(directory, ahead))
@@ -225,7 +228,7 @@ def the_files_go_with_their_object(c):
 
 
 def every_control_plane_node_has_a_copy(c):
-    nodes = replicas_test.Nodes()
+    nodes = replicas_test.Nodes(STABLE_LEADER)
     try:
         a = nodes.add("a")
         a.start()

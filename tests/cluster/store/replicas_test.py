@@ -12,7 +12,7 @@ import steps
 from control import Control, expect
 from full_cluster import SMALL, FullCluster
 from pods import thing
-from waiting import retry, until
+from waiting import STABLE_LEADER, retry, until
 
 TOKEN = "abcdef.0123456789abcdef"
 SECRET = {"apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
@@ -23,12 +23,12 @@ full = FullCluster(SMALL)
 
 
 class Node(Control):
-    def __init__(self, name, *more):
+    def __init__(self, name, *more, settings=""):
         self.name, self.peer = name, cluster.free_port()
         super().__init__("--peer-listen", f"127.0.0.1:{self.peer}", *more)
         config = os.path.join(self.data, "keelson.yaml")
         with open(config, "w") as f:
-            f.write(f"name: {name}\n")
+            f.write(f"name: {name}\n{settings}")
         os.chmod(config, 0o644)
         self.options = (*self.options, "--config", config)
 
@@ -40,11 +40,11 @@ class Node(Control):
 class Nodes:
     """The nodes by name; `process` is what control.run looks at."""
 
-    def __init__(self):
-        self.all = {}
+    def __init__(self, settings=""):
+        self.all, self.settings = {}, settings
 
     def add(self, name, *more):
-        self.all[name] = Node(name, *more)
+        self.all[name] = Node(name, *more, settings=self.settings)
         return self.all[name]
 
     def join(self, name, via="a", token=TOKEN, wait=True, host="127.0.0.1"):
@@ -71,6 +71,11 @@ def role(n, name):
 
 def leader(n):
     return next((k for k, m in members(n).items() if m.get("status", {}).get("role") == "Leader"), None)
+
+
+def followers(c):
+    first = until(lambda: leader(c.living()[0]), what="a leader")
+    return [n for n in c.living() if n.name != first]
 
 
 def put(n, name, value):
@@ -126,7 +131,7 @@ def a_wrong_token_joins_nothing(c):
 
 
 def the_leader_dies_and_another_takes_over(c):
-    name = leader(c.all["a"])
+    name = until(lambda: leader(c.all["a"]), what="a leader")
     dead = c.all[name]
     others = [n for n in c.living() if n is not dead]
     deploy = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"},
@@ -149,8 +154,7 @@ def the_leader_dies_and_another_takes_over(c):
 
 
 def one_leaves_and_another_replaces_it(c):
-    here = next(n for n in c.living() if n.name != leader(n))
-    gone = next(n for n in c.living() if n.name not in (here.name, leader(here)))
+    here, gone = followers(c)
     gone.kill_all()
     here.api.delete("member", gone.name)
     until(lambda: gone.name not in members(here), what="it is out")
@@ -161,7 +165,7 @@ def one_leaves_and_another_replaces_it(c):
 
 
 def a_member_moves_to_another_address(c):
-    n = next(n for n in c.living() if n.name != leader(n))
+    n = followers(c)[0]
     other = next(x for x in c.living() if x is not n)
     n.stop()
     n.peer = cluster.free_port()
@@ -198,7 +202,7 @@ STEPS = [
 
 
 def main():
-    c, failed = Nodes(), 0
+    c, failed = Nodes(STABLE_LEADER), 0
     try:
         for name, fn in STEPS:
             if not steps.attempt(name, fn, c):

@@ -21,7 +21,7 @@ import incidents
 import replicas_test
 from control import Control, expect
 from pods import thing
-from waiting import DEADLINE, retry, until
+from waiting import DEADLINE, STABLE_LEADER, retry, until
 
 CANARY = "canary-2f9d61c07b"
 
@@ -203,7 +203,7 @@ def a_tpm_seals_the_key(c):
 
 
 def three_replicas_have_keys_of_their_own(_):
-    nodes = replicas_test.Nodes()
+    nodes = replicas_test.Nodes(STABLE_LEADER)
     try:
         replicas_test.two_join_by_token(nodes)
         a, b, _ = every = nodes.living()
