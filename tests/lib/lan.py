@@ -49,6 +49,7 @@ class NtpServer:
 
     def __init__(self, address: str, offset: float = 0, delay: float = 0) -> None:
         self.offset, self.delay = offset, delay
+        self.next_offsets: list[float] = []  # each request first takes one of these as `offset`
         self.silent = False
         self.kiss = b""
         self.forge_first = False  # a response without the nonce, and with another time, comes first
@@ -65,6 +66,8 @@ class NtpServer:
         while True:
             request, client = self.socket.recvfrom(512)
             self.requests += 1
+            if self.next_offsets:
+                self.offset = self.next_offsets.pop(0)
             if self.silent:
                 continue
             if self.forge_first:

@@ -4,7 +4,6 @@
 import json
 import os
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
@@ -91,7 +90,8 @@ def default_class(c):
     expect(chosen() == {"before": None}, chosen())
     make(c, storage_class("older", True))
     cluster.retry(lambda: expect(chosen() == {"before": "older"}, chosen()))
-    time.sleep(1.1)  # creation times have whole seconds
+    created = c.api.get("sc", "older")["metadata"]["creationTimestamp"]
+    until(lambda: c.api.create(storage_class("newer"), dryRun="All")["metadata"]["creationTimestamp"] > created, what="the next second")
     make(c, storage_class("newer", True), storage_class("other"))
     make(c, claim("after"), claim("chosen", storageClassName="other"), claim("none", storageClassName=""))
     # A claim that was there before gets the class that is the default when one appears.

@@ -155,7 +155,10 @@ def deployments(c):
     c.hollow.slow.add(held)
     c.k("set", "image", "deployment/web", "c=registry/c:v2")
     until(lambda: not names(c, "web"), what="the old ones end")
-    time.sleep(0.5)
+    for limit in (11, 12):  # the second pass of the controller begins after the first has ended
+        generation = c.api.patch("deployment", "web", {"spec": {"revisionHistoryLimit": limit}})["metadata"]["generation"]
+        until(lambda: c.json("deployment", "web")["status"]["observedGeneration"] >= generation, what="the controller's pass")
+    expect(not any(rs["spec"]["replicas"] for rs in c.api.list("replicasets", labelSelector="app=web")), "a ReplicaSet has replicas")
     expect(not names(c, "web"), "nothing new while an old one ends")
     c.hollow.slow.clear()
     rolled(c, "deployment/web")
@@ -233,9 +236,7 @@ def at_rest(c):
     kinds = ("statefulsets", "daemonsets", "deployments", "replicasets", "pods", "controllerrevisions")
     state = lambda: {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for kind in kinds for o in c.api.list(kind)}
     first_seen = {}
-    before = until(lambda: str(state()), lambda now: first_seen.setdefault(now, time.monotonic()) + 2 < time.monotonic(), what="the writes to end")
-    time.sleep(3)
-    expect(str(state()) == before, (before, state()))
+    until(lambda: str(state()), lambda now: first_seen.setdefault(now, time.monotonic()) + 5 < time.monotonic(), what="the writes to end")
 
 
 def down(c):

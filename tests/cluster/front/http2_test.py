@@ -9,7 +9,6 @@ import ssl
 import struct
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
@@ -230,12 +229,15 @@ def lies(c):
 def abandoned_watches(c):
     """Streams that are reset leave nothing behind: the next watches still work."""
     x = Client(c)
+    x.s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     x.send(WINDOW, 0, 0, struct.pack(">I", 1 << 30))
     path = b"/api/v1/namespaces/default/configmaps?watch=1"
     for i in range(200):
-        x.send(HEADERS, END_STREAM | END_HEADERS, 2 * i + 1, head(path))
+        x.send(HEADERS, END_STREAM | END_HEADERS, 2 * i + 1, head(path + b"&fieldSelector=metadata.name=none" if i % 20 else path))
+        while (f := x.read()) and f[2] != 2 * i + 1:  # a request that is reset at once starts no watch
+            pass
+        expect(f and f[0] == HEADERS, f"the watch has not started: {f}")
         x.send(RST, 0, 2 * i + 1, struct.pack(">I", 8))
-        time.sleep(0.002)
     x.send(HEADERS, END_STREAM | END_HEADERS, 1001, head(path))
     while True:
         f = x.read()

@@ -161,8 +161,20 @@ class Machine:
 
     def offsets(self) -> list[float]:
         """Of the reported times against this machine's clock."""
-        return [struct.unpack("<q", field(m, "VALUE")[0])[0] / 1e9 + time.monotonic() - time.time()
-                for m in self.messages("MSG_CLOCK")]
+        boot = min(-time.monotonic() + time.time() for _ in range(3))  # a stall between the two calls only adds
+        return [struct.unpack("<q", field(m, "VALUE")[0])[0] / 1e9 - boot for m in self.messages("MSG_CLOCK")]
+
+    def measures(self, server: NtpServer) -> None:
+        """A stall lengthens one direction, and shifts the time by no more than it adds to the reported error."""
+        offset = until(self.offsets, bool)[0]
+        error = struct.unpack("<q", field(self.messages("MSG_CLOCK")[0], "ERROR_NS")[0])[0] / 1e9
+        expect(abs(offset - server.offset) < error - server.delay + 0.1, f"offset {offset}, error {error}")
+
+
+def confirms(server: Dnsmasq) -> None:
+    """Its first DHCPACK needed no DHCPDISCOVER. One may follow if it responded late."""
+    log = until(server.log, lambda text: "DHCPACK" in text)
+    expect("DHCPDISCOVER" not in log.partition("DHCPACK")[0], log)
 
 
 def bridge(m: Machine, *nics: int) -> None:
@@ -177,20 +189,22 @@ def options(m: Machine) -> None:
     m.add_nic(0, "192.0.2.1/24")
     server = Dnsmasq("port0", "192.0.2.10", "", "6,192.0.2.53", "12,Attic.lan.test", "15,ignored.test", "26,1400",
                      "42,192.0.2.1", "119,a.lan.test,b.lan.test")
-    NtpServer("192.0.2.1", offset=1000).forge_first = True
+    ntp = NtpServer("192.0.2.1", offset=1000)
+    ntp.forge_first = True
     m.start()
     m.has("192.0.2.10")
     m.routes("default via 192.0.2.1 dev eth0")
     same([ip_text(a) for a in m.last("MSG_LEASE", "RESOLVER")], ["192.0.2.53"])
     same(m.last("MSG_LEASE", "SEARCH") + m.last("MSG_LEASE", "HOST_NAME"), [b"a.lan.test b.lan.test", b"attic"])
     expect(" mtu 1400 " in m.sh("ip link show eth0"), "the MTU")
-    expect(abs(until(m.offsets, bool)[0] - 1000) < 5, m.offsets())
+    m.measures(ntp)
     expect("client provides name" not in server.log(), "it sent a default name")
     m.reboot(name="mine", network={"dns": ["192.0.2.54"], "search": ["own.test"], "gateway": "192.0.2.2", "mtu": 1300})
     m.routes("default via 192.0.2.2 dev eth0")
     m.has("192.0.2.10")
     same(([ip_text(a) for a in m.last("MSG_LEASE", "RESOLVER")], m.last("MSG_LEASE", "SEARCH")), (["192.0.2.54"], [b"own.test"]))
-    expect(" mtu 1300 " in m.sh("ip link show eth0") and "client provides name: mine" in server.log(), server.log())
+    expect(" mtu 1300 " in m.sh("ip link show eth0"), "the configured MTU")
+    until(server.log, lambda log: "client provides name: mine" in log)
 
 
 def reconfigured(m: Machine) -> None:
@@ -235,7 +249,7 @@ def late(m: Machine) -> None:
     Dnsmasq("port1", "192.0.2.10")
     m.has("192.0.2.10")
     m.shows("")
-    same(m.last("MSG_STATUS", "TEXT"), [b""])
+    m.shows("", "MSG_STATUS")
     sh("ip link del port1")
     m.has()
 
@@ -246,10 +260,11 @@ def link_returns(m: Machine) -> None:
     server = Dnsmasq("port0", "192.0.2.10")
     m.start()
     m.has("192.0.2.10")
-    first = len(until(server.log, lambda log: "DHCPACK" in log))  # this exchange may have had retransmissions
+    server.stop()  # it may still have retransmissions to respond to
+    server = Dnsmasq("port0", "192.0.2.10")
     m.cable(0, False)
     m.cable(0, True)
-    expect("DHCPDISCOVER" not in until(lambda: server.log()[first:], lambda log: "DHCPACK" in log), server.log())
+    confirms(server)
     same(m.reports(), [["192.0.2.10"]])
     server.stop()
     sh("ip addr flush dev port0; ip addr add 198.51.100.1/24 dev port0")
@@ -288,9 +303,15 @@ def same_lan(m: Machine) -> None:
     server = Dnsmasq("lan", "192.0.2.10", "192.0.2.11")
     m.cable(0, True)
     m.cable(1, True)
-    m.start()
-    until(m.in_kernel, lambda got: len(got) == 2)
-    time.sleep(12)  # probing takes up to 9 s
+    with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as wire:
+        wire.bind(("lan", 0x806))
+        wire.settimeout(DEADLINE)
+        m.start()
+        announced: list[str] = []  # probing ends with two ARP announcements (RFC 5227)
+        while min(map(announced.count, ("192.0.2.10", "192.0.2.11"))) < 2 and "DHCPDECLINE" not in server.log():
+            arp = wire.recv(64)
+            if arp[14:18] == arp[24:28]:
+                announced.append(socket.inet_ntoa(arp[14:18]))
     expect("DHCPDECLINE" not in server.log() and len(m.in_kernel()) == 2, server.log())
 
 
@@ -356,7 +377,7 @@ def remembered(m: Machine) -> None:
     server = Dnsmasq("port0", "192.0.2.2", "192.0.2.250")  # it has forgotten the client
     m.reboot()
     m.has("192.0.2.10")
-    expect("DHCPDISCOVER" not in server.log(), server.log())
+    confirms(server)
     server.stop()
     m.stop()
     m.start(restarts=1)
@@ -368,7 +389,7 @@ def remembered(m: Machine) -> None:
     saved = Path(m.directory, "525400000000-0")
     saved.write_bytes(b"%d\n" % (time.time() + 20) + saved.read_bytes().split(b"\n", 1)[1])
     m.reboot()
-    m.has("192.0.2.10")
+    until(m.reports, lambda reports: ["192.0.2.10"] in reports)
     m.has()
 
 
@@ -427,10 +448,10 @@ def time_servers(m: Machine) -> None:
     Dnsmasq("port0", "192.0.2.10", dns={"ntp.lan.test": "2001:db8::1"})
     refusing = NtpServer("192.0.2.1")
     refusing.kiss = b"DENY"
-    NtpServer("2001:db8::1", offset=100, delay=1.5)
+    ntp = NtpServer("2001:db8::1", offset=100, delay=0.5)
     m.start(network={"addresses": ["192.0.2.10/24", "2001:db8::10/64"], "dns": ["192.0.2.1"],
                      "ntp": ["192.0.2.1", "nosuch.lan.test", "ntp.lan.test"]})
-    expect(abs(until(m.offsets, bool)[0] - 100) < 1, m.offsets())
+    m.measures(ntp)
     same(refusing.requests, 1)
 
 
@@ -441,7 +462,9 @@ def default_time_server(m: Machine) -> None:
     ntp = NtpServer("192.0.2.1")
     m.start(network={"ntp": []})
     m.has("192.0.2.10")
-    time.sleep(3)
+    m.add_nic(1, "198.51.100.1/24")  # a query would precede this lease
+    Dnsmasq("port1", "198.51.100.10")
+    m.has("192.0.2.10", "198.51.100.10")
     expect("query[" not in server.log() and not ntp.requests, server.log())
     ntp.silent = True
     m.reboot()
@@ -455,12 +478,9 @@ def false_time(m: Machine) -> None:
     """once synchronized, one wild response does not step the clock, but two that agree do"""
     m.add_nic(0, "192.0.2.1/24")
     ntp = NtpServer("192.0.2.1")
+    ntp.next_offsets = [0, 5000, 9000]
     m.start(network={"addresses": ["192.0.2.10/24"], "ntp": ["192.0.2.1"]})
-    until(m.offsets, bool)
-    ntp.offset = 5000
-    until(lambda: ntp.requests, lambda n: n == 2)
-    time.sleep(2)
-    ntp.offset = 9000
+    until(lambda: ntp.requests, lambda n: n >= 2)
     same([round(offset, -3) for offset in until(m.offsets, lambda all: len(all) > 1)], [0, 9000])
     same((ntp.requests, m.last("MSG_CLOCK", "CLOCK_STEP")), (4, [struct.pack("<Q", 1)]))
 

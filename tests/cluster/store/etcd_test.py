@@ -5,7 +5,6 @@ import json
 import os
 import subprocess
 import sys
-import time
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
@@ -216,25 +215,28 @@ def compaction(c):
 
 
 def leases(c):
-    lease = e("lease", "grant", "5").split()[1]
-    keep = subprocess.Popen(argv("lease", "keep-alive", lease), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    e("put", "l/1", "v", f"--lease={lease}")
-    e("put", "l/2", "v", f"--lease={lease}")
-    e("put", "l/3", "v", f"--lease={lease}")
-    e("put", "l/3", "without")
-    expect(lease in e("lease", "list"), "listed")
-    text = e("lease", "timetolive", lease, "--keys")
-    expect("granted with TTL(5s)" in text and "l/1" in text and "l/3" not in text, f"its keys: {text}")
-    time.sleep(7)
-    same(e("get", "l/", "--prefix", "--keys-only").split(), ["l/1", "l/2", "l/3"], "kept alive")
+    """Of two leases, the older one is kept alive. When the other has expired, it has outlived its TTL."""
     w = live_watch("l/ --prefix")
-    keep.kill()
-    keep.wait()
+    kept = e("lease", "grant", "10").split()[1]
+    keep = subprocess.Popen(argv("lease", "keep-alive", kept), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        same([x for x in w.lines(6) if x], ["DELETE", "l/1", "DELETE", "l/2"], "expired")
+        e("txn", input=f"\nput l/kept v --lease={kept}\nput l/detached v --lease={kept}\n\n\n")
+        e("put", "l/detached", "without")
+        expect(kept in e("lease", "list"), "listed")
+        text = e("lease", "timetolive", kept, "--keys")
+        expect("granted with TTL(10s)" in text and "l/kept" in text and "l/detached" not in text, f"its keys: {text}")
+        lease = e("lease", "grant", "10").split()[1]
+        e("txn", input="\n" + "".join(f"put l/{n} v --lease={lease}\n" for n in (1, 2, 3)) + "\n\n")
+        e("lease", "keep-alive", "--once", lease)
+        e("put", "l/3", "without")
+        puts = 7 * 3  # lines
+        same([x for x in w.lines(puts + 6)[puts:] if x], ["DELETE", "l/1", "DELETE", "l/2"], "expired")
+        same(e("get", "l/", "--prefix", "--keys-only").split(), ["l/3", "l/detached", "l/kept"], "the other keys")
+        e("lease", "revoke", kept)
     finally:
+        keep.kill()
+        keep.wait()
         w.stop()
-    same(e("get", "l/", "--prefix", "--keys-only").split(), ["l/3"], "what does not hang on it stays")
     expect("already expired" in e("lease", "timetolive", lease), "time to live of none")
     lease = e("lease", "grant", "600").split()[1]
     for i in range(20):
