@@ -1,17 +1,20 @@
 """From node to node: both families through every kind of tunnel."""
 
-import re
+import select
 import socket
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Callable
 
 import hosts
+from api_client import Api
 from control import expect
 from pods import annotate, events
-from testbed import BIG_BYTES, FAR_MTU, Testbed, becomes, get, pod, restart_roles, service
+from testbed import BIG_BYTES, FAR_MTU, Testbed, becomes, get, lan, pod, restart_roles, service
+from waiting import DEADLINE
 
 PROGRAMS = ["socat", "wg"]
 NOTE = "machine.keelson.dev/"
@@ -96,26 +99,53 @@ class Conversation(threading.Thread):
         print(f"# the longest silence was {self.silence:.2f} s")
 
 
-def longest_gap(report: str) -> int:
-    """Of ping's requests in a row that were not answered within a second."""
-    sent = int(re.findall(r"(\d+) packets transmitted", report)[0])
-    answered = sorted(int(n) for n, ms in re.findall(r"seq=(\d+) .*time=(\d+)", report) if int(ms) < 1000)
-    return max(after - before - 1 for before, after in zip([-1, *answered], [*answered, sent]))
+def longest_gap(h: Testbed, ping: socket.socket, over: threading.Event) -> int:
+    """In ping intervals without a reply, up to the first reply after `over`. An interval lasts until the API server
+    and all kubelets have responded, so a stall of any length counts as one."""
+    servers = [h.api(), *(Api(h.kubeconfig("node1"), f"{host.address}:10250") for host in h.hosts.values())]
+    gap = longest = 0
+    with ping:
+        while gap <= PINGS_A_SECOND:
+            last = over.is_set()
+            if select.select([ping], [], [], 1 / PINGS_A_SECOND)[0]:
+                expect(b"seq=" in (output := ping.recv(65536)), f"ping has failed: {output!r}")
+                gap = 0
+                if last:
+                    break
+                continue
+            gap += 1
+            longest = max(longest, gap)
+            for server in servers if gap > 1 else ():  # a punctual reply takes one interval
+                server.text("/healthz")
+    return longest
+
+
+def start_ping(h: Testbed, target: str) -> socket.socket:
+    """Its output after the first reply. It exits when that is closed."""
+    with socket.create_server((lan(1), 0)) as listener:
+        listener.settimeout(DEADLINE)
+        h.shell("b", f"nc {lan(1)} {listener.getsockname()[1]} -e sh -c 'exec ping -i {1 / PINGS_A_SECOND} {h.ips[target]}' "
+                     ">/dev/null 2>&1 &")
+        ping = listener.accept()[0]
+    ping.settimeout(DEADLINE)
+    with ping.makefile("rb", buffering=0) as lines:
+        expect(any(b"seq=" in line for line in lines), "ping has exited")
+    return ping
 
 
 def within_a_second(h: Testbed, change: Callable[[], None]) -> None:
-    """Counted in pings to both other nodes."""
-    pids = h.shell("b", "".join(f": >/tmp/to-{name}; ping -i {1 / PINGS_A_SECOND} {h.ips[name]} >/tmp/to-{name} 2>&1 & echo $!;"
-                                f"until grep -q seq= /tmp/to-{name}; do sleep 0.1; done;" for name in ("a", "c6")))
-    try:
-        with Conversation(h):
-            change()
-    finally:
-        reports = h.shell("b", f"kill -INT {' '.join(pids.split())} || exit; for f in /tmp/to-*; do "
-                               "until grep -q transmitted $f; do sleep 0.1; done; cat $f; done")
-    gap = max(map(longest_gap, reports.split("PING")[1:]))
-    print(f"# at most {gap} pings in a row were lost")
-    expect(gap < PINGS_A_SECOND, "packets are lost for a second or more")
+    """Counted in pings to both other nodes. tests/unit/node/routes_test.c bounds a node's delays on a simulated clock."""
+    over = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        try:
+            gaps = [pool.submit(longest_gap, h, start_ping(h, name), over) for name in ("a", "c6")]
+            with Conversation(h):
+                change()
+        finally:
+            over.set()
+    gap = max(one.result() for one in gaps)
+    print(f"# at most {gap} ping intervals in a row had no reply")
+    expect(gap <= PINGS_A_SECOND, "packets are lost for a second or more")
 
 
 def router_passes(only: str) -> None:
