@@ -19,7 +19,7 @@ import pages  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
 from pods import boot, events, inside, pod, same, wait_event, wait_ready  # noqa: E402
-from waiting import retry  # noqa: E402
+from waiting import STABLE_LEADER, retry, until  # noqa: E402
 
 GUIDE = "docs/operate/configuration.md"
 TRIALS = "docs/operate/trials.md"
@@ -28,7 +28,7 @@ PASSWORD, PASSPHRASE = "s3cret-of-the-registry", "passphrase-of-the-backups"
 Json = dict[str, Any]
 
 hosts.enter_namespace()
-h = hosts.Hosts(4, control=3, config="pods: {most: 120, pod_pids_limit: 5000}\n")
+h = hosts.Hosts(4, control=3, config=STABLE_LEADER + "pods: {most: 120, pod_pids_limit: 5000}\n")
 h.host("node1").options += ["--etcd-listen", "127.0.0.1:2379"]
 h.host("node3").options += ["--etcd-listen", "127.0.0.1:2379"]  # it joins, and must not restart for that
 shell = pages.Shell(h.dir)
@@ -60,8 +60,12 @@ def reaches(name: str, phase: str, message: str = "") -> Json:
     def status() -> Json:
         o = get(f"{GROUP}/nodeconfigurations/{name}")
         return dict(o["status"]) if o.get("status", {}).get("observedGeneration") == o["metadata"]["generation"] else {}
-    wait(status, lambda: (s := status()).get("phase") == phase and re.search(message, s.get("message", "")))
-    return status()
+    return until(status, lambda s: s.get("phase") == phase and re.search(message, s.get("message", "")), 180 + trial_seconds(0))
+
+
+def trial_seconds(minimum: int) -> int:
+    """For a trial that must reach a failing check: twice what a passing change of one node has taken on this machine."""
+    return max(minimum, round(2 * max(passed_seconds, default=0)))
 
 
 def delete(name: str) -> None:
@@ -167,13 +171,15 @@ def guide() -> None:
     said = shell.run(GUIDE, "See the effective configuration")
     expect(re.search(r"pods.max_pods\s+200\s+NodeConfiguration/all-nodes", said), said)
     before = processes()
+    began = time.monotonic()
     shell.run(GUIDE, "Change some nodes")
+    passed_seconds.append(time.monotonic() - began)
     same(restarted(before), {"node4": {"runtime"}})
 
 
 def precedence() -> None:
     """a node's own layer wins, unless its pods would not fit; so does a flag"""
-    apply("worker", {"pods": {"max_pods": 1}}, nodeName="node4", priority=-5, trialSeconds=20)
+    apply("worker", {"pods": {"max_pods": 1}}, nodeName="node4", priority=-5, trialSeconds=trial_seconds(20))
     reaches("worker", "Failed", "^node4 reverted the change: .*it runs 2, and pods.max_pods is 1; .*drain")
     apply("worker", {"pods": {"max_pods": 2}}, nodeName="node4", priority=-5)
     apply("etcd", {"store": {"etcd_listen": "127.0.0.1:2390"}}, nodeName="node1")
@@ -271,8 +277,8 @@ def pod_traffic() -> None:
     """a change that breaks DNS for pods is reverted, and an unrelated change does not repeat it"""
     trials = {n: log(n).count("is on trial") for n in h.hosts}
     apply("dns", {"dns": {"rewrites": [{"from": "kubernetes.default.svc.cluster.local", "to": "gone.default.svc.cluster.local"}]}},
-          trialSeconds=15)
-    reaches("dns", "Failed", "^node4 reverted the change: not confirmed within 15 s: a pod cannot look up")
+          trialSeconds=trial_seconds(15))
+    reaches("dns", "Failed", f"^node4 reverted the change: not confirmed within {trial_seconds(15)} s: a pod cannot look up")
     request = reported("node4")["request"]
     apply("unrelated", {"pods": {"max_pods": 190}}, nodeName="node4")
     reaches("unrelated", "Progressing", "^node4 is waiting for the NodeConfiguration dns, which has failed on node4")
@@ -310,7 +316,7 @@ def workloads() -> None:
     h.api().create({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {
         "selector": {"matchLabels": {"app": "web"}}, "template": {key: template[key] for key in ("metadata", "spec")}}})
     h.api().wait_condition("deployment", "web", "Available")
-    apply("typo", {"dns": {"rewrites": [{"from": name, "to": "bd.default.svc.cluster.local"}]}}, trialSeconds=40)
+    apply("typo", {"dns": {"rewrites": [{"from": name, "to": "bd.default.svc.cluster.local"}]}}, trialSeconds=trial_seconds(40))
     reaches("typo", "Failed", "^node4 reverted the change: .*waiting for workloads: Deployment default/web .*trial-exempt=true")
     retry(lambda: expect("Deployment default/web" in events(h, "typo"), events(h, "typo")))
     shell.run(TRIALS, "Exempt a workload")
@@ -334,7 +340,7 @@ def refused() -> None:
 
 def process_does_not_start() -> None:
     """a change that keeps a process from running is reverted, and a power cut drops one on trial"""
-    apply("vip", {"network": {"virtual_ip": "198.51.100.7"}}, trialSeconds=10)
+    apply("vip", {"network": {"virtual_ip": "198.51.100.7"}}, trialSeconds=trial_seconds(10))
     status = reaches("vip", "Failed", "reverted the change: .*the process vip is starting: no subnet")
     node = status["message"].split()[0]
     same((status["updatedNodes"], [n for n in h.hosts if "vip" in h.roles(n)]), (1, []))
@@ -404,6 +410,7 @@ def undo() -> None:
 
 
 pods: set[int] = set()
+passed_seconds: list[float] = []
 STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, strict_policies, workloads, refused,
          process_does_not_start, keeps_exiting, boots_without_the_api, later_node, undo]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
