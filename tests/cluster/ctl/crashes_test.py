@@ -64,7 +64,7 @@ def health(h: Hosts) -> str:
 
 def reported(h: Hosts, crash: str, consequence: str) -> None:
     until(lambda: health(h), lambda text: re.search(f"Problem: .*{crash}; {consequence}", text))
-    expect(re.search(f"{crash}: this is a bug", log(h)), f"not in the log: {crash}")
+    until(lambda: re.search(f"{crash}: this is a bug", log(h)), what=f"the log to have {crash}")
 
 
 def runs(h: Hosts, name: str) -> None:
@@ -85,7 +85,7 @@ def up(h: Hosts) -> None:
     h.install(FAULTY)
     h.up()
     room = {"cpu": "4", "memory": "8Gi", "pods": "110"}
-    h.api().create(item("Node", "n", status={"capacity": room, "allocatable": room}))
+    apply(h, item("Node", "n", status={"capacity": room, "allocatable": room}))
     workloads_run(h)
 
 
@@ -218,7 +218,7 @@ def standby(h: Hosts) -> None:
 
 
 def new_release(h: Hosts) -> None:
-    records = h.api().get("configmaps", "keelson-crashes", "kube-system")["data"]["crashes"]
+    records = retry(lambda: h.api().get("configmaps", "keelson-crashes", "kube-system"))["data"]["crashes"]
     h.install(hosts.KEELSON)
     for name in h.hosts:
         h.stop(name)
