@@ -23,7 +23,7 @@ SECRETS = "/api/v1/namespaces/default/secrets"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 DATA = random.Random(1).randbytes(700_000)
 TEXT = base64.b64encode(DATA)
-stalled: list[http.client.HTTPSConnection] = []
+stalled: list[http.client.HTTPResponse] = []
 
 
 def send(c: Control, method: str, path: str, body: str | None = None, accept: str = "*/*") -> http.client.HTTPSConnection:
@@ -32,6 +32,14 @@ def send(c: Control, method: str, path: str, body: str | None = None, accept: st
     connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 * 1024)
     connection.request(method, path, body, {"Accept": accept, "Content-Type": "application/merge-patch+json"})
     return connection
+
+
+def stall(c: Control, path: str, accept: str = "*/*") -> http.client.HTTPResponse:
+    """Reads only the head of the response."""
+    response = send(c, "GET", path, accept=accept).getresponse()
+    expect(response.status == 200, f"{path} as {accept}: status {response.status}")
+    stalled.append(response)
+    return response
 
 
 def label(value: int) -> str:
@@ -53,14 +61,19 @@ def it_is_listed_in_every_format(c: Control) -> None:
 
 def it_is_rewritten_while_clients_stall(c: Control) -> None:
     revision = json.loads(c.request("GET", "/api/v1/services")[2])["metadata"]["resourceVersion"]
-    stalled.extend(send(c, "GET", f"{SECRETS}?watch=1&resourceVersion={revision}") for _ in range(50))
+    watches = [stall(c, f"{SECRETS}?watch=1&resourceVersion={revision}") for _ in range(50)]
     for number in range(2):
         for path in ("/api/v1/namespaces", SECRETS):
             expect(c.request("GET", path + "?limit=1")[0] == 200, path)
-        stalled.extend(send(c, "GET", SECRETS + query, accept=accept) for query in ("", "?watch=1") for accept in (PROTOBUF, "application/yaml"))
+        for query in ("", "?watch=1"):
+            for accept in (PROTOBUF, "application/yaml"):
+                stall(c, SECRETS + query, accept)
         for i in range(COUNT):
             status, _, body = c.request("PATCH", f"{SECRETS}/s{i}", label(number), Content_Type="application/merge-patch+json")
             expect(status == 200, body[:300])
+    for watch in watches:  # one that is refused for its revision has status 200 too
+        start = watch.read(200)
+        expect(start.startswith(b'{"type":"MODIFIED"'), start)
 
 
 def a_burst_of_large_writes_is_stored_or_told_to_retry(c: Control) -> None:

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -14,11 +15,40 @@
 
 enum { MESSAGES = 200 };
 
+static unsigned descriptor_count(uint32_t id)
+{
+    return id % 20 ? 1 + id % 2 : 0;
+}
+
+/* An offset belongs to the open file, so a unique one identifies it. */
+static off_t offset_of(uint32_t id, unsigned index)
+{
+    return (off_t)id * LIMIT_IMSG_FDS + index;
+}
+
+static void send_message(struct runtime_channel *channel, uint32_t id)
+{
+    const struct buf body = {0};
+    const unsigned count = descriptor_count(id);
+    int fds[LIMIT_IMSG_FDS] = {0};
+    for (unsigned i = 0; i < count; i++) {
+        fds[i] = memfd_create("sent", MFD_CLOEXEC);
+        assert_int_equal(lseek(fds[i], offset_of(id, i), SEEK_SET), offset_of(id, i));
+    }
+    assert_int_equal(runtime_channel_send(channel, RUNTIME_ANSWER, id, &body, fds, count), 0);
+    for (unsigned i = 0; i < count; i++)
+        close(fds[i]);
+}
+
 static void on_message(void *ctx, struct imsg_in *m)
 {
     uint32_t *received = ctx;
-    if (m->type != RUNTIME_NOTHING)
-        assert_int_equal(m->id, ++*received);
+    if (m->type == RUNTIME_NOTHING)
+        return;
+    assert_int_equal(m->id, ++*received);
+    assert_int_equal(m->fd_count, descriptor_count(m->id));
+    for (unsigned i = 0; i < m->fd_count; i++)
+        assert_int_equal(lseek(m->fds[i], 0, SEEK_CUR), offset_of(m->id, i));
 }
 
 static void on_closed(void *ctx)
@@ -30,7 +60,6 @@ static void on_closed(void *ctx)
 static void messages_with_and_without_descriptors_keep_their_order(void **state)
 {
     struct runtime_channel channels[2];
-    const struct buf body = {0};
     struct poll poll;
     struct loop *loop;
     uint32_t received = 0;
@@ -46,9 +75,8 @@ static void messages_with_and_without_descriptors_keep_their_order(void **state)
     }
     assert_int_equal(setsockopt(ends[0], SOL_SOCKET, SO_SNDBUF, &(int){4096}, sizeof(int)), 0);
     for (uint32_t id = 1; id <= MESSAGES; id++)
-        assert_int_equal(runtime_channel_send(&channels[0], RUNTIME_ANSWER, id, &body,
-                                              &(int){STDERR_FILENO}, id % 20 != 0),
-                         0);
+        send_message(&channels[0], id);
+    assert_false(list_empty(&channels[0].waiting));
     for (int turn = 0; turn < 10 * MESSAGES; turn++)
         assert_int_equal(loop_turn(loop, 0), 0);
     assert_int_equal(received, MESSAGES);
