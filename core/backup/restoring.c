@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "codec/time.h"
+#include "link/role_exit.h"
 #include "port/disk_dir.h"
 #include "port/file.h"
 #include "store/backup/in_place.h"
@@ -19,7 +20,7 @@ enum { RESPONSE_MS = 300, IDLE_MS = 10 * 60 * 1000, NAME_BYTES = 96 };
 static void stop(void *ctx)
 {
     struct restoring *r = ctx;
-    loop_stop(r->loop);
+    role_exit_restart(r->env, "a restore in place has ended");
 }
 
 /* Ends the order from the rescue port. */
@@ -28,7 +29,7 @@ static void finish(struct restoring *r, int rc, const char *message)
     if (rc < 0)
         log_err("restore in place: %s", message);
     else
-        log_warn("a backup has replaced the cluster's state: restarting");
+        log_warn("a backup has replaced the cluster's state");
     if (rc == 0 && file_exists(r->dir_fd, SET_ASIDE_FILE) &&
         file_remove(r->dir_fd, SET_ASIDE_FILE) < 0)
         err_set(&r->failure, E_IO, "cannot remove " SET_ASIDE_FILE);
@@ -36,7 +37,7 @@ static void finish(struct restoring *r, int rc, const char *message)
                                rc < 0 ? RESTORE_ORDER_FAILED : RESTORE_ORDER_RESTORED, message,
                                &r->failure) < 0)
         err_wrap(&r->failure, r->failure.code, "recording the restore");
-    loop_timer_set(r->loop, &r->stop, 0);
+    loop_timer_set(r->env->loop, &r->stop, 0);
 }
 
 /* ---- through the API ---- */
@@ -44,8 +45,8 @@ static void finish(struct restoring *r, int rc, const char *message)
 static void replaced(void *ctx)
 {
     struct restoring *r = ctx;
-    log_warn("a backup has replaced the cluster's state: restarting");
-    loop_timer_set(r->loop, &r->stop, RESPONSE_MS);
+    log_warn("a backup has replaced the cluster's state");
+    loop_timer_set(r->env->loop, &r->stop, RESPONSE_MS);
 }
 
 static void discarded(void *ctx, const struct store_result *result)
@@ -70,14 +71,14 @@ static void idle(void *ctx)
     const int rc = store_txn(r->store, &unchanged, 1, &discard, 1, discarded, NULL);
     if (rc < 0)
         discarded(NULL, &(struct store_result){.rc = rc});
-    loop_timer_set(r->loop, &r->idle, IDLE_MS);
+    loop_timer_set(r->env->loop, &r->idle, IDLE_MS);
 }
 
 static void attempt_changed(void *ctx, const struct store_event *e)
 {
     struct restoring *r = ctx;
     (void)e;
-    loop_timer_set(r->loop, &r->idle, IDLE_MS);
+    loop_timer_set(r->env->loop, &r->idle, IDLE_MS);
 }
 
 int restoring_serve(struct restoring *r, struct store *store)
@@ -314,7 +315,7 @@ void restoring_run(struct restoring *r, struct store *store, struct backups *bac
     r->started = true;
     r->backups = backups;
     r->store = store;
-    r->now_s = loop_realtime_ns(r->loop) / 1000000000;
+    r->now_s = loop_realtime_ns(r->env->loop) / 1000000000;
     if (last && str_eq(store_value_bytes(last), name)) {
         finish(r, 0, "");
         return;
@@ -331,9 +332,9 @@ void restoring_run(struct restoring *r, struct store *store, struct backups *bac
         finish(r, rc, err.text);
 }
 
-void restoring_init(struct restoring *r, struct loop *loop)
+void restoring_init(struct restoring *r, struct role_env *env)
 {
-    *r = (struct restoring){.loop = loop, .dir_fd = -1};
+    *r = (struct restoring){.env = env, .dir_fd = -1};
     arena_init(&r->arena, LIMIT_REQUEST_ARENA);
     loop_timer_init(&r->stop, stop, r);
     loop_timer_init(&r->idle, idle, r);
@@ -360,7 +361,7 @@ int restoring_open(struct restoring *r, int dir_fd, struct err *err)
 
 void restoring_done(struct restoring *r)
 {
-    loop_timer_cancel(r->loop, &r->stop);
-    loop_timer_cancel(r->loop, &r->idle);
+    loop_timer_cancel(r->env->loop, &r->stop);
+    loop_timer_cancel(r->env->loop, &r->idle);
     arena_done(&r->arena);
 }

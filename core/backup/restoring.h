@@ -8,9 +8,10 @@
 #define BACKUP_RESTORING_H
 
 #include "backup/backups.h"
+#include "link/role_env.h"
 
 struct restoring {
-    struct loop *loop;
+    struct role_env *env;
     int dir_fd;
     struct store *store;
     struct backups *backups;
@@ -22,7 +23,7 @@ struct restoring {
     struct err failure; /* for the process to exit with */
 };
 
-void restoring_init(struct restoring *r, struct loop *loop);
+void restoring_init(struct restoring *r, struct role_env *env);
 void restoring_done(struct restoring *r);
 /* Reads the order. dir_fd: the store's directory; borrowed. Fails if there is none although a
  * corrupt store was set aside for one, since an empty cluster would start. */
@@ -30,7 +31,7 @@ int restoring_open(struct restoring *r, int dir_fd, struct err *err) MUST_CHECK;
 /* The store cannot be opened: if there is an order, the next process finds an empty store.
  * The order fails instead if the cluster has, or may have, other members. */
 void restoring_set_aside(struct restoring *r);
-/* Performs the order, and stops the loop. Further calls do nothing. backups has its keys. */
+/* Performs the order, and restarts the role. Further calls do nothing. backups has its keys. */
 void restoring_run(struct restoring *r, struct store *store, struct backups *backups);
 /* Without an order, once the API runs. */
 int restoring_serve(struct restoring *r, struct store *store) MUST_CHECK;

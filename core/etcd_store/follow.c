@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "store/reopen.h"
 #include "store/value.h"
 
 enum {
@@ -219,8 +220,10 @@ static void on_canceled(struct mirror *m, const struct mirror_answer *a)
 {
     char text[300];
     if (a->numbers[WATCH_COMPACTED]) {
-        mirror_fail(m, "etcd has compacted the history after revision %lld: reloading the state",
-                    (long long)store_revision(m->store));
+        str_shorten_format(text, sizeof text, "etcd has compacted the history after revision %lld",
+                           (long long)store_revision(m->store));
+        m->failed = true;
+        store_request_reopen(m->store, text);
         return;
     }
     str_shorten_format(text, sizeof text, "the watch was canceled: " STR_FMT, a->reason.n > 200 ? 200 : (int)a->reason.n, a->reason.p);

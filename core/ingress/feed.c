@@ -7,11 +7,11 @@
  */
 #include <unistd.h>
 
-#include "base/log.h"
 #include "base/str_buffer.h"
 #include "client/controller.h"
 #include "ingress/ingress_int.h"
 #include "link/disable.h"
+#include "link/role_exit.h"
 #include "port/endpoint_address.h"
 
 #define BY_SERVICE "ingress-service"
@@ -355,9 +355,8 @@ static void linked(void *ctx, int fd)
     struct ingress_feed *f = ctx;
     unlinked(f, 0);
     if (role_link_new(f->env->loop, fd, &handlers, f, &f->link) < 0) {
-        log_err("out of memory for the connection to the ingress process: restarting");
         close(fd);
-        loop_stop(f->env->loop);
+        role_exit_fail(f->env, "out of memory for the connection to the ingress process");
     }
     resend_all(f);
 }

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "ingress/ingress_int.h"
+#include "link/role_exit.h"
 
 enum { DRAIN_MS = 4000 }; /* the supervisor waits five seconds */
 
@@ -68,10 +69,8 @@ static void fed(void *ctx, struct imsg_in *m)
     else if (m->type == FEED_COMPLETE)
         sweep(g);
     buf_done(&g->text);
-    if (rc < 0) {
-        log_err(STR_FMT ": %s: restarting", STR_ARG(name), err_text(rc));
-        loop_stop(g->loop);
-    }
+    if (rc < 0)
+        role_exit_fail(g->env, STR_FMT ": %s", STR_ARG(name), err_text(rc));
 }
 
 static void unlinked(void *ctx, int rc)
@@ -96,7 +95,7 @@ static void linked(void *ctx, int fd)
     endpoints_mark(g);
     if (role_link_new(g->loop, fd, &handlers, g, &g->link) < 0) {
         close(fd);
-        loop_stop(g->loop);
+        role_exit_fail(g->env, "out of memory for the connection to the node process");
     }
 }
 

@@ -129,7 +129,7 @@ static void send_links(struct supervisor *s, struct supervised *r)
 static void send_start(struct supervisor *s, struct supervised *r)
 {
     struct imsg_out m;
-    s->start.restarts = r->restarts + r->reconfigurations;
+    s->start.restarts = r->starts++;
     imsg_begin(&m, s->out, sizeof s->out, MSG_START, 0);
     start_msg_put(&m, &s->start);
     supervisor_send(s, r->id, &m);
@@ -317,7 +317,8 @@ static enum role_state back_off(struct supervised *r)
     r->delay_ms = r->delay_ms ? r->delay_ms * 2 : BACKOFF_FIRST_MS;
     if (r->delay_ms > BACKOFF_MOST_MS)
         r->delay_ms = BACKOFF_MOST_MS;
-    r->restarts++;
+    if (!r->planned)
+        r->restarts++;
     loop_timer_set(s->o.loop, &r->timer, r->delay_ms);
     return ROLE_WAITING;
 }
@@ -368,7 +369,9 @@ static enum role_state start(struct supervised *r)
     if (undemanded(r))
         return ROLE_ABSENT;
     r->started_ms = loop_now_ms(r->owner->o.loop);
-    r->status_is_own = false;
+    if (r->planned) /* its reason must not pass for that of a later failure */
+        r->status[0] = 0;
+    r->planned = r->status_is_own = false;
     if (launch(r, &err) < 0) {
         log_err("start of %s: %s", role_get(r->id)->name, err.text);
         str_shorten(r->status, sizeof r->status, str_of(err.text));
@@ -420,7 +423,7 @@ static enum role_state died(struct supervised *r)
         return hold(r);
     if (undemanded(r))
         return ROLE_ABSENT;
-    if (!r->status[0])
+    if (!r->status[0] && !r->planned)
         str_shorten_format(r->status, sizeof r->status, "%s %d", killed ? "killed by signal" : "exit status", number);
     return back_off(r);
 }
@@ -463,7 +466,6 @@ static enum role_state outdate(struct supervised *r)
     log_info("restarting %s for its new configuration", role_get(r->id)->name);
     ask_to_stop(r);
     r->outdated = true;
-    r->reconfigurations++;
     return r->state;
 }
 
@@ -551,6 +553,18 @@ static void timer_due(void *ctx)
         supervisor_stop(r->owner);
 }
 
+static void restart_requested(struct supervised *r)
+{
+    const char *name = role_get(r->id)->name;
+    if (++r->planned_restarts <= PLANNED_RESTARTS_MAX) {
+        log_info("restarting %s at its request", name);
+        return;
+    }
+    r->planned = false;
+    supervisor_report_failure(r, 0);
+    log_err("%s %s", name, r->last_error);
+}
+
 static void role_ended(struct supervised *r, int status)
 {
     const bool outdated = r->outdated, released = r->released;
@@ -560,14 +574,17 @@ static void role_ended(struct supervised *r, int status)
     drop_control(r);
     r->pid = 0;
     r->wait_status = status;
+    r->planned = !status;
+    if (loop_now_ms(r->owner->o.loop) - r->started_ms >= PLANNED_RESET_MS)
+        r->planned_restarts = 0;
     if (!status && !outdated && role_get(r->id)->activated_by)
         r->demanded = false;
     if (status)
         supervisor_report_failure(r, status);
     if (status)
         exit_log_wait_status(role_get(r->id)->name, status, r->status);
-    else if (!r->owner->stopping && !undemanded(r) && !outdated && !released) /* to use a new address or certificate */
-        log_info("%s exited and is restarted", role_get(r->id)->name);
+    else if (!r->owner->stopping && !undemanded(r) && !outdated && !released)
+        restart_requested(r);
     happen(r, EVENT_EXIT);
     if (outdated)
         supervisor_start(r->owner, r->owner->met);

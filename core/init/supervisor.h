@@ -15,6 +15,10 @@
  *
  * Back-off: 50 ms after the first death, doubling to 10 s, back to 50 ms once a role has lived 10 s.
  *
+ * Exit status 0 is a planned restart (link/role_exit.h). It has the same back-off, but is no failure:
+ * it changes neither `restarts` nor `last_error`. After PLANNED_RESTARTS_MAX of them, each further one
+ * is a failure, until a process has lived PLANNED_RESET_MS.
+ *
  * Allocates nothing after supervisor_init; never parses what came from a network; never blocks.
  * Everything it says to roles goes through non-blocking sockets: a role that does not read is
  * killed and started again.
@@ -35,6 +39,8 @@
 
 enum role_state { ROLE_ABSENT, ROLE_HELD, ROLE_STARTING, ROLE_RUNNING, ROLE_WAITING, ROLE_STOPPING, ROLE_STOPPED };
 
+enum { PLANNED_RESTARTS_MAX = 10, PLANNED_RESET_MS = 5 * 60 * 1000 };
+
 struct supervisor;
 
 struct supervised {
@@ -45,7 +51,7 @@ struct supervised {
     bool released; /* told to stop when that demand ended; it may be demanded again before it exits */
     bool outdated; /* told to stop, to start again with another configuration */
     bool killed;   /* while the node stops */
-    uint64_t reconfigurations; /* how often that has happened */
+    bool planned;  /* it is WAITING after an exit that was no failure */
     pid_t pid; /* 0: no process */
     int wait_status; /* of its last process */
     int control_fd;
@@ -53,7 +59,9 @@ struct supervised {
     struct loop_fd activation; /* its `activated_by` socket, while it is absent */
     struct loop_timer timer; /* restart, or the kill when stopping takes too long */
     int64_t started_ms, delay_ms;
-    uint64_t restarts;
+    uint64_t starts;
+    uint64_t restarts; /* after failures */
+    uint64_t planned_restarts; /* since a process last lived PLANNED_RESET_MS */
     int dir_fd;
     char status[160]; /* what it said last, or how it ended; "" when all is well */
     bool status_is_own; /* its current process said that */

@@ -13,7 +13,7 @@
 enum {
     POLL_MS = 500,
     SETTLE_MS = 5000,   /* that a restarted process must have lived */
-    EXITS_MAX = 5,      /* of one process; a new address alone makes some exit */
+    EXITS_MAX = 5,      /* failures of one process */
     RESPONSE_MS = 2000, /* for the caller of a replacement to respond to its client */
     REVERT_MAX_MS = 30000,
     KERNEL = 1U << ROLE_SETUP, /* among the roles that a change restarts */

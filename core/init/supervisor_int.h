@@ -9,7 +9,7 @@ void supervisor_setup_init(struct supervisor *s);
 bool supervisor_setup_ended(struct supervisor *s, pid_t pid, int status);
 /* MSG_REPORT or MSG_REMOVED from a role. */
 void supervisor_report_message(struct supervised *from, const struct imsg_in *m);
-/* Records why a role's process has failed. */
+/* Records why a role's process has failed. wait_status 0: it restarts too often. */
 void supervisor_report_failure(struct supervised *r, int wait_status);
 /* MSG_OPERATION from a role. */
 void supervisor_operation_request(struct supervised *caller, struct imsg_in *m);

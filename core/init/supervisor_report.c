@@ -8,6 +8,14 @@
 
 _Static_assert((int)ROLE__COUNT <= (int)REPORT_PROCESSES_MAX, "a report has room for all roles");
 
+/* Health checks take "restarting" for a process that has not recovered from its last error. */
+static enum role_state reported_state(const struct supervised *r)
+{
+    if (r->state == ROLE_WAITING && r->planned)
+        return ROLE_STARTING;
+    return r->state == ROLE_ABSENT ? ROLE_STOPPED : r->state;
+}
+
 static void send_if_due(struct supervisor *s)
 {
     struct supervisor_report *known = &s->report;
@@ -21,15 +29,14 @@ static void send_if_due(struct supervisor *s)
                                     .removed = known->removed};
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         const struct supervised *r = &s->roles[id];
-        bool absent = r->state == ROLE_ABSENT;
-        if (absent && !r->last_error[0])
+        if (r->state == ROLE_ABSENT && !r->last_error[0])
             continue;
-        report.processes[report.process_count++] = (struct process_report){
-            .name = str_of(role_get(id)->name),
-            .state = str_of(role_state_text(absent ? ROLE_STOPPED : r->state)),
-            .restarts = r->restarts,
-            .last_error = str_of(r->last_error),
-            .last_error_s = (uint64_t)r->last_error_s};
+        report.processes[report.process_count++] =
+            (struct process_report){.name = str_of(role_get(id)->name),
+                                    .state = str_of(role_state_text(reported_state(r))),
+                                    .restarts = r->restarts,
+                                    .last_error = str_of(r->last_error),
+                                    .last_error_s = (uint64_t)r->last_error_s};
     }
     known->changed = false;
     known->requester = 0;
@@ -66,9 +73,11 @@ void supervisor_report_failure(struct supervised *r, int wait_status)
 {
     bool killed = WIFSIGNALED(wait_status);
     const char *detail = r->status_is_own ? r->status : "";
-    str_shorten_format(r->last_error, sizeof r->last_error, "%s %d%s%s",
-                       killed ? "killed by signal" : "exit status",
-                       killed ? WTERMSIG(wait_status) : WEXITSTATUS(wait_status),
-                       detail[0] ? ": " : "", detail);
+    char how[32] = "keeps requesting restarts";
+    if (wait_status)
+        STR_MUST_FORMAT(how, sizeof how, "%s %d", killed ? "killed by signal" : "exit status",
+                        killed ? WTERMSIG(wait_status) : WEXITSTATUS(wait_status));
+    str_shorten_format(r->last_error, sizeof r->last_error, "%s%s%s", how, detail[0] ? ": " : "",
+                       detail);
     r->last_error_s = loop_realtime_ns(r->owner->o.loop) / 1000000000;
 }

@@ -12,6 +12,7 @@
 #include "join/loopback_api.h"
 #include "join/name_claim.h"
 #include "join/reverse_tunnel.h"
+#include "link/role_exit.h"
 #include "port/tls.h"
 
 #define SLICES "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
@@ -258,7 +259,7 @@ static void name_granted(void *ctx)
 static void name_lost(void *ctx)
 {
     struct api_client *c = ctx;
-    loop_stop(c->env->loop); /* the next start waits for the name */
+    role_exit_restart(c->env, "another machine has the node's name"); /* the next start waits for the name */
 }
 
 static void name_status(void *ctx, const char *text)
@@ -274,10 +275,8 @@ static void claim_name(struct api_client *c)
                                          .dir_fd = c->claim_dir_fd, .granted = name_granted, .lost = name_lost,
                                          .status = name_status, .ctx = c,
                                          .worker = c->env->start.join.role == JOIN_WORKER};
-    if (name_claim_new(&o, &c->claim) < 0) {
-        log_err("claiming the node's name: out of memory");
-        loop_stop(c->env->loop);
-    }
+    if (name_claim_new(&o, &c->claim) < 0)
+        role_exit_fail(c->env, "claiming the node's name: out of memory");
 }
 
 /* ---- the cluster's CIDRs ---- */
@@ -346,8 +345,7 @@ static void identified(void *ctx, const struct keys_identity *id)
         rc = open_client(c);
     if (rc < 0) {
         cluster_learner_done(&c->learner);
-        log_err("client of the API: %s", err.code ? err.text : err_text(rc));
-        loop_stop(env->loop);
+        role_exit_fail(env, "client of the API: %s", err.code ? err.text : err_text(rc));
         return;
     }
     c->open = true;

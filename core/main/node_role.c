@@ -31,6 +31,7 @@
 #include "link/machine_report.h"
 #include "link/operation.h"
 #include "link/outbound_client.h"
+#include "link/role_exit.h"
 #include "link/route_feed.h"
 #include "link/runtime_link.h"
 #include "machine/agent.h"
@@ -177,7 +178,7 @@ static bool terminate_pods(void *ctx, bool hurry, struct err *waiting)
 
 static void restart(void *ctx)
 {
-    loop_stop(((struct node_role *)ctx)->env->loop);
+    role_exit_restart(((struct node_role *)ctx)->env, "the machine stays up, and takes pods again");
 }
 
 static void take_report(struct node_role *r, const struct imsg_in *m)
@@ -554,8 +555,7 @@ static void addresses_changed(void *ctx)
     if (r->node && only_resolvers_changed(r)) {
         node_set_resolvers(r->node, n->resolvers, n->resolver_count, n->search);
     } else if (r->node) {
-        log_info("the machine's addresses changed: restarting");
-        loop_stop(r->env->loop); /* with a certificate for the new ones */
+        role_exit_restart(r->env, "the machine's addresses changed"); /* with a certificate for the new ones */
     } else if (n->addr_count) {
         if (r->api)
             identity_addresses_changed(api_client_identity(r->api));

@@ -20,6 +20,7 @@
 #include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/spawn.h"
 #include "link/role_env.h"
+#include "link/role_exit.h"
 #include "link/role_rights.h"
 #include "main/control/control.h"
 #include "main/dns_role.h"
@@ -137,7 +138,7 @@ static int run(enum role_id id)
     }
     if (rc < 0)
         log_err("%s", err.code ? err.text : err_text(rc));
-    return rc < 0 ? 1 : 0;
+    return role_exit_status(&env, rc);
 }
 
 int role_main(int argc, char **argv)

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "join/offline_open.h"
+#include "link/role_exit.h"
 #include "port/secret_dir.h"
 #include "port/secret_file.h"
 
@@ -37,8 +38,7 @@ static void format_raised(void *ctx)
     struct err err = {0};
     if (protect(s, &err) == 0)
         return;
-    log_err("%s: restarting", err.text);
-    loop_stop(s->env->loop);
+    role_exit_fail(s->env, "%s", err.text);
 }
 
 int role_secrets_init(struct role_secrets *s, struct role_env *env, struct err *err)

@@ -3,6 +3,7 @@
 
 #include "drivers/netif/relay.h"
 #include "kernel-glue/boot/confine.h"
+#include "link/role_exit.h"
 #include "link/role_rights.h"
 
 int tunnel_role_run(struct role_env *env, struct err *err)
@@ -14,6 +15,8 @@ int tunnel_role_run(struct role_env *env, struct err *err)
         role_env_ready(env);
         rc = role_env_loop(env, err);
     }
+    if (rc == 0 && !role_exit_is_planned(env)) /* the relay has stopped the loop */
+        role_exit_restart(env, "the tunnel's interface was deleted");
     relay_free(relay);
     return rc;
 }

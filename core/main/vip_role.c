@@ -11,6 +11,7 @@
 #include "kernel-glue/boot/packet.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/route.h"
+#include "link/role_exit.h"
 #include "link/role_link.h"
 #include "main/control/control_reach.h"
 #include "wire/vip.h"
@@ -171,9 +172,7 @@ static void look(void *ctx)
         role_env_status(r->env, "no subnet of this node contains the virtual IP %s", r->text);
         loop_timer_set(r->env->loop, &r->timer, LOOK_MS);
     } else if (open_link(r, &err) < 0) {
-        log_err("virtual IP %s: %s", r->text, err.text);
-        role_env_status(r->env, "%s", err.text);
-        loop_stop(r->env->loop);
+        role_exit_fail(r->env, "virtual IP %s: %s", r->text, err.text);
     } else {
         role_env_ready(r->env);
     }

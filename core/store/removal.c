@@ -7,6 +7,7 @@
  * Who is told keeps that durably and begins again, as a replica that takes no part in anything. It
  * does not believe it when its log holds what a later leader gave it: then it was added again since.
  */
+#include "store/reopen.h"
 #include "store/store_int.h"
 
 uint64_t store_former_id(const struct store *s)
@@ -66,5 +67,5 @@ void removal_receive(struct store *s, const struct peer_msg *m)
 void removal_check(struct store *s)
 {
     if (s->removed && s->worker.hard.removed)
-        replica_fail(s, "this replica was removed from the cluster: it restarts and no longer serves requests");
+        store_request_reopen(s, "this replica was removed from the cluster, and no longer serves requests");
 }

@@ -2,6 +2,7 @@
 #include "store/replace.h"
 
 #include "base/log.h"
+#include "store/reopen.h"
 #include "store/store_int.h"
 #include "store/value.h"
 
@@ -144,7 +145,7 @@ void replace_snapshot_done(struct store *s, bool ok)
     else if (r->reopen)
         r->reopen(r->ctx);
     else
-        replica_fail(s, "the state was replaced by a backup: restarting from it");
+        store_request_reopen(s, "the state was replaced by a backup");
 }
 
 void replace_on_reopen(struct store *s, void (*fn)(void *ctx), void *ctx)

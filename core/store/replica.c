@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "store/reopen.h"
 #include "store/store_int.h"
 
 enum {
@@ -129,7 +130,7 @@ static void install(struct store *s)
     ASSERT(s->incoming.complete);
     if (!watch_index_empty(&s->watches) || s->replacement.due) {
         /* Watches cannot be told what they missed; at the next start they begin anew. */
-        replica_fail(s, "this replica fell too far behind and received a snapshot: restarting from it");
+        store_request_reopen(s, "this replica fell too far behind and received a snapshot");
         return;
     }
     struct snapfile_meta meta = {.index = c->index, .term = c->log_term, .revision = c->revision,
@@ -141,10 +142,19 @@ static void install(struct store *s)
     forward_uncertain(s);
 }
 
+/* m: an append from the leader, which Raft has handled. A follower that is only slow is not behind. */
+static void update_behind(struct store *s, const struct raft_message *m, uint64_t commit_before, bool new_leader)
+{
+    if (s->raft.commit >= m->commit || (m->entry_count && s->raft.commit > commit_before))
+        s->behind = false;
+    else if (new_leader || m->log_index > raft_last_index(&s->raft))
+        s->behind = true;
+}
+
 int replica_step(struct store *s, const struct raft_event *e)
 {
     struct raft_actions *a = &s->actions;
-    const uint64_t leader = s->raft.leader, term = s->raft.hard.term;
+    const uint64_t leader = s->raft.leader, term = s->raft.hard.term, commit = s->raft.commit;
     int rc = step_reserve(s, e);
     if (!rc)
         rc = raft_step(&s->raft, e, a);
@@ -152,6 +162,8 @@ int replica_step(struct store *s, const struct raft_event *e)
         return rc;
     if (s->raft.leader != leader || s->raft.hard.term != term)
         leader_changed(s);
+    if (e->kind == RAFT_RECEIVE && e->message->kind == RAFT_APPEND && e->message->from == s->raft.leader)
+        update_behind(s, e->message, commit, s->raft.leader != leader);
     if (a->install_snapshot)
         install(s);
     if (a->persist_hard || a->append_from)

@@ -12,6 +12,11 @@ struct replica_status replica_status(const struct store *s)
                                    .commands_failed = s->commands_failed};
 }
 
+bool replica_is_behind(const struct store *s)
+{
+    return (s->behind && s->raft.role != RAFT_LEADER) || s->replacement.due || s->failed;
+}
+
 uint32_t replica_election_timeout_ms(const struct store *s)
 {
     return s->raft.election_ticks * s->o.tick_ms;

@@ -16,5 +16,8 @@ struct replica_status replica_status(const struct store *s);
 uint32_t replica_election_timeout_ms(const struct store *s);
 /* A write is waiting, and no fsync has completed for REPLICA_DISK_STUCK_MS. */
 bool replica_disk_stuck(struct store *s);
+/* It lacks committed entries that the leader's log has not begun to supply, so a snapshot may
+ * follow or is arriving; or it must be opened again. */
+bool replica_is_behind(const struct store *s);
 
 #endif

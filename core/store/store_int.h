@@ -178,7 +178,9 @@ struct store {
     bool removed;     /* this replica, from its cluster */
     uint64_t doubted; /* who campaigns here and seems to be no member; 0: nobody is looked up */
 
+    bool behind; /* see replica_is_behind */
     bool failed, closing;
+    void (*on_reopen)(void *ctx, const char *reason);
     uint64_t commits, snapshots;
     uint64_t free_bytes, log_bytes, log_written, syncs;
 

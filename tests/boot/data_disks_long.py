@@ -11,7 +11,6 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "docs")]
 import cluster  # noqa: E402
 import data_disks  # noqa: E402
-import incidents  # noqa: E402
 import pages  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
@@ -72,7 +71,6 @@ class Machine(Pc):
         same({name: self.disk(name).path.stat().st_mtime_ns for name in self.written}, self.written)
 
     def configure(self, heading: str, index: int | None = None) -> str:
-        incidents.expect_restart("node")
         return self.shell.run(PAGE, heading, index)
 
     def start_inspector(self) -> None:
@@ -136,7 +134,6 @@ def a_trial_that_is_cut_short_touches_no_disk(m: Machine) -> None:
 
 
 def a_disk_that_leaves_the_configuration_is_unmounted_and_sound(m: Machine) -> None:
-    incidents.expect_restart("node")
     m.kubectl("annotate", "nodeconfiguration", "node1-disks", "machine.keelson.dev/retry=1")
     m.node.until(m.node.disks, lambda disks: list(disks) == ["bulk"] and disks["bulk"]["phase"] == "Ready")
     m.node.wait_event("node1", "unmounted, because it is no longer in the configuration")

@@ -13,7 +13,6 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
-import incidents  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
 from pods import Object, pod, same, thing, until  # noqa: E402
@@ -108,7 +107,6 @@ def late() -> None:
 
 def member() -> None:
     """one of two members loses power before its removal and while it erases; the cluster lives on without it"""
-    incidents.expect("control ended with status 1: .*this replica was removed from the cluster")
     image = {"image": f"{c.registry}/busybox:latest", "imagePullPolicy": "IfNotPresent"}
     create(pod("slow", "trap 'echo terminating' TERM; echo up; while :; do sleep 1; done", None, image,
                nodeName="node2", terminationGracePeriodSeconds=30))  # no policy can hold a Member's deletion

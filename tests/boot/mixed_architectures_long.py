@@ -17,7 +17,6 @@ from typing import Any
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "docs")]
 import arm64  # noqa: E402
 import cluster  # noqa: E402
-import incidents  # noqa: E402
 import pages  # noqa: E402
 import releases  # noqa: E402
 import steps  # noqa: E402
@@ -94,7 +93,6 @@ class Mixed:
     def upgrade(self, index: int) -> None:
         """By that block of the guide. Two control plane nodes need a flag that the guide's cluster does not."""
         block, = (b for b in pages.commands(PAGE) if b.heading == "Upgrade a mixed cluster" and b.index == index)
-        incidents.expect_lagging_replica()
         self.shell.script(f"{block.text.strip()} --allow-quorum-loss", str(block), 2 * NODE_S)
         self.shell.done.add(block)
         versions = {name: m["status"]["version"] for name, m in self.items("nodemachines").items()}

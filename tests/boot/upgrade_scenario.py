@@ -12,7 +12,6 @@ import time
 from typing import Any
 
 import cluster
-import incidents
 import releases
 import writers
 from control import certificates, expect
@@ -204,8 +203,6 @@ class Scenario:
     def run_upgrade(self, name: str, **spec: Any) -> tuple[Any, set[str]]:
         """Its last status, and the nodes that have rebooted."""
         before = self.boot_ids()
-        for _ in self.controls[1:]:  # the log may have been compacted while a member was away
-            incidents.expect_lagging_replica()
         self.apply("Upgrade", name, **{**self.upgrade_spec, **spec})
         seen = self.follow("upgrades", name, ("Succeeded", "Failed"))
         for status in seen:

@@ -94,8 +94,6 @@ class Cluster:
     # ---- the node ----
     def tool(self, *words, timeout=400, env=None):
         incidents.poll()  # `up` and `wipe` remove consoles
-        if words[0] in ("kill", "cut", "pause", "slow-disk") and len(self.nodes) > 1:
-            incidents.expect_lagging_replica()
         # With a TPM the ACPI tables lie lower, and QEMU loads an uncompressed kernel's initramfs over them.
         if words[0] in ("up", "start") and "--direct" in self.options and not {"--arch", "--tpm"} & set(self.options):
             env = {"DIRECT_KERNEL": str(emulation.kernel()), "DIRECT_INITRD": str(emulation.initramfs()), **(env or {})}

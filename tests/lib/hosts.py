@@ -29,7 +29,6 @@ import subprocess
 import tempfile
 
 import host_files
-import incidents
 from api_client import Api
 from control import KEELSON, link_binary  # noqa: F401  (tests use KEELSON)
 from host_node import enter_namespace  # noqa: F401  (tests call it)
@@ -174,7 +173,6 @@ class Hosts:
         for n in [a, *others]:
             if n != OUTSIDE:
                 self.host(n)
-        incidents.expect_lagging_replica()
         for n in others:
             self.lost.add((a, n))
             if not oneway:
@@ -290,7 +288,6 @@ class Hosts:
         h = self.host(name)
         if not h.running:
             raise RuntimeError(f"{name} is not running")
-        incidents.expect_lagging_replica()
         self.cgroups.kill(name)
         h.process.wait(DEADLINE)
         if h.paused:
@@ -301,7 +298,6 @@ class Hosts:
         """All of it stands still, its connections stay."""
         if not self.host(name).running:
             raise RuntimeError(f"{name} is not running")
-        incidents.expect_lagging_replica()
         self.cgroups.freeze(name, True)
         self.host(name).paused = True
 
@@ -333,7 +329,6 @@ class Hosts:
         is synced is. Raises Unsupported where the directory lies on no disk of its own or the machine has
         no io controller."""
         self.host(name)
-        incidents.expect_lagging_replica()
         if not self.cgroups.throttle(name, self.dir, bytes_per_second):
             raise Unsupported(f"slow_disk: no disk under {self.dir} or no cgroup that slows one")
 

@@ -1,5 +1,6 @@
-"""Fails a test when a process of Keelson crashes, exits, restarts or makes a system call that its
-filter denies, or when the API rejects a write of one of Keelson's own components as invalid.
+"""Fails a test when a process of Keelson crashes, fails, keeps restarting or makes a system call that
+its filter denies, or when the API rejects a write of one of Keelson's own components as invalid.
+A planned restart (core/link/role_exit.h) is no incident.
 
 A test needs no code for this. Importing the module (cluster.py and steps.py do) wraps
 subprocess.Popen: every file that a child's stderr goes to is read for the lines of PATTERN, and of
@@ -28,7 +29,8 @@ from typing import Any, Iterator
 
 PATTERN = re.compile("|".join([
     r"\berror [\w-]+: .*(was killed by signal|ended with status) \d+",  # core/base/exit_log.h
-    r"\binfo [\w-]+: (?!keys )\w+ exited and is restarted",  # keys does that on every node that joins as a control plane
+    r"\berror [\w-]+: \w+ keeps requesting restarts",  # core/init/supervisor.c
+    r"\binfo [\w-]+: (?!keys )\w+ exited and is restarted",  # up to 0.3.0, also after some failures
     r"\berror [\w-]+: (assertion failed at |start of \w+: |the shim of pod .* exited)",
     r"\berror [\w-]+: system call \S+ is not allowed",  # kernel-glue/boot/syscall_filter.c
     r"\berror [\w-]+: the API rejected .* as invalid",  # core/client/client.c
@@ -147,14 +149,14 @@ def expect_kill(*roles: str) -> None:
 
 
 def expect_restart(*roles: str) -> None:
-    """They restart themselves, as after a change of address."""
+    """Only for releases up to 0.3.0, whose log does not tell a planned restart from a failure."""
     for role in roles:
         expect(f": {role} exited and is restarted")
 
 
-def expect_lagging_replica() -> None:
-    """A replica that misses more than the leader's log holds is sent a snapshot, and restarts with it."""
-    expect("control ended with status 1: .*this replica fell too far behind")
+def allow_released_snapshot_exits() -> None:
+    """Up to 0.3.0, a replica that receives a snapshot exits with status 1 and this text."""
+    _allowed.append("control ended with status 1: .*received a snapshot: restarting from it")
 
 
 def kill(pid: int) -> None:

@@ -33,6 +33,11 @@ static bool store_good(const struct api *api)
     return store_revision(api->store) > 0 && store_leader(api->store);
 }
 
+static bool store_ready(const struct api *api)
+{
+    return store_good(api) && !replica_is_behind(api->store);
+}
+
 static bool disk_responds(const struct api *api)
 {
     return !replica_disk_stuck(api->store);
@@ -53,7 +58,7 @@ static const struct check checks[] = {
     {"ping", always, false},
     {"log", always, false},
     {"etcd", store_good, false},
-    {"etcd-readiness", store_good, true},
+    {"etcd-readiness", store_ready, true},
     {"store-space", store_has_room, true},
     {"store-disk", disk_responds, true},
     {"informer-sync", store_good, true},

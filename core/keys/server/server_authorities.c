@@ -8,6 +8,7 @@
 #include "keys/ca_set.h"
 #include "keys/hand_over.h"
 #include "keys/secret_buf.h"
+#include "link/role_exit.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 
@@ -233,6 +234,5 @@ void keys_handle_adopt(struct keys_link *l, const struct imsg_in *m)
     }
     imsg_begin(&out, k->out, sizeof k->out, KEYS_ADOPTED, m->id);
     keys_send(l, &out);
-    log_info("received the cluster's keys");
-    loop_stop(k->env->loop); /* the supervisor restarts the process, now with the keys */
+    role_exit_restart(k->env, "received the cluster's keys");
 }

@@ -23,7 +23,6 @@
 #include "base/mem.h"
 #include "config/config_layers.h"
 #include "crash/quarantine.h"
-#include "etcd_api/etcd.h"
 #include "etcd_store/datastore.h"
 #include "etcd_store/mirror.h"
 #include "join/cluster_record.h"
@@ -33,9 +32,11 @@
 #include "keys/rotation/certificate_usage.h"
 #include "keys/store_keys.h"
 #include "link/disable.h"
+#include "link/role_exit.h"
 #include "main/control/control_front.h"
 #include "main/control/control_lead.h"
 #include "main/control/control_reach.h"
+#include "main/control/etcd_listener.h"
 #include "main/control/handover.h"
 #include "main/control/latency.h"
 #include "main/control/own_address.h"
@@ -51,6 +52,7 @@
 #include "release/version.h"
 #include "store/format.h"
 #include "store/peers/peers.h"
+#include "store/reopen.h"
 #include "store/store.h"
 #include "wire/http/url_client.h"
 
@@ -97,6 +99,7 @@ struct control {
     struct ca_member *ca_member;
     struct certificate_usage *usage;
     bool ready;
+    bool reopening; /* the store refuses work until the restart, so what fails now is no failure */
     struct err failure;
     struct datastore_options datastore; /* of an external etcd */
 };
@@ -104,6 +107,8 @@ struct control {
 static void give_up(void *ctx, int code, const char *message)
 {
     struct control *c = ctx;
+    if (c->reopening)
+        return;
     err_set(&c->failure, code, "%s", message);
     loop_stop(c->env->loop);
 }
@@ -117,6 +122,13 @@ static void say(void *ctx, const char *text)
 static void store_failed(void *ctx, const char *message)
 {
     give_up(ctx, E_IO, message);
+}
+
+static void reopen_store(void *ctx, const char *reason)
+{
+    struct control *c = ctx;
+    c->reopening = true;
+    role_exit_restart(c->env, "%s", reason);
 }
 
 static void store_damaged_told(void *ctx, const char *message)
@@ -149,7 +161,7 @@ static void start_backups(struct control *c)
 static void ready(void *ctx)
 {
     struct control *c = ctx;
-    if (!c->ready && !c->failure.code) {
+    if (!c->ready && !c->failure.code && !c->reopening) {
         for (unsigned n = 0; n < ROLE_FRONTS; n++) /* expiry Events need the default objects */
             control_front_set_usage(c->fronts[n], c->usage);
         role_env_ready(c->env);
@@ -166,7 +178,8 @@ static void lead_check(void *ctx)
 {
     struct control *c = ctx;
     struct err err = {0};
-    if (c->failure.code || !c->standby || !c->cluster.settled || store_leading(c->store) == (c->lead != NULL))
+    if (c->failure.code || c->reopening || !c->standby || !c->cluster.settled ||
+        store_leading(c->store) == (c->lead != NULL))
         return;
     backups_look(c->backups);
     if (c->lead) {
@@ -556,21 +569,7 @@ static int open_etcd(struct control *c, struct err *err)
 {
     if (c->etcd || !(is_member(c) || store_removed(c->store)))
         return 0;
-    struct etcd_options o = {.loop = c->env->loop,
-                             .net = c->env->net,
-                             .store = c->store,
-                             .name = c->env->start.node_name,
-                             .listen_fd = role_env_socket(c->env, ROLE_SOCKET_ETCD)};
-    if (o.listen_fd < 0)
-        return 0;
-    crypto_random(&o.seed, sizeof o.seed);
-    int rc = o.net.ops->local_addr(o.net.ctx, o.listen_fd, &o.listen);
-    if (rc == 0)
-        rc = etcd_new(&o, &c->etcd);
-    if (rc == 0)
-        return 0;
-    o.net.ops->close(o.net.ctx, o.listen_fd);
-    return err_set(err, -rc, "etcd API: %s", err_text(rc));
+    return etcd_listener_open(c->env, c->store, &c->etcd, err);
 }
 
 /* Until this replica serves: it may have become a member, and there may be a leader. */
@@ -654,8 +653,7 @@ static void addresses_changed(void *ctx)
     char now[NET_ADDR_TEXT];
     if (!c->env->start.net.addr_count || cstr_eq(own_address_primary(c->env, now), c->address))
         return;
-    log_info("the machine's address changed to %s: restarting", now);
-    loop_stop(c->env->loop);
+    role_exit_restart(c->env, "the machine's address changed to %s", now);
 }
 
 void control_free(struct control *c)
@@ -708,6 +706,7 @@ void control_free(struct control *c)
 /* What wants the store. */
 static int start(struct control *c, struct err *err)
 {
+    store_on_reopen(c->store, reopen_store);
     if (c->restoring.order) {
         start_api(c);
         return 0;
@@ -762,8 +761,8 @@ int control_new(struct role_env *env, struct control_thresholds large, struct co
     loop_task_init(&c->lead_task, advance, c);
     loop_timer_init(&c->look, look, c);
     loop_timer_init(&c->format, report_format, c);
-    restoring_init(&c->restoring, env->loop);
-    recovery_init(&c->recovery, env->loop);
+    restoring_init(&c->restoring, env);
+    recovery_init(&c->recovery, env);
     int rc = control_reach_new(env, &c->reach);
     rc = rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : open_directory(c, err);
     if (rc == 0 && ((rc = keys_client_new(env, &c->keys)) < 0 ||

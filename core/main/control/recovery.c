@@ -2,6 +2,7 @@
 #include "main/control/recovery.h"
 
 #include "base/log.h"
+#include "link/role_exit.h"
 #include "port/crypto.h"
 #include "port/disk_dir.h"
 #include "store/survivor.h"
@@ -11,12 +12,12 @@ enum { ANSWER_MS = 300 };
 static void stop(void *ctx)
 {
     struct recovery *r = ctx;
-    loop_stop(r->loop);
+    role_exit_restart(r->env, "quorum recovery was requested");
 }
 
-void recovery_init(struct recovery *r, struct loop *loop)
+void recovery_init(struct recovery *r, struct role_env *env)
 {
-    *r = (struct recovery){.loop = loop};
+    *r = (struct recovery){.env = env};
     loop_timer_init(&r->stop, stop, r);
 }
 
@@ -24,7 +25,7 @@ int recovery_want(void *recovery)
 {
     struct recovery *r = recovery;
     r->wanted = true;
-    loop_timer_set(r->loop, &r->stop, ANSWER_MS);
+    loop_timer_set(r->env->loop, &r->stop, ANSWER_MS);
     return 0;
 }
 
@@ -44,7 +45,7 @@ static int choose(int dir, struct err *err)
 void recovery_done(struct recovery *r, int dir)
 {
     struct err err = {0};
-    loop_timer_cancel(r->loop, &r->stop);
+    loop_timer_cancel(r->env->loop, &r->stop);
     if (r->wanted && choose(dir, &err) < 0)
         log_err("quorum recovery failed: %s", err.text);
     else if (r->wanted)

@@ -7,15 +7,15 @@
 #define MAIN_RECOVERY_H
 
 #include "base/err.h"
-#include "loop/loop.h"
+#include "link/role_env.h"
 
 struct recovery {
-    struct loop *loop;
+    struct role_env *env;
     bool wanted;
     struct loop_timer stop;
 };
 
-void recovery_init(struct recovery *r, struct loop *loop);
+void recovery_init(struct recovery *r, struct role_env *env);
 int recovery_want(void *recovery); /* api_replicas.go_on_alone: the loop ends once that is answered */
 /* After store_close: writes the choice, if it was made, into the directory of the store. */
 void recovery_done(struct recovery *r, int dir);

@@ -202,6 +202,7 @@ static int chunk_take(struct store *s, uint64_t from, const struct peer_msg *m)
         return rc == -E_NOMEM ? 0 : rc;
     }
     in->wanted++;
+    s->behind = s->behind || c->index > s->raft.commit;
     if (c->last)
         in->complete = true; /* answered once it is durable */
     else

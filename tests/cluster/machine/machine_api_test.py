@@ -23,7 +23,6 @@ PAGE, TEST = "docs/operate/machines.md", "tests/cluster/machine/machine_api_test
 VERSION = "machine.keelson.dev/v1alpha1"
 MACHINES = f"/apis/{VERSION}/nodemachines"
 LOCK = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-maintenance"
-REMOVED = "control ended with status 1: .*this replica was removed from the cluster"
 
 
 class Cluster(hosts.Hosts):
@@ -299,7 +298,6 @@ def reset_waits_for_quorum(h: Cluster) -> None:
         h.advance("node3", "Leaving")
         until(lambda: events(h), lambda said: "ResetBlocked" in said)
         expect("node3" in h.members() and h.uid("node3"), "node3 has left")
-        incidents.expect(REMOVED)
         h.start("node2")
         guide.result()
     same(set(h.members()), {"node1", "node2"})
@@ -309,7 +307,6 @@ def reset_waits_for_quorum(h: Cluster) -> None:
 def reset_leader(h: Cluster) -> None:
     leader = next(name for name, role in h.members().items() if role == "Leader")
     h.at = "node2" if leader == "node1" else "node1"
-    incidents.expect(REMOVED)
     accepted(h.power(leader, "reset", nodeUID=h.uid(leader)))
     h.advance(leader, "Leaving")
     until(lambda: not h.api(h.at).find("node", leader))

@@ -10,7 +10,6 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
 import hosts  # noqa: E402
-import incidents  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
 from pods import thing  # noqa: E402
@@ -18,7 +17,6 @@ from waiting import until  # noqa: E402
 
 NODES, RECOVERY = "docs/install/nodes.md", "docs/operate/disaster-recovery.md"
 TROUBLE, QUORUM = "docs/operate/troubleshooting.md", "Recover from quorum loss"
-REMOVED = "control ended with status 1: .*this replica was removed from the cluster"
 
 
 def follow(h, page, heading, at="node2", which=None):
@@ -122,8 +120,6 @@ def moves(h):
 
 def majority(h):
     """Two of three die. The survivor says so, goes on alone by one command, and those that come back stand aside."""
-    incidents.expect_restart("control")
-    incidents.expect(REMOVED, times=2)
     put(h, "last", "node1")
     until(lambda: has(h, "last", "node2"), what="node2 has it")
     before = int(h.api("node2").get("configmap", "last")["metadata"]["resourceVersion"])
@@ -159,7 +155,6 @@ def majority(h):
 
 
 def leaves(h):
-    incidents.expect(REMOVED)
     follow(h, NODES, "Remove a control plane node")
     until(lambda: "was removed from its cluster" in refusal(h, "node3"), what="it is out")
     h.stop("node3")
@@ -172,7 +167,6 @@ def restored(h):
         if h.host(name).running:
             h.kill(name)
     h.wipe("node3")
-    incidents.expect_restart("node")  # in the backup, node4's name belongs to its first disk: it claims the name again
     h.write_config("node3", f"endpoint: {h.host('node3').api}\nrestore: {h.shell.dir}/cluster.backup\n")
     h.start("node3")
     expect(has(h, "first", "node3") and not has(h, "last", "node3"), "not the state of the backup")

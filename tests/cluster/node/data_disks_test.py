@@ -10,7 +10,6 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import data_disks  # noqa: E402
 import hosts  # noqa: E402
-import incidents  # noqa: E402
 import pages  # noqa: E402
 import pods  # noqa: E402
 from data_disks import PAGE  # noqa: E402
@@ -47,7 +46,6 @@ class Host(hosts.Hosts):
 def a_disk_is_not_touched_before_its_configuration_is_confirmed(h: Host) -> None:
     pods.boot(h)
     h.attach(FIRST)
-    incidents.expect_restart("node")
     h.shell.run(PAGE, "On a Linux host")
     h.node.until(lambda: os.listdir(FIRST), bool)
     assert os.path.exists(f"{h.host('node1').data}/configuration/applied.json")

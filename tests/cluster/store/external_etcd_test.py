@@ -13,7 +13,6 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
 import etcd
-import incidents
 import steps
 from control import KEELSON, Control, expect
 from pods import thing
@@ -201,7 +200,6 @@ def all_of_etcd_stops_and_comes_back(w):
 
 
 def a_state_lost_to_compaction_is_read_anew(w):
-    incidents.expect("control ended with status 1: etcd has compacted", times=2)  # a may be too late as well
     pid = w.b.roles()["control"]
     os.kill(pid, signal.SIGSTOP)
     try:

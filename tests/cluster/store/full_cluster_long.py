@@ -17,7 +17,6 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import control  # noqa: E402
-import incidents  # noqa: E402
 import steps  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
 from delays import slow_disk  # noqa: E402
@@ -111,7 +110,6 @@ def a_member_is_rolled_back_and_upgraded(c: Nodes) -> None:
 
 last_release = last_release_build() / "keelson"
 nodes = Nodes()
-incidents.expect_lagging_replica()
 try:
     failed = steps.run([the_last_release_forms_the_cluster_and_is_upgraded, the_cluster_is_filled_without_an_election,
                         relists_rollouts_and_slow_disks_cause_no_election,

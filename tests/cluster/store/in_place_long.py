@@ -322,8 +322,7 @@ def an_external_etcd_is_refused() -> None:
 
 
 def run(h: Site, *cases: Callable[[Site], None]) -> int:
-    with incidents.allowed("control exited and is restarted"):
-        return int(hosts.run(h, [(case.__name__.replace("_", " "), case) for case in cases]))
+    return int(hosts.run(h, [(case.__name__.replace("_", " "), case) for case in cases]))
 
 
 GROUPS: dict[str, Callable[[], int]] = {

@@ -162,7 +162,6 @@ def staged_values_are_invisible_and_a_second_restore_ends_the_first(h: Site) -> 
 
 
 def the_rescue_port_refuses_one_of_several_members(h: Site) -> None:
-    incidents.expect_restart("control")
     has(h.restore('cluster.backup --rescue "$ADDRESS"', 1), "not its cluster's only member")
     same(mark(h), "later")
 
@@ -171,7 +170,6 @@ def the_cluster_goes_back_while_a_member_is_off(h: Site) -> None:
     h.kill("node3")
     before = retry(lambda: revision(h))
     uid = h.api().get("pod", "doomed")["metadata"]["uid"]
-    incidents.expect_restart("control", "control")
     output = h.shell.run(PAGE, "Restore in place")
     has(output, f"volume {h.later_volume} (default/later): not in the backup")
     has(output, "(default/doomed): its claim may be deleted")
@@ -199,7 +197,6 @@ def machines_and_credentials_stay(h: Site) -> None:
 
 
 def the_member_that_was_off_follows(h: Site) -> None:
-    incidents.expect_restart("control")
     h.start("node3")
     same(mark(h, "node3"), "backup")
     same(mark(h), "backup")
@@ -231,7 +228,6 @@ def it_is_undone_by_a_user_who_loses_access(h: Site) -> None:
     token = h.kubectl("node1", "create", "token", "restorer").strip()
     config = re.sub(r" *client-key-data: \S+\n", "", Path(h.shell.env["KUBECONFIG"]).read_text())
     (h.shell.dir / "restorer").write_text(re.sub(r"client-certificate-data: \S+", f"token: {token}", config))
-    incidents.expect_restart("control", "control", "control")
     output = h.restore(f"--from {h.undo} --kubeconfig restorer")
     has(output, "saved as the Backup before-restore-")
     has(output, "Restored.\nThe restored state does not give you the access")
@@ -245,7 +241,6 @@ def the_only_member_is_restored_through_its_rescue_port(h: Site) -> None:
     h.kill("node2")
     h.kill("node3")
     lost = ",".join(f"{h.host(name).address}:{hosts.PEER_PORT}" for name in ("node2", "node3"))
-    incidents.expect_restart("control", "control")
     retry(lambda: h.api().text(f"/apis/{MACHINE}/members/node1/recover?lost={lost}", "POST"))
     until(lambda: [m["metadata"]["name"] for m in h.api().list("members")] == ["node1"])
     output = h.shell.run(PAGE, "Without the API")
@@ -263,7 +258,6 @@ def a_corrupt_store_is_restored(h: Site) -> None:
     h.kill("node1")
     store = Path(h.host("node1").data, "store")
     damage_snapshots(store)
-    incidents.expect_restart("control")
     with incidents.allowed("control ended with status 1: .*snap-"):
         h.start("node1", wait=False)
         until(lambda: "control ended with status 1" in h.log("node1"))
@@ -292,7 +286,6 @@ def a_corrupt_store_of_one_of_several_members_is_refused(h: Site) -> None:
         (store / "hard").write_bytes(bytes((store / "hard").stat().st_size))
         has(h.restore(rescue, 1), "add --only-member")
         same(list(store.glob("damaged-*")), [])
-        incidents.expect_restart("control")
         has(h.restore(f"{rescue} --only-member"), "Restored.")
         until(lambda: mark(h, "node3") == "backup")
 

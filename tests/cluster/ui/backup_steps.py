@@ -4,7 +4,6 @@ import hashlib
 import random
 from pathlib import Path
 
-import incidents
 from page import Page
 from pods import same
 from shop import MACHINE, Shop
@@ -32,7 +31,6 @@ def check_file(page: Page, path: Path, passphrase: str = "") -> None:
 
 
 def commit(page: Page) -> None:
-    incidents.expect_restart("control", "control", "control")
     page.fill("Type restore to confirm", "restore")
     page.click("Restore")
     page.shows("Restored.", at=".notice")

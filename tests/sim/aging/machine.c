@@ -140,8 +140,7 @@ static void reap(struct process *p)
     wake_all(m);
     p->wake_ns = world.now_ns + RESTART_MS * MS;
     trace("%s: %s has exited. %s", m->name, role_get(p->role)->name, p->err.text);
-    /* A replica restarts to take a state that it was sent. */
-    if (p->rc < 0 && !strstr(p->err.text, "too far behind"))
+    if (p->rc < 0)
         fail("%s: %s has failed: %s", m->name, role_get(p->role)->name, p->err.text);
 }
 

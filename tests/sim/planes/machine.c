@@ -13,11 +13,11 @@
 #include <unistd.h>
 
 #include "backup/backups.h"
-#include "base/log.h"
 #include "etcd_store/datastore.h"
 #include "join/join_member.h"
 #include "keys/keys_client.h"
 #include "keys/wrap_keys.h"
+#include "link/role_exit.h"
 #include "main/control/control_front.h"
 #include "main/control/control_reach.h"
 #include "port/disk_dir.h"
@@ -551,12 +551,12 @@ void plane_wipe(struct plane *p)
     p->world->wiped++;
 }
 
-/* A replica whose state was replaced begins anew; what else ends one must have been planned. */
+/* Only an injected fault may make a replica fail. */
 static void stopped(struct plane *p, const char *why)
 {
     /* A slow disk or a paused plane reports an injected error after the faults have ended. */
     bool late = strstr(why, "input/output error") && p->world->now_ns < p->world->healed_ns + 10 * SECOND;
-    bool planned = sim_disk_dead(p->disk) || p->world->faults || late || strstr(why, "too far behind");
+    bool planned = sim_disk_dead(p->disk) || p->world->faults || late;
     trace(p->world, "plane %d: %s", p->number, why);
     if (!planned || strstr(why, "differs"))
         fail(p->world, "plane %d ends: %s", p->number, why);
@@ -574,6 +574,8 @@ void plane_turn(struct plane *p)
         stopped(p, err.text);
     else if (sim_disk_dead(p->disk))
         plane_down(p, chance(p->world, 2));
+    else if (role_exit_is_planned(&p->env))
+        plane_down(p, false);
     else if (p->slow_ns)
         p->paused_to_ns = p->world->now_ns + (int64_t)below(p->world, (uint64_t)p->slow_ns);
 }

@@ -16,6 +16,8 @@
 #include "loop/loop.h"
 #include "sim_disk.h"
 #include "store/peers/peer_msg.h"
+#include "store/reopen.h"
+#include "store/replica_status.h"
 #include "store/store_int.h"
 
 enum { VALUES = 36, VALUE_BYTES = 8 * 1024 }; /* more than one chunk */
@@ -29,6 +31,7 @@ struct side {
     struct loop *loop;
     struct store *store;
     char fatal[512];
+    int reopens;
     bool refused; /* a message */
     uint32_t told; /* members, to its transport */
 };
@@ -334,6 +337,43 @@ static void a_large_state_is_sent_once_although_writes_go_on(void **state)
     pair_end(&p);
 }
 
+static void on_event(void *ctx, const struct store_event *e)
+{
+    (void)ctx, (void)e;
+}
+
+static void on_reopen(void *ctx, const char *reason)
+{
+    assert_non_null(strstr(reason, "received a snapshot"));
+    ((struct side *)ctx)->reopens++;
+}
+
+static void a_watched_replica_is_behind_until_it_is_reopened_and_does_not_fail(void **state)
+{
+    struct pair p;
+    struct side *r = &p.at[1];
+    struct store_watch *watch;
+    (void)state;
+    pair_begin(&p, 1);
+    assert_int_equal(side_open(r), 0);
+    assert_int_equal(store_watch_new(r->store, STR("k"), store_revision(r->store), on_event, NULL, &watch), 0);
+    store_on_reopen(r->store, on_reopen);
+    p.rate = 20 * 1024;
+    for (int i = 0; i < 300; i++) {
+        add_member(&p);
+        step(&p);
+        assert_true(!store_leader(r->store) || replica_is_behind(r->store));
+    }
+    assert_int_equal(r->reopens, 1);
+    assert_string_equal(r->fatal, "");
+    store_close(r->store);
+    assert_int_equal(side_open(r), 0);
+    put(&p, 0, 'z');
+    join(&p);
+    assert_false(replica_is_behind(r->store));
+    pair_end(&p);
+}
+
 /* ---- the sweeps ---- */
 
 static void sweep_disk(void (*plant)(struct sim_disk *d, uint64_t nth), uint64_t least)
@@ -455,6 +495,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_state_is_sent_once_although_writes_go_on),
+        cmocka_unit_test(a_watched_replica_is_behind_until_it_is_reopened_and_does_not_fail),
         cmocka_unit_test(a_slow_link_carries_it_once),
         cmocka_unit_test(power_that_goes_at_any_operation_only_delays_it),
         cmocka_unit_test(a_failed_write_only_delays_it),
