@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # timeout: 900
 """Disks that earlier releases ran on open whole with the current one. disk-COMMIT.tar.xz is such a disk as a power cut
-left it, with zeros in place of its boot loader, kernel image and system image. It has a Secret, an image, a running
+left it, with zeros in place of its boot loaders, kernel image and system image. It has a Secret, an image, a running
 pod and its PersistentVolume. The node of a5e3c93 has no configured name; later ones have two slots and a NodeConfiguration.
+From c50ffa8 on, it ran with a legacy BIOS and comes with the release's scripts that make its GRUB, which no upgrade replaces.
 Its keys open nothing else. To pack another release:
 
     tests/boot/released_disk_test.py --write ITS-BUILD-DIRECTORY FILE.tar.xz
@@ -18,6 +19,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
+import emulation  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
 import releases  # noqa: E402
@@ -26,6 +28,7 @@ from pc import MIB, Disk, Pc, run  # noqa: E402
 
 LOADER = "::/EFI/BOOT/BOOTX64.EFI"
 MAX_PODS = 77
+GRUB_SECTOR = 64
 # Adds a line to its volume's file, prints the file, and waits.
 PROGRAM = r"""
 static long call(long n, long a, long b, long c) {
@@ -52,7 +55,7 @@ def write(build: Path, out: Path) -> None:
     manifest = [{"Config": "c.json", "RepoTags": ["example.test/starts:1"], "Layers": ["l.tar"]}]
     (pc.dir / "image.tar").write_bytes(layers.tar({"l.tar": layer, "c.json": json.dumps(image).encode(),
                                                    "manifest.json": json.dumps(manifest).encode()}))
-    pc.start(disk.drive("virtio-blk-pci"), firmware=True)
+    pc.start(disk.drive("virtio-blk-pci"), bios=True)
     pc.wait_ready()
     pods.until(disk.partitions, lambda found: "KEELSON-BOOT" in found)
     pc.api.create(pods.thing("NodeConfiguration", "kept", "machine.keelson.dev/v1alpha1", spec={"config": {"pods": {"max_pods": MAX_PODS}}}))
@@ -76,8 +79,20 @@ def write(build: Path, out: Path) -> None:
     inode = run("debugfs", "-c", "-R", f"stat {system_image(build)}", disk.state)
     for first, last in re.findall(r"\([\d-]+\):(\d+)(?:-(\d+))?", inode):  # its extents, without the blocks of their tree
         disk.write(start + int(first) * 4096, bytes((int(last or first) - int(first) + 1) * 4096))
-    run("tar", "-C", pc.dir, "--sparse", "--owner=0", "--group=0", "-cJf", out.absolute(), disk.copy("disk").path.name)
+    pack_without_grub(disk.copy("disk"), build, out)
     pc.close()
+
+
+def pack_without_grub(disk: Disk, build: Path, out: Path) -> None:
+    disk.write(0, bytes(440))
+    disk.write(GRUB_SECTOR * 512, bytes(MIB - GRUB_SECTOR * 512))
+    with disk.path.open("rb") as f:
+        esp = f.read(disk.offset())
+    for name in "grub.img", "cdboot.img":
+        program = subprocess.check_output(["mtype", "-i", f"{disk.path}@@1M", f"::/loader/bios/{name}"])
+        disk.write(esp.index(program), bytes(len(program)))
+    run("tar", "--sparse", "--owner=0", "--group=0", "-cJf", out.absolute(), "-C", disk.path.parent, disk.path.name,
+        "-C", build.absolute().parent, "image/mkbios", "image/bios.sh", "image/grub.cfg")
 
 
 def system_image(build: Path) -> str:
@@ -151,23 +166,34 @@ def add_system_image(m: Machine) -> None:
     run("dd", f"if={state}", f"of={m.disk.path}", "bs=1M", "conv=sparse,notrunc", f"seek={start}")
 
 
-def a_disk_with_two_slots_confirms_this_release_in_the_second(m: Machine) -> None:
-    m.unpack("fffe9a7")
+def confirm_in_the_second_slot(m: Machine, release: str, bios: bool) -> None:
+    m.unpack(release)
     layout, version, second = m.disk.partitions(), releases.current(), f"{m.disk.path}@@{m.disk.offset('KEELSON-BOOT')}"
     run("mcopy", "-i", f"{m.build}/keelson.img@@1M", LOADER, m.dir / "loader.efi")
     run("mcopy", "-o", "-i", f"{m.disk.path}@@1M", m.dir / "loader.efi", LOADER)
     run("mmd", "-i", second, "::/EFI", "::/EFI/Linux")
     run("mcopy", "-i", second, m.build / "keelson.efi", f"::/EFI/Linux/keelson-2-{version}+1.efi")
+    if bios:
+        run(m.dir / "image/mkbios", next(emulation.DEPS.glob("firmware-*/grub")), m.dir / "bios")
+        run("sh", "-ec", f". image/bios.sh; bios_install bios/grub.img disk.img {GRUB_SECTOR}", cwd=m.dir)
     add_system_image(m)
-    m.start(m.disk.drive("virtio-blk-pci"), firmware=True)
+    m.start(m.disk.drive("virtio-blk-pci"), firmware=not bios, bios=bios)
     m.has_everything(2)
     name = identity(m)["name"]
     old, new = pods.until(lambda: m.api.get("nodemachine", name)["status"]["slots"], lambda slots: slots[1]["state"] == "Good")
-    assert "fffe9a7" in old["version"] and old["state"] == "Good" and new["version"] == version and new["booted"], (old, new)
+    assert release in old["version"] and old["state"] == "Good" and new["version"] == version and new["booted"], (old, new)
     pods.same(m.api.get("node", name)["status"]["capacity"]["pods"], str(MAX_PODS))
     m.api.wait_condition("nodeconfiguration", "kept", "Applied")
     pods.same(m.disk.partitions(), layout)
     assert "this release is on trial" in m.console() and not re.search("no system image|checking the state partition", m.console())
+
+
+def a_disk_with_two_slots_confirms_this_release_in_the_second(m: Machine) -> None:
+    confirm_in_the_second_slot(m, "fffe9a7", bios=False)
+
+
+def a_released_bios_boot_loader_starts_this_release_on_trial(m: Machine) -> None:
+    confirm_in_the_second_slot(m, "c50ffa8", bios=True)
 
 
 if __name__ == "__main__":
@@ -178,6 +204,7 @@ if __name__ == "__main__":
     try:
         sys.exit(steps.run([it_opens_whole_and_says_that_the_system_image_is_missing,
                             with_the_system_image_it_gets_the_second_boot_partition,
-                            a_disk_with_two_slots_confirms_this_release_in_the_second], machine))
+                            a_disk_with_two_slots_confirms_this_release_in_the_second,
+                            a_released_bios_boot_loader_starts_this_release_on_trial], machine))
     finally:
         machine.close()

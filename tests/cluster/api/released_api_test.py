@@ -23,9 +23,10 @@ from waiting import retry  # noqa: E402
 
 # A release is taken to serve those of these that its sources name.
 API_ROUTES = ["/.well-known/openid-configuration", "/api", "/apis", "/healthz", "/livez", "/logs/audit.log", "/metrics", "/metrics/costs",
-              "/metrics/state", "/openapi/v2", "/openapi/v3", "/openid/v1/jwks", "/readyz", "/version"]
+              "/metrics/state", "/openapi/v2", "/openapi/v3", "/openid/v1/jwks", "/readyz", "/version",
+              "/flagz", "/health-report", "/metrics/slis", "/problems", "/statusz"]
 KUBELET_ROUTES = ["/configz", "/healthz", "/metrics", "/metrics/cadvisor", "/metrics/probes", "/metrics/resource", "/pods",
-                  "/stats/summary", "/support-bundle"]
+                  "/stats/summary", "/support-bundle", "/flagz", "/metrics/slis", "/runningpods", "/statusz"]
 SCALARS = {"string": ("string", None), "string:byte": ("string", "byte"), "boolean": ("boolean", None),
            "integer:int32": ("integer", "int32"), "integer:int64": ("integer", "int64"), "number:double": ("number", "double")}
 WORKLOAD = {"name": "training", "podGroup": "workers", "podGroupReplicaKey": "0"}
@@ -46,13 +47,13 @@ def pack(commit: str) -> None:
     release = {"resources": [line.split("\t")[1:] for line in table.splitlines() if line.startswith("R\t")], "types": types,
                "kinds": re.findall(r"^T\t(\S+)\t.*gvk=", table, re.M),
                "shortNames": {plural: re.findall(r"\w+", names) for plural, names in short_names},
-               "routes": named(API_ROUTES, "core/api") + [f"/api/v1/nodes/node1/proxy{r}" for r in named(KUBELET_ROUTES, "core/node")]}
+               "routes": named(API_ROUTES, "core/api") + [f"/api/v1/nodes/node1/proxy{r}" for r in named(KUBELET_ROUTES, "core/node", "core/logs")]}
     (HERE / f"released/{commit}.json.xz").write_bytes(lzma.compress(json.dumps(release, sort_keys=True).encode()))
 
 
 def releases() -> dict[str, Any]:
     found = {p.name.split(".")[0]: json.loads(lzma.decompress(p.read_bytes())) for p in HERE.glob("released/*.json.xz")}
-    expect({"157a2ff", "a5e3c93", "fffe9a7"} <= found.keys(), f"only {list(found)}")
+    expect({"157a2ff", "a5e3c93", "fffe9a7", "c50ffa8"} <= found.keys(), f"only {list(found)}")
     return found
 
 

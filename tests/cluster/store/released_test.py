@@ -2,7 +2,8 @@
 """What a released version wrote is opened by this one. released-*.tar.xz is the data directory of a whole node
 (on the appliance, the content of its state partition) as a power cut leaves it: keys, a store with snapshot and log, an
 image, a running pod with its volume and log, a stored backup. Beside it lie a sealed and a plain backup. From 0.2.0
-on, the node has a NodeConfiguration, usage history, and secret files that its TPM (swtpm, also packed) seals. Its keys
+on, the node has a NodeConfiguration, usage history, and secret files that its TPM (swtpm, also packed) seals. From 0.3.0
+on, it has a recovery passphrase, backups are compressed, and two more are stored under the node's keys. Its keys
 open nothing else. To pack another release:  KEELSON=ITS_PROGRAM released_test.py --write FILE.tar.xz"""
 
 import base64
@@ -24,7 +25,6 @@ from typing import Any, Callable
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
 import host_node
-import incidents
 import stolen_disk
 from backup import Backup
 from control import Control, expect, run
@@ -33,6 +33,8 @@ from waiting import DEADLINE, retry, until
 
 BACKUPS = "/apis/machine.keelson.dev/v1alpha1/backups"
 CONFIG = "name: released\nbackup: {passphrase: a passphrase for tests}\n"
+RECOVERY = "encryption: {recovery_passphrase: another passphrase for tests}\n"
+ENCRYPTED_BACKUPS: dict[str, Any] = {"under-disk-key": {"plain": True}, "at-rest": {"plain": True, "encryptAtRest": True}}
 MARKS = ("in-snapshot", "in-log")
 MAX_PODS = 77
 # The image holds one text; the program is the host's.
@@ -117,8 +119,9 @@ def write(c: HostNode) -> None:
     Path(c.data, "first.backup").write_bytes(fetch(c, "now/content"))
     c.stop()
     host_node.remove_data(c.data + "/node")
-    Path(c.data, "keelson.yaml").write_text(f"{CONFIG}restore: {c.data}/first.backup\n")
+    Path(c.data, "keelson.yaml").write_text(f"{CONFIG}{RECOVERY}restore: {c.data}/first.backup\n")
     c.start()
+    retry(lambda: c.api.call("DELETE", f"{BACKUPS}/default"))  # whether it is due would depend on the date
     create(c, "KeyRotation", "once")
     load_image(c)
     create(c, "NodeConfiguration", "stored", spec={"config": {"pods": {"max_pods": MAX_PODS}}})
@@ -126,8 +129,9 @@ def write(c: HostNode) -> None:
     c.k("create", "-f", "-", input=POD)
     says(c, "word\n")
     c.k("create", "secret", "generic", MARKS[1], "--from-literal=word=" + MARKS[1])
-    create(c, "Backup", "stored")
-    c.k("wait", "backups/stored", "--for=jsonpath={.status.phase}=Ready", f"--timeout={DEADLINE}s")
+    for name, spec in {"stored": {}, **ENCRYPTED_BACKUPS}.items():
+        create(c, "Backup", name, spec=spec)
+        c.k("wait", f"backups/{name}", "--for=jsonpath={.status.phase}=Ready", f"--timeout={DEADLINE}s")
     Path(c.data, "plain.backup").write_bytes(fetch(c, "now/content?plain=true"))
     Path(c.data, "sealed.backup").write_bytes(fetch(c, "stored/content"))
     until(lambda: memory_history(c, "1h"))
@@ -146,7 +150,7 @@ def has_the_marks(c: Control) -> None:
         expect(base64.b64decode(c.api.get("secret", name)["data"]["word"]).decode() == name, f"{name} is another")
 
 
-def keys_snapshot_and_log_open(c: Node) -> None:
+def unpack(c: Node) -> None:
     c.stop()
     cleanup.close()
     for name in ("node", "tpm"):
@@ -156,6 +160,10 @@ def keys_snapshot_and_log_open(c: Node) -> None:
     # After a power cut the boot is another, also on the machine that packed it: its process ids mean nothing.
     for record in Path(c.data).glob("node/pods/*/pod.json"):
         record.write_text(json.dumps({**json.loads(record.read_text()), "boot": str(uuid.uuid4())}))
+
+
+def keys_snapshot_and_log_open(c: Node) -> None:
+    unpack(c)
     ca = Path(c.data, "node/keys/ca.crt").read_text()
     configure(c, tpm=c.release != "0.1.0")
     c.start()
@@ -253,7 +261,6 @@ def objects_come_back_from_both_backups(c: Node) -> None:
 def both_backups_are_restored_in_place(c: Node) -> None:
     for name, mark in zip(("plain.backup", "sealed.backup"), MARKS):
         c.api.delete("secret", mark)
-        incidents.expect_restart("control")
         subprocess.run([c.binary, "restore", os.path.join(c.data, name), "--in-place", "--yes", *c.options[:2],
                         "--kubeconfig", c.data + "/admin.kubeconfig"], check=True, stdout=subprocess.DEVNULL)
         retry(lambda: has_the_marks(c))
@@ -305,6 +312,28 @@ def its_backup_passphrase_now_outlasts_the_tpm(c: HostNode) -> None:
     the_secret_files_stay_sealed(c)
 
 
+def its_backups_are_compressed_and_those_under_the_nodes_keys_open(c: HostNode) -> None:
+    expect(all(Backup(Path(c.data, name).read_bytes()).compressed for name in ("plain.backup", "sealed.backup")), "not compressed")
+    for name, magic in zip(ENCRYPTED_BACKUPS, (b"KEELSEA1", b"KEELSEA2")):
+        [file] = Path(c.data, "node/store/backups").glob(f"{name}-*")
+        expect(file.read_bytes().startswith(magic), f"{file.name} has another format")
+        backup = Backup(fetch(c, f"{name}/content?plain=true"))
+        expect(backup.compressed and all(mark in str(list(backup.values)) for mark in MARKS), f"{name} lacks a Secret")
+
+
+def its_recovery_passphrase_opens_it_with_another_tpm(c: Node) -> None:
+    """Unpacked again, because this build may have rewritten the keys."""
+    the_pod_is_removed(c)
+    unpack(c)
+    shutil.rmtree(c.data + "/tpm-state")
+    Path(c.data, "keelson.yaml").write_text(CONFIG + RECOVERY)
+    configure(c, tpm=True)
+    c.start()
+    has_the_marks(c)
+    the_pod_starts_again_with_its_image_volume_and_log(c)
+    the_secret_files_stay_sealed(c)
+
+
 def the_pod_is_removed(c: HostNode) -> None:
     c.api.delete("pod", "kept")
     retry(lambda: expect(not os.listdir(c.data + "/node/pods"), "its directory is left"))
@@ -318,7 +347,9 @@ RELEASES: dict[str, list[Step]] = {
               a_tpm_protects_the_data_once_the_format_has_risen],
     "0.2.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read,
               backups_are_compressed_only_once_no_member_can_roll_back, no_process_keeps_the_disk_key_once_the_format_has_risen,
-              its_backup_passphrase_now_outlasts_the_tpm]}
+              its_backup_passphrase_now_outlasts_the_tpm],
+    "0.3.0": [the_secret_files_stay_sealed, the_stored_configuration_applies_without_a_trial, the_usage_history_is_read,
+              its_backups_are_compressed_and_those_under_the_nodes_keys_open, its_recovery_passphrase_opens_it_with_another_tpm]}
 
 
 def named(release: str, step: Step) -> tuple[str, Step]:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A store of an earlier version opens unchanged. Each stored-*.tar.xz is the data directory of a control plane (one that
-served Kubernetes 1.35, and release 0.2.0), with an object of each kind (those of kinds.json), a CustomResourceDefinition,
+served Kubernetes 1.35, and each release from 0.2.0 on), with an object of each kind (those of kinds.json), a CustomResourceDefinition,
 one of its objects and a policy; answers.json in it is what that version answered to GET for each. Its keys open nothing
 else. To pack another release:  KEELSON=ITS_PROGRAM stored_before_test.py --write VERSION"""
 
@@ -22,7 +22,7 @@ from pods import thing
 # Counted, signed or written by controllers while it runs.
 OURS = {"resourceVersion", "managedFields", "status", "generation"}
 ANSWERS = {}
-VERSIONS = ("1.35", "0.2.0")
+VERSIONS = ("1.35", "0.2.0", "0.3.0")
 # Their controllers remove them after a time.
 EXPIRING = ("/certificatesigningrequests/", "/podcertificaterequests/")
 
