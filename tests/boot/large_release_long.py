@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-# timeout: 3000
-"""A node that was installed from the last release, with its 34 MiB ESP, takes this build and then releases of the
+# timeout: 5400
+"""A node that was installed from release 0.2.0, with its 34 MiB ESP, takes 0.3.0, this build and then releases of the
 largest size in both slots. Then systemd-boot misses slot b, and both remedies are tried."""
 
 import re
@@ -15,7 +15,7 @@ import releases
 import steps
 from pc import MIB, run
 from pods import same, until
-from released_build import last_release_build
+from released_build import release_build
 
 XBOOTLDR, LINUX_DATA = "BC13C2FF-59E6-4262-A352-B275FD6F7172", "0FC63DAF-8483-4772-8E79-3D69D8477DE4"
 
@@ -42,19 +42,29 @@ def files(n: slots.Node, partition: str) -> str:
     return run("mdir", "-b", "-i", f"{n.disk.path}@@{n.disk.offset(partition)}", "::EFI/Linux")
 
 
-def last_release(n: slots.Node) -> None:
-    """the last release is not sent a large release, and accepts this build"""
+def archive_of(n: slots.Node, tree: Path, build: Path) -> tuple[Path, str]:
+    version = run(build / "initramfs/init", "version").split()[1]
+    run(tree / "image/mkrelease", build / "keelson.efi", build / "system", version, n.releases.key, n.dir / f"{version}.tar")
+    return n.dir / f"{version}.tar", version
+
+
+def each_release(n: slots.Node) -> None:
+    """0.2.0 is sent neither a large release nor this build, which it reaches through 0.3.0"""
     n.boot()
     same(n.disk.partitions()["KEELSON-ESP"]["size"] * 512, 34 * MIB)
-    large = n.releases.make_small(next(n.versions), edit=lambda m, _: m["kernel"].update(size=31 * MIB))
+    large = n.releases.make_small("0.3.1", edit=lambda m, _: m["kernel"].update(size=31 * MIB))
     assert re.search("nothing was uploaded.*first upgrade to a smaller", keelson(n, "upgrade", "start", large, status=1))
-    run(releases.TOP / "image/mkrelease", releases.BUILD / "keelson.efi", releases.BUILD / "system", releases.current(),
-        n.releases.key, n.dir / "build.tar")
-    install(n, n.dir / "build.tar", releases.current())
+    archive, version = archive_of(n, releases.TOP, releases.BUILD)
+    assert re.search("nothing was uploaded.*more than one minor version", keelson(n, "upgrade", "start", archive, status=1))
+    between = release_build("0.3.0").resolve()
+    install(n, *archive_of(n, between.parent, between))
+    install(n, archive, version)
 
 
 def both_slots(n: slots.Node) -> None:
     """releases of the largest size boot from slot a, where they are split, and from slot b"""
+    if n.status()["slots"][0].get("booted"):
+        install(n, *largest(n))
     install(n, *largest(n))
     assert "keelson-a.head" in files(n, "KEELSON-ESP") and "slot-a.tail" in files(n, "KEELSON-BOOT")
     install(n, *largest(n))
@@ -120,9 +130,10 @@ def trust(n: slots.Node) -> None:
 
 
 def main() -> int:
-    n = slots.Node("large-release", last_release_build())
+    release_build("0.3.0")  # while there is a network
+    n = slots.Node("large-release", release_build("0.2.0"))
     chosen = [globals()[word] for word in sys.argv[1:]] or [
-        last_release, both_slots, damaged_split_image, hidden_partition, visible_again, slots.clean_disk, large_esp, trust]
+        each_release, both_slots, damaged_split_image, hidden_partition, visible_again, slots.clean_disk, large_esp, trust]
     try:
         if all(steps.attempt(str(step.__doc__), step, n) for step in chosen):
             return 0

@@ -6,7 +6,7 @@ no container, and returns to the last release. Then all upgrade to this build. C
 
     [CONTROL=3] [SCALE=0.1] tests/boot/last_release_long.py      control plane nodes; the scale of tests/lib/full_cluster
 
-Emulated, three members of the last release lose their leader while they take scale 1, so last_release_full_long.sh has one.
+Emulated, three members of 0.2.0 lose their leader while they take scale 1, so last_release_full_long.sh has one.
 """
 
 import os
@@ -30,7 +30,7 @@ def fill(s: Scenario, database: Database, full: FullCluster) -> None:
     s.deploy()
     database.apply()
     database.scale()
-    full.load(s.cluster.api(), cluster.HOST, clients=1)  # emulated, the last release times out with more
+    full.load(s.cluster.api(), cluster.HOST, clients=1)  # emulated, 0.2.0 times out with more
 
 
 def check_data(s: Scenario, database: Database) -> None:

@@ -1,25 +1,30 @@
-"""Full builds of releases, from git, for long tests and benchmarks. RELEASE_BUILD and LAST_RELEASE_BUILD name existing ones."""
+"""Full builds of releases, from git, for long tests and benchmarks. The variables in RELEASES name existing ones."""
 
 import fcntl
 import os
 from pathlib import Path
 
 import cluster
+import incidents
 from pc import run
 
-RELEASE = "a5e3c93"
-LAST_RELEASE = "fffe9a7"
+RELEASES = {"0.1.0": ("a5e3c93", "RELEASE_BUILD"),
+            "0.2.0": ("fffe9a7", "RELEASE_0_2_0_BUILD"),
+            "0.3.0": ("c50ffa8", "LAST_RELEASE_BUILD")}
+RELEASE, *_, LAST_RELEASE = RELEASES
 
 
-def release_build(release: str = RELEASE, variable: str = "RELEASE_BUILD") -> Path:
+def release_build(release: str = RELEASE) -> Path:
+    incidents.allow_released_snapshot_exits()
+    commit, variable = RELEASES[release]
     if variable in os.environ:
         return Path(os.environ[variable])
-    tree = Path(cluster.BUILD, f"release-{release}").absolute()
+    tree = Path(cluster.BUILD, f"release-{commit}").absolute()
     with open(f"{tree}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (tree / "build/keelson.img").exists():
             tree.mkdir(exist_ok=True)
-            run("git", "-C", cluster.TOP, "archive", "-o", tree / "source.tar", release)
+            run("git", "-C", cluster.TOP, "archive", "-o", tree / "source.tar", commit)
             run("tar", "-C", tree, "-xf", tree / "source.tar")
             if os.spawnvpe(os.P_WAIT, "make", ["make", "-s", "-C", str(tree), f"-j{os.cpu_count()}", "image"],
                            {"PATH": os.environ["PATH"]}):
@@ -28,4 +33,4 @@ def release_build(release: str = RELEASE, variable: str = "RELEASE_BUILD") -> Pa
 
 
 def last_release_build() -> Path:
-    return release_build(LAST_RELEASE, "LAST_RELEASE_BUILD")
+    return release_build(LAST_RELEASE)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""Configuration trials of the worker node3, while it or the control plane runs the last release. Needs root."""
+"""Configuration trials of the worker node3, while it or the control plane runs the last release, or OLD_RELEASE.
+Needs root."""
 
 import os
 import sys
@@ -8,11 +9,12 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
-from pods import boot, inside, pod, wait_event, wait_ready  # noqa: E402
-from released_build import last_release_build  # noqa: E402
+from pods import boot, events, inside, pod, wait_event, wait_ready  # noqa: E402
+from released_build import LAST_RELEASE, release_build  # noqa: E402
 from waiting import until  # noqa: E402
 
-OLD, NEW = str(last_release_build() / "keelson"), os.environ["KEELSON"]
+OLD_RELEASE = os.environ.get("OLD_RELEASE", LAST_RELEASE)
+OLD, NEW = str(release_build(OLD_RELEASE) / "keelson"), os.environ["KEELSON"]
 
 
 def switch(h: hosts.Hosts, names: list[str], binary: str) -> None:
@@ -56,7 +58,7 @@ def old_node(h: hosts.Hosts) -> None:
 
 
 def old_leader_takes_over(h: hosts.Hosts) -> None:
-    """when an old leader takes over during a trial, the node judges its own pods"""
+    """when an old leader takes over during a trial, it judges the pods; under 0.2.0 the node does"""
     switch(h, ["node3"], NEW)
     wait_ready(h, "web")
     change(h, 51)
@@ -66,11 +68,15 @@ def old_leader_takes_over(h: hosts.Hosts) -> None:
     reaches(h, "Progressing", "Pod default/web is not ready")
     inside(h, "web", "rm /v/broken")
     reaches(h, "Applied")
-    wait_event(h, "node3", "WorkloadsNotChecked")
+    if OLD_RELEASE == "0.2.0":
+        wait_event(h, "node3", "WorkloadsNotChecked")
+    else:
+        until(lambda: annotations(h), lambda names: not names)
+        assert "WorkloadsNotChecked" not in events(h, "node3")
 
 
 def old_leader(h: hosts.Hosts) -> None:
-    """a new node confirms under an old leader, and the next new leader removes the outdated baseline"""
+    """a new node confirms under an old leader, and no baseline is left under the next new leader"""
     change(h, 52)
     reaches(h, "Applied")
     switch(h, h.controls, NEW)

@@ -11,7 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts  # noqa: E402
 from control import KEELSON  # noqa: E402
 from pods import apply, boot, get, inside, pod, same, until, wait_ready  # noqa: E402
-from released_build import last_release_build  # noqa: E402
+from released_build import release_build  # noqa: E402
 
 # A node's first process is a shell, which outlives each release as systemd does. $3 is the data directory.
 LAUNCHER = """#!/bin/bash
@@ -81,10 +81,10 @@ def upgrade_again(h: hosts.Hosts) -> None:
 
 
 def main() -> int:
-    os.environ["LAST_RELEASE_BUILD"] = str(last_release_build())
+    released = release_build("0.2.0")
     hosts.enter_namespace()
     h = hosts.Hosts(2, control=1)
-    for name, binary in ("old", f"{last_release_build()}/keelson"), ("new", KEELSON):
+    for name, binary in ("old", f"{released}/keelson"), ("new", KEELSON):
         pathlib.Path(h.dir, name).write_bytes(pathlib.Path(binary).read_bytes())
     pathlib.Path(h.dir, "launcher").write_text(LAUNCHER.format(dir=h.dir))
     for name in "old", "new", "launcher":
