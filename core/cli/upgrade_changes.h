@@ -1,5 +1,5 @@
-/* The changes of this release that can affect a cluster's objects, and how to find those. Each has
- * its row, with the remedy, in docs/operate/upgrade-steps.md. */
+/* The changes that can affect a cluster's objects, of the newest release that has any, and how to
+ * find those. Each has its row, with the remedy, in docs/operate/upgrade-steps.md. */
 #ifndef CLI_UPGRADE_CHANGES_H
 #define CLI_UPGRADE_CHANGES_H
 

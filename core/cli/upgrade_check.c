@@ -75,14 +75,18 @@ static int report(struct session *s, size_t max_names, struct err *err)
 }
 
 /* By minor version, so that development builds count as their release. */
-static int64_t compare_with_own(const char *version)
+static int64_t compare_releases(const char *a, const char *b)
 {
-    struct release_version own, other;
-    if (release_version_parse(STR(UPGRADE_CHANGES_RELEASE), &own, NULL) < 0 ||
-        release_version_parse(str_of(version), &other, NULL) < 0)
+    struct release_version x, y;
+    if (release_version_parse(str_of(a), &x, NULL) < 0 ||
+        release_version_parse(str_of(b), &y, NULL) < 0)
         return -1;
-    return other.major != own.major ? (int64_t)other.major - own.major
-                                    : (int64_t)other.minor - own.minor;
+    return x.major != y.major ? (int64_t)x.major - y.major : (int64_t)x.minor - y.minor;
+}
+
+static bool has_changes(const char *version)
+{
+    return compare_releases(version, UPGRADE_CHANGES_RELEASE) >= 0;
 }
 
 void upgrade_report_changes(struct session *s, const struct json *machines, const char *version)
@@ -90,14 +94,14 @@ void upgrade_report_changes(struct session *s, const struct json *machines, cons
     enum { NAMES_MAX = 5 };
     struct err err = {0};
     const struct json *older = json_first(machines);
-    while (older && compare_with_own(json_path_cstr(older, "status.version")) >= 0)
+    while (older && has_changes(json_path_cstr(older, "status.version")))
         older = older->next;
-    if (compare_with_own(version) > 0)
+    if (compare_releases(version, keelson_version) > 0)
         terminal_line(stdout,
                       "To find the objects that %s affects, run keelson upgrade check with the "
                       "program of that release.",
                       version);
-    if (older && compare_with_own(version) >= 0 && report(s, NAMES_MAX, &err) < 0)
+    if (older && has_changes(version) && report(s, NAMES_MAX, &err) < 0)
         terminal_line(stderr, "Warning: the search for affected objects is incomplete: %s",
                       err.text);
     fflush(stdout); /* before the question */

@@ -45,10 +45,12 @@ static void add_workloads(struct node_workloads *all, const struct json *node, s
         plan_event(all->plan, node, "Warning", "WorkloadsNotChecked", TRIAL_COMPONENT, message);
 }
 
+/* The first release whose leaders judge workloads, with its development builds. */
+static const struct release_version first_judging = {.minor = 3, .prerelease = "0"};
+
 struct leader_search {
     struct cache *machines, *members;
     const char *node; /* on trial */
-    struct release_version own;
     bool found, may_be_older;
 };
 
@@ -69,7 +71,7 @@ static bool check_leader(void *ctx, struct object *o)
         !cstr_eq(o->name, s->node) &&
         (!json_path_bool(status, "appliance", false) ||
          release_version_parse(json_path_str(status, "version"), &running, NULL) < 0 ||
-         release_version_compare(&running, &s->own) < 0);
+         release_version_compare(&running, &first_judging) < 0);
     return !s->may_be_older;
 }
 
@@ -78,8 +80,7 @@ static bool all_leaders_judge(struct ctl *ctl, const char *node)
 {
     struct leader_search s = {.node = node};
     if (cache_set_get(ctl->caches, API "nodemachines", &s.machines) < 0 ||
-        cache_set_get(ctl->caches, API "members", &s.members) < 0 || !cache_synced(s.members) ||
-        release_version_parse(str_of(keelson_version), &s.own, NULL) < 0)
+        cache_set_get(ctl->caches, API "members", &s.members) < 0 || !cache_synced(s.members))
         return false;
     cache_each(s.members, check_leader, &s);
     cache_each(s.machines, check_leader, &s);

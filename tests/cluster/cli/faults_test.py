@@ -246,7 +246,10 @@ def affected_objects_are_reported_before_the_confirmation(api: MockAPI) -> None:
         assert ("services/s4 -n shop\n  and 2 more" in output) == ("not checked: pods" in output) == reported, output
         assert "will reboot" in output and not api.changes(), output
     assert "services/s6" in api.run("upgrade", "check", status=1)
-    assert "the program of that release" in api.run("upgrade", "start", "registry.test/keelson:0.4.0", status=1)
+    major, minor = map(int, api.run("version").split()[1].split(".")[:2])
+    for target, unknown in (f"{major}.{minor}.9", False), (f"{major}.{minor + 1}.0", True):
+        output = api.run("upgrade", "start", f"registry.test/keelson:{target}", status=1)
+        assert ("the program of that release" in output) == unknown and "services/" not in output, output
 
 
 def a_bad_upgrade_changes_nothing(api: MockAPI) -> None:
