@@ -12,7 +12,9 @@ me=${0##*/}
 die() { echo "qemu/$me: $*" >&2; exit 1; }
 usage_error() { echo "qemu/$me: $* (see qemu/$me help)" >&2; exit 2; }
 keelson() { "$top/image/run-target" "$build/keelson" "$@"; }
-alive() { [ -s "$1" ] && kill -0 "$(cat "$1")" 2>/dev/null; }
+# A zombie without other threads does not count: a container's PID 1 may never reap it.
+running() { kill -0 "$1" 2>/dev/null && [ "$(grep -Ecs '^(State:.Z|Threads:.1$)' "/proc/$1/status")" != 2 ]; }
+alive() { [ -s "$1" ] && running "$(cat "$1")"; }
 
 # Prints kvm or tcg. /dev/kvm that opens proves nothing: on some hosts a guest hangs in it. So a
 # kernel without any root must get as far as missing it within seconds, in a guest like a node's.
@@ -93,6 +95,8 @@ start_node() {
     [ "$has_uefi" = 1 ] || append="keelson.disk=PARTUUID=$(esp_guid "$node/disk.img")"
     # Without a serial port console.log comes from a virtio console.
     [ "$has_serial" = 1 ] || append="$append console=hvc0"
+    # Linux panics if timer interrupts are late in its first moments, as on a busy host. Under KVM it skips that check.
+    [ "$accel:$node_arch" != tcg:amd64 ] || append="$append no_timer_check"
     append="$append ${APPEND:-}"
     set -- $(guest_like "$accel") -name "keelson-$2" -m "$MEMORY" \
         -drive "id=disk0,$(disk_of "$node"),format=raw,if=none,$drive,discard=unmap" -netdev "$net" $devices \
@@ -233,7 +237,10 @@ show_web_console() {
     echo "Get a login link with:  $build/keelson ui --kubeconfig $dir/kubeconfig"
 }
 
-kube() { kubectl --kubeconfig "$dir/kubeconfig" --request-timeout=5s "$@"; }
+# kube_at KUBECONFIG WORDS…: a request to a booting guest may be lost, so its timeout is short. For a
+# slow machine, it grows by a second with every 20 s of wait_until.
+kube_at() { kubectl --request-timeout=$((5 + ${took:-0} / 2000))s --kubeconfig "$@"; }
+kube() { kube_at "$dir/kubeconfig" "$@"; }
 
 # wait_until DIR SECONDS CONDITION WORDS…: until the condition holds, or says why not
 wait_until() {
@@ -249,7 +256,7 @@ wait_until() {
             alive "$dir/$name/pid" || explain "node $name is not running any more"
         done
         [ $took -lt $((limit * 100)) ] || explain "not Ready after $limit s: $(tail -n 1 "$dir/kubectl.err")"
-        sleep 1 # each try starts kubectl, and costs the booting guest a TLS handshake
+        sleep $((1 + took / 6000)) # each try starts kubectl, and costs the booting guest a TLS handshake
     done
 }
 
@@ -312,7 +319,7 @@ wait_for_socket() {
     tries=0
     until [ -S "$1" ]; do
         tries=$((tries + 1))
-        [ $tries -lt 100 ] || die "$1 is not served: $(tail -n 3 "$2")"
+        [ $tries -lt 1200 ] || die "$1 is not served: $(tail -n 3 "$2")"
         sleep 0.1
     done
 }
@@ -321,6 +328,6 @@ end_process() {
     alive "$1" || { rm -f "$1"; return 0; }
     pid=$(cat "$1")
     kill -KILL "$pid" 2>/dev/null || true
-    while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done
+    while running "$pid"; do sleep 0.05; done
     rm -f "$1"
 }

@@ -174,10 +174,10 @@ seen_by() {
 # heard of the node since then, for what was said of the node before it was off is still there
 node_ready() {
     for file in $(seen_by "$1"); do
-        state=$(kubectl --kubeconfig "$file" --request-timeout=5s get node "$1" --no-headers 2>"$dir/kubectl.err") || continue
+        state=$(kube_at "$file" get node "$1" --no-headers 2>"$dir/kubectl.err") || continue
         case $state in "$1 "*" Ready "*) ;; *) return 1 ;; esac
         [ -n "${2:-}" ] || return 0
-        heard=$(kubectl --kubeconfig "$file" --request-timeout=5s get lease "$1" -n kube-node-lease -o 'jsonpath={.spec.renewTime}' \
+        heard=$(kube_at "$file" get lease "$1" -n kube-node-lease -o 'jsonpath={.spec.renewTime}' \
             2>"$dir/kubectl.err") || continue
         [ "$(printf '%s\n' "$heard" "$2" | sort | head -n 1)" = "$2" ]
         return
@@ -185,6 +185,6 @@ node_ready() {
     return 1
 }
 
-api_ready() { kubectl --kubeconfig "$dir/$1/kubeconfig" --request-timeout=5s get --raw /readyz >/dev/null 2>"$dir/kubectl.err"; }
+api_ready() { kube_at "$dir/$1/kubeconfig" get --raw /readyz >/dev/null 2>"$dir/kubectl.err"; }
 
 virtual_ip_ready() { kube get --raw /readyz >/dev/null 2>"$dir/kubectl.err"; }

@@ -18,10 +18,11 @@ BUILD = pathlib.Path(os.environ.get("BUILD", TOP / "build")).absolute()
 
 TOUR, GUIDES, OPERATIONS = "tests/docs/tour_test.py", "tests/docs/guides_test.py", "tests/cluster/machine/operations_test.py"
 LOGS, RESCUE = "tests/cluster/machine/node_logs_test.py", "tests/cluster/machine/rescue_test.py"
-RESCUE_BOOT = "tests/boot/rescue_steps.py"
+RESCUE_BOOT, QEMU_GUIDES = "tests/boot/rescue_steps.py", "tests/docs/qemu_test.py"
 # A block's test is that of "PAGE#HEADING#INDEX", else of "PAGE#HEADING", else of "PAGE".
 RUN_BY = {
     "README.md": TOUR,
+    "README.md#Install on a machine": QEMU_GUIDES,
     "docs/install/air-gap.md": GUIDES,
     "docs/install/arm64.md": "tests/boot/mixed_architectures_long.py",
     "docs/install/download.md": "tests/boot/release_long.py",
@@ -35,13 +36,13 @@ RUN_BY = {
     "docs/install/setup-page.md": "tests/boot/installer_test.py",
     "docs/install/qemu.md": TOUR,
     "docs/networking/https.md": GUIDES,
-    "docs/networking/https.md#3. Send a request#1": TOUR,
+    "docs/networking/https.md#3. Send a request#1": QEMU_GUIDES,
     "docs/networking/pod-network.md": GUIDES,
     "docs/operate/access.md": "tests/cluster/access/credentials_test.py",
     "docs/operate/address-changes.md": "tests/cluster/node/addresses_test.py",
     "docs/operate/backup-restore.md": GUIDES,
-    "docs/operate/backup-restore.md#In QEMU": TOUR,
-    "docs/operate/backup-restore.md#Take a backup#1": TOUR,
+    "docs/operate/backup-restore.md#In QEMU": QEMU_GUIDES,
+    "docs/operate/backup-restore.md#Take a backup#1": QEMU_GUIDES,
     **{f"docs/operate/backup-restore.md#{h}": "tests/cluster/store/in_place_test.py" for h in ("Restore in place", "Without the API")},
     "docs/operate/backup-s3.md": "tests/cluster/store/backup_s3_test.py",
     "docs/operate/certificates.md": "tests/cluster/access/ca_rotation_test.py",
@@ -74,7 +75,7 @@ RUN_BY = {
     "docs/operate/rescue.md#Unlock the disk": "tests/cluster/machine/encryption_test.py",
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",
     "docs/operate/troubleshooting.md": OPERATIONS,
-    "docs/operate/troubleshooting.md#Read a node's log": TOUR,
+    "docs/operate/troubleshooting.md#Read a node's log": QEMU_GUIDES,
     "docs/security/audit.md": "tests/cluster/access/audit_delivery_test.py",
     "docs/security/encryption-at-rest.md": "tests/cluster/machine/stolen_disk_long.py",
     **{f"docs/security/encryption-at-rest.md#{h}": "tests/cluster/machine/encryption_test.py"
@@ -141,7 +142,8 @@ class Shell:
     """One reader's terminal. Variables and functions carry over from block to block, and a command that fails fails
     its block. The working directory looks like a built checkout, but what the commands write stays in it."""
 
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, seconds: int = 400) -> None:
+        self.seconds = seconds  # the time limit of a block
         self.dir = pathlib.Path(directory, "checkout")
         (self.dir / "build").mkdir(parents=True)
         for name in ("image", "qemu"):
@@ -163,13 +165,13 @@ class Shell:
         self.done.update(chosen)
         return output
 
-    def script(self, text: str, name: str = "test", seconds: int = 400) -> str:
+    def script(self, text: str, name: str = "test", seconds: int = 0) -> str:
         # Output goes to a file: a daemon that a command starts would hold a pipe open.
         with tempfile.NamedTemporaryFile("r") as state, tempfile.TemporaryFile("w+", errors="replace") as log:
             shell = subprocess.Popen(["bash", "-aeuo", "pipefail", "-c", f'{text}\nenv -0 >"$0"', state.name], cwd=self.dir,
                                      env=self.env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
             try:
-                shell.wait(seconds)
+                shell.wait(seconds or self.seconds)
             except subprocess.TimeoutExpired:
                 os.killpg(shell.pid, signal.SIGKILL)
                 shell.wait()

@@ -15,9 +15,11 @@ FULL_CPU = "max,cx16=off"  # QEMU 7.2 emulates CMPXCHG16B wrongly (docs/internal
 # Emulating these is slower than the code that does without them, or they make the guest load more modules.
 # glibc assumes SSSE3 where there is SSE4, and OpenSSL where there is SHA-NI, which QEMU emulates since 8.2.
 SLOW_FEATURES = "la57 erms svm smap mpx pku xsave avx avx2 ssse3 sse4.1 sse4.2 aes pclmulqdq sha-ni".split()
+CHEAP_CPU = FULL_CPU + "".join(f",{feature}=off" for feature in SLOW_FEATURES)
 KERNEL_ARGUMENTS = " ".join([
     "mitigations=off init_on_alloc=0 rodata=off hardened_usercopy=off",  # hardening that is not under test
     "norandmaps",  # QEMU translates a program or library again for each address that it runs at
+    "no_timer_check",  # on a busy host, late timer interrupts would cause a panic
     "noreplace-smp",  # each patched instruction flushes the TLB
     "initcall_blacklist=jent_mod_init,trace_eval_init",  # jitter entropy, and names of constants in trace events
     "modprobe.blacklist=i2c_i801,i2c_piix4,lpc_ich,ahci,ata_piix,ata_generic",  # unused devices on QEMU's boards
@@ -27,7 +29,7 @@ DECOMPRESSORS = {b"\x28\xb5\x2f\xfd": "zstd", b"\xfd7zX": "xz"}
 PVH_NOTE = struct.pack("<I4s", 18, b"Xen")  # XEN_ELFNOTE_PHYS32_ENTRY
 
 os.environ.setdefault("SMP", "1")  # with two, a guest panics now and then (the same page)
-os.environ.setdefault("TCG_CPU", FULL_CPU + "".join(f",{feature}=off" for feature in SLOW_FEATURES))
+os.environ.setdefault("TCG_CPU", CHEAP_CPU)
 os.environ.setdefault("APPEND", KERNEL_ARGUMENTS)
 
 
