@@ -112,8 +112,10 @@ class Control:
         shutil.rmtree(self.data, ignore_errors=True)
 
     def kubectl_environment(self):
-        """kubectl caches discovery by address, which another test's server may have had."""
-        return dict(os.environ, KUBECACHEDIR=os.path.join(self.data, "cache"))
+        """kubectl caches discovery by address, which another test's server may have had. The user's language and
+        preferences would change its output."""
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("KUBECTL_")}
+        return dict(inherited, LC_ALL="C", KUBERC="off", KUBECACHEDIR=os.path.join(self.data, "cache"))
 
     def k(self, *words, input=None, check=True, timeout=DEADLINE + 10):
         argv = ["kubectl", "--kubeconfig", os.path.join(self.data, "admin.kubeconfig"), *words]

@@ -18,6 +18,7 @@ BASE = f"/apis/{GROUP}"
 
 
 class Converter(Backend):
+    address = "127.0.0.1"
     mood = "good"
 
     @staticmethod
@@ -111,10 +112,10 @@ def defined(c):
     c.api.wait_condition("crd", f"crontabs.{GROUP}", "Established")
     bad = definition(plural="others", kind="Other")
     bad["spec"]["conversion"]["webhook"] = {"clientConfig": {"url": "http://x"}, "conversionReviewVersions": ["v9"]}
-    out = c.k("apply", "-f", "-", input=json.dumps(bad), check=False)
+    out = ask(c, "POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", bad, 422)["message"]
     expect("'https' is the only allowed URL scheme" in out and "must include at least one of v1, v1beta1" in out, out)
     bad["spec"]["conversion"] = {"strategy": "None", "webhook": {"clientConfig": {"url": "https://x"}, "conversionReviewVersions": ["v1"]}}
-    out = c.k("apply", "-f", "-", input=json.dumps(bad), check=False)
+    out = ask(c, "POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", bad, 422)["message"]
     expect("should not be set when strategy is not set to Webhook" in out, out)
 
 

@@ -7,6 +7,7 @@ import json
 import os
 import re
 import sys
+import time
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
@@ -108,6 +109,14 @@ def create(c, text, check=True, namespace="default"):
             raise
         return e.message
     return "created"
+
+
+def patch_error(c, *arguments, **options):
+    try:
+        c.api.patch(*arguments, **options)
+    except ApiError as e:
+        return e.message
+    return "patched"
 
 
 def established(c):
@@ -256,7 +265,7 @@ def refused(c):
     expect('metadata.name: Invalid value: "other.example.com": must be spec.names.plural+"."+spec.group' in out, out)
     out = create(c, definition("wrongs", "Wrong", one_version(), group="x.k8s.io"), check=False)
     expect('protected groups must have approval annotation "api-approved.kubernetes.io"' in out, out)
-    out = c.k("patch", "crd", "crontabs.stable.example.com", "--type=merge", "-p", '{"spec":{"scope":"Cluster"}}', check=False)
+    out = patch_error(c, "crd", "crontabs.stable.example.com", {"spec": {"scope": "Cluster"}})
     expect("spec.scope: Invalid value: \"Cluster\": field is immutable" in out, out)
 
 
@@ -267,7 +276,7 @@ def conflicting(c):
     conditions = {x["type"]: (x["status"], x["reason"], x["message"]) for x in d["status"]["conditions"]}
     expect(conditions["NamesAccepted"] == ("False", "KindConflict", '"First" is already in use'), conditions)
     expect(conditions["Established"] == ("False", "NotAccepted", "not all names are accepted"), conditions)
-    expect("NotFound" in c.k("get", "--raw", "/apis/example.com/v1/seconds", check=False), "not served")
+    expect(c.request("GET", "/apis/example.com/v1/seconds")[0] == 404, "not served")
     c.api.delete("crd", "firsts.example.com")
     c.api.wait_condition("crd", "seconds.example.com", "Established")
     c.api.delete("crd", "seconds.example.com")
@@ -295,7 +304,7 @@ def versions(c):
     expect([v["version"] for v in group["versions"]] == ["v1", "v2beta1"] and group["preferredVersion"]["version"] == "v1", group)
     c.api.patch("crd", "things.example.com", [{"op": "replace", "path": "/spec/versions/0/storage", "value": False}, {"op": "replace", "path": "/spec/versions/1/storage", "value": True}], type="json")
     expect(c.json("crd", "things.example.com")["status"]["storedVersions"] == ["v1", "v2beta1"], "stored versions")
-    out = c.k("patch", "crd", "things.example.com", "--type=json", "-p", '[{"op":"remove","path":"/spec/versions/0"}]', check=False)
+    out = patch_error(c, "crd", "things.example.com", [{"op": "remove", "path": "/spec/versions/0"}], type="json")
     expect('status.storedVersions[0]: Invalid value: "v1": missing from spec.versions' in out, out)
     c.api.delete("crd", "things.example.com", wait=False)
 
@@ -323,9 +332,14 @@ def watched(c):
 
 
 def deleted(c):
-    last = tab('{cronSpec: "* * * * *"}', "last")
-    create(c, last)
-    c.k("delete", f"--timeout={DEADLINE}s", "-f", "-", input=CRONTABS + "\n---\n" + last)  # the definition first: its object is still found
+    """For `kubectl delete -f` of a CRD and its objects, those stay until 5 s after its deletionTimestamp, which is rounded down."""
+    create(c, tab('{cronSpec: "* * * * *"}', "last"))
+    grace_end = int(time.time()) + 5
+    c.api.delete("crd", "crontabs.stable.example.com", wait=False)
+    status, _, body = c.request("DELETE", "/apis/stable.example.com/v1/namespaces/default/crontabs/last")
+    expect(status == 200 or (status == 404 and time.time() >= grace_end), body)
+    until(lambda: not c.api.find("crd", "crontabs.stable.example.com"))
+    expect(time.time() >= grace_end, "the other objects had no grace period")
     status, _, _ = c.request("GET", "/apis/stable.example.com/v1/namespaces/default/crontabs")
     expect(status == 404, status)
     create(c, CRONTABS)
@@ -369,7 +383,7 @@ def rules(c):
             ('{"once":"b"}', 'spec.once: Invalid value: "string": once is set once'),
             ('{"free":"b"}', 'spec: Invalid value: "object": free comes or stays away'),
             ('{"keyed":[{"k":"y","v":1},{"k":"x","v":2}]}', 'spec.keyed[1].v: Invalid value: "integer": v only grows')):
-        out = c.k("patch", "rules", "r", "--type=merge", "-p", '{"spec":' + change + "}", check=False)
+        out = patch_error(c, "rules", "r", {"spec": json.loads(change)})
         expect(message in out, out)
     c.api.patch("rules", "r", {"spec": {"keyed": [{"k": "y", "v": 1}, {"k": "x", "v": 4}]}})
 
@@ -377,7 +391,7 @@ def rules(c):
 def ratcheted(c):
     """What does not change may stay, even if the schema would not have it any more."""
     add = '[{"op":"add","path":"/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/once/pattern","value":"^z"}]'
-    c.k("patch", "crd", "rules.example.com", "--type=json", "-p", add)
+    c.api.patch("crd", "rules.example.com", json.loads(add), type="json")
     c.api.patch("rules", "r", {"spec": {"max": 9}})
     out = create(c, rule("{min: 1, max: 2, items: [], once: a}", "new"), check=False)
     expect("spec.once in body should match '^z'" in out, out)
@@ -423,7 +437,7 @@ def collected(c):
     create(c, f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: fruit, {owned('Tree', 'leaf', leaf)}}}\n")
     create(c, "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: stone}\n")
     c.api.delete("tree", "root")
-    c.k("wait", "--for=delete", f"--timeout={DEADLINE}s", "tree/leaf", "cm/fruit")
+    until(lambda: not c.api.find("tree", "leaf") and not c.api.find("cm", "fruit"))
     c.api.get("cm", "stone")
     c.api.create(thing("Namespace", "wood"))
     create(c, "apiVersion: example.com/v1\nkind: Tree\nmetadata: {name: oak, namespace: wood, finalizers: [example.com/hold]}\n", namespace="wood")

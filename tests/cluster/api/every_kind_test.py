@@ -4,7 +4,6 @@ four patches, status, tables, metadata, dry run, deletecollection. kinds.json ha
 resource without one is an error, so none is forgotten."""
 
 import base64
-import http.client
 import json
 import os
 import subprocess
@@ -12,7 +11,6 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import isolation
 from control import Control, expect, run
 from waiting import DEADLINE
 
@@ -68,6 +66,8 @@ class Kind:
         self.object.setdefault("metadata", {}).setdefault("name", "it")
         self.object["metadata"].setdefault("labels", {})["every"] = "kind"
         self.name = self.object["metadata"]["name"]
+        # A Service's labels are copied to its EndpointSlices, which outlive it for a moment.
+        self.selector = "labelSelector=every%3Dkind,!kubernetes.io/service-name"
 
     def ask(self, method, path, body=None, status=200, kind="application/json", accept="application/json"):
         got, _, out = self.c.request(method, path, None if body is None else json.dumps(body), content_type=kind, accept=accept)
@@ -99,15 +99,15 @@ class Kind:
 
     def list(self):
         for path in {self.here, self.all}:
-            got = self.ask("GET", path + "?labelSelector=every%3Dkind")
+            got = self.ask("GET", path + "?" + self.selector)
             expect(got["kind"] == self.r["kind"] + "List" and [o["metadata"]["name"] for o in got["items"]] == [self.name], got)
         got = self.ask("GET", self.here + f"?fieldSelector=metadata.name%3D{self.name}&limit=1")
         expect(len(got["items"]) == 1, got)
         self.ask("GET", self.here + "?fieldSelector=no.such%3Dx", status=400)
 
     def watch(self):
-        h = http.client.HTTPSConnection("127.0.0.1", self.c.port, context=self.c.tls(), timeout=DEADLINE)
-        h.request("GET", self.all + "?watch=1&labelSelector=every%3Dkind")
+        h = self.c.api.connect()
+        h.request("GET", self.all + "?watch=1&" + self.selector)
         first = json.loads(h.getresponse().readline())
         h.close()
         expect(first["type"] == "ADDED" and first["object"]["metadata"]["name"] == self.name, first)
@@ -164,7 +164,7 @@ class Kind:
         self.ask("GET", self.one())
         self.ask("DELETE", self.one(), {"preconditions": {"uid": "another"}}, 409)
         if "deletecollection" in self.r["verbs"]:
-            self.ask("DELETE", self.here + "?labelSelector=every%3Dkind")
+            self.ask("DELETE", self.here + "?" + self.selector)
         else:
             self.ask("DELETE", self.one())
         # Finalizers of its own may hold it a moment; ours to lift where no controller does.
@@ -200,6 +200,5 @@ def find(name):
 
 
 if __name__ == "__main__":
-    isolation.leave_network()  # the samples name addresses
     run(Control(), [("the control plane starts", Control.start), ("each resource has a sample", every_kind)]
         + [(name, through(find(name))) for name in SAMPLES if not sys.argv[1:] or name in sys.argv[1:]])

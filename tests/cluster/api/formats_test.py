@@ -3,9 +3,11 @@
 same bytes sent back), beside JSON and YAML."""
 
 import base64
+import contextlib
 import gzip
 import json
 import os
+import random
 import struct
 import sys
 import zlib
@@ -103,17 +105,26 @@ def lists(c):
     expect([one(one(i, 1), 1).decode() for i in items] == [f"list-{i:02}" for i in range(30)], "all of them, in order")
 
 
+def watch(c, path, accept, count=None):
+    """The content type and the first events; without a count, all until the watch ends."""
+    with contextlib.closing(c.api.connect()) as connection:
+        connection.request("GET", path, headers={"Accept": accept})
+        response, events = connection.getresponse(), []
+        expect(response.status == 200, f"{response.status} {response.headers}")
+        while len(events) != count and (head := response.read(4)):
+            size = struct.unpack(">I", head)[0]
+            frame = response.read(size)
+            expect(len(frame) == size, "whole frames")
+            events.append((one(frame, 1).decode(), opened(one(one(frame, 2), 1))))
+        return response.headers["content-type"], events
+
+
 def watches(c):
-    status, headers, body = c.request("GET", MAPS + "?watch=1&timeoutSeconds=1&labelSelector=x%3Dy&allowWatchBookmarks=true"
-                                      "&sendInitialEvents=true&resourceVersionMatch=NotOlderThan", accept=PROTOBUF)
-    expect(status == 200 and headers["content-type"] == PROTOBUF + ";stream=watch", f"{status} {headers}")
-    events = []
-    while body:
-        size = struct.unpack(">I", body[:4])[0]
-        frame, body = body[4:4 + size], body[4 + size:]
-        expect(len(frame) == size, "whole frames")
-        events.append((one(frame, 1).decode(), opened(one(one(frame, 2), 1))))
-    expect([e[0] for e in events[:31]] == ["ADDED"] * 30 + ["BOOKMARK"], [e[0] for e in events])
+    path = MAPS + "?watch=1&labelSelector=x%3Dy&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
+    watch(c, path + "&timeoutSeconds=1", PROTOBUF)  # it ends between two frames, however far it has come
+    content_type, events = watch(c, path, PROTOBUF, 31)
+    expect(content_type == PROTOBUF + ";stream=watch", content_type)
+    expect([e[0] for e in events] == ["ADDED"] * 30 + ["BOOKMARK"], [e[0] for e in events])
     expect(b"k8s.io/initial-events-end" in events[30][1][2], events[30])
 
 
@@ -136,8 +147,7 @@ def metadata_only(c):
     version, kind, message = opened(body)
     expect((status, version, kind) == (200, "meta.k8s.io/v1", "PartialObjectMetadataList"), f"{status} {version} {kind}")
     expect([one(one(v, 1), 1) for n, v in fields(message) if n == 2] == [b"tea"], message)
-    status, headers, body = c.request("GET", cups + "?watch=1&timeoutSeconds=1", accept=asked.format("PartialObjectMetadata"))
-    event = opened(one(one(body[4:4 + struct.unpack(">I", body[:4])[0]], 2), 1))
+    _, [(_, event)] = watch(c, cups + "?watch=1", asked.format("PartialObjectMetadata"), 1)
     expect(event[1] == "PartialObjectMetadata" and one(one(event[2], 1), 1) == b"tea", event)
     status, headers, body = c.request("GET", cups, accept=PROTOBUF)
     expect(status == 406, "custom resources themselves have no protobuf")
@@ -181,7 +191,7 @@ def compressed_watch_list(c: Control, content: bytes) -> None:
 
 def compressed(c):
     expect("content-encoding" not in c.request("GET", MAPS, accept_encoding="gzip")[1], "a small list goes as it is")
-    text = os.urandom(300_000).hex()
+    text = random.Random(1).randbytes(300_000).hex()
     c.k("create", "configmap", "large", "--from-file=a=/dev/stdin", input=text)
     for where in (MAPS, MAPS + "/large"):
         _, headers, body = c.request("GET", where, accept_encoding="br, gzip")
@@ -189,14 +199,14 @@ def compressed(c):
         _, headers, body = c.request("GET", where)
         expect("content-encoding" not in headers and "keelson" not in str(headers) and text.encode() in body, headers)
     compressed_watch_list(c, text.encode())
-    c.k("create", "secret", "generic", "large", "--from-file=a=/dev/stdin", input=text)
+    c.api.create(thing("Secret", "large", stringData={"a": text}))
     _, headers, body = c.request("GET", "/api/v1/secrets", accept_encoding="gzip")
     expect("content-encoding" not in headers and len(body) > len(text), headers)
-    dense = base64.b64encode(os.urandom(600_000))  # goes on in stored blocks
-    c.k("create", "configmap", "dense", "--from-file=a=/dev/stdin", input=dense.decode())
+    dense = base64.b64encode(random.Random(2).randbytes(600_000))  # goes on in stored blocks
+    c.api.create(thing("ConfigMap", "dense", data={"a": dense.decode()}))
     expect(dense in gzip.decompress(c.request("GET", MAPS + "/dense", accept_encoding="gzip")[2]), "data that hardly shrinks")
     for mark in ("first-mark", "second-mark"):  # in pieces, and never an item that has changed since
-        c.k("label", "--overwrite", "configmap", "large", f"mark={mark}")
+        c.api.patch("configmap", "large", {"metadata": {"labels": {"mark": mark}}})
         body = c.request("GET", MAPS, accept=PROTOBUF)[2]
         expect(text.encode() in body and mark.encode() in body, "the list in protobuf")
     expect(text in c.k("get", "configmaps", "-o", "json"), "kubectl asks for it, over HTTP/2")

@@ -15,6 +15,7 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[1] / "lib"))
 from api_client import Api, Object
 from control import Control, expect, run
+from waiting import until
 
 Results = dict[tuple[str, str, str], str]  # by case, verb and kind
 
@@ -144,6 +145,8 @@ def try_every_kind(api: Api, kinds: list[str]) -> Results:
             body = {**item, "metadata": {**item["metadata"], **fields}}
             results[case, "post:new?dry", plural] = send(api, "post", collection + "?dryRun=All", body, fields)
         name, fields = api.create(item)["metadata"]["name"], CASES["valid lists and maps"]
+        if plural == "resourcequotas":  # until then, admission rejects what it counts
+            until(lambda: api.get(plural, name)["status"]["used"])
         status, _, data = api.request("PATCH", f"{collection}/{name}/status?dryRun=All", json.dumps({"metadata": fields}),
                                       Content_Type="application/merge-patch+json")
         changed = [field for field, value in fields.items() if next(iter(value)) in json.loads(data)["metadata"].get(field, [])]

@@ -8,8 +8,8 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run  # noqa: E402
+from full_cluster import expect_refusal  # noqa: E402
 from pods import thing  # noqa: E402
-from waiting import until  # noqa: E402
 
 Object = dict[str, Any]
 GROUP = "admissionregistration.k8s.io/v1"
@@ -32,22 +32,22 @@ def json_patch(expression: str) -> Object:
     return {"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}
 
 
-def pod(c: Control, label: str, path: str) -> str:
-    """That field of a pod as it would be stored, or the refusal."""
-    return c.k("run", "p", "--image=app", f"--labels=policy={label}", "--dry-run=server", "-o", f"jsonpath={{{path}}}", check=False)
+def pod(label: str) -> Object:
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p", "namespace": "default", "labels": {"policy": label}},
+            "spec": {"containers": [{"name": "p", "image": "app"}]}}
 
 
-def soon(c: Control, label: str, path: str, wanted: str) -> None:
-    until(lambda: pod(c, label, path), lambda found: wanted in found)
+def admitted(c: Control, label: str) -> Object:
+    return c.api.create(pod(label), dryRun="All")
 
 
 def sidecar(c: Control) -> None:
     expression = 'Object{spec: Object.spec{containers: [Object.spec.containers{name: "proxy", image: "proxy:1"}]}}'
     c.api.apply(policy("mesh", {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": expression}}),
                 binding("mesh"))
-    soon(c, "mesh", '.spec.containers[?(@.name=="proxy")].imagePullPolicy', "IfNotPresent")
-    expect(sorted(pod(c, "mesh", ".spec.containers[*].name").split()) == ["p", "proxy"], "the pod's own container is gone")
-    expect(pod(c, "other", ".spec.containers[*].name") == "p", "a pod that does not match is changed")
+    for label, wanted in ("mesh", [("p", "Always"), ("proxy", "IfNotPresent")]), ("other", [("p", "Always")]):
+        containers = admitted(c, label)["spec"]["containers"]
+        expect(sorted((x["name"], x["imagePullPolicy"]) for x in containers) == wanted, f"{label}: {containers}")
 
 
 def parameters(c: Control) -> None:
@@ -56,17 +56,19 @@ def parameters(c: Control) -> None:
     c.api.apply(policy("site", patch, paramKind={"apiVersion": "v1", "kind": "ConfigMap"},
                        variables=[{"name": "site", "expression": "params.data.name"}]),
                 binding("site", paramRef={"name": "site", "namespace": "default", "parameterNotFoundAction": "Deny"}))
-    soon(c, "site", ".metadata.labels", '"example.com/site":"hall-7"')
+    labels = admitted(c, "site")["metadata"]["labels"]
+    expect(labels.get("example.com/site") == "hall-7", labels)
 
 
 def failures(c: Control) -> None:
     patch = json_patch('[JSONPatch{op: "add", path: "/metadata/labels/x", value: object.metadata.labels.absent}]')
     c.api.apply(policy("broken", patch), binding("broken"))
-    soon(c, "broken", ".status.phase", "no such key: absent")
+    expect_refusal(c.api, pod("broken"), "no such key: absent")
     c.api.apply(policy("broken", patch, failurePolicy="Ignore"))
-    soon(c, "broken", ".status.phase", "Pending")
-    said = c.k("apply", "-f", "-", input=json.dumps(policy("unreadable", json_patch("[JSONPatch{"))), check=False)
-    expect("spec.mutations[0].jsonPatch.expression" in said, said)
+    admitted(c, "broken")
+    status, _, body = c.request("POST", f"/apis/{GROUP}/mutatingadmissionpolicies", json.dumps(policy("unreadable", json_patch("[JSONPatch{"))),
+                                Content_Type="application/json")
+    expect(status == 422 and b"spec.mutations[0].jsonPatch.expression" in body, body)
 
 
 if __name__ == "__main__":

@@ -230,7 +230,7 @@ def best_effort(c):
 def selectors(c):
     s = Space(c, "selectors")
     for name in ("high", "low"):
-        c.k("create", "priorityclass", name, "--value=1000")
+        c.api.create(thing("PriorityClass", name, "scheduling.k8s.io/v1", value=1000))
     match = lambda scope, operator, *values: {"matchExpressions": [{"scopeName": scope, "operator": operator, **({"values": list(values)} if values else {})}]}
     s.quota("high", {"pods": "1"}, scopeSelector=match("PriorityClass", "In", "high"))
     s.quota("not-high", {"pods": "1"}, scopeSelector=match("PriorityClass", "NotIn", "high"))
@@ -299,9 +299,11 @@ def contended(c, connections=64, limit=40):
     context = c.tls()
     clients = [http.client.HTTPSConnection("127.0.0.1", c.port, context=context, timeout=DEADLINE) for _ in range(connections)]
     results, gate, lock = [], threading.Barrier(connections), threading.Lock()
+    for h in clients:  # the server waits only 10 s for a connection's first request
+        h.request("GET", "/version")
+        h.getresponse().read()
 
     def create(h, i):
-        h.connect()
         gate.wait()
         for k in range(3):
             h.request("POST", f"/api/v1/namespaces/{s.name}/configmaps", json.dumps({"metadata": {"name": f"m-{i}-{k}"}}), {"Content-Type": "application/json"})
@@ -360,16 +362,16 @@ def surfaced(c):
     cluster.retry(lambda: expect("exceeded quota" in failures()[0]["message"] and failures()[0]["lastUpdateTime"], "the deployment too"))
     s.send("PATCH", "deployments/d", {"spec": {"replicas": 2}}, "apis/apps/v1", Content_Type="application/merge-patch+json")
     cluster.retry(lambda: expect(not failures(), "and no longer"))
-    s.delete("deployments/d", "apis/apps/v1")
+    c.api.delete("deployment", "d", namespace=s.name, propagationPolicy="Foreground")  # or its ReplicaSet replaces the pods
     cluster.retry(lambda: (s.send("DELETE", "pods?gracePeriodSeconds=0"), expect(s.used("condition-test") == {"pods": "0"}, "all are gone")))
     for path, group, selector in (("replicationcontrollers", "api/v1", {"name": "x"}), ("replicasets", "apis/apps/v1", {"matchLabels": {"name": "x"}})):
         s.create(path, {"metadata": {"name": "condition-test"}, "spec": {"replicas": 3, "selector": selector, "template": template}}, group)
         status = lambda: s.send("GET", f"{path}/condition-test", group=group)[1]["status"]
-        cluster.retry(lambda: expect(len(status()["conditions"]) == 1, f"{status()}"))
-        condition = status()["conditions"][0]
+        condition, = until(lambda: status()["conditions"])
         expect(condition["type"] == "ReplicaFailure" and condition["status"] == "True" and condition["reason"] == "FailedCreate"
                and "is forbidden: exceeded quota: condition-test, requested: pods=1, used: pods=2, limited: pods=2" in condition["message"], f"{condition}")
-        cluster.retry(lambda: expect("Error creating: pods" in c.k("events", "-n", s.name, "--types=Warning"), "an event"))
+        until(lambda: c.api.list("events", s.name, fieldSelector="type=Warning,involvedObject.name=condition-test"),
+              lambda events: any("Error creating: pods" in e["message"] for e in events))
         s.send("PATCH", f"{path}/condition-test", {"spec": {"replicas": 2}}, group, Content_Type="application/merge-patch+json")
         cluster.retry(lambda: expect(not status().get("conditions") and status()["replicas"] == 2, f"{status()}"))
         s.delete(f"{path}/condition-test", group)

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """A tour of kubectl: every verb that needs no running container, each with what upstream prints for it. Lines
 of tour.txt are a command and what its output must match: `=` exactly, `~` a regular expression somewhere, `!`
-the same for a command that must fail. Text between <<< and >>> is the command's standard input."""
+the same for a command that must fail. Text between <<< and >>> is the command's standard input. {age}
+matches any age."""
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 
@@ -30,15 +32,23 @@ def parse(text):
                 body.append(inner)
             steps[-1][1] = "\n".join(body) + "\n"
         elif line[:1] in ("=", "~", "!"):
-            steps[-1][2].append((line[0], line[2:]))
+            steps[-1][2].append((line[0], line[2:].replace("{age}", r"(\d+[hms])+")))
         elif line.strip() and not line.startswith("#"):
             raise ValueError(line)
     return steps
 
 
+def start(c):
+    """The commands get a PATH without the user's kubectl plugins."""
+    os.mkdir(os.path.join(c.data, "path"))
+    for program in "sh", "kubectl", "diff", "true":
+        os.symlink(os.path.abspath(shutil.which(program)), os.path.join(c.data, "path", program))
+    c.start()
+
+
 def check(c, command, given, expected):
-    argv = ["sh", "-c", f'kubectl() {{ command kubectl --kubeconfig "$KUBECONFIG" "$@"; }}; kubectl {command}']
-    env = dict(c.kubectl_environment(), KUBECONFIG=os.path.join(c.data, "admin.kubeconfig"), KUBE_EDITOR="true")
+    argv = ["sh", "-c", f'exec kubectl --kubeconfig "$KUBECONFIG" {command}']
+    env = dict(c.kubectl_environment(), KUBECONFIG=os.path.join(c.data, "admin.kubeconfig"), KUBE_EDITOR="true", PATH=os.path.join(c.data, "path"))
     stdin = {"input": given} if given is not None else {"stdin": subprocess.DEVNULL}
     r = subprocess.run(argv, capture_output=True, text=True, timeout=DEADLINE, env=env, **stdin)
     out = (r.stdout + r.stderr).rstrip("\n")
@@ -59,7 +69,7 @@ def step(command, given, expected):
             check(c, command, given, expected)
         except AssertionError:
             # Controllers take a moment: what only reads is asked again.
-            if command.split()[0] not in ("get", "describe", "rollout", "wait"):
+            if not command.startswith(("get", "describe", "events", "rollout history", "rollout status", "wait")):
                 raise
             cluster.retry(lambda: check(c, command, given, expected))
     return ("kubectl " + command.replace("\n", " ")[:110], fn)
@@ -67,4 +77,4 @@ def step(command, given, expected):
 
 with open(os.path.join(HERE, "tour.txt")) as f:
     tour = parse(f.read())
-run(Control(), [("the control plane starts", lambda c: c.start())] + [step(*s) for s in tour])
+run(Control(), [("the control plane starts", start)] + [step(*s) for s in tour])
