@@ -34,7 +34,7 @@ from waiting import DEADLINE, retry, until
 BACKUPS = "/apis/machine.keelson.dev/v1alpha1/backups"
 CONFIG = "name: released\nbackup: {passphrase: a passphrase for tests}\n"
 RECOVERY = "encryption: {recovery_passphrase: another passphrase for tests}\n"
-ENCRYPTED_BACKUPS: dict[str, Any] = {"under-disk-key": {"plain": True}, "at-rest": {"plain": True, "encryptAtRest": True}}
+ENCRYPTED_BACKUPS = {"under-disk-key": {"plain": True}, "at-rest": {"plain": True, "encryptAtRest": True}}
 MARKS = ("in-snapshot", "in-log")
 MAX_PODS = 77
 # The image holds one text; the program is the host's.
@@ -129,8 +129,8 @@ def write(c: HostNode) -> None:
     c.k("create", "-f", "-", input=POD)
     says(c, "word\n")
     c.k("create", "secret", "generic", MARKS[1], "--from-literal=word=" + MARKS[1])
-    for name, spec in {"stored": {}, **ENCRYPTED_BACKUPS}.items():
-        create(c, "Backup", name, spec=spec)
+    for name in "stored", *ENCRYPTED_BACKUPS:
+        create(c, "Backup", name, spec=ENCRYPTED_BACKUPS.get(name, {}))
         c.k("wait", f"backups/{name}", "--for=jsonpath={.status.phase}=Ready", f"--timeout={DEADLINE}s")
     Path(c.data, "plain.backup").write_bytes(fetch(c, "now/content?plain=true"))
     Path(c.data, "sealed.backup").write_bytes(fetch(c, "stored/content"))
