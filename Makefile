@@ -309,10 +309,11 @@ archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/%.a,$(call drivers_of,$(call folder_of,$(1)))),$(below_asan))
 prog = $(patsubst tests/%.c,$(BUILD)/asan/tests/%,$(1))
 obj = $(patsubst %.c,$(BUILD)/asan/obj/%.o,$(1))
+SEEDED := $(shell grep -o '__wrap_[A-Za-z_]*' tests/lib/seeded_random.c | sed 's/__wrap_/-Wl,--wrap=/')
 # program SOURCE ARCHIVES
 define program
-$(call prog,$(1)): $(call obj,$(1)) $(2)
-	@mkdir -p $$(@D) && $$(call LINK_asan,$$^)
+$(call prog,$(1)): $(call obj,$(1) tests/lib/seeded_random.c) $(2)
+	@mkdir -p $$(@D) && $$(call LINK_asan,$$^) $$(SEEDED)
 endef
 $(foreach t,$(UNIT),$(eval $(call program,$(t),$(call obj,$(filter tests/unit/$(call folder_of,$(t))/%,$(UNIT_LIB))) \
     $(call archives_of,$(t)))))

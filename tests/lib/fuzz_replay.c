@@ -38,19 +38,19 @@ static int replay_file(const char *path)
 
 static int replay(const char *path)
 {
-    DIR *dir = opendir(path);
-    if (!dir)
+    struct dirent **entries;
+    const int count = scandir(path, &entries, NULL, alphasort); /* the same order on every machine */
+    if (count < 0)
         return replay_file(path);
     int failures = 0;
-    struct dirent *entry;
-    while ((entry = readdir(dir))) {
+    for (int i = 0; i < count; i++) {
         char name[4096];
-        if (entry->d_name[0] == '.')
-            continue;
-        snprintf(name, sizeof(name), "%s/%s", path, entry->d_name);
-        failures += replay(name);
+        snprintf(name, sizeof(name), "%s/%s", path, entries[i]->d_name);
+        if (entries[i]->d_name[0] != '.')
+            failures += replay(name);
+        free(entries[i]);
     }
-    closedir(dir);
+    free(entries);
     return failures;
 }
 
