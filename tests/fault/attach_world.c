@@ -2,23 +2,10 @@
 #include "attach_world.h"
 
 #include <stdlib.h>
-#include <time.h>
+
+#include "../unit/store/sim_node.c"
 
 struct world world;
-
-/* ---- the clock ---- */
-
-static int64_t clock_ms;
-
-static int simulated_clock(clockid_t id, struct timespec *t)
-{
-    (void)id;
-    *t = (struct timespec){1800000000 + clock_ms / 1000, clock_ms % 1000 * 1000000};
-    return 0;
-}
-
-#define clock_gettime simulated_clock
-#include "../unit/store/sim_node.c"
 
 /* ---- the transport ---- */
 
@@ -186,7 +173,7 @@ void world_begin(uint64_t seed)
     static const struct client_transport_ops transport = {.send = send_call, .cancel = cancel_call};
     static const char *const no_groups[] = {NULL};
     void *fixture;
-    clock_ms = 0;
+    sim_clock = (struct sim_clock){.manual = true};
     fixture_setup_boot(&fixture);
     world = (struct world){.api = fixture};
     prng_init(&world.prng, seed);
@@ -216,7 +203,7 @@ void world_end(void)
 void world_tick(int64_t ms)
 {
     arena_clear(&world.api->arena);
-    clock_ms += ms;
+    sim_clock.passed_ns += ms * 1000000LL;
     world.ticks++;
     fixture_turn(world.api, 2);
     pump();

@@ -20,6 +20,8 @@
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
 #include "tests/fault/two_nodes.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
 enum { OTHER_PORT = PORT + 1, CLOSED_PORT, PORTS = 3, DIED = 9, RESEND_MS = 250 };
 /* States are bits. AS_CHANGE: given as the difference from the state without OTHER. */
@@ -212,7 +214,7 @@ static bool reaches(int to, struct net_addr at)
     struct pollfd open[] = {{ears[to][0], POLLIN, 0}, {ears[to][1], POLLIN, 0}};
     uint8_t got;
     word++;
-    for (int waited_ms = 0; waited_ms < PATIENCE_S * 1000; waited_ms += RESEND_MS) {
+    for (int waited_ms = 0; waited_ms < TEST_DEADLINE_MS; waited_ms += RESEND_MS) {
         say(POD + !to, 0, at, (char)word);
         while (poll(open, 2, RESEND_MS) > 0)
             if (read(open[!open[0].revents].fd, &got, 1) == 1 && got == word)
@@ -349,10 +351,8 @@ int main(int argc, char **argv)
     static const char *const anywhere[] = {"pods", "nftables", "policies", "vxlan"};
     bool good = true;
     setvbuf(stdout, NULL, _IOLBF, 0);
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
+    if (argc == 1 && needs_skip("deaths_test", NEED_POD_NETWORK | NEED_IPV6 | NEED_VXLAN))
         return 0;
-    }
     for (size_t i = 0; argc == 1 && i < sizeof anywhere / sizeof anywhere[0]; i++)
         good &= sweep_subject(anywhere[i], 1);
     for (int i = 2; i < argc; i++)

@@ -18,8 +18,6 @@
 #include "tests/unit/store/sim_disk.c"
 #include "wire/dns.h"
 
-enum { PATIENCE_MS = 20000 };
-
 struct plane {
     struct world *world;
     struct store_options options;
@@ -79,7 +77,7 @@ static void close_poll(void *ctx)
 
 #define UNTIL(w, truth)                                                                          \
     do {                                                                                         \
-        int64_t end_ns = (w)->real.ops->monotonic_ns((w)->real.ctx) + PATIENCE_MS * 1000000ll;   \
+        int64_t end_ns = (w)->real.ops->monotonic_ns((w)->real.ctx) + TEST_DEADLINE_MS * 1000000ll; \
         while (!(truth) && (w)->real.ops->monotonic_ns((w)->real.ctx) < end_ns)                  \
             assert_int_equal(loop_turn((w)->loop, 5), 0);                                        \
         assert_true(truth);                                                                      \

@@ -17,6 +17,7 @@
 #include "drivers/netif/tunnel.h"
 #include "kernel-glue/netlink/conntrack.h"
 #include "tests/fault/two_nodes.h"
+#include "tests/lib/needs.h"
 
 static int setup(void **state)
 {
@@ -201,9 +202,7 @@ int main(void)
         cmocka_unit_test(a_pod_sends_no_packets_of_a_tunnel_to_any_node),
         cmocka_unit_test(neither_a_neighbour_nor_a_tunnel_leads_to_loopback_or_past_the_pods),
     };
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
+    if (needs_skip("network_test", NEED_POD_NETWORK | NEED_IPV6 | NEED_VXLAN))
         return 0;
-    }
     return cmocka_run_group_tests(tests, setup, NULL);
 }

@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "base/prng.h"
-#include "drivers/loop/epoll.h"
 #include "port/disk_dir.h"
 #include "store/store.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 enum { KEYS = 64, IN_FLIGHT = 32 };
 
@@ -63,7 +63,7 @@ static struct store *open_store(int dir, struct loop **ret_loop)
         .min_free_bytes = 1024 * 1024,
         .seed = 7,
     };
-    if (poll_epoll_open(&poll) || loop_new(poll, &o.loop) || disk_dir_open(dir, &o.disk)) {
+    if (steady_poll_open(&poll) || loop_new(poll, &o.loop) || disk_dir_open(dir, &o.disk)) {
         fprintf(stderr, "not ok: no loop or disk\n");
         exit(1);
     }

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/rules.h"
+#include "tests/lib/waiting.h"
 
 static const struct net_prefix cluster[] = {{{4, {10, 244}, 0, 0}, 16}, {{6, {0xfd}, 0, 0}, 56}};
 static int spaces[SPACES];
@@ -117,7 +118,7 @@ void nodes_make(void)
 
 int socket_in(int space, int domain, int type, int protocol)
 {
-    const struct timeval limit = {PATIENCE_S, 0};
+    const struct timeval limit = {TEST_DEADLINE_S, 0};
     enter(space);
     int fd = socket(domain, type, protocol);
     ASSERT(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) == 0);

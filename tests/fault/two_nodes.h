@@ -8,7 +8,7 @@
 
 #define IP "/usr/bin/ip" /* busybox's shell would take its own */
 enum space { NODE, PEER, POD, PEERS_POD, NEW_POD, SPACES };
-enum { PORT = 7000, UDP_PORT = 8285, PATIENCE_S = 60 };
+enum { PORT = 7000, UDP_PORT = 8285 };
 
 /* New ones at each call, with direct routes and no service. */
 void nodes_make(void);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tests/lib/waiting.h"
 
 enum { CPU_LIMIT_S = 15 };
 
@@ -27,11 +28,11 @@ static void on_cpu_limit(int number)
     abort();
 }
 
-static void limit_child(void)
+static void limit_child(rlim_t cpu_s)
 {
     ASSERT(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0);
     ASSERT(signal(SIGXCPU, on_cpu_limit) != SIG_ERR);
-    ASSERT(setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_LIMIT_S, 2 * CPU_LIMIT_S}) == 0);
+    ASSERT(setrlimit(RLIMIT_CPU, &(struct rlimit){cpu_s, 2 * cpu_s}) == 0);
 }
 
 bool child_run(void (*run)(struct str input), struct str input)
@@ -46,7 +47,7 @@ bool child_run(void (*run)(struct str input), struct str input)
     const pid_t pid = fork();
     ASSERT(pid >= 0);
     if (pid == 0) {
-        limit_child();
+        limit_child(size ? CPU_LIMIT_S : TEST_DEADLINE_S); /* a replay may be on a slow machine */
         run(input);
         if (!size)
             exit(0);

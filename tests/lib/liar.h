@@ -107,7 +107,6 @@ static inline void liar_start(struct liar *l)
     if (l->pid == 0) {
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         signal(SIGPIPE, SIG_IGN);
-        alarm(60);
         liar_serve(l);
     }
 }

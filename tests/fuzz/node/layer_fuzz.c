@@ -28,6 +28,7 @@
 #include "drivers/image/unpack.h"
 #include "port/volume_archive.h"
 #include "tests/fuzz/child.h"
+#include "tests/lib/needs.h"
 #include "tests/lib/tar_make.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -201,6 +202,8 @@ static void run_confined(struct str input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char top[] = "/var/tmp/layer-fuzz-XXXXXX"; /* tmpfs may lack user attributes */
+    if (needs_skip("layer_fuzz", NEED_CHROOT | NEED_CHOWN))
+        exit(0);
     ASSERT(mkdtemp(top));
     top_fd = open(top, O_RDONLY | O_DIRECTORY);
     const bool passed = child_run(run_confined, str_make(data, size));

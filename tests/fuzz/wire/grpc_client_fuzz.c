@@ -8,9 +8,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "wire/http/grpc_client.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -106,7 +106,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct grpc_client *client;
     struct loop *l;
     struct poll poll;
-    if (size == 0 || poll_epoll_open(&poll) < 0 || loop_new(poll, &l) < 0)
+    if (size == 0 || steady_poll_open(&poll) < 0 || loop_new(poll, &l) < 0)
         return 0;
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair) < 0)
         abort();

@@ -8,9 +8,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
 #include "wire/http/http2.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -97,7 +97,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct http2 *h;
     int listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0), pair[2];
 
-    if (size == 0 || poll_epoll_open(&poll) < 0 || loop_new(poll, &l) < 0)
+    if (size == 0 || steady_poll_open(&poll) < 0 || loop_new(poll, &l) < 0)
         return 0;
     struct http_server_options so = {.loop = l,
                                      .net = net_socket(),

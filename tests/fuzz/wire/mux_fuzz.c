@@ -5,8 +5,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "drivers/loop/epoll.h"
 #include "drivers/net/socket/socket.h"
+#include "tests/unit/drivers/steady_poll.h"
 #include "wire/mux.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -46,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct conn *carrier;
     struct poll poll;
     int fd;
-    if (!size || poll_epoll_open(&poll) < 0 || loop_new(poll, &o.loop) < 0)
+    if (!size || steady_poll_open(&poll) < 0 || loop_new(poll, &o.loop) < 0)
         return 0;
     ops.connect = connect_pair;
     o.target.family = data[0] & 1 ? 4 : 0;

@@ -12,8 +12,8 @@
 
 #include "backup/backup_dir.h"
 #include "base/mem.h"
-#include "drivers/loop/epoll.h"
 #include "port/disk_dir.h"
+#include "tests/unit/drivers/steady_poll.h"
 
 enum { MIB = 1024 * 1024, VALUE = 100 * 1000, VALUES = 50, TIME_S = 1766021400 /* 2025-12-18T01:30:00Z */ };
 
@@ -128,7 +128,7 @@ static void stored(void *ctx, const struct store_result *r)
 
 static void turn_until(struct world *w, int answers)
 {
-    for (int i = 0; i < 12000 && w->answers < answers; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && w->answers < answers; i++)
         assert_int_equal(loop_turn(w->loop, 10), 0);
     assert_int_equal(w->answers, answers);
     w->answers = 0;
@@ -146,7 +146,7 @@ static int setup(void **state)
         snprintf(path, sizeof path, "%s/%s", w->dir, i ? "backups" : "store");
         assert_int_equal(mkdir(path, 0700), 0);
     }
-    assert_int_equal(poll_epoll_open(&poll), 0);
+    assert_int_equal(steady_poll_open(&poll), 0);
     assert_int_equal(loop_new(poll, &w->loop), 0);
     struct store_options o = {.disk = disk_of(w, "store"), .loop = w->loop, .seed = 1, .min_free_bytes = 1};
     assert_int_equal(store_open(&o, &w->store, &w->err), 0);

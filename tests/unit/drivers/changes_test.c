@@ -18,8 +18,10 @@
 
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
-enum { MANY = 3000, PORT = 8080, WAIT_S = 20, KILLED = 9 };
+enum { MANY = 3000, PORT = 8080, KILLED = 9 };
 enum network { SERVICES = 1, BACKENDS, CLIENTS };
 
 static uint8_t family;
@@ -71,7 +73,7 @@ static int number_from(const char *command)
 static int setup(void **state)
 {
     const struct sockaddr_in6 any = {.sin6_family = AF_INET6, .sin6_port = htons(PORT)};
-    const struct timeval limit = {WAIT_S, 0};
+    const struct timeval limit = {TEST_DEADLINE_S, 0};
     const int yes = 1;
     (void)state;
     assert_int_equal(unshare(CLONE_NEWNET), 0);
@@ -332,10 +334,8 @@ int main(void)
         T(after_a_death_at_any_step_services_and_policies_hold_and_converge),
     };
     int failed = 0;
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
+    if (needs_skip("changes_test", NEED_POD_NETWORK | NEED_IPV6 | NEED_LARGE_NETLINK))
         return 0;
-    }
     for (family = 4; family <= 6; family += 2)
         failed += cmocka_run_group_tests_name(family == 4 ? "IPv4" : "IPv6", tests, NULL, NULL);
     return failed;

@@ -18,6 +18,7 @@
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/uevent.h"
 #include "port/file.h"
+#include "tests/lib/needs.h"
 
 #define RECORD "/run/udev/data/b8:0"
 
@@ -57,7 +58,7 @@ static int enter_root(void **state)
     const gid_t gid = getegid();
     (void)state;
     snprintf(map, sizeof map, "0 %u 1", geteuid());
-    if (geteuid() != 0) {
+    if (needs_unmet(NEED_CHROOT)) {
         assert_int_equal(unshare(CLONE_NEWUSER), 0);
         assert_int_equal(file_put("/proc/self/uid_map", map, NULL), 0);
         snprintf(map, sizeof map, "0 %u 1", gid);
@@ -132,6 +133,8 @@ static void only_a_write_to_a_disk_is_noticed(void **state)
 
 int main(void)
 {
+    if (needs_unmet(NEED_CHROOT) && needs_skip("device_links_test", NEED_USER_NAMESPACE))
+        return 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_blank_disk_is_recorded_as_empty),
         cmocka_unit_test(only_a_write_to_a_disk_is_noticed),

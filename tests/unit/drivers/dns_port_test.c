@@ -15,6 +15,8 @@
 #include "drivers/rules/dns_port.h"
 #include "drivers/rules/rules.h"
 #include "port/dns_socket.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
 static const struct net_addr dns = {.family = 4, .ip = {192, 0, 2, 10}};
 static const struct net_prefix pods = {{.family = 4, .ip = {198, 51, 100}}, 24};
@@ -28,7 +30,7 @@ static struct sockaddr_in at(uint16_t port)
 
 static int open_socket(int type, uint16_t port)
 {
-    const struct timeval limit = {.tv_sec = 20};
+    const struct timeval limit = {.tv_sec = TEST_DEADLINE_S};
     const struct sockaddr_in own = at(port);
     const int fd = socket(AF_INET, type, 0);
     assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit), 0);
@@ -93,12 +95,11 @@ static void the_port_is_mapped_in_a_user_namespace(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_flow_survives_an_upgrade_and_a_rollback),
-        cmocka_unit_test(the_port_is_mapped_in_a_user_namespace)};
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
+    if (needs_skip("dns_port_test", NEED_POD_NETWORK))
         return 0;
-    }
+    const struct CMUnitTest tests[] = {
+        NEEDING(NEED_PACKET_REWRITING,
+                cmocka_unit_test(one_flow_survives_an_upgrade_and_a_rollback)),
+        NEEDING(NEED_USER_NAMESPACE, cmocka_unit_test(the_port_is_mapped_in_a_user_namespace))};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

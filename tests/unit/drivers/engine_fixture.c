@@ -12,13 +12,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "drivers/loop/epoll.h"
 #include "drivers/runtime/engine.h"
 #include "kernel-glue/abi/path.h"
 #include "oci/spec.h"
 #include "own_cgroup.h"
-
-enum { WAIT_MS = 120000 };
+#include "steady_poll.h"
 
 static int layers(void *self, const char *image_id, struct buf *out, struct err *err)
 {
@@ -67,7 +65,7 @@ static void open_engine(struct fixture *f)
 {
     struct poll poll;
     struct err err = {0};
-    assert_int_equal(poll_epoll_open(&poll), 0);
+    assert_int_equal(steady_poll_open(&poll), 0);
     assert_int_equal(loop_new(poll, &f->loop), 0);
     struct engine_options o = {.loop = f->loop, .data_dir = f->data, .run_dir = f->run, .decode = oci_spec_decode,
                                .decode_resources = oci_resources_decode, .images = &images, .images_self = f};
@@ -176,11 +174,11 @@ void fixture_close(struct fixture *f)
 
 void fixture_wait(struct fixture *f, const bool *until)
 {
-    int64_t end = loop_now_ms(f->loop) + WAIT_MS;
+    int64_t end = loop_now_ms(f->loop) + TEST_DEADLINE_MS;
     while (!*until && loop_now_ms(f->loop) < end)
         assert_int_equal(loop_turn(f->loop, 100), 0);
     if (!*until)
-        fail_msg("nothing happened within %d ms", WAIT_MS);
+        fail_msg("nothing happened within %d ms", TEST_DEADLINE_MS);
 }
 
 void fixture_done(void *ctx, const struct runtime_result *r)

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "engine_fixture.h"
+#include "tests/lib/needs.h"
 
 static int setup(void **state)
 {
@@ -269,13 +270,13 @@ static void programs_of_32_bits_run(void **state)
     int fd = open(path, O_WRONLY | O_CREAT, 0755);
     assert_int_equal(write(fd, program, sizeof program), (ssize_t)sizeof program);
     close(fd);
-    if (system(path) != 0) /* this machine's kernel has no such programs */
-        skip();
     expect(f, 'a', ROOT, "", "", "small", "32\n");
 }
 
 int main(void)
 {
+    if (needs_skip("engine_root_test", NEED_CONTAINERS))
+        return 0;
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(a_sub_path_that_is_made_is_as_writable_as_its_volume),
@@ -293,7 +294,7 @@ int main(void)
         T(settings_of_the_kernel_are_the_pods_own),
         T(limits_go_as_far_as_the_host_lets_them),
         T(a_debugger_sees_the_processes_of_its_target),
-        T(programs_of_32_bits_run),
+        NEEDING(NEED_I386, T(programs_of_32_bits_run)),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,8 +6,10 @@
 #include <unistd.h>
 
 #include "base/str_buffer.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
-enum { WAIT_TURNS = 12000, TURN_MS = 10 };
+enum { TURN_MS = 10, WAIT_TURNS = TEST_DEADLINE_MS / TURN_MS };
 
 static int setup(void **state)
 {
@@ -220,6 +222,8 @@ static void a_probe_is_killed_with_its_children(void **state)
 
 int main(void)
 {
+    if (needs_skip("engine_sessions_test", NEED_CONTAINERS))
+        return 0;
     const struct CMUnitTest tests[] = {
         T(a_container_waits_for_a_slow_client),
         T(output_is_delivered_after_the_exit),

@@ -10,6 +10,8 @@
 
 #include "codec/json.h"
 #include "drivers/launch/users.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
 static int setup(void **state)
 {
@@ -298,7 +300,7 @@ static void only_an_exit_that_nobody_asked_for_is_recovered_as_success(void **st
     const char *process = "\"args\":[\"sh\",\"-c\",\"trap 'exit 0' TERM; echo ready; while :; do sleep 0.1; done\"],\"cwd\":\"/\"";
     assert_int_equal(fixture_create(f, 'c', process, "", "", false), 0);
     assert_int_equal(fixture_start(f, 'c'), 0);
-    for (int i = 0; i < 3000 && !log[0]; i++, usleep(10000))
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && !log[0]; i++, usleep(10000))
         fixture_log(f, 'c', log, sizeof log);
     f->answered = f->exited = false;
     f->rt.ops->container_kill(f->rt.self, fixture_id('c'), SIGTERM, fixture_done, f);
@@ -529,7 +531,7 @@ static void volumes_change_at_once_and_follow_no_link_out(void **state)
                                     BIND("/m", "volume:m", "rw"), false), 0);
     if (fixture_start(f, 'a') < 0)
         fail_msg("%s", f->message);
-    for (int i = 0; i < 2400 && (i == 0 || !strstr(out, ":2777")); i++) {
+    for (int i = 0; i < TEST_DEADLINE_MS / 50 && (i == 0 || !strstr(out, ":2777")); i++) {
         usleep(50000);
         fixture_log(f, 'a', out, sizeof out);
     }
@@ -597,6 +599,8 @@ static void a_flood_of_output_is_bounded_on_disk(void **state)
 
 int main(void)
 {
+    if (needs_skip("engine_test", NEED_CONTAINERS))
+        return 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_container_runs_and_its_output_and_code_come_back, setup, teardown),
         cmocka_unit_test_setup_teardown(what_is_written_last_needs_no_newline, setup, teardown),

@@ -1,5 +1,6 @@
 /* The HTTP server, as raw bytes and curl see it: pipelining, slow clients, upgrades, TLS. */
 #include "https_fixture.h"
+#include "tests/lib/needs.h"
 
 /* ---- raw bytes on the plain server ---- */
 
@@ -44,7 +45,7 @@ static void pipelined_requests_are_answered_in_order(void **state)
     put(fd, "POST /1 HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\none"
             "POST /2 HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\ntwo"
             "HEAD /3 HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
-    gather(fd, p, 4000, &closed, 100);
+    gather(fd, p, 4000, &closed, TEST_DEADLINE_MS / 5);
     char *one = strstr(p, "\r\n\r\none"), *two = strstr(p, "\r\n\r\ntwo");
     assert_non_null(one);
     assert_non_null(two);
@@ -70,7 +71,7 @@ static void what_is_not_http_gets_one_answer_and_the_end(void **state)
         size_t begun = fx.begun;
         int fd = dial();
         put(fd, bad[i]);
-        gather(fd, p, 4000, &closed, 100);
+        gather(fd, p, 4000, &closed, TEST_DEADLINE_MS / 5);
         assert_int_equal(strncmp(p, "HTTP/1.1 400 ", 13), 0);
         assert_null(strstr(p + 5, "HTTP/1.1 "));
         assert_true(closed);
@@ -85,16 +86,16 @@ static void a_client_that_does_not_read_stops_only_itself(void **state)
     int slow = dial();
     size_t begun = fx.begun;
     put(slow, "GET /big HTTP/1.1\r\nHost: h\r\n\r\n");
-    for (int i = 0; i < 50 && fx.begun == begun; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 5 && fx.begun == begun; i++)
         assert_int_equal(loop_turn(fx.loop, 5), 0);
     assert_int_equal(ask("GET", "/big", STR("")).bytes, BIG);
     static char p[BIG + 1000];
     bool closed;
-    size_t n = gather(slow, p, 100, &closed, 100);
+    size_t n = gather(slow, p, 100, &closed, TEST_DEADLINE_MS / 5);
     char *start = strstr(p, "\r\n\r\n");
     assert_true(n > 0 && start != NULL);
     size_t left = BIG - (n - (size_t)(start + 4 - p)); /* and once it reads, all of it comes */
-    assert_int_equal(gather(slow, p, left, &closed, 3000), left);
+    assert_int_equal(gather(slow, p, left, &closed, TEST_DEADLINE_MS / 5), left);
     assert_false(closed);
     close(slow);
     for (int i = 0; i < 10; i++)
@@ -114,11 +115,11 @@ static void an_upgrade_hands_over_every_byte(void **state)
     assert_int_equal(strncmp(p, "HTTP/1.1 101 ", 13), 0);
     assert_string_equal(p + n - 5, "early");
     put(fd, "later");
-    gather(fd, p, 5, &closed, 40);
+    gather(fd, p, 5, &closed, TEST_DEADLINE_MS / 5);
     assert_string_equal(p, "later");
     assert_string_equal(fx.seen_upgraded, "earlylater");
     close(fd);
-    for (int i = 0; i < 40 && fx.upgraded; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 5 && fx.upgraded; i++)
         assert_int_equal(loop_turn(fx.loop, 5), 0);
     assert_null(fx.upgraded);
 }
@@ -131,7 +132,7 @@ static void an_expected_100_comes_before_the_body(void **state)
     int fd = dial();
     put(fd, "POST /e HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\nExpect: "
             "100-continue\r\nConnection: close\r\n\r\n");
-    gather(fd, p, 25, &closed, 40);
+    gather(fd, p, 25, &closed, TEST_DEADLINE_MS / 5);
     assert_string_equal(p, "HTTP/1.1 100 Continue\r\n\r\n");
     put(fd, "hi");
     gather(fd, p, 1000, &closed, 40);
@@ -202,8 +203,6 @@ static void curl(const char *url, const char *option, const char *value, char *r
     close(pipes[0]);
     int status;
     waitpid(pid, &status, 0);
-    if (WIFEXITED(status) && WEXITSTATUS(status) == 127)
-        skip();
     assert_int_equal(status, 0);
 }
 
@@ -240,8 +239,8 @@ int main(void)
         cmocka_unit_test(an_upgrade_hands_over_every_byte),
         cmocka_unit_test(an_expected_100_comes_before_the_body),
         cmocka_unit_test(a_request_that_comes_byte_by_byte_is_cut_off),
-        cmocka_unit_test(curl_is_content_with_both_versions_of_tls),
-        cmocka_unit_test(a_client_that_connects_again_keeps_its_certificate),
+        NEEDING(NEED_CURL, cmocka_unit_test(curl_is_content_with_both_versions_of_tls)),
+        NEEDING(NEED_CURL, cmocka_unit_test(a_client_that_connects_again_keeps_its_certificate)),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }

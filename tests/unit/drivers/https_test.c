@@ -25,7 +25,7 @@ static void a_call_that_takes_too_long_ends(void **state)
     assert_int_equal(client_do(&fx.client, &q, on_reply, &r, NULL), 0);
     turn_until(&r.done, 5000);
     assert_int_equal(r.rc, -E_TIMEOUT);
-    for (int i = 0; i < 100 && fx.aborted == before; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && fx.aborted == before; i++)
         assert_int_equal(loop_turn(fx.loop, 10), 0);
     assert_int_equal(fx.aborted, before + 1);
 }
@@ -66,10 +66,10 @@ static void a_cancelled_call_is_silent_and_the_server_hears_of_it(void **state)
     struct reply r = {0};
     size_t begun = fx.begun, before = fx.aborted;
     assert_int_equal(client_do(&fx.client, &q, on_reply, &r, &call), 0);
-    for (int i = 0; i < 100 && fx.begun == begun; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && fx.begun == begun; i++)
         assert_int_equal(loop_turn(fx.loop, 10), 0);
     client_cancel(&fx.client, call);
-    for (int i = 0; i < 100 && fx.aborted == before; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && fx.aborted == before; i++)
         assert_int_equal(loop_turn(fx.loop, 10), 0);
     assert_int_equal(fx.aborted, before + 1);
     assert_false(r.done);
@@ -146,7 +146,7 @@ static void a_watch_moves_along_and_the_first_server_is_returned_to(void **state
     turn_until(&watched.done, 5000); /* its server has not answered the other one in time */
     assert_true(timed_out.done && timed_out.rc == -E_TIMEOUT && watched.rc == -E_CLOSED);
     assert_true(net_addr_same_ip(client_https_server(&c), &servers[1].addr));
-    for (int i = 0; i < 500 && net_addr_same_ip(client_https_server(&c), &servers[1].addr); i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && net_addr_same_ip(client_https_server(&c), &servers[1].addr); i++)
         assert_int_equal(loop_turn(fx.loop, 10), 0);
     assert_true(net_addr_same_ip(client_https_server(&c), &servers[0].addr));
     client_https_free(&c);

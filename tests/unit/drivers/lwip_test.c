@@ -30,6 +30,7 @@
 #include "drivers/net/lwip/lwip.h"
 #include "kernel-glue/boot/packet.h"
 #include "steady_poll.h"
+#include "tests/lib/needs.h"
 
 enum { FASTER = 30, PORT_SERVER = 67, PORT_CLIENT = 68 };
 enum { DISCOVER = 1, OFFER, REQUEST, DECLINE, ACK, NAK, RELEASE };
@@ -40,17 +41,6 @@ static struct poll real;
 static pid_t servers[4];
 static size_t server_count;
 
-static bool is_busy(pid_t pid)
-{
-    char path[32], state = 0;
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    FILE *file = fopen(path, "r");
-    assert_non_null(file);
-    assert_int_equal(fscanf(file, "%*d (%*[^)]) %c", &state), 1);
-    fclose(file);
-    return state == 'R' || state == 'D';
-}
-
 static int64_t fast_now(void *ctx)
 {
     return real.ops->monotonic_ns(ctx) * FASTER;
@@ -59,9 +49,6 @@ static int64_t fast_now(void *ctx)
 static int fast_wait(void *ctx, int timeout_ms, struct poll_event *events, int max)
 {
     int ms = timeout_ms > 0 ? (timeout_ms + FASTER - 1) / FASTER : timeout_ms;
-    for (size_t i = 0; i < server_count; i++) /* no timeout runs while a server waits for a processor */
-        while (is_busy(servers[i]))
-            usleep(1000);
     return real.ops->wait(ctx, ms, events, max);
 }
 
@@ -103,7 +90,12 @@ static int make_wire(void **state)
              getpid(), home);
     run(command);
     setns(home, CLONE_NEWNET);
-    run("ip link set near0 up");
+    run("ip link set near0 address 02:00:00:00:00:01 up"); /* lwIP derives delays from the address */
+    /* A new link drops packets until a kernel worker has activated it. */
+    for (int side = 0; side < 2; side++) {
+        setns(side ? home : far, CLONE_NEWNET);
+        run("until ip link show type veth | grep -q 'state UP'; do sleep 0.01; done");
+    }
     return 0;
 }
 
@@ -118,6 +110,8 @@ static void serve(void (*fn)(void))
         _exit(0);
     }
     servers[server_count++] = pid;
+    while (waiting_task_busy(pid)) /* until it waits for a packet */
+        usleep(1000);
 }
 
 static int stop_servers(void **state)
@@ -278,7 +272,6 @@ static void with_server(void)
 {
     assert_int_equal(pipe2(heard, O_NONBLOCK | O_CLOEXEC), 0);
     serve(dhcp_server);
-    usleep(100000);
 }
 
 static void a_lease_is_told_and_renewed(void **state)
@@ -367,7 +360,6 @@ static void a_real_server_leases_too(void **state)
     char text[NET_ADDR_TEXT];
     (void)state;
     serve(dnsmasq);
-    usleep(500000);
     begin(&n);
     assert_int_equal(lwip_port_start_dhcp(n.port, NULL), 0);
     turn(&n, 120, &n.leases, 1);
@@ -382,12 +374,14 @@ static void a_real_server_leases_too(void **state)
 /* lwIP keeps its state in globals: a process for each. */
 int main(void)
 {
+    if (needs_skip("lwip_test", NEED_NET_NAMESPACE))
+        return 0;
 #define T(f) cmocka_unit_test_teardown(f, stop_servers)
     const struct CMUnitTest tests[] = {
         T(a_lease_is_told_and_renewed),
         T(an_address_of_somebody_else_is_declined),
         T(nothing_ticks_while_nothing_is_under_way),
-        T(a_real_server_leases_too),
+        NEEDING(NEED_DNSMASQ | NEED_SETUID, T(a_real_server_leases_too)),
     };
     int failed = 0, status;
     for (size_t i = 0; i < sizeof tests / sizeof tests[0]; i++) {

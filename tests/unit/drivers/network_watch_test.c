@@ -15,8 +15,10 @@
 #include "drivers/netif/tunnel.h"
 #include "kernel-glue/netlink/ipvs.h"
 #include "port/rules.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
-enum { SLOTS = 4, WAIT_MS = 60 * 1000 };
+enum { SLOTS = 4 };
 
 /* Everything is in the slot of the last byte of its address, or of the first of its key. */
 static struct kernel {
@@ -179,7 +181,7 @@ static void finish_call(void)
 
 static void wait_for(const unsigned *counter, unsigned min)
 {
-    const int64_t end_ms = loop_now_ms(f.loop) + WAIT_MS;
+    const int64_t end_ms = loop_now_ms(f.loop) + TEST_DEADLINE_MS;
     while (*counter < min && loop_now_ms(f.loop) < end_ms)
         assert_int_equal(loop_turn(f.loop, 10), 0);
     assert_true(*counter >= min);
@@ -316,12 +318,11 @@ static void wireguard_peers_are_restored(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(wireguard_peers_are_restored, setup, teardown),
-        cmocka_unit_test_setup_teardown(ipvs_entries_are_restored, setup, teardown)};
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
+    if (needs_skip("network_watch_test", NEED_CONTAINERS))
         return 0;
-    }
+    const struct CMUnitTest tests[] = {
+        NEEDING(NEED_TUN,
+                cmocka_unit_test_setup_teardown(wireguard_peers_are_restored, setup, teardown)),
+        cmocka_unit_test_setup_teardown(ipvs_entries_are_restored, setup, teardown)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

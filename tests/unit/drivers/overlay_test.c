@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "drivers/runtime/overlay.h"
 #include "kernel-glue/abi/path.h"
+#include "tests/lib/needs.h"
 
 enum { LAYERS = 60 };
 
@@ -82,6 +83,10 @@ static void upper_layers_win(void **state)
 
 int main(void)
 {
+    if (needs_skip("overlay_test", NEED_MOUNTS | NEED_OVERLAY))
+        return 0;
+    if (unshare(CLONE_NEWNS) < 0)
+        return 1;
     const struct CMUnitTest tests[] = {cmocka_unit_test(upper_layers_win)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

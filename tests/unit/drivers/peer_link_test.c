@@ -160,7 +160,7 @@ static struct peer_link_options as(uint64_t self, struct peer_tls_identity *id, 
 
 static void turn_until(const int *what, int least)
 {
-    for (int i = 0; i < 20000 && *what < least; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 5 && *what < least; i++)
         assert_int_equal(loop_turn(loop, 5), 0);
     assert_true(*what >= least);
 }

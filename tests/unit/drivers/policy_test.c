@@ -27,14 +27,10 @@
 #include "drivers/rules/policy.h"
 #include "node/policy/policy_table.h"
 #include "policy_reference.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
-enum {
-    NODE = REF_ENDS,
-    WAIT_S = 20,
-    PAYLOAD = 24,
-    KINDS = REF_PROTOCOLS * REF_PORTS,
-    LAST = KINDS
-};
+enum { NODE = REF_ENDS, PAYLOAD = 24, KINDS = REF_PROTOCOLS * REF_PORTS, LAST = KINDS };
 static const uint8_t protocols[REF_PROTOCOLS] = {IPPROTO_TCP, IPPROTO_UDP, IPPROTO_SCTP, 253};
 static const uint8_t magic[] = {0xfe, 0xed, 0x42}; /* with a number, how each of our packets ends */
 
@@ -77,7 +73,7 @@ static void make_end(int i)
 
 static void tap(int i, const char *link)
 {
-    const struct timeval limit = {WAIT_S, 0};
+    const struct timeval limit = {TEST_DEADLINE_S, 0};
     const int yes = 1;
     enter(i);
     struct sockaddr_ll at = {.sll_family = AF_PACKET,
@@ -338,9 +334,7 @@ int main(void)
         cmocka_unit_test(the_kernel_agrees_with_the_reference),
         cmocka_unit_test(a_pod_speaks_only_as_itself_and_only_to_the_node),
     };
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
+    if (needs_skip("policy_test", NEED_POD_NETWORK | NEED_IPV6))
         return 0;
-    }
     return cmocka_run_group_tests(tests, setup, NULL);
 }

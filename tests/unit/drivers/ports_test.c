@@ -19,13 +19,15 @@
 #include "drivers/netif/netif.h"
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
 #define NODE "192.0.2.1"
 #define OUTSIDE "192.0.2.2"
 #define GATEWAY "10.244.0.1"
 #define POD "10.244.0.2"
 
-enum { WAIT_MS = 700, PORT = 8080 };
+enum { SILENCE_MS = 700, PORT = 8080 };
 
 static int node, pod, outside; /* network namespaces */
 static int server[2];          /* in the pod: TCP and UDP */
@@ -69,17 +71,23 @@ static struct sockaddr_in at(const char *ip, uint16_t port)
     return a;
 }
 
-static int open_socket(int space, int type)
+/* Only the wait for a packet that must not arrive is short. */
+static void set_wait(int fd, bool arrives)
 {
-    struct timeval limit = {0, WAIT_MS * 1000};
-    enter(space);
-    int fd = socket(AF_INET, type, 0);
+    const struct timeval limit = {arrives ? TEST_DEADLINE_S : 0, SILENCE_MS * 1000};
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+}
+
+static int open_socket(int space, int type)
+{
+    enter(space);
+    int fd = socket(AF_INET, type, 0);
+    set_wait(fd, true);
     return fd;
 }
 
-/* A new link drops packets until a kernel worker has activated it, and ARP retries later than WAIT_MS. */
+/* A new link drops packets until a kernel worker has activated it, and ARP retries later than SILENCE_MS. */
 static void wait_for_links(void)
 {
     const struct sockaddr_in to = at(POD, PORT);
@@ -132,13 +140,15 @@ static void apply(const struct rules_service *services, size_t count)
 }
 
 /* Whom the pod sees when somebody connects to an address; "": nobody arrives. */
-static const char *tcp(int from, const char *ip, uint16_t port)
+static const char *tcp(int from, const char *ip, uint16_t port, bool arrives)
 {
     static char text[INET_ADDRSTRLEN];
     struct sockaddr_in to = at(ip, port), peer;
     socklen_t n = sizeof peer;
     int fd = open_socket(from, SOCK_STREAM);
     text[0] = 0;
+    set_wait(fd, arrives);
+    set_wait(server[0], arrives);
     if (connect(fd, (struct sockaddr *)&to, sizeof to) == 0) {
         int got = accept(server[0], (struct sockaddr *)&peer, &n);
         if (got >= 0)
@@ -149,22 +159,26 @@ static const char *tcp(int from, const char *ip, uint16_t port)
     return text;
 }
 
+#define assert_tcp(from, ip, port, seen) assert_string_equal(tcp(from, ip, port, (seen)[0]), seen)
+
 /* A datagram there and its answer back, on a socket that is kept: does it come back? */
-static bool echo(int fd, const char *ip, uint16_t port)
+static bool echo(int fd, const char *ip, uint16_t port, bool arrives)
 {
     struct sockaddr_in to = at(ip, port), peer;
     socklen_t n = sizeof peer;
     char byte = 'x';
+    set_wait(fd, arrives);
+    set_wait(server[1], arrives);
     if (sendto(fd, &byte, 1, 0, (struct sockaddr *)&to, sizeof to) != 1 ||
         recvfrom(server[1], &byte, 1, 0, (struct sockaddr *)&peer, &n) != 1)
         return false;
     return sendto(server[1], &byte, 1, 0, (struct sockaddr *)&peer, n) == 1 && recv(fd, &byte, 1, 0) == 1;
 }
 
-static bool udp(int from, const char *ip, uint16_t port)
+static bool udp(int from, const char *ip, uint16_t port, bool arrives)
 {
     int fd = open_socket(from, SOCK_DGRAM);
-    bool back = echo(fd, ip, port);
+    bool back = echo(fd, ip, port, arrives);
     close(fd);
     return back;
 }
@@ -177,16 +191,16 @@ static void a_port_of_the_node_is_reached_from_everywhere(void **state)
         {.protocol = RULES_UDP, .vip = {.port = 80}, .node_port = true, .backends = &to, .backend_count = 1}};
     (void)state;
     apply(open, 2);
-    assert_string_equal(tcp(outside, NODE, 80), OUTSIDE); /* the pod sees who asks */
-    assert_string_equal(tcp(node, NODE, 80), NODE);
-    assert_string_equal(tcp(node, "127.0.0.1", 80), GATEWAY);
-    assert_string_equal(tcp(pod, NODE, 80), GATEWAY); /* itself */
-    assert_true(udp(outside, NODE, 80));
-    assert_true(udp(node, NODE, 80));
-    assert_true(udp(node, "127.0.0.1", 80));
+    assert_tcp(outside, NODE, 80, OUTSIDE); /* the pod sees who asks */
+    assert_tcp(node, NODE, 80, NODE);
+    assert_tcp(node, "127.0.0.1", 80, GATEWAY);
+    assert_tcp(pod, NODE, 80, GATEWAY); /* itself */
+    assert_true(udp(outside, NODE, 80, true));
+    assert_true(udp(node, NODE, 80, true));
+    assert_true(udp(node, "127.0.0.1", 80, true));
     apply(NULL, 0);
-    assert_string_equal(tcp(outside, NODE, 80), "");
-    assert_false(udp(node, NODE, 80));
+    assert_tcp(outside, NODE, 80, "");
+    assert_false(udp(node, NODE, 80, false));
 }
 
 /* CVE-2019-9946 */
@@ -200,11 +214,11 @@ static void a_host_port_takes_neither_a_node_port_nor_another_address(void **sta
         {.protocol = RULES_TCP, .vip = {.port = 91}, .node_port = true, .masquerade = true, .backends = &to, .backend_count = 1}};
     (void)state;
     apply(open, 3);
-    assert_string_equal(tcp(outside, NODE, 91), OUTSIDE);
-    assert_string_equal(tcp(node, OUTSIDE, 92), "");
-    assert_string_equal(tcp(outside, NODE, 93), OUTSIDE);
+    assert_tcp(outside, NODE, 91, OUTSIDE);
+    assert_tcp(node, OUTSIDE, 92, "");
+    assert_tcp(outside, NODE, 93, OUTSIDE);
     apply(open, 4);
-    assert_string_equal(tcp(outside, NODE, 91), GATEWAY); /* only the Service masquerades */
+    assert_tcp(outside, NODE, 91, GATEWAY); /* only the Service masquerades */
 }
 
 static void a_port_of_one_address_is_not_on_the_others(void **state)
@@ -215,11 +229,11 @@ static void a_port_of_one_address_is_not_on_the_others(void **state)
         {.protocol = RULES_TCP, .vip = addr(NODE, 82), .backends = &to, .backend_count = 1}};
     (void)state;
     apply(open, 2);
-    assert_string_equal(tcp(node, "127.0.0.1", 81), GATEWAY);
-    assert_string_equal(tcp(node, NODE, 81), "");
-    assert_string_equal(tcp(outside, NODE, 81), "");
-    assert_string_equal(tcp(node, "127.0.0.1", 82), "");
-    assert_string_equal(tcp(outside, NODE, 82), OUTSIDE);
+    assert_tcp(node, "127.0.0.1", 81, GATEWAY);
+    assert_tcp(node, NODE, 81, "");
+    assert_tcp(outside, NODE, 81, "");
+    assert_tcp(node, "127.0.0.1", 82, "");
+    assert_tcp(outside, NODE, 82, OUTSIDE);
 }
 
 /* The bridge routes loopback addresses: a pod that sends there must find nobody. */
@@ -237,6 +251,7 @@ static void what_listens_on_loopback_is_the_nodes_own(void **state)
     char byte = 'x';
     if (sendto(from, &byte, 1, 0, (struct sockaddr *)&own, sizeof own) != 1)
         fail_msg("the pod cannot send to the node's loopback: the test shows nothing");
+    set_wait(fd, false);
     assert_int_equal(recv(fd, &byte, 1, 0), -1);
     enter(pod);
     must("ip route del 127.0.0.1; ip link set lo up");
@@ -256,10 +271,12 @@ static void nor_does_a_neighbour_reach_loopback(void **state)
     assert_int_equal(bind(fd, (struct sockaddr *)&own, sizeof own), 0);
     must("sysctl -qw net.ipv4.conf.eth0.route_localnet=1");
     assert_int_equal(sendto(from, &byte, 1, 0, (struct sockaddr *)&own, sizeof own), 1);
+    set_wait(fd, false);
     assert_int_equal(recv(fd, &byte, 1, 0), -1);
     enter(node);
     must("nft delete table ip keelson"); /* it was the rule that held */
     assert_int_equal(sendto(from, &byte, 1, 0, (struct sockaddr *)&own, sizeof own), 1);
+    set_wait(fd, true);
     assert_int_equal(recv(fd, &byte, 1, 0), 1);
     close(from);
     close(fd);
@@ -272,11 +289,11 @@ static void a_flow_outlives_a_policy_but_not_its_pod(void **state)
     const int fd = open_socket(outside, SOCK_DGRAM);
     (void)state;
     apply(NULL, 0);
-    assert_true(echo(fd, POD, PORT));
+    assert_true(echo(fd, POD, PORT, true));
     assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 2}, NULL, &err), 0);
-    assert_true(echo(fd, POD, PORT));
+    assert_true(echo(fd, POD, PORT, true));
     assert_int_equal(policy_apply(&(struct policy_table){.at = closed, .count = 3}, NULL, &err), 0);
-    assert_false(echo(fd, POD, PORT));
+    assert_false(echo(fd, POD, PORT, false));
     assert_int_equal(policy_apply(&(struct policy_table){0}, NULL, &err), 0);
     close(fd);
 }
@@ -292,11 +309,11 @@ static void a_flow_older_than_its_port_is_sent_anew(void **state)
     int listener = open_socket(node, SOCK_DGRAM); /* no error comes back that would end the flow */
     assert_int_equal(bind(listener, (struct sockaddr *)&own, sizeof own), 0);
     int fd = open_socket(outside, SOCK_DGRAM);
-    assert_false(echo(fd, NODE, 84));
+    assert_false(echo(fd, NODE, 84, false));
     apply(&open, 1);
-    assert_true(echo(fd, NODE, 84));
+    assert_true(echo(fd, NODE, 84, true));
     apply(NULL, 0);
-    assert_false(echo(fd, NODE, 84)); /* and it does not outlive it */
+    assert_false(echo(fd, NODE, 84, false)); /* and it does not outlive it */
     close(fd);
     close(listener);
 }
@@ -308,15 +325,15 @@ static void with_a_local_policy_only_the_node_and_its_pods_are_sent_elsewhere(vo
         .protocol = RULES_TCP, .vip = addr("203.0.113.5", 80), .local = true, .inside = &to, .inside_count = 1};
     (void)state;
     apply(&s, 1);
-    assert_string_equal(tcp(outside, "203.0.113.5", 80), "");
-    assert_string_equal(tcp(pod, "203.0.113.5", 80), GATEWAY);
+    assert_tcp(outside, "203.0.113.5", 80, "");
+    assert_tcp(pod, "203.0.113.5", 80, GATEWAY);
     enter(node);
     must("ip route add 203.0.113.5 via " OUTSIDE);
-    assert_string_equal(tcp(node, "203.0.113.5", 80), NODE);
+    assert_tcp(node, "203.0.113.5", 80, NODE);
     s.backends = &to;
     s.backend_count = 1;
     apply(&s, 1);
-    assert_string_equal(tcp(outside, "203.0.113.5", 80), OUTSIDE);
+    assert_tcp(outside, "203.0.113.5", 80, OUTSIDE);
 }
 
 static void only_clients_of_the_source_ranges_are_let_in(void **state)
@@ -327,11 +344,11 @@ static void only_clients_of_the_source_ranges_are_let_in(void **state)
                               .backend_count = 1, .sources = ranges, .source_count = 2};
     (void)state;
     apply(&s, 1);
-    assert_string_equal(tcp(outside, "203.0.113.6", 80), "");
-    assert_string_equal(tcp(pod, "203.0.113.6", 80), "");
+    assert_tcp(outside, "203.0.113.6", 80, "");
+    assert_tcp(pod, "203.0.113.6", 80, "");
     ranges[0] = prefix(OUTSIDE "/31");
     apply(&s, 1);
-    assert_string_equal(tcp(outside, "203.0.113.6", 80), GATEWAY);
+    assert_tcp(outside, "203.0.113.6", 80, GATEWAY);
 }
 
 static void change(const struct rules_service *from, const struct rules_service *to)
@@ -364,14 +381,14 @@ static void a_service_changes_from_any_form_to_any_other_and_its_neighbour_stays
     for (int i = 0; i < FORMS * FORMS; i++) {
         change(NULL, &forms[i / FORMS]);
         change(&forms[i / FORMS], &forms[i % FORMS]);
-        assert_string_equal(tcp(outside, NODE, 85), seen[i % FORMS]);
+        assert_tcp(outside, NODE, 85, seen[i % FORMS]);
         change(&forms[i % FORMS], NULL);
-        assert_string_equal(tcp(outside, NODE, 85), "");
+        assert_tcp(outside, NODE, 85, "");
     }
     enter(node);
     must("all=$(nft list table ip keelson) && ! echo \"$all\" | grep -v expires | grep -w 85"); /* nothing is left */
     assert_int_equal(rules_begin(&range, &range, &err), 0); /* as when a role starts again */
-    assert_string_equal(tcp(outside, NODE, 86), OUTSIDE);
+    assert_tcp(outside, NODE, 86, OUTSIDE);
 }
 
 static void a_flow_follows_the_changes_of_its_service(void **state)
@@ -383,11 +400,11 @@ static void a_flow_follows_the_changes_of_its_service(void **state)
     (void)state;
     bad.backends = &deaf;
     apply(&bad, 1);
-    assert_false(echo(fd, NODE, 87));
+    assert_false(echo(fd, NODE, 87, false));
     change(&bad, &good);
-    assert_true(echo(fd, NODE, 87));
+    assert_true(echo(fd, NODE, 87, true));
     change(&good, NULL);
-    assert_false(echo(fd, NODE, 87));
+    assert_false(echo(fd, NODE, 87, false));
     close(fd);
 }
 
@@ -421,7 +438,7 @@ static void a_service_that_the_kernel_rejects_blocks_no_other(void **state)
     assert_string_equal(rejected, " 7");
     for (uint16_t i = 0; i < 20; i++)
         if (i != 7)
-            assert_string_equal(tcp(outside, "10.96.0.9", 100 + i), OUTSIDE);
+            assert_tcp(outside, "10.96.0.9", 100 + i, OUTSIDE);
 }
 
 /* The kernel takes no intervals that overlap. */
@@ -442,7 +459,7 @@ static void a_policy_that_the_kernel_rejects_isolates_and_blocks_no_other(void *
         rejected[0] = 0;
         assert_int_equal(policy_apply(&(struct policy_table){.at = entries, .count = steps[i].count}, &noted, &err), 0);
         assert_string_equal(rejected, steps[i].count ? " 0" : "");
-        assert_string_equal(tcp(outside, POD, PORT), steps[i].client);
+        assert_tcp(outside, POD, PORT, steps[i].client);
     }
 }
 
@@ -463,9 +480,7 @@ int main(void)
         cmocka_unit_test(a_service_that_the_kernel_rejects_blocks_no_other),
         cmocka_unit_test(a_policy_that_the_kernel_rejects_isolates_and_blocks_no_other),
     };
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
+    if (needs_skip("ports_test", NEED_POD_NETWORK))
         return 0;
-    }
     return cmocka_run_group_tests(tests, setup, NULL);
 }

@@ -17,8 +17,10 @@
 #include "base/buf.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/rules.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
-enum { NODES = 2, WAIT_S = 3 };
+enum { NODES = 2, SILENCE_S = 3 };
 
 static int space[NODES], pod[NODES]; /* network namespaces */
 
@@ -125,19 +127,17 @@ static void make_node(int node)
 static int setup(void **state)
 {
     (void)state;
-    if (geteuid() != 0)
-        return 0;
     for (int i = 0; i < NODES; i++)
         make_node(i);
     return 0;
 }
 
 /* Who the pod of node 1 sees when the pod of node 0 connects to it; "" when nothing arrives. */
-static const char *seen_from(void)
+static const char *seen_from(int wait_s)
 {
     static char text[INET_ADDRSTRLEN];
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(8080)}, peer;
-    struct timeval limit = {WAIT_S, 0};
+    struct timeval limit = {wait_s, 0};
     socklen_t n = sizeof peer;
     text[0] = 0;
     assert_int_equal(setns(pod[1], CLONE_NEWNET), 0);
@@ -165,21 +165,21 @@ static void pods_of_two_nodes_reach_each_other_under_their_own_addresses(void **
     struct runtime_route back = route("10.244.1.0/24", "192.0.2.1");
     struct err err = {0};
     (void)state;
-    assert_string_equal(seen_from(), "");
+    assert_string_equal(seen_from(SILENCE_S), "");
     assert_int_equal(routes(0, &there, 1, &err), 0);
     assert_int_equal(routes(1, &back, 1, &err), 0);
     assert_int_equal(routes(1, &back, 1, &err), 0); /* again is the same */
-    assert_string_equal(seen_from(), "10.244.1.2");
+    assert_string_equal(seen_from(TEST_DEADLINE_S), "10.244.1.2");
     assert_string_equal(ask(0, "ip -o route show proto 107"), "10.244.2.0/24 via 192.0.2.2 dev eth0 metric 700");
     /* Outside of the cluster's range the node's address is what others see. */
     struct rules_table alone = {.pods = {prefix("10.244.1.0/24")}};
     enter(0);
     assert_int_equal(rules_apply(&alone, NULL, &err), 0);
-    assert_string_equal(seen_from(), "192.0.2.1");
+    assert_string_equal(seen_from(TEST_DEADLINE_S), "192.0.2.1");
     alone.cluster[0] = prefix("10.244.0.0/16");
     enter(0);
     assert_int_equal(rules_apply(&alone, NULL, &err), 0);
-    assert_string_equal(seen_from(), "10.244.1.2");
+    assert_string_equal(seen_from(TEST_DEADLINE_S), "10.244.1.2");
 }
 
 static void what_is_no_more_is_removed_and_others_routes_stay(void **state)
@@ -242,7 +242,7 @@ static void a_node_behind_a_router_is_a_peer_of_the_tunnel_while_it_is_there(voi
 static void a_pod_sends_no_packets_of_our_tunnel(void **state)
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(4789)};
-    struct timeval limit = {WAIT_S, 0};
+    struct timeval limit = {TEST_DEADLINE_S, 0};
     uint8_t header[8] = {8};
     (void)state;
     inet_pton(AF_INET, "192.0.2.2", &at.sin_addr);
@@ -290,18 +290,16 @@ static void pods_have_the_mtu_of_the_way_out(void **state)
 
 int main(void)
 {
+    if (needs_skip("routes_test", NEED_POD_NETWORK))
+        return 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(pods_of_two_nodes_reach_each_other_under_their_own_addresses),
         cmocka_unit_test(what_is_no_more_is_removed_and_others_routes_stay),
         cmocka_unit_test(an_address_without_a_way_is_told_and_the_others_are_routed),
-        cmocka_unit_test(a_node_behind_a_router_is_a_peer_of_the_tunnel_while_it_is_there),
+        NEEDING(NEED_VXLAN, cmocka_unit_test(a_node_behind_a_router_is_a_peer_of_the_tunnel_while_it_is_there)),
         cmocka_unit_test(a_pod_sends_no_packets_of_our_tunnel),
         cmocka_unit_test(another_range_leaves_one_address_on_the_bridge),
         cmocka_unit_test(pods_have_the_mtu_of_the_way_out),
     };
-    if (geteuid() != 0) {
-        printf("1..0 # SKIP network namespaces need root\n");
-        return 0;
-    }
     return cmocka_run_group_tests(tests, setup, NULL);
 }

@@ -9,6 +9,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
+
 static int setup(void **state)
 {
     static struct fixture f;
@@ -71,7 +74,7 @@ static int ask(struct fixture *f, char digit, const char *where, int timeout_s, 
 static int from_node(const char *ip, uint16_t port, char *out, size_t size)
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port)};
-    struct timeval limit = {120, 0};
+    struct timeval limit = {TEST_DEADLINE_S, 0};
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     inet_pton(AF_INET, ip, &at.sin_addr);
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
@@ -92,11 +95,11 @@ static void a_pod_reaches_itself_through_a_cluster_address(void **state)
     struct rules_service s = {
         .protocol = RULES_TCP, .vip = addr("10.96.0.50", 80), .backends = &backend, .backend_count = 1};
     apply(f, &s, 1);
-    assert_int_equal(ask(f, 'b', "10.96.0.50 80", 60, out, sizeof out), 0);
+    assert_int_equal(ask(f, 'b', "10.96.0.50 80", TEST_DEADLINE_S, out, sizeof out), 0);
     assert_string_equal(out, "served\n");
     s.affinity_s = 10800;
     apply(f, &s, 1);
-    assert_int_equal(ask(f, 'c', "10.96.0.50 80", 60, out, sizeof out), 0);
+    assert_int_equal(ask(f, 'c', "10.96.0.50 80", TEST_DEADLINE_S, out, sizeof out), 0);
     assert_string_equal(out, "served\n");
 }
 
@@ -119,7 +122,7 @@ static void a_service_without_backends_refuses_at_once(void **state)
     char out[4096];
     struct rules_service s = {.protocol = RULES_TCP, .vip = addr("10.244.0.1", 81)};
     apply(f, &s, 1);
-    assert_int_not_equal(ask(f, 'd', "10.244.0.1 81", 60, out, sizeof out), 0);
+    assert_int_not_equal(ask(f, 'd', "10.244.0.1 81", TEST_DEADLINE_S, out, sizeof out), 0);
     assert_non_null(strstr(out, "refused"));
 }
 
@@ -197,7 +200,7 @@ static void ten_thousand_services_are_one_transaction(void **state)
         s[i].vip.ip[3] = (uint8_t)i;
     }
     apply(f, s, COUNT);
-    assert_int_equal(ask(f, 'e', "10.96.39.15 80", 60, out, sizeof out), 0); /* the last one */
+    assert_int_equal(ask(f, 'e', "10.96.39.15 80", TEST_DEADLINE_S, out, sizeof out), 0); /* the last one */
     assert_string_equal(out, "served\n");
     apply(f, NULL, 0);
     assert_int_not_equal(ask(f, 'f', "10.96.39.15 80", 2, out, sizeof out), 0);
@@ -211,7 +214,7 @@ static void port_forward_reaches_loopback_of_the_pod(void **state)
     f->rt.ops->dial(f->rt.self, TEST_UID, 8080, fixture_streams, f);
     fixture_wait(f, &f->answered);
     assert_int_equal(f->rc, 0);
-    for (int i = 0; i < 12000 && recv(f->streams.in, out, sizeof out - 1, MSG_DONTWAIT) <= 0; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && recv(f->streams.in, out, sizeof out - 1, MSG_DONTWAIT) <= 0; i++)
         usleep(10000);
     assert_string_equal(out, "served\n");
     close(f->streams.in);
@@ -225,6 +228,8 @@ static void port_forward_reaches_loopback_of_the_pod(void **state)
 
 int main(void)
 {
+    if (needs_skip("rules_test", NEED_CONTAINERS))
+        return 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_pod_reaches_itself_through_a_cluster_address, setup, teardown),
         cmocka_unit_test_setup_teardown(the_node_port_is_open_on_the_nodes_addresses_only, setup, teardown),

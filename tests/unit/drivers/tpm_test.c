@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "drivers/tpm/tpm.h"
+#include "tests/lib/needs.h"
 
 struct chip {
     char state[64]; /* its directory: what makes it this chip */
@@ -32,7 +33,7 @@ static void power_on(struct chip *c)
         close(ends[0]);
         execlp("swtpm", "swtpm", "socket", "--tpm2", "--tpmstate", dir, "--fd", data, "--ctrl", ctrl, "--flags",
                "not-need-init,startup-clear", (char *)NULL);
-        perror("swtpm (image/prerequisites test installs it)");
+        perror("swtpm");
         _exit(127);
     }
     close(ends[1]);
@@ -129,6 +130,8 @@ static void a_chip_that_is_gone_is_an_error(void **state)
 
 int main(void)
 {
+    if (needs_skip("tpm_test", NEED_SWTPM))
+        return 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_chip_opens_what_it_has_sealed_and_no_other_does),
         cmocka_unit_test(a_chip_that_is_gone_is_an_error),

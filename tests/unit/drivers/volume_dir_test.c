@@ -12,6 +12,7 @@
 #include "engine_fixture.h"
 #include "port/file.h"
 #include "port/volume_dir.h"
+#include "tests/lib/needs.h"
 
 #define VOLUME "pods/" TEST_UID "/volumes/kubernetes.io~csi/pv"
 #define TARGET VOLUME "/mount"
@@ -172,10 +173,8 @@ int main(void)
         TEST(a_group_gets_the_volume),
         TEST(bad_paths_and_options_are_refused),
     };
-    if (geteuid() != 0) {
-        puts("ok not run: mounts need root # SKIP");
+    if (needs_skip("volume_dir_test", NEED_CONTAINERS))
         return 0;
-    }
     if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
         return 1;
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,6 +13,8 @@
 
 #include "drivers/loop/epoll.h"
 #include "drivers/runtime/worker.h"
+#include "tests/lib/needs.h"
+#include "tests/lib/waiting.h"
 
 enum { DEADLINE_MS = 10 * 1000, STEP_MS = 8 * 1000, TICK_MS = 50, STEPS = 6 };
 
@@ -126,7 +128,7 @@ static void take_slow_steps(const struct job *j)
 
 static int result_of(const struct job *j)
 {
-    for (int turns = 0; !j->done && turns < 600; turns++)
+    for (int turns = 0; !j->done && turns < TEST_DEADLINE_MS / 100; turns++)
         assert_int_equal(loop_turn(loop, 100), 0);
     assert_true(j->done);
     return j->rc;
@@ -157,6 +159,8 @@ static void waiting_for_a_worker_that_progresses_is_progress(void **state)
 
 int main(void)
 {
+    if (needs_skip("worker_test", NEED_CLONE3))
+        return 0;
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(only_a_step_that_takes_too_long_ends_the_work),

@@ -295,7 +295,7 @@ static size_t gather(int fd, char *p, size_t size, const char *end, bool *ret_cl
     size_t n = 0;
     p[0] = '\0';
     *ret_closed = false;
-    for (int i = 0; i < 5000 && n + 1 < size && !*ret_closed && !(end && strstr(p, end)); i++) {
+    for (int i = 0; i < TEST_DEADLINE_MS / 3 && n + 1 < size && !*ret_closed && !(end && strstr(p, end)); i++) {
         turns(1);
         ssize_t got = read(fd, p + n, size - 1 - n);
         if (got > 0)
@@ -381,11 +381,11 @@ static void a_client_that_leaves_cancels_its_request(void **state)
     (void)state;
     int fd = dial(0);
     put(fd, HEAD("GET", "/wait") "\r\n");
-    for (int i = 0; i < 100 && !fx.waiting; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 3 && !fx.waiting; i++)
         turns(1);
     assert_non_null(fx.waiting);
     close(fd);
-    for (int i = 0; i < 100 && !fx.cancelled; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 3 && !fx.cancelled; i++)
         turns(1);
     assert_int_equal(fx.cancelled, 1);
 }
@@ -450,7 +450,7 @@ static void a_few_responses_at_a_time_get_a_wide_window(void **state)
         fx.max_wide = 0;
         for (size_t i = 0; i < CLIENTS; i++)
             fds[i] = begin_unread_response(body);
-        for (int i = 0; i < 5000 && fx.max_wide < FRONT_WIDE_STREAMS; i++)
+        for (int i = 0; i < TEST_DEADLINE_MS / 3 && fx.max_wide < FRONT_WIDE_STREAMS; i++)
             turns(1);
         assert_int_equal(fx.max_wide, FRONT_WIDE_STREAMS);
         close(fds[0]);
@@ -486,7 +486,8 @@ static void without_control_clients_get_a_status(void **state)
     bool closed;
     int fd = dial(0), late = dial(0);
     put(fd, HEAD("GET", "/wait") "\r\n");
-    turns(10);
+    for (int i = 0; i < TEST_DEADLINE_MS / 3 && !fx.waiting; i++)
+        turns(1);
     assert_non_null(fx.waiting);
     front_link_free(fx.control);
     fx.control = NULL;
@@ -556,7 +557,7 @@ static void an_upgrade_is_spliced_both_ways(void **state)
     gather(fd, p, sizeof p, "later", &closed);
     assert_string_equal(p, "later");
     close(fd);
-    for (int i = 0; i < 100 && fx.tunnel; i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 3 && fx.tunnel; i++)
         turns(1);
     assert_null(fx.tunnel);
 }

@@ -22,6 +22,7 @@
 #include "drivers/image/tree.h"
 #include "drivers/image/unpack.h"
 #include "tests/lib/tar_make.h"
+#include "tests/lib/needs.h"
 
 struct place {
     char dir[64];
@@ -370,11 +371,13 @@ static void deep_and_wide_trees_can_be_removed(void **state)
 
 int main(void)
 {
+    if (needs_skip("unpack_test", NEED_CHOWN))
+        return 0;
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(a_layer_is_restored_with_owners_modes_and_times),
-        T(whiteouts_become_what_overlayfs_reads),
-        T(forged_overlay_attributes_and_whiteouts_are_dropped),
+        NEEDING(NEED_MKNOD | NEED_TRUSTED_XATTR, T(whiteouts_become_what_overlayfs_reads)),
+        NEEDING(NEED_TRUSTED_XATTR, T(forged_overlay_attributes_and_whiteouts_are_dropped)),
         T(a_path_that_climbs_out_is_refused),
         T(a_climbing_whiteout_is_refused),
         T(a_write_through_a_symlink_stays_inside),
@@ -382,19 +385,15 @@ int main(void)
         T(a_hard_link_out_of_the_layer_is_refused),
         T(a_hard_link_through_a_symlink_stays_inside),
         T(a_hard_link_to_a_symlink_links_the_symlink),
-        T(a_device_is_made_as_the_layer_says),
+        NEEDING(NEED_MKNOD, T(a_device_is_made_as_the_layer_says)),
         T(the_last_word_about_a_name_counts),
         T(a_file_as_directory_is_refused),
         T(what_unpacks_to_too_much_is_refused),
         T(the_bytes_of_a_layer_are_bounded),
-        T(empty_files_do_not_take_the_last_inodes),
+        NEEDING(NEED_MOUNTS, T(empty_files_do_not_take_the_last_inodes)),
         T(another_diff_id_is_a_digest_mismatch),
         T(deep_and_wide_trees_can_be_removed),
     };
 #undef T
-    if (geteuid() != 0) {
-        print_message("ok unpack_test # skip: needs root\n");
-        return 0;
-    }
     return cmocka_run_group_tests_name("unpack", tests, NULL, NULL);
 }

@@ -21,7 +21,7 @@
 #include "base/thread.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/confine.h"
-#include "kernel-glue/boot/landlock.h"
+#include "tests/lib/needs.h"
 
 /* Exits with its line number, which the failed assertion prints. */
 #define CHECK(condition)     \
@@ -133,8 +133,6 @@ static void use_files(void)
 static void only_its_directory_and_its_paths_are_accessible(void **state)
 {
     (void)state;
-    if (!landlock_is_available())
-        skip();
     run_confined((struct confine){.syscalls = SYSCALLS_FILES, .paths = PATHS_RESOLVER}, use_files);
     assert_string_equal(log_text, "");
 }
@@ -150,18 +148,18 @@ static void check_privileges(void)
 static void root_is_given_up_for_good(void **state)
 {
     (void)state;
-    if (geteuid() != 0)
-        skip();
     run_confined((struct confine){0}, check_privileges);
 }
 
 int main(void)
 {
+    const unsigned needs = NEED_SECCOMP | (geteuid() == 0 ? NEED_SETUID : 0);
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_denied_call_fails_and_is_logged_once_by_name),
-        cmocka_unit_test(a_thread_has_the_same_filter),
-        cmocka_unit_test(only_its_directory_and_its_paths_are_accessible),
-        cmocka_unit_test(root_is_given_up_for_good),
+        NEEDING(needs, cmocka_unit_test(a_denied_call_fails_and_is_logged_once_by_name)),
+        NEEDING(needs, cmocka_unit_test(a_thread_has_the_same_filter)),
+        NEEDING(needs | NEED_LANDLOCK,
+                cmocka_unit_test(only_its_directory_and_its_paths_are_accessible)),
+        NEEDING(needs | NEED_SETUID, cmocka_unit_test(root_is_given_up_for_good)),
     };
     return cmocka_run_group_tests(tests, make_directories, remove_directories);
 }

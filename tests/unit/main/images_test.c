@@ -17,15 +17,16 @@
 #include "base/arch.h"
 #include "base/str_buffer.h"
 #include "drivers/image/tree.h"
-#include "drivers/loop/epoll.h"
 #include "image/images.h"
 #include "main/pull_role.h"
 #include "main/unpack_role.h"
 #include "port/crypto.h"
 #include "tests/lib/liar.h"
 #include "tests/lib/tar_make.h"
+#include "tests/lib/needs.h"
+#include "tests/unit/drivers/steady_poll.h"
 
-enum { DIGEST_TEXT = 72, WAIT_MS = 120000 };
+enum { DIGEST_TEXT = 72 };
 
 struct blob {
     struct buf bytes;
@@ -88,7 +89,7 @@ static int setup(void **state)
     struct world *w = mem_zalloc(sizeof *w);
     struct poll poll;
     strcpy(w->dir, "/var/tmp/images-test-XXXXXX");
-    if (!mkdtemp(w->dir) || poll_epoll_open(&poll) < 0 || loop_new(poll, &w->loop) < 0)
+    if (!mkdtemp(w->dir) || steady_poll_open(&poll) < 0 || loop_new(poll, &w->loop) < 0)
         return -1;
     snprintf(w->images_dir, sizeof w->images_dir, "%s/images", w->dir);
     make_image(w);
@@ -152,7 +153,7 @@ static void on_done_nothing(void *ctx, const struct runtime_result *r)
 /* Until one more answer is there. */
 static int await(struct world *w)
 {
-    int64_t until = loop_now_ms(w->loop) + WAIT_MS;
+    int64_t until = loop_now_ms(w->loop) + TEST_DEADLINE_MS;
     while (!w->answers && loop_now_ms(w->loop) < until)
         assert_int_equal(loop_turn(w->loop, 1000), 0);
     assert_int_equal(w->answers, 1);
@@ -303,7 +304,7 @@ static void a_removed_image_takes_its_layers_with_it(void **state)
     assert_int_equal(await(w), 0);
     images_get(w->images, w->name, on_image, w);
     assert_int_equal(await(w), -E_NOT_FOUND);
-    for (int i = 0; i < WAIT_MS / 100 && count(w, "layers"); i++)
+    for (int i = 0; i < TEST_DEADLINE_MS / 100 && count(w, "layers"); i++)
         assert_int_equal(loop_turn(w->loop, 100), 0);
     assert_int_equal(count(w, "layers"), 0);
     assert_int_equal(count(w, "meta"), 0);
@@ -546,10 +547,8 @@ int main(int argc, char **argv)
         _exit(pull_role_main(argc, argv)); /* not exit: the leak check cannot run in a chroot */
     if (strcmp(argv[0], "keelson: unpack") == 0)
         _exit(unpack_role_main(argc, argv));
-    if (geteuid() != 0) {
-        print_message("ok images_test # skip: needs root\n");
+    if (needs_skip("images_test", NEED_MOUNTS | NEED_CHROOT | NEED_SETUID | NEED_MKNOD | NEED_CLONE3 | NEED_SECCOMP))
         return 0;
-    }
     if (argc > 3 && strcmp(argv[1], "pull") == 0)
         return pull_one(argc - 2, argv + 2);
     if (argc > 1) {

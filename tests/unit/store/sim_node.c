@@ -6,9 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+
+#include "tests/lib/waiting.h"
 
 enum { FDS_MAX = 16 };
+enum { SIM_UPTIME_S = 3600, SIM_EPOCH_S = 1800000000, SIM_TURN_NS = 20 * 1000 };
+
+struct sim_clock sim_clock;
 
 struct poller {
     struct pollfd fds[FDS_MAX];
@@ -16,23 +20,18 @@ struct poller {
     int count;
 };
 
-static int64_t clock_ns(clockid_t id)
-{
-    struct timespec t;
-    clock_gettime(id, &t);
-    return t.tv_sec * 1000000000ll + t.tv_nsec;
-}
-
 static int64_t poller_monotonic(void *ctx)
 {
     (void)ctx;
-    return clock_ns(CLOCK_MONOTONIC);
+    return SIM_UPTIME_S * 1000000000ll + sim_clock.passed_ns;
 }
 
 static int64_t poller_realtime(void *ctx)
 {
     (void)ctx;
-    return clock_ns(CLOCK_REALTIME);
+    if (sim_clock.frozen_s)
+        return sim_clock.frozen_s * 1000000000ll;
+    return SIM_EPOCH_S * 1000000000ll + sim_clock.passed_ns;
 }
 
 static int poller_set(void *ctx, int fd, unsigned events, void *tag)
@@ -64,7 +63,11 @@ static int poller_wait(void *ctx, int timeout_ms, struct poll_event *ret_events,
 {
     struct poller *p = ctx;
     int n = 0;
-    if (poll(p->fds, (nfds_t)p->count, timeout_ms) <= 0)
+    const bool blocks = timeout_ms < 0 || (timeout_ms > 0 && p->count > 0 && waiting_others_busy());
+    const int ready = poll(p->fds, (nfds_t)p->count, blocks ? timeout_ms : 0);
+    if (!blocks && !sim_clock.manual)
+        sim_clock.passed_ns += ready || !timeout_ms ? SIM_TURN_NS : timeout_ms * 1000000ll;
+    if (ready <= 0)
         return 0;
     for (int i = 0; i < p->count && n < max; i++) {
         short got = p->fds[i].revents;
@@ -214,7 +217,7 @@ static void on_done(void *ctx, const struct store_result *r)
 
 void node_settle(struct sim_node *node)
 {
-    const int turns = node->options.synchronous ? 1000 : 120 * 1000; /* a thread may be slow */
+    const int turns = node->options.synchronous ? 1000 : TEST_DEADLINE_MS; /* a thread may be slow */
     for (int i = 0; i < turns; i++) {
         int rc = loop_turn(node->loop, node->waiting > 0 ? 1 : 0);
         assert(rc == 0);

@@ -1,10 +1,17 @@
-/* A loop on poll(2) with a clock that tests may push, and a store on it with short ways to use it. */
+/* A loop on poll(2) with a simulated clock, and a store on it with short ways to use it. */
 #ifndef TESTS_UNIT_STORE_SIM_NODE_H
 #define TESTS_UNIT_STORE_SIM_NODE_H
 
 #include "sim_disk.h"
 #include "store/disk/seal.h"
 #include "store/store.h"
+
+/* Each turn of a loop takes a fixed step. A wait passes at once, unless a thread is at work. */
+extern struct sim_clock {
+    int64_t passed_ns;
+    int64_t frozen_s; /* not 0: the wall clock stands there */
+    bool manual;      /* only the test adds to passed_ns */
+} sim_clock;
 
 struct sim_node {
     struct loop *loop;

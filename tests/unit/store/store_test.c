@@ -544,7 +544,7 @@ static void a_full_disk_refuses_writes_and_goes_on_reading(void **state)
     int rc = -E_NO_SPACE;
     for (int i = 0; i < 30 && rc == -E_NO_SPACE; i++) {
         assert_int_equal(loop_turn(n->loop, 0), 0);
-        usleep(100 * 1000);
+        sim_clock.passed_ns += 100 * 1000000;
         rc = node_put(n, "a", "3");
     }
     assert_int_equal(rc, 0);
