@@ -15,7 +15,7 @@ import host_node  # noqa: E402
 import steps  # noqa: E402
 from control import expect  # noqa: E402
 from name_servers import AAAA, NXDOMAIN, SRV, A, Scripted, answer, opt, query, records  # noqa: E402
-from waiting import DEADLINE, retry, until  # noqa: E402
+from waiting import DEADLINE, retry  # noqa: E402
 
 DNS = ("10.96.0.10", 53)
 CONFIG = """dns:
@@ -95,15 +95,6 @@ def no_such_name_is_remembered_as_long_as_its_zone_says(server: Scripted, node: 
         expect(ask(f"none{seconds}.example")[3] & 15 == NXDOMAIN, "it is there")
         server.script = lambda asked, _: [answer(asked, RIGHT)]
         expect(ask(f"none{seconds}.example")[3] & 15 == rcode, f"with a minimum of {seconds}")
-
-
-def a_name_in_use_is_fetched_before_it_expires(server: Scripted, node: host_node.HostNode) -> None:
-    """Who has waited for the server gets its TTL of an hour; from memory come 30 s at most."""
-    server.script = lambda asked, _: [answer(asked, FORGED, 25)]  # a query in the last fifth of that time renews it
-    ask("busy.example")
-    server.script = lambda asked, _: [answer(asked, RIGHT, 3600)]
-    renewed = until(lambda: ask("busy.example"), lambda response: address(response) == RIGHT)
-    expect(struct.unpack(">I", renewed[-10:-6])[0] <= 30, "a client had to wait")
 
 
 def forged_and_broken_answers_are_not_taken(server: Scripted, node: host_node.HostNode) -> None:
@@ -333,7 +324,7 @@ def main() -> int:
             retry(is_serving)
             return int(steps.run([
                 answers_are_remembered_under_each_clients_spelling, no_such_name_is_remembered_as_long_as_its_zone_says,
-                a_name_in_use_is_fetched_before_it_expires, forged_and_broken_answers_are_not_taken, ids_and_ports_are_random,
+                forged_and_broken_answers_are_not_taken, ids_and_ports_are_random,
                 equal_questions_share_one_exchange, a_server_that_forwards_to_us_is_named_and_passed_over,
                 malformed_questions_are_refused, a_stream_carries_many_questions_beside_idle_ones,
                 a_late_response_counts_while_the_next_server_is_awaited,

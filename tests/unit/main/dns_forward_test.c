@@ -1,0 +1,181 @@
+/* The cache of forwarded responses, with a simulated clock and upstream server. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "dns/forward.h"
+
+enum { TTL_S = 25, TTL_MS = TTL_S * 1000 };
+
+static const struct net_addr server = {.family = 4, .ip = {192, 0, 2, 53}, .port = 53};
+static const struct dns_query query = {.name = "busy.example", .type = DNS_A, .class = 1};
+
+struct world {
+    int64_t now_ms;
+    struct arena arena;
+    struct loop *loop;
+    struct forward *forward;
+    void *socket_tag;
+    struct buf response; /* in transit */
+    uint8_t queries;     /* the server responds to the Nth with 192.0.2.N */
+};
+
+static int64_t now_ns(void *ctx)
+{
+    const struct world *w = ctx;
+    return w->now_ms * 1000000;
+}
+
+static int poll_set(void *ctx, int fd, unsigned events, void *tag)
+{
+    struct world *w = ctx;
+    (void)fd;
+    w->socket_tag = events ? tag : NULL;
+    return 0;
+}
+
+static int poll_wait(void *ctx, int timeout_ms, struct poll_event *ret_events, int max)
+{
+    const struct world *w = ctx;
+    (void)timeout_ms, (void)max;
+    *ret_events = (struct poll_event){w->socket_tag, POLL_IN};
+    return w->socket_tag && buf_len(&w->response);
+}
+
+static void poll_close(void *ctx)
+{
+    (void)ctx;
+}
+
+static int udp_open(void *ctx, const struct net_addr *at, int *ret_fd)
+{
+    (void)ctx, (void)at;
+    *ret_fd = 3;
+    return 0;
+}
+
+static void udp_close(void *ctx, int fd)
+{
+    (void)ctx, (void)fd;
+}
+
+static ssize_t send_to(void *ctx, int fd, const void *p, size_t n, const struct net_addr *to)
+{
+    struct world *w = ctx;
+    struct dns_query q;
+    const struct dns_record record = {
+        .type = DNS_A, .ttl_s = TTL_S, .addr = {.family = 4, .ip = {192, 0, 2, ++w->queries}}};
+    const struct dns_answer answer = {
+        .recursion_available = true, .records = &record, .record_count = 1};
+    (void)fd, (void)to;
+    assert_int_equal(dns_query_parse(str_make(p, n), &q), 0);
+    q.edns = false; /* so the address ends the message */
+    dns_answer_write(&w->response, &q, &answer, DNS_UDP_PLAIN);
+    return (ssize_t)n;
+}
+
+static ssize_t recv_from(void *ctx, int fd, void *p, size_t n, struct net_addr *ret_from)
+{
+    struct world *w = ctx;
+    const size_t size = buf_len(&w->response);
+    (void)fd;
+    if (!size)
+        return -E_AGAIN;
+    assert_true(size <= n);
+    memcpy(p, w->response.data, size);
+    buf_clear(&w->response);
+    *ret_from = server;
+    return (ssize_t)size;
+}
+
+static void advance(struct world *w, int64_t ms)
+{
+    w->now_ms += ms;
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(loop_turn(w->loop, 0), 0);
+}
+
+/* The number of the response that a client gets from the cache, or 0 if it has to wait. */
+static int cached(struct world *w)
+{
+    uint32_t left_s;
+    const struct str response = forward_recall(w->forward, &query, &left_s);
+    const int number = response.n ? (uint8_t)response.p[response.n - 1] : 0;
+    advance(w, 0);
+    return number;
+}
+
+static void responded(void *ctx, struct str response)
+{
+    *(size_t *)ctx = response.n;
+}
+
+/* Leaves the first response in the cache. */
+static int setup(void **state)
+{
+    static const struct poll_ops poll = {now_ns, now_ns, poll_set, poll_wait, poll_close};
+    static const struct net_ops net = {
+        .udp_open = udp_open, .close = udp_close, .send_to = send_to, .recv_from = recv_from};
+    static struct world w;
+    size_t size = 0;
+    struct forward_waiter waiter = {.done = responded, .ctx = &size};
+    w = (struct world){.now_ms = 1000};
+    arena_init(&w.arena, 1 << 20);
+    buf_init(&w.response, MESSAGE_MOST);
+    struct json *settings = json_new(&w.arena, JSON_OBJECT);
+    json_set_i64(&w.arena, settings, "cache_seconds", 30);
+    assert_int_equal(loop_new((struct poll){&poll, &w}, &w.loop), 0);
+    const struct forward_options o = {.loop = w.loop, .net = {&net, &w}, .settings = settings};
+    assert_int_equal(forward_new(&o, &w.forward, NULL), 0);
+    forward_set_resolvers(w.forward, &server, 1);
+    assert_int_equal(forward_ask(w.forward, &query, &waiter), 0);
+    advance(&w, 0);
+    assert_true(size > 0);
+    *state = &w;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct world *w = *state;
+    forward_free(w->forward);
+    loop_free(w->loop);
+    buf_done(&w->response);
+    arena_done(&w->arena);
+    return mem_live_count() == 0 ? 0 : -1;
+}
+
+static void a_name_in_use_is_prefetched_in_the_last_fifth_of_its_ttl(void **state)
+{
+    struct world *w = *state;
+    for (int number = 1; number <= 3; number++) {
+        advance(w, TTL_MS * 4 / 5 - 1);
+        assert_int_equal(cached(w), number);
+        assert_int_equal(w->queries, number);
+        advance(w, 1);
+        assert_int_equal(cached(w), number);
+        assert_int_equal(cached(w), number + 1);
+    }
+}
+
+static void an_unused_name_expires(void **state)
+{
+    struct world *w = *state;
+    advance(w, TTL_MS);
+    assert_int_equal(cached(w), 0);
+    assert_int_equal(w->queries, 1);
+}
+
+#define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        T(a_name_in_use_is_prefetched_in_the_last_fifth_of_its_ttl),
+        T(an_unused_name_expires),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
