@@ -100,8 +100,8 @@ class Conversation(threading.Thread):
 
 
 def longest_gap(h: Testbed, ping: socket.socket, over: threading.Event) -> int:
-    """In ping intervals without a reply, up to the first reply after `over`. An interval lasts until the API server
-    and all kubelets have responded, so a stall of any length counts as one."""
+    """In ping intervals without a reply, up to the first reply after `over`. From the fourth on, each lasts until
+    the API server and all kubelets have responded, so the count stops during a stall."""
     servers = [h.api(), *(Api(h.kubeconfig("node1"), f"{host.address}:10250") for host in h.hosts.values())]
     gap = longest = 0
     with ping:
@@ -115,7 +115,7 @@ def longest_gap(h: Testbed, ping: socket.socket, over: threading.Event) -> int:
                 continue
             gap += 1
             longest = max(longest, gap)
-            for server in servers if gap > 1 else ():  # a punctual reply takes one interval
+            for server in servers if gap >= 4 else ():  # shorter gaps are common, and requests slow down guests
                 server.text("/healthz")
     return longest
 
