@@ -34,7 +34,7 @@ def kubelet_answers(node: str) -> None:
 def founded_ahead() -> None:
     """a node makes its own CA five years ahead, with a static address on the port that has the cable"""
     founder.flash(example("networking/host-network.md", "gateway: 192.0.2.1") + "  ntp: [192.0.2.1]\n", with_ca=False)
-    founder.boot(rtc="2031-01-01", unplugged=(1,))
+    founder.boot(rtc=time.strftime("%Y-%m-%d", time.gmtime(time.time() + 5 * YEAR - 30 * 86400)), unplugged=(1,))
     founder.wait(r"Ready \d+")
     cluster.retry(lambda: founder.sh("mcopy -n -i disk@@1M ::/admin.kubeconfig ."))
     founder.wait_offset("founder", lambda offset: offset > 4 * YEAR)

@@ -12,6 +12,7 @@ from control import expect  # noqa: E402
 from lan import Dnsmasq, NtpServer, sh  # noqa: E402
 from lan_guest import ADDRESS, LanGuest, example, make_switch, run  # noqa: E402
 from pods import same  # noqa: E402
+from waiting import until  # noqa: E402
 
 switch = make_switch({0: "203.0.113.1/25", 10: "192.0.2.1/24", 20: "198.51.100.1/24"})
 untagged = Dnsmasq("lan", "203.0.113.10")
@@ -40,7 +41,7 @@ def corrected_late() -> None:
     ntp.silent = False
     guest.wait_offset("pc", lambda offset: abs(offset) < 60)
     guest.shows("adjtimex", r"status: +8193 ")  # STA_NANO | STA_PLL
-    guest.shows("cat /sys/class/rtc/rtc0/date", f"^{time.gmtime().tm_year}-")
+    until(lambda: int(guest.inside("cat /sys/class/rtc/rtc0/since_epoch")) - time.time(), lambda offset: abs(offset) < 3600, 180, pause=2)
     same(guest.get("/api/v1/namespaces/default/pods/inspector")["status"]["containerStatuses"][0]["restartCount"], 0)
 
 
