@@ -21,6 +21,7 @@
 #include "kernel-glue/abi/path.h"
 #include "port/image_store.h"
 #include "tests/lib/tar_make.h"
+#include "tests/lib/needs.h"
 
 struct place {
     char dir[64];
@@ -343,15 +344,16 @@ static void too_many_layers_are_refused_before_any_is_opened(void **state)
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define MOUNTING(f) NEEDING(NEED_MOUNTS | NEED_OVERLAY | NEED_CHOWN | NEED_TRUSTED_XATTR, T(f))
     const struct CMUnitTest tests[] = {
-        T(attributes_come_from_the_layers_below),
-        T(a_link_of_a_lower_layer_stays),
+        MOUNTING(attributes_come_from_the_layers_below),
+        MOUNTING(a_link_of_a_lower_layer_stays),
         T(an_image_keeps_every_name),
-        T(what_was_removed_in_between_gives_nothing),
-        T(nothing_of_it_outlives_the_image),
-        T(hostile_links_lead_nowhere),
-        T(the_work_grows_with_the_number_of_layers),
-        T(among_many_layers_what_is_hidden_gives_nothing),
+        MOUNTING(what_was_removed_in_between_gives_nothing),
+        MOUNTING(nothing_of_it_outlives_the_image),
+        MOUNTING(hostile_links_lead_nowhere),
+        MOUNTING(the_work_grows_with_the_number_of_layers),
+        MOUNTING(among_many_layers_what_is_hidden_gives_nothing),
         T(too_many_layers_are_refused_before_any_is_opened),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
