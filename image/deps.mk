@@ -12,29 +12,22 @@ LIBS := musl bearssl lwip mbedtls cjson libyaml zlib libzstd nghttp2 openssl
 .DELETE_ON_ERROR:
 
 # ---- sources ----
-fetch: $(LIBS:%=$(SRC)/%/.fetched) $(SRC)/uapi/.fetched
+FETCHED := $(LIBS:%=$(SRC)/%/.fetched) $(SRC)/uapi/.fetched
+# musl is compiled while the others download.
+fetch: $(DEPS)/musl/lib/libc.a $(FETCHED)
+$(filter-out $(SRC)/musl/%,$(FETCHED)): | $(SRC)/musl/config.mak
 
-$(SRC)/.lists: image/apt
-	image/apt update
-	@mkdir -p $(@D) && touch $@
-
-$(SRC)/%/.fetched: image/deps.lock image/fetch | $(SRC)/.lists
+$(SRC)/%/.fetched: image/deps.lock image/fetch
 	@echo "  FETCH   $*"
 	@image/fetch $* && touch $@
 
 # The kernel's user-space headers, of the kernel that is shipped.
-$(SRC)/uapi/.fetched: | $(SRC)/.lists
+$(SRC)/uapi/.fetched:
 	@echo "  FETCH   linux-libc-dev"
 	@rm -rf $(@D) && image/apt deb linux-libc-dev $(@D) && touch $@
 
-# ---- which files make which library ----
-rec = $(shell test ! -d $(SRC)/$(1) || find $(SRC)/$(1) -name '*.c' | sort)
-
-# Parts of file names: code for other CPUs, ciphers that use tables, private RSA keys and server profiles.
-BEARSSL_WITHOUT := i15 m15 rsa_i32 pwr8 aes_ct_ aes_big aes_small des_tab keygen oaep _priv _modulus _pubexp pkcs1_sign \
-    encode_ ssl_server_
-files_bearssl := $(foreach f,$(call rec,bearssl/src),\
-    $(if $(strip $(foreach part,$(BEARSSL_WITHOUT),$(findstring $(part),$(notdir $(f))))),,$(f)))
+# ---- which files make which library, apart from those of image/unlinked ----
+files_bearssl := $(wildcard $(SRC)/bearssl/src/*.c $(SRC)/bearssl/src/*/*.c)
 flags_bearssl := -I$(SRC)/bearssl/src -I$(SRC)/bearssl/inc
 
 files_mbedtls := $(wildcard $(SRC)/mbedtls/library/*.c)
@@ -43,8 +36,7 @@ mbedtls_arm64 := -DMBEDTLS_SHA256_USE_ARMV8_A_CRYPTO_IF_PRESENT -DMBEDTLS_SHA512
 flags_mbedtls := -I$(SRC)/mbedtls/library $(mbedtls_$(ARCH))
 
 L := $(SRC)/lwip/src
-files_lwip := $(wildcard $(L)/core/*.c $(L)/core/ipv4/*.c $(L)/core/ipv6/*.c $(L)/apps/mdns/*.c) \
-    $(L)/netif/ethernet.c $(L)/apps/sntp/sntp.c
+files_lwip := $(wildcard $(L)/core/*.c $(L)/core/ipv4/*.c $(L)/core/ipv6/*.c) $(L)/netif/ethernet.c
 
 files_cjson := $(SRC)/cjson/cJSON.c
 
@@ -52,8 +44,7 @@ files_yaml := $(wildcard $(SRC)/libyaml/src/*.c)
 flags_yaml := -DYAML_VERSION_MAJOR=0 -DYAML_VERSION_MINOR=2 \
     -DYAML_VERSION_PATCH=5 -DYAML_VERSION_STRING='"0.2.5"' -DYAML_DECLARE_STATIC
 
-# The gz*.c files wrap stdio: not wanted.
-files_z := $(filter-out $(SRC)/zlib/gz%,$(wildcard $(SRC)/zlib/*.c))
+files_z := $(wildcard $(SRC)/zlib/*.c)
 flags_z := -DHAVE_UNISTD_H -DHAVE_STDARG_H -D_LARGEFILE64_SOURCE=1
 
 Z := $(SRC)/libzstd/lib
@@ -73,25 +64,24 @@ ARCHIVES := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2
 
 # ---- archives ----
 cc_musl = $(CROSS)gcc -nostdinc -isystem $(DEPS)/musl/include -isystem $(GCC_INCLUDE) -O2 -g0
-common := -fPIC -ffunction-sections -fdata-sections -fno-strict-aliasing -w
+common := -pipe -fPIC -ffunction-sections -fdata-sections -fno-strict-aliasing -w
 
 # $(1) archive. Assertions name their file without the build directory.
 define archive
-objs_$(1) := $$(patsubst $(SRC)/%.c,$(DEPS)/obj/musl/%.o,$$(files_$(1)))
+objs_$(1) := $$(patsubst $(SRC)/%.c,$(DEPS)/obj/musl/%.o,$$(shell image/linked $(1) $$(files_$(1))))
 $$(objs_$(1)): $(DEPS)/obj/musl/%.o: $(SRC)/%.c $(DEPS)/musl/include/.headers
 	@mkdir -p $$(@D)
 	@$$(cc_musl) $$(common) $$(flags_$(1)) -fmacro-prefix-map=$(SRC)/= -c $$< -o $$@
-$(DEPS)/musl/lib/lib$(1).a: $$(objs_$(1))
+$(DEPS)/musl/lib/lib$(1).a: $$(objs_$(1)) image/unlinked
 	@echo "  LIB     $(1)"
-	@mkdir -p $$(@D) && rm -f $$@ && $(CROSS)ar rcs $$@ $$(sort $$^)
+	@mkdir -p $$(@D) && rm -f $$@ && $(CROSS)ar rcs $$@ $$(sort $$(objs_$(1)))
 build: $(DEPS)/musl/lib/lib$(1).a
 endef
-# OpenSSL and musl come first: they take longest, and everything else waits only for musl's headers.
-build: $(DEPS)/musl/lib/libssl.a $(DEPS)/musl/lib/libc.a $(DEPS)/glibc/include/.headers
+# OpenSSL comes first: it takes longest.
+build: $(DEPS)/musl/lib/libssl.a $(DEPS)/glibc/include/.headers
 $(foreach a,$(ARCHIVES),$(eval $(call archive,$(a))))
 
 CONFS := $(wildcard $(CONF)/*.h $(CONF)/arch/*)
-FETCHED := $(LIBS:%=$(SRC)/%/.fetched) $(SRC)/uapi/.fetched
 
 $(SRC)/musl/config.mak: $(SRC)/musl/.fetched
 	@cd $(SRC)/musl && CFLAGS='-O2 -g0 -fPIC -ffunction-sections -fdata-sections -w' ./configure \
@@ -99,12 +89,12 @@ $(SRC)/musl/config.mak: $(SRC)/musl/.fetched
 # musl has a variable ARCH too, which the caller's command line would override.
 musl_options := -s -C $(SRC)/musl ARCH=$(MACHINE) prefix=$(abspath $(DEPS))/musl DESTDIR=
 
-$(DEPS)/musl/lib/libc.a: $(SRC)/musl/config.mak $(DEPS)/musl/include/.headers
-	@echo "  LIB     musl"
-	@+$(MAKE) $(musl_options) install
+$(DEPS)/musl/lib/libc.a: $(SRC)/musl/config.mak image/unlinked
+	@echo "  LIB     musl" && rm -f $(SRC)/musl/lib/libc.a
+	@+objects=$$($(MAKE) $(musl_options) --no-print-directory --eval 'list: ; @echo $$(AOBJS)' list) && \
+	    $(MAKE) $(musl_options) --eval "override AOBJS := $$(image/linked musl $$objects | xargs)" INSTALL=install install
 
-$(DEPS)/musl/include/.headers: $(SRC)/musl/config.mak $(FETCHED) $(CONFS)
-	@$(MAKE) $(musl_options) install-headers
+$(DEPS)/musl/include/.headers: $(FETCHED) $(CONFS) | $(DEPS)/musl/lib/libc.a
 	@$(call install_headers,musl) && touch $@
 
 $(DEPS)/glibc/include/.headers: $(FETCHED) $(CONFS) $(DEPS)/musl/lib/libssl.a
@@ -125,13 +115,19 @@ B := $(DEPS)/obj/musl/openssl
 openssl_options := linux-$(MACHINE) --with-rand-seed=getrandom enable-ec_nistp_64_gcc_128 $(OPENSSL_WITHOUT:%=no-%)
 # It takes minutes, so it is built again only if its options have changed.
 openssl_changed := $(shell perl $B/configdata.pm --command-line 2>/dev/null | grep -q 'Configure $(openssl_options)$$' || echo FORCE)
-$(DEPS)/musl/lib/libssl.a: $(SRC)/openssl/.fetched $(openssl_changed) | $(DEPS)/musl/include/.headers
-	@rm -rf $B $(DEPS)/*/include/openssl && mkdir -p $B $(@D)
+$B/.configured: $(SRC)/openssl/.fetched $(openssl_changed) | $(DEPS)/musl/include/.headers
+	@rm -rf $B $(DEPS)/*/include/openssl && mkdir -p $B
 	@cd $B && CC='$(subst $(DEPS),../../..,$(cc_musl))' CFLAGS='$(common)' AR=$(CROSS)ar RANLIB=$(CROSS)ranlib \
 	    perl ../../../src/openssl/Configure $(openssl_options) >configure.log
-	@+SOURCE_DATE_EPOCH=0 $(MAKE) -s -C $B build_libs >$B/build.log 2>&1 || { tail -n 20 $B/build.log; exit 1; }
-	@cp -r $(SRC)/openssl/include/openssl $B/include/openssl $(DEPS)/musl/include/
-	@echo "  LIB     openssl" && cp $B/libcrypto.a $B/libssl.a $(@D)
+	@+$(call make_openssl,build_generated)
+	@cp -r $(SRC)/openssl/include/openssl $B/include/openssl $(DEPS)/musl/include/ && touch $@
+make_openssl = SOURCE_DATE_EPOCH=0 $(MAKE) -s -C $B $(1) >$B/build.log 2>&1 || { tail -n 20 $B/build.log; exit 1; }
+$(DEPS)/musl/lib/libssl.a: $B/.configured image/unlinked
+	@for a in ssl crypto; do \
+	    image/linked openssl $$(sed -n "/^lib$$a.a:/,/o$$/p" $B/Makefile | grep -o '[^ ]*\.o\b') >$B/$$a.objects || exit 1; done
+	@+$(call make_openssl,$$(cat $B/ssl.objects $B/crypto.objects))
+	@echo "  LIB     openssl" && cd $B && for a in crypto ssl; do \
+	    rm -f ../../../musl/lib/lib$$a.a && $(CROSS)ar qcs ../../../musl/lib/lib$$a.a @$$a.objects || exit 1; done
 
 # mbedTLS's configuration is installed with ours appended: users need no -D to see the right one.
 define install_headers
