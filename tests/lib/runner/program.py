@@ -7,6 +7,7 @@ import re
 from fractions import Fraction
 from pathlib import Path
 
+import isolation
 from runner.process import Exit, supervise
 
 BUILD = Path(os.environ.get("BUILD", "build"))
@@ -33,9 +34,9 @@ def _may_skip(path: str, line: str) -> bool:
 
 
 class Program:
-    def __init__(self, path: str, jobs: int, timeout: int, background: bool, builds: int) -> None:
+    def __init__(self, path: str, jobs: int, timeout: int, background: bool, isolated: bool, builds: int) -> None:
         """builds: how many of the run's builds must have ended before it starts."""
-        self.path, self.background, self.builds = os.path.normpath(path), background, builds
+        self.path, self.background, self.isolated, self.builds = os.path.normpath(path), background, isolated, builds
         head = b""
         if os.path.isfile(path):  # a C program may not be built yet
             with open(path, "rb") as f:
@@ -51,6 +52,7 @@ class Program:
         self.output = OUTPUT / self.path.replace("/", "_")
         self.counts: collections.Counter[str] = collections.Counter()
         self.failures: list[str] = []
+        self.skips: collections.Counter[str] = collections.Counter()  # by reason
         self.started = False
         self.seconds = self.cpu_seconds = 0.0
 
@@ -60,6 +62,8 @@ class Program:
 
     def environment(self) -> dict[str, str]:
         env = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}  # nodes would use it
+        for name in "MAKEFLAGS", "MFLAGS", "MAKELEVEL":  # a test's make is not a part of the one that started the runner
+            env.pop(name, None)
         sanitized = os.path.relpath(self.path).startswith(SANITIZED) and self.header.get("binary") != "shipped"
         env.setdefault("KEELSON", str(BUILD / ("asan/keelson" if sanitized else "keelson")))
         env["ASAN_OPTIONS"] = f"{ASAN_OPTIONS}:{env.get('ASAN_OPTIONS', '')}"
@@ -70,6 +74,8 @@ class Program:
         return dict(env, CMOCKA_MESSAGE_OUTPUT="TAP", UBSAN_OPTIONS="print_stacktrace=1", ACCEL="tcg", GOGC="800", PYTHONHASHSEED="0")
 
     def run(self) -> Exit:
+        if self.isolated:
+            isolation.enter_namespace()
         return supervise([self.path], self.environment(), self.output, self.timeout)
 
     def lines(self) -> list[str]:
@@ -78,9 +84,10 @@ class Program:
     def judge(self, result: Exit) -> None:
         self.seconds, self.cpu_seconds = result.seconds, result.cpu_seconds
         for line in self.lines():
-            if SKIPPED.match(line) and _may_skip(self.path, line):
+            if (skip := SKIPPED.match(line)) and _may_skip(self.path, line):
                 self.counts["skipped"] += 1
-            elif SKIPPED.match(line):
+                self.skips[line[skip.end():].strip() or line] += 1
+            elif skip:
                 self.failures.append(f"a skip that {ALLOWED_SKIPS} does not list: {line}")
             elif line.startswith("ok "):
                 self.counts["passed"] += 1
