@@ -8,7 +8,18 @@ KERNEL ?= debian
 TIME ?= 60
 # Functions and lines. Variables and types (-g) take a quarter longer to compile.
 DEBUG_INFO ?= -g1
-JOBS ?= $(shell image/cores)
+JOBS := $(or $(JOBS),$(shell image/cores))
+# All cores, and one job that waits for downloads. A -j of the caller wins.
+ifeq ($(MAKELEVEL),0)
+ifeq ($(filter -j% --jobs%,$(shell echo "$$MAKEFLAGS")),)
+MAKE_JOBS := $(shell expr $(JOBS) + 1)
+MAKEFLAGS += -j$(MAKE_JOBS)
+endif
+# Goals such as clean, image and test must not overlap.
+ifneq ($(and $(word 2,$(MAKECMDGOALS)),$(filter-out all asan deps kernel $(BUILD)/%,$(MAKECMDGOALS))),)
+.NOTPARALLEL:
+endif
+endif
 # No built-in rules. Not by --no-builtin-rules: the makefiles of third parties would inherit it, and lose their suffix rules.
 .SUFFIXES:
 %:: %,v
@@ -47,7 +58,7 @@ WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla \
 CPPFLAGS := -D_GNU_SOURCE -I. -Icore -I$(BUILD)/gen
 # char is signed everywhere, so that all nodes hash, sort and parse alike, and as in the fuzzers.
 CFLAGS_arm64 := -fsigned-char
-CFLAGS := -std=gnu17 $(WARN) -ffunction-sections -fdata-sections -fno-strict-aliasing $(CFLAGS_$(ARCH))
+CFLAGS := -pipe -std=gnu17 $(WARN) -ffunction-sections -fdata-sections -fno-strict-aliasing $(CFLAGS_$(ARCH))
 # binutils before 2.43 cannot do this for arm64.
 LDFLAGS_amd64 := -Wl,-z,pack-relative-relocs
 M := $(DEPS)/musl
@@ -98,14 +109,14 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-programs test-long check check-asan check-oom check-sim check-planes check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
-    sanitizer-packages boot-files test-tools host-programs coverage goals format size help clean deps kernel FORCE
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
+    sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
 # ---- third-party libraries ----
 # Stamps are named by content, so that checkouts can share $(DEPS).
 sum = $(shell cat $(1) | sha256sum | cut -c1-12)
-LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/config/*.h image/config/arch/*)
+LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/linked image/unlinked image/config/*.h image/config/arch/*)
 make_deps = flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS)
 deps: $(LIBRARIES)
 $(LIBRARIES):
@@ -167,6 +178,11 @@ sanitizer-packages:
 	@image/prerequisites sanitizers
 # Everything spends its time in these.
 $(foreach f,base codec,$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += $(if $(COVERAGE),,-O1)
+# ASan's checks compile a fifth faster as calls, so they are inline only where tests spend their time.
+ASAN_CALLS := --param=asan-instrumentation-with-call-threshold=0
+HOT := base codec schema cel store raft wire loop client
+$(foreach d,$(addprefix core/,$(filter-out $(HOT),$(FOLDERS))) drivers kernel-glue tests/unit tests/fuzz,\
+    $(BUILD)/asan/obj/$(d)/%.o): CFLAGS_asan += $(ASAN_CALLS)
 # Optimizing a unit test takes longer than running it.
 $(BUILD)/asan/obj/tests/unit/%.o: CFLAGS_asan += -O0
 # Folders whose steps tests can count (tests/lib/steps.h).
@@ -238,7 +254,8 @@ $(BUILD)/image-options: FORCE
 	@$(call record,$@,$$MODULES|$$FIRMWARE|$$MICROCODE|$$CMDLINE|$$MODULE_SIGNATURES|$$ESP_MIB|$(FWDIR)|$(TOOLS))
 MODULE_INPUTS := $(KSTAMP) $(FWDIR) $(TOOLS) $(BUILD)/kernel-choice $(BUILD)/image-options image/modules \
     kernel-glue/config/modules.txt $(shell find $(wildcard $(FIRMWARE) $(filter %.ko %.ko.xz,$(MODULES))) /dev/null -type f)
-image: $(BUILD)/keelson.img
+image:
+	+@$(call build,all,$(BUILD)/keelson.img)
 $(BUILD)/system.img: $(MODULE_INPUTS) image/mksystem image/mkverity
 	@image/mksystem $(KDIR) $(FWDIR) $(TOOLS) $(BUILD)/system
 $(BUILD)/boot.cpio.zst: $(BUILD)/system.img image/mkboot image/mkcpio
@@ -266,13 +283,16 @@ $(BUILD)/keelson-rpi4.img: $(RPI4) $(BUILD)/keelson.efi image/mkdisk $(wildcard 
 endif
 
 # ---- building on all cores, with few lines ----
-# build GOALS [IMAGE GOALS]. A -j of the caller wins. The extra job waits for downloads.
+# build GOALS [IMAGE GOALS]
 build = image/progress $$(MAKEFLAGS= make -n -o $(LIBRARIES) BUILD=$(BUILD) DEPS=$(DEPS) $(1) | grep -c '"  CC ') \
-    $(parallel_make) $(if $(2),boot-files) $(1) $(if $(2),&& $(parallel_make) $(2))
-parallel_make = $(MAKE) --no-print-directory -s $(if $(filter -j%,$(MAKEFLAGS)),,-j$$(($(JOBS) + 1)))
-# In a make of its own: this one would start each step of the chain only after all compilers.
-boot-files: kernel $(ZONES) $(LIBRARIES)
-	+@$(MAKE) --no-print-directory $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio
+    $(quiet_make) $(if $(2),boot-files) $(1) $(if $(2),&& $(quiet_make) $(2))
+quiet_make = $(MAKE) --no-print-directory -s
+# In makes of their own: this one would start each step of a chain only after all compilers.
+boot-files: $(LIBRARIES) boot-downloads
+	+@$(quiet_make) $(BUILD)/boot.cpio.zst $(BUILD)/microcode.cpio
+# One at a time, so that the other jobs compile.
+boot-downloads:
+	+@for goal in $(filter-out $(wildcard $(KSTAMP) $(FWDIR) $(ZONES)),$(KSTAMP) $(FWDIR) $(ZONES)); do $(quiet_make) $$goal || exit 1; done
 goals:
 	+@$(call build,$(GOALS))
 
@@ -292,7 +312,7 @@ deb:
 
 run:
 	@image/prerequisites run
-	+@$(call build,all,image)
+	+@$(call build,all,$(BUILD)/keelson.img)
 	@qemu/run
 
 # ---- tests ----
@@ -339,44 +359,54 @@ $(BUILD)/libfuzzer/sanitizers_test: $(BUILD)/libfuzzer/obj/tests/fault/sanitizer
 
 RUN := BUILD=$(BUILD) tests/lib/run
 UNIT_PROGS := $(call prog,$(UNIT))
+TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
+SANITIZED_SIMULATORS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/cluster_sim.c tests/sim/exhaustive.c)
 # The longest first.
-CHECK_PROGS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/cluster_sim.c tests/sim/exhaustive.c $(WHOLE)) \
-    $(UNIT_PROGS) $(call prog,$(FUZZ))
+CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim boot_sim exhaustive) $(BUILD)/aging_sim
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
-	@$(RUN) -j $(JOBS) $^
+	@$(RUN) --isolate -j $(JOBS) $^
 check-asan: $(CHECK_PROGS)
-	@$(RUN) -j $(JOBS) $^
+	@image/prerequisites test
+	@$(RUN) --isolate -j $(JOBS) $^
 check: all $(CHECK_PROGS)
-	@$(RUN) -j $(JOBS) $(LINTS) $(CHECK_PROGS) $(call SCRIPTS,golden)
-# Guests start as soon as there is an image. The rest is built beside them.
-after = --build '$(MAKE) --no-print-directory -s goals GOALS=$(1)'
-GUEST_TESTS = $(call SCRIPTS,boot) tests/docs/tour_test.py
-HOST_TESTS = $(filter-out $(GUEST_TESTS),$(call SCRIPTS,cluster oci docs))
+	@image/prerequisites test-system
+	@$(RUN) -j $(JOBS) $(LINTS) $(call SCRIPTS,golden) --isolate $(CHECK_PROGS)
+TEST_SCRIPTS = tests/docs/tour_test.py tests/sim/seeds_test $(call SCRIPTS,cluster/api)
 test:
-	@image/prerequisites test-packages
-	+@$(call build,test-tools all $(BUILD)/deaths_test,image)
+	@image/prerequisites test
+	+@$(call build,all asan $(SIMULATORS) $(TEST_PROGS),$(BUILD)/keelson.img)
+	@$(RUN) --isolate -j $$((2 * $(JOBS))) -t 3600 $(TEST_SCRIPTS) $(TEST_PROGS)
+# All other scripts. Guests start as soon as there is an image, and the rest is built beside them.
+system_scripts = $(filter-out $(TEST_SCRIPTS),$(call SCRIPTS,$(1)))
+after = --build '$(quiet_make) goals GOALS=$(1)'
+GUEST_TESTS = $(call SCRIPTS,boot) tests/docs/qemu_test.py
+HOST_TESTS = $(filter-out $(GUEST_TESTS),$(call system_scripts,cluster oci docs))
+BACKGROUND_TESTS = $(LINTS) $(call system_scripts,sim golden)
+SYSTEM_PROGS := $(SANITIZED_SIMULATORS) $(BUILD)/libfuzzer/sanitizers_test
+test-system:
+	@image/prerequisites system-packages
+	+@$(call build,system-tools all $(BUILD)/deaths_test,$(BUILD)/keelson.img)
 	@MAKEFLAGS='$(filter-out --jobserver-%,$(MAKEFLAGS))' $(RUN) --cgroups /sys/fs/cgroup \
 	    -j $(JOBS) $(GUEST_TESTS) $(call after,host-programs) -j $$((3 * $(JOBS))) $(HOST_TESTS) \
-	    $(call after,test-programs) --background -j $(JOBS) -t 1800 $(LINTS) $(call SCRIPTS,sim golden) $(CHECK_PROGS) \
-	    $(BUILD)/libfuzzer/sanitizers_test
-test-tools:
-	@image/prerequisites test
+	    $(call after,background-programs) --background -j $(JOBS) -t 3600 $(BACKGROUND_TESTS) $(SYSTEM_PROGS)
+system-tools:
+	@image/prerequisites test-system
 host-programs: asan $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
-test-programs: $(CHECK_PROGS) $(BUILD)/libfuzzer/sanitizers_test $(BUILD)/sim/cluster_sim $(BUILD)/sim/boot_sim $(BUILD)/aging_sim
+background-programs: $(SYSTEM_PROGS) $(SIMULATORS)
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
 check_only = $(foreach w,$(ONLY),$(if $(findstring $(w),$(1)),,$(error ONLY: no program's path contains '$(w)')))
 check_number = case '$($(1))' in *[!0-9]*) echo "$(1) takes a whole number, not '$($(1))'" >&2; exit 2 ;; esac
 LONG = $(call only,$(call find_scripts,tests,long))
 HISTORY ?= $(BUILD)/test-long.jsonl
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim boot_sim exhaustive) $(BUILD)/aging_sim
 test-long:
 	@$(call check_only,$(LONG)) $(call check_number,MINUTES)
-	@image/prerequisites test
+	@image/prerequisites test-system
 	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
-	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan) $(BUILD)/deaths_test,image))
+	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
 	@$(RUN) --cgroups /sys/fs/cgroup --history $(HISTORY) $(if $(AGAIN),--again) $(MINUTES:%=--budget %) -j $(JOBS) -t 7200 $(LONG)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^
@@ -429,9 +459,11 @@ check-mutants: $(SIMULATORS)
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)
 soak-power: image
 	@CUTS=$(or $(CUTS),200) SEED=$(or $(SEED),$$(date +%s)) BUILD=$(BUILD) tests/boot/cluster_test.py
-check-qemu: image $(BUILD)/deaths_test
+check-qemu:
+	+@$(call build,all $(BUILD)/deaths_test,$(BUILD)/keelson.img)
 	@$(RUN) -j $(JOBS) $(call SCRIPTS,boot)
 lint: all
+	@image/prerequisites lint
 	@$(RUN) -j $(JOBS) $(LINTS)
 
 # The C programs and the host tests that take the sanitized binary. Every user must reach the profiles.
@@ -440,7 +472,7 @@ COVERED = $(patsubst $(BUILD)/%,$(BUILD)/coverage/%,$(call only,$(filter-out %/s
 COVERED_SCRIPTS = $(call only,$(shell grep -Lx '. binary: shipped' $(call SCRIPTS,cluster oci)))
 coverage:
 	@$(call check_only,$(CHECK_PROGS) $(COVERED_SCRIPTS))
-	@image/prerequisites test
+	@image/prerequisites test-system
 	+@$(call build,all)
 	+@$(MAKE) --no-print-directory goals BUILD=$(BUILD)/coverage DEPS=$(DEPS) COVERAGE=$(PROFILES) GOALS="host-programs $(COVERED)"
 	@tests/lib/coverage $(BUILD)/coverage $(PROFILES) env $(RUN) -j $$((2 * $(JOBS))) \
@@ -450,7 +482,7 @@ FUZZERS := $(patsubst %.c,$(BUILD)/libfuzzer/%,$(filter %$(TARGET:%=/%)_fuzz.c,$
 fuzz:
 	@$(call check_number,TIME)
 	@test -n "$(FUZZERS)" || { echo "make fuzz [TARGET=NAME] [TIME=60]; targets:" $(notdir $(FUZZ:_fuzz.c=)) >&2; exit 2; }
-	@image/prerequisites sanitizers
+	@image/prerequisites fuzz
 	+@$(call build,$(FUZZERS))
 	@BUILD=$(BUILD) JOBS=$(JOBS) tests/fuzz/live $(TIME) $(FUZZERS)
 $(BUILD)/libfuzzer/tests/fuzz/%: $(BUILD)/libfuzzer/obj/tests/fuzz/%.o $(BUILD)/libfuzzer/core_main.a $(below_fuzz)
@@ -460,7 +492,8 @@ BENCH_PROGS := $(BENCH:tests/bench/%.c=$(BUILD)/bench/%)
 $(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(below_ship)
 	@mkdir -p $(@D) && $(call LINK_ship,$^)
 $(BUILD)/bench/hollow_bench: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/bench/hollow/*.c))
-bench: image $(BENCH_PROGS)
+bench:
+	+@$(call build,all $(BENCH_PROGS),$(BUILD)/keelson.img)
 	@BUILD=$(BUILD) KEELSON=$(BUILD)/keelson PARTS="$(PARTS)" tests/bench/bench
 
 # ---- odds and ends ----

@@ -1,7 +1,6 @@
 # The installer ISO and the network boot image. Both are made from the disk image alone.
 .PHONY: media
-# After those goals, which build the same files.
-media: $(filter all image,$(MAKECMDGOALS))
+media:
 	@image/prerequisites media
 	+@$(call build,all,$(BUILD)/keelson.iso $(BUILD)/keelson-netboot.efi)
 $(BUILD)/keelson.efi: image/uki.sh

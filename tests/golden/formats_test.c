@@ -19,19 +19,8 @@
 #include "codec/yaml/yaml.h"
 #include "schema/protobuf/protobuf.h"
 
-#define TESTDATA "/usr/share/gocode/src/k8s.io/api/testdata/"
-
-static char folder[512];
-
-static void find_examples(void)
-{
-    const char *deps = getenv("KEELSON_DEPS");
-    char command[1200];
-    snprintf(folder, sizeof folder, "%s/api-objects", deps ? deps : "build/deps");
-    snprintf(command, sizeof command, "test -d %s" TESTDATA "HEAD || image/apt deb golang-k8s-api-dev %s", folder, folder);
-    if (system(command) != 0)
-        fail_msg("golang-k8s-api-dev cannot be fetched (run from the top of the tree)");
-}
+/* image/prerequisites test fetches them. */
+#define TESTDATA "build/tools/api-objects/"
 
 static bool read_file(const char *path, struct buf *out)
 {
@@ -126,12 +115,12 @@ static void examples_round_trip(void **state)
     static const char *const versions[] = {"v1.31.0", "HEAD"};
     struct count count = {0};
     (void)state;
-    find_examples();
     for (size_t i = 0; i < sizeof versions / sizeof versions[0]; i++) {
         char path[800];
-        snprintf(path, sizeof path, "%s" TESTDATA "%s/", folder, versions[i]);
+        snprintf(path, sizeof path, TESTDATA "%s/", versions[i]);
         DIR *d = opendir(path);
-        assert_non_null(d);
+        if (!d)
+            fail_msg("%s is missing: run image/prerequisites test", path);
         for (struct dirent *e; (e = readdir(d));) {
             size_t n = strlen(e->d_name);
             char name[256];

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""tests/lib/run, on small programs in a repository of their own, and `make help`."""
+"""tests/lib/run, on small programs in a repository of their own, and what calls it: the Makefile and .ci/run."""
 
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -12,6 +13,7 @@ from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/lib"))
+import isolation  # noqa: E402
 import steps  # noqa: E402
 from waiting import until  # noqa: E402
 
@@ -96,8 +98,50 @@ def a_cgroup_that_is_left_behind_fails() -> None:
 def only_listed_skips_pass_in_ci() -> None:
     skippers = [program(f"tests/{name}", "echo 'ok x # SKIP no TPM'; echo 'ok y # SKIP no GPU'") for name in "ab"]
     Path("tests/allowed-skips").write_text("# A reason.\ntests/a no TPM\n")
-    run(*skippers, counts=(0, 0, 4))
+    run(*skippers, counts=(0, 0, 4), says="skipped:\n  tests/a (1): no TPM\n  tests/a (1): no GPU\n")
     run(*skippers, counts=(0, 3, 1), says="does not list: ok y # SKIP no GPU", CI="true")
+
+
+def each_isolated_program_has_its_own_network() -> None:
+    if reason := isolation.refusal():
+        raise steps.Skip(reason)
+    os.mkfifo("meet")
+    net = "readlink /proc/self/ns/net"
+    only_loopback = 'test "$(ip -o link show up | cut -d: -f2)" = " lo" && echo ok it'
+    run("--isolate", "-j", "2", program("a", f"{net} >meet; {only_loopback}"),
+        program("b", f'test "$(cat meet)" != "$({net})" && {only_loopback}'), counts=(2, 0, 0))
+
+
+def without_namespaces_only_tests_that_need_one_are_skipped() -> None:
+    if os.geteuid():
+        raise steps.Skip("dropping a capability needs root")
+    guest = program("b", f"PYTHONPATH={TOP}/tests/lib {sys.executable} -c 'import isolation; isolation.leave_network(); exit(1)'")
+    text = subprocess.check_output(["setpriv", "--bounding-set=-sys_admin", *RUN, "--isolate", program("a"), guest], text=True)
+    assert "share the host's network" in text and text.endswith("(Operation not permitted)\n1 passed, 0 failed, 1 skipped\n"), text
+
+
+def ci_adds_up_both_suites_and_fails_with_either() -> None:
+    shutil.copytree(TOP / ".ci", ".ci")
+    good, bad = "echo 2 passed, 0 failed, 1 skipped", "echo 5 passed, 3 failed, 0 skipped; false"
+    for first, second, total in ((good, good, (4, 0, 2)), (bad, good, (7, 3, 1)), (good, "true", (2, 1, 1)), (good, f"{good}; false", (4, 1, 2))):
+        Path("Makefile").write_text(f"test: ; @{first}\ntest-system: ; @{second}\n")
+        result = subprocess.run([".ci/run"], capture_output=True, text=True)
+        assert result.stdout.endswith("\n%d passed, %d failed, %d skipped\n" % total) and result.returncode == (total[1] > 0), repr(result)
+
+
+def make_variable(name: str, *options: str) -> list[str]:
+    return subprocess.check_output(["make", "-s", "-C", TOP, f"BUILD={Path('build').resolve()}", *options,
+                                    f"--eval=show: ; @: $(info $({name}))", "show"], text=True).split()
+
+
+def every_script_is_in_exactly_one_suite() -> None:
+    listed = [path for name in ("TEST_SCRIPTS", "GUEST_TESTS", "HOST_TESTS", "BACKGROUND_TESTS") for path in make_variable(name)]
+    found = [str(path.relative_to(TOP)) for path in TOP.glob("tests/**/*") if re.search(r"_(test|lint)(\.py|\.sh)?$", path.name) and path.is_file()]
+    assert sorted(listed) == sorted(found), f"{set(listed) ^ set(found)}, or one is listed twice"
+
+
+def make_uses_all_cores_unless_told_otherwise() -> None:
+    assert "-j9" in make_variable("MAKEFLAGS", "JOBS=8") and "-j2" in make_variable("MAKEFLAGS", "JOBS=8", "-j2")
 
 
 def host_tests_get_the_sanitized_binary() -> None:
@@ -145,14 +189,16 @@ def make_help_lists_targets_that_exist() -> None:
 
 
 def main() -> int:
-    for name in ("BUILD", "CI", "KEELSON", "V", "MAKEFLAGS"):
+    for name in ("BUILD", "CI", "KEELSON", "V", "GUEST_NAMESPACE"):
         os.environ.pop(name, None)
     status = 0
     for step in (each_kind_of_failure_counts_and_is_not_retried, a_process_that_is_left_behind_fails_and_is_killed,
                  a_killed_runner_leaves_no_process, a_cgroup_that_is_left_behind_fails, only_listed_skips_pass_in_ci,
                  host_tests_get_the_sanitized_binary, programs_run_during_a_build_or_wait_for_it, guests_reserve_cores,
                  a_long_run_resumes_and_starts_with_the_oldest, a_budget_leaves_out_what_would_not_fit,
-                 typos_are_refused_before_anything_runs, an_interrupt_names_what_was_running, make_help_lists_targets_that_exist):
+                 typos_are_refused_before_anything_runs, an_interrupt_names_what_was_running, make_help_lists_targets_that_exist,
+                 each_isolated_program_has_its_own_network, without_namespaces_only_tests_that_need_one_are_skipped,
+                 ci_adds_up_both_suites_and_fails_with_either, every_script_is_in_exactly_one_suite, make_uses_all_cores_unless_told_otherwise):
         with tempfile.TemporaryDirectory() as directory:
             os.chdir(directory)
             subprocess.run("git init -q && mkdir build && echo build >.gitignore", shell=True, check=True)

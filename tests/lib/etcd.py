@@ -30,14 +30,10 @@ def find_tool(name, package):
 
 
 def recent():
-    """The path of sid's etcd, which must be at least 3.5.28. Raises steps.Skip if this machine lacks it or cannot run it."""
-    path = os.path.join(TOP, "build", "tools", "etcd-unstable")
+    """The path of the etcd of tests/tools.lock. Raises steps.Skip if this machine lacks it."""
+    path = os.path.join(TOP, "build", "tools", "etcd-pinned")
     if not os.path.exists(path):
-        raise steps.Skip("no etcd from Debian sid: image/prerequisites test fetches it")
-    r = subprocess.run([path, "--version"], capture_output=True, text=True)
-    version = re.match(r"etcd Version: (\d+)\.(\d+)\.(\d+)", r.stdout)
-    if not version or tuple(map(int, version.groups())) < (3, 5, 28):
-        raise steps.Skip(f"Debian sid's etcd is too old or does not run here: {' '.join((r.stdout + r.stderr).split())[:200]}")
+        raise steps.Skip("no etcd of tests/tools.lock: set KEELSON_SNAPSHOT, and run image/prerequisites test-system")
     return path
 
 

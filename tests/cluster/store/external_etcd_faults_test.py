@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""An external etcd that refuses compaction, is full, is idle or is frozen. Debian sid's etcd, since the first
-needs 3.5.28 and the third 3.5.22."""
+"""An external etcd that refuses compaction, is full, is idle or is frozen. The first needs etcd 3.5.28 and the
+third 3.5.22, which are newer than Debian stable's."""
 
 import contextlib
 import json
@@ -24,7 +24,7 @@ FULL = "etcd has reached its space quota"
 
 @contextlib.contextmanager
 def world(**options: Any) -> Iterator[World]:
-    w, failed = World(binary=etcd.recent(), **options), True
+    w, failed = World(**options), True
     try:
         w.etcd.start()
         yield w
@@ -56,7 +56,7 @@ def is_compacted(w: World, wanted: int) -> bool:
 
 
 def a_refused_compaction_is_reported_until_it_is_permitted() -> None:
-    with world(members=1) as w:
+    with world(members=1, binary=etcd.recent()) as w:
         for command in ("user add root:secret", "user grant-role root root", "role add keelson", "user add etcd --no-password",
                         "role grant-permission keelson --prefix readwrite /keelson/", "user grant-role etcd keelson", "auth enable"):
             w.etcd.ctl(*command.split())
@@ -99,7 +99,7 @@ def a_full_etcd_is_reported_until_it_has_space() -> None:
 
 def a_member_with_nothing_to_report_stays_in_use() -> None:
     """While etcd is full nobody writes, so the watch of a new connection stays idle."""
-    with world(members=1, options=("--quota-backend-bytes", str(4 << 20))) as w:
+    with world(members=1, binary=etcd.recent(), options=("--quota-backend-bytes", str(4 << 20))) as w:
         node = w.node("a")
         node.start()
         fill(w, node)
