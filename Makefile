@@ -31,7 +31,6 @@ export KEELSON_DEPS := $(abspath $(DEPS))
 export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell image/version --epoch))
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
-.SECONDARY:
 
 # ---- sources: whatever is there ----
 find_c = $(sort $(shell find $(wildcard $(1)) /dev/null -name '*.c' $(2)))
@@ -180,7 +179,7 @@ sanitizer-packages:
 $(foreach f,base codec,$(BUILD)/asan/obj/core/$(f)/%.o): CFLAGS_asan += $(if $(COVERAGE),,-O1)
 # ASan's checks compile a fifth faster as calls, so they are inline only where tests spend their time.
 ASAN_CALLS := --param=asan-instrumentation-with-call-threshold=0
-HOT := base codec schema cel store raft wire loop client
+HOT := base codec schema cel store raft wire loop client slots
 $(foreach d,$(addprefix core/,$(filter-out $(HOT),$(FOLDERS))) drivers kernel-glue tests/unit tests/fuzz,\
     $(BUILD)/asan/obj/$(d)/%.o): CFLAGS_asan += $(ASAN_CALLS)
 # Optimizing a unit test takes longer than running it.
@@ -485,11 +484,11 @@ fuzz:
 	@image/prerequisites fuzz
 	+@$(call build,$(FUZZERS))
 	@BUILD=$(BUILD) JOBS=$(JOBS) tests/fuzz/live $(TIME) $(FUZZERS)
-$(BUILD)/libfuzzer/tests/fuzz/%: $(BUILD)/libfuzzer/obj/tests/fuzz/%.o $(BUILD)/libfuzzer/core_main.a $(below_fuzz)
+$(FUZZ:%.c=$(BUILD)/libfuzzer/%): $(BUILD)/libfuzzer/tests/fuzz/%: $(BUILD)/libfuzzer/obj/tests/fuzz/%.o $(BUILD)/libfuzzer/core_main.a $(below_fuzz)
 	@mkdir -p $(@D) && $(call LINK_fuzz,$(filter %.o,$^) $(filter-out %.o,$^))
 
 BENCH_PROGS := $(BENCH:tests/bench/%.c=$(BUILD)/bench/%)
-$(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(below_ship)
+$(BENCH_PROGS): $(BUILD)/bench/%: $(BUILD)/obj/tests/bench/%.o $(below_ship)
 	@mkdir -p $(@D) && $(call LINK_ship,$^)
 $(BUILD)/bench/hollow_bench: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/bench/hollow/*.c))
 bench:
