@@ -1,5 +1,5 @@
-/* See etcd_listener.h. */
-#include "main/control/etcd_listener.h"
+/* See listener.h. */
+#include "etcd_api/listener.h"
 
 #include "port/crypto.h"
 

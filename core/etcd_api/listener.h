@@ -1,6 +1,6 @@
 /* Serves the store's etcd API on the socket that the supervisor has bound for it. */
-#ifndef MAIN_CONTROL_ETCD_LISTENER_H
-#define MAIN_CONTROL_ETCD_LISTENER_H
+#ifndef ETCD_API_LISTENER_H
+#define ETCD_API_LISTENER_H
 
 #include "etcd_api/etcd.h"
 #include "link/role_env.h"
