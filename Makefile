@@ -12,14 +12,20 @@ JOBS := $(or $(JOBS),$(shell image/cores))
 # All cores, and one job that waits for downloads. A -j of the caller wins.
 ifeq ($(MAKELEVEL),0)
 ifeq ($(filter -j% --jobs%,$(shell echo "$$MAKEFLAGS")),)
-MAKE_JOBS := $(shell expr $(JOBS) + 1)
-MAKEFLAGS += -j$(MAKE_JOBS)
+DEFAULT_JOBS := -j$(shell expr $(JOBS) + 1)
+MAKEFLAGS += $(DEFAULT_JOBS)
 endif
-# Goals such as clean, image and test must not overlap.
-ifneq ($(and $(word 2,$(MAKECMDGOALS)),$(filter-out all asan deps kernel $(BUILD)/%,$(MAKECMDGOALS))),)
+SEVERAL_COMMANDS := $(and $(word 2,$(MAKECMDGOALS)),$(filter-out $(BUILD)/%,$(MAKECMDGOALS)))
+endif
+
+# Goals such as clean, image and test must not overlap, so each gets a make of its own.
+ifneq ($(SEVERAL_COMMANDS),)
 .NOTPARALLEL:
-endif
-endif
+.PHONY: $(MAKECMDGOALS)
+$(sort $(MAKECMDGOALS)):
+	+@$(MAKE) --no-print-directory $@
+else
+
 # No built-in rules. Not by --no-builtin-rules: the makefiles of third parties would inherit it, and lose their suffix rules.
 .SUFFIXES:
 %:: %,v
@@ -366,12 +372,13 @@ SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim boot_sim exhaus
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
+	@image/prerequisites test
 	@$(RUN) --isolate -j $(JOBS) $^
 check-asan: $(CHECK_PROGS)
 	@image/prerequisites test
 	@$(RUN) --isolate -j $(JOBS) $^
 check: all $(CHECK_PROGS)
-	@image/prerequisites test-system
+	@image/prerequisites test && image/prerequisites lint
 	@$(RUN) -j $(JOBS) $(LINTS) $(call SCRIPTS,golden) --isolate $(CHECK_PROGS)
 TEST_SCRIPTS = tests/docs/tour_test.py tests/sim/seeds_test $(call SCRIPTS,cluster/api)
 test:
@@ -507,3 +514,5 @@ clean:
 	rm -rf $(filter-out $(DEPS) $(HISTORY),$(wildcard $(BUILD)/*))
 help:
 	@sed -n '/^make /p' docs/internals/hacking.md
+
+endif # SEVERAL_COMMANDS

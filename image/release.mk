@@ -9,7 +9,7 @@ define build_release
 @test "$(origin VERSION)" != file || image/version --distinct >/dev/null
 @image/mkrelease --check "$(VERSION)"
 @for arch in $(or $(ARCHS),$(error ARCHS is empty)); do ARCH=$$arch image/prerequisites release || exit 1; done
-@VERSION=$(VERSION) ARCHS="$(ARCHS)" JOBS=$(or $(patsubst -j%,%,$(filter -j%,$(MAKEFLAGS))),$(JOBS)) \
+@VERSION=$(VERSION) ARCHS="$(ARCHS)" JOBS=$(or $(patsubst -j%,%,$(filter-out $(DEFAULT_JOBS),$(filter -j%,$(MAKEFLAGS)))),$(JOBS)) \
     image/release build $(RELEASE_DIR)
 endef
 release-unsigned:

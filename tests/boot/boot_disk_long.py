@@ -131,7 +131,7 @@ def added_modules_and_firmware_are_used(pc: Pc) -> None:
     (pc.dir / "firmware/vendor/blob.bin").write_text("mine")
     build.mkdir()
     run("cp", pc.build / "keelson", build)
-    run("make", "-C", cluster.TOP, f"BUILD={build}", "-o", build / "keelson", "image", "MODULES=am53c974 ne2k-pci",
+    run("make", "-C", cluster.TOP, f"BUILD={build}", "-o", build / "keelson", build / "keelson.img", "MODULES=am53c974 ne2k-pci",
         f"FIRMWARE={pc.dir}/firmware", "CMDLINE=added.word=1", env={"PATH": os.environ["PATH"]})
     custom = Pc(pc.dir / "custom", build)
     try:

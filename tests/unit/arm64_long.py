@@ -62,6 +62,9 @@ def run(name: str) -> bool:
         left_out = set(re.findall(r"\[ +SKIPPED \] (\w+)$", result.stdout, re.MULTILINE))
         lines += [f"ok {name}: {case}" for case in passed]
         lines += [f"ok {name}: {case} # SKIP by the test itself" for case in sorted(left_out - set(skipped))]
+        unmet = dict(re.findall(r"^ok (\S+) # SKIP (.*)", result.stdout, re.MULTILINE))  # tests/lib/needs.h
+        lines += [f"ok {name}: {case} # SKIP {why}" for case, why in unmet.items() if case not in skipped]
+        left_out |= set(unmet)
         good = result.returncode == 0 and bool(passed or left_out) and set(skipped) <= left_out
         if not good:
             lines.append(f"not ok {name}: exit status {result.returncode}; unknown in SKIPPED: {sorted(set(skipped) - left_out)}")
