@@ -145,7 +145,9 @@ static void install(struct store *s)
 /* m: an append from the leader, which Raft has handled. A follower that is only slow is not behind. */
 static void update_behind(struct store *s, const struct raft_message *m, uint64_t commit_before, bool new_leader)
 {
-    if (s->raft.commit >= m->commit || (m->entry_count && s->raft.commit > commit_before))
+    if (!m->commit) /* a keepalive says nothing about the log */
+        s->behind = s->behind || new_leader;
+    else if (s->raft.commit >= m->commit || (m->entry_count && s->raft.commit > commit_before))
         s->behind = false;
     else if (new_leader || m->log_index > raft_last_index(&s->raft))
         s->behind = true;

@@ -362,6 +362,10 @@ static void a_watched_replica_is_behind_until_it_is_reopened_and_does_not_fail(v
     for (int i = 0; i < 300; i++) {
         add_member(&p);
         step(&p);
+        const struct raft_message keepalive = {
+            .kind = RAFT_APPEND, .from = r->store->raft.leader, .to = r->store->raft.id, .term = r->store->raft.hard.term};
+        if (keepalive.from && !r->reopens)
+            assert_int_equal(replica_step(r->store, &(struct raft_event){.kind = RAFT_RECEIVE, .message = &keepalive}), 0);
         assert_true(!store_leader(r->store) || replica_is_behind(r->store));
     }
     assert_int_equal(r->reopens, 1);
