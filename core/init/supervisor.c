@@ -557,7 +557,7 @@ static void restart_requested(struct supervised *r)
 {
     const char *name = role_get(r->id)->name;
     if (++r->planned_restarts <= PLANNED_RESTARTS_MAX) {
-        log_info("restarting %s at its request", name);
+        log_info("%s exited and is restarted: %s", name, r->status[0] ? r->status : "no reason given");
         return;
     }
     r->planned = false;

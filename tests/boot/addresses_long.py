@@ -74,11 +74,12 @@ def renumbered() -> None:
     dhcp.stop()
     sh("ip addr flush dev lan; ip addr add 198.51.100.1/24 dev lan")
     dhcp = Dnsmasq("lan", "198.51.100.30", "198.51.100.31", "12,other-name")
-    for guest in founder, worker:
-        guest.boot()
-    address = use_founder("198.51.100")
-    worker.wait(r"Ready \d+")
-    cluster.retry(lambda: founder.kubectl("get", "--raw", "/api/v1/nodes/worker/proxy/healthz"), 300, 3)
+    with incidents.allowed("(control|node) exited and is restarted"):
+        for guest in founder, worker:
+            guest.boot()
+        address = use_founder("198.51.100")
+        worker.wait(r"Ready \d+")
+        cluster.retry(lambda: founder.kubectl("get", "--raw", "/api/v1/nodes/worker/proxy/healthz"), 300, 3)
     nodes = until(lambda: {n["metadata"]["name"]: n["status"]["addresses"][0]["address"] for n in founder.get("/api/v1/nodes")["items"]},
                   lambda found: set(found.values()) == {"198.51.100.30", "198.51.100.31"}, 300)
     same(sorted(nodes), ["founder", "worker"])

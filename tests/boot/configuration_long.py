@@ -12,6 +12,7 @@ from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from pc import Pc  # noqa: E402
 from pods import same  # noqa: E402
@@ -71,6 +72,7 @@ def max_pods() -> str:
 def confirmed() -> None:
     """new addresses are confirmed once another machine has reached the node"""
     boot()
+    incidents.expect_restart("node")  # once more, if it has started before DHCP's name server is withdrawn
     apply({"network": STATIC, "pods": {"max_pods": 50}})
     reaches("Applied")
     same(max_pods(), "50")
@@ -85,6 +87,7 @@ def cluster_values() -> None:
     expect("the trial omits the pod network" not in pc.console(), "a pod reaches neither DNS nor the API")
 
 
+@incidents.allowed("(keys|control|front|node|dns) exited and is restarted")
 def cut_off() -> None:
     """a bond with a wrong address is taken apart again, although the node reaches its own API"""
     at = apply({"network": {"interfaces": [{"interface": "bond0", "bond": {"interfaces": ["eth0"]},
@@ -96,6 +99,7 @@ def cut_off() -> None:
     wait(interfaces, lambda found: found == {"eth0": 1400})
 
 
+@incidents.allowed("(keys|control|front|node|dns) exited and is restarted")
 def no_address() -> None:
     """a change that leaves the node without an address is reverted with that reason"""
     at = apply({"network": {"interface": "eth7"}}, trial_s=20)
@@ -116,8 +120,9 @@ def broken_before() -> None:
 
 def deleted() -> None:
     """deleting the NodeConfiguration goes back to DHCP and the NIC's MTU"""
-    pc.kubectl("delete", "nodeconfiguration", "pc", "--wait=false")
-    wait(lambda: get(f"{GROUP}/nodeconfigurations")["items"], lambda items: not items)
+    with incidents.allowed("(keys|control|front|node|dns) exited and is restarted"):
+        pc.kubectl("delete", "nodeconfiguration", "pc", "--wait=false")
+        wait(lambda: get(f"{GROUP}/nodeconfigurations")["items"], lambda items: not items)
     same(max_pods(), "110")
     wait(interfaces, lambda found: found == {"eth0": 1500})
 

@@ -13,6 +13,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 import releases  # noqa: E402
 from control import expect  # noqa: E402
 from full_disk import FULL, claim, with_claim  # noqa: E402
@@ -169,8 +170,9 @@ def recovers() -> None:
 
 
 try:
-    passed = all([attempt(str(step.__doc__), step) for step in (
-        earlier_files, host_paths_stop, limit_is_lifted, fills, reboots, configuration, upgrade, recovers)])
+    with incidents.allowed("node exited and is restarted"):
+        passed = all([attempt(str(step.__doc__), step) for step in (
+            earlier_files, host_paths_stop, limit_is_lifted, fills, reboots, configuration, upgrade, recovers)])
     if not passed:
         print("".join(f"# {line}\n" for line in pc.console().splitlines()[-40:]))
 finally:

@@ -11,6 +11,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
+import incidents  # noqa: E402
 from lan import Dnsmasq, NtpServer  # noqa: E402
 from lan_guest import ADDRESS, LanGuest, example, make_switch, run  # noqa: E402
 from pods import until  # noqa: E402
@@ -89,4 +90,5 @@ def saved_time() -> None:
         founder.wait_offset("founder", good)
 
 
-run([founder, worker], [founded_ahead, worker_joins, corrected, lease_remembered, saved_time])
+with incidents.allowed("(keys|control|front|node|dns) exited and is restarted"):
+    run([founder, worker], [founded_ahead, worker_joins, corrected, lease_remembered, saved_time])

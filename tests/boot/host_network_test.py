@@ -8,6 +8,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from lan import Dnsmasq, NtpServer, sh  # noqa: E402
 from lan_guest import ADDRESS, LanGuest, example, make_switch, run  # noqa: E402
@@ -21,8 +22,10 @@ sh("ip addr add 192.0.2.2/24 dev vlan10")
 ntp = NtpServer("192.0.2.2")
 ntp.silent = True
 guest = LanGuest(switch, "pc", (2, 1))
+RESTARTS = "(keys|control|front|node|dns) exited and is restarted"
 
 
+@incidents.allowed(RESTARTS)
 def dead_battery() -> None:
     """with a clock from 2000 and no NTP, admin.kubeconfig works over a VLAN on a bond"""
     guest.flash(example("networking/host-network.md", "bond0") +
@@ -34,6 +37,7 @@ def dead_battery() -> None:
     guest.wait(r"no time from NTP")
 
 
+@incidents.allowed(RESTARTS)
 def corrected_late() -> None:
     """NTP by name steps the clock later, and the kernel marks it as synchronized"""
     guest.start_inspector()

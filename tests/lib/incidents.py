@@ -1,6 +1,7 @@
 """Fails a test when a process of Keelson crashes, fails, keeps restarting or makes a system call that
 its filter denies, or when the API rejects a write of one of Keelson's own components as invalid.
-A planned restart (core/link/role_exit.h) is no incident.
+A planned restart (core/link/role_exit.h) is no incident, unless its cause is a change of the machine's
+address or name, which only a test can bring about.
 
 A test needs no code for this. Importing the module (cluster.py and steps.py do) wraps
 subprocess.Popen: every file that a child's stderr goes to is read for the lines of PATTERN, and of
@@ -30,7 +31,8 @@ from typing import Any, Iterator
 PATTERN = re.compile("|".join([
     r"\berror [\w-]+: .*(was killed by signal|ended with status) \d+",  # core/base/exit_log.h
     r"\berror [\w-]+: \w+ keeps requesting restarts",  # core/init/supervisor.c
-    r"\binfo [\w-]+: (?!keys )\w+ exited and is restarted",  # up to 0.3.0, also after some failures
+    r"\binfo [\w-]+: (?!keys )\w+ exited and is restarted$",  # up to 0.3.0, also after some failures
+    r"\binfo [\w-]+: \w+ exited and is restarted: (the machine's address|another machine has)",
     r"\berror [\w-]+: (assertion failed at |start of \w+: |the shim of pod .* exited)",
     r"\berror [\w-]+: system call \S+ is not allowed",  # kernel-glue/boot/syscall_filter.c
     r"\berror [\w-]+: the API rejected .* as invalid",  # core/client/client.c
@@ -149,7 +151,7 @@ def expect_kill(*roles: str) -> None:
 
 
 def expect_restart(*roles: str) -> None:
-    """Only for releases up to 0.3.0, whose log does not tell a planned restart from a failure."""
+    """They restart themselves, as after a change of address."""
     for role in roles:
         expect(f": {role} exited and is restarted")
 

@@ -8,9 +8,11 @@ from typing import Any, Callable
 
 import host_node
 import hosts
+import incidents
 from pods import apply, get, inside, pod, thing, until, wait_ready
 from steps import attempt
 
+RESTARTS = "(control|node) exited and is restarted"
 SERVE = "echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp"
 CLAIM = thing("PersistentVolumeClaim", "data",
               spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}})
@@ -106,8 +108,9 @@ def run(*scenarios: tuple[Callable[[], Site], list[Callable[[Any], None]]]) -> i
             continue
         site = new_site()
         try:
-            if all(attempt(step.__doc__, step, site) for step in steps):
-                continue
+            with incidents.allowed(RESTARTS):
+                if all(attempt(step.__doc__, step, site) for step in steps):
+                    continue
             failed = True
             for host in site.hosts.values():
                 if os.path.exists(host.log):

@@ -3,6 +3,7 @@
 import subprocess
 
 import hosts
+import incidents
 from control import expect
 from pods import annotate
 from testbed import BIG_BYTES, FAR, FAR_MTU, Testbed, becomes, get, pod
@@ -24,6 +25,7 @@ def mtu_option(h: Testbed) -> None:
         h.write_config("node3", h.join_text("node3"))
         annotate(h, "nodes", "node1", {"machine.keelson.dev/tunnel": "wireguard"})
         annotate(h, "nodes", "node3", {"machine.keelson.dev/tunnel": "wireguard"})
+        incidents.expect_restart("node")  # with a certificate that no longer names its IPv6 address
         h.start("node3", wait=False)
         h.run(pod("leased", "node3"))
         h.run(pod("c", "node3"))

@@ -209,8 +209,11 @@ def fails(c):
             expect([p for p, _ in backend.seen] == [path], f"{path}: asked {backend.seen}")
     with Hooks(c, hook("x.example.com", "/slow", ["CREATE"], ["configmaps"], timeoutSeconds=2)):
         before = seconds_outside_sli(c)
-        not_created(c, says + f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=2s": context deadline exceeded', "f")
-        expect(backend.slow_calls <= 1, "a call that timed out was repeated")
+        requests = 0
+        while not backend.slow_calls and requests < DEADLINE / 2:  # after a stall, a call may time out before it is sent
+            not_created(c, says + f'failed to call webhook: Post "https://127.0.0.1:{backend.port}/slow?timeout=2s": context deadline exceeded', "f")
+            requests += 1
+        expect(1 <= backend.slow_calls <= requests, f"{backend.slow_calls} calls for {requests} requests")
         expect(seconds_outside_sli(c) - before > 1.8, "the SLI includes the webhook's time")
     with Hooks(c, hook("x.example.com", "/deny", ["CREATE"], ["configmaps"], ca="other")):
         not_created(c, says + "failed to call webhook: ", "f")

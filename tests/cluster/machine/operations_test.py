@@ -10,6 +10,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
 import hosts  # noqa: E402
+import incidents  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
 from pods import thing  # noqa: E402
@@ -167,6 +168,7 @@ def restored(h):
         if h.host(name).running:
             h.kill(name)
     h.wipe("node3")
+    incidents.expect_restart("node")  # in the backup, node4's name belongs to its first disk: it claims the name again
     h.write_config("node3", f"endpoint: {h.host('node3').api}\nrestore: {h.shell.dir}/cluster.backup\n")
     h.start("node3")
     expect(has(h, "first", "node3") and not has(h, "last", "node3"), "not the state of the backup")

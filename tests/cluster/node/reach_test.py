@@ -16,7 +16,7 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 from api_client import Api  # noqa: E402
 from control import expect  # noqa: E402
-from waiting import DEADLINE, retry, until  # noqa: E402
+from waiting import DEADLINE, STABLE_LEADER, retry, until  # noqa: E402
 
 VIRTUAL = f"{hosts.NETWORK}.100"
 SIX = "2001:db8:92"
@@ -39,7 +39,7 @@ class Lan(hosts.Hosts):
 
     def text(self, name, role=None):
         join = f"join:\n  token: \"{self.token}\"\n  role: {role}\n" if role else ""
-        self.write_config(name, f"network: {{virtual_address: {VIRTUAL}}}\n{join}")
+        self.write_config(name, f"network: {{virtual_address: {VIRTUAL}}}\n{STABLE_LEADER}{join}")
 
 
 def founders(h):
@@ -148,7 +148,6 @@ def one_holder(h, but=None):
 
 
 def only_the_leader_holds_it(h):
-    """Whichever member that is: a stall may cause another election at any time."""
     def check():
         for name in h.controls:
             h.api(name).text("/readyz")
@@ -189,6 +188,7 @@ def moves(h, old, what):
     took = time.time() - began
     new = one_holder(h, old)
     print(f"# {what}: answers again after {took:.1f} s, from {new}")
+    return new
 
 
 def server_of(h, name):
@@ -248,10 +248,11 @@ def control_killed(h):
 def paused(h):
     old = one_holder(h)
     h.pause(old)
-    moves(h, old, "leader paused")
+    new = moves(h, old, "leader paused")
     h.resume(old)
     began = time.time()
     only_the_leader_holds_it(h)
+    expect(one_holder(h) == new, f"{old} has it again")
     print(f"# one holder {time.time() - began:.1f} s after the old one goes on")
 
 
@@ -259,9 +260,10 @@ def parted(h):
     old = one_holder(h)
     h.cut(old)
     h.cut(old, hosts.OUTSIDE)
-    moves(h, old, "leader cut off")
+    new = moves(h, old, "leader cut off")
     h.heal()
     only_the_leader_holds_it(h)
+    expect(one_holder(h) == new, f"{old} has it again")
 
 
 STEPS = [
