@@ -9,6 +9,9 @@ TIME ?= 60
 # Functions and lines. Variables and types (-g) take a quarter longer to compile.
 DEBUG_INFO ?= -g1
 JOBS := $(or $(JOBS),$(shell image/cores))
+ifneq ($(shell expr '$(JOBS)' : '\([1-9][0-9]*\)'),$(JOBS))
+$(error JOBS takes a whole number above 0, not '$(JOBS)')
+endif
 # All cores, and one job that waits for downloads. A -j of the caller wins.
 ifeq ($(MAKELEVEL),0)
 ifeq ($(filter -j% --jobs%,$(shell echo "$$MAKEFLAGS")),)
@@ -372,7 +375,7 @@ SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim boot_sim exhaus
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
-	@image/prerequisites test
+	@$(if $^,,$(error DIR: tests/unit/$(DIR) has no tests)) image/prerequisites test
 	@$(RUN) --isolate -j $(JOBS) $^
 check-asan: $(CHECK_PROGS)
 	@image/prerequisites test
@@ -381,8 +384,9 @@ check: all $(CHECK_PROGS)
 	@image/prerequisites test && image/prerequisites lint
 	@$(RUN) -j $(JOBS) $(LINTS) $(call SCRIPTS,golden) --isolate $(CHECK_PROGS)
 TEST_SCRIPTS = tests/docs/tour_test.py tests/sim/seeds_test $(call SCRIPTS,cluster/api)
+refuse_only = $(if $(ONLY),$(error make $@ takes no ONLY: use make unit DIR=store, or tests/lib/run PROGRAM))
 test:
-	@image/prerequisites test
+	@$(refuse_only) image/prerequisites test
 	+@$(call build,all asan $(SIMULATORS) $(TEST_PROGS),$(BUILD)/keelson.img)
 	@$(RUN) --isolate -j $$((2 * $(JOBS))) -t 3600 $(TEST_SCRIPTS) $(TEST_PROGS)
 # All other scripts. Guests start as soon as there is an image, and the rest is built beside them.
@@ -393,6 +397,7 @@ HOST_TESTS = $(filter-out $(GUEST_TESTS),$(call system_scripts,cluster oci docs)
 BACKGROUND_TESTS = $(LINTS) $(call system_scripts,sim golden)
 SYSTEM_PROGS := $(SANITIZED_SIMULATORS) $(BUILD)/libfuzzer/sanitizers_test
 test-system:
+	@$(refuse_only) test "$$(id -u)" = 0 || { echo "make $@ starts nodes on this machine, so it needs root" >&2; exit 2; }
 	@image/prerequisites system-packages
 	+@$(call build,system-tools all $(BUILD)/deaths_test,$(BUILD)/keelson.img)
 	@MAKEFLAGS='$(filter-out --jobserver-%,$(MAKEFLAGS))' $(RUN) --cgroups /sys/fs/cgroup \

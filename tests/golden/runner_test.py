@@ -64,6 +64,9 @@ def typos_are_refused_before_anything_runs() -> None:
     make = ["make", "-s", "-C", str(TOP), f"BUILD={Path('build').resolve()}"]
     refused([*make, "test-long", "ONLY=aging agnig"], "contains 'agnig'")
     refused([*make, "fuzz", "TIME=1m"], "TIME takes a whole number")
+    refused([*make, "help", "JOBS=2x"], "JOBS takes a whole number")
+    refused([*make, "test", "ONLY=store"], "takes no ONLY")
+    refused([*make, "unit", "DIR=sotre"], "tests/unit/sotre has no tests")
 
 
 def an_interrupt_names_what_was_running() -> None:
@@ -112,12 +115,14 @@ def each_isolated_program_has_its_own_network() -> None:
         program("b", f'test "$(cat meet)" != "$({net})" && {only_loopback}'), counts=(2, 0, 0))
 
 
-def without_namespaces_only_tests_that_need_one_are_skipped() -> None:
+def without_a_capability_only_tests_that_need_it_are_skipped() -> None:
     if os.geteuid():
         raise steps.Skip("dropping a capability needs root")
     guest = program("b", f"PYTHONPATH={TOP}/tests/lib {sys.executable} -c 'import isolation; isolation.leave_network(); exit(1)'")
     text = subprocess.check_output(["setpriv", "--bounding-set=-sys_admin", *RUN, "--isolate", program("a"), guest], text=True)
     assert "share the host's network" in text and text.endswith("(Operation not permitted)\n1 passed, 0 failed, 1 skipped\n"), text
+    api = program("c", f"PYTHONPATH={TOP}/tests/lib {sys.executable} -c 'import control; control.Control(); exit(1)'")
+    assert "c (1): root cannot change users" in subprocess.check_output(["setpriv", "--bounding-set=-setuid", *RUN, api], text=True)
 
 
 def ci_adds_up_both_suites_and_fails_with_either() -> None:
@@ -197,7 +202,7 @@ def main() -> int:
                  host_tests_get_the_sanitized_binary, programs_run_during_a_build_or_wait_for_it, guests_reserve_cores,
                  a_long_run_resumes_and_starts_with_the_oldest, a_budget_leaves_out_what_would_not_fit,
                  typos_are_refused_before_anything_runs, an_interrupt_names_what_was_running, make_help_lists_targets_that_exist,
-                 each_isolated_program_has_its_own_network, without_namespaces_only_tests_that_need_one_are_skipped,
+                 each_isolated_program_has_its_own_network, without_a_capability_only_tests_that_need_it_are_skipped,
                  ci_adds_up_both_suites_and_fails_with_either, every_script_is_in_exactly_one_suite, make_uses_all_cores_unless_told_otherwise):
         with tempfile.TemporaryDirectory() as directory:
             os.chdir(directory)

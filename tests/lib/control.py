@@ -45,20 +45,32 @@ def link_binary(path):
         shutil.copy(KEELSON, path)
 
 
+@functools.cache
+def become_nobody():
+    """The prefix of a command for root. If the host forbids it, the whole test is skipped."""
+    prefix = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+    with tempfile.NamedTemporaryFile() as file:
+        for command in (["chown", "65534:65534", file.name], [*prefix, "true"]):
+            r = subprocess.run(command, capture_output=True, text=True)
+            if r.returncode:
+                print(f"ok all checks # SKIP root cannot change users here, so run them as another user: {r.stderr.strip()}")
+                sys.exit(0)
+    return prefix
+
+
 class Control:
     def __init__(self, *options):
+        # As nobody in particular, where we may choose: the control plane needs no rights.
+        self.become = [] if os.geteuid() else list(become_nobody())
         self.options = options
         self.data = tempfile.mkdtemp(prefix="keelson-control-")
         self.port = cluster.free_port()
         self.log = open(os.path.join(self.data, "log"), "w")
         self.process = None
-        # As nobody in particular, where we may choose: the control plane needs no rights.
         self.binary = os.path.join(self.data, "keelson")
         link_binary(self.binary)
-        self.become = []
-        if os.geteuid() == 0:
+        if self.become:
             os.chown(self.data, 65534, 65534)
-            self.become = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 
     @functools.cached_property
     def api(self):

@@ -15,7 +15,7 @@ def installed():
     needs, provided, essential = {}, {}, []
     for line in subprocess.run(["dpkg-query", "-W", "-f", form], check=True, capture_output=True, text=True).stdout.splitlines():
         status, name, is_essential, depends, provides = line.split("\t")
-        if not status.startswith("ii"):
+        if status[1] not in "itW":  # also while it is held, or a trigger is pending
             continue
         needs[name] = [re.findall(r"(?:^|\|)\s*([a-z0-9][a-z0-9+.-]*)", one) for one in depends.split(",")]
         for other in re.findall(r"(?:^|,)\s*([a-z0-9][a-z0-9+.-]*)", provides):

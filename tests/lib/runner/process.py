@@ -65,7 +65,8 @@ def supervise(argv: list[str], env: dict[str, str], output: Path | None, timeout
         pid = os.posix_spawn(argv[0], argv, env, setpgroup=0, setsigmask=(),
                              setsigdef={signal.SIGPIPE, signal.SIGXFSZ, signal.SIGQUIT, *STOP_SIGNALS})
     except OSError as e:
-        os.write(1, f"not ok it starts: {e.strerror}; a script needs a '#!' line and 'chmod +x'\n".encode())
+        advice = "; a script needs a '#!' line and 'chmod +x'" if os.path.exists(argv[0]) else ""
+        os.write(1, f"not ok it starts: {e.strerror}{advice}\n".encode())
         return Exit(127, 0, 0, [])
     statuses: dict[int, int] = {}
     _reap_until(lambda: pid in statuses, timeout, statuses)
