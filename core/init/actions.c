@@ -109,6 +109,7 @@ static void set_name(struct init *i, const char *name)
 {
     STR_MUST_COPY(i->sup.start.node_name, sizeof i->sup.start.node_name, str_of(name));
     early_host_name(name);
+    init_network_name_changed(&i->sup);
     console_changed(&i->console);
 }
 

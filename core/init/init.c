@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
+#include "codec/ascii.h"
 #include "drivers/install/install_source.h"
 #include "drivers/loop/epoll.h"
 #include "init/init_int.h"
@@ -91,6 +92,10 @@ static void told_notice(struct init *i, enum console_subject subject, const stru
         return;
     str_shorten(text, sizeof text, bytes);
     console_notice(&i->console, subject, text);
+    if (subject == NOTICE_NETWORK) {
+        ascii_copy(i->sup.report.network_problems, sizeof i->sup.report.network_problems, bytes);
+        supervisor_report_changed(&i->sup);
+    }
 }
 
 static void told_setup_page(struct init *i, const struct imsg_in *m)

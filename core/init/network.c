@@ -74,6 +74,16 @@ void init_network_state_mounted(struct supervisor *s)
         give_directory_to_lease(s, lease->dir_fd);
 }
 
+void init_network_name_changed(struct supervisor *s)
+{
+    unsigned char buffer[START_NAME + 64];
+    struct imsg_out m;
+    imsg_begin(&m, buffer, sizeof buffer, MSG_NODE_NAME, 0);
+    imsg_put_cstr(&m, TAG_NODE_NAME, s->start.node_name);
+    if (s->roles[ROLE_LEASE].pid)
+        supervisor_send(s, ROLE_LEASE, &m);
+}
+
 void init_network_start(void)
 {
     /* Held so that the kernel sends no ICMP errors for the DHCP packets that lwIP reads. */

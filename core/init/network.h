@@ -10,5 +10,7 @@ void init_network_start(void);
 void init_network_set(struct supervisor *s, const struct machine_net *net);
 /* Gives a `lease` that is running already its directory. */
 void init_network_state_mounted(struct supervisor *s);
+/* Tells it the node's name. */
+void init_network_name_changed(struct supervisor *s);
 
 #endif

@@ -36,6 +36,7 @@
 #include "link/start_msg.h"
 #include "loop/loop.h"
 #include "port/boot.h"
+#include "port/machine_report.h"
 
 enum role_state { ROLE_ABSENT, ROLE_HELD, ROLE_STARTING, ROLE_RUNNING, ROLE_WAITING, ROLE_STOPPING, ROLE_STOPPED };
 
@@ -147,6 +148,7 @@ struct supervisor {
         int64_t clock_offset_ns;
         uint64_t device_changes;
         bool removed;
+        char network_problems[REPORT_PROBLEMS_BYTES];
         bool changed;    /* since the last report */
         pid_t requester; /* waits for the next one; or 0 */
         char health[320]; /* printable ASCII, from the process health_pid */

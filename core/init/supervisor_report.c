@@ -26,7 +26,8 @@ static void send_if_due(struct supervisor *s)
     struct machine_report report = {.clock_source = str_of(known->clock_source),
                                     .clock_offset_ns = known->clock_offset_ns,
                                     .device_changes = known->device_changes,
-                                    .removed = known->removed};
+                                    .removed = known->removed,
+                                    .network_problems = str_of(known->network_problems)};
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         const struct supervised *r = &s->roles[id];
         if (r->state == ROLE_ABSENT && !r->last_error[0])

@@ -9,6 +9,7 @@ enum {
     TAG_CLOCK_OFFSET_NS,
     TAG_DEVICE_CHANGES,
     TAG_REMOVED,
+    TAG_NETWORK_PROBLEMS,
     TAG_PROCESS_NAME, /* begins a process; the tags below belong to it */
     TAG_PROCESS_STATE,
     TAG_PROCESS_RESTARTS,
@@ -41,6 +42,7 @@ void machine_report_put(struct imsg_out *m, const struct machine_report *report)
     imsg_put_u64(m, TAG_CLOCK_OFFSET_NS, (uint64_t)report->clock_offset_ns);
     imsg_put_u64(m, TAG_DEVICE_CHANGES, report->device_changes);
     imsg_put_u64(m, TAG_REMOVED, report->removed);
+    imsg_put(m, TAG_NETWORK_PROBLEMS, report->network_problems);
     for (size_t i = 0; i < report->process_count; i++) {
         const struct process_report *p = &report->processes[i];
         imsg_put(m, TAG_PROCESS_NAME, p->name);
@@ -84,6 +86,8 @@ void machine_report_get(const struct imsg_in *m, struct machine_report *ret_repo
             r->device_changes = number_of(bytes);
         else if (tag == TAG_REMOVED)
             r->removed = number_of(bytes);
+        else if (tag == TAG_NETWORK_PROBLEMS)
+            r->network_problems = bytes;
         else if (tag == TAG_PROCESS_NAME && r->process_count < REPORT_PROCESSES_MAX)
             r->processes[r->process_count++].name = bytes;
         else if (r->process_count)

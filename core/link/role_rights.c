@@ -48,8 +48,9 @@ static const struct confine rights[ROLE__COUNT] = {
     [ROLE_LEASE] = {.uid = UID_FIRST + 6,
                     .capabilities = NET_ADMIN | NET_RAW,
                     .syscalls = SYSCALLS_FILES | SYSCALLS_SOCKET_IO | SYSCALLS_CONNECT |
-                                SYSCALLS_UDP | SYSCALLS_NETLINK | SYSCALLS_PACKET,
-                    .paths = PATHS_SYSCTL | PATHS_LATE_DIRECTORY},
+                                SYSCALLS_UDP | SYSCALLS_NETLINK | SYSCALLS_PACKET |
+                                SYSCALLS_ATTRIBUTES,
+                    .paths = PATHS_SYSCTL | PATHS_SYSFS | PATHS_LATE_DIRECTORY},
     [ROLE_PULL] = {.uid = UID_FIRST + 7,
                    .syscalls = SYSCALLS_FILE_IO | SYSCALLS_MEMFD | SYSCALLS_SOCKET_IO |
                                SYSCALLS_CONNECT | SYSCALLS_UDP},

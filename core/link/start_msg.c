@@ -37,7 +37,7 @@ bool machine_net_equal(const struct machine_net *a, const struct machine_net *b)
 {
     return a->addr_count == b->addr_count && same_addrs(a->addrs, b->addrs, a->addr_count) &&
            a->resolver_count == b->resolver_count && same_addrs(a->resolvers, b->resolvers, a->resolver_count) &&
-           cstr_eq(a->search, b->search) && cstr_eq(a->host_name, b->host_name);
+           cstr_eq(a->search, b->search);
 }
 
 void machine_net_put(struct imsg_out *m, const struct machine_net *n)

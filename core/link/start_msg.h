@@ -50,6 +50,7 @@ enum start_msg_type {
     MSG_SETUP_PAGE,     /* installer: TEXT: lines for the console, which say how to log in */
     MSG_INSTALL,        /* installer: SETTINGS: install of keelson.yaml as JSON; descriptors: that file, and perhaps a
                            backup. To it, at the end: TEXT: why it has failed; empty: it is installed */
+    MSG_NODE_NAME,      /* to lease, which may start with a provisional one: NODE_NAME */
 };
 
 enum { MACHINE_MAX_ADDRS = 8, MACHINE_MAX_RESOLVERS = 4, MACHINE_SEARCH = 2048 };
@@ -119,7 +120,7 @@ void config_network_put(struct imsg_out *m, const struct config_network *n);
 int config_network_get(const struct imsg_in *m, struct config_network *ret_network) MUST_CHECK;
 void start_cluster_put(struct imsg_out *m, const struct cluster_net *c);
 bool start_cluster_get(const struct imsg_in *m, struct cluster_net *ret_cluster); /* absent: the defaults */
-bool machine_net_equal(const struct machine_net *a, const struct machine_net *b);
+bool machine_net_equal(const struct machine_net *a, const struct machine_net *b); /* but for host_name */
 void machine_net_put(struct imsg_out *m, const struct machine_net *n);
 int machine_net_get(const struct imsg_in *m, struct machine_net *ret_net) MUST_CHECK;
 

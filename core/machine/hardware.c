@@ -11,6 +11,7 @@
 
 enum { SCAN_MS = 60 * 1000, SETTLE_MS = 1000, BUSY_MS = 5000 };
 enum { OFFSET_STEP_MS = 50, SOURCE_MAX_BYTES = 256 };
+enum { REMIND_MS = 50 * 60 * 1000 }; /* events expire after an hour */
 
 static const char *const members[] = {"bootTime", "hardware", "disks", "interfaces"};
 enum { MEMBER_COUNT = sizeof members / sizeof members[0] };
@@ -26,6 +27,8 @@ struct hardware {
     bool synchronized;
     char source[SOURCE_MAX_BYTES];
     int64_t offset_ms; /* as published */
+    char network_problems[REPORT_PROBLEMS_BYTES];
+    struct loop_timer remind;
 };
 
 static struct loop *loop_of(const struct hardware *h)
@@ -115,10 +118,23 @@ static void scan_soon(struct hardware *h)
         loop_timer_set(loop_of(h), &h->scan, SETTLE_MS);
 }
 
+static void warn_of_network(void *ctx)
+{
+    struct hardware *h = ctx;
+    if (!h->network_problems[0])
+        return;
+    machine_agent_event(h->agent, true, "HostNetworkProblem", "%s", h->network_problems);
+    loop_timer_set(loop_of(h), &h->remind, REMIND_MS);
+}
+
 static void take_report(void *self, const struct machine_report *report)
 {
     struct hardware *h = self;
     int64_t offset_ms = report->clock_offset_ns / 1000000;
+    if (!str_is(report->network_problems, h->network_problems)) {
+        str_shorten(h->network_problems, sizeof h->network_problems, report->network_problems);
+        warn_of_network(h);
+    }
     if (report->device_changes != h->device_changes) {
         h->device_changes = report->device_changes;
         h->hotplug = true;
@@ -142,6 +158,7 @@ static int start(struct machine_agent *agent, void **ret_self)
         throttle_init(&h->status[i], agent, members[i]);
     throttle_init(&h->clock, agent, "clock");
     temperatures_init(&h->temperatures, agent);
+    loop_timer_init(&h->remind, warn_of_network, h);
     loop_timer_init(&h->scan, scan, h);
     loop_timer_set(loop_of(h), &h->scan, SETTLE_MS);
     *ret_self = h;
@@ -153,6 +170,7 @@ static void stop(void *self)
     struct hardware *h = self;
     const struct machine_operations *operations = &machine_agent_options(h->agent)->operations;
     operations->cancel(operations->self, h);
+    loop_timer_cancel(loop_of(h), &h->remind);
     loop_timer_cancel(loop_of(h), &h->scan);
     for (size_t i = 0; i < MEMBER_COUNT; i++)
         throttle_done(&h->status[i]);

@@ -41,6 +41,7 @@ enum path_group {
     PATHS_MACHINE = 1 << 3, /* read /proc, /sys and the machine ID */
     PATHS_SYSCTL = 1 << 4,  /* write */
     PATHS_LATE_DIRECTORY = 1 << 5,
+    PATHS_SYSFS = 1 << 6, /* read */
 };
 
 struct confine {

@@ -4,7 +4,7 @@
 
 #include "base/str.h"
 
-enum { REPORT_PROCESSES_MAX = 32 };
+enum { REPORT_PROCESSES_MAX = 32, REPORT_PROBLEMS_BYTES = 600 };
 
 /* The strings are views of the message. */
 struct machine_report {
@@ -19,6 +19,7 @@ struct machine_report {
     int64_t clock_offset_ns; /* at its last response; positive: the clock was behind */
     uint64_t device_changes; /* grows when hardware is added or removed; 0 on a host */
     bool removed;            /* the cluster has removed this node's member of the datastore */
+    struct str network_problems; /* as on the appliance's console; empty: none */
 };
 
 #endif

@@ -49,6 +49,7 @@ static const struct row {
     /* The inodes below these two are created again when the kernel reclaims memory. */
     {PATHS_MACHINE | SANITIZERS, "/proc", READ_FILE},
     {PATHS_MACHINE, "/sys", READ},
+    {PATHS_SYSFS, "/sys", READ_FILE},
     {PATHS_MACHINE, "/etc/machine-id", READ_FILE},
     {PATHS_SYSCTL, "/proc", WRITE_FILE},
     {PATHS_LATE_DIRECTORY, CONFINEMENT_LATE_DIRECTORY, CHANGE},

@@ -139,6 +139,20 @@ static void a_hung_sensor_is_reported_once_and_hides_no_disk(void **state)
     assert_string_equal(json_path_cstr(json_first(json_get(fake.status, "disks")), "name"), "sdz");
 }
 
+static void a_network_problem_is_an_event_while_it_lasts(void **state)
+{
+    const struct machine_report report = {.network_problems = STR("eth0 has no link")};
+    (void)state;
+    for (int minute = 0; minute < 60; minute++) {
+        machine_part_hardware.report(part, &report);
+        run_for(MINUTE_MS);
+    }
+    assert_int_equal(fake.warnings, 2);
+    report_offset(0);
+    run_for(60 * MINUTE_MS);
+    assert_int_equal(fake.warnings, 2);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_machine, close_machine)
 
 int main(void)
@@ -151,6 +165,7 @@ int main(void)
         TEST(hotplug_shows_within_a_second_also_during_a_scan),
         TEST(a_flapping_link_is_throttled_and_its_last_state_arrives),
         TEST(a_hung_sensor_is_reported_once_and_hides_no_disk),
+        TEST(a_network_problem_is_an_event_while_it_lasts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
