@@ -5,6 +5,7 @@
 
 #include "link/runtime_channel.h"
 #include "link/runtime_msg.h"
+#include "port/check_socket.h"
 
 enum { ARENA_BYTES = 32 * 1024 * 1024 };
 enum call_kind { CALL_DONE, CALL_STREAMS, CALL_IMAGE, CALL_USAGE, CALL_ROOM, CALL_DISK_SPACE };
@@ -602,6 +603,25 @@ static void op_announcer_open(void *self, const char *link, runtime_streams_fn *
     call_id_streams(self, RUNTIME_ANNOUNCER_OPEN, RT_ID, link, done, ctx);
 }
 
+static void op_check_attach(void *self, const struct net_addr addrs[2], runtime_done_fn *done, void *ctx)
+{
+    struct runtime_link *l = self;
+    struct call *c = begin(l, CALL_DONE, ctx);
+    runtime_put_addr(&l->body, RT_ADDR, &addrs[0]);
+    runtime_put_addr(&l->body, RT_INSIDE, &addrs[1]);
+    call_done(l, c, RUNTIME_CHECK_ATTACH, done, ctx);
+}
+
+static void op_check_socket(void *self, const struct check_socket *request, runtime_streams_fn *done, void *ctx)
+{
+    struct runtime_link *l = self;
+    struct call *c = begin(l, CALL_STREAMS, ctx);
+    field_put_u64(&l->body, RT_KIND, request->kind);
+    field_put_u64(&l->body, RT_FLAGS, request->from_pod);
+    runtime_put_addr(&l->body, RT_ADDR, &request->to);
+    call_streams(l, c, RUNTIME_CHECK_SOCKET, done, ctx);
+}
+
 static void op_network_setup(void *self, const struct runtime_network *n, runtime_done_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
@@ -634,6 +654,7 @@ static const struct runtime_ops ops = {
     .plugin_open = op_plugin_open, .layer_open = op_layer_open,
     .rules_apply = op_rules_apply, .network_setup = op_network_setup, .routes_apply = op_routes_apply,
     .policy_apply = op_policy_apply, .announcer_open = op_announcer_open,
+    .check_attach = op_check_attach, .check_socket = op_check_socket,
 };
 
 /* ---- life ---- */

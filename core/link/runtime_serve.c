@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "link/runtime_channel.h"
 #include "link/runtime_msg.h"
+#include "port/check_socket.h"
 
 enum { ARENA_BYTES = 32 * 1024 * 1024 };
 
@@ -350,6 +351,33 @@ static int disk_space(struct runtime_serve *s, struct imsg_in *m, struct call *c
     return rc;
 }
 
+static bool get_addr(const struct imsg_in *m, uint8_t tag, struct net_addr *ret_addr)
+{
+    struct str bytes;
+    return imsg_get(m, tag, &bytes) && runtime_get_addr(bytes, ret_addr) == 0;
+}
+
+static int check_attach(struct runtime_serve *s, struct imsg_in *m, struct call *c)
+{
+    struct net_addr addrs[2];
+    if (!get_addr(m, RT_ADDR, &addrs[0]) || !get_addr(m, RT_INSIDE, &addrs[1]) || addrs[0].family != 4 ||
+        addrs[1].family == 4)
+        return -E_SYNTAX;
+    s->rt.ops->check_attach(s->rt.self, addrs, done, c);
+    return 0;
+}
+
+static int check_socket(struct runtime_serve *s, struct imsg_in *m, struct call *c)
+{
+    const uint64_t kind = runtime_get_u64(m, RT_KIND, CHECK_SOCKET_KINDS);
+    struct check_socket request = {.from_pod = runtime_get_u64(m, RT_FLAGS, 0)};
+    if (kind >= CHECK_SOCKET_KINDS || !get_addr(m, RT_ADDR, &request.to) || !request.to.family)
+        return -E_SYNTAX;
+    request.kind = (enum check_socket_kind)kind;
+    s->rt.ops->check_socket(s->rt.self, &request, streams_done, c);
+    return 0;
+}
+
 static int network_setup(struct runtime_serve *s, struct imsg_in *m, struct call *c)
 {
     struct runtime_network n;
@@ -429,6 +457,8 @@ static int struct_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_HOST_PATH: return host_path(s, m, c);
     case RUNTIME_VOLUME_DIR: return volume_dir(s, m, c);
     case RUNTIME_DISK_SPACE: return disk_space(s, m, c);
+    case RUNTIME_CHECK_ATTACH: return check_attach(s, m, c);
+    case RUNTIME_CHECK_SOCKET: return check_socket(s, m, c);
     case RUNTIME_NETWORK_SETUP: return network_setup(s, m, c);
     case RUNTIME_POLICY_APPLY: return policy_apply(s, m, c);
     case RUNTIME_ROUTES_APPLY: return routes_apply(s, m, c);

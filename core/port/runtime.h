@@ -192,6 +192,7 @@ typedef void runtime_rejected_fn(void *ctx, size_t index, const char *reason);
 struct disk_space;
 typedef void runtime_disk_space_fn(void *ctx, const struct runtime_result *r, const struct disk_space *space);
 
+struct check_socket;
 struct disk_space_request;
 struct policy_table;
 struct rules_table;
@@ -347,6 +348,11 @@ struct runtime_ops {
     void (*volume_dir)(void *self, const struct volume_dir_call *call, runtime_streams_fn *done, void *ctx);
     /* See port/disk_space.h. */
     void (*disk_space)(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx);
+    /* See port/check_socket.h; both are NULL in a runtime without a network. Gives the check namespace these addresses
+     * (IPv4, and IPv6 or family 0) and a new pod's MTU, which is the message of a success. Idempotent. */
+    void (*check_attach)(void *self, const struct net_addr addrs[2], runtime_done_fn *done, void *ctx);
+    /* A connected, non-blocking socket in streams->out; -1 if there is no route. */
+    void (*check_socket)(void *self, const struct check_socket *request, runtime_streams_fn *done, void *ctx);
 };
 
 struct runtime {

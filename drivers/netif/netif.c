@@ -241,8 +241,7 @@ static int configure_inside(int inside, int eth, const struct net_addr *addrs, s
     return rc;
 }
 
-/* 0, without a way out: as the kernel has it. */
-static uint32_t pod_mtu(int fd)
+uint32_t netif_pod_mtu(int fd)
 {
     uint32_t mtu;
     return tunnels_mtu(fd, route_default_mtu(fd, &mtu, NULL) < 0 ? 0 : mtu);
@@ -274,7 +273,7 @@ static int plug(const char *name, int fd, int inside, int namespace_fd, const st
         if (first_address(fd, bridge, addrs[i].family, &gateways[i]) < 0)
             rc = err_set(err, E_UNAVAILABLE, "bridge %s has no IPv%d address yet", NETIF_BRIDGE, addrs[i].family);
     if (rc == 0)
-        rc = route_veth_make(fd, name, namespace_fd, "eth0", pod_mtu(fd), err);
+        rc = route_veth_make(fd, name, namespace_fd, "eth0", netif_pod_mtu(fd), err);
     if (rc == 0)
         rc = route_link_index(fd, name, &host, err);
     if (rc == 0)

@@ -40,6 +40,8 @@ bool netif_is_pod_link(const char *name, const char *kind);
 int netif_pod_attach(const char *uid, int namespace_fd, const struct net_addr *addrs, size_t count,
                      struct err *err) MUST_CHECK;
 int netif_pod_detach(const char *uid, struct err *err) MUST_CHECK;
+/* Of a pod that is attached now; 0: the kernel's default. fd: rtnetlink. */
+uint32_t netif_pod_mtu(int fd);
 
 /* Once, after netif_pod_attach. 0: no limit in that direction. */
 int netif_pod_limit(const char *uid, uint64_t ingress_bits_per_s, uint64_t egress_bits_per_s, struct err *err) MUST_CHECK;
