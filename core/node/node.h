@@ -74,6 +74,7 @@ struct node_options {
     /* Optional: whether something is to carry the packets of the UDP tunnel. */
     void (*relay_wanted)(void *ctx, bool wanted);
     void *ctx;
+    const struct route_probe *route_probe; /* optional: without it, direct routes are not verified */
     bool leaving; /* the machine is being reset: its Node is not created again */
     bool appliance; /* it accepts uploaded releases */
     bool selinux; /* the machine runs with it */

@@ -211,6 +211,7 @@ struct runtime_route { /* to another node's pods */
     bool gone;
     struct tunnel_key former_key; /* forgotten first, with its session */
     bool unless_met;              /* but not if a handshake with that key has come about */
+    bool standby, tunneled[2];    /* of TUNNEL_AUTO: see node/network/fallback.h */
 };
 struct runtime_routes {
     const struct runtime_route *at;
