@@ -35,6 +35,14 @@ static bool get(struct str payload, uint16_t type, void *to, size_t size)
     return value.n == size;
 }
 
+static struct str mac_outside_bond(struct str link_info)
+{
+    if (!str_is(netlink_text(netlink_attribute(link_info, 0, IFLA_INFO_SLAVE_KIND)), "bond"))
+        return STR("");
+    return netlink_attribute(netlink_attribute(link_info, 0, IFLA_INFO_SLAVE_DATA), 0,
+                             IFLA_BOND_SLAVE_PERM_HWADDR);
+}
+
 static int visit(void *ctx, uint16_t type, struct str payload)
 {
     const struct visitor *v = ctx;
@@ -47,8 +55,6 @@ static int visit(void *ctx, uint16_t type, struct str payload)
                           .carrier = info.ifi_flags & LINK_LOWER_UP};
     if (info.ifi_type != ETHERNET || !get(payload, IFLA_ADDRESS, l.mac, sizeof l.mac))
         return 0;
-    if (!get(payload, IFLA_PERM_ADDRESS, l.permanent_mac, sizeof l.permanent_mac))
-        memcpy(l.permanent_mac, l.mac, sizeof l.mac);
     get(payload, IFLA_MASTER, &l.master, sizeof l.master);
     get(payload, IFLA_MTU, &l.mtu, sizeof l.mtu);
     get(payload, IFLA_CARRIER_CHANGES, &l.carrier_changes, sizeof l.carrier_changes);
@@ -59,6 +65,9 @@ static int visit(void *ctx, uint16_t type, struct str payload)
                 netlink_text(netlink_attribute(payload, sizeof info, IFLA_IFALIAS)));
     struct str nested = netlink_attribute(payload, sizeof info, IFLA_LINKINFO);
     str_shorten(l.kind, sizeof l.kind, netlink_text(netlink_attribute(nested, 0, IFLA_INFO_KIND)));
+    const struct str own = mac_outside_bond(nested);
+    if (!get(payload, IFLA_PERM_ADDRESS, l.permanent_mac, sizeof l.permanent_mac))
+        memcpy(l.permanent_mac, own.n == sizeof l.mac ? (const void *)own.p : l.mac, sizeof l.mac);
     l.nic = in_sysfs(l.name, "device") && !in_sysfs(l.name, "phy80211") &&
             !in_sysfs(l.name, "device/physfn");
     v->fn(v->ctx, &l);

@@ -9,6 +9,9 @@
 
 enum { LINK_ALIAS_BYTES = 200 };
 
+#define MAC_FMT    "%02x:%02x:%02x:%02x:%02x:%02x"
+#define MAC_ARG(m) (m)[0], (m)[1], (m)[2], (m)[3], (m)[4], (m)[5]
+
 struct link_info {
     int index;
     int master; /* the bond or bridge that it is a port of, or 0 */
@@ -16,7 +19,7 @@ struct link_info {
     char kind[16]; /* "bond", "vlan", ...; "" for hardware */
     char alias[LINK_ALIAS_BYTES];
     uint8_t mac[6];
-    uint8_t permanent_mac[6]; /* a bond changes `mac`; equal to it if the link has none */
+    uint8_t permanent_mac[6]; /* or else the one that it has outside a bond */
     uint32_t mtu;
     uint32_t carrier_changes; /* reveals a flap that no event has shown */
     bool up, carrier;

@@ -181,14 +181,24 @@ int link_make_bond(int fd, const char *name, const struct link_bond *bond, struc
     return make_end(fd, &m, err);
 }
 
-int link_set_alias(int fd, int index, const char *alias, struct err *err)
+static int set_attribute(int fd, int index, uint16_t type, struct str value, struct err *err)
 {
     struct buf out;
     const struct ifinfomsg info = {.ifi_index = index};
     buf_init(&out, REQUEST_BYTES);
     size_t at = netlink_begin(&out, RTM_SETLINK, ACK, 1, &info, sizeof info);
-    netlink_put(&out, IFLA_IFALIAS, alias, strlen(alias));
+    netlink_put(&out, type, value.p, value.n);
     return netlink_finish(fd, &out, at, err);
+}
+
+int link_set_mac(int fd, int index, const uint8_t mac[6], struct err *err)
+{
+    return set_attribute(fd, index, IFLA_ADDRESS, str_make(mac, 6), err);
+}
+
+int link_set_alias(int fd, int index, const char *alias, struct err *err)
+{
+    return set_attribute(fd, index, IFLA_IFALIAS, str_of(alias), err);
 }
 
 int link_open_tap(const char *name, int *ret_fd, struct err *err)

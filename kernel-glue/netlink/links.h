@@ -34,6 +34,7 @@ struct link_bond { /* numbered as in the kernel's Documentation/networking/bondi
 };
 int link_make_bond(int fd, const char *name, const struct link_bond *bond,
                    struct err *err) MUST_CHECK;
+int link_set_mac(int fd, int index, const uint8_t mac[6], struct err *err) MUST_CHECK;
 /* "" removes it. */
 int link_set_alias(int fd, int index, const char *alias, struct err *err) MUST_CHECK;
 /* A tap, made unless it is there; it outlives the descriptor, which does not block. */

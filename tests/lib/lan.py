@@ -23,13 +23,14 @@ class Dnsmasq:
     """DHCP on one interface. With `dns`, it also answers for these names and no others."""
 
     def __init__(self, interface: str, first: str, last: str = "", *options: str,
-                 dns: dict[str, str] | None = None, authoritative: bool = True) -> None:
+                 dns: dict[str, str] | None = None, authoritative: bool = True, ping: bool = False) -> None:
         self.file = tempfile.NamedTemporaryFile("r")
         program = shutil.which("dnsmasq", path=os.environ["PATH"] + ":/usr/sbin")
         self.process = subprocess.Popen([
             "setpriv", "--pdeathsig", "KILL", str(program), "--no-daemon", "--conf-file=/dev/null", "--no-resolv",
             "--no-hosts", f"--port={53 if dns else 0}", f"--interface={interface}", "--except-interface=lo",
-            "--bind-interfaces", "--leasefile-ro", "--no-ping", "--log-dhcp", "--log-queries", "--local=/#/",
+            "--bind-interfaces", "--leasefile-ro", "--log-dhcp", "--log-queries", "--local=/#/",
+            *([] if ping else ["--no-ping"]),
             f"--dhcp-range={first},{last or first},1h", *(["--dhcp-authoritative"] if authoritative else []),
             *(f"--host-record={name},{address}" for name, address in (dns or {}).items()),
             *(f"--dhcp-option={option}" for option in options)], stderr=open(self.file.name, "a"))

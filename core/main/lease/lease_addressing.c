@@ -149,13 +149,18 @@ void lease_home_save(struct lease_role *r)
         log_warn("cannot save which NIC has the node IP: %s", err.text);
 }
 
-/* A NIC stays home as long as it has a lease, with or without a link. The /30 without a
+static bool expects_address(const struct lease_port *p)
+{
+    return p->state != LEASE_NONE || (p->link.carrier && p->lease.address.addr.family);
+}
+
+/* A NIC stays home as long as it has a lease, or is asking for its last one. The /30 without a
  * router that a BMC leases never makes one home. */
 static void set_primary(struct lease_role *r, const struct lease_port *p)
 {
     r->primary = p->link.index;
     if (!automatic(r) || !r->home_loaded || is_home(p) ||
-        (is_home(r->ports[0]) && r->ports[0]->state != LEASE_NONE) ||
+        (is_home(r->ports[0]) && expects_address(r->ports[0])) ||
         (p->lease.address.bits >= 30 && !has_default_route(p)))
         return;
     if (is_choosing(r))
@@ -275,8 +280,9 @@ static void report_problems(const struct lease_port *p, bool spare)
     struct lease_role *r = p->role;
     char text[NET_ADDR_TEXT];
     if (p->conflict.family)
-        lease_problem(r, "%s: another host uses the address %s", p->link.name,
-                      net_addr_format(&p->conflict, false, text));
+        lease_problem(r, "%s: another host uses the address %s: reconfigure " MAC_FMT " or %s",
+                      p->link.name, net_addr_format(&p->conflict, false, text),
+                      MAC_ARG(p->conflict_mac), p->config->dhcp ? "the DHCP range" : "this node");
     else if (!spare && !p->link.carrier && lease_reached(r, p->carrier_ms + LEASE_SETTLE_MS))
         lease_problem(r, "%s has no link: check the cable", p->link.name);
     else if (!spare && p->running && p->config->dhcp && !routable_lease(p) &&

@@ -13,13 +13,15 @@
 #define MAIN_LEASE_LEASE_INT_H
 
 #include "config/host_network.h"
+#include "drivers/host/stable_mac.h"
+#include "drivers/net/lwip/lease_file.h"
 #include "drivers/net/lwip/lwip.h"
-#include "kernel-glue/netlink/link_list.h"
 #include "link/role_env.h"
 #include "wire/ntp_client.h"
 
 enum { LEASE_MAX_LINKS = 64, LEASE_MAX_PORTS = 32, LEASE_NOTICE = 600, LEASE_REPORT = 1024 };
 enum { LEASE_SETTLE_MS = 10000 }; /* a missing NIC, link or DHCP server is a problem after this */
+enum { LEASE_DISK_MS = 30000 };   /* the wait for saved leases and MAC addresses */
 
 enum lease_state {
     LEASE_NONE,
@@ -38,13 +40,14 @@ struct lease_port {
     bool running; /* DHCP or conflict detection */
     int64_t started_ms;
     struct net_addr conflict; /* an address that another host uses too */
+    uint8_t conflict_mac[6];
+    int64_t conflict_ms;
     uint32_t mtu_before_dhcp; /* 0: DHCP has not changed it */
 
     enum lease_state state;
     struct dhcp_lease lease; /* with LEASE_NONE, its address is the one to request, if any */
     int64_t expires_ms;
-    char ack[DHCP_MAX_MESSAGE];
-    size_t ack_bytes;
+    struct lease_file file;
     bool loaded, unsaved;
 };
 
@@ -61,6 +64,7 @@ struct lease_role {
 
     struct link_info links[LEASE_MAX_LINKS];
     size_t link_count;
+    struct stable_macs macs;
     struct lease_port *ports[LEASE_MAX_PORTS]; /* best first */
     size_t port_count;
     int primary;     /* the link that has the node IP; 0: there has been none */
@@ -93,7 +97,7 @@ void lease_notify(struct lease_role *r, enum start_msg_type type, char shown[LEA
 /* ---- lease_links.c ---- */
 /* Could an event of this link change anything? */
 bool lease_link_matters(const struct lease_role *r, const struct link_info *link);
-/* False if the links could not be listed. */
+/* False if the links could not be listed, or wait for their MAC addresses. */
 bool lease_links_reconcile(struct lease_role *r);
 void lease_link_set_mtu(struct lease_role *r, const struct link_info *link, uint32_t mtu);
 /* Orders eth2 before eth10. */

@@ -73,12 +73,10 @@ static const struct link_info *find(const struct lease_role *r, const struct hos
 static void list_nics(const struct lease_role *r, char *text, size_t size)
 {
     text[0] = 0;
-    for (const struct link_info *l = r->links; l < r->links + r->link_count; l++) {
-        const uint8_t *m = l->permanent_mac;
+    for (const struct link_info *l = r->links; l < r->links + r->link_count; l++)
         if (l->nic)
-            str_shorten_append(text, size, "%s%s %02x:%02x:%02x:%02x:%02x:%02x",
-                               text[0] ? ", " : "", l->name, m[0], m[1], m[2], m[3], m[4], m[5]);
-    }
+            str_shorten_append(text, size, "%s%s " MAC_FMT, text[0] ? ", " : "", l->name,
+                               MAC_ARG(l->permanent_mac));
     if (!text[0])
         str_shorten(text, size, STR("none"));
 }
@@ -247,6 +245,12 @@ bool lease_links_reconcile(struct lease_role *r)
         lease_failed(r, "netlink", &err);
         return false;
     }
+    const struct stable_mac_sources sources = {r->netlink_fd, r->dir_fd, r->settings};
+    if (!stable_macs_apply(&r->macs, &sources, r->links, r->link_count) &&
+        !lease_reached(r, r->started_ms + LEASE_DISK_MS))
+        return false;
+    if (r->macs.failure.text[0])
+        lease_problem(r, "%s", r->macs.failure.text);
     /* Also those without an address: they may carry VLANs or pod networks. */
     for (const struct link_info *l = r->links; l < r->links + r->link_count; l++)
         if (l->nic && (l->master || !is_bond_member(r, l)))

@@ -5,9 +5,8 @@
  *   any --DHCPACK--> ACTIVE        any --DHCPNAK, conflict, expiry--> NONE
  *
  * The lease stays while the link is down, and is confirmed when it returns (RFC 2131 section 3.7).
- * On disk it is the file MAC-VLAN: its expiry in seconds since 1970, a newline, and the DHCPACK.
+ * Its address is requested again however it ended, except by a conflict.
  */
-#include <stdio.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -18,12 +17,10 @@
 #include "port/file.h"
 
 enum {
-    STATE_WAIT_MS = 5000,   /* for the saved lease, before DHCP starts without it */
     SERVER_WAIT_MS = 5000,  /* for a server, before the saved lease is used */
     MIN_LEASE_S = 120,      /* lwIP renews at most once a minute */
     PROBE_AGAIN_MS = 60000, /* whether a static address is still in conflict */
-    FILE_NAME = 32,
-    FILE_BYTES = 24 + DHCP_MAX_MESSAGE,
+    NOTICE_MS = 90000,      /* for a conflict that is not found again */
 };
 
 static int64_t now_ms(const struct lease_port *p)
@@ -36,60 +33,35 @@ const struct dhcp_lease *lease_port_lease(const struct lease_port *p)
     return p->state == LEASE_ACTIVE ? &p->lease : NULL;
 }
 
-static void forget(struct lease_port *p)
+static void end_lease(struct lease_port *p)
 {
     p->state = LEASE_NONE;
-    p->lease = (struct dhcp_lease){0};
-    p->ack_bytes = 0;
     p->unsaved = true;
     p->started_ms = now_ms(p);
+    lease_reconcile_soon(p->role);
 }
 
 /* ---- the saved lease ---- */
 
-static const char *file_name(const struct lease_port *p, char name[FILE_NAME])
-{
-    hex_encode(name, p->link.mac, sizeof p->link.mac);
-    snprintf(name + 12, FILE_NAME - 12, "-%u", p->config->vlan.id);
-    return name;
-}
-
 void lease_port_save(struct lease_port *p)
 {
-    char name[FILE_NAME], bytes[FILE_BYTES];
     struct err err = {0};
     if (!p->unsaved || !p->loaded)
         return;
-    int64_t expires_s = lease_time_now_s(p->role) + (p->expires_ms - now_ms(p)) / 1000;
-    size_t n = (size_t)snprintf(bytes, sizeof bytes, "%lld\n", (long long)expires_s);
-    memcpy(bytes + n, p->ack, p->ack_bytes);
+    int64_t left_s = (p->expires_ms - now_ms(p)) / 1000;
+    p->file.expires_s = p->state == LEASE_NONE ? 0 : lease_time_now_s(p->role) + left_s;
     p->unsaved = false;
-    if (file_write_atomic(p->role->dir_fd, file_name(p, name), str_make(bytes, n + p->ack_bytes),
-                          0600, &err) < 0)
+    if (lease_file_write(p->role->dir_fd, &p->file, &err) < 0)
         log_warn("%s: cannot save the DHCP lease: %s", p->link.name, err.text);
-    struct str url = str_of(p->lease.config_url);
-    if (url.n && file_write_atomic(p->role->dir_fd, DHCP_CONFIG_URL_FILE, url, 0600, &err) < 0)
-        log_warn("%s: cannot save DHCP option 234: %s", p->link.name, err.text);
 }
 
-/* An expired lease still tells which address to request. */
 static void load(struct lease_port *p)
 {
-    char name[FILE_NAME], bytes[FILE_BYTES];
-    struct str line;
-    int64_t expires_s;
-    size_t n;
-    if (file_read(p->role->dir_fd, file_name(p, name), bytes, sizeof bytes, &n, NULL) < 0)
+    if (!lease_file_read(p->role->dir_fd, &p->file, &p->lease))
         return;
-    struct str ack = str_make(bytes, n);
-    if (!str_split(&ack, '\n', &line) || str_to_i64(line, &expires_s) < 0 || expires_s < 0 ||
-        dhcp_parse_ack(ack, &p->lease) < 0)
-        return;
-    int64_t left_s = expires_s - lease_time_now_s(p->role);
+    int64_t left_s = p->file.expires_s - lease_time_now_s(p->role);
     if (left_s > p->lease.seconds) /* the clock has gone back */
         left_s = p->lease.seconds;
-    memcpy(p->ack, ack.p, ack.n);
-    p->ack_bytes = ack.n;
     p->expires_ms = now_ms(p) + left_s * 1000;
     p->running = false;
     /* After a restart of this process, the kernel is still using the address. */
@@ -110,39 +82,41 @@ static void leased(void *ctx, const struct dhcp_lease *lease, struct str message
         log_warn("%s: ignoring %s of the DHCP lease", p->link.name, lease->ignored);
     p->state = LEASE_ACTIVE;
     p->lease = *lease;
+    if (cstr_eq(lease->host_name, p->role->env->start.node_name)) /* an echo names no node */
+        p->lease.host_name[0] = 0;
     p->expires_ms =
         now_ms(p) + 1000LL * (lease->seconds > MIN_LEASE_S ? lease->seconds : MIN_LEASE_S);
-    memcpy(p->ack, message.p, message.n);
-    p->ack_bytes = message.n;
+    memcpy(p->file.ack, message.p, message.n);
+    p->file.ack_bytes = message.n;
     p->unsaved = true;
-    p->conflict.family = 0;
     lease_reconcile_soon(p->role);
 }
 
 static void rejected(void *ctx)
 {
     struct lease_port *p = ctx;
-    log_info("%s: the DHCP server has rejected the previous address", p->link.name);
-    forget(p);
-    lease_reconcile_soon(p->role);
+    log_info("%s: the DHCP server does not confirm the previous address", p->link.name);
+    end_lease(p);
 }
 
-static const struct net_addr *static_ipv4(const struct lease_port *p)
+static const struct net_prefix *defended(const struct lease_port *p)
 {
-    for (size_t i = 0; i < p->config->address_count; i++)
+    for (size_t i = 0; i < p->config->address_count && !p->config->dhcp; i++)
         if (p->config->addresses[i].addr.family == 4)
-            return &p->config->addresses[i].addr;
-    return NULL;
+            return &p->config->addresses[i];
+    return p->state == LEASE_ACTIVE ? &p->lease.address : NULL;
 }
 
 /* A static address stays: only the owner can tell which host should have it. */
-static void conflict(void *ctx)
+static void conflict(void *ctx, const uint8_t mac[6])
 {
     struct lease_port *p = ctx;
-    p->conflict = p->config->dhcp ? p->lease.address.addr : *static_ipv4(p);
-    if (p->config->dhcp)
-        forget(p);
-    lease_reconcile_soon(p->role);
+    p->conflict = p->config->dhcp ? p->lease.address.addr : defended(p)->addr;
+    p->conflict_ms = now_ms(p);
+    memcpy(p->conflict_mac, mac, sizeof p->conflict_mac);
+    p->lease = (struct dhcp_lease){0};
+    p->file.ack_bytes = 0;
+    end_lease(p);
 }
 
 static bool is_local_mac(void *ctx, const uint8_t mac[6])
@@ -160,7 +134,8 @@ static int open_lwip(struct lease_port *p, struct err *err)
 {
     static const struct lwip_events events = {leased, rejected, conflict, is_local_mac};
     const char *name = json_path_cstr(p->role->env->settings, "name");
-    struct lwip_port_options o = {.host_name = name[0] ? name : NULL, .events = &events, .ctx = p};
+    name = name[0] ? name : p->role->env->start.node_name;
+    struct lwip_port_options o = {.host_name = name, .events = &events, .ctx = p};
     struct packet_card card;
     int rc = packet_open(p->link.name, PACKET_LEASE, &o.packet_fd, &card, err);
     if (rc < 0)
@@ -182,11 +157,10 @@ static int start(struct lease_port *p, struct err *err)
     lwip_port_stop(p->lwip);
     if (p->config->dhcp && (rc = lwip_port_start_dhcp(p->lwip, previous)) < 0)
         return err_set(err, -rc, "DHCP: %s", err_text(rc));
-    if (!p->config->dhcp && static_ipv4(p))
-        lwip_port_probe(p->lwip, static_ipv4(p));
+    if (defended(p))
+        lwip_port_probe(p->lwip, defended(p));
     p->running = true;
     p->started_ms = now_ms(p);
-    p->conflict.family = 0;
     ntp_client_retry(p->role->ntp);
     return 0;
 }
@@ -200,7 +174,7 @@ static void run_while_linked(struct lease_port *p)
         p->lwip = NULL;
         p->running = false;
     } else if (!p->running &&
-               (!p->config->dhcp || p->loaded || lease_reached(r, r->started_ms + STATE_WAIT_MS)) &&
+               (!p->config->dhcp || p->loaded || lease_reached(r, r->started_ms + LEASE_DISK_MS)) &&
                start(p, &err) < 0) {
         lease_failed(r, p->link.name, &err);
     }
@@ -215,7 +189,7 @@ static void age_lease(struct lease_port *p)
     }
     if (p->state != LEASE_NONE && lease_reached(p->role, p->expires_ms)) {
         log_warn("%s: the DHCP lease has expired", p->link.name);
-        forget(p);
+        end_lease(p);
         p->running = false;
     }
 }
@@ -241,12 +215,14 @@ void lease_port_reconcile(struct lease_port *p, const struct link_info *link)
         age_lease(p);
     else if (p->conflict.family && lease_reached(p->role, p->started_ms + PROBE_AGAIN_MS))
         p->running = false;
+    if (p->conflict.family && lease_reached(p->role, p->conflict_ms + NOTICE_MS))
+        p->conflict.family = 0;
     run_while_linked(p);
     if (p->state == LEASE_SAVED && p->running &&
         lease_reached(p->role, p->started_ms + SERVER_WAIT_MS)) {
         log_info("%s: no DHCP server responds; using the saved lease", link->name);
         p->state = LEASE_ACTIVE;
-        lwip_port_probe(p->lwip, &p->lease.address.addr);
+        lwip_port_probe(p->lwip, &p->lease.address);
     }
     follow_lease_mtu(p);
 }
@@ -269,6 +245,8 @@ struct lease_port *lease_port_new(struct lease_role *r, const struct host_interf
         return NULL;
     p->role = r;
     p->config = config;
+    p->file.vlan = config->vlan.id;
+    memcpy(p->file.mac, link->mac, sizeof link->mac);
     p->link = *link;
     p->carrier_ms = now_ms(p);
     if (cluster_net_pods6(&r->env->start.cluster, r->env->settings).addr.family)

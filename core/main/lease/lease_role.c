@@ -153,9 +153,15 @@ static void events_readable(void *ctx, unsigned events)
 static void message(void *ctx, struct imsg_in *m)
 {
     struct lease_role *r = ctx;
-    if (m->type != MSG_STATE_DIR || r->dir_fd >= 0)
-        return;
-    r->dir_fd = imsg_take_fd(m);
+    struct str name;
+    if (m->type == MSG_STATE_DIR && r->dir_fd < 0)
+        r->dir_fd = imsg_take_fd(m);
+    if (m->type == MSG_NODE_NAME && imsg_get(m, TAG_NODE_NAME, &name) &&
+        !str_is(name, r->env->start.node_name)) {
+        STR_MUST_COPY(r->env->start.node_name, sizeof r->env->start.node_name, name);
+        for (size_t i = 0; i < r->port_count; i++) /* to send it */
+            r->ports[i]->running = false;
+    }
     lease_reconcile_soon(r);
 }
 

@@ -6,7 +6,8 @@
 #include "codec/names.h"
 
 enum { YIADDR = 16, SNAME = 44, BOOT_FILE = 108, COOKIE = 236, OPTIONS = 240 }; /* offsets */
-enum { BOOTREPLY = 2, ACK = 5, OVERLOAD_FILE = 1, OVERLOAD_SNAME = 2, MIN_MTU = 576 };
+enum { BOOTREPLY = 2, OVERLOAD_FILE = 1, OVERLOAD_SNAME = 2, MIN_MTU = 576 };
+enum { DISCOVER = 1, ACK = 5 };
 enum { MAX_DOMAIN = 253, MAX_LABEL = 63, POINTER = 0xc0 };
 enum {
     OPTION_PAD = 0,
@@ -17,6 +18,7 @@ enum {
     OPTION_DOMAIN = 15,
     OPTION_MTU = 26,
     OPTION_NTP = 42,
+    OPTION_REQUESTED_ADDRESS = 50,
     OPTION_LEASE_TIME = 51,
     OPTION_OVERLOAD = 52,
     OPTION_TYPE = 53,
@@ -254,18 +256,31 @@ static int read_address(struct options *o, struct str message, struct net_prefix
     return 0;
 }
 
+/* Returns the message's type, or 0. */
+static unsigned open_options(struct options *o, struct str message)
+{
+    if (!has_options(message) || message.n > DHCP_MAX_MESSAGE)
+        return 0;
+    *o = (struct options){.fields = {str_make(message.p + OPTIONS, message.n - OPTIONS)}};
+    uint32_t overload = number_option(o, OPTION_OVERLOAD, 1, 0);
+    if (overload & OVERLOAD_FILE)
+        o->fields[1] = str_make(message.p + BOOT_FILE, COOKIE - BOOT_FILE);
+    if (overload & OVERLOAD_SNAME)
+        o->fields[2] = str_make(message.p + SNAME, BOOT_FILE - SNAME);
+    return number_option(o, OPTION_TYPE, 1, 0);
+}
+
+unsigned dhcp_message_type(struct str message)
+{
+    struct options o;
+    return open_options(&o, message);
+}
+
 int dhcp_parse_ack(struct str message, struct dhcp_lease *ret_lease)
 {
     struct dhcp_lease l = {0};
-    if (!has_options(message) || message.n > DHCP_MAX_MESSAGE || message.p[0] != BOOTREPLY)
-        return -E_NOT_FOUND;
-    struct options o = {.fields = {str_make(message.p + OPTIONS, message.n - OPTIONS)}};
-    uint32_t overload = number_option(&o, OPTION_OVERLOAD, 1, 0);
-    if (overload & OVERLOAD_FILE)
-        o.fields[1] = str_make(message.p + BOOT_FILE, COOKIE - BOOT_FILE);
-    if (overload & OVERLOAD_SNAME)
-        o.fields[2] = str_make(message.p + SNAME, BOOT_FILE - SNAME);
-    if (number_option(&o, OPTION_TYPE, 1, 0) != ACK)
+    struct options o;
+    if (open_options(&o, message) != ACK || message.p[0] != BOOTREPLY)
         return -E_NOT_FOUND;
     int rc = read_address(&o, message, &l.address);
     if (rc < 0)
@@ -290,24 +305,44 @@ int dhcp_parse_ack(struct str message, struct dhcp_lease *ret_lease)
     return 0;
 }
 
-size_t dhcp_request_options(unsigned char *message, size_t n)
+static void insert(unsigned char *message, size_t *n, size_t at, struct str bytes)
+{
+    memmove(message + at + bytes.n, message + at, *n - at);
+    memcpy(message + at, bytes.p, bytes.n);
+    *n += bytes.n;
+}
+
+static void insert_option(unsigned char *message, size_t *n, size_t at, uint8_t code,
+                          struct str value)
+{
+    const uint8_t header[] = {code, (uint8_t)value.n};
+    insert(message, n, at, value);
+    insert(message, n, at, str_make(header, sizeof header));
+}
+
+size_t dhcp_request_options(unsigned char *message, size_t n, const char *host_name,
+                            const struct net_addr *wanted)
 {
     /* In front, since RFC 3442 wants option 121 listed before option 3. */
-    static const uint8_t extra[DHCP_EXTRA_OPTIONS] = {OPTION_ROUTES,    OPTION_MTU,
-                                                      OPTION_HOST_NAME, OPTION_DOMAIN,
-                                                      OPTION_SEARCH,    OPTION_CONFIG_URL};
-    if (!has_options(str_make(message, n)))
+    static const uint8_t extra[] = {OPTION_ROUTES, OPTION_MTU,    OPTION_HOST_NAME,
+                                    OPTION_DOMAIN, OPTION_SEARCH, OPTION_CONFIG_URL};
+    const struct str name = str_make(host_name, strnlen(host_name, DHCP_HOST_NAME));
+    const unsigned type = dhcp_message_type(str_make(message, n));
+    if (!type)
         return 0;
     struct str field = str_make(message + OPTIONS, n - OPTIONS), value;
     uint8_t code;
     while (next_option(&field, &code, &value)) {
         if (code != OPTION_REQUEST_LIST || value.n > UINT8_MAX - sizeof extra)
             continue;
-        size_t list = (size_t)(value.p - (const char *)message);
-        memmove(message + list + sizeof extra, message + list, n - list);
-        memcpy(message + list, extra, sizeof extra);
+        size_t list = (size_t)(value.p - (const char *)message), end = list + value.n, size = n;
+        if (name.n) /* lwIP would abort at one of more than 40 characters */
+            insert_option(message, &size, end, OPTION_HOST_NAME, name);
+        if (type == DISCOVER && wanted->family)
+            insert_option(message, &size, end, OPTION_REQUESTED_ADDRESS, str_make(wanted->ip, 4));
+        insert(message, &size, list, str_make(extra, sizeof extra));
         message[list - 1] = (unsigned char)(value.n + sizeof extra);
-        return sizeof extra;
+        return size - n;
     }
     return 0;
 }

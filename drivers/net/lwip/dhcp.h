@@ -19,7 +19,7 @@ enum {
     DHCP_SEARCH = 256,
     DHCP_HOST_NAME = 64,
     DHCP_URL = 256,
-    DHCP_EXTRA_OPTIONS = 6, /* see dhcp_request_options */
+    DHCP_EXTRA_BYTES = 6 + 6 + 2 + DHCP_HOST_NAME, /* see dhcp_request_options */
 };
 
 struct dhcp_route {
@@ -46,8 +46,14 @@ struct dhcp_lease {
 /* Reads a DHCPACK. -E_NOT_FOUND: another message. -E_INVALID: it grants no usable address. */
 int dhcp_parse_ack(struct str message, struct dhcp_lease *ret_lease) MUST_CHECK;
 
-/* Adds the options that lwIP does not request to a message's parameter request list. The buffer has
- * room for DHCP_EXTRA_OPTIONS more bytes. Returns by how many the message has grown. */
-size_t dhcp_request_options(unsigned char *message, size_t n);
+/* Option 53, or 0. */
+unsigned dhcp_message_type(struct str message);
+
+/* Extends a message that has a parameter request list: by the options that lwIP does not request,
+ * by the host name unless it is "", and in a DHCPDISCOVER by the wanted address unless its family
+ * is 0. The buffer has room for DHCP_EXTRA_BYTES more. Returns by how many the message has grown.
+ */
+size_t dhcp_request_options(unsigned char *message, size_t n, const char *host_name,
+                            const struct net_addr *wanted);
 
 #endif

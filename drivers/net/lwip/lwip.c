@@ -20,7 +20,9 @@
 #undef mem_free /* lwipopts.h renames it to lwIP's, which cannot free what mem_zalloc returns */
 #include "base/log.h"
 #include "base/mem.h"
+#include "drivers/net/lwip/conflict.h"
 #include "kernel-glue/boot/packet.h"
+#include "kernel-glue/netlink/link_list.h"
 #include "port/crypto.h"
 
 enum {
@@ -29,6 +31,8 @@ enum {
     FRAMES_PER_TURN = 64,
     IDLE_TICK_MS = 2000,
     AFTER_DECLINE_MS = 10000, /* RFC 2131 section 3.1.5 */
+    DEFEND_MS = 10000,        /* RFC 5227 section 2.4 */
+    WITHDRAW_TICKS = 2,       /* of lwIP's fine timer, for the caller to remove an address */
     DECLINE_BYTES = 300,
 };
 /* Offsets and sizes within a frame. */
@@ -49,8 +53,13 @@ struct lwip_port {
     struct acd acd;
     struct autoip autoip;
     struct loop_fd watch;
-    struct loop_timer after_decline;
+    struct loop_timer after_decline, check_timer;
+    struct conflict_check check; /* has the address in use */
+    int64_t defend_at_ms;        /* not before */
+    struct net_addr wanted;
     bool dhcp;
+    bool asked_again; /* for the address in use, after an offer of another */
+    bool muted;       /* lwIP's response to the current input is dropped */
 };
 
 /* ---- what lwIP needs from its platform ---- */
@@ -89,7 +98,7 @@ static ip4_addr_t to_ip4(const struct net_addr *a)
 static uint32_t needed_tick_ms(const struct lwip_port *p)
 {
     const struct dhcp *d = netif_dhcp_data(&p->netif);
-    if (p->acd.state != ACD_STATE_OFF && (p->acd.state != ACD_STATE_ONGOING || p->acd.lastconflict))
+    if (p->acd.state != ACD_STATE_OFF && p->acd.state != ACD_STATE_ONGOING)
         return ACD_TMR_INTERVAL;
     return d && d->request_timeout ? DHCP_FINE_TIMER_MSECS : IDLE_TICK_MS;
 }
@@ -138,9 +147,15 @@ static size_t udp_offset(const unsigned char *f, size_t size, unsigned port)
     return size >= at + UDP_HEADER && get16(f + at + UDP_PORT) == port ? at : 0;
 }
 
-static size_t request_options(unsigned char *f, size_t size, size_t udp)
+static struct str udp_payload(const unsigned char *f, size_t size, size_t udp)
 {
-    size_t added = dhcp_request_options(f + udp + UDP_HEADER, size - udp - UDP_HEADER);
+    return str_make(f + udp + UDP_HEADER, size - udp - UDP_HEADER);
+}
+
+static size_t request_options(const struct lwip_port *p, unsigned char *f, size_t size, size_t udp)
+{
+    size_t added = dhcp_request_options(f + udp + UDP_HEADER, size - udp - UDP_HEADER,
+                                        p->o.host_name, &p->wanted);
     add16(f + ETHERNET + IP_LENGTH, added);
     add16(f + udp + UDP_LENGTH, added);
     memset(f + udp + UDP_SUM, 0, 2); /* optional in IPv4 */
@@ -153,13 +168,16 @@ static size_t request_options(unsigned char *f, size_t size, size_t udp)
 static err_t output(struct netif *n, struct pbuf *packet)
 {
     const struct lwip_port *p = n->state;
-    unsigned char frame[MAX_FRAME + DHCP_EXTRA_OPTIONS];
+    unsigned char frame[MAX_FRAME + DHCP_EXTRA_BYTES];
     size_t size = pbuf_copy_partial(packet, frame, MAX_FRAME, 0);
     if (size != packet->tot_len)
         return ERR_BUF;
     size_t udp = udp_offset(frame, size, LWIP_IANA_PORT_DHCP_SERVER);
+    /* lwIP counts in minutes, and releases a lease that it takes for expired. */
+    if (p->muted || (udp && dhcp_message_type(udp_payload(frame, size, udp)) == DHCP_RELEASE))
+        return ERR_OK;
     if (udp)
-        size = request_options(frame, size, udp);
+        size = request_options(p, frame, size, udp);
     return send(p->o.packet_fd, frame, size, MSG_DONTWAIT) == (ssize_t)size ? ERR_OK : ERR_IF;
 }
 
@@ -209,26 +227,71 @@ static void restart_after_decline(void *ctx)
         loop_timer_set(p->stack->loop, &p->after_decline, AFTER_DECLINE_MS);
 }
 
-static void conflict(struct netif *n, acd_callback_enum_t what)
+static void stop_defending(struct lwip_port *p)
 {
-    struct lwip_port *p = n->state;
-    if (what != ACD_DECLINE)
-        return;
-    if (dhcp_supplied_address(n))
-        send_decline(p, netif_dhcp_data(n));
+    acd_stop(&p->acd);
+    p->check.address.addr.family = 0;
+    loop_timer_cancel(p->stack->loop, &p->check_timer);
+}
+
+static void give_way(struct lwip_port *p)
+{
+    if (dhcp_supplied_address(&p->netif))
+        send_decline(p, netif_dhcp_data(&p->netif));
     bool dhcp = p->dhcp;
     lwip_port_stop(p);
     if (dhcp)
         loop_timer_set(p->stack->loop, &p->after_decline, AFTER_DECLINE_MS);
-    p->o.events->conflict(p->o.ctx);
+    p->o.events->conflict(p->o.ctx, p->check.claimant);
 }
 
-void lwip_port_probe(struct lwip_port *p, const struct net_addr *addr)
+/* A packet that cannot be sent counts as lost, here and in defend. */
+static void continue_check(void *ctx)
 {
-    ip4_addr_t ip = to_ip4(addr);
+    struct lwip_port *p = ctx;
+    char text[NET_ADDR_TEXT];
+    const enum conflict_step step = conflict_check_step(&p->check, loop_now_ms(p->stack->loop));
+    if (step == CONFLICT_PROBE) {
+        const ip4_addr_t control = to_ip4(&p->check.control);
+        etharp_acd_probe(&p->netif, &p->acd.ipaddr);
+        etharp_acd_probe(&p->netif, &control);
+        loop_timer_set(p->stack->loop, &p->check_timer, CONFLICT_STEP_MS);
+    } else if (step == CONFLICT_FOUND) {
+        give_way(p);
+    } else {
+        log_info("keeping %s: " MAC_FMT " has claimed it, but %s",
+                 net_addr_format(&p->check.address.addr, false, text), MAC_ARG(p->check.claimant),
+                 step == CONFLICT_PROXY ? "does proxy ARP" : "does not use it");
+    }
+}
+
+/* While lwIP still probes, its own announcements are yet to come. */
+static void defend(struct lwip_port *p)
+{
+    const int64_t now_ms = loop_now_ms(p->stack->loop);
+    if (p->acd.state == ACD_STATE_ONGOING && now_ms >= p->defend_at_ms) {
+        etharp_acd_announce(&p->netif, &p->acd.ipaddr);
+        p->defend_at_ms = now_ms + DEFEND_MS;
+    }
+    loop_timer_set(p->stack->loop, &p->check_timer, CONFLICT_STEP_MS);
+}
+
+/* lwIP only probes and announces: input_arp keeps from it what it would take for a conflict. */
+static void ignore_acd(struct netif *n, acd_callback_enum_t what)
+{
+    (void)n;
+    (void)what;
+}
+
+void lwip_port_probe(struct lwip_port *p, const struct net_prefix *address)
+{
+    ip4_addr_t ip = to_ip4(&address->addr);
     netif_set_link_up(&p->netif);
-    if (p->acd.state == ACD_STATE_OFF || !ip4_addr_eq(&p->acd.ipaddr, &ip))
+    if (p->acd.state == ACD_STATE_OFF || !ip4_addr_eq(&p->acd.ipaddr, &ip)) {
+        stop_defending(p);
+        p->check = (struct conflict_check){.address = *address};
         acd_start(&p->netif, &p->acd, ip);
+    }
     arm(p->stack);
 }
 
@@ -255,15 +318,49 @@ static void bound(struct lwip_port *p, const struct dhcp_lease *lease, struct st
             netif_set_gw(&p->netif, &gateway);
     }
     d->request_timeout = 0;
-    lwip_port_probe(p, &lease->address.addr);
+    p->wanted = lease->address.addr;
+    p->asked_again = false;
+    lwip_port_probe(p, &lease->address);
     p->o.events->leased(p->o.ctx, lease, message);
+}
+
+/* The DHCPDISCOVER waits until the address is gone: a server offers none that responds to ping. */
+static void withdraw(struct lwip_port *p)
+{
+    struct dhcp *d = netif_dhcp_data(&p->netif);
+    d->state = DHCP_STATE_BACKING_OFF;
+    d->request_timeout = WITHDRAW_TICKS;
+    stop_defending(p);
+    p->o.events->rejected(p->o.ctx);
+}
+
+static bool offers_other_than_used(const struct lwip_port *p, struct str message)
+{
+    const struct net_addr *used = &p->check.address.addr;
+    return used->family && dhcp_message_type(message) == DHCP_OFFER &&
+           memcmp(message.p + offsetof(struct dhcp_msg, yiaddr), used->ip, 4) != 0;
+}
+
+/* A server that has lost its leases may have pinged the wanted address, and found this node. An
+ * authoritative one still grants it in INIT-REBOOT. Any other offers it once it is out of use. */
+static void refuse_offer(struct lwip_port *p)
+{
+    struct dhcp *d = netif_dhcp_data(&p->netif);
+    if (p->asked_again) {
+        withdraw(p);
+        return;
+    }
+    p->asked_again = true;
+    d->offered_ip_addr = to_ip4(&p->check.address.addr);
+    d->state = DHCP_STATE_REBOOTING;
+    dhcp_network_changed_link_up(&p->netif);
 }
 
 /* lwIP decides whether a message is for this client: its state tells. */
 static void input_dhcp(struct lwip_port *p, const unsigned char *frame, size_t size, size_t udp)
 {
     const struct dhcp *d = netif_dhcp_data(&p->netif);
-    struct str message = str_make(frame + udp + UDP_HEADER, size - udp - UDP_HEADER);
+    struct str message = udp_payload(frame, size, udp);
     struct dhcp_lease lease;
     if (!d || d->state == DHCP_STATE_BOUND)
         return;
@@ -272,14 +369,32 @@ static void input_dhcp(struct lwip_port *p, const unsigned char *frame, size_t s
         log_warn("ignoring a DHCPACK with an invalid address or netmask");
         return;
     }
-    bool confirming = d->state == DHCP_STATE_REBOOTING || dhcp_supplied_address(&p->netif);
+    const unsigned before = d->state;
+    const bool nak = dhcp_message_type(message) == DHCP_NAK;
+    const bool unwanted = offers_other_than_used(p, message);
+    p->muted = nak || unwanted;
     input(p, frame, size);
-    if (d->state == DHCP_STATE_BOUND && rc == 0) {
+    p->muted = false;
+    if (d->state == before)
+        return;
+    if (d->state == DHCP_STATE_BOUND && rc == 0)
         bound(p, &lease, message);
-    } else if (d->state == DHCP_STATE_SELECTING && confirming) {
-        acd_stop(&p->acd);
-        p->o.events->rejected(p->o.ctx);
-    }
+    else if (unwanted)
+        refuse_offer(p);
+    else if (nak && (before != DHCP_STATE_REQUESTING || p->check.address.addr.family))
+        withdraw(p);
+    else if (nak) /* or it might offer and refuse that address forever */
+        p->wanted.family = 0;
+}
+
+static void input_arp(struct lwip_port *p, const unsigned char *frame, size_t size)
+{
+    const enum conflict_input what = conflict_check_input(
+        &p->check, str_make(frame + ETHERNET, size - ETHERNET), loop_now_ms(p->stack->loop));
+    if (what == CONFLICT_UNRELATED)
+        input(p, frame, size);
+    else if (what == CONFLICT_STARTED)
+        defend(p);
 }
 
 static void readable(void *ctx, unsigned events)
@@ -292,14 +407,14 @@ static void readable(void *ctx, unsigned events)
         if (n <= 0)
             break;
         size_t size = (size_t)n;
-        if (size > sizeof frame || size < ARP_SENDER + 6)
+        if (size > sizeof frame || size < ETHERNET + SIZEOF_ETHARP_HDR)
             continue;
         size_t udp = udp_offset(frame, size, LWIP_IANA_PORT_DHCP_CLIENT);
         if (udp)
             input_dhcp(p, frame, size, udp);
         else if (get16(frame + ETHER_TYPE) == ETHTYPE_ARP &&
                  !p->o.events->is_local_mac(p->o.ctx, frame + ARP_SENDER))
-            input(p, frame, size);
+            input_arp(p, frame, size);
     }
     arm(p->stack);
 }
@@ -313,8 +428,8 @@ void lwip_port_stop(struct lwip_port *p)
         d->state = DHCP_STATE_INIT; /* or it would release the lease */
         dhcp_stop(&p->netif);
     }
-    p->dhcp = false;
-    acd_stop(&p->acd);
+    p->dhcp = p->asked_again = false;
+    stop_defending(p);
     loop_timer_cancel(p->stack->loop, &p->after_decline);
     netif_set_link_down(&p->netif);
     netif_set_addr(&p->netif, IP4_ADDR_ANY4, IP4_ADDR_ANY4, IP4_ADDR_ANY4);
@@ -326,6 +441,7 @@ int lwip_port_start_dhcp(struct lwip_port *p, const struct net_addr *previous)
     if (dhcp_start(&p->netif) != ERR_OK) /* sends nothing while the link is down */
         return -E_NOMEM;
     p->dhcp = true;
+    p->wanted = previous ? *previous : (struct net_addr){0};
     if (previous) {
         struct dhcp *d = netif_dhcp_data(&p->netif);
         d->offered_ip_addr = to_ip4(previous);
@@ -360,6 +476,7 @@ int lwip_port_new(struct lwip_stack *s, const struct lwip_port_options *o,
     p->o = *o;
     loop_fd_init(&p->watch, readable, p);
     loop_timer_init(&p->after_decline, restart_after_decline, p);
+    loop_timer_init(&p->check_timer, continue_check, p);
     if (!netif_list) {
         s->began_ms += loop_now_ms(s->loop) - s->paused_ms;
         s->paused_ms = loop_now_ms(s->loop);
@@ -372,9 +489,8 @@ int lwip_port_new(struct lwip_stack *s, const struct lwip_port_options *o,
         mem_free(p);
         return rc;
     }
-    netif_set_hostname(&p->netif, o->host_name);
     autoip_set_struct(&p->netif, &p->autoip);
-    acd_add(&p->netif, &p->acd, conflict);
+    acd_add(&p->netif, &p->acd, ignore_acd);
     netif_set_up(&p->netif);
     *ret_port = p;
     return 0;

@@ -3,6 +3,8 @@
  * conflict detection (RFC 5227) of any number of interfaces. An address is usable at once; conflict
  * detection runs alongside. A lease is never released, so that it is still valid after a reboot.
  *
+ * Each DHCPDISCOVER suggests the last address, until another host is found to use it (conflict.h).
+ *
  * lwIP keeps its state in globals: one stack per process.
  */
 #ifndef DRIVERS_NET_LWIP_LWIP_H
@@ -18,10 +20,10 @@ struct lwip_port;
 struct lwip_events {
     /* Each DHCPACK, renewals included. The caller keeps track of the lease's expiry. */
     void (*leased)(void *ctx, const struct dhcp_lease *lease, struct str message);
-    /* DHCPNAK: the address is no longer valid. Discovery starts over. */
+    /* The server does not confirm the address: stop using it. Discovery starts over. */
     void (*rejected)(void *ctx);
     /* Another host uses the address. A leased one is declined, and discovery starts over. */
-    void (*conflict)(void *ctx);
+    void (*conflict)(void *ctx, const uint8_t mac[6]);
     /* Linux answers ARP for all of its addresses on all NICs, which is not a conflict. */
     bool (*is_local_mac)(void *ctx, const uint8_t mac[6]);
 };
@@ -29,7 +31,7 @@ struct lwip_events {
 struct lwip_port_options {
     int packet_fd; /* PACKET_LEASE; taken over on success */
     uint8_t mac[6];
-    const char *host_name; /* borrowed; sent to the DHCP server unless NULL */
+    const char *host_name; /* borrowed; sent to the DHCP server unless "" */
     const struct lwip_events *events;
     void *ctx;
 };
@@ -45,8 +47,8 @@ void lwip_port_free(struct lwip_port *p); /* accepts NULL */
 /* Starts DHCP from the beginning: requests the previous address (INIT-REBOOT) unless that is NULL,
  * and discovers if no server responds to that. */
 int lwip_port_start_dhcp(struct lwip_port *p, const struct net_addr *previous) MUST_CHECK;
-/* Probes for and announces an IPv4 address that no DHCPACK has brought. */
-void lwip_port_probe(struct lwip_port *p, const struct net_addr *addr);
+/* Probes for, announces and defends an IPv4 address that is in use without a DHCPACK. */
+void lwip_port_probe(struct lwip_port *p, const struct net_prefix *address);
 /* Stops both, without sending anything. */
 void lwip_port_stop(struct lwip_port *p);
 

@@ -198,7 +198,6 @@ def options(m: Machine) -> None:
     same(m.last("MSG_LEASE", "SEARCH") + m.last("MSG_LEASE", "HOST_NAME"), [b"a.lan.test b.lan.test", b"attic"])
     expect(" mtu 1400 " in m.sh("ip link show eth0"), "the MTU")
     m.measures(ntp)
-    expect("client provides name" not in server.log(), "it sent a default name")
     m.reboot(name="mine", network={"dns": ["192.0.2.54"], "search": ["own.test"], "gateway": "192.0.2.2", "mtu": 1300})
     m.routes("default via 192.0.2.2 dev eth0")
     m.has("192.0.2.10")
@@ -366,7 +365,7 @@ def isolated(m: Machine) -> None:
 
 
 def remembered(m: Machine) -> None:
-    """the lease survives restarts and reboots, with or without a server, until it expires"""
+    """the lease survives restarts and reboots, with or without a server, until it expires; its address for longer"""
     m.add_nic(0, "192.0.2.1/24")
     server = Dnsmasq("port0", "192.0.2.10")
     m.start()
@@ -391,6 +390,10 @@ def remembered(m: Machine) -> None:
     m.reboot()
     until(m.reports, lambda reports: ["192.0.2.10"] in reports)
     m.has()
+    m.stop()
+    Dnsmasq("port0", "192.0.2.2", "192.0.2.250", authoritative=False)
+    m.start()
+    m.has("192.0.2.10")
 
 
 def tagged(m: Machine) -> None:
@@ -500,12 +503,12 @@ def run(scenario: Callable[[Machine], None]) -> None:
             m.stop()
 
 
-def main() -> bool:
+def main(scenarios: tuple[Callable[[Machine], None], ...] = SCENARIOS) -> bool:
     if len(sys.argv) > 1:
-        scenario = next(s for s in SCENARIOS if s.__name__ == sys.argv[1])
+        scenario = next(s for s in scenarios if s.__name__ == sys.argv[1])
         return bool(attempt(scenario.__doc__, run, scenario))
-    children = [subprocess.Popen([sys.executable, __file__, s.__name__], text=True, stdout=subprocess.PIPE,
-                                 stderr=subprocess.PIPE) for s in SCENARIOS]
+    children = [subprocess.Popen([sys.executable, sys.argv[0], s.__name__], text=True, stdout=subprocess.PIPE,
+                                 stderr=subprocess.PIPE) for s in scenarios]
     for child in children:
         result, log = child.communicate()
         incidents.scan(log, "lease")

@@ -1,9 +1,10 @@
-/* DHCP and SNTP messages from the network. */
+/* DHCP, ARP and SNTP messages from the network. */
 #include <stddef.h>
 #include <stdint.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "drivers/net/lwip/conflict.h"
 #include "drivers/net/lwip/dhcp.h"
 #include "wire/sntp.h"
 
@@ -25,12 +26,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct str m = str_make(data, size);
     struct dhcp_lease lease;
     struct sntp_response response;
+    struct conflict_check check = {.address = {{.family = 4, .ip = {192, 0, 2, 7}}, 24}};
+    if (conflict_check_input(&check, m, 0) == CONFLICT_STARTED)
+        ASSERT(conflict_check_step(&check, 0) == CONFLICT_PROBE);
     if (dhcp_parse_ack(m, &lease) == 0)
         check_lease(&lease);
-    CLEANUP_FREE unsigned char *copy = mem_alloc(size + DHCP_EXTRA_OPTIONS);
+    CLEANUP_FREE unsigned char *copy = mem_alloc(size + DHCP_EXTRA_BYTES);
     if (copy && size) {
         memcpy(copy, data, size);
-        dhcp_request_options(copy, size);
+        dhcp_request_options(copy, size, LABEL LABEL, &check.address.addr);
     }
     uint64_t nonce = 0;
     for (size_t i = 24; i < 32 && size >= 32; i++)

@@ -12,6 +12,7 @@
 #define ACK "\x35\x01\x05"
 
 static unsigned char message[900];
+static const struct net_addr wanted = {.family = 4, .ip = {192, 0, 2, 7}};
 
 /* A server's message for 192.0.2.10 with these options. */
 static struct str reply(const char *options, size_t n)
@@ -136,11 +137,19 @@ static void a_request_lists_the_extra_options_first(void **state)
 {
     struct str m = REPLY("\x35\x01\x03\x37\x02\x01\x03\x0c\x01x");
     (void)state;
-    assert_int_equal(dhcp_request_options(message, m.n), DHCP_EXTRA_OPTIONS);
+    assert_int_equal(dhcp_request_options(message, m.n, "", &wanted), 6);
     assert_memory_equal(message + 240,
                         "\x35\x01\x03\x37\x08\x79\x1a\x0c\x0f\x77\xea\x01\x03\x0c\x01x\xff", 17);
     m = REPLY("\x35\x01\x07");
-    assert_int_equal(dhcp_request_options(message, m.n), 0);
+    assert_int_equal(dhcp_request_options(message, m.n, "n", &wanted), 0);
+}
+
+static void a_discover_has_the_wanted_address_and_the_name(void **state)
+{
+    struct str m = REPLY("\x35\x01\x01\x37\x01\x01");
+    (void)state;
+    assert_int_equal(dhcp_request_options(message, m.n, "n", &wanted), 15);
+    assert_memory_equal(message + 251, "\x01\x32\x04\xc0\x00\x02\x07\x0c\x01n\xff", 11);
 }
 
 int main(void)
@@ -153,6 +162,7 @@ int main(void)
         cmocka_unit_test(the_host_name_is_one_valid_label),
         cmocka_unit_test(the_configuration_url_is_option_234),
         cmocka_unit_test(a_request_lists_the_extra_options_first),
+        cmocka_unit_test(a_discover_has_the_wanted_address_and_the_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

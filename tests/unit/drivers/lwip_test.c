@@ -220,6 +220,12 @@ static void lost(void *ctx)
     ((struct near *)ctx)->losses++;
 }
 
+static void conflict(void *ctx, const uint8_t mac[6])
+{
+    assert_int_equal(mac[5], 9);
+    lost(ctx);
+}
+
 static bool is_local_mac(void *ctx, const uint8_t mac[6])
 {
     (void)ctx;
@@ -227,7 +233,7 @@ static bool is_local_mac(void *ctx, const uint8_t mac[6])
     return false;
 }
 
-static const struct lwip_events events = {leased, lost, lost, is_local_mac};
+static const struct lwip_events events = {leased, lost, conflict, is_local_mac};
 
 static void begin(struct near *n)
 {
