@@ -4,7 +4,7 @@
 #include "dns/response_cache.h"
 #include "port/file.h"
 
-enum { AUTHORITIES_BYTES = 1024 * 1024 };
+enum { AUTHORITIES_BYTES = 4 * 1024 * 1024 };
 
 struct domain {
     struct upstream *upstream;

@@ -187,6 +187,17 @@ static int read_file(struct outbound_client *c, enum file which, struct buf *out
     return rc < 0 ? err_set(err, -rc, "cannot read %s: %s", file_names[which], err_text(rc)) : 1;
 }
 
+/* A confined process cannot look up an interface, but the supervisor has. */
+static uint32_t find_scope(const void *ctx, const struct net_addr *server, struct str link)
+{
+    const struct machine_net *dns = ctx;
+    (void)link;
+    for (size_t i = 0; i < dns->resolver_count; i++)
+        if (memcmp(dns->resolvers[i].ip, server->ip, sizeof server->ip) == 0)
+            return dns->resolvers[i].scope;
+    return 0;
+}
+
 static int load_names(void *ctx, struct resolve_config *config, struct err *err)
 {
     struct outbound_client *c = ctx;
@@ -198,8 +209,15 @@ static int load_names(void *ctx, struct resolve_config *config, struct err *err)
     if (rc < 0)
         return rc;
     if (rc > 0) {
-        rc = resolve_config_parse(config, buf_str(&text), err);
-        return rc < 0 ? err_wrap(err, rc, "%s", file_names[RESOLV_CONF]) : 0;
+        resolve_config_parse(config, buf_str(&text), find_scope, c->dns);
+        if (config->truncated && !c->warned[RESOLV_CONF])
+            log_warn("%s has too many search domains or options: some are left out",
+                     file_names[RESOLV_CONF]);
+        c->warned[RESOLV_CONF] |= config->truncated;
+        if (!config->resolver_count) /* the default of resolv.conf(5) */
+            config->resolvers[config->resolver_count++] =
+                (struct net_addr){.family = 4, .ip = {127, 0, 0, 1}};
+        return 0;
     }
     _Static_assert(sizeof config->resolvers == sizeof c->dns->resolvers, "as many DNS servers");
     memcpy(config->resolvers, c->dns->resolvers, sizeof config->resolvers);

@@ -5,5 +5,6 @@
 #include "codec/zone.h"
 
 extern const struct zone_files zone_dir; /* below /usr/share/zoneinfo */
+bool zone_dir_is_installed(void);
 
 #endif

@@ -1,6 +1,8 @@
 /* See resolve_config.h. */
 #include "wire/resolve_config.h"
 
+#include <arpa/inet.h>
+
 #include "base/str_buffer.h"
 
 enum { MAX_NDOTS = 15, MAX_ATTEMPTS = 5, MAX_TIMEOUT_S = 30, MAX_NAME = 253 };
@@ -48,10 +50,20 @@ static unsigned clamp(uint64_t n, unsigned min, unsigned max)
     return n < min ? min : n > max ? max : (unsigned)n;
 }
 
+static void append_word(struct resolve_config *c, char *list, size_t size, struct str word)
+{
+    const size_t used = strlen(list);
+    if (str_append(list, size, "%s" STR_FMT, used ? " " : "", STR_ARG(word)))
+        return;
+    list[used] = 0;
+    c->truncated = true;
+}
+
 static void take_option(struct resolve_config *c, struct str option)
 {
     struct str name;
     uint64_t n;
+    append_word(c, c->options, sizeof c->options, option);
     c->use_tcp |= str_is(option, "use-vc");
     if (!str_split(&option, ':', &name) || !option.n || str_to_u64(option, &n) < 0)
         return;
@@ -63,26 +75,59 @@ static void take_option(struct resolve_config *c, struct str option)
         c->timeout_ms = (int)clamp(n, 1, MAX_TIMEOUT_S) * 1000;
 }
 
-int resolve_config_parse(struct resolve_config *c, struct str text, struct err *err)
+/* As glibc, it accepts the short and octal forms of IPv4, such as 127.1. */
+static void take_server(struct resolve_config *c, struct str word, resolve_scope_fn *find_scope,
+                        const void *ctx)
+{
+    char text[NET_ADDR_TEXT];
+    struct net_addr server = {.family = 4};
+    struct in_addr v4;
+    struct str ip;
+    if (str_copy(text, sizeof text, word) && inet_aton(text, &v4)) {
+        memcpy(server.ip, &v4, sizeof v4);
+    } else if (net_addr_parse(word, false, &server) < 0) {
+        if (!str_split(&word, '%', &ip) || net_addr_parse(ip, false, &server) < 0 ||
+            server.family != 6)
+            return;
+        const bool link_local = server.ip[0] == 0xfe && (server.ip[1] & 0xc0) == 0x80;
+        if (link_local && (!find_scope || !(server.scope = find_scope(ctx, &server, word))))
+            return;
+    }
+    if (c->resolver_count < RESOLVE_RESOLVERS)
+        c->resolvers[c->resolver_count++] = server;
+}
+
+void resolve_config_parse(struct resolve_config *c, struct str text, resolve_scope_fn *find_scope,
+                          const void *ctx)
 {
     for (struct str line, key, word; str_split(&text, '\n', &line);) {
         line = before(before(line, '#'), ';');
-        if (!next_word(&line, &key))
+        if (!next_word(&line, &key) || !next_word(&line, &word))
             continue;
         if (str_is(key, "nameserver")) {
-            if (c->resolver_count < RESOLVE_RESOLVERS && next_word(&line, &word) &&
-                net_addr_parse(word, false, &c->resolvers[c->resolver_count]) == 0)
-                c->resolver_count++;
+            take_server(c, word, find_scope, ctx);
         } else if (str_is(key, "search") || str_is(key, "domain")) {
-            if (!str_copy(c->search, sizeof c->search, str_trim(line)))
-                return err_set(err, E_TOO_LARGE, "the search domains exceed %d bytes",
-                               RESOLVE_SEARCH_BYTES - 1);
+            c->search[0] = 0;
+            do {
+                if (without_root(word).n)
+                    append_word(c, c->search, sizeof c->search, without_root(word));
+            } while (str_is(key, "search") && next_word(&line, &word));
         } else if (str_is(key, "options")) {
-            while (next_word(&line, &word))
+            do
                 take_option(c, word);
+            while (next_word(&line, &word));
         }
     }
-    return 0;
+}
+
+bool resolve_config_is_stub(const struct resolve_config *c)
+{
+    static const struct net_addr stub = {.family = 4, .ip = {127, 0, 0, 53}},
+                                 proxy = {.family = 4, .ip = {127, 0, 0, 54}};
+    for (size_t i = 0; i < c->resolver_count; i++)
+        if (net_addr_same_ip(&c->resolvers[i], &stub) || net_addr_same_ip(&c->resolvers[i], &proxy))
+            return true;
+    return false;
 }
 
 bool resolve_hosts_next(struct str *rest, struct str name, struct net_addr *ret_addr)

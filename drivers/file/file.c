@@ -368,10 +368,14 @@ int file_open_authorities(int *ret_fd)
     static const char *const places[] = {FILE_CA_BUNDLES};
     for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
         int fd = open(places[i], O_RDONLY | O_CLOEXEC);
-        if (fd >= 0) {
+        struct stat st;
+        if (fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM))
+            return -err_from_errno(errno);
+        if (fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > 0) {
             *ret_fd = fd;
             return 0;
         }
+        path_close(&fd);
     }
     return -E_NOT_FOUND;
 }

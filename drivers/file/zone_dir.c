@@ -1,10 +1,8 @@
 /* See zone_dir.h. Files are read when they are needed: they are small, and the kernel keeps them. */
 #include "port/zone_dir.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
-#include "kernel-glue/abi/path.h"
 #include "port/file.h"
 
 static int read_file(void *ctx, struct str name, struct buf *out)
@@ -17,7 +15,8 @@ static int read_file(void *ctx, struct str name, struct buf *out)
         return -E_NOT_FOUND;
     if (file_open_dir(FILE_HERE, "/usr/share/zoneinfo", &dir, NULL) < 0)
         return -E_UNSUPPORTED;
-    int rc = path_open_in(dir, path, O_RDONLY | O_NONBLOCK, 0, &fd);
+    /* zone_find has checked the name. Links are the host's, and may be absolute. */
+    int rc = file_open_nonblocking(dir, path, &fd, NULL);
     close(dir);
     if (rc < 0)
         return -E_NOT_FOUND;
@@ -27,6 +26,11 @@ static int read_file(void *ctx, struct str name, struct buf *out)
         return -E_NOT_FOUND; /* a directory, or nothing of this kind */
     buf_append_str(out, str_make(bytes, n));
     return 0;
+}
+
+bool zone_dir_is_installed(void)
+{
+    return file_exists(FILE_HERE, "/usr/share/zoneinfo/Etc/UTC");
 }
 
 const struct zone_files zone_dir = {.read = read_file};

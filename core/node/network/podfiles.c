@@ -10,6 +10,33 @@
 
 enum { MOST_NAMESERVERS = 3, MOST_SEARCHES = 32 };
 
+/* The files of a Linux host; the appliance has nothing to add. The caller frees *ret_config. */
+static void load_host_files(struct pod *p, struct resolve_config *ret_config)
+{
+    const struct node_options *o = &p->node->o;
+    struct err err = {0};
+    resolve_config_init(ret_config);
+    if (!o->appliance && o->names.load && o->names.load(o->names.ctx, ret_config, &err) < 0)
+        events_pod(p, NULL, "Warning", "DNSConfigForming", "The node's name resolution settings are omitted: %s", err.text);
+}
+
+static void put_host_entries(struct pod *p, struct buf *out)
+{
+    enum { MAX_BYTES = 1024 * 1024 };
+    struct resolve_config host;
+    load_host_files(p, &host);
+    struct str text = buf_str(&host.hosts);
+    if (text.n > MAX_BYTES) {
+        for (text.n = MAX_BYTES; text.n && text.p[text.n] != '\n';)
+            text.n--;
+        events_pod(p, NULL, "Warning", "DNSConfigForming",
+                   "The pod gets only the first MiB of the node's /etc/hosts; mount it as a hostPath for the rest");
+    }
+    if (text.n)
+        buf_printf(out, STR_FMT "\n", STR_ARG(text));
+    resolve_config_done(&host);
+}
+
 void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
 {
     const struct pod *p = s->pod;
@@ -19,6 +46,8 @@ void podfiles_hosts(struct step *s, const char *hostname, struct buf *out)
     const char *subdomain = json_path_str(s->spec, "hostnameOverride").n ? "" : json_path_cstr(s->spec, "subdomain");
     char ip[NET_ADDR_TEXT];
     buf_puts(out, network_is_host(p) ? "# Kubernetes-managed hosts file (host network).\n" : "# Kubernetes-managed hosts file.\n");
+    if (network_is_host(p))
+        put_host_entries(s->pod, out);
     buf_puts(out, "127.0.0.1\tlocalhost\n"
                   "::1\tlocalhost ip6-localhost ip6-loopback\n"
                   "fe00::0\tip6-localnet\n"
@@ -145,11 +174,25 @@ static bool set_option(struct resolv *r, struct str name, struct str text)
     return true;
 }
 
-/* False: out of memory. */
-static bool add_options(struct resolv *r, struct step *s, const struct json *options, bool cluster)
+/* Those of a stub, such as trust-ad, are not meant for the servers that the pod gets. */
+static struct str host_options(struct step *s)
 {
-    r->options = arena_alloc(s->a, (json_count(options) + 1) * sizeof *r->options);
-    bool ok = r->options && (!cluster || set_option(r, STR("ndots"), STR("ndots:5")));
+    struct resolve_config host;
+    load_host_files(s->pod, &host);
+    const struct str options = resolve_config_is_stub(&host) ? STR("") : arena_str(s->a, str_of(host.options));
+    resolve_config_done(&host);
+    return options;
+}
+
+/* defaults: separated by spaces. False: out of memory. */
+static bool add_options(struct resolv *r, struct step *s, const struct json *options, struct str defaults)
+{
+    r->options = arena_alloc(s->a, (json_count(options) + defaults.n + 1) * sizeof *r->options);
+    bool ok = r->options;
+    for (struct str text, name; ok && defaults.n && str_split(&defaults, ' ', &text);) {
+        struct str rest = text;
+        ok = str_split(&rest, ':', &name) && set_option(r, name, text);
+    }
     for (struct json *j = json_first(options); j && ok; j = j->next) {
         struct str name = json_path_str(j, "name");
         const char *value = json_path_cstr(j, "value");
@@ -198,7 +241,8 @@ void podfiles_resolv_conf(struct step *s, struct buf *out)
     else if (!cstr_eq(policy, "None"))
         add_machine(&r, s, true);
     add_config(&r, json_get(s->spec, "dnsConfig"));
-    if (!add_options(&r, s, json_path(s->spec, "dnsConfig.options"), cluster)) {
+    const struct str defaults = cluster ? STR("ndots:5") : cstr_eq(policy, "None") ? STR("") : host_options(s);
+    if (!add_options(&r, s, json_path(s->spec, "dnsConfig.options"), defaults)) {
         out->failed = true;
         return;
     }

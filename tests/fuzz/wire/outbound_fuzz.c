@@ -16,10 +16,10 @@ static void look_up(struct str name, struct str text)
     for (struct str rest = text; resolve_hosts_next(&rest, name, &addr);)
         ASSERT(addr.family == 4 || addr.family == 6);
     resolve_config_init(&config);
-    if (resolve_config_parse(&config, text, NULL) == 0)
-        for (unsigned n = 0;
-             resolve_config_candidate(&config, name, n, candidate, sizeof candidate); n++)
-            ASSERT(strlen(candidate) <= 253 && n < RESOLVE_SEARCH_BYTES);
+    resolve_config_parse(&config, text, NULL, NULL);
+    for (unsigned n = 0; resolve_config_candidate(&config, name, n, candidate, sizeof candidate);
+         n++)
+        ASSERT(strlen(candidate) <= 253 && n < RESOLVE_SEARCH_BYTES);
     ASSERT(config.attempts >= 1 && config.timeout_ms >= 1000);
     resolve_config_done(&config);
 }

@@ -166,7 +166,9 @@ static int load(void *ctx, struct resolve_config *config, struct err *err)
 {
     (void)ctx;
     buf_puts(&config->hosts, w.hosts);
-    return resolve_config_parse(config, str_of(w.resolv_conf), err);
+    (void)err;
+    resolve_config_parse(config, str_of(w.resolv_conf), NULL, NULL);
+    return 0;
 }
 
 static void on_resolved(void *ctx, int rc, const struct net_addr *addrs, size_t count)
