@@ -91,7 +91,8 @@ static int find_endpoints(struct session *s, struct str server, struct json *lis
     if (is_loopback(own))
         terminal_line(stderr,
                       "Warning: the cluster's endpoint is %s. Other machines can join only if the "
-                      "API accepts their connections; on a Linux host, see --listen.",
+                      "API accepts their connections. On a Linux host, add --listen 0.0.0.0:6443 "
+                      "to KEELSON_FLAGS in /etc/default/keelson, and restart the service.",
                       own);
     else
         add_endpoint(s->arena, list, own);

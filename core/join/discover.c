@@ -71,7 +71,7 @@ static void next(void *ctx)
         tell(d);
         return;
     }
-    log_info("no cluster is announced on this LAN yet: still searching");
+    log_info("no cluster is announced on this LAN yet: still searching. " DISCOVER_HOST_ADVICE);
     d->site.say(d->site.ctx, "searching the LAN for a cluster; set join.endpoints to name one");
 }
 

@@ -8,6 +8,8 @@
 
 #include "join/find.h"
 
+#define DISCOVER_HOST_ADVICE "A control plane on a Linux host needs --listen 0.0.0.0:6443"
+
 struct discover;
 
 /* found: once, from the loop, when somebody has answered; until then it goes on asking. One of each cluster

@@ -150,6 +150,12 @@ static void informed(void *ctx, const struct client_reply *reply)
         buf_append_str(&f->ca_pem, info.ca_pem);
         rc = f->ca_pem.failed ? err_set(&err, E_NOMEM, "the cluster's CA: out of memory") : 0;
     }
+    if (rc < 0 && !reply->status && !f->discovered) {
+        char why[sizeof err.text + sizeof DISCOVER_HOST_ADVICE + 2];
+        STR_MUST_FORMAT(why, sizeof why, "%s. " DISCOVER_HOST_ADVICE, err.text);
+        refuse_server(f, why);
+        return;
+    }
     if (rc < 0) {
         refuse_server(f, err.text);
         return;

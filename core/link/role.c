@@ -86,7 +86,8 @@ static const struct role roles[ROLE__COUNT] = {
                       .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                       .links = LINK(NODE),
                       .oom_score_adj = -999,
-                      .sockets = SOCKET(REGISTRIES) | SOCKET(OUTBOUND) | SOCKET(PROXY_ENV),
+                      .sockets = SOCKET(REGISTRIES) | SOCKET(OUTBOUND) | SOCKET(PROXY_ENV) |
+                                 SOCKET(API_FILTER),
                       .needs = NEED_DATA | NEED_CONTAINERS,
                       .stops = STOPS_WITH_RUNTIME,
                       .supervised = true},

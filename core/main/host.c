@@ -11,6 +11,7 @@
 #include "base/str_buffer.h"
 #include "config/config_sources.h"
 #include "drivers/loop/epoll.h"
+#include "init/api_listener.h"
 #include "init/host_addresses.h"
 #include "init/host_requirements.h"
 #include "init/machine.h"
@@ -270,7 +271,7 @@ static void go(struct host *h)
     h->sup.configuration.etcd_listen_is_flag = h->etcd_flag;
     warn_of_kernel_settings(h);
     if (supervisor_make_dirs(&h->sup, h->data_fd, &err) < 0 || bind_all(h, &err) < 0 ||
-        give_proxy_env(h, &err) < 0)
+        api_listener_open_to_pods(&h->sup, &err) < 0 || give_proxy_env(h, &err) < 0)
         fail(h, err.text);
     else if (!supervisor_state_load(&h->sup, false, stored_loaded))
         stored_loaded(h, NULL);

@@ -41,7 +41,7 @@ static const struct cli_command commands[] = {
      "  --role ROLE               all (default), control or node; control does not need root\n"
      "  --config FILE             path of keelson.yaml; flags take precedence\n"
      "  --disable NAME[,...]      built-in parts and controllers to turn off, such as dns\n"
-     "  --listen ADDR:PORT        API server address (default 127.0.0.1:6443)\n"
+     "  --listen ADDR:PORT        API server address (default 127.0.0.1:6443: this host and its pods)\n"
      "  --peer-listen ADDR:PORT   address for other control plane nodes (default: none)\n"
      "  --etcd-listen ADDR:PORT   serve the etcd v3 API on this loopback address\n"
      "  --rescue-listen ADDR:PORT serve logs and accept a keelson.yaml here, without the API\n"

@@ -138,6 +138,8 @@ static int start(struct runtime_role *r, struct err *err)
                                     .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_on_host = true,
                                     .settings = env->settings,
                                     .specs_on_disk = env->start.stored_format < SECRET_FILE_FORMAT};
+    engine.api_fd = role_env_socket(env, ROLE_SOCKET_API_FILTER);
+    engine.api_listen = engine.api_fd < 0 ? NULL : &env->start.listen;
     rc = engine_open(&engine, &r->engine, err);
     if (rc == 0 && (rc = runtime_serve_new(env->loop, engine_runtime(r->engine), &r->serve)) < 0)
         rc = err_set(err, -rc, "runtime: %s", err_text(rc));

@@ -8,6 +8,7 @@
 #include "drivers/runtime/engine.h"
 #include "drivers/runtime/shim_link.h"
 #include "drivers/runtime/worker.h"
+#include "kernel-glue/netlink/link_peer.h"
 
 enum { ENGINE_UID_BYTES = 80, ENGINE_PATH_BYTES = 256, ENGINE_RECORD_BYTES = 1024 * 1024 };
 
@@ -53,6 +54,7 @@ struct sandbox {
     size_t addr_count;
     struct net_addr joined[RUNTIME_MAX_ADDRS]; /* of net1 ... */
     size_t joined_count;
+    struct link_peer host_link; /* of eth0, cached by api_access.c; index 0: unknown, -1: it has none */
     bool adding; /* CNI plug-ins or an external runtime are at work: it is told as dead, and neither made nor removed */
     bool had_containers; /* in this boot, so they may have mounted something in its volumes */
     unsigned volume_workers;

@@ -13,6 +13,7 @@
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/dns_port.h"
 #include "drivers/rules/rules.h"
+#include "drivers/runtime/api_access.h"
 #include "drivers/runtime/namespace_names.h"
 #include "drivers/runtime/network_watch.h"
 #include "drivers/runtime/worker.h"
@@ -175,6 +176,7 @@ void pod_network_setup(void *self, const struct runtime_network *n, runtime_done
     struct engine *e = self;
     const struct net_addr dns = n->dns_disabled ? (struct net_addr){0} : n->dns;
     int rc = (by_plugins(e) ? netif_node_prepare : netif_node_setup)(&n->pods, &dns, &err);
+    api_access_update(e);
     if (rc == 0 && n->dns_disabled)
         rc = netif_dns_remove(&n->dns, &err);
     if (rc == 0)
@@ -252,6 +254,8 @@ static void added(void *ctx, const struct worker_output *r)
     struct sandbox *p = engine_pod(j->e, j->uid);
     p->adding = false;
     if (r->rc == 0 && p->alive && take_addresses(j, p, r->err.text)) {
+        p->host_link = (struct link_peer){0};
+        api_access_update(j->e);
         finish(j, p);
         return;
     }

@@ -33,13 +33,13 @@
 #include "keys/rotation/certificate_usage.h"
 #include "keys/store_keys.h"
 #include "link/disable.h"
+#include "link/own_address.h"
 #include "link/role_exit.h"
 #include "main/control/control_front.h"
 #include "main/control/control_lead.h"
 #include "main/control/control_reach.h"
 #include "main/control/handover.h"
 #include "main/control/latency.h"
-#include "main/control/own_address.h"
 #include "main/control/own_front.h"
 #include "main/control/recovery.h"
 #include "main/control/store_limits.h"
@@ -459,13 +459,14 @@ static void start_api(struct control *c)
     if (c->restoring.order || !c->store || !(is_member(c) || store_removed(c->store)) || !cluster_record_settle(&c->cluster, c->env, c->store) ||
         c->api || !buf_len(&c->ca_pem))
         return;
+    const struct own_api own = own_address_of_api(c->env, c->address);
     struct api_options o = {
         .loop = c->env->loop,
         .store = c->store,
         .node_name = c->env->start.node_name,
-        .node_addr = c->address,
+        .node_addr = own.address,
         .port = c->env->start.listen.port,
-        .endpoint = c->env->start.endpoint,
+        .endpoint = own.endpoint,
         .ca_pem = buf_str(&c->ca_pem),
         .service_account_public_pem = buf_str(&c->account_pem),
         .cluster = &c->env->start.cluster,

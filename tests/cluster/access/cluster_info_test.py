@@ -49,9 +49,8 @@ def data(c):
 
 
 def address(c):
-    """Where default/kubernetes says that the API is."""
-    found = until(lambda: c.api.find("endpointslice", "kubernetes"))
-    return f"{found['endpoints'][0]['addresses'][0]}:{found['ports'][0]['port']}"
+    """That of --listen."""
+    return f"127.0.0.1:{c.port}"
 
 
 def make(c, token, *more):

@@ -1,0 +1,24 @@
+/* The addresses at which clients and the other replicas reach this control plane node. */
+#ifndef LINK_OWN_ADDRESS_H
+#define LINK_OWN_ADDRESS_H
+
+#include "link/role_env.h"
+
+/* The machine's first address, or loopback while it has none. Returns text. */
+const char *own_address_primary(const struct role_env *env, char text[NET_ADDR_TEXT]);
+/* The address and port that the replicas' port listens on; for a wildcard, the machine's first
+ * address. "": there is none. */
+void own_address_for_peers(const struct role_env *env, char text[NET_ADDR_TEXT]);
+
+bool own_address_is_wildcard(const struct net_addr *listen);
+/* Whether it can be an endpoint of the Service `kubernetes`, which is IPv4. */
+bool own_address_is_endpoint(const struct net_addr *listen);
+
+struct own_api {
+    char address[NET_ADDR_TEXT];   /* for that Service: the one it listens on, or else `primary` */
+    char endpoint[START_ENDPOINT]; /* for cluster-info; "": that address */
+};
+/* Warns if the other members would name an address that the API does not listen on. */
+struct own_api own_address_of_api(const struct role_env *env, const char *primary);
+
+#endif
