@@ -136,7 +136,7 @@ static int start(struct runtime_role *r, struct err *err)
                                     .decode = oci_spec_decode, .decode_resources = oci_resources_decode,
                                     .decode_seccomp = oci_seccomp_decode,
                                     .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_on_host = true,
-                                    .settings = env->settings,
+                                    .settings = env->settings, .services = env->start.cluster.services,
                                     .specs_on_disk = env->start.stored_format < SECRET_FILE_FORMAT};
     engine.api_fd = role_env_socket(env, ROLE_SOCKET_API_FILTER);
     engine.api_listen = engine.api_fd < 0 ? NULL : &env->start.listen;

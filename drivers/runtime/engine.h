@@ -48,6 +48,7 @@ struct engine_options {
     const struct plugin_host *plugins; /* outlives the engine; NULL: there are none */
     bool specs_on_disk; /* an older release may take the pods over: see specs.c */
     bool show_on_host; /* logs in /var/log, and network namespaces in /run/netns */
+    struct net_prefix services; /* the IPv4 Service CIDR; family 0: unknown */
     const struct net_addr *api_listen; /* if pods must be admitted to the API (api_access.h); else NULL */
     int api_fd;                        /* its socket, which stays the caller's */
 };

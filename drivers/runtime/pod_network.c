@@ -18,6 +18,7 @@
 #include "drivers/runtime/network_watch.h"
 #include "drivers/runtime/worker.h"
 #include "kernel-glue/abi/process.h"
+#include "kernel-glue/netlink/fallback_route.h"
 #include "port/file.h"
 
 enum { CALL_MS = 60 * 1000, CARE_EVERY_MS = 5 * 60 * 1000, SUMMARY_BYTES = 4096 };
@@ -177,6 +178,9 @@ void pod_network_setup(void *self, const struct runtime_network *n, runtime_done
     const struct net_addr dns = n->dns_disabled ? (struct net_addr){0} : n->dns;
     int rc = (by_plugins(e) ? netif_node_prepare : netif_node_setup)(&n->pods, &dns, &err);
     api_access_update(e);
+    /* Without any route, the host's connections to Services fail before they are translated. */
+    if (rc == 0 && e->o.services.addr.family)
+        rc = fallback_route_add(&e->o.services, NETIF_BRIDGE, &err);
     if (rc == 0 && n->dns_disabled)
         rc = netif_dns_remove(&n->dns, &err);
     if (rc == 0)
