@@ -2,6 +2,7 @@
 #include "init/api_listener.h"
 
 #include <fcntl.h>
+#include <unistd.h>
 
 #include "base/log.h"
 #include "init/machine.h"
@@ -25,7 +26,8 @@ int api_listener_open_to_pods(struct supervisor *s, struct err *err)
     if (!s->start.with_control || !s->start.with_node || own_address_is_wildcard(at) ||
         own_address_is_endpoint(at))
         return 0;
-    supervisor_give_socket(s, ROLE_SOCKET_API, -1);
+    close(s->sockets[ROLE_SOCKET_API]);
+    s->sockets[ROLE_SOCKET_API] = -1;
     if (filtered_listener_open(at, &fd, &why) < 0) {
         log_warn("pods may not reach the API: %s. Give --listen a free port, or the node's address",
                  why.text);
