@@ -2,18 +2,18 @@
 #include "drivers/netif/netif.h"
 
 #include <fcntl.h>
-#include <net/if.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "drivers/netif/forwarding.h"
+#include "drivers/netif/repair.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/antispoof.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/route.h"
-#include "port/file.h"
 
 static int write_sysctl(const char *path, const char *value)
 {
@@ -63,48 +63,10 @@ struct net_addr netif_gateway(const struct net_prefix *pods)
     return a;
 }
 
-static bool ipv6_setting_is(const char *link, const char *name, char digit)
-{
-    char path[128], value[8];
-    size_t n;
-    STR_MUST_FORMAT(path, sizeof path, "/proc/sys/net/ipv6/conf/%s/%s", link, name);
-    return file_read(FILE_HERE, path, value, sizeof value, &n, NULL) == 0 && value[0] == digit;
-}
-
-static bool is_card(const char *link) /* and so leads to no pod */
-{
-    char path[128];
-    STR_MUST_FORMAT(path, sizeof path, "/sys/class/net/%s/device", link);
-    return file_exists(FILE_HERE, path);
-}
-
-/* A machine that forwards is deaf to routers unless each link is told otherwise. One that is a router
- * already stays as it is, but for the appliance, which says for "all" that it wants to hear them. */
-static void keep_routers(void)
-{
-    if (ipv6_setting_is("all", "forwarding", '1') && !ipv6_setting_is("all", "accept_ra", '2'))
-        return;
-    struct if_nameindex *all = if_nameindex();
-    for (struct if_nameindex *i = all; i && i->if_name; i++)
-        if (ipv6_setting_is(i->if_name, "accept_ra", '1') && (ipv6_setting_is("all", "forwarding", '0') || is_card(i->if_name)))
-            netif_sysctl("ipv6", i->if_name, "accept_ra", "2");
-    if (all)
-        if_freenameindex(all);
-}
-
-static int forwarding(uint8_t family, struct err *err)
-{
-    const char *path = family == 6 ? "/proc/sys/net/ipv6/conf/all/forwarding" : "/proc/sys/net/ipv4/ip_forward";
-    if (family == 6)
-        keep_routers();
-    return write_sysctl(path, "1") < 0 ? err_set(err, E_IO, "%s: cannot be set", path) : 0;
-}
-
-/* What makes a router that answers for pods behave: no redirects to the neighbour on the same
- * bridge, no router advertisements from pods (CVE-2020-10749), and no filtering below routing, where
- * a pod that reaches itself through a service would be sent back to the port it came from and
- * dropped. Absent files are other kernels. */
-static void bridge_sysctls(bool fresh)
+/* No redirects to the neighbor on the same bridge, which the kernel sends unless "all" is off too; other
+ * interfaces keep their own setting. No redirects or router advertisements from pods (CVE-2020-10749).
+ * Absent files are other kernels. */
+static void bridge_sysctls(void)
 {
     static const char *const settings[][2] = {
         {"/proc/sys/net/ipv4/conf/" NETIF_BRIDGE "/send_redirects", "0"},
@@ -114,13 +76,10 @@ static void bridge_sysctls(bool fresh)
         {"/proc/sys/net/ipv4/conf/" NETIF_BRIDGE "/route_localnet", "1"}, /* ports at 127.0.0.1: see rules.c */
         {"/proc/sys/net/ipv6/conf/" NETIF_BRIDGE "/accept_ra", "0"},
         {"/proc/sys/net/ipv6/conf/" NETIF_BRIDGE "/accept_dad", "0"},
-        {"/proc/sys/net/bridge/bridge-nf-call-iptables", "0"},
-        {"/proc/sys/net/bridge/bridge-nf-call-ip6tables", "0"},
-        {"/proc/sys/net/bridge/bridge-nf-call-arptables", "0"},
+        {"/proc/sys/net/ipv4/conf/" NETIF_BRIDGE "/accept_redirects", "0"},
     };
     for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++)
-        if (fresh || !strstr(settings[i][0], "/bridge/")) /* Docker needs those on, and they do no harm */
-            write_sysctl(settings[i][0], settings[i][1]);
+        write_sysctl(settings[i][0], settings[i][1]);
 }
 
 /* Others go: the node had another range before. */
@@ -148,12 +107,11 @@ static int set_up(const struct net_prefix *pods, const struct net_addr *dns, boo
     int fd, bridge, lo, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, err);
     if (rc < 0)
         return rc;
-    const bool fresh = !link_index(NETIF_BRIDGE);
     rc = route_bridge_make(fd, NETIF_BRIDGE, err);
     if (rc == 0)
         rc = route_link_index(fd, NETIF_BRIDGE, &bridge, err);
     if (rc == 0 && own) {
-        bridge_sysctls(fresh);
+        bridge_sysctls();
         rc = gateway_address(fd, bridge, pods, err);
     }
     if (rc == 0)
@@ -166,7 +124,7 @@ static int set_up(const struct net_prefix *pods, const struct net_addr *dns, boo
             rc = route_address_add(fd, lo, netif_ip(dns), false, err);
     }
     if (rc == 0)
-        rc = forwarding(pods->addr.family, err);
+        rc = forwarding_enable(pods->addr.family, !own, err);
     close(fd);
     return rc;
 }
@@ -247,8 +205,6 @@ uint32_t netif_pod_mtu(int fd)
     return tunnels_mtu(fd, route_default_mtu(fd, &mtu, NULL) < 0 ? 0 : mtu);
 }
 
-/* The port is isolated only where the guard does not keep pods apart: should somebody turn br_netfilter
- * on, what a service leads to a neighbour is bridged, and would be lost. */
 static int guard(const char *name, int fd, int port, const struct antispoof_macs *macs, const struct net_addr *addrs,
                  size_t count, struct err *err)
 {
@@ -258,7 +214,7 @@ static int guard(const char *name, int fd, int port, const struct antispoof_macs
         log_warn("the pod on %s is not prevented from spoofing addresses: %s", name, why.text);
     else if (rc < 0)
         return err_set(err, -rc, "filter of %s: %s", name, why.text);
-    return rc == 0 ? 0 : route_link_isolate(fd, port, err);
+    return netif_port_configure(fd, port, rc == 0, err);
 }
 
 static int plug(const char *name, int fd, int inside, int namespace_fd, const struct net_addr *addrs, size_t count,

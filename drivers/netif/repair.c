@@ -83,6 +83,32 @@ int netif_node_restore(const struct net_prefix *pods, struct err *err)
     return rc;
 }
 
+bool netif_bridges_filtered(void)
+{
+    return sysctl_differs("/proc/sys/net/bridge/bridge-nf-call-iptables", "0");
+}
+
+int netif_port_configure(int fd, int port, bool guarded, struct err *err)
+{
+    return route_link_port(fd, port, !guarded && !netif_bridges_filtered(), err);
+}
+
+static int configure_port(int fd, const char *name, int port, struct err *err)
+{
+    return netif_port_configure(fd, port, nft_chain_exists(NFT_BRIDGE, RULES_TABLE, name), err);
+}
+
+int netif_port_restore(const char *name, struct err *err)
+{
+    const int port = link_index(name);
+    int fd, rc = netlink_open_own(NETLINK_ROUTE_FAMILY, &fd, err);
+    if (rc < 0)
+        return rc;
+    rc = port ? configure_port(fd, name, port, err) : 0;
+    close(fd);
+    return rc;
+}
+
 static int restore_port(int fd, const char *name, struct err *err)
 {
     struct link_facts port;
@@ -94,8 +120,8 @@ static int restore_port(int fd, const char *name, struct err *err)
     if (port.up && port.master == bridge)
         return 0;
     rc = route_link_master(fd, port.index, bridge, err);
-    if (rc == 0 && !nft_chain_exists(NFT_BRIDGE, RULES_TABLE, name))
-        rc = route_link_isolate(fd, port.index, err);
+    if (rc == 0)
+        rc = configure_port(fd, name, port.index, err);
     if (rc == 0)
         rc = route_link_up(fd, port.index, err);
     return rc < 0 ? rc : 1;
@@ -113,11 +139,16 @@ int netif_pod_restore(const char *uid, struct err *err)
     return rc;
 }
 
-int netif_conntrack_timeout(const char *state, int64_t seconds, struct err *err)
+int netif_conntrack_timeout(const char *state, int64_t seconds, bool raise_only, struct err *err)
 {
     char path[96], value[24];
+    int64_t now;
+    size_t n;
     STR_MUST_FORMAT(path, sizeof path, "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_%s",
                     state);
+    if (raise_only && file_read(FILE_HERE, path, value, sizeof value, &n, NULL) == 0 &&
+        str_to_i64(str_trim(str_make(value, n)), &now) == 0 && now >= seconds)
+        return 0;
     snprintf(value, sizeof value, "%" PRId64, seconds);
     return seconds && sysctl_differs(path, value) ? file_put(path, value, err) : 0;
 }

@@ -43,20 +43,6 @@ static void set_tag(struct nft *n)
     nft_store_tcp(n, REG_KEY, URGENT_AT, sizeof tag_bytes);
 }
 
-static bool rejects(const struct family *f, void (*expressions)(struct nft *n))
-{
-    struct nft n;
-    nft_begin(&n, f->number, "keelson-probe");
-    nft_table(&n);
-    nft_base_chain(&n, "input", "filter", NFT_HOOK_INPUT, 0);
-    nft_rule(&n, "input");
-    expressions(&n);
-    nft_rule_end(&n);
-    const int rc = nft_check(&n, NULL);
-    nft_done(&n);
-    return rc < 0 && rc != -E_NOMEM;
-}
-
 static void mark_translated(struct nft *n)
 {
     static const uint8_t first[] = {INGRESS_DATAGRAM_PORT_MIN >> 8,
@@ -71,7 +57,7 @@ static void mark_translated(struct nft *n)
 
 static void put_datagram_mark(struct nft *n, const struct family *f)
 {
-    if (rejects(f, mark_translated)) {
+    if (match_unsupported(f, mark_translated)) {
         log_err("UDPRoutes are not served for IPv%u: the kernel needs CONFIG_NFT_CT", f->number);
         return;
     }
@@ -107,7 +93,7 @@ void ingress_tag_put(struct nft *n, const struct family *f, const struct net_pre
 
 bool ingress_tag_unsupported(const struct family *f)
 {
-    const bool unsupported = rejects(f, set_tag);
+    const bool unsupported = match_unsupported(f, set_tag);
     if (unsupported)
         log_err(
             "the kernel does not let nftables change IPv%u packets: to NetworkPolicies on other "
@@ -118,7 +104,7 @@ bool ingress_tag_unsupported(const struct family *f)
 
 bool ingress_tag_listener_unsupported(const struct family *f)
 {
-    const bool unsupported = rejects(f, ingress_tag_match_listener);
+    const bool unsupported = match_unsupported(f, ingress_tag_match_listener);
     if (unsupported)
         log_err("egress policies do not apply to this node's ingress proxy for IPv%u: the kernel "
                 "needs CONFIG_NFT_SOCKET",

@@ -106,3 +106,17 @@ void match_all_drop(struct nft *n, const char *chain)
     nft_drop(n);
     nft_rule_end(n);
 }
+
+bool match_unsupported(const struct family *f, void (*expressions)(struct nft *n))
+{
+    struct nft n;
+    nft_begin(&n, f->number, "keelson-probe");
+    nft_table(&n);
+    nft_base_chain(&n, "input", "filter", NFT_HOOK_INPUT, 0);
+    nft_rule(&n, "input");
+    expressions(&n);
+    nft_rule_end(&n);
+    const int rc = nft_check(&n, NULL);
+    nft_done(&n);
+    return rc < 0 && rc != -E_NOMEM;
+}

@@ -48,4 +48,7 @@ void match_network_load(struct nft *n, const struct family *f, int reg, uint32_t
 void match_all_jump(struct nft *n, const char *chain, const char *to);
 void match_all_drop(struct nft *n, const char *chain);
 
+/* Whether the kernel rejects a rule with these expressions in the input hook. Changes nothing. */
+bool match_unsupported(const struct family *f, void (*expressions)(struct nft *n));
+
 #endif

@@ -9,6 +9,7 @@
  */
 #include "drivers/rules/rules.h"
 
+#include "drivers/netif/netif.h"
 #include "drivers/rules/affinity.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/dns_port.h"
@@ -73,6 +74,8 @@ static void put_no_redirects(struct nft *n)
     nft_compare(n, REG_KEY, true, &icmpv6, sizeof icmpv6);
     nft_load_transport(n, REG_KEY, 0, sizeof redirect);
     nft_compare(n, REG_KEY, true, &redirect, sizeof redirect);
+    nft_load_output_name(n, REG_KEY);
+    nft_compare(n, REG_KEY, true, (char[NETIF_NAME_BYTES]){NETIF_BRIDGE}, NETIF_NAME_BYTES);
     nft_drop(n);
     nft_rule_end(n);
 }
@@ -98,12 +101,20 @@ static void put_loopback(struct nft *n)
     nft_rule_end(n);
 }
 
+static void match_translated(struct nft *n)
+{
+    nft_translated(n, REG_KEY);
+}
+
 static void put_postrouting(struct nft *n, const struct family *f, const struct rules_table *t)
 {
     static const struct net_prefix multicast[] = {{{.family = 4, .ip = {224}}, 4}, {{.family = 6, .ip = {0xff}}, 8}};
     const bool six = f->number == 6;
     nft_rule(n, "postrouting");
     match_mark(n, LB_CHAINS_MARK);
+    /* Other programs' marks may contain the bit, as wg-quick's does. Connections of IPVS have no DNAT status. */
+    if (!t->scheduler[0] && !match_unsupported(f, match_translated))
+        match_translated(n);
     match_change_mark(n, LB_CHAINS_MARK, false); /* the packet of a tunnel around this one would inherit it */
     nft_masquerade(n);
     nft_rule_end(n);

@@ -36,6 +36,7 @@ struct network_watch {
     struct net_addr dns;
     struct tunnel_peers peers;
     bool own; /* no CNI plugins */
+    bool bridges_filtered;
     int bridge;
     unsigned damaged;   /* enum runtime_network_part, POD_FILTER, POD_LINKS */
     bool check_node;    /* netif_node_intact may be false */
@@ -123,7 +124,9 @@ static void restore_pods(struct network_watch *w)
         netif_pod_name(p->uid, name);
         if (!(w->damaged & POD_LINKS) && !map_has(&w->changed, str_of(name)))
             continue;
-        const int rc = pod_network_restore(p, &err);
+        int rc = pod_network_restore(p, &err);
+        if (rc == 0 && w->damaged & POD_LINKS)
+            rc = netif_port_restore(name, &err);
         if (rc < 0)
             log_err("pod %s/%s: cannot restore its link: %s", p->namespace, p->name, err.text);
         else if (rc)
@@ -278,14 +281,20 @@ static void read_links(void *ctx, unsigned events)
 
 /* ---- what the kernel does not announce ---- */
 
+/* The timeouts apply to all of the host's connections, so only the configuration lowers one. */
+static int set_timeout(const struct json *configured, const char *state, int64_t min_seconds,
+                       struct err *err)
+{
+    return netif_conntrack_timeout(state, json_i64(configured, min_seconds), !configured, err);
+}
+
 static int set_timeouts(const struct network_watch *w, struct err *err)
 {
     const struct json *c = json_path(w->e->o.settings, "services.conntrack");
-    const int rc = netif_conntrack_timeout(
-        "established", json_path_i64(c, "tcp_established_timeout_seconds", 0), err);
-    return rc < 0 ? rc
-                  : netif_conntrack_timeout(
-                        "close_wait", json_path_i64(c, "tcp_close_wait_timeout_seconds", 0), err);
+    int rc = set_timeout(json_get(c, "tcp_established_timeout_seconds"), "established", 86400, err);
+    if (rc == 0)
+        rc = set_timeout(json_get(c, "tcp_close_wait_timeout_seconds"), "close_wait", 3600, err);
+    return rc;
 }
 
 static void audit(void *ctx)
@@ -294,6 +303,10 @@ static void audit(void *ctx)
     struct err err = {0};
     if (set_timeouts(w, &err) < 0)
         log_debug("conntrack timeouts: %s", err.text); /* network_watch_expect has warned */
+    if (w->bridges_filtered != netif_bridges_filtered()) {
+        w->bridges_filtered = !w->bridges_filtered;
+        w->damaged |= POD_LINKS;
+    }
     if (host_firewall_is_legacy())
         arm(w, &w->firewall, w->firewall_wait_ms);
     w->check_node = true;
@@ -376,6 +389,7 @@ int network_watch_open(struct engine *e, struct err *err)
         return err_set(err, E_NOMEM, "out of memory");
     *w = (struct network_watch){.e = e,
                                 .own = !json_path_bool(e->o.settings, "network.cni", false),
+                                .bridges_filtered = netif_bridges_filtered(),
                                 .damaged = POD_FILTER | POD_LINKS, /* while nobody was watching */
                                 .firewall_wait_ms = FIREWALL_MS};
     loop_fd_init(&w->nft, read_nft, w);

@@ -127,17 +127,18 @@ int route_link_master(int fd, int index, int master, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "master of link %d", index) : 0;
 }
 
-int route_link_isolate(int fd, int index, struct err *err)
+int route_link_port(int fd, int index, bool isolated, struct err *err)
 {
     struct buf out;
     struct ifinfomsg info = {.ifi_family = AF_BRIDGE, .ifi_index = index};
     buf_init(&out, REQUEST_BYTES);
     size_t at = netlink_begin(&out, RTM_SETLINK, ACK, 1, &info, sizeof info);
     size_t nest = netlink_nest(&out, IFLA_PROTINFO | NLA_F_NESTED);
-    netlink_put_u8(&out, IFLA_BRPORT_ISOLATED, 1);
+    netlink_put_u8(&out, IFLA_BRPORT_ISOLATED, isolated);
+    netlink_put_u8(&out, IFLA_BRPORT_MODE, !isolated);
     netlink_nest_end(&out, nest);
     int rc = netlink_finish(fd, &out, at, err);
-    return rc < 0 ? err_wrap(err, rc, "isolate link %d", index) : 0;
+    return rc < 0 ? err_wrap(err, rc, "bridge port %d", index) : 0;
 }
 
 int route_link_delete(int fd, const char *name, struct err *err)

@@ -29,8 +29,8 @@ int route_default_mtu(int fd, uint32_t *ret_mtu, struct err *err) MUST_CHECK;
 int route_link_up(int fd, int index, struct err *err) MUST_CHECK;
 int route_link_down(int fd, int index, struct err *err) MUST_CHECK;
 int route_link_master(int fd, int index, int master, struct err *err) MUST_CHECK;
-/* The port of a bridge exchanges no frames with others that are isolated. */
-int route_link_isolate(int fd, int index, struct err *err) MUST_CHECK;
+/* An isolated port of a bridge exchanges no frames with other isolated ones. Any other gets hairpin mode. */
+int route_link_port(int fd, int index, bool isolated, struct err *err) MUST_CHECK;
 int route_link_delete(int fd, const char *name, struct err *err) MUST_CHECK; /* 0 when there is none */
 int route_address_add(int fd, int index, struct route_ip ip, bool no_prefix_route, struct err *err) MUST_CHECK;
 /* An address of its own, whatever networks the link is in, for as long as is said and again from then on: the

@@ -7,7 +7,7 @@ from functools import partial
 import hosts
 from control import expect
 from pods import events
-from testbed import BIG_BYTES, Object, Testbed, becomes, from_outside, ipv6_of, lan, pod, router_of, says, service
+from testbed import BIG_BYTES, Object, Testbed, becomes, filter_bridges, from_outside, ipv6_of, lan, pod, router_of, says, service
 
 NETWORKS = "machine.keelson.dev/networks"
 KIND_OF = {"node2": "macvlan", "node3": "ipvlan"}  # a card takes only one of them
@@ -29,10 +29,13 @@ def hairpin(h: Testbed) -> None:
     h.apply(service("self", "self"))
     h.run(pod("self", "node2", container={"ports": [{"containerPort": 8080, "hostPort": 8090}]}))
     address = h.get("service", "self")["spec"]["clusterIP"]
-    becomes(lambda: h.ask("self", address)[:4], "self")
-    for node in (lan(12), ipv6_of(lan(12))):
-        becomes(lambda: h.ask("self", node, 8090)[:4], "self")
-        becomes(lambda: from_outside(node, 8090)[:4], "self")
+    for on in 1, 0:
+        filter_bridges(h, "node2", on)
+        for client in "self", "b":
+            becomes(lambda: h.ask(client, address)[:4], "self")
+        for node in (lan(12), ipv6_of(lan(12))):
+            becomes(lambda: h.ask("self", node, 8090)[:4], "self")
+            becomes(lambda: from_outside(node, 8090)[:4], "self")
     becomes(lambda: h.shell("self", f"ping -c 1 -W 1 {ipv6_of(lan(1))} | grep -c ' 0% packet loss'"), "1")
 
 

@@ -2,7 +2,7 @@
 
 from control import expect
 from pods import label
-from testbed import Object, Testbed, becomes, get, pod, restart_roles, service
+from testbed import Object, Testbed, becomes, filter_bridges, get, pod, restart_roles, service
 
 
 def policy(name: str, app: str, **spec: object) -> Object:
@@ -40,10 +40,11 @@ def egress(h: Testbed) -> None:
     becomes(lambda: h.api().logs("d"), "first:nc: timed out\n")
     becomes(lambda: h.ask("d", "web")[:1], "a")  # the backend counts, not the service's address
     becomes(lambda: h.ips["web"] in h.shell("d", "nslookup -type=a web.default.svc.cluster.local"), True)
-    # As Docker does on a host: now what a service leads to a neighbour is bridged.
-    h.on("node2", "echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables || true")
     h.apply(service("web", "b", type="NodePort"))
     becomes(lambda: h.ask("d", "web"), "")
+    for on in 0, 1:
+        filter_bridges(h, "node2", on)
+        becomes(lambda: h.ask("d", "web") + h.ask("d", "b"), "")
     h.k("delete", "networkpolicies", "--all")
     becomes(lambda: h.ask("d", "web")[:1], "b")
     becomes(lambda: h.api().list("addressgroups"), [])

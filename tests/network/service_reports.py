@@ -8,7 +8,7 @@ import echo
 from control import expect
 from echo import BOTH, PROXIES, by, call, connect, from_pod, make, say, server, slice_of
 from policies import policy
-from testbed import Object, Testbed, becomes, lan, restart_roles, service
+from testbed import Object, Testbed, becomes, filter_bridges, lan, restart_roles, service
 from waiting import retry
 
 PROGRAMS = ["socat"]
@@ -85,7 +85,8 @@ def hairpin_under_policy(h: Testbed) -> None:
         h.apply(policy("shut", "shut", ingress=[{"from": friend}], egress=[{"to": friend}]))
         becomes(lambda: from_pod(h, "b", "shut", "shut6"), "")
         expect(say(held)[0] == "shut", "a running connection was cut")
-    for client in ("a", "shut"):
+    for client, on in ("shut", 0), ("shut", 1), ("a", 1):
+        filter_bridges(h, "node2", on)
         becomes(lambda: from_pod(h, client, "shut", "shut6"), "shut shut")
     becomes(lambda: h.on("node2", f"echo | busybox nc -w 1 {h.ips['shut']} 80")[:4], "shut")  # and so does its node
 

@@ -169,6 +169,11 @@ def service(name: str, app: str, **spec: object) -> Object:
             "spec": {"selector": {"app": app}, "ports": [{"port": 8080}], **spec}}
 
 
+def filter_bridges(h: Testbed, node: str, on: int) -> None:
+    """As Docker does, if br_netfilter is loaded. What a Service sends to a pod of the same node is then bridged."""
+    h.on(node, f"for f in /proc/sys/net/bridge/bridge-nf-call-*; do [ ! -e $f ] || echo {on} >$f; done")
+
+
 def restart_roles(h: Testbed, node: str) -> None:
     def starts() -> int:
         return int(h.log(node, 10000).count("the runtime is up"))

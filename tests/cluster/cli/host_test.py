@@ -6,6 +6,7 @@ namespaces of its own. The host has things of other programs that look like Keel
 import json
 import os
 import re
+import socket
 import subprocess
 import sys
 import tempfile
@@ -16,6 +17,7 @@ TOP = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(TOP / "tests" / "lib"))
 import fresh_root  # noqa: E402
 import host_node  # noqa: E402
+import host_settings  # noqa: E402
 import steps  # noqa: E402
 from booted_root import BootedRoot  # noqa: E402
 from control import KEELSON, expect  # noqa: E402
@@ -43,6 +45,7 @@ class Host(BootedRoot):
     def __init__(self, directory: str) -> None:
         super().__init__(f"{directory}/root")
         self.before: dict[str, list[str]] = {}
+        self.settings: host_settings.Snapshot = {}
 
     def path(self, inside: str) -> Path:
         return Path(f"/proc/{self.pid}/root{inside}")
@@ -69,14 +72,14 @@ class Host(BootedRoot):
         def lines(*argv: str) -> list[str]:
             return sorted(output_of(*argv).splitlines())
 
-        return {"links": lines("ip", "-brief", "address"), "rules": lines("nft", "list", "ruleset") + lines("ip", "rule"),
-                "routes": lines("ip", "route", "show", "table", "all"),
+        return {"links": lines("ip", "-brief", "address"),
                 "mounts": sorted(line.split()[4] for line in Path(f"/proc/{self.pid}/mountinfo").read_text().splitlines()
                                  if "/credentials/" not in line),
                 "cgroups": sorted(path for path, _, _ in os.walk(f"{self.group}/kubepods")),
                 "directories": [d for d in ("/var/log/pods", "/var/log/containers", "/var/lib/kubelet") if self.path(d).exists()]}
 
     def expect_clean(self) -> None:
+        expect(not (changes := host_settings.undocumented(self.settings, uninstalled=True)), changes)
         now = self.state()
         differences = {key: set(now[key]) ^ set(self.before[key]) for key in now if now[key] != self.before[key]}
         expect(not differences, f"{differences}")
@@ -89,22 +92,34 @@ def a_node_runs_beside_other_programs(h: Host) -> None:
     fresh_root.make(h.root, "systemd", "mount")
     h.install()
     with open(h.root + CONFIG, "a") as config:
-        config.write("backup: {passphrase: correct horse battery staple}\n")
+        config.write("backup: {passphrase: correct horse battery staple}\npods: {cluster_cidr_ipv6: 'fd00:244::/56'}\n")
     h.boot()
     h.run("systemctl", "is-system-running", "--wait", check=False)
     h.run("sh", "-ec", f"mkdir -p /srv/marks {DATA}/volumes; mount -t tmpfs disk {DATA}/volumes; echo mine >{DATA}/notes.txt")
     for words in ("ip link add keelson-mine type bridge", "ip link add kl0123456789ab type bridge", "ip route add 10.244.99.0/24 via 10.91.0.9",
-                  "nft add table ip keelson-mine", "nft add table inet keelson"):
+                  "nft add table ip keelson-mine", "nft add table inet keelson", "sysctl net.ipv4.ip_forward=0",
+                  "ip rule add priority 91 from 10.91.0.99 lookup 52"):
         output_of(*words.split())
     os.makedirs(f"{h.group}/kubepods/burstable/podforeign")
     retry(lambda: expect(output_of("ip", "-brief", "address").count("fe80::") == 2 and "tentative" not in output_of("ip", "address"),
                                  "the test's links have no addresses yet"))
-    h.before = h.state()
+    h.before, h.settings = h.state(), host_settings.snapshot()
     h.start_service()
     host_node.load_images(KEELSON, f"{h.root}{DATA}/admin.kubeconfig", os.path.dirname(h.root))
     for document in POD, POLICY:
         h.kubectl("create", "-f", "-", document=document)
     h.kubectl("wait", "pod/app", "--for=condition=Ready", f"--timeout={DEADLINE}s")
+
+
+def router_advertisements_and_others_marks_keep_working(h: Host) -> None:
+    now = host_settings.sysctls()
+    expect([now[f"net.ipv6.conf.{name}"] for name in ("kl0.forwarding", "kl0.accept_ra", "default.accept_ra")] == ["1", "2", "2"], "accept_ra")
+    with socket.create_server((host_node.LINK, 0)) as server, socket.socket() as client:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 51820)  # wg-quick's, which contains 0x4000
+        client.connect(server.getsockname())
+        accepted, source = server.accept()
+        accepted.close()
+        expect(source == client.getsockname(), f"masqueraded as {source}")
 
 
 def the_plugin_is_installed(h: Host) -> None:
@@ -152,12 +167,15 @@ def uninstall_leaves_the_host_as_it_was(h: Host) -> None:
                                                  "status": {"addresses": [{"type": "InternalIP", "address": address}]}})
 
     def in_use() -> None:
-        text = json.dumps(h.state())
-        wanted = ("keelson0", "keelson-vxlan", '"kq', "10.96.0.10", "via 10.91.0.7", "keelson-policy", "table bridge keelson",
+        text = json.dumps([h.state(), host_settings.snapshot()])
+        wanted = ("keelson0", "keelson-vxlan", '"kq', "10.96.0.10", "via 10.91.0.7", "keelson-policy", "bridge keelson",
                   "/var/log/pods", f"{DATA}/pods/", "besteffort/pod")
         expect(all(w in text for w in wanted), f"missing: {[w for w in wanted if w not in text]}")
 
     retry(in_use)
+    expect(not (changes := host_settings.undocumented(h.settings)), changes)
+    output_of(*"ip rule add priority 91 from 10.244.0.1 lookup 7108".split())  # as after a fallback to VXLAN
+    output_of(*"ip route add 10.244.1.1 via 10.91.0.7 table 7108 proto 107 metric 700".split())
     h.path("/srv/marks/term").unlink()
     output = h.keelson("uninstall", "--yes")
     h.expect_clean()
@@ -188,7 +206,8 @@ if __name__ == "__main__":
         os.environ["KUBECACHEDIR"] = f"{scratch}/cache"
         host = Host(scratch)
         try:
-            status = steps.run([a_node_runs_beside_other_programs, the_plugin_is_installed, backups_are_restored_in_place,
+            status = steps.run([a_node_runs_beside_other_programs, router_advertisements_and_others_marks_keep_working,
+                                the_plugin_is_installed, backups_are_restored_in_place,
                                 mistakes_remove_nothing, uninstall_leaves_the_host_as_it_was,
                                 the_data_serves_again_and_is_deleted_on_request], host)
             if status and host.pid:
