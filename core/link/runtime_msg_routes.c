@@ -2,7 +2,7 @@
  * addresses; the first is this node's, and each other one follows its route. See runtime_msg.h. */
 #include "link/runtime_msg.h"
 
-enum { GONE = 1, UNLESS_MET = 2 };
+enum { GONE = 1, UNLESS_MET = 2, STANDBY = 4, TUNNELED4 = 8, TUNNELED6 = 16 };
 enum { PARTIAL = 1, REFILTER = 2, ENCRYPT = 4, TELL_KEY = 8, TURN_KEY = 16, LEARNED = 32 };
 enum { ROUTE_BYTES = 2 + TUNNEL_KEY_BYTES };
 
@@ -30,6 +30,8 @@ void runtime_put_routes(struct buf *out, const struct runtime_routes *r)
     for (size_t i = 0; i < r->count; i++) {
         uint8_t bytes[ROUTE_BYTES] = {(uint8_t)r->at[i].kind,
                                       r->at[i].gone * GONE | r->at[i].unless_met * UNLESS_MET};
+        bytes[1] |= r->at[i].standby * STANDBY | r->at[i].tunneled[0] * TUNNELED4 |
+                    r->at[i].tunneled[1] * TUNNELED6;
         memcpy(bytes + 2, r->at[i].former_key.bytes, TUNNEL_KEY_BYTES);
         runtime_put(out, RT_ROUTE, str_make(bytes, sizeof bytes));
         put_end(out, &r->at[i].peer);
@@ -65,6 +67,9 @@ static int get_route(struct str b, struct runtime_route *r)
     r->kind = (uint8_t)b.p[0];
     r->gone = b.p[1] & GONE;
     r->unless_met = b.p[1] & UNLESS_MET;
+    r->standby = b.p[1] & STANDBY;
+    r->tunneled[0] = b.p[1] & TUNNELED4;
+    r->tunneled[1] = b.p[1] & TUNNELED6;
     memcpy(r->former_key.bytes, b.p + 2, TUNNEL_KEY_BYTES);
     return 0;
 }

@@ -355,8 +355,7 @@ static void follow_routes(struct node_role *r, const struct node_options *node)
     struct err err = {0};
     if (bgp_node_routes_new(&o, &r->learned) < 0)
         give_up(r, "routes from BGP", -E_NOMEM, NULL);
-    r->routes = (struct route_watch){.lost = routes_lost, .ctx = r};
-    if (route_watch_open(&r->routes, r->env->loop, &err) < 0)
+    if (route_watch_open(&r->routes, r->env->loop, routes_lost, r, &err) < 0)
         log_warn("cannot watch for routes removed by other programs: %s", err.text);
 }
 
@@ -426,6 +425,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .rules_changed = rules_changed,
         .host_ports = host_ports,
         .relay_wanted = relay_wanted,
+        .route_probe = &netif_route_probe,
         .ctx = r,
     };
     for (size_t i = 0; i < s->net.addr_count && i < NODE_MAX_ADDRS; i++)

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "drivers/cleanup/cleanup_int.h"
+#include "drivers/netif/fallback_routes.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/ipvs_services.h"
@@ -96,6 +97,7 @@ int host_remove_network(const struct net_addr *dns, struct err *err)
     /* The links go first: they are never open without their filters. */
     cleanup_note(&rc, remove_links(fd, &why), &why, err);
     cleanup_note(&rc, remove_address(fd, dns, &why), &why, err);
+    cleanup_note(&rc, fallback_routes_sweep(fd, NULL, 0, &why), &why, err);
     for (size_t i = 0; i < MATCH_FAMILIES; i++) {
         cleanup_note(&rc, remove_routes(fd, match_families[i].number, &why), &why, err);
         cleanup_note(&rc, remove_rules(&match_families[i], &why), &why, err);

@@ -56,9 +56,12 @@ static void receive(void *ctx, unsigned events)
         w->lost(w->ctx, NULL);
 }
 
-int route_watch_open(struct route_watch *w, struct loop *loop, struct err *err)
+int route_watch_open(struct route_watch *w, struct loop *loop,
+                     void (*lost)(void *ctx, const struct net_prefix *range), void *ctx,
+                     struct err *err)
 {
     int fd, rc = net_events_open(NET_EVENTS_NEIGHBORS, &fd, err);
+    *w = (struct route_watch){.lost = lost, .ctx = ctx};
     loop_fd_init(&w->news, receive, w);
     if (rc == 0 && (rc = loop_fd_add(loop, &w->news, fd, POLL_IN)) < 0)
         close(fd);

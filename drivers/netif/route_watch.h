@@ -8,6 +8,7 @@
 
 #include "loop/loop.h"
 #include "port/net_prefix.h"
+#include "port/route_probe.h"
 
 struct route_watch {
     /* range: of a route of ours, a tunnel's neighbor entry, or an address of the machine that was
@@ -18,7 +19,11 @@ struct route_watch {
     struct loop_fd news;
 };
 
-int route_watch_open(struct route_watch *w, struct loop *loop, struct err *err) MUST_CHECK;
+int route_watch_open(struct route_watch *w, struct loop *loop,
+                     void (*lost)(void *ctx, const struct net_prefix *range), void *ctx,
+                     struct err *err) MUST_CHECK;
 void route_watch_close(struct route_watch *w);
+
+extern const struct route_probe netif_route_probe; /* for routes that exist but lose packets */
 
 #endif

@@ -2,6 +2,7 @@
  * interrupted update keeps traffic flowing. See netif.h. */
 #include "base/limits.h"
 #include "base/map.h"
+#include "drivers/netif/fallback_routes.h"
 #include "drivers/netif/netif.h"
 #include "drivers/netif/tunnel.h"
 #include "drivers/rules/tunnel_filter.h"
@@ -26,22 +27,29 @@ static int set_family(struct tunnels *t, const struct runtime_route *r, int fami
     int card, rc;
     bool direct;
     if (r->kind == TUNNEL_AUTO && via.family && t->routes->self.address[family].family &&
-        owned_way(t->fd, via, &card, &direct, NULL) == 0 && direct)
-        return owned_route_set(t->fd, card, netif_range(&r->peer.pods[family]), via, false, err);
+        owned_way(t->fd, via, &card, &direct, NULL) == 0 && direct) {
+        if (!r->tunneled[family])
+            return owned_route_set(t->fd, card, netif_range(&r->peer.pods[family]), via, false,
+                                   err);
+        fallback_routes_pin(t, &r->peer, family, card);
+    }
     if ((rc = owned_way(t->fd, netif_ip(&r->peer.address[0]), &card, &direct, err)) < 0 ||
         (rc = route_link_mtu_get(t->fd, card, &mtu, err)) < 0)
         return rc;
     if (!t->card_mtu || mtu < t->card_mtu)
         t->card_mtu = mtu;
     *through = r->kind == TUNNEL_AUTO ? TUNNEL_VXLAN : r->kind;
+    t->carrying |= 1u << *through;
     return tunnel_route(t, *through, &r->peer, family, err);
 }
 
 /* A former route goes also after a failure: it may lead to where the node is no more. */
 static int apply_one(struct tunnels *t, const struct runtime_route *r, struct err *err)
 {
-    enum tunnel_kind through = TUNNEL_AUTO;
+    enum tunnel_kind through = r->standby ? TUNNEL_VXLAN : TUNNEL_AUTO;
     int rc = tunnel_keys_of_peer(t, r, err);
+    if (rc == 0)
+        rc = fallback_routes_standby(t, r, err);
     for (int i = 0; i < 2 && r->peer.pods[i].addr.family; i++) {
         if (rc == 0 && !r->gone)
             rc = set_family(t, r, i, &through, err);
@@ -81,15 +89,23 @@ static int take(void *ctx, const struct owned_route *r)
     return s->stale.failed ? -E_NOMEM : 0;
 }
 
+static bool want(struct sweep *s, struct net_prefix range)
+{
+    uint8_t key[KEY_BYTES];
+    return map_set(&s->wanted, key_of(&range, key), s, NULL) == 0;
+}
+
 static int drop_stale(struct tunnels *t, struct err *err)
 {
     struct sweep s = {.learned = t->routes->learned};
-    uint8_t key[KEY_BYTES];
     int rc = 0;
     buf_init(&s.stale, LIMIT_RECONCILE_ARENA);
-    for (size_t i = 0; i < 2 * t->routes->count && rc == 0; i++)
-        if (map_set(&s.wanted, key_of(&t->routes->at[i / 2].peer.pods[i % 2], key), &s, NULL) < 0)
+    for (size_t i = 0; i < t->routes->count && rc == 0; i++) {
+        const struct runtime_route *r = &t->routes->at[i];
+        if (!want(&s, r->peer.pods[0]) || !want(&s, r->peer.pods[1]) ||
+            (r->standby && !want(&s, fallback_routes_standby_prefix(&r->peer))))
             rc = err_set(err, E_NOMEM, "out of memory");
+    }
     for (s.family = 4; s.family <= 6 && rc == 0; s.family += 2)
         rc = owned_route_each(t->fd, s.family, take, &s, err);
     const struct net_prefix *stale = (const void *)s.stale.data;
@@ -159,6 +175,8 @@ int netif_routes_apply(const struct runtime_routes *routes, struct tunnel_key *r
         apply_all(&t, &told);
         rc = routes->learned ? 0 : tunnels_settle(&t, err);
     }
+    if (rc == 0 && !routes->partial && !routes->learned)
+        rc = fallback_routes_sweep(t.fd, routes->at, routes->count, err);
     if (rc == 0 && (buf_len(&told) || told.failed))
         rc = err_set(err, E_UNAVAILABLE, "%s", told.failed ? "many fail" : buf_cstr(&told) + 2);
     if (rc == 0 && routes->tell_key)

@@ -21,7 +21,7 @@ static const struct {
 
 int tunnels_begin(struct tunnels *t, const struct runtime_routes *routes, struct err *err)
 {
-    *t = (struct tunnels){.fd = -1, .routes = routes, .wireguard.fd = -1};
+    *t = (struct tunnels){.fd = -1, .routes = routes, .carrying = routes->open, .wireguard.fd = -1};
     int rc = netlink_open_own(NETLINK_ROUTE_FAMILY, &t->fd, err);
     for (int k = TUNNEL_VXLAN; k < TUNNEL_KINDS && rc == 0; k++)
         rc = link_find(t->fd, kinds[k].link, &t->links[k], err);
@@ -114,6 +114,7 @@ static int bring_up(struct tunnels *t, enum tunnel_kind kind, struct err *err)
     const int index = t->links[kind].index;
     /* While the kind changes, there and back are two ways. */
     netif_sysctl("ipv4", kinds[kind].link, "rp_filter", "2");
+    netif_sysctl("ipv4", kinds[kind].link, "accept_redirects", "0");
     netif_sysctl("ipv6", kinds[kind].link, "accept_ra", "0");
     int rc = give_addresses(t, index, err);
     if (rc == 0 && kind == TUNNEL_WIREGUARD)
@@ -147,7 +148,8 @@ static int fit(struct tunnels *t, enum tunnel_kind kind, struct err *err)
         return 0;
     if (!t->card_mtu && route_default_mtu(t->fd, &t->card_mtu, NULL) < 0)
         t->card_mtu = ETHERNET_MTU;
-    uint32_t mtu = t->card_mtu - kinds[kind].overhead_bytes;
+    /* A link that is only probed does not lower the MTU of new pods. */
+    uint32_t mtu = t->card_mtu - (t->carrying >> kind & 1 ? kinds[kind].overhead_bytes : 0);
     if (t->routes->self.pods[1].addr.family && mtu < IPV6_MIN_MTU)
         mtu = IPV6_MIN_MTU;
     return rebuild || mtu < t->links[kind].mtu

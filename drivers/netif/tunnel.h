@@ -26,6 +26,7 @@ struct tunnels {
     const struct runtime_routes *routes;
     struct link_facts links[TUNNEL_KINDS];
     unsigned used, made; /* kinds, in this round */
+    unsigned carrying;   /* those of `used` that are not only probed */
     uint32_t card_mtu;   /* the least of those that lead to this round's peers; 0: none */
     struct wireguard wireguard;
     struct map met; /* keys of the peers that have shaken hands, once `met_read` */

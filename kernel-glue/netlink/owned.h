@@ -28,5 +28,17 @@ int owned_route_each(int fd, uint8_t family, int (*fn)(void *ctx, const struct o
 /* The link that leads to an address, and whether it is a neighbour there. -E_NOT_FOUND: none does,
  * or it is this machine's own. */
 int owned_way(int fd, struct route_ip ip, int *ret_index, bool *ret_direct, struct err *err) MUST_CHECK;
+/* The same for packets from an address of this machine; NULL: any. */
+int owned_way_from(int fd, const uint8_t *from, struct route_ip ip, int *ret_index, bool *ret_direct,
+                   struct err *err) MUST_CHECK;
+
+/* Pinned routes apply only to packets from one address of this machine, and come before all others. They
+ * are in a table of their own, and owned_pin_set also adds the rule that selects it. */
+int owned_pin_set(int fd, int index, struct route_ip from, struct route_ip to, struct route_ip gateway,
+                  struct err *err) MUST_CHECK;
+int owned_pin_delete(int fd, struct route_ip to, struct err *err) MUST_CHECK;
+int owned_pin_each(int fd, uint8_t family, int (*fn)(void *ctx, const struct owned_route *r), void *ctx,
+                   struct err *err) MUST_CHECK;
+int owned_pin_rules_delete(int fd, uint8_t family, struct err *err) MUST_CHECK; /* 0 when there is none */
 
 #endif

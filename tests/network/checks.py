@@ -19,6 +19,7 @@ from testbed import Testbed, merge, pod
 
 MODULES = [
     "links",
+    "fallback",
     "on_node",
     "services",
     "service_fields",

@@ -5,7 +5,7 @@
 #include "client/cloud_provider.h"
 #include "node/context.h"
 
-enum { REPORTED_MAX = 8, LAST_RENEWAL = 8 };
+enum { REPORTED_MAX = 8, LAST_RENEWAL = 8, KUBELET_PORT = 10250 };
 
 struct peer {
     struct list link; /* in `refused`, in `rekeyed`, or in none */
@@ -13,6 +13,8 @@ struct peer {
     struct offer offer;
     const char *refusal; /* NULL: it has its routes */
     unsigned renewals;   /* calls of peers_renew since its key was new */
+    uint16_t probe_port; /* 0: it is not probed */
+    uint64_t boot;
     char name[];
 };
 
@@ -36,6 +38,16 @@ static bool read_end(const struct peers *p, const struct json *node, struct tunn
             !e->address[a.family == 6].family)
             e->address[a.family == 6] = a;
     return e->pods[0].addr.family && (e->address[0].family || e->address[1].family);
+}
+
+/* Firewalls between nodes let the kubelet's port pass. Other kubelets have no tunnel of ours. */
+static uint16_t read_probe_port(const struct json *node)
+{
+    const struct str runtime = json_path_str(node, "status.nodeInfo.containerRuntimeVersion");
+    const int64_t port = json_path_i64(node, "status.daemonEndpoints.kubeletEndpoint.Port", 0);
+    if (!str_starts(runtime, STR("keelson://")))
+        return 0;
+    return port > 0 && port <= UINT16_MAX ? (uint16_t)port : KUBELET_PORT;
 }
 
 static bool same_ip(const struct net_addr *a, const struct net_addr *b)
@@ -82,15 +94,43 @@ static void count(struct peers *p, const struct offer *o, int by)
         p->having[k] += (unsigned)by * (o->open >> k & 1);
 }
 
+static enum tunnel_kind kind_to(const struct peers *p, const struct peer *one)
+{
+    return p->own.encrypt ? TUNNEL_WIREGUARD : offer_choose(&p->offer, &one->offer);
+}
+
+bool peers_target(const struct peers *p, const char *name, struct fallback_target *ret_target)
+{
+    const struct peer *one = map_get(&p->by_name, str_of(name));
+    if (!one || one->refusal || !one->probe_port || kind_to(p, one) != TUNNEL_AUTO)
+        return false;
+    *ret_target = (struct fallback_target){&p->own.self, &one->end, one->probe_port, one->boot};
+    return true;
+}
+
 static void put_route(struct peers *p, const struct peer *one, struct tunnel_key former,
                       bool unless_met)
 {
+    struct fallback_target target;
+    struct fallback f = {0};
+    if (peers_target(p, one->name, &target))
+        p->changes.failed |= fallback_monitor_track(p->monitor, one->name, &target, &f) < 0;
+    else
+        fallback_monitor_forget(p->monitor, one->name);
     const struct runtime_route r = {.peer = one->end,
-                                    .kind = p->own.encrypt ? TUNNEL_WIREGUARD
-                                                           : offer_choose(&p->offer, &one->offer),
+                                    .kind = kind_to(p, one),
                                     .former_key = former,
-                                    .unless_met = unless_met};
+                                    .unless_met = unless_met,
+                                    .standby = f.standby,
+                                    .tunneled = {f.tunneled[0], f.tunneled[1]}};
     buf_append(&p->changes, &r, sizeof r);
+}
+
+void peers_reroute(struct peers *p, const char *name)
+{
+    const struct peer *one = map_get(&p->by_name, str_of(name));
+    if (one && !one->refusal)
+        put_route(p, one, (struct tunnel_key){0}, false);
 }
 
 static void take(struct peers *p, struct peer *one, struct tunnel_key former)
@@ -149,7 +189,10 @@ bool peers_set(struct peers *p, const char *name, const struct json *node)
     struct tunnel_end end = {.key = offer.key};
     struct peer *one = map_get(&p->by_name, str_of(name));
     const bool there = read_end(p, node, &end);
+    const uint16_t probe_port = read_probe_port(node);
+    const uint64_t boot = str_hash(json_path_str(node, "status.nodeInfo.bootID"));
     if (one ? same_ranges(&one->end, &end) && offer_same(&one->offer, &offer) &&
+                  one->probe_port == probe_port && one->boot == boot &&
                   same_ip(&one->end.address[0], &end.address[0]) &&
                   same_ip(&one->end.address[1], &end.address[1])
             : !there)
@@ -162,12 +205,16 @@ bool peers_set(struct peers *p, const char *name, const struct json *node)
         give_up(p, one);
     one->end = end;
     one->offer = offer;
+    one->probe_port = probe_port;
+    one->boot = boot;
     one->refusal = there ? judge(p, one) : "it is gone";
     const bool stays = had && !one->refusal && same_ranges(&old.peer, &end);
     if (!stays)
         list_remove(&one->link);
-    if (had && !stays)
+    if (had && !stays) {
         buf_append(&p->changes, &old, sizeof old);
+        fallback_monitor_forget(p->monitor, name);
+    }
     if (!there)
         mem_free(map_remove(&p->by_name, str_of(name)));
     else if (one->refusal)
@@ -205,9 +252,9 @@ void peers_report_refused(const struct peers *p, struct buf *out)
     }
 }
 
-void peers_init(struct peers *p)
+void peers_init(struct peers *p, struct fallback_monitor *monitor)
 {
-    *p = (struct peers){0};
+    *p = (struct peers){.monitor = monitor};
     buf_init(&p->changes, LIMIT_RECONCILE_ARENA);
     list_init(&p->refused);
     list_init(&p->rekeyed);
@@ -220,5 +267,5 @@ void peers_clear(struct peers *p)
     map_done(&p->by_key, NULL);
     cidr_set_clear(&p->ranges[0]);
     cidr_set_clear(&p->ranges[1]);
-    peers_init(p);
+    peers_init(p, p->monitor);
 }

@@ -12,9 +12,11 @@
 #include "base/log.h"
 #include "node/context.h"
 #include "node/network/peers.h"
+#include "node/status/events.h"
 #include "node/status/register.h"
 
 enum { GATHER_MS = 20, RENEW_MS = 250, LOST_MS = 200, RETRY_MS = 30 * 1000, REFUSED_BYTES = 4096 };
+enum { SWEEP_MS = 5000 };
 
 struct routes {
     struct node *node;
@@ -22,6 +24,7 @@ struct routes {
     struct cache_listener *listener; /* NULL: network.tunnel is none */
     struct tunnel_manager *tunnel_manager;
     struct peers peers;
+    struct fallback_monitor monitor;
     struct loop_timer timer, retry, renew;
     bool running, requesting, requested_all, again;
     bool any, begun;
@@ -255,6 +258,41 @@ void routes_restore(struct routes *r)
     loop_timer_set(r->node->loop, &r->retry, LOST_MS);
 }
 
+/* ---- the fallback of `auto` ---- */
+
+static bool probe_target(void *ctx, const char *name, struct fallback_target *ret_target)
+{
+    const struct routes *r = ctx;
+    return peers_target(&r->peers, name, ret_target);
+}
+
+static void report_fallback(struct routes *r, const char *name, int version, bool tunneled)
+{
+    const char *how = tunneled ? "VXLAN, because the network drops them on the direct route"
+                               : "the direct route again";
+    log_info("IPv%d packets to the pods of node %s take %s", version, name, how);
+    events_node(r->node, "Normal", "PodRouteChanged",
+                "IPv%d packets to the pods of node %s take %s", version, name, how);
+}
+
+static void fallback_changed(void *ctx, const char *name, const struct fallback *before,
+                             const struct fallback *after)
+{
+    struct routes *r = ctx;
+    if (!after || !after->standby) /* only a full resync removes the link and the routing rule */
+        later(r, &r->retry, SWEEP_MS);
+    if (!after)
+        return;
+    if (after->standby && !before->standby)
+        log_info("node %s is up, but its pod network does not respond: probing VXLAN", name);
+    for (int i = 0; i < 2; i++)
+        if (before->tunneled[i] != after->tunneled[i])
+            report_fallback(r, name, i ? 6 : 4, after->tunneled[i]);
+    if (r->settled)
+        peers_reroute(&r->peers, name);
+    later(r, &r->timer, 0);
+}
+
 /* ---- life ---- */
 
 int routes_new(struct node *n, struct routes **ret_routes)
@@ -264,7 +302,13 @@ int routes_new(struct node *n, struct routes **ret_routes)
     if (!r)
         return -E_NOMEM;
     r->node = n;
-    peers_init(&r->peers);
+    r->monitor = (struct fallback_monitor){.loop = n->loop,
+                                           .probe = n->o.route_probe,
+                                           .target = probe_target,
+                                           .changed = fallback_changed,
+                                           .ctx = r};
+    fallback_monitor_init(&r->monitor);
+    peers_init(&r->peers, &r->monitor);
     loop_timer_init(&r->timer, apply, r);
     loop_timer_init(&r->retry, retry, r);
     loop_timer_init(&r->renew, renew, r);
@@ -292,6 +336,7 @@ void routes_free(struct routes *r)
     if (r->nodes)
         cache_free(r->nodes);
     tunnel_manager_free(r->tunnel_manager);
+    fallback_monitor_done(&r->monitor);
     peers_clear(&r->peers);
     mem_free(r->failure);
     mem_free(r->refused);

@@ -1,7 +1,8 @@
 /*
  * Routes from this node to the pods of all others: spec.podCIDRs by way of the node's InternalIP.
  * Kept in step with the Node objects, and given to the runtime, which knows where a tunnel is needed.
- * What a node may claim is in peers.h, how the kind of tunnel is agreed on in tunnel_offer.h.
+ * What a node may claim is in peers.h, how the kind of tunnel is agreed on in tunnel_offer.h,
+ * and when `auto` leaves a direct route in fallback.h.
  */
 #ifndef NODE_NETWORK_ROUTES_H
 #define NODE_NETWORK_ROUTES_H
