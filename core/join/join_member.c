@@ -183,7 +183,7 @@ static void looked(void *ctx, const struct client_reply *r)
     } else if (keys.n) {
         adopt(j, keys);
     } else {
-        say(j, "waits for the leader to seal the cluster's keys");
+        say(j, "waits for the leader to seal the cluster's keys. A leader on a Linux host needs --peer-listen 0.0.0.0:2380");
         wait(j, LOOK_MS, look);
     }
 }

@@ -94,7 +94,7 @@ class HostNode(control.Control):
     def start(self, seconds=DEADLINE):
         make_link()
         self.process = subprocess.Popen(
-            [*self.become, self.binary, "run", "--data", os.path.join(self.data, "node"), "--listen", f"0.0.0.0:{self.port}", *self.options],
+            [*self.become, self.binary, "run", "--data", os.path.join(self.data, "node"), *self.options],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
         link = os.path.join(self.data, "admin.kubeconfig")
         if not os.path.islink(link):

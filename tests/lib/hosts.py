@@ -90,7 +90,7 @@ class Host:
         self.anchor = None  # holds its network namespace while it is off
         self.process = None
         self.paused = False
-        self.listen = f"0.0.0.0:{API_PORT}"
+        self.listen = f"0.0.0.0:{API_PORT}"  # "": the default, which the test cannot reach from the bridge
         self.options = []  # more words for `keelson run`
 
     @property
@@ -248,7 +248,7 @@ class Hosts:
         if h.running:
             raise RuntimeError(f"{name} is running already")
         cgroup, blkio = self.cgroups.make(name)
-        argv = [self.binary, "run", "--data", h.data, "--config", h.config, "--listen", h.listen,
+        argv = [self.binary, "run", "--data", h.data, "--config", h.config, *(["--listen", h.listen] if h.listen else []),
                 *h.options]
         with open(h.log, "a") as log:
             h.process = subprocess.Popen(
