@@ -34,6 +34,9 @@ struct role_env {
     const struct json *settings; /* keelson.yaml, checked, with presets and without secrets (config/config_keys.h) */
     /* Either may be set. They run in this order when start.stored_format has risen. */
     struct role_env_hook key_hook, format_hook;
+    /* Gets MSG_REPORT and MSG_PING; set by machine_report_watch. */
+    void (*report_fn)(void *ctx, const struct imsg_in *m);
+    void *report_ctx;
 
     /* the rest is role_env.c's */
     struct arena arena;

@@ -50,6 +50,7 @@ enum start_msg_type {
     MSG_SETUP_PAGE,     /* installer: TEXT: lines for the console, which say how to log in */
     MSG_INSTALL,        /* installer: SETTINGS: install of keelson.yaml as JSON; descriptors: that file, and perhaps a
                            backup. To it, at the end: TEXT: why it has failed; empty: it is installed */
+    MSG_PING,           /* to a role, whose loop sends it back */
     MSG_NODE_NAME,      /* to lease, which may start with a provisional one: NODE_NAME */
 };
 

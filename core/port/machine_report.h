@@ -6,6 +6,10 @@
 
 enum { REPORT_PROCESSES_MAX = 32, REPORT_PROBLEMS_BYTES = 600 };
 
+/* States of a process that has long not responded, and is not restarted (loop/liveness.h). */
+#define REPORT_DISK_WAIT    "DiskWait"
+#define REPORT_UNRESPONSIVE "Unresponsive"
+
 /* The strings are views of the message. */
 struct machine_report {
     struct process_report {
@@ -13,6 +17,7 @@ struct machine_report {
         uint64_t restarts;
         struct str last_error; /* empty: it has not failed since the boot */
         uint64_t last_error_s; /* Unix time */
+        bool late;             /* it has missed a ping */
     } processes[REPORT_PROCESSES_MAX];
     size_t process_count;
     struct str clock_source; /* the NTP server; empty: none has responded, or this is a host */
