@@ -8,6 +8,7 @@
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "health/devices.h"
+#include "health/paths.h"
 
 /* A process that keeps failing does so at least every ten seconds. */
 enum { RECENT_FAILURE_MS = 60 * 1000 };
@@ -45,6 +46,11 @@ static int64_t heartbeat_ms(const struct json *node, const char *type)
     return time_text_ms(json_path_str(condition_find(node, type), "lastHeartbeatTime"), 0);
 }
 
+bool health_node_renews(const struct json *node, const char *type)
+{
+    return heartbeat_ms(node, "Ready") - heartbeat_ms(node, type) < SAME_REPORT_MS;
+}
+
 /* After a rollback to release 0.2.0, the kubelet neither renews nor clears the conditions that
  * it does not know. */
 static bool has_condition(const struct json *node, const char *type)
@@ -53,8 +59,7 @@ static bool has_condition(const struct json *node, const char *type)
         cstr_eq(type, HEALTH_CONTAINERS_FAIL) || cstr_eq(type, HEALTH_SETTINGS_IGNORED) ||
         cstr_eq(type, HEALTH_PODS_DO_NOT_FIT) || cstr_eq(type, HEALTH_PODS_FORBIDDEN) ||
         cstr_eq(type, HEALTH_HOST_PATHS_FULL);
-    return condition_is_true(node, type) &&
-           (!may_remain || heartbeat_ms(node, "Ready") - heartbeat_ms(node, type) < SAME_REPORT_MS);
+    return condition_is_true(node, type) && (!may_remain || health_node_renews(node, type));
 }
 
 static bool fails(const struct check *check, const struct json *node, struct failure *ret_failure)
@@ -103,6 +108,9 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
         if (has_failed_within(p, heartbeat_ms(node, "Ready"), STATUS_DELAY_MS + RECENT_FAILURE_MS))
             json_set_bool(a, json_object_at(a, baseline, "failingProcesses"),
                           json_path_cstr(p, "name"), true);
+    const struct json *paths = json_get(health_paths_record(a, node), "working");
+    if (paths)
+        json_set(a, baseline, "paths", json_clone(a, paths));
     health_devices_record(a, baseline, node, machine);
     return baseline;
 }
@@ -145,6 +153,16 @@ static struct health_finding about(const struct json *node, bool problem, const 
                                    const char *since)
 {
     return (struct health_finding){{"v1", "Node", node}, problem, reason, since};
+}
+
+static void check_paths(struct health_report *r, const struct json *node)
+{
+    const struct json *c = condition_find(node, HEALTH_PATHS_CONDITION);
+    if (condition_is_false(node, HEALTH_PATHS_CONDITION) &&
+        health_node_renews(node, HEALTH_PATHS_CONDITION))
+        health_report_add(
+            r, about(node, true, "Pod network fails", json_path_cstr(c, "lastTransitionTime")),
+            "%s: %s", json_path_cstr(node, "metadata.name"), json_path_cstr(c, "message"));
 }
 
 static void check_software(struct health_report *r, const struct json *node,
@@ -242,5 +260,6 @@ void health_node_check(struct health_report *r, const struct json *node, const s
             health_report_add(r, about(node, true, failure.reason, failure.since), "%s %s", name,
                               failure.text);
     check_software(r, node, machine);
+    check_paths(r, node);
     check_hardware(r, node, machine);
 }

@@ -19,12 +19,16 @@
 
 enum { HEALTH_MIN_ALLOCATABLE_BYTES = 8 * 1024 * 1024 }; /* of memory, and of ephemeral storage */
 
+/* Whether the kubelet's last report had this condition. After a rollback it may not. */
+bool health_node_renews(const struct json *node, const char *type);
+
 /* Adds the failed checks, and what else the owner should know of the machine. */
 void health_node_check(struct health_report *r, const struct json *node,
                        const struct json *machine);
 
 /* The state before a change, as an object to store: about 100 bytes for each disk and NIC. The next
- * release reads it, so members may be added but not changed. Check a->failed. */
+ * release reads it, so members may be added but not changed. `paths` lists the network paths that
+ * work (paths.h). Check a->failed. */
 struct json *health_node_baseline(struct arena *a, const struct json *node,
                                   const struct json *machine);
 

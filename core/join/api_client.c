@@ -121,6 +121,11 @@ static int set_context(struct api_client *c, const char *const *alpn, struct tls
     return *context ? tls_context_update(*context, &config, err) : tls_context_new(&config, context, err);
 }
 
+bool api_client_behind_nat(const struct api_client *c)
+{
+    return reverse_tunnel_is_needed(c->reverse_tunnel);
+}
+
 /* Unless it is known to be needed, it does not hold up the node's start. */
 void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready)
 {

@@ -154,6 +154,14 @@ int reverse_tunnel_new(const struct reverse_tunnel_options *o, struct reverse_tu
     return 0;
 }
 
+bool reverse_tunnel_is_needed(const struct reverse_tunnel *w)
+{
+    for (size_t i = 0; w && i < CLIENT_SERVERS; i++)
+        if (w->carriers[i].needed)
+            return true;
+    return false;
+}
+
 void reverse_tunnel_free(struct reverse_tunnel *w)
 {
     if (w)

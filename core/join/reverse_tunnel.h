@@ -19,6 +19,8 @@ struct reverse_tunnel_options {
 
 int reverse_tunnel_new(const struct reverse_tunnel_options *o,
                        struct reverse_tunnel **ret_tunnel) MUST_CHECK;
+/* Whether it is configured, or an API server has seen NAT. Accepts NULL. */
+bool reverse_tunnel_is_needed(const struct reverse_tunnel *w);
 void reverse_tunnel_free(struct reverse_tunnel *w); /* accepts NULL */
 /* All of them, at most CLIENT_SERVERS. */
 void reverse_tunnel_set_servers(struct reverse_tunnel *w, const struct client_server *servers,

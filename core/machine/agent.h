@@ -44,6 +44,8 @@ struct machine_agent_options {
     void (*announce_revocations)(void *ctx,
                                  bool announced);      /* node_revocations_announce; or NULL */
     int (*check_reported)(void *ctx, struct err *err); /* node/status/reported.h; or NULL */
+    /* node_check_path of node.h; or NULL. */
+    int (*check_path)(void *ctx, const char *name, int64_t since_ms, struct err *err);
     /* A client of this control plane node's own API server alone. NULL: out of memory. */
     struct client *(*local_client)(void *ctx);
     void (*show_health)(void *ctx, const char *line); /* on the node's screen; or NULL */

@@ -8,9 +8,11 @@
 #include "codec/ascii.h"
 #include "codec/condition.h"
 #include "health/node.h"
+#include "health/paths.h"
 #include "health/workloads.h"
 #include "machine/parts.h"
 #include "machine/status_writer.h"
+#include "port/probe_image.h"
 
 enum { REQUEST_MS = 10000, FAILURE_BYTES = 700 };
 
@@ -148,12 +150,50 @@ static void check_workloads(struct trial *t)
 
 /* ---- the node ---- */
 
+static void check_paths(struct trial *t)
+{
+    const struct machine_agent_options *o = machine_agent_options(t->agent);
+    const struct json *path = json_first(json_path(t->baseline, "node.paths"));
+    struct err err = {0};
+    if (!t->paths_since_ms)
+        t->paths_since_ms = loop_now_ms(o->loop);
+    for (; path && o->check_path; path = path->next)
+        if (o->check_path(o->ctx, json_cstr(path), t->paths_since_ms, &err) < 0) {
+            fail(t, "", err.text);
+            return;
+        }
+    check_workloads(t);
+}
+
+/* Whether the probe pod has failed on a path that is not known to have worked before the upgrade.
+ * Before a configuration change, the probe pod itself has run. */
+static bool excuse(struct trial *t, const char *failure)
+{
+    const struct machine_agent_options *o = machine_agent_options(t->agent);
+    const bool lookup = str_starts(str_of(failure), STR(PROBE_LOOKUP_FAILED));
+    const char *name = lookup ? HEALTH_PATH_DNS : HEALTH_PATH_API;
+    if (!t->baseline || !cstr_eq(t->options.subject, "release") || !o->check_path ||
+        (!lookup && !str_starts(str_of(failure), STR(PROBE_CONNECT_FAILED))))
+        return false;
+    for (const struct json *p = json_first(json_path(t->baseline, "node.paths")); p; p = p->next)
+        if (str_is(json_str(p), name))
+            return false;
+    if (o->check_path(o->ctx, name, 0, NULL) != -E_UNAVAILABLE)
+        return false;
+    if (!t->excused)
+        machine_agent_event(t->agent, true, "PodNetworkNotChecked",
+                            "the trial omits a path that is not known to have worked before: %s",
+                            failure);
+    t->excused = true;
+    return true;
+}
+
 static void probed(void *ctx, const char *failure)
 {
-    if (failure)
+    if (failure && !excuse(ctx, failure))
         fail(ctx, failure[0] ? "" : "the probe pod has failed", failure);
     else
-        check_workloads(ctx);
+        check_paths(ctx);
 }
 
 /* The node does not act on a data disk while its configuration is on trial. */
@@ -186,7 +226,7 @@ static void compare(struct trial *t, const char *scan_failure)
     } else if (health_node_compare_processes(before, t->failed_processes, now_ms, &err) < 0) {
         fail(t, "", err.text);
     } else if (t->options.skips_probe) {
-        check_workloads(t);
+        check_paths(t);
     } else {
         pod_probe_run(&t->probe);
     }

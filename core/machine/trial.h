@@ -3,7 +3,7 @@
  *
  *   1. it reads its Node, whose status and whose pods' statuses are from the running kubelet;
  *   2. it is no worse than its baseline (health/node.h);
- *   3. the probe pod succeeds (pod_probe.h);
+ *   3. the probe pod succeeds (pod_probe.h), and the baseline's network paths still work;
  *   4. the leader finds its workloads ready (client/trial.h). If the leader is silent and may be
  *      too old to judge them, those of their pods that are on this node must be ready.
  *
@@ -40,6 +40,9 @@ struct trial {
     struct arena arena;
     struct json *node, *machine, *baseline;
     struct err unreported;
+
+    int64_t paths_since_ms; /* earlier path checks do not count; 0: not reached yet */
+    bool excused;           /* the probe pod's failure, which has had its event */
 
     /* Kept while checks 1 to 3 pass */
     struct arena hardware_arena;

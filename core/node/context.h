@@ -36,6 +36,7 @@ struct node {
     struct layer_server *layer_server; /* NULL: layers are not shared */
     struct machine_sampler *sampler;
     struct network *network;
+    struct path_checks *path_checks;
     struct topology *topology;
     struct plugins *plugins;
     struct policies *policies;

@@ -21,6 +21,7 @@
 #include "node/images/pulls.h"
 #include "node/network/hostports.h"
 #include "node/network/network.h"
+#include "node/network/path_checks.h"
 #include "node/pod.h"
 #include "node/pods.h"
 #include "node/policy/policies.h"
@@ -378,6 +379,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = routes_new(n, &n->routes);
     if (rc == 0)
+        rc = path_checks_new(n, &n->path_checks);
+    if (rc == 0)
         rc = pods_start(n);
     if (rc == 0)
         rc = static_pods_start(n);
@@ -480,6 +483,7 @@ void node_free(struct node *n)
     events_free(n->events);
     op_metrics_free(n->op_metrics);
     policies_free(n->policies);
+    path_checks_free(n->path_checks);
     routes_free(n->routes);
     network_free(n->network);
     if (n->pods_cache)

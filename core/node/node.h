@@ -27,6 +27,10 @@ struct rules_host_port;
 
 enum node_mark { NODE_READY, NODE_FIRST_POD, NODE_MARKS };
 
+struct node_path_limits { /* why a path is not checked */
+    bool behind_nat, dns_replaced;
+};
+
 struct node_options {
     struct loop *loop;
     struct net net;          /* probes, and connections accepted on listen_fd */
@@ -73,6 +77,7 @@ struct node_options {
     void (*host_ports)(void *ctx, const struct rules_host_port *ports, size_t count);
     /* Optional: whether something is to carry the packets of the UDP tunnel. */
     void (*relay_wanted)(void *ctx, bool wanted);
+    struct node_path_limits (*path_limits)(void *ctx); /* optional */
     void *ctx;
     const struct route_probe *route_probe; /* optional: without it, direct routes are not verified */
     bool leaving; /* the machine is being reset: its Node is not created again */
@@ -122,6 +127,9 @@ void node_revocations_announce(struct node *n, bool announced);
  * meanwhile err says what fails. */
 int node_probe_pod_start(struct node *n, struct err *err) MUST_CHECK;
 void node_probe_pod_stop(struct node *n);
+/* For trials. 0 if the path of this name (health/paths.h) has worked since that time of the loop, is not checked, or
+ * leads to a peer that is down. -E_AGAIN: it is being checked now. -E_UNAVAILABLE: it fails. */
+int node_check_path(struct node *n, const char *name, int64_t since_ms, struct err *err) MUST_CHECK;
 
 struct node_counts {
     unsigned pods, running;

@@ -16,6 +16,9 @@
 
 #define PROBE_PROGRAM      "keelson-probe"
 #define PROBE_MESSAGE_PATH "/dev/termination-log"
+/* How the causes begin that concern the network. */
+#define PROBE_LOOKUP_FAILED  "a pod cannot look up "
+#define PROBE_CONNECT_FAILED "a pod cannot connect to "
 
 /* An archive for the runtime's image_load; the descriptor is the caller's. */
 int probe_image_open(int *ret_fd, struct err *err) MUST_CHECK;

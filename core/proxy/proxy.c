@@ -436,6 +436,11 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     return 0;
 }
 
+bool proxy_delegates_dns(const struct proxy *p)
+{
+    return p && p->dns_delegated;
+}
+
 void proxy_free(struct proxy *p)
 {
     if (!p)

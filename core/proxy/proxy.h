@@ -47,6 +47,8 @@ struct proxy_options {
 };
 
 int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy) MUST_CHECK;
+/* Whether the Service kube-dns leads to a user's endpoints. Accepts NULL. */
+bool proxy_delegates_dns(const struct proxy *p);
 void proxy_free(struct proxy *p);
 struct cache *proxy_slices(struct proxy *p); /* NULL: all parts that read them are disabled */
 /* The runtime has restarted: give it the table again. */

@@ -16,6 +16,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/log_links.h"
+#include "drivers/runtime/check_network.h"
 #include "drivers/runtime/network_watch.h"
 #include "drivers/runtime/pod_network.h"
 #include "kernel-glue/abi/caps.h"
@@ -244,6 +245,8 @@ static const struct runtime_ops ops = {
     .routes_apply = routes_apply,
     .policy_apply = policy_apply_call,
     .announcer_open = announcer_open,
+    .check_attach = check_network_attach,
+    .check_socket = check_network_socket,
 };
 
 struct runtime engine_runtime(struct engine *e)
@@ -348,6 +351,7 @@ void engine_close(struct engine *e)
         return;
     e->events = NULL;
     network_watch_free(e->network_watch);
+    check_network_close(e);
     workers_done(&e->workers);
     map_iter_init(&e->pods, &it);
     while (map_iter_next(&e->pods, &it, &key, &value))

@@ -29,6 +29,7 @@ struct engine {
     struct map pods, containers, sessions;
     struct workers workers;
     struct network_watch *network_watch; /* NULL until the network is set up */
+    struct check_network *check_network; /* or NULL */
     const struct runtime_events *events;
     void *events_ctx;
     struct buf message; /* one request to a shim at a time */

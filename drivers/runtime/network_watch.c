@@ -13,6 +13,7 @@
 #include "drivers/rules/host_firewall.h"
 #include "drivers/rules/ipvs_services.h"
 #include "drivers/rules/tables.h"
+#include "drivers/runtime/check_network.h"
 #include "drivers/runtime/pod_network.h"
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/net_events.h"
@@ -92,21 +93,29 @@ static struct sandbox *next_pod(const struct network_watch *w, struct map_iter *
     return NULL;
 }
 
+static struct antispoof_pod filter_of(const struct network_watch *w, const char *uid,
+                                      const struct net_addr *addrs, size_t count)
+{
+    const struct net_addr gateway = netif_gateway(&w->pods[0]);
+    struct antispoof_pod one = {.addrs = addrs, .count = count};
+    netif_pod_name(uid, one.link);
+    netif_mac(&addrs[0], one.macs.pod);
+    netif_mac(&gateway, one.macs.gateway);
+    return one;
+}
+
 static void restore_filter(const struct network_watch *w)
 {
     CLEANUP_FREE struct antispoof_pod *all = mem_calloc(w->e->pods.count + 1, sizeof *all);
-    const struct net_addr gateway = netif_gateway(&w->pods[0]);
+    const struct check_network *check = w->e->check_network;
     struct err err = {0};
     struct map_iter it;
     size_t count = 0;
     map_iter_init(&w->e->pods, &it);
-    for (const struct sandbox *p; all && (p = next_pod(w, &it));) {
-        struct antispoof_pod *one = &all[count++];
-        *one = (struct antispoof_pod){.addrs = p->addrs, .count = p->addr_count};
-        netif_pod_name(p->uid, one->link);
-        netif_mac(&p->addrs[0], one->macs.pod);
-        netif_mac(&gateway, one->macs.gateway);
-    }
+    for (const struct sandbox *p; all && (p = next_pod(w, &it));)
+        all[count++] = filter_of(w, p->uid, p->addrs, p->addr_count);
+    if (all && check)
+        all[count++] = filter_of(w, CHECK_NETWORK_UID, check->addrs, check->addr_count);
     if (!all || antispoof_replace(all, count, &err) < 0)
         log_warn("pods may not be prevented from spoofing addresses: %s",
                  all ? err.text : "out of memory");
@@ -132,6 +141,9 @@ static void restore_pods(struct network_watch *w)
         else if (rc)
             log_warn("pod %s/%s: its link %s has been restored", p->namespace, p->name, name);
     }
+    netif_pod_name(CHECK_NETWORK_UID, name);
+    if (w->damaged & POD_LINKS || map_has(&w->changed, str_of(name)))
+        check_network_restore(w->e);
     w->damaged &= RUNTIME_NETWORK_ALL;
     map_done(&w->changed, NULL);
     map_init(&w->changed);

@@ -14,6 +14,7 @@
 #include "drivers/rules/dns_port.h"
 #include "drivers/rules/rules.h"
 #include "drivers/runtime/api_access.h"
+#include "drivers/runtime/check_network.h"
 #include "drivers/runtime/namespace_names.h"
 #include "drivers/runtime/network_watch.h"
 #include "drivers/runtime/worker.h"
@@ -340,6 +341,7 @@ int pod_network_begin(struct sandbox *p, struct str network_json, runtime_done_f
     if (ns < 0)
         return err_set_errno(err, "network namespace of the pod");
     buf_append_str(&j->selections, network_json);
+    check_network_yield(p);
     rc = netif_pod_attach(p->uid, ns, p->addrs, p->addr_count, err);
     if (rc == 0 && json_get(selections, "bandwidth") && !by_plugins(p->e))
         rc = limit(p, json_get(selections, "bandwidth"), err);

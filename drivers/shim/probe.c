@@ -49,7 +49,7 @@ static int connect_to(const struct addrinfo *service, struct err *err)
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) < 0 ||
         connect(fd, service->ai_addr, service->ai_addrlen) < 0)
         rc = err_set(err, E_UNAVAILABLE,
-                     "a pod cannot connect to the Service default/kubernetes at %s:443: %s", ip,
+                     PROBE_CONNECT_FAILED "the Service default/kubernetes at %s:443: %s", ip,
                      strerror(errno == EINPROGRESS ? ETIMEDOUT : errno));
     if (fd >= 0)
         close(fd);
@@ -62,7 +62,7 @@ static int check_service(const char *host, const char *port, struct err *err)
     struct addrinfo *service;
     int rc = getaddrinfo(host, port, &hints, &service);
     if (rc != 0)
-        return err_set(err, E_UNAVAILABLE, "a pod cannot look up %s in the cluster's DNS: %s", host,
+        return err_set(err, E_UNAVAILABLE, PROBE_LOOKUP_FAILED "%s in the cluster's DNS: %s", host,
                        rc == EAI_AGAIN ? "it fails or does not respond" : gai_strerror(rc));
     rc = strcmp(port, "0") == 0 ? 0 : connect_to(service, err);
     freeaddrinfo(service);

@@ -8,6 +8,7 @@ enum { FIRST_HOST = 2, MOST_HOSTS = 4096 };
 struct ipam {
     struct net_addr base;
     unsigned hosts, next, used;
+    unsigned spare; /* 0: none */
     uint64_t owners[]; /* hash of the owner's uid; 0: free */
 };
 
@@ -70,7 +71,7 @@ int ipam_give(struct ipam *m, const char *owner, struct net_addr *ret_addr)
     for (unsigned tried = FIRST_HOST; tried < m->hosts; tried++) {
         unsigned host = m->next;
         m->next = host + 1 < m->hosts ? host + 1 : FIRST_HOST;
-        if (m->owners[host])
+        if (m->owners[host] || (host == m->spare && m->used + 1 < m->hosts - FIRST_HOST))
             continue;
         m->owners[host] = owner_hash(owner);
         m->used++;
@@ -101,6 +102,18 @@ void ipam_return(struct ipam *m, const struct net_addr *addrs, size_t count, con
             m->used--;
         }
     }
+}
+
+int ipam_spare(struct ipam *m, struct net_addr *ret_addr)
+{
+    for (unsigned host = m->hosts - 1; !m->spare || m->owners[m->spare]; host--) {
+        if (host < FIRST_HOST)
+            return -E_LIMIT;
+        m->spare = host;
+    }
+    *ret_addr = m->base;
+    host_set(ret_addr, m->spare);
+    return 0;
 }
 
 unsigned ipam_used(const struct ipam *m)

@@ -17,6 +17,8 @@ int ipam_give(struct ipam *m, const char *owner, struct net_addr *ret_addr) MUST
 void ipam_take(struct ipam *m, const struct net_addr *addrs, size_t count, const char *owner);
 /* Frees those that this owner still holds. */
 void ipam_return(struct ipam *m, const struct net_addr *addrs, size_t count, const char *owner);
+/* A free address for the path checks, which ipam_give gives last. It stays the same while it is free. -E_LIMIT. */
+int ipam_spare(struct ipam *m, struct net_addr *ret_addr) MUST_CHECK;
 unsigned ipam_used(const struct ipam *m);
 
 #endif

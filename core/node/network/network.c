@@ -333,6 +333,16 @@ const struct net_prefix *network_range(const struct network *w)
     return w->ipam[0] ? w->range : NULL;
 }
 
+void network_spare_addrs(struct network *w, struct net_addr ret_addrs[2])
+{
+    ret_addrs[0] = ret_addrs[1] = (struct net_addr){0};
+    for (int i = 0; i < 2 && w->ipam[i]; i++)
+        if (ipam_spare(w->ipam[i], &ret_addrs[i]) < 0) {
+            ret_addrs[0].family = 0;
+            return;
+        }
+}
+
 /* ---- pods and their addresses ---- */
 
 int network_pod_new(struct pod *p, const struct json *spec)

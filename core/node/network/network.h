@@ -26,6 +26,8 @@ const char *network_waits_for(const struct network *w);
 
 /* Two: IPv4, and IPv6 or family 0. NULL: not given yet. */
 const struct net_prefix *network_range(const struct network *w);
+/* Likewise, addresses that no pod has. Both have family 0 if a CIDR is full. */
+void network_spare_addrs(struct network *w, struct net_addr ret_addrs[2]);
 
 /* The pod's state of this module. spec may be NULL. */
 int network_pod_new(struct pod *p, const struct json *spec) MUST_CHECK;

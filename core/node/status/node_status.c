@@ -8,10 +8,12 @@
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "health/node.h"
+#include "health/paths.h"
 #include "link/disable.h"
 #include "node/admit.h"
 #include "node/context.h"
 #include "node/network/network.h"
+#include "node/network/path_checks.h"
 #include "node/network/routes.h"
 #include "node/plugins/plugins.h"
 #include "node/resources/eviction.h"
@@ -192,11 +194,9 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
         put_condition(n, a, conditions, current, "PodRoutesReady", !failure, failure ? "NoDirectRoute" : "RoutesSet",
                       failure ? failure : "pods of all other nodes can be reached");
     }
-    const char *blocked = network_firewall_problem(n->network);
-    if (blocked && (blocked[0] || condition_of(current, "PodForwardingReady")))
-        put_condition(n, a, conditions, current, "PodForwardingReady", !blocked[0],
-                      blocked[0] ? "HostFirewallBlocksPods" : "HostFirewallAllowsPods",
-                      blocked[0] ? blocked : "the host's firewall forwards pod traffic");
+    const struct path_condition paths = path_checks_condition(n->path_checks, a, current);
+    if (paths.reason)
+        put_condition(n, a, conditions, current, HEALTH_PATHS_CONDITION, paths.works, paths.reason, paths.message);
     const char *broken = runtime_check_failure(n);
     if (broken || condition_find(current, HEALTH_CONTAINERS_FAIL))
         put_condition(n, a, conditions, current, HEALTH_CONTAINERS_FAIL, broken, broken ? "ProbePodFailed" : "NoKnownFailure",

@@ -17,6 +17,7 @@
 #include "codec/time.h"
 #include "node/admit.h"
 #include "node/context.h"
+#include "node/network/path_checks.h"
 #include "node/status/cloud.h"
 #include "node/status/configured.h"
 #include "node/status/status.h"
@@ -191,7 +192,8 @@ static void report(struct registration *r)
     if (cloud_owns_addresses(n, current))
         json_remove(status, "addresses");
     uint64_t hash = status_hash(&a, status);
-    if (hash == r->reported_hash && now - r->reported_ms < REPORT_MS && !contradicted(current, status)) {
+    const bool annotates = path_checks_annotate(n->path_checks, &a, current, body);
+    if (!annotates && hash == r->reported_hash && now - r->reported_ms < REPORT_MS && !contradicted(current, status)) {
         r->agreed_version = o ? o->resource_version : 0;
         status_later(r, STATUS_MS);
         return;
@@ -458,8 +460,12 @@ bool registration_reported_ready(const struct registration *r)
     return r->reported_ready && r->reported_hash && !r->status_call;
 }
 
+bool registration_renewed_within(const struct registration *r, int64_t period_ms)
+{
+    return r->renewed_ms > 0 && loop_now_ms(r->node->loop) - r->renewed_ms < period_ms;
+}
+
 bool registration_done(const struct registration *r)
 {
-    return r && r->created && r->renewed_ms > 0 &&
-           loop_now_ms(r->node->loop) - r->renewed_ms < LEASE_SECONDS * 1000;
+    return r && r->created && registration_renewed_within(r, LEASE_SECONDS * 1000);
 }

@@ -9,6 +9,7 @@ int registration_new(struct node *n, struct registration **ret_registration) MUS
 void registration_free(struct registration *r);
 void registration_refresh(struct registration *r); /* something in the status changed */
 bool registration_done(const struct registration *r); /* the node is there and the lease is renewed */
+bool registration_renewed_within(const struct registration *r, int64_t period_ms); /* the lease */
 /* The API has accepted the latest status that this process has sent, and it says Ready. */
 bool registration_reported_ready(const struct registration *r);
 

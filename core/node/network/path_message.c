@@ -1,0 +1,106 @@
+/* See path_message.h. */
+#include "node/network/path_message.h"
+
+#include "node/context.h"
+#include "node/network/routes.h"
+
+const char *path_message_reason(const struct path_target *t)
+{
+    static const char *const reasons[] = {[PATH_TO_DNS] = "ClusterDNSUnreachable",
+                                          [PATH_TO_API] = "APIServiceUnreachable",
+                                          [PATH_TO_PEER] = "PeerPodsUnreachable"};
+    return reasons[t->kind];
+}
+
+void path_message_name(struct buf *out, const struct path_target *t)
+{
+    char addr[NET_ADDR_TEXT];
+    if (t->kind == PATH_TO_PEER)
+        buf_printf(out, "the pods of %s%s", t->peer, t->to.family == 6 ? " over IPv6" : "");
+    else
+        buf_printf(out, "%s at %s", t->kind == PATH_TO_DNS ? "cluster DNS" : "the API's Service",
+                   net_addr_format(&t->to, true, addr));
+}
+
+static void put_commands(struct buf *out, const struct node *n, const struct path_target *t)
+{
+    const bool six = t->to.family == 6, forward = t->kind == PATH_TO_PEER;
+    char cidr[NET_PREFIX_TEXT];
+    net_prefix_format(six ? &n->o.pod_range6 : &n->o.pod_range, cidr);
+    if (n->o.appliance && !forward)
+        buf_printf(out, "; find the privileged pod that has added rules against %s", cidr);
+    else if (!n->o.appliance)
+        buf_printf(out,
+                   "; on the host, run `ufw %sallow from %s`, `firewall-cmd --permanent "
+                   "--zone=trusted --add-source=%s; firewall-cmd --reload` or `ip%stables -I %s -s "
+                   "%s -j ACCEPT`",
+                   forward ? "route " : "", cidr, cidr, six ? "6" : "",
+                   forward ? "FORWARD" : "INPUT", cidr);
+}
+
+static void put_transport(struct buf *out, const struct node *n, const struct path_target *t)
+{
+    static const char *const transports[TUNNEL_KINDS] = {
+        [TUNNEL_AUTO] = "the pod CIDR and UDP port 4789 (VXLAN)",
+        [TUNNEL_VXLAN] = "UDP port 4789 (VXLAN)",
+        [TUNNEL_IPIP] = "IP protocols 4 and 41 (IPIP)",
+        [TUNNEL_UDP] = "the UDP port of network.tunnel_port, by default 8285,",
+        [TUNNEL_WIREGUARD] = "UDP port 51871 (WireGuard)",
+        [TUNNEL_GRE] = "IP protocol 47 (GRE)"};
+    if (str_is(json_path_str(n->o.settings, "network.tunnel"), "none"))
+        buf_puts(out, "with network.tunnel: none, your network must route the nodes' pod CIDRs");
+    else
+        buf_printf(out, "allow %s between the nodes", transports[t->tunnel]);
+}
+
+static void put_peer_cause(struct buf *out, const struct node *n, const struct path_target *t,
+                           enum path_result failure)
+{
+    char addr[NET_ADDR_TEXT];
+    if (failure == PATH_LOSES_LARGE_PACKETS) {
+        buf_printf(out,
+                   "packets of %u bytes are lost while small ones arrive; lower the MTU of the "
+                   "nodes' interfaces to that of the network between them, and recreate the pods",
+                   t->mtu);
+        return;
+    }
+    if (failure == PATH_SILENT) {
+        buf_printf(out,
+                   "%s is Ready, but does not respond at %s either, so probably a route is missing "
+                   "or a firewall drops all traffic; ",
+                   t->peer, net_addr_format(&t->from_host, true, addr));
+        put_transport(out, n, t);
+    } else {
+        buf_printf(out, "%s itself responds, so a firewall probably drops pod traffic; ", t->peer);
+        put_transport(out, n, t);
+        buf_puts(out, ", and check the FORWARD chain of both");
+        put_commands(out, n, t);
+    }
+    if (routes_failure(n->routes))
+        buf_printf(out, "; this node also lacks routes: %s", routes_failure(n->routes));
+}
+
+void path_message_cause(struct buf *out, const struct node *n, const struct path_target *t,
+                        enum path_result failure)
+{
+    if (t->kind == PATH_TO_PEER) {
+        put_peer_cause(out, n, t, failure);
+    } else if (failure == PATH_BLOCKED) {
+        buf_printf(out, "the node itself can, so its firewall probably drops pods' packets in %s",
+                   t->kind == PATH_TO_DNS ? "INPUT"
+                                          : "INPUT, or in FORWARD to another node's API server");
+        put_commands(out, n, t);
+    } else if (failure == PATH_WRONG_RESPONSE) {
+        buf_printf(out,
+                   "it responds, but has no address for kubernetes.default.svc.%s; check "
+                   "dns.rewrites, and the log of the process dns",
+                   n->o.cluster_domain);
+    } else if (t->kind == PATH_TO_DNS) {
+        buf_puts(out, "neither can the node itself, so the process dns is not serving, or a "
+                      "firewall drops UDP port 53; check the node's log and its INPUT chain");
+    } else {
+        buf_puts(out, "neither can the node itself; check that no firewall blocks the endpoints in "
+                      "`kubectl get endpointslice kubernetes -n default`, and look for "
+                      "FailedProxyRule events");
+    }
+}

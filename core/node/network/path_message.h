@@ -1,0 +1,14 @@
+/* Describes a failing path: its name, the likely cause and the remedy. */
+#ifndef NODE_NETWORK_PATH_MESSAGE_H
+#define NODE_NETWORK_PATH_MESSAGE_H
+
+#include "node/network/path_targets.h"
+#include "node/network/path_verdict.h"
+
+const char *path_message_reason(const struct path_target *t);
+/* Both append to `out`. "cluster DNS at 10.96.0.10:53" */
+void path_message_name(struct buf *out, const struct path_target *t);
+void path_message_cause(struct buf *out, const struct node *n, const struct path_target *t,
+                        enum path_result failure);
+
+#endif

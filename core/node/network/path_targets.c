@@ -1,0 +1,134 @@
+/* See path_targets.h. */
+#include "node/network/path_targets.h"
+
+#include "base/limits.h"
+#include "base/str_buffer.h"
+#include "codec/condition.h"
+#include "health/paths.h"
+#include "link/disable.h"
+#include "node/context.h"
+#include "node/network/network.h"
+#include "node/network/routes.h"
+#include "node/network/tunnel_offer.h"
+#include "port/check_socket.h"
+
+#define INDEX "path-checks"
+
+enum { DNS_PORT = 53, API_PORT = 443 };
+
+static void index_node(const struct json *node, void (*emit)(void *, const char *), void *arg)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (condition_is_true(node, "Ready") &&
+        json_count(json_get(health_paths_record(&a, node), "addresses")))
+        emit(arg, json_path_cstr(node, "metadata.name"));
+}
+
+int path_targets_prepare(struct node *n)
+{
+    return cache_index_add_ordered(routes_nodes(n->routes), INDEX, index_node);
+}
+
+static const struct json *read_object(struct arena *a, const struct cache *c, const char *namespace,
+                                      const char *name)
+{
+    const struct object *o = cache_get(c, namespace, name);
+    return o ? object_read(o, a) : NULL;
+}
+
+static void add_service(struct path_targets *all, enum path_kind kind, struct net_addr addr)
+{
+    struct path_target *t = &all->at[all->count++];
+    addr.port = kind == PATH_TO_DNS ? DNS_PORT : API_PORT;
+    *t = (struct path_target){.kind = kind, .to = addr, .from_host = addr};
+    STR_MUST_COPY(t->name, sizeof t->name,
+                  str_of(kind == PATH_TO_DNS ? HEALTH_PATH_DNS : HEALTH_PATH_API));
+}
+
+/* A Node cannot direct checks to anything but its own pod CIDRs. */
+static bool owns(const struct node *n, const struct json *node, const struct net_addr *addr)
+{
+    struct net_prefix cidr;
+    if (!net_prefix_contains(addr->family == 6 ? &n->o.pod_range6 : &n->o.pod_range, addr))
+        return false;
+    for (const struct json *j = json_first(json_path(node, "spec.podCIDRs")); j; j = j->next)
+        if (net_prefix_parse(json_str(j), &cidr) == 0 && net_prefix_contains(&cidr, addr))
+            return true;
+    return false;
+}
+
+static bool find_kubelet(const struct json *node, struct net_addr *ret_addr)
+{
+    struct net_addr addr;
+    for (const struct json *j = json_first(json_path(node, "status.addresses")); j; j = j->next)
+        if (str_is(json_path_str(j, "type"), "InternalIP") &&
+            net_addr_parse(json_path_str(j, "address"), false, &addr) == 0 && addr.family == 4 &&
+            !net_addr_is_local(&addr)) {
+            addr.port =
+                (uint16_t)json_path_i64(node, "status.daemonEndpoints.kubeletEndpoint.Port", 0);
+            *ret_addr = addr;
+            return true;
+        }
+    return false;
+}
+
+static void add_peer(struct node *n, struct arena *a, const char *name, uint32_t mtu,
+                     struct path_targets *all)
+{
+    const struct json *node = read_object(a, routes_nodes(n->routes), "", name);
+    const struct json *record = health_paths_record(a, node);
+    const struct offer own = offer_read(read_object(a, n->self, "", n->o.node_name));
+    const struct offer offer = offer_read(node);
+    const int64_t peer_mtu = json_path_i64(record, "mtu", 0);
+    struct path_target t = {.kind = PATH_TO_PEER,
+                            .mtu = peer_mtu > 0 && peer_mtu < mtu ? (uint32_t)peer_mtu : mtu,
+                            .tunnel = offer_choose(&own, &offer)};
+    if (!find_kubelet(node, &t.from_host) || !str_copy(t.peer, sizeof t.peer, str_of(name)))
+        return;
+    for (uint32_t six = 0; six < 2; six++) {
+        const struct str addr = json_str(json_at(json_get(record, "addresses"), six));
+        if (net_addr_parse(addr, false, &t.to) < 0 ||
+            t.to.family != network_range(n->network)[six].addr.family || !owns(n, node, &t.to) ||
+            !str_format(t.name, sizeof t.name, "node/%s%s", name, six ? "/ipv6" : ""))
+            continue;
+        t.to.port = CHECK_SOCKET_PORT;
+        all->at[all->count++] = t;
+    }
+}
+
+static void add_peers(struct node *n, struct arena *a, uint32_t mtu, struct path_targets *all)
+{
+    const struct cache *nodes = routes_nodes(n->routes);
+    const char *name = n->o.node_name, *first = NULL;
+    for (int i = 0; i < PATH_PEERS; i++) {
+        const char *after = arena_printf(a, "%s ", name); /* below every greater name */
+        if (!after || !(name = cache_index_from(nodes, INDEX, after)))
+            name = cache_index_from(nodes, INDEX, "");
+        if (!name || cstr_eq(name, n->o.node_name) || cstr_eq(name, first))
+            return;
+        if (!first)
+            first = name;
+        add_peer(n, a, name, mtu, all);
+    }
+}
+
+void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_t mtu,
+                         struct path_targets *ret_targets)
+{
+    const struct json *disabled = json_get(n->o.settings, DISABLE_KEY);
+    struct net_addr api;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *service = read_object(&a, n->services, "default", "kubernetes");
+    ret_targets->count = 0;
+    /* Another service proxy also decides where DNS queries go. */
+    if (!disable_has(disabled, PART_SERVICE_PROXY) &&
+        net_addr_parse(json_path_str(service, "spec.clusterIP"), false, &api) == 0) {
+        if (n->o.cluster_dns.family && !disable_has(disabled, PART_DNS) && !limits.dns_replaced)
+            add_service(ret_targets, PATH_TO_DNS, n->o.cluster_dns);
+        add_service(ret_targets, PATH_TO_API, api);
+    }
+    if (!limits.behind_nat)
+        add_peers(n, &a, mtu, ret_targets);
+}

@@ -1,0 +1,38 @@
+/*
+ * Which paths a node checks: cluster DNS and the API's Service where Keelson provides them, and its
+ * successors in the ring of Ready nodes that advertise an address (health/paths.h), by name. So
+ * each node is checked by as many peers as it checks, whatever the size of the cluster.
+ */
+#ifndef NODE_NETWORK_PATH_TARGETS_H
+#define NODE_NETWORK_PATH_TARGETS_H
+
+#include "node/node.h"
+#include "node/types.h"
+
+enum { PATH_PEERS = 3, PATH_TARGETS = 2 + 2 * PATH_PEERS, PATH_NAME_BYTES = 272 };
+
+enum path_kind { PATH_TO_DNS, PATH_TO_API, PATH_TO_PEER };
+
+struct path_target {
+    enum path_kind kind;
+    char name[PATH_NAME_BYTES]; /* see health/paths.h */
+    struct net_addr to;
+    struct net_addr from_host; /* tried from the host after a failure; of a peer, its kubelet */
+    /* Of a peer */
+    char peer[PATH_NAME_BYTES];
+    uint32_t mtu; /* the smaller of the two nodes' */
+    enum tunnel_kind tunnel;
+};
+
+struct path_targets {
+    struct path_target at[PATH_TARGETS];
+    size_t count;
+};
+
+/* Indexes the Nodes. */
+int path_targets_prepare(struct node *n) MUST_CHECK;
+/* mtu: of this node's pods. */
+void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_t mtu,
+                         struct path_targets *ret_targets);
+
+#endif
