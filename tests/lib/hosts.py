@@ -92,6 +92,7 @@ class Host:
         self.paused = False
         self.listen = f"0.0.0.0:{API_PORT}"  # "": the default, which the test cannot reach from the bridge
         self.options = []  # more words for `keelson run`
+        self.wrapper = []  # a command that executes it
 
     @property
     def api(self):
@@ -248,7 +249,7 @@ class Hosts:
         if h.running:
             raise RuntimeError(f"{name} is running already")
         cgroup, blkio = self.cgroups.make(name)
-        argv = [self.binary, "run", "--data", h.data, "--config", h.config, *(["--listen", h.listen] if h.listen else []),
+        argv = [*h.wrapper, self.binary, "run", "--data", h.data, "--config", h.config, *(["--listen", h.listen] if h.listen else []),
                 *h.options]
         with open(h.log, "a") as log:
             h.process = subprocess.Popen(
