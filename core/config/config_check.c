@@ -1,6 +1,7 @@
 /* See config_check.h. */
 #include "config/config_check.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "api/admission/pod_security/configuration.h"
@@ -39,6 +40,19 @@ const char *config_choice(const char *const *choices, struct str text)
     return *choices;
 }
 
+static struct str copy_lower_case(char *to, struct str text)
+{
+    for (size_t i = 0; i < text.n; i++)
+        to[i] = (char)tolower((unsigned char)text.p[i]);
+    return str_make(to, text.n);
+}
+
+struct str config_lower_case(struct arena *a, struct str text)
+{
+    char *copy = arena_zalloc(a, text.n + 1);
+    return copy ? copy_lower_case(copy, text) : text;
+}
+
 bool config_name_ok(struct str name)
 {
     return name.n > 0 && name.n < START_NAME && !names_dns1123_label(name);
@@ -71,9 +85,10 @@ bool config_endpoint_ok(struct str s)
     if (net_addr_parse(s, true, &a) == 0)
         return a.port != 0 && memcmp(a.ip, any, a.family == 6 ? 16 : 4) != 0;
     ptrdiff_t colon = str_find_byte(s, ':');
+    char host[START_ENDPOINT];
     uint64_t port;
     return colon > 0 && s.n < START_ENDPOINT &&
-           !names_dns1123_subdomain(str_make(s.p, (size_t)colon)) &&
+           !names_dns1123_subdomain(copy_lower_case(host, str_make(s.p, (size_t)colon))) &&
            str_to_u64(str_make(s.p + colon + 1, s.n - (size_t)colon - 1), &port) == 0 && port > 0 &&
            port < 65536;
 }

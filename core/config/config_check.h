@@ -10,6 +10,9 @@ const char *config_blame(struct config_value *v, const char *path, const char *e
 /* For the check of a list: do two elements have the same `member`? The second is then blamed. */
 bool config_repeats(struct config_value *v, const char *member);
 
+/* Domain names have no case (RFC 4343). A terminated copy, or `text` itself without memory. */
+struct str config_lower_case(struct arena *a, struct str text);
+
 /* Whether a quantity ends in m, u or n, which for bytes is a mistake. */
 bool config_is_fraction(struct str quantity);
 #define CONFIG_FRACTION_EXPECTED "a unit like Mi or Gi, as in 512Mi: `m` means thousandths"

@@ -26,6 +26,7 @@
 
 #define KEEP(member) \
     .offset = offsetof(struct config, member), .size = sizeof(((struct config *)0)->member)
+#define DOMAIN_TEXT  .type = CONFIG_TEXT, .caseless = true
 #define CERTIFICATES "valid PEM certificates"
 #define PROXY_URL                               \
     .type = CONFIG_TEXT, .ok = config_proxy_ok, \
@@ -43,7 +44,7 @@ const struct config_key config_keys[] = {
      .default_text = "its stored name, else from DHCP or hardware; on a Linux host, its host name",
      .description =
          "node name: a lower-case host name, which may be fully qualified; up to 63 characters"},
-    {"endpoint", .type = CONFIG_TEXT, .restarts = RESTART(KEYS) | RESTART(CONTROL) | RESTART_FRONTS,
+    {"endpoint", DOMAIN_TEXT, .restarts = RESTART(KEYS) | RESTART(CONTROL) | RESTART_FRONTS,
      KEEP(endpoint), .ok = config_endpoint_ok, .expected = "HOST:PORT",
      .default_text = "the virtual IP, else the node's address",
      .description = "control plane endpoint (`HOST:PORT`) for external clients; used in the "
@@ -61,7 +62,7 @@ const struct config_key config_keys[] = {
     {"join", .type = CONFIG_OBJECT, .fixed = true, .check = config_take_join},
     {"join.endpoints", .type = CONFIG_LIST, .default_text = "discovered on the LAN by mDNS",
      .description = "up to 8 API servers of the cluster to join, tried in order"},
-    {"join.endpoints[]", .type = CONFIG_TEXT, .ok = config_endpoint_ok, .expected = "HOST:PORT"},
+    {"join.endpoints[]", DOMAIN_TEXT, .ok = config_endpoint_ok, .expected = "HOST:PORT"},
     {"join.token", .type = CONFIG_ANY, .all_text = true, KEEP(join_token),
      .secret = ROLE_SOCKET_TOKEN,
      .description = "bootstrap token; needed until the node has joined"},
@@ -89,7 +90,7 @@ const struct config_key config_keys[] = {
                     "cluster DNS its tenth"},
     {"cluster.service_cidr_ipv6", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`fd00:10:96::/108`"),
      .description = "IPv6 CIDR of cluster IPs with dual stack, /32 to /124"},
-    {"cluster.domain", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`cluster.local`"),
+    {"cluster.domain", DOMAIN_TEXT, CLUSTER_DEFAULT("`cluster.local`"),
      .description = "DNS domain of Services and pods"},
     {"cluster.node_port_range", .type = CONFIG_TEXT, CLUSTER_DEFAULT("`30000-32767`"),
      .expected = "FIRST-LAST, like 30000-32767",
@@ -181,7 +182,7 @@ const struct config_key config_keys[] = {
     {"registries", .type = CONFIG_LIST, .restarts = RESTART(RUNTIME), KEEP(registries),
      .secret = ROLE_SOCKET_REGISTRIES, .max = PULL_REGISTRIES},
     {"registries[]", .type = CONFIG_OBJECT},
-    {"registries[].host", .type = CONFIG_TEXT, .required = true, .ok = config_registry_ok,
+    {"registries[].host", DOMAIN_TEXT, .required = true, .ok = config_registry_ok,
      .expected = "a host as it appears in image names, like registry.example:5000 (no scheme, no "
                  "path), or \"*\"",
      .description = "registry host as it appears in image names, or `\"*\"` for all registries"},
@@ -255,9 +256,8 @@ const struct config_key config_keys[] = {
      .description = "maximum time to cache upstream responses; 0 disables the cache"},
     {"dns.forward", .type = CONFIG_LIST, .max = 64, .check = config_check_forward},
     {"dns.forward[]", .type = CONFIG_OBJECT},
-    {"dns.forward[].domain", .type = CONFIG_TEXT, .required = true,
-     .ok = config_forwarded_domain_ok,
-     .expected = "a domain in lower case, like corp.example, or \".\"",
+    {"dns.forward[].domain", DOMAIN_TEXT, .required = true, .ok = config_forwarded_domain_ok,
+     .expected = "a domain like corp.example, or \".\"",
      .description =
          "domain forwarded to its own DNS servers (up to 64 domains); `.` matches all other names"},
     {"dns.forward[].servers", .type = CONFIG_LIST, .required = true, .min = 1, .max = 4,
@@ -273,12 +273,12 @@ const struct config_key config_keys[] = {
      .description = "CA certificates to verify the servers with, instead of the public CAs"},
     {"dns.rewrites", .type = CONFIG_LIST, .max = 64},
     {"dns.rewrites[]", .type = CONFIG_OBJECT, .check = config_check_rewrite},
-    {"dns.rewrites[].from", .type = CONFIG_TEXT, .required = true, .ok = config_name_pattern_ok,
-     .expected = "a name in lower case, like db.example or \"*.example\"",
+    {"dns.rewrites[].from", DOMAIN_TEXT, .required = true, .ok = config_name_pattern_ok,
+     .expected = "a name like db.example or \"*.example\"",
      .description =
          "query name to rewrite, or `*.DOMAIN`; the first match of up to 64 rules applies"},
-    {"dns.rewrites[].to", .type = CONFIG_TEXT, .required = true, .ok = config_name_pattern_ok,
-     .expected = "a name in lower case, like db.example or \"*.example\"",
+    {"dns.rewrites[].to", DOMAIN_TEXT, .required = true, .ok = config_name_pattern_ok,
+     .expected = "a name like db.example or \"*.example\"",
      .description = "name to resolve instead; `*` is replaced by what it matched in `from`"},
 
     {"releases", .type = CONFIG_OBJECT},
@@ -469,7 +469,7 @@ const struct config_key config_keys[] = {
      .default_text = "only mDNS",
      .description = "up to 16 addresses (`HOST:2380`) at which to search for control plane nodes "
                     "that have moved. Host names are resolved again for each search"},
-    {"store.peers[]", .type = CONFIG_TEXT, .ok = config_endpoint_ok, .expected = "HOST:PORT"},
+    {"store.peers[]", DOMAIN_TEXT, .ok = config_endpoint_ok, .expected = "HOST:PORT"},
     {"store.etcd_listen", .type = CONFIG_IP_PORT, .restarts = RESTART(CONTROL), KEEP(etcd_listen),
      .ok = config_loopback_ok,
      .expected = "a loopback address with a port, like 127.0.0.1:2379 (this etcd API has neither "

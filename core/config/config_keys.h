@@ -40,6 +40,7 @@ struct config_key {
     const char *former; /* the last path component in earlier releases; still accepted */
     bool required;      /* if the enclosing object is present */
     bool all_text;      /* CONFIG_ANY: each scalar in it is text */
+    bool caseless;      /* CONFIG_TEXT: it has a domain name, and is converted to lower case */
     int64_t min, max;   /* of a number, a text's bytes, or a list's or map's size; max 0: none */
     const char *const *choices;  /* a text's enumerated values (CONFIG_CHOICES) */
     bool (*ok)(struct str text); /* validates a text, or each name of a map */

@@ -119,11 +119,11 @@
          .default_text = "from DHCP, or else `" HOST_DEFAULT_NTP_SERVER "`",                       \
          .description =                                                                            \
              "up to 4 NTP servers, by name or address. `[]` disables the default server"},         \
-        {"network.ntp[]", .type = CONFIG_TEXT, .max = NTP_SERVER_NAME - 1,                         \
-         .ok = config_ntp_server_ok, .expected = "an IP address or a lower-case host name"},       \
+        {"network.ntp[]", DOMAIN_TEXT, .max = NTP_SERVER_NAME - 1, .ok = config_ntp_server_ok,     \
+         .expected = "an IP address or a host name"},                                              \
         {"network.search", .type = CONFIG_LIST, .restarts = RESTART(LEASE),                        \
          .default_text = "from DHCP", .description = "DNS search domains"},                        \
-        {"network.search[]", .type = CONFIG_TEXT, .check = config_check_domain},                   \
+        {"network.search[]", DOMAIN_TEXT, .check = config_check_domain},                           \
         {"network.reverse_tunnel",                                                                 \
          .type = CONFIG_BOOL,                                                                      \
          .restarts = RESTART(NODE),                                                                \

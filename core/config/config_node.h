@@ -39,7 +39,7 @@ bool config_san_ok(struct str text);
      .description = "up to 32 more DNS names and IP addresses for the API's certificate; " \
                     "list the same on all control plane nodes. A worker that matches one " \
                     "gets no serving certificate"},                                        \
-        {"api.cert_sans[]", .type = CONFIG_TEXT, .ok = config_san_ok,                      \
-         .expected = "an IP address or a lower-case DNS name, without a scheme or port"}
+        {"api.cert_sans[]", DOMAIN_TEXT, .ok = config_san_ok,                              \
+         .expected = "an IP address or a DNS name, without a scheme or port"}
 
 #endif

@@ -283,6 +283,8 @@ static int read_value(struct reading *r, const struct config_key *k, struct json
         return err_set(r->expected, E_INVALID, "expected %s" CONFIG_QUOTES_HINT,
                        expectation(k, words));
     }
+    if (k->caseless && json_is(v, JSON_STRING))
+        v->string = config_lower_case(r->arena, v->string);
     if (!take(k, v, member))
         return wrong(r, v, fraction ? CONFIG_FRACTION_EXPECTED : expectation(k, words));
     if (fraction)

@@ -49,8 +49,7 @@ static const struct key {
      CLUSTER_NODE_BITS6_MIN, CLUSTER_NODE_BITS6_MAX, "a prefix length from 48 to 124"},
     {"node_port_range", PORTS, .expected = "FIRST-LAST within 1-65535, like 30000-32767"},
     {"domain", DOMAIN,
-     .expected = "a lower-case domain of at most 180 characters, without a final dot, like "
-                 "k8s.example"},
+     .expected = "a domain of at most 180 characters, without a final dot, like k8s.example"},
 };
 #define KEYS_END (keys + sizeof keys / sizeof keys[0])
 

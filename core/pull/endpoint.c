@@ -10,11 +10,16 @@ struct finding {
     char host[PULL_NAME_BYTES]; /* of the registry itself */
 };
 
+static bool same_host(const char *a, const char *b)
+{
+    return str_eq_nocase(str_of(a), str_of(b));
+}
+
 /* The entry that names this host; "*" names none. */
 static const struct pull_registry *entry_of(const struct pull_options *o, const char *name)
 {
     for (size_t i = 0; i < o->registry_count; i++)
-        if (strcmp(o->registries[i].name, name) == 0)
+        if (same_host(o->registries[i].name, name))
             return &o->registries[i];
     return NULL;
 }
@@ -24,7 +29,7 @@ static size_t room_for(const struct pull_options *o, const char *registry)
 {
     size_t count = o->login_count + 1;
     for (size_t i = 0; i < o->registry_count; i++)
-        if (cstr_eq(o->registries[i].name, registry) || cstr_eq(o->registries[i].name, "*"))
+        if (same_host(o->registries[i].name, registry) || cstr_eq(o->registries[i].name, "*"))
             count += o->registries[i].mirror_count;
     return 2 * count;
 }
@@ -53,7 +58,7 @@ static int add_mirror(struct finding *f, const char *text, const struct pull_reg
     if (!str_copy(name, sizeof name, str_make(host, strcspn(host, "/"))))
         return err_set(err, E_LIMIT, "the mirror's host name is too long: %s", text);
     const struct pull_registry *own = entry_of(f->o, name);
-    struct endpoint e = {.mirror = strcmp(name, f->host) != 0, .tls = own && own->tls ? own->tls : of->tls,
+    struct endpoint e = {.mirror = !same_host(name, f->host), .tls = own && own->tls ? own->tls : of->tls,
                          .to_http = of->plain_http || (own && own->plain_http)};
     if (own)
         e.login = (struct pull_login){.username = own->username, .password = own->password};
@@ -65,7 +70,7 @@ static int add_mirrors(struct finding *f, const char *registry, struct err *err)
     int rc = 0;
     for (size_t i = 0; i < f->o->registry_count; i++) {
         const struct pull_registry *c = &f->o->registries[i];
-        if (strcmp(c->name, registry) != 0 && strcmp(c->name, "*") != 0)
+        if (!same_host(c->name, registry) && strcmp(c->name, "*") != 0)
             continue;
         for (size_t m = 0; rc == 0 && m < c->mirror_count; m++)
             rc = add_mirror(f, c->mirrors[m], c, err);
@@ -120,5 +125,5 @@ int endpoints_find(const struct pull_options *o, const struct pull_reference *re
 
 bool endpoint_other_scheme(const struct endpoint *a, const struct endpoint *b)
 {
-    return a->url.https != b->url.https && a->url.port == b->url.port && strcmp(a->url.host, b->url.host) == 0;
+    return a->url.https != b->url.https && a->url.port == b->url.port && same_host(a->url.host, b->url.host);
 }

@@ -529,12 +529,32 @@ static void what_join_says_wrongly_is_told_with_its_place(void **state)
     }
 }
 
+static void domains_have_no_case(void **state)
+{
+    static struct config c;
+    struct err err = {0};
+    (void)state;
+    if (config_parse("", STR("endpoint: Q.test:1\njoin: {endpoints: ['Q.test:1']}\ncluster: {domain: Q.lan}\n"
+                             "network: {search: [Q.test], ntp: [Q.test]}\napi: {cert_sans: ['*.Q.test']}\n"
+                             "registries: [{host: 'Q.test:1', mirrors: [M.test]}]\nstore: {peers: ['Q.test:1']}\n"
+                             "outbound: {https_proxy: 'http://P.test:1', no_proxy: [P.test]}\n"
+                             "dns: {forward: [{domain: Q.test, servers: [192.0.2.1]}], rewrites: [{from: Q.a, to: Q.b}]}"), &c, &err) < 0)
+        fail_msg("%s", err.text);
+    assert_null(strchr(c.settings, 'Q'));
+    assert_string_equal(c.endpoint, "q.test:1");
+    assert_string_equal(c.cluster.domain, "q.lan");
+    assert_true(config_join_set(&c.join, c.join_token, CONFIG_JOIN_ENDPOINTS, STR("Q.test:1")));
+    assert_int_equal(config_parse("", STR("store: {etcd: {endpoints: ['http://Q.test:1']}}"), &c, NULL), 0);
+    assert_int_equal(config_parse("", STR("dns: {forward: [{domain: Cluster.Local, servers: [192.0.2.1]}]}"), &c, NULL), -E_INVALID);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_table_is_a_tree_and_each_leaf_is_described),
         cmocka_unit_test(roles_see_no_secret),
         cmocka_unit_test(every_key_is_read),
+        cmocka_unit_test(domains_have_no_case),
         cmocka_unit_test(text_keeps_its_spelling),
         cmocka_unit_test(mistakes_that_earlier_releases_accepted_are_only_reported),
         cmocka_unit_test(the_selected_node_ips_come_first),
