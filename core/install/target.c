@@ -12,6 +12,7 @@
 enum { MIB = 1 << 20, SECTOR_MAX = 4096 };
 enum { BIOS_CODE_BYTES = 440, BIOS_CORE_SECTOR = 64 };
 enum { BIOS_CORE_SECTOR_AT = 0x5c, BIOS_REST_SECTOR_AT = 0x1f4 };
+enum { MBR_STATUS_AT = 446, MBR_ACTIVE = 0x80 };
 enum { GUID_HALF = GPT_GUID / 2, STATE_MIN_MIB = DISK_MIN_MIB - DISK_ESP_MIB - DISK_BOOT_MIB - 2 };
 
 static const uint8_t unfinished[SECTOR_MAX] = "Keelson is being installed on this disk.\n";
@@ -147,12 +148,14 @@ static int write_bios_loader(const struct gpt_disk *disk, const struct target_la
                                 buf_len(&file) - BIOS_SECTOR_BYTES, err);
 }
 
-int target_finish(const struct gpt_disk *disk, const struct target_layout *layout, struct err *err)
+int target_finish(const struct gpt_disk *disk, const struct target_layout *layout,
+                  bool booted_by_bios, struct err *err)
 {
     uint8_t first[SECTOR_MAX] = {0};
     int rc = write_bios_loader(disk, layout, first, err);
     if (rc == 0)
         rc = gpt_write(disk, &layout->table, err);
     gpt_make_protective_mbr(disk, first);
+    first[MBR_STATUS_AT] = booted_by_bios ? MBR_ACTIVE : 0;
     return rc < 0 ? rc : volume_write_durably(disk, 0, first, disk->sector_bytes, err);
 }

@@ -49,8 +49,10 @@ int target_plan(const struct gpt_disk *disk, const struct installer_id *id, uint
 int target_begin(const struct gpt_disk *disk, const struct target_layout *layout,
                  struct err *err) MUST_CHECK;
 /* The content of all partitions must be durable. Installs the ESP's boot loader for a legacy BIOS,
- * if it has one and the disk's sectors have BIOS_SECTOR_BYTES. */
+ * if it has one and the disk's sectors have BIOS_SECTOR_BYTES.
+ * booted_by_bios marks the protective MBR's partition active. Some BIOSes skip a disk without that
+ * flag, and some UEFI firmware skips a disk with it. */
 int target_finish(const struct gpt_disk *disk, const struct target_layout *layout,
-                  struct err *err) MUST_CHECK;
+                  bool booted_by_bios, struct err *err) MUST_CHECK;
 
 #endif

@@ -37,6 +37,11 @@ def partitions(disk: Disk, sector: int) -> list[tuple[int, int, str]]:
     return [(int(a) * sector, int(b) * sector, c) for a, b, c in re.findall(r"(?m)^ *(\d+) +(\d+) (\S{36})$", text)]
 
 
+def has_active_mbr(disk: Disk) -> bool:
+    with disk.path.open("rb") as f:
+        return f.read(512)[446] == 0x80
+
+
 def check_file_systems(disk: Disk, sector: int) -> None:
     esp, state, *boot = partitions(disk, sector)
     same(len(boot), int(sector == 512))
@@ -86,6 +91,7 @@ def the_only_match_is_installed_and_boots_with_the_stick_still_first(m: Machine)
 def the_disk_is_sound_and_has_its_own_guids_and_configuration(m: Machine) -> None:
     m.power_off()
     check_file_systems(m.target, 4096)
+    assert not has_active_mbr(m.target) and not has_active_mbr(m.stick)
     assert not {p[2] for p in partitions(m.target, 4096)} & {p[2] for p in partitions(m.stick, 512)}
     stick, target = (run("mtype", "-i", f"{d.path}@@1M", "::keelson.yaml") for d in (m.stick, m.target))
     same(target, re.sub(r"(?m)^install:\n( .*\n)*", "", stick))
@@ -105,7 +111,7 @@ def the_setup_page_installs_with_curl(m: Machine) -> None:
     disk, small = empty_disk(m, "used", 1024), empty_disk(m, "small", 16)
     run("fdisk", disk.path, input="g\nw\n")
     m.start(f"-no-reboot {disk.drive('virtio-blk-pci,serial=V1')} {small.drive('virtio-blk-pci')}", memory_mib=768,
-            initramfs=installer_initramfs(m))
+            initramfs=installer_initramfs(m), append="keelson.bios=")  # as GRUB starts it
     shown = m.wait(r"setup page  https://10.0.2.15:6443\s+code +(\S+)\s+fingerprint \w{64}\s+curl pin +(\S+)\s")
     m.shell.env.update(SERVER=f"https://127.0.0.1:{m.port}", CODE=shown[1], PIN=shown[2])
     listed = json.loads(m.shell.run(SETUP_PAGE, "With curl", 0))
@@ -116,6 +122,7 @@ def the_setup_page_installs_with_curl(m: Machine) -> None:
     assert "Keelson is installed" in m.shell.run(SETUP_PAGE, "With curl", 2)
     m.shell.check_all_run("tests/boot/installer_test.py")
     assert m.process and m.process.wait(180) == 0
+    assert has_active_mbr(disk)
     config = run("mtype", "-i", f"{disk.path}@@1M", "::keelson.yaml")
     assert (m.shell.dir / "recovery-passphrase.txt").read_text().strip() in config and "install:" not in config
 

@@ -290,7 +290,7 @@ int setup_install_write(struct setup *s, struct err *err)
     if (layout.backup.first &&
         (rc = backup_partition_write(&disk.io, layout.backup.first, &in.backup, err)) < 0)
         return rc;
-    return target_finish(&disk.io, &layout, err);
+    return target_finish(&disk.io, &layout, bios_boot_is_used(), err);
 }
 
 /* A missing record is an empty one. */

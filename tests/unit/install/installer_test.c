@@ -30,7 +30,7 @@ static int install(struct memory_disk *d, const struct installer_id *id, struct 
     static const char grub[1024] = {'b', [512] = 'c'};
     if (rc == 0)
         rc = fat_put(&esp, "loader/bios/grub.img", str_make(grub, sizeof grub), 0, &err);
-    return rc < 0 ? rc : target_finish(&d->io, l, &err);
+    return rc < 0 ? rc : target_finish(&d->io, l, false, &err);
 }
 
 static bool has_protective_mbr(const struct memory_disk *d)
@@ -229,12 +229,34 @@ static void the_installed_configuration_has_no_install(void **state)
     }
 }
 
+static void only_a_bios_gets_an_active_mbr_and_a_grown_disk_keeps_it(void **state)
+{
+    const struct installer_id id = id_of("a");
+    struct target_layout layout;
+    struct memory_disk d;
+    (void)state;
+    memory_disk_init(&d, 1024, 512);
+    for (int bios = 1; bios >= 0; bios--) { /* the second installation replaces the first */
+        d.io.sectors -= 2048;
+        assert_int_equal(target_plan(&d.io, &id, DISK_ESP_MIB * MIB, 0, &layout, NULL), 0);
+        assert_int_equal(target_begin(&d.io, &layout, NULL), 0);
+        assert_int_equal(target_finish(&d.io, &layout, bios, NULL), 0);
+        d.io.sectors += 2048;
+        assert_int_equal(gpt_write(&d.io, &layout.table, NULL), 0);
+        assert_int_equal(gpt_read(&d.io, &layout.table, NULL), 0);
+        assert_false(layout.table.needs_write);
+        assert_int_equal(d.bytes[446], bios ? 0x80 : 0);
+    }
+    memory_disk_done(&d);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_power_cut_leaves_the_disk_as_it_was_unfinished_or_complete),
         cmocka_unit_test(an_installer_knows_its_own_disks_and_each_has_its_own_guids),
         cmocka_unit_test(data_at_either_end_or_between_is_foreign),
+        cmocka_unit_test(only_a_bios_gets_an_active_mbr_and_a_grown_disk_keeps_it),
         cmocka_unit_test(a_small_disk_is_refused_with_the_minimum),
         cmocka_unit_test(the_selector_must_match_one_disk_that_may_be_written),
         cmocka_unit_test(the_installed_configuration_has_no_install),
