@@ -10,25 +10,32 @@
 #include "port/file.h"
 
 #define PARSER "/sbin/apparmor_parser"
+#define ABI    "abi/3.0"
 
 enum { PARSER_TIMEOUT_S = 20 };
 
+/* No mounts, no reach into processes under other profiles, no writing to the kernel's controls. */
+#define PROFILE                                                                    \
+    "profile " APPARMOR_DEFAULT " flags=(attach_disconnected,mediate_deleted) {\n" \
+    "  file, capability, network, unix, umount,\n"                                 \
+    "  signal receive, signal peer=" APPARMOR_DEFAULT ",\n"                        \
+    "  ptrace (readby, tracedby), ptrace peer=" APPARMOR_DEFAULT ",\n"             \
+    "  deny mount,\n"                                                              \
+    "  deny /proc/{sysrq-trigger,kcore} rw,\n"                                     \
+    "  deny /proc/sys/** w,\n"                                                     \
+    "  deny /sys/{firmware,kernel/security}/** rw,\n"                              \
+    "  deny /sys/[^f]** w,\n"                                                      \
+    "}\n"
+
+/* Without an ABI, the parser uses the distribution's feature set. Debian's yields no rules for Unix
+ * sockets, which Proxmox's kernels then deny (containerd/containerd 12726). An ABI whose file is
+ * missing is an error. */
 struct str apparmor_default(void)
 {
     if (!file_exists(FILE_HERE, "/sys/kernel/security/apparmor") || !file_exists(FILE_HERE, PARSER))
         return STR("");
-    /* No mounts, no reach into processes under other profiles, no writing to the kernel's controls.
-     */
-    return STR("profile " APPARMOR_DEFAULT " flags=(attach_disconnected,mediate_deleted) {\n"
-               "  file, capability, network, umount,\n"
-               "  signal receive, signal peer=" APPARMOR_DEFAULT ",\n"
-               "  ptrace (readby, tracedby), ptrace peer=" APPARMOR_DEFAULT ",\n"
-               "  deny mount,\n"
-               "  deny /proc/{sysrq-trigger,kcore} rw,\n"
-               "  deny /proc/sys/** w,\n"
-               "  deny /sys/{firmware,kernel/security}/** rw,\n"
-               "  deny /sys/[^f]** w,\n"
-               "}\n");
+    return file_exists(FILE_HERE, "/etc/apparmor.d/" ABI) ? STR("abi <" ABI ">,\n" PROFILE)
+                                                          : STR(PROFILE);
 }
 
 /* By the lines "name (mode)". */
