@@ -50,12 +50,11 @@ int modules_load(const char *const *names, struct err *err)
     return modprobe(names, false, err);
 }
 
-/* From a file `modalias`, or from `uevent` on a bus that has no such file. "" if there is none. */
+/* From a device's `uevent`: the MMC and auxiliary buses have no file `modalias`. "": it has none.
+ */
 static const char *alias_in(struct arena *a, const char *path)
 {
     const char *text = sysfs_text(a, "", path);
-    if (!str_ends(str_of(path), STR("/uevent")))
-        return text;
     const char *field = strstr(text, "MODALIAS=");
     if (!field)
         return "";
@@ -64,7 +63,7 @@ static const char *alias_in(struct arena *a, const char *path)
     return alias ? alias : "";
 }
 
-/* Loads for the modalias files that match the patterns. Returns how many aliases were new. */
+/* Loads for the uevent files that match the patterns. Returns how many aliases were new. */
 static int load_round(struct arena *a, const char *const *patterns, struct map *tried,
                       struct buf *record, struct err *err)
 {
@@ -111,9 +110,9 @@ int modules_load_for_pci_device(const char *dir, struct err *err)
     CLEANUP_ARENA struct arena a;
     arena_init(&a, ARENA_BYTES);
     /* virtio and VMD controllers have a bus of their own. */
-    const char *patterns[] = {arena_printf(&a, "%s/modalias", dir),
-                              arena_printf(&a, "%s/virtio*/modalias", dir),
-                              arena_printf(&a, "%s/pci1*/1*/modalias", dir), NULL};
+    const char *patterns[] = {arena_printf(&a, "%s/uevent", dir),
+                              arena_printf(&a, "%s/virtio*/uevent", dir),
+                              arena_printf(&a, "%s/pci1*/1*/uevent", dir), NULL};
     if (!patterns[0] || !patterns[1] || !patterns[2])
         return err_set(err, E_NOMEM, "out of memory");
     return load_matching(&a, patterns, NULL, err);
@@ -121,9 +120,8 @@ int modules_load_for_pci_device(const char *dir, struct err *err)
 
 int modules_load_for_all_devices(struct err *err)
 {
-    static const char *const patterns[] = {
-        "/sys/bus/*/devices/*/modalias", "/sys/bus/mmc/devices/*/uevent",
-        "/sys/class/dmi/id/modalias", "/sys/devices/system/cpu/modalias", NULL};
+    static const char *const patterns[] = {"/sys/bus/*/devices/*/uevent",
+                                           "/sys/class/dmi/id/uevent", NULL};
     CLEANUP_ARENA struct arena a;
     CLEANUP_BUF struct buf record;
     size_t n;

@@ -68,6 +68,8 @@ def modules_load_on_demand_from_the_verified_image(m: Machine) -> None:
     m.inside("chroot /host /sbin/modprobe net-pf-16-proto-6")  # as the kernel does for a NETLINK_XFRM socket
     assert re.search(r"/dev/dm-\d+ /lib/modules erofs ro", m.inside("cat /proc/1/mounts"))
     m.inside("cd /host/lib; test -e modules/$(uname -r)/modules.dep && ls firmware/rtl_nic firmware/bnx2x firmware/i915")
+    m.inside("chroot /host /sbin/modprobe -an mei_me mei_gsc_proxy mei_pxp auxiliary:i915.mei-gsc auxiliary:mlx4_core.eth")
+    m.until("! sed -n s/^MODALIAS=//p /sys/bus/*/devices/*/uevent | grep -vxFf /host/run/keelson-modaliases")
     m.until("test -c /host/dev/watchdog")
 
 
