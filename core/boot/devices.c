@@ -84,7 +84,12 @@ void boot_devices_links_updated(struct boot *b, const struct boot_result *r)
         boot_request(b, STEP_KERNEL, 0);
     if (b->states[REGION_NODE] == BOOT_NODE_RESTARTING)
         boot_set_timer(b, BOOT_TIMER_RESTART, 0);
-    if (!b->config.from_nocloud)
+    if (!b->config.from_nocloud && r->problem.n)
+        boot_notify(b, BOOT_NOTICE_NOCLOUD, LOG_WARN,
+                    "the " STR_FMT " volume is ignored: only the NoCloud format is read. On "
+                    "Proxmox, set citype to nocloud before the first boot",
+                    STR_ARG(r->problem));
+    else if (!b->config.from_nocloud)
         boot_show(b, BOOT_NOTICE_NOCLOUD,
                   r->has_nocloud ? "the cidata volume is ignored: it is read only at the first "
                                    "boot of a guest without keelson.yaml, and not from USB"

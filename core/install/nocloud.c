@@ -1,12 +1,14 @@
 /* See nocloud.h. */
 #include "install/nocloud.h"
 
-#include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
 
 #include "codec/yaml/yaml.h"
-#include "config/config_keys.h"
+#include "config/config_check.h"
+#include "install/nocloud_int.h"
 
-enum { ARENA_BYTES = 32 << 20, NAMES_BYTES = 200 };
+enum { ARENA_BYTES = 32 << 20, NAMES_BYTES = 200, NOTE_BYTES = 400, LINES_MAX = 1000 };
 enum { ISO_DESCRIPTOR_AT = 32768, ISO_LABEL_AT = ISO_DESCRIPTOR_AT + 40, ISO_LABEL_BYTES = 32 };
 enum { FAT16_LABEL_AT = 43, FAT32_LABEL_AT = 71, FAT_LABEL_BYTES = 11, FAT_SIGNATURE_AT = 510 };
 
@@ -51,8 +53,19 @@ const char *nocloud_volume_type(struct str head)
 
 static void put_printable(struct buf *out, struct str text)
 {
-    for (size_t i = 0; i < text.n && i < NAMES_BYTES; i++)
+    for (size_t i = 0; i < text.n && i < NOTE_BYTES; i++)
         buf_putc(out, text.p[i] >= ' ' && text.p[i] <= '~' ? text.p[i] : '?');
+}
+
+void nocloud_note(struct buf *notes, const char *format, ...)
+{
+    char line[NOTE_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    const int n = vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    put_printable(notes, str_of(line));
+    buf_puts(notes, n < NOTE_BYTES ? "\n" : "...\n");
 }
 
 void nocloud_note_ignored(struct buf *notes, const char *where, const struct json *object)
@@ -72,45 +85,73 @@ void nocloud_note_ignored(struct buf *notes, const char *where, const struct jso
     buf_putc(notes, '\n');
 }
 
-/* An empty or missing file is an empty mapping. */
-static int parse(struct conversion *c, enum nocloud_file file, struct json **ret_root)
+static void note_duplicate(void *notes, const char *path)
 {
+    nocloud_note(notes, "network-config: ignored: all but the last %s", path);
+}
+
+/* An empty or missing file is an empty mapping. */
+static int parse(struct conversion *c, enum nocloud_file file, struct json **ret_root,
+                 struct err *err)
+{
+    const struct json_options options = {.duplicate = note_duplicate, .ctx = c->notes};
     struct json *root = NULL;
     const struct str text = c->files[file];
     int rc = 0;
-    if (text.n)
-        rc = file == NOCLOUD_USER_DATA ? config_parse_yaml(&c->arena, text, &root, NULL, c->err)
-                                       : yaml_parse(&c->arena, text, NULL, &root, NULL, c->err);
+    if (text.n && file == NOCLOUD_USER_DATA)
+        rc = config_parse_yaml(&c->arena, text, &root, NULL, err);
+    else if (text.n && file == NOCLOUD_NETWORK_CONFIG)
+        rc = yaml_parse(&c->arena, text, &options, &root, NULL, err);
+    else if (text.n)
+        rc = yaml_parse_untyped(&c->arena, text, &root, err);
     if (rc == 0 && json_absent(root) && !(root = json_new(&c->arena, JSON_OBJECT)))
-        rc = err_set(c->err, E_NOMEM, "out of memory");
+        rc = err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && !json_is(root, JSON_OBJECT))
-        rc = err_set(c->err, E_INVALID, "expected a mapping");
+        rc = err_set(err, E_INVALID, "expected a mapping");
     if (rc < 0)
-        return err_wrap(c->err, rc, "%s", nocloud_file_name(file));
+        return err_wrap(err, rc, "%s", nocloud_file_name(file));
     *ret_root = root;
     return 0;
+}
+
+/* Hypervisors paste their users' text into these files, which can make them invalid YAML. Returns
+ * the keys that begin a line, each with the last value on such a line; NULL if there are too many.
+ */
+static struct json *parse_lines(struct conversion *c, struct str text)
+{
+    struct json *root = json_new(&c->arena, JSON_OBJECT), *one;
+    unsigned count = 0;
+    for (struct str line; str_split(&text, '\n', &line);) {
+        const ptrdiff_t colon = str_find_byte(line, ':');
+        if (colon < 1 || strchr(" \t", line.p[0]))
+            continue;
+        if (++count > LINES_MAX)
+            return NULL;
+        if ((yaml_parse_untyped(&c->arena, line, &one, NULL) == 0 ||
+             yaml_parse_untyped(&c->arena, str_make(line.p, (size_t)colon + 1), &one, NULL) == 0) &&
+            json_is(one, JSON_OBJECT) && (one = json_first(one)))
+            json_set_key(&c->arena, root, one->key, json_clone(&c->arena, one));
+    }
+    return root;
 }
 
 /* Takes the member out of `from`. Its first label becomes the node's name, unless it has one. */
 static void take_name(struct conversion *c, const char *file, struct json *from, const char *key)
 {
-    char name[START_NAME];
     struct str rest = json_str(json_get(from, key)), label;
     if (json_absent(json_get(from, key)) || !str_split(&rest, '.', &label))
         return;
     json_remove(from, key);
-    bool fits = label.n < sizeof name;
-    for (size_t i = 0; fits && i < label.n; i++)
-        name[i] = (char)tolower((unsigned char)label.p[i]);
+    const struct str name = config_lower_case(&c->arena, label);
     const struct json *present = json_get(c->root, "name");
-    if (!fits || !config_name_ok(str_make(name, label.n))) {
-        buf_printf(c->notes, "%s: ignored: %s, which is not a valid node name\n", file, key);
+    if (!config_name_ok(name)) {
+        nocloud_note(c->notes, "%s: ignored: %s, which is not a valid node name", file, key);
     } else if (json_absent(present)) {
-        json_set_str(&c->arena, c->root, "name", str_make(name, label.n));
+        json_set_str(&c->arena, c->root, "name", name);
         c->verbatim = false;
-    } else if (!str_eq(json_str(present), str_make(name, label.n))) {
-        buf_printf(c->notes, "%s: ignored: %s, since the node is named %s\n", file, key,
-                   json_cstr(present));
+    } else if (!str_eq(json_str(present), name)) {
+        nocloud_note(c->notes, "%s: ignored: %s, since the node is named %s", file, key,
+                     json_cstr(present));
     }
 }
 
@@ -134,21 +175,30 @@ static bool is_other_format(struct str text)
     return false;
 }
 
+/* NULL if it may be a keelson.yaml, also an invalid one. */
+static struct json *parse_cloud_config(struct conversion *c, struct str text)
+{
+    struct json *root;
+    if (!str_starts(str_trim(text), STR("#cloud-config")))
+        return NULL;
+    if (yaml_parse_untyped(&c->arena, text, &root, NULL) < 0 &&
+        !json_get(root = parse_lines(c, text), "hostname"))
+        return NULL;
+    return json_is(root, JSON_OBJECT) && !has_own_key(root) ? root : NULL;
+}
+
 static int take_user_data(struct conversion *c)
 {
-    struct str text = c->files[NOCLOUD_USER_DATA];
-    struct json *root;
+    const struct str text = c->files[NOCLOUD_USER_DATA];
     if (is_other_format(text))
         return err_set(c->err, E_UNSUPPORTED,
                        "user-data: scripts, templates, includes, gzip and MIME are not supported: "
                        "it must be a plain keelson.yaml");
-    int rc = parse(c, NOCLOUD_USER_DATA, &root);
-    if (rc < 0)
-        return rc;
-    if (!str_starts(text, STR("#cloud-config")) || has_own_key(root)) {
-        c->root = root;
-        c->verbatim = json_count(root) > 0;
-        return c->verbatim ? config_parse("user-data", text, c->scratch, c->err) : 0;
+    struct json *root = parse_cloud_config(c, text);
+    if (!root) {
+        const int rc = parse(c, NOCLOUD_USER_DATA, &c->root, c->err);
+        c->verbatim = json_count(c->root) > 0;
+        return c->verbatim ? config_parse("user-data", text, c->scratch, c->err) : rc;
     }
     c->root = json_new(&c->arena, JSON_OBJECT);
     take_name(c, "user-data", root, "hostname");
@@ -157,59 +207,42 @@ static int take_user_data(struct conversion *c)
     return 0;
 }
 
-static int take_meta_data(struct conversion *c)
+static void take_meta_data(struct conversion *c)
 {
-    struct json *root;
-    int rc = parse(c, NOCLOUD_META_DATA, &root);
-    if (rc < 0)
-        return rc;
+    struct err why = {0};
+    struct json *root = NULL;
+    if (parse(c, NOCLOUD_META_DATA, &root, &why) < 0) {
+        nocloud_note(c->notes, "%s; it is read line by line", why.text);
+        root = parse_lines(c, c->files[NOCLOUD_META_DATA]);
+    }
     json_remove(root, "instance-id");
     take_name(c, "meta-data", root, "local-hostname");
     take_name(c, "meta-data", root, "hostname");
     nocloud_note_ignored(c->notes, "meta-data", root);
-    return 0;
-}
-
-static bool is_interface_key(struct str key)
-{
-    return config_choice(CONFIG_CHOICES("interface", "interfaces", "addresses", "gateway",
-                                        "gateway6", "mtu", "routes"),
-                         key);
-}
-
-/* What user-data sets takes precedence. */
-static void merge_network(struct conversion *c, const struct json *mapped)
-{
-    struct json *own = json_object_at(&c->arena, c->root, "network");
-    struct json *ignored = json_new(&c->arena, JSON_OBJECT);
-    bool has_interfaces = false;
-    for (const struct json *m = json_first(own); m; m = m->next)
-        has_interfaces |= is_interface_key(m->key);
-    for (const struct json *m = json_first(mapped); m; m = m->next) {
-        bool taken = json_get_str(own, m->key) || (has_interfaces && is_interface_key(m->key));
-        json_set_key(&c->arena, taken ? ignored : own, m->key, json_clone(&c->arena, m));
-        c->verbatim &= taken;
-    }
-    nocloud_note_ignored(c->notes, "network-config, where user-data has its own", ignored);
 }
 
 static int take_network_config(struct conversion *c)
 {
-    struct configuration_fault fault = {0};
-    struct json *root, *mapped = json_new(&c->arena, JSON_OBJECT);
-    int rc = parse(c, NOCLOUD_NETWORK_CONFIG, &root);
-    if (rc < 0 || !json_count(root))
-        return rc;
-    if ((rc = nocloud_network(&c->arena, root, mapped, c->notes, c->err)) < 0)
-        return err_wrap(c->err, rc, "network-config");
-    if (!json_count(mapped))
-        return 0;
-    merge_network(c, mapped);
-    struct json *copy = json_clone(&c->arena, c->root);
-    if (copy && (rc = config_read_tree(&c->arena, copy, c->scratch, &fault)) < 0)
-        return err_set(c->err, -rc, "network-config, as %s of keelson.yaml: %s", fault.field,
-                       fault.problem.text);
+    struct err why = {0};
+    struct json *root = NULL, *mapped = json_new(&c->arena, JSON_OBJECT);
+    const uint32_t own_keys = json_count(json_get(c->root, "network"));
+    int rc = parse(c, NOCLOUD_NETWORK_CONFIG, &root, &why);
+    if (rc == 0 &&
+        ((rc = nocloud_network(&c->arena, root, mapped, c->notes, &why)) < 0 ||
+         (rc = nocloud_merge(&c->arena, mapped, c->root, c->scratch, c->notes, &why)) < 0))
+        rc = err_wrap(&why, rc, "network-config");
+    if (rc < 0 && !nocloud_has_interfaces(c->root))
+        return err_set(c->err, -rc, "%s", why.text);
+    if (rc < 0)
+        nocloud_note(c->notes, "%s; the file is ignored", why.text);
+    c->verbatim &= own_keys == json_count(json_get(c->root, "network"));
     return 0;
+}
+
+/* Incus writes this where its user has set none. */
+static bool is_empty_vendor_data(struct str text)
+{
+    return !str_trim(text).n || str_is(str_trim(text), "#cloud-config\n{}");
 }
 
 static int convert(struct conversion *c, struct buf *config)
@@ -219,11 +252,14 @@ static int convert(struct conversion *c, struct buf *config)
                        "user-data and meta-data are missing. An ISO image needs Rock Ridge or "
                        "Joliet names (-R or -J)");
     int rc = take_user_data(c);
-    if (rc < 0 || (rc = take_meta_data(c)) < 0 || (rc = take_network_config(c)) < 0)
+    if (rc < 0)
+        return rc;
+    take_meta_data(c);
+    if ((rc = take_network_config(c)) < 0)
         return rc;
     if (!c->files[NOCLOUD_USER_DATA].p)
         buf_puts(c->notes, "user-data is missing\n");
-    if (str_trim(c->files[NOCLOUD_VENDOR_DATA]).n)
+    if (!is_empty_vendor_data(c->files[NOCLOUD_VENDOR_DATA]))
         buf_puts(c->notes, "vendor-data: ignored\n");
     if (c->arena.failed)
         return err_set(c->err, E_NOMEM, "out of memory");

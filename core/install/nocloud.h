@@ -19,15 +19,9 @@ const char *nocloud_file_name(enum nocloud_file file);
 const char *nocloud_volume_type(struct str head);
 
 /* Appends a valid keelson.yaml to config, and to notes a line for whatever is ignored. A file that
- * is missing has p NULL. An error begins with the file's name. */
+ * is missing has p NULL. Fails only for user-data, or if network-config does not tell how the node
+ * gets its address. An error begins with the file's name. */
 int nocloud_convert(const struct str files[NOCLOUD_FILE__COUNT], struct buf *config,
                     struct buf *notes, struct err *err) MUST_CHECK;
-
-/* For nocloud.c: network-config of version 1 or 2 as the value of `network`, which is not
- * validated. Takes the tree apart. */
-int nocloud_network(struct arena *a, struct json *root, struct json *network, struct buf *notes,
-                    struct err *err) MUST_CHECK;
-/* Adds a note that names the object's members, if it has any. */
-void nocloud_note_ignored(struct buf *notes, const char *where, const struct json *object);
 
 #endif

@@ -1,12 +1,10 @@
 /*
- * cloud-init's network configuration, versions 1 and 2, as keys of keelson.yaml. See nocloud.h.
+ * cloud-init's network configuration, versions 1 and 2, as keys of keelson.yaml. See nocloud_int.h.
  * Members are taken out of the tree as they are mapped, so what remains is what is ignored.
  */
-#include <stdio.h>
-
+#include "config/config_check.h"
 #include "config/host_network.h"
-#include "install/nocloud.h"
-#include "link/start_msg.h"
+#include "install/nocloud_int.h"
 
 enum { ENTRIES_MAX = 256 }; /* of any list or mapping */
 
@@ -25,18 +23,62 @@ static struct json *take(struct mapping *m, struct json *object, const char *key
     return json_absent(value) ? NULL : json_clone(m->a, value);
 }
 
-static void move(struct mapping *m, struct json *from, const char *from_key, struct json *to,
-                 const char *to_key)
+/* A value of another type stays, and is thus reported. */
+static struct json *take_as(struct mapping *m, struct json *object, const char *key,
+                            enum json_type type)
 {
-    struct json *value = take(m, from, from_key);
+    const struct json *value = json_get(object, key);
+    return json_absent(value) || json_is(value, type) ? take(m, object, key) : NULL;
+}
+
+/* The first element of a list, or a single value. */
+static struct json *take_each(struct mapping *m, struct json *object, const char *key)
+{
+    struct json *value = take(m, object, key);
+    return json_is(value, JSON_ARRAY) ? json_first(value) : value;
+}
+
+/* Templates often quote numbers. */
+static struct json *take_number(struct mapping *m, struct json *object, const char *key)
+{
+    int64_t number;
+    if (str_to_i64(json_str(json_get(object, key)), &number) == 0)
+        json_set_i64(m->a, object, key, number);
+    return take_as(m, object, key, JSON_INT);
+}
+
+static bool take_flag(struct mapping *m, struct json *object, const char *key)
+{
+    if (config_choice(CONFIG_CHOICES("true", "yes", "on"), json_str(json_get(object, key))))
+        json_set_bool(m->a, object, key, true);
+    return json_bool(take_as(m, object, key, JSON_BOOL), false);
+}
+
+static struct json *take_mac(struct mapping *m, struct json *object, const char *key)
+{
+    struct host_link link;
+    const bool valid = host_link_parse(json_str(json_get(object, key)), &link) && link.by_mac;
+    return valid ? take(m, object, key) : NULL;
+}
+
+static void put(struct mapping *m, struct json *object, const char *key, struct json *value)
+{
     if (value)
-        json_set(m->a, to, to_key, value);
+        json_set(m->a, object, key, value);
+}
+
+static void append(struct mapping *m, struct json *object, const char *key, struct json *value)
+{
+    json_append(m->a, json_array_at(m->a, object, key), value);
 }
 
 static void note_rest(struct mapping *m, const char *name, const struct json *object)
 {
     const char *where = arena_printf(m->a, "network-config%s%s", name[0] ? ": " : "", name);
-    nocloud_note_ignored(m->notes, where ? where : "", object);
+    if (where && !json_absent(object) && !json_is(object, JSON_OBJECT))
+        nocloud_note(m->notes, "%s: ignored: a value that is not a mapping", where);
+    else if (where)
+        nocloud_note_ignored(m->notes, where, object);
 }
 
 static void note_value(struct mapping *m, const char *name, struct str value)
@@ -46,32 +88,36 @@ static void note_value(struct mapping *m, const char *name, struct str value)
     note_rest(m, name, object);
 }
 
-/* values: one, or a list. */
-static void add_unique(struct mapping *m, const char *key, const struct json *values, uint32_t max)
+/* Proxmox passes on a list that was typed with commas or semicolons as one value. */
+static void add_words(struct mapping *m, const char *key, const struct json *value)
 {
-    bool many = json_is(values, JSON_ARRAY);
-    for (const struct json *v = many ? json_first(values) : values; v; v = many ? v->next : NULL) {
-        struct json *list = json_array_at(m->a, m->network, key);
-        const struct json *known = json_first(list);
-        while (known && !json_equal(known, v))
-            known = known->next;
-        if (!known && json_count(list) == max)
-            note_value(m, "too many name servers or domains", json_str(v));
-        else if (!known)
-            json_append(m->a, list, json_clone(m->a, v));
+    static const char separators[] = " \t\n,;";
+    const char *at = json_cstr(value);
+    if (!at[strspn(at, separators)])
+        append(m, m->network, key, json_clone(m->a, value));
+    while (*(at += strspn(at, separators))) {
+        const size_t n = strcspn(at, separators);
+        const struct str word = str_make(at, n - (n > 1 && at[n - 1] == '.'));
+        append(m, m->network, key, json_new_str(m->a, config_lower_case(m->a, word)));
+        at += n;
     }
 }
 
 static void take_dns(struct mapping *m, struct json *from, const char *servers, const char *search)
 {
-    add_unique(m, "dns", take(m, from, servers), MACHINE_MAX_RESOLVERS);
-    add_unique(m, "search", take(m, from, search), ENTRIES_MAX);
+    for (const struct json *v = take_each(m, from, servers); v; v = v->next)
+        add_words(m, "dns", v);
+    for (const struct json *v = take_each(m, from, search); v; v = v->next)
+        add_words(m, "search", v);
 }
 
 static void set_gateway(struct mapping *m, struct json *entry, struct json *via)
 {
     const char *key = str_find_byte(json_str(via), ':') >= 0 ? "gateway6" : "gateway";
-    if (via && json_get(entry, key) && !json_equal(json_get(entry, key), via))
+    struct net_addr addr;
+    if (via && net_addr_parse(json_str(via), false, &addr) < 0)
+        note_value(m, "a gateway that is not an IP address", json_str(via));
+    else if (via && json_get(entry, key) && !json_equal(json_get(entry, key), via))
         note_value(m, "a second default gateway", json_str(via));
     else if (via)
         json_set(m->a, entry, key, via);
@@ -88,18 +134,17 @@ static void add_route(struct mapping *m, struct json *entry, struct json *to, st
         set_gateway(m, entry, via);
         return;
     }
-    struct json *route =
-        json_append(m->a, json_array_at(m->a, entry, "routes"), json_new(m->a, JSON_OBJECT));
-    if (to)
-        json_set(m->a, route, "to", to);
-    if (via)
-        json_set(m->a, route, "via", via);
-    if (metric)
-        json_set(m->a, route, "metric", metric);
+    struct json *route = json_new(m->a, JSON_OBJECT);
+    put(m, route, "to", to);
+    put(m, route, "via", via);
+    put(m, route, "metric", metric);
+    append(m, entry, "routes", route);
 }
 
 static struct json *add_entry(struct mapping *m, struct str name, struct json *selector)
 {
+    if (json_get_str(m->entries, name))
+        note_value(m, "an earlier interface of the same name", name);
     struct json *entry = json_set_key(m->a, m->entries, name, json_new(m->a, JSON_OBJECT));
     json_set(m->a, entry, "interface", selector ? selector : json_new_str(m->a, name));
     return entry;
@@ -109,13 +154,18 @@ static struct json *add_entry(struct mapping *m, struct str name, struct json *s
 static void take_bond(struct mapping *m, struct json *entry, struct json *members,
                       struct json *parameters, const char *const keys[4])
 {
-    static const char *const own[] = {"mode", "xmit_hash_policy", "lacp_rate", "miimon"};
+    static const char *const modes[] = {HOST_BOND_MODES};
     struct json *bond = json_object_at(m->a, entry, "bond");
-    if (members)
-        json_set(m->a, bond, "interfaces", members);
-    json_set_cstr(m->a, bond, "mode", "balance-rr"); /* the kernel's default, and cloud-init's */
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-        move(m, parameters, keys[i], bond, own[i]);
+    struct json *number = take_number(m, parameters, keys[0]);
+    const uint64_t mode =
+        (uint64_t)json_i64(number, 0); /* the kernel's default, and cloud-init's */
+    put(m, bond, "interfaces", members ? members : json_new(m->a, JSON_ARRAY));
+    put(m, bond, "mode",
+        mode < sizeof modes / sizeof modes[0] ? json_new_cstr(m->a, modes[mode]) : number);
+    put(m, bond, "mode", take(m, parameters, keys[0]));
+    put(m, bond, "xmit_hash_policy", take(m, parameters, keys[1]));
+    put(m, bond, "lacp_rate", take(m, parameters, keys[2]));
+    put(m, bond, "miimon", take_number(m, parameters, keys[3]));
     note_rest(m, json_path_cstr(entry, "interface"), parameters);
 }
 
@@ -146,16 +196,15 @@ static void map_subnet(struct mapping *m, const char *name, struct json *subnet,
         json_set_bool(m->a, entry, "dhcp", true);
     } else if (str_is(type, "static") || str_is(type, "static6")) {
         struct json *address = take_cidr(m, subnet, "address");
-        json_append(m->a, json_array_at(m->a, entry, "addresses"),
-                    address ? address : json_new_cstr(m->a, ""));
+        append(m, entry, "addresses", address ? address : json_new_cstr(m->a, ""));
     } else if (!str_is(type, "manual")) {
         note_value(m, name, type);
     }
     set_gateway(m, entry, take(m, subnet, "gateway"));
     take_dns(m, subnet, "dns_nameservers", "dns_search");
-    for (struct json *r = json_first(take(m, subnet, "routes")); r; r = r->next) {
+    for (struct json *r = take_each(m, subnet, "routes"); r; r = r->next) {
         struct json *to = take_cidr(m, r, json_get(r, "network") ? "network" : "destination");
-        add_route(m, entry, to, take(m, r, "gateway"), take(m, r, "metric"));
+        add_route(m, entry, to, take(m, r, "gateway"), take_number(m, r, "metric"));
         note_rest(m, name, r);
     }
     note_rest(m, name, subnet);
@@ -177,15 +226,16 @@ static void map_version_1_item(struct mapping *m, struct json *item)
         note_value(m, name, type);
         return;
     }
-    struct json *entry = add_entry(m, str_of(name), physical ? take(m, item, "mac_address") : NULL);
-    move(m, item, "mtu", entry, "mtu");
+    struct json *entry =
+        add_entry(m, str_of(name), physical ? take_mac(m, item, "mac_address") : NULL);
+    put(m, entry, "mtu", take_number(m, item, "mtu"));
     if (str_is(type, "bond"))
         take_bond(m, entry, take(m, item, "bond_interfaces"), take(m, item, "params"), bond_keys);
     if (str_is(type, "vlan")) {
-        move(m, item, "vlan_id", json_object_at(m->a, entry, "vlan"), "id");
-        move(m, item, "vlan_link", json_get(entry, "vlan"), "link");
+        put(m, json_object_at(m->a, entry, "vlan"), "id", take_number(m, item, "vlan_id"));
+        put(m, json_get(entry, "vlan"), "link", take(m, item, "vlan_link"));
     }
-    for (struct json *subnet = json_first(take(m, item, "subnets")); subnet; subnet = subnet->next)
+    for (struct json *subnet = take_each(m, item, "subnets"); subnet; subnet = subnet->next)
         map_subnet(m, name, subnet, entry);
     note_rest(m, name, item);
 }
@@ -193,19 +243,25 @@ static void map_version_1_item(struct mapping *m, struct json *item)
 static struct json *map_version_2_device(struct mapping *m, struct json *device)
 {
     const char *name = device->key.p ? device->key.p : "";
-    struct json *match = take(m, device, "match"), *dns = take(m, device, "nameservers");
-    struct json *mac = take(m, match, "macaddress"), *pattern = take(m, match, "name");
+    struct json *match = take_as(m, device, "match", JSON_OBJECT);
+    struct json *dns = take_as(m, device, "nameservers", JSON_OBJECT);
+    struct json *mac = take_mac(m, match, "macaddress"), *pattern = take(m, match, "name");
     struct json *entry = add_entry(m, str_of(name), mac ? mac : pattern);
-    if (json_bool(take(m, device, "dhcp4"), false))
+    if (take_flag(m, device, "dhcp4"))
         json_set_bool(m->a, entry, "dhcp", true);
-    if (!json_bool(json_get(device, "dhcp6"), false))
+    if (!json_bool(json_get(device, "dhcp6"), true))
         json_remove(device, "dhcp6");
-    move(m, device, "addresses", entry, "addresses");
-    move(m, device, "mtu", entry, "mtu");
+    for (struct json *e = take_each(m, device, "addresses"); e; e = e->next) {
+        const struct json *options = json_is(e, JSON_OBJECT) ? json_first(e) : NULL;
+        append(m, entry, "addresses",
+               options ? json_new_str(m->a, options->key) : json_clone(m->a, e));
+        note_rest(m, name, options);
+    }
+    put(m, entry, "mtu", take_number(m, device, "mtu"));
     set_gateway(m, entry, take(m, device, "gateway4"));
     set_gateway(m, entry, take(m, device, "gateway6"));
-    for (struct json *r = json_first(take(m, device, "routes")); r; r = r->next) {
-        add_route(m, entry, take(m, r, "to"), take(m, r, "via"), take(m, r, "metric"));
+    for (struct json *r = take_each(m, device, "routes"); r; r = r->next) {
+        add_route(m, entry, take(m, r, "to"), take(m, r, "via"), take_number(m, r, "metric"));
         note_rest(m, name, r);
     }
     take_dns(m, dns, "addresses", "search");
@@ -226,94 +282,45 @@ static void map_version_2(struct mapping *m, struct json *root, const char *sect
             take_bond(m, entry, take(m, device, "interfaces"), take(m, device, "parameters"),
                       bond_keys);
         if (cstr_eq(section, "vlans")) {
-            move(m, device, "id", json_object_at(m->a, entry, "vlan"), "id");
-            move(m, device, "link", json_get(entry, "vlan"), "link");
+            put(m, json_object_at(m->a, entry, "vlan"), "id", take_number(m, device, "id"));
+            put(m, json_get(entry, "vlan"), "link", take(m, device, "link"));
         }
         note_rest(m, device->key.p ? device->key.p : "", device);
     }
 }
 
-/* Replaces a name of network-config with what selects that link here. */
-static void resolve(struct mapping *m, struct json *reference)
+/* Bounds the work that follows. */
+static void shorten(struct mapping *m, struct json *j)
 {
-    struct str selector = json_path_str(json_get_str(m->entries, json_str(reference)), "interface");
-    if (json_is(reference, JSON_STRING) && selector.n)
-        reference->string = selector;
-}
-
-/* Linux names the NICs, and nothing renames them. */
-static bool can_be_found(const struct json *entry)
-{
-    struct host_link link;
-    struct str text = json_path_str(entry, "interface");
-    return json_get(entry, "bond") || json_get(entry, "vlan") ||
-           (host_link_parse(text, &link) && (link.by_mac || str_starts(text, STR("eth"))) &&
-            !strpbrk(link.text, "*?["));
-}
-
-/* The only NIC needs no name. */
-static void put_single(struct mapping *m, struct json *entry)
-{
-    json_remove(entry, "interface");
-    if (take(m, entry, "dhcp") && json_get(entry, "addresses"))
-        note_value(m, "a NIC with static addresses and no MAC address", STR("dhcp4"));
-    for (const struct json *k = json_first(entry); k; k = k->next)
-        json_set_key(m->a, m->network, k->key, json_clone(m->a, k));
-}
-
-static int put_interfaces(struct mapping *m, struct err *err)
-{
-    struct json *members = json_new(m->a, JSON_OBJECT), *list = json_new(m->a, JSON_ARRAY);
-    bool addressed = false;
-    for (struct json *e = json_first(m->entries); e; e = e->next) {
-        addressed |= json_get(e, "dhcp") || json_get(e, "addresses");
-        resolve(m, json_path(e, "vlan.link"));
-        for (struct json *nic = json_first(json_path(e, "bond.interfaces")); nic; nic = nic->next) {
-            json_set_key(m->a, members, json_str(nic), json_new_bool(m->a, true));
-            resolve(m, nic);
-        }
+    if (json_count(j) > ENTRIES_MAX) {
+        struct json *last = json_first(j);
+        for (int i = 1; i < ENTRIES_MAX; i++)
+            last = last->next;
+        last->next = NULL;
+        j->list.last = last;
+        j->list.count = ENTRIES_MAX;
+        nocloud_note(m->notes, "network-config: %.40s: ignored: all but %d entries",
+                     j->key.p ? j->key.p : "a list", ENTRIES_MAX);
     }
-    if (!addressed) {
-        buf_puts(m->notes, "network-config: no interface has DHCPv4 or a static address\n");
-        return 0;
-    }
-    for (struct json *e = json_first(m->entries); e; e = e->next) {
-        if (!can_be_found(e) && json_count(m->entries) == 1) {
-            put_single(m, e);
-            return 0;
-        }
-        if (!can_be_found(e))
-            return err_set(err, E_INVALID,
-                           "%.40s: NICs are named eth0, eth1 and so on here: give its MAC address",
-                           e->key.p);
-        if (!json_get_str(members, e->key))
-            json_append(m->a, list, json_clone(m->a, e));
-    }
-    json_set(m->a, m->network, "interfaces", list);
-    return 0;
+    for (struct json *part = json_first(j); part; part = part->next)
+        shorten(m, part);
 }
 
-static bool is_bounded(const struct json *j)
-{
-    const struct json *part = json_count(j) > ENTRIES_MAX ? NULL : json_first(j);
-    while (part && is_bounded(part))
-        part = part->next;
-    return !part && json_count(j) <= ENTRIES_MAX;
-}
-
-int nocloud_network(struct arena *a, struct json *root, struct json *network, struct buf *notes,
+int nocloud_network(struct arena *a, struct json *root, struct json *mapped, struct buf *notes,
                     struct err *err)
 {
-    struct mapping m = {a, network, json_new(a, JSON_OBJECT), notes};
-    if (!is_bounded(root))
-        return err_set(err, E_LIMIT, "a list or mapping has more than %d entries", ENTRIES_MAX);
+    struct mapping m = {a, mapped, json_new(a, JSON_OBJECT), notes};
+    shorten(&m, root);
     if (json_is(json_get(root, "network"), JSON_OBJECT))
         root = json_get(root, "network");
-    int64_t version = json_i64(take(&m, root, "version"), 0);
+    if (!json_count(root))
+        return 0;
+    int64_t version = json_i64(take_number(&m, root, "version"), 0);
     if (str_is(json_path_str(root, "config"), "disabled"))
         return 0;
     if (version != 1 && version != 2)
         return err_set(err, E_INVALID, "expected version: 1 or version: 2");
+    put(&m, mapped, "interfaces", m.entries);
     if (version == 1 && json_is(json_get(root, "config"), JSON_ARRAY))
         for (struct json *item = json_first(take(&m, root, "config")); item; item = item->next)
             map_version_1_item(&m, item);
@@ -323,5 +330,6 @@ int nocloud_network(struct arena *a, struct json *root, struct json *network, st
         map_version_2(&m, root, "vlans");
     }
     note_rest(&m, "", root);
-    return put_interfaces(&m, err);
+    shorten(&m, mapped);
+    return 0;
 }

@@ -53,7 +53,7 @@ enum boot_step {
     STEP_BOOT_PARTITION, /* creates that of slot b */
     STEP_KERNEL,         /* settings, which the executor adds. Applies their `kernel:` */
     STEP_MODULES,        /* -> problem: the devices that have no driver */
-    STEP_LINKS,          /* -> has_nocloud. Updates /dev/disk and /dev/serial */
+    STEP_LINKS,          /* -> has_nocloud, problem: another format's label. Updates /dev's links */
 
     STEP_SEED,             /* directory -> seconds: the time when the random seed was last saved */
     STEP_PANIC_LOG,        /* directory. Moves a kernel panic from pstore to the log */

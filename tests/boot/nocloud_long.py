@@ -49,6 +49,14 @@ def a_fat_disk_which_the_next_boot_ignores(g: Guest) -> None:
         assert g.config() == "name: first\n"
 
 
+def the_other_formats_of_proxmox_get_a_warning(g: Guest) -> None:
+    for label in "config-2", "CONTEXT":
+        g.new_disk()
+        run("genisoimage", "-quiet", "-R", "-V", label, "-o", g.dir / "cd.iso", g.seed({}))
+        g.start(f"{g.disk.drive('virtio-blk-pci')} -drive id=cd,file=cd.iso,if=none,media=cdrom -device ide-cd,drive=cd")
+        g.wait(f"NOTE +the {label} volume is ignored")
+
+
 def without_a_volume_no_driver_is_loaded_before_the_node_is_configured(g: Guest) -> None:
     g.new_disk()
     emulation.use_defaults_of_users()
@@ -61,6 +69,7 @@ if __name__ == "__main__":
     guest = Guest(Path(cluster.BUILD, "test-nocloud-long"))
     try:
         sys.exit(steps.run([a_cd_as_proxmox_writes_it_on_scsi, a_fat_disk_which_the_next_boot_ignores,
+                            the_other_formats_of_proxmox_get_a_warning,
                             without_a_volume_no_driver_is_loaded_before_the_node_is_configured], guest))
     finally:
         guest.close()

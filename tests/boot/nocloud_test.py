@@ -48,7 +48,7 @@ def the_volume_of_the_guide_gives_name_address_and_ca(g: Guest) -> None:
     shell = pages.Shell(str(g.dir))
     [block] = pages.commands(PAGE)
     shell.script(block.text.replace("192.0.2.10:6443", f"127.0.0.1:{g.port}").replace("192.0.2.10/", "10.0.2.15/")
-                 .replace("192.0.2.1}]", "10.0.2.2}]\n    wakeonlan: true"))
+                 .replace("192.0.2.1}]", "10.0.2.2}]\n    wakeonlan: true\n    nameservers: {search: [Home.Test, a_b]}"))
     shell.done.add(block)
     shell.check_all_run("tests/boot/nocloud_test.py")
     g.kubeconfig = shell.dir / "node1/admin.kubeconfig"
@@ -56,7 +56,8 @@ def the_volume_of_the_guide_gives_name_address_and_ca(g: Guest) -> None:
     g.wait_ready()
     g.wait(r"keelson.yaml was created from the cidata volume[^$]*network-config: eth0: ignored: wakeonlan")
     assert g.kubectl("get", "nodes", "-o", "name") == "node/node1\n"
-    assert "10.0.2.15/24" in g.config()
+    g.wait(r'\n +network-config: DNS: ignored: search "a_b": expected a domain name')
+    assert "10.0.2.15/24" in g.config() and "home.test" in g.config()
 
 
 if __name__ == "__main__":

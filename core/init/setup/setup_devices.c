@@ -1,5 +1,6 @@
 /* The setup steps that configure the kernel, load its modules and name devices. See setup.h. */
 #include "base/log.h"
+#include "base/str_buffer.h"
 #include "drivers/boot/device_access.h"
 #include "drivers/boot/device_links.h"
 #include "drivers/boot/efi_boot.h"
@@ -100,12 +101,22 @@ int setup_modules(struct setup *s, struct err *err)
     return rc;
 }
 
+static bool has_volume(const char *label)
+{
+    char path[64];
+    STR_MUST_FORMAT(path, sizeof path, "/dev/disk/by-label/%s", label);
+    return file_exists(FILE_HERE, path);
+}
+
 int setup_links(struct setup *s, struct err *err)
 {
     device_access_update();
     int rc = device_links_update(err);
-    if (file_exists(FILE_HERE, "/dev/disk/by-label/cidata") ||
-        file_exists(FILE_HERE, "/dev/disk/by-label/CIDATA"))
-        step_result_put(s->result, &(struct boot_result){.has_nocloud = true});
+    struct boot_result result = {.has_nocloud = has_volume("cidata") || has_volume("CIDATA")};
+    if (has_volume("config-2") || has_volume("CONFIG-2"))
+        result.problem = STR("config-2");
+    else if (has_volume("CONTEXT"))
+        result.problem = STR("CONTEXT");
+    step_result_put(s->result, &result);
     return rc;
 }

@@ -16,7 +16,7 @@
 
 #define MOUNT_DIR "/run/keelson-nocloud/volume"
 
-enum { ARENA_BYTES = 8 << 20 };
+enum { ARENA_BYTES = 8 << 20, NOTES_BYTES = 64 << 10 };
 
 static const char *type_of(const char *device)
 {
@@ -58,7 +58,7 @@ int setup_nocloud_find(struct err *err)
     return found ? block_device_link(DEVICE_NOCLOUD, found, err) : 0;
 }
 
-static int read_files(struct arena *a, struct str *files, struct err *err)
+static int read_files(struct arena *a, struct str *files, struct buf *notes, struct err *err)
 {
     for (int file = 0; file < NOCLOUD_FILE__COUNT; file++) {
         const char *name = nocloud_file_name((enum nocloud_file)file);
@@ -68,6 +68,8 @@ static int read_files(struct arena *a, struct str *files, struct err *err)
         int rc = text ? file_read(FILE_HERE, path, text, CONFIG_TEXT_MOST, &n, NULL) : -E_NOMEM;
         if (rc == 0)
             files[file] = str_make(text, n);
+        else if (rc == -E_TOO_LARGE && (file == NOCLOUD_META_DATA || file == NOCLOUD_VENDOR_DATA))
+            buf_printf(notes, "%s: ignored: the limit is %d KiB\n", name, CONFIG_TEXT_MOST / 1024);
         else if (rc == -E_TOO_LARGE)
             return err_set(err, E_TOO_LARGE, "%s: the limit is %d KiB", name,
                            CONFIG_TEXT_MOST / 1024);
@@ -84,19 +86,21 @@ int setup_nocloud_read(struct setup *s, struct err *err)
     struct str files[NOCLOUD_FILE__COUNT] = {0};
     arena_init(&a, ARENA_BYTES);
     buf_init(&config, CONFIG_TEXT_MOST - 1);
-    buf_init(&notes, CONSOLE_DETAILS_BYTES);
+    buf_init(&notes, NOTES_BYTES);
     const char *type = type_of(DEVICE_NOCLOUD);
     if (!type)
         return err_set(err, E_IO, "it is gone: attach it, or restart the machine to do without");
     int fd, rc = tree_mount(DEVICE_NOCLOUD, type, MOUNT_DIR, true, err);
-    if (rc < 0 || (rc = tree_unmount(MOUNT_DIR, read_files(&a, files, err), err)) < 0 ||
+    if (rc < 0 || (rc = tree_unmount(MOUNT_DIR, read_files(&a, files, &notes, err), err)) < 0 ||
         (rc = setup_confine_parser(err)) < 0 ||
         (rc = nocloud_convert(files, &config, &notes, err)) < 0 ||
         (rc = file_memory("keelson.yaml", buf_str(&config), &fd, err)) < 0)
         return rc;
     for (struct str rest = buf_str(&notes), line; rest.n && str_split(&rest, '\n', &line);)
         log_warn("the cidata volume: " STR_FMT, STR_ARG(line));
-    step_result_put(s->result, &(struct boot_result){.details = buf_str(&notes)});
+    char details[CONSOLE_DETAILS_BYTES];
+    str_shorten(details, sizeof details, buf_str(&notes));
+    step_result_put(s->result, &(struct boot_result){.details = str_of(details)});
     imsg_put_fd(s->result, fd);
     return 0;
 }
