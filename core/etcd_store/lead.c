@@ -151,6 +151,12 @@ static void on_revoked(void *ctx, enum grpc_status status, const char *message, 
     loop_timer_set(m->o.loop, &m->resigned, 0);
 }
 
+void mirror_step_down(void *order_self)
+{
+    struct mirror *m = order_self;
+    m->lead_again_ms = loop_now_ms(m->o.loop) + MIRROR_LEASE_S * 1000 + RENEW_MS;
+}
+
 void mirror_resign(void *order_self)
 {
     static const struct grpc_client_handlers handlers = {on_nothing, on_revoked};

@@ -59,5 +59,7 @@ void mirror_start(const struct store_order *order, struct store *store);
 /* Before the end: gives the lease back, so that another control plane leads at once. order_self: the order's.
  * `resigned` is called from the loop, within half a second. */
 void mirror_resign(void *order_self);
+/* Lets the lease expire, and gives the other control planes a few seconds to take the lead. */
+void mirror_step_down(void *order_self);
 
 #endif

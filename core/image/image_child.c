@@ -22,7 +22,7 @@ static void free_when_over(struct image_child *c)
 {
     if (!c->in_message && c->sock.fd < 0 && c->exit.fd < 0) {
         if (c->lost || exit_signal_is_crash(c->signal))
-            exit_log(c->role, c->status, c->signal, "");
+            exit_log(c->role, c->status, c->signal, c->liveness.verdict == LIVENESS_STUCK ? liveness_cause(&c->liveness) : "");
         list_remove(&c->link);
         mem_free(c);
     }
@@ -58,9 +58,21 @@ static void on_exit_ready(void *ctx, unsigned events)
     if (!image_role_reap(fd, &c->status, &c->signal))
         return;
     loop_fd_remove(c->images->o.loop, &c->exit);
+    loop_timer_cancel(c->images->o.loop, &c->timer);
     c->exit.fd = -1;
     close(fd);
     free_when_over(c);
+}
+
+/* It may sleep for any time: it waits for its next job, or for a registry, with its own time limits. */
+static void check_liveness(void *ctx)
+{
+    struct image_child *c = ctx;
+    const struct process_state state = process_state_read(c->pid);
+    if (state.activity == PROCESS_SLEEPING)
+        c->liveness = (struct liveness){0};
+    if (liveness_tick(&c->liveness, state, true) != LIVENESS_STUCK || image_role_kill(c->exit.fd) < 0)
+        loop_timer_set(c->images->o.loop, &c->timer, LIVENESS_TICK_MS);
 }
 
 int image_child_start(struct images *im, const char *role, void (*message)(void *ctx, struct imsg_in *m),
@@ -76,7 +88,9 @@ int image_child_start(struct images *im, const char *role, void (*message)(void 
         mem_free(c);
         return rc;
     }
-    *c = (struct image_child){.images = im, .role = role, .message = message, .gone = gone, .ctx = ctx};
+    *c = (struct image_child){.images = im, .role = role, .message = message, .gone = gone, .ctx = ctx, .pid = pid};
+    loop_timer_init(&c->timer, check_liveness, c);
+    loop_timer_set(im->o.loop, &c->timer, LIVENESS_TICK_MS);
     loop_fd_init(&c->sock, on_message, c);
     loop_fd_init(&c->exit, on_exit_ready, c);
     list_push_back(&im->children, &c->link);
@@ -119,6 +133,7 @@ void image_child_end(struct image_child *c)
 
 void image_child_free(struct image_child *c)
 {
+    loop_timer_cancel(c->images->o.loop, &c->timer);
     close_sock(c);
     if (c->exit.fd >= 0) {
         int fd = c->exit.fd;

@@ -5,6 +5,7 @@
 #include "base/limits.h"
 #include "image/images.h"
 #include "link/imsg.h"
+#include "loop/liveness.h"
 #include "port/image_store.h"
 #include "pull/reference.h"
 
@@ -24,6 +25,9 @@ struct image_child {
     bool ended, in_message;
     bool lost;          /* `gone` was called */
     int status, signal; /* once it is reaped */
+    pid_t pid;
+    struct loop_timer timer; /* until it is reaped or found stuck */
+    struct liveness liveness;
     struct list link; /* in images->children */
 };
 

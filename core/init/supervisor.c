@@ -250,6 +250,7 @@ static void hear(struct supervised *r, struct imsg_in *m)
     struct supervisor *s = r->owner;
     switch (m->type) {
     case MSG_READY: happen(r, EVENT_READY); break;
+    case MSG_PING: supervisor_liveness_response(r); break;
     case MSG_STATUS: set_status(r, m); break;
     case MSG_SHUTDOWN:
         if (r->id != ROLE_NODE || !imsg_get_u64(m, TAG_VALUE, &s->shutdown_ms) || !loop_timer_armed(&s->shutdown))
@@ -573,6 +574,9 @@ static void role_ended(struct supervised *r, int status)
         role_readable(r, POLL_IN); /* its last words */
     drop_control(r);
     r->pid = 0;
+    supervisor_liveness_reset(r);
+    if (r->stuck)
+        str_shorten(r->status, sizeof r->status, str_of(r->stuck));
     r->wait_status = status;
     r->planned = !status;
     if (loop_now_ms(r->owner->o.loop) - r->started_ms >= PLANNED_RESET_MS)
@@ -585,6 +589,7 @@ static void role_ended(struct supervised *r, int status)
         exit_log_wait_status(role_get(r->id)->name, status, r->status);
     else if (!r->owner->stopping && !undemanded(r) && !outdated && !released)
         restart_requested(r);
+    r->stuck = NULL;
     happen(r, EVENT_EXIT);
     if (outdated)
         supervisor_start(r->owner, r->owner->met);
@@ -717,6 +722,7 @@ int supervisor_init(struct supervisor *s, const struct supervisor_options *o, st
     loop_timer_init(&s->shutdown, stop_now, s);
     supervisor_configuration_init(s);
     supervisor_state_init(s);
+    supervisor_liveness_init(s);
     for (int i = 0; i < ROLE_SOCKET__COUNT; i++)
         s->sockets[i] = -1;
     for (int i = 0; i < ROLE__COUNT; i++) {
@@ -744,6 +750,7 @@ void supervisor_done(struct supervisor *s)
 {
     supervisor_configuration_done(s);
     supervisor_state_done(s);
+    loop_timer_cancel(s->o.loop, &s->liveness);
     for (int i = 0; i < ROLE__COUNT; i++) {
         drop_control(&s->roles[i]);
         loop_fd_remove(s->o.loop, &s->roles[i].activation);

@@ -19,6 +19,8 @@
  * it changes neither `restarts` nor `last_error`. After PLANNED_RESTARTS_MAX of them, each further one
  * is a failure, until a process has lived PLANNED_RESET_MS.
  *
+ * A role whose loop is stuck is killed, which is a failure (supervisor_liveness.c).
+ *
  * Allocates nothing after supervisor_init; never parses what came from a network; never blocks.
  * Everything it says to roles goes through non-blocking sockets: a role that does not read is
  * killed and started again.
@@ -34,6 +36,7 @@
 #include "link/operation.h"
 #include "link/role.h"
 #include "link/start_msg.h"
+#include "loop/liveness.h"
 #include "loop/loop.h"
 #include "port/boot.h"
 #include "port/machine_report.h"
@@ -68,6 +71,11 @@ struct supervised {
     bool status_is_own; /* its current process said that */
     char last_error[192]; /* of the last process that failed, or "" */
     int64_t last_error_s;
+    bool pinged; /* and has not responded */
+    struct liveness liveness;
+    const char *stuck;      /* why its process was killed, or NULL */
+    pid_t report_requester; /* its process, if that waits for the next report; or 0 */
+    bool report_changed;    /* since its last one */
 };
 
 /* A one-shot child of the role setup. */
@@ -117,7 +125,7 @@ struct supervisor {
     struct loop_fd signals;
     int signal_fd;
     uint64_t shutdown_ms; /* what the kubelet has asked for */
-    struct loop_timer shutdown;
+    struct loop_timer shutdown, liveness;
     unsigned met; /* enum role_need */
     struct supervisor_configuration configuration;
     struct supervisor_state state;
@@ -149,8 +157,6 @@ struct supervisor {
         uint64_t device_changes;
         bool removed;
         char network_problems[REPORT_PROBLEMS_BYTES];
-        bool changed;    /* since the last report */
-        pid_t requester; /* waits for the next one; or 0 */
         char health[320]; /* printable ASCII, from the process health_pid */
         pid_t health_pid;
     } report;
@@ -183,7 +189,7 @@ void supervisor_set_net(struct supervisor *s, const struct machine_net *net);
 /* Sends once more, e.g. a descriptor for one role. Failure: the role is killed. */
 void supervisor_send(struct supervisor *s, enum role_id id, const struct imsg_out *m);
 
-/* A member of s->report has changed: tells `node`. */
+/* A member of s->report has changed: tells `node` and `control`. */
 void supervisor_report_changed(struct supervisor *s);
 
 /* -E_BUSY when SETUP_MOST are under way. On failure done is not called; step->fd is closed. */

@@ -14,4 +14,12 @@ void supervisor_report_failure(struct supervised *r, int wait_status);
 /* MSG_OPERATION from a role. */
 void supervisor_operation_request(struct supervised *caller, struct imsg_in *m);
 
+void supervisor_liveness_init(struct supervisor *s);
+/* MSG_PING from a role. */
+void supervisor_liveness_response(struct supervised *r);
+/* Its process has exited. */
+void supervisor_liveness_reset(struct supervised *r);
+/* REPORT_DISK_WAIT, REPORT_UNRESPONSIVE or NULL. */
+const char *supervisor_liveness_state(const struct supervised *r);
+
 #endif

@@ -16,11 +16,12 @@ static enum role_state reported_state(const struct supervised *r)
     return r->state == ROLE_ABSENT ? ROLE_STOPPED : r->state;
 }
 
-static void send_if_due(struct supervisor *s)
+static void send_if_due(struct supervised *to)
 {
-    struct supervisor_report *known = &s->report;
+    struct supervisor *s = to->owner;
+    const struct supervisor_report *known = &s->report;
     struct imsg_out m;
-    if (!known->changed || !known->requester || known->requester != s->roles[ROLE_NODE].pid ||
+    if (!to->report_changed || !to->report_requester || to->report_requester != to->pid ||
         s->stopping)
         return;
     struct machine_report report = {.clock_source = str_of(known->clock_source),
@@ -30,26 +31,30 @@ static void send_if_due(struct supervisor *s)
                                     .network_problems = str_of(known->network_problems)};
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {
         const struct supervised *r = &s->roles[id];
+        const char *stall = supervisor_liveness_state(r);
         if (r->state == ROLE_ABSENT && !r->last_error[0])
             continue;
-        report.processes[report.process_count++] =
-            (struct process_report){.name = str_of(role_get(id)->name),
-                                    .state = str_of(role_state_text(reported_state(r))),
-                                    .restarts = r->restarts,
-                                    .last_error = str_of(r->last_error),
-                                    .last_error_s = (uint64_t)r->last_error_s};
+        report.processes[report.process_count++] = (struct process_report){
+            .name = str_of(role_get(id)->name),
+            .state = str_of(stall ? stall : role_state_text(reported_state(r))),
+            .late = r->liveness.ticks > 0,
+            .restarts = r->restarts,
+            .last_error = str_of(r->last_error),
+            .last_error_s = (uint64_t)r->last_error_s};
     }
-    known->changed = false;
-    known->requester = 0;
+    to->report_changed = false;
+    to->report_requester = 0;
     imsg_begin(&m, s->out, sizeof s->out, MSG_REPORT, 0);
     machine_report_put(&m, &report);
-    supervisor_send(s, ROLE_NODE, &m);
+    supervisor_send(s, to->id, &m);
 }
 
 void supervisor_report_changed(struct supervisor *s)
 {
-    s->report.changed = true;
-    send_if_due(s);
+    for (struct supervised *r = s->roles; r < s->roles + ROLE__COUNT; r++) {
+        r->report_changed = true;
+        send_if_due(r);
+    }
 }
 
 void supervisor_report_message(struct supervised *from, const struct imsg_in *m)
@@ -61,9 +66,9 @@ void supervisor_report_message(struct supervised *from, const struct imsg_in *m)
         s->report.health_pid = from->pid;
         if (s->o.changed)
             s->o.changed(s->o.ctx);
-    } else if (m->type == MSG_REPORT && from->id == ROLE_NODE) {
-        s->report.requester = from->pid;
-        send_if_due(s);
+    } else if (m->type == MSG_REPORT && (from->id == ROLE_NODE || from->id == ROLE_CONTROL)) {
+        from->report_requester = from->pid;
+        send_if_due(from);
     } else if (m->type == MSG_REMOVED && from->id == ROLE_CONTROL) {
         s->report.removed = true;
         supervisor_report_changed(s);
@@ -78,7 +83,10 @@ void supervisor_report_failure(struct supervised *r, int wait_status)
     if (wait_status)
         STR_MUST_FORMAT(how, sizeof how, "%s %d", killed ? "killed by signal" : "exit status",
                         killed ? WTERMSIG(wait_status) : WEXITSTATUS(wait_status));
-    str_shorten_format(r->last_error, sizeof r->last_error, "%s%s%s", how, detail[0] ? ": " : "",
-                       detail);
+    if (r->stuck)
+        str_shorten(r->last_error, sizeof r->last_error, str_of(r->stuck));
+    else
+        str_shorten_format(r->last_error, sizeof r->last_error, "%s%s%s", how,
+                           detail[0] ? ": " : "", detail);
     r->last_error_s = loop_realtime_ns(r->owner->o.loop) / 1000000000;
 }

@@ -3,6 +3,7 @@
 
 #include "base/str_buffer.h"
 #include "codec/little_endian.h"
+#include "loop/liveness.h"
 
 enum {
     TAG_CLOCK_SOURCE = TAG_STEP_FIRST,
@@ -15,7 +16,10 @@ enum {
     TAG_PROCESS_RESTARTS,
     TAG_PROCESS_ERROR,
     TAG_PROCESS_ERROR_S,
+    TAG_PROCESS_LATE,
 };
+
+enum { SILENCE_TICK_MS = 2 * LIVENESS_TICK_MS }; /* so that the timer never fires between pings */
 
 void machine_report_health(struct role_env *env, const char *line)
 {
@@ -36,6 +40,83 @@ void machine_report_request(struct role_env *env)
     role_env_send(env, &m);
 }
 
+void machine_report_store(struct role_env *env, enum start_msg_type type, uint64_t value)
+{
+    unsigned char buffer[64];
+    struct imsg_out m;
+    imsg_begin(&m, buffer, sizeof buffer, type, 0);
+    imsg_put_u64(&m, TAG_VALUE, value);
+    role_env_send(env, &m);
+}
+
+enum role_id machine_report_role(const struct process_report *p)
+{
+    char name[16];
+    return str_copy(name, sizeof name, p->name) ? role_find(name) : ROLE_NONE;
+}
+
+static void deliver(struct machine_report_watch *w, struct str fields)
+{
+    struct machine_report report;
+    machine_report_get(&(struct imsg_in){.fields = fields}, &report);
+    if (w->silent_ms >= LIVENESS_REPORT_MS && report.process_count < REPORT_PROCESSES_MAX)
+        report.processes[report.process_count++] = (struct process_report){
+            .name = str_of(role_get(ROLE_INIT)->name), .state = STR(REPORT_UNRESPONSIVE)};
+    w->fn(w->ctx, &report);
+}
+
+void machine_report_repeat(struct machine_report_watch *w)
+{
+    if (buf_len(&w->last))
+        deliver(w, buf_str(&w->last));
+}
+
+static void supervisor_silent(void *ctx)
+{
+    struct machine_report_watch *w = ctx;
+    w->silent_ms += SILENCE_TICK_MS;
+    if (w->silent_ms < LIVENESS_REPORT_MS)
+        loop_timer_set(w->env->loop, &w->timer, SILENCE_TICK_MS);
+    else
+        machine_report_repeat(w);
+}
+
+static void received(void *ctx, const struct imsg_in *m)
+{
+    struct machine_report_watch *w = ctx;
+    const bool was_silent = w->silent_ms >= LIVENESS_REPORT_MS;
+    w->silent_ms = 0;
+    loop_timer_set(w->env->loop, &w->timer, SILENCE_TICK_MS);
+    if (m->type == MSG_REPORT) {
+        buf_clear(&w->last);
+        buf_append_str(&w->last, m->fields);
+        deliver(w, m->fields);
+        machine_report_request(w->env);
+    } else if (was_silent) {
+        machine_report_repeat(w);
+    }
+}
+
+void machine_report_watch(struct machine_report_watch *w, struct role_env *env,
+                          machine_report_fn *fn, void *ctx)
+{
+    *w = (struct machine_report_watch){.env = env, .fn = fn, .ctx = ctx};
+    buf_init(&w->last, LIMIT_IMSG_BYTES);
+    loop_timer_init(&w->timer, supervisor_silent, w);
+    env->report_fn = received;
+    env->report_ctx = w;
+    machine_report_request(env);
+}
+
+void machine_report_unwatch(struct machine_report_watch *w)
+{
+    if (!w->env)
+        return;
+    w->env->report_fn = NULL;
+    loop_timer_cancel(w->env->loop, &w->timer);
+    buf_done(&w->last);
+}
+
 void machine_report_put(struct imsg_out *m, const struct machine_report *report)
 {
     imsg_put(m, TAG_CLOCK_SOURCE, report->clock_source);
@@ -50,6 +131,7 @@ void machine_report_put(struct imsg_out *m, const struct machine_report *report)
         imsg_put_u64(m, TAG_PROCESS_RESTARTS, p->restarts);
         imsg_put(m, TAG_PROCESS_ERROR, p->last_error);
         imsg_put_u64(m, TAG_PROCESS_ERROR_S, p->last_error_s);
+        imsg_put_u64(m, TAG_PROCESS_LATE, p->late);
     }
 }
 
@@ -68,6 +150,8 @@ static void get_process_field(struct process_report *p, uint8_t tag, struct str 
         p->last_error = bytes;
     else if (tag == TAG_PROCESS_ERROR_S)
         p->last_error_s = number_of(bytes);
+    else if (tag == TAG_PROCESS_LATE)
+        p->late = number_of(bytes);
 }
 
 void machine_report_get(const struct imsg_in *m, struct machine_report *ret_report)

@@ -74,6 +74,14 @@ static void take_format(struct role_env *env, struct imsg_in *m)
         env->format_hook.fn(env->format_hook.ctx);
 }
 
+static void send_empty(struct role_env *env, enum start_msg_type type)
+{
+    unsigned char buffer[64];
+    struct imsg_out m;
+    imsg_begin(&m, buffer, sizeof buffer, type, 0);
+    role_env_send(env, &m);
+}
+
 static void handle(struct role_env *env, struct imsg_in *m)
 {
     struct machine_net net;
@@ -89,6 +97,13 @@ static void handle(struct role_env *env, struct imsg_in *m)
         break;
     case MSG_FORMAT: take_format(env, m); break;
     case MSG_STOP: stop(env); break;
+    case MSG_PING:
+    case MSG_REPORT:
+        if (m->type == MSG_PING)
+            send_empty(env, MSG_PING);
+        if (env->report_fn)
+            env->report_fn(env->report_ctx, m);
+        break;
     default:
         if (env->message_fn)
             env->message_fn(env->message_ctx, m);
@@ -243,10 +258,7 @@ void role_env_demand(struct role_env *env, enum role_id role, bool wanted)
 
 void role_env_ready(struct role_env *env)
 {
-    unsigned char buffer[64];
-    struct imsg_out m;
-    imsg_begin(&m, buffer, sizeof buffer, MSG_READY, 0);
-    role_env_send(env, &m);
+    send_empty(env, MSG_READY);
 }
 
 void role_env_status(struct role_env *env, const char *fmt, ...)

@@ -79,6 +79,7 @@ struct node_role {
     struct operation_client operation_client;
     struct machine_operations operations;
     struct machine_agent *agent;
+    struct machine_report_watch reports;
     struct loop_timer agent_start;
     struct facts facts;
     struct offline *offline;
@@ -181,12 +182,9 @@ static void restart(void *ctx)
     role_exit_restart(((struct node_role *)ctx)->env, "the machine stays up, and takes pods again");
 }
 
-static void take_report(struct node_role *r, const struct imsg_in *m)
+static void take_report(void *agent, const struct machine_report *report)
 {
-    struct machine_report report;
-    machine_report_get(m, &report);
-    machine_agent_report(r->agent, &report);
-    machine_report_request(r->env);
+    machine_agent_report(agent, report);
 }
 
 static void connect_agent(struct node_role *r)
@@ -266,7 +264,7 @@ static void start_agent(void *ctx)
     if (rc < 0)
         give_up(r, "machine agent", rc, NULL);
     else
-        machine_report_request(r->env);
+        machine_report_watch(&r->reports, r->env, take_report, r->agent);
     connect_agent(r);
 }
 
@@ -305,8 +303,6 @@ static void told(void *ctx, struct imsg_in *m)
     struct node_role *r = ctx;
     if (operation_client_receive(&r->operation_client, m))
         return;
-    if (m->type == MSG_REPORT && r->agent)
-        take_report(r, m);
     if (m->type == MSG_SHUTDOWN && r->node) {
         uint64_t graceful;
         node_shut_down(r->node, imsg_get_u64(m, TAG_VALUE, &graceful) && graceful, pods_ended);
@@ -592,6 +588,7 @@ int node_role_run(struct role_env *env, struct err *err)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
     loop_timer_cancel(env->loop, &r.agent_start);
     certificate_report_done(&r.certificates);
+    machine_report_unwatch(&r.reports);
     machine_agent_free(r.agent);
     route_watch_close(&r.routes);
     ingress_feed_free(r.ingress);

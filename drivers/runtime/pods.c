@@ -154,7 +154,28 @@ static void shim_closed(void *ctx)
         sessions_of_gone(p->e, c->id);
 }
 
-static const struct shim_link_fns link_fns = {shim_event, shim_closed};
+static pid_t shim_pid(void *ctx)
+{
+    const struct sandbox *p = ctx;
+    return p->shim_pid;
+}
+
+/* The containers die with their shim, so one that is only stopped is continued. */
+static void shim_unresponsive(void *ctx, const struct liveness *l)
+{
+    const struct sandbox *p = ctx;
+    const bool stopped = l->last.activity == PROCESS_STOPPED;
+    if (l->verdict != LIVENESS_STUCK) {
+        log_warn("the shim of pod %s/%s does not respond: check %s", p->namespace, p->name,
+                 l->verdict == LIVENESS_DISK_WAIT ? "the node's disk and the pod's volumes"
+                                                  : "whether the pod is frozen or lacks CPU time");
+        return;
+    }
+    kill(p->shim_pid, stopped ? SIGCONT : SIGKILL);
+    log_err("the shim of pod %s/%s is %s: %s", p->namespace, p->name, liveness_cause(l), stopped ? "continued" : "killed");
+}
+
+static const struct shim_link_fns link_fns = {shim_event, shim_closed, shim_pid, shim_unresponsive};
 
 int pod_connect(struct sandbox *p)
 {

@@ -12,6 +12,8 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 
+enum { PING_MS = 30 * 1000 }; /* after its last message; a node may have hundreds of shims */
+
 struct pending {
     struct list link;
     uint32_t id;
@@ -29,6 +31,9 @@ struct shim_link {
     void *ctx;
     bool busy, dead; /* freed by a callback: memory goes at the end */
     char *buffer;
+    struct loop_timer timer;
+    bool pinged;
+    struct liveness liveness;
 };
 
 /* ---- the program ---- */
@@ -143,12 +148,44 @@ static void release(struct shim_link *l)
     mem_free(l);
 }
 
+/* The shims of all releases respond to SHIM_FORGET without a container, and do nothing else. If the
+ * socket is full, the shim has other requests to respond to. */
+static bool ping(struct shim_link *l)
+{
+    CLEANUP_BUF struct buf m;
+    buf_init(&m, SHIM_MSG_BYTES);
+    shim_link_begin(l, &m, SHIM_FORGET);
+    const int rc = shim_msg_send(l->sock, &m, NULL, 0);
+    return rc == 0 || rc == -E_AGAIN;
+}
+
+static void check_liveness(void *ctx)
+{
+    struct shim_link *l = ctx;
+    const enum liveness_verdict before = l->liveness.verdict;
+    loop_timer_set(l->loop, &l->timer, LIVENESS_TICK_MS);
+    if (!l->pinged)
+        l->pinged = ping(l);
+    else if (liveness_tick(&l->liveness, process_state_read(l->fns->pid(l->ctx)), false) != before)
+        l->fns->unresponsive(l->ctx, &l->liveness);
+    if (l->liveness.verdict == LIVENESS_STUCK)
+        l->liveness = (struct liveness){0};
+}
+
+static void await_ping(struct shim_link *l)
+{
+    l->pinged = false;
+    l->liveness = (struct liveness){0};
+    loop_timer_set(l->loop, &l->timer, PING_MS);
+}
+
 static void ready(void *ctx, unsigned events)
 {
     struct shim_link *l = ctx;
     struct shim_msg m;
     int rc = 0;
     (void)events;
+    await_ping(l);
     l->busy = true;
     for (int i = 0; i < 32 && !l->dead; i++) {
         if ((rc = shim_msg_recv(l->sock, l->buffer, &m)) < 0)
@@ -201,6 +238,8 @@ int shim_link_open(struct loop *loop, int dir_fd, const char *name, const struct
     l->sock = fd;
     l->fns = fns;
     l->ctx = ctx;
+    loop_timer_init(&l->timer, check_liveness, l);
+    await_ping(l);
     *ret_link = l;
     return 0;
 }
@@ -210,6 +249,7 @@ void shim_link_free(struct shim_link *l)
     if (!l || l->dead)
         return;
     l->dead = true;
+    loop_timer_cancel(l->loop, &l->timer);
     loop_fd_remove(l->loop, &l->fd);
     close(l->sock);
     fail_pending(l);

@@ -3,6 +3,7 @@
 #define DRIVERS_RUNTIME_SHIM_LINK_H
 
 #include "drivers/runtime/shim_msg.h"
+#include "loop/liveness.h"
 #include "loop/loop.h"
 
 struct shim_link;
@@ -10,6 +11,9 @@ struct shim_link;
 struct shim_link_fns {
     void (*event)(void *ctx, const struct shim_msg *m); /* id 0 */
     void (*closed)(void *ctx);                          /* the shim is gone; the link is freed after */
+    pid_t (*pid)(void *ctx);
+    /* It has not responded to a ping, and l->verdict has changed. Must not free the link. */
+    void (*unresponsive)(void *ctx, const struct liveness *l);
 };
 /* m: the reply (its descriptors are the callee's when it sets them to -1), or NULL: the shim died. */
 typedef void shim_reply_fn(void *ctx, struct shim_msg *m);

@@ -11,6 +11,7 @@
 
 #define PREFIX     "!problems/"
 #define PREFIX_END "!problems0"
+#define SERVING    "servesVirtualIP"
 
 enum {
     REPORT_BYTES = 8192,
@@ -29,6 +30,7 @@ struct problem_reports {
     int64_t written_ms;
     int64_t revision;               /* at which the stored report matched `state`; 0: unknown */
     struct api_problem_state state; /* as last written */
+    enum member_serving serving, written_serving;
 };
 
 static uint64_t member_of(const struct store_value *v)
@@ -94,6 +96,9 @@ static void publish(struct problem_reports *p, const struct store_value *stored)
     p->revision = 0;
     if (p->state.count)
         json_set_i64(&a, report, "expires", api_now_us(api) / 1000000 + EXPIRY_S);
+    p->written_serving = p->serving;
+    if (p->serving != MEMBER_MAY_SERVE)
+        json_set_bool(&a, report, SERVING, p->serving == MEMBER_SERVES);
     json_write(&text, report);
     while (!text.failed && buf_len(&text) < REPORT_BYTES)
         buf_putc(&text, ' ');
@@ -115,8 +120,8 @@ void problem_reports_tick(struct api *api)
     const struct store_value *stored = store_get(api->store, str_of(p->key));
     const struct api_problem_state now = api_problems_state(api);
     const int64_t age_ms = loop_now_ms(api->loop) - p->written_ms;
-    const bool outdated =
-        !stored || stored->mod_revision != p->revision || now.changes != p->state.changes;
+    const bool outdated = !stored || stored->mod_revision != p->revision ||
+                          now.changes != p->state.changes || p->serving != p->written_serving;
     if ((outdated && age_ms >= CHANGE_MS) ||
         (now.rewordings != p->state.rewordings && age_ms >= REWORD_MS) ||
         (now.count && age_ms >= RENEW_MS))
@@ -146,6 +151,48 @@ void problem_reports_free(struct api *api)
         mem_free(p);
 }
 
+void problem_reports_set_serving(struct api *api, enum member_serving serving)
+{
+    api->problem_reports->serving = serving;
+    problem_reports_tick(api);
+}
+
+static enum member_serving serving_of(const struct store_value *v)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *report;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (!v || json_parse(&a, store_value_bytes(v), NULL, &report, NULL) < 0 ||
+        !json_get(report, SERVING))
+        return MEMBER_MAY_SERVE;
+    return json_path_bool(report, SERVING, false) ? MEMBER_SERVES : MEMBER_CANNOT_SERVE;
+}
+
+enum member_serving problem_reports_serving(struct api *api, uint64_t member)
+{
+    char key[sizeof api->problem_reports->key];
+    STR_MUST_FORMAT(key, sizeof key, PREFIX "%llu", (unsigned long long)member);
+    return serving_of(store_get(api->store, str_of(key)));
+}
+
+struct search {
+    uint64_t own_id;
+    bool found;
+};
+
+static bool find_server(void *ctx, struct store_value *v)
+{
+    struct search *s = ctx;
+    s->found = member_of(v) != s->own_id && serving_of(v) != MEMBER_CANNOT_SERVE;
+    return !s->found;
+}
+
+bool problem_reports_others_may_serve(struct api *api)
+{
+    struct search s = {.own_id = store_id(api->store)};
+    return each_report(api, find_server, &s) == 0 && s.found;
+}
+
 struct listing {
     struct api_request *request;
     struct json *items;
@@ -169,6 +216,7 @@ static bool add_report(void *ctx, struct store_value *v)
         json_parse(a, store_value_bytes(v), NULL, &report, NULL) == 0 &&
         json_path_i64(report, "expires", 0) > api_now_us(api) / 1000000) {
         json_remove(report, "expires");
+        json_remove(report, SERVING);
         json_append(a, l->items, report);
     }
     return true;

@@ -11,6 +11,9 @@
 #ifndef API_ABOUT_PROBLEM_REPORTS_H
 #define API_ABOUT_PROBLEM_REPORTS_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 #include "base/err.h"
 
 struct api;
@@ -24,5 +27,13 @@ void problem_reports_free(struct api *api);
 void problem_reports_serve(struct api_request *r);
 /* What that responds with, in the request's arena. -E_NOMEM. */
 int problem_reports_list(struct api_request *r, struct json **ret_list) MUST_CHECK;
+
+/* A report also says whether its member can serve at the virtual IP address. Release 0.3.0 and
+ * members without such an address do not say. */
+enum member_serving { MEMBER_MAY_SERVE, MEMBER_SERVES, MEMBER_CANNOT_SERVE };
+void problem_reports_set_serving(struct api *api, enum member_serving serving); /* once started */
+enum member_serving problem_reports_serving(struct api *api, uint64_t member);
+/* Another member, which may be down, has a report without MEMBER_CANNOT_SERVE. */
+bool problem_reports_others_may_serve(struct api *api);
 
 #endif

@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "config/config_layers.h"
+#include "crash/process_watch.h"
 #include "crash/quarantine.h"
 #include "etcd_api/listener.h"
 #include "etcd_store/datastore.h"
@@ -34,11 +35,11 @@
 #include "keys/store_keys.h"
 #include "link/disable.h"
 #include "link/own_address.h"
+#include "link/machine_report.h"
 #include "link/role_exit.h"
 #include "main/control/control_front.h"
 #include "main/control/control_lead.h"
 #include "main/control/control_reach.h"
-#include "main/control/handover.h"
 #include "main/control/latency.h"
 #include "main/control/own_front.h"
 #include "main/control/recovery.h"
@@ -51,6 +52,7 @@
 #include "port/zone_dir.h"
 #include "release/version.h"
 #include "store/format.h"
+#include "store/peers/handover.h"
 #include "store/peers/peers.h"
 #include "store/reopen.h"
 #include "store/store.h"
@@ -82,6 +84,7 @@ struct control {
     struct control_lead *lead; /* NULL: this replica does not lead */
     struct standby *standby;   /* with the API */
     struct quarantine *quarantine;
+    struct process_watch *processes;
     struct manifests *manifests;
     struct control_thresholds large;
     struct control_reach *reach;
@@ -102,6 +105,7 @@ struct control {
     bool reopening; /* the store refuses work until the restart, so what fails now is no failure */
     struct err failure;
     struct datastore_options datastore; /* of an external etcd */
+    void *mirror;                       /* likewise */
 };
 
 static void give_up(void *ctx, int code, const char *message)
@@ -270,7 +274,7 @@ static int open_directory(struct control *c, struct err *err)
                                                   .ctx = c};
         rc = datastore_open(&c->datastore, &o, &c->store, err);
         if (rc == 0)
-            role_env_on_stop(c->env, mirror_resign, o.order.self);
+            role_env_on_stop(c->env, mirror_resign, c->mirror = o.order.self);
         return rc;
     }
     if (etcd >= 0)
@@ -421,14 +425,10 @@ static int start_ca_member(struct control *c, struct err *err)
 static void report_format(void *ctx)
 {
     struct control *c = ctx;
-    unsigned char buffer[64];
-    struct imsg_out m;
     const struct role_start *start = &c->env->start;
     if (start->with_node || !start->stored_format || start->stored_format >= RELEASE_FORMAT_WRITES)
         return;
-    imsg_begin(&m, buffer, sizeof buffer, MSG_FORMAT, 0);
-    imsg_put_u64(&m, TAG_VALUE, store_format(c->store));
-    role_env_send(c->env, &m);
+    machine_report_store(c->env, MSG_FORMAT, store_format(c->store));
     loop_timer_set(c->env->loop, &c->format, FORMAT_MS);
 }
 
@@ -507,6 +507,8 @@ static void start_api(struct control *c)
         err_set(&err, -rc, "restore in place: %s", err_text(rc));
     if (rc == 0 && (rc = problem_reports_start(c->api)) < 0)
         err_set(&err, -rc, "problem reports: %s", err_text(rc));
+    if (rc == 0)
+        rc = process_watch_new(c->env, c->api, c->store, c->mirror, &c->processes, &err);
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_PROXY_CLIENT, identified, c)) < 0)
@@ -622,10 +624,7 @@ static int start_join(struct control *c, struct err *err)
     if (store_removed(c->store)) {
         log_err("this node was removed from its cluster: wipe its disk before it joins again");
         role_env_status(c->env, "removed from its cluster: wipe the disk to join again");
-        unsigned char buffer[64];
-        struct imsg_out m;
-        imsg_begin(&m, buffer, sizeof buffer, MSG_REMOVED, 0);
-        role_env_send(c->env, &m);
+        machine_report_store(c->env, MSG_REMOVED, 0);
         return 0;
     }
     if (c->env->start.join.role != JOIN_CONTROL_PLANE || is_member(c))
@@ -671,6 +670,7 @@ void control_free(struct control *c)
     control_lead_free(c->lead);
     standby_free(c->standby);
     quarantine_free(c->quarantine);
+    process_watch_free(c->processes);
     manifests_free(c->manifests);
     if (c->api)
         api_front(c->api, NULL);

@@ -126,11 +126,12 @@ void process_exit(int status)
     longjmp(table.leave, 1);
 }
 
-/* Nothing restarts a role that hangs, and these steps have no time limit by design. */
+/* By design, these steps have no time limit, and neither has a role that waits for a disk. */
 static bool is_unlimited(const struct process *p)
 {
-    return p->role != ROLE_SETUP || cstr_eq(p->name, "state") || cstr_eq(p->name, "check") ||
-           cstr_eq(p->name, "reset") || cstr_eq(p->name, "install-write");
+    return (p->role != ROLE_SETUP && machine.dead_disk) || cstr_eq(p->name, "state") ||
+           cstr_eq(p->name, "check") || cstr_eq(p->name, "reset") ||
+           cstr_eq(p->name, "install-write");
 }
 
 void process_hang(void)
@@ -150,6 +151,15 @@ int kill(pid_t pid, int number)
         if (p->pid == pid && (p->state == ALIVE || (p->state == HUNG && !machine.dead_disk)))
             terminate(p, number);
     return 0;
+}
+
+struct process_state process_state_read(pid_t pid)
+{
+    for (const struct process *p = table.init.next; p; p = p->next)
+        if (p->pid == pid && p->state == HUNG)
+            return (struct process_state){.activity = machine.dead_disk ? PROCESS_DISK_WAIT
+                                                                        : PROCESS_SLEEPING};
+    return (struct process_state){.activity = PROCESS_RUNNABLE};
 }
 
 pid_t waitpid(pid_t pid, int *status, int options)

@@ -90,6 +90,8 @@ void role_turn(void)
             start(&m);
         else if (m.type == MSG_STOP)
             process_exit(fault_point(POINT_CALL, "stop", "") ? SIGKILL : 0);
+        else if (m.type == MSG_PING)
+            role_tell(MSG_PING, 0);
         else if (m.type == MSG_DELIVERED)
             store("keys/delivered", STR("yes"));
         else if (current->self)

@@ -85,7 +85,7 @@ static void assert_reported(const char *state, uint64_t restarts, const char *la
     static unsigned char buffer[LIMIT_IMSG_BYTES];
     struct machine_report report;
     struct imsg_in m;
-    sup.report.requester = getpid();
+    sup.roles[ROLE_NODE].report_requester = getpid();
     supervisor_report_changed(&sup);
     assert_int_equal(imsg_recv(node_fd, buffer, sizeof buffer, &m), 0);
     machine_report_get(&m, &report);

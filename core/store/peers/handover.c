@@ -1,5 +1,5 @@
 /* See handover.h. */
-#include "main/control/handover.h"
+#include "store/peers/handover.h"
 
 #include "base/log.h"
 #include "store/followers.h"

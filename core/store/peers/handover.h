@@ -1,6 +1,6 @@
 /* A leader that is told to stop hands over first, so that writes do not wait for an election. */
-#ifndef MAIN_CONTROL_HANDOVER_H
-#define MAIN_CONTROL_HANDOVER_H
+#ifndef STORE_PEERS_HANDOVER_H
+#define STORE_PEERS_HANDOVER_H
 
 #include "store/peers/peers.h"
 #include "store/store.h"
