@@ -125,6 +125,7 @@ static const struct reaction events[] = {
     [BOOT_EVENT_RECONFIGURED] = {.handle = boot_node_reconfigured},
     [BOOT_EVENT_TRIAL_STATUS] = {.handle = boot_trial_status},
     [BOOT_EVENT_SHUTDOWN] = {.handle = boot_power_requested},
+    [BOOT_EVENT_SIGNAL] = {.handle = boot_power_signal},
     [BOOT_EVENT_BUTTON] = {.handle = boot_power_button},
     [BOOT_EVENT_DISK_ERROR] = {.handle = boot_power_disk_error},
     [BOOT_EVENT_SUBMITTED] = {.handle = boot_install_submitted},

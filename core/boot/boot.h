@@ -105,7 +105,8 @@ enum boot_event_type {
     BOOT_EVENT_RECONFIGURED,
     BOOT_EVENT_TRIAL_STATUS, /* trial_s: from boot; 0 if it is confirmed, or there is none */
     BOOT_EVENT_SHUTDOWN,     /* restart. A process has requested it */
-    BOOT_EVENT_BUTTON,       /* restart. The power button or Ctrl-Alt-Del */
+    BOOT_EVENT_SIGNAL,       /* restart. A hypervisor, overheating or Ctrl-Alt-Del */
+    BOOT_EVENT_BUTTON,       /* the power button */
     BOOT_EVENT_DISK_ERROR,
     BOOT_EVENT_SUBMITTED,    /* result: as of STEP_INSTALL_FETCH, but from the setup page */
     BOOT_EVENT_PODS_STOPPED, /* the supervisor now stops the processes; may be left out */

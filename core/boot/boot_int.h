@@ -128,7 +128,7 @@ boot_event_fn boot_trial_status, boot_trial_deadline;
 void boot_power_shut_down(struct boot *b, bool restart);
 boot_state_fn boot_power_killed, boot_power_volumes_unmounted, boot_power_state_unmounted,
     boot_power_iscsi_released;
-boot_event_fn boot_power_requested, boot_power_button, boot_power_disk_error,
+boot_event_fn boot_power_requested, boot_power_signal, boot_power_button, boot_power_disk_error,
     boot_power_pods_stopped, boot_power_processes_stopped;
 
 #endif

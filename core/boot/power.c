@@ -5,7 +5,8 @@
  *    `--a disk error------------^                                      v
  *                                     OFF <-- RELEASING_ISCSI <-- UNMOUNTING_STATE
  *
- * A second press of the button ends STOPPING_PODS at once.
+ * A second press of the button ends STOPPING_PODS at once. A repeated signal does not, because
+ * hypervisors retry. It can turn a restart into a power-off, but not the reverse.
  */
 #include "boot/boot_int.h"
 
@@ -43,9 +44,20 @@ void boot_power_requested(struct boot *b, const struct boot_event *e)
     boot_power_shut_down(b, e->restart);
 }
 
+void boot_power_signal(struct boot *b, const struct boot_event *e)
+{
+    if (b->states[REGION_POWER] == BOOT_POWER_ON) {
+        announce(b, e->restart);
+        stop_pods(b, false);
+    } else if (b->restart && !e->restart) {
+        announce(b, false);
+    }
+}
+
 void boot_power_button(struct boot *b, const struct boot_event *e)
 {
-    announce(b, e->restart);
+    (void)e;
+    announce(b, false);
     if (b->states[REGION_POWER] == BOOT_POWER_ON)
         stop_pods(b, false);
     else if (b->states[REGION_POWER] == BOOT_POWER_STOPPING_PODS)

@@ -221,8 +221,8 @@ static void clock_stepped(void *ctx)
 
 static void signalled(void *ctx, int sig)
 {
-    if (sig != SIGHUP) /* SIGINT is Ctrl-Alt-Del */
-        init_event(ctx, (struct boot_event){.type = BOOT_EVENT_BUTTON, .restart = sig == SIGINT});
+    if (sig != SIGHUP) /* SIGINT is Ctrl-Alt-Del or /sbin/reboot */
+        init_event(ctx, (struct boot_event){.type = BOOT_EVENT_SIGNAL, .restart = sig == SIGINT});
 }
 
 static void button_event(void *ctx, unsigned events)
@@ -230,7 +230,7 @@ static void button_event(void *ctx, unsigned events)
     struct init *i = ctx;
     (void)events;
     if (button_pressed(i->button_fd))
-        signalled(i, SIGTERM);
+        post(i, BOOT_EVENT_BUTTON);
 }
 
 static void watch_button(struct init *i)
@@ -381,10 +381,10 @@ _Noreturn void init_main(void)
     char debug[8];
     bool verbose = early_cmdline("keelson.debug", debug, sizeof debug);
     log_init("init", kmsg_fd >= 0 ? kmsg_fd : 2, verbose ? LOG_DEBUG : LOG_INFO);
+    power_catch_requests();
     early_limits();
     early_hurry(true);
     early_loopback_up();
-    power_catch_keys();
     set_start(&i->start);
     if (open_all(i, kmsg_fd, &err) < 0) {
         log_err("%s", err.text);

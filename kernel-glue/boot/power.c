@@ -15,8 +15,17 @@
 
 enum { POLL_MS = 10, PROGRESS_MS = 500, KILL_PATIENCE_MS = 2000, ALL_CHILDREN = -1 };
 
-void power_catch_keys(void)
+/* The links are not in the image. Until process 1 blocks a signal, the kernel discards it, and it
+ * reports overheating only once. Without the program, it cuts the power itself. */
+void power_catch_requests(void)
 {
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGTERM);
+    sigaddset(&set, SIGINT);
+    sigprocmask(SIG_BLOCK, &set, NULL);
+    if (symlink("../init", POWER_OFF_PROGRAM) < 0 || symlink("../init", POWER_REBOOT_PROGRAM) < 0)
+        log_err("a hypervisor's shutdown will not stop pods: /sbin: %s", strerror(errno));
     reboot(RB_DISABLE_CAD);
 }
 

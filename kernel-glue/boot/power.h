@@ -16,8 +16,13 @@ struct power_watchdog { /* fed during every wait */
     void *ctx;
 };
 
-/* Ctrl-Alt-Del becomes a SIGINT for process 1. */
-void power_catch_keys(void);
+/* What the kernel runs when a hypervisor or a critical temperature asks it to (kernel/reboot.c). */
+#define POWER_OFF_PROGRAM    "/sbin/poweroff"
+#define POWER_REBOOT_PROGRAM "/sbin/reboot"
+
+/* For process 1: blocks SIGTERM and SIGINT, links those two programs to /init, and makes
+ * Ctrl-Alt-Del a SIGINT. */
+void power_catch_requests(void);
 /* Every process but this one: SIGTERM, at most grace_ms, SIGKILL. False: some have not exited. */
 bool power_end_processes(int grace_ms, struct power_watchdog watchdog);
 /* Runs `step` in a child. False: it has written nothing for patience_ms, and is left behind. */

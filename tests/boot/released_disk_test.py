@@ -20,6 +20,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import cluster  # noqa: E402
 import emulation  # noqa: E402
+import kernel_shutdown  # noqa: E402
 import layers  # noqa: E402
 import pods  # noqa: E402
 import releases  # noqa: E402
@@ -177,7 +178,7 @@ def confirm_in_the_second_slot(m: Machine, release: str, bios: bool) -> None:
         run(m.dir / "image/mkbios", next(emulation.DEPS.glob("firmware-*/grub")), m.dir / "bios")
         run("sh", "-ec", f". image/bios.sh; bios_install bios/grub.img disk.img {GRUB_SECTOR}", cwd=m.dir)
     add_system_image(m)
-    m.start(m.disk.drive("virtio-blk-pci"), firmware=not bios, bios=bios)
+    m.start(f"{m.disk.drive('virtio-blk-pci')} {kernel_shutdown.thermal_zone(m)}", firmware=not bios, bios=bios)
     m.has_everything(2)
     name = identity(m)["name"]
     old, new = pods.until(lambda: m.api.get("nodemachine", name)["status"]["slots"], lambda slots: slots[1]["state"] == "Good")
@@ -196,6 +197,14 @@ def a_released_bios_boot_loader_starts_this_release_on_trial(m: Machine) -> None
     confirm_in_the_second_slot(m, "c50ffa8", bios=True)
 
 
+def overheating_stops_the_pods_of_the_upgraded_node(m: Machine) -> None:
+    m.load_busybox()
+    kernel_shutdown.start_witness(m, "database")
+    kernel_shutdown.overheat(m)
+    m.wait("database has ended")
+    assert "needs_recovery" not in run("dumpe2fs", "-h", m.disk.state)
+
+
 if __name__ == "__main__":
     if sys.argv[1:2] == ["--write"]:
         write(Path(sys.argv[2]), Path(sys.argv[3]))
@@ -205,6 +214,7 @@ if __name__ == "__main__":
         sys.exit(steps.run([it_opens_whole_and_says_that_the_system_image_is_missing,
                             with_the_system_image_it_gets_the_second_boot_partition,
                             a_disk_with_two_slots_confirms_this_release_in_the_second,
-                            a_released_bios_boot_loader_starts_this_release_on_trial], machine))
+                            a_released_bios_boot_loader_starts_this_release_on_trial,
+                            overheating_stops_the_pods_of_the_upgraded_node], machine))
     finally:
         machine.close()

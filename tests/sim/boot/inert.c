@@ -34,7 +34,7 @@ INERT(early_cgroup);
 INERT(early_cgroup_weight);
 INERT(early_host_name);
 INERT(early_open_kmsg);
-INERT(power_catch_keys);
+INERT(power_catch_requests);
 INERT(boot_guard_stop_detectors);
 INERT(machine_entropy_add);
 INERT(mount_clone);

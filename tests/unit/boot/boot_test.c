@@ -449,6 +449,23 @@ static void a_second_press_stops_at_once_and_nothing_new_starts(void **state)
     assert_int_equal(m.runs[STEP_MOUNT_STATE], 0);
 }
 
+static void repeated_signals_wait_for_the_pods_and_a_power_off_wins(void **state)
+{
+    (void)state;
+    for (int restarts = 0; restarts < 8; restarts++) {
+        prepare(BOOT_FROM_DISK, true);
+        m.held[STEP_FIND_DISK] = restarts & 4;
+        SEND(BOOT_EVENT_START);
+        SEND(BOOT_EVENT_SIGNAL, .restart = restarts & 1);
+        SEND(BOOT_EVENT_SIGNAL, .restart = restarts & 2);
+        assert_int_equal(m.count[BOOT_ACTION_STOP_PODS], 1);
+        assert_int_equal(m.count[BOOT_ACTION_STOP_PROCESSES], 0);
+        SEND(BOOT_EVENT_PROCESSES_STOPPED);
+        assert_int_equal(m.count[BOOT_ACTION_REBOOT], (restarts & 3) == 3);
+        assert_int_equal(m.count[BOOT_ACTION_POWER_OFF], (restarts & 3) != 3);
+    }
+}
+
 #define BOOT_TEST(f) cmocka_unit_test_setup_teardown(f, with_disk, teardown)
 
 int main(void)
@@ -474,6 +491,7 @@ int main(void)
         BOOT_TEST(a_confirmed_trial_has_no_deadline),
         BOOT_TEST(only_an_absent_disk_is_awaited_without_limit),
         BOOT_TEST(watchdogs_stay_armed_for_a_reboot_but_not_for_a_power_off),
+        BOOT_TEST(repeated_signals_wait_for_the_pods_and_a_power_off_wins),
         BOOT_TEST(a_second_press_stops_at_once_and_nothing_new_starts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
