@@ -44,6 +44,10 @@ def debian_boots_with_systemd_and_cgroup_v2(g: DebianGuest) -> None:
     g.write("etc/default/keelson", "KEELSON_FLAGS=--listen 0.0.0.0:6443\n")
     g.write("etc/containerd/config.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
     g.write("opt/no-tmp", PROFILE)
+    (g.root / "usr/sbin/apparmor_parser").rename(g.root / "opt/apparmor_parser")
+    g.write("usr/sbin/apparmor_parser", '#!/bin/sh\n[ "$1" = --add ] || exec /opt/apparmor_parser "$@"\n'
+                                        'tee -a /run/profiles | /opt/apparmor_parser "$@"\n')
+    (g.root / "usr/sbin/apparmor_parser").chmod(0o755)
     g.write("var/lib/keelson/apparmor/from-file", PROFILE.replace("no-tmp", "from-file"))
     os.symlink("/usr/bin/keelson", f"{g.root}{OURS}")
     bundles.make_root(g.root / "opt/rootfs")
@@ -120,6 +124,14 @@ def pods_get_apparmor_profiles_and_users_where_the_kernel_can(g: DebianGuest) ->
     pods.wait_status(g.api, "own", outcome)
 
 
+def the_default_profile_names_its_abi_only_if_the_parser_has_it(g: DebianGuest) -> None:
+    has(g.sh("cat /run/profiles"), "abi <abi/3.0>,\nprofile keelson-default")
+    g.sh("rm -r /etc/apparmor.d/abi; printf keelson-default >/sys/kernel/security/apparmor/.remove")
+    g.api.apply(pods.pod("no-abi", "grep keelson-default /proc/1/attr/current", nodeName=None, restartPolicy="Never",
+                         securityContext={"appArmorProfile": {"type": "RuntimeDefault"}}))
+    pods.wait_status(g.api, "no-abi", "Succeeded")
+
+
 def pods_keep_their_limits_when_systemd_reloads_and_restarts_the_node(g: DebianGuest) -> None:
     look = "cd /sys/fs/cgroup; cat memory.max cpu.max; cut -d' ' -f22 /proc/1/stat"
     before = pods.inside(g.api, "web", look)
@@ -174,6 +186,7 @@ def main() -> int:
             for step in (debian_boots_with_systemd_and_cgroup_v2, limits_are_set_changed_and_felt, podman_limits_containers_in_scopes_of_systemd,
                          containerd_limits_containers, a_node_runs_beside_containerd_and_its_runc,
                          pods_get_apparmor_profiles_and_users_where_the_kernel_can,
+                         the_default_profile_names_its_abi_only_if_the_parser_has_it,
                          pods_keep_their_limits_when_systemd_reloads_and_restarts_the_node,
                          *([nfs_needs_nothing_installed_and_locks_on_the_server_with_statd] if os.environ.get("EXHAUSTIVE") else []),
                          the_nodes_log_comes_from_the_systemd_journal, the_engine_has_not_noticed):

@@ -9,6 +9,7 @@
 #include "base/arch.h"
 #include "drivers/net/socket/socket.h"
 #include "pull/digest.h"
+#include "pull/endpoint.h"
 #include "pull/pull.h"
 #include "tests/lib/liar.h"
 #include "tests/unit/drivers/steady_poll.h"
@@ -381,6 +382,19 @@ static void a_mirror_is_asked_first_and_told_the_registry(void **state)
     assert_int_equal(w->image->login, 0);
 }
 
+static void hosts_match_their_entries_in_any_case(void **state)
+{
+    const struct pull_registry entries[] = {{.name = "registry.test", .mirrors = {"Mirror.test"}, .mirror_count = 1},
+                                            {.name = "mirror.test", .username = "mirror", .password = "own"}};
+    const struct pull_options o = {.registries = entries, .registry_count = 2};
+    struct endpoints found = {0};
+    (void)state;
+    assert_int_equal(endpoints_find(&o, &(struct pull_reference){.registry = "Registry.Test"}, &found, NULL), 0);
+    assert_true(found.at[0].mirror);
+    assert_string_equal(found.at[0].login.username, "mirror");
+    mem_free(found.at);
+}
+
 static void the_failures_of_mirror_and_registry_are_both_reported(void **state)
 {
     struct world *w = *state;
@@ -520,6 +534,7 @@ int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(hosts_match_their_entries_in_any_case),
         T(an_image_is_found_and_its_layer_fetched),
         T(an_interrupted_layer_is_resumed),
         T(a_layer_resumed_at_another_place_is_refused),
