@@ -1,5 +1,7 @@
 """Makes the disk or the event loop of a running process slow, by delaying its system calls with strace."""
 import contextlib
+import ctypes
+import os
 import re
 import subprocess
 import tempfile
@@ -8,6 +10,21 @@ from pathlib import Path
 
 from control import expect
 from waiting import DEADLINE, until
+
+
+@contextlib.contextmanager
+def held(pid: int) -> Iterator[None]:
+    """Stops the main thread as a debugger does. After SIGSTOP, the process would be restarted as stuck."""
+    seize, interrupt, detach = 0x4206, 0x4207, 17
+    ptrace = ctypes.CDLL(None, use_errno=True).ptrace
+    for request in seize, interrupt:
+        expect(ptrace(request, pid, None, None) == 0, f"ptrace: {os.strerror(ctypes.get_errno())}")
+    os.waitpid(pid, 0)
+    try:
+        yield
+    finally:
+        if ptrace(detach, pid, None, None) < 0:  # it was killed, and its parent waits for the tracer
+            os.waitpid(pid, 0)
 
 
 def _traced(thread: int) -> bool:

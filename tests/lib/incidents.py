@@ -33,7 +33,7 @@ PATTERN = re.compile("|".join([
     r"\berror [\w-]+: \w+ keeps requesting restarts",  # core/init/supervisor.c
     r"\binfo [\w-]+: (?!keys )\w+ exited and is restarted$",  # up to 0.3.0, also after some failures
     r"\binfo [\w-]+: \w+ exited and is restarted: (the machine's address|another machine has)",
-    r"\berror [\w-]+: (assertion failed at |start of \w+: |the shim of pod .* exited)",
+    r"\berror [\w-]+: (assertion failed at |start of \w+: |the shim of pod .* (exited|is stuck))",
     r"\berror [\w-]+: system call \S+ is not allowed",  # kernel-glue/boot/syscall_filter.c
     r"\berror [\w-]+: the API rejected .* as invalid",  # core/client/client.c
     r"ERROR: \w+Sanitizer|:\d+:\d+: runtime error: ",

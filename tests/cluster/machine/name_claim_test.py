@@ -3,7 +3,6 @@
 """Two machines never act as one Node: twins, a replaced machine that returns, a cloned disk."""
 
 import os
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +10,7 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
+from delays import held  # noqa: E402
 from pods import get, until  # noqa: E402
 
 WORKERS, PLANES = ["node4", "node5"], ["node2", "node3"]  # the holder of the name comes first
@@ -93,10 +93,10 @@ def cloned(h: hosts.Hosts) -> None:
 
 
 def founder(h: hosts.Hosts) -> None:
-    os.kill(h.roles("node1")["node"], signal.SIGSTOP)
-    h.kill(WORKERS[1])
-    start_as(h, WORKERS[1], "node1")
-    wait_for(h, WORKERS[1], "is taken by a control plane node")
+    with held(h.roles("node1")["node"]):
+        h.kill(WORKERS[1])
+        start_as(h, WORKERS[1], "node1")
+        wait_for(h, WORKERS[1], "is taken by a control plane node")
 
 
 hosts.enter_namespace()
