@@ -219,6 +219,17 @@ static int check_reported(void *ctx, struct err *err)
     return node_check_reported(((struct node_role *)ctx)->node, err);
 }
 
+static int check_path(void *ctx, const char *name, int64_t since_ms, struct err *err)
+{
+    return node_check_path(((struct node_role *)ctx)->node, name, since_ms, err);
+}
+
+static struct node_path_limits path_limits(void *ctx)
+{
+    const struct node_role *r = ctx;
+    return (struct node_path_limits){api_client_behind_nat(r->api), proxy_delegates_dns(r->proxy)};
+}
+
 static struct client *local_client(void *ctx)
 {
     return api_client_local(((struct node_role *)ctx)->api);
@@ -256,6 +267,7 @@ static void start_agent(void *ctx)
         .probe_pod_stop = probe_pod_stop,
         .announce_revocations = announce_revocations,
         .check_reported = check_reported,
+        .check_path = check_path,
         .show_health = show_health,
         .local_client = local_client,
         .ctx = r,
@@ -421,6 +433,7 @@ static void fill(struct node_role *r, struct node_options *o)
         .rules_changed = rules_changed,
         .host_ports = host_ports,
         .relay_wanted = relay_wanted,
+        .path_limits = path_limits,
         .route_probe = &netif_route_probe,
         .ctx = r,
     };

@@ -65,13 +65,30 @@ struct path_checks {
 
 /* ---- results ---- */
 
-/* The next check of the same kind and with the same verdict, which shares its sentence. */
+static bool share_cause(const struct check *a, const struct check *b)
+{
+    const bool local = a->target.kind != PATH_TO_PEER && b->target.kind != PATH_TO_PEER;
+    return a->history.v.verdict == b->history.v.verdict &&
+           (a->target.kind == b->target.kind || (local && a->history.v.verdict == PATH_BLOCKED));
+}
+
 static const struct check *find_alike(const struct check *c, const struct check *from)
 {
     for (; from < c->all->checks + c->all->count; from++)
-        if (from->target.kind == c->target.kind && from->history.v.verdict == c->history.v.verdict)
+        if (share_cause(c, from))
             return from;
     return NULL;
+}
+
+/* A peer that fails over both families is named once. */
+static void write_names(const struct check *first, struct buf *out)
+{
+    path_message_name(out, &first->target);
+    for (const struct check *last = first, *c; (c = find_alike(first, last + 1)); last = c)
+        if (c->target.kind != PATH_TO_PEER || !cstr_eq(c->target.peer, last->target.peer)) {
+            buf_puts(out, " or ");
+            path_message_name(out, &c->target);
+        }
 }
 
 static const char *write_failure(const struct path_checks *all, struct buf *out)
@@ -86,10 +103,8 @@ static const char *write_failure(const struct path_checks *all, struct buf *out)
         if (!path_result_fails(c->history.v.verdict) || find_alike(c, all->checks) != c)
             continue;
         buf_puts(out, reason ? ". Also, pods cannot reach " : "pods cannot reach ");
-        for (const struct check *alike = c; alike;) {
-            path_message_name(out, &alike->target);
-            buf_puts(out, (alike = find_alike(c, alike + 1)) ? " or " : ": ");
-        }
+        write_names(c, out);
+        buf_puts(out, ": ");
         path_message_cause(out, all->node, &c->target, c->history.v.verdict);
         if (!reason)
             reason = path_message_reason(&c->target);
