@@ -10,10 +10,10 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "config/config_sources.h"
+#include "drivers/host/data_dir.h"
 #include "drivers/loop/epoll.h"
 #include "init/api_listener.h"
 #include "init/host_addresses.h"
-#include "init/host_requirements.h"
 #include "init/machine.h"
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
@@ -181,7 +181,6 @@ static void start_roles(struct host *h)
 {
     if (secret_file_remove(h->data_fd, RESTORE_PENDING_FILE, NULL) < 0)
         log_warn("cannot remove %s/" RESTORE_PENDING_FILE, h->start.data_dir);
-    host_requirements_report(h->start.with_control, h->start.with_node);
     supervisor_start(&h->sup, NEED_ALL);
     host_addresses_start(&h->addresses, &h->sup);
 }
@@ -401,7 +400,7 @@ static int open_all(struct host *h, const char *data, struct err *err)
 {
     struct poll poll;
     char path[START_PATH * 2];
-    int rc = file_make_dir(FILE_HERE, data, 0711, (uid_t)-1, &h->data_fd, err);
+    int rc = data_dir_open(data, &h->data_fd, err);
     if (rc < 0)
         return rc;
     /* Roles change their directory and user: they get the absolute path. */

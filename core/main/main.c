@@ -10,6 +10,7 @@
 #include "cli/args.h"
 #include "cli/cli.h"
 #include "init/init.h"
+#include "kernel-glue/abi/inherited.h"
 #include "main/host.h"
 #include "main/migrate_command.h"
 #include "main/role_main.h"
@@ -75,7 +76,10 @@ int main(int argc, char **argv)
         return status;
     if (getpid() == 1 && argc > 0 && strcmp(argv[0], "/init") == 0)
         init_main();
-    if (argc > 0 && (cstr_eq(argv[0], "runc") || str_ends(str_of(argv[0]), STR("/runc"))))
+    const bool runc = argc > 0 && (cstr_eq(argv[0], "runc") || str_ends(str_of(argv[0]), STR("/runc")));
+    const char *verb = runc ? "oci" : argc > 1 ? argv[1] : "";
+    inherited_reset(cstr_eq(verb, "run") ? INHERITED_NODE : cstr_eq(verb, "oci") ? INHERITED_OCI_RUNTIME : INHERITED_COMMAND);
+    if (runc)
         return oci_cli_main(argc - 1, argv + 1);
     if (argc > 3 && strcmp(argv[1], "oci") == 0) /* a --help may be meant for a program in a container */
         return oci_cli_main(argc - 2, argv + 2);

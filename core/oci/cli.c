@@ -1,8 +1,6 @@
 /* Command and option tables, argument parsing, help and logging. See cli.h. */
 #include "oci/cli.h"
 
-#include <fcntl.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -307,16 +305,6 @@ static int perform(struct oci_call *call, const struct command *c, struct err *e
     return c->run(call, err);
 }
 
-/* What a caller may have left so that it would mislead us: closed streams, children that reap
- * themselves. */
-static void settle(void)
-{
-    for (int fd = 0, null; fd < 3; fd++)
-        if (fcntl(fd, F_GETFD) < 0 && file_open(FILE_HERE, "/dev/null", &null, NULL) == 0)
-            fcntl(null, F_SETFD, 0);
-    signal(SIGCHLD, SIG_DFL);
-}
-
 int oci_cli_main(int argc, char **argv)
 {
     struct arena a CLEANUP_ARENA;
@@ -325,7 +313,6 @@ int oci_cli_main(int argc, char **argv)
     struct err err = {0};
     const char *supervisor = getenv("NOTIFY_SOCKET");
     call.container.supervisor = supervisor && supervisor[0] ? supervisor : NULL;
-    settle();
     arena_init(&a, ARENA_BYTES);
     buf_init(&call.out, OCI_OUTPUT_BYTES);
     call.options = json_new(&a, JSON_OBJECT);

@@ -51,6 +51,7 @@ static const struct row {
     {PATHS_MACHINE, "/sys", READ},
     {PATHS_SYSFS, "/sys", READ_FILE},
     {PATHS_MACHINE, "/etc/machine-id", READ_FILE},
+    {PATHS_MACHINE, "/var/lib/dbus/machine-id", READ_FILE},
     {PATHS_SYSCTL, "/proc", WRITE_FILE},
     {PATHS_LATE_DIRECTORY, CONFINEMENT_LATE_DIRECTORY, CHANGE},
     {SANITIZERS, "/proc/self/exe", READ_FILE},

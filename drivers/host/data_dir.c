@@ -1,0 +1,90 @@
+/* See data_dir.h. */
+#include "drivers/host/data_dir.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/xattr.h>
+
+#include "base/log.h"
+#include "kernel-glue/abi/path.h"
+#include "port/file.h"
+
+#define DEFAULT_ACL "system.posix_acl_default"
+
+/* Those in which new files are created for pods. A star is any name. */
+static const struct directory {
+    const char *pattern;
+    mode_t min_mode;
+} directories[] = {
+    {"cni", 0},
+    {"images", 0},
+    {"images/*", 0},
+    {"kubelet", 0},
+    {"kubelet/*", 0},
+    {"kubelet/pods/*", 0750},
+    {"kubelet/pods/*/volumes", 0750},
+    {"kubelet/pods/*/volumes/*", 0750},
+    {"logs", 0},
+    {"logs/*", 0},
+    {"pods", 0},
+    {"pods/*", 0},
+    {"pods/*/*", 0},
+    {"pods/*/images/*/*/upper", 0755}, /* the root of an image volume */
+    {"run", 0},
+    {"run/pods", 0},
+    {"volumes", 0},
+};
+
+struct repair {
+    struct directory directory;
+    bool inherited; /* otherwise an ACL is the administrator's own */
+};
+
+static void repair_one(int fd, const struct repair *r)
+{
+    struct stat st;
+    if (fstat(fd, &st) < 0)
+        return;
+    const mode_t mode =
+        (st.st_mode & ~(mode_t)(r->inherited ? S_ISGID : 0)) | r->directory.min_mode;
+    if ((mode != st.st_mode && fchmod(fd, mode & 07777) < 0) ||
+        (r->inherited && fremovexattr(fd, DEFAULT_ACL) < 0 && errno != ENODATA && errno != ENOTSUP))
+        log_warn("cannot reset the permissions of %s in the data directory: %s",
+                 r->directory.pattern, strerror(errno));
+}
+
+static void repair_matches(int fd, struct str pattern, const struct repair *r)
+{
+    struct str part;
+    if (!str_split(&pattern, '/', &part)) {
+        repair_one(fd, r);
+        return;
+    }
+    DIR *list = path_open_dir(fd, ".");
+    for (const char *name; list && (name = path_next_name(list));) {
+        CLEANUP_FD int child = -1;
+        if ((str_is(part, "*") || str_is(part, name)) &&
+            path_open_plain(fd, name, O_RDONLY | O_DIRECTORY, true, &child) == 0)
+            repair_matches(child, pattern, r);
+    }
+    if (list)
+        closedir(list);
+}
+
+int data_dir_open(const char *path, int *ret_fd, struct err *err)
+{
+    struct stat st;
+    int fd;
+    const int rc = file_make_dir(FILE_HERE, path, 0711, (uid_t)-1, &fd, err);
+    if (rc < 0)
+        return rc;
+    const bool inherited =
+        (fstat(fd, &st) == 0 && st.st_mode & S_ISGID) || fgetxattr(fd, DEFAULT_ACL, NULL, 0) > 0;
+    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++)
+        if (inherited || directories[i].min_mode)
+            repair_matches(fd, str_of(directories[i].pattern),
+                           &(struct repair){directories[i], inherited});
+    repair_one(fd, &(struct repair){{".", 0}, inherited}); /* last, so an interruption repeats it */
+    *ret_fd = fd;
+    return 0;
+}

@@ -1,0 +1,15 @@
+/* The data directory of a Linux host, whose permissions containers see in their root and volumes.
+ */
+#ifndef DRIVERS_HOST_DATA_DIR_H
+#define DRIVERS_HOST_DATA_DIR_H
+
+#include "base/err.h"
+
+/*
+ * Opens it, and creates it if it is missing. Removes the default ACL and the set-group-ID bit that
+ * Keelson's directories have inherited from its parent, and restores the permissions that a umask
+ * took from those of release 0.3.0. The content of volumes and images is not touched.
+ */
+int data_dir_open(const char *path, int *ret_fd, struct err *err) MUST_CHECK;
+
+#endif
