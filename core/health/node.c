@@ -96,6 +96,18 @@ static bool has_failed_within(const struct json *process, int64_t now_ms, int64_
             str_is(json_path_str(process, "state"), "Restarting"));
 }
 
+static bool lists_host_features(const struct json *condition)
+{
+    return str_is(json_path_str(condition, "reason"), HEALTH_HOST_REASON);
+}
+
+bool health_node_lacked_features(const struct json *baseline, const struct json *node)
+{
+    return has_condition(node, HEALTH_CONTAINERS_FAIL) &&
+           lists_host_features(condition_find(node, HEALTH_CONTAINERS_FAIL)) &&
+           !json_path_bool(baseline, "hadHostFeatures", false);
+}
+
 struct json *health_node_baseline(struct arena *a, const struct json *node,
                                   const struct json *machine)
 {
@@ -111,6 +123,8 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
     const struct json *paths = json_get(health_paths_record(a, node), "working");
     if (paths)
         json_set(a, baseline, "paths", json_clone(a, paths));
+    if (!health_node_lacked_features(NULL, node))
+        json_set_bool(a, baseline, "hadHostFeatures", true);
     health_devices_record(a, baseline, node, machine);
     return baseline;
 }
@@ -126,11 +140,15 @@ int health_node_compare(const struct json *baseline, const struct json *node,
                         const struct json *machine, struct err *err)
 {
     struct failure failure;
-    if (!condition_is_true(node, "Ready"))
+    const bool lacked = health_node_lacked_features(baseline, node);
+    if (!condition_is_true(node, "Ready") &&
+        !(lacked && str_starts(json_path_str(condition_find(node, "Ready"), "message"),
+                               STR(HEALTH_HOST_LACKS))))
         return err_set(err, E_UNAVAILABLE, "the node is not Ready: %s",
                        json_path_cstr(condition_find(node, "Ready"), "message"));
     for (const struct check *c = checks; c < checks + CHECK_COUNT; c++)
-        if (!may_have_failed_before(baseline, c) && fails(c, node, &failure))
+        if (!(lacked && cstr_eq(c->name, HEALTH_CONTAINERS_FAIL)) &&
+            !may_have_failed_before(baseline, c) && fails(c, node, &failure))
             return err_set(err, E_UNAVAILABLE, "the node %s", failure.text);
     return health_devices_compare(baseline, machine, err);
 }
@@ -203,6 +221,23 @@ static void check_software(struct health_report *r, const struct json *node,
                           message[0] ? ": " : "", message);
 }
 
+static void check_host(struct health_report *r, const struct json *node)
+{
+    const struct json *c = condition_find(node, HEALTH_CONTAINERS_FAIL);
+    struct str rest = json_path_str(c, "message");
+    if (!lists_host_features(c) || condition_is_true(node, HEALTH_CONTAINERS_FAIL))
+        return;
+    for (struct str start = STR(HEALTH_HOST_LACKS); str_starts(rest, start);
+         start = STR(HEALTH_HOST_SEPARATOR)) {
+        rest = str_make(rest.p + start.n, rest.n - start.n);
+        const ptrdiff_t end = str_find(rest, STR(HEALTH_HOST_SEPARATOR));
+        const size_t n = end < 0 ? rest.n : (size_t)end;
+        health_report_add(r, about(node, false, "Host feature missing", NULL), "%s lacks %.*s",
+                          json_path_cstr(node, "metadata.name"), (int)n, rest.p);
+        rest = str_make(rest.p + n, rest.n - n);
+    }
+}
+
 static void check_hardware(struct health_report *r, const struct json *node,
                            const struct json *machine)
 {
@@ -262,4 +297,5 @@ void health_node_check(struct health_report *r, const struct json *node, const s
     check_software(r, node, machine);
     check_paths(r, node);
     check_hardware(r, node, machine);
+    check_host(r, node);
 }

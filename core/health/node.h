@@ -17,6 +17,13 @@
 #define HEALTH_PODS_FORBIDDEN   "RunningPodsForbidden"
 #define HEALTH_HOST_PATHS_FULL  "HostPathsFull"
 
+/* With this reason, HEALTH_CONTAINERS_FAIL lists the features that the host lacks: if it is True,
+ * those that stop pods, and otherwise notes. Release 0.3.0 overwrites this condition after a
+ * rollback, which it would not do with a new one. */
+#define HEALTH_HOST_REASON    "HostFeaturesMissing"
+#define HEALTH_HOST_LACKS     "the host lacks "
+#define HEALTH_HOST_SEPARATOR ". It also lacks "
+
 enum { HEALTH_MIN_ALLOCATABLE_BYTES = 8 * 1024 * 1024 }; /* of memory, and of ephemeral storage */
 
 /* Whether the kubelet's last report had this condition. After a rollback it may not. */
@@ -43,7 +50,10 @@ struct json *health_node_baseline(struct arena *a, const struct json *node,
  */
 int health_node_compare(const struct json *baseline, const struct json *node,
                         const struct json *machine, struct err *err) MUST_CHECK;
-/* Likewise for status.processes: one that was not failing in the baseline has restarted more than
+/* The host lacks a feature that pods need, and the baseline does not show that it had it. Then the
+ * change is not why the node is not Ready, or why a probe pod would fail. */
+bool health_node_lacked_features(const struct json *baseline, const struct json *node);
+/* Compares status.processes: one that was not failing in the baseline has restarted more than
  * once, and has failed in the last minute. now_ms: by the node's clock. */
 int health_node_compare_processes(const struct json *baseline, const struct json *processes,
                                   int64_t now_ms, struct err *err) MUST_CHECK;

@@ -168,6 +168,9 @@ static void event(struct runtime_link *l, const struct imsg_in *m)
     else if (m->type == RUNTIME_EVENT_FIREWALL_CHECKED && l->events->firewall_checked &&
              runtime_get_cstr(&l->arena, m, RT_TEXT, &text) == 0)
         l->events->firewall_checked(l->events_ctx, text);
+    else if (m->type == RUNTIME_EVENT_HOST_CHECKED && l->events->host_checked &&
+             runtime_get_cstr(&l->arena, m, RT_TEXT, &text) == 0)
+        l->events->host_checked(l->events_ctx, text);
     else if (m->type == RUNTIME_EVENT_EXEC_EXITED)
         l->events->exec_exited(l->events_ctx, runtime_get_u64(m, RT_SESSION, 0), &e);
     else if (runtime_get_cstr(&l->arena, m, RT_UID, &uid) == 0 && m->type == RUNTIME_EVENT_DIED)

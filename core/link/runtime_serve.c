@@ -245,8 +245,15 @@ static void on_firewall_checked(void *ctx, const char *problem)
     send_body(s, RUNTIME_EVENT_FIREWALL_CHECKED, 0, NULL, 0);
 }
 
+static void on_host_checked(void *ctx, const char *findings)
+{
+    struct runtime_serve *s = ctx;
+    runtime_put_cstr(begin_body(s), RT_TEXT, findings);
+    send_body(s, RUNTIME_EVENT_HOST_CHECKED, 0, NULL, 0);
+}
+
 static const struct runtime_events events = {on_exited, on_died, on_exec_exited, on_connected,
-                                             on_network_changed, on_firewall_checked};
+                                             on_network_changed, on_firewall_checked, on_host_checked};
 
 /* ---- calls ---- */
 

@@ -39,6 +39,7 @@
 #include "main/process_metrics.h"
 #include "node/metrics/collectors.h"
 #include "node/node.h"
+#include "node/status/machine_id.h"
 #include "node/status/reported.h"
 #include "port/crypto.h"
 #include "port/file.h"
@@ -54,7 +55,6 @@ struct facts { /* of the machine, for the Node object */
     char boot_id[ID_BYTES], machine_id[ID_BYTES];
     int64_t cpu_milli, memory_bytes, storage_bytes;
     int data_fd; /* the path to it may be closed to this role's user */
-    bool no_cgroup_limits;
 };
 
 enum { AGENT_DELAY_MS = 10000 }; /* if the node does not become Ready */
@@ -114,24 +114,6 @@ void node_role_read_system_uuid(void)
     read_id("/sys/class/dmi/id/product_uuid", system_uuid);
 }
 
-static bool has_controllers(void)
-{
-    char text[512];
-    size_t n;
-    return file_read(FILE_HERE, "/sys/fs/cgroup/cgroup.controllers", text, sizeof text, &n, NULL) == 0 &&
-           str_find(str_make(text, n), STR("memory")) >= 0 && str_find(str_make(text, n), STR("cpu")) >= 0;
-}
-
-/* For a host without /etc/machine-id. As systemd's: 32 digits, the same at every boot. */
-static void derive_machine_id(struct facts *f, const char *node_name)
-{
-    char text[512];
-    uint8_t digest[SHA256_BYTES];
-    STR_MUST_FORMAT(text, sizeof text, "/%s", node_name);
-    sha256_of(str_of(text), digest);
-    hex_encode(f->machine_id, digest, 16);
-}
-
 static void learn(struct node_role *r)
 {
     struct facts *f = &r->facts;
@@ -139,18 +121,13 @@ static void learn(struct node_role *r)
     struct statvfs fs;
     uname(&f->system);
     read_id("/proc/sys/kernel/random/boot_id", f->boot_id);
-    read_id("/etc/machine-id", f->machine_id);
-    if (!f->machine_id[0])
-        derive_machine_id(f, r->env->start.node_name);
+    machine_id_read(r->env->start.node_name, f->machine_id);
     f->cpu_milli = sysconf(_SC_NPROCESSORS_ONLN) * 1000;
     if (sysinfo(&info) == 0)
         f->memory_bytes = (int64_t)info.totalram * info.mem_unit;
     f->data_fd = dup(r->env->sockets[ROLE_SOCKET_DIR]);
     if (fstatvfs(f->data_fd, &fs) == 0)
         f->storage_bytes = (int64_t)fs.f_blocks * (int64_t)fs.f_frsize;
-    f->no_cgroup_limits = !has_controllers();
-    if (f->no_cgroup_limits)
-        log_warn("this host lacks the cgroup v2 controllers: pods run without resource limits");
 }
 
 /* ---- the machine agent ---- */
@@ -425,7 +402,6 @@ static void fill(struct node_role *r, struct node_options *o)
         .volumes_dir = r->volumes_dir,
         .leaving = s->appliance && reset_is_recorded(f->data_fd),
         .appliance = s->appliance,
-        .no_cgroup_limits = f->no_cgroup_limits,
         .pod_processes = json_path_i64(r->env->settings, "pods.pod_pids_limit", 0),
         .max_pods = (unsigned)json_path_i64(r->env->settings, "pods.max_pods", 0),
         .reached = reached,

@@ -117,7 +117,7 @@ bool node_is_offline(const struct node *n)
 
 bool node_ready(const struct node *n)
 {
-    return node_recovered(n) && network_up(n->network);
+    return node_recovered(n) && network_up(n->network) && !host_features_prevent_ready(n);
 }
 
 void node_reached(struct node *n, enum node_mark mark)
@@ -280,6 +280,11 @@ struct runtime_check *node_runtime_check(const struct node *n)
     return &node_private(n)->runtime_check;
 }
 
+struct host_findings *node_host_findings(const struct node *n)
+{
+    return &node_private(n)->host;
+}
+
 static void on_tick(void *ctx)
 {
     struct node *n = ctx;
@@ -395,7 +400,7 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
 {
     static const struct runtime_events events = {on_exited, on_pod_died, on_exec_exited,
                                                  on_connected, network_changed,
-                                                 network_firewall_checked};
+                                                 network_firewall_checked, host_features_checked};
     struct node *n = mem_zalloc(sizeof(struct node_private));
     if (!n)
         return err_set(err, E_NOMEM, "kubelet: out of memory");
@@ -492,6 +497,7 @@ void node_free(struct node *n)
         cache_free(n->services);
     if (n->self)
         cache_free(n->self);
+    mem_free(node_private(n)->host.text);
     arena_done(&node_private(n)->strings);
     mem_free(n);
 }

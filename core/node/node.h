@@ -83,7 +83,6 @@ struct node_options {
     bool leaving; /* the machine is being reset: its Node is not created again */
     bool appliance; /* it accepts uploaded releases */
     bool selinux; /* the machine runs with it */
-    bool no_cgroup_limits; /* host mode without controllers: resources are left out of the spec */
 };
 
 struct node;

@@ -4,6 +4,7 @@
 
 #include "node/context.h"
 #include "node/runtime_check.h"
+#include "node/status/host_features.h"
 
 enum recovery_read { /* of the runtime's state */
                      READ_NONE,
@@ -38,6 +39,7 @@ struct node_private {
     bool reached[NODE_MARKS];
     struct shutdown shutdown;
     struct runtime_check runtime_check;
+    struct host_findings host;
     struct loop_timer tick; /* retries and orphans */
     struct loop_timer look; /* eviction monitoring */
     unsigned ticks;

@@ -39,6 +39,7 @@
 #include "node/shutdown.h"
 #include "node/static_pods.h"
 #include "node/status/events.h"
+#include "node/status/host_features.h"
 #include "node/status/status.h"
 #include "node/volumes/volumes.h"
 
@@ -394,6 +395,7 @@ static void work(void *ctx)
     notice_deletion(&s);
     check_deadline(&s);
     works[p->state](&s);
+    host_features_sync(&s);
     hostports_sync(&s);
     policies_sync(&s);
     cri_sync(p);

@@ -54,6 +54,8 @@ struct pod {
     bool start_failed; /* runtime_check.h: since one of its containers last started */
     bool api_gone;     /* the API server no longer has it */
 
+    uint64_t warned_features; /* status/host_features.h */
+
     enum pod_state state;
     const char *phase; /* final phase, or NULL */
     char *reason, *message;

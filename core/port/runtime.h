@@ -184,6 +184,8 @@ struct runtime_events {
     void (*network_changed)(void *ctx, unsigned parts);
     /* How the host's firewall blocks pod traffic, and the remedy; "": it does not. */
     void (*firewall_checked)(void *ctx, const char *problem);
+    /* The findings of port/host_feature.h: before each response to `state`, and when they change. May be NULL. */
+    void (*host_checked)(void *ctx, const char *findings);
 };
 
 /* The kernel has rejected this element of a table, and taken the others. Called before `done`. */

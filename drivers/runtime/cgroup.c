@@ -80,11 +80,16 @@ static bool among(struct str words, const char *name)
     return false;
 }
 
-bool cgroup_has_limits(int root_fd)
+int cgroup_enable(int fd, const char *controller)
 {
     char text[256];
-    struct str there = read_text(root_fd, "cgroup.controllers", text, sizeof text);
-    return among(there, "memory") && among(there, "cpu") && among(there, "pids");
+    if (among(read_text(fd, "cgroup.subtree_control", text, sizeof text), controller))
+        return 0;
+    errno = 0;
+    if (!among(read_text(fd, "cgroup.controllers", text, sizeof text), controller))
+        return errno ? -err_from_errno(errno) : -E_NOT_FOUND;
+    STR_MUST_FORMAT(text, sizeof text, "+%s", controller);
+    return write_file(fd, "cgroup.subtree_control", text);
 }
 
 /* One by one: one controller that is refused must not take the others along. */

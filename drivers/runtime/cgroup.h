@@ -9,8 +9,8 @@
 
 /* The root of cgroup2, wherever it is mounted (or nowhere). */
 int cgroup_root_open(int *ret_fd, struct err *err) MUST_CHECK;
-/* Whether memory, cpu and pids can be limited. */
-bool cgroup_has_limits(int root_fd);
+/* Turns a controller on for the children. -E_NOT_FOUND: the cgroup does not have it; else -E_* by errno. */
+int cgroup_enable(int fd, const char *controller) MUST_CHECK;
 /* Makes path ("kubepods/burstable/pod…") with its parents; controllers are on for its children. */
 int cgroup_make(int root_fd, const char *path, int *ret_fd, struct err *err) MUST_CHECK;
 /* Unknown controllers are skipped; a value that the kernel refuses is an error. */

@@ -15,11 +15,11 @@
 #include "drivers/rules/rules.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/host_check.h"
 #include "drivers/runtime/log_links.h"
 #include "drivers/runtime/check_network.h"
 #include "drivers/runtime/network_watch.h"
 #include "drivers/runtime/pod_network.h"
-#include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/packet.h"
 
@@ -163,6 +163,8 @@ static void rules_apply_call(void *self, const struct rules_table *t, runtime_re
     struct err err = {0};
     const int rc = rules_apply(t, &(struct rejections){rejected, ctx}, &err);
     network_watch_applied(((struct engine *)self)->network_watch, t);
+    if (t->scheduler[0])
+        host_check_add(((struct engine *)self)->host, HOST_IPVS);
     engine_done(done, ctx, rc, &err);
 }
 
@@ -196,6 +198,8 @@ static void routes_apply(void *self, const struct runtime_routes *routes, runtim
     char text[TUNNEL_KEY_TEXT];
     int rc = netif_routes_apply(routes, &key, &err);
     network_watch_routed(((struct engine *)self)->network_watch, routes);
+    if (routes->encrypt || routes->open & 1u << TUNNEL_WIREGUARD)
+        host_check_add(((struct engine *)self)->host, HOST_WIREGUARD);
     if (rc < 0 || !routes->tell_key) {
         engine_done(done, ctx, rc, &err);
         return;
@@ -254,11 +258,6 @@ struct runtime engine_runtime(struct engine *e)
     return (struct runtime){&ops, e};
 }
 
-bool engine_has_limits(const struct engine *e)
-{
-    return e->has_limits;
-}
-
 /* ---- opening ---- */
 
 static int open_dir(const char *base, const char *below, mode_t mode, int *ret_fd, struct err *err)
@@ -294,6 +293,28 @@ static int open_kubelet_top(struct engine *e, struct kubelet_top *top, const cha
     return 0;
 }
 
+/* Release 0.3.0 made them with the umask that it had inherited, and monitoring pods read them. */
+static void restore_cgroup_modes(const struct engine *e)
+{
+    static const char *const lasting[] = {"kubepods", "kubepods/burstable", "kubepods/besteffort"};
+    for (size_t i = 0; i < sizeof lasting / sizeof lasting[0]; i++)
+        fchmodat(e->cgroup, lasting[i], 0755, 0);
+}
+
+static void host_changed(void *ctx)
+{
+    engine_report_host(ctx);
+    engine_report_when_known(ctx);
+}
+
+static int check_host(struct engine *e, struct err *err)
+{
+    const struct host_check_options o = {
+        .workers = &e->workers, .features = e->o.host_features, .changed = host_changed, .ctx = e,
+        .target = {e->o.data_dir, e->cgroup, e->pods_dir, e->logs_dir, e->kubelet_pods.fd}};
+    return o.features && host_check_new(&o, &e->host) < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
+}
+
 int engine_open(const struct engine_options *o, struct engine **ret_engine, struct err *err)
 {
     struct engine *e = mem_zalloc(sizeof *e);
@@ -322,16 +343,17 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
     if (rc == 0) {
         e->log_links = log_links_open(o->data_dir, e->logs_dir, o->show_on_host);
         rc = cgroup_root_open(&e->cgroup, err);
+        if (rc < 0 && o->host_features & HOST_BIT(HOST_CGROUP2)) { /* it stays up to report that */
+            err_clear(err);
+            rc = 0;
+        }
     }
     if (rc == 0) {
-        e->has_limits = cgroup_has_limits(e->cgroup);
-        if (!e->has_limits)
-            log_warn("cgroup v2 lacks memory, cpu or pids here: containers run without these limits");
-        if (!caps_has(caps_number(STR("SYS_RESOURCE"))))
-            log_warn("this host takes CAP_SYS_RESOURCE away: containers keep its limits on open files and processes, "
-                     "and none is protected from the OOM killer");
+        restore_cgroup_modes(e);
         rc = engine_recover(e, err);
     }
+    if (rc == 0)
+        rc = check_host(e, err);
     if (rc < 0) {
         engine_close(e);
         return rc;
@@ -353,6 +375,7 @@ void engine_close(struct engine *e)
     network_watch_free(e->network_watch);
     check_network_close(e);
     workers_done(&e->workers);
+    host_check_free(e->host);
     map_iter_init(&e->pods, &it);
     while (map_iter_next(&e->pods, &it, &key, &value))
         pod_free(value);

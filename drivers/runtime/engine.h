@@ -46,6 +46,7 @@ struct engine_options {
     const struct engine_image_ops *images; /* members may be NULL: -E_UNSUPPORTED */
     void *images_self;
     const struct plugin_host *plugins; /* outlives the engine; NULL: there are none */
+    uint64_t host_features; /* those to try and report (port/host_feature.h) */
     bool specs_on_disk; /* an older release may take the pods over: see specs.c */
     bool show_on_host; /* logs in /var/log, and network namespaces in /run/netns */
     struct net_prefix services; /* the IPv4 Service CIDR; family 0: unknown */
@@ -63,7 +64,5 @@ void engine_keep_specs_in_memory(struct engine *e);
 void engine_close(struct engine *e);
 /* The engine as port/runtime.h; valid until engine_close. */
 struct runtime engine_runtime(struct engine *e);
-/* Whether cgroups can limit memory, CPU and processes here. */
-bool engine_has_limits(const struct engine *e);
 
 #endif

@@ -25,7 +25,8 @@ struct engine {
     struct kubelet_top kubelet_pods, kubelet_plugins;
     int shim_program; /* sealed memory that all shims share; -1: none yet */
     int log_links; /* see log_links.h; -1: none */
-    bool has_limits, classic_overlay;
+    bool classic_overlay;
+    struct host_check *host; /* NULL: no feature is tried */
     struct map pods, containers, sessions;
     struct workers workers;
     struct network_watch *network_watch; /* NULL until the network is set up */
@@ -167,6 +168,7 @@ int pod_source(struct sandbox *p, struct task *c, const char *what, int *ret_fd,
 int engine_recover(struct engine *e, struct err *err) MUST_CHECK;
 void engine_state(void *self, const struct runtime_state_fns *fns, runtime_done_fn *done, void *ctx);
 void engine_report_when_known(struct engine *e); /* answers engine_state, unless a shim or a start is awaited */
+void engine_report_host(const struct engine *e);
 
 /* ---- containers.c ---- */
 void containers_create(void *self, const struct runtime_container *c, runtime_done_fn *done, void *ctx);

@@ -11,6 +11,7 @@
 #include "base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/host_check.h"
 #include "drivers/runtime/namespace_names.h"
 #include "drivers/volume/kubelet_dir.h"
 #include "kernel-glue/abi/path.h"
@@ -98,6 +99,12 @@ static int take_container(void *ctx, const char *id)
 
 /* ---- what the shims say ---- */
 
+void engine_report_host(const struct engine *e)
+{
+    if (e->events && e->events->host_checked)
+        e->events->host_checked(e->events_ctx, host_check_findings(e->host));
+}
+
 static void report(struct engine *e, const struct state_call *s)
 {
     struct map_iter it;
@@ -112,6 +119,7 @@ static void report(struct engine *e, const struct state_call *s)
             s->fns->container(s->ctx, p->uid, c->id, c->name, c->attempt, c->image_id, c->state,
                               c->state == RUNTIME_CREATED ? NULL : &c->exit);
     }
+    engine_report_host(e);
     engine_done(s->done, s->ctx, 0, NULL);
 }
 
@@ -132,7 +140,8 @@ void engine_report_when_known(struct engine *e)
     struct state_call *s;
     struct map_iter it;
     map_iter_init(&e->containers, &it);
-    if (!LIST_FIRST(&e->waiting, struct state_call, link) || e->settling || next_starting(e, &it))
+    if (!LIST_FIRST(&e->waiting, struct state_call, link) || e->settling || host_check_is_pending(e->host) ||
+        next_starting(e, &it))
         return;
     while ((s = LIST_FIRST(&e->waiting, struct state_call, link))) {
         list_remove(&s->link);
@@ -290,7 +299,7 @@ void engine_state(void *self, const struct runtime_state_fns *fns, runtime_done_
     struct state_call now = {.fns = fns, .done = done, .ctx = ctx};
     struct map_iter it;
     struct task *c;
-    bool known = !e->settling;
+    bool known = !e->settling && !host_check_is_pending(e->host);
     for (map_iter_init(&e->containers, &it); (c = next_starting(e, &it)); known = false)
         loop_timer_set(e->loop, &c->start_deadline, START_WAIT_MS);
     if (known) {

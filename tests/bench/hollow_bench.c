@@ -156,7 +156,6 @@ static void start_node(struct fleet *f, int number)
         .addr_count = 1,
         .listen_fd = -1,
         .data_fd = -1,
-        .no_cgroup_limits = true,
         .cpu_milli = CPU_MILLI,
         .memory_bytes = (int64_t)128 << 30,
         .storage_bytes = (int64_t)512 << 30,

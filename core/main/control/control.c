@@ -13,6 +13,7 @@
 #include "api/api.h"
 #include "api/audit/backends.h"
 #include "api/auth/revocations.h"
+#include "api/host_notes.h"
 #include "api/local.h"
 #include "api/machine/backups.h"
 #include "api/metrics.h"
@@ -78,6 +79,7 @@ struct control {
     struct restoring restoring;
     struct handover handover;
     struct latency latency;
+    struct host_notes host_notes;
     struct backups *backups;
     bool has_backup_passphrase;
     struct own_front front;
@@ -493,6 +495,8 @@ static void start_api(struct control *c)
         c->process_metrics.write = process_metrics_write;
         metrics_add_collector(api_metrics_registry(c->api), &c->process_metrics);
         latency_start(&c->latency, c->env->loop, c->api, c->store, c->peers);
+        if (!c->env->start.with_node)
+            host_notes_start(&c->host_notes, c->api, c->env->loop);
         rc = start_ca_member(c, &err);
     }
     if (rc == 0)
@@ -662,6 +666,7 @@ void control_free(struct control *c)
         return;
     handover_done(&c->handover);
     latency_stop(&c->latency);
+    host_notes_stop(&c->host_notes);
     loop_task_cancel(&c->lead_task);
     loop_timer_cancel(c->env->loop, &c->look);
     loop_timer_cancel(c->env->loop, &c->format);

@@ -153,9 +153,8 @@ static int put_linux(struct step *s, const struct json *container, struct json *
         json_set_cstr(a, one, "type", own[i]);
         json_append(a, namespaces, one);
     }
-    if (!s->pod->node->o.no_cgroup_limits)
-        json_set(a, section, "resources",
-                 limits_of_container(a, pod_container(s->pod, json_path_cstr(container, "name")), s->spec));
+    json_set(a, section, "resources",
+             limits_of_container(a, pod_container(s->pod, json_path_cstr(container, "name")), s->spec));
     security_paths(a, container, section);
     struct json *notes = json_object_at(a, root, "annotations");
     json_set_cstr(a, notes, "dev.keelson.seccomp", security_seccomp(a, s->spec, container));

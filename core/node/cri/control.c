@@ -11,6 +11,7 @@
 #include "node/pod.h"
 #include "node/server/session.h"
 #include "node/server/stream_tokens.h"
+#include "node/status/host_features.h"
 #include "wire/url.h"
 
 enum { OUTPUT_BYTES = 4 * 1024 * 1024, LONGEST_S = 365 * 24 * 3600 };
@@ -106,6 +107,16 @@ void cri_remove_pod(struct cri_call *c)
     cri_await(c, p, cri_remove_pod);
 }
 
+static bool lacks_controller(const struct node *n, const struct json *resources)
+{
+    const struct json *cpu = json_get(resources, "cpu");
+    return (json_get(resources, "memory") && host_features_lack(n, HOST_CGROUP_MEMORY)) ||
+           ((json_get(cpu, "shares") || json_get(cpu, "quota") || json_get(cpu, "period")) &&
+            host_features_lack(n, HOST_CGROUP_CPU)) ||
+           ((json_get(cpu, "cpus") || json_get(cpu, "mems")) &&
+            host_features_lack(n, HOST_CGROUP_CPUSET));
+}
+
 void cri_update_container(struct cri_call *c)
 {
     static const char *const paths[] = {
@@ -131,8 +142,9 @@ void cri_update_container(struct cri_call *c)
     }
     buf_init(&text, GRPC_MESSAGE_MAX);
     json_write(&text, resources);
-    if (c->node->o.no_cgroup_limits)
-        cri_fail(c, GRPC_FAILED_PRECONDITION, "this host lacks the cgroup v2 controllers");
+    if (lacks_controller(c->node, resources))
+        cri_fail(c, GRPC_FAILED_PRECONDITION,
+                 "this host lacks the cgroup v2 controllers for that: see keelson health");
     else
         rt->ops->container_update(rt->self, k.run->id, buf_str(&text), cri_done, c);
 }

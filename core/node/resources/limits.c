@@ -122,8 +122,6 @@ struct json *limits_of_container(struct arena *a, const struct container *c,
     struct writing w = {n, a, json_new(a, JSON_OBJECT)};
     int64_t request = qos_request(container, "memory", false),
             limit = qos_limit(spec, container, "memory", false);
-    if (n->o.no_cgroup_limits)
-        return w.resources;
     const int64_t cpu_request = qos_cpu_milli(container, "requests");
     const int64_t cpu_limit = qos_limit(spec, container, "cpu", true);
     put_cpu(&w, cpu_request < 0 ? cpu_limit : cpu_request, cpu_limit, topology_is_exclusive(c));
@@ -144,8 +142,6 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
 {
     struct writing w = {p->node, a, json_new(a, JSON_OBJECT)};
     bool exclusive = false;
-    if (p->node->o.no_cgroup_limits)
-        return w.resources;
     for (size_t i = 0; i < p->main_end; i++)
         exclusive |= topology_is_exclusive(p->containers[i]);
     put_cpu(&w, qos_pod_request(spec, "cpu", true), qos_pod_limit(spec, "cpu", true), exclusive);
@@ -248,6 +244,25 @@ void qos_cgroups_free(struct qos_cgroups *t)
 
 void qos_cgroups_refresh(struct node *n)
 {
-    if (!n->o.no_cgroup_limits)
-        loop_defer(n->loop, &n->qos_cgroups->task);
+    loop_defer(n->loop, &n->qos_cgroups->task);
+}
+
+void limits_refresh_containers(struct node *n)
+{
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        for (size_t i = 0; i < p->container_count; i++)
+            p->containers[i]->allocation->limits_stale = true;
+        pod_wake(p);
+    }
+}
+
+void limits_write_again(struct node *n)
+{
+    for (size_t q = 0; q < QOS_CLASSES; q++)
+        node_text_set(&n->qos_cgroups->written[q], NULL);
+    qos_cgroups_refresh(n);
+    limits_refresh_containers(n);
 }

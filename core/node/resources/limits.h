@@ -11,7 +11,7 @@
 
 #include "node/types.h"
 
-/* spec: the pod's, with the resources that are meant. Empty on a host without controllers. */
+/* spec: the pod's, with the resources that are meant. The runtime skips missing controllers. */
 struct json *limits_of_container(struct arena *a, const struct container *c,
                                  const struct json *spec);
 struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct json *spec);
@@ -23,5 +23,8 @@ int64_t limits_allocatable(const struct node *n, struct str resource);
 int qos_cgroups_new(struct node *n, struct qos_cgroups **ret_qos_cgroups) MUST_CHECK;
 void qos_cgroups_free(struct qos_cgroups *t); /* accepts NULL */
 void qos_cgroups_refresh(struct node *n);     /* pods have come, gone or been resized */
+
+void limits_refresh_containers(struct node *n); /* those that run get their limits again */
+void limits_write_again(struct node *n); /* also the QoS classes: a controller has appeared */
 
 #endif

@@ -9,7 +9,9 @@
 #include "node/pods.h"
 #include "node/qos.h"
 #include "node/resources/allocation_int.h"
+#include "node/resources/limits.h"
 #include "node/resources/numa.h"
+#include "node/status/host_features.h"
 
 #define ADMISSION_ERROR "UnexpectedAdmissionError"
 
@@ -56,18 +58,6 @@ static void reserve_for_system(struct topology *m, struct str named)
                 "pods.system_reserved names CPUs that this machine does not have");
 }
 
-static void refresh_containers(struct node *n)
-{
-    struct map_iter it;
-    void *value;
-    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
-        struct pod *p = value;
-        for (size_t i = 0; i < p->container_count; i++)
-            p->containers[i]->allocation->limits_stale = true;
-        pod_wake(p);
-    }
-}
-
 void topology_start(struct node *n)
 {
     const struct json *pods = json_get(n->o.settings, "pods");
@@ -93,15 +83,15 @@ void topology_start(struct node *n)
                           .restricted = str_is(policy, "restricted"),
                           .single_node = str_is(policy, "single-numa-node")};
     list_init(&m->assignments);
-    if (n->o.no_cgroup_limits && (cpus || memory))
-        err_set(&m->failure, E_UNSUPPORTED, "this host lacks the cgroup v2 controllers");
+    if (host_features_lack(n, HOST_CGROUP_CPUSET) && (cpus || memory))
+        err_set(&m->failure, E_UNSUPPORTED, "this host lacks the cpuset cgroup controller");
     else if (machine_layout_read(&m->layout, &m->failure) == 0)
         reserve_for_system(m, json_path_str(pods, "system_reserved.cpus"));
     if (m->failure.code)
         log_err("CPU and memory manager: %s; Guaranteed pods are rejected", m->failure.text);
     else if (assignments_load(&m->assignments, n->o.data_fd, &m->layout, &err) < 0)
         log_warn("%s; CPUs and memory of running pods are reassigned", err.text);
-    refresh_containers(n);
+    limits_refresh_containers(n);
 }
 
 void topology_free(struct topology *m)
@@ -183,7 +173,7 @@ static void drop_assignments(struct topology *m, const struct pod *of)
         assignment_free(g);
     }
     if (cpus)
-        refresh_containers(m->node);
+        limits_refresh_containers(m->node);
 }
 
 /* The file may keep them: they are dropped again when it has been read. */
@@ -339,7 +329,7 @@ int topology_admit(struct step *s, const char **ret_reason, struct err *err)
     if (rc < 0)
         drop_assignments(m, p);
     else if (cpu_set_count(&t.idle.cpus))
-        refresh_containers(p->node);
+        limits_refresh_containers(p->node);
     return rc;
 }
 

@@ -19,6 +19,7 @@
 #include "node/resources/eviction.h"
 #include "node/resources/limits.h"
 #include "node/runtime_check.h"
+#include "node/status/host_features.h"
 #include "node/status/register.h"
 #include "node/volumes/volume_space.h"
 #include "storage/attachment.h"
@@ -124,6 +125,17 @@ static void put_condition(struct node *n, struct arena *a, struct json *list, co
     json_set_cstr(a, c, "message", message);
 }
 
+static void put_runtime_condition(struct node *n, struct arena *a, struct json *list, const struct json *current,
+                                  const char *lacks)
+{
+    const char *broken = runtime_check_failure(n), *notes = host_features_message(n, a, HOST_NOTE);
+    if (lacks || (notes && !broken))
+        put_condition(n, a, list, current, HEALTH_CONTAINERS_FAIL, lacks, HEALTH_HOST_REASON, lacks ? lacks : notes);
+    else if (broken || condition_find(current, HEALTH_CONTAINERS_FAIL))
+        put_condition(n, a, list, current, HEALTH_CONTAINERS_FAIL, broken, broken ? "ProbePodFailed" : "NoKnownFailure",
+                      broken ? broken : "the container runtime has no known failure");
+}
+
 static void put_info(struct node *n, struct arena *a, struct json *status)
 {
     struct json *info = json_object_at(a, status, "nodeInfo");
@@ -183,10 +195,12 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
         bool holds = eviction_condition(n->eviction, i);
         put_condition(n, a, conditions, current, words->type, holds, words->reason[holds], eviction_message(n->eviction, i));
     }
+    const char *lacks = host_features_message(n, a, HOST_PROBLEM);
     bool ready = node_ready(n) && !node_is_shutting_down(n);
     put_condition(n, a, conditions, current, "Ready", ready, ready ? "KubeletReady" : "KubeletNotReady",
                   ready          ? "kubelet is posting ready status"
                   : node_is_shutting_down(n) ? "node is shutting down"
+                  : lacks ? lacks
                   : node_recovered(n) ? network_waits_for(n->network)
                                  : "the container runtime is not ready");
     if (routes_any(n->routes) || routes_failure(n->routes)) {
@@ -197,10 +211,7 @@ struct json *node_status(struct node *n, struct arena *a, const struct json *cur
     const struct path_condition paths = path_checks_condition(n->path_checks, a, current);
     if (paths.reason)
         put_condition(n, a, conditions, current, HEALTH_PATHS_CONDITION, paths.works, paths.reason, paths.message);
-    const char *broken = runtime_check_failure(n);
-    if (broken || condition_find(current, HEALTH_CONTAINERS_FAIL))
-        put_condition(n, a, conditions, current, HEALTH_CONTAINERS_FAIL, broken, broken ? "ProbePodFailed" : "NoKnownFailure",
-                      broken ? broken : "the container runtime has no known failure");
+    put_runtime_condition(n, a, conditions, current, lacks);
     const bool ignores = n->o.ignored_settings && n->o.ignored_settings[0];
     if (ignores || condition_find(current, HEALTH_SETTINGS_IGNORED))
         put_condition(n, a, conditions, current, HEALTH_SETTINGS_IGNORED, ignores, ignores ? "NoRoomForPods" : "AllSettingsApplied",

@@ -89,6 +89,13 @@ static void pod_file(void *self, const char *uid, const char *name, struct str c
     later(self, ctx)->done = done;
 }
 
+static void container_update(void *self, const char *id, struct str resources,
+                             runtime_done_fn *done, void *ctx)
+{
+    (void)resources;
+    by_id(self, id, done, ctx);
+}
+
 static void volume_set(void *self, const struct runtime_volume *volume, runtime_done_fn *done,
                        void *ctx)
 {
@@ -165,6 +172,7 @@ void hollow_runtime_init(struct hollow_runtime *r, struct loop *loop)
         .container_start = by_id,
         .container_kill = container_kill,
         .container_remove = by_id,
+        .container_update = container_update,
         .log_open = no_file,
         .termination_open = no_file,
         .volume_set = volume_set,

@@ -59,7 +59,7 @@ static void on_connected(void *ctx)
     (void)ctx;
 }
 
-static const struct runtime_events events = {on_exit_event, on_died, on_exec, on_connected, NULL, NULL};
+static const struct runtime_events events = {on_exit_event, on_died, on_exec, on_connected, NULL, NULL, NULL};
 
 static void open_engine(struct fixture *f)
 {
