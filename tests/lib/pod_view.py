@@ -80,11 +80,12 @@ def of_pod(h: hosts.Hosts) -> list[str]:
 
 
 def of_node(h: hosts.Hosts) -> list[str]:
-    """Of nftables, the lines with addresses: unused chains stay only until the table is next replaced."""
+    """Of nftables, the lines with addresses: unused chains stay only until the table is next replaced.
+    The address of the path checks, .254, is gone for a moment when the runtime restarts."""
     def lines(command: str) -> list[str]:
         return sorted(h.inside("node1", *command.split()).stdout.splitlines())
     return [*lines("ip route"), *lines("ip rule"), *lines("ip -o -4 addr"),
-            *(line for line in lines("nft --stateless list ruleset") if re.search(r"\d+\.\d+\.\d+\.\d+", line))]
+            *(line for line in lines("nft --stateless list ruleset") if re.search(r"\d+\.\d+\.\d+\.(?!254)\d+", line))]
 
 
 def same_view(before: list[str], after: list[str]) -> None:

@@ -22,20 +22,26 @@ void path_message_name(struct buf *out, const struct path_target *t)
                    net_addr_format(&t->to, true, addr));
 }
 
+/* The API's Service leads through INPUT to this node's server, and through FORWARD to others. */
 static void put_commands(struct buf *out, const struct node *n, const struct path_target *t)
 {
-    const bool six = t->to.family == 6, forward = t->kind == PATH_TO_PEER;
+    const bool six = t->to.family == 6, peer = t->kind == PATH_TO_PEER;
     char cidr[NET_PREFIX_TEXT];
     net_prefix_format(six ? &n->o.pod_range6 : &n->o.pod_range, cidr);
-    if (n->o.appliance && !forward)
-        buf_printf(out, "; find the privileged pod that has added rules against %s", cidr);
-    else if (!n->o.appliance)
-        buf_printf(out,
-                   "; on the host, run `ufw %sallow from %s`, `firewall-cmd --permanent "
-                   "--zone=trusted --add-source=%s; firewall-cmd --reload` or `ip%stables -I %s -s "
-                   "%s -j ACCEPT`",
-                   forward ? "route " : "", cidr, cidr, six ? "6" : "",
-                   forward ? "FORWARD" : "INPUT", cidr);
+    if (n->o.appliance) {
+        buf_printf(out, "; on the appliance, look for a privileged pod that filters %s", cidr);
+        return;
+    }
+    buf_printf(out, "; on the host, run `ufw %sallow from %s", peer ? "route " : "", cidr);
+    if (t->kind == PATH_TO_API)
+        buf_printf(out, "; ufw route allow from %s", cidr);
+    buf_printf(out,
+               "`, `firewall-cmd --permanent --zone=trusted --add-source=%s; firewall-cmd "
+               "--reload` or `ip%stables -I %s -s %s -j ACCEPT",
+               cidr, six ? "6" : "", peer ? "FORWARD" : "INPUT", cidr);
+    if (t->kind == PATH_TO_API)
+        buf_printf(out, "; iptables -I FORWARD -s %s -j ACCEPT", cidr);
+    buf_puts(out, "`");
 }
 
 static void put_transport(struct buf *out, const struct node *n, const struct path_target *t)

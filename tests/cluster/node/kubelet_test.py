@@ -93,9 +93,9 @@ def evictions(h: hosts.Hosts) -> None:
 
 
 def ended_pods(h: hosts.Hosts) -> None:
-    """Of node2's pods only far and waits still have a network."""
+    """Of node2's pods only far and waits still have a network. The third link is that of the path checks."""
     links = ["nsenter", f"--net=/proc/{h.host('node2').anchor.pid}/ns/net", "ip", "-o", "link", "show", "type", "veth"]
-    until(lambda: subprocess.check_output(links, text=True), lambda text: text.count(" master ") == 2)
+    until(lambda: subprocess.check_output(links, text=True), lambda text: text.count(" master ") == 3)
     before = until(lambda: get(h, "pod", "fails")["status"], lambda s: s["podIP"])
     roles = h.roles("node2")
     for role in ("runtime", "node"):
