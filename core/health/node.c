@@ -8,6 +8,7 @@
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "health/devices.h"
+#include "health/processes.h"
 #include "health/paths.h"
 
 /* A process that keeps failing does so at least every ten seconds. */
@@ -198,6 +199,10 @@ static void check_software(struct health_report *r, const struct json *node,
         const struct str time = json_path_str(p, "lastErrorTime");
         const bool failing = time_text_ms(time, 0) > r->now_ms || /* the reader's clock may lag */
                              has_failed_within(p, r->now_ms, RECENT_FAILURE_MS);
+        const char *stall = health_process_stall(json_path_str(p, "state"));
+        if (stall)
+            health_report_add(r, about(node, true, "Process unresponsive", NULL),
+                              "%s: the process %s %s", name, json_path_cstr(p, "name"), stall);
         if (json_path_str(p, "lastError").n)
             health_report_add(r, about(node, failing, "Process failed", time.p),
                               "%s: the process %s failed at %s (%lld restarts): %s", name,

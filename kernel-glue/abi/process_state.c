@@ -76,11 +76,15 @@ static enum process_activity thread_activity(long tid, const char *stat)
     }
 }
 
-/* The freezer of cgroup v2 leaves a process in an ordinary sleep. That of v1 shows state D. */
+/* The freezer of cgroup v2 leaves a process in an ordinary sleep. That of v1 shows state D. wchan
+ * needs kernel symbols, and the cgroup may be outside our namespace, so both are read. */
 static bool is_frozen(pid_t pid)
 {
     static const char *const mounts[] = {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"};
     char cgroups[TEXT_BYTES], events[TEXT_BYTES], path[1024];
+    read_thread(pid, "wchan", events);
+    if (strstr(events, "do_freezer_trap") || strstr(events, "get_signal"))
+        return true;
     const char *line = strstr(read_thread(pid, "cgroup", cgroups), "0::/");
     for (size_t i = 0; line && i < sizeof mounts / sizeof mounts[0]; i++)
         if (str_format(path, sizeof path, "%s%.*s/cgroup.events", mounts[i],
