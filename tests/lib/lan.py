@@ -34,7 +34,7 @@ class Dnsmasq:
             f"--dhcp-range={first},{last or first},1h", *(["--dhcp-authoritative"] if authoritative else []),
             *(f"--host-record={name},{address}" for name, address in (dns or {}).items()),
             *(f"--dhcp-option={option}" for option in options)], stderr=open(self.file.name, "a"))
-        retry(lambda: expect("IP range" in self.log(), f"dnsmasq: {self.log()}"))
+        retry(lambda: expect("lease time" in self.log(), f"dnsmasq: {self.log()}"))
 
     def log(self) -> str:
         self.file.seek(0)

@@ -82,8 +82,6 @@ static void leased(void *ctx, const struct dhcp_lease *lease, struct str message
         log_warn("%s: ignoring %s of the DHCP lease", p->link.name, lease->ignored);
     p->state = LEASE_ACTIVE;
     p->lease = *lease;
-    if (cstr_eq(lease->host_name, p->role->env->start.node_name)) /* an echo names no node */
-        p->lease.host_name[0] = 0;
     p->expires_ms =
         now_ms(p) + 1000LL * (lease->seconds > MIN_LEASE_S ? lease->seconds : MIN_LEASE_S);
     memcpy(p->file.ack, message.p, message.n);
@@ -224,6 +222,8 @@ void lease_port_reconcile(struct lease_port *p, const struct link_info *link)
         p->state = LEASE_ACTIVE;
         lwip_port_probe(p->lwip, &p->lease.address);
     }
+    if (cstr_eq(p->lease.host_name, p->role->env->start.node_name)) /* an echo names no node */
+        p->lease.host_name[0] = 0;
     follow_lease_mtu(p);
 }
 
