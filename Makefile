@@ -329,7 +329,7 @@ $(error tests start from the amd64 build: leave out ARCH, and run make test-long
 endif
 # A unit test sees only the archives of core that its folder may use, so a broken neighbour does not break it.
 # Cryptography has no fake: all get the real driver. The folders of WITH_DRIVERS are tested on real files and sockets.
-WITH_DRIVERS := backup bgp cli config front image ingress install keys logs machine main rescue
+WITH_DRIVERS := address backup bgp cli config front image ingress install keys logs machine main rescue
 folder_of = $(word 3,$(subst /, ,$(1)))
 drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto $(if $(filter ctl sched wire,$(1)),tls))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\

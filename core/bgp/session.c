@@ -279,6 +279,7 @@ static void send_open(struct connection *c, const struct net_addr *local)
 {
     const struct role_start *start = &c->session->env->start;
     const struct net_addr *primary = &start->net.addrs[0];
+    const size_t listed = start->net.addr_count - start->net.secondary_count;
     c->ours = (struct bgp_open){
         .as = c->path.as,
         .identifier = octets_get32(primary->ip + (primary->family == 6 ? 12 : 0)),
@@ -291,7 +292,7 @@ static void send_open(struct connection *c, const struct net_addr *local)
     };
     c->ours.graceful = c->ours.restart_s;
     c->next_hops[family_of(local)] = *local;
-    for (const struct net_addr *a = primary; a < primary + start->net.addr_count; a++)
+    for (const struct net_addr *a = primary; a < primary + listed; a++)
         if (!(c->ours.families & family_of(a))) {
             c->ours.families |= family_of(a);
             c->next_hops[family_of(a)] = *a;

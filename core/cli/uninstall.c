@@ -33,6 +33,7 @@ static const char *const data_entries[] = {"admin.kubeconfig",
                                            DISK_KEY_DIR,
                                            CLUSTER_NET_FILE,
                                            NODE_NAME_FILE,
+                                           NODE_IPS_FILE,
                                            NODE_INTERFACE_FILE};
 /* The administrator's files are in these. */
 static const char *const profile_directories[] = {"seccomp", "apparmor"};

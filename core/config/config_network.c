@@ -186,7 +186,7 @@ static const char *check_interfaces(struct config_value *v, const struct host_ne
     }
     if (!addresses)
         return config_blame(v, "interfaces", "an interface with addresses or dhcp: true");
-    if (addresses > MACHINE_MAX_ADDRS)
+    if (addresses > HOST_MAX_TOTAL_ADDRESSES)
         return config_blame(v, "interfaces", "at most 8 addresses in total, including DHCP's");
     return NULL;
 }

@@ -21,8 +21,9 @@
 #define CONFIG_IMPORTED_NAME "imported.json"
 /* In the data directory of a Linux host: the name that the node keeps. */
 #define NODE_NAME_FILE "node-name"
-/* And the interface that has its IP (init/machine.h); empty until the node has had an address. */
+/* And the interface that has its IP (address/home.h); empty until the node has had an address. */
 #define NODE_INTERFACE_FILE "node-interface"
+#define NODE_IPS_FILE       "node-ips"
 
 enum { CONFIG_LAYERS_MAX_BYTES = 1024 * 1024, CONFIG_SOURCES_MAX_BYTES = 2 * 1024 * 1024 };
 

@@ -7,6 +7,7 @@
 
 enum {
     HOST_MAX_INTERFACES = 8,
+    HOST_MAX_TOTAL_ADDRESSES = 8,
     HOST_MAX_ADDRESSES = 4, /* this and the following: per interface */
     HOST_MAX_ROUTES = 16,
     HOST_MAX_MEMBERS = 8,

@@ -1,7 +1,6 @@
 /* See node_ip.h. */
 #include "config/node_ip.h"
 
-#include "base/str_buffer.h"
 #include "config/config_check.h"
 
 static bool parse_one(struct str text, struct net_prefix *p)
@@ -40,34 +39,4 @@ bool node_ip_matches(const struct node_ip *selector, const struct net_addr *addr
         if (net_prefix_contains(&selector->wanted[i], addr))
             return true;
     return false;
-}
-
-static int fail(const char *text, struct machine_net *net, struct err *err)
-{
-    char present[MACHINE_MAX_ADDRS * (NET_ADDR_TEXT + 2)] = "", one[NET_ADDR_TEXT];
-    for (size_t i = 0; i < net->addr_count; i++)
-        str_shorten_append(present, sizeof present, "%s%s", i ? ", " : "",
-                           net_addr_format(&net->addrs[i], false, one));
-    net->addr_count = 0;
-    return err_set(err, E_NOT_FOUND,
-                   "waiting for an address that matches network.node_ip (%s); this machine has %s",
-                   text, present[0] ? present : "none");
-}
-
-int node_ip_select(const char *text, struct machine_net *net, struct err *err)
-{
-    struct node_ip s;
-    if (!node_ip_parse(str_of(text), &s))
-        return fail(text, net, err);
-    for (size_t place = 0; place < s.count; place++) {
-        size_t i = place;
-        while (i < net->addr_count && !net_prefix_contains(&s.wanted[place], &net->addrs[i]))
-            i++;
-        if (i >= net->addr_count)
-            return fail(text, net, err);
-        const struct net_addr found = net->addrs[i];
-        memmove(&net->addrs[place + 1], &net->addrs[place], (i - place) * sizeof found);
-        net->addrs[place] = found;
-    }
-    return 0;
 }

@@ -2,7 +2,7 @@
 #ifndef CONFIG_NODE_IP_H
 #define CONFIG_NODE_IP_H
 
-#include "link/start_msg.h"
+#include "port/net_prefix.h"
 
 struct node_ip {
     struct net_prefix wanted[2]; /* IPv4, then IPv6; an address is a prefix of full length */
@@ -14,8 +14,5 @@ struct node_ip {
 bool node_ip_parse(struct str text, struct node_ip *ret_selector);
 bool node_ip_ok(struct str text);
 bool node_ip_matches(const struct node_ip *selector, const struct net_addr *addr);
-/* Moves the selected addresses to the front. If one is missing, the node must not use another in
- * its place: net is left without addresses, and the message lists those that it had. */
-int node_ip_select(const char *text, struct machine_net *net, struct err *err) MUST_CHECK;
 
 #endif

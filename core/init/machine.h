@@ -4,22 +4,7 @@
 
 #include "link/start_msg.h"
 
-/* On an ordinary host: its addresses without the virtual IP, and the resolvers of /etc/resolv.conf; if
- * that names the stub of systemd-resolved, its upstream servers. An address in the Service CIDR
- * counts only if there is no other IPv4 address.
- *
- * The node IP comes first: what node_ip (config/node_ip.h) selects, else an address of the interface
- * that had the default route at the node's first start. The name of that interface is stored in the
- * data directory. A node that an earlier release created has none, and keeps the kernel's order. */
-struct host_net {
-    struct machine_net net;
-    bool preferred;     /* the node IP is the selected one, or on that interface */
-    struct err problem; /* why node_ip leaves it without addresses */
-};
-void machine_net_of_node(const struct role_start *start, const char *node_ip, struct host_net *ret_net);
-/* Before anything else is written to the data directory. */
-void machine_note_new_node(int data_fd);
-/* Only the addresses, for a process that has no start message. */
+/* The addresses (address/address.h), for a process that has no start message. */
 void machine_net_of_host(const char *data_dir, struct machine_net *ret_net);
 /* Finds a link whose subnet overlaps a CIDR. only: if it has addresses, just their subnets count; or NULL. */
 bool machine_find_overlap(const struct net_prefix *cidr, const struct machine_net *only,

@@ -30,6 +30,7 @@
 
 #include <sys/types.h>
 
+#include "init/supervisor_addresses.h"
 #include "init/supervisor_cluster.h"
 #include "init/supervisor_configuration.h"
 #include "init/supervisor_state.h"
@@ -130,6 +131,7 @@ struct supervisor {
     struct supervisor_configuration configuration;
     struct supervisor_state state;
     struct supervisor_cluster cluster;
+    struct supervisor_addresses addresses;
     bool stopping;
     int stop_stage;
     struct setup_child {

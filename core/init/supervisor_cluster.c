@@ -4,7 +4,6 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
-#include "init/host_addresses.h"
 #include "init/machine.h"
 #include "init/supervisor.h"
 #include "port/dns_socket.h"
@@ -119,7 +118,6 @@ void supervisor_cluster_message(struct supervisor *s, enum role_id from, const s
     if (!changed)
         return;
     supervisor_cluster_rebind(s);
-    if (!s->start.appliance) /* which of the host's addresses count depends on the CIDRs */
-        host_addresses_read(s);
     supervisor_restart(s, CLUSTER_ROLES | lease_if_outdated(&before, &s->start.cluster));
+    supervisor_addresses_reset(s);
 }

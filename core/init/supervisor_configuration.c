@@ -5,7 +5,6 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "config/config_sources.h"
-#include "init/host_addresses.h"
 #include "init/machine.h"
 #include "init/supervisor_int.h"
 #include "port/file.h"
@@ -109,7 +108,7 @@ static int apply(struct supervisor *s, struct imsg_in *result, bool trial, uint3
     if (s->o.reconfigured)
         *roles |= s->o.reconfigured(s->o.ctx);
     supervisor_restart(s, *roles & ~(uint32_t)KERNEL);
-    host_addresses_select(s, config.node_ip);
+    supervisor_addresses_select(s, config.node_ip);
     return 0;
 }
 

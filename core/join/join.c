@@ -79,13 +79,25 @@ static void hold_if_due(struct join *j, const struct join_pair *p)
     j->trust_due_ms = 0;
 }
 
-void join_serving_names(const struct join *j, char text[JOIN_NAMES])
+size_t join_serving_addrs(const struct join *j, struct net_addr ret_addrs[MACHINE_MAX_ADDRS])
 {
     const struct machine_net *net = &j->env->start.net;
+    const bool all = loop_now_ms(j->env->loop) >= j->node_ips_only_until_ms;
+    size_t count = 0;
+    for (size_t i = 0; i < net->addr_count - net->secondary_count; i++)
+        if (all || !count || (count == 1 && net->addrs[i].family != ret_addrs[0].family))
+            ret_addrs[count++] = net->addrs[i];
+    return count;
+}
+
+void join_serving_names(const struct join *j, char text[JOIN_NAMES])
+{
+    struct net_addr addrs[MACHINE_MAX_ADDRS];
+    const size_t count = join_serving_addrs(j, addrs);
     char addr[NET_ADDR_TEXT];
-    STR_MUST_FORMAT(text, JOIN_NAMES, "%s", net->addr_count ? j->env->start.node_name : "");
-    for (size_t i = 0; i < net->addr_count; i++)
-        STR_MUST_FIT(str_append(text, JOIN_NAMES, " %s", net_addr_format(&net->addrs[i], false, addr)));
+    STR_MUST_FORMAT(text, JOIN_NAMES, "%s", count ? j->env->start.node_name : "");
+    for (size_t i = 0; i < count; i++)
+        STR_MUST_FIT(str_append(text, JOIN_NAMES, " %s", net_addr_format(&addrs[i], false, addr)));
 }
 
 static bool serving_wanted(const struct join *j)
@@ -345,6 +357,7 @@ static void learned(void *self, const struct client_server *list, size_t count)
 static void addresses_changed(void *self)
 {
     struct join *j = self;
+    j->node_ips_only_until_ms = 0;
     if (usable(&j->client) && !j->request)
         join_next(j);
 }

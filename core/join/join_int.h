@@ -37,6 +37,7 @@ struct join {
     uint64_t signer_id;   /* of the CA that the cluster signs with; 0: not known */
     int64_t trust_due_ms; /* when the trust bundle is fetched next */
     int64_t hold_ms, held_until_ms; /* no renewal meanwhile: the last one gave a certificate that is due again */
+    int64_t node_ips_only_until_ms; /* a serving certificate with more addresses was not approved */
     enum join_fallback fallback;
     bool token_tried;
     bool client_accepted; /* by the API, since this process started */
@@ -64,6 +65,7 @@ void join_fetch_trust(struct join *j); /* join_trust.c */
 int join_connect(struct join *j, enum join_as as, const struct join_pair *pair, struct err *err) MUST_CHECK;
 /* What the serving certificate must be for; "" while the machine has no address. */
 void join_serving_names(const struct join *j, char text[JOIN_NAMES]);
+size_t join_serving_addrs(const struct join *j, struct net_addr ret_addrs[MACHINE_MAX_ADDRS]);
 void join_tell_again(struct join *j); /* a certificate or the trust bundle has changed */
 bool join_pair_expired(const struct join_pair *p);
 void join_next(struct join *j);

@@ -169,10 +169,25 @@ void join_request_client(struct join *j, enum join_as as)
 
 static void fill_serving(const struct join *j, struct cert_profile *p)
 {
-    const struct machine_net *net = &j->env->start.net;
     p->dns[p->dns_count++] = j->env->start.node_name;
-    for (size_t i = 0; i < net->addr_count && i < CERT_MAX_NAMES; i++)
-        p->ips[p->ip_count++] = net->addrs[i];
+    p->ip_count = join_serving_addrs(j, p->ips);
+}
+
+/* A BMC's link or a VPN client can have one address on every machine. That must not keep the kubelet from starting. */
+static void serving_waits(void *ctx, const char *name)
+{
+    enum { NODE_IPS_ONLY_MS = 10 * 60 * 1000 };
+    struct join *j = ctx;
+    char names[JOIN_NAMES];
+    j->node_ips_only_until_ms = loop_now_ms(j->env->loop) + NODE_IPS_ONLY_MS;
+    join_serving_names(j, names);
+    if (cstr_eq(names, j->names)) {
+        waits(j, name);
+        return;
+    }
+    log_warn("the kubelet's certificate gets only the node IPs for now: the request %s for %s is not approved, and "
+             "the log of the leading control plane node says why", name, j->names);
+    join_next(j);
 }
 
 static void serving_granted(void *ctx, int rc, struct str pem, const char *message)
@@ -202,7 +217,7 @@ void join_request_serving(struct join *j)
                                      .prefix = "csr-",
                                      .profile = &profile,
                                      .done = serving_granted,
-                                     .waiting = waits,
+                                     .waiting = serving_waits,
                                      .ctx = j};
     STR_MUST_FORMAT(user, sizeof user, "system:node:%s", j->env->start.node_name);
     fill_serving(j, &profile);

@@ -36,6 +36,7 @@ static bool same_addrs(const struct net_addr *a, const struct net_addr *b, size_
 bool machine_net_equal(const struct machine_net *a, const struct machine_net *b)
 {
     return a->addr_count == b->addr_count && same_addrs(a->addrs, b->addrs, a->addr_count) &&
+           a->secondary_count == b->secondary_count &&
            a->resolver_count == b->resolver_count && same_addrs(a->resolvers, b->resolvers, a->resolver_count) &&
            cstr_eq(a->search, b->search);
 }
@@ -46,6 +47,7 @@ void machine_net_put(struct imsg_out *m, const struct machine_net *n)
         start_msg_put_addr(m, TAG_ADDR, &n->addrs[i]);
     for (size_t i = 0; i < n->resolver_count; i++)
         start_msg_put_addr(m, TAG_RESOLVER, &n->resolvers[i]);
+    imsg_put_u64(m, TAG_SECONDARY_ADDRS, n->secondary_count);
     imsg_put_cstr(m, TAG_SEARCH, n->search);
     imsg_put_cstr(m, TAG_HOST_NAME, n->host_name);
 }
@@ -70,6 +72,10 @@ int machine_net_get(const struct imsg_in *m, struct machine_net *ret_net)
         if (!ok)
             return -E_SYNTAX;
     }
+    uint64_t secondary = 0;
+    if (imsg_get_u64(m, TAG_SECONDARY_ADDRS, &secondary) && secondary && secondary >= n.addr_count)
+        return -E_SYNTAX;
+    n.secondary_count = secondary;
     *ret_net = n;
     return 0;
 }

@@ -54,14 +54,15 @@ enum start_msg_type {
     MSG_NODE_NAME,      /* to lease, which may start with a provisional one: NODE_NAME */
 };
 
-enum { MACHINE_MAX_ADDRS = 8, MACHINE_MAX_RESOLVERS = 4, MACHINE_SEARCH = 2048 };
+enum { MACHINE_MAX_ADDRS = 16, MACHINE_MAX_RESOLVERS = 4, MACHINE_SEARCH = 2048 };
 enum { RESCUE_NOTICE_BYTES = 256 };
 enum { START_NAME = 64, START_PATH = 256, START_ENDPOINT = 280, START_SETTINGS = 32768 };
 
 /* How the machine stands in the network. */
 struct machine_net {
-    struct net_addr addrs[MACHINE_MAX_ADDRS]; /* without loopback and link-local; first is primary */
+    struct net_addr addrs[MACHINE_MAX_ADDRS]; /* see address/address.h; first is primary */
     size_t addr_count;
+    size_t secondary_count; /* the last of them, which are not in the Node */
     struct net_addr resolvers[MACHINE_MAX_RESOLVERS];
     size_t resolver_count;
     char search[MACHINE_SEARCH]; /* domains, space-separated */
@@ -158,6 +159,7 @@ enum { /* field tags */
     TAG_DISK_KEY, /* to setup: the last descriptor is the disk key */
     TAG_OPERATION_FILES, /* setup: how many of the last descriptors are for the operation's caller */
     TAG_CLUSTER,
+    TAG_SECONDARY_ADDRS,
     TAG_STEP_FIRST = 64, /* and above: each setup step's own */
 };
 

@@ -7,13 +7,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "address/home.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "config/config_sources.h"
 #include "drivers/host/data_dir.h"
 #include "drivers/loop/epoll.h"
 #include "init/api_listener.h"
-#include "init/host_addresses.h"
 #include "init/machine.h"
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
@@ -46,7 +46,6 @@ struct host {
     const char *restore; /* a file, as the flag says, or NULL */
     char config_restore[START_PATH];
     struct restore restoring;
-    struct host_addresses addresses;
     bool named; /* by keelson.yaml */
     bool over, again; /* again: it restarts once it has stopped */
     int status;
@@ -159,6 +158,7 @@ static void stopped(void *ctx)
 {
     struct host *h = ctx;
     h->over = true;
+    supervisor_addresses_stop(&h->sup);
     loop_stop(h->loop);
 }
 
@@ -182,7 +182,6 @@ static void start_roles(struct host *h)
     if (secret_file_remove(h->data_fd, RESTORE_PENDING_FILE, NULL) < 0)
         log_warn("cannot remove %s/" RESTORE_PENDING_FILE, h->start.data_dir);
     supervisor_start(&h->sup, NEED_ALL);
-    host_addresses_start(&h->addresses, &h->sup);
 }
 
 static void restored(void *ctx, int rc, const char *message)
@@ -248,11 +247,10 @@ static void stored_loaded(void *ctx, const char *problem)
     const char *file = h->restore ? h->restore : file_exists(FILE_HERE, pending) ? pending : h->config_restore;
     (void)problem; /* it is in the log */
     struct err err = {0};
-    if (load_cluster(h, &err) < 0) {
+    if (load_cluster(h, &err) < 0 || supervisor_addresses_start(&h->sup, &err) < 0) {
         fail(h, err.text);
         return;
     }
-    host_addresses_read(&h->sup);
     if (file[0])
         restore(h, file);
     else
@@ -263,7 +261,7 @@ static void go(struct host *h)
 {
     struct err err = {0};
     set_api(&h->start);
-    machine_note_new_node(h->data_fd);
+    address_home_create(h->data_fd);
     machine_keep_name(h->data_fd, h->named, h->start.node_name);
     h->sup.start = h->start;
     h->sup.configuration.etcd_listen = h->etcd;

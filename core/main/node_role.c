@@ -68,7 +68,6 @@ struct node_role {
     struct tls_context *serving;
     struct certificate_report certificates;
     struct node *node;
-    struct machine_net node_net; /* with which it was started */
     struct proxy *proxy;
     struct counting_client counted; /* behind `client` */
     struct metrics_collector metrics;
@@ -413,7 +412,8 @@ static void fill(struct node_role *r, struct node_options *o)
         .route_probe = &netif_route_probe,
         .ctx = r,
     };
-    for (size_t i = 0; i < s->net.addr_count && i < NODE_MAX_ADDRS; i++)
+    _Static_assert((int)NODE_MAX_ADDRS == (int)MACHINE_MAX_ADDRS, "all fit");
+    for (size_t i = 0; i < s->net.addr_count - s->net.secondary_count; i++)
         o->addrs[o->addr_count++] = s->net.addrs[i];
     for (size_t i = 0; i < s->net.resolver_count && i < NODE_MAX_RESOLVERS; i++)
         o->resolvers[o->resolver_count++] = s->net.resolvers[i];
@@ -435,7 +435,6 @@ static void start_when_ready(struct node_role *r)
     if (r->node || !r->client || !r->serving || !r->env->start.net.addr_count)
         return;
     fill(r, &o);
-    r->node_net = r->env->start.net;
     node_reserve(&o);
     int rc = node_new(&o, &r->node, &err);
     if (rc < 0) {
@@ -459,6 +458,7 @@ static void start_when_ready(struct node_role *r)
         .routes = r->announced,
         .services = node_services(r->node),
         .self = node_self(r->node),
+        .machine = &r->env->start.net,
         .settings = json_get(r->env->settings, "services"),
         .runtime = &r->runtime,
         .node_name = r->env->start.node_name,
@@ -524,28 +524,21 @@ static void runtime_linked(void *ctx, int fd)
         proxy_resync(r->proxy);
 }
 
-static bool only_resolvers_changed(const struct node_role *r)
-{
-    const struct machine_net *now = &r->env->start.net;
-    bool same = !r->env->start.appliance && now->addr_count == r->node_net.addr_count;
-    for (size_t i = 0; same && i < now->addr_count; i++)
-        same = net_addr_same_ip(&now->addrs[i], &r->node_net.addrs[i]);
-    return same;
-}
-
 static void addresses_changed(void *ctx)
 {
     struct node_role *r = ctx;
     const struct machine_net *n = &r->env->start.net;
-    if (r->node && only_resolvers_changed(r)) {
-        node_set_resolvers(r->node, n->resolvers, n->resolver_count, n->search);
-    } else if (r->node) {
-        role_exit_restart(r->env, "the machine's addresses changed"); /* with a certificate for the new ones */
-    } else if (n->addr_count) {
-        if (r->api)
-            identity_addresses_changed(api_client_identity(r->api));
-        start_when_ready(r);
+    if (r->node && !node_set_addresses(r->node, n->addrs, n->addr_count - n->secondary_count)) {
+        role_exit_restart(r->env, "the machine's addresses changed");
+        return;
     }
+    if (r->node)
+        node_set_resolvers(r->node, n->resolvers, n->resolver_count, n->search);
+    if (r->proxy)
+        proxy_addresses_changed(r->proxy);
+    if (r->api && n->addr_count)
+        identity_addresses_changed(api_client_identity(r->api));
+    start_when_ready(r);
 }
 
 int node_role_run(struct role_env *env, struct err *err)

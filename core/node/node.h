@@ -19,7 +19,7 @@
 #include "port/tls.h"
 #include "wire/resolve.h"
 
-enum { NODE_MAX_ADDRS = 4, NODE_MAX_RESOLVERS = 4 };
+enum { NODE_MAX_ADDRS = 16, NODE_MAX_RESOLVERS = 4 };
 
 struct object;
 struct offline;
@@ -95,6 +95,9 @@ int node_new(const struct node_options *o, struct node **ret_node, struct err *e
 void node_free(struct node *n);
 /* Replaces those of the options, for pods that start from now on. search outlives the node. */
 void node_set_resolvers(struct node *n, const struct net_addr *resolvers, size_t count, const char *search);
+/* Replaces node_options.addrs. False, and nothing changes, if a node IP differs: that takes a new kubelet. The first
+ * IPv6 address is one only in a dual-stack cluster. */
+bool node_set_addresses(struct node *n, const struct net_addr *addrs, size_t count);
 
 /* All Services, for others in this process who need them. The node's own. */
 struct cache *node_services(const struct node *n);

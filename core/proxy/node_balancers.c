@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "client/node_balancer.h"
+#include "link/start_msg.h"
 
 enum { POLL_MS = 2000, KEY_BYTES = 512 };
 
@@ -20,7 +21,7 @@ struct node_balancers {
     struct cache_listener *listener;
     struct map by_service;
     struct map host_ports, listening; /* names of ports */
-    struct buf addrs;                 /* struct net_addr: those in the Node's status */
+    struct buf addrs;                 /* struct net_addr: the Node's, and secondary ones */
     struct buf reported;              /* the Node's NODE_PORTS_IN_USE */
     int64_t scanned_ms;
     bool scan_failed; /* then every port counts as in use */
@@ -172,6 +173,15 @@ static void poll_now(struct node_balancers *all)
 
 /* ---- inputs ---- */
 
+static void add_address(struct buf *addrs, const struct net_addr *addr)
+{
+    const struct net_addr *known = (const void *)addrs->data;
+    for (size_t i = 0; i < buf_len(addrs) / sizeof *addr; i++)
+        if (net_addr_same_ip(&known[i], addr))
+            return;
+    buf_append(addrs, addr, sizeof *addr);
+}
+
 static void self_changed(void *ctx, struct object *old, struct object *new)
 {
     struct node_balancers *all = ctx;
@@ -184,8 +194,11 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
     for (const struct json *e = json_first(json_path(node, "status.addresses")); e; e = e->next) {
         struct net_addr addr;
         if (net_addr_parse(json_path_str(e, "address"), false, &addr) == 0)
-            buf_append(&addrs, &addr, sizeof addr);
+            add_address(&addrs, &addr);
     }
+    const struct machine_net *machine = all->o->machine;
+    for (size_t i = machine ? machine->secondary_count : 0; i; i--)
+        add_address(&addrs, &machine->addrs[machine->addr_count - i]);
     if (!str_eq(buf_str(&addrs), buf_str(&all->addrs))) {
         const struct buf former = all->addrs;
         all->addrs = addrs;
@@ -199,6 +212,12 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
                    json_str(json_get(json_path(node, "metadata.annotations"), NODE_PORTS_IN_USE)));
     if (all->addrs_changed || (buf_len(&all->reported) && !loop_timer_armed(&all->poll)))
         poll_now(all);
+}
+
+void node_balancers_addresses_changed(struct node_balancers *all)
+{
+    if (all->o->self)
+        self_changed(all, NULL, cache_get(all->o->self, "", all->o->node_name));
 }
 
 int node_balancers_set_host_ports(struct node_balancers *all, const struct rules_host_port *ports,

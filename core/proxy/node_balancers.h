@@ -20,6 +20,7 @@ void node_balancers_free(struct node_balancers *all); /* accepts NULL */
 /* For a Service of any type; NULL: it is gone. Fills in in->at_node. 0, -E_NOMEM. */
 int node_balancers_set(struct node_balancers *all, struct str key, const struct json *service,
                        struct table_input *in) MUST_CHECK;
+void node_balancers_addresses_changed(struct node_balancers *all); /* those of o->machine */
 /* All of the node's. 0, -E_NOMEM. */
 int node_balancers_set_host_ports(struct node_balancers *all, const struct rules_host_port *ports,
                                   size_t count) MUST_CHECK;

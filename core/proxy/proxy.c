@@ -382,6 +382,11 @@ void proxy_set_range(struct proxy *p, const struct net_prefix *range)
     schedule(p);
 }
 
+void proxy_addresses_changed(struct proxy *p)
+{
+    node_balancers_addresses_changed(p->node_balancers);
+}
+
 int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, size_t count)
 {
     struct arena a CLEANUP_ARENA = {0};

@@ -24,6 +24,7 @@ struct proxy_options {
     struct client *client;   /* outlives the proxy, as do services and runtime */
     struct cache *services;  /* of all namespaces */
     struct cache *self;      /* has this node's Node; may be NULL */
+    const struct machine_net *machine; /* kept; for the addresses that the Node lacks; may be NULL */
     const struct json *settings; /* `services` of keelson.yaml */
     const struct json *disabled; /* link/disable.h */
     struct runtime *runtime;
@@ -55,6 +56,7 @@ struct cache *proxy_slices(struct proxy *p); /* NULL: all parts that read them a
 void proxy_resync(struct proxy *p);
 /* The same after another program has changed the kernel's rules. */
 void proxy_restore(struct proxy *p);
+void proxy_addresses_changed(struct proxy *p); /* those of proxy_options.machine */
 /* The ports of the node that lead to pods, all of them, copied. No rules are made before this was called. */
 int proxy_set_host_ports(struct proxy *p, const struct rules_host_port *ports, size_t count) MUST_CHECK;
 /* The node's pods have addresses of this range (one a family), and the runtime has made its network anew. */

@@ -1,27 +1,20 @@
 /*
  * Addresses and routes: see lease_int.h.
  *
- * The best port with an address provides the node IP and the preferred routes. Listed interfaces
- * rank in the order of keelson.yaml. Otherwise the "home" NIC, which had the node IP before, comes
- * first, so that neither the order of drivers nor the faster DHCP server decides. It is saved in
- * the file `home`. A new node prefers a NIC with a default route. network.node_ip overrides all
- * that, but only for the node IP.
+ * The best port with an address provides the preferred routes. address/address.h ranks the ports,
+ * and chooses the node's addresses.
  */
-#include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
 #include "config/host_dns.h"
-#include "config/node_ip.h"
 #include "kernel-glue/netlink/managed.h"
 #include "main/lease/lease_int.h"
-#include "port/file.h"
 
 enum {
     LINK_WAIT_MS = 3000,    /* at boot, for a better NIC to get a link */
     LEASE_WAIT_MS = 5000,   /* and then a lease */
     LISTED_WAIT_MS = 12000, /* for the first listed interface to get an address */
     FAILOVER_MS = 10000,    /* without a link, before another NIC's address replaces a NIC's */
-    NEW_NODE_MS = 600000,   /* in which a NIC with a default route replaces the first home */
     METRIC_STEP = 100,
     METRIC_NO_LINK = 10000,
     METRIC_IPV6_ADDRESS = 256, /* the kernel's defaults */
@@ -65,11 +58,6 @@ static bool in_use(const struct lease_port *p)
 
 /* ---- ranking ---- */
 
-static bool is_home(const struct lease_port *p)
-{
-    return memcmp(p->link.mac, p->role->home, sizeof p->role->home) == 0;
-}
-
 static bool has_default_route(const struct lease_port *p)
 {
     for (size_t i = 0; routable_lease(p) && i < p->lease.route_count; i++)
@@ -80,21 +68,23 @@ static bool has_default_route(const struct lease_port *p)
 
 static bool is_choosing(const struct lease_role *r)
 {
-    return automatic(r) && loop_now_ms(r->env->loop) < r->choosing_until_ms;
+    return automatic(r) && loop_now_ms(r->env->loop) < r->home.choosing_until_ms;
+}
+
+static uint64_t rank_of(const struct lease_port *p)
+{
+    const struct lease_role *r = p->role;
+    const struct address_link link = {.position = (uint8_t)(p->config - r->config.interfaces),
+                                      .first_default = is_choosing(r) && has_default_route(p),
+                                      .home = home_nic_is(&r->home, p->link.mac),
+                                      .current = p->link.index == r->primary};
+    return address_link_rank(&link);
 }
 
 static bool better(const struct lease_port *a, const struct lease_port *b)
 {
-    int primary = a->role->primary;
-    if (a->config != b->config)
-        return a->config < b->config;
-    if (is_choosing(a->role) && has_default_route(a) != has_default_route(b))
-        return has_default_route(a);
-    if (is_home(a) != is_home(b))
-        return is_home(a);
-    if (a->link.index == primary || b->link.index == primary)
-        return a->link.index == primary;
-    return lease_link_compare(&a->link, &b->link) < 0;
+    return rank_of(a) != rank_of(b) ? rank_of(a) < rank_of(b)
+                                    : lease_link_compare(&a->link, &b->link) < 0;
 }
 
 static void rank(struct lease_role *r)
@@ -122,77 +112,32 @@ static bool better_one_expected(struct lease_role *r, const struct lease_port *b
     return false;
 }
 
-static void load_home(struct lease_role *r)
-{
-    char text[16];
-    uint8_t mac[sizeof r->home];
-    size_t n;
-    if (r->home_loaded || r->dir_fd < 0)
-        return;
-    r->home_loaded = true;
-    if (file_read(r->dir_fd, "home", text, sizeof text, &n, NULL) == 0 &&
-        hex_decode(mac, sizeof mac, str_make(text, n)) == 0)
-        memcpy(r->home, mac, sizeof mac);
-    else
-        r->choosing_until_ms = INT64_MAX;
-}
-
-void lease_home_save(struct lease_role *r)
-{
-    char text[16];
-    struct err err = {0};
-    if (!r->home_unsaved)
-        return;
-    r->home_unsaved = false;
-    hex_encode(text, r->home, sizeof r->home);
-    if (file_write_atomic(r->dir_fd, "home", str_of(text), 0600, &err) < 0)
-        log_warn("cannot save which NIC has the node IP: %s", err.text);
-}
-
-static bool expects_address(const struct lease_port *p)
-{
-    return p->state != LEASE_NONE || (p->link.carrier && p->lease.address.addr.family);
-}
-
-/* A NIC stays home as long as it has a lease, or is asking for its last one. The /30 without a
- * router that a BMC leases never makes one home. */
+/* A NIC stays home as long as it has a lease, with or without a link. */
 static void set_primary(struct lease_role *r, const struct lease_port *p)
 {
+    const struct lease_port *first = r->ports[0];
     r->primary = p->link.index;
-    if (!automatic(r) || !r->home_loaded || is_home(p) ||
-        (is_home(r->ports[0]) && expects_address(r->ports[0])) ||
-        (p->lease.address.bits >= 30 && !has_default_route(p)))
-        return;
-    if (is_choosing(r))
-        r->choosing_until_ms = loop_now_ms(r->env->loop) + (has_default_route(p) ? 0 : NEW_NODE_MS);
-    memcpy(r->home, p->link.mac, sizeof r->home);
-    r->home_unsaved = true;
+    if (automatic(r) && !(home_nic_is(&r->home, first->link.mac) && first->state != LEASE_NONE))
+        home_nic_move(&r->home, p->link.mac, p->lease.address.bits, has_default_route(p),
+                      loop_now_ms(r->env->loop));
 }
 
 /* ---- desired state ---- */
 
 struct plan {
     struct managed_entry *addresses, *routes;
-    size_t address_count, route_count;
+    size_t address_count, route_count, own_count;
+    struct host_address own[LEASE_MAX_PORTS * PORT_ADDRESSES];
     struct machine_net net;
 };
 
 static void add_address(struct plan *plan, const struct lease_port *p, const struct net_prefix *a,
                         uint32_t metric)
 {
-    char text[NET_ADDR_TEXT];
-    struct machine_net *net = &plan->net;
     if (!p->link.master) /* a CNI plugin has moved it to a bridge */
         plan->addresses[plan->address_count++] = (struct managed_entry){
             p->link.index, *a, .metric = metric + (a->addr.family == 6 ? METRIC_IPV6_ADDRESS : 0)};
-    for (size_t i = 0; i < net->addr_count; i++)
-        if (net_addr_same_ip(&net->addrs[i], &a->addr))
-            return;
-    if (net->addr_count < MACHINE_MAX_ADDRS)
-        net->addrs[net->addr_count++] = a->addr;
-    else
-        lease_problem(p->role, "%s: %s is not in the certificates: too many addresses",
-                      p->link.name, net_addr_format(&a->addr, false, text));
+    plan->own[plan->own_count++] = (struct host_address){*a, .link = p->link.index};
 }
 
 static bool in_subnet(const struct lease_port *p, const struct net_addr *addr)
@@ -302,12 +247,30 @@ static void apply(struct lease_role *r, const struct plan *plan)
         lease_failed(r, "cannot apply the configuration", &err);
 }
 
+static void choose(struct lease_role *r, struct plan *plan)
+{
+    const struct role_start *start = &r->env->start;
+    const struct address_input in = {
+        .kernel = address_list_get(&r->kernel.list),
+        .configured = {plan->own, plan->own_count},
+        .appliance = true,
+        .dual_stack = cluster_net_pods6(&start->cluster, r->env->settings).addr.family,
+        .cluster = &start->cluster,
+        .node_ip = json_path_cstr(r->settings, "node_ip"),
+        .virtual_ip = start->network.virtual_addr,
+        .now_ms = loop_now_ms(r->env->loop)};
+    struct address_report report;
+    address_choose(&r->choice, &in, &plan->net, &report);
+    lease_reached(r, report.due_ms);
+    if (report.problem.code && lease_reached(r, r->started_ms + LEASE_SETTLE_MS))
+        lease_problem(r, "%s", report.problem.text);
+}
+
 bool lease_addressing_reconcile(struct lease_role *r, struct machine_net *ret_net)
 {
     CLEANUP_FREE struct managed_entry *entries =
         mem_alloc((r->port_count * (PORT_ADDRESSES + PORT_ROUTES) + 1) * sizeof *entries);
     const struct lease_port *best = NULL;
-    struct err err = {0};
     uint32_t metric = 0;
     if (!entries) {
         lease_failed(r, "cannot apply the configuration", &(struct err){.text = "out of memory"});
@@ -315,7 +278,7 @@ bool lease_addressing_reconcile(struct lease_role *r, struct machine_net *ret_ne
         return false;
     }
     struct plan plan = {entries, entries + r->port_count * PORT_ADDRESSES, .address_count = 0};
-    load_home(r);
+    home_nic_load(&r->home, r->dir_fd);
     rank(r);
     host_dns_add_configured(&plan.net, r->settings);
     for (size_t i = 0; i < r->port_count; i++) {
@@ -328,9 +291,7 @@ bool lease_addressing_reconcile(struct lease_role *r, struct machine_net *ret_ne
         best = best ? best : p;
     }
     apply(r, &plan);
-    if (best && node_ip_select(json_path_cstr(r->settings, "node_ip"), &plan.net, &err) < 0 &&
-        lease_reached(r, r->started_ms + LEASE_SETTLE_MS))
-        lease_problem(r, "%s", err.text);
+    choose(r, &plan);
     *ret_net = plan.net;
     if (best && !r->primary && better_one_expected(r, best))
         return false;

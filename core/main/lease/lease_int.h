@@ -1,6 +1,6 @@
 /*
  * State and functions that the files of `lease` share. It is level-triggered: each link event,
- * lease and deadline runs the whole reconciliation.
+ * address event, lease and deadline runs the whole reconciliation.
  *
  *   lease_links.c       lists links, brings them up, creates bonds and VLANs, picks the ports
  *   lease_undo.c        undoes what a process with another configuration did to links
@@ -12,14 +12,16 @@
 #ifndef MAIN_LEASE_LEASE_INT_H
 #define MAIN_LEASE_LEASE_INT_H
 
+#include "address/home.h"
 #include "config/host_network.h"
 #include "drivers/host/stable_mac.h"
 #include "drivers/net/lwip/lease_file.h"
 #include "drivers/net/lwip/lwip.h"
+#include "drivers/netif/address_watch.h"
 #include "link/role_env.h"
 #include "wire/ntp_client.h"
 
-enum { LEASE_MAX_LINKS = 64, LEASE_MAX_PORTS = 32, LEASE_NOTICE = 600, LEASE_REPORT = 1024 };
+enum { LEASE_MAX_LINKS = 64, LEASE_MAX_PORTS = 32, LEASE_NOTICE = 600, LEASE_REPORT = 4096 };
 enum { LEASE_SETTLE_MS = 10000 }; /* a missing NIC, link or DHCP server is a problem after this */
 enum { LEASE_DISK_MS = 30000 };   /* the wait for saved leases and MAC addresses */
 
@@ -67,10 +69,10 @@ struct lease_role {
     struct stable_macs macs;
     struct lease_port *ports[LEASE_MAX_PORTS]; /* best first */
     size_t port_count;
-    int primary;     /* the link that has the node IP; 0: there has been none */
-    uint8_t home[6]; /* the MAC address of the NIC that is preferred for it; zeros: none */
-    bool home_loaded, home_unsaved;
-    int64_t choosing_until_ms; /* of a new node: until then, a default route outranks `home` */
+    int primary; /* the link of the best port in use; 0: there has been none */
+    struct home_nic home;
+    struct address_watch kernel;
+    struct address_state choice;
 
     struct ntp_client *ntp;
     int64_t time_base_ns; /* of the last NTP sample; 0: none */
@@ -126,8 +128,6 @@ const struct dhcp_lease *lease_port_lease(const struct lease_port *p);
 /* ---- lease_addressing.c ---- */
 /* False while a better port is expected to get its address shortly: *ret_net is not final. */
 bool lease_addressing_reconcile(struct lease_role *r, struct machine_net *ret_net);
-/* Writes `home` to disk if it has changed. */
-void lease_home_save(struct lease_role *r);
 
 /* ---- lease_time.c ---- */
 int lease_time_start(struct lease_role *r) MUST_CHECK;

@@ -63,7 +63,6 @@ void lease_notify(struct lease_role *r, enum start_msg_type type, char shown[LEA
     role_env_send(r->env, &m);
 }
 
-/* Only changes: the kubelet restarts for each report. */
 static void report_net(struct lease_role *r, const struct machine_net *net)
 {
     unsigned char buffer[LEASE_REPORT];
@@ -124,12 +123,13 @@ static void reconcile(void *ctx)
     report_status(r, net.addr_count > 0);
     for (size_t i = 0; i < r->port_count; i++) /* last: the boot does not wait for the disk */
         lease_port_save(r->ports[i]);
-    lease_home_save(r);
+    home_nic_save(&r->home, r->dir_fd);
 }
 
 /* A failing operation can cause link events itself, hence the delay. */
-static void links_changed(struct lease_role *r)
+static void links_changed(void *ctx)
 {
+    struct lease_role *r = ctx;
     if (r->failed)
         lease_reached(r, loop_now_ms(r->env->loop) + AFTER_FAILURE_MS);
     else
@@ -172,7 +172,7 @@ static int start(struct lease_role *r, struct err *err)
     int rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &r->netlink_fd, err);
     if (rc == 0)
         rc = link_events_open(&r->events_fd, err);
-    if (rc < 0)
+    if (rc < 0 || (rc = address_watch_open(&r->kernel, r->env->loop, links_changed, r, err)) < 0)
         return rc;
     if ((rc = loop_fd_add(r->env->loop, &r->events, r->events_fd, POLL_IN)) < 0 ||
         (rc = lwip_stack_new(r->env->loop, &r->lwip)) < 0 || (rc = lease_time_start(r)) < 0)
@@ -180,6 +180,7 @@ static int start(struct lease_role *r, struct err *err)
     host_network_read(r->settings, &r->config);
     if (r->env->start.restarts)
         lease_undo(r);
+    address_state_resume(&r->choice, &r->env->start.net);
     report_net(r, &r->env->start.net);
     role_env_on_message(r->env, message, r);
     role_env_ready(r->env);
@@ -194,6 +195,7 @@ static void stop(struct lease_role *r)
     while (r->port_count)
         lease_port_free(r->ports[--r->port_count]);
     lwip_stack_free(r->lwip);
+    address_watch_close(&r->kernel);
     ntp_client_free(r->ntp);
     loop_timer_cancel(r->env->loop, &r->timer);
     loop_fd_remove(r->env->loop, &r->events);

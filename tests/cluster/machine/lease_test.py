@@ -364,6 +364,26 @@ def isolated(m: Machine) -> None:
     m.has("198.51.100.10", "192.0.2.10")
 
 
+def advertised(m: Machine) -> None:
+    """in a dual-stack cluster, the address from router advertisements is the node's, and follows the prefix"""
+    def advertise(preferred_s: dict[str, int]) -> list[str]:
+        options = b"".join(struct.pack("!4B3I", 3, 4, 64, 0xc0, 3600, seconds, 0) + socket.inet_pton(socket.AF_INET6, prefix)
+                           for prefix, seconds in preferred_s.items())
+        with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as router:
+            router.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
+            router.sendto(struct.pack("!B5xH8x", 134, 1800) + options, ("ff02::1", 0, 0, socket.if_nametoindex("port0")))
+        return m.reports()[-1]
+
+    m.add_nic(0, "192.0.2.1/24")
+    m.sh("echo 2 >/proc/sys/net/ipv6/conf/eth0/use_tempaddr")
+    m.start(network={"addresses": ["192.0.2.10/24"]}, pods={"cluster_cidr_ipv6": "fd00:244::/56"})
+    m.has("192.0.2.10")
+    first, second = ["192.0.2.10", "2001:db8::5054:ff:fe00:0"], ["192.0.2.10", "2001:db8:1:0:5054:ff:fe00:0"]
+    until(lambda: advertise({"2001:db8::": 3600}), lambda got: got == first)
+    until(lambda: advertise({"2001:db8::": 0, "2001:db8:1::": 3600}), lambda got: got == second)
+    same(m.reports(), [["192.0.2.10"], first, second])
+
+
 def remembered(m: Machine) -> None:
     """the lease survives restarts and reboots, with or without a server, until it expires; its address for longer"""
     m.add_nic(0, "192.0.2.1/24")
@@ -490,7 +510,7 @@ def false_time(m: Machine) -> None:
 
 SCENARIOS: tuple[Callable[[Machine], None], ...] = (
     options, cloud, late, link_returns, cable_moves, same_lan, home, remembered, tagged, listed, time_servers,
-    default_time_server, false_time, reconfigured, default_route, isolated)
+    default_time_server, false_time, reconfigured, default_route, advertised, isolated)
 
 
 def run(scenario: Callable[[Machine], None]) -> None:

@@ -226,7 +226,7 @@ def missing_ip(h: hosts.Hosts) -> None:
 
 
 def kept_ip(h: hosts.Hosts) -> None:
-    """a node keeps its IP when the default route moves, and so does one of an earlier release"""
+    """a node keeps its IP when the default route moves or its addresses change places, and so does one of an earlier release"""
     def restart(gateway: str, addresses: list[str]) -> None:
         h.inside("node2", "ip", "route", "replace", "default", "via", gateway)
         h.api().patch("node", f"{WORKER}/status", {"status": {"addresses": None}})
@@ -234,9 +234,12 @@ def kept_ip(h: hosts.Hosts) -> None:
         until(lambda: [a["address"] for a in node(h, WORKER)["status"]["addresses"]], lambda got: got == [*addresses, WORKER])
 
     h.stop("node2")
+    own = h.host("node2").address  # it becomes the second address of its subnet
+    h.inside("node2", "sh", "-ec", f"ip -4 addr flush dev br0; ip addr add {hosts.NETWORK}.99/24 dev br0; ip addr add {own}/24 dev br0")
     restart("198.51.100.1", [h.host("node2").address, STORAGE_IP])
     h.stop("node2")
     Path(h.host("node2").data, "node-interface").unlink()
+    h.inside("node2", "sh", "-ec", f"ip -4 addr flush dev br0; ip addr add {own}/24 dev br0")
     restart(f"{hosts.NETWORK}.1", [STORAGE_IP, h.host("node2").address])
 
 

@@ -9,7 +9,6 @@
 #include <cmocka.h>
 
 #include "config/config_keys.h"
-#include "config/node_ip.h"
 #include "port/crypto.h"
 
 #define OBJECT "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"
@@ -183,24 +182,6 @@ static void mistakes_that_earlier_releases_accepted_are_only_reported(void **sta
         if (!strstr(c.tolerated.problem.text, cases[i].told))
             fail_msg("%s: %s", cases[i].text, c.tolerated.problem.text);
     }
-}
-
-static void the_selected_node_ips_come_first(void **state)
-{
-    static const char *const given[] = {"192.0.2.1", "198.51.100.1", "2001:db8:1::1", "2001:db8:2::1"};
-    static const size_t order[] = {1, 3, 0, 2};
-    struct machine_net before = {.addr_count = 4};
-    struct err err = {0};
-    (void)state;
-    for (size_t i = 0; i < 4; i++)
-        assert_int_equal(net_addr_parse(str_of(given[i]), false, &before.addrs[i]), 0);
-    struct machine_net net = before;
-    assert_int_equal(node_ip_select("2001:db8:2::1, 198.51.100.0/24", &net, &err), 0);
-    for (size_t i = 0; i < 4; i++)
-        assert_true(net_addr_same_ip(&net.addrs[i], &before.addrs[order[i]]));
-    assert_int_equal(node_ip_select("192.0.2.1,2001:db8:3::/64", &net, &err), -E_NOT_FOUND);
-    assert_int_equal(net.addr_count, 0);
-    assert_non_null(strstr(err.text, "has 192.0.2.1, 198.51.100.1"));
 }
 
 static void an_empty_file_means_defaults(void **state)
@@ -557,7 +538,6 @@ int main(void)
         cmocka_unit_test(domains_have_no_case),
         cmocka_unit_test(text_keeps_its_spelling),
         cmocka_unit_test(mistakes_that_earlier_releases_accepted_are_only_reported),
-        cmocka_unit_test(the_selected_node_ips_come_first),
         cmocka_unit_test(an_empty_file_means_defaults),
         cmocka_unit_test(what_is_wrong_is_named_with_its_place),
         cmocka_unit_test(a_certificate_without_its_key_is_refused),
