@@ -139,6 +139,7 @@ void early_limits(void)
         {"/proc/sys/net/ipv4/neigh/default/gc_thresh2", "4096"},
         {"/proc/sys/net/ipv4/neigh/default/gc_thresh3", "8192"},
         {"/proc/sys/net/netfilter/nf_conntrack_max", "262144"},
+        {"/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established", "86400"},
         {"/sys/fs/cgroup/cgroup.subtree_control", "+cpu +memory +pids +io +cpuset +hugetlb"},
     };
     for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {

@@ -167,7 +167,7 @@ def as_kube_proxy(h: Testbed) -> None:
         return str(from_outside(address, 10256, path, "-o", "/dev/null", "-w", "%{http_code}"))
 
     address = h.host("node2").address
-    expect(h.on("node2", TIMEOUTS).split() == ["86400", "3600"], "conntrack timeouts")
+    expect(h.on("node2", TIMEOUTS).split() == ["86400" if h.appliance else "432000", "3600"], "conntrack timeouts")
     becomes(lambda: [status(path) for path in ("/healthz", "/livez?x", "/")], ["200", "200", "404"])
     h.k("taint", "node", "node2", "ToBeDeletedByClusterAutoscaler=1:PreferNoSchedule")
     becomes(lambda: [status("/healthz"), status("/livez")], ["503", "200"])
