@@ -15,6 +15,7 @@
 #include "link/runtime_serve.h"
 #include "oci/spec.h"
 #include "port/file.h"
+#include "port/host_feature.h"
 #include "port/secret_file.h"
 
 struct runtime_role {
@@ -137,6 +138,7 @@ static int start(struct runtime_role *r, struct err *err)
                                     .decode_seccomp = oci_seccomp_decode,
                                     .images = &image_ops, .images_self = r->images, .plugins = &r->plugins, .show_on_host = true,
                                     .settings = env->settings, .services = env->start.cluster.services,
+                                    .host_features = host_features_at_start(env->start.appliance, env->start.with_control),
                                     .specs_on_disk = env->start.stored_format < SECRET_FILE_FORMAT};
     engine.api_fd = role_env_socket(env, ROLE_SOCKET_API_FILTER);
     engine.api_listen = engine.api_fd < 0 ? NULL : &env->start.listen;
