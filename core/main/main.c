@@ -2,14 +2,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/auxv.h>
-#include <unistd.h>
 
 #include "base/sanitizer.h"
 #include "base/str.h"
 #include "base/version.h"
 #include "cli/args.h"
 #include "cli/cli.h"
-#include "init/init.h"
+#include "init/kernel_entry.h"
 #include "kernel-glue/abi/inherited.h"
 #include "main/host.h"
 #include "main/migrate_command.h"
@@ -74,8 +73,7 @@ int main(int argc, char **argv)
     int status = role_main(argc, argv);
     if (status >= 0)
         return status;
-    if (getpid() == 1 && argc > 0 && strcmp(argv[0], "/init") == 0)
-        init_main();
+    kernel_entry_run(argc, argv);
     const bool runc = argc > 0 && (cstr_eq(argv[0], "runc") || str_ends(str_of(argv[0]), STR("/runc")));
     const char *verb = runc ? "oci" : argc > 1 ? argv[1] : "";
     inherited_reset(cstr_eq(verb, "run") ? INHERITED_NODE : cstr_eq(verb, "oci") ? INHERITED_OCI_RUNTIME : INHERITED_COMMAND);
