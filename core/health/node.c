@@ -8,8 +8,8 @@
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "health/devices.h"
-#include "health/processes.h"
 #include "health/paths.h"
+#include "health/processes.h"
 
 /* A process that keeps failing does so at least every ten seconds. */
 enum { RECENT_FAILURE_MS = 60 * 1000 };

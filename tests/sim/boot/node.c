@@ -126,7 +126,10 @@ static void register_node(void *ctx)
 
 static void report_crash_loop(struct node *n)
 {
-    const struct process_report bgp = {STR("bgp"), STR("restarting"), 9, STR("exit status 1"), 0};
+    const struct process_report bgp = {.name = STR("bgp"),
+                                       .state = STR("restarting"),
+                                       .restarts = 9,
+                                       .last_error = STR("exit status 1")};
     machine_agent_report(n->agent,
                          &(struct machine_report){.processes = {bgp}, .process_count = 1});
 }

@@ -126,11 +126,10 @@ void process_exit(int status)
     longjmp(table.leave, 1);
 }
 
-/* By design, these steps have no time limit, and neither has a role that waits for a disk. */
+/* These steps have no time limit by design. */
 static bool is_unlimited(const struct process *p)
 {
-    return (p->role != ROLE_SETUP && machine.dead_disk) || cstr_eq(p->name, "state") ||
-           cstr_eq(p->name, "check") || cstr_eq(p->name, "reset") ||
+    return cstr_eq(p->name, "state") || cstr_eq(p->name, "check") || cstr_eq(p->name, "reset") ||
            cstr_eq(p->name, "install-write");
 }
 
@@ -153,12 +152,14 @@ int kill(pid_t pid, int number)
     return 0;
 }
 
+/* A shutdown must not depend on the restart of a role that hangs. */
 struct process_state process_state_read(pid_t pid)
 {
     for (const struct process *p = table.init.next; p; p = p->next)
         if (p->pid == pid && p->state == HUNG)
-            return (struct process_state){.activity = machine.dead_disk ? PROCESS_DISK_WAIT
-                                                                        : PROCESS_SLEEPING};
+            return (struct process_state){.activity = machine.dead_disk || machine.shutdown_ms
+                                                          ? PROCESS_DISK_WAIT
+                                                          : PROCESS_SLEEPING};
     return (struct process_state){.activity = PROCESS_RUNNABLE};
 }
 

@@ -172,6 +172,12 @@ void fixture_close(struct fixture *f)
     close(tmp);
 }
 
+void fixture_skip(struct fixture *f, int ms)
+{
+    steady.now_ns += ms * 1000000LL;
+    assert_int_equal(loop_turn(f->loop, 0), 0);
+}
+
 void fixture_wait(struct fixture *f, const bool *until)
 {
     int64_t end = loop_now_ms(f->loop) + TEST_DEADLINE_MS;

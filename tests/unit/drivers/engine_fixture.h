@@ -46,6 +46,7 @@ void fixture_open(struct fixture *f);
 void fixture_close(struct fixture *f);
 void fixture_restart(struct fixture *f); /* a new engine on the same directories */
 void fixture_wait(struct fixture *f, const bool *until);
+void fixture_skip(struct fixture *f, int ms); /* moves the clock, and turns the loop once */
 
 runtime_done_fn fixture_done;
 runtime_streams_fn fixture_streams;

@@ -10,6 +10,7 @@
 
 #include "codec/json.h"
 #include "drivers/launch/users.h"
+#include "loop/liveness.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"
 
@@ -259,6 +260,22 @@ static void kill_shim(struct fixture *f)
     f->died = false;
     assert_int_equal(kill(shim_pid(f), SIGKILL), 0);
     fixture_wait(f, &f->died);
+}
+
+static void an_idle_shim_is_left_alone_and_a_stopped_one_is_continued(void **state)
+{
+    struct fixture *f = *state;
+    const pid_t pid = shim_pid(f);
+    for (int i = 0; i < 50; i++, usleep(1000))
+        fixture_skip(f, LIVENESS_TICK_MS);
+    assert_int_equal(kill(pid, SIGSTOP), 0);
+    for (int i = 0; i < TEST_DEADLINE_MS && process_state_read(pid).activity != PROCESS_STOPPED; i++)
+        usleep(1000);
+    assert_int_equal(process_state_read(pid).activity, PROCESS_STOPPED);
+    for (int i = 0; i < 20; i++)
+        fixture_skip(f, LIVENESS_TICK_MS);
+    assert_int_not_equal(process_state_read(pid).activity, PROCESS_STOPPED);
+    assert_int_equal(fixture_run(f, 'a', "exit 7", NULL, 0), 7);
 }
 
 static void an_exit_is_known_without_the_shim(void **state)
@@ -613,6 +630,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(counters_include_the_machines_rss, setup, teardown),
         cmocka_unit_test_setup_teardown(the_state_waits_for_a_start_in_progress, setup, teardown),
         cmocka_unit_test_setup_teardown(a_new_engine_goes_on_with_running_containers, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_idle_shim_is_left_alone_and_a_stopped_one_is_continued, setup, teardown),
         cmocka_unit_test_setup_teardown(an_exit_is_known_without_the_shim, setup, teardown),
         cmocka_unit_test_setup_teardown(only_an_exit_that_nobody_asked_for_is_recovered_as_success, setup, teardown),
         cmocka_unit_test_setup_teardown(with_the_shim_its_containers_end, setup, teardown),

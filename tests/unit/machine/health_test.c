@@ -39,6 +39,8 @@ static void the_first_problem_is_shown_until_it_ends(void **state)
     assert_non_null(strstr(line_for("False", crashed), "the process dns failed"));
     script_turn(&fake.script, 61000);
     assert_string_equal(line_for("False", crashed), "ok");
+    const struct json *held = tree("{'status':{'processes':[{'name':'dns','state':'DiskWait'}]}}");
+    assert_non_null(strstr(line_for("False", held), "dns does not respond, because it waits"));
     assert_string_equal(
         line_for("False", tree("{'status':{'release':{'phase':'Trial','message':'why'}}}")),
         "a new release is on trial: why");

@@ -210,8 +210,12 @@ static void silence_fails_where_no_older_leader_is_possible(void **state)
 static void crash(uint64_t restarts, int64_t clock_ahead_s)
 {
     const int64_t now_s = loop_realtime_ns(fake.options.loop) / 1000000000;
-    const struct process_report bgp = {STR("bgp"), STR("running"), restarts, STR("exit status 1"),
-                                       (uint64_t)(now_s + clock_ahead_s)};
+    const struct process_report bgp = {STR("bgp"),
+                                       STR("running"),
+                                       restarts,
+                                       STR("exit status 1"),
+                                       (uint64_t)(now_s + clock_ahead_s),
+                                       false};
     trial_take_report(&trial, &(struct machine_report){.processes = {bgp}, .process_count = 1});
 }
 

@@ -17,7 +17,7 @@
 #include "base/arch.h"
 #include "base/str_buffer.h"
 #include "drivers/image/tree.h"
-#include "image/images.h"
+#include "image/images_int.h"
 #include "main/pull_role.h"
 #include "main/unpack_role.h"
 #include "port/crypto.h"
@@ -295,6 +295,25 @@ static void layers_that_are_there_are_not_fetched_again(void **state)
     assert_int_equal(pull(w), 0);
 }
 
+static void a_stopped_pull_fails_and_can_be_repeated(void **state)
+{
+    struct world *w = *state;
+    serve(w, 0);
+    assert_int_equal(kill(w->liar.pid, SIGSTOP), 0);
+    images_pull(w->images, &(struct runtime_pull){.image = w->name}, on_image, w);
+    while (list_empty(&w->images->children))
+        assert_int_equal(loop_turn(w->loop, 0), 0);
+    assert_int_equal(kill(LIST_FIRST(&w->images->children, struct image_child, link)->pid, SIGSTOP), 0);
+    assert_int_equal(kill(w->liar.pid, SIGCONT), 0);
+    for (int i = 0; i < TEST_DEADLINE_MS / 10 && !w->answers; i++) {
+        steady.now_ns += LIVENESS_TICK_MS * 1000000LL;
+        assert_int_equal(loop_turn(w->loop, 10), 0);
+    }
+    assert_int_equal(w->answers, 1);
+    assert_int_equal(await(w), -E_CLOSED);
+    assert_int_equal(pull(w), 0);
+}
+
 static void a_removed_image_takes_its_layers_with_it(void **state)
 {
     struct world *w = *state;
@@ -534,6 +553,7 @@ int main(int argc, char **argv)
         T(a_failed_pull_leaves_no_partial_layer_and_says_why),
         T(a_layer_with_another_diff_id_leaves_nothing),
         T(layers_that_are_there_are_not_fetched_again),
+        T(a_stopped_pull_fails_and_can_be_repeated),
         T(a_removed_image_takes_its_layers_with_it),
         T(an_archive_of_docker_is_loaded_under_its_names),
         T(an_oci_layout_is_found_by_tag_and_digest),
