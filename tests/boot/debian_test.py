@@ -14,6 +14,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", "lib"), os.path.join(HERE, "..", "oci")]
 import bundles  # noqa: E402
 import cluster  # noqa: E402
+import first_app  # noqa: E402
 import host_node  # noqa: E402
 import pods  # noqa: E402
 import steps  # noqa: E402
@@ -41,7 +42,6 @@ def kubectl(g: DebianGuest, *arguments: str) -> str:
 
 def debian_boots_with_systemd_and_cgroup_v2(g: DebianGuest) -> None:
     command(f"{cluster.TOP}/image/install", KEELSON, os.environ.get("KEELSON_DEPS", f"{cluster.TOP}/build/deps"), g.root, "/usr", "/etc")
-    g.write("etc/default/keelson", "KEELSON_FLAGS=--listen 0.0.0.0:6443\n")
     g.write("etc/containerd/config.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
     g.write("opt/no-tmp", PROFILE)
     (g.root / "usr/sbin/apparmor_parser").rename(g.root / "opt/apparmor_parser")
@@ -161,6 +161,18 @@ def nfs_needs_nothing_installed_and_locks_on_the_server_with_statd(g: DebianGues
         server.stop()
 
 
+def with_ipvs_pods_reach_the_api_and_other_machines_do_not(g: DebianGuest) -> None:
+    g.sh("echo 'services: {mode: ipvs}' >>/etc/keelson/keelson.yaml; systemctl restart keelson")
+    cluster.retry(lambda: g.sh("grep 0A600001:01BB /proc/net/ip_vs"), pause=1)  # 10.96.0.1:443
+    first_app.check("docs/install/linux-host.md", g.api.kubeconfig, f"127.0.0.1:{g.http_port}")
+    g.api.create(pods.thing("Pod", "on-host", spec=first_app.pod_spec(hostNetwork=True)))
+    first_app.call_api(g.api, "on-host", "10.96.0.1")
+    g.sh("""unshare -n busybox sh -ec 'ip link add wire type veth; ip link set wire netns 1
+        nsenter -t 1 -n busybox ifconfig wire 192.0.2.1/24 up; ifconfig veth0 192.0.2.2/24 up; ip route add default via 192.0.2.1
+        nc -w 60 10.0.2.15 10250 -e true
+        if nc -w 3 10.96.0.1 443 -e true || nc -w 3 10.0.2.15 6443 -e true; then echo another machine reaches the API; exit 1; fi'""")
+
+
 def the_nodes_log_comes_from_the_systemd_journal(g: DebianGuest) -> None:
     logs = "/api/v1/nodes/debian/proxy/logs/"
     g.sh("echo 'info node: not of the service' | systemd-cat -t keelson")
@@ -188,7 +200,8 @@ def main() -> int:
                          pods_get_apparmor_profiles_and_users_where_the_kernel_can,
                          the_default_profile_names_its_abi_only_if_the_parser_has_it,
                          pods_keep_their_limits_when_systemd_reloads_and_restarts_the_node,
-                         *([nfs_needs_nothing_installed_and_locks_on_the_server_with_statd] if os.environ.get("EXHAUSTIVE") else []),
+                         *([nfs_needs_nothing_installed_and_locks_on_the_server_with_statd,
+                            with_ipvs_pods_reach_the_api_and_other_machines_do_not] if os.environ.get("EXHAUSTIVE") else []),
                          the_nodes_log_comes_from_the_systemd_journal, the_engine_has_not_noticed):
                 began = time.time()
                 failed |= steps.run([step], g)

@@ -13,6 +13,8 @@ from typing import Any
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "docs")]
 import cluster  # noqa: E402
+import emulation  # noqa: E402
+import first_app  # noqa: E402
 import minimal_host  # noqa: E402
 import pages  # noqa: E402
 import steps  # noqa: E402
@@ -49,7 +51,7 @@ class Machine(Pc):
 
 
 def the_agent_of_the_guide_responds(m: Machine) -> None:
-    m.start(f"{m.disk.drive('virtio-blk-pci')} {PORT}")
+    m.start(f"{m.disk.drive('virtio-blk-pci')} {PORT}", append="no_timer_check")
     m.wait_ready()
     run(m.build / "keelson", "image", "load", "--kubeconfig", m.kubeconfig, m.archive)
     shell = pages.Shell(str(m.dir))
@@ -81,6 +83,12 @@ def it_reboots_the_node_and_returns(m: Machine) -> None:
     same(m.query("guest-ping"), {"return": {}})
 
 
+def the_node_runs_a_first_app(m: Machine) -> None:
+    ingress = f"127.0.0.1:{cluster.free_port()}"
+    m.monitor(f"hostfwd_add net0 tcp:{ingress}-:80")
+    first_app.check("docs/install/guest-agent.md", m.kubeconfig, ingress)
+
+
 def it_shuts_the_node_down_cleanly(m: Machine) -> None:
     assert m.process
     m.send("guest-shutdown")
@@ -90,12 +98,13 @@ def it_shuts_the_node_down_cleanly(m: Machine) -> None:
 
 
 if __name__ == "__main__":
+    emulation.use_defaults_of_users()
     with tempfile.TemporaryDirectory() as work:
         make_image(Path(work))
         machine = Machine(Path(work, "agent.tar"))
         try:
             sys.exit(steps.run([the_agent_of_the_guide_responds], machine) or steps.run([
                 it_reports_the_name_and_the_address_of_the_node, it_neither_runs_commands_nor_freezes,
-                it_reboots_the_node_and_returns, it_shuts_the_node_down_cleanly], machine))
+                it_reboots_the_node_and_returns, the_node_runs_a_first_app, it_shuts_the_node_down_cleanly], machine))
         finally:
             machine.close()

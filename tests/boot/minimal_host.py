@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 
 import cluster
+import first_app
 from pc import run
 
 APT = Path(cluster.TOP, "image/apt")
@@ -40,6 +41,14 @@ def make_root(root: Path, arch: str, deps: Path, *packages: str) -> None:
             (root / f"var/lib/dpkg/info/{deb.name.partition('_')[0]}.list").touch()
     if certificates := sorted(root.glob("usr/share/ca-certificates/*/*.crt")):  # as update-ca-certificates does
         (root / "etc/ssl/certs/ca-certificates.crt").write_bytes(b"".join(p.read_bytes() for p in certificates))
+
+
+def make_first_app(root: Path, arch: str, deps: Path) -> Path:
+    """The archive of first_app.py for any architecture. Needs the network."""
+    make_root(root, arch, deps, "openssl")
+    for unused in root / "usr/share", *root.glob("usr/lib/*/gconv"):
+        shutil.rmtree(unused)
+    return Path(first_app.make_image(root.with_suffix(".tar"), root, arch))
 
 
 def make_bootable(root: Path, kernel: Path, script: str) -> tuple[Path, Path]:

@@ -3,7 +3,7 @@
 """An amd64 and an arm64 control plane node boot by UEFI and form one cluster, so each write needs both. They run a
 multi-platform image, and are upgraded with their own releases by the commands of docs/install/arm64.md.
 
-    tests/boot/mixed_architectures_long.py [machine] [seccomp] [files] [registry] [power]      all steps if none is named
+    tests/boot/mixed_architectures_long.py [machine] [seccomp] [files] [registry] [app] [power]      all steps if none is named
 """
 
 import json
@@ -17,6 +17,8 @@ from typing import Any
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / folder) for folder in ("lib", "docs")]
 import arm64  # noqa: E402
 import cluster  # noqa: E402
+import first_app  # noqa: E402
+import minimal_host  # noqa: E402
 import pages  # noqa: E402
 import releases  # noqa: E402
 import steps  # noqa: E402
@@ -30,10 +32,11 @@ NODE_S = 900
 EPERM, EDOM = 1, 33
 # Like a Raspberry Pi 4, the amd64 node has no AES instructions and so chooses ChaCha20.
 os.environ["TCG_CPU"] += ",aes=off"
+os.environ["APPEND"] = ""
 
 
 def make_image() -> None:
-    """web.tar has each architecture's own BusyBox."""
+    """web.tar and app.tar have each architecture's own programs."""
     shutil.rmtree(WORK, ignore_errors=True)
     for arch in NODES.values():
         env, root = {**os.environ, **(arm64.ENV if arch == "arm64" else {})}, WORK / arch
@@ -44,6 +47,8 @@ def make_image() -> None:
         run("aarch64-linux-gnu-ld", "-m", "armelf_linux_eabi", WORK / "arm32.o", "-o", root / "arm32")
         run(TOP / "image/mkoci", root, "web:1", WORK / f"{arch}.tar", env=env)
     run(TOP / "image/mkindex", "web:1", WORK / "web.tar", WORK / "amd64.tar", WORK / "arm64.tar")
+    run(TOP / "image/mkindex", first_app.IMAGE, WORK / "app.tar", first_app.make_image(WORK / "app-amd64.tar"),
+        minimal_host.make_first_app(WORK / "app-arm64", "arm64", arm64.DEPS))
 
 
 class Mixed:
@@ -150,6 +155,11 @@ class Mixed:
         self.shell.env["REGISTRY"] = self.cluster.registry
         self.upgrade(1)
 
+    def app(self) -> None:
+        kubeconfig = self.shell.env["KUBECONFIG"]
+        first_app.load_image(kubeconfig, WORK / "app.tar")
+        first_app.check("docs/install/arm64.md", kubeconfig, f"127.0.0.1:{self.cluster.node_port(80)}", "node2", load=False)
+
     def power(self) -> None:
         self.cluster.press_power_button("node2")
 
@@ -162,6 +172,7 @@ def main() -> int:
                 "seccomp": ("seccomp profiles apply to 64-bit and 32-bit Arm programs", m.seccomp),
                 "files": ("each node is upgraded with its own file", m.files),
                 "registry": ("each node is upgraded with its own image from a registry", m.registry),
+                "app": ("the arm64 node runs a first app", m.app),
                 "power": ("the power button turns the arm64 node off", m.power)}
     plan = [optional[word] for word in sys.argv[1:] or optional]
     try:

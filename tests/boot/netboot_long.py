@@ -10,6 +10,7 @@ from pathlib import Path
 from uefi_machine import SLOW, UefiMachine, make_media
 
 import cluster
+import first_app
 import hosts
 import pages
 from installer_test import empty_disk
@@ -103,10 +104,11 @@ def mistakes(m: Machine) -> None:
 
 
 def install(m: Machine) -> None:
-    """with the corrected file it installs itself, joins and runs a Deployment"""
+    """with the corrected file it installs itself, joins and runs a first app"""
     m.file.write_text(m.config)
     m.wait_ready(after=m.wait("Keelson: installed on /dev/vda", SLOW).end())
-    same(m.run_deployment("node2"), "running\n")
+    address = m.node('.status.addresses[?(@.type=="InternalIP")].address')
+    first_app.check("docs/install/network-boot.md", m.kubeconfig, address, "node2")
     m.power_off()
 
 

@@ -1,5 +1,5 @@
 """Steps of release_long.py: each file of a release is used as its guide says, in a directory outside the checkout, and
-runs a Deployment."""
+runs a first app."""
 
 import contextlib
 import json
@@ -11,6 +11,7 @@ from pathlib import Path
 
 import arm64
 import cluster
+import first_app
 import minimal_host
 import pages
 import releases
@@ -41,9 +42,7 @@ class Download:
         depends = run("dpkg-deb", "-f", self.file(".deb"), "Depends").replace(",", " ").split()
         minimal_host.make_root(directory / "debian", arch, self.deps, *BASE, *depends)
         minimal_host.make_root(directory / "bare", arch, self.deps, "kmod")
-        run("install", "-D", "-t", directory / "web", directory / "bare/bin/busybox")
-        (directory / "web/index.html").write_text("served")
-        run(releases.TOP / "image/mkoci", directory / "web", "localhost/web:1", directory / "web.tar", env={**os.environ, "ARCH": arch})
+        self.app = minimal_host.make_first_app(directory / "app", arch, self.deps)
 
     def file(self, suffix: str) -> Path:
         return self.files / f"keelson-{self.version}-{self.arch}{suffix}"
@@ -55,6 +54,7 @@ class Machine(Pc):
     def __init__(self, download: Download) -> None:
         super().__init__(download.dir / "machine", download.build)
         self.download, self.kubeconfig = download, self.dir / "admin.kubeconfig"
+        self.ingress = f"127.0.0.1:{cluster.free_port()}"
         self.shell = pages.Shell(str(self.dir))
         shutil.rmtree(self.shell.dir)
         self.shell.dir = self.dir
@@ -72,7 +72,7 @@ class Machine(Pc):
         if "-kernel" not in options:
             shutil.copy(FIRMWARE[arch] % "VARS", self.dir / "vars.fd")
             options += ("-drive", f"if=pflash,format=raw,readonly=on,file={FIRMWARE[arch] % 'CODE'}", "-drive", "if=pflash,format=raw,file=vars.fd")
-        network = f"tap,ifname={tap},script=no,downscript=no" if tap else f"user,hostfwd=tcp:127.0.0.1:{self.port}-:6443"
+        network = f"tap,ifname={tap},script=no,downscript=no" if tap else f"user,hostfwd=tcp:127.0.0.1:{self.port}-:6443,hostfwd=tcp:{self.ingress}-:80"
         argv = (f"{QEMU[arch]} -accel tcg -m 1024 -nodefaults -display none -serial file:console.log -device virtio-rng-pci "
                 f"-drive id=disk,file={disk},format={'qcow2' if disk.suffix == '.qcow2' else 'raw'},if=none,cache=unsafe "
                 f"-device virtio-blk-pci,drive=disk,bootindex=1 -netdev {network},id=net "
@@ -93,13 +93,10 @@ class Machine(Pc):
         self.wait(r"the runtime is up|boot ms: .*Ready \d", PATIENCE_S)
         cluster.retry(lambda: self.kubectl("wait", "--for=condition=Ready", "node", "--all"), 600, 3)
 
-    def runs_a_deployment(self) -> None:
+    def runs_a_first_app(self) -> None:
         self.wait_node()
-        run(self.dir / "keelson", "image", "load", "--kubeconfig", self.kubeconfig, self.download.dir / "web.tar")
-        self.kubectl("create", "deployment", "web", "--image=localhost/web:1", "--", "/busybox", "httpd", "-f", "-p", "8080")
-        self.kubectl("expose", "deployment/web", "--port=80", "--target-port=8080")
-        self.kubectl("rollout", "status", "deployment/web", "--timeout=280s")
-        assert cluster.retry(lambda: self.kubectl("exec", "deployment/web", "--", "/busybox", "timeout", "20", "/busybox", "wget", "-qO-", "web"), pause=2) == "served"
+        first_app.load_image(self.kubeconfig, self.download.app, self.dir / "keelson")
+        first_app.check("docs/install/download.md", self.kubeconfig, self.ingress, load=False)
         found = (self.kubectl("get", "nodemachines", "-o=jsonpath={.items[0].status.version}"),
                  self.kubectl("get", "nodes", "-o=jsonpath={.items[0].status.nodeInfo.architecture}"))
         assert found == (self.download.version, self.download.arch), found
@@ -116,7 +113,7 @@ def image(m: Machine) -> None:
     assert len(own | released) == 6, (own, released)
     os.truncate(m.dir / "keelson.img", 4 << 30)
     m.boot(m.dir / "keelson.img")
-    m.runs_a_deployment()
+    m.runs_a_first_app()
 
 
 def qcow2(m: Machine) -> None:
@@ -124,7 +121,7 @@ def qcow2(m: Machine) -> None:
     m.shell.run(PAGE, "Start a virtual machine")
     m.kubeconfig = m.dir / "node1/admin.kubeconfig"
     m.boot(m.dir / "node1.qcow2", *"-device virtio-scsi-pci -drive id=seed,file=seed.iso,media=cdrom,if=none -device scsi-cd,drive=seed".split())
-    m.runs_a_deployment()
+    m.runs_a_first_app()
 
 
 def iso(m: Machine) -> None:
@@ -133,12 +130,13 @@ def iso(m: Machine) -> None:
     m.shell.script('cp "keelson-$VERSION-$ARCH.iso" node.iso; keelson config new --image node.iso --endpoint "$ENDPOINT";'
                    "keelson config put --image node.iso install.yaml; truncate -s 4G disk.img")
     m.boot(m.dir / "disk.img", *"-device virtio-scsi-pci -drive id=cd,file=node.iso,media=cdrom,if=none -device scsi-cd,drive=cd,bootindex=2".split())
-    m.runs_a_deployment()
+    m.runs_a_first_app()
 
 
 def netboot(m: Machine) -> None:
     """the network boot image installs a node by PXE"""
     server, node = "10.92.0.1", "10.92.0.100"
+    m.ingress = node
     m.shell.script(f'cp "keelson-$VERSION-$ARCH-netboot.efi" keelson-netboot.efi; keelson config new --name node1 --endpoint {node}:6443 --out .;'
                    """echo "install: {disk: {size: '>= 2G'}}" >>keelson.yaml; truncate -s 4G disk.img""")
     guide = "".join(b.text for b in pages.blocks("docs/install/network-boot.md") if b.heading in ("2. Configure DHCP", "PXE"))
@@ -153,7 +151,7 @@ def netboot(m: Machine) -> None:
             stack.callback(stack.enter_context(subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command.split()], cwd=m.dir)).kill)
         m.boot(m.dir / "disk.img", tap="lan")
         m.wait("Keelson: installed on /dev/vda", PATIENCE_S)
-        m.runs_a_deployment()
+        m.runs_a_first_app()
 
 
 def upgrade(m: Machine) -> None:
@@ -167,7 +165,7 @@ def upgrade(m: Machine) -> None:
     block, = (b for b in pages.commands(PAGE) if b.heading == "Upgrade a cluster")
     m.shell.script(block.text, str(block), PATIENCE_S)
     m.shell.done.add(block)
-    m.runs_a_deployment()
+    m.runs_a_first_app()
 
 
 def package(m: Machine) -> None:
@@ -175,8 +173,8 @@ def package(m: Machine) -> None:
     root = m.download.dir / "debian"
     shutil.copy(m.download.file(".deb"), root / "keelson.deb")
     m.boot_host(root, INSTALL)
-    m.runs_a_deployment()
-    m.kubectl("create", "cronjob", "yearly", "--image=localhost/web:1", "--schedule=0 0 1 1 *")
+    m.runs_a_first_app()
+    m.kubectl("create", "cronjob", "yearly", f"--image={first_app.IMAGE}", "--schedule=0 0 1 1 *")
     m.kubectl("patch", "cronjob/yearly", "-p", '{"spec": {"timeZone": "Europe/Berlin"}}')
     assert not m.missing_packages(), m.missing_packages()
 
@@ -186,7 +184,7 @@ def binary(m: Machine) -> None:
     root = m.download.dir / "bare"
     shutil.copy(m.download.file(""), root / "keelson")
     m.boot_host(root, "/keelson run --data /var/lib/keelson --config /keelson.yaml --listen 0.0.0.0:6443\nexit\n")
-    m.runs_a_deployment()
+    m.runs_a_first_app()
     assert m.missing_packages() == ["ca-certificates", "tzdata"], m.missing_packages()
 
 

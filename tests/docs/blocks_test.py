@@ -31,6 +31,14 @@ def tests_that_reasons_name_exist() -> None:
     assert named and not missing, missing
 
 
+def every_install_guide_is_tested_up_to_a_first_app() -> None:
+    guides = {page for page in GUIDES if page.startswith("docs/install/")} - {"docs/install/requirements.md"}
+    checked = {page for test in (pages.TOP / "tests").rglob("*.py")
+               for page in re.findall(r'^ +first_app\.check\("([^"]+)"', test.read_text(), re.M)}
+    assert not guides - checked, f'end the test of each of these with first_app.check("PAGE", ...): {sorted(guides - checked)}'
+    assert not checked - guides, f"these are not install guides: {sorted(checked - guides)}"
+
+
 def common_searches_find_a_heading() -> None:
     headings = "\n".join(m["heading"] or "" for page in GUIDES for m in pages.PART.finditer((pages.TOP / page).read_text()))
     terms = ("high availability", "quorum", "failover", "troubleshooting", "requirements", "uninstall", "air.gap", "helm",
@@ -46,5 +54,5 @@ def the_readme_names_the_served_kubernetes_version() -> None:
 
 if __name__ == "__main__":
     sys.exit(steps.run([every_shell_block_is_run_or_says_why_not, no_command_hides_in_another_kind_of_block,
-                        tests_that_reasons_name_exist, common_searches_find_a_heading,
-                        the_readme_names_the_served_kubernetes_version]))
+                        tests_that_reasons_name_exist, every_install_guide_is_tested_up_to_a_first_app,
+                        common_searches_find_a_heading, the_readme_names_the_served_kubernetes_version]))

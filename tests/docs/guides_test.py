@@ -10,6 +10,7 @@ import sys
 import pages
 
 sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
+import first_app  # noqa: E402
 import hosts  # noqa: E402
 from waiting import until  # noqa: E402
 
@@ -61,6 +62,10 @@ def the_api_fails_over(site: Site) -> None:
     site.kubectl(leader, "get", "configmap", "written-without-the-old-leader")
     site.shell.script("kubectl wait nodes --all --for=condition=Ready --timeout=120s\n"
                       f"until kubectl get --raw /api/v1/nodes/{leader}/proxy/healthz; do sleep 0.2; done")
+
+
+def the_cluster_runs_a_first_app(site: Site) -> None:
+    first_app.check("docs/install/high-availability.md", site.kubeconfig("node1"), site.host("node1").address, "node3")
 
 
 def an_image_is_loaded_from_an_archive(site: Site) -> None:
@@ -132,8 +137,8 @@ def every_block_was_run(site: Site) -> None:
     site.shell.check_all_run(pages.GUIDES)
 
 
-STEPS = (three_nodes_form_a_cluster, the_api_fails_over, an_image_is_loaded_from_an_archive, an_app_is_served_over_https,
-         a_database_keeps_its_data, the_reference_pages_commands_work, every_example_is_valid,
+STEPS = (three_nodes_form_a_cluster, the_api_fails_over, the_cluster_runs_a_first_app, an_image_is_loaded_from_an_archive,
+         an_app_is_served_over_https, a_database_keeps_its_data, the_reference_pages_commands_work, every_example_is_valid,
          a_backup_is_restored, every_block_was_run)
 
 if __name__ == "__main__":

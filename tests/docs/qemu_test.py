@@ -9,6 +9,7 @@ from tour_test import QEMU, run, the_tour_works_without_a_registry
 
 sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
 import emulation  # noqa: E402
+import first_app  # noqa: E402
 
 HTTPS, BACKUP = "docs/networking/https.md", "docs/operate/backup-restore.md"
 
@@ -17,6 +18,10 @@ def a_node_starts(shell: pages.Shell) -> None:
     shell.env.update(TCG_CPU=emulation.FULL_CPU, APPEND="")  # this boot is as users have it
     shell.run(QEMU, "Start a node")
     shell.env.update(TCG_CPU=emulation.CHEAP_CPU, APPEND=emulation.KERNEL_ARGUMENTS)
+
+
+def it_runs_a_first_app(shell: pages.Shell) -> None:
+    first_app.check("docs/install/qemu.md", shell.env["KUBECONFIG"], "127.0.0.1:16458")
 
 
 def an_app_is_served_over_https(shell: pages.Shell) -> None:
@@ -50,6 +55,6 @@ def every_block_was_run(shell: pages.Shell) -> None:
 
 
 if __name__ == "__main__":
-    sys.exit(run([a_node_starts, the_tour_works_without_a_registry, an_app_is_served_over_https,
+    sys.exit(run([a_node_starts, it_runs_a_first_app, the_tour_works_without_a_registry, an_app_is_served_over_https,
                   the_log_is_read_and_a_debug_pod_sees_the_disk, a_plain_backup_is_restored,
                   an_image_is_prepared_for_flashing, every_block_was_run]))

@@ -2,7 +2,7 @@
 # timeout: 600
 # binary: shipped
 """Installed on an ordinary Linux, without the checkout: from the package, and from a clone by `make install`. Its
-systemd starts the service, the node becomes Ready, and kubectl is answered. Needs root."""
+systemd starts the service, the node becomes Ready, and runs a first app. Needs root."""
 
 import os
 import shutil
@@ -13,6 +13,7 @@ import tempfile
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
 import cluster  # noqa: E402
+import first_app  # noqa: E402
 import fresh_root  # noqa: E402
 import host_node  # noqa: E402
 import incidents  # noqa: E402
@@ -52,18 +53,19 @@ def runs_its_main_job(root, *restart):
     by these words."""
     root.kubeconfig = os.path.join(root.root, "var/lib/keelson/admin.kubeconfig")
     command("chroot", root.root, "systemctl", "enable", "keelson")
-    with open(os.path.join(root.root, "etc/keelson/keelson.yaml"), "a") as config:
-        config.write("pods: {shutdown: [{priority: 0, seconds: 60}]}\n")
     try:
         root.boot()
         host_node.wait_kubelets(Api(root.kubeconfig))
         kubectl(root, "wait", "--for=condition=Ready", "node", "--all", "--timeout=120s")
+        first_app.check("docs/install/linux-host.md", root.kubeconfig, host_node.LINK)
         host_node.load_images(os.path.join(BUILD, "keelson"), root.kubeconfig, os.path.dirname(root.root))
         kubectl(root, "run", "stays", "--image=busybox", "--image-pull-policy=Never", "--", "sleep", "1000")
         kubectl(root, "wait", "--for=condition=Ready", "pod/stays", "--timeout=120s")
         container = "-o=jsonpath={.status.containerStatuses[0].containerID} {.status.containerStatuses[0].restartCount}"
         before = kubectl(root, "get", "pod/stays", container)
         process = root.run("systemctl", "show", "-P", "MainPID", "keelson")
+        with open(os.path.join(root.root, "etc/keelson/keelson.yaml"), "a") as config:
+            config.write("pods: {shutdown: [{priority: 0, seconds: 60}]}\n")
         root.run(*restart)
         expect(root.run("systemctl", "show", "-P", "MainPID", "keelson") != process, f"{restart} restarted nothing")
         expect(retry(lambda: kubectl(root, "exec", "stays", "--", "echo", "here")) == "here\n", "no answer")

@@ -2,8 +2,10 @@
 """A worker with upstream's kubelet, kube-proxy and containerd joins by `kubeadm join`: docs/install/kubeadm-workers.md."""
 import os
 import sys
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import first_app  # noqa: E402
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
 from pods import apply, boot, get, inside, kubectl, pod, same, thing, until, wait_ready  # noqa: E402
@@ -56,6 +58,17 @@ def nothing_waits_for_it(h: hosts.Hosts) -> None:
     until(lambda: get(h, "nodeconfiguration", "all")["status"]["phase"], "Applied".__eq__)
 
 
+def runs_a_first_app(h: hosts.Hosts) -> None:
+    """It has neither local volumes nor an ingress proxy of its own."""
+    first_app.make_image(Path(h.dir, "first-app.tar"))
+    workers[0].load("first-app")
+    workers[0].run("install -d -o 1000 /var/lib/app")
+    apply(h, thing("PersistentVolume", "app", spec={"storageClassName": "manual", "accessModes": ["ReadWriteOnce"],
+                                                    "capacity": {"storage": "8Mi"}, "hostPath": {"path": "/var/lib/app"}}))
+    first_app.check("docs/install/kubeadm-workers.md", h.kubeconfig("node1"), h.host("node1").address, NAME, load=False,
+                    storageClassName="manual")
+
+
 if __name__ == "__main__":
     try:
         if not os.environ.get("HOST_NODE_NAMESPACE"):  # in there, nothing can be fetched
@@ -69,4 +82,5 @@ if __name__ == "__main__":
         ("its pods have Services, DNS, logs and exec", services_and_dns),
         ("kubectl top shows it", top),
         ("a claim and a NodeConfiguration do not wait for it", nothing_waits_for_it),
+        ("it runs a first app", runs_a_first_app),
     ]))

@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""Install guides on Linux hosts that have only the flags and settings that the guide names. Needs root."""
+
+import pathlib
+import subprocess
+import sys
+
+import pages
+
+sys.path.insert(0, str(pages.TOP / "tests" / "lib"))
+import etcd  # noqa: E402
+import first_app  # noqa: E402
+import host_node  # noqa: E402
+import hosts  # noqa: E402
+from default_hosts import DefaultHosts  # noqa: E402
+from pods import thing  # noqa: E402
+from waiting import until  # noqa: E402
+
+NODES = "docs/install/nodes.md"
+FLAGS = next(b.text for b in pages.blocks("docs/install/linux-host.md") if b.text.startswith("KEELSON_FLAGS=")).partition("=")[2].split()
+LISTEN = FLAGS[:2]
+
+
+class Site(DefaultHosts):
+    def __init__(self) -> None:
+        super().__init__(4)
+        self.host("node2").host_name = "founder"  # the guide's new nodes are node1 and node4
+        self.shell = pages.Shell(self.dir)
+        self.shell.env["KUBECONFIG"] = self.kubeconfig("node2")
+
+    def wait_log(self, name: str, text: str) -> None:
+        until(lambda: self.log(name), lambda log: text in log, what=f"{name} to log {text!r}")
+
+
+def an_air_gapped_host_needs_no_default_route(site: Site) -> None:
+    site.lay_network()
+    site.inside("node2", "ip", "route", "del", "default")
+    site.run("node2")
+    with site.logged_in("node2") as api:
+        host_node.wait_kubelets(api)
+        first_app.make_image(site.shell.dir / "web.tar")
+        site.shell.run("docs/install/air-gap.md", "Load images from archives")
+        api.create(thing("Pod", "agent", spec=first_app.pod_spec(hostNetwork=True, dnsPolicy="ClusterFirstWithHostNet")))
+        first_app.call_api(api, "agent")
+        first_app.check("docs/install/air-gap.md", api.kubeconfig, site.host("node2").address, load=False)
+
+
+def a_worker_names_the_missing_flag_and_joins_once_it_is_set(site: Site) -> None:
+    with site.logged_in("node2") as api:
+        output = site.shell.run(NODES, "Add a worker")
+        assert " ".join(LISTEN) in output, output
+        site.run("node4", config=(site.shell.dir / "node4.yaml").read_text())
+        site.wait_log("node4", " ".join(LISTEN))
+        site.run("node2", *LISTEN)
+        api.wait_condition("node", "node4")
+        first_app.check("docs/install/nodes.md", api.kubeconfig, site.host("node2").address, "node4")
+
+
+def so_does_a_control_plane_node(site: Site) -> None:
+    with site.logged_in("node2") as api:
+        output = site.shell.run(NODES, "Add a control plane node", 0)
+        assert "--listen" not in output, output
+        site.run("node1", *FLAGS, config=(site.shell.dir / "node1.yaml").read_text())
+        site.wait_log("node1", "needs --peer-listen")
+        site.run("node2", *FLAGS)
+        api.wait_condition("node", "node1")
+        site.shell.run(NODES, "Add a control plane node", 1)
+        first_app.check("docs/install/nodes.md", api.kubeconfig, site.host("node1").address, "node1")
+    for name in "node4", "node1", "node2":
+        site.kill(name)
+
+
+def an_external_etcd_is_the_store(site: Site) -> None:
+    [example] = pages.blocks("docs/install/external-etcd.md")
+    url = "http://192.0.2.5:2379"
+    hosts.ip("address", "add", "192.0.2.5/32", "dev", hosts.BRIDGE)
+    with pathlib.Path(site.dir, "etcd.log").open("w") as log, subprocess.Popen(
+            [etcd.find_tool("etcd", "etcd-server"), "--data-dir", f"{site.dir}/etcd", "--auto-compaction-retention=1",
+             "--listen-client-urls", url, "--advertise-client-urls", url], stderr=log) as server:
+        try:
+            site.run("node3", config=example.text)
+            with site.logged_in("node3") as api:
+                first_app.check("docs/install/external-etcd.md", api.kubeconfig, site.host("node3").address)
+                assert "the external datastore responds" in api.text("/readyz?verbose")
+            site.kill("node3")
+        finally:
+            server.kill()
+
+
+STEPS = (an_air_gapped_host_needs_no_default_route, a_worker_names_the_missing_flag_and_joins_once_it_is_set,
+         so_does_a_control_plane_node, an_external_etcd_is_the_store)
+
+if __name__ == "__main__":
+    etcd.find_tool("etcd", "etcd-server")  # while it can be fetched
+    hosts.enter_namespace()
+    sys.exit(hosts.run(Site(), [(step.__name__.replace("_", " "), step) for step in STEPS]))
