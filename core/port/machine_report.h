@@ -20,10 +20,10 @@ struct machine_report {
         bool late;             /* it has missed a ping */
     } processes[REPORT_PROCESSES_MAX];
     size_t process_count;
-    struct str clock_source; /* the NTP server; empty: none has responded, or this is a host */
-    int64_t clock_offset_ns; /* at its last response; positive: the clock was behind */
-    uint64_t device_changes; /* grows when hardware is added or removed; 0 on a host */
-    bool removed;            /* the cluster has removed this node's member of the datastore */
+    struct str clock_source;     /* the NTP server; empty: none has responded, or this is a host */
+    int64_t clock_offset_ns;     /* at its last response; positive: the clock was behind */
+    uint64_t device_changes;     /* grows when hardware is added or removed; 0 on a host */
+    bool removed;                /* the cluster has removed this node's member of the datastore */
     struct str network_problems; /* as on the appliance's console; empty: none */
 };
 
