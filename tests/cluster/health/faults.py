@@ -1,0 +1,216 @@
+"""Ways to break a running cluster. Each time it heals, or health names the cause until that is removed."""
+
+import contextlib
+import os
+import re
+import signal
+import socket
+import sys
+from pathlib import Path
+from typing import Any, Callable
+
+import hosts
+import incidents
+import pods
+from control import expect
+from hosts import OUTSIDE
+from observed import PATIENCE, POLL_SECONDS, Case, Observed
+from waiting import until
+
+PODS = "10.244.0.0/16"
+VXLAN, UDP = "network: {tunnel: vxlan}\n", "network: {tunnel: udp}\n"
+DUAL_STACK = "cluster: {pod_cidr_ipv6: 'fd00:244::/56'}\n"
+INGRESS = pods.thing("Ingress", "web", "networking.k8s.io/v1",
+                     spec={"defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}})
+
+
+# ---- processes ----
+
+def stopped(role: str, node: str, start: Callable[[Observed], object] = lambda h: None, **options: Any) -> Case:
+    """start: makes a process run that does so only on demand."""
+    def run(h: Observed) -> None:
+        before, demand = h.workload(), start(h)
+        pid = until(lambda: h.roles(node)[role])
+        incidents.expect_kill(role)
+        os.kill(pid, signal.SIGSTOP)
+        until(lambda: pid not in h.processes(node), seconds=PATIENCE, what="the restart", pause=POLL_SECONDS)
+        del demand
+        h.wait_finding(f"{node}: the process {role} failed .*stuck")
+        h.wait_working()
+        until(h.workload, before.__eq__)
+    return Case(f"a stopped {role} is restarted and named", run, nodes=int(node[-1]), **options)
+
+
+def stopped_init(h: Observed) -> None:
+    pid = h.first_process("node2")
+    os.kill(pid, signal.SIGSTOP)
+    h.wait_finding("Problem: node2: the process init does not respond")
+    for process in h.processes("node2"):  # unshare stops with its child
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(process, signal.SIGCONT)
+    h.wait_healthy()
+
+
+def stopped_shim(h: Observed) -> None:
+    server = next(pid for pid, title in h.processes("node1").items() if title.startswith("httpd"))
+    shim = int(Path(f"/proc/{server}/stat").read_text().split()[3])
+    os.kill(shim, signal.SIGSTOP)
+    until(lambda: "the shim of pod default/node1 is stuck" in h.log("node1"), seconds=PATIENCE, pause=POLL_SECONDS)
+    h.wait_healthy()
+
+
+# ---- paths ----
+
+def firewall(hook: str, rule: str, family: str = "inet") -> str:
+    return f"nft 'table {family} fault {{ chain {hook} {{ type filter hook {hook} priority 0; {rule}; }}; }}'"
+
+
+def switch(rule: str) -> str:
+    return firewall("forward", rule, "bridge")
+
+
+def blocked(name: str, place: str, script: str, path: str, finding: str, **options: Any) -> Case:
+    """The pod of node2 loses the path. If the fault is of iptables, the message's own command repairs it."""
+    def run(h: Observed) -> None:
+        before = h.workload()
+        h.on(place, script)
+        until(lambda: h.broken_paths("node2"), lambda paths: path in paths, what="the fault to take effect")
+        line = h.wait_finding(f"Problem: node.: .*{finding}")
+        h.api().wait_condition("node", line.split(": ")[1], "PodForwardingReady", "False", seconds=0)
+        pods.same(h.workload(), before)
+        remedy = re.findall("iptables -I .*? ACCEPT", line) if "iptables" in script else [f"nft delete table {script.split()[2]} fault"]
+        expect(remedy, line)
+        h.on(place, "; ".join(remedy))
+        h.wait_healthy()
+    return Case(f"{name} is named", run, **options)
+
+
+def repaired(name: str, place: str, script: str, **options: Any) -> Case:
+    def run(h: Observed) -> None:
+        before = h.workload()
+        h.on(place, script)
+        h.wait_healthy()
+        h.observe(50)
+        pods.same(h.workload(), before)
+    return Case(f"{name} heals", run, **options)
+
+
+# ---- features of the host ----
+
+def own_mount(h: Observed) -> None:
+    h.on(OUTSIDE, f"d={h.host('node1').data}; mkdir -p $d; mount --bind $d $d")
+
+
+def wait_cleared(h: Observed, feature: str) -> None:
+    until(h.health, lambda result: not re.search(f"lacks .*{feature}", result[1]), PATIENCE, pause=POLL_SECONDS)
+    h.wait_healthy()
+
+
+def unmounted(feature: str, remove: str, restore: str, problem: bool = False, **options: Any) -> Case:
+    """problem: no container starts without the feature, which `runtime` tries when it starts."""
+    def run(h: Observed) -> None:
+        before = h.workload()
+        wait_cleared(h, feature)
+        h.in_mounts("node1", remove)
+        if problem:
+            incidents.kill(h.roles("node1")["runtime"])
+        h.wait_finding(f"{'Problem' if problem else 'Note'}: node1 .*lacks .*{feature}")
+        until(h.workload, before.__eq__)
+        h.in_mounts("node1", restore)
+        wait_cleared(h, feature)
+    return Case(f"the loss of {feature} is named", run, nodes=1, prepare=own_mount, **options)
+
+
+def rebooted(feature: str, level: str, *wrapper: str, **options: Any) -> Case:
+    def reboot(h: Observed, *words: str) -> None:
+        h.kill("node1")
+        h.host("node1").wrapper = [word.replace("$DATA", h.host("node1").data) for word in words]
+        h.start("node1")
+
+    def run(h: Observed) -> None:
+        wait_cleared(h, feature)
+        reboot(h, *wrapper)
+        h.wait_finding(f"{level}: node1 .*lacks .*{feature}")
+        reboot(h)
+        wait_cleared(h, feature)
+    return Case(f"a boot without {feature} is named", run, nodes=1, **options)
+
+
+def without_call(feature: str, level: str, call: str, **options: Any) -> Case:
+    return rebooted(feature, level, sys.executable, str(Path(__file__).with_name("deny_call.py")), call, **options)
+
+
+def without_controllers(h: Observed) -> None:
+    """hosts.py delegates none of these."""
+    pods.apply(h, pods.pod("limited", nodeName="node1", container={"resources": {"limits": {"memory": "64Mi"}}}))
+    for controller in "memory", "cpu", "pids":
+        h.wait_finding(f"Note: node1 lacks .*the {controller} cgroup controller")
+    pods.wait_event(h, "limited", "memory cgroup controller")
+    pods.wait_ready(h, "limited")
+    expect("cgroup" not in pods.events(h, "node1", **{"involvedObject.kind": "Pod"}), "a pod without limits has the event")
+
+
+ON_OVERLAY = ('mkdir $DATA.work $DATA.lower; mount -t overlay -o lowerdir=$DATA.lower,upperdir=$DATA,workdir=$DATA.work overlay $DATA;'
+              'exec "$0" "$@"')
+UFW = "iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -i eth0 -j ACCEPT; iptables -P INPUT DROP"
+TO_PEER = "pods cannot reach the pods of node."
+
+FAULTS = [
+    stopped("keys", "node1"),
+    stopped("control", "node1", in_sample=True),
+    stopped("front", "node1"),
+    stopped("front2", "node1", config="api: {fronts: 2}\n"),
+    stopped("mdns", "node1"),
+    stopped("vip", "node1", config=f"network: {{virtual_ip: {hosts.NETWORK}.100}}\n"),
+    stopped("node", "node2"),
+    stopped("runtime", "node2", in_sample=True),
+    stopped("dns", "node2"),
+    stopped("tunnel", "node2", config=UDP),
+    stopped("bgp", "node1", config=f"bgp: {{as: 64512, peers: [{{address: {hosts.NETWORK}.1, as: 64500}}]}}\n"),
+    stopped("ingress", "node1", lambda h: pods.apply(h, INGRESS)),
+    stopped("rescue", "node1", lambda h: socket.create_connection((h.host("node1").address, 10270)),
+            prepare=lambda h: h.host("node1").options.extend(["--rescue-listen", "0.0.0.0:10270"])),
+    Case("a stopped init is named", stopped_init),
+    Case("a stopped shim heals", stopped_shim, nodes=1),
+
+    blocked("a default of DROP in INPUT", "node2", UFW, "dns", "cluster DNS.*firewall.*INPUT", in_sample=True),
+    blocked("a default of DROP in FORWARD", "node2", "iptables -P FORWARD DROP", "peers", "FORWARD"),
+    blocked("rejected DNS", "node2", firewall("input", "meta l4proto udp reject"), "dns", "cluster DNS.*firewall"),
+    blocked("a dropped DNS response", "node2", firewall("output", "oifname keelson0 meta l4proto udp drop"), "dns",
+            "cluster DNS.*firewall"),
+    blocked("a blocked API Service", "node2", firewall("forward", "tcp dport 6443 drop"), "api", "the API's Service.*firewall",
+            in_sample=True),
+    blocked("a peer's firewall", "node1", firewall("forward", f"iifname != keelson0 ip saddr {PODS} ct state new drop"), "peers",
+            f"({TO_PEER}.*)?firewall"),
+    blocked("a blocked VXLAN port", OUTSIDE, switch("udp dport 4789 drop"), "peers", f"{TO_PEER}.*4789", config=VXLAN, in_sample=True),
+    blocked("a VXLAN port that is blocked one way", "node1", firewall("input", "udp dport 4789 drop"), "peers", f"{TO_PEER}.*4789",
+            config=VXLAN),
+    blocked("a blocked UDP tunnel", OUTSIDE, switch("udp dport 8285 drop"), "peers", f"{TO_PEER}.*8285", config=UDP),
+    blocked("a network that passes neither pod addresses nor VXLAN", OUTSIDE,
+            switch(f"ip saddr {PODS} ip daddr {PODS} drop; udp dport 4789 drop"), "peers", f"{TO_PEER}.*4789"),
+    blocked("a smaller MTU between nodes", OUTSIDE, switch("udp dport 4789 meta length > 1300 drop"), "peers", f"{TO_PEER}.*MTU",
+            config=VXLAN),
+    blocked("blocked IPv6", "node1", firewall("forward", "meta nfproto ipv6 ct state new drop"), "peers", "(IPv6|ip6)", config=DUAL_STACK),
+    blocked("a firewall that passes only ping", "node1", firewall("forward", "oifname keelson0 meta l4proto != icmp drop"), "peers",
+            "firewall"),
+
+    repaired("a network that starts to drop pod addresses", OUTSIDE, switch(f"ip saddr {PODS} drop")),
+    repaired("a flushed rule set", "node2", "nft flush ruleset"),
+    repaired("a deleted bridge", "node2", "ip link del keelson0", in_sample=True),
+    repaired("a bridge that is down", "node2", "ip link set keelson0 down"),
+    repaired("a deleted route", "node2", "ip route flush proto 107"),
+    repaired("disabled forwarding", "node2", "sysctl -w net.ipv4.ip_forward=0"),
+
+    Case("missing cgroup controllers are named", without_controllers, nodes=1),
+    unmounted("a CA bundle", "mount -t tmpfs empty /etc/ssl", "umount /etc/ssl"),
+    unmounted("time zones", "mount -t tmpfs empty /usr/share/zoneinfo", "umount /usr/share/zoneinfo"),
+    *(unmounted(f"{flag} on the data directory", f"mount -o remount,bind,no{flag} $DATA", f"mount -o remount,bind,{flag} $DATA")
+      for flag in ("exec", "suid", "dev")),
+    unmounted("cgroup v2", "mount -o remount,bind,ro /sys/fs/cgroup", "mount -o remount,bind,rw /sys/fs/cgroup", problem=True),
+    rebooted("overlayfs on the data directory", "Problem", "sh", "-ec", ON_OVERLAY, in_sample=True),
+    rebooted("privilege escalation", "Note", "setpriv", "--no-new-privs"),
+    without_call("the device filter", "Problem", "bpf"),
+    without_call("namespaces", "Problem", "unshare"),
+    without_call("nftables", "Problem", "socket:2=12"),  # NETLINK_NETFILTER
+    without_call("Landlock", "Note", "landlock_create_ruleset"),
+]

@@ -1,0 +1,128 @@
+"""States that look like faults to a careless check. None raises an alarm or restarts a process."""
+
+import json
+import os
+import subprocess
+import time
+from pathlib import Path
+from typing import Any, Callable
+
+import hosts
+import pods
+from faults import DUAL_STACK, UDP, VXLAN, firewall, switch
+from hosts import OUTSIDE
+from observed import Case, Observed
+
+# Longer than any check waits, except that of a silent peer.
+SECONDS, SILENT_PEER_SECONDS = 75, 160
+DENY_ALL = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
+
+
+def state(name: str, enter: Callable[[Observed], object] = lambda h: None, seconds: int = SECONDS, allowed: str = "^$",
+          **options: Any) -> Case:
+    def run(h: Observed) -> None:
+        enter(h)
+        h.observe(seconds, allowed)
+    return Case(f"{name} raises no alarm", run, **options)
+
+
+def idle(h: Observed) -> None:
+    """A kubelet renews its conditions every five minutes, so one of two periods has no write."""
+    def versions() -> list[str]:
+        return [item["metadata"]["resourceVersion"] for kind in ("nodes", "nodemachines", "events") for item in h.api().list(kind)]
+    h.observe(30)
+    seen = [versions()]
+    for _ in range(2):
+        h.observe(35)
+        seen.append(versions())
+    assert seen[1] in (seen[0], seen[2]), seen
+
+
+def deny_all(h: Observed) -> None:
+    for namespace in h.api().list("namespaces"):
+        pods.apply(h, pods.thing("NetworkPolicy", "", "networking.k8s.io/v1", spec=DENY_ALL,
+                                 metadata={"name": "deny", "namespace": namespace["metadata"]["name"]}))
+
+
+def install_plugins(h: Observed) -> None:
+    chain = {"cniVersion": "1.0.0", "name": "own", "plugins": [{
+        "type": "ptp", "capabilities": {"ipRanges": True}, "ipam": {"type": "host-local", "routes": [{"dst": "0.0.0.0/0"}]}}]}
+    for host in h.hosts.values():
+        Path(host.data, "cni/net.d").mkdir(parents=True)
+        Path(host.data, "cni/bin").symlink_to("/usr/lib/cni")
+        Path(host.data, "cni/net.d/own.conflist").write_text(json.dumps(chain))
+
+
+def behind_nat(h: Observed) -> None:
+    h.move("node2", "10.93.0.12")
+    h.on(OUTSIDE, "ip link set n2 nomaster; ip addr add 10.93.0.1/24 dev n2; sysctl -w net.ipv4.ip_forward=1;"
+                  "nft 'table ip nat { chain out { type nat hook postrouting priority 100; iifname n2 masquerade; }; }';"
+         + firewall("forward", "oifname n2 ct state new drop"))
+
+
+def foreign_peer(h: Observed) -> None:
+    """A Ready Node whose kubelet knows no checks, as those of kubeadm and of 0.3.0."""
+    h.api().create(pods.thing("Node", "other"))
+    for _ in range(SILENT_PEER_SECONDS // 10):
+        ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": time.strftime("%FT%TZ", time.gmtime())}
+        status = {"conditions": [ready], "addresses": [{"type": "InternalIP", "address": f"{hosts.NETWORK}.1"}]}
+        h.api().call("PATCH", "/api/v1/nodes/other/status", {"status": status}, "merge-patch+json")
+        h.observe(10)
+
+
+def power_off(h: Observed) -> None:
+    h.kill("node2")
+    h.on("node2", "ip link set eth0 down")
+
+
+def suspend(h: Observed) -> None:
+    for name in h.hosts:
+        h.pause(name)
+    time.sleep(SECONDS)
+    for name in h.hosts:
+        h.resume(name)
+
+
+def own_disk(h: Observed) -> None:
+    h.on(OUTSIDE, f"d={h.host('node1').data}; mkdir -p $d; truncate -s 4G $d.img; mke2fs -qt ext4 $d.img; mount -o loop $d.img $d")
+
+
+def stall_disk(h: Observed) -> None:
+    h.on(OUTSIDE, f"d={h.host('node1').data}; fsfreeze -f $d; setsid -w sh -c \"sleep {SECONDS}; fsfreeze -u $d\"")
+    h.wait_healthy()
+
+
+def starve(h: Observed) -> None:
+    """The node's processes get only what a busy loop leaves of one CPU."""
+    cpu = {min(os.sched_getaffinity(0))}
+    with subprocess.Popen(["timeout", str(SECONDS), "taskset", "-c", str(*cpu), "sh", "-c", "while :; do :; done"]):
+        for pid in (roles := h.roles("node1").values()):
+            os.sched_setaffinity(pid, cpu)
+            os.sched_setscheduler(pid, os.SCHED_IDLE, os.sched_param(0))
+    for pid in roles:
+        os.sched_setscheduler(pid, os.SCHED_OTHER, os.sched_param(0))
+    h.wait_healthy()
+
+
+HARMLESS = [
+    Case("an idle cluster raises no alarm, and writes no status", idle, nodes=3),
+    state("disabled DNS", config="disable: [dns]\n", paths=("api", "peers")),
+    state("a disabled service proxy", config="disable: [service-proxy]\n", paths=("peers",)),
+    state("a pod network without routes", config="network: {tunnel: none}\n", nodes=1),
+    state("a CNI plugin", config="network: {cni: true}\n", prepare=install_plugins, measured=False),
+    state("a NetworkPolicy that denies everything", deny_all, config=DUAL_STACK, in_sample=True),
+    state("the UDP tunnel", config=UDP),
+    state("a change of the tunnel", lambda h: [pods.annotate(h, "node", n, {"machine.keelson.dev/tunnel": "udp"}) for n in h.hosts],
+          config=VXLAN),
+    state("a host that ignores ping", lambda h: h.on("node2", firewall("input", "icmp type echo-request drop"))),
+    state("a network that drops ping", lambda h: h.on(OUTSIDE, switch("icmp type echo-request drop"))),
+    state("a network that loses one packet in twenty", lambda h: h.on(OUTSIDE, switch("numgen inc mod 20 == 0 drop"))),
+    state("a new Docker network", lambda h: h.on("node2", "ip link add docker0 up type bridge; ip addr add 172.17.0.1/16 dev docker0")),
+    state("a cordoned node", lambda h: h.api().patch("node", "node2", {"spec": {"unschedulable": True}})),
+    state("a worker behind NAT", seconds=SILENT_PEER_SECONDS, prepare=behind_nat, paths=("dns", "api")),
+    Case("a peer without checks raises no alarm", foreign_peer, nodes=1),
+    state("the path to a node that is off", power_off, SILENT_PEER_SECONDS, "node2 is not Ready"),
+    state("a suspended cluster", suspend, 20, "is not Ready", in_sample=True),
+    state("a disk that has stalled", stall_disk, 20, nodes=1, prepare=own_disk),
+    state("a busy CPU", starve, 20, nodes=1),
+]
