@@ -76,7 +76,7 @@ static int find_way_out(int fd, unsigned char family, struct way_out *w, struct 
     return rc;
 }
 
-int route_default_link(int fd, int *ret_index, struct err *err)
+static int route_default_link(int fd, int *ret_index, struct err *err)
 {
     struct way_out w = {0};
     int rc = find_way_out(fd, AF_INET, &w, err);

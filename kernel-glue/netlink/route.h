@@ -23,8 +23,7 @@ int route_veth_make(int fd, const char *name, int peer_namespace, const char *pe
 int route_link_mtu(int fd, int index, uint32_t mtu, struct err *err) MUST_CHECK;
 int route_link_mtu_get(int fd, int index, uint32_t *ret_mtu, struct err *err) MUST_CHECK;
 int route_link_mac(int fd, int index, const uint8_t mac[6], struct err *err) MUST_CHECK;
-/* The link that the default route leads over, and its MTU. -E_NOT_FOUND: there is none. */
-int route_default_link(int fd, int *ret_index, struct err *err) MUST_CHECK;
+/* Of the default route's link. -E_NOT_FOUND: there is none. */
 int route_default_mtu(int fd, uint32_t *ret_mtu, struct err *err) MUST_CHECK;
 int route_link_up(int fd, int index, struct err *err) MUST_CHECK;
 int route_link_down(int fd, int index, struct err *err) MUST_CHECK;

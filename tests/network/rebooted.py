@@ -162,7 +162,8 @@ def check_and_delete(h: Testbed) -> None:
     says(lambda: h.log("node2", 200), "pod default/b: CHECK of the plugin ptp")
     says(lambda: calls(h, "CHECK"), "K8S_POD_NAME=brief;")
     h.api().delete("pod", "brief")
-    expect("addresses changed" not in h.log("node2", 1000).split("no CNI configuration")[-1], "a gateway of pods counts as the machine's address")
+    own = [a["address"] for a in h.get("node", "node2")["status"]["addresses"] if a["type"] == "InternalIP"]
+    expect(len(own) == 2, f"a gateway of pods counts as the machine's address: {own}")
     becomes(lambda: h.ips["brief"] in h.shell("installer", "ls /cni/state/networks/own").split(), False)
     h.apply(pod("failing", "node2"))
     says(lambda: events(h, "failing"), "ADD of the plugin host-local: ")
