@@ -309,10 +309,13 @@ static void host_changed(void *ctx)
 
 static int check_host(struct engine *e, struct err *err)
 {
+    /* A proxy that has fallen back to nftables does not request IPVS from the next engine. */
+    const bool ipvs = str_is(json_path_str(e->o.settings, "services.mode"), "ipvs");
     const struct host_check_options o = {
-        .workers = &e->workers, .features = e->o.host_features, .changed = host_changed, .ctx = e,
-        .target = {e->o.data_dir, e->cgroup, e->pods_dir, e->logs_dir, e->kubelet_pods.fd}};
-    return o.features && host_check_new(&o, &e->host) < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
+        .workers = &e->workers, .changed = host_changed, .ctx = e,
+        .features = e->o.host_features | (ipvs ? HOST_BIT(HOST_IPVS) : 0),
+        .target = {e->cgroup, e->pods_dir, e->logs_dir, e->kubelet_pods.fd}};
+    return e->o.host_features && host_check_new(&o, &e->host) < 0 ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
 int engine_open(const struct engine_options *o, struct engine **ret_engine, struct err *err)

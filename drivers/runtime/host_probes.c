@@ -30,8 +30,8 @@
 #include "port/runtime.h"
 #include "port/zone_dir.h"
 
-#define SCRATCH        "host-check" /* in the data directory */
-#define SCRATCH_CGROUP "kubepods/" SCRATCH
+#define SCRATCH        ".host-check" /* beside the pods, whose writable layers it stands for */
+#define SCRATCH_CGROUP "kubepods/host-check"
 
 enum { PROC_FILE_BYTES = 8192, FILTER_BYTES = 64 * 1024 };
 
@@ -68,8 +68,8 @@ static bool lists(struct str list, const char *name)
 int host_probes_explain_controller(const char *name, struct str own_cgroups,
                                    struct str command_line, struct err *err)
 {
-    for (struct str line, field; str_split(&own_cgroups, '\n', &line);)
-        if (str_split(&line, ':', &field) && str_split(&line, ':', &field) &&
+    for (struct str line, hierarchy, field; str_split(&own_cgroups, '\n', &line);)
+        if (str_split(&line, ':', &hierarchy) && str_split(&line, ':', &field) &&
             lists(field, cstr_eq(name, "io") ? "blkio" : name))
             return err_set(err, E_UNSUPPORTED,
                            "in use by cgroup v1; add systemd.unified_cgroup_hierarchy=1 "
@@ -225,17 +225,17 @@ static int mount_overlay(int dir_fd, struct err *err)
 /* A disk that takes no directory is full or has failed, which other checks report. */
 static int try_in_directory(const struct attempt *a)
 {
-    CLEANUP_FD int data_fd = -1, fd = -1;
+    const int pods_fd = a->target->pods_fd;
+    CLEANUP_FD int fd = -1;
     int rc = 0;
-    if (file_open_dir(FILE_HERE, a->target->data_dir, &data_fd, NULL) < 0 ||
-        path_remove_tree(data_fd, SCRATCH) < 0 ||
-        file_make_dir(data_fd, SCRATCH, 0700, (uid_t)-1, &fd, NULL) < 0)
+    if (path_remove_tree(pods_fd, SCRATCH) < 0 ||
+        file_make_dir(pods_fd, SCRATCH, 0700, (uid_t)-1, &fd, NULL) < 0)
         return 0;
     if (a->id == HOST_OVERLAY)
         rc = mount_overlay(fd, a->err);
     else if (fsetxattr(fd, "user.keelson", "y", 1, 0) < 0)
         rc = err_set_errno(a->err, "setxattr");
-    (void)!path_remove_tree(data_fd, SCRATCH); /* or else by the next probe */
+    (void)!path_remove_tree(pods_fd, SCRATCH); /* or else by the next probe */
     return rc;
 }
 

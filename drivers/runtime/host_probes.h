@@ -5,7 +5,6 @@
 #include "port/host_feature.h"
 
 struct host_probe_target {
-    const char *data_dir;
     int cgroup_fd; /* the root of cgroup2, or -1 */
     int pods_fd, logs_fd, kubelet_pods_fd;
 };
