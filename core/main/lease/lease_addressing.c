@@ -112,12 +112,17 @@ static bool better_one_expected(struct lease_role *r, const struct lease_port *b
     return false;
 }
 
-/* A NIC stays home as long as it has a lease, with or without a link. */
+static bool expects_address(const struct lease_port *p)
+{
+    return p->state != LEASE_NONE || (p->link.carrier && p->lease.address.addr.family);
+}
+
+/* A NIC stays home as long as it has a lease, or is asking for its last one. */
 static void set_primary(struct lease_role *r, const struct lease_port *p)
 {
     const struct lease_port *first = r->ports[0];
     r->primary = p->link.index;
-    if (automatic(r) && !(home_nic_is(&r->home, first->link.mac) && first->state != LEASE_NONE))
+    if (automatic(r) && !(home_nic_is(&r->home, first->link.mac) && expects_address(first)))
         home_nic_move(&r->home, p->link.mac, p->lease.address.bits, has_default_route(p),
                       loop_now_ms(r->env->loop));
 }
