@@ -80,6 +80,8 @@ boot_event_fn boot_node_kubeconfig, boot_node_recovery_certified, boot_node_rest
 /* network.c */
 /* Derives BOOT_HAS_NETWORK_CONFIG and BOOT_HAS_ADDRESS from the other conditions. */
 void boot_network_update(struct boot *b);
+/* Starts the time limit, if `lease` has what DHCP waits for: its settings and its saved leases. */
+void boot_network_await_address(struct boot *b);
 /* `lease` starts over, so its addresses are not the node's. */
 void boot_network_forget(struct boot *b);
 boot_state_fn boot_network_identified;

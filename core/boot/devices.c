@@ -33,6 +33,8 @@ void boot_devices_system_mounted(struct boot *b, const struct boot_result *r)
     else if (b->disk.found)
         boot_request(b, STEP_BOOT_PARTITION, 0);
     b->conditions |= BOOT_HAS_STATE | BOOT_HAS_SYSTEM;
+    if (b->disk.secure_boot)
+        boot_network_await_address(b);
     if (boot_is_installer_in_memory(b))
         b->conditions |= BOOT_MAY_PROBE;
     boot_set_timer(b, BOOT_TIMER_PROBE, SETTINGS_WAIT_MS);

@@ -136,6 +136,7 @@ struct boot_next boot_disk_prepared(struct boot *b, const struct boot_result *r)
         boot_show(b, BOOT_NOTICE_DISK, "");
     boot_cancel_timer(b, BOOT_TIMER_SLOW_DISK);
     b->conditions |= BOOT_HAS_DIRECTORIES | (b->disk.secure_boot ? 0 : BOOT_HAS_STATE);
+    boot_network_await_address(b);
     if (b->disk.found && !b->disk.in_use)
         boot_request(b, STEP_MARK_IN_USE, 0);
     return boot_go(BOOT_DISK_READY);

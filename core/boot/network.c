@@ -33,13 +33,18 @@ struct boot_next boot_network_identified(struct boot *b, const struct boot_resul
     return boot_go(r->provisional ? BOOT_IDENTITY_PROVISIONAL : BOOT_IDENTITY_FINAL);
 }
 
+void boot_network_await_address(struct boot *b)
+{
+    if (boot_has(b, BOOT_HAS_NETWORK_CONFIG | BOOT_HAS_STATE))
+        boot_set_timer(b, BOOT_TIMER_ADDRESS, ADDRESS_WAIT_MS);
+}
+
 void boot_network_forget(struct boot *b)
 {
     b->conditions &= ~(unsigned)(BOOT_HAS_LEASE | BOOT_HAS_ADDRESS);
     b->dhcp_name[0] = 0;
     boot_act(b, BOOT_ACTION_FORGET_ADDRESSES);
-    if (boot_has(b, BOOT_HAS_NETWORK_CONFIG))
-        boot_set_timer(b, BOOT_TIMER_ADDRESS, ADDRESS_WAIT_MS);
+    boot_network_await_address(b);
 }
 
 /* The cluster must not start on an address that only the rescue's settings gave the node. */
@@ -51,12 +56,12 @@ static void configure(struct boot *b)
         boot_act(b, BOOT_ACTION_RESTART_PROCESSES)->roles = 1U << ROLE_LEASE | 1U << ROLE_RESCUE;
     }
     b->conditions |= BOOT_HAS_NETWORK_CONFIG;
-    boot_set_timer(b, BOOT_TIMER_ADDRESS, ADDRESS_WAIT_MS);
+    boot_network_await_address(b);
 }
 
 void boot_network_update(struct boot *b)
 {
-    /* With a name in keelson.yaml, DHCP need not wait for the state partition. */
+    /* With a name in keelson.yaml, `lease` need not wait for the state partition. */
     if (!boot_has(b, BOOT_HAS_NETWORK_CONFIG) &&
         (b->config.name[0] || boot_has(b, BOOT_HAS_NAME | BOOT_HAS_LAYERS)))
         configure(b);

@@ -99,9 +99,10 @@ static void rank(struct lease_role *r)
 
 static bool better_one_expected(struct lease_role *r, const struct lease_port *best)
 {
+    const int wait_ms = LISTED_WAIT_MS + (r->dir_fd < 0 ? LEASE_DISK_MS : 0);
     for (const struct host_interface *h = r->config.interfaces; h < best->config; h++)
         if (h->dhcp || h->address_count)
-            return !lease_reached(r, r->started_ms + LISTED_WAIT_MS);
+            return !lease_reached(r, r->started_ms + wait_ms);
     const bool any_other = is_choosing(r) && !has_default_route(best);
     for (size_t i = 0; i < r->port_count && (any_other || r->ports[i] != best); i++) {
         const struct lease_port *p = r->ports[i];

@@ -154,8 +154,10 @@ static void message(void *ctx, struct imsg_in *m)
 {
     struct lease_role *r = ctx;
     struct str name;
-    if (m->type == MSG_STATE_DIR && r->dir_fd < 0)
+    if (m->type == MSG_STATE_DIR && r->dir_fd < 0) {
         r->dir_fd = imsg_take_fd(m);
+        r->started_ms = loop_now_ms(r->env->loop); /* DHCP and random MACs have waited for it */
+    }
     if (m->type == MSG_NODE_NAME && imsg_get(m, TAG_NODE_NAME, &name) &&
         !str_is(name, r->env->start.node_name)) {
         STR_MUST_COPY(r->env->start.node_name, sizeof r->env->start.node_name, name);

@@ -68,6 +68,17 @@ def refused(m: Machine) -> None:
     m.has(OURS, "198.51.100.10")
 
 
+def slow_disk(m: Machine) -> None:
+    """on a slow disk DHCP waits for the saved lease, and the node IP waits for DHCP"""
+    first_lease(m)
+    m.add_nic(1)
+    Dnsmasq("port0", *POOL)
+    m.reboot(mount_s=14, network={"interfaces": [{"interface": "eth0", "dhcp": True},
+                                                 {"interface": "eth1", "addresses": ["198.51.100.10/24"]}]})
+    m.has(OURS, "198.51.100.10")
+    same(m.reports(), [[OURS, "198.51.100.10"]])
+
+
 def names(m: Machine) -> None:
     """an unnamed node sends its provisional name, ignores the echo, and sends its final name"""
     m.add_nic(0, "192.0.2.1/24")
@@ -192,4 +203,4 @@ def random_mac_origins(m: Machine) -> None:
 
 if __name__ == "__main__":
     sys.exit(0 if main((pinged, pinged_without_authority, renumbered, refused, names, claimed, proxied, random_macs,
-                        random_mac_origins)) else 1)
+                        random_mac_origins, slow_disk)) else 1)

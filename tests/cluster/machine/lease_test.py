@@ -105,7 +105,7 @@ class Machine:
     def cable(self, n: int, plugged: bool) -> None:
         sh(f"ip link set port{n} {'up' if plugged else 'down'}")
 
-    def start(self, restarts: int = 0, **settings: Any) -> None:
+    def start(self, restarts: int = 0, mount_s: int = 0, **settings: Any) -> None:
         self.control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.heard = []
         with self.entered():
@@ -117,6 +117,7 @@ class Machine:
         if restarts:
             socket.send_fds(self.control, [message("MSG_SOCKET", SOCKET=N["ROLE_SOCKET_DIR"])], [state])
         self.control.send(start)
+        time.sleep(mount_s)
         socket.send_fds(self.control, [message("MSG_STATE_DIR")], [state])
         threading.Thread(target=self.listen, args=(self.control, self.heard), daemon=True).start()
 

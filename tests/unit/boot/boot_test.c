@@ -155,6 +155,25 @@ static void stored_network_settings_void_the_first_address(void **state)
     assert_true(needs() & NEED_ADDRESS);
 }
 
+static void a_slow_disk_does_not_use_up_the_wait_for_dhcp(void **state)
+{
+    (void)state;
+    for (int secure_boot = 0; secure_boot < 2; secure_boot++) {
+        const enum boot_step slow = secure_boot ? STEP_SYSTEM_IMAGE : STEP_MOUNT_STATE;
+        prepare(BOOT_FROM_DISK, true);
+        m.results[STEP_FIND_DISK].secure_boot = secure_boot;
+        m.results[STEP_READ_CONFIG].name = STR("node1");
+        m.held[slow] = true;
+        SEND(BOOT_EVENT_START);
+        wait_ms(20000);
+        FINISH(slow, 0);
+        wait_ms(14999);
+        assert_false(needs() & NEED_ADDRESS);
+        wait_ms(1);
+        assert_true(needs() & NEED_ADDRESS);
+    }
+}
+
 static void drivers_wait_for_kernel_settings_but_not_forever(void **state)
 {
     (void)state;
@@ -474,6 +493,7 @@ int main(void)
         BOOT_TEST(independent_steps_overlap_and_the_rest_waits_for_ready),
         BOOT_TEST(a_new_node_waits_for_the_clock_and_its_dhcp_name),
         BOOT_TEST(stored_network_settings_void_the_first_address),
+        BOOT_TEST(a_slow_disk_does_not_use_up_the_wait_for_dhcp),
         BOOT_TEST(drivers_wait_for_kernel_settings_but_not_forever),
         BOOT_TEST(a_damaged_partition_is_checked_once_a_minute),
         BOOT_TEST(nothing_uses_the_disk_before_a_reset_is_complete),
