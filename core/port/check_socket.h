@@ -21,7 +21,7 @@ enum check_socket_kind {
 
 struct check_socket {
     enum check_socket_kind kind;
-    bool from_pod;        /* in the check namespace; otherwise in the host's */
+    bool from_pod; /* in the check namespace; otherwise in the host's */
     struct net_addr to;
 };
 

@@ -295,6 +295,21 @@ def pod_traffic() -> None:
     same([n for n in h.hosts if "omits the pod network" in log(n)], [])
 
 
+def blocked_tunnel() -> None:
+    """a change to a tunnel that the firewall blocks is reverted"""
+    def offer(tunnel: str | None) -> None:
+        h.api().patch("node", "node1", {"metadata": {"annotations": {"machine.keelson.dev/tunnel": tunnel}}})
+
+    offer("vxlan")  # it takes two nodes to use it
+    until(lambda: get("/api/v1/nodes/node4")["metadata"]["annotations"]["machine.keelson.dev/path-checks"], lambda text: "node/node1" in text)
+    h.inside("node4", "nft", "table ip wall { chain input { type filter hook input priority 0; udp dport 4789 drop; }; }")
+    apply("vxlan", {"network": {"tunnel": "vxlan"}}, nodeName="node4", trialSeconds=trial_seconds(15) + 5)
+    reaches("vxlan", "Failed", "^node4 reverted the change: .*pods cannot reach the pods of node1.*4789")
+    h.inside("node4", "nft", "delete table ip wall")
+    delete("vxlan")
+    offer(None)
+
+
 def strict_policies() -> None:
     """the probe pod runs on a cordoned node, despite a quota and the verification of all images"""
     kubectl("create", "quota", "none", "-n", "kube-node-lease", "--hard=pods=0")
@@ -411,7 +426,7 @@ def undo() -> None:
 
 pods: set[int] = set()
 passed_seconds: list[float] = []
-STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, strict_policies, workloads, refused,
-         process_does_not_start, keeps_exiting, boots_without_the_api, later_node, undo]
+STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, blocked_tunnel, strict_policies,
+         workloads, refused, process_does_not_start, keeps_exiting, boots_without_the_api, later_node, undo]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))

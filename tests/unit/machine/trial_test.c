@@ -6,6 +6,7 @@
 #include "health/node.h"
 #include "machine/status_writer.h"
 #include "machine/trial.h"
+#include "port/probe_image.h"
 
 #define NIC      "{'name':'eth0','busAddress':'0000:00:03.0'}"
 #define WEB      "{'kind':'Pod','namespace':'d','name':'web'}"
@@ -15,6 +16,7 @@
 static struct trial trial;
 static struct json *node, *machine, *hardware;
 static const char *subject, *pod_condition;
+static const char *probe_failure, *failing_path; /* or NULL */
 static bool reported;
 static char outcome[1024];
 
@@ -56,6 +58,18 @@ static int check_reported(void *ctx, struct err *why)
     return reported ? 0 : err_set(why, E_AGAIN, "not reported");
 }
 
+static int start_probe(void *ctx, struct err *why)
+{
+    (void)ctx;
+    return probe_failure ? err_set(why, E_AGAIN, "%s", probe_failure) : 0;
+}
+
+static int check_path(void *ctx, const char *name, int64_t since_ms, struct err *why)
+{
+    (void)ctx, (void)since_ms;
+    return cstr_eq(name, failing_path) ? err_set(why, E_UNAVAILABLE, "%s fails", name) : 0;
+}
+
 static void checked(void *ctx, const char *failure)
 {
     (void)ctx;
@@ -71,7 +85,7 @@ static void respond(const char *path, const struct json *body)
 
 static const char *check_after(int seconds)
 {
-    const struct trial_options o = {.subject = subject, .skips_probe = true, .done = checked};
+    const struct trial_options o = {.subject = subject, .done = checked};
     outcome[0] = 0;
     script_turn(&fake.script, seconds * 1000LL);
     trial_check(&trial, &o);
@@ -94,6 +108,9 @@ static int begin(void **state)
     fake.options.node_name = "n";
     fake.options.boot_id = "new";
     fake.options.check_reported = check_reported;
+    fake.options.probe_pod_start = start_probe;
+    fake.options.check_path = check_path;
+    probe_failure = failing_path = NULL;
     reported = true;
     subject = "release";
     pod_condition = "";
@@ -245,6 +262,33 @@ static void a_process_must_not_begin_to_crash(void **state)
     }
 }
 
+static void only_a_path_that_worked_before_counts(void **state)
+{
+    static const struct {
+        const char *baseline, *path, *probe, *outcome;
+    } cases[] = {
+        {"'paths':['dns','node/b']", "node/b", NULL, "node/b fails"},
+        {"'paths':['dns','node/b']", "node/c", NULL, "passed"},
+        {"'paths':['dns']", "dns", PROBE_LOOKUP_FAILED, PROBE_LOOKUP_FAILED},
+        {"'paths':['dns']", "api", PROBE_CONNECT_FAILED, "passed"},
+        {"'paths':['api']", "api", PROBE_CONNECT_FAILED, PROBE_CONNECT_FAILED},
+        /* Baselines of release 0.3.0 */
+        {"", "node/b", NULL, "passed"},
+        {"", "dns", PROBE_LOOKUP_FAILED, "passed"},
+        {"", NULL, PROBE_LOOKUP_FAILED, PROBE_LOOKUP_FAILED},
+        {"", "api", "no volume", "no volume"},
+    };
+    (void)state;
+    set_node(false, "new", ",{'type':'PodForwardingReady','status':'False'}");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        set_baseline(cases[i].baseline, "");
+        failing_path = cases[i].path;
+        probe_failure = cases[i].probe;
+        assert_string_equal(check_after(1), cases[i].outcome);
+    }
+    assert_int_equal(fake.warnings, 1);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -252,6 +296,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(without_a_baseline_the_node_checks_decide),
         TEST(only_new_pressure_counts),
+        TEST(only_a_path_that_worked_before_counts),
         TEST(nothing_from_before_the_restart_counts),
         TEST(under_an_older_leader_the_node_judges_its_own_pods),
         TEST(a_cordon_that_no_leader_lifts_only_delays),

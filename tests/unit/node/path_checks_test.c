@@ -1,0 +1,359 @@
+/* The path checks of a kubelet, on a network that the test breaks and with a fake clock. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <sys/socket.h>
+
+#include "codec/condition.h"
+#include "fake_world.h"
+#include "health/node.h"
+#include "health/paths.h"
+#include "port/check_socket.h"
+#include "wire/dns.h"
+
+enum fault {
+    DNS_FROM_POD = 1 << 0,
+    DNS_FROM_HOST = 1 << 1,
+    DNS_EMPTY = 1 << 2,
+    API_FROM_POD = 1 << 3,
+    API_FROM_HOST = 1 << 4,
+    API_SOMETIMES = 1 << 5,
+    PEER_FROM_POD = 1 << 6,
+    PEER_FROM_HOST = 1 << 7,
+    LARGE_ECHO = 1 << 8,
+    SMALL_ECHO = 1 << 9,
+    NO_VETH = 1 << 10,
+    PEER_DOWN = PEER_FROM_POD | PEER_FROM_HOST,
+};
+
+static struct world w;
+static struct arena a;
+static unsigned faults, api_connections;
+static struct node_path_limits limits;
+static struct far_end {
+    int fd;
+    struct check_socket request;
+} far_ends[256]; /* by the node's descriptor */
+static const struct net_ops *plain_net;
+
+static void attach(void *self, const struct net_addr addrs[2], runtime_done_fn *done, void *ctx)
+{
+    (void)self, (void)addrs;
+    done(ctx, faults & NO_VETH ? &(struct runtime_result){-E_UNSUPPORTED, "no veth"}
+                               : &(struct runtime_result){0, "1500"});
+}
+
+static bool is_dropped(const struct check_socket *s)
+{
+    if (s->to.port == 53)
+        return faults & (s->from_pod ? DNS_FROM_POD : DNS_FROM_HOST);
+    if (s->to.port == 443)
+        return faults & (s->from_pod ? API_FROM_POD : API_FROM_HOST) ||
+               (faults & API_SOMETIMES && s->from_pod && ++api_connections % 3);
+    return faults & (s->from_pod ? PEER_FROM_POD : PEER_FROM_HOST);
+}
+
+static void open_socket(void *self, const struct check_socket *s, runtime_streams_fn *done,
+                        void *ctx)
+{
+    static const char filler[4096];
+    int pair[2];
+    (void)self;
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
+    far_ends[pair[0]] = (struct far_end){pair[1], *s};
+    while (is_dropped(s) && send(pair[0], filler, sizeof filler, 0) > 0)
+        ; /* never writable, like a socket that is still connecting */
+    done(ctx, &(struct runtime_result){0, ""}, &(struct runtime_streams){.out = pair[0]});
+}
+
+static ssize_t respond(void *ctx, int fd, const void *p, size_t n)
+{
+    const struct far_end *far = &far_ends[fd];
+    const struct dns_record record = {.type = DNS_A, .addr = {.family = 4}};
+    const struct dns_answer answer = {.records = &record, .record_count = !(faults & DNS_EMPTY)};
+    struct dns_query query;
+    struct buf out CLEANUP_BUF;
+    (void)ctx;
+    buf_init(&out, 4096);
+    if (far->request.kind == CHECK_SOCKET_UDP) {
+        assert_int_equal(dns_query_parse(str_make(p, n), &query), 0);
+        assert_string_equal(query.name, "kubernetes.default.svc.cluster.local");
+        dns_answer_write(&out, &query, &answer, DNS_UDP_PLAIN);
+    } else if (!(faults & (n + 20 == 1450 ? LARGE_ECHO : SMALL_ECHO))) {
+        buf_append(&out, (char[24]){0x45}, 24);
+        buf_append(&out, (const char *)p + 4, 4);
+    }
+    if (!is_dropped(&far->request))
+        assert_int_equal(send(far->fd, buf_cstr(&out), buf_len(&out), 0), buf_len(&out));
+    return (ssize_t)n;
+}
+
+static void close_both(void *ctx, int fd)
+{
+    if (far_ends[fd].fd)
+        plain_net->close(ctx, far_ends[fd].fd);
+    far_ends[fd].fd = 0;
+    plain_net->close(ctx, fd);
+}
+
+static struct node_path_limits get_limits(void *ctx)
+{
+    (void)ctx;
+    return limits;
+}
+
+static void connect_node(void)
+{
+    static struct net_ops ops;
+    ops = *(plain_net = w.node->o.net.ops);
+    ops.write = respond;
+    ops.close = close_both;
+    w.node->o.net.ops = &ops;
+    w.node->o.path_limits = get_limits;
+}
+
+static struct json *parse(const char *text)
+{
+    struct json *tree;
+    assert_int_equal(json_parse(&a, str_of(text), NULL, &tree, NULL), 0);
+    return tree;
+}
+
+static void put_peer(const char *name, int number)
+{
+    api_put(&w, "nodes", "", name,
+            arena_printf(
+                &a,
+                "{\"metadata\":{\"name\":\"%s\",\"annotations\":{\"" HEALTH_PATHS_ANNOTATION "\":"
+                "\"{\\\"addresses\\\":[\\\"10.244.%d.254\\\"],\\\"mtu\\\":1450}\"}},"
+                "\"spec\":{\"podCIDRs\":[\"10.244.%d.0/24\"]},\"status\":{\"addresses\":["
+                "{\"type\":\"InternalIP\",\"address\":\"192.168.2.%d\"}],\"conditions\":["
+                "{\"type\":\"Ready\",\"status\":\"True\"},{\"type\":\"" HEALTH_PATHS_CONDITION
+                "\",\"reason\":\"PathsChecked\"}]}}",
+                name, number, number, number));
+}
+
+static void start(const char *settings)
+{
+    static struct runtime_ops ops;
+    faults = 0;
+    limits = (struct node_path_limits){0};
+    arena_init(&a, 1 << 26);
+    world_init(&w);
+    ops = *w.rt.runtime.ops;
+    ops.check_attach = attach;
+    ops.check_socket = open_socket;
+    w.rt.runtime.ops = &ops;
+    w.settings = parse(settings);
+    api_put(&w, "services", "default", "kubernetes",
+            "{\"metadata\":{\"namespace\":\"default\",\"name\":\"kubernetes\"},"
+            "\"spec\":{\"clusterIP\":\"10.96.0.1\"}}");
+    put_peer("n2", 2);
+    world_start_node(&w);
+    connect_node();
+    world_run(&w, 3000);
+}
+
+static void stop(void)
+{
+    world_done(&w);
+    arena_done(&a);
+    assert_int_equal(mem_live_count(), 0);
+}
+
+static const struct json *own_node(void)
+{
+    return parse(api_get(&w, "nodes", "", "n1"));
+}
+
+static const char *reason(void)
+{
+    return json_path_cstr(condition_find(own_node(), HEALTH_PATHS_CONDITION), "reason");
+}
+
+static const char *problem(void)
+{
+    struct health_report report;
+    health_report_init(&report, &a, 0);
+    health_node_check(&report, own_node(), NULL);
+    return health_report_first(&report);
+}
+
+static const char *baseline_paths(void)
+{
+    const struct json *paths = json_get(health_node_baseline(&a, own_node(), NULL), "paths");
+    const char *text = "";
+    for (const struct json *p = json_first(paths); p; p = p->next)
+        text = arena_printf(&a, "%s%s ", text, json_cstr(p));
+    return text;
+}
+
+static unsigned writes_during(unsigned with_faults, int64_t seconds)
+{
+    const unsigned before = api_count(&w, "PATCH", "/nodes/") + api_count(&w, "POST", "/events");
+    faults = with_faults;
+    world_run(&w, seconds * 1000);
+    return api_count(&w, "PATCH", "/nodes/") + api_count(&w, "POST", "/events") - before;
+}
+
+static void a_failure_is_named_once_and_clears(void **state)
+{
+    static const struct {
+        unsigned faults;
+        const char *reason, *text;
+    } cases[] = {
+        {DNS_FROM_POD, "ClusterDNSUnreachable", "ufw allow from 10.244.0.0/16"},
+        {DNS_FROM_POD | DNS_FROM_HOST, "ClusterDNSUnreachable", "the process dns is not serving"},
+        {DNS_EMPTY, "ClusterDNSUnreachable", "dns.rewrites"},
+        {API_FROM_POD, "APIServiceUnreachable", "10.96.0.1:443: the node itself can"},
+        {API_FROM_POD | API_FROM_HOST, "APIServiceUnreachable", "endpoints"},
+        {PEER_FROM_POD, "PeerPodsUnreachable", "UDP port 4789"},
+        {LARGE_ECHO, "PeerPodsUnreachable", "n2: packets of 1450 bytes"},
+        {NO_VETH, "PathCheckFailed", "no veth"},
+        {DNS_FROM_POD | API_FROM_POD | PEER_FROM_POD, "ClusterDNSUnreachable", "the pods of n2"},
+    };
+    (void)state;
+    start("{}");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        writes_during(cases[i].faults, 45);
+        assert_string_equal(reason(), cases[i].reason);
+        assert_non_null(strstr(problem(), cases[i].text));
+        assert_true(condition_is_true(own_node(), "Ready"));
+        assert_int_equal(writes_during(cases[i].faults, 150), 0);
+        writes_during(0, 8);
+        assert_string_equal(problem(), "");
+        assert_string_equal(baseline_paths(), "dns api node/n2 ");
+    }
+    stop();
+}
+
+static void harmless_faults_write_nothing(void **state)
+{
+    (void)state;
+    start("{}");
+    assert_int_equal(writes_during(API_SOMETIMES | LARGE_ECHO | SMALL_ECHO, 90), 0);
+    assert_int_equal(writes_during(PEER_DOWN, 70), 0);
+    assert_int_equal(writes_during(PEER_FROM_POD, 20), 0); /* it boots */
+    assert_int_equal(writes_during(DNS_FROM_POD, 8), 0);
+    w.clock.now_ns += 60 * 1000000000LL; /* a pause */
+    assert_int_equal(writes_during(DNS_FROM_POD, 4) + writes_during(0, 10), 0);
+    w.api.down = true;
+    writes_during(API_FROM_POD | API_FROM_HOST | PEER_DOWN, 200);
+    w.api.down = false;
+    writes_during(API_FROM_POD | API_FROM_HOST | PEER_DOWN, 12);
+    assert_string_equal(problem(), "");
+    stop();
+}
+
+static void a_silent_peer_counts_only_while_it_stays_ready(void **state)
+{
+    (void)state;
+    start("{}");
+    writes_during(PEER_DOWN, 140);
+    assert_non_null(strstr(problem(), "n2 is Ready, but does not respond"));
+    api_replace(&w, &a, "nodes", "", "n2", "True", "Unknown");
+    writes_during(PEER_DOWN, 8);
+    assert_string_equal(problem(), "");
+    stop();
+}
+
+static void only_what_keelson_provides_is_checked(void **state)
+{
+    static const char *const cases[][2] = {{"{\"disable\":[\"dns\"]}", "api node/n2 "},
+                                           {"{\"disable\":[\"service-proxy\"]}", "node/n2 "},
+                                           {"{\"network\":{\"cni\":true}}", ""}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        start(cases[i][0]);
+        assert_string_equal(baseline_paths(), cases[i][1]);
+        assert_int_equal(node_check_path(w.node, HEALTH_PATH_DNS, 0, NULL), 0);
+        stop();
+    }
+    start("{}");
+    limits = (struct node_path_limits){.behind_nat = true, .dns_replaced = true};
+    writes_during(0, 11);
+    assert_string_equal(baseline_paths(), "api ");
+    assert_null(json_get(health_paths_record(&a, own_node()), "addresses"));
+    stop();
+}
+
+static void the_sample_is_the_next_three_nodes_that_advertise_an_address(void **state)
+{
+    static const char *const names[] = {"a", "b", "n3", "n4", "n5"};
+    (void)state;
+    start("{}");
+    for (int i = 0; i < 5; i++)
+        put_peer(names[i], 10 + i);
+    writes_during(0, 11);
+    assert_string_equal(baseline_paths(), "dns api node/n2 node/n3 node/n4 ");
+    api_replace(&w, &a, "nodes", "", "n2", "PathsChecked", HEALTH_FIREWALL_ALLOWS); /* rollback */
+    api_replace(&w, &a, "nodes", "", "n3", HEALTH_PATHS_ANNOTATION, "another-kubelet");
+    api_replace(&w, &a, "nodes", "", "n4", "10.244.13.254", "10.244.2.254");
+    writes_during(0, 11);
+    assert_string_equal(baseline_paths(), "dns api node/n5 node/a ");
+    stop();
+}
+
+static void a_restart_neither_hides_nor_keeps_a_failure(void **state)
+{
+    (void)state;
+    start("{}");
+    writes_during(DNS_FROM_POD, 45);
+    for (int fixed = 0; fixed < 2; fixed++) {
+        world_restart_node(&w);
+        connect_node();
+        writes_during(fixed ? 0 : DNS_FROM_POD, 10);
+        assert_string_equal(reason(), fixed ? "PathsChecked" : "ClusterDNSUnreachable");
+    }
+    stop();
+}
+
+static void pods_get_every_address(void **state)
+{
+    (void)state;
+    start("{}");
+    api_give_range(&w, "10.244.0.0/30");
+    writes_during(0, 11);
+    api_put_pod(&w, "p", "\"containers\":[{\"name\":\"app\",\"image\":\"reg/img:1\"}]");
+    writes_during(0, 11);
+    assert_string_equal(api_text(&w, &a, "pods", "default", "p", "status.podIP"), "10.244.0.2");
+    assert_string_equal(reason(), "PathsNotChecked");
+    api_remove(&w, "pods", "default", "p");
+    writes_during(0, 60);
+    assert_string_equal(reason(), "PathsChecked");
+    stop();
+}
+
+static void a_trial_gets_a_new_measurement(void **state)
+{
+    static const int cases[][2] = {
+        {0, 0}, {PEER_FROM_POD, -E_UNAVAILABLE}, {LARGE_ECHO, -E_UNAVAILABLE}, {PEER_DOWN, 0}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        start("{}");
+        const int64_t since_ms = loop_now_ms(w.clock.loop);
+        assert_int_equal(node_check_path(w.node, "node/n2", since_ms, NULL), -E_AGAIN);
+        writes_during((unsigned)cases[i][0], 4);
+        assert_int_equal(node_check_path(w.node, "node/n2", since_ms, NULL), cases[i][1]);
+        assert_int_equal(node_check_path(w.node, "node/gone", since_ms, NULL), 0);
+        stop();
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_failure_is_named_once_and_clears),
+        cmocka_unit_test(harmless_faults_write_nothing),
+        cmocka_unit_test(a_silent_peer_counts_only_while_it_stays_ready),
+        cmocka_unit_test(only_what_keelson_provides_is_checked),
+        cmocka_unit_test(the_sample_is_the_next_three_nodes_that_advertise_an_address),
+        cmocka_unit_test(a_restart_neither_hides_nor_keeps_a_failure),
+        cmocka_unit_test(pods_get_every_address),
+        cmocka_unit_test(a_trial_gets_a_new_measurement),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
