@@ -120,14 +120,21 @@ static uint64_t rank_link(const struct choice *x, const struct candidate *c, boo
     return (uint64_t)(last_resort ? ADDRESS_UNUSABLE : range) << 60 | address_link_rank(&link);
 }
 
+/* A deprecated IPv4 address works like any other: dhcpcd marks one while it rebinds the lease. */
+static bool is_outdated(const struct candidate *c)
+{
+    return c->six && c->a->flags & ADDRESS_DEPRECATED;
+}
+
 static unsigned rank_on_link(const struct choice *x, const struct candidate *c)
 {
     const unsigned flags = c->a->flags;
     const bool worse[] = {
-        flags & ADDRESS_DEPRECATED,
+        is_outdated(c),
         !c->remembered,
         !x->upgraded && address_may_float(c->a),
         !c->current,
+        !x->upgraded && flags & ADDRESS_DEPRECATED,
         !x->upgraded && c->six && flags & ADDRESS_DYNAMIC,
         !x->upgraded && address_is_unique_local(c->ip),
         flags & (ADDRESS_TENTATIVE | ADDRESS_SECONDARY),
@@ -143,7 +150,7 @@ static bool can_be_node_ip(const struct choice *x, const struct candidate *c, bo
     const struct address_current *current = x->state->current;
     if (selecting || c->current)
         return c->selected || !selecting;
-    if (c->a->flags & ADDRESS_DEPRECATED && !c->remembered)
+    if (is_outdated(c) && !c->remembered)
         return false;
     if (c->a->flags & ADDRESS_TENTATIVE && c->a->link_flags & HOST_LINK_NO_CARRIER)
         return false;
@@ -271,7 +278,7 @@ static enum use use_of(const struct choice *x, const struct candidate *c)
     if (c->configured)
         return USE_LISTED;
     if (c->reach == ADDRESS_CONTAINERS || c->range != ADDRESS_ORDINARY ||
-        flags & ADDRESS_TENTATIVE || (flags & ADDRESS_DEPRECATED && flags & ADDRESS_DYNAMIC))
+        flags & ADDRESS_TENTATIVE || (is_outdated(c) && flags & ADDRESS_DYNAMIC))
         return net_addr_same_ip(c->ip, &x->in->listen) ? USE_SECONDARY : USE_NONE;
     const struct host_address *node_ip = &x->state->current[c->six].address;
     if (c->reach == ADDRESS_INTERNAL || flags & (ADDRESS_SECONDARY | ADDRESS_DEPRECATED) ||
