@@ -78,9 +78,10 @@ static void collect(struct monitored *p, unsigned probes)
 /* Periods double, so nodes that count their peers differently still share rounds. */
 static int64_t until_next_period_ms(const struct monitored *p)
 {
-    int64_t period_ms = PERIOD_MIN_MS;
-    while (period_ms < (int64_t)p->monitor->by_name.count * PERIOD_PER_PEER_MS)
-        period_ms *= 2;
+    size_t peers = PERIOD_MIN_MS / PERIOD_PER_PEER_MS;
+    while (peers < p->monitor->by_name.count)
+        peers *= 2;
+    const int64_t period_ms = (int64_t)peers * PERIOD_PER_PEER_MS;
     const int64_t earliest_ms = loop_realtime_ns(p->monitor->loop) / 1000000 + PAUSE_MS;
     return PAUSE_MS + period_ms - (earliest_ms + p->phase_ms) % period_ms;
 }
