@@ -225,7 +225,9 @@ static void compare(struct trial *t, const char *scan_failure)
         fail(t, "", err.text);
     } else if (health_node_compare_processes(before, t->failed_processes, now_ms, &err) < 0) {
         fail(t, "", err.text);
-    } else if (t->options.skips_probe || health_node_lacked_features(before, t->node)) {
+    } else if (t->options.skips_probe) { /* the baseline's paths may predate the fault */
+        check_workloads(t);
+    } else if (health_node_lacked_features(before, t->node)) {
         check_paths(t);
     } else {
         pod_probe_run(&t->probe);

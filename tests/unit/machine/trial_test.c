@@ -17,7 +17,7 @@ static struct trial trial;
 static struct json *node, *machine, *hardware;
 static const char *subject, *pod_condition;
 static const char *probe_failure, *failing_path; /* or NULL */
-static bool reported;
+static bool reported, skips_probe;
 static char outcome[1024];
 
 static const char *text_of_tree(const struct json *value)
@@ -85,7 +85,8 @@ static void respond(const char *path, const struct json *body)
 
 static const char *check_after(int seconds)
 {
-    const struct trial_options o = {.subject = subject, .done = checked};
+    const struct trial_options o = {
+        .subject = subject, .skips_probe = skips_probe, .done = checked};
     outcome[0] = 0;
     script_turn(&fake.script, seconds * 1000LL);
     trial_check(&trial, &o);
@@ -111,6 +112,7 @@ static int begin(void **state)
     fake.options.probe_pod_start = start_probe;
     fake.options.check_path = check_path;
     probe_failure = failing_path = NULL;
+    skips_probe = false;
     reported = true;
     subject = "release";
     pod_condition = "";
@@ -289,6 +291,17 @@ static void only_a_path_that_worked_before_counts(void **state)
     assert_int_equal(fake.warnings, 1);
 }
 
+static void a_fault_that_only_the_probe_pod_has_found_before_does_not_count(void **state)
+{
+    (void)state;
+    set_node(false, "new", "");
+    set_baseline("'paths':['dns','api']", "");
+    failing_path = "dns";
+    assert_string_equal(check_after(1), "dns fails");
+    skips_probe = true;
+    assert_string_equal(check_after(1), "passed");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -297,6 +310,7 @@ int main(void)
         TEST(without_a_baseline_the_node_checks_decide),
         TEST(only_new_pressure_counts),
         TEST(only_a_path_that_worked_before_counts),
+        TEST(a_fault_that_only_the_probe_pod_has_found_before_does_not_count),
         TEST(nothing_from_before_the_restart_counts),
         TEST(under_an_older_leader_the_node_judges_its_own_pods),
         TEST(a_cordon_that_no_leader_lifts_only_delays),
