@@ -60,3 +60,11 @@ void api_access_update(struct engine *e)
         log_err("new pods cannot reach the API: %s. " REMEDY, clients ? err.text : "out of memory",
                 at->port);
 }
+
+void api_access_revoke(struct sandbox *p)
+{
+    const bool admitted = p->host_link.index > 0;
+    p->host_link.index = -1;
+    if (admitted)
+        api_access_update(p->e);
+}

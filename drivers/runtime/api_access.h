@@ -8,5 +8,7 @@
  * have a NIC, so there only the pods' addresses are admitted. Does nothing without
  * engine_options.api_listen. A failure is logged: pods that do not use the API still work. */
 void api_access_update(struct engine *e);
+/* Call it before the plugins release the pod's address, which another machine may get next. */
+void api_access_revoke(struct sandbox *p);
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "drivers/runtime/api_access.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/external.h"
@@ -520,6 +521,7 @@ static void take_down(struct engine *e, const char *uid, bool keep_files, runtim
     pod_cgroup_path(p, "", r->cgroup);
     p->removing = true;
     p->alive = false;
+    api_access_revoke(p);
     struct task *c;
     LIST_EACH(c, &p->containers, link) {
         sessions_of_gone(e, c->id);
