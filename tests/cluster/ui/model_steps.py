@@ -103,7 +103,7 @@ def random_objects_survive_the_editor(_: Shop, page: Page) -> None:
 def problems_lead_to_their_remedies(_: Shop, page: Page) -> None:
     for kind, label, place in (("Backup", "Old backup", "#/backups"), ("Upgrade", "Upgrade failed", "#/upgrade"), ("Node", "DiskPressure", "/x/disk"),
                                ("Node", "Host feature missing", "/x/details"), ("Node", "Process failed", "/x/logs"), ("Pod", "ImagePullBackOff", "/x/details"),
-                               ("Node", "No recovery passphrase", "#/create/configuration")):
+                               ("Node", "Pod network fails", "/x/details"), ("Node", "No recovery passphrase", "#/create/configuration")):
         link = evaluate(page, "model.remedyOf", {"label": label, "object": {"kind": kind, "name": "x"}})["href"]
         same((label, link[-len(place):]), (label, place))
     page.go(link[2:])

@@ -16,7 +16,7 @@ const RULES: [pattern: RegExp, text: string, place?: string][] = [
   [/^Node (No recovery|Setting|Clock)/, "Configure it", "#/create/configuration"],
   [/^Node Configuration/, "See the configurations", "#/object/machine.keelson.dev/NodeConfiguration"],
   [/^Node NotReady/, "See its events", "details"],
-  [/^Node Host feature/, "See its conditions", "details"],
+  [/^Node (Host feature|Pod network)/, "See its conditions", "details"],
   [/^Member /, "See the nodes", "#/nodes"],
   [/^NodeConfiguration /, "Edit it", "yaml"],
   [/^KeyRotation /, "See the rotations", "details"],
