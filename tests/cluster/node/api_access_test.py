@@ -144,6 +144,14 @@ def a_machine_on_the_bridge_of_a_plugin_does_not(h: DefaultHosts) -> None:
     on_node(h, "ip link set eth1 master cni0 up")
     retry(lambda: socket.create_connection(("172.21.0.1", KUBELET_PORT), 5).close())
     hidden(h, ("172.21.0.1", 6443))
+    released = pod_address(h)
+    with h.logged_in(NODE) as api:
+        api.delete("pod", "ordinary", gracePeriodSeconds=1)
+    until(lambda: h.inside(NODE, "ip", "-o", "link", "show", "master", "cni0").stdout, lambda ports: ports.count("\n") == 1)
+    hosts.ip("address", "add", f"{released}/24", "dev", "wire")
+    on_node(h, "ip neigh flush dev cni0")
+    retry(lambda: socket.create_connection(("172.21.0.1", KUBELET_PORT), 5, (released, 0)).close())
+    hidden(h, ("172.21.0.1", 6443), source=released)
 
 
 def a_port_that_is_taken_on_another_address_gets_a_warning(h: DefaultHosts) -> None:
