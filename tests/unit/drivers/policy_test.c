@@ -316,6 +316,8 @@ static void a_pod_speaks_only_as_itself_and_only_to_the_node(void **state)
     struct err err = {0};
     (void)state;
     ends[NODE].addrs[0] = (struct net_addr){.family = 4, .ip = {10, 244, 0, 1}};
+    /* br_netfilter would drop these frames for their incomplete IP headers. */
+    must(NODE, "for f in /proc/sys/net/bridge/*-call-*; do [ ! -e $f ] || echo 0 >$f; done");
     tap(NODE, NETIF_BRIDGE);
     for (size_t i = 0; i < sizeof frames / sizeof frames[0]; i++)
         send_frame(frames[i], (int)i);
