@@ -35,8 +35,8 @@
 #include "keys/rotation/certificate_usage.h"
 #include "keys/store_keys.h"
 #include "link/disable.h"
-#include "link/own_address.h"
 #include "link/machine_report.h"
+#include "link/own_address.h"
 #include "link/role_exit.h"
 #include "main/control/control_front.h"
 #include "main/control/control_lead.h"
@@ -94,7 +94,7 @@ struct control {
     struct loop_timer format; /* while the node's stored format is older than this release's */
     struct loop_timer look; /* until there is a leader */
     struct join_member *join; /* until keys has the cluster's keys; or NULL */
-    struct buf token;
+    char token[JOIN_TOKEN];
     char peer_address[NET_ADDR_TEXT]; /* where the other replicas reach this one; "": nowhere */
     struct buf account_pem; /* this node's public keys of service accounts */
     char address[NET_ADDR_TEXT]; /* of this machine, as the API and the other members are told */
@@ -603,22 +603,17 @@ static void look(void *ctx)
 static void joined(void *ctx)
 {
     struct control *c = ctx;
-    if (c->token.data)
-        mem_wipe(c->token.data, c->token.cap);
+    mem_wipe(c->token, sizeof c->token);
 }
 
 static int read_token(struct control *c, struct err *err)
 {
-    char text[JOIN_TOKEN];
     size_t n;
     int fd = role_env_socket(c->env, ROLE_SOCKET_TOKEN);
     if (fd < 0)
         return err_set(err, E_NOT_FOUND, "joining as a control plane node requires join.token");
-    int rc = file_read_fd(fd, text, sizeof text, &n, err);
+    int rc = file_read_fd(fd, c->token, sizeof c->token, &n, err);
     close(fd);
-    if (rc == 0)
-        buf_append_str(&c->token, str_make(text, n));
-    mem_wipe(text, sizeof text);
     return rc;
 }
 
@@ -643,7 +638,7 @@ static int start_join(struct control *c, struct err *err)
                                     .id = store_id(c->store),
                                     .dir_fd = c->dir_fd,
                                     .address = c->peer_address,
-                                    .token = buf_str(&c->token),
+                                    .token = str_of(c->token),
                                     .done = joined,
                                     .ctx = c};
     rc = join_member_new(&o, &c->join);
@@ -703,9 +698,7 @@ void control_free(struct control *c)
     buf_done(&c->ca_pem);
     buf_done(&c->ca_set);
     buf_done(&c->account_pem);
-    if (c->token.data)
-        mem_wipe(c->token.data, c->token.cap);
-    buf_done(&c->token);
+    mem_wipe(c->token, sizeof c->token);
     mem_free(c);
 }
 
@@ -763,7 +756,6 @@ int control_new(struct role_env *env, struct control_thresholds large, struct co
     buf_init(&c->ca_pem, 64 * 1024);
     buf_init(&c->ca_set, CA_SET_MAX_BYTES);
     buf_init(&c->account_pem, 64 * 1024);
-    buf_init(&c->token, 2 * JOIN_TOKEN);
     loop_task_init(&c->lead_task, advance, c);
     loop_timer_init(&c->look, look, c);
     loop_timer_init(&c->format, report_format, c);
