@@ -3,7 +3,6 @@
 
 import json
 import os
-import signal
 import subprocess
 import sys
 import tempfile
@@ -12,6 +11,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
+import delays
 import etcd
 import steps
 from control import KEELSON, Control, expect
@@ -200,17 +200,13 @@ def all_of_etcd_stops_and_comes_back(w):
 
 
 def a_state_lost_to_compaction_is_read_anew(w):
-    pid = w.b.roles()["control"]
-    os.kill(pid, signal.SIGSTOP)
-    try:
+    with delays.held(w.b.roles()["control"]):
         w.etcd.kill()  # the watch must begin anew
         w.etcd.start()
         for name in ("missed", "missed-too"):
             w.a.put_when_possible(name)
         revision = json.loads(w.etcd.ctl("get", "x", "-w", "json"))["header"]["revision"]
         w.etcd.ctl("compact", str(revision))
-    finally:
-        os.kill(pid, signal.SIGCONT)
     until(lambda: "has compacted" in w.b.text(), what="it says so")
     until(lambda: w.b.get("missed") == "1", what="and has it")
 
