@@ -181,9 +181,10 @@ static int receive(int sock, void *buffer, size_t size, bool lossy, struct imsg_
     struct imsg_in m = {0};
     ssize_t n;
 
+    /* If the peer left a message unread, Linux reports ECONNRESET once, ahead of what it sent. */
     do
         n = recvmsg(sock, &h, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
-    while (n < 0 && errno == EINTR);
+    while (n < 0 && (errno == EINTR || errno == ECONNRESET));
     if (n < 0)
         return -err_from_errno(errno);
     if (n == 0)
