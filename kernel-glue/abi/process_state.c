@@ -101,6 +101,12 @@ static bool is_writing_log(pid_t pid)
     return strncmp(read_thread(pid, "syscall", text), call, strlen(call)) == 0;
 }
 
+static bool is_reaping(pid_t pid)
+{
+    char text[TEXT_BYTES];
+    return number_of(read_thread(pid, "syscall", text)) == SYS_wait4;
+}
+
 /* Returns 1 << activity, or 0 for a task in another session, such as a pod's shim. */
 static unsigned helper_activity(long tid, uint64_t session)
 {
@@ -130,15 +136,21 @@ static unsigned thread_activities(pid_t pid, uint64_t session)
     return all;
 }
 
+/* In wait4, children in other sessions count too: a shim waits there for a container that failed to
+ * start, whose exit unmounts file systems. Not every kernel lists children. */
 static enum process_activity why_sleeping(pid_t pid, uint64_t session)
 {
-    char children[TEXT_BYTES];
+    char children[TEXT_BYTES], stat[TEXT_BYTES];
     if (is_frozen(pid) || is_writing_log(pid))
         return PROCESS_HELD;
     unsigned all = thread_activities(pid, session);
     char *at = read_thread(pid, "children", children);
+    const bool reaping = is_reaping(pid);
+    if (reaping && !children[0])
+        return PROCESS_UNKNOWN;
     for (long child; (child = strtol(at, &at, 10)) > 0;)
-        all |= helper_activity(child, session);
+        all |= reaping ? 1U << thread_activity(child, read_thread(child, "stat", stat))
+                       : helper_activity(child, session);
     return all & 1U << PROCESS_DISK_WAIT  ? PROCESS_DISK_WAIT
            : all & 1U << PROCESS_HELD     ? PROCESS_HELD
            : all & 1U << PROCESS_RUNNABLE ? PROCESS_RUNNABLE

@@ -28,16 +28,28 @@ static int64_t now_ms;
 
 static int sleep_forever(void *ctx)
 {
-    (void)ctx;
-    return pause();
+    prctl(PR_SET_PDEATHSIG, (long)SIGKILL);
+    return getppid() == *(pid_t *)ctx ? pause() : 0;
 }
 
 /* The parent of a vfork child is in state D, like a process that waits for a disk. */
 static void *wait_in_kernel(void *ctx)
 {
     static _Alignas(16) char stack[64 * 1024];
-    clone(sleep_forever, stack + sizeof stack, CLONE_VFORK | SIGCHLD, NULL);
+    clone(sleep_forever, stack + sizeof stack, CLONE_VFORK | SIGCHLD, &(pid_t){getpid()});
     return ctx;
+}
+
+/* As a shim does with a container that failed to start. */
+static void reap_child_in_another_session(void)
+{
+    const pid_t parent = getpid(), pid = fork();
+    if (pid == 0) {
+        if (prctl(PR_SET_PDEATHSIG, (long)SIGKILL) == 0 && getppid() == parent && setsid() > 0)
+            wait_in_kernel(NULL);
+        _exit(1);
+    }
+    waitpid(pid, NULL, 0);
 }
 
 static int child(void)
@@ -54,6 +66,8 @@ static int child(void)
         return role_env_loop(&env, &err);
     if (cstr_eq(how, "disk") || (cstr_eq(how, "child") && fork() == 0))
         wait_in_kernel(NULL);
+    if (cstr_eq(how, "reap"))
+        reap_child_in_another_session();
     if (cstr_eq(how, "thread") && pthread_create(&thread, NULL, wait_in_kernel, NULL) == 0)
         pthread_join(thread, NULL);
     if (cstr_eq(how, "log") && pipe(ends) == 0 && dup2(ends[1], STDERR_FILENO) >= 0)
@@ -195,6 +209,14 @@ static void a_disk_wait_is_named(void **state)
     assert_only_named(REPORT_DISK_WAIT);
 }
 
+static void a_wait_for_a_child_in_another_session_is_named(void **state)
+{
+    const bool listed = access("/proc/thread-self/children", R_OK) == 0;
+    (void)state;
+    start("reap", listed ? PROCESS_DISK_WAIT : PROCESS_UNKNOWN);
+    assert_only_named(listed ? REPORT_DISK_WAIT : REPORT_UNRESPONSIVE);
+}
+
 static void a_blocked_log_is_named(void **state)
 {
     (void)state;
@@ -230,6 +252,23 @@ static void a_frozen_process_is_named(void **state)
     assert_only_named(REPORT_UNRESPONSIVE);
     kill(role->pid, SIGKILL);
     UNTIL(!role->pid && rmdir(dir) == 0);
+}
+
+static void the_last_message_of_a_process_arrives_although_it_left_a_ping_unread(void **state)
+{
+    char buffer[1024];
+    struct imsg_in m;
+    int pair[2];
+    (void)state;
+    assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET, 0, pair), 0);
+    assert_int_equal(write(pair[0], "ping", 4), 4);
+    env = (struct role_env){.control_fd = pair[1]};
+    role_env_status(&env, "broken");
+    close(pair[1]);
+    assert_int_equal(imsg_recv(pair[0], buffer, sizeof buffer, &m), 0);
+    assert_int_equal(m.type, MSG_STATUS);
+    assert_int_equal(imsg_recv(pair[0], buffer, sizeof buffer, &m), -E_CLOSED);
+    close(pair[0]);
 }
 
 static void find_init(void *named, const struct machine_report *report)
@@ -300,9 +339,11 @@ int main(int argc, char **argv)
         DISK_TEST("a_disk_wait_is_named", "disk"),
         DISK_TEST("a_disk_wait_of_its_thread_is_named", "thread"),
         NEEDING(NEED_PROC_CHILDREN, DISK_TEST("a_disk_wait_of_its_child_is_named", "child")),
+        TEST(a_wait_for_a_child_in_another_session_is_named),
         TEST(a_blocked_log_is_named),
         TEST(a_process_in_a_debugger_is_named_until_it_responds),
         NEEDING(NEED_CGROUP, TEST(a_frozen_process_is_named)),
+        TEST(the_last_message_of_a_process_arrives_although_it_left_a_ping_unread),
         TEST(a_supervisor_that_sends_no_pings_is_named),
         TEST(the_supervisor_feeds_the_watchdog_of_systemd),
     };
