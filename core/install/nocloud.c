@@ -2,8 +2,8 @@
 #include "install/nocloud.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 
+#include "base/str_buffer.h"
 #include "codec/yaml/yaml.h"
 #include "config/config_check.h"
 #include "install/nocloud_int.h"
@@ -62,10 +62,10 @@ void nocloud_note(struct buf *notes, const char *format, ...)
     char line[NOTE_BYTES];
     va_list arguments;
     va_start(arguments, format);
-    const int n = vsnprintf(line, sizeof line, format, arguments);
+    str_shorten_vformat(line, sizeof line, format, arguments);
     va_end(arguments);
     put_printable(notes, str_of(line));
-    buf_puts(notes, n < NOTE_BYTES ? "\n" : "...\n");
+    buf_putc(notes, '\n');
 }
 
 void nocloud_note_ignored(struct buf *notes, const char *where, const struct json *object)

@@ -1,5 +1,5 @@
 /*
- * Resets the state that a process inherits across execve(2), so that Keelson behaves the same
+ * Resets the state that a process inherits from its parent, so that Keelson behaves the same
  * whoever starts it. What the process has no right to reset stays as it is.
  */
 #ifndef KERNEL_GLUE_ABI_INHERITED_H

@@ -102,7 +102,7 @@ class Machine(Pc):
         assert found == (self.download.version, self.download.arch), found
 
     def missing_packages(self) -> list[str]:
-        return re.findall(r"this host has no .*: install ([\w-]+)", self.console())
+        return re.findall(r"this host lacks (?:modprobe|a CA bundle|time zones) .*; install ([\w-]+)", self.console())
 
 
 def image(m: Machine) -> None:
