@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -95,6 +96,9 @@ int shim_spawn(const struct shim_start *s, pid_t *ret_pid, int *ret_pidfd, struc
         return err_set_errno(err, "pipe");
     int rc = process_clone(s->namespaces & ~s->joined, s->cgroup_fd, &pid, ret_pidfd);
     if (rc == 0 && pid == 0) {
+        /* The service's priorities are not meant for pods. Raising them needs CAP_SYS_NICE. */
+        setpriority(PRIO_PROCESS, 0, 0);
+        (void)!process_set_io_priority(0);
         if (s->joined && (process_enter(s->holder_pidfd, s->joined) < 0 || write(joined[1], &byte, 1) < 0))
             _exit(1);
         become_shim(s->program_fd, s->listen_fd, s->uid);

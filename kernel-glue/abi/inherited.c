@@ -85,8 +85,8 @@ static void reset_priorities(void)
     static const char path[] = "/proc/self/oom_score_adj";
     char score[16];
     size_t n;
-    (void)!process_set_scheduler(&(struct container_scheduler){0});
-    (void)!process_set_io_priority(0);
+    const struct container_scheduler normal = {.nice = getpriority(PRIO_PROCESS, 0)};
+    (void)!process_set_scheduler(&normal);
     prctl(PR_SET_TIMERSLACK, TIMER_SLACK_NS, 0, 0, 0);
     if (file_read(FILE_HERE, path, score, sizeof score, &n, NULL) == 0 && score[0] > '0')
         (void)!file_put(path, "0", NULL);

@@ -13,9 +13,9 @@ enum inherited_scope {
     INHERITED_COMMAND,
     /* Also the whole umask. By the OCI specification, containers inherit limits and priorities. */
     INHERITED_OCI_RUNTIME,
-    /* Also ignored signals, timers, limits, priorities, groups and the personality. The CPU
-     * affinity stays, since it defines the node's capacity. So does the signal mask, which holds
-     * back the signals of a supervisor that has executed itself again. */
+    /* Also ignored signals, timers, limits, the scheduling policy, groups and the personality.
+     * The CPU affinity, nice value and I/O priority are the owner's choice. The signal mask stays
+     * too: it holds back the signals of a supervisor that has executed itself again. */
     INHERITED_NODE,
 };
 

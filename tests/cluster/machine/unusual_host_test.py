@@ -117,6 +117,7 @@ def processes_inherit_nothing(h: hosts.Hosts) -> None:
             status = Path(f"/proc/{pid}/status").read_text()
             expect(not re.search(rf"(Gid|Groups):.*\b{GROUP}\b", status) and "Umask:\t0022" in status, status)
             expect(int(Path(f"/proc/{pid}/oom_score_adj").read_text()) <= 0, f"the OOM score of {name}")
+            same((os.sched_getscheduler(pid), os.getpriority(os.PRIO_PROCESS, pid)), (os.SCHED_OTHER, min(os.nice(0) + 5, 19)))
 
 
 def commands_can_use_their_own_files(h: hosts.Hosts) -> None:
@@ -164,7 +165,7 @@ if __name__ == "__main__":
     sys.exit(hosts.run(hosts.Hosts(1), [
         ("the node runs a pod that is not root", begin),
         ("containers inherit no umask, ACL, group, limit or priority", containers_inherit_nothing),
-        ("nor do Keelson's processes", processes_inherit_nothing),
+        ("Keelson's processes keep only the nice value", processes_inherit_nothing),
         ("commands write usable files", commands_can_use_their_own_files),
         ("the host's files are read as libc and systemd read them", host_files_are_read),
         ("a missing feature is a note, and an event on the affected pods, until it returns", a_missing_feature_is_reported_until_it_returns),
