@@ -80,6 +80,8 @@ static const struct host_feature features[HOST_FEATURES] = {
     [HOST_KUBELET_DIR] = {HOST_NOTE, "a usable /var/lib/kubelet",
                           "CSI drivers and device plugins need other paths",
                           "remove another kubelet's files, make it writable, and restart Keelson"},
+    [HOST_SHARED_MOUNT] = {HOST_NOTE, "mount propagation", "CSI drivers cannot mount volumes",
+                           "run mount --make-rshared on the mount that holds it"},
     [HOST_LOG_DIR] = {HOST_NOTE, "a usable /var/log/pods", "log shippers find no logs",
                       "make /var/log writable, and restart Keelson"},
     [HOST_CA_BUNDLE] = {HOST_NOTE, "a CA bundle",

@@ -73,7 +73,8 @@ static int probe(void *ctx, struct worker_output *out)
 {
     const struct host_check *c = ctx;
     struct host_causes causes;
-    worker_keep_fds(out, (const int[]){c->o.target.cgroup_fd, c->o.target.pods_fd}, 2);
+    const int kept[] = {c->o.target.cgroup_fd, c->o.target.pods_fd, c->o.target.kubelet_pods_fd};
+    worker_keep_fds(out, kept, sizeof kept / sizeof kept[0]);
     load_causes(c, &causes);
     host_probes_run(&c->o.target, c->in_worker, &causes);
     out->fd_count = 1;

@@ -18,6 +18,7 @@
 #include "kernel-glue/abi/device_filter.h"
 #include "kernel-glue/abi/inherited.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/mount_table.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
@@ -258,6 +259,14 @@ static int try_mount_point(const struct attempt *a)
     return err_set(a->err, E_NOT_FOUND, "the node's directory is not mounted at %s", a->argument);
 }
 
+static int try_shared_mount(const struct attempt *a)
+{
+    char dir[PATH_MAX];
+    if (!file_real_path(a->target->kubelet_pods_fd, dir, sizeof dir) || mount_table_is_shared(dir))
+        return 0;
+    return err_set(a->err, E_UNSUPPORTED, "%s is not on a shared mount", dir);
+}
+
 /* A kernel without modules has no such setting. */
 static int try_modprobe(const struct attempt *a)
 {
@@ -393,6 +402,7 @@ static const struct probe {
     [HOST_HARD_LIMITS] = {.run = try_hard_limits},
     [HOST_NEW_PRIVILEGES] = {try_new_privileges, .argument = "no_new_privs is set"},
     [HOST_KUBELET_DIR] = {try_mount_point, .argument = RUNTIME_KUBELET_DIR "/pods"},
+    [HOST_SHARED_MOUNT] = {try_shared_mount, .isolated = true},
     [HOST_LOG_DIR] = {try_mount_point, .argument = "/var/log/pods"},
     [HOST_CA_BUNDLE] = {try_ca_bundle, .argument = "none is in /etc/ssl or /etc/pki"},
     [HOST_TIME_ZONES] = {try_time_zones, .argument = "none are in /usr/share/zoneinfo"},

@@ -97,6 +97,9 @@ static uint64_t needed_by_container(const struct json *spec, const struct json *
     for (size_t k = MEMORY_HUGE_2M; k < MEMORY_KINDS; k++)
         set |= bit_if(qos_limit(spec, container, memory_kinds[k].resource, false) > 0,
                       HOST_CGROUP_HUGETLB);
+    for (const struct json *m = json_first(json_get(container, "volumeMounts")); m; m = m->next)
+        if (str_is(json_path_str(m, "mountPropagation"), "Bidirectional"))
+            set |= HOST_BIT(HOST_SHARED_MOUNT);
     return set;
 }
 

@@ -120,6 +120,8 @@ static void other_hosts(void **state)
          .script = "cd /proc/sys; mount -t tmpfs test kernel; echo /absent >kernel/modprobe"},
         {HOST_LANDLOCK, "kernel", .denied_call = SYS_landlock_create_ruleset},
         {HOST_NEW_PRIVILEGES, "no_new_privs", .denied_call = SYS_bpf},
+        {HOST_SHARED_MOUNT, .cause = "/tmp/data is not on a shared mount"},
+        {HOST_SHARED_MOUNT, "", .script = "mount --make-shared /tmp"},
         {HOST_LOG_DIR, .cause = "/var/log/pods"},
         {HOST_TIME_ZONES, "zoneinfo", .script = "mount -t tmpfs test /usr/share"},
         {HOST_CA_BUNDLE, "/etc/ssl",
