@@ -63,7 +63,8 @@ BY_CALLER = {
     "syscall": {"open2": "openat2", "sockets_send": "sendmmsg", "path_exchange": "renameat2",
                 "cached_status": "statx", "path_stat_cached": "statx"},
     "socket": {"netlink_socket_in": "socket(NETLINK_ROUTE)", "multicast_open": "socket(UDP)", "packet_card_of": "socket(UDP)",
-               "packet_open": "socket(AF_PACKET)", "sockets_connect_guarded": "socket(TCP)", "udp_relay_connect": "socket(UDP)"},
+               "packet_open": "socket(AF_PACKET)", "sockets_connect_guarded": "socket(TCP)", "udp_relay_connect": "socket(UDP)",
+               "send_syn": "socket(TCP)"},
     "ioctl": {"card_facts": "ioctl(read-interface)"},
 }
 # Calls through port/net.h leave no relocation, so they are found in the source.
