@@ -48,7 +48,7 @@ class DebianGuest:
         isolation.leave_network()
         self.dir = pathlib.Path(directory)
         self.root = self.dir / "root"
-        self.api_port, self.http_port = registries.free_port(), registries.free_port()
+        self.api_port = registries.free_port()
         self.api = Api(self.dir / "kubeconfig")
         self.qemu: subprocess.Popen[bytes] | None = None
         self.line = socket.socket(socket.AF_UNIX)
@@ -79,9 +79,9 @@ class DebianGuest:
             ["qemu-system-x86_64", "-accel", "tcg", "-cpu", os.environ["TCG_CPU"], "-m", "1536", "-nodefaults", "-display", "none", "-no-reboot",
              "-kernel", emulation.uncompressed(*self.root.glob("boot/vmlinuz-*")), "-append",
              "root=/dev/nvme0n1 rootwait rw init=/lib/systemd/systemd systemd.unit=test.target console=ttyS0 quiet panic=-1 no_timer_check "
-             f"{os.environ['APPEND']} cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
+             f"{emulation.KERNEL_ARGUMENTS} cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
              "-drive", f"file={self.dir}/disk,format=raw,if=none,id=disk,cache=unsafe", "-device", "nvme,drive=disk,serial=root",
-             "-nic", f"user,model=virtio-net-pci,hostfwd=tcp:127.0.0.1:{self.api_port}-:16443,hostfwd=tcp:127.0.0.1:{self.http_port}-:80",
+             "-nic", f"user,model=virtio-net-pci,hostfwd=tcp:127.0.0.1:{self.api_port}-:16443",
              "-serial", f"file:{self.dir}/console", "-chardev", f"socket,id=shell,fd={theirs.fileno()}", "-serial", "chardev:shell"],
             stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()])
         theirs.close()

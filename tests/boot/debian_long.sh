@@ -1,3 +1,3 @@
 #!/bin/sh
-# The Debian host with all hardening of its kernel, and NFS volumes and IPVS on it.
-EXHAUSTIVE=1 APPEND='' exec tests/boot/debian_test.py
+# The Debian host, and NFS volumes and IPVS on it.
+EXHAUSTIVE=1 exec tests/boot/debian_test.py

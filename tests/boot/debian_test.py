@@ -164,11 +164,12 @@ def nfs_needs_nothing_installed_and_locks_on_the_server_with_statd(g: DebianGues
 def with_ipvs_pods_reach_the_api_and_other_machines_do_not(g: DebianGuest) -> None:
     g.sh("echo 'services: {mode: ipvs}' >>/etc/keelson/keelson.yaml; systemctl restart keelson")
     cluster.retry(lambda: g.sh("grep 0A600001:01BB /proc/net/ip_vs"), pause=1)  # 10.96.0.1:443
-    first_app.check("docs/install/linux-host.md", g.api.kubeconfig, f"127.0.0.1:{g.http_port}")
-    g.api.create(pods.thing("Pod", "on-host", spec=first_app.pod_spec(hostNetwork=True)))
-    first_app.call_api(g.api, "on-host", "10.96.0.1")
+    first_app.load_image(g.api.kubeconfig)
+    for name in "ordinary", "on-host":
+        g.api.create(pods.thing("Pod", name, spec=first_app.pod_spec(hostNetwork=name == "on-host")))
+        first_app.call_api(g.api, name, "10.96.0.1")
     g.sh("""unshare -n busybox sh -ec 'ip link add wire type veth; ip link set wire netns 1
-        nsenter -t 1 -n busybox ifconfig wire 192.0.2.1/24 up; ifconfig veth0 192.0.2.2/24 up; ip route add default via 192.0.2.1
+        nsenter -t 1 -n busybox ifconfig wire 192.0.2.1 up; ifconfig veth0 192.0.2.2 up; ip route add default via 192.0.2.1
         nc -w 60 10.0.2.15 10250 -e true
         if nc -w 3 10.96.0.1 443 -e true || nc -w 3 10.0.2.15 6443 -e true; then echo another machine reaches the API; exit 1; fi'""")
 
