@@ -10,6 +10,7 @@ import incidents
 import isolation
 import pod_exec
 from api_client import Api
+from pod_links import pod_link
 from waiting import DEADLINE, NOT_YET, retry  # noqa: F401  (tests call them)
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -254,13 +255,12 @@ spec:
         self.api(node).wait_condition("pod", "inspector")
 
     def leftovers(self, uids):
-        """Lines of the node's tables that still speak of these pods, and pod links without a pod."""
+        """Lines of the node's tables that still speak of these pods."""
         look = ("cat /proc/1/mountinfo; cat /proc/[0-9]*/cgroup 2>/dev/null; "
                 "find /host/sys/fs/cgroup/kubepods -type d; ls -d /host/var/*/pods/* /host/state/*/pods/* 2>/dev/null; "
                 "ls /sys/class/net")
         lines = self.inside(look).splitlines()
-        links = [line for line in lines if line.startswith("veth")]
-        return [line for line in lines if any(uid in line for uid in uids)] + links
+        return [line for line in lines if any(uid in line or line == pod_link(uid) for uid in uids)]
 
     def show_console(self):
         for node in self.nodes:

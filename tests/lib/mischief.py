@@ -7,6 +7,7 @@ from typing import Callable
 
 import incidents
 from api_client import Api
+from pod_links import pod_link
 from pods import Object, inside, same, until, wait_ready
 
 EXHAUSTIVE = bool(os.environ.get("EXHAUSTIVE"))  # every step and every fork: minutes
@@ -42,9 +43,11 @@ class Crashes:
         whole = "hostname; ip -4 route | grep -c ^default; grep -c localhost$ /etc/hosts; ls /var/run/secrets/*/*/token | wc -l"
         same((fatal_step, until(lambda: inside(self.api, made["name"], whole), bool).split()),
              (fatal_step, [made["name"], "1", "1", "1"]))
+        link = pod_link(made["uid"])
+        until(lambda: self.on_node("ls /sys/class/net"), lambda links: link in links)
         self.api.delete("pod", made["name"], gracePeriodSeconds=1)
         steps, left = until(lambda: self.on_node(
-            "grep -q killed /tmp/steps || kill $(cat /tmp/tracer); cat /tmp/steps; echo =; ls /sys/class/net | grep veth;"
+            f"grep -q killed /tmp/steps || kill $(cat /tmp/tracer); cat /tmp/steps; echo =; ls /sys/class/net | grep {link};"
             f"(cat /proc/1/mountinfo /proc/[0-9]*/cgroup; cd /host; find sys/fs/cgroup/kubepods run/keelson/pods .{self.data}/pods "
             f".{self.data}/*/pods -maxdepth 2 -type d) 2>/dev/null | grep {made['uid']}; true"), bool).split("=\n", 1)
         same((fatal_step, left), (fatal_step, ""))

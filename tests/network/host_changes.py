@@ -7,6 +7,7 @@ import echo
 import hosts
 import steps
 from control import expect
+from pod_links import CHECK_LINK
 from pods import events
 from policies import policy
 from testbed import LONG_CONNECT, Testbed, becomes, from_outside, ipv6_of, lan, says, service
@@ -17,7 +18,6 @@ TIMEOUTS = "cd /proc/sys/net/netfilter; cat nf_conntrack_tcp_timeout_established
 TABLES = "for t in 'ip keelson' 'ip6 keelson' 'ip keelson-tunnels' 'bridge keelson'; do nft list table $t; done 2>&1 | sort"
 POLICY = "ip $(nft list tables ip | grep -o 'keelson-policy-.')"
 PORTS = "ip -o link | grep 'master keelson0' | grep -o 'kl[0-9a-f]*' | sort"
-CHECK_LINK = "kl5a609cb81983"  # of the path checks
 LINKS = ("(ip -o addr show keelson0 | grep global | cut -d' ' -f2- | sort; ip route | grep keelson; ip -6 route | grep fd00:244;"
          "ip neigh show dev keelson-vxlan | grep PERM | cut -d' ' -f1,3; ip link show keelson0 | grep ether;"
          f"{PORTS}; cat /proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding) 2>&1")
