@@ -58,6 +58,10 @@ def measure() -> dict[str, dict[str, list[float]]]:
                 kind["CPU"].append(100 * (cpu_seconds(h, name) - before[name]) / SECONDS)
                 kind["memory"].append(memory_mib(h, name))
         subprocess.run([h.binary, "health", "--kubeconfig", h.kubeconfig("node1")], stdout=sys.stderr, check=True)
+        for node in h.api().list("nodes"):
+            if BASELINE not in node["status"]["nodeInfo"]["osImage"]:
+                checks = json.loads(node["metadata"]["annotations"]["machine.keelson.dev/path-checks"])
+                assert len(checks["working"]) == len(("dns", "api")) + NODES - 1, checks
         return samples
     finally:
         h.down()
@@ -67,7 +71,10 @@ def rows(t: Any) -> None:
     builds = Path(host.BUILD), release_build(BASELINE)
     runs = [subprocess.Popen([os.path.abspath(__file__)], env={**os.environ, "KEELSON": str(build.absolute() / "keelson")},
                              stdout=subprocess.PIPE) for build in builds]
-    ours, theirs = map(json.loads, [run.communicate()[0] for run in runs])
+    outputs = [run.communicate()[0] for run in runs]
+    if any(run.returncode for run in runs):
+        raise RuntimeError("a cluster could not be measured")
+    ours, theirs = map(json.loads, outputs)
     t.title(f"**Idle nodes** beside {BASELINE}, medians of {SAMPLES} samples of {SECONDS} s")
     for kind in ours:
         for what, (unit, limit) in LIMITS.items():

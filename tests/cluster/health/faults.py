@@ -15,6 +15,7 @@ import pods
 from control import expect
 from hosts import OUTSIDE
 from observed import PATIENCE, POLL_SECONDS, Case, Observed
+from released_build import release_build
 from waiting import until
 
 PODS = "10.244.0.0/16"
@@ -54,6 +55,7 @@ def stopped_init(h: Observed) -> None:
 def stopped_shim(h: Observed) -> None:
     server = next(pid for pid, title in h.processes("node1").items() if title.startswith("httpd"))
     shim = int(Path(f"/proc/{server}/stat").read_text().split()[3])
+    incidents.expect("the shim of pod default/node1 is stuck")
     os.kill(shim, signal.SIGSTOP)
     until(lambda: "the shim of pod default/node1 is stuck" in h.log("node1"), seconds=PATIENCE, pause=POLL_SECONDS)
     h.wait_healthy()
@@ -93,6 +95,25 @@ def repaired(name: str, place: str, script: str, **options: Any) -> Case:
         h.observe(50)
         pods.same(h.workload(), before)
     return Case(f"{name} heals", run, **options)
+
+
+def roll_back(h: Observed, name: str) -> None:
+    """To the last release without checks. Commands keep using this build."""
+    h.install(release_build("0.3.0") / "keelson")
+    h.kill(name)
+    h.start(name)
+    until(lambda: h.api().get("node", name)["status"]["nodeInfo"]["osImage"], lambda image: "0.3.0" in image)
+    h.install(hosts.KEELSON)
+
+
+def rollback_with_alarm(h: Observed) -> None:
+    h.wait_finding("Note: node2 lacks .*cgroup")
+    h.on("node2", UFW)
+    h.wait_finding("Problem: node2: .*cluster DNS")
+    roll_back(h, "node2")
+    h.on("node2", "iptables -P INPUT ACCEPT")
+    h.wait_healthy()
+    until(lambda: str(h.api().get("node", "node2")["status"]["conditions"]), lambda text: not re.search("DNS|cgroup", text))
 
 
 # ---- features of the host ----
@@ -154,6 +175,7 @@ ON_OVERLAY = ('mkdir $DATA.work $DATA.lower; mount -t overlay -o lowerdir=$DATA.
               'exec "$0" "$@"')
 UFW = "iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -i eth0 -j ACCEPT; iptables -P INPUT DROP"
 TO_PEER = "pods cannot reach the pods of node."
+IN_FORWARD = f"({TO_PEER}.*FORWARD|chain inet fault forward)"
 
 FAULTS = [
     stopped("keys", "node1"),
@@ -181,7 +203,7 @@ FAULTS = [
     blocked("a blocked API Service", "node2", firewall("forward", "tcp dport 6443 drop"), "api", "the API's Service.*firewall",
             in_sample=True),
     blocked("a peer's firewall", "node1", firewall("forward", f"iifname != keelson0 ip saddr {PODS} ct state new drop"), "peers",
-            f"({TO_PEER}.*)?firewall"),
+            IN_FORWARD),
     blocked("a blocked VXLAN port", OUTSIDE, switch("udp dport 4789 drop"), "peers", f"{TO_PEER}.*4789", config=VXLAN, in_sample=True),
     blocked("a VXLAN port that is blocked one way", "node1", firewall("input", "udp dport 4789 drop"), "peers", f"{TO_PEER}.*4789",
             config=VXLAN),
@@ -192,13 +214,14 @@ FAULTS = [
             config=VXLAN),
     blocked("blocked IPv6", "node1", firewall("forward", "meta nfproto ipv6 ct state new drop"), "peers", "(IPv6|ip6)", config=DUAL_STACK),
     blocked("a firewall that passes only ping", "node1", firewall("forward", "oifname keelson0 meta l4proto != icmp drop"), "peers",
-            "firewall"),
+            IN_FORWARD),
+    Case("a rollback to 0.3.0 leaves no alarm", rollback_with_alarm),
 
     repaired("a network that starts to drop pod addresses", OUTSIDE, switch(f"ip saddr {PODS} drop")),
     repaired("a flushed rule set", "node2", "nft flush ruleset"),
     repaired("a deleted bridge", "node2", "ip link del keelson0", in_sample=True),
     repaired("a bridge that is down", "node2", "ip link set keelson0 down"),
-    repaired("a deleted route", "node2", "ip route flush proto 107"),
+    repaired("a deleted route", "node2", "ip route del 10.244.0.0/24"),
     repaired("disabled forwarding", "node2", "sysctl -w net.ipv4.ip_forward=0"),
 
     Case("missing cgroup controllers are named", without_controllers, nodes=1),

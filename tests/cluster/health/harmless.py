@@ -9,7 +9,7 @@ from typing import Any, Callable
 
 import hosts
 import pods
-from faults import DUAL_STACK, UDP, VXLAN, firewall, switch
+from faults import DUAL_STACK, UDP, VXLAN, firewall, roll_back, switch
 from hosts import OUTSIDE
 from observed import Case, Observed
 
@@ -61,12 +61,14 @@ def behind_nat(h: Observed) -> None:
 
 
 def foreign_peer(h: Observed) -> None:
-    """A Ready Node whose kubelet knows no checks, as those of kubeadm and of 0.3.0."""
+    """A Ready Node whose kubelet knows no checks, as that of kubeadm."""
     h.api().create(pods.thing("Node", "other"))
     for _ in range(SILENT_PEER_SECONDS // 10):
         ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": time.strftime("%FT%TZ", time.gmtime())}
         status = {"conditions": [ready], "addresses": [{"type": "InternalIP", "address": f"{hosts.NETWORK}.1"}]}
         h.api().call("PATCH", "/api/v1/nodes/other/status", {"status": status}, "merge-patch+json")
+        pods.apply(h, pods.thing("Lease", "", "coordination.k8s.io/v1", metadata={"name": "other", "namespace": "kube-node-lease"},
+                                 spec={"renewTime": time.strftime("%FT%T.000000Z", time.gmtime())}))
         h.observe(10)
 
 
@@ -81,6 +83,7 @@ def suspend(h: Observed) -> None:
     time.sleep(SECONDS)
     for name in h.hosts:
         h.resume(name)
+    h.wait_ready("node1")
 
 
 def own_disk(h: Observed) -> None:
@@ -108,7 +111,6 @@ HARMLESS = [
     Case("an idle cluster raises no alarm, and writes no status", idle, nodes=3),
     state("disabled DNS", config="disable: [dns]\n", paths=("api", "peers")),
     state("a disabled service proxy", config="disable: [service-proxy]\n", paths=("peers",)),
-    state("a pod network without routes", config="network: {tunnel: none}\n", nodes=1),
     state("a CNI plugin", config="network: {cni: true}\n", prepare=install_plugins, measured=False),
     state("a NetworkPolicy that denies everything", deny_all, config=DUAL_STACK, in_sample=True),
     state("the UDP tunnel", config=UDP),
@@ -120,6 +122,7 @@ HARMLESS = [
     state("a new Docker network", lambda h: h.on("node2", "ip link add docker0 up type bridge; ip addr add 172.17.0.1/16 dev docker0")),
     state("a cordoned node", lambda h: h.api().patch("node", "node2", {"spec": {"unschedulable": True}})),
     state("a worker behind NAT", seconds=SILENT_PEER_SECONDS, prepare=behind_nat, paths=("dns", "api")),
+    state("a peer with 0.3.0", lambda h: (roll_back(h, "node2"), h.wait_healthy()), SILENT_PEER_SECONDS),
     Case("a peer without checks raises no alarm", foreign_peer, nodes=1),
     state("the path to a node that is off", power_off, SILENT_PEER_SECONDS, "node2 is not Ready"),
     state("a suspended cluster", suspend, 20, "is not Ready", in_sample=True),

@@ -107,7 +107,7 @@ class Observed(hosts.Hosts):
             time.sleep(POLL_SECONDS)
             status, text = self.health()
             alarms = [line for line in text.splitlines() if re.match("Problem: |Note: .* the process ", line)]
-            expect(status in (0, 1) and all(re.search(allowed, line) for line in alarms), text)
+            expect(status == ("Problem: " in text) and all(re.search(allowed, line) for line in alarms), text)
 
     def workload(self) -> dict[str, Any]:
         """What a finding must not change."""
