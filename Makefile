@@ -331,7 +331,7 @@ endif
 # Cryptography has no fake: all get the real driver. The folders of WITH_DRIVERS are tested on real files and sockets.
 WITH_DRIVERS := address backup bgp cli config front image ingress install keys logs machine main rescue
 folder_of = $(word 3,$(subst /, ,$(1)))
-drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto $(if $(filter ctl sched wire,$(1)),tls))
+drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto $(if $(filter crash ctl sched wire,$(1)),tls))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
     $(patsubst %,$(BUILD)/asan/%.a,$(call drivers_of,$(call folder_of,$(1)))),$(below_asan))
