@@ -120,10 +120,11 @@ static uint64_t rank_link(const struct choice *x, const struct candidate *c, boo
     return (uint64_t)(last_resort ? ADDRESS_UNUSABLE : range) << 60 | address_link_rank(&link);
 }
 
-/* A deprecated IPv4 address works like any other: dhcpcd marks one while it rebinds the lease. */
+/* Other deprecated addresses are not about to expire: dhcpcd marks an IPv4 one while it rebinds the
+ * lease, and an owner marks a static one so that it is no source address. */
 static bool is_outdated(const struct candidate *c)
 {
-    return c->six && c->a->flags & ADDRESS_DEPRECATED;
+    return c->six && c->a->flags & ADDRESS_DEPRECATED && c->a->flags & ADDRESS_DYNAMIC;
 }
 
 static unsigned rank_on_link(const struct choice *x, const struct candidate *c)
@@ -258,7 +259,7 @@ static void choose_node_ip(struct choice *x, bool six)
 
 /* ---- the other addresses ---- */
 
-enum use { USE_NONE, USE_LISTED, USE_SECONDARY };
+enum use { USE_NONE, USE_LISTED, USE_SECONDARY, USE_LAST };
 
 static bool is_first_on_link(const struct choice *x, const struct candidate *c)
 {
@@ -277,9 +278,11 @@ static enum use use_of(const struct choice *x, const struct candidate *c)
     const unsigned flags = c->a->flags;
     if (c->configured)
         return USE_LISTED;
-    if (c->reach == ADDRESS_CONTAINERS || c->range != ADDRESS_ORDINARY ||
-        flags & ADDRESS_TENTATIVE || (is_outdated(c) && flags & ADDRESS_DYNAMIC))
-        return net_addr_same_ip(c->ip, &x->in->listen) ? USE_SECONDARY : USE_NONE;
+    const bool listens = net_addr_same_ip(c->ip, &x->in->listen);
+    if (c->range != ADDRESS_ORDINARY || flags & ADDRESS_TENTATIVE || is_outdated(c))
+        return listens ? USE_SECONDARY : USE_NONE;
+    if (c->reach == ADDRESS_CONTAINERS) /* its containers reach the API there */
+        return listens ? USE_SECONDARY : USE_LAST;
     const struct host_address *node_ip = &x->state->current[c->six].address;
     if (c->reach == ADDRESS_INTERNAL || flags & (ADDRESS_SECONDARY | ADDRESS_DEPRECATED) ||
         !node_ip->link || (c->on_current && net_prefix_contains(&node_ip->prefix, c->ip)))
@@ -326,8 +329,9 @@ static void list_addresses(struct choice *x)
         add_all(x, six, USE_LISTED);
     }
     const size_t listed = x->net->addr_count;
-    for (int six = 0; listed && six < 2; six++)
-        add_all(x, six, USE_SECONDARY);
+    for (enum use use = USE_SECONDARY; listed && use <= USE_LAST; use++)
+        for (int six = 0; six < 2; six++)
+            add_all(x, six, use);
     x->net->secondary_count = x->net->addr_count - listed;
     if (x->left_out[0] && !x->report->problem.code)
         err_set(&x->report->problem, E_LIMIT,

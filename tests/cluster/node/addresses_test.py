@@ -67,7 +67,7 @@ def verify(h: Site, name: str, port: int, address: str) -> None:
 
 
 def other_addresses(h: Site) -> None:
-    """second NICs and secondary addresses reach certificates and load balancers, Docker's do not, and sessions go on"""
+    """second NICs, secondary addresses and Docker's reach certificates and load balancers, and sessions go on"""
     sessions = [subprocess.Popen(["kubectl", "--kubeconfig", h.current_kubeconfig(), "--server", f"https://{h.host('node2').api}",
                                   "exec", "-i", pod, "--", "sh", "-c", "echo begun; cat"],
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for pod in ("client", "web")]
@@ -84,7 +84,7 @@ def other_addresses(h: Site) -> None:
         h.check_node("node4", "198.51.100.4", "2001:db8:1::44")
         becomes(lambda: get(h, "pod", "web")["status"]["hostIPs"], [{"ip": "192.0.2.44"}, {"ip": "2001:db8:1::44"}])
         retry(lambda: verify(h, "node4", 10250, "198.51.100.4"))
-        for address in "198.51.100.2", "192.0.2.202":
+        for address in "198.51.100.2", "192.0.2.202", "172.17.0.1":
             retry(lambda: verify(h, "node2", hosts.API_PORT, address))
             becomes(lambda: inside(h, "client", f"timeout 3 wget -qO- {address}:8081"), "hello\n")
         same([s.communicate("alive\n", DEADLINE)[0] for s in sessions], ["alive\n"] * 2)
