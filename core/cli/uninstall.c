@@ -10,6 +10,7 @@
 #include "cli/terminal.h"
 #include "config/config_sources.h"
 #include "keys/disk_key.h"
+#include "link/own_address.h"
 #include "link/role.h"
 #include "port/file.h"
 #include "port/host_cleanup.h"
@@ -34,6 +35,7 @@ static const char *const data_entries[] = {"admin.kubeconfig",
                                            CLUSTER_NET_FILE,
                                            NODE_NAME_FILE,
                                            NODE_IPS_FILE,
+                                           API_PORT_SHARED_FILE,
                                            NODE_INTERFACE_FILE};
 /* The administrator's files are in these. */
 static const char *const profile_directories[] = {"seccomp", "apparmor"};

@@ -10,7 +10,8 @@
 #include "init/supervisor.h"
 
 /* Replaces ROLE_SOCKET_API where that is needed; call it before the roles start. If another program
- * has the port on another address, the API stays at --listen, and a warning is logged. */
+ * has the port on another address, the API stays at --listen, and a warning is logged.
+ * API_PORT_SHARED_FILE then keeps it there, since at the next boot that program may come second. */
 int api_listener_open_to_pods(struct supervisor *s, struct err *err) MUST_CHECK;
 
 #endif

@@ -4,6 +4,8 @@
 
 #include "link/role_env.h"
 
+#define API_PORT_SHARED_FILE "api-port-shared" /* in the data directory: init/api_listener.h */
+
 /* The machine's first address, or loopback while it has none. Returns text. */
 const char *own_address_primary(const struct role_env *env, char text[NET_ADDR_TEXT]);
 /* The address and port that the replicas' port listens on; for a wildcard, the machine's first

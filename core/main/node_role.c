@@ -38,6 +38,7 @@
 #include "machine/reset.h"
 #include "main/process_metrics.h"
 #include "node/metrics/collectors.h"
+#include "node/network/path_checks.h"
 #include "node/node.h"
 #include "node/status/machine_id.h"
 #include "node/status/reported.h"
@@ -476,6 +477,7 @@ static void start_when_ready(struct node_role *r)
         give_up(r, "ingress configuration feed", rc, NULL);
     else
         role_env_ready(r->env);
+    path_checks_set_slices(r->node, r->proxy ? proxy_slices(r->proxy) : NULL);
     connect_agent(r);
 }
 
@@ -574,10 +576,8 @@ int node_role_run(struct role_env *env, struct err *err)
     machine_agent_free(r.agent);
     route_watch_close(&r.routes);
     ingress_feed_free(r.ingress);
-    if (r.proxy)
-        proxy_free(r.proxy);
-    if (r.node)
-        node_free(r.node);
+    proxy_free(r.proxy);
+    node_free(r.node);
     offline_free(r.offline);
     bgp_node_routes_free(r.learned);
     route_feed_free(r.announced);

@@ -125,7 +125,9 @@ int filtered_listener_open(const struct net_addr *at, int *ret_fd, struct err *e
         return err_set_errno(err, "socket");
     int rc = filtered_listener_admit(fd, at, NULL, 0, err);
     if (rc == 0 && (bind_wildcard(fd, at) < 0 || listen(fd, BACKLOG) < 0))
-        rc = err_set_errno(err, "bind to port %u of the host's other addresses", at->port);
+        rc = errno == EADDRINUSE
+                 ? err_set(err, E_CONFLICT, "port %u is in use", at->port)
+                 : err_set_errno(err, "bind to port %u of the host's other addresses", at->port);
     if (rc < 0)
         close(fd);
     else

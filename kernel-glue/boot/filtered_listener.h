@@ -16,7 +16,8 @@ struct filtered_client {
 };
 
 /* Listens on the port of `at`, for IPv4 and the family of `at`; non-blocking and close-on-exec. It
- * admits this machine, and anyone who connects to `at` itself, unless that is loopback. */
+ * admits this machine, and anyone who connects to `at` itself, unless that is loopback.
+ * -E_CONFLICT: another socket has the port on some address. */
 int filtered_listener_open(const struct net_addr *at, int *ret_fd, struct err *err) MUST_CHECK;
 /* Also admits these clients, in place of those of the last call. On failure nothing changes. */
 int filtered_listener_admit(int fd, const struct net_addr *at,

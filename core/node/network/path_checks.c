@@ -42,6 +42,7 @@ struct check {
 
 struct path_checks {
     struct node *node;
+    const struct cache *slices;
     bool enabled;
     struct loop_timer timer;
     struct check checks[PATH_TARGETS];
@@ -65,9 +66,14 @@ struct path_checks {
 
 /* ---- results ---- */
 
+static bool is_service(const struct check *c)
+{
+    return c->target.kind == PATH_TO_DNS || c->target.kind == PATH_TO_API;
+}
+
 static bool share_cause(const struct check *a, const struct check *b)
 {
-    const bool local = a->target.kind != PATH_TO_PEER && b->target.kind != PATH_TO_PEER;
+    const bool local = is_service(a) && is_service(b);
     return a->history.v.verdict == b->history.v.verdict &&
            (a->target.kind == b->target.kind || (local && a->history.v.verdict == PATH_BLOCKED));
 }
@@ -124,7 +130,7 @@ static const char *write_record(const struct path_checks *all, struct arena *a)
     json_set_i64(a, record, "mtu", all->mtu);
     struct json *working = json_array_at(a, record, "working");
     for (const struct check *c = all->checks; c < all->checks + all->count; c++)
-        if (c->history.v.verdict == PATH_WORKS)
+        if (c->history.v.verdict == PATH_WORKS && c->target.kind != PATH_TO_SERVER)
             json_append(a, working, json_new_cstr(a, c->target.name));
     return node_json_text(a, record);
 }
@@ -261,6 +267,34 @@ static void leave_round(struct path_checks *all)
     loop_timer_set(loop, &all->timer, pause_ms(all));
 }
 
+struct servers {
+    bool reached, blocked; /* one of them, from a pod in the last round */
+    bool reported;
+};
+
+static struct servers summarize_servers(const struct path_checks *all)
+{
+    struct servers s = {0};
+    for (const struct check *c = all->checks; c < all->checks + all->count; c++)
+        if (c->target.kind == PATH_TO_SERVER) {
+            s.reached |= c->history.v.last == PATH_WORKS && c->stage == FROM_POD;
+            s.blocked |= c->history.v.last == PATH_BLOCKED;
+            s.reported |= path_result_fails(c->history.v.verdict);
+        }
+    return s;
+}
+
+/* The Service picks a server at random, so one lost connection is a reason to try each. If pods
+ * reach none directly, the Service's own check decides: firewalld passes only DNAT traffic. */
+static bool suspects_a_server(const struct path_checks *all)
+{
+    const struct check *service = find(all, HEALTH_PATH_API);
+    const struct servers s = summarize_servers(all);
+    if (!service) /* the first round, which may inherit such a failure */
+        return true;
+    return s.reported || (s.blocked ? s.reached : path_result_fails(service->history.v.last));
+}
+
 /* Without the API, the Service fails anyway, and nothing says which peers are down. */
 static void conclude(struct check *c, enum path_result result)
 {
@@ -269,6 +303,8 @@ static void conclude(struct check *c, enum path_result result)
         c->history.worked_ms = c->all->began_ms;
     else if (!registration_renewed_within(n->registration, LEASE_AGE_MS))
         result = PATH_UNKNOWN;
+    else if (c->target.kind == PATH_TO_API && summarize_servers(c->all).reported)
+        result = PATH_UNKNOWN; /* it is explained, and chance must not change the message */
     path_verdict_step(&c->history.v, c->target.kind == PATH_TO_PEER, result, loop_now_ms(n->loop));
     leave_round(c->all);
 }
@@ -307,7 +343,10 @@ static void probed(void *ctx, int rc, const char *why)
         err_set(&c->all->error, E_AGAIN, "%s", why);
         conclude(c, PATH_UNKNOWN);
     } else if (c->stage == FROM_HOST) {
-        conclude(c, lost ? PATH_SILENT : PATH_BLOCKED);
+        /* A server that is down is no fault of the pod network. */
+        conclude(c, !lost                              ? PATH_BLOCKED
+                    : c->target.kind == PATH_TO_SERVER ? PATH_WORKS
+                                                       : PATH_SILENT);
     } else if (lost || c->target.kind == PATH_TO_PEER) {
         enter(c, lost ? FROM_HOST : LARGE_ECHO);
     } else {
@@ -323,6 +362,8 @@ static void choose_targets(struct path_checks *all)
     if (n->o.path_limits)
         all->limits = n->o.path_limits(n->o.ctx);
     path_targets_choose(n, all->limits, all->mtu, &targets);
+    if (all->slices && suspects_a_server(all))
+        path_targets_add_servers(all->slices, &targets);
     for (size_t i = 0; i < targets.count; i++) {
         const struct check *c = find(all, targets.at[i].name);
         kept[i] = c ? c->history : (struct history){.worked_ms = -1};
@@ -392,6 +433,11 @@ int path_checks_new(struct node *n, struct path_checks **ret_checks)
         loop_timer_set(n->loop, &all->timer, UNDECIDED_MS);
     *ret_checks = all;
     return 0;
+}
+
+void path_checks_set_slices(struct node *n, const struct cache *slices)
+{
+    n->path_checks->slices = slices;
 }
 
 void path_checks_free(struct path_checks *all)

@@ -13,11 +13,14 @@
 
 #include "node/types.h"
 
+struct cache;
 struct path_checks;
 
 /* After routes_new. */
 int path_checks_new(struct node *n, struct path_checks **ret_checks) MUST_CHECK;
 void path_checks_free(struct path_checks *all);
+/* The EndpointSlices, which name the API servers. Kept while the loop runs; may be NULL. */
+void path_checks_set_slices(struct node *n, const struct cache *slices);
 
 struct path_condition {
     bool works;

@@ -1,6 +1,7 @@
 /* See path_message.h. */
 #include "node/network/path_message.h"
 
+#include "link/own_address.h"
 #include "node/context.h"
 #include "node/network/routes.h"
 
@@ -8,7 +9,8 @@ const char *path_message_reason(const struct path_target *t)
 {
     static const char *const reasons[] = {[PATH_TO_DNS] = "ClusterDNSUnreachable",
                                           [PATH_TO_API] = "APIServiceUnreachable",
-                                          [PATH_TO_PEER] = "PeerPodsUnreachable"};
+                                          [PATH_TO_PEER] = "PeerPodsUnreachable",
+                                          [PATH_TO_SERVER] = "APIServiceUnreachable"};
     return reasons[t->kind];
 }
 
@@ -17,6 +19,8 @@ void path_message_name(struct buf *out, const struct path_target *t)
     char addr[NET_ADDR_TEXT];
     if (t->kind == PATH_TO_PEER)
         buf_printf(out, "the pods of %s%s", t->peer, t->to.family == 6 ? " over IPv6" : "");
+    else if (t->kind == PATH_TO_SERVER)
+        buf_printf(out, "the API server at %s", t->name);
     else
         buf_printf(out, "%s at %s", t->kind == PATH_TO_DNS ? "cluster DNS" : "the API's Service",
                    net_addr_format(&t->to, true, addr));
@@ -26,6 +30,7 @@ void path_message_name(struct buf *out, const struct path_target *t)
 static void put_commands(struct buf *out, const struct node *n, const struct path_target *t)
 {
     const bool six = t->to.family == 6, peer = t->kind == PATH_TO_PEER;
+    const bool api = t->kind == PATH_TO_API || t->kind == PATH_TO_SERVER;
     char cidr[NET_PREFIX_TEXT];
     net_prefix_format(six ? &n->o.pod_range6 : &n->o.pod_range, cidr);
     if (n->o.appliance) {
@@ -33,13 +38,13 @@ static void put_commands(struct buf *out, const struct node *n, const struct pat
         return;
     }
     buf_printf(out, "; on the host, run `ufw %sallow from %s", peer ? "route " : "", cidr);
-    if (t->kind == PATH_TO_API)
+    if (api)
         buf_printf(out, "; ufw route allow from %s", cidr);
     buf_printf(out,
                "`, `firewall-cmd --permanent --zone=trusted --add-source=%s; firewall-cmd "
                "--reload` or `ip%stables -I %s -s %s -j ACCEPT",
                cidr, six ? "6" : "", peer ? "FORWARD" : "INPUT", cidr);
-    if (t->kind == PATH_TO_API)
+    if (api)
         buf_printf(out, "; iptables -I FORWARD -s %s -j ACCEPT", cidr);
     buf_puts(out, "`");
 }
@@ -96,6 +101,8 @@ void path_message_cause(struct buf *out, const struct node *n, const struct path
                    t->kind == PATH_TO_DNS ? "INPUT"
                                           : "INPUT, or in FORWARD to another node's API server");
         put_commands(out, n, t);
+        if (t->kind == PATH_TO_SERVER)
+            buf_puts(out, "; check that server's firewall too");
     } else if (failure == PATH_WRONG_RESPONSE) {
         buf_printf(out,
                    "it responds, but has no address for kubernetes.default.svc.%s; check "
@@ -108,5 +115,8 @@ void path_message_cause(struct buf *out, const struct node *n, const struct path
         buf_puts(out, "neither can the node itself; check that no firewall blocks the endpoints in "
                       "`kubectl get endpointslice kubernetes -n default`, and look for "
                       "FailedProxyRule events");
+        if (!n->o.appliance)
+            buf_puts(out, "; if the data directory has the file " API_PORT_SHARED_FILE
+                          ", the API has left its port to another program: see the node's log");
     }
 }

@@ -132,3 +132,28 @@ void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_
     if (!limits.behind_nat)
         add_peers(n, &a, mtu, ret_targets);
 }
+
+void path_targets_add_servers(const struct cache *slices, struct path_targets *all)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *slice = read_object(&a, slices, "default", "kubernetes");
+    const struct json *endpoints = json_get(slice, "endpoints");
+    bool has_service = false;
+    for (size_t i = 0; i < all->count; i++)
+        has_service |= all->at[i].kind == PATH_TO_API;
+    if (!has_service || json_count(endpoints) < 2)
+        return;
+    for (const struct json *e = json_first(endpoints); e && all->count < PATH_TARGETS;
+         e = e->next) {
+        struct path_target t = {.kind = PATH_TO_SERVER};
+        if (!json_path_bool(e, "conditions.ready", true) ||
+            net_addr_parse(json_str(json_first(json_get(e, "addresses"))), false, &t.to) < 0 ||
+            net_addr_is_local(&t.to))
+            continue;
+        t.to.port = (uint16_t)json_path_i64(json_first(json_get(slice, "ports")), "port", 0);
+        t.from_host = t.to;
+        net_addr_format(&t.to, true, t.name);
+        all->at[all->count++] = t;
+    }
+}

@@ -9,9 +9,10 @@
 #include "node/node.h"
 #include "node/types.h"
 
-enum { PATH_PEERS = 3, PATH_TARGETS = 2 + 2 * PATH_PEERS, PATH_NAME_BYTES = 272 };
+enum { PATH_PEERS = 3, PATH_SERVERS = 9, PATH_NAME_BYTES = 272 };
+enum { PATH_TARGETS = 2 + 2 * PATH_PEERS + PATH_SERVERS };
 
-enum path_kind { PATH_TO_DNS, PATH_TO_API, PATH_TO_PEER };
+enum path_kind { PATH_TO_DNS, PATH_TO_API, PATH_TO_PEER, PATH_TO_SERVER };
 
 struct path_target {
     enum path_kind kind;
@@ -34,5 +35,7 @@ int path_targets_prepare(struct node *n) MUST_CHECK;
 /* mtu: of this node's pods. */
 void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_t mtu,
                          struct path_targets *ret_targets);
+/* Adds the endpoints of the API's Service, if that is a target and has several. */
+void path_targets_add_servers(const struct cache *slices, struct path_targets *all);
 
 #endif

@@ -16,7 +16,7 @@ from control import expect
 from hosts import OUTSIDE
 from observed import PATIENCE, POLL_SECONDS, Case, Observed
 from released_build import release_build
-from waiting import until
+from waiting import STABLE_LEADER, until
 
 PODS = "10.244.0.0/16"
 VXLAN, UDP = "network: {tunnel: vxlan}\n", "network: {tunnel: udp}\n"
@@ -85,6 +85,18 @@ def blocked(name: str, place: str, script: str, path: str, finding: str, **optio
         h.on(place, "; ".join(remedy))
         h.wait_healthy()
     return Case(f"{name} is named", run, **options)
+
+
+def blocked_server(h: Observed) -> None:
+    """Only every third check of the Service meets the fault, at random."""
+    before, server = h.workload(), h.host("node3")
+    until(lambda: h.api().get("endpointslice", "kubernetes")["endpoints"], lambda endpoints: len(endpoints) == 3)
+    h.on("node2", firewall("forward", f"ip daddr {server.address} tcp dport 6443 drop"))
+    until(h.health, lambda result: server.api in result[1], 3 * PATIENCE, pause=POLL_SECONDS)
+    h.wait_finding(f"Problem: node2: .*pods cannot reach the API server at {server.api}: .*firewall")
+    pods.same(h.workload(), before)
+    h.on("node2", "nft delete table inet fault")
+    h.wait_healthy()
 
 
 def repaired(name: str, place: str, script: str, **options: Any) -> Case:
@@ -202,6 +214,7 @@ FAULTS = [
             "cluster DNS.*firewall"),
     blocked("a blocked API Service", "node2", firewall("forward", "tcp dport 6443 drop"), "api", "the API's Service.*firewall",
             in_sample=True),
+    Case("one blocked API server of three is named", blocked_server, STABLE_LEADER, nodes=3, control=3),
     blocked("a peer's firewall", "node1", firewall("forward", f"iifname != keelson0 ip saddr {PODS} ct state new drop"), "peers",
             IN_FORWARD),
     blocked("a blocked VXLAN port", OUTSIDE, switch("udp dport 4789 drop"), "peers", f"{TO_PEER}.*4789", config=VXLAN, in_sample=True),

@@ -1,4 +1,4 @@
-"""A cluster whose health report can be compared with what its pods experience. node1 is the control plane, and each node
+"""A cluster whose health report can be compared with what its pods experience. node1 is a control plane node, and each node
 has a pod of its own name."""
 
 import dataclasses
@@ -27,6 +27,7 @@ class Case:
     run: Callable[["Observed"], object]
     config: str = ""  # for each keelson.yaml
     nodes: int = 2
+    control: int = 1
     prepare: Callable[["Observed"], object] = lambda h: None  # before the nodes start
     paths: tuple[str, ...] = ("dns", "api", "peers")  # that pods have in this cluster
     measured: bool = True  # whether the nodes check them
@@ -35,7 +36,7 @@ class Case:
 
 class Observed(hosts.Hosts):
     def __init__(self, case: Case) -> None:
-        super().__init__(case.nodes, control=1, config=case.config)
+        super().__init__(case.nodes, control=case.control, config=case.config)
         self.case = case
 
     def lay_network(self) -> None:
@@ -44,7 +45,8 @@ class Observed(hosts.Hosts):
 
     def boot(self, image: str) -> None:
         self.up()
-        self.api().wait_condition("node", "node1")
+        for name in self.hosts:
+            self.api().wait_condition("node", name)
         host_node.wait_kubelets(self.api())
         subprocess.run([self.binary, "image", "load", "--kubeconfig", self.kubeconfig("node1"), image], check=True,
                        stdout=subprocess.DEVNULL)

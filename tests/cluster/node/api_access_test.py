@@ -159,13 +159,23 @@ def a_port_that_is_taken_on_another_address_gets_a_warning(h: DefaultHosts) -> N
         h.erase(NODE)
         h.run(NODE, "--listen", "127.0.0.1:7001")
         api.wait_condition("node", NODE)
-    assert "pods may not reach the API: bind to port 7001" in h.log(NODE, 200), h.log(NODE)
+    assert "pods cannot reach the API unless a proxy forwards port 7001" in h.log(NODE, 200), h.log(NODE)
+
+
+def from_then_on_the_other_program_may_start_second(h: DefaultHosts) -> None:
+    h.run(NODE, "--listen", "127.0.0.1:7001")
+    with h.logged_in(NODE) as api:
+        api.wait_condition("node", NODE)
+        socket.create_server((SECOND, 7001)).close()
+        Path(h.host(NODE).data, "api-port-shared").unlink()
+        h.run(NODE, "--listen", "127.0.0.1:7001")
+        retry(lambda: socket.create_connection((h.host(NODE).address, 7001), DEADLINE).close())
 
 
 STEPS = (by_default_pods_reach_the_api, other_machines_do_not_even_without_nftables, pods_follow_a_new_bridge_and_a_new_node_address,
          another_port_on_loopback_works_with_dual_stack, an_ipv6_address_is_the_only_open_one, a_second_ipv4_address_becomes_the_endpoint,
          pods_of_cni_plugins_reach_it_from_any_subnet, a_machine_on_the_bridge_of_a_plugin_does_not,
-         a_port_that_is_taken_on_another_address_gets_a_warning)
+         a_port_that_is_taken_on_another_address_gets_a_warning, from_then_on_the_other_program_may_start_second)
 
 if __name__ == "__main__":
     hosts.enter_namespace()

@@ -11,6 +11,7 @@
 #include "fake_world.h"
 #include "health/node.h"
 #include "health/paths.h"
+#include "node/network/path_checks.h"
 #include "port/check_socket.h"
 #include "wire/dns.h"
 
@@ -26,12 +27,15 @@ enum fault {
     LARGE_ECHO = 1 << 8,
     SMALL_ECHO = 1 << 9,
     NO_VETH = 1 << 10,
+    SERVER_FROM_POD = 1 << 11, /* the third of three */
+    SERVER_FROM_HOST = 1 << 12,
+    ONLY_DNAT = 1 << 13,
     PEER_DOWN = PEER_FROM_POD | PEER_FROM_HOST,
 };
 
 static struct world w;
 static struct arena a;
-static unsigned faults, api_connections;
+static unsigned faults, api_connections, server_connections;
 static struct node_path_limits limits;
 static struct far_end {
     int fd;
@@ -50,9 +54,14 @@ static bool is_dropped(const struct check_socket *s)
 {
     if (s->to.port == 53)
         return faults & (s->from_pod ? DNS_FROM_POD : DNS_FROM_HOST);
+    const bool third = faults & (s->from_pod ? SERVER_FROM_POD : SERVER_FROM_HOST);
+    if (s->to.port == 6443)
+        return (third && s->to.ip[3] == 3) || (faults & ONLY_DNAT && s->from_pod);
+    if (s->to.port == 443 && third)
+        return api_connections % 3 == 0;
     if (s->to.port == 443)
         return faults & (s->from_pod ? API_FROM_POD : API_FROM_HOST) ||
-               (faults & API_SOMETIMES && s->from_pod && ++api_connections % 3);
+               (faults & API_SOMETIMES && s->from_pod && api_connections % 3);
     return faults & (s->from_pod ? PEER_FROM_POD : PEER_FROM_HOST);
 }
 
@@ -64,6 +73,8 @@ static void open_socket(void *self, const struct check_socket *s, runtime_stream
     (void)self;
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
     far_ends[pair[0]] = (struct far_end){pair[1], *s};
+    api_connections += s->to.port == 443 && s->from_pod;
+    server_connections += s->to.port == 6443;
     while (is_dropped(s) && send(pair[0], filler, sizeof filler, 0) > 0)
         ; /* never writable, like a socket that is still connecting */
     done(ctx, &(struct runtime_result){0, ""}, &(struct runtime_streams){.out = pair[0]});
@@ -248,6 +259,38 @@ static void harmless_faults_write_nothing(void **state)
     stop();
 }
 
+static void one_blocked_server_is_named_and_one_that_is_down_is_not(void **state)
+{
+    struct cache *slices;
+    (void)state;
+    start("{}");
+    api_put(&w, "endpointslices", "default", "kubernetes",
+            "{\"metadata\":{\"namespace\":\"default\",\"name\":\"kubernetes\"},"
+            "\"ports\":[{\"port\":6443}],\"endpoints\":[{\"addresses\":[\"192.168.2.1\"]},"
+            "{\"addresses\":[\"192.168.2.2\"]},{\"addresses\":[\"192.168.2.3\"]}]}");
+    assert_int_equal(
+        cache_new(w.node->client, "/apis/discovery.k8s.io/v1/endpointslices", NULL, NULL, &slices),
+        0);
+    path_checks_set_slices(w.node, slices);
+    assert_int_equal(writes_during(SERVER_FROM_POD | SERVER_FROM_HOST, 140), 0);
+    assert_int_equal(writes_during(ONLY_DNAT | API_SOMETIMES, 90), 0);
+    writes_during(SERVER_FROM_POD, 65);
+    assert_string_equal(reason(), "APIServiceUnreachable");
+    assert_non_null(strstr(problem(), "reach the API server at 192.168.2.3:6443: the node itself"));
+    assert_int_equal(writes_during(SERVER_FROM_POD, 150), 0);
+    writes_during(0, 10);
+    assert_string_equal(problem(), "");
+    server_connections = 0;
+    assert_int_equal(writes_during(0, 60), 0);
+    assert_int_equal(server_connections, 0);
+    writes_during(API_FROM_POD | ONLY_DNAT, 90);
+    assert_non_null(strstr(problem(), "the API's Service"));
+    assert_null(strstr(problem(), "server at"));
+    path_checks_set_slices(w.node, NULL);
+    cache_free(slices);
+    stop();
+}
+
 static void a_silent_peer_counts_only_while_it_stays_ready(void **state)
 {
     (void)state;
@@ -348,6 +391,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_failure_is_named_once_and_clears),
         cmocka_unit_test(harmless_faults_write_nothing),
+        cmocka_unit_test(one_blocked_server_is_named_and_one_that_is_down_is_not),
         cmocka_unit_test(a_silent_peer_counts_only_while_it_stays_ready),
         cmocka_unit_test(only_what_keelson_provides_is_checked),
         cmocka_unit_test(the_sample_is_the_next_three_nodes_that_advertise_an_address),
