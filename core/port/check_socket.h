@@ -4,6 +4,9 @@
  * The check namespace is a network namespace without processes, attached to the bridge exactly as a
  * pod is. It lasts until the runtime exits or a pod gets one of its addresses. Its kernel responds
  * to echo requests and to SYNs for CHECK_SOCKET_PORT, so other nodes' checks depend on no process.
+ *
+ * In the message of check_attach, ":LINK4:LINK6" may follow the MTU: the links to which the host
+ * wrongly routes the namespace's addresses. Each is empty if that is the bridge, or unknown.
  */
 #ifndef PORT_CHECK_SOCKET_H
 #define PORT_CHECK_SOCKET_H

@@ -9,6 +9,7 @@
 #include "drivers/rules/tables.h"
 #include "kernel-glue/netlink/forward_trace.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "kernel-glue/netlink/nft.h"
 #include "kernel-glue/netlink/owned.h"
 
 #define BLOCKS "the host's firewall drops %s in "
@@ -32,7 +33,16 @@ static int explain_nft(const char *what, const struct trace_drop *d, bool six, c
 {
     char chain[3 * TRACE_NAME_BYTES];
     const char *ip = six ? "ip6" : "ip";
-    if (cstr_eq(d->family, ip) && cstr_eq(d->table, "filter") && cstr_eq(d->chain, "FORWARD"))
+    const bool iptables =
+        cstr_eq(d->family, ip) && cstr_eq(d->table, "filter") && cstr_eq(d->chain, "FORWARD");
+    /* `ufw disable` deletes this chain, and leaves some others. */
+    if (iptables &&
+        nft_chain_exists(six ? 6 : 4, "filter", six ? "ufw6-user-forward" : "ufw-user-forward"))
+        return err_set(err, E_FORBIDDEN,
+                       BLOCKS "the FORWARD chain of ufw; allow the pod CIDR: ufw allow from %s; "
+                              "ufw route allow from %s; ufw route allow to %s",
+                       what, cidr, cidr, cidr);
+    if (iptables)
         return explain_iptables(what, six ? "ip6tables" : "iptables", cidr, err);
     str_shorten_format(chain, sizeof chain, "%s %s %s", d->family, d->table, d->chain);
     if (cstr_eq(d->table, "firewalld"))

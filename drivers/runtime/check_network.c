@@ -1,6 +1,8 @@
 /* See check_network.h. */
 #include "drivers/runtime/check_network.h"
 
+#include <net/if.h>
+
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
@@ -9,6 +11,7 @@
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/syn_filter.h"
 #include "kernel-glue/netlink/netlink.h"
+#include "kernel-glue/netlink/owned.h"
 #include "port/check_socket.h"
 
 enum { BACKLOG = 64, VETH_DEFAULT_MTU = 1500 };
@@ -112,6 +115,15 @@ void check_network_yield(const struct sandbox *p)
         check_network_close(p->e);
 }
 
+static void name_wrong_link(int fd, const struct net_addr *pod, char name[IF_NAMESIZE])
+{
+    int index;
+    bool direct;
+    if (owned_way(fd, netif_ip(pod), &index, &direct, NULL) < 0 ||
+        !if_indextoname((unsigned)index, name) || cstr_eq(name, NETIF_BRIDGE))
+        name[0] = '\0';
+}
+
 void check_network_attach(void *self, const struct net_addr addrs[2], runtime_done_fn *done,
                           void *ctx)
 {
@@ -122,17 +134,20 @@ void check_network_attach(void *self, const struct net_addr addrs[2], runtime_do
                                    .addrs = {addrs[0], addrs[1]},
                                    .addr_count = addrs[1].family ? 2 : 1};
     struct err err = {0};
-    char mtu[16];
+    char text[64], links[2][IF_NAMESIZE] = {"", ""};
     int fd, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, &err);
     if (rc == 0) {
         wanted.mtu = netif_pod_mtu(fd);
+        for (size_t i = 0; i < wanted.addr_count; i++)
+            name_wrong_link(fd, &addrs[i], links[i]);
         close(fd);
         if (!c || c->mtu != wanted.mtu || c->addr_count != wanted.addr_count ||
             count_shared(c, addrs, c->addr_count) != c->addr_count)
             rc = create(e, &wanted, &err);
     }
-    STR_MUST_FORMAT(mtu, sizeof mtu, "%u", wanted.mtu ? wanted.mtu : VETH_DEFAULT_MTU);
-    done(ctx, &(struct runtime_result){rc, rc < 0 ? err.text : mtu});
+    STR_MUST_FORMAT(text, sizeof text, "%u:%s:%s", wanted.mtu ? wanted.mtu : VETH_DEFAULT_MTU,
+                    links[0], links[1]);
+    done(ctx, &(struct runtime_result){rc, rc < 0 ? err.text : text});
 }
 
 /* *ret_fd is -1 if the kernel has no route. */

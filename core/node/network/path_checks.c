@@ -4,6 +4,8 @@
  *   FROM_POD --fails--> FROM_HOST --> blocked, or silent
  *      | works, to a peer
  *   LARGE_ECHO --fails--> SMALL_ECHO --> loses large packets, or works (ICMP is filtered)
+ *
+ * The check of a kubelet has only FROM_HOST.
  */
 #include "node/network/path_checks.h"
 
@@ -23,13 +25,14 @@
 #define CANNOT_CHECK "the pod network cannot be checked: "
 
 enum { IDLE_MS = 10 * 1000, UNDECIDED_MS = 1000, FAILING_MS = 3000 }; /* between rounds */
-enum { LEASE_AGE_MS = 15 * 1000, TRIAL_FAILURES = 3, MESSAGE_BYTES = 32 * 1024 };
+enum { LEASE_AGE_MS = 15 * 1000, TRIAL_FAILURES = 3, MESSAGE_BYTES = 32 * 1024, LINK_BYTES = 16 };
 
 enum stage { FROM_POD, FROM_HOST, LARGE_ECHO, SMALL_ECHO };
 
 struct history {
     struct path_verdict v;
-    int64_t worked_ms; /* the start of the last round in which it did */
+    int64_t worked_ms;           /* the start of the last round in which it did */
+    char wrong_link[LINK_BYTES]; /* at the last failure; see port/check_socket.h */
 };
 
 struct check {
@@ -47,12 +50,14 @@ struct path_checks {
     struct loop_timer timer;
     struct check checks[PATH_TARGETS];
     size_t count;
+    char kubelet_turn[PATH_NAME_BYTES];
 
     /* The running round, or the last one */
     int64_t began_ms;
     unsigned pending;
     struct net_addr addrs[2]; /* family 0: pods have all addresses */
     uint32_t mtu;
+    char wrong_links[2][LINK_BYTES];
     struct node_path_limits limits;
     struct err error; /* of the checks themselves */
 
@@ -74,6 +79,10 @@ static bool is_service(const struct check *c)
 static bool share_cause(const struct check *a, const struct check *b)
 {
     const bool local = is_service(a) && is_service(b);
+    if (a->history.wrong_link[0] || b->history.wrong_link[0])
+        return cstr_eq(a->history.wrong_link, b->history.wrong_link) &&
+               a->target.to.family == b->target.to.family &&
+               path_result_fails(b->history.v.verdict);
     return a->history.v.verdict == b->history.v.verdict &&
            (a->target.kind == b->target.kind || (local && a->history.v.verdict == PATH_BLOCKED));
 }
@@ -97,6 +106,15 @@ static void write_names(const struct check *first, struct buf *out)
         }
 }
 
+static void write_cause(const struct check *c, enum path_result failure, struct buf *out)
+{
+    buf_puts(out, ": ");
+    if (c->history.wrong_link[0])
+        path_message_wrong_link(out, c->all->node, &c->target, c->history.wrong_link);
+    else
+        path_message_cause(out, c->all->node, &c->target, failure);
+}
+
 static const char *write_failure(const struct path_checks *all, struct buf *out)
 {
     const char *reason = NULL;
@@ -108,10 +126,10 @@ static const char *write_failure(const struct path_checks *all, struct buf *out)
     for (const struct check *c = all->checks; c < all->checks + all->count; c++) {
         if (!path_result_fails(c->history.v.verdict) || find_alike(c, all->checks) != c)
             continue;
-        buf_puts(out, reason ? ". Also, pods cannot reach " : "pods cannot reach ");
+        buf_printf(out, "%s%s cannot reach ", reason ? ". Also, " : "",
+                   c->target.kind == PATH_TO_KUBELET ? "the control plane" : "pods");
         write_names(c, out);
-        buf_puts(out, ": ");
-        path_message_cause(out, all->node, &c->target, c->history.v.verdict);
+        write_cause(c, c->history.v.verdict, out);
         if (!reason)
             reason = path_message_reason(&c->target);
     }
@@ -130,7 +148,7 @@ static const char *write_record(const struct path_checks *all, struct arena *a)
     json_set_i64(a, record, "mtu", all->mtu);
     struct json *working = json_array_at(a, record, "working");
     for (const struct check *c = all->checks; c < all->checks + all->count; c++)
-        if (c->history.v.verdict == PATH_WORKS && c->target.kind != PATH_TO_SERVER)
+        if (c->history.v.verdict == PATH_WORKS && (is_service(c) || c->target.kind == PATH_TO_PEER))
             json_append(a, working, json_new_cstr(a, c->target.name));
     return node_json_text(a, record);
 }
@@ -234,8 +252,7 @@ int node_check_path(struct node *n, const char *name, int64_t since_ms, struct e
     struct buf text CLEANUP_BUF;
     buf_init(&text, MESSAGE_BYTES);
     path_message_name(&text, &c->target);
-    buf_puts(&text, ": ");
-    path_message_cause(&text, n, &c->target, c->history.v.last);
+    write_cause(c, c->history.v.last, &text);
     return err_set(err, E_UNAVAILABLE, "pods cannot reach %s", buf_cstr(&text));
 }
 
@@ -305,7 +322,9 @@ static void conclude(struct check *c, enum path_result result)
         result = PATH_UNKNOWN;
     else if (c->target.kind == PATH_TO_API && summarize_servers(c->all).reported)
         result = PATH_UNKNOWN; /* it is explained, and chance must not change the message */
-    path_verdict_step(&c->history.v, c->target.kind == PATH_TO_PEER, result, loop_now_ms(n->loop));
+    if (path_result_fails(result) && c->target.kind != PATH_TO_KUBELET)
+        memcpy(c->history.wrong_link, c->all->wrong_links[c->target.to.family == 6], LINK_BYTES);
+    path_verdict_step(&c->history.v, c->target.peer[0] != '\0', result, loop_now_ms(n->loop));
     leave_round(c->all);
 }
 
@@ -342,6 +361,8 @@ static void probed(void *ctx, int rc, const char *why)
     } else if (rc == -E_AGAIN) {
         err_set(&c->all->error, E_AGAIN, "%s", why);
         conclude(c, PATH_UNKNOWN);
+    } else if (c->target.kind == PATH_TO_KUBELET) {
+        conclude(c, lost ? PATH_SILENT : PATH_WORKS);
     } else if (c->stage == FROM_HOST) {
         /* A server that is down is no fault of the pod network. */
         conclude(c, !lost                              ? PATH_BLOCKED
@@ -354,6 +375,14 @@ static void probed(void *ctx, int rc, const char *why)
     }
 }
 
+static bool suspects_the_kubelet(const struct path_checks *all)
+{
+    for (const struct check *c = all->checks; c < all->checks + all->count; c++)
+        if (c->target.kind == PATH_TO_KUBELET)
+            return c->history.v.last != PATH_WORKS || c->history.v.verdict != PATH_WORKS;
+    return false;
+}
+
 static void choose_targets(struct path_checks *all)
 {
     struct node *n = all->node;
@@ -362,6 +391,7 @@ static void choose_targets(struct path_checks *all)
     if (n->o.path_limits)
         all->limits = n->o.path_limits(n->o.ctx);
     path_targets_choose(n, all->limits, all->mtu, &targets);
+    path_targets_add_kubelet(n, all->kubelet_turn, suspects_the_kubelet(all), &targets);
     if (all->slices && suspects_a_server(all))
         path_targets_add_servers(all->slices, &targets);
     for (size_t i = 0; i < targets.count; i++) {
@@ -379,14 +409,19 @@ static void attached(void *ctx, const struct runtime_result *r)
 {
     struct path_checks *all = ctx;
     uint64_t mtu;
-    if (r->rc < 0 || str_to_u64(str_of(r->message), &mtu) < 0) {
+    struct str rest = str_of(r->message), field;
+    if (r->rc < 0 || !str_split(&rest, ':', &field) || str_to_u64(field, &mtu) < 0) {
         err_set(&all->error, E_AGAIN, "%s", r->message);
     } else {
         all->mtu = (uint32_t)mtu;
+        for (size_t i = 0; i < 2; i++)
+            str_shorten(all->wrong_links[i], LINK_BYTES,
+                        str_split(&rest, ':', &field) ? field : STR(""));
         choose_targets(all);
         all->pending += (unsigned)all->count;
         for (size_t i = 0; i < all->count; i++)
-            enter(&all->checks[i], FROM_POD);
+            enter(&all->checks[i],
+                  all->checks[i].target.kind == PATH_TO_KUBELET ? FROM_HOST : FROM_POD);
     }
     leave_round(all);
 }

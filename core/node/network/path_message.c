@@ -10,7 +10,8 @@ const char *path_message_reason(const struct path_target *t)
     static const char *const reasons[] = {[PATH_TO_DNS] = "ClusterDNSUnreachable",
                                           [PATH_TO_API] = "APIServiceUnreachable",
                                           [PATH_TO_PEER] = "PeerPodsUnreachable",
-                                          [PATH_TO_SERVER] = "APIServiceUnreachable"};
+                                          [PATH_TO_SERVER] = "APIServiceUnreachable",
+                                          [PATH_TO_KUBELET] = "KubeletUnreachable"};
     return reasons[t->kind];
 }
 
@@ -19,6 +20,9 @@ void path_message_name(struct buf *out, const struct path_target *t)
     char addr[NET_ADDR_TEXT];
     if (t->kind == PATH_TO_PEER)
         buf_printf(out, "the pods of %s%s", t->peer, t->to.family == 6 ? " over IPv6" : "");
+    else if (t->kind == PATH_TO_KUBELET)
+        buf_printf(out, "the kubelet of %s at %s", t->peer,
+                   net_addr_format(&t->from_host, true, addr));
     else if (t->kind == PATH_TO_SERVER)
         buf_printf(out, "the API server at %s", t->name);
     else
@@ -91,11 +95,29 @@ static void put_peer_cause(struct buf *out, const struct node *n, const struct p
         buf_printf(out, "; this node also lacks routes: %s", routes_failure(n->routes));
 }
 
+void path_message_wrong_link(struct buf *out, const struct node *n, const struct path_target *t,
+                             const char *link)
+{
+    const bool six = t->to.family == 6;
+    char cidr[NET_PREFIX_TEXT];
+    net_prefix_format(six ? &n->o.pod_range6 : &n->o.pod_range, cidr);
+    buf_printf(out,
+               "the host routes its pods' addresses to %s instead of keelson0, probably by a VPN's "
+               "routing rule; run `ip %srule add pref 100 to %s lookup main`, now and at each boot",
+               link, six ? "-6 " : "", cidr);
+}
+
 void path_message_cause(struct buf *out, const struct node *n, const struct path_target *t,
                         enum path_result failure)
 {
     if (t->kind == PATH_TO_PEER) {
         put_peer_cause(out, n, t, failure);
+    } else if (t->kind == PATH_TO_KUBELET) {
+        buf_printf(out,
+                   "logs, exec and image load fail there although it is Ready, probably because of "
+                   "a firewall; open that port on every node, as with `ufw allow %u/tcp`, or set "
+                   "network.reverse_tunnel on a worker",
+                   t->from_host.port);
     } else if (failure == PATH_BLOCKED) {
         buf_printf(out, "the node itself can, so its firewall probably drops pods' packets in %s",
                    t->kind == PATH_TO_DNS ? "INPUT"

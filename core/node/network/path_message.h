@@ -6,9 +6,12 @@
 #include "node/network/path_verdict.h"
 
 const char *path_message_reason(const struct path_target *t);
-/* Both append to `out`. "cluster DNS at 10.96.0.10:53" */
+/* These append to `out`. "cluster DNS at 10.96.0.10:53" */
 void path_message_name(struct buf *out, const struct path_target *t);
 void path_message_cause(struct buf *out, const struct node *n, const struct path_target *t,
                         enum path_result failure);
+/* The cause if the host routes its pods' addresses to `link` instead of the bridge. */
+void path_message_wrong_link(struct buf *out, const struct node *n, const struct path_target *t,
+                             const char *link);
 
 #endif

@@ -97,14 +97,20 @@ static void add_peer(struct node *n, struct arena *a, const char *name, uint32_t
     }
 }
 
+/* NULL if the ring is empty. */
+static const char *successor(const struct cache *nodes, struct arena *a, const char *name)
+{
+    const char *after = arena_printf(a, "%s ", name); /* below every greater name */
+    const char *next = after ? cache_index_from(nodes, INDEX, after) : NULL;
+    return next ? next : cache_index_from(nodes, INDEX, "");
+}
+
 static void add_peers(struct node *n, struct arena *a, uint32_t mtu, struct path_targets *all)
 {
     const struct cache *nodes = routes_nodes(n->routes);
     const char *name = n->o.node_name, *first = NULL;
     for (int i = 0; i < PATH_PEERS; i++) {
-        const char *after = arena_printf(a, "%s ", name); /* below every greater name */
-        if (!after || !(name = cache_index_from(nodes, INDEX, after)))
-            name = cache_index_from(nodes, INDEX, "");
+        name = successor(nodes, a, name);
         if (!name || cstr_eq(name, n->o.node_name) || cstr_eq(name, first))
             return;
         if (!first)
@@ -131,6 +137,27 @@ void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_
     }
     if (!limits.behind_nat)
         add_peers(n, &a, mtu, ret_targets);
+}
+
+void path_targets_add_kubelet(struct node *n, char turn[PATH_NAME_BYTES], bool stays,
+                              struct path_targets *all)
+{
+    const struct cache *nodes = routes_nodes(n->routes);
+    struct path_target t = {.kind = PATH_TO_KUBELET};
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const char *name = stays ? cache_index_from(nodes, INDEX, turn) : successor(nodes, &a, turn);
+    if (name && cstr_eq(name, n->o.node_name))
+        name = successor(nodes, &a, name);
+    if (!name || cstr_eq(name, n->o.node_name) ||
+        !json_get(json_path(read_object(&a, n->self, "", n->o.node_name), "metadata.labels"),
+                  "node-role.kubernetes.io/control-plane"))
+        return;
+    if (str_copy(turn, PATH_NAME_BYTES, str_of(name)) &&
+        str_copy(t.peer, sizeof t.peer, str_of(name)) &&
+        str_format(t.name, sizeof t.name, "kubelet/%s", name) &&
+        find_kubelet(read_object(&a, nodes, "", name), &t.from_host))
+        all->at[all->count++] = t;
 }
 
 void path_targets_add_servers(const struct cache *slices, struct path_targets *all)

@@ -10,16 +10,16 @@
 #include "node/types.h"
 
 enum { PATH_PEERS = 3, PATH_SERVERS = 9, PATH_NAME_BYTES = 272 };
-enum { PATH_TARGETS = 2 + 2 * PATH_PEERS + PATH_SERVERS };
+enum { PATH_TARGETS = 3 + 2 * PATH_PEERS + PATH_SERVERS };
 
-enum path_kind { PATH_TO_DNS, PATH_TO_API, PATH_TO_PEER, PATH_TO_SERVER };
+enum path_kind { PATH_TO_DNS, PATH_TO_API, PATH_TO_PEER, PATH_TO_SERVER, PATH_TO_KUBELET };
 
 struct path_target {
     enum path_kind kind;
     char name[PATH_NAME_BYTES]; /* see health/paths.h */
     struct net_addr to;
     struct net_addr from_host; /* tried from the host after a failure; of a peer, its kubelet */
-    /* Of a peer */
+    /* Of a peer; a kubelet has only the first */
     char peer[PATH_NAME_BYTES];
     uint32_t mtu; /* the smaller of the two nodes' */
     enum tunnel_kind tunnel;
@@ -35,6 +35,10 @@ int path_targets_prepare(struct node *n) MUST_CHECK;
 /* mtu: of this node's pods. */
 void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_t mtu,
                          struct path_targets *ret_targets);
+/* On a control plane node, adds one kubelet of the ring, for the host to check: that of `turn` if
+ * it `stays`, or else the next. turn: a node's name or "", which is updated. */
+void path_targets_add_kubelet(struct node *n, char turn[PATH_NAME_BYTES], bool stays,
+                              struct path_targets *all);
 /* Adds the endpoints of the API's Service, if that is a target and has several. */
 void path_targets_add_servers(const struct cache *slices, struct path_targets *all);
 

@@ -99,6 +99,33 @@ def blocked_server(h: Observed) -> None:
     h.wait_healthy()
 
 
+def blocked_kubelet(h: Observed) -> None:
+    """node2 comes first in turn, and shuts out only the other worker."""
+    h.on("node2", firewall("input", f"ip saddr {h.host('node3').address} tcp dport 10250 drop"))
+    h.on("node3", firewall("input", "iifname eth0 tcp dport 10250 drop"))
+    until(h.health, lambda result: result[0], 2 * PATIENCE, pause=POLL_SECONDS)
+    h.wait_finding("Problem: node1: the control plane cannot reach the kubelet of node3 .*ufw allow 10250/tcp")
+    h.on("node3", "nft delete table inet fault")
+    h.wait_healthy()
+    h.observe(20)
+
+
+def ufw_chains(h: Observed) -> None:
+    h.on("node1", f"iptables -N ufw-user-forward; iptables -A FORWARD -j ufw-user-forward; iptables -P FORWARD DROP; {UFW}")
+    h.wait_finding(f"Problem: node1: .*: ufw allow from {PODS}; ufw route allow from {PODS}; ufw route allow to {PODS}$")
+    h.on("node1", "; ".join(f"iptables -A {rule} {PODS} -j ACCEPT" for rule in ("INPUT -s", "ufw-user-forward -s", "ufw-user-forward -d")))
+    h.wait_healthy()
+
+
+def exit_node(h: Observed) -> None:
+    h.on("node2", "ip link add vpn0 up type bridge; ip route add default dev vpn0 table 52;"
+                  f"ip route add throw {hosts.NETWORK}.0/24 table 52; ip rule add pref 5270 lookup 52")
+    line = h.wait_finding("Problem: node2: .*cluster DNS.* to vpn0 instead of keelson0")
+    expect("firewall" not in line, line)
+    h.on("node2", line.split("`")[1])
+    h.wait_healthy()
+
+
 def repaired(name: str, place: str, script: str, **options: Any) -> Case:
     def run(h: Observed) -> None:
         before = h.workload()
@@ -228,6 +255,9 @@ FAULTS = [
     blocked("blocked IPv6", "node1", firewall("forward", "meta nfproto ipv6 ct state new drop"), "peers", "(IPv6|ip6)", config=DUAL_STACK),
     blocked("a firewall that passes only ping", "node1", firewall("forward", "oifname keelson0 meta l4proto != icmp drop"), "peers",
             IN_FORWARD),
+    Case("a blocked kubelet port is named", blocked_kubelet, nodes=3),
+    Case("ufw is named with all its commands", ufw_chains, nodes=1),
+    Case("a VPN's routing rule is named", exit_node),
     Case("a rollback to 0.3.0 leaves no alarm", rollback_with_alarm),
 
     repaired("a network that starts to drop pod addresses", OUTSIDE, switch(f"ip saddr {PODS} drop")),
