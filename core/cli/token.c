@@ -4,11 +4,13 @@
 #include "base/str_buffer.h"
 #include "cli/commands.h"
 #include "cli/config_file.h"
+#include "cli/node.h"
 #include "cli/release_key.h"
 #include "cli/session.h"
 #include "codec/time.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
+#include "health/cluster.h"
 #include "port/crypto.h"
 #include "port/workstation.h"
 
@@ -137,6 +139,35 @@ static int put_join(struct session *s, const struct new_token *t, struct json *j
     return 0;
 }
 
+/* Advice only: creating a token needs no right to read Members. */
+static void warn_control_plane(struct session *s, const struct json *config)
+{
+    struct json *members, *machine;
+    struct err ignored = {0};
+    if (session_get(s, MACHINE_API "/members", &members, &ignored) < 0)
+        return;
+    if (!json_count(json_get(members, "items")))
+        terminal_line(stderr, "Warning: the control plane accepts no other members yet. On a Linux "
+                              "host, add --peer-listen 0.0.0.0:2380 to KEELSON_FLAGS in "
+                              "/etc/default/keelson, and restart the service.");
+    if (!json_absent(json_path(config, "network.virtual_ip")) ||
+        !json_absent(json_path(config, "network.virtual_address")))
+        return;
+    for (const struct json *m = json_first(json_get(members, "items")); m; m = m->next) {
+        const char *path = session_path(s, MACHINE_API "/nodemachines/", object_name(m), "");
+        if (session_get(s, path, &machine, &ignored) < 0)
+            continue;
+        const char *vip = health_virtual_ip(json_get(machine, "status"));
+        if (vip && vip[0]) {
+            terminal_line(stderr,
+                          "Warning: %s has network.virtual_ip: %s. Give the new node the same with "
+                          "--config, or nobody will hold that address while it leads.",
+                          object_name(m), vip);
+            return;
+        }
+    }
+}
+
 static int make_config(struct session *s, const struct new_token *t, struct str *ret_text,
                        struct err *err)
 {
@@ -154,6 +185,8 @@ static int make_config(struct session *s, const struct new_token *t, struct str 
     rc = put_join(s, t, json_set(a, keys, "join", json_new(a, JSON_OBJECT)), err);
     if (rc == 0)
         release_keys_inherit(s, keys);
+    if (rc == 0 && t->join.role == JOIN_CONTROL_PLANE)
+        warn_control_plane(s, keys);
     return rc < 0 ? rc : config_file_format(a, keys, ret_text, err);
 }
 

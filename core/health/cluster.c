@@ -10,6 +10,8 @@
 #define GROUP   "machine.keelson.dev"
 #define VERSION GROUP "/v1alpha1"
 
+#define CONTROL_PLANE_LABEL "node-role.kubernetes.io/control-plane"
+
 enum { BACKUP_LATE_MS = 3600 * 1000, BACKUP_OLD_MS = 7 * 24 * 3600 * 1000 };
 
 const struct health_kind health_kinds[HEALTH_KINDS] = {
@@ -61,6 +63,8 @@ static void add_member(struct health_cluster *c, const struct json *m)
 {
     const char *role = json_path_cstr(m, "status.role");
     const char *message = json_path_cstr(m, "status.message");
+    struct arena *a = c->report.arena;
+    json_set_bool(a, c->members, name_of(m), true);
     if (!cstr_eq(role, "Leader") && !cstr_eq(role, "Voter")) {
         health_report_add(
             &c->report, about(HEALTH_MEMBERS, m, true, "Not voting", "metadata.creationTimestamp"),
@@ -93,6 +97,16 @@ static void check_expiry(struct health_cluster *c, struct health_subject subject
                       valid ? "expires" : "expired", when, remedy);
 }
 
+const char *health_virtual_ip(const struct json *machine)
+{
+    const struct json *e = json_first(json_path(machine, "configuration.effective"));
+    while (e && !str_is(json_path_str(e, "key"), "network.virtual_ip"))
+        e = e->next;
+    if (str_is(json_path_str(e, "source"), "default"))
+        return "";
+    return str_is(json_path_str(e, "source"), "file") ? json_path_cstr(e, "value") : NULL;
+}
+
 static void add_node(struct health_cluster *c, const struct json *node, const struct json *machine)
 {
     struct arena *a = c->report.arena;
@@ -100,6 +114,9 @@ static void add_node(struct health_cluster *c, const struct json *node, const st
     const int64_t expiry_ms =
         time_text_ms(json_str(json_get(json_path(node, "metadata.annotations"), NODE_EXPIRY)), 0);
     struct health_version version = {.text = arena_str(a, text).p};
+    const char *vip = health_virtual_ip(machine);
+    if (vip && json_get(json_path(node, "metadata.labels"), CONTROL_PLANE_LABEL))
+        json_set_cstr(a, c->virtual_ips, name_of(node), vip);
     c->nodes++;
     health_node_check(&c->report, node, machine);
     check_expiry(c, (struct health_subject){"v1", "Node", node}, true, "the certificate of ",
@@ -119,6 +136,7 @@ static void add_node(struct health_cluster *c, const struct json *node, const st
 static void add_configuration(struct health_cluster *c, const struct json *object)
 {
     const bool failed = cstr_eq(phase_of(object), "Failed");
+    c->reconfiguring |= !failed && !cstr_eq(phase_of(object), "Applied");
     if (!cstr_eq(phase_of(object), "Applied"))
         health_report_add(&c->report,
                           about(HEALTH_CONFIGURATIONS, object, failed,
@@ -180,6 +198,8 @@ void health_cluster_init(struct health_cluster *c, struct arena *a, int64_t now_
 {
     *c = (struct health_cluster){.leader = "unknown",
                                  .disconnected = json_new(a, JSON_ARRAY),
+                                 .members = json_new(a, JSON_OBJECT),
+                                 .virtual_ips = json_new(a, JSON_OBJECT),
                                  .upgrades = json_new(a, JSON_OBJECT)};
     health_report_init(&c->report, a, now_ms);
 }
@@ -258,6 +278,23 @@ static void check_releases(struct health_cluster *c)
                       json_path_cstr(u, "status.message"));
 }
 
+static void check_virtual_ip(struct health_cluster *c)
+{
+    const struct json *holder = json_first(c->members);
+    while (holder && !json_str(json_get(c->virtual_ips, holder->key.p)).n)
+        holder = holder->next;
+    if (!holder || c->reconfiguring)
+        return;
+    for (const struct json *n = json_first(c->virtual_ips); n; n = n->next)
+        if (!json_str(n).n && json_get(c->members, n->key.p))
+            health_report_add(&c->report, about(HEALTH_MEMBERS, NULL, true, "No virtual IP", NULL),
+                              "member %s lacks network.virtual_ip, which %s has, so nobody holds "
+                              "%s while it leads: set it in its keelson.yaml, or for all nodes in "
+                              "a NodeConfiguration",
+                              n->key.p, holder->key.p,
+                              json_cstr(json_get(c->virtual_ips, holder->key.p)));
+}
+
 static void check_last_backup(struct health_cluster *c)
 {
     char when[TIME_TEXT];
@@ -286,6 +323,7 @@ void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64
         health_report_add(r, about(HEALTH_NODES, NULL, true, "No nodes", NULL),
                           "the cluster has no nodes");
     check_releases(c);
+    check_virtual_ip(c);
     if (c->listed[HEALTH_BACKUPS])
         check_last_backup(c);
     check_expiry(c, (struct health_subject){VERSION, "KeyRotation", NULL}, true, "the cluster CA",

@@ -38,6 +38,8 @@ struct health_cluster {
     unsigned voters, connected, nodes, unready_workloads;
     const char *leader;
     struct json *disconnected, *upgrades;
+    struct json *members, *virtual_ips; /* by name; the latter as health_virtual_ip returns them */
+    bool reconfiguring;
     struct health_version {
         const char *text; /* NULL: none yet */
         struct release_version parsed;
@@ -58,6 +60,10 @@ void health_cluster_add_reports(struct health_cluster *c, const struct json *lis
 void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64_t own_expiry_ms);
 /* How many more voting members may fail. */
 unsigned health_cluster_spare_members(const struct health_cluster *c);
+
+/* network.virtual_ip of a node's own file, from the status of its NodeMachine. "": it has none.
+ * NULL: it does not say, or has it from a NodeConfiguration, which reaches all nodes. */
+const char *health_virtual_ip(const struct json *machine);
 
 bool upgrade_is_finished(const struct json *upgrade);
 /* Of a list: the oldest Upgrade that is not finished, else the newest, else NULL. */

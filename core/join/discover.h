@@ -8,7 +8,8 @@
 
 #include "join/find.h"
 
-#define DISCOVER_HOST_ADVICE "A control plane on a Linux host needs --listen 0.0.0.0:6443"
+#define DISCOVER_HOST_ADVICE \
+    "A control plane on a Linux host needs --listen 0.0.0.0:6443, and that port open in its firewall"
 
 struct discover;
 

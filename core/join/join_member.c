@@ -16,7 +16,9 @@
 #include "join/cluster_learn.h"
 #include "join/find.h"
 #include "join/join_files.h"
+#include "join/join_info.h"
 #include "keys/clock_floor.h"
+#include "port/file.h"
 
 enum { RETRY_MS = 2000, LOOK_MS = 500, MEMORY_MOST = 1024 * 1024, DER_MOST = 512, SEALED_MOST = 48 * 1024 };
 
@@ -311,6 +313,14 @@ int join_member_new(const struct join_member_options *o, struct join_member **re
     begin(j);
     *ret_join = j;
     return 0;
+}
+
+bool join_member_is_ignored(const struct start_join *join, int dir_fd, struct str ca_pem, bool alone)
+{
+    /* One that has joined may still name a CA that was revoked since. */
+    return join->role == JOIN_CONTROL_PLANE &&
+           (join->ca_hash[0] ? join_info_check_ca(ca_pem, join->ca_hash, NULL) < 0 : alone) &&
+           !file_exists(dir_fd, JOIN_DISCOVERED_CA);
 }
 
 void join_member_free(struct join_member *j)

@@ -26,4 +26,12 @@ int join_member_new(const struct join_member_options *o, struct join_member **re
 /* After done (not from inside), or after keys_client_free; accepts NULL. */
 void join_member_free(struct join_member *j);
 
+#define JOIN_MEMBER_IGNORED                                                                       \
+    "join is ignored, because this machine already has a cluster of its own. Remove join, or "    \
+    "erase that cluster and its volumes first: run keelson uninstall --delete-data and install "  \
+    "again, or reset an appliance"
+
+/* Whether a member is told to join a cluster other than its own, whose trust bundle is ca_pem. */
+bool join_member_is_ignored(const struct start_join *join, int dir_fd, struct str ca_pem, bool alone);
+
 #endif

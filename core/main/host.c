@@ -285,6 +285,9 @@ static int set_roles(struct host *h, struct err *err)
         return err_set(err, E_INVALID, "--role node cannot be combined with joining as a control plane node: leave it out, or join "
                        "with role worker");
     if (s->join.role == JOIN_WORKER) {
+        if (file_exists(h->data_fd, "store/hard"))
+            log_warn("this host was a control plane node: as a worker it stops its old cluster's pods. That cluster's store stays in "
+                     "%s/store: to return to it, remove join and restart", s->data_dir);
         h->on = ROLE_ON_WORKER;
         supervisor_limit(&h->sup, h->on);
     }

@@ -45,12 +45,30 @@ def an_air_gapped_host_needs_no_default_route(site: Site) -> None:
         first_app.check("docs/install/air-gap.md", api.kubeconfig, site.host("node2").address, load=False)
 
 
+def each_loaded_image_wakes_a_pod_that_waits(site: Site) -> None:
+    root = site.shell.dir / "tiny"
+    root.mkdir()
+    (root / "file").touch()
+    archive = site.shell.dir / "tiny.tar"
+    subprocess.run([pages.TOP / "image/mkoci", root, "images.test/tiny:1", archive], check=True)
+    spec = first_app.pod_spec()
+    spec["containers"][0]["image"] = "images.test/absent:1"
+    with site.logged_in("node2") as api:
+        def load_and_count_attempts() -> int:
+            first_app.load_image(api.kubeconfig, archive)
+            return sum(e.get("count", 1) for e in api.list("events") if e["reason"] == "ErrImageNeverPull")
+
+        api.create(thing("Pod", "waits", spec=spec))
+        until(load_and_count_attempts, lambda count: count >= 6)  # the back-off alone takes five minutes
+        api.delete("pod", "waits")
+
+
 def a_worker_names_the_missing_flag_and_joins_once_it_is_set(site: Site) -> None:
     with site.logged_in("node2") as api:
         output = site.shell.run(NODES, "Add a worker")
         assert " ".join(LISTEN) in output, output
         site.run("node4", config=(site.shell.dir / "node4.yaml").read_text())
-        site.wait_log("node4", " ".join(LISTEN))
+        site.wait_log("node4", " ".join(LISTEN) + ", and that port open in its firewall")
         site.run("node2", *LISTEN)
         api.wait_condition("node", "node4")
         first_app.check("docs/install/nodes.md", api.kubeconfig, site.host("node2").address, "node4")
@@ -59,7 +77,7 @@ def a_worker_names_the_missing_flag_and_joins_once_it_is_set(site: Site) -> None
 def so_does_a_control_plane_node(site: Site) -> None:
     with site.logged_in("node2") as api:
         output = site.shell.run(NODES, "Add a control plane node", 0)
-        assert "--listen" not in output, output
+        assert "--listen" not in output and "add --peer-listen" in output, output
         site.run("node1", *FLAGS, config=(site.shell.dir / "node1.yaml").read_text())
         site.wait_log("node1", "needs --peer-listen")
         site.run("node2", *FLAGS)
@@ -87,8 +105,8 @@ def an_external_etcd_is_the_store(site: Site) -> None:
             server.kill()
 
 
-STEPS = (an_air_gapped_host_needs_no_default_route, a_worker_names_the_missing_flag_and_joins_once_it_is_set,
-         so_does_a_control_plane_node, an_external_etcd_is_the_store)
+STEPS = (an_air_gapped_host_needs_no_default_route, each_loaded_image_wakes_a_pod_that_waits,
+         a_worker_names_the_missing_flag_and_joins_once_it_is_set, so_does_a_control_plane_node, an_external_etcd_is_the_store)
 
 if __name__ == "__main__":
     etcd.find_tool("etcd", "etcd-server")  # while it can be fetched

@@ -497,6 +497,8 @@ static void start_api(struct control *c)
         latency_start(&c->latency, c->env->loop, c->api, c->store, c->peers);
         if (!c->env->start.with_node)
             host_notes_start(&c->host_notes, c->api, c->env->loop);
+        if (!c->mirror && join_member_is_ignored(&c->env->start.join, c->dir_fd, buf_str(&c->ca_pem), store_members(c->store)->count == 1))
+            api_problem_set(c->api, "join", API_WARNING, JOIN_MEMBER_IGNORED);
         rc = start_ca_member(c, &err);
     }
     if (rc == 0)

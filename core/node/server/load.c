@@ -6,11 +6,14 @@
  * to name its version. It takes the place of any earlier upload.
  */
 #include "base/str_buffer.h"
+#include "node/containers/container.h"
 #include "node/context.h"
+#include "node/pod.h"
 #include "node/resources/image_gc.h"
 #include "node/server/body_pipe.h"
 #include "node/server/server_int.h"
 #include "node/status/register.h"
+#include "node/volumes/volumes.h"
 #include "port/image_store.h"
 #include "release/manifest.h"
 
@@ -50,6 +53,24 @@ static void discarded(void *ctx, const struct runtime_result *r)
     (void)r;
 }
 
+/* For any image: an archive may hold several, and the runtime reports only one. */
+static void end_pull_backoffs(struct node *n)
+{
+    struct map_iter it;
+    void *value;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        struct pod *p = value;
+        volumes_retry_images(p);
+        for (size_t i = 0; i < p->container_count; i++) {
+            struct container *c = p->containers[i];
+            if (c->state == CONTAINER_PULL_FAILED && loop_timer_armed(&c->timer)) {
+                c->kill_at_ms = 0;
+                loop_timer_set(n->loop, &c->timer, 0);
+            }
+        }
+    }
+}
+
 static void loaded(void *ctx, const struct runtime_result *r, const struct runtime_image *image)
 {
     struct load *l = ctx;
@@ -84,6 +105,8 @@ static void loaded(void *ctx, const struct runtime_result *r, const struct runti
         q->http = NULL;
         image_gc_loaded(q->server->node->image_gc, image);
         node_images_refresh(q->server->node->images);
+        if (!l->release)
+            end_pull_backoffs(q->server->node);
         request_free(q);
     } else if (r->rc == -E_CORRUPT) {
         request_fail(q, err_http_status(r->rc), "the file is damaged; copy or build it again: %s", r->message);

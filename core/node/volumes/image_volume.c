@@ -79,6 +79,15 @@ static void volume_looked_up(void *ctx, const struct runtime_result *r,
     volume_end(v);
 }
 
+void volumes_retry_images(struct pod *p)
+{
+    for (size_t i = 0; p->volumes && i < p->volumes->count; i++)
+        if (p->volumes->at[i].pull_at_ms) {
+            p->volumes->at[i].pull_at_ms = 0;
+            volumes_changed(p);
+        }
+}
+
 void image_volume_set_up(struct step *s, struct volume *v, const struct json *source)
 {
     static const struct runtime_result never = {

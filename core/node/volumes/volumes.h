@@ -14,6 +14,7 @@ void volumes_free(struct pod *p);
 /* Begins what is missing or has changed. True when all are there; else the pod is woken. What is
  * wrong is told by FailedMount events. */
 bool volumes_work(struct step *s);
+void volumes_retry_images(struct pod *p); /* ends the back-off of its image volumes */
 void volumes_changed(struct pod *p); /* something that they are made of: the pod is woken */
 /* Of a pod that is found running: its volumes are there, whatever has become of their sources. Their owners, modes
  * and tokens are left as they are. */

@@ -11,7 +11,7 @@ import empty_image  # noqa: E402
 import hosts  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
-from waiting import retry  # noqa: E402
+from waiting import retry, until  # noqa: E402
 
 PAGE = "docs/operate/commands.md"
 
@@ -135,13 +135,49 @@ def health_follows_failures(s: Site) -> None:
     expect("Problem: node2 has not reported since" in (said := s.keelson("health --wait --timeout=1ms", 1)), said)
 
 
+def a_member_without_the_virtual_ip_is_named(s: Site) -> None:
+    def add_it(name: str) -> None:
+        s.kill(name)
+        with open(s.host(name).config, "a") as config:
+            config.write(f"network: {{virtual_ip: {hosts.NETWORK}.100}}\n")
+        s.start(name, wait=False)
+
+    def health() -> str:
+        return s.shell.script("keelson health || true")
+
+    add_it("node1")
+    until(health, lambda said: "Problem: member node3 lacks network.virtual_ip" in said)
+    retry(lambda: expect("node1 has network.virtual_ip" in s.keelson("token create --role control-plane"), "no warning"))
+    add_it("node3")
+    until(health, lambda said: "2 of 2 voting members" in said and "virtual_ip" not in said and "join is ignored" not in said)
+
+
+def a_host_with_its_own_cluster_says_what_a_join_file_does(s: Site) -> None:
+    def restart(command: str) -> None:
+        s.kill("node2")
+        retry(lambda: s.boot("node2", command))
+
+    own = f"echo 'endpoint: {s.host('node2').api}'"
+    s.wipe("node2")
+    s.boot("node2", own)
+    retry(lambda: s.api("node2").get("node", "node2"))
+    restart("keelson token create --role control-plane")
+    until(lambda: s.log("node2", 1000), lambda log: "join is ignored" in log)
+    restart("keelson token create --name reused")
+    retry(lambda: s.api().get("node", "reused"))
+    expect("stops its old cluster's pods" in s.log("node2", 1000), s.log("node2"))
+    restart(f"(echo 'name: back'; {own})")
+    retry(lambda: [s.api("node2").get("node", name) for name in ("node2", "back")])
+
+
 def every_block_was_run(s: Site) -> None:
     s.shell.check_all_run("tests/cluster/cli/guide_test.py")
 
 
 STEPS = (a_new_cluster_becomes_healthy, files_join_in_their_roles, a_node_with_a_wrong_token_is_rescued, logs_and_bundles_are_fetched,
          a_token_is_left_only_with_its_file, a_backup_is_verified_before_it_is_restored, a_host_refuses_by_name,
-         health_follows_failures, every_block_was_run)
+         health_follows_failures, a_member_without_the_virtual_ip_is_named, a_host_with_its_own_cluster_says_what_a_join_file_does,
+         every_block_was_run)
 
 if __name__ == "__main__":
     hosts.enter_namespace()
