@@ -307,9 +307,9 @@ static void take(struct peer_link *l)
         frames(l);
 }
 
-static void receive(struct peer_link *l)
+static void receive(struct peer_link *l, int max_reads)
 {
-    for (int i = 0; i < TURNS && l->state != CLOSED && !l->freed; i++) {
+    for (int i = 0; i < max_reads && l->state != CLOSED && !l->freed; i++) {
         size_t room;
         const char *why;
         void *p = peer_tls_window(l->tls, PEER_TLS_FROM_NETWORK, &room);
@@ -343,10 +343,18 @@ static void ready(void *ctx, unsigned events)
         else
             l->state = GREETING;
     } else if (events & (POLL_IN | POLL_ERR)) {
-        receive(l);
+        receive(l, TURNS);
     }
     if (l->state != CLOSED && !l->freed)
         pump(l);
+    leave(l);
+}
+
+void peer_link_drain(struct peer_link *l)
+{
+    enum { MAX_READS = 4096 }; /* ends the turn of a peer that keeps sending */
+    enter(l);
+    receive(l, MAX_READS);
     leave(l);
 }
 

@@ -72,6 +72,8 @@ int peer_link_dial(const struct peer_link_options *o, const struct net_addr *to,
 int peer_link_accept(const struct peer_link_options *o, int fd, struct peer_link **ret_link) MUST_CHECK;
 void peer_link_free(struct peer_link *l); /* accepts NULL */
 void peer_link_set_handlers(struct peer_link *l, const struct peer_link_handlers *handlers);
+/* Delivers now what an open link has received. Not from one of its own handlers. */
+void peer_link_drain(struct peer_link *l);
 size_t peer_link_backlog(const struct peer_link *l); /* bytes that the peer has not acknowledged */
 
 /* The parts together are one message. -E_BUSY: the queue is full; -E_CLOSED: not open; -E_TOO_LARGE. */

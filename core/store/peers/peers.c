@@ -348,6 +348,10 @@ static void in_opened(void *ctx, uint64_t id, const char *address)
 static void in_message(void *ctx, uint64_t id, struct str message)
 {
     struct accepted *a = ctx, *other, *next;
+    /* The loop may report the new link first, and a lost command is not forwarded again. */
+    LIST_EACH_SAFE(other, next, &a->peers->accepted, link)
+        if (other->replaced && !a->replaced && other->id == id)
+            peer_link_drain(other->in); /* which frees it if it has ended */
     LIST_EACH_SAFE(other, next, &a->peers->accepted, link)
         if (other->replaced && !a->replaced && other->id == id)
             accepted_free(other);

@@ -292,12 +292,38 @@ static void strangers_are_shown_out(void **state)
     peer_tls_identity_unref(b);
 }
 
+static void draining_delivers_messages_without_the_loop(void **state)
+{
+    struct peer_tls_identity *a = identity(A, 0, 0), *b = identity(B, 0, 0);
+    struct end out = {0};
+    struct peer_link_group group;
+    struct peer_link_options o = as(A, a, &out);
+    (void)state;
+    peer_link_group_init(o.group = &group);
+    in = (struct end){0};
+    accept_options = as(B, b, &in);
+    assert_int_equal(peer_link_dial(&o, &at, B, &out.link), 0);
+    turn_until(&out.opened, 1);
+    turn_until(&in.opened, 1);
+    for (uint32_t i = 0; i < 50; i++)
+        peer_link_group_send(&group, B, str_make((const char *)&i, sizeof i));
+    for (int i = 0; i < TEST_DEADLINE_MS && peer_link_backlog(out.link); i++)
+        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+    peer_link_drain(in.link);
+    assert_int_equal(in.messages, 50);
+    assert_false(in.wrong);
+    part(&out);
+    peer_tls_identity_unref(a);
+    peer_tls_identity_unref(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(they_greet_and_messages_arrive_in_order),
         cmocka_unit_test(a_full_queue_refuses_and_loses_nothing_before),
         cmocka_unit_test(who_is_not_who_it_should_be_is_refused),
+        cmocka_unit_test(draining_delivers_messages_without_the_loop),
         cmocka_unit_test(strangers_are_shown_out),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
