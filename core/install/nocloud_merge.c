@@ -6,6 +6,7 @@
  * primary interface, which provides the node IP, is not optional, nor are the links below it.
  */
 #include "config/config_cluster.h"
+#include "config/config_keys.h"
 #include "config/host_network.h"
 #include "install/nocloud_int.h"
 
@@ -311,7 +312,9 @@ static void make_draft(struct merge *m, const struct json *root)
     json_remove(m->draft, "ca");
     json_remove(m->draft, "manifests");
     json_remove(m->network, "virtual_ip");
-    json_remove(m->network, "virtual_address");
+    for (const struct config_key *k = config_keys; k->path; k++)
+        if (cstr_eq(k->path, "network.virtual_ip"))
+            json_remove(m->network, k->former);
 }
 
 int nocloud_merge(struct arena *a, struct json *mapped, struct json *root, struct config *scratch,
