@@ -10,6 +10,7 @@
 #include "codec/time.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
+#include "config/config_keys.h"
 #include "health/cluster.h"
 #include "port/crypto.h"
 #include "port/workstation.h"
@@ -150,8 +151,9 @@ static void warn_control_plane(struct session *s, const struct json *config)
         terminal_line(stderr, "Warning: the control plane accepts no other members yet. On a Linux "
                               "host, add --peer-listen 0.0.0.0:2380 to KEELSON_FLAGS in "
                               "/etc/default/keelson, and restart the service.");
-    if (!json_absent(json_path(config, "network.virtual_ip")) ||
-        !json_absent(json_path(config, "network.virtual_address")))
+    const struct json *network = json_get(config, "network");
+    if (!json_absent(json_get(network, "virtual_ip")) ||
+        !json_absent(json_get(network, config_key_former("network.virtual_ip"))))
         return;
     for (const struct json *m = json_first(json_get(members, "items")); m; m = m->next) {
         const char *path = session_path(s, MACHINE_API "/nodemachines/", object_name(m), "");

@@ -529,3 +529,11 @@ const struct config_key config_keys[] = {
 
     {0},
 };
+
+const char *config_key_former(const char *path)
+{
+    const struct config_key *k = config_keys;
+    while (k->path && !cstr_eq(k->path, path))
+        k++;
+    return k->former;
+}

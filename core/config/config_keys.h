@@ -66,5 +66,7 @@ struct config_key {
 };
 
 extern const struct config_key config_keys[]; /* ends with a row without a path */
+/* That column of a key, for a tree that is not normalized yet. */
+const char *config_key_former(const char *path);
 
 #endif

@@ -312,9 +312,7 @@ static void make_draft(struct merge *m, const struct json *root)
     json_remove(m->draft, "ca");
     json_remove(m->draft, "manifests");
     json_remove(m->network, "virtual_ip");
-    for (const struct config_key *k = config_keys; k->path; k++)
-        if (cstr_eq(k->path, "network.virtual_ip"))
-            json_remove(m->network, k->former);
+    json_remove(m->network, config_key_former("network.virtual_ip"));
 }
 
 int nocloud_merge(struct arena *a, struct json *mapped, struct json *root, struct config *scratch,

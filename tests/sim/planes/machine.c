@@ -314,6 +314,12 @@ int join_member_new(const struct join_member_options *o, struct join_member **re
     return 0;
 }
 
+bool join_member_is_ignored(const struct start_join *join, int dir_fd, struct str ca_pem, bool alone)
+{
+    (void)join, (void)dir_fd, (void)ca_pem, (void)alone; /* there is no other cluster */
+    return false;
+}
+
 void join_member_free(struct join_member *j)
 {
     (void)j;
