@@ -72,6 +72,16 @@ def foreign_peer(h: Observed) -> None:
         h.observe(10)
 
 
+def older_peer(h: Observed) -> None:
+    roll_back(h, "node2")
+    h.wait_healthy()
+
+
+def change_tunnel(h: Observed) -> None:
+    for name in h.hosts:
+        pods.annotate(h, "node", name, {"machine.keelson.dev/tunnel": "udp"})
+
+
 def power_off(h: Observed) -> None:
     h.kill("node2")
     h.on("node2", "ip link set eth0 down")
@@ -114,15 +124,14 @@ HARMLESS = [
     state("a CNI plugin", config="network: {cni: true}\n", prepare=install_plugins, measured=False),
     state("a NetworkPolicy that denies everything", deny_all, config=DUAL_STACK, in_sample=True),
     state("the UDP tunnel", config=UDP),
-    state("a change of the tunnel", lambda h: [pods.annotate(h, "node", n, {"machine.keelson.dev/tunnel": "udp"}) for n in h.hosts],
-          config=VXLAN),
+    state("a change of the tunnel", change_tunnel, config=VXLAN),
     state("a host that ignores ping", lambda h: h.on("node2", firewall("input", "icmp type echo-request drop"))),
     state("a network that drops ping", lambda h: h.on(OUTSIDE, switch("icmp type echo-request drop"))),
     state("a network that loses one packet in twenty", lambda h: h.on(OUTSIDE, switch("numgen inc mod 20 == 0 drop"))),
     state("a new Docker network", lambda h: h.on("node2", "ip link add docker0 up type bridge; ip addr add 172.17.0.1/16 dev docker0")),
     state("a cordoned node", lambda h: h.api().patch("node", "node2", {"spec": {"unschedulable": True}})),
     state("a worker behind NAT", seconds=SILENT_PEER_SECONDS, prepare=behind_nat, paths=("dns", "api")),
-    state("a peer with 0.3.0", lambda h: (roll_back(h, "node2"), h.wait_healthy()), SILENT_PEER_SECONDS),
+    state("a peer with 0.3.0", older_peer, SILENT_PEER_SECONDS),
     Case("a peer without checks raises no alarm", foreign_peer, nodes=1),
     state("the path to a node that is off", power_off, SILENT_PEER_SECONDS, "node2 is not Ready"),
     state("a suspended cluster", suspend, 20, "is not Ready", in_sample=True),
