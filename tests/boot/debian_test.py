@@ -44,10 +44,6 @@ def debian_boots_with_systemd_and_cgroup_v2(g: DebianGuest) -> None:
     command(f"{cluster.TOP}/image/install", KEELSON, os.environ.get("KEELSON_DEPS", f"{cluster.TOP}/build/deps"), g.root, "/usr", "/etc")
     g.write("etc/containerd/config.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
     g.write("opt/no-tmp", PROFILE)
-    (g.root / "usr/sbin/apparmor_parser").rename(g.root / "opt/apparmor_parser")
-    g.write("usr/sbin/apparmor_parser", '#!/bin/sh\n[ "$1" = --add ] || exec /opt/apparmor_parser "$@"\n'
-                                        'tee -a /run/profiles | /opt/apparmor_parser "$@"\n')
-    (g.root / "usr/sbin/apparmor_parser").chmod(0o755)
     g.write("var/lib/keelson/apparmor/from-file", PROFILE.replace("no-tmp", "from-file"))
     os.symlink("/usr/bin/keelson", f"{g.root}{OURS}")
     bundles.make_root(g.root / "opt/rootfs")
@@ -125,11 +121,16 @@ def pods_get_apparmor_profiles_and_users_where_the_kernel_can(g: DebianGuest) ->
 
 
 def the_default_profile_names_its_abi_only_if_the_parser_has_it(g: DebianGuest) -> None:
-    has(g.sh("cat /run/profiles"), "abi <abi/3.0>,\nprofile keelson-default")
-    g.sh("rm -r /etc/apparmor.d/abi; printf keelson-default >/sys/kernel/security/apparmor/.remove")
-    g.api.apply(pods.pod("no-abi", "grep keelson-default /proc/1/attr/current", nodeName=None, restartPolicy="Never",
-                         securityContext={"appArmorProfile": {"type": "RuntimeDefault"}}))
-    pods.wait_status(g.api, "no-abi", "Succeeded")
+    def load_again(name: str, script: str) -> None:
+        g.sh(f"{script}; printf keelson-default >/sys/kernel/security/apparmor/.remove")
+        g.api.apply(pods.pod(name, "grep keelson-default /proc/1/attr/current", nodeName=None, restartPolicy="Never",
+                             securityContext={"appArmorProfile": {"type": "RuntimeDefault"}}))
+        pods.wait_status(g.api, name, "Succeeded")
+    abi = "/etc/apparmor.d/abi/3.0"
+    load_again("abi", f"busybox touch -t 200001010000 {abi}")
+    accessed, modified = map(int, g.sh(f"stat -c '%X %Y' {abi}").split())
+    assert accessed > modified, f"the parser has not read {abi}"
+    load_again("no-abi", f"rm {abi}")
 
 
 def pods_keep_their_limits_when_systemd_reloads_and_restarts_the_node(g: DebianGuest) -> None:
