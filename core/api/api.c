@@ -27,6 +27,7 @@
 #include "api/flow/flow.h"
 #include "api/object.h"
 #include "api/problems.h"
+#include "api/redaction.h"
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"
@@ -352,7 +353,7 @@ static void dispatch_resource(struct api_request *r)
     bool reads = cstr_eq(r->url.verb, "get") || cstr_eq(r->url.verb, "list") || cstr_eq(r->url.verb, "watch");
     if (!reads && !resource_connects(r->resource) && options_check_query(r) != 0)
         return;
-    if (accept_check_table(r) == 0 && large_write_check_memory(r) == 0)
+    if (redaction_decide(r) == 0 && accept_check_table(r) == 0 && large_write_check_memory(r) == 0)
         large_write_schedule(r, dispatch_verb);
 }
 

@@ -8,6 +8,7 @@
 
 #include "api/audit/audit.h"
 #include "api/object.h"
+#include "api/redaction.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -294,7 +295,10 @@ static struct json *tree_of(struct api_request *r, struct arena *a,
     int rc = r->accept.form == FORM_PARTIAL ? object_metadata(a, stored, revision, &o)
              : r->accept.form == FORM_TABLE ? object_decode(a, res, stored, revision, &o)
                                             : object_decode_lazily(a, res, stored, revision, &o);
-    return rc < 0 ? NULL : o;
+    if (rc < 0)
+        return NULL;
+    redaction_apply(r, a, o);
+    return a->failed ? NULL : o;
 }
 
 static struct printers_options table_options(struct api_request *r)
@@ -332,7 +336,7 @@ static int write_parsed(struct api_request *r, struct buf *out, const struct sch
 int form_write(struct api_request *r, struct buf *out, const struct schema_resource *res,
                struct str stored, int64_t revision, bool item)
 {
-    if (r->accept.form == FORM_TABLE ||
+    if (r->accept.form == FORM_TABLE || r->redacts ||
         (object_converted(res) && r->accept.form != FORM_PARTIAL))
         return write_parsed(r, out, res, stored, revision, false);
     if (r->accept.form == FORM_PARTIAL) {
@@ -456,10 +460,9 @@ int form_list_item(struct api_request *r, struct buf *out, const struct schema_r
         return form_write(r, out, res, stored, revision, true);
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *o;
     struct printers_options options = table_options(r);
-    int rc = object_decode(&a, res, stored, revision, &o);
-    struct json *row = rc < 0 ? NULL : printers_row(&a, res, o, &options);
+    struct json *o = tree_of(r, &a, res, stored, revision);
+    struct json *row = o ? printers_row(&a, res, o, &options) : NULL;
     if (!row)
         return -E_NOMEM;
     json_write(out, row);

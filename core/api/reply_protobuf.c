@@ -1,5 +1,6 @@
 /* Answers in protobuf: objects, lists, watch events. The wire format is schema/protobuf/protobuf.h's. */
 #include "api/object.h"
+#include "api/redaction.h"
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/status.h"
@@ -30,8 +31,12 @@ int protobuf_put_tree(struct buf *out, const struct json *tree)
 static int decode(const struct api_request *r, struct arena *a, const struct schema_resource *res,
                   struct str stored, int64_t revision, struct json **ret)
 {
-    return r->accept.form == FORM_PARTIAL ? object_metadata(a, stored, revision, ret)
-                                          : object_decode(a, res, stored, revision, ret);
+    const int rc = r->accept.form == FORM_PARTIAL ? object_metadata(a, stored, revision, ret)
+                                                  : object_decode(a, res, stored, revision, ret);
+    if (rc < 0)
+        return rc;
+    redaction_apply(r, a, *ret);
+    return a->failed ? -E_NOMEM : 0;
 }
 
 int protobuf_put_stored(const struct api_request *r, struct buf *out,

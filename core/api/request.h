@@ -118,6 +118,7 @@ struct api_request {
     size_t warning_count, path_warnings; /* the first ones are of the path: no attempt drops them */
     unsigned attempts;
     bool dry_run;
+    bool redacts; /* redaction.h */
     const struct json *delete_options; /* of the body and the query together, for admission */
     struct flow_entry *flow; /* waits, or holds seats; flow/flow.h */
     const char *flow_schema_uid, *flow_level_uid; /* what it was counted to; NULL: nothing */

@@ -9,8 +9,6 @@
 
 #include "config/config_keys.h"
 
-#define CONFIG_REDACTED "<redacted>"
-
 /* A leaf's row, with the columns that it inherits from enclosing objects. */
 struct config_leaf {
     const struct config_key *key;

@@ -15,6 +15,41 @@ static void free_config(struct config **c)
 }
 #define CLEANUP_CONFIG __attribute__((cleanup(free_config)))
 
+static void each_secret(void (*fn)(void *ctx, const char *path), void *ctx)
+{
+    struct config_leaves leaves;
+    config_leaves_init(&leaves);
+    for (const struct config_leaf *l = leaves.at; l < leaves.at + leaves.count; l++) {
+        if (!l->hidden)
+            continue;
+        const char *path = l->key->path, *dot = strrchr(path, '.');
+        char former[128];
+        fn(ctx, path);
+        if (!l->key->former)
+            continue;
+        STR_MUST_FORMAT(former, sizeof former, "%.*s%s", dot ? (int)(dot + 1 - path) : 0, path,
+                        l->key->former);
+        fn(ctx, former);
+    }
+}
+
+struct redacted_search {
+    const struct json *config;
+    struct configuration_fault *fault;
+    int rc;
+};
+
+static void refuse_redacted(void *ctx, const char *path)
+{
+    struct redacted_search *s = ctx;
+    if (!str_is(json_path_str(s->config, path), CONFIG_REDACTED))
+        return;
+    str_shorten(s->fault->field, sizeof s->fault->field, str_of(path));
+    s->rc = err_set(&s->fault->problem, E_INVALID,
+                    CONFIG_REDACTED " keeps the stored value, but this object has none: "
+                                    "give the value itself");
+}
+
 static int check(struct arena *a, const struct json *config, bool cluster_wide,
                  const struct cluster_net *cluster, struct configuration_traits *ret_traits,
                  struct configuration_fault *fault)
@@ -25,7 +60,9 @@ static int check(struct arena *a, const struct json *config, bool cluster_wide,
     struct config_leaves leaves;
     if (!c || a->failed)
         return -E_NOMEM;
-    int rc = config_layer_read(a, tree, c, fault);
+    struct redacted_search redacted = {.config = config, .fault = fault};
+    each_secret(refuse_redacted, &redacted);
+    int rc = redacted.rc < 0 ? redacted.rc : config_layer_read(a, tree, c, fault);
     if (rc < 0)
         return rc;
     if (c->tolerated.problem.code) {
@@ -74,7 +111,7 @@ static bool workers_read(const struct config_leaf *l)
     return false;
 }
 
-/* No secret has a former name, so the tree need not be normalized. */
+/* None of these secrets has a former name, so the tree need not be normalized. */
 static bool withhold(struct json *config)
 {
     struct config_leaves leaves;
@@ -200,6 +237,7 @@ static int check_capacity(struct arena *a, const struct json *before, const stru
 const struct configuration_rules config_rules = {
     .check = check,
     .withhold = withhold,
+    .each_secret = each_secret,
     .predict = predict,
     .check_capacity = check_capacity,
 };

@@ -4,6 +4,8 @@
 
 #include "codec/json.h"
 
+#define CONFIG_REDACTED "<redacted>" /* is shown in place of a secret */
+
 struct cluster_net;
 
 struct configuration_fault {
@@ -27,6 +29,8 @@ struct configuration_rules {
                  struct configuration_fault *fault);
     /* Removes the secrets that only control plane nodes use. True if there were any. */
     bool (*withhold)(struct json *config);
+    /* Calls fn with the path of each key that can hold a secret, and with its former path. */
+    void (*each_secret)(void (*fn)(void *ctx, const char *path), void *ctx);
     /* Predicts what going from one set of layers to another does to the node that has this
      * NodeMachine status (or NULL): the roles that read a changed key, by 1 << role_id.
      * -E_INVALID: the node would refuse it. */

@@ -4,6 +4,7 @@
  */
 #include "api/audit/audit.h"
 #include "api/auth/auth.h"
+#include "api/auth/secret_resources.h"
 #include "api/problems.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -41,7 +42,16 @@ bool auth_allows(struct api *api, const struct auth_ask *ask, struct buf *reason
         return true;
     if (node_authorizer_allows(api, ask, reason))
         return true;
-    return api->rbac && rbac_allows(api->rbac, ask, reason);
+    if (!api->rbac || !rbac_allows(api->rbac, ask, reason))
+        return false;
+    if (secret_resource_access(api->rbac, ask) != SECRET_ACCESS_NONE)
+        return true;
+    if (reason) {
+        buf_clear(reason);
+        buf_printf(reason, "it reveals the cluster's secrets, so a read-only role must name %s/%s", ask->resource,
+                   ask->subresource);
+    }
+    return false;
 }
 
 const char *auth_denial(struct arena *a, const struct auth_ask *ask, const char *reason)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "api/auth/auth.h"
+#include "api/auth/secret_resources.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -120,6 +121,8 @@ static int confirm(struct write *w, const struct rules *wanted)
         return fail_memory(w->r);
     rbac_rules_for(w->api->rbac, &w->r->user, ns, gather, &g);
     int rc = g.failed ? -E_NOMEM : rules_cover(w->a, &g.rules, wanted, &missing);
+    if (rc == 1 && !ns[0]) /* they are cluster-scoped */
+        rc = secret_resources_cover(w->a, &g.rules, wanted, &missing);
     if (rc == 1)
         return 0;
     const bool partial = rc == -E_TOO_LARGE;

@@ -88,7 +88,7 @@ static int encode(struct paced *p, struct store_value *v, struct buf *out, struc
     p->cost += parse_cost(r, stored);
     buf_clear(out);
     const int rc = protobuf_put_item(r, out, r->resource, stored, item->revision,
-                                     is_sent_in_place(v) ? &gap : NULL);
+                                     is_sent_in_place(v) && !r->redacts ? &gap : NULL);
     item->bytes = buf_str(out);
     item->gap_at = (uint32_t)(item->bytes.n - gap.bytes_after);
     item->text_at = gap.text.n ? (uint32_t)(gap.text.p - stored.p) : 0;
@@ -104,7 +104,7 @@ static struct item item_of(struct paced *p, struct store_value *v, int64_t revis
                         .revision = revision,
                         .as = r->accept.form == FORM_PARTIAL ? NULL : r->resource};
     struct list_items *all = items_of(r->api);
-    struct map *map = !all ? NULL : item.as ? &all->whole : &all->partial;
+    struct map *map = !all || r->redacts ? NULL : item.as ? &all->whole : &all->partial;
     struct item *kept = map ? map_get(map, store_value_key(v)) : NULL;
     p->cost += 4 * PACER_VISIT_COST;
     if (kept && kept->stored_revision == v->mod_revision && kept->revision == revision &&
@@ -114,7 +114,7 @@ static struct item item_of(struct paced *p, struct store_value *v, int64_t revis
         p->out.failed = true;
         return (struct item){.bytes = STR("")};
     }
-    kept = arena_alloc(&all->arena, sizeof *kept + item.bytes.n);
+    kept = map ? arena_alloc(&all->arena, sizeof *kept + item.bytes.n) : NULL;
     if (kept && map_set(map, store_value_key(v), kept, NULL) == 0) {
         *kept = item;
         kept->bytes.p = memcpy(kept + 1, item.bytes.p, item.bytes.n);
@@ -172,7 +172,8 @@ static void put_enveloped(struct paced *p, const char *event, struct store_value
 /* Then its cost is that of sending it. Nothing of the core group is converted. */
 static bool is_copied(const struct api_request *r)
 {
-    return r->accept.form == FORM_OBJECT && (!r->url.group.n || !object_converted(r->resource));
+    return r->accept.form == FORM_OBJECT && !r->redacts &&
+           (!r->url.group.n || !object_converted(r->resource));
 }
 
 static void put_json(struct paced *p, struct store_value *v, int64_t revision, bool in_list)

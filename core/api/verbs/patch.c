@@ -1,5 +1,6 @@
 /* PATCH: JSON patch, merge patch and strategic merge patch over the current object, and what an
  * apply patch holds (manager.c applies it). */
+#include "api/redaction.h"
 #include "api/status.h"
 #include "api/write.h"
 #include "codec/json_lazy.h"
@@ -220,16 +221,18 @@ static int fail_result(struct api_request *r, const char *shown, const char *why
                        message ? message : why);
 }
 
-static const char *shown_as(struct arena *a, enum patch_kind kind, const struct json *patch,
-                            const struct json *object)
+static const char *shown_as(struct api_request *r, struct arena *a, enum patch_kind kind,
+                            const struct json *patch, struct json *object)
 {
     CLEANUP_BUF struct buf b;
     buf_init(&b, 4 * (size_t)LIMIT_BODY_BYTES);
-    if (kind == PATCH_STRATEGIC)
+    if (kind == PATCH_STRATEGIC) {
         write_go(&b, patch);
-    else
+    } else {
+        redaction_apply(r, a, object);
         json_write(&b, object);
-    const char *text = b.failed ? NULL : arena_strdup(a, buf_cstr(&b));
+    }
+    const char *text = b.failed || a->failed ? NULL : arena_strdup(a, buf_cstr(&b));
     return text ? text : "";
 }
 
@@ -254,6 +257,8 @@ int patch_apply(struct api_request *r, struct arena *a, const struct schema_reso
         return rc;
     /* A strategic merge leaves both of its operands alone. */
     struct json *copy = kind == PATCH_STRATEGIC ? (struct json *)current : json_clone_nodes(a, current);
+    if (kind == PATCH_JSON) /* it can copy and test values */
+        redaction_apply(r, a, copy);
     if (!copy || a->failed)
         return fail_memory(r);
     rc = apply(r, a, res, kind, copy, patch, &object);
@@ -262,7 +267,7 @@ int patch_apply(struct api_request *r, struct arena *a, const struct schema_reso
     if (!json_is(object, JSON_OBJECT))
         return fail_bad_request(r, "the patch result is not an object");
     if (kind != PATCH_STRATEGIC && (changed(current, object, "kind") || changed(current, object, "apiVersion")))
-        return fail_result(r, shown_as(a, kind, patch, object), "kind and apiVersion cannot be changed");
+        return fail_result(r, shown_as(r, a, kind, patch, object), "kind and apiVersion cannot be changed");
     body_keep_reset(a, object);
     struct json *result = mode == SCHEMA_STRICT ? json_clone_nodes(a, object) : object;
     const struct schema_type *type = schema_resource_type(res);
@@ -271,7 +276,7 @@ int patch_apply(struct api_request *r, struct arena *a, const struct schema_reso
     if (rc == -E_NOMEM || !result)
         return fail_memory(r);
     if (rc < 0)
-        return fail_result(r, shown_as(a, kind, patch, result), err.text);
+        return fail_result(r, shown_as(r, a, kind, patch, result), err.text);
     for (const struct schema_problem *p = problems.first; p && mode == SCHEMA_WARN; p = p->next)
         request_warn(r, "%s", p->text);
     body_warn_retired(r, &problems);

@@ -44,7 +44,7 @@ struct frame_slot {
     const struct schema_resource *resource;
     enum event_type type;
     char form[FORM_BYTES];
-    bool omits_columns;
+    bool omits_columns, redacted;
     uint64_t key_hash;
     struct buf bytes;
 };
@@ -143,10 +143,10 @@ static struct str frame_get(struct api_request *r, enum event_type type, struct 
     struct frame_slot *slot = &api->frames[(hash ^ (uint64_t)revision ^ (uint64_t)type) % FRAME_SLOTS];
     if (slot->revision == revision && slot->key_hash == hash && slot->type == type &&
         slot->resource == r->resource && cstr_eq(slot->form, w->form) &&
-        slot->omits_columns == watch_omits_columns(r))
+        slot->omits_columns == watch_omits_columns(r) && slot->redacted == r->redacts)
         return buf_str(&slot->bytes);
     buf_done(&slot->bytes);
-    *slot = (struct frame_slot){.resource = r->resource, .type = type, .key_hash = hash};
+    *slot = (struct frame_slot){.resource = r->resource, .type = type, .redacted = r->redacts, .key_hash = hash};
     slot->omits_columns = watch_omits_columns(r);
     STR_MUST_COPY(slot->form, sizeof slot->form, str_of(w->form));
     buf_init(&slot->bytes, WRITE_BYTES);

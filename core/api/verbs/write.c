@@ -10,6 +10,7 @@
 #include "api/auth/auth.h"
 #include "api/conversion/conversion.h"
 #include "api/crd/schema_cache.h"
+#include "api/redaction.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -718,7 +719,10 @@ static int start_apply(struct write *w)
         return rc;
     bool there = w->subresource[0] || (make_key(w) && store_get(w->api->store, w->key));
     rc = there ? write_load(w) : start_missing(w, config);
-    rc = rc ? rc : manager_apply(w, config);
+    if (rc != 0)
+        return rc;
+    redaction_restore(w, config); /* first, or it would conflict with the values' managers */
+    rc = manager_apply(w, config);
     return rc ? rc : patch_settle(w->r, w->a, w->resource, w->object);
 }
 
@@ -760,8 +764,10 @@ static void attempt(struct api_request *r)
         rc = cstr_eq(r->url.verb, "create") ? start_create(w)
              : patched                      ? start_patch(w)
                                             : start_update(w);
-    if (rc == 0)
-        write_decide(w);
+    if (rc != 0)
+        return;
+    redaction_restore(w, w->object);
+    write_decide(w);
 }
 
 void rest_write(struct api_request *r)

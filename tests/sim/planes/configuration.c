@@ -42,9 +42,13 @@ static int always_fits(struct arena *a, const struct json *before, const struct 
     (void)a, (void)before, (void)after, (void)node, (void)status, (void)err;
     return 0;
 }
+static void no_secrets(void (*fn)(void *ctx, const char *path), void *ctx)
+{
+    (void)fn, (void)ctx;
+}
 
-const struct configuration_rules config_rules = {.check = accept_any,
-                                                 .check_capacity = always_fits};
+const struct configuration_rules config_rules = {
+    .check = accept_any, .each_secret = no_secrets, .check_capacity = always_fits};
 
 static void ignore(void *ctx, const struct client_reply *r)
 {
