@@ -17,6 +17,7 @@ struct extender_call {
     const struct extenders *all;
     struct arena arena;
     const char *address;
+    const char *name; /* for pods' events: the address may have a secret in its path */
     struct url_request *request;
     struct loop_timer failed; /* reports a request that could not start */
     struct activity_callback failed_callback;
@@ -97,7 +98,7 @@ void extender_cancel(struct extender_call *c)
 static void report_failure(void *ctx)
 {
     struct extender_call *c = ctx;
-    err_wrap(&c->failure, -E_UNAVAILABLE, "extender %s", c->address);
+    err_wrap(&c->failure, -E_UNAVAILABLE, "%s", c->name);
     c->done(c->ctx, NULL, c->failure.text);
     extender_cancel(c);
 }
@@ -132,12 +133,12 @@ static void on_end(void *ctx, const struct url_result *result)
     extender_cancel(c);
 }
 
-static struct url_tls *tls_of(const struct extenders *all, const struct json *extender)
+static size_t index_of(const struct extenders *all, const struct json *extender)
 {
     size_t i = 0;
     for (const struct json *e = json_first(all->list); e != extender; e = e->next)
         i++;
-    return all->tls[i];
+    return i;
 }
 
 static int64_t timeout_ms(const struct json *extender)
@@ -166,7 +167,7 @@ static int begin(struct extender_call *c, const struct json *extender, const cha
                                           .headers = headers,
                                           .header_count = sizeof headers / sizeof *headers,
                                           .body = buf_str(&text),
-                                          .tls = tls_of(c->all, extender),
+                                          .tls = c->all->tls[index_of(c->all, extender)],
                                           .idempotent = !cstr_eq(verb, "bindVerb"),
                                           .redirects = URL_REDIRECTS_ANY_ORIGIN,
                                           .deadline_ms = timeout_ms(extender),
@@ -190,7 +191,8 @@ struct extender_call *extender_call(const struct extenders *all, const struct js
     prefix.n -= str_ends(prefix, STR("/"));
     c->address =
         arena_printf(&c->arena, STR_FMT "/%s", STR_ARG(prefix), json_path_cstr(extender, verb));
-    if (!c->address) {
+    c->name = arena_printf(&c->arena, "scheduler.extenders[%zu].%s", index_of(all, extender), verb);
+    if (!c->address || !c->name) {
         extender_cancel(c);
         return NULL;
     }

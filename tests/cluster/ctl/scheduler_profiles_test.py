@@ -150,9 +150,9 @@ def extenders_fail(c: Control) -> None:
     ANSWERS.update({"/slow/filter": None, "/optional/filter": {"Error": "broken"}, "/whole/filter": {"Error": "broken"},
                     "/moved/filter": "/moved/here", "/moved/here": {"Error": "redirected"}})
     apply(c, *[asking(name, name) for name in ("slow", "whole", "optional", "moved", "untrusted")])
-    says(c, "slow", "SchedulerError", "/slow/filter: no response within its httpTimeout")
-    says(c, "whole", "SchedulerError", "/whole/filter: broken")
-    says(c, "moved", "SchedulerError", "/moved/filter: redirected")
+    says(c, "slow", "SchedulerError", "extenders[2].filterVerb: no response within its httpTimeout")
+    says(c, "whole", "SchedulerError", "extenders[1].filterVerb: broken")
+    says(c, "moved", "SchedulerError", "extenders[4].filterVerb: redirected")
     says(c, "untrusted", "SchedulerError", "certificate")
     placed(c, "optional")
 
