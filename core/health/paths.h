@@ -12,7 +12,7 @@
 #define HEALTH_PATHS_CONDITION "PodForwardingReady"
 #define HEALTH_FIREWALL_BLOCKS "HostFirewallBlocksPods"
 #define HEALTH_FIREWALL_ALLOWS "HostFirewallAllowsPods"
-/* {addresses, mtu, working}: where other nodes send their checks, and the names of the paths that
+/* {addresses, mtu, tunnelPort, working}: how other nodes check it, and the names of the paths that
  * work. Other releases read it: members may be added but not changed. */
 #define HEALTH_PATHS_ANNOTATION "machine.keelson.dev/path-checks"
 

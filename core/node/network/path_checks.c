@@ -84,6 +84,7 @@ static bool share_cause(const struct check *a, const struct check *b)
                a->target.to.family == b->target.to.family &&
                path_result_fails(b->history.v.verdict);
     return a->history.v.verdict == b->history.v.verdict &&
+           a->target.other_port == b->target.other_port &&
            (a->target.kind == b->target.kind || (local && a->history.v.verdict == PATH_BLOCKED));
 }
 
@@ -146,6 +147,7 @@ static const char *write_record(const struct path_checks *all, struct arena *a)
         json_append(a, json_array_at(a, record, "addresses"),
                     json_new_cstr(a, net_addr_format(&all->addrs[i], false, text)));
     json_set_i64(a, record, "mtu", all->mtu);
+    json_set_i64(a, record, "tunnelPort", path_targets_tunnel_port(all->node));
     struct json *working = json_array_at(a, record, "working");
     for (const struct check *c = all->checks; c < all->checks + all->count; c++)
         if (c->history.v.verdict == PATH_WORKS && (is_service(c) || c->target.kind == PATH_TO_PEER))
@@ -246,7 +248,9 @@ int node_check_path(struct node *n, const char *name, int64_t since_ms, struct e
             loop_timer_set(n->loop, &all->timer, 0);
         return err_set(err, E_AGAIN, "the pod network is still being checked");
     }
-    if (!c || (c->target.kind == PATH_TO_PEER && c->history.v.last == PATH_SILENT) ||
+    /* network.tunnel_port changes only for all nodes, so the rollout has yet to reach that peer. */
+    if (!c || c->target.other_port ||
+        (c->target.kind == PATH_TO_PEER && c->history.v.last == PATH_SILENT) ||
         (c->history.worked_ms >= since_ms && c->history.v.failures.count < TRIAL_FAILURES))
         return 0;
     struct buf text CLEANUP_BUF;

@@ -72,6 +72,11 @@ static void put_peer_cause(struct buf *out, const struct node *n, const struct p
                            enum path_result failure)
 {
     char addr[NET_ADDR_TEXT];
+    if (t->other_port) {
+        buf_printf(out, "%s has network.tunnel_port %u, and this node %u; give all nodes the same",
+                   t->peer, t->other_port, path_targets_tunnel_port(n));
+        return;
+    }
     if (failure == PATH_LOSES_LARGE_PACKETS) {
         buf_printf(out,
                    "packets of %u bytes are lost while small ones arrive; lower the MTU of the "

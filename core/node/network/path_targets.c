@@ -73,6 +73,11 @@ static bool find_kubelet(const struct json *node, struct net_addr *ret_addr)
     return false;
 }
 
+uint16_t path_targets_tunnel_port(const struct node *n)
+{
+    return (uint16_t)json_path_i64(n->o.settings, "network.tunnel_port", 0);
+}
+
 static void add_peer(struct node *n, struct arena *a, const char *name, uint32_t mtu,
                      struct path_targets *all)
 {
@@ -86,6 +91,9 @@ static void add_peer(struct node *n, struct arena *a, const char *name, uint32_t
                             .tunnel = offer_choose(&own, &offer)};
     if (!find_kubelet(node, &t.from_host) || !str_copy(t.peer, sizeof t.peer, str_of(name)))
         return;
+    const uint16_t peer_port = (uint16_t)json_path_i64(record, "tunnelPort", 0);
+    if (t.tunnel == TUNNEL_UDP && peer_port != path_targets_tunnel_port(n))
+        t.other_port = peer_port;
     for (uint32_t six = 0; six < 2; six++) {
         const struct str addr = json_str(json_at(json_get(record, "addresses"), six));
         if (net_addr_parse(addr, false, &t.to) < 0 ||

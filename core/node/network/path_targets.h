@@ -23,6 +23,7 @@ struct path_target {
     char peer[PATH_NAME_BYTES];
     uint32_t mtu; /* the smaller of the two nodes' */
     enum tunnel_kind tunnel;
+    uint16_t other_port; /* its network.tunnel_port, if the path uses that and ours differs; or 0 */
 };
 
 struct path_targets {
@@ -32,6 +33,7 @@ struct path_targets {
 
 /* Indexes the Nodes. */
 int path_targets_prepare(struct node *n) MUST_CHECK;
+uint16_t path_targets_tunnel_port(const struct node *n);
 /* mtu: of this node's pods. */
 void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_t mtu,
                          struct path_targets *ret_targets);

@@ -9,9 +9,11 @@ from typing import Any, Callable
 
 import hosts
 import pods
+from control import expect
 from faults import DUAL_STACK, UDP, VXLAN, firewall, roll_back, switch
 from hosts import OUTSIDE
-from observed import Case, Observed
+from observed import PATIENCE, POLL_SECONDS, Case, Observed
+from waiting import until
 
 # Longer than any check waits, except that of a silent peer.
 SECONDS, SILENT_PEER_SECONDS = 75, 160
@@ -117,6 +119,18 @@ def starve(h: Observed) -> None:
     h.wait_healthy()
 
 
+def configure(h: Observed, config: dict[str, Any]) -> None:
+    pods.apply(h, pods.thing("NodeConfiguration", "change", "machine.keelson.dev/v1alpha1", spec={"config": config}))
+    status = until(lambda: h.api().get("nodeconfiguration", "change")["status"],
+                   lambda status: status["phase"] in ("Applied", "Failed"), 3 * PATIENCE, pause=POLL_SECONDS)
+    expect(status["phase"] == "Applied", str(status))
+
+
+def change_tunnel_port(h: Observed) -> None:
+    configure(h, {"network": {"tunnel_port": 8286}})
+    h.wait_healthy()
+
+
 HARMLESS = [
     Case("an idle cluster raises no alarm, and writes no status", idle, nodes=3),
     state("disabled DNS", config="disable: [dns]\n", paths=("api", "peers")),
@@ -125,6 +139,7 @@ HARMLESS = [
     state("a NetworkPolicy that denies everything", deny_all, config=DUAL_STACK, in_sample=True),
     state("the UDP tunnel", config=UDP),
     state("a change of the tunnel", change_tunnel, config=VXLAN),
+    Case("a new tunnel port passes its trials", change_tunnel_port, UDP),
     state("a host that ignores ping", lambda h: h.on("node2", firewall("input", "icmp type echo-request drop"))),
     state("a network that drops ping", lambda h: h.on(OUTSIDE, switch("icmp type echo-request drop"))),
     state("a network that loses one packet in twenty", lambda h: h.on(OUTSIDE, switch("numgen inc mod 20 == 0 drop"))),

@@ -386,6 +386,31 @@ static void a_trial_gets_a_new_measurement(void **state)
     }
 }
 
+/* A rollout of that key separates the nodes until it has reached them all. */
+static void another_tunnel_port_is_named_and_fails_no_trial(void **state)
+{
+    static const char *const annotations[] = {
+        "\"machine.keelson.dev/tunnels-open\":\"udp\",\"" HEALTH_PATHS_ANNOTATION
+        "\":\"{\\\"tunnelPort\\\":8285,",
+        "\"" HEALTH_PATHS_ANNOTATION "\":\"{\\\"tunnelPort\\\":8285,",
+        "\"machine.keelson.dev/tunnels-open\":\"udp\",\"" HEALTH_PATHS_ANNOTATION
+        "\":\"{\\\"tunnelPort\\\":443,"};
+    (void)state;
+    for (size_t i = 0; i < sizeof annotations / sizeof annotations[0]; i++) {
+        const bool separated = i == 0;
+        start("{\"network\":{\"tunnel\":\"udp\",\"tunnel_port\":443}}");
+        api_replace(&w, &a, "nodes", "", "n2", "\"" HEALTH_PATHS_ANNOTATION "\":\"{",
+                    annotations[i]);
+        writes_during(PEER_FROM_POD, 55);
+        assert_int_equal(json_path_i64(health_paths_record(&a, own_node()), "tunnelPort", 0), 443);
+        assert_int_equal(node_check_path(w.node, "node/n2", 0, NULL),
+                         separated ? 0 : -E_UNAVAILABLE);
+        assert_non_null(
+            strstr(problem(), separated ? "n2 has network.tunnel_port 8285" : "firewall"));
+        stop();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -398,6 +423,7 @@ int main(void)
         cmocka_unit_test(a_restart_neither_hides_nor_keeps_a_failure),
         cmocka_unit_test(pods_get_every_address),
         cmocka_unit_test(a_trial_gets_a_new_measurement),
+        cmocka_unit_test(another_tunnel_port_is_named_and_fails_no_trial),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
