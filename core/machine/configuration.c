@@ -10,8 +10,8 @@
  *                                             `--> a remote request has arrived --^
  *
  * The detour is for a lone control plane node whose addresses change. Any failure starts over.
- * The probe pod counts only if it succeeded before the trial, or no change could pass while it
- * fails.
+ * The probe pod and the baseline's network paths count only if they succeeded before the trial, or
+ * no change could pass while they fail.
  *
  * New kernel arguments need a reboot before the trial, and another one unless it is confirmed. The
  * request continues from the record in the boot slots (slots/arguments.h).
@@ -37,6 +37,7 @@ struct configuration {
     struct client_call *call;
     int64_t not_before_ms;
     struct pod_probe probe; /* before the trial */
+    struct err paths_before;
     struct trial trial;
     bool has_probe_pod;
     struct configuration_reboot reboot;
@@ -165,6 +166,8 @@ static void probed_before(void *ctx, const char *failure)
 {
     struct configuration *c = ctx;
     c->operating = false;
+    if (!failure && c->paths_before.code)
+        failure = c->paths_before.text;
     if (failure && loop_now_ms(c->options->loop) < c->baseline_end_ms) {
         resume_in(c, PROBE_AGAIN_MS);
         return;
@@ -177,8 +180,14 @@ static void probed_before(void *ctx, const char *failure)
     resume_in(c, 0);
 }
 
-static void probe_before(struct configuration *c)
+/* The baseline still lists a path that has only just begun to fail. */
+static void probe_before(struct configuration *c, const struct json *machine)
 {
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    if (trial_check_paths(c->options, trial_baseline_of(&a, machine),
+                          c->baseline_end_ms - BASELINE_MS, &c->paths_before) == 0)
+        c->paths_before.code = 0;
     c->operating = c->has_probe_pod = true;
     pod_probe_run(&c->probe);
 }
@@ -395,9 +404,10 @@ static void advance_reboot(struct configuration *c, const struct json *status, b
         set_phase(c, c->reboot.reverts ? "Trial" : "Applying", state.text);
 }
 
-static void advance(struct configuration *c, const struct json *spec, const struct json *status,
-                    const struct json *node)
+static void advance(struct configuration *c, const struct json *machine, const struct json *node)
 {
+    const struct json *spec = json_path(machine, "spec.configuration");
+    const struct json *status = json_path(machine, "status.configuration");
     struct str request = json_path_str(spec, "request");
     bool expired = json_path_bool(spec, "expired", false);
     if (json_path_bool(c->running, "trial", false)) {
@@ -440,7 +450,7 @@ static void advance(struct configuration *c, const struct json *spec, const stru
     if (expired || !str_is(request, c->request))
         refuse(c, "the request expired or was withdrawn before the node could start");
     else if (c->pods_before == PODS_UNKNOWN)
-        probe_before(c);
+        probe_before(c, machine);
     else if (str_is(json_path_str(status, "request"), c->request) &&
              !node_configuration_is_rebooting(status))
         get_layers(c, got_layers);
@@ -484,7 +494,7 @@ static void sync_configuration(void *self, const struct json *machine, const str
     if (pause_ms > 0)
         machine_agent_wake(c->agent, pause_ms);
     else if (c->running)
-        advance(c, spec, status, node);
+        advance(c, machine, node);
     else
         operate(c, OPERATION_CONFIGURATION_STATUS, NULL, got_running);
     if (!in_progress(c))

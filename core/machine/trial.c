@@ -150,19 +150,26 @@ static void check_workloads(struct trial *t)
 
 /* ---- the node ---- */
 
+int trial_check_paths(const struct machine_agent_options *o, const struct json *baseline,
+                      int64_t since_ms, struct err *err)
+{
+    const struct json *path = json_first(json_path(baseline, "node.paths"));
+    int rc = 0;
+    for (; path && o->check_path && rc == 0; path = path->next)
+        rc = o->check_path(o->ctx, json_cstr(path), since_ms, err);
+    return rc;
+}
+
 static void check_paths(struct trial *t)
 {
     const struct machine_agent_options *o = machine_agent_options(t->agent);
-    const struct json *path = json_first(json_path(t->baseline, "node.paths"));
     struct err err = {0};
     if (!t->paths_since_ms)
         t->paths_since_ms = loop_now_ms(o->loop);
-    for (; path && o->check_path; path = path->next)
-        if (o->check_path(o->ctx, json_cstr(path), t->paths_since_ms, &err) < 0) {
-            fail(t, "", err.text);
-            return;
-        }
-    check_workloads(t);
+    if (trial_check_paths(o, t->baseline, t->paths_since_ms, &err) < 0)
+        fail(t, "", err.text);
+    else
+        check_workloads(t);
 }
 
 /* Whether the probe pod has failed on a path that is not known to have worked before the upgrade.

@@ -58,6 +58,9 @@ void trial_done(struct trial *t);
 void trial_take_report(struct trial *t, const struct machine_report *report);
 /* Runs one round. `done` runs once, perhaps before this returns. */
 void trial_check(struct trial *t, const struct trial_options *options);
+/* Whether the paths of a baseline, or NULL, have worked since that time of the loop. */
+int trial_check_paths(const struct machine_agent_options *o, const struct json *baseline,
+                      int64_t since_ms, struct err *err) MUST_CHECK;
 /* Forgets what earlier rounds have found, and frees it. Not during a round. */
 void trial_clear(struct trial *t);
 

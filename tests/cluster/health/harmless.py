@@ -131,6 +131,12 @@ def change_tunnel_port(h: Observed) -> None:
     h.wait_healthy()
 
 
+def change_after_fault(h: Observed) -> None:
+    """The Nodes still list the path as working."""
+    h.on(OUTSIDE, switch("udp dport 4789 drop"))
+    configure(h, {"pods": {"max_pods": 99}})
+
+
 HARMLESS = [
     Case("an idle cluster raises no alarm, and writes no status", idle, nodes=3),
     state("disabled DNS", config="disable: [dns]\n", paths=("api", "peers")),
@@ -140,6 +146,7 @@ HARMLESS = [
     state("the UDP tunnel", config=UDP),
     state("a change of the tunnel", change_tunnel, config=VXLAN),
     Case("a new tunnel port passes its trials", change_tunnel_port, UDP),
+    Case("a fault just before a change fails no trial", change_after_fault, VXLAN),
     state("a host that ignores ping", lambda h: h.on("node2", firewall("input", "icmp type echo-request drop"))),
     state("a network that drops ping", lambda h: h.on(OUTSIDE, switch("icmp type echo-request drop"))),
     state("a network that loses one packet in twenty", lambda h: h.on(OUTSIDE, switch("numgen inc mod 20 == 0 drop"))),
