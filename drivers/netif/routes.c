@@ -28,10 +28,12 @@ static int set_family(struct tunnels *t, const struct runtime_route *r, int fami
     bool direct;
     if (r->kind == TUNNEL_AUTO && via.family && t->routes->self.address[family].family &&
         owned_way(t->fd, via, &card, &direct, NULL) == 0 && direct) {
-        if (!r->tunneled[family])
-            return owned_route_set(t->fd, card, netif_range(&r->peer.pods[family]), via, false,
-                                   err);
-        fallback_routes_pin(t, &r->peer, family, card);
+        const struct route_ip to = netif_range(&r->peer.pods[family]);
+        /* The kernel accepts no gateway behind a route of global scope, as Tailscale's are. */
+        if (r->tunneled[family])
+            fallback_routes_pin(t, &r->peer, family, card);
+        else if ((rc = owned_route_set(t->fd, card, to, via, false, err)) != -E_UNAVAILABLE)
+            return rc;
     }
     if ((rc = owned_way(t->fd, netif_ip(&r->peer.address[0]), &card, &direct, err)) < 0 ||
         (rc = route_link_mtu_get(t->fd, card, &mtu, err)) < 0)

@@ -139,10 +139,9 @@ static bool has_direct_route(struct monitored *p, const struct fallback_target *
     if (!t->peer->pods[family].addr.family || !t->self->address[family].family ||
         hop_to(p->monitor, t->peer->address[family]) != NEXT_HOP_ON_LINK)
         return false;
-    const bool unpinned =
-        p->state.tunneled[family] && direct_hop(p->monitor, t, family) == NEXT_HOP_VXLAN;
-    p->round->unpinned |= unpinned;
-    return !unpinned;
+    const bool vxlan = direct_hop(p->monitor, t, family) == NEXT_HOP_VXLAN;
+    p->round->unpinned |= vxlan && p->state.tunneled[family];
+    return !vxlan;
 }
 
 static void start_round(struct monitored *p)

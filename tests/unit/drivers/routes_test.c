@@ -239,6 +239,19 @@ static void a_node_behind_a_router_is_a_peer_of_the_tunnel_while_it_is_there(voi
     assert_string_equal(ask(0, "ip link show type vxlan"), "");
 }
 
+/* Tailscale's routes have the global scope, so the kernel accepts no gateway on them. */
+static void a_peer_that_cannot_be_a_gateway_is_reached_through_the_tunnel(void **state)
+{
+    struct err err = {0};
+    (void)state;
+    enter(0);
+    must("ip route add 100.64.0.2 dev eth0 scope global table 52 && ip rule add priority 5270 lookup 52");
+    change("10.244.5.0/24", "100.64.0.2");
+    assert_string_equal(ask(0, "ip -o route show proto 107 | cut -d' ' -f1-5"), "10.244.5.0/24 via 10.244.5.0 dev keelson-vxlan");
+    must("ip link show keelson-vxlan | grep -q ' mtu 1450 ' && ip rule del priority 5270");
+    assert_int_equal(routes(0, NULL, 0, &err), 0);
+}
+
 static void a_pod_sends_no_packets_of_our_tunnel(void **state)
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(4789)};
@@ -297,6 +310,7 @@ int main(void)
         cmocka_unit_test(what_is_no_more_is_removed_and_others_routes_stay),
         cmocka_unit_test(an_address_without_a_way_is_told_and_the_others_are_routed),
         NEEDING(NEED_VXLAN, cmocka_unit_test(a_node_behind_a_router_is_a_peer_of_the_tunnel_while_it_is_there)),
+        NEEDING(NEED_VXLAN, cmocka_unit_test(a_peer_that_cannot_be_a_gateway_is_reached_through_the_tunnel)),
         cmocka_unit_test(a_pod_sends_no_packets_of_our_tunnel),
         cmocka_unit_test(another_range_leaves_one_address_on_the_bridge),
         cmocka_unit_test(pods_have_the_mtu_of_the_way_out),

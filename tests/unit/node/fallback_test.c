@@ -26,6 +26,7 @@ static struct simulation {
     } hosts[2];
     struct network {
         bool drops[2], no_vxlan, no_probes, down, routed;
+        bool refused; /* the peer is on the link, but the kernel accepts no route through it */
     } net;
     bool responds[FDS];
     unsigned probes;
@@ -44,7 +45,8 @@ static enum next_hop next_hop(const struct net_addr *from, const struct net_addr
     const bool six = to->family == 6;
     if (to->ip[1] != 244)
         return s.net.routed ? NEXT_HOP_GATEWAY : NEXT_HOP_ON_LINK;
-    const bool vxlan = s.net.routed || (h->routes.tunneled[six] && (!from || h->unpinned)) ||
+    const bool vxlan = s.net.routed || s.net.refused ||
+                       (h->routes.tunneled[six] && (!from || h->unpinned)) ||
                        (h->routes.standby && !six && !to->ip[3]);
     return vxlan ? NEXT_HOP_VXLAN : NEXT_HOP_GATEWAY;
 }
@@ -190,6 +192,7 @@ static void harmless_states_open_no_tunnel(void **state)
     run((struct network){0}, SETTLE_MS);
     s.probes = 0;
     run((struct network){.routed = true}, LONG_MS);
+    run((struct network){.refused = true}, LONG_MS);
     assert_int_equal(s.probes + s.hosts[0].changes + s.hosts[1].changes, 0);
 }
 
