@@ -13,7 +13,7 @@
 #include "base/str.h"
 #include "port/net_prefix.h"
 
-enum { CONFLICT_STEP_MS = 700 };
+enum { CONFLICT_STEP_MS = 700, CONFLICT_CHECK_MS = 4 * CONFLICT_STEP_MS /* until its result */ };
 
 struct conflict_check {
     struct net_prefix address; /* family 0: none is in use. The rest starts as zeros */
@@ -28,7 +28,7 @@ struct conflict_check {
 enum conflict_input {
     CONFLICT_UNRELATED,
     CONFLICT_NOTED,   /* a probe or a claim */
-    CONFLICT_STARTED, /* call conflict_check_step in CONFLICT_STEP_MS */
+    CONFLICT_STARTED, /* call conflict_check_step in CONFLICT_STEP_MS, or later */
 };
 /* packet: ARP from another host, without the Ethernet header. */
 enum conflict_input conflict_check_input(struct conflict_check *c, struct str packet,

@@ -265,15 +265,18 @@ static void continue_check(void *ctx)
     }
 }
 
-/* While lwIP still probes, its own announcements are yet to come. */
+/* While lwIP still probes, its own announcements are yet to come. Afterwards the check begins late,
+ * because the claimant may be a node that is checking too, and both would give way. */
 static void defend(struct lwip_port *p)
 {
     const int64_t now_ms = loop_now_ms(p->stack->loop);
-    if (p->acd.state == ACD_STATE_ONGOING && now_ms >= p->defend_at_ms) {
+    const bool established = p->acd.state == ACD_STATE_ONGOING;
+    if (established && now_ms >= p->defend_at_ms) {
         etharp_acd_announce(&p->netif, &p->acd.ipaddr);
         p->defend_at_ms = now_ms + DEFEND_MS;
     }
-    loop_timer_set(p->stack->loop, &p->check_timer, CONFLICT_STEP_MS);
+    loop_timer_set(p->stack->loop, &p->check_timer,
+                   CONFLICT_STEP_MS + (established ? CONFLICT_CHECK_MS : 0));
 }
 
 /* lwIP only probes and announces: input_arp keeps from it what it would take for a conflict. */

@@ -197,6 +197,18 @@ static void owner(void)
     }
 }
 
+/* The same, but it has just got the address, and uses it at once. */
+static void newcomer(void)
+{
+    static const unsigned char request[] = {0, 1, 8, 0, 6, 4, 0, 1, 2, 0, 0, 0, 0, 9,
+                                            192, 168, 7, 50, 0, 0, 0, 0, 0, 0, 192, 168, 7, 1};
+    const struct sockaddr_ll all = {.sll_family = AF_PACKET, .sll_protocol = htons(ETHERTYPE_ARP),
+                                    .sll_ifindex = (int)if_nametoindex("far0"), .sll_halen = 6,
+                                    .sll_addr = {255, 255, 255, 255, 255, 255}};
+    if (sendto(socket(AF_PACKET, SOCK_DGRAM, 0), request, sizeof request, 0, (const void *)&all, sizeof all) > 0)
+        owner();
+}
+
 /* ---- the near side ---- */
 
 struct near {
@@ -330,6 +342,25 @@ static void an_address_of_somebody_else_is_declined(void **state)
     end(&n);
 }
 
+static void an_address_in_use_outlasts_the_check_of_another_node(void **state)
+{
+    struct near n;
+    with_server();
+    begin(&n);
+    assert_int_equal(lwip_port_start_dhcp(n.port, NULL), 0);
+    turn(&n, 30, &n.leases, 1);
+    turn(&n, 30, NULL, 0); /* the conflict detection's probes and announcements */
+    serve(newcomer);
+    turn(&n, 3, NULL, 0); /* until that node would give way */
+    stop_servers(state);
+    turn(&n, 20, NULL, 0);
+    assert_int_equal(n.losses, 0);
+    serve(newcomer);
+    turn(&n, 30, &n.losses, 1);
+    assert_int_equal(n.losses, 1);
+    end(&n);
+}
+
 static void nothing_ticks_while_nothing_is_under_way(void **state)
 {
     struct near n;
@@ -386,6 +417,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_lease_is_told_and_renewed),
         T(an_address_of_somebody_else_is_declined),
+        T(an_address_in_use_outlasts_the_check_of_another_node),
         T(nothing_ticks_while_nothing_is_under_way),
         NEEDING(NEED_DNSMASQ | NEED_SETUID, T(a_real_server_leases_too)),
     };
