@@ -30,7 +30,7 @@ enum {
 
 struct certificates {
     struct ctl_unit unit;
-    struct cache *requests, *nodes, *slices;
+    struct cache *requests, *nodes, *slices, *members;
     struct questions questions;
 };
 
@@ -190,6 +190,7 @@ static int approve_serving(struct certificates *c, struct arena *a, struct plan 
                                 .info = info,
                                 .nodes = c->nodes,
                                 .slices = c->slices,
+                                .members = c->members,
                                 .api_addrs = c->unit.ctl->api_addrs,
                                 .cluster = c->unit.ctl->cluster};
     if (!info || csr_parse(request_pem(a, request), info, NULL) < 0)
@@ -399,6 +400,7 @@ int certificates_start(struct ctl *ctl)
     u->done = done;
     if ((rc = ctl_unit_cache(u, "/api/v1/nodes", &c->nodes)) < 0 ||
         (rc = ctl_unit_cache(u, "/apis/discovery.k8s.io/v1/endpointslices", &c->slices)) < 0 ||
+        (rc = ctl_unit_cache(u, "/apis/machine.keelson.dev/v1alpha1/members", &c->members)) < 0 ||
         (rc = serving_index(c->nodes, c->slices)) < 0)
         return rc;
     return ctl_unit_listen(u, "/apis/certificates.k8s.io/v1/certificatesigningrequests",

@@ -1,6 +1,7 @@
 /* May a node have a serving certificate with these names? It may for its own name and for addresses that
  * are nobody else's: a certificate of the cluster's CA for the API's address would pass for the API.
- * A node that has stopped reporting has no hold on its addresses: DHCP gives them to others. */
+ * A node that has stopped reporting has no hold on its addresses: DHCP gives them to others. A control
+ * plane node keeps them until it reports others, or is removed. */
 #ifndef CTL_SERVING_H
 #define CTL_SERVING_H
 
@@ -15,6 +16,7 @@ struct serving_request {
     const struct cache *nodes, *slices; /* Nodes, EndpointSlices */
     const struct net_addr *api_addrs;   /* CTL_API_ADDRS */
     const struct cluster_net *cluster;
+    const struct cache *members;
 };
 
 /* Once for the two caches. */

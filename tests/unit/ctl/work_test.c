@@ -191,14 +191,17 @@ static void serving_certificate(int n)
                             .org_count = 1,
                             .ip_count = 1,
                             .ips = {{.family = 4, .ip = {192, 0, 2, n}}}};
-    struct cache *nodes, *slices;
+    struct cache *nodes, *slices, *members;
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, 1 << 20);
     assert_int_equal(cache_set_get(echo.caches, "/api/v1/nodes", &nodes), 0);
     assert_int_equal(
         cache_set_get(echo.caches, "/apis/discovery.k8s.io/v1/endpointslices", &slices), 0);
+    assert_int_equal(
+        cache_set_get(echo.caches, "/apis/machine.keelson.dev/v1alpha1/members", &members), 0);
     const struct serving_request r = {
-        STR("system:node:n0"), CTL_USAGE_SERVER, &info, nodes, slices, none, &cluster_net_default};
+        STR("system:node:n0"), CTL_USAGE_SERVER, &info, nodes, slices, none,
+        &cluster_net_default,  members};
     assert_int_equal(serving_refused(&a, &r) != NULL, n > 0);
 }
 
