@@ -168,6 +168,21 @@ static void forbidden_labels(struct buf *out, const struct json *a, const struct
     }
 }
 
+/* Beyond upstream. Local volumes and NodeConfigurations select a node by this label, and the other
+ * nodes route by the CIDRs. */
+static int check_claims(struct write *w, const char *node)
+{
+    const struct str host = json_str(json_get(json_path(w->object, "metadata.labels"), STORAGE_HOSTNAME)),
+                     was = json_str(json_get(json_path(w->old, "metadata.labels"), STORAGE_HOSTNAME));
+    const struct json *cidrs = json_path(w->object, "spec.podCIDRs");
+    if (host.n && !str_is(host, node) && !str_eq(host, was) &&
+        object_load(w->api, w->a, "", "nodes", STR(""), host, NULL))
+        return refuse(w, "node \"%s\" is not allowed to set " STORAGE_HOSTNAME " to the name of another node", node);
+    if (json_count(cidrs) && !same(cidrs, json_path(w->old, "spec.podCIDRs")))
+        return refuse(w, "node \"%s\" is not allowed to set its podCIDR, which the control plane assigns", node);
+    return 0;
+}
+
 static int write_node(struct write *w, const char *node)
 {
     const struct json *labels = json_path(w->object, "metadata.labels"),
@@ -198,7 +213,7 @@ static int write_node(struct write *w, const char *node)
     if (!w->is_create &&
         !same(json_path(w->object, "spec.taints"), json_path(w->old, "spec.taints")))
         return refuse(w, "node \"%s\" is not allowed to modify taints", node);
-    return 0;
+    return check_claims(w, node);
 }
 
 /* ---- the rest ---- */
