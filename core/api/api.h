@@ -32,7 +32,7 @@ struct api_peer {
     const char *authorization;      /* header value or NULL */
     const char *local_user;         /* in-process caller: user name; groups in cert_groups */
     const char *address;            /* text, for audit */
-    int64_t cert_not_after_s;
+    int64_t cert_not_before_s, cert_not_after_s;
     const char *cert_uid; /* or NULL */
 };
 

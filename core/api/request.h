@@ -73,6 +73,7 @@ struct request_certificate { /* what revocations are compared with */
     const char *user;        /* NULL: the request has other credentials */
     uint8_t public_hash[SHA256_BYTES];
     int64_t issued_s;
+    bool of_worker; /* a node's, and not known to be one that a control plane node issued to itself */
 };
 
 /* ---- the form of the answer (reply.h) ---- */

@@ -8,6 +8,8 @@
 #define IDENTITY_KUBELET_CLIENT "kube-apiserver-kubelet-client"
 /* `control`, to aggregated API servers, which then believe the user that it names. */
 #define IDENTITY_PROXY_CLIENT "front-proxy-client"
+/* A kubelet: the prefix is followed by the node's name. */
+#define IDENTITY_NODE_PREFIX "system:node:"
 /* `dns` on a worker: the prefix is followed by the node's name. */
 #define IDENTITY_DNS_PREFIX "keelson:dns:"
 #define IDENTITY_DNS_GROUP  "keelson:dns"
@@ -18,6 +20,11 @@ static inline bool identity_is_api_server(const char *common_name)
 {
     return cstr_eq(common_name, IDENTITY_KUBELET_CLIENT) ||
            cstr_eq(common_name, IDENTITY_PROXY_CLIENT);
+}
+
+static inline bool identity_is_node(const char *common_name)
+{
+    return str_starts(str_of(common_name), STR(IDENTITY_NODE_PREFIX));
 }
 
 /* True for the group of a certificate that a worker requests by itself. */

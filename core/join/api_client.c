@@ -278,8 +278,7 @@ static void claim_name(struct api_client *c)
 {
     const struct name_claim_options o = {.client = &c->client, .node_name = c->env->start.node_name,
                                          .dir_fd = c->claim_dir_fd, .granted = name_granted, .lost = name_lost,
-                                         .status = name_status, .ctx = c,
-                                         .worker = c->env->start.join.role == JOIN_WORKER};
+                                         .status = name_status, .ctx = c};
     if (name_claim_new(&o, &c->claim) < 0)
         role_exit_fail(c->env, "claiming the node's name: out of memory");
 }

@@ -4,7 +4,7 @@
 #include "codec/time.h"
 #include "join/join_int.h"
 
-enum { CHECK_TIMEOUT_MS = 10 * 1000 };
+enum { CHECK_TIMEOUT_MS = 10 * 1000, NAME_TAKEN_DOUBLINGS = 2 };
 
 static void failed(struct join *j, const char *what, const struct err *err)
 {
@@ -112,6 +112,16 @@ void join_check_client(struct join *j)
         join_again(j, "checking the node's certificate: %s", err.code ? err.text : err_text(rc));
 }
 
+/* The holder may be this machine before it was wiped, or one that it replaces: the delay stays short. */
+static void name_taken(struct join *j, const char *message)
+{
+    if (j->backoff.failures > NAME_TAKEN_DOUBLINGS)
+        j->backoff.failures = NAME_TAKEN_DOUBLINGS;
+    if (join_pair_there(&j->client))
+        j->fallback = JOIN_FALLBACK_REQUEST;
+    join_again(j, "%s", message);
+}
+
 static void client_granted(void *ctx, int rc, struct str pem, const char *message)
 {
     struct join *j = ctx;
@@ -122,6 +132,8 @@ static void client_granted(void *ctx, int rc, struct str pem, const char *messag
     } else if (rc == -E_FORBIDDEN && j->by_token) {
         join_again(j, "the token %.6s may not join nodes, it needs the group "
                    "system:bootstrappers:kubeadm:default-node-token: %s", j->token, message);
+    } else if (rc == -E_CONFLICT && j->by_token) {
+        name_taken(j, message);
     } else if (rc == -E_UNAUTHORIZED) {
         client_refused(j, message);
     } else if (rc < 0) {

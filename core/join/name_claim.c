@@ -103,15 +103,15 @@ static void failed(struct name_claim *c, const char *message)
     c->o.status(c->o.ctx, text);
 }
 
-/* A POST goes to the collection, any other request to this node's object in it. */
-static void send_request(struct name_claim *c, const char *method, const char *collection,
-                         struct str body, client_reply_fn *done)
+/* A POST goes to the collection, any other request to this node's Lease. */
+static void send_request(struct name_claim *c, const char *method, struct str body,
+                         client_reply_fn *done)
 {
     char path[256];
-    STR_MUST_FORMAT(path, sizeof path, "%s/%s", collection, c->o.node_name);
+    STR_MUST_FORMAT(path, sizeof path, LEASES "/%s", c->o.node_name);
     const struct client_request request = {
         .method = method,
-        .path = cstr_eq(method, "POST") ? collection : path,
+        .path = cstr_eq(method, "POST") ? LEASES : path,
         .content_type = cstr_eq(method, "PATCH") ? "application/merge-patch+json" : NULL,
         .body = body,
         .timeout_ms = TIMEOUT_MS,
@@ -148,7 +148,7 @@ static void claim(struct name_claim *c, const char *version)
                     "\":\"%s\"}},\"spec\":{\"holderIdentity\":\"%s\","
                     "\"leaseDurationSeconds\":%d,\"renewTime\":\"%s\"}}",
                     c->o.node_name, version, c->text, c->o.node_name, LEASE_SECONDS, now);
-    send_request(c, version[0] ? "PATCH" : "POST", LEASES, str_of(body), claimed);
+    send_request(c, version[0] ? "PATCH" : "POST", str_of(body), claimed);
 }
 
 /* From here on this disk is a stranger to the name, also after a restart. */
@@ -159,41 +159,17 @@ static void disown(struct name_claim *c)
     set_id(c, (struct claim_id){.owner = random_number()});
 }
 
-static void say_taken(struct name_claim *c, const char *holder, const char *remedy)
+static void say_taken(struct name_claim *c)
 {
     char text[256];
     str_shorten_format(text, sizeof text,
-                       "the name %s is taken by %s: set another name in keelson.yaml, or %s",
-                       c->o.node_name, holder, remedy);
+                       "the name %s is taken by another machine: set another name in keelson.yaml, "
+                       "or switch that one off",
+                       c->o.node_name);
     if (!c->told_taken)
         log_warn("%s", text);
     c->told_taken = true;
     c->o.status(c->o.ctx, text);
-}
-
-static void take_over(struct name_claim *c)
-{
-    log_info("the Lease of node %s is not being renewed: taking it over", c->o.node_name);
-    claim(c, c->observed_version);
-}
-
-static void node_read(void *ctx, const struct client_reply *reply)
-{
-    struct name_claim *c = ctx;
-    struct arena a CLEANUP_ARENA;
-    struct json *node = NULL;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    c->call = NULL;
-    if (reply->status != 404 &&
-        (reply->rc < 0 || json_parse(&a, reply->body, NULL, &node, NULL) < 0)) {
-        failed(c, reply->rc < 0 ? reply->message : "malformed Node");
-    } else if (json_get(json_path(node, "metadata.labels"),
-                        "node-role.kubernetes.io/control-plane")) {
-        say_taken(c, "a control plane node", "delete that Node if its machine is gone");
-        look_in(c, OBSERVE_MS);
-    } else {
-        take_over(c);
-    }
 }
 
 static void held_by_another(struct name_claim *c, const char *version)
@@ -207,14 +183,12 @@ static void held_by_another(struct name_claim *c, const char *version)
         return;
     }
     if (cstr_eq(version, c->observed_version)) {
-        if (c->o.worker)
-            send_request(c, "GET", "/api/v1/nodes", STR(""), node_read);
-        else
-            take_over(c);
+        log_info("the Lease of node %s is not being renewed: taking it over", c->o.node_name);
+        claim(c, c->observed_version);
         return;
     }
     if (c->observed_version[0])
-        say_taken(c, "another machine", "switch that one off");
+        say_taken(c);
     else
         c->o.status(c->o.ctx, "checking whether another machine uses this node's name");
     STR_MUST_COPY(c->observed_version, sizeof c->observed_version, str_of(version));
@@ -263,7 +237,7 @@ static void looked(void *ctx, const struct client_reply *reply)
 
 static void look(void *ctx)
 {
-    send_request(ctx, "GET", LEASES, STR(""), looked);
+    send_request(ctx, "GET", STR(""), looked);
 }
 
 int name_claim_new(const struct name_claim_options *o, struct name_claim **ret_claim)

@@ -15,9 +15,9 @@
  *   has another claim                    claimed if it is not renewed for 15 s, else the name is
  *                                        taken; a machine that was acting as the Node stops
  *
- * The founder of a cluster makes no claim, so it would not notice that it has been replaced. A
- * worker therefore never takes over from a control-plane node; another control-plane node is kept
- * from it by the founder's Member.
+ * The founder of a cluster makes no claim, so it would not notice that it has been replaced. No
+ * other machine gets that far: the API server refuses it a certificate or a Member of that name
+ * (api/auth/node_names.h).
  *
  * A former holder does not wait for an API that is unreachable. It checks as soon as it can.
  */
@@ -32,7 +32,6 @@ struct name_claim_options {
     struct client *client; /* with the node's credentials; outlives the claim */
     const char *node_name; /* outlives the claim */
     int dir_fd;            /* stays the caller's */
-    bool worker;
     /* All run from the loop. */
     void (*granted)(void *ctx);                  /* once: act as the Node */
     void (*lost)(void *ctx);                     /* once, after granted: stop acting */

@@ -10,6 +10,7 @@
 #include "codec/pem.h"
 #include "codec/yaml/yaml.h"
 #include "keys/secret_buf.h"
+#include "port/credentials.h"
 #include "port/crypto_derive.h"
 
 enum { DAY_S = 24 * 3600, PEM_MOST = 64 * 1024 };
@@ -180,12 +181,17 @@ static void add_dns(struct cert_profile *p, const char *name)
         p->dns[p->dns_count++] = name;
 }
 
-static void add_ip(struct cert_profile *p, const struct net_addr *ip)
+static bool has_ip(const struct cert_profile *p, const struct net_addr *ip)
 {
     for (size_t i = 0; i < p->ip_count; i++)
         if (net_addr_same_ip(&p->ips[i], ip))
-            return;
-    if (p->ip_count < CERT_MAX_NAMES)
+            return true;
+    return false;
+}
+
+static void add_ip(struct cert_profile *p, const struct net_addr *ip)
+{
+    if (!has_ip(p, ip) && p->ip_count < CERT_MAX_NAMES)
         p->ips[p->ip_count++] = *ip;
 }
 
@@ -276,6 +282,8 @@ static int issue(const struct pki_ca *ca, struct cert_profile *p, const struct c
         return rc;
     p->issued_s = periodic ? now_s - now_s % PKI_API_PERIOD_S : now_s;
     p->not_before_s = ca_info.not_before_s;
+    if (certificate_was_requested(p->not_before_s, p->issued_s)) /* by coincidence */
+        p->issued_s++;
     p->not_after_s = min64((p->issued_s > p->not_before_s ? p->issued_s : p->not_before_s) + life_s, ca_info.not_after_s);
     rc = (periodic ? cert_issue_reproducible : cert_issue)(p, key, ca->key, buf_str(&ca->cert_pem), out, err);
     if (rc == 0)
@@ -402,6 +410,7 @@ int pki_check_not_api(const struct pki_subject *api, struct str csr_pem, struct 
     CLEANUP_FREE struct csr_info *info = mem_zalloc(sizeof *info);
     struct cert_profile own = {0};
     char text[NET_ADDR_TEXT];
+    struct net_addr ip;
     const char *taken = NULL;
     const struct str host = str_make(api->endpoint, strcspn(api->endpoint, ":"));
     const int rc = info ? csr_parse(csr_pem, info, err) : err_set(err, E_NOMEM, "out of memory");
@@ -409,24 +418,24 @@ int pki_check_not_api(const struct pki_subject *api, struct str csr_pem, struct 
         return rc;
     add_sans(&own, api);
     for (size_t i = 0; i < info->dns_count; i++) {
-        /* Earlier releases let a worker have the endpoint's name, but none of theirs had a dot. */
-        if (str_eq_nocase(host, str_of(info->dns[i])) && strchr(info->dns[i], '.'))
+        if (str_eq_nocase(host, str_of(info->dns[i])))
+            taken = info->dns[i];
+        /* Some clients compare an address with the DNS names too. */
+        if (net_addr_parse(str_of(info->dns[i]), false, &ip) == 0 && has_ip(&own, &ip))
             taken = info->dns[i];
         for (size_t n = 0; n < own.dns_count; n++)
             if (name_matches(own.dns[n], info->dns[i]))
                 taken = info->dns[i];
     }
     for (size_t i = 0; i < info->ip_count; i++)
-        for (size_t n = 0; n < own.ip_count; n++)
-            if (net_addr_same_ip(&own.ips[n], &info->ips[i]))
-                taken = net_addr_format(&info->ips[i], false, text);
-    return taken ? err_set(err, E_FORBIDDEN, "%s belongs to the API server, by endpoint or api.cert_sans", taken) : 0;
+        if (has_ip(&own, &info->ips[i]))
+            taken = net_addr_format(&info->ips[i], false, text);
+    return taken ? err_set(err, E_FORBIDDEN, "%s belongs to the API server, by endpoint or api.cert_sans: give the node another name or address", taken) : 0;
 }
 
 int pki_grant(const struct pki_ca *ca, enum keys_signer signer, struct str csr_pem, unsigned usage, int64_t seconds,
               int64_t now_s, struct buf *out, struct err *err)
 {
-    enum { EARLIER_S = 300 }; /* for clocks that are a little behind */
     CLEANUP_FREE struct csr_info *info = mem_zalloc(sizeof *info);
     struct cert_info ca_info;
     if (!info)
@@ -444,7 +453,7 @@ int pki_grant(const struct pki_ca *ca, enum keys_signer signer, struct str csr_p
         .key_encipherment = usage & KEYS_USAGE_ENCIPHERMENT,
         .use = usage & KEYS_USAGE_SERVER ? CERT_USE_SERVER : CERT_USE_CLIENT,
         .issued_s = now_s,
-        .not_before_s = now_s - EARLIER_S > ca_info.not_before_s ? now_s - EARLIER_S : ca_info.not_before_s,
+        .not_before_s = now_s - REQUESTED_BACKDATE_S,
         .not_after_s = min64(now_s + seconds, ca_info.not_after_s),
     };
     rc = csr_issue(csr_pem, &grant, ca->key, buf_str(&ca->cert_pem), out, err);

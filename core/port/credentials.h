@@ -2,6 +2,9 @@
 #ifndef PORT_CREDENTIALS_H
 #define PORT_CREDENTIALS_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 /* Bound to cluster-admin, and admitted by the rescue port. Only a user who has every permission can
  * approve a certificate of this group. */
 #define ADMIN_GROUP "keelson:admins"
@@ -23,6 +26,15 @@ enum {
     /* A revocation reaches this far past its creation: until it is committed, the revoked
      * credential can still request a certificate. */
     REVOCATION_MARGIN_S = 2,
+    REQUESTED_BACKDATE_S = 300, /* for clocks that are a little behind */
 };
+
+/* Whether a certificate was issued for a CertificateSigningRequest. Since 0.2.0, those are
+ * backdated by exactly that much. What a control plane node issues to itself never is: it is valid
+ * from the start of the CA. A requester chooses neither time. */
+static inline bool certificate_was_requested(int64_t not_before_s, int64_t issued_s)
+{
+    return issued_s - not_before_s == REQUESTED_BACKDATE_S;
+}
 
 #endif

@@ -10,6 +10,7 @@ enum { NODE_USER_BYTES = 272 };
 
 struct revoked_user {
     int64_t issued_before_s, requested_before_s;
+    bool reserved;
 };
 
 void revocation_list_write(struct buf *out, const struct json *revocation)
@@ -21,12 +22,17 @@ void revocation_list_write(struct buf *out, const struct json *revocation)
     buf_printf(out, " %s %s\n", key[0] ? key : "-", json_path_cstr(revocation, "spec.user"));
 }
 
+void revocation_list_write_reserved(struct buf *out, struct str node_name)
+{
+    buf_printf(out, "0 * " IDENTITY_NODE_PREFIX STR_FMT "\n", STR_ARG(node_name));
+}
+
 static struct revoked_user *add_user(struct revocation_list *list, struct str name)
 {
     struct revoked_user *user = map_get(&list->users, name);
     if (user || !(user = mem_alloc(sizeof *user)))
         return user;
-    *user = (struct revoked_user){INT64_MIN, INT64_MIN};
+    *user = (struct revoked_user){INT64_MIN, INT64_MIN, false};
     if (map_set(&list->users, name, user, NULL) == 0)
         return user;
     mem_free(user);
@@ -44,6 +50,10 @@ static int add_line(struct revocation_list *list, struct str line)
     struct revoked_user *user = add_user(list, line);
     if (!user)
         return -E_NOMEM;
+    if (str_is(key, "*")) {
+        user->reserved = true;
+        return 0;
+    }
     if (seconds > user->requested_before_s)
         user->requested_before_s = seconds;
     if (!str_is(key, "-"))
@@ -103,9 +113,17 @@ bool revocation_list_has(const struct revocation_list *list, const char *user,
            map_has(&list->keys, str_make(public_hash, SHA256_BYTES));
 }
 
+bool revocation_list_reserves(const struct revocation_list *list, const char *user)
+{
+    const struct revoked_user *revoked = map_get(&list->users, str_of(user));
+    return revoked && revoked->reserved;
+}
+
 bool revocation_list_has_cert(const struct revocation_list *list, const struct cert_info *cert)
 {
-    return revocation_list_has(list, cert->common_name, cert->public_hash, cert->issued_s);
+    return revocation_list_has(list, cert->common_name, cert->public_hash, cert->issued_s) ||
+           (certificate_was_requested(cert->not_before_s, cert->issued_s) &&
+            revocation_list_reserves(list, cert->common_name));
 }
 
 bool revocation_list_has_peer(const struct revocation_list *list, struct conn *conn)

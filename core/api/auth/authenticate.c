@@ -13,6 +13,7 @@
 #include "base/identities.h"
 #include "client/node_certificates.h"
 #include "codec/names.h"
+#include "port/credentials.h"
 
 static const char *const open_paths[] = {"/healthz", "/livez", "/readyz", "/version"};
 
@@ -132,6 +133,8 @@ static int take_certificate(struct api_request *r, const struct api_peer *peer)
     if (peer->cert_uid && !(r->user.uid = arena_strdup(a, peer->cert_uid)))
         return fail_memory(r);
     r->certificate = (struct request_certificate){.user = r->user.name, .issued_s = peer->cert_issued_s};
+    r->certificate.of_worker = identity_is_node(r->user.name) &&
+                               certificate_was_requested(peer->cert_not_before_s, peer->cert_issued_s);
     if (peer->cert_public_hash)
         memcpy(r->certificate.public_hash, peer->cert_public_hash, SHA256_BYTES);
     rc = revocations_check(r);

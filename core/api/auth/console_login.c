@@ -15,6 +15,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "base/identities.h"
 #include "codec/jwt.h"
 #include "codec/pem.h"
 #include "codec/time.h"
@@ -113,7 +114,8 @@ static int restore_certificate(struct api_request *r, const struct json *c)
         if (!user_append_group(&r->arena, &r->user, json_cstr(group)))
             return -E_NOMEM;
     r->certificate = (struct request_certificate){.user = r->user.name,
-                                                  .issued_s = json_path_i64(c, "issued", 0)};
+                                                  .issued_s = json_path_i64(c, "issued", 0),
+                                                  .of_worker = identity_is_node(r->user.name)};
     return hex_decode(r->certificate.public_hash, SHA256_BYTES, json_path_str(c, "publicHash"));
 }
 

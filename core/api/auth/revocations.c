@@ -4,12 +4,15 @@
 #include "api/server.h"
 #include "api/status.h"
 
+#define MEMBERS_KEY     "/machine.keelson.dev/members/"
+#define MEMBERS_KEY_END "/machine.keelson.dev/members0"
+
 /* Listeners close connections. The delay lets the response reach a client that revokes itself. */
 enum { NOTIFY_DELAY_MS = 100 };
 
 struct revocations {
     struct api *api;
-    struct store_watch *watch;
+    struct store_watch *watch, *members_watch;
     struct revocation_list list;
     struct buf text;
     bool stale, unannounced;
@@ -30,6 +33,17 @@ static bool append_stored(void *ctx, struct store_value *v)
     return !text->failed;
 }
 
+static struct str member_name(struct str key)
+{
+    return str_make(key.p + strlen(MEMBERS_KEY), key.n - strlen(MEMBERS_KEY));
+}
+
+static bool append_member(void *text, struct store_value *v)
+{
+    revocation_list_write_reserved(text, member_name(store_value_key(v)));
+    return true;
+}
+
 const struct revocation_list *revocations_current(struct api *api)
 {
     struct revocations *all = api->revocations;
@@ -42,7 +56,10 @@ const struct revocation_list *revocations_current(struct api *api)
     buf_init(&all->text, REVOCATION_LIST_MAX_BYTES);
     store_snapshot_range(snap, STR(REVOCATIONS_KEY), STR(REVOCATIONS_KEY_END), append_stored,
                          &all->text);
+    store_snapshot_range(snap, STR(MEMBERS_KEY), STR(MEMBERS_KEY_END), append_member, &all->text);
     store_snapshot_release(snap);
+    if (api->node_name[0]) /* it has no Member with an external etcd, or on loopback */
+        revocation_list_write_reserved(&all->text, str_of(api->node_name));
     all->stale = all->text.failed || revocation_list_load(&all->list, buf_str(&all->text)) < 0;
     return all->stale ? NULL : &all->list;
 }
@@ -55,6 +72,12 @@ int revocations_check(struct api_request *r)
     const struct revocation_list *list = revocations_current(r->api);
     if (!list)
         return fail_memory(r);
+    if (c->of_worker && revocation_list_reserves(list, c->user)) {
+        fail_status(r, 401, "Unauthorized", NULL,
+                    "Unauthorized: the certificate is a worker's, but its name is taken by a "
+                    "control plane node");
+        return -E_UNAUTHORIZED;
+    }
     if (!revocation_list_has(list, c->user, c->public_hash, c->issued_s))
         return 0;
     fail_status(r, 401, "Unauthorized", NULL, "Unauthorized: " REVOKED_MESSAGE);
@@ -87,6 +110,15 @@ static void changed(void *ctx, const struct store_event *e)
     revocations_tick(all->api);
 }
 
+/* This node's own name is always in the list. */
+static void member_changed(void *ctx, const struct store_event *e)
+{
+    struct revocations *all = ctx;
+    if ((!e->value || !e->previous) &&
+        !str_is(member_name(store_event_key(e)), all->api->node_name))
+        changed(all, e);
+}
+
 void api_revocations_listen(struct api *api, struct api_revocations_listener *listener)
 {
     struct revocations *all = api->revocations;
@@ -105,8 +137,11 @@ int revocations_new(struct api *api)
     *all = (struct revocations){.api = api, .stale = true};
     list_init(&all->listeners);
     loop_timer_init(&all->notify, notify, all);
-    const int rc = store_watch_new(api->store, STR(REVOCATIONS_KEY), store_revision(api->store),
-                                   changed, all, &all->watch);
+    const int64_t revision = store_revision(api->store);
+    int rc = store_watch_new(api->store, STR(REVOCATIONS_KEY), revision, changed, all, &all->watch);
+    if (rc == 0)
+        rc = store_watch_new(api->store, STR(MEMBERS_KEY), revision, member_changed, all,
+                             &all->members_watch);
     return rc < 0 || revocations_current(api) ? rc : -E_NOMEM;
 }
 
@@ -117,6 +152,8 @@ void revocations_free(struct api *api)
         return;
     if (all->watch)
         store_watch_free(all->watch);
+    if (all->members_watch)
+        store_watch_free(all->members_watch);
     loop_timer_cancel(api->loop, &all->notify);
     revocation_list_done(&all->list);
     buf_done(&all->text);

@@ -1,4 +1,5 @@
-/* The stored CertificateRevocations as a list, which is rebuilt when one of them changes. */
+/* The stored CertificateRevocations and the names of the control plane nodes (node_names.h) as a
+ * list, which is rebuilt when one of them changes. */
 #ifndef API_AUTH_REVOCATIONS_H
 #define API_AUTH_REVOCATIONS_H
 

@@ -1,4 +1,5 @@
 /* Members: the replicas of the store. See machine.h. */
+#include "api/auth/node_names.h"
 #include "api/machine/lock.h"
 #include "api/machine/machine.h"
 
@@ -41,6 +42,11 @@ static void validate_update(struct write *w)
                           json_path(w->old, "spec.key"));
 }
 
+static int commit(struct write *w)
+{
+    return w->is_create ? node_name_check_member(w) : 0;
+}
+
 static int before_delete(struct write *w)
 {
     if (cstr_eq(w->r->user.name, USER_NODE_RENAME)) /* the replica stays, under another name */
@@ -54,5 +60,6 @@ const struct kind kind_member = {
     .flags = KIND_STATUS | KIND_RETURN_DELETED,
     .validate = validate,
     .validate_update = validate_update,
+    .commit = commit,
     .before_delete = before_delete,
 };

@@ -65,7 +65,7 @@ void node_configuration_serve_layers(struct api_request *r)
     }
     struct json *out = json_new(a, JSON_OBJECT);
     struct json *layers = node_configurations_layers(&set, node, a);
-    if (rules && !node_configuration_is_for_control_plane(node))
+    if (rules && (r->certificate.of_worker || !node_configuration_is_for_control_plane(node)))
         for (struct json *layer = json_first(layers); layer; layer = layer->next)
             withheld |= rules->withhold(json_get(layer, "config"));
     node_configurations_revision(&set, node, revision);

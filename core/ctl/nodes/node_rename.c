@@ -4,12 +4,14 @@
  *
  *   1. PersistentVolumes that name the old Node are changed to name the new one.
  *   2. Its Member, if any, is replaced by one of the new name. The replica stays the same.
+ *      A worker gets none, since that would void its certificate (api/auth/node_names.h).
  *   3. The old Node is deleted, so that its pods are replaced.
  *
  * An old Node that was still renewing its Lease after the new one had registered is another machine
  * with a copy of the disk, and is left alone. A key is a disk ID.
  */
 #include "base/limits.h"
+#include "client/node_certificates.h"
 #include "codec/condition.h"
 #include "ctl/ctl_int.h"
 #include "storage/storage.h"
@@ -132,7 +134,8 @@ static bool take_over(void *ctx, struct object *lease)
     if (!path || !message)
         return false;
     cache_each(r->renames->volumes, move_volume, r);
-    move_member(r);
+    if (!json_get(json_path(r->node, "metadata.annotations"), NODE_CLIENT_KEY))
+        move_member(r);
     plan_barrier(r->plan);
     plan_delete(r->plan, path, old, NULL, r->renames->nodes);
     plan_event(r->plan, r->node, "Normal", "NodeRenamed", "node-rename-controller", message);

@@ -92,6 +92,19 @@ def cloned(h: hosts.Hosts) -> None:
     one_holds(h, WORKERS, "worker")
 
 
+def promoted(h: hosts.Hosts) -> None:
+    worker, plane = WORKERS[0], PLANES[1]
+    h.wipe(plane)
+    start_as(h, plane, "worker")
+    wait_for(h, plane, "the name worker is taken by another machine")
+    expect(not h.api().find("member", "worker"), "a running worker has lost its name to a Member")
+    h.kill(worker)
+    wait_for(h, plane, "node worker is registered")
+    start_as(h, worker, "worker")
+    wait_for(h, worker, "is taken by a control plane node")
+    expect(not said(h, worker, "is registered"), "the worker acts as the control plane node")
+
+
 def founder(h: hosts.Hosts) -> None:
     with held(h.roles("node1")["node"]):
         h.kill(WORKERS[1])
@@ -106,5 +119,6 @@ sys.exit(hosts.run(hosts.Hosts(5, control=3), (
     ("a twin replaces a machine that is off, and that one waits when it returns", replaced_returns),
     ("with another name the loser joins", renamed),
     ("of a disk and its clone one gets the name", cloned),
+    ("a control plane node gets a worker's name once that is off, and for good", promoted),
     ("a worker does not replace a founder whose kubelet is down", founder),
 )))

@@ -11,6 +11,7 @@
 
 #include "keys/account_keys.h"
 #include "keys/pki.h"
+#include "port/credentials.h"
 #include "port/file.h"
 #include "port/tls.h"
 
@@ -105,6 +106,39 @@ static void only_a_node_may_present_a_future_certificate(void **state)
     assert_false(connects_as("system:nodes", -2 * year_s, -year_s));
 }
 
+static bool was_requested(const struct buf *pem)
+{
+    struct cert_info info;
+    assert_int_equal(cert_parse(buf_str(pem), &info, &err), 0);
+    return certificate_was_requested(info.not_before_s, info.issued_s);
+}
+
+/* The owner's CA may be seconds old when the first nodes get their certificates. */
+static void requested_certificates_differ_from_own_ones_at_any_time(void **state)
+{
+    static const int64_t ca_ages_s[] = {-3600, 0, 299, 300, 301, 3600};
+    const struct cert_profile node = {
+        .common_name = "system:node:n1", .orgs = {"system:nodes"}, .org_count = 1};
+    CLEANUP_BUF struct buf request;
+    struct cert_info info;
+    (void)state;
+    buf_init(&request, 4096);
+    assert_int_equal(csr_make(&node, key, &request, &err), 0);
+    assert_int_equal(cert_parse(buf_str(&ca.cert_pem), &info, &err), 0);
+    for (size_t i = 0; i < sizeof ca_ages_s / sizeof ca_ages_s[0]; i++) {
+        const int64_t now_s = info.not_before_s + ca_ages_s[i];
+        CLEANUP_BUF struct buf own, granted;
+        issue(KEYS_NODE_CLIENT, now_s, &own);
+        buf_init(&granted, 4096);
+        assert_int_equal(pki_grant(&ca, KEYS_SIGNER_CLIENT_KUBELET, buf_str(&request),
+                                   KEYS_USAGE_SIGNATURE | KEYS_USAGE_CLIENT, year_s, now_s,
+                                   &granted, &err),
+                         0);
+        assert_false(was_requested(&own));
+        assert_true(was_requested(&granted));
+    }
+}
+
 static void a_ca_made_in_1970_has_not_expired(void **state)
 {
     struct pki_ca old;
@@ -156,6 +190,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(certificates_issued_ahead_are_accepted),
         cmocka_unit_test(only_a_node_may_present_a_future_certificate),
+        cmocka_unit_test(requested_certificates_differ_from_own_ones_at_any_time),
         cmocka_unit_test(a_ca_made_in_1970_has_not_expired),
         cmocka_unit_test(a_signing_key_made_ahead_is_rotated_on_time),
     };

@@ -217,7 +217,7 @@ static int commit(struct write *w)
 {
     int rc = 0;
     if (w->is_create)
-        return restrict_subject(w);
+        return (rc = restrict_subject(w)) ? rc : certificate_check_node_name(w);
     if (cstr_eq(w->subresource, "approval") && (rc = require(w, "approve")) == 0)
         rc = certificate_check_admin_approval(w);
     if (cstr_eq(w->subresource, "status") &&

@@ -2,8 +2,10 @@
 #include "api/kinds/access/certificate_issue.h"
 
 #include "api/auth/auth.h"
+#include "api/auth/node_names.h"
 #include "api/auth/revocations.h"
 #include "api/client_certificate.h"
+#include "api/kinds/kinds.h"
 #include "api/status.h"
 #include "codec/condition.h"
 #include "codec/time.h"
@@ -36,12 +38,27 @@ static const struct csr_info *read_request(struct write *w)
     return NULL;
 }
 
+static bool has_own_signer(const struct write *w)
+{
+    return str_starts(json_path_str(w->object, "spec.signerName"), STR("kubernetes.io/"));
+}
+
+int certificate_check_node_name(struct write *w)
+{
+    if (!has_own_signer(w))
+        return 0;
+    const struct csr_info *info = read_request(w);
+    if (!info)
+        return fail_memory(w->r);
+    const char *signer = json_path_cstr(w->object, "spec.signerName");
+    return node_name_check_request(w, info->common_name, signer_allows(w, "approve", signer));
+}
+
 /* False unless this update delivers a certificate of one of the cluster's signers. */
 static bool read_issued(struct write *w, struct client_certificate *ret)
 {
     if (json_path_str(w->old, "status.certificate").n ||
-        !json_path_str(w->object, "status.certificate").n ||
-        !str_starts(json_path_str(w->object, "spec.signerName"), STR("kubernetes.io/")))
+        !json_path_str(w->object, "status.certificate").n || !has_own_signer(w))
         return false;
     struct client_certificate c = {.requested_by = json_path_cstr(w->object, "spec.username")};
     const int rc = cert_outline(certificate_field_pem(w, "status.certificate"), &c.outline);
@@ -62,6 +79,8 @@ static const char *find_revocation(struct write *w, const struct revocation_list
     struct client_certificate c;
     if (!list->users.count || !read_issued(w, &c))
         return NULL;
+    if (revocation_list_reserves(list, c.user))
+        return "the name is taken by a control plane node: set another name";
     if (revocation_list_voids_request(list, c.requested_by, created_ms / 1000))
         return "a certificate of the requester was revoked after this request was made";
     if (revocation_list_has(list, c.user, c.outline.public_hash, c.outline.issued_s))

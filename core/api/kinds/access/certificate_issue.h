@@ -7,11 +7,12 @@
 /* The PEM text of a base64 field; "" if it is invalid or too long. */
 struct str certificate_field_pem(struct write *w, const char *path);
 
-/* If the update delivers a certificate that is revoked already, or that a revoked credential
- * requested, the request fails instead. */
+/* If the update delivers a certificate that is revoked already, that a revoked credential
+ * requested, or that has the name of a control plane node, the request fails instead. */
 void certificate_withhold_revoked(struct write *w);
 
 /* Steps of the kind's commit. nonzero: answered. */
+int certificate_check_node_name(struct write *w); /* api/auth/node_names.h */
 int certificate_check_admin_approval(struct write *w);
 int certificate_record_issue(struct write *w);
 

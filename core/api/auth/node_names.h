@@ -1,0 +1,27 @@
+/*
+ * Who may have a node's name. A name carries the node's rights: the Secrets of its pods, its
+ * NodeConfigurations, and the connections to its kubelet.
+ *
+ *   the name is that of                   requests for its certificate   requested certificates
+ *   a Member, or this API server's node   are refused                    are refused
+ *   a Node with the control plane label   only renewals                  work
+ *   a worker that renews its Lease        only renewals                  work
+ *
+ * A control plane node never requests a certificate: it has the CA (port/credentials.h). So the
+ * first row holds also for what was issued before the name became a control plane node's;
+ * revocations.h enforces that. The other rows do not bind users who may approve such requests.
+ *
+ * Both functions are steps of a write (write.h). They respond with 409, which a joining machine
+ * shows on its console and retries.
+ */
+#ifndef API_AUTH_NODE_NAMES_H
+#define API_AUTH_NODE_NAMES_H
+
+#include "api/write.h"
+
+/* For a new CertificateSigningRequest of one of the cluster's signers. */
+int node_name_check_request(struct write *w, const char *common_name, bool may_approve);
+/* For a new Member, which would cut off a running worker of the same name. */
+int node_name_check_member(struct write *w);
+
+#endif
