@@ -88,6 +88,8 @@ static const struct host_feature features[HOST_FEATURES] = {
                         "public servers and registries cannot be verified",
                         "install ca-certificates"},
     [HOST_TIME_ZONES] = {HOST_NOTE, "time zones", "schedules cannot name one", "install tzdata"},
+    [HOST_NAME_SERVER] = {HOST_NOTE, "a name server", "pods resolve no external names",
+                          "repair that file, unless the node is air-gapped"},
 };
 
 const struct host_feature *host_feature_get(enum host_feature_id id)

@@ -297,6 +297,17 @@ static int try_time_zones(const struct attempt *a)
 
 /* ---- the network ---- */
 
+static int try_name_server(const struct attempt *a)
+{
+    char text[PROC_FILE_BYTES];
+    size_t n;
+    const int rc = file_read(FILE_HERE, "/etc/resolv.conf", text, sizeof text, &n, NULL);
+    bool found = rc == -E_TOO_LARGE;
+    for (struct str rest = str_make(text, rc == 0 ? n : 0), line; str_split(&rest, '\n', &line);)
+        found |= str_starts(str_trim(line), STR("nameserver"));
+    return require(a, found);
+}
+
 static int try_link(const struct attempt *a)
 {
     enum { VXLAN_PORT = 4789 };
@@ -406,6 +417,7 @@ static const struct probe {
     [HOST_LOG_DIR] = {try_mount_point, .argument = "/var/log/pods"},
     [HOST_CA_BUNDLE] = {try_ca_bundle, .argument = "none is in /etc/ssl or /etc/pki"},
     [HOST_TIME_ZONES] = {try_time_zones, .argument = "none are in /usr/share/zoneinfo"},
+    [HOST_NAME_SERVER] = {try_name_server, .argument = "/etc/resolv.conf is missing or names none"},
 };
 
 uint64_t host_probes_isolated(void)

@@ -14,6 +14,14 @@ static uint64_t bit_if(bool holds, enum host_feature_id id)
     return holds ? HOST_BIT(id) : 0;
 }
 
+static bool has_other_name_servers(const struct node *n)
+{
+    for (const struct json *f = json_first(json_path(n->o.settings, "dns.forward")); f; f = f->next)
+        if (str_is(json_path_str(f, "domain"), "."))
+            return true;
+    return n->o.resolver_count > 0;
+}
+
 /* The runtime does not restart for these settings, so it cannot leave them out itself. */
 static uint64_t missing_and_used(const struct node *n)
 {
@@ -33,6 +41,7 @@ static uint64_t missing_and_used(const struct node *n)
              bit_if(encrypts || !(automatic || str_is(tunnel, "vxlan")), HOST_VXLAN) |
              bit_if(!encrypts && !str_is(tunnel, "wireguard"), HOST_WIREGUARD) |
              bit_if(!str_is(json_path_str(n->o.settings, "services.mode"), "ipvs"), HOST_IPVS) |
+             bit_if(has_other_name_servers(n), HOST_NAME_SERVER) |
              bit_if(!huge_pages, HOST_CGROUP_HUGETLB));
 }
 

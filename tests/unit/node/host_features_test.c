@@ -73,6 +73,7 @@ static void each_feature_in_use_reaches_health_and_disturbs_no_pod(void **state)
 {
     (void)state;
     run("p", "", "");
+    node_set_resolvers(w.node, &(struct net_addr){0}, 0, "");
     for (enum host_feature_id id = 0; id < HOST_FEATURES; id++) {
         const struct host_feature *f = host_feature_get(id);
         const bool used = id != HOST_IPVS && id != HOST_WIREGUARD && id != HOST_CGROUP_HUGETLB;
@@ -83,6 +84,14 @@ static void each_feature_in_use_reaches_health_and_disturbs_no_pod(void **state)
         assert_int_equal(strstr(json_path_cstr(found, "message"), f->name) != NULL, used);
         assert_true(condition_is_true(node(), "Ready") && rt_container(&w, "p")->running);
     }
+}
+
+static void a_name_server_from_elsewhere_makes_up_for_resolv_conf(void **state)
+{
+    (void)state;
+    node_set_resolvers(w.node, &(struct net_addr){.family = 4, .ip = {192, 0, 2, 53}}, 1, "");
+    lack(HOST_BIT(HOST_NAME_SERVER));
+    assert_int_equal(json_count(health().notes), 0);
 }
 
 static void only_a_node_that_can_start_nothing_and_runs_nothing_is_not_ready(void **state)
@@ -118,6 +127,7 @@ int main(void)
         T(a_missing_controller_is_a_note_and_an_event_and_spares_the_others),
         T(a_running_pod_is_warned_and_then_nothing_is_written),
         T(each_feature_in_use_reaches_health_and_disturbs_no_pod),
+        T(a_name_server_from_elsewhere_makes_up_for_resolv_conf),
         T(only_a_node_that_can_start_nothing_and_runs_nothing_is_not_ready),
         T(only_a_new_problem_fails_a_trial),
     };
