@@ -244,8 +244,9 @@ static void check_node(struct network_watch *w)
 static bool harms_bridge(const struct network_watch *w, const struct net_event *e)
 {
     const struct net_prefix *pods = &w->pods[e->prefix.addr.family == 6];
+    /* The kernel takes IPv6 off the bridge when a pod's MTU is below 1280. */
     if (e->kind == NET_EVENT_ADDRESS_REMOVED)
-        return e->index == w->bridge ||
+        return (e->index == w->bridge && pods->addr.family) ||
                (e->index == LOOPBACK && net_addr_same_ip(&e->prefix.addr, &w->dns));
     if (!w->own || !e->main || e->prefix.bits != pods->bits ||
         !net_prefix_contains(pods, &e->prefix.addr))

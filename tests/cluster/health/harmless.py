@@ -84,6 +84,19 @@ def change_tunnel(h: Observed) -> None:
         pods.annotate(h, "node", name, {"machine.keelson.dev/tunnel": "udp"})
 
 
+def fall_back_with_small_mtu(h: Observed) -> None:
+    """Pods get an MTU below 1280, so the kernel removes the bridge's link-local address."""
+    for name in h.hosts:
+        h.on(name, "ip link set eth0 mtu 1280")
+    h.on(OUTSIDE, switch("ip saddr 10.244.0.0/16 drop"))
+    for name in h.hosts:
+        until(lambda: h.api().get("node", name)["metadata"]["annotations"]["machine.keelson.dev/path-checks"],
+              lambda checks: json.loads(checks)["mtu"] == 1230, PATIENCE, pause=POLL_SECONDS)
+    h.wait_healthy()
+    h.observe(10)
+    expect(all(event["reason"] != "PodNetworkChanged" for event in h.api().list("events")), "another program is blamed")
+
+
 def power_off(h: Observed) -> None:
     h.kill("node2")
     h.on("node2", "ip link set eth0 down")
@@ -147,6 +160,7 @@ HARMLESS = [
     state("a change of the tunnel", change_tunnel, config=VXLAN),
     Case("a new tunnel port passes its trials", change_tunnel_port, UDP),
     Case("a fault just before a change fails no trial", change_after_fault, VXLAN),
+    Case("a fallback to VXLAN with a small MTU raises no alarm", fall_back_with_small_mtu),
     state("a host that ignores ping", lambda h: h.on("node2", firewall("input", "icmp type echo-request drop"))),
     state("a network that drops ping", lambda h: h.on(OUTSIDE, switch("icmp type echo-request drop"))),
     state("a network that loses one packet in twenty", lambda h: h.on(OUTSIDE, switch("numgen inc mod 20 == 0 drop"))),
