@@ -5,7 +5,7 @@
 #ifndef PORT_ROUTE_PROBE_H
 #define PORT_ROUTE_PROBE_H
 
-#include "port/net.h"
+#include "port/host_address.h"
 
 enum next_hop { NEXT_HOP_UNKNOWN, NEXT_HOP_ON_LINK, NEXT_HOP_GATEWAY, NEXT_HOP_VXLAN };
 
@@ -17,6 +17,8 @@ struct route_probe {
     int (*send)(const struct net_addr *from, const struct net_addr *to, bool vxlan_only);
     /* Closes the descriptor. True if a response has arrived. */
     bool (*finish)(int fd);
+    /* Whether packets for a pod's address go to the subnet of another program's interface. */
+    bool (*find_overlap)(const struct net_addr *pod, struct host_address *ret_address);
 };
 
 #endif

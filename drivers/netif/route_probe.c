@@ -8,6 +8,7 @@
 #include "drivers/netif/netif.h"
 #include "drivers/netif/route_watch.h"
 #include "drivers/netif/tunnel.h"
+#include "kernel-glue/netlink/address_list.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/owned.h"
 
@@ -25,6 +26,30 @@ static enum next_hop next_hop(const struct net_addr *from, const struct net_addr
     if (rc < 0)
         return NEXT_HOP_UNKNOWN;
     return on_link ? NEXT_HOP_ON_LINK : index == vxlan.index ? NEXT_HOP_VXLAN : NEXT_HOP_GATEWAY;
+}
+
+static bool find_overlap(const struct net_addr *pod, struct host_address *ret_address)
+{
+    struct address_list list;
+    bool on_link = false, found = false;
+    int fd, index = 0;
+    if (netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, NULL) < 0)
+        return false;
+    const int rc = owned_way(fd, netif_ip(pod), &index, &on_link, NULL);
+    close(fd);
+    address_list_init(&list);
+    if (rc == 0 && on_link && address_list_read(&list, NULL) == 0) {
+        const struct host_addresses all = address_list_get(&list);
+        for (size_t i = 0; i < all.count && !found; i++) {
+            const struct host_address *a = &all.at[i];
+            found = a->link == index && net_prefix_contains(&a->prefix, pod) &&
+                    !cstr_eq(a->name, NETIF_BRIDGE);
+            if (found)
+                *ret_address = *a;
+        }
+    }
+    address_list_done(&list);
+    return found;
 }
 
 union socket_address {
@@ -84,4 +109,4 @@ static bool finish(int fd)
            (error ? error == ECONNREFUSED || error == ECONNRESET : info.tcpi_state != TCP_SYN_SENT);
 }
 
-const struct route_probe netif_route_probe = {next_hop, send_syn, finish};
+const struct route_probe netif_route_probe = {next_hop, send_syn, finish, find_overlap};

@@ -14,6 +14,15 @@
 
 #define BLOCKS "the host's firewall drops %s in "
 
+/* Reserved for documentation. No packet is sent. */
+static const struct net_addr examples[] = {{.family = 4, .ip = {198, 51, 100, 1}},
+                                           {.family = 6, .ip = {0x20, 1, 0x0d, 0xb8, [15] = 1}}};
+
+static bool is_of_iptables(const struct trace_drop *d, const char *chain)
+{
+    return !cstr_eq(d->family, "inet") && cstr_eq(d->table, "filter") && cstr_eq(d->chain, chain);
+}
+
 bool host_firewall_is_legacy(void)
 {
     return forward_trace_has_legacy(4) || forward_trace_has_legacy(6);
@@ -33,8 +42,7 @@ static int explain_nft(const char *what, const struct trace_drop *d, bool six, c
 {
     char chain[3 * TRACE_NAME_BYTES];
     const char *ip = six ? "ip6" : "ip";
-    const bool iptables =
-        cstr_eq(d->family, ip) && cstr_eq(d->table, "filter") && cstr_eq(d->chain, "FORWARD");
+    const bool iptables = is_of_iptables(d, "FORWARD");
     /* `ufw disable` deletes this chain, and leaves some others. */
     if (iptables &&
         nft_chain_exists(six ? 6 : 4, "filter", six ? "ufw6-user-forward" : "ufw-user-forward"))
@@ -62,7 +70,7 @@ static int check_packet(const char *what, const struct trace_packet *p, const ch
     const bool six = p->from.family == 6;
     struct trace_drop drop;
     bool dropped = false;
-    int rc = forward_trace_nft(p, RULES_TABLE, &drop, err);
+    int rc = forward_trace_nft(p, TRACE_FORWARD, RULES_TABLE, &drop, err);
     if (rc == 0 && drop.family)
         return explain_nft(what, &drop, six, cidr, err);
     if (rc == 0 && forward_trace_has_legacy(p->from.family))
@@ -86,10 +94,6 @@ static void name_uplink(const struct net_addr *outside, char name[IF_NAMESIZE])
 int host_firewall_check(const struct net_prefix *pods, const struct net_prefix *cluster,
                         struct err *err)
 {
-    /* Reserved for documentation. No packet is sent. */
-    static const struct net_addr examples[] = {
-        {.family = 4, .ip = {198, 51, 100, 1}},
-        {.family = 6, .ip = {0x20, 1, 0x0d, 0xb8, [15] = 1}}};
     const bool six = pods->addr.family == 6;
     struct net_addr pod = net_prefix_base(pods), neighbor = pod;
     char text[NET_ADDR_TEXT], cidr[NET_ADDR_TEXT + 4];
@@ -110,4 +114,32 @@ int host_firewall_check(const struct net_prefix *pods, const struct net_prefix *
     if (rc == 0)
         rc = check_packet("traffic from pods to other hosts", &request, cidr, err);
     return rc < 0 ? rc : check_packet("responses to pods", &response, cidr, err);
+}
+
+int host_firewall_find_chains(const struct net_prefix *pods, struct check_hints *hints,
+                              struct err *err)
+{
+    const bool six = pods->addr.family == 6;
+    const struct net_addr host = netif_gateway(pods);
+    struct net_addr pod = net_prefix_base(pods);
+    pod.ip[six ? 15 : 3] |= 2;
+    struct trace_packet packets[CHECK_FLOWS] = {
+        [CHECK_PODS_TO_HOST] = {pod, host, NETIF_BRIDGE, "", false},
+        [CHECK_HOST_TO_PODS] = {host, pod, "", NETIF_BRIDGE, false},
+        [CHECK_OTHERS_TO_HOST] = {examples[six], host, "", "", false}};
+    name_uplink(&examples[six], packets[CHECK_OTHERS_TO_HOST].in);
+    memset(hints->chains, 0, sizeof hints->chains);
+    for (int flow = 0; flow < CHECK_FLOWS; flow++) {
+        const bool out = flow == CHECK_HOST_TO_PODS;
+        struct trace_drop d;
+        const int rc = forward_trace_nft(&packets[flow], out ? TRACE_OUTPUT : TRACE_INPUT,
+                                         RULES_TABLE, &d, err);
+        if (rc < 0)
+            return rc;
+        if (d.family && !is_of_iptables(&d, out ? "OUTPUT" : "INPUT") &&
+            !cstr_eq(d.table, "firewalld") && !strchr(d.table, ':') && !strchr(d.chain, ':'))
+            STR_MUST_FORMAT(hints->chains[flow], CHECK_CHAIN_BYTES, "%s %s %s", d.family, d.table,
+                            d.chain);
+    }
+    return 0;
 }

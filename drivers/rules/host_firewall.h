@@ -6,11 +6,15 @@
 #define DRIVERS_RULES_HOST_FIREWALL_H
 
 #include "base/err.h"
+#include "port/check_socket.h"
 #include "port/net_prefix.h"
 
 /* pods: this node's CIDR. -E_FORBIDDEN: it does; err names the chain and the remedy. */
 int host_firewall_check(const struct net_prefix *pods, const struct net_prefix *cluster,
                         struct err *err) MUST_CHECK;
+/* Sets hints->chains. */
+int host_firewall_find_chains(const struct net_prefix *pods, struct check_hints *hints,
+                              struct err *err) MUST_CHECK;
 /* Whether legacy iptables is in use, which sends no notifications. */
 bool host_firewall_is_legacy(void);
 

@@ -8,6 +8,7 @@
 #include "base/str_buffer.h"
 #include "drivers/net/socket/socket_int.h"
 #include "drivers/netif/repair.h"
+#include "drivers/runtime/network_watch.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/syn_filter.h"
 #include "kernel-glue/netlink/netlink.h"
@@ -134,20 +135,29 @@ void check_network_attach(void *self, const struct net_addr addrs[2], runtime_do
                                    .addrs = {addrs[0], addrs[1]},
                                    .addr_count = addrs[1].family ? 2 : 1};
     struct err err = {0};
-    char text[64], links[2][IF_NAMESIZE] = {"", ""};
+    struct check_hints hints[2] = {network_watch_hints(e->network_watch, false),
+                                   network_watch_hints(e->network_watch, true)};
+    struct buf text CLEANUP_BUF;
     int fd, rc = netlink_open(NETLINK_ROUTE_FAMILY, -1, &fd, &err);
     if (rc == 0) {
         wanted.mtu = netif_pod_mtu(fd);
         for (size_t i = 0; i < wanted.addr_count; i++)
-            name_wrong_link(fd, &addrs[i], links[i]);
+            name_wrong_link(fd, &addrs[i], hints[i].wrong_link);
         close(fd);
         if (!c || c->mtu != wanted.mtu || c->addr_count != wanted.addr_count ||
             count_shared(c, addrs, c->addr_count) != c->addr_count)
             rc = create(e, &wanted, &err);
     }
-    STR_MUST_FORMAT(text, sizeof text, "%u:%s:%s", wanted.mtu ? wanted.mtu : VETH_DEFAULT_MTU,
-                    links[0], links[1]);
-    done(ctx, &(struct runtime_result){rc, rc < 0 ? err.text : text});
+    buf_init(&text, 2 * sizeof hints);
+    buf_printf(&text, "%u", wanted.mtu ? wanted.mtu : VETH_DEFAULT_MTU);
+    for (size_t i = 0; i < 2; i++) {
+        buf_printf(&text, ":%s", hints[i].wrong_link);
+        for (int flow = 0; flow < CHECK_FLOWS; flow++)
+            buf_printf(&text, ":%s", hints[i].chains[flow]);
+    }
+    if (rc == 0 && text.failed)
+        rc = err_set(&err, E_NOMEM, "out of memory");
+    done(ctx, &(struct runtime_result){rc, rc < 0 ? err.text : buf_cstr(&text)});
 }
 
 /* *ret_fd is -1 if the kernel has no route. */

@@ -36,6 +36,7 @@ struct network_watch {
     struct net_prefix pods[2], cluster[2];
     struct net_addr dns;
     struct tunnel_peers peers;
+    struct check_hints hints[2];
     bool own; /* no CNI plugins */
     bool bridges_filtered;
     int bridge;
@@ -183,13 +184,19 @@ static void check_firewall(void *ctx)
     struct err problem = {0};
     int rc = 0;
     for (int i = 0; i < 2 && w->own && rc == 0; i++)
-        if (w->pods[i].addr.family && w->cluster[i].addr.family)
+        if (w->pods[i].addr.family && w->cluster[i].addr.family &&
+            (rc = host_firewall_find_chains(&w->pods[i], &w->hints[i], &problem)) == 0)
             rc = host_firewall_check(&w->pods[i], &w->cluster[i], &problem);
     w->firewall_wait_ms = firewall_pause_ms(began_ms);
     if (rc < 0 && rc != -E_FORBIDDEN)
         log_warn("cannot check the host's firewall: %s", problem.text);
     else if (events && events->firewall_checked)
         events->firewall_checked(w->e->events_ctx, rc < 0 ? problem.text : "");
+}
+
+struct check_hints network_watch_hints(const struct network_watch *w, bool six)
+{
+    return w ? w->hints[six] : (struct check_hints){0};
 }
 
 /* ---- nftables ---- */

@@ -11,6 +11,7 @@
 #define DRIVERS_RUNTIME_NETWORK_WATCH_H
 
 #include "drivers/runtime/engine_int.h"
+#include "port/check_socket.h"
 #include "port/rules.h"
 
 /* Before network_setup: makes e->network_watch. Notifications that are unavailable are logged. */
@@ -21,6 +22,8 @@ int network_watch_expect(struct network_watch *w, const struct runtime_network *
 /* After each table of Services (t) or policies (NULL). This and the rest accept w NULL. */
 void network_watch_applied(struct network_watch *w, const struct rules_table *t);
 void network_watch_routed(struct network_watch *w, const struct runtime_routes *routes);
+/* Only the chains are set, as of the last change of the rules. */
+struct check_hints network_watch_hints(const struct network_watch *w, bool six);
 void network_watch_free(struct network_watch *w);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * What other programs' rules in the forward hook do with a packet, found by reading the rules. A
+ * What other programs' rules in one hook do with a packet, found by reading the rules. A
  * rule with a match that is not understood, or that depends on history, counts as not matching.
  * Needs CAP_NET_ADMIN.
  */
@@ -22,11 +22,14 @@ struct trace_drop {
     char table[TRACE_NAME_BYTES], chain[TRACE_NAME_BYTES]; /* the base chain */
 };
 
+enum trace_hook { TRACE_INPUT = 1, TRACE_FORWARD, TRACE_OUTPUT }; /* NF_INET_* */
+
 /* Tables whose names begin with `own` are left out. */
-int forward_trace_nft(const struct trace_packet *p, const char *own, struct trace_drop *ret_drop,
-                      struct err *err) MUST_CHECK;
+int forward_trace_nft(const struct trace_packet *p, enum trace_hook hook, const char *own,
+                      struct trace_drop *ret_drop, struct err *err) MUST_CHECK;
 /* Whether legacy iptables or ip6tables has a table `filter`. Asking loads no module. */
 bool forward_trace_has_legacy(uint8_t family);
+/* Only the forward hook. */
 int forward_trace_legacy(const struct trace_packet *p, bool *ret_dropped,
                          struct err *err) MUST_CHECK;
 

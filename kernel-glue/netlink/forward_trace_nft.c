@@ -18,6 +18,7 @@ enum { NFTA_XT_NAME = 1, NFTA_XT_INFO = 3 }; /* of the expressions "match" and "
 
 struct trace {
     const struct trace_packet *p;
+    enum trace_hook hook;
     uint8_t ip[IP_BYTES], tcp[20];
     uint8_t family; /* of the table */
     struct str table;
@@ -292,7 +293,7 @@ static void find_drop(struct trace *t, const char *own, struct trace_drop *drop)
          t->rc == 0 && netlink_next_attribute(&rest, &type, &chain);) {
         t->table = netlink_attribute(chain, FIXED, NFTA_CHAIN_TABLE);
         if (number(netlink_attribute(chain, FIXED, NFTA_CHAIN_HOOK), NFTA_HOOK_HOOKNUM) !=
-                NF_INET_FORWARD ||
+                t->hook ||
             str_starts(t->table, str_of(own)) || !base_chain_drops(t, chain))
             continue;
         drop->family = t->family == NFPROTO_INET   ? "inet"
@@ -318,11 +319,11 @@ static void write_headers(struct trace *t)
     t->tcp[13] = t->p->reply ? ACK : SYN;
 }
 
-int forward_trace_nft(const struct trace_packet *p, const char *own, struct trace_drop *ret_drop,
-                      struct err *err)
+int forward_trace_nft(const struct trace_packet *p, enum trace_hook hook, const char *own,
+                      struct trace_drop *ret_drop, struct err *err)
 {
     const uint8_t families[] = {p->from.family == 6 ? NFPROTO_IPV6 : NFPROTO_IPV4, NFPROTO_INET};
-    struct trace t = {.p = p, .err = err};
+    struct trace t = {.p = p, .hook = hook, .err = err};
     struct trace_drop drop = {0};
     const int rc = netlink_open(NETLINK_NETFILTER_FAMILY, -1, &t.fd, err);
     if (rc < 0)

@@ -5,7 +5,7 @@
  *      | works, to a peer
  *   LARGE_ECHO --fails--> SMALL_ECHO --> loses large packets, or works (ICMP is filtered)
  *
- * The check of a kubelet has only FROM_HOST.
+ * The checks of a kubelet and of the node's own pods have only FROM_HOST.
  */
 #include "node/network/path_checks.h"
 
@@ -20,19 +20,23 @@
 #include "node/network/path_message.h"
 #include "node/network/routes.h"
 #include "node/status/register.h"
+#include "port/route_probe.h"
 #include "wire/dns.h"
 
 #define CANNOT_CHECK "the pod network cannot be checked: "
 
 enum { IDLE_MS = 10 * 1000, UNDECIDED_MS = 1000, FAILING_MS = 3000 }; /* between rounds */
-enum { LEASE_AGE_MS = 15 * 1000, TRIAL_FAILURES = 3, MESSAGE_BYTES = 32 * 1024, LINK_BYTES = 16 };
+enum { LEASE_AGE_MS = 15 * 1000, TRIAL_FAILURES = 3, MESSAGE_BYTES = 32 * 1024 };
 
 enum stage { FROM_POD, FROM_HOST, LARGE_ECHO, SMALL_ECHO };
 
 struct history {
     struct path_verdict v;
-    int64_t worked_ms;           /* the start of the last round in which it did */
-    char wrong_link[LINK_BYTES]; /* at the last failure; see port/check_socket.h */
+    int64_t worked_ms; /* the start of the last round in which it did */
+    /* At the last failure: where the host wrongly routes pods' addresses, and that link's subnet if
+     * it is the reason. */
+    char wrong_link[CHECK_LINK_BYTES];
+    struct net_prefix overlap;
 };
 
 struct check {
@@ -57,7 +61,7 @@ struct path_checks {
     unsigned pending;
     struct net_addr addrs[2]; /* family 0: pods have all addresses */
     uint32_t mtu;
-    char wrong_links[2][LINK_BYTES];
+    struct check_hints hints[2];
     struct node_path_limits limits;
     struct err error; /* of the checks themselves */
 
@@ -76,6 +80,11 @@ static bool is_service(const struct check *c)
     return c->target.kind == PATH_TO_DNS || c->target.kind == PATH_TO_API;
 }
 
+static bool starts_at_host(const struct check *c)
+{
+    return c->target.kind == PATH_TO_KUBELET || c->target.kind == PATH_TO_OWN_PODS;
+}
+
 static bool share_cause(const struct check *a, const struct check *b)
 {
     const bool local = is_service(a) && is_service(b);
@@ -83,6 +92,8 @@ static bool share_cause(const struct check *a, const struct check *b)
         return cstr_eq(a->history.wrong_link, b->history.wrong_link) &&
                a->target.to.family == b->target.to.family &&
                path_result_fails(b->history.v.verdict);
+    if (a->target.kind == PATH_TO_OWN_PODS) /* each family has its commands */
+        return a == b;
     return a->history.v.verdict == b->history.v.verdict &&
            a->target.other_port == b->target.other_port &&
            (a->target.kind == b->target.kind || (local && a->history.v.verdict == PATH_BLOCKED));
@@ -101,7 +112,8 @@ static void write_names(const struct check *first, struct buf *out)
 {
     path_message_name(out, &first->target);
     for (const struct check *last = first, *c; (c = find_alike(first, last + 1)); last = c)
-        if (c->target.kind != PATH_TO_PEER || !cstr_eq(c->target.peer, last->target.peer)) {
+        if (c->target.kind == PATH_TO_PEER ? !cstr_eq(c->target.peer, last->target.peer)
+                                           : c->target.kind != PATH_TO_OWN_PODS) {
             buf_puts(out, " or ");
             path_message_name(out, &c->target);
         }
@@ -111,9 +123,10 @@ static void write_cause(const struct check *c, enum path_result failure, struct 
 {
     buf_puts(out, ": ");
     if (c->history.wrong_link[0])
-        path_message_wrong_link(out, c->all->node, &c->target, c->history.wrong_link);
+        path_message_wrong_link(out, c->all->node, &c->target, c->history.wrong_link,
+                                &c->history.overlap);
     else
-        path_message_cause(out, c->all->node, &c->target, failure);
+        path_message_cause(out, c->all->node, &c->target, failure, c->all->hints);
 }
 
 static const char *write_failure(const struct path_checks *all, struct buf *out)
@@ -128,7 +141,7 @@ static const char *write_failure(const struct path_checks *all, struct buf *out)
         if (!path_result_fails(c->history.v.verdict) || find_alike(c, all->checks) != c)
             continue;
         buf_printf(out, "%s%s cannot reach ", reason ? ". Also, " : "",
-                   c->target.kind == PATH_TO_KUBELET ? "the control plane" : "pods");
+                   path_message_source(&c->target));
         write_names(c, out);
         write_cause(c, c->history.v.verdict, out);
         if (!reason)
@@ -316,6 +329,19 @@ static bool suspects_a_server(const struct path_checks *all)
     return s.reported || (s.blocked ? s.reached : path_result_fails(service->history.v.last));
 }
 
+static void find_wrong_link(struct check *c)
+{
+    const struct route_probe *routes = c->all->node->o.route_probe;
+    const bool six = c->target.to.family == 6;
+    const char *link = c->all->hints[six].wrong_link;
+    struct host_address other = {0};
+    if (routes && (link[0] || c->target.kind == PATH_TO_PEER) &&
+        routes->find_overlap(link[0] ? &c->all->addrs[six] : &c->target.to, &other))
+        link = other.name;
+    STR_MUST_COPY(c->history.wrong_link, sizeof c->history.wrong_link, str_of(link));
+    c->history.overlap = other.prefix;
+}
+
 /* Without the API, the Service fails anyway, and nothing says which peers are down. */
 static void conclude(struct check *c, enum path_result result)
 {
@@ -327,7 +353,7 @@ static void conclude(struct check *c, enum path_result result)
     else if (c->target.kind == PATH_TO_API && summarize_servers(c->all).reported)
         result = PATH_UNKNOWN; /* it is explained, and chance must not change the message */
     if (path_result_fails(result) && c->target.kind != PATH_TO_KUBELET)
-        memcpy(c->history.wrong_link, c->all->wrong_links[c->target.to.family == 6], LINK_BYTES);
+        find_wrong_link(c);
     path_verdict_step(&c->history.v, c->target.peer[0] != '\0', result, loop_now_ms(n->loop));
     leave_round(c->all);
 }
@@ -365,7 +391,7 @@ static void probed(void *ctx, int rc, const char *why)
     } else if (rc == -E_AGAIN) {
         err_set(&c->all->error, E_AGAIN, "%s", why);
         conclude(c, PATH_UNKNOWN);
-    } else if (c->target.kind == PATH_TO_KUBELET) {
+    } else if (starts_at_host(c)) {
         conclude(c, lost ? PATH_SILENT : PATH_WORKS);
     } else if (c->stage == FROM_HOST) {
         /* A server that is down is no fault of the pod network. */
@@ -394,7 +420,7 @@ static void choose_targets(struct path_checks *all)
     struct history kept[PATH_TARGETS];
     if (n->o.path_limits)
         all->limits = n->o.path_limits(n->o.ctx);
-    path_targets_choose(n, all->limits, all->mtu, &targets);
+    path_targets_choose(n, all->limits, all->addrs, all->mtu, &targets);
     path_targets_add_kubelet(n, all->kubelet_turn, suspects_the_kubelet(all), &targets);
     if (all->slices && suspects_a_server(all))
         path_targets_add_servers(all->slices, &targets);
@@ -409,6 +435,16 @@ static void choose_targets(struct path_checks *all)
     }
 }
 
+static void read_hints(struct str *rest, struct check_hints *ret_hints)
+{
+    struct str field;
+    str_shorten(ret_hints->wrong_link, CHECK_LINK_BYTES,
+                str_split(rest, ':', &field) ? field : STR(""));
+    for (int flow = 0; flow < CHECK_FLOWS; flow++)
+        str_shorten(ret_hints->chains[flow], CHECK_CHAIN_BYTES,
+                    str_split(rest, ':', &field) ? field : STR(""));
+}
+
 static void attached(void *ctx, const struct runtime_result *r)
 {
     struct path_checks *all = ctx;
@@ -419,13 +455,11 @@ static void attached(void *ctx, const struct runtime_result *r)
     } else {
         all->mtu = (uint32_t)mtu;
         for (size_t i = 0; i < 2; i++)
-            str_shorten(all->wrong_links[i], LINK_BYTES,
-                        str_split(&rest, ':', &field) ? field : STR(""));
+            read_hints(&rest, &all->hints[i]);
         choose_targets(all);
         all->pending += (unsigned)all->count;
         for (size_t i = 0; i < all->count; i++)
-            enter(&all->checks[i],
-                  all->checks[i].target.kind == PATH_TO_KUBELET ? FROM_HOST : FROM_POD);
+            enter(&all->checks[i], starts_at_host(&all->checks[i]) ? FROM_HOST : FROM_POD);
     }
     leave_round(all);
 }

@@ -1,7 +1,7 @@
 /*
  * Checks with real packets that pods reach cluster DNS, the API's Service and other nodes' pods.
  * The packets come from the check namespace (port/check_socket.h), which no NetworkPolicy selects.
- * A control plane node also checks the other kubelets, from the host.
+ * From the host, a node checks its own pods, and a control plane node also the other kubelets.
  * Nodes with CNI plugins are not checked.
  *
  *   path_targets.h  which paths      path_verdict.h  when a failure counts

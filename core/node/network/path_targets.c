@@ -46,6 +46,14 @@ static void add_service(struct path_targets *all, enum path_kind kind, struct ne
                   str_of(kind == PATH_TO_DNS ? HEALTH_PATH_DNS : HEALTH_PATH_API));
 }
 
+static void add_own_pods(struct path_targets *all, struct net_addr addr)
+{
+    struct path_target *t = &all->at[all->count++];
+    addr.port = CHECK_SOCKET_PORT;
+    *t = (struct path_target){.kind = PATH_TO_OWN_PODS, .to = addr, .from_host = addr};
+    STR_MUST_COPY(t->name, sizeof t->name, str_of(addr.family == 6 ? "pods/ipv6" : "pods"));
+}
+
 /* A Node cannot direct checks to anything but its own pod CIDRs. */
 static bool owns(const struct node *n, const struct json *node, const struct net_addr *addr)
 {
@@ -127,7 +135,8 @@ static void add_peers(struct node *n, struct arena *a, uint32_t mtu, struct path
     }
 }
 
-void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_t mtu,
+void path_targets_choose(struct node *n, struct node_path_limits limits,
+                         const struct net_addr own[2], uint32_t mtu,
                          struct path_targets *ret_targets)
 {
     const struct json *disabled = json_get(n->o.settings, DISABLE_KEY);
@@ -143,6 +152,8 @@ void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_
             add_service(ret_targets, PATH_TO_DNS, n->o.cluster_dns);
         add_service(ret_targets, PATH_TO_API, api);
     }
+    for (size_t i = 0; i < 2 && own[i].family; i++)
+        add_own_pods(ret_targets, own[i]);
     if (!limits.behind_nat)
         add_peers(n, &a, mtu, ret_targets);
 }

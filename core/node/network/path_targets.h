@@ -1,7 +1,8 @@
 /*
- * Which paths a node checks: cluster DNS and the API's Service where Keelson provides them, and its
- * successors in the ring of Ready nodes that advertise an address (health/paths.h), by name. So
- * each node is checked by as many peers as it checks, whatever the size of the cluster.
+ * Which paths a node checks: cluster DNS and the API's Service where Keelson provides them, its own
+ * pod network, and its successors in the ring of Ready nodes that advertise an address
+ * (health/paths.h), by name. So each node is checked by as many peers as it checks, whatever the
+ * size of the cluster.
  */
 #ifndef NODE_NETWORK_PATH_TARGETS_H
 #define NODE_NETWORK_PATH_TARGETS_H
@@ -10,9 +11,16 @@
 #include "node/types.h"
 
 enum { PATH_PEERS = 3, PATH_SERVERS = 9, PATH_NAME_BYTES = 272 };
-enum { PATH_TARGETS = 3 + 2 * PATH_PEERS + PATH_SERVERS };
+enum { PATH_TARGETS = 5 + 2 * PATH_PEERS + PATH_SERVERS };
 
-enum path_kind { PATH_TO_DNS, PATH_TO_API, PATH_TO_PEER, PATH_TO_SERVER, PATH_TO_KUBELET };
+enum path_kind {
+    PATH_TO_DNS,
+    PATH_TO_API,
+    PATH_TO_PEER,
+    PATH_TO_SERVER,
+    PATH_TO_KUBELET,  /* only from the host */
+    PATH_TO_OWN_PODS, /* likewise, as probes and the ingress proxy connect */
+};
 
 struct path_target {
     enum path_kind kind;
@@ -34,8 +42,9 @@ struct path_targets {
 /* Indexes the Nodes. */
 int path_targets_prepare(struct node *n) MUST_CHECK;
 uint16_t path_targets_tunnel_port(const struct node *n);
-/* mtu: of this node's pods. */
-void path_targets_choose(struct node *n, struct node_path_limits limits, uint32_t mtu,
+/* own: the addresses of the check namespace. mtu: of this node's pods. */
+void path_targets_choose(struct node *n, struct node_path_limits limits,
+                         const struct net_addr own[2], uint32_t mtu,
                          struct path_targets *ret_targets);
 /* On a control plane node, adds one kubelet of the ring, for the host to check: that of `turn` if
  * it `stays`, or else the next. turn: a node's name or "", which is updated. */

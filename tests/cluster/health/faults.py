@@ -117,6 +117,28 @@ def ufw_chains(h: Observed) -> None:
     h.wait_healthy()
 
 
+def remedied(name: str, script: str, finding: str, program: str, **options: Any) -> Case:
+    """The firewall of node2 denies by default, and the message's command for that program repairs it."""
+    def run(h: Observed) -> None:
+        h.on("node2", script)
+        line = h.wait_finding(f"Problem: node2: .*{finding}.*`{program} ")
+        h.on("node2", next(command for command in line.split("`")[1::2] if command.startswith(program)))
+        h.wait_healthy()
+    return Case(f"{name} is named with its remedy", run, **options)
+
+
+def denying(hook: str, *allowed: str) -> str:
+    return firewall(hook, "policy drop; " + "; ".join(f"{match} accept" for match in ("ct state established", *allowed)))
+
+
+def overlapping_bridge(h: Observed) -> None:
+    h.on("node2", "ip link add docker0 up type bridge; ip addr add 10.244.0.1/24 dev docker0")
+    line = h.wait_finding("Problem: node2: .*pods of node1: the subnet 10.244.0.0/24 of the host's interface docker0 overlaps")
+    expect("firewall" not in line, line)
+    h.on("node2", "ip link del docker0")
+    h.wait_healthy()
+
+
 def exit_node(h: Observed) -> None:
     h.on("node2", "ip link add vpn0 up type bridge; ip route add default dev vpn0 table 52;"
                   f"ip route add throw {hosts.NETWORK}.0/24 table 52; ip rule add pref 5270 lookup 52")
@@ -257,6 +279,14 @@ FAULTS = [
             IN_FORWARD),
     Case("a blocked kubelet port is named", blocked_kubelet, nodes=3),
     Case("ufw is named with all its commands", ufw_chains, nodes=1),
+    remedied("a default of DROP in OUTPUT", "iptables -A OUTPUT -m state --state ESTABLISHED -j ACCEPT; iptables -A OUTPUT -o lo -j ACCEPT;"
+             "iptables -A OUTPUT -o eth0 -j ACCEPT; iptables -P OUTPUT DROP", "the node cannot reach its own pods", "iptables"),
+    remedied("an output chain of nftables", denying("output", "oifname { lo, eth0 }"), "its own pods", "nft"),
+    remedied("an input chain of nftables", denying("input", "iifname { lo, eth0 }"), "cluster DNS", "nft"),
+    remedied("a tunnel port that nftables closes", denying("input", "iifname lo", f"ip saddr {PODS}", "tcp dport 10250"), TO_PEER, "nft",
+             config=VXLAN),
+    remedied("a tunnel port that iptables closes", "iptables -A INPUT -p udp --dport 8285 -j DROP", TO_PEER, "iptables", config=UDP),
+    Case("a bridge that overlaps a peer's pod CIDR is named", overlapping_bridge),
     Case("a VPN's routing rule is named", exit_node),
     Case("a rollback to 0.3.0 leaves no alarm", rollback_with_alarm),
 

@@ -115,7 +115,7 @@ static void track(struct host *h, const char *name)
 
 static void start(struct host *h)
 {
-    static const struct route_probe probe = {next_hop, send_probe, finish};
+    static const struct route_probe probe = {next_hop, send_probe, finish, NULL};
     h->monitor = (struct fallback_monitor){
         .loop = w.clock.loop, .probe = &probe, .target = target, .changed = changed, .ctx = h};
     fallback_monitor_init(&h->monitor);

@@ -30,6 +30,7 @@ enum fault {
     SERVER_FROM_POD = 1 << 11, /* the third of three */
     SERVER_FROM_HOST = 1 << 12,
     ONLY_DNAT = 1 << 13,
+    OWN_FROM_HOST = 1 << 14,
     PEER_DOWN = PEER_FROM_POD | PEER_FROM_HOST,
 };
 
@@ -42,12 +43,13 @@ static struct far_end {
     struct check_socket request;
 } far_ends[256]; /* by the node's descriptor */
 static const struct net_ops *plain_net;
+static const char *attach_message;
 
 static void attach(void *self, const struct net_addr addrs[2], runtime_done_fn *done, void *ctx)
 {
     (void)self, (void)addrs;
     done(ctx, faults & NO_VETH ? &(struct runtime_result){-E_UNSUPPORTED, "no veth"}
-                               : &(struct runtime_result){0, "1500"});
+                               : &(struct runtime_result){0, attach_message});
 }
 
 static bool is_dropped(const struct check_socket *s)
@@ -62,6 +64,8 @@ static bool is_dropped(const struct check_socket *s)
     if (s->to.port == 443)
         return faults & (s->from_pod ? API_FROM_POD : API_FROM_HOST) ||
                (faults & API_SOMETIMES && s->from_pod && api_connections % 3);
+    if (!s->from_pod && s->to.ip[1] == 244)
+        return faults & OWN_FROM_HOST;
     return faults & (s->from_pod ? PEER_FROM_POD : PEER_FROM_HOST);
 }
 
@@ -151,6 +155,7 @@ static void start(const char *settings)
 {
     static struct runtime_ops ops;
     faults = 0;
+    attach_message = "1500";
     limits = (struct node_path_limits){0};
     arena_init(&a, 1 << 26);
     world_init(&w);
@@ -221,7 +226,8 @@ static void a_failure_is_named_once_and_clears(void **state)
         {DNS_EMPTY, "ClusterDNSUnreachable", "dns.rewrites"},
         {API_FROM_POD, "APIServiceUnreachable", "10.96.0.1:443: the node itself can"},
         {API_FROM_POD | API_FROM_HOST, "APIServiceUnreachable", "endpoints"},
-        {PEER_FROM_POD, "PeerPodsUnreachable", "UDP port 4789"},
+        {PEER_FROM_POD, "PeerPodsUnreachable", "`ufw allow 4789/udp; ufw route allow from"},
+        {OWN_FROM_HOST, "LocalPodsUnreachable", "`ufw allow out to 10.244.0.0/16`"},
         {LARGE_ECHO, "PeerPodsUnreachable", "n2: packets of 1450 bytes"},
         {NO_VETH, "PathCheckFailed", "no veth"},
         {DNS_FROM_POD | API_FROM_POD | PEER_FROM_POD, "ClusterDNSUnreachable", "the pods of n2"},
@@ -238,6 +244,39 @@ static void a_failure_is_named_once_and_clears(void **state)
         assert_string_equal(problem(), "");
         assert_string_equal(baseline_paths(), "dns api node/n2 ");
     }
+    stop();
+}
+
+static void a_chain_of_nftables_gets_its_own_command(void **state)
+{
+    static const struct {
+        unsigned faults;
+        const char *command;
+    } cases[] = {{DNS_FROM_POD, "`nft insert rule inet a in ip saddr 10.244.0.0/16 accept`"},
+                 {OWN_FROM_HOST, "`nft insert rule ip b out ip daddr 10.244.0.0/16 accept`"},
+                 {PEER_FROM_POD, "`nft insert rule inet c in udp dport 4789 accept`"}};
+    (void)state;
+    start("{}");
+    attach_message = "1500::inet a in:ip b out:inet c in::::";
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        writes_during(cases[i].faults, 45);
+        assert_non_null(strstr(problem(), cases[i].command));
+    }
+    stop();
+}
+
+static void a_blocked_kubelet_is_named_after_two_minutes(void **state)
+{
+    (void)state;
+    start("{}");
+    api_replace(&w, &a, "nodes", "", "n1", "\"labels\":{",
+                "\"labels\":{\"node-role.kubernetes.io/control-plane\":\"\",");
+    put_peer("n3", 3);
+    writes_during(0, 30);
+    writes_during(PEER_FROM_HOST, 115);
+    assert_string_equal(problem(), "");
+    writes_during(PEER_FROM_HOST, 20);
+    assert_string_equal(reason(), "KubeletUnreachable");
     stop();
 }
 
@@ -415,6 +454,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_failure_is_named_once_and_clears),
+        cmocka_unit_test(a_chain_of_nftables_gets_its_own_command),
+        cmocka_unit_test(a_blocked_kubelet_is_named_after_two_minutes),
         cmocka_unit_test(harmless_faults_write_nothing),
         cmocka_unit_test(one_blocked_server_is_named_and_one_that_is_down_is_not),
         cmocka_unit_test(a_silent_peer_counts_only_while_it_stays_ready),
