@@ -107,19 +107,19 @@ static void tell_exit(struct shim *s, const struct proc *p)
     send_out(s, NULL, 0);
 }
 
-/* A shutdown sends SIGTERM to every process. Here it is blocked, and stays pending. */
-static bool is_shutting_down(void)
+/* A shutdown sends SIGTERM to every process. It may have arrived since the signals were read. */
+static bool is_shutting_down(const struct shim *s)
 {
     sigset_t pending;
-    return sigpending(&pending) == 0 && sigismember(&pending, SIGTERM) == 1;
+    return s->terminating || (sigpending(&pending) == 0 && sigismember(&pending, SIGTERM) == 1);
 }
 
 /* "code signal started finished interrupted", whole or not at all. */
-static void write_exit(const struct proc *p)
+static void write_exit(const struct shim *s, const struct proc *p)
 {
     char text[128];
     int n = snprintf(text, sizeof text, "%d %d %lld %lld %d\n", p->code, p->signal, (long long)p->started_ns,
-                     (long long)p->finished_ns, p->signalled || is_shutting_down());
+                     (long long)p->finished_ns, p->signalled || is_shutting_down(s));
     int fd = openat(p->dir_fd, "exit.new", O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return;
@@ -137,7 +137,7 @@ static void report_exit(struct shim *s, struct proc *p)
         _exit(1);
     if (!p->is_exec) {
         proc_drain(s, p);
-        write_exit(p);
+        write_exit(s, p);
     }
     p->state = PROC_EXITED;
     tell_exit(s, p);
@@ -397,7 +397,7 @@ static void turn(struct shim *s)
     if (shim_events(s, signals)) {
         struct signalfd_siginfo info;
         while (read(s->signals, &info, sizeof info) > 0)
-            ;
+            s->terminating |= info.ssi_signo == SIGTERM;
         reap_children(s);
     }
     if (shim_events(s, conn))
@@ -409,6 +409,16 @@ static void turn(struct shim *s)
         if (p->state == PROC_EXITED && (p->is_exec ? p->out[0] < 0 && p->out[1] < 0 : p->forgotten))
             proc_free(p);
     }
+}
+
+/* The sandbox of an external runtime does not count: it only ends with the shim. */
+static bool has_live_container(struct shim *s)
+{
+    struct proc *p;
+    LIST_EACH(p, &s->procs, link)
+        if (!p->is_exec && p->state != PROC_EXITED && !cstr_eq(p->id, s->external.id))
+            return true;
+    return false;
 }
 
 int main(int argc, char **argv)
@@ -433,13 +443,14 @@ int main(int argc, char **argv)
     signal(SIGPIPE, SIG_IGN);
     sigemptyset(&set);
     sigaddset(&set, SIGCHLD);
-    s.signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     sigaddset(&set, SIGTERM);
+    s.signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     sigprocmask(SIG_BLOCK, &set, NULL);
     if (!s.polled || !s.io || s.signals < 0 || process_become_reaper() < 0 ||
         process_namespace_open(0, "pid", &s.own_pid_ns) < 0 ||
         process_close_from(SHIM_FD_FIRST_FREE, true) < 0)
         return 1;
-    for (;;)
+    while (!s.terminating || has_live_container(&s))
         turn(&s);
+    return 0;
 }

@@ -2,7 +2,8 @@
  * The shim: one small process a pod. It holds the pod's network, IPC and UTS namespaces, is process
  * 1 of the pod's PID namespace (so the kernel ends the containers with it), parent of their
  * processes, pump of their output into log files, and keeper of their exit codes. It listens on
- * descriptor 3 and talks to nobody but the runtime, which may come and go.
+ * descriptor 3 and talks to nobody but the runtime, which may come and go. After SIGTERM,
+ * which it does not pass on, it exits as soon as no container runs.
  */
 #ifndef DRIVERS_SHIM_SHIM_H
 #define DRIVERS_SHIM_SHIM_H
@@ -57,6 +58,7 @@ struct proc {
 
 struct shim {
     int listen_fd, conn, signals, own_pid_ns;
+    bool terminating; /* SIGTERM was received */
     struct list procs;
     struct monitor_pod external;
     struct buf out, scratch;

@@ -310,10 +310,6 @@ static void only_an_exit_that_nobody_asked_for_is_recovered_as_success(void **st
     assert_int_equal(fixture_run(f, 'a', "true", NULL, 0), 0);
     assert_int_equal(recovered_exit_code(f, 'a'), 0);
 
-    assert_int_equal(kill(shim_pid(f), SIGTERM), 0); /* as a shutdown does */
-    assert_int_equal(fixture_run(f, 'b', "true", NULL, 0), 0);
-    assert_int_equal(recovered_exit_code(f, 'b'), 137);
-
     const char *process = "\"args\":[\"sh\",\"-c\",\"trap 'exit 0' TERM; echo ready; while :; do sleep 0.1; done\"],\"cwd\":\"/\"";
     assert_int_equal(fixture_create(f, 'c', process, "", "", false), 0);
     assert_int_equal(fixture_start(f, 'c'), 0);
@@ -333,6 +329,26 @@ static void only_an_exit_that_nobody_asked_for_is_recovered_as_success(void **st
     fclose(released);
     assert_int_equal(recovered_exit_code(f, 'd'), 137);
     assert_int_equal(f->state_exit.finished_ns, 2000);
+}
+
+static void after_sigterm_the_shim_exits_with_its_last_container(void **state)
+{
+    struct fixture *f = *state;
+    const char *process = "\"args\":[\"sh\",\"-c\",\"until [ -e /dev/shm/end ]; do sleep 0.1; done\"],\"cwd\":\"/\"";
+    assert_int_equal(fixture_create(f, 'b', process, "", "", false), 0);
+    assert_int_equal(fixture_start(f, 'b'), 0);
+    f->died = false;
+    assert_int_equal(kill(shim_pid(f), SIGTERM), 0); /* as a shutdown does */
+    assert_int_equal(fixture_run(f, 'a', "exit 7", NULL, 0), 7);
+    assert_int_equal(fixture_remove(f, 'a'), 0);
+    assert_false(f->died);
+
+    assert_int_equal(fixture_run(f, 'c', "touch /dev/shm/end", NULL, 0), 0);
+    fixture_wait(f, &f->died);
+    assert_int_equal(f->exit.code, 0);
+    fixture_restart(f);
+    ask_state(f);
+    assert_int_equal(f->state_exit.code, 137);
 }
 
 static void with_the_shim_its_containers_end(void **state)
@@ -633,6 +649,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_idle_shim_is_left_alone_and_a_stopped_one_is_continued, setup, teardown),
         cmocka_unit_test_setup_teardown(an_exit_is_known_without_the_shim, setup, teardown),
         cmocka_unit_test_setup_teardown(only_an_exit_that_nobody_asked_for_is_recovered_as_success, setup, teardown),
+        cmocka_unit_test_setup_teardown(after_sigterm_the_shim_exits_with_its_last_container, setup, teardown),
         cmocka_unit_test_setup_teardown(with_the_shim_its_containers_end, setup, teardown),
         cmocka_unit_test_setup_teardown(a_dead_pod_can_be_made_again_at_once, setup, teardown),
         cmocka_unit_test_setup_teardown(exec_joins_the_container_with_its_own_streams, setup, teardown),
