@@ -101,6 +101,7 @@ int host_node_open(struct arena *a, const char *command, const char *data_dir,
     if (rc < 0)
         return rc;
     const char *usual = service.data_dir[0] ? service.data_dir : DEFAULT_DATA_DIR;
+    node.usual_dir = usual;
     node.data_dir = data_dir ? data_dir : usual;
     const bool is_usual = same_directory(node.data_dir, usual);
     if (service.unit_file[0] && is_usual) {
@@ -109,6 +110,10 @@ int host_node_open(struct arena *a, const char *command, const char *data_dir,
         node.unit_file = service.unit_file;
     }
     rc = file_open_dir(FILE_HERE, node.data_dir, &node.data_fd, err);
+    if (rc == -E_NOT_FOUND && file_time(FILE_HERE, node.data_dir)) /* it does not follow links */
+        return err_set(err, E_NOT_FOUND,
+                       "%s is a link to a missing directory: mount its disk, or remove the link",
+                       node.data_dir);
     if (rc < 0 && (rc != -E_NOT_FOUND || !is_usual))
         return rc;
     /* The service's directory is Keelson's even if it has never got far. */
@@ -118,6 +123,17 @@ int host_node_open(struct arena *a, const char *command, const char *data_dir,
     }
     *ret_node = node;
     return 0;
+}
+
+static int remove_pods(const struct host_node *node, struct err *err)
+{
+    int fd = -1;
+    const bool runs =
+        file_open_dir(FILE_HERE, node->usual_dir, &fd, NULL) == 0 && host_find_supervisor(fd);
+    const int rc = host_remove_pods(node->data_fd, runs ? fd : -1, POD_GRACE_MS, err);
+    if (fd >= 0)
+        close(fd);
+    return rc;
 }
 
 int host_node_stop(const struct host_node *node, struct err *err)
@@ -136,7 +152,7 @@ int host_node_stop(const struct host_node *node, struct err *err)
                        node->data_dir, (int)pid);
     if (fd >= 0 && !file_exists(fd, "pods")) /* only a control plane ran here */
         return 0;
-    const int pods = fd < 0 ? 0 : host_remove_pods(fd, POD_GRACE_MS, err);
+    const int pods = fd < 0 ? 0 : remove_pods(node, err);
     if (pods < 0 || (fd >= 0 && (rc = host_remove_mounts(fd, err)) < 0))
         return pods < 0 ? pods : rc;
     if (fd < 0)

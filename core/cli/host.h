@@ -6,8 +6,9 @@
 
 struct host_node { /* strings are in the arena */
     const char *data_dir;
-    int data_fd;      /* -1: the default directory does not exist */
-    bool has_service; /* keelson.service uses this data directory */
+    const char *usual_dir; /* that of the service, or the default */
+    int data_fd;           /* -1: the default directory does not exist */
+    bool has_service;      /* keelson.service uses this data directory */
     /* Of the service; "" without one. */
     const char *config_file, *unit_file;
 };

@@ -438,8 +438,12 @@ static int parse(struct host *h, int argc, char **argv, const char **ret_data)
         {"--ca-hash", &h->ca_hash}, {"--join-role", &h->join_role}, {"--peer-listen", &peers},
         {"--etcd-listen", &etcd},   {"--restore", &h->restore}, {"--tpm", &h->tpm},
         {"--rescue-listen", &rescue}, {"--disable", &h->disable}, {NULL, NULL}};
+    const char *service_flags = getenv("KEELSON_FLAGS");
     if (!args_parse(argc, argv, options, NULL))
-        return 2;
+        return service_flags && strstr(service_flags, "--data")
+                   ? args_error("remove --data from KEELSON_FLAGS in /etc/default/keelson; to use another disk, make "
+                                "/var/lib/keelson a symbolic link")
+                   : 2;
     if (!data)
         return args_error("run requires --data DIR");
     h->role = role ? config_choice(CONFIG_CHOICES("all", "control", "node"), str_of(role)) : NULL;

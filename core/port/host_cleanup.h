@@ -17,8 +17,9 @@ pid_t host_find_supervisor(int data_fd);
 pid_t host_find_runtime(void);
 
 /* The pods that the data directory records: SIGTERM, SIGKILL after grace_ms, then their cgroups.
- * Returns how many there were. */
-int host_remove_pods(int data_fd, int grace_ms, struct err *err) MUST_CHECK;
+ * Returns how many there were. running_fd: the data directory of a running node, or -1. Its pods
+ * stay, although a copy of it records them too. */
+int host_remove_pods(int data_fd, int running_fd, int grace_ms, struct err *err) MUST_CHECK;
 /* The pods' mounts, and those that show the data directory in /var/log and /var/lib/kubelet. A file
  * system that the administrator has mounted for the data directory stays. */
 int host_remove_mounts(int data_fd, struct err *err) MUST_CHECK;

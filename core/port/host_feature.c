@@ -79,7 +79,9 @@ static const struct host_feature features[HOST_FEATURES] = {
                              "start Keelson without NoNewPrivileges="},
     [HOST_KUBELET_DIR] = {HOST_NOTE, "a usable /var/lib/kubelet",
                           "CSI drivers and device plugins need other paths",
-                          "remove another kubelet's files, make it writable, and restart Keelson"},
+                          "disable any other kubelet and reboot; if that does not help, rename "
+                          "/var/lib/kubelet, make /var/lib writable, and restart Keelson (never "
+                          "delete its files: volumes may be mounted there)"},
     [HOST_SHARED_MOUNT] = {HOST_NOTE, "mount propagation", "CSI drivers cannot mount volumes",
                            "run mount --make-rshared on the mount that holds it"},
     [HOST_LOG_DIR] = {HOST_NOTE, "a usable /var/log/pods", "log shippers find no logs",

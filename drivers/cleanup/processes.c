@@ -142,7 +142,7 @@ static unsigned signal_pods(int root_fd, struct str pods, int signal)
 {
     unsigned count = 0;
     for (const char *pod; (pod = cleanup_next_name(&pods));) {
-        /* It survives SIGTERM, and records the exits that follow as interrupted. */
+        /* It outlasts its containers, and records their exits as interrupted. */
         signal_processes(root_fd, pod, true, signal);
         count += signal_processes(root_fd, pod, false, signal);
     }
@@ -171,7 +171,14 @@ static int kill_pods(int root_fd, struct str pods, struct err *err)
     }
 }
 
-int host_remove_pods(int data_fd, int grace_ms, struct err *err)
+static bool records_pod(int data_fd, const char *uid)
+{
+    char path[NAME_MAX + 32];
+    STR_MUST_FORMAT(path, sizeof path, "pods/%s/pod.json", uid);
+    return data_fd >= 0 && faccessat(data_fd, path, F_OK, 0) == 0;
+}
+
+int host_remove_pods(int data_fd, int running_fd, int grace_ms, struct err *err)
 {
     static const char *const parents[] = {"kubepods/besteffort", "kubepods/burstable", "kubepods"};
     CLEANUP_BUF struct buf uids = {0};
@@ -183,7 +190,7 @@ int host_remove_pods(int data_fd, int grace_ms, struct err *err)
     buf_init(&pods, CLEANUP_LIST_MAX_BYTES);
     struct str rest = buf_str(&uids);
     for (const char *uid; (uid = cleanup_next_name(&rest));)
-        if (!cstr_eq(uid, "lost+found"))
+        if (!cstr_eq(uid, "lost+found") && !records_pod(running_fd, uid))
             cleanup_note(&rc, read_cgroup(data_fd, uid, &pods, &why), &why, err);
     if (pods.failed) {
         close(root_fd);

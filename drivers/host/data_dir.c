@@ -71,11 +71,27 @@ static void repair_matches(int fd, struct str pattern, const struct repair *r)
         closedir(list);
 }
 
+/* The target of a link is never created: its disk may not be mounted yet. */
+static int open_or_create(const char *path, int *ret_fd, struct err *err)
+{
+    struct stat st;
+    if (lstat(path, &st) < 0 || !S_ISLNK(st.st_mode))
+        return file_make_dir(FILE_HERE, path, 0711, (uid_t)-1, ret_fd, err);
+    const int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
+        return err_set(err, E_NOT_FOUND,
+                       "%s is a link to a missing directory: mount its disk, or create it", path);
+    if (fd < 0)
+        return err_set_errno(err, "%s: open", path);
+    *ret_fd = fd;
+    return 0;
+}
+
 int data_dir_open(const char *path, int *ret_fd, struct err *err)
 {
     struct stat st;
     int fd;
-    const int rc = file_make_dir(FILE_HERE, path, 0711, (uid_t)-1, &fd, err);
+    const int rc = open_or_create(path, &fd, err);
     if (rc < 0)
         return rc;
     const bool inherited =

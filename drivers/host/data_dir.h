@@ -6,9 +6,10 @@
 #include "base/err.h"
 
 /*
- * Opens it, and creates it if it is missing. Removes the default ACL and the set-group-ID bit that
- * Keelson's directories have inherited from its parent, and restores the permissions that a umask
- * took from those of release 0.3.0. The content of volumes and images is not touched.
+ * Opens it, also through a symbolic link, and creates it if it is missing. Removes the default ACL
+ * and the set-group-ID bit that Keelson's directories have inherited from its parent, and restores
+ * the permissions that a umask took from those of release 0.3.0. The content of volumes and images
+ * is not touched.
  */
 int data_dir_open(const char *path, int *ret_fd, struct err *err) MUST_CHECK;
 

@@ -5,7 +5,9 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/inotify.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -15,9 +17,12 @@
 #include "base/field.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "drivers/host/published_dir.h"
 #include "drivers/plugin/device_directories.h"
+#include "drivers/volume/kubelet_dir.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/mount_table.h"
+#include "kernel-glue/abi/mountinfo.h"
 #include "kernel-glue/abi/path.h"
 #include "port/file.h"
 
@@ -70,25 +75,37 @@ static size_t each_entry(int at_fd, const char *dir,
 static const char *const names[] = {"device-plugins", "pod-resources", "plugins_registry",
                                     "plugins", "pods"};
 
-static int show(const char *own_path, const char *shown_path)
+/* Only its driver can unmount a CSI or NFS volume properly. The others are bind mounts. */
+static bool has_driver_mounts(void)
 {
-    CLEANUP_FD int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), own = -1, shown = -1,
-                   copy = -1;
-    struct stat x, y;
-    int rc = path_make_dirs(root, own_path, 0750, 0, 0, &own);
-    if (rc == 0)
-        rc = path_make_dirs(root, shown_path, 0755, 0, 0, &shown);
+    CLEANUP_ARENA struct arena a = {0};
+    struct mountinfo_entry *e;
+    char top[PATH_MAX];
+    if (!realpath(RUNTIME_KUBELET_DIR, top))
+        return false;
+    arena_init(&a, LISTING_BYTES);
+    if (mountinfo_read(&a, &e, NULL) < 0)
+        return true;
+    for (; e; e = e->next) {
+        const char *below = path_below(top, e->point);
+        const char *staged = below ? path_below("plugins", below) : NULL;
+        const char *pod = below ? path_below("pods", below) : NULL;
+        const char *in_pod = pod ? strchr(pod, '/') : NULL;
+        if ((staged && staged[0]) || (in_pod && kubelet_dir_is_plugins(in_pod + 1)))
+            return true;
+    }
+    return false;
+}
+
+static int show(const char *own_path, const char *shown_path, bool replace)
+{
+    CLEANUP_FD int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), own = -1;
+    const int rc = path_make_dirs(root, own_path, 0750, 0, 0, &own);
     if (rc < 0)
         return rc;
-    if (fstat(own, &x) == 0 && fstat(shown, &y) == 0 && x.st_dev == y.st_dev &&
-        x.st_ino == y.st_ino)
-        return 0;
-    if (each_entry(shown, shown_path, NULL, NULL))
-        return -E_BUSY;
-    rc = mount_clone(own, false, &copy);
-    if (rc == 0) /* or each mount below it would also appear in the data directory */
-        rc = mount_set(copy, 0, 0, MOUNT_PRIVATE, false);
-    return rc < 0 ? rc : mount_attach(copy, shown);
+    if (replace)
+        published_dir_detach_stale(own, shown_path);
+    return published_dir_mount(own, shown_path, false);
 }
 
 /* Drivers mount volumes and create device nodes there. A user namespace locks nodev. */
@@ -117,6 +134,7 @@ void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data
                       const char *run_dir, const struct json *settings)
 {
     char own[PATH_BYTES], shown[PATH_BYTES];
+    const bool replace = !has_driver_mounts();
     int rc = 0;
     *h = (struct plugin_host){.loop = loop, .settings = settings};
     STR_MUST_FORMAT(h->dir, sizeof h->dir, "%s/kubelet", data_dir);
@@ -126,9 +144,11 @@ void plugin_host_init(struct plugin_host *h, struct loop *loop, const char *data
         STR_MUST_FORMAT(shown, sizeof shown, RUNTIME_KUBELET_DIR "/%s", names[i]);
         if (rc < 0)
             mkdir(own, 0750);
-        else if ((rc = show(own, shown)) < 0)
+        else if ((rc = show(own, shown, replace)) < 0)
             log_warn("%s: %s; configure plugins with %s as the kubelet directory", shown,
-                     rc == -E_BUSY ? "another kubelet has files there" : err_text(rc), h->dir);
+                     rc == -E_BUSY ? "another kubelet or data directory has files there"
+                                   : err_text(rc),
+                     h->dir);
         else
             h->mounted_count++;
         if (cstr_eq(names[i], "plugins"))

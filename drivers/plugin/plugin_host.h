@@ -7,7 +7,8 @@
  *
  * These directories are also mounted below RUNTIME_KUBELET_DIR, where vendors' manifests look,
  * unless another kubelet has files there. Sockets of that one are never touched. Volumes are
- * mounted in `plugins` and `pods`, in only one of the two places, and propagate from there.
+ * mounted in `plugins` and `pods`, in only one of the two places, and propagate from there. The
+ * mounts of an earlier data directory are replaced, unless a CSI or NFS volume is mounted there.
  */
 #ifndef DRIVERS_PLUGIN_PLUGIN_HOST_H
 #define DRIVERS_PLUGIN_PLUGIN_HOST_H

@@ -10,35 +10,20 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
-#include "kernel-glue/abi/mount.h"
+#include "drivers/host/published_dir.h"
 #include "kernel-glue/abi/path.h"
 
 static const char pods[] = "/var/log/pods/";
 
 /* ---- where others look ---- */
 
-static bool same(int a, int b)
-{
-    struct stat x, y;
-    return fstat(a, &x) == 0 && fstat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
-}
-
 /* Shows the directory at that place of the machine. The last node that starts on a machine has it. */
 static void show(int dir, const char *place)
 {
-    int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), target = -1, copy = -1;
-    int rc = root < 0 ? -E_IO : path_make_dirs(root, place, 0755, 0, 0, &target);
-    if (rc == 0 && !same(dir, target)) {
-        rc = mount_clone(dir, false, &copy);
-        if (rc == 0)
-            rc = mount_attach(copy, target);
-    }
+    published_dir_detach_stale(dir, place);
+    const int rc = published_dir_mount(dir, place, true);
     if (rc < 0)
         log_warn("log shippers find no logs in %s: %s", place, err_text(rc));
-    int fds[] = {root, target, copy};
-    for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++)
-        if (fds[i] >= 0)
-            close(fds[i]);
 }
 
 /* ---- links ---- */

@@ -19,7 +19,7 @@ mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs run run
 mount -t tmpfs dev dev
 for n in null zero full random urandom tty kmsg; do : >dev/$n; mount --bind /dev/$n dev/$n; done
-mkdir dev/pts dev/shm old
+mkdir -p dev/pts dev/shm old
 mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 pivot_root . old

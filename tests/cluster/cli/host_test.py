@@ -199,6 +199,66 @@ def the_data_serves_again_and_is_deleted_on_request(h: Host) -> None:
     expect(h.path("/srv/marks/start").exists(), "a link was followed")
 
 
+def wait_for_start(h: Host) -> None:
+    retry(lambda: h.path("/srv/marks/start").unlink())
+    retry(lambda: h.kubectl("exec", "app", "--", "true"))
+
+
+def expect_own_mounts(h: Host) -> None:
+    for own, published in ("kubelet/pods", "/var/lib/kubelet/pods"), ("logs/pods", "/var/log/pods"), ("logs/containers", "/var/log/containers"):
+        expect(h.path(f"{DATA}/{own}").samefile(h.path(published)), f"{published} is not the node's")
+
+
+def the_data_directory_may_be_a_link(h: Host) -> None:
+    h.install()
+    h.run("sh", "-ec", f"umount {DATA}/volumes; rm -r {DATA} /srv/marks/start; ln -s ../../srv/disk {DATA}")
+    for words in ("run", "--data", DATA), ("uninstall", "--yes"):
+        expect("link to a missing directory" in h.keelson(*words, status=1), words)
+    output = h.run("sh", "-c", f"export KEELSON_FLAGS='--data /x'; /usr/local/bin/keelson run --data {DATA} $KEELSON_FLAGS 2>&1; true")
+    expect("symbolic link" in output, output)
+    h.path("/srv/disk").mkdir()
+    h.start_service()
+    host_node.load_images(KEELSON, f"{h.root}{DATA}/admin.kubeconfig", os.path.dirname(h.root))
+    h.kubectl("create", "-f", "-", document=POD)
+    wait_for_start(h)
+
+
+def a_copy_of_the_data_directory_takes_over(h: Host) -> None:
+    h.kubectl("exec", "app", "--", "touch", "/memory/old")
+    h.run("sh", "-ec", "systemctl stop keelson; mv /srv/disk /srv/old; cp -a /srv/old /srv/disk; systemctl start keelson")
+    wait_for_start(h)
+    expect_own_mounts(h)
+    expect(h.run("find", "/srv/old/pods", "-name", "old"), "the original has lost a file")
+    h.kubectl("exec", "app", "--", "touch", "/dev/same-container")
+    h.keelson("uninstall", "--data", "/srv/old", "--delete-data", "--yes")
+    expect(not h.path("/srv/old").exists(), "the original remains")
+    expect_own_mounts(h)
+    h.kubectl("exec", "app", "--", "rm", "/dev/same-container")
+
+
+def a_drivers_mount_is_kept_and_a_deleted_one_is_replaced(h: Host) -> None:
+    staged = "/var/lib/kubelet/plugins/staged"
+    h.run("sh", "-ec", f"mkdir {staged}; mount -t tmpfs volume {staged}; touch {staged}/file; systemctl stop keelson; "
+          "cd /srv/disk; mv kubelet /srv/kubelet; cp -a /srv/kubelet .; rm -r logs/containers; systemctl start keelson")
+    retry(lambda: expect("disable any other kubelet and reboot" in h.keelson("health"), "no note"))
+    expect(h.path(f"{staged}/file").exists(), "the volume was unmounted")
+    expect(h.path(f"{DATA}/logs/containers").samefile(h.path("/var/log/containers")), "the deleted mount remains")
+
+
+def a_reboot_waits_only_for_containers(h: Host) -> None:
+    h.path("/etc/systemd/system.conf").write_text("[Manager]\nDefaultTimeoutStopSec=1h\n")
+    h.run("sh", "-ec", "systemctl daemon-reexec; rm -f /srv/marks/*")
+    h.run("systemctl", "reboot", "--no-block", check=False)
+    h.process.wait(DEADLINE)
+    h.stop()
+    expect(Path(h.root, "srv/marks/term").exists(), "the pod got no SIGTERM")
+    h.boot()
+    wait_for_start(h)
+    expect_own_mounts(h)
+    h.keelson("uninstall", "--delete-data", "--yes")
+    expect(not os.listdir(h.path(DATA)), "the data behind the link remains")
+
+
 if __name__ == "__main__":
     host_node.enter_namespace()
     host_node.make_link()
@@ -209,7 +269,9 @@ if __name__ == "__main__":
             status = steps.run([a_node_runs_beside_other_programs, router_advertisements_and_others_marks_keep_working,
                                 the_plugin_is_installed, backups_are_restored_in_place,
                                 mistakes_remove_nothing, uninstall_leaves_the_host_as_it_was,
-                                the_data_serves_again_and_is_deleted_on_request], host)
+                                the_data_serves_again_and_is_deleted_on_request, the_data_directory_may_be_a_link,
+                                a_copy_of_the_data_directory_takes_over, a_drivers_mount_is_kept_and_a_deleted_one_is_replaced,
+                                a_reboot_waits_only_for_containers], host)
             if status and host.pid:
                 print("".join(f"# {line}\n" for line in host.run("journalctl", "-u", "keelson", "-o", "cat", "-n", "40", check=False).splitlines()))
         finally:
