@@ -13,6 +13,7 @@
 #include "cli/config_image.h"
 #include "cli/input.h"
 #include "cli/release_key.h"
+#include "codec/passphrase_text.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
 #include "keys/passphrase.h"
@@ -31,7 +32,9 @@ struct owner_keys {
 static int set_up_passphrase(const char *out, char ret_text[CONFIG_PASSPHRASE], struct err *err)
 {
     char path[PATH_MAX], line[CONFIG_PASSPHRASE + 1];
-    size_t n;
+    CLEANUP_ARENA struct arena a = {0};
+    struct str text = {0};
+    arena_init(&a, CONFIG_FILE_ARENA_BYTES);
     if (!str_format(path, sizeof path, "%s/" PASSPHRASE_FILE, out))
         return err_set(err, E_LIMIT, "the path of the output directory is too long");
     if (!file_exists(FILE_HERE, path)) {
@@ -39,10 +42,10 @@ static int set_up_passphrase(const char *out, char ret_text[CONFIG_PASSPHRASE], 
         STR_MUST_FORMAT(line, sizeof line, "%s\n", ret_text);
         return workstation_create(path, str_of(line), err);
     }
-    const int rc = file_read(FILE_HERE, path, line, sizeof line, &n, err);
+    const int rc = input_read_passphrase(&a, path, &text, err);
     if (rc < 0)
         return rc;
-    const struct str text = str_trim(str_make(line, n));
+    text = passphrase_trim(text);
     if (text.n < BACKUP_PASSPHRASE_LEAST || !str_copy(ret_text, CONFIG_PASSPHRASE, text))
         return err_set(err, E_INVALID, "%s: expected a passphrase of 12 to 255 bytes", path);
     return 0;

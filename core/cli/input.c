@@ -6,7 +6,10 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "codec/passphrase_text.h"
 #include "port/file.h"
+
+enum { PASSPHRASE_FILE_MAX_BYTES = 4096 };
 
 int input_open(const char *path, int *ret_fd, int64_t *ret_size_bytes, struct err *err)
 {
@@ -52,6 +55,20 @@ int input_read(struct arena *a, const char *path, size_t max_bytes, struct str *
     if (text.failed || !copy.p)
         return err_set(err, E_NOMEM, "%s: out of memory", path);
     *ret_text = copy;
+    return 0;
+}
+
+int input_read_passphrase(struct arena *a, const char *path, struct str *ret_text, struct err *err)
+{
+    struct str text = {0};
+    const int rc = input_read(a, path, PASSPHRASE_FILE_MAX_BYTES, &text, err);
+    if (rc < 0)
+        return rc;
+    if (str_starts(text, STR("\xff\xfe")) || str_starts(text, STR("\xfe\xff")))
+        return err_set(err, E_INVALID, "%s is encoded in UTF-16: save it as UTF-8", path);
+    if (!passphrase_trim(text).n)
+        return err_set(err, E_INVALID, "%s is empty: expected a passphrase", path);
+    *ret_text = text;
     return 0;
 }
 

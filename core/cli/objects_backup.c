@@ -8,8 +8,6 @@
 #include "cli/input.h"
 #include "cli/spool.h"
 
-enum { PASSPHRASE_MAX_BYTES = 4096 };
-
 static int find_passphrase(struct arena *a, const struct objects_backup *b,
                            struct str *ret_passphrase, struct err *err)
 {
@@ -22,9 +20,7 @@ static int find_passphrase(struct arena *a, const struct objects_backup *b,
             return rc;
         text = json_path_str(keys, "backup.passphrase");
     } else if (b->passphrase_file) {
-        if ((rc = input_read(a, b->passphrase_file, PASSPHRASE_MAX_BYTES, &text, err)) < 0)
-            return rc;
-        text.n -= str_ends(text, STR("\r\n")) ? 2 : str_ends(text, STR("\n"));
+        return input_read_passphrase(a, b->passphrase_file, ret_passphrase, err);
     }
     *ret_passphrase = text;
     return 0;

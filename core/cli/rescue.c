@@ -4,8 +4,6 @@
 #include "cli/input.h"
 #include "cli/session.h"
 
-enum { PASSPHRASE_FILE_MAX_BYTES = 1024 };
-
 struct rescue {
     struct session session;
     const char *words[2]; /* the address, and a file */
@@ -86,10 +84,7 @@ static int unlock(struct rescue *r, struct err *err)
 {
     struct session *s = &r->session;
     struct session_request post = {.method = "POST", .path = "/unlock"};
-    int rc = input_read(s->arena, r->words[1], PASSPHRASE_FILE_MAX_BYTES, &post.text, err);
-    if (rc == 0 && !str_trim(post.text).n)
-        return err_set(err, E_INVALID, "%s is empty: expected the recovery passphrase",
-                       r->words[1]);
+    int rc = input_read_passphrase(s->arena, r->words[1], &post.text, err);
     if (rc < 0 || (rc = session_open_rescue(s, r->words[0], r->pin, err)) < 0)
         return rc;
     return change(s, &post, err);

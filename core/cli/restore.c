@@ -17,6 +17,7 @@
 #include "cli/restore_in_place.h"
 #include "cli/stored_backup.h"
 #include "cli/terminal.h"
+#include "codec/passphrase_text.h"
 #include "codec/time.h"
 #include "config/config.h"
 #include "config/config_sources.h"
@@ -40,14 +41,13 @@ static int read_config(struct restore *r, const char *path, struct err *err)
     return rc < 0 ? rc : config_file_parse(&r->arena, path, text, &r->keys, err);
 }
 
-/* As the node's backup.passphrase. The line's end is not part of it. */
-static int take_passphrase(struct restore *r, struct err *err)
+/* The form that has opened the backup becomes the node's backup.passphrase. */
+static int take_passphrase(struct restore *r, struct str given, struct err *err)
 {
-    struct str text;
-    const int rc = input_read(&r->arena, r->passphrase_file, CONFIG_PASSPHRASE + 1, &text, err);
-    if (rc < 0)
-        return rc;
-    text.n -= str_ends(text, STR("\r\n")) ? 2 : str_ends(text, STR("\n"));
+    struct passphrase_forms forms;
+    passphrase_forms_init(&forms, given);
+    const struct str text = arena_str(&r->arena, forms.at[r->info.passphrase_form]);
+    mem_wipe(&forms, sizeof forms);
     if (text.n < BACKUP_PASSPHRASE_LEAST || text.n >= CONFIG_PASSPHRASE)
         return err_set(err, E_INVALID, "%s: a passphrase has %d to %d bytes", r->passphrase_file,
                        BACKUP_PASSPHRASE_LEAST, CONFIG_PASSPHRASE - 1);
@@ -68,15 +68,17 @@ static int read_backup(void *ctx, uint64_t at, void *p, size_t n)
 static int verify(struct restore *r, struct err *err)
 {
     char time[TIME_TEXT];
-    int rc = r->passphrase_file ? take_passphrase(r, err) : 0;
-    if (rc < 0)
+    struct str passphrase = json_path_str(r->keys, "backup.passphrase");
+    int rc = 0;
+    if (r->passphrase_file &&
+        (rc = input_read_passphrase(&r->arena, r->passphrase_file, &passphrase, err)) < 0)
         return rc;
-    rc = backup_read(&r->source, json_path_str(r->keys, "backup.passphrase"), NULL, &r->info, err);
+    rc = backup_read(&r->source, passphrase, NULL, &r->info, err);
     if (rc == -E_UNAUTHORIZED)
         return err_wrap(err, rc,
                         "the node's keelson.yaml (see --config%s) needs the backup's passphrase",
                         r->data_dir ? "" : " and --passphrase-file");
-    if (rc < 0)
+    if (rc < 0 || (r->passphrase_file && (rc = take_passphrase(r, passphrase, err)) < 0))
         return rc;
     time_format(r->info.time_s * 1000000, time);
     terminal_line(stdout, "%s is intact: %llu objects, backed up at %s by %s.", r->file,

@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "base/log.h"
+#include "codec/passphrase_text.h"
 #include "port/file.h"
 #include "port/key_wrap.h"
 #include "store/disk/format.h"
@@ -138,20 +139,31 @@ int disk_passphrase_store(int data_fd, const uint8_t key[DISK_KEY_BYTES], struct
     return rc;
 }
 
-int disk_passphrase_unlock(int data_fd, struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES],
-                           struct err *err)
+static int unwrap(const struct record *r, struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES])
 {
     uint8_t derived[SHA256_BYTES], key[DISK_KEY_BYTES];
-    struct record r = {0};
-    int rc = read_record(data_fd, &r, err);
-    if (rc < 0)
-        return rc;
-    if ((rc = derive(&r, passphrase, derived)) == 0)
-        rc = crypto_key_unwrap(derived, FIELDS_BEFORE(&r, wrapped), r.wrapped, key);
+    int rc = derive(r, passphrase, derived);
+    if (rc == 0)
+        rc = crypto_key_unwrap(derived, FIELDS_BEFORE(r, wrapped), r->wrapped, key);
     if (rc == 0)
         memcpy(ret_key, key, sizeof key);
     mem_wipe(derived, sizeof derived);
     mem_wipe(key, sizeof key);
+    return rc;
+}
+
+int disk_passphrase_unlock(int data_fd, struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES],
+                           struct err *err)
+{
+    const struct str trimmed = passphrase_trim(passphrase);
+    struct record r = {0};
+    int rc = read_record(data_fd, &r, err);
+    if (rc < 0)
+        return rc;
+    rc = unwrap(&r, trimmed, ret_key);
+    /* In 0.3.0, `keelson config new` made a file's byte order mark part of the passphrase. */
+    if (rc == -E_CORRUPT && trimmed.n != str_trim(passphrase).n)
+        rc = unwrap(&r, passphrase, ret_key);
     if (rc == -E_CORRUPT)
         return err_set(err, E_FORBIDDEN,
                        "wrong passphrase: this disk needs the last %s of its node",

@@ -73,6 +73,11 @@ def new_goes_into_an_image(c):
     expect(f'recovery_passphrase: "{passphrase}"' in in_image(c) and re.search(f"{kept} .*back it up", said), said)
     keelson("config", "new", "--name", "again", "--out", out)
     expect(kept.read_text().strip() == passphrase and passphrase in Path(out, "keelson.yaml").read_text(), "it was replaced")
+    kept.write_text(f"\ufeff{passphrase} \r\n")
+    keelson("config", "new", "--name", "again", "--out", out)
+    expect(f'recovery_passphrase: "{passphrase}"' in Path(out, "keelson.yaml").read_text(), "what an editor added was kept")
+    kept.write_text(passphrase, encoding="utf-16")
+    expect("save it as UTF-8" in keelson("config", "new", "--name", "again", "--out", out, status=1), "UTF-16 was not named")
     expect(in_image(c, "EFI/BOOT/BOOTX64.EFI") == "a kernel\n", "the image has lost its kernel")
 
 

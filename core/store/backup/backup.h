@@ -109,6 +109,7 @@ struct backup_info {
     int64_t revision, time_s;
     bool sealed, has_keys;
     uint64_t values, bytes;
+    size_t passphrase_form; /* which of codec/passphrase_text.h has opened it */
     char cluster[BACKUP_TEXT], program[BACKUP_TEXT];
 };
 

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "codec/passphrase_text.h"
 #include "store/backup/backup_int.h"
 #include "store/crc32c.h"
 #include "store/disk/format.h"
@@ -12,7 +13,7 @@ struct reader {
     const struct backup_visitor *visitor;
     const struct backup_writer *writer; /* of backup_verify; it lends aead */
     struct backup_info info;
-    struct str passphrase;
+    struct passphrase_forms passphrase;
     struct err *err;
     uint64_t at, number;
     struct sha256 sum;
@@ -112,6 +113,28 @@ static int read_header(struct reader *r, struct str payload)
     return r->visitor->header ? r->visitor->header(r->visitor->ctx, i, r->err) : 0;
 }
 
+static int find_master_key(struct reader *r, struct str seal, uint32_t rounds)
+{
+    uint8_t check[SHA256_BYTES];
+    if (!r->passphrase.count)
+        return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted: set backup.passphrase in keelson.yaml",
+                       r->source->name);
+    for (size_t i = 0; i < r->passphrase.count; i++) {
+        int rc = crypto_pbkdf2(r->passphrase.at[i], str_make(seal.p + 4, BACKUP_SALT), rounds, r->master);
+        if (rc == 0)
+            rc = backup_derive(r->master, "check", r->id, check);
+        if (rc < 0)
+            return failed(r, rc);
+        if (crypto_equal(check, seal.p + 4 + 2 * BACKUP_SALT, SHA256_BYTES)) {
+            r->info.passphrase_form = i;
+            return 0;
+        }
+    }
+    return err_set(r->err, E_UNAUTHORIZED,
+                   "backup %s: it is encrypted with a different passphrase (include any spaces that "
+                   "backup.passphrase had around it)", r->source->name);
+}
+
 static int read_seal(struct reader *r, struct str payload)
 {
     uint8_t key[SHA256_BYTES];
@@ -126,17 +149,9 @@ static int read_seal(struct reader *r, struct str payload)
         r->aead = r->writer->aead;
         return 0;
     }
-    if (!r->passphrase.n)
-        return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted: set backup.passphrase in keelson.yaml",
-                       r->source->name);
-    int rc = crypto_pbkdf2(r->passphrase, str_make(payload.p + 4, BACKUP_SALT), rounds, r->master);
-    if (rc == 0)
-        rc = backup_derive(r->master, "check", r->id, key);
+    int rc = find_master_key(r, payload, rounds);
     if (rc < 0)
-        return failed(r, rc);
-    if (!crypto_equal(key, payload.p + 4 + 2 * BACKUP_SALT, SHA256_BYTES))
-        return err_set(r->err, E_UNAUTHORIZED, "backup %s: it is encrypted with a different passphrase",
-                       r->source->name);
+        return rc;
     rc = backup_derive(r->master, "values", r->id, key);
     if (rc == 0)
         rc = crypto_aead_new(key, &r->aead);
@@ -313,7 +328,7 @@ static int read_all(const struct backup_source *source, struct str passphrase, c
         return err_set(err, E_NOMEM, "backup %s: %s", source->name, err_text(E_NOMEM));
     r->source = source;
     r->visitor = visitor ? visitor : &nobody;
-    r->passphrase = passphrase;
+    passphrase_forms_init(&r->passphrase, passphrase);
     r->writer = writer;
     r->err = err;
     sha256_init(&r->sum);

@@ -160,6 +160,7 @@ def a_bad_backup_changes_nothing(c: Node) -> None:
 def the_passphrase_comes_from_a_file_or_the_terminal(c: Node) -> None:
     has(c.keelson(f"objects list --file encrypted.backup --config {c.config}"), "secrets/password")
     has(c.keelson(f"objects list --file encrypted.backup --passphrase-file - <<<'{PASSPHRASE}'"), "secrets/password")
+    has(c.keelson(f"objects list --file encrypted.backup --passphrase-file - <<<'\ufeff{PASSPHRASE} '"), "secrets/password")
     for typed, status in ((PASSPHRASE + "\n", 0), ("half\x03", 1)):
         terminal, device = pty.openpty()
         with subprocess.Popen([c.binary, "objects", "list", "--file", "encrypted.backup", "-n", "shop"], cwd=c.shell.dir,

@@ -5,6 +5,7 @@ import base64
 import http.client
 import json
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -215,8 +216,8 @@ def its_passphrase_can_be_given_for_an_image(c, backup):
     expect("--passphrase-file" in restore_to_image(c, backup, image).stderr, "no remedy")
     expect("different passphrase" in restore_to_image(c, backup, image, "--passphrase-file", "-", stdin="some other passphrase").stderr, "it was taken")
     expect(os.stat(image).st_mtime_ns == before, "the image has changed")
-    restore_to_image(c, backup, image, "--passphrase-file", "-", stdin=PASSPHRASE + "\n").check_returncode()
-    expect(PASSPHRASE in config_of(image), config_of(image))
+    restore_to_image(c, backup, image, "--passphrase-file", "-", stdin=f"\ufeff{PASSPHRASE} \r\n\n").check_returncode()
+    expect(re.search(f'passphrase: "?{PASSPHRASE}"?$', config_of(image), re.M), config_of(image))
 
 
 def one_that_exceeds_the_boot_partition_gets_its_own(c):

@@ -96,7 +96,7 @@ def an_encrypted_file_is_restored_and_bad_ones_are_refused(shop: Shop, page: Pag
         page.shows(error, at="[role=alert]")
     page.picture("restore-file")
     has_state(shop, "third")
-    check_file(page, file, PASSPHRASE)
+    check_file(page, file, PASSPHRASE + " ")
     commit(page)
     has_state(shop, "second")
 

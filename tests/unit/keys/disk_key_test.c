@@ -211,6 +211,17 @@ static void a_tpm_that_fails_for_one_boot_costs_no_protection(void **state)
     }
 }
 
+static void what_an_editor_adds_to_a_passphrase_does_not_count(void **state)
+{
+    struct fixture *f = *state;
+    encrypt_files(f);
+    store(f, "right", false);
+    assert_int_equal(unlock(f, "\xef\xbb\xbfright \r\n\n"), 0);
+    assert_int_equal(unlock(f, "\xef\xbb\xbfwrong"), -E_FORBIDDEN);
+    store(f, "\xef\xbb\xbfmarked", false);
+    assert_int_equal(unlock(f, "\xef\xbb\xbfmarked\r\n"), 0);
+}
+
 static void only_a_recovery_passphrase_replaces_another(void **state)
 {
     struct fixture *f = *state;
@@ -280,6 +291,7 @@ int main(void)
         TEST(a_node_that_needs_no_key_starts_with_any_tpm),
         TEST(a_passphrase_opens_the_key_and_a_new_tpm_seals_it),
         TEST(a_tpm_that_fails_for_one_boot_costs_no_protection),
+        TEST(what_an_editor_adds_to_a_passphrase_does_not_count),
         TEST(only_a_recovery_passphrase_replaces_another),
         TEST(damage_to_the_passphrase_is_noticed_and_repaired),
         TEST(a_new_key_has_no_passphrase),

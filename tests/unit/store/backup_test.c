@@ -96,6 +96,33 @@ static void a_sealed_one_wants_its_passphrase(void **state)
     assert_true(str_find(buf_str(&f->bytes), STR("a passphrase")) < 0);
 }
 
+static int read_with(struct fixture *f, const char *written, const char *given)
+{
+    uint8_t salt[BACKUP_SALT] = {0}, master[SHA256_BYTES];
+    assert_int_equal(crypto_pbkdf2(str_of(written), str_make(salt, sizeof salt), 2, master), 0);
+    assert_int_equal(backup_seal_new(master, salt, 2, &f->seal), 0);
+    buf_clear(&f->bytes);
+    backup_write_all(&f->node, &f->seal, &f->bytes);
+    return read_it(f, buf_str(&f->bytes), str_of(given));
+}
+
+static void what_an_editor_adds_to_a_passphrase_does_not_count(void **state)
+{
+    static const char *const forms[] = {"a b", "a b\n", "a b\n\n", " a b \r\n",
+                                        "\357\273\277a b\r\n"};
+    struct fixture *f = *state;
+    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+        assert_int_equal(read_with(f, "a b", forms[i]), 0);
+        assert_int_equal(read_with(f, "a b\n", forms[i]), 0);
+        assert_int_equal(read_with(f, forms[i], forms[i]), 0);
+        assert_int_equal(read_with(f, "a  b", forms[i]), -E_UNAUTHORIZED);
+    }
+    assert_int_equal(read_with(f, " a b ", " a b \r\n"), 0);
+    assert_int_equal(read_with(f, "  ", "  "), 0);
+    assert_int_equal(read_with(f, " a b ", "a b"), -E_UNAUTHORIZED);
+    assert_non_null(strstr(f->err.text, "spaces"));
+}
+
 /* Writes go on while a backup is taken; it holds what was there when it began. */
 static void it_is_of_one_moment(void **state)
 {
@@ -374,6 +401,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(what_was_written_is_read),
         T(a_sealed_one_wants_its_passphrase),
+        T(what_an_editor_adds_to_a_passphrase_does_not_count),
         T(it_is_of_one_moment),
         T(every_changed_bit_is_found),
         T(one_that_is_cut_off_anywhere_is_refused),

@@ -94,20 +94,23 @@ async function deriveKey(section: Section | undefined, passphrase: string): Prom
   const [seal, utf8, hash] = [new Reader(section.payload), new TextEncoder(), "SHA-256"];
   const [iterations, salt, id, proof] = [seal.number(4), seal.take(16), seal.take(16), seal.take(32)];
   check(iterations > 0 && iterations <= MAX_ROUNDS);
-  const secret = await subtle.importKey("raw", utf8.encode(passphrase), "PBKDF2", false, ["deriveKey"]);
-  const master = await subtle.deriveKey(
-    { name: "PBKDF2", hash, salt, iterations },
-    secret,
-    { name: "HMAC", hash, length: 256 },
-    false,
-    ["sign", "verify"],
-  );
   const purpose = (name: string): Bytes => Uint8Array.of(...utf8.encode(name), ...id);
-  if (!(await subtle.verify("HMAC", master, proof, purpose("check"))))
-    throw new Error("The backup is encrypted with a different passphrase.");
-  return subtle.importKey("raw", await subtle.sign("HMAC", master, purpose("values")), "AES-GCM", false, [
-    "decrypt",
-  ]);
+  // The forms of core/codec/passphrase_text.h.
+  for (const form of new Set([passphrase.trim(), passphrase, `${passphrase.trim()}\n`])) {
+    const secret = await subtle.importKey("raw", utf8.encode(form), "PBKDF2", false, ["deriveKey"]);
+    const master = await subtle.deriveKey(
+      { name: "PBKDF2", hash, salt, iterations },
+      secret,
+      { name: "HMAC", hash, length: 256 },
+      false,
+      ["sign", "verify"],
+    );
+    if (await subtle.verify("HMAC", master, proof, purpose("check"))) {
+      const key = await subtle.sign("HMAC", master, purpose("values"));
+      return subtle.importKey("raw", key, "AES-GCM", false, ["decrypt"]);
+    }
+  }
+  throw new Error("The backup is encrypted with a different passphrase.");
 }
 
 async function decrypt({ whole, payload }: Section, key: CryptoKey, header: Section): Promise<Bytes> {
