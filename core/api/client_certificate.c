@@ -3,6 +3,7 @@
 
 #include "api/server.h"
 #include "api/status.h"
+#include "client/node_certificates.h"
 #include "codec/time.h"
 
 #define KEY     "/machine.keelson.dev/clientcertificates/"
@@ -20,7 +21,7 @@ static void set_time(struct arena *a, struct json *object, const char *key, int6
 struct json *client_certificate_object(struct arena *a, const struct client_certificate *c,
                                        int64_t now_us)
 {
-    char hex[SHA256_HEX], uid[37];
+    char hex[SHA256_HEX], uid[37], issuer[CERTIFICATE_ID_BYTES];
     struct json *object = json_new(a, JSON_OBJECT), *meta = json_object_at(a, object, "metadata");
     struct json *spec = json_object_at(a, object, "spec");
     hex_encode(hex, c->outline.fingerprint, SHA256_BYTES);
@@ -33,6 +34,8 @@ struct json *client_certificate_object(struct arena *a, const struct client_cert
     for (size_t i = 0; i < c->group_count; i++)
         json_append(a, json_array_at(a, spec, "groups"), json_new_cstr(a, c->groups[i]));
     set_time(a, spec, "issueTime", c->outline.issued_s * 1000000);
+    issuer_id_format(c->outline.issuer_id, issuer);
+    json_set_cstr(a, spec, "issuerID", issuer);
     hex_encode(hex, c->outline.public_hash, SHA256_BYTES);
     json_set_cstr(a, spec, "publicKeySHA256", hex);
     json_set_cstr(a, spec, "requestedBy", c->requested_by);

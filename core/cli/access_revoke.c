@@ -1,6 +1,8 @@
 /* `keelson access list` and `keelson access revoke`. */
 #include "cli/access.h"
 #include "cli/commands.h"
+#include "client/node_certificates.h"
+#include "codec/pem.h"
 #include "codec/time.h"
 #include "wire/revocation_list.h"
 
@@ -36,8 +38,22 @@ static int get_revocations(struct session *s, const struct json **ret_items,
     return rc < 0 ? err_set(err, -rc, "the revocations: %s", err_text(rc)) : 0;
 }
 
+static bool has_trusted_issuer(const struct json *record, struct str bundle)
+{
+    const struct str issuer = json_path_str(record, "spec.issuerID");
+    char id[CERTIFICATE_ID_BYTES];
+    struct pem_block block;
+    struct cert_outline ca;
+    while (pem_next(&bundle, &block, NULL) == 0 && cert_outline(block.text, &ca) == 0) {
+        issuer_id_format(ca.subject_id, id);
+        if (str_is(issuer, id))
+            return true;
+    }
+    return !issuer.n;
+}
+
 static const char *status_of(const struct session *s, const struct json *record,
-                             const struct revocation_list *revoked)
+                             const struct revocation_list *revoked, struct str bundle)
 {
     uint8_t hash[SHA256_BYTES];
     if (seconds_of(record, "spec.expirationTime") < s->server_time_ms / 1000)
@@ -46,7 +62,7 @@ static const char *status_of(const struct session *s, const struct json *record,
         revocation_list_has(revoked, json_path_cstr(record, "spec.user"), hash,
                             seconds_of(record, "spec.issueTime")))
         return "revoked";
-    return "valid";
+    return has_trusted_issuer(record, bundle) ? "valid" : "revoked";
 }
 
 /* ---- list ---- */
@@ -58,14 +74,15 @@ static const char *key_prefix(struct arena *a, const struct json *object)
 }
 
 static void add_record(struct session *s, struct terminal_table *table, const struct json *record,
-                       const struct revocation_list *revoked)
+                       const struct revocation_list *revoked, struct str bundle)
 {
     const char *user = json_path_cstr(record, "spec.user"), *groups = "";
     for (const struct json *g = json_first(json_path(record, "spec.groups")); g && groups;
          g = g->next)
         groups = arena_printf(s->arena, "%s%s%s", groups, groups[0] ? "," : "", json_cstr(g));
     terminal_table_add(table, user, groups, key_prefix(s->arena, record),
-                       status_of(s, record, revoked), json_path_cstr(record, "spec.expirationTime"),
+                       status_of(s, record, revoked, bundle),
+                       json_path_cstr(record, "spec.expirationTime"),
                        json_path_cstr(record, "spec.requestedBy"), NULL);
 }
 
@@ -90,14 +107,16 @@ static int list(struct session *s, struct err *err)
     const struct json *records = NULL, *revocations = NULL;
     struct revocation_list revoked = {0};
     struct terminal_table table;
+    struct str bundle = {0};
     int rc = session_open(s, err);
     if (rc < 0 || (rc = get_items(s, CLIENT_CERTIFICATES_PATH, &records, err)) < 0 ||
+        (rc = access_fetch_ca(s, &bundle, err)) < 0 ||
         (rc = get_revocations(s, &revocations, &revoked, err)) < 0)
         return rc;
     terminal_table_init(&table, s->arena, "USER", "GROUPS", "KEY", "STATUS", "EXPIRES",
                         "REQUESTED BY", NULL);
     for (const struct json *r = json_first(records); r; r = r->next)
-        add_record(s, &table, r, &revoked);
+        add_record(s, &table, r, &revoked, bundle);
     revocation_list_done(&revoked);
     if ((rc = terminal_table_print(&table, err)) == 0)
         rc = print_revocations(s, revocations, err);
@@ -179,12 +198,14 @@ static int mention_derived(struct session *s, const char *user, struct err *err)
 {
     const struct json *records = NULL, *revocations = NULL;
     struct revocation_list revoked = {0};
+    struct str bundle = {0};
     int rc = get_items(s, CLIENT_CERTIFICATES_PATH, &records, err);
-    if (rc < 0 || (rc = get_revocations(s, &revocations, &revoked, err)) < 0)
+    if (rc < 0 || (rc = access_fetch_ca(s, &bundle, err)) < 0 ||
+        (rc = get_revocations(s, &revocations, &revoked, err)) < 0)
         return rc;
     for (const struct json *c = json_first(records); c; c = c->next)
         if (cstr_eq(json_path_cstr(c, "spec.requestedBy"), user) &&
-            cstr_eq(status_of(s, c, &revoked), "valid"))
+            cstr_eq(status_of(s, c, &revoked, bundle), "valid"))
             terminal_line(stdout,
                           "Not covered: the certificate that it requested for %s (key %.*s).",
                           json_path_cstr(c, "spec.user"), KEY_PREFIX_DIGITS,

@@ -138,6 +138,7 @@ bool cert_is_of_key(struct str cert_pem, const struct crypto_key *key);
 struct cert_outline {
     bool is_ca;
     int64_t not_before_s, not_after_s, issued_s;
+    uint64_t subject_id, issuer_id; /* as in cert_info */
     uint8_t fingerprint[SHA256_BYTES], public_hash[SHA256_BYTES]; /* see cert_public_hash */
 };
 /* Of the first certificate; nothing is verified. -E_SYNTAX, -E_NOMEM. */

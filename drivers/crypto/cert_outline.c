@@ -39,6 +39,16 @@ int64_t openssl_issued_s(const X509 *cert, int64_t not_before_s)
         str_make(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial)), not_before_s);
 }
 
+static bool read_name(const X509_NAME *name, uint64_t *ret_id)
+{
+    const unsigned char *der;
+    size_t size;
+    if (!X509_NAME_get0_der(name, &der, &size))
+        return false;
+    *ret_id = cert_name_id(str_make(der, size));
+    return true;
+}
+
 static bool is_ca(const X509 *cert)
 {
     BASIC_CONSTRAINTS *constraints = X509_get_ext_d2i(cert, NID_basic_constraints, NULL, NULL);
@@ -54,6 +64,8 @@ int cert_outline(struct str pem, struct cert_outline *ret_outline)
     X509 *cert = openssl_read_cert(pem);
     const bool ok = cert && read_time(X509_get0_notBefore(cert), &o.not_before_s) &&
                     read_time(X509_get0_notAfter(cert), &o.not_after_s) &&
+                    read_name(X509_get_subject_name(cert), &o.subject_id) &&
+                    read_name(X509_get_issuer_name(cert), &o.issuer_id) &&
                     hash_der(i2d_X509(cert, &der), &der, o.fingerprint) &&
                     openssl_public_hash(cert, o.public_hash);
     o.issued_s = ok ? openssl_issued_s(cert, o.not_before_s) : 0;

@@ -219,6 +219,7 @@ def rotation(h: hosts.Hosts) -> None:
     before = {name: h.roles(name)["node"] for name in h.hosts}
     for user in ("ann", "ben"):
         keelson(h, "access", "issue", user, "--admin")
+    keelson(h, "access", "issue", "earlier", "--admin")
     revoke_first_key = keelson(h, "access", "renew", "--kubeconfig", "ann.kubeconfig").splitlines()[-1].split()[1:]
     session = console_session(h)
     with Clients(h, FIRST[0]):
@@ -264,7 +265,15 @@ def peer_links(h: hosts.Hosts) -> set[tuple[str, ...]]:
             for line in h.inside(name, "ss", "-Htn", "state", "established", f"sport = :{hosts.PEER_PORT}").stdout.splitlines()}
 
 
+def listed(h: hosts.Hosts) -> tuple[str, str]:
+    status = {row[0]: row[3] for row in map(str.split, keelson(h, "access", "list").splitlines()) if len(row) > 3}
+    return status["earlier"], status["later"]
+
+
 def revocation(h: hosts.Hosts) -> None:
+    keelson(h, "access", "issue", "later", "--admin")
+    expect(listed(h) == ("valid", "valid"), "the list before the revocation")
+    undo = keelson(h, "access", "revoke", "earlier", "--yes").partition("To undo it: kubectl ")[2].splitlines()[0]  # else a dependent
     links = until(lambda: peer_links(h), lambda found: len(found) >= 6)
     session = console_session(h)
     opened = witness.Connection(h.host("node2").api, FIRST[0], DEADLINE)
@@ -276,6 +285,8 @@ def revocation(h: hosts.Hosts) -> None:
         until(lambda: peer_links(h), lambda found: len(found) >= 6 and not found & links)
         until(time.monotonic, lambda now: now > distrusted_at)
     retry(lambda: first_admin_gets(h, 401))  # the rescue port looks at its files now and then
+    kubectl(h, *undo.split())
+    expect(listed(h) == ("revoked", "valid"), "the list after the revocation")
     expect("session has ended" in with_token(h, session, "get", "--raw", "/api"), "a web console session goes on")
     try:
         got = opened.ask("GET", "/api/v1/nodes")[0]
