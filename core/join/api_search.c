@@ -125,7 +125,8 @@ static void probe(void *ctx, const struct net_addr *at, const struct mdns_servic
 static void start(void *ctx)
 {
     static const char text[] = "no API server responds: searching for one. If the control plane "
-                               "has moved out of this LAN, set join.endpoints";
+                               "has moved, let this host's firewall accept UDP from port 5353, or "
+                               "set join.endpoints";
     struct api_search *s = ctx;
     struct role_env *env = s->o.env;
     const struct candidates_options o = {

@@ -71,7 +71,8 @@ static void next(void *ctx)
         tell(d);
         return;
     }
-    log_info("no cluster is announced on this LAN yet: still searching. " DISCOVER_HOST_ADVICE);
+    log_info("no cluster is announced on this LAN yet: still searching. " DISCOVER_HOST_ADVICE
+             ". This machine's firewall must accept UDP from port 5353");
     d->site.say(d->site.ctx, "searching the LAN for a cluster; set join.endpoints to name one");
 }
 

@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "base/log.h"
 #include "base/str_buffer.h"
 
 bool own_address_is_wildcard(const struct net_addr *listen)
@@ -40,19 +39,6 @@ void own_address_for_peers(const struct role_env *env, char text[NET_ADDR_TEXT])
     net_addr_format(&at, true, text);
 }
 
-static void check_peer_address(const struct role_env *env, const char *listen)
-{
-    char text[NET_ADDR_TEXT];
-    struct net_addr peers;
-    own_address_for_peers(env, text);
-    if (net_addr_parse(str_of(text), true, &peers) == 0 &&
-        !net_addr_same_ip(&peers, &env->start.listen))
-        log_warn("the API listens on %s, but the store on %s. With several control plane nodes, "
-                 "pods look for the API at the store's address: give --listen and --peer-listen "
-                 "the same one",
-                 listen, text);
-}
-
 struct own_api own_address_of_api(const struct role_env *env, const char *primary)
 {
     const struct net_addr *listen = &env->start.listen;
@@ -62,7 +48,7 @@ struct own_api own_address_of_api(const struct role_env *env, const char *primar
     STR_MUST_COPY(own.endpoint, sizeof own.endpoint, str_of(env->start.endpoint));
     if (own_address_is_wildcard(listen))
         return own;
-    check_peer_address(env, net_addr_format(listen, true, text));
+    net_addr_format(listen, true, text);
     if (own_address_is_endpoint(listen))
         net_addr_format(listen, false, own.address);
     if (!own.endpoint[0])

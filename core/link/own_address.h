@@ -20,7 +20,6 @@ struct own_api {
     char address[NET_ADDR_TEXT];   /* for that Service: the one it listens on, or else `primary` */
     char endpoint[START_ENDPOINT]; /* for cluster-info; "": that address */
 };
-/* Warns if the other members would name an address that the API does not listen on. */
 struct own_api own_address_of_api(const struct role_env *env, const char *primary);
 
 #endif

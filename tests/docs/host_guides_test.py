@@ -12,9 +12,10 @@ import etcd  # noqa: E402
 import first_app  # noqa: E402
 import host_node  # noqa: E402
 import hosts  # noqa: E402
+from api_client import Api  # noqa: E402
 from default_hosts import DefaultHosts  # noqa: E402
 from pods import thing  # noqa: E402
-from waiting import until  # noqa: E402
+from waiting import DEADLINE, until  # noqa: E402
 
 NODES = "docs/install/nodes.md"
 FLAGS = next(b.text for b in pages.blocks("docs/install/linux-host.md") if b.text.startswith("KEELSON_FLAGS=")).partition("=")[2].split()
@@ -74,13 +75,21 @@ def a_worker_names_the_missing_flag_and_joins_once_it_is_set(site: Site) -> None
         first_app.check("docs/install/nodes.md", api.kubeconfig, site.host("node2").address, "node4")
 
 
+def health(site: Site, api: Api) -> str:
+    return subprocess.run([site.binary, "health", "--kubeconfig", api.kubeconfig], capture_output=True, text=True, timeout=DEADLINE).stdout
+
+
 def so_does_a_control_plane_node(site: Site) -> None:
     with site.logged_in("node2") as api:
         output = site.shell.run(NODES, "Add a control plane node", 0)
         assert "--listen" not in output and "add --peer-listen" in output, output
-        site.run("node1", *FLAGS, config=(site.shell.dir / "node1.yaml").read_text())
+        config = (site.shell.dir / "node1.yaml").read_text()
+        site.run("node1", *FLAGS[2:], config=config)
         site.wait_log("node1", "needs --peer-listen")
         site.run("node2", *FLAGS)
+        until(lambda: health(site, api), lambda text: "Problem: member node1: the API listens on 127.0.0.1:6443" in text)
+        site.run("node1", *FLAGS, config=config)
+        until(lambda: health(site, api), lambda text: "The cluster is healthy" in text)
         api.wait_condition("node", "node1")
         site.shell.run(NODES, "Add a control plane node", 1)
         first_app.check("docs/install/nodes.md", api.kubeconfig, site.host("node1").address, "node1")

@@ -44,6 +44,7 @@
 #include "main/control/latency.h"
 #include "main/control/own_front.h"
 #include "main/control/recovery.h"
+#include "main/control/start_problems.h"
 #include "main/control/store_limits.h"
 #include "main/control/usage_directory.h"
 #include "main/process_metrics.h"
@@ -497,8 +498,8 @@ static void start_api(struct control *c)
         latency_start(&c->latency, c->env->loop, c->api, c->store, c->peers);
         if (!c->env->start.with_node)
             host_notes_start(&c->host_notes, c->api, c->env->loop);
-        if (!c->mirror && join_member_is_ignored(&c->env->start.join, c->dir_fd, buf_str(&c->ca_pem), store_members(c->store)->count == 1))
-            api_problem_set(c->api, "join", API_WARNING, JOIN_MEMBER_IGNORED);
+        if (!c->mirror)
+            start_problems_report(c->api, c->env, c->store, c->dir_fd, buf_str(&c->ca_pem));
         rc = start_ca_member(c, &err);
     }
     if (rc == 0)
@@ -631,7 +632,7 @@ static int start_join(struct control *c, struct err *err)
     if (c->env->start.join.role != JOIN_CONTROL_PLANE || is_member(c))
         return 0;
     if (!c->peer_address[0])
-        return err_set(err, E_BAD_REQUEST, "joining as a control plane node requires a peer address (--peer-listen)");
+        return err_set(err, E_BAD_REQUEST, "joining as a control plane node requires a peer address: add --listen 0.0.0.0:6443 --peer-listen 0.0.0.0:2380");
     int rc = read_token(c, err);
     if (rc < 0)
         return rc;
