@@ -21,7 +21,7 @@ def start_node(g: DebianGuest) -> None:
     command(f"{cluster.TOP}/image/install", KEELSON, os.environ.get("KEELSON_DEPS", f"{cluster.TOP}/build/deps"), g.root, "/usr", "/etc")
     g.write("etc/containerd/config.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
     g.write("etc/keelson/keelson.yaml", "pods: {pod_pids_limit: 321}\n")
-    g.boot()
+    g.boot("cgroup_disable=memory")
     g.sh("systemctl start keelson")
     config = cluster.retry(lambda: g.sh("cat /var/lib/keelson/admin.kubeconfig"), pause=1)
     (g.dir / "kubeconfig").write_text(re.sub(r"https://[^\s\"]+", f"https://127.0.0.1:{g.api_port}", config))
@@ -46,7 +46,6 @@ def main() -> int:
         print("ok not run: making a root directory needs root # SKIP")
         return 0
     os.environ["PATH"] += ":/usr/sbin"
-    os.environ["APPEND"] += " cgroup_disable=memory"
     with tempfile.TemporaryDirectory() as directory:
         g = DebianGuest(directory)
         try:

@@ -70,7 +70,7 @@ class DebianGuest:
         (self.root / path).parent.mkdir(parents=True, exist_ok=True)
         (self.root / path).write_text(text)
 
-    def boot(self) -> None:
+    def boot(self, kernel_arguments: str = "") -> None:
         command("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-d", self.root, self.dir / "disk", "4G")
         incidents.watch(f"{self.dir}/console")
         self.line, theirs = socket.socketpair()
@@ -79,7 +79,7 @@ class DebianGuest:
             ["qemu-system-x86_64", "-accel", "tcg", "-cpu", os.environ["TCG_CPU"], "-m", "1536", "-nodefaults", "-display", "none", "-no-reboot",
              "-kernel", emulation.uncompressed(*self.root.glob("boot/vmlinuz-*")), "-append",
              "root=/dev/nvme0n1 rootwait rw init=/lib/systemd/systemd systemd.unit=test.target console=ttyS0 quiet panic=-1 no_timer_check "
-             f"{emulation.KERNEL_ARGUMENTS} cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
+             f"{emulation.KERNEL_ARGUMENTS} {kernel_arguments} cryptomgr.notests systemd.journald.forward_to_console=1 " + " ".join(f"systemd.mask={name}.service" for name in SLOW),
              "-drive", f"file={self.dir}/disk,format=raw,if=none,id=disk,cache=unsafe", "-device", "nvme,drive=disk,serial=root",
              "-nic", f"user,model=virtio-net-pci,hostfwd=tcp:127.0.0.1:{self.api_port}-:16443",
              "-serial", f"file:{self.dir}/console", "-chardev", f"socket,id=shell,fd={theirs.fileno()}", "-serial", "chardev:shell"],
