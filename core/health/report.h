@@ -12,7 +12,7 @@
 
 #include "codec/json.h"
 
-enum { HEALTH_MESSAGE_BYTES = 1024 };
+enum { HEALTH_MESSAGE_BYTES = 3072 }; /* for several failing paths, each with its commands */
 
 struct health_report {
     struct arena *arena; /* of the findings; check its `failed` at the end */

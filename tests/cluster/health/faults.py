@@ -80,6 +80,7 @@ def blocked(name: str, place: str, script: str, path: str, finding: str, **optio
         line = h.wait_finding(f"Problem: node.: .*{finding}")
         h.api().wait_condition("node", line.split(": ")[1], "PodForwardingReady", "False", seconds=0)
         pods.same(h.workload(), before)
+        expect(not line.endswith("..."), f"the remedy is cut off: {line}")
         remedy = re.findall("iptables -I .*? ACCEPT", line) if "iptables" in script else [f"nft delete table {script.split()[2]} fault"]
         expect(remedy, line)
         h.on(place, "; ".join(remedy))
