@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "base/buf.h"
-#include "codec/passphrase_text.h"
 #include "port/file.h"
 
 enum { PASSPHRASE_FILE_MAX_BYTES = 4096 };
@@ -66,8 +65,6 @@ int input_read_passphrase(struct arena *a, const char *path, struct str *ret_tex
         return rc;
     if (str_starts(text, STR("\xff\xfe")) || str_starts(text, STR("\xfe\xff")))
         return err_set(err, E_INVALID, "%s is encoded in UTF-16: save it as UTF-8", path);
-    if (!passphrase_trim(text).n)
-        return err_set(err, E_INVALID, "%s is empty: expected a passphrase", path);
     *ret_text = text;
     return 0;
 }

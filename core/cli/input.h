@@ -7,7 +7,7 @@
 /* The whole file, terminated. -E_TOO_LARGE as soon as it exceeds max_bytes. */
 int input_read(struct arena *a, const char *path, size_t max_bytes, struct str *ret_text,
                struct err *err) MUST_CHECK;
-/* A file with a passphrase, untrimmed (codec/passphrase_text.h). -E_INVALID: empty, or UTF-16. */
+/* A file with a passphrase, untrimmed (codec/passphrase_text.h). -E_INVALID: it is UTF-16. */
 int input_read_passphrase(struct arena *a, const char *path, struct str *ret_text,
                           struct err *err) MUST_CHECK;
 /* ret_size_bytes: -1 unless it is a regular file. A directory is refused. */

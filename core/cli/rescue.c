@@ -85,6 +85,9 @@ static int unlock(struct rescue *r, struct err *err)
     struct session *s = &r->session;
     struct session_request post = {.method = "POST", .path = "/unlock"};
     int rc = input_read_passphrase(s->arena, r->words[1], &post.text, err);
+    if (rc == 0 && !str_trim(post.text).n)
+        return err_set(err, E_INVALID, "%s is empty: expected the recovery passphrase",
+                       r->words[1]);
     if (rc < 0 || (rc = session_open_rescue(s, r->words[0], r->pin, err)) < 0)
         return rc;
     return change(s, &post, err);

@@ -22,7 +22,7 @@ void passphrase_forms_init(struct passphrase_forms *forms, struct str text)
 {
     const struct str trimmed = passphrase_trim(text);
     const size_t line_end = str_ends(text, STR("\r\n")) ? 2 : str_ends(text, STR("\n"));
-    forms->count = 0;
+    *forms = (struct passphrase_forms){.at = {trimmed}};
     add(forms, trimmed);
     add(forms, str_make(text.p, text.n - line_end));
     add(forms, text);

@@ -23,7 +23,7 @@ struct passphrase_forms {
 };
 
 /* The distinct ones that are not empty, in this order: trimmed, without the last line's end, as
- * given, and trimmed with a line feed. */
+ * given, and trimmed with a line feed. If there is none, at[0] is empty. */
 void passphrase_forms_init(struct passphrase_forms *forms, struct str text);
 
 #endif

@@ -183,10 +183,13 @@ static void check_firewall(void *ctx)
     const int64_t began_ms = clock_ms();
     struct err problem = {0};
     int rc = 0;
-    for (int i = 0; i < 2 && w->own && rc == 0; i++)
-        if (w->pods[i].addr.family && w->cluster[i].addr.family &&
-            (rc = host_firewall_find_chains(&w->pods[i], &w->hints[i], &problem)) == 0)
-            rc = host_firewall_check(&w->pods[i], &w->cluster[i], &problem);
+    for (int i = 0; i < 2 && w->own && rc == 0; i++) {
+        if (!w->pods[i].addr.family || !w->cluster[i].addr.family)
+            continue;
+        if (host_firewall_find_chains(&w->pods[i], &w->hints[i], &problem) < 0)
+            log_warn("cannot find the chains of the host's firewall: %s", problem.text);
+        rc = host_firewall_check(&w->pods[i], &w->cluster[i], &problem);
+    }
     w->firewall_wait_ms = firewall_pause_ms(began_ms);
     if (rc < 0 && rc != -E_FORBIDDEN)
         log_warn("cannot check the host's firewall: %s", problem.text);

@@ -4,6 +4,7 @@
 #include "api/auth/signed_code.h"
 #include "base/str_buffer.h"
 #include "codec/backup_partition.h"
+#include "codec/passphrase_text.h"
 #include "codec/time.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
@@ -125,6 +126,16 @@ static int take_backup_ca(void *ctx, struct str bundle, struct err *err)
     return key_bundle_ca(bundle, &d->ca, err);
 }
 
+/* A space that was pasted along must not become part of the passphrase of later backups. */
+static void keep_passphrase(struct draft *d, size_t form)
+{
+    struct passphrase_forms forms;
+    passphrase_forms_init(&forms, str_of(d->given->passphrase));
+    json_set_path(d->arena, d->plan->config, "backup.passphrase",
+                  json_new_str(d->arena, arena_str(d->arena, forms.at[form])));
+    mem_wipe(&forms, sizeof forms);
+}
+
 static int read_backup(struct draft *d, struct err *err)
 {
     const struct backup_visitor visitor = {.keys = take_backup_ca, .ctx = d};
@@ -133,6 +144,8 @@ static int read_backup(struct draft *d, struct err *err)
     const int rc = backup_read(d->in->backup, str_of(d->given->passphrase), &visitor, &info, err);
     if (rc < 0) /* E_UNAUTHORIZED would be about the session */
         return rc == -E_NOMEM ? rc : -(err->code = E_INVALID);
+    if (info.sealed)
+        keep_passphrase(d, info.passphrase_form);
     struct json *backup = json_object_at(d->arena, d->plan->summary, "backup");
     time_format(info.time_s * 1000000, time);
     json_set_cstr(d->arena, backup, "time", time);

@@ -99,12 +99,13 @@ def a_restore_gives_credentials_of_the_backups_ca(w: BrowserWorld) -> None:
             pool.submit(w.call, "POST", "install?disk=/dev/nvme0n1")
             submitted = installer.finish()
         expect(submitted.backup == backup and "restore: KEELSON-BACKUP" in submitted.config, submitted.config)
+        same((PASSPHRASE in submitted.config, f"{PASSPHRASE} " in submitted.config), (bool(config), False))
         same("PRIVATE KEY" in submitted.config, not plan["backup"]["hasKeys"])
         ca = base64.b64decode(re.findall(r"certificate-authority-data: (\S+)", kubeconfig)[0]).decode()
         return bool(ca == w.node.api.text("/trust-bundle"))
     installer = w.boot(cluster.free_port())
     w.log_in()
-    same([check("", f"backup: {{passphrase: {PASSPHRASE}}}"), check("?plain=true", "")], [True, False])
+    same([check("", f"backup: {{passphrase: '{PASSPHRASE} '}}"), check("?plain=true", "")], [True, False])
     installer.stop()
 
 
