@@ -94,6 +94,7 @@ def cloned(h: hosts.Hosts) -> None:
 
 def promoted(h: hosts.Hosts) -> None:
     worker, plane = WORKERS[0], PLANES[1]
+    h.kill(WORKERS[1])  # the clone would take the name first
     h.wipe(plane)
     start_as(h, plane, "worker")
     wait_for(h, plane, "the name worker is taken by another machine")
@@ -107,7 +108,6 @@ def promoted(h: hosts.Hosts) -> None:
 
 def founder(h: hosts.Hosts) -> None:
     with held(h.roles("node1")["node"]):
-        h.kill(WORKERS[1])
         start_as(h, WORKERS[1], "node1")
         wait_for(h, WORKERS[1], "is taken by a control plane node")
 
