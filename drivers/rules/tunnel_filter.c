@@ -116,6 +116,24 @@ static void put_spoofed(struct filter *w, const struct runtime_routes *r)
         put_spoofing(w, RULES_UDP, r->udp_port);
 }
 
+/* The kernel's sit keeps one outer route for all peers: that of its first IPv6 packet. A mark that
+ * changes in a route chain makes it look up the right one. */
+static void put_rerouting(struct filter *w, const struct net_addr *own)
+{
+    const uint8_t protocol = PROTOCOL_IPV6;
+    const struct net_prefix source = {*own, 32};
+    nft_base_chain(&w->n, "reroute", "route", NFT_HOOK_OUTPUT, BEFORE_TRACKING);
+    nft_base_chain(&w->n, "rerouted", "filter", NFT_HOOK_OUTPUT, BEFORE_TRACKING + 1);
+    for (int done = 0; done < 2; done++) {
+        nft_rule(&w->n, done ? "rerouted" : "reroute");
+        nft_load_l4proto(&w->n, REG_KEY);
+        nft_compare(&w->n, REG_KEY, true, &protocol, sizeof protocol);
+        match_prefix(&w->n, w->f, w->f->source, &source, true);
+        match_change_mark(&w->n, LB_CHAINS_MARK, !done);
+        nft_rule_end(&w->n);
+    }
+}
+
 static void put_source(struct filter *w, bool tunnel, const struct net_addr *source)
 {
     struct nft *n = &w->n;
@@ -148,6 +166,9 @@ static int apply_family(const struct runtime_routes *r, int i, bool untrack, str
             put_untracked(&w.n);
         if (i == 0)
             put_spoofed(&w, r);
+        if (i == 0 && r->guarded >> TUNNEL_IPIP & 1 && r->self.pods[1].addr.family &&
+            r->self.address[0].family)
+            put_rerouting(&w, &r->self.address[0]);
         nft_base_chain(&w.n, "sources", "nat", NFT_HOOK_POSTROUTING, BEFORE_MASQUERADE);
         put_source(&w, true, &end);
         if (r->self.address[i].family)

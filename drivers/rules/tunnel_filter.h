@@ -6,6 +6,7 @@
  * - A node that has to encrypt exchanges nothing with others' pods but by WireGuard.
  * - What services masquerade on the way to others' pods gets the same address by SNAT: the kernel
  *   ends a masqueraded connection whose route moves to another link.
+ * - IPIP's packets that carry IPv6 each take the route to their own peer.
  * - VXLAN's own packets are not tracked: each connection inside would cost two more entries.
  */
 #ifndef DRIVERS_RULES_TUNNEL_FILTER_H

@@ -149,8 +149,9 @@ def within_a_second(h: Testbed, change: Callable[[], None]) -> None:
 
 
 def router_passes(only: str) -> None:
-    """And the nodes' TCP."""
-    chain = f"chain c {{ type filter hook forward priority 0; policy drop; meta l4proto {{ tcp, icmpv6 }} accept; {only} accept; }};"
+    """And the nodes' TCP, and later fragments, which have no ports: a node that has learned the path's MTU sends those."""
+    chain = ("chain c { type filter hook forward priority 0; policy drop; meta l4proto { tcp, icmpv6 } accept;"
+             f"ip frag-off & 0x1fff != 0 accept; {only} accept; }};")
     subprocess.run(["nft", "-f", "-"], text=True, check=True,
                    input=f"table inet only; delete table inet only; table inet only {{ {chain if only else ''} }}")
 
@@ -171,6 +172,9 @@ def change_to(kind: str, h: Testbed) -> None:
         choose(h, kind, "node2")
         becomes(lambda: h.get("node", "node2")["metadata"]["annotations"][f"{NOTE}tunnels-open"].startswith(kind), True)
         settle(h, kind)
+        if kind == "ipip":  # whose first IPv6 packet chooses the cached outer route
+            h.on("node1", "echo 1 >/proc/sys/net/ipv4/route/flush")
+            meet(h, "a", "b")
         try:
             router_passes(packets)
             meet(h, "c", "a")
