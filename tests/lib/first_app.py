@@ -54,7 +54,7 @@ def load_image(kubeconfig: Path | str, archive: Path | None = None, binary: Path
 
 
 def pod_spec(mounts: tuple[Object, ...] = (), **spec: Any) -> Object:
-    command = ["httpd", "-f", "-p", "8080", "-h", "/data"] if mounts else ["sleep", "100000"]
+    command = ["httpd", "-f", "-p", "8088", "-h", "/data"] if mounts else ["sleep", "100000"]
     return {"terminationGracePeriodSeconds": 0, "securityContext": {"runAsUser": 1000, "runAsGroup": 1000, "fsGroup": 1000},
             "containers": [{"name": "app", "image": IMAGE, "imagePullPolicy": "Never", "command": [BUSYBOX, *command],
                             "env": [{"name": "PATH", "value": "/usr/bin"}], "volumeMounts": mounts}], **spec}
@@ -92,7 +92,7 @@ def check(guide: str, kubeconfig: Path | str, ingress: str, node: str = "", load
             ("v1", "PersistentVolumeClaim", {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}, **claim}),
             ("v1", "Pod", pod_spec(({"name": "data", "mountPath": "/data"},), nodeSelector={"kubernetes.io/hostname": node} if node else {},
                                    volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "app"}}])),
-            ("v1", "Service", {"selector": labels, "ports": [{"port": 80, "targetPort": 8080}]}),
+            ("v1", "Service", {"selector": labels, "ports": [{"port": 80, "targetPort": 8088}]}),
             ("networking.k8s.io/v1", "Ingress", {"rules": [{"host": host, "http": {"paths": [path]}}]})):
         api.create({"apiVersion": version, "kind": kind, "metadata": {"name": "app", "namespace": namespace, "labels": labels}, "spec": spec})
     uid = call_api(api, "app", namespace=namespace, output="/data/index.html")
