@@ -1,6 +1,6 @@
 # Keelson's build. `make help` lists the targets. Everything made goes to $(BUILD); the libraries and
 # the kernel go to $(DEPS), which several build directories can share:  make BUILD=/tmp/mine unit DIR=store
-include image/arch.mk
+include image/arch.mk image/hardening/flags.mk
 ARCH_DIR := $(addprefix /,$(filter-out amd64,$(ARCH)))
 BUILD ?= build$(ARCH_DIR)
 DEPS ?= build/deps$(ARCH_DIR)
@@ -75,7 +75,7 @@ DEPENDENCIES = -MMD -MP $(addprefix -MT ,$(sort $@ $(abspath $@) $(patsubst $(CU
 
 # Three flavours of the same tree: what ships, what the tests run, what libFuzzer drives.
 CC_ship := $(CROSS)gcc -nostdinc -isystem $(M)/include -isystem $(GCC_INCLUDE)
-CFLAGS_ship := -O2 $(DEBUG_INFO) -fPIE -fstack-protector-strong
+CFLAGS_ship := -O2 $(DEBUG_INFO) $(HARDENING_CFLAGS)
 # Not position-independent: relocating the sanitizers' tables would slow the start of every process.
 SANITIZED := -O1 -g1 -fno-pie -no-pie -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=undefined
 # ASan reports these accesses too, and UBSan's checks for them take 30 % of the time to compile.
@@ -107,7 +107,7 @@ LIBGCC := $(shell $(CROSS)gcc -print-libgcc-file-name 2>/dev/null)
 crt = $(shell $(CROSS)gcc -print-file-name=$(1) 2>/dev/null)
 # A real static PIE: musl's self-relocating start file and no interpreter. A build ID would cover the debug
 # information, which names the build directory.
-LINK_ship = $(CROSS)gcc -nostdlib -static-pie -Wl,-z,text,-z,relro,-z,now,--gc-sections,--build-id=none \
+LINK_ship = $(CROSS)gcc -nostdlib $(HARDENING_LDFLAGS) -Wl,--gc-sections,--build-id=none \
     $(LDFLAGS_$(ARCH)) -o $@ $(M)/lib/rcrt1.o \
     $(M)/lib/crti.o $(call crt,crtbeginS.o) $(call group,$(1) $(THIRD) $(M)/lib/libc.a \
     $(LIBGCC) $(call crt,libgcc_eh.a)) $(call crt,crtendS.o) $(M)/lib/crtn.o
@@ -124,7 +124,8 @@ all: $(BUILD)/keelson
 # ---- third-party libraries ----
 # Stamps are named by content, so that checkouts can share $(DEPS).
 sum = $(shell cat $(1) | sha256sum | cut -c1-12)
-LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/linked image/unlinked image/config/*.h image/config/arch/*)
+LIBRARIES := $(DEPS)/.libraries-$(call sum,image/deps.lock image/deps.mk image/linked image/unlinked image/config/*.h image/config/arch/* \
+    $(HARDENING_FILES))
 make_deps = flock $(DEPS)/.lock $(MAKE) -s -f image/deps.mk DEPS=$(DEPS)
 deps: $(LIBRARIES)
 $(LIBRARIES):
@@ -204,13 +205,10 @@ $(BUILD)/asan/obj/tests/lib/asan_globals.o: CFLAGS_asan += -fno-sanitize=all -fo
 
 # ---- the pods' shim: a second, tiny program carried inside the binary ----
 $(BUILD)/shim.elf: $(patsubst %.c,$(BUILD)/shim/%.o,$(SHIM)) $(BUILD)/glue.a $(BUILD)/core_codec.a $(BUILD)/core_base.a
-	@echo "  LD      $@" && : >$@
-	@test -z "$(SHIM)" || { $(CROSS)gcc -nostdlib -static -no-pie -Wl,--gc-sections,--build-id=none,-z,noseparate-code -s -o $@ \
-	    $(M)/lib/crt1.o $(M)/lib/crti.o $(filter %.o,$^) \
-	    $(call group,$(filter %.a,$^) $(M)/lib/libc.a $(LIBGCC)) $(M)/lib/crtn.o; }
+	@echo "  LD      $@" && $(call LINK_ship,-s $^)
 $(BUILD)/shim/%.o: %.c $(LIBRARIES)
 	@echo "  CC      $(@:$(BUILD)/%=%)" && mkdir -p $(@D)
-	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) -Os -fno-pie -fno-stack-protector -fno-asynchronous-unwind-tables \
+	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(HARDENING_CFLAGS) -Os -fno-asynchronous-unwind-tables \
 	    $(DEPENDENCIES) -c $< -o $@
 $(BUILD)/obj/shim_elf.o: $(BUILD)/shim.elf
 	@mkdir -p $(@D) && printf '.section .rodata.shim,"a"\n.balign 16\n.globl shim_elf_start,shim_elf_end\nshim_elf_start:\n.incbin "$<"\nshim_elf_end:\n.section .note.GNU-stack,"",@progbits\n' | $(CROSS)gcc -c -x assembler - -o $@
@@ -241,7 +239,7 @@ $(KSTAMP):
 ZONES := $(DEPS)/zoneinfo-$(call sum,image/zones)
 $(ZONES):
 	@mkdir -p $(DEPS) && flock $(DEPS)/.zones-lock sh -c 'test -d $@ || { image/zones $@-new && mv $@-new $@; }'
-TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/tools.mk)
+TOOLS := $(DEPS)/tools-$(call sum,image/tools.lock image/tools.mk $(HARDENING_FILES))
 $(TOOLS): | $(LIBRARIES)
 	+@flock $(DEPS)/.tools-lock sh -c 'test -d $@ || { $(MAKE) -s -f image/tools.mk DEPS=$(DEPS) OUT=$@-new && mv $@-new $@; }'
 FIRMWARE_amd64 := firmware-realtek firmware-misc-nonfree firmware-bnx2 firmware-bnx2x firmware-qlogic \

@@ -2,7 +2,7 @@
 #   make -f image/deps.mk -j2 fetch && make -f image/deps.mk -j2 build
 # The result is $(DEPS)/musl/{include,lib}. The sanitized builds link the same archives with the host's
 # libc; $(DEPS)/glibc/include has the headers for them, without musl's.
-include image/arch.mk
+include image/arch.mk image/hardening/flags.mk
 DEPS ?= build/deps
 SRC := $(DEPS)/src
 CONF := image/config
@@ -17,7 +17,8 @@ FETCHED := $(LIBS:%=$(SRC)/%/.fetched) $(SRC)/uapi/.fetched
 fetch: $(DEPS)/musl/lib/libc.a $(FETCHED)
 $(filter-out $(SRC)/musl/%,$(FETCHED)): | $(SRC)/musl/config.mak
 
-$(SRC)/%/.fetched: image/deps.lock image/fetch
+# Other flags start from clean sources.
+$(SRC)/%/.fetched: image/deps.lock image/fetch $(HARDENING_FILES)
 	@echo "  FETCH   $*"
 	@image/fetch $* && touch $@
 
@@ -64,7 +65,7 @@ ARCHIVES := bearssl mbedtls lwip cjson yaml z zstd llhttp nghttp2
 
 # ---- archives ----
 cc_musl = $(CROSS)gcc -nostdinc -isystem $(DEPS)/musl/include -isystem $(GCC_INCLUDE) -O2 -g0
-common := -pipe -fPIC -ffunction-sections -fdata-sections -fno-strict-aliasing -w
+common := -pipe $(HARDENING_CFLAGS) -ffunction-sections -fdata-sections -w
 
 # $(1) archive. Assertions name their file without the build directory.
 define archive
@@ -84,7 +85,7 @@ $(foreach a,$(ARCHIVES),$(eval $(call archive,$(a))))
 CONFS := $(wildcard $(CONF)/*.h $(CONF)/arch/*)
 
 $(SRC)/musl/config.mak: $(SRC)/musl/.fetched
-	@cd $(SRC)/musl && CFLAGS='-O2 -g0 -fPIC -ffunction-sections -fdata-sections -w' ./configure \
+	@cd $(SRC)/musl && CFLAGS='-O2 -g0 $(common)' ./configure \
 	    CROSS_COMPILE=$(CROSS) --disable-shared >configure.log
 # musl has a variable ARCH too, which the caller's command line would override.
 musl_options := -s -C $(SRC)/musl ARCH=$(MACHINE) prefix=$(abspath $(DEPS))/musl DESTDIR=
@@ -93,6 +94,10 @@ $(DEPS)/musl/lib/libc.a: $(SRC)/musl/config.mak image/unlinked
 	@echo "  LIB     musl" && rm -f $(SRC)/musl/lib/libc.a
 	@+objects=$$($(MAKE) $(musl_options) --no-print-directory --eval 'list: ; @echo $$(AOBJS)' list) && \
 	    $(MAKE) $(musl_options) --eval "override AOBJS := $$(image/linked musl $$objects | xargs)" INSTALL=install install
+	@cp -r image/hardening/checked $(DEPS)/musl/include/ && for h in string stdio unistd sys/socket; do \
+	    printf '#if _FORTIFY_SOURCE && __OPTIMIZE__\n#include <checked/%s.h>\n#endif\n' $${h#*/} | \
+	    cat $(SRC)/musl/include/$$h.h - >$(DEPS)/musl/include/$$h.h || exit 1; done
+	@$(cc_musl) $(common) -nostdlib -r -o $(@D)/rcrt1.o $(SRC)/musl/lib/rcrt1.o image/hardening/relro.c
 
 $(DEPS)/musl/include/.headers: $(FETCHED) $(CONFS) | $(DEPS)/musl/lib/libc.a
 	@$(call install_headers,musl) && touch $@

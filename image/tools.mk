@@ -1,11 +1,11 @@
 # Builds the static tools of image/tools.lock against musl:
 #   make -f image/tools.mk DEPS=DIR OUT=DIR
 # OUT then holds e2fsck, tune2fs, mke2fs, blkid, modprobe and their licences.
-include image/arch.mk
+include image/arch.mk image/hardening/flags.mk
 SRC := $(abspath $(DEPS))/src
 MUSL := $(abspath $(DEPS))/musl
 MUSL_CC := $(CROSS)gcc -nostdinc -isystem $(MUSL)/include -isystem $(GCC_INCLUDE) \
-    -B$(MUSL)/lib -L$(MUSL)/lib -static -no-pie -fno-pie -w -Os -ffunction-sections -fdata-sections \
+    -B$(MUSL)/lib -L$(MUSL)/lib $(HARDENING_CFLAGS) $(HARDENING_LDFLAGS) -w -Os -ffunction-sections -fdata-sections \
     -Wl,--gc-sections,--build-id=none
 
 .PHONY: all

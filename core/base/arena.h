@@ -30,8 +30,8 @@ void arena_init(struct arena *a, size_t cap_bytes); /* allocates nothing yet */
 void arena_clear(struct arena *a);                  /* may keep one small chunk */
 void arena_done(struct arena *a);
 
-void *arena_alloc(struct arena *a, size_t size_bytes) MUST_CHECK;  /* 8-byte aligned, not zeroed */
-void *arena_zalloc(struct arena *a, size_t size_bytes) MUST_CHECK; /* zeroed */
+void *arena_alloc(struct arena *a, size_t size_bytes) ALLOCATES(2);  /* 8-byte aligned, not zeroed */
+void *arena_zalloc(struct arena *a, size_t size_bytes) ALLOCATES(2); /* zeroed */
 /* Terminated copies. */
 char *arena_strndup(struct arena *a, const char *s, size_t n) MUST_CHECK;
 char *arena_strdup(struct arena *a, const char *s) MUST_CHECK;

@@ -6,6 +6,7 @@
  * Every size above 16 is whole blocks from one end, and one block at the other end that may overlap
  * them; that one is read before anything is written, so that the areas may overlap.
  */
+#undef _FORTIFY_SOURCE /* the checked functions call these */
 #include <features.h>
 #include <stddef.h>
 #include <stdint.h>

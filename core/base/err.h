@@ -59,6 +59,10 @@ struct err {
 };
 
 #define MUST_CHECK __attribute__((warn_unused_result))
+/* Which arguments give the size of the returned block, for the checked string functions. */
+#define ALLOCATES(...) __attribute__((warn_unused_result, alloc_size(__VA_ARGS__)))
+/* Locals start zeroed. This exempts a large buffer on a measured hot path. */
+#define NOT_ZEROED __attribute__((uninitialized))
 #define PRINTF_LIKE(fmt, first) __attribute__((format(printf, fmt, first)))
 
 /* Text, HTTP status and Kubernetes reason of a code; the sign does not matter. */

@@ -11,11 +11,11 @@
 
 #include "base/err.h"
 
-void *mem_alloc(size_t size_bytes) MUST_CHECK;             /* not zeroed; NULL when out of memory */
-void *mem_zalloc(size_t size_bytes) MUST_CHECK;            /* zeroed */
-void *mem_calloc(size_t count, size_t size) MUST_CHECK;    /* zeroed; NULL on overflow too */
-void *mem_realloc(void *p, size_t size_bytes) MUST_CHECK;  /* p stays valid on failure */
-void *mem_dup(const void *p, size_t size_bytes) MUST_CHECK;
+void *mem_alloc(size_t size_bytes) ALLOCATES(1);             /* not zeroed; NULL when out of memory */
+void *mem_zalloc(size_t size_bytes) ALLOCATES(1);            /* zeroed */
+void *mem_calloc(size_t count, size_t size) ALLOCATES(1, 2); /* zeroed; NULL on overflow too */
+void *mem_realloc(void *p, size_t size_bytes) ALLOCATES(2);  /* p stays valid on failure */
+void *mem_dup(const void *p, size_t size_bytes) ALLOCATES(2);
 char *mem_strdup(const char *s) MUST_CHECK;
 char *mem_strndup(const char *s, size_t n) MUST_CHECK;
 void mem_free(void *p); /* accepts NULL */
