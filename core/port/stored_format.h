@@ -14,6 +14,7 @@
  * containers' config.json in memory, and `boot_partition.imported` in keelson.yaml.
  * Format 3: compressed backups (store/backup/backup.h), and a Backup's `encryptAtRest` and
  * `maxDiskPercent`.
+ * Format 4: the front proxy's own CA.
  */
 #ifndef PORT_STORED_FORMAT_H
 #define PORT_STORED_FORMAT_H

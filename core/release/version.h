@@ -12,8 +12,8 @@
 /* The stored formats that this release can read, and the newest that it writes. image/mkrelease
  * copies these lines into the manifest. */
 #define RELEASE_FORMAT_READS_MIN 1
-#define RELEASE_FORMAT_READS_MAX 3
-#define RELEASE_FORMAT_WRITES    3
+#define RELEASE_FORMAT_READS_MAX 4
+#define RELEASE_FORMAT_WRITES    4
 
 struct release_version {
     uint32_t major, minor, patch;
