@@ -224,6 +224,7 @@ $(BUILD)/keelson: $(BUILD)/keelson.debug
 $(BUILD)/asan/keelson: $(BUILD)/asan/core_main.a $(below_asan)
 	@echo "  LD      $@" && $(call LINK_asan,$^)
 asan: $(BUILD)/asan/keelson
+include tests/cluster/cost/counted.mk
 # With planted bugs, for tests/cluster/ctl/crashes_test.py.
 PLANTED = $(shell grep -o '__real_[a-z_]*' tests/fault/faulty_controllers.c | sed 's/__real_/-Wl,--wrap=/')
 $(BUILD)/faulty/keelson: $(BUILD)/obj/tests/fault/faulty_controllers.o $(BUILD)/core_main.a $(below_ship)
@@ -403,7 +404,7 @@ test-system:
 	    $(call after,background-programs) --background -j $(JOBS) -t 3600 $(BACKGROUND_TESTS) $(SYSTEM_PROGS)
 system-tools:
 	@image/prerequisites test-system
-host-programs: asan $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
+host-programs: asan $(BUILD)/counted/keelson $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
 background-programs: $(SYSTEM_PROGS) $(SIMULATORS)
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
@@ -415,7 +416,7 @@ test-long:
 	@$(call check_only,$(LONG)) $(call check_number,MINUTES)
 	@image/prerequisites test-system
 	+@$(if $(filter tests/sim/%,$(LONG)),$(call build,$(SIMULATORS)))
-	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
+	+@$(if $(filter-out tests/sim/%,$(LONG)),$(call build,all $(if $(filter tests/cluster/%,$(LONG)),asan $(BUILD)/counted/keelson) $(BUILD)/deaths_test,$(BUILD)/keelson.img))
 	@$(RUN) --cgroups /sys/fs/cgroup --history $(HISTORY) $(if $(AGAIN),--again) $(MINUTES:%=--budget %) -j $(JOBS) -t 7200 $(LONG)
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^

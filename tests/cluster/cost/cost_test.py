@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+# timeout: 1800
+"""Cost grows no faster than the input: see sweep.py. Needs `make build/counted/keelson`.
+
+Without arguments, it runs the cases in regressions.txt and a sample of all fields."""
+
+import argparse
+import functools
+import os
+import random
+import re
+import sys
+from collections import Counter
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parents[1] / "lib"))
+os.environ["KEELSON"] = os.environ.get("COUNTED") or os.path.join(os.environ.get("BUILD", "build"), "counted", "keelson")
+import host_node  # noqa: E402
+from control import expect  # noqa: E402
+from fields import Field, Schema  # noqa: E402
+from scenes import NODE, all_scenes  # noqa: E402
+from steps import attempt  # noqa: E402
+from sweep import Sweep  # noqa: E402
+from workload import Workload  # noqa: E402
+
+SAMPLED_SCENES, SAMPLED_FIELDS = 6, 8
+
+
+def lines(name: str) -> list[str]:
+    return [line for line in (HERE / name).read_text().splitlines() if line and not line.startswith("#")]
+
+
+class Test:
+    def __init__(self, node: host_node.HostNode) -> None:
+        self.workload, self.scenes, schema = Workload(node), all_scenes(node.api), Schema(node.api)
+        self.tally: Counter[str] = Counter()
+        self.fields: dict[str, list[Field]] = {}
+        seen: set[str] = set()
+        for name, scene in self.scenes.items():
+            found = [f for key, item in scene.objects.items() for f in schema.fields(key, item, set() if scene.only else seen)]
+            self.fields[name] = [f for f in found if re.search(scene.only, str(f))] + scene.extra
+
+    def sweep(self, name: str, fields: list[Field], singly: bool, pairs: bool) -> None:
+        sweep = Sweep(self.workload, self.scenes[name])
+        growing = sweep.classify(fields)
+        for field in growing if singly else ():
+            sweep.screen([field])
+        for field in (mistake for f in fields if singly and not f.is_string for mistake in f.mistakes()):
+            sweep.screen([field])
+        for batch in sweep.batches(growing) if pairs else ():
+            sweep.screen(batch)
+        self.tally += sweep.tally
+        unlisted = [field for field in sweep.invalid if field not in lines("not_grown.txt")]
+        for field in unlisted:
+            print(f"# INVALID {field}: {sweep.invalid[field]}")
+        expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
+        expect(not unlisted, f"add valid values to values.py, or list in not_grown.txt: {' '.join(unlisted)}")
+
+    def case(self, line: str) -> None:
+        name, *wanted = line.split()
+        by_name = {str(f).removeprefix(f"{name}:"): f for field in self.fields[name] for f in (field, *field.mistakes())}
+        sweep, fields = Sweep(self.workload, self.scenes[name]), [by_name[w.removeprefix(f"{name}:")] for w in wanted]
+        refusal = self.workload.refusal(sweep.scene, [f for f in fields if not f.path.endswith("/invalid")], 1)
+        expect(not refusal, refusal)
+        sweep.screen(fields)
+        expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("scenes", nargs="?", help="a regular expression for the scenes to sweep, such as 'Service|kubelet' or '.*'")
+    parser.add_argument("--fields", default="", help="a regular expression that selects fields")
+    parser.add_argument("--only", choices=("singly", "pairs"))
+    parser.add_argument("--no-strings", action="store_true")
+    parser.add_argument("--case", action="append", help="a line as in regressions.txt")
+    parser.add_argument("--seed", type=int, default=1, help="of the sample")
+    options = parser.parse_args()
+    host_node.enter_namespace()
+    node = host_node.HostNode()
+    config = Path(node.data, "keelson.yaml")
+    config.write_text(f"name: {NODE}\n")
+    node.options = ("--config", str(config))
+    try:
+        node.start()
+        test, steps = Test(node), {}
+        for name, fields in test.fields.items():
+            chosen = [f for f in fields if re.search(options.fields, str(f)) and not (options.no_strings and f.is_string)]
+            if chosen and re.fullmatch(options.scenes or "", name):
+                steps[f"{name}: {len(chosen)} fields"] = functools.partial(test.sweep, name, chosen, options.only != "pairs", options.only != "singly")
+        for line in options.case or ([] if options.scenes else lines("regressions.txt")):
+            steps[line[:100]] = functools.partial(test.case, line)
+        if not (options.scenes or options.case):
+            chance = random.Random(options.seed)
+            for name in chance.sample(sorted(test.fields), SAMPLED_SCENES):
+                chosen = chance.sample(test.fields[name], min(SAMPLED_FIELDS, len(test.fields[name])))
+                steps[f"a sample of {name}"] = functools.partial(test.sweep, name, chosen, False, True)
+        results = [attempt(name, step) for name, step in steps.items()]
+        print("#", ", ".join(f"{n} {what}" for what, n in test.tally.items()))
+        return int(not (results and all(results)))
+    except BaseException:
+        print(Path(node.log.name).read_text()[-2000:])
+        raise
+    finally:
+        node.stop()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,155 @@
+"""Finds the fields of a scene whose cost grows faster than they do.
+
+Many fields grow at once to SCREEN elements, and to a tenth of that. Steps are compared for each call in the program, so
+the linear work of the others hides nothing. If a call grows too fast, the batch is reduced to the fields that cause it.
+Those fail if the same happens at CONFIRM elements, where it outweighs all background work."""
+
+import dataclasses
+import itertools
+import re
+from collections import Counter
+from typing import Iterator
+
+from fields import Field
+from scenes import Scene
+from workload import ALL_STEPS, PEAK_BYTES, STORED_BYTES, Cost, Site, Workload
+
+SCREEN, CONFIRM = 400, 3000
+CONFIRM_BOUNDED = 990  # for what is refused at CONFIRM
+# For ten times the input. Sorting takes 14 times the steps, a buffer that doubles 20 times the bytes, and a nested loop 100.
+MAX_GROWTH = 30
+# Smaller counts are not judged.
+MIN_STEPS = {SCREEN: 600_000, CONFIRM_BOUNDED: 20_000_000, CONFIRM: 30_000_000}
+MIN_BYTES = {SCREEN: 1 << 20, CONFIRM_BOUNDED: 8 << 20, CONFIRM: 8 << 20}
+# For each byte of input, however they grow.
+MAX_BYTES = {PEAK_BYTES: 400, STORED_BYTES: 40}
+GROUP_LISTS, GROUP_STRINGS = 8, 24
+# Pairs of fields whose result has an entry for each pair of their elements.
+PRODUCTS: list[tuple[str, str]] = [
+    ("StatefulSet:spec.volumeClaimTemplates", "StatefulSet:selected-labels"),  # each claim gets the selector's labels
+    ("LimitRange:spec.limits.(default.*|max|min)", "Pod:(spec.containers|container-resources)"),  # each container gets each default
+]
+
+
+def is_product(a: Field, b: Field) -> bool:
+    return any(re.fullmatch(p, str(x)) and re.fullmatch(q, str(y)) for p, q in PRODUCTS for x, y in ((a, b), (b, a)))
+
+
+class Sweep:
+    def __init__(self, workload: Workload, scene: Scene) -> None:
+        self.workload, self.scene = workload, scene
+        self.faults: list[str] = []
+        self.invalid: dict[str, str] = {}  # fields that have no valid value, with the API's reason
+        self.tally: Counter[str] = Counter()
+        self.judged: list[tuple[set[Field], set[Site]]] = []
+        self.faulty: list[set[Field]] = []
+
+    def excessive(self, fields: list[Field], size: int, create_only: bool = False) -> tuple[dict[Site, int], Cost]:
+        """The sites that grow too fast with their counts at a tenth of the size, and the cost at the full size."""
+        large = self.workload.measure(self.scene, fields, size, 1, create_only)
+        sites = [site for site, n in large.counts.items() if n > (MIN_BYTES if site[1] in MAX_BYTES else MIN_STEPS)[size]]
+        if not sites:
+            return {}, large
+        small = self.workload.measure(self.scene, fields, size, 10, create_only or bool(large.refusal)).counts
+
+        def too_large(site: Site) -> bool:
+            n = large.counts[site]
+            if site[1] in MAX_BYTES:
+                return n > MAX_BYTES[site[1]] * large.input_bytes + MIN_BYTES[size] or n > MAX_GROWTH * max(small[site], large.input_bytes)
+            # A call that only large inputs reach, such as for an index, has no count to compare with, so it must also matter.
+            share = n / large.counts[site[0], ALL_STEPS]
+            return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 50) and (size == SCREEN or share > 0.25)
+        return {site: small[site] for site in sites if too_large(site)}, large
+
+    def reduce(self, fields: list[Field], site: Site, count: int) -> list[Field]:
+        """Drops the fields without which the site keeps much of its count."""
+        chunk = len(fields)
+        while chunk > 1:
+            chunk = (min(chunk, len(fields)) + 1) // 2
+            for dropped in [fields[i:i + chunk] for i in range(0, len(fields), chunk)]:
+                rest = [f for f in fields if f not in dropped]
+                if rest and (left := self.workload.measure(self.scene, rest, SCREEN).counts[site]) > count * 0.4:
+                    fields, count = rest, left
+        return fields
+
+    def confirm(self, fields: list[Field], create_only: bool = False) -> None:
+        sites, cost = self.excessive(fields, CONFIRM, create_only)
+        if cost.refusal and not (sites or create_only):
+            sites, cost = self.excessive(fields, CONFIRM_BOUNDED)
+        if sites:
+            self.report(fields, sites, cost)
+
+    def report(self, fields: list[Field], sites: dict[Site, int], cost: Cost) -> None:
+        self.faults.append(" + ".join(map(str, fields)))
+        self.faulty.append(set(fields))
+        print(f"# FAULT {self.faults[-1]} ({cost.input_bytes:,} bytes) {cost.refusal[:100]}")
+        for role, stacks in cost.stacks.items():
+            for kind, name in ((PEAK_BYTES, "bytes of memory"), (STORED_BYTES, "stored bytes")):
+                if (role, kind) in sites:
+                    print(f"#   {role}: {cost.counts[role, kind]:,} {name}; for a tenth {sites[role, kind]:,}")
+            left = {stack: n for stack, n in stacks.items() if any((role, address) in sites for address in stack)}
+            for _ in range(3):
+                if sum(left.values()) > MIN_STEPS[CONFIRM_BOUNDED]:
+                    top = max(left, key=left.__getitem__)
+                    steps = sum(left.pop(stack) for stack in list(left) if top[3] in stack)
+                    print(f"#   {role}: {steps:,} of {cost.counts[role, ALL_STEPS]:,} steps: {self.workload.counters.describe(top)}", flush=True)
+
+    def screen(self, fields: list[Field], create_only: bool = False) -> None:
+        sites, cost = self.excessive(fields, SCREEN, create_only)
+        for site in sorted(sites, key=lambda s: -cost.counts[s]):
+            if any(site in known and causes <= set(fields) for causes, known in self.judged):
+                continue
+            causes = self.reduce(fields, site, cost.counts[site])
+            own, own_cost = (sites, cost) if causes == fields else self.excessive(causes, SCREEN)
+            if own and not any(set(causes) == known for known, _ in self.judged) and not any(known <= set(causes) for known in self.faulty):
+                if ("control", STORED_BYTES) in own:
+                    self.report(causes, own, own_cost)  # a larger one might fill the store
+                else:
+                    self.confirm(causes, create_only)
+            neighbors = {(site[0], address) for stack in cost.stacks[site[0]] if site[1] in stack for address in stack}
+            self.judged.append((set(causes), {site, *own, *neighbors}))
+
+    def classify(self, fields: list[Field]) -> list[Field]:
+        """The fields that can grow, each with its limit. For the others, this checks the cost of the refusal."""
+        growing = []
+        for field in fields:
+            if not self.workload.refusal(self.scene, [field], SCREEN):
+                self.tally["grown"] += 1
+                growing.append(field)
+                continue
+            self.screen([field], create_only=True)
+            if field.is_string:
+                self.tally["strings refused when long"] += 1
+            elif refusal := self.workload.refusal(self.scene, [field], 1):
+                self.tally["without a valid value"] += 1
+                self.invalid[str(field)] = refusal
+            else:
+                self.tally["grown to their limit"] += 1
+                limit = next((n for n in (99, 63, 31, 15, 7) if not self.workload.refusal(self.scene, [field], n)), 1)
+                growing += [dataclasses.replace(field, limit=limit)] * (limit > 1)
+        return growing
+
+    def batches(self, fields: list[Field]) -> Iterator[list[Field]]:
+        """Valid batches that cover the pairs. What does not fit one batch leads the next."""
+        lists, strings = [f for f in fields if not f.is_string], [f for f in fields if f.is_string]
+        groups = [part[i:i + n] for part, n in ((lists, GROUP_LISTS), (strings, GROUP_STRINGS)) for i in range(0, len(part), n)]
+        covered: set[frozenset[Field]] = set()
+        for wanted in [a + b for a, b in itertools.combinations(groups, 2)] or groups:
+            waiting = wanted
+            while waiting := [f for f in waiting if {f} not in self.faulty]:
+                batch = self.extend(waiting[:1], waiting[1:] + [f for f in wanted if f not in waiting])
+                waiting = [f for f in waiting if f not in batch]
+                pairs = set(map(frozenset, itertools.combinations(batch, 2)))
+                if not pairs <= covered or len(batch) == 1:
+                    covered |= pairs
+                    yield batch
+        self.tally["pairs"] += len(covered)
+        self.tally["pairs that shared no valid batch"] += len(fields) * (len(fields) - 1) // 2 - len(covered)
+
+    def extend(self, batch: list[Field], more: list[Field]) -> list[Field]:
+        both = batch + more
+        if not (any(known <= set(both) for known in self.faulty) or any(is_product(a, b) for a in more for b in both)
+                or self.workload.refusal(self.scene, both, 2) or self.workload.refusal(self.scene, both, SCREEN)):
+            return both
+        half = len(more) // 2
+        return self.extend(self.extend(batch, more[:half]), more[half:]) if half else batch
