@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/free_list.h"
 #include "base/mem_cache.h"
 #include "base/sanitizer.h"
 #include "base/slab.h"
@@ -90,7 +91,8 @@ static _Thread_local struct kept kept;
 /* Before each block from malloc, whose own record of the size takes several cache misses to read. */
 struct head {
     size_t size;  /* that the block holds */
-    size_t class; /* CLASSES: none */
+    uint32_t class; /* CLASSES: none */
+    volatile uint32_t checksum; /* 0 once the block is freed */
 };
 
 static size_t bytes_of(unsigned class)
@@ -113,15 +115,33 @@ static struct head *head_of(void *p)
     return (struct head *)p - 1;
 }
 
+static uint32_t checksum_of(const struct head *h)
+{
+    return (uint32_t)(free_list_checksum(h, h->size ^ (size_t)h->class << 48) >> 32) | 1;
+}
+
+static void *mark_in_use(struct head *h)
+{
+    h->checksum = checksum_of(h);
+    return h + 1;
+}
+
+static void mark_freed(struct head *h)
+{
+    ASSERT(h->checksum == checksum_of(h));
+    h->checksum = 0;
+}
+
 /* Of a class that has a block. */
-static void *take(unsigned class)
+static struct head *take(unsigned class)
 {
     kept.bytes -= bytes_of(class);
     if (--kept.count[class] < kept.unused[class])
         kept.unused[class] = kept.count[class];
     void *p = kept.blocks[class];
-    kept.blocks[class] = *(void **)p;
-    return p;
+    kept.blocks[class] = free_list_unlink(p);
+    ASSERT(head_of(p)->class == class && head_of(p)->size == bytes_of(class));
+    return head_of(p);
 }
 
 /* Resizes `old`, which may be NULL. */
@@ -134,8 +154,9 @@ static void *from_malloc(struct head *old, size_t size, unsigned class, bool zer
     struct head *h = zeroed ? calloc(1, all) : realloc(old, all);
     if (!h)
         return NULL;
-    *h = (struct head){size, class};
-    return h + 1;
+    h->size = size;
+    h->class = class;
+    return mark_in_use(h);
 }
 
 static void *large(size_t size, bool zeroed)
@@ -143,7 +164,7 @@ static void *large(size_t size, bool zeroed)
     const unsigned class = class_of(size);
     if (class == CLASSES || !kept.count[class])
         return from_malloc(NULL, size, class, zeroed);
-    void *p = take(class);
+    void *p = mark_in_use(take(class));
     return zeroed ? memset(p, 0, size) : p;
 }
 
@@ -159,7 +180,7 @@ static bool make_room(unsigned class, size_t max_bytes)
                 fullest = c;
         if (kept.count[fullest] * bytes_of(fullest) <= (kept.count[class] + 1) * size)
             return false;
-        free(head_of(take(fullest)));
+        free(take(fullest));
     }
     return true;
 }
@@ -167,14 +188,14 @@ static bool make_room(unsigned class, size_t max_bytes)
 static bool keep(void *p)
 {
     const size_t size = head_of(p)->size;
-    const unsigned class = (unsigned)head_of(p)->class;
+    const unsigned class = head_of(p)->class;
     if (class == CLASSES)
         return false;
     if (kept.trims || (int64_t)live > LARGE_LIVE
             ? kept.count[class] * size > LARGE_KEPT_BYTES / 4 || !make_room(class, LARGE_KEPT_BYTES)
             : kept.count[class] >= KEPT_A_CLASS || !make_room(class, KEPT_BYTES))
         return false;
-    *(void **)p = kept.blocks[class];
+    free_list_link(p, kept.blocks[class]);
     kept.blocks[class] = p;
     kept.count[class]++;
     kept.bytes += size;
@@ -183,6 +204,7 @@ static bool keep(void *p)
 
 static void large_free(void *p)
 {
+    mark_freed(head_of(p));
     if (!keep(p))
         free(head_of(p));
 }
@@ -190,12 +212,19 @@ static void large_free(void *p)
 static void *large_resize(void *p, size_t size)
 {
     const unsigned class = class_of(size);
-    if (class < CLASSES && class == head_of(p)->class)
-        return p;
-    if (class >= CLASSES || !kept.count[class])
-        return from_malloc(head_of(p), size, class, false);
-    void *q = memcpy(take(class), p, head_of(p)->size < size ? head_of(p)->size : size);
-    large_free(p);
+    struct head *h = head_of(p);
+    mark_freed(h);
+    if (class < CLASSES && class == h->class)
+        return mark_in_use(h);
+    if (class >= CLASSES || !kept.count[class]) {
+        void *q = from_malloc(h, size, class, false);
+        if (!q)
+            mark_in_use(h);
+        return q;
+    }
+    void *q = memcpy(mark_in_use(take(class)), p, h->size < size ? h->size : size);
+    if (!keep(p))
+        free(h);
     return q;
 }
 
@@ -203,7 +232,7 @@ void mem_cache_release(void)
 {
     for (unsigned class = 0; class < CLASSES; class++)
         while (kept.count[class])
-            free(head_of(take(class)));
+            free(take(class));
 }
 
 void mem_cache_trim(void)
@@ -211,7 +240,7 @@ void mem_cache_trim(void)
     kept.trims = true;
     for (unsigned class = 0; class < CLASSES; class++) {
         for (unsigned n = kept.unused[class]; n && kept.bytes > KEPT_BYTES; n--)
-            free(head_of(take(class)));
+            free(take(class));
         kept.unused[class] = kept.count[class];
     }
 }

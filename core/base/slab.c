@@ -14,6 +14,7 @@
 #include <sys/mman.h>
 
 #include "base/assert.h"
+#include "base/free_list.h"
 #include "base/sanitizer.h"
 
 #define RANGE_BYTES ((size_t)16 << 30)
@@ -31,7 +32,8 @@ struct slab {
     uint32_t fresh;  /* bytes that have been in use; behind them nothing was touched */
     uint32_t in_use; /* blocks */
     uint32_t next, previous; /* of partial or spare; 0: none */
-    uint32_t size;   /* of a block */
+    uint32_t inverse; /* 2^32 / size, rounded up */
+    uint16_t size;   /* of a block */
     bool cold;       /* its pages went back */
 };
 
@@ -116,7 +118,7 @@ static uint32_t slab_new(uint32_t size)
         at = pool.open++;
     }
     sanitizer_poison(bytes_of(at), SLAB_BYTES);
-    pool.heads[at] = (struct slab){.size = size};
+    pool.heads[at] = (struct slab){.size = (uint16_t)size, .inverse = UINT32_MAX / size + 1};
     push(&pool.partial[size / STEP - 1], at);
     return at;
 }
@@ -126,15 +128,22 @@ static bool is_full(const struct slab *s)
     return !s->given && s->fresh + s->size > SLAB_BYTES;
 }
 
+/* The product wraps to less than `inverse` only for multiples of the size. */
+static bool is_block_of(const struct slab *s, const void *p)
+{
+    const uint32_t offset = (uintptr_t)p % SLAB_BYTES;
+    return s->in_use > 0 && offset < s->fresh && offset * s->inverse < s->inverse;
+}
+
 static void give(void *p)
 {
     uint32_t at = slab_of(p);
     struct slab *s = &pool.heads[at];
+    ASSERT(is_block_of(s, p));
     uint32_t *partial = &pool.partial[s->size / STEP - 1];
-    ASSERT(s->in_use > 0);
     if (is_full(s))
         push(partial, at);
-    *(void **)p = s->given;
+    free_list_link(p, s->given);
     s->given = p;
     sanitizer_poison(p, s->size);
     if (--s->in_use > 0 || (*partial == at && !s->next)) /* the last one with room stays */
@@ -151,7 +160,7 @@ static void take_back_foreign(void)
 {
     void *p = atomic_exchange(&foreign, NULL), *next;
     for (; p; p = next) {
-        next = *(void **)p;
+        next = free_list_unlink(p);
         give(p);
     }
 }
@@ -182,11 +191,12 @@ void *slab_take(size_t size)
     void *p = s->given;
     if (p) {
         sanitizer_unpoison(p, rounded);
-        s->given = *(void **)p;
+        s->given = free_list_unlink(p);
         __builtin_prefetch(s->given, 1);
     } else {
         p = bytes_of(at) + s->fresh;
         sanitizer_unpoison(p, rounded);
+        *(struct free_block *)p = (struct free_block){0}; /* a link from the slab's earlier use */
         s->fresh += rounded;
     }
     s->in_use++;
@@ -202,6 +212,7 @@ bool slab_has(const void *p)
 
 size_t slab_size(const void *p)
 {
+    ASSERT(!block_is_free(p));
     return pool.heads[slab_of(p)].size;
 }
 
@@ -211,8 +222,9 @@ void slab_give(void *p)
         give(p);
         return;
     }
-    void *first = atomic_load(&foreign);
-    do
-        *(void **)p = first;
-    while (!atomic_compare_exchange_weak(&foreign, &first, p));
+    for (void *first = atomic_load(&foreign);; free_list_unlink(p)) {
+        free_list_link(p, first);
+        if (atomic_compare_exchange_weak(&foreign, &first, p))
+            return;
+    }
 }

@@ -72,7 +72,8 @@ static void a_block_keeps_its_content_through_any_resizing(void **state)
         memset(p, 0xff, to);
         mem_free(p);
     }
-    assert_null(mem_alloc(SIZE_MAX - 1));
+    const volatile size_t too_large = SIZE_MAX - 1;
+    assert_null(mem_alloc(too_large));
     mem_cache_release();
     assert_int_equal(mem_live_count(), 0);
 }
