@@ -4,7 +4,7 @@
 /* Docker and nerdctl name a network's bridge after its ID. */
 static bool is_network_id(const char *name)
 {
-    return str_starts(str_of(name), STR("br-")) && strspn(name + 3, "0123456789abcdef") == 12;
+    return strncmp(name, "br-", 3) == 0 && strspn(name + 3, "0123456789abcdef") == 12;
 }
 
 /* Only the name tells these from a VPN, or from a bridge whose VMs use the API. */

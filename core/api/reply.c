@@ -168,7 +168,7 @@ static void write_quoted(struct buf *out, struct str s)
 
 bool reply_head(struct api_request *r, int status, const char *content_type, int64_t length)
 {
-    struct api_header headers[WARNINGS_MOST + 10];
+    NOT_ZEROED struct api_header headers[WARNINGS_MOST + 10];
     size_t n = 0;
     char digits[24], seconds[12];
     headers[n++] = (struct api_header){STR("cache-control"), STR("no-cache, private")};

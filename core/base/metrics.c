@@ -127,7 +127,7 @@ static struct series *series_new(struct metric *m, struct str key)
 
 static struct series *series_of(struct metric *m, const struct str *values)
 {
-    char key[KEY_BYTES];
+    NOT_ZEROED char key[KEY_BYTES];
     size_t n = 0;
     key[0] = 0;
     for (size_t i = 0; m->spec->labels && m->spec->labels[i]; i++) {

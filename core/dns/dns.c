@@ -93,7 +93,7 @@ static void send_answer(void *ctx, const struct resolver_client *to, struct str 
 
 static void receive(struct dns *d, bool at_node)
 {
-    char bytes[SOCKETS_BATCH][QUERY_BYTES];
+    NOT_ZEROED char bytes[SOCKETS_BATCH][QUERY_BYTES];
     struct datagram in[SOCKETS_BATCH];
     for (size_t i = 0; i < SOCKETS_BATCH; i++)
         in[i].bytes = bytes[i];

@@ -18,7 +18,7 @@ bool front_isolation_is_delegated(struct http_request *r, const struct http_head
 {
     const struct str scheme = STR("Bearer "),
                      authorization = http_header_get(head, "authorization");
-    struct cert_info cert;
+    NOT_ZEROED struct cert_info cert;
     struct err err = {0};
     if (authorization.n > scheme.n && str_eq_nocase(str_make(authorization.p, scheme.n), scheme))
         return true;

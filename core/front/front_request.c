@@ -384,7 +384,7 @@ static struct str take_header(struct http_header *headers, size_t *count, const 
 
 static void on_head(struct front_call *c, struct imsg_in *m)
 {
-    struct http_header headers[FRONT_HEADERS + 2];
+    NOT_ZEROED struct http_header headers[FRONT_HEADERS + 2];
     size_t count = 0;
     uint64_t status = 500;
     int64_t length = -1;

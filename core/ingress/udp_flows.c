@@ -147,7 +147,7 @@ static void on_replies(void *ctx, unsigned events)
 {
     struct flow *f = ctx;
     const struct net *net = &ingress_of(f)->env->net;
-    char bytes[DATAGRAM_BYTES];
+    NOT_ZEROED char bytes[DATAGRAM_BYTES];
     (void)events;
     if (!follow_route(f)) {
         flow_free(f);
@@ -231,7 +231,7 @@ void udp_flows_forward(struct listen_socket *s, const struct udp_path *path, str
 
 void udp_flows_receive(struct listen_socket *s)
 {
-    char bytes[DATAGRAM_BYTES];
+    NOT_ZEROED char bytes[DATAGRAM_BYTES];
     struct udp_path path;
     for (int i = 0; i < DATAGRAMS_A_TURN; i++) {
         const ssize_t n = udp_relay_receive(s->fd.fd, bytes, sizeof bytes, &path);

@@ -10,8 +10,8 @@ enum { OUTBOX_MAX = 4096 }; /* more are dropped, as a network may drop them */
 
 static void transmit(struct store *s, const struct raft_message *m)
 {
-    char head[PEER_MSG_RAFT_HEAD], heads[RAFT_MESSAGE_ENTRIES_MAX][PEER_MSG_ENTRY_HEAD];
-    struct str parts[PEER_MSG_PARTS_MAX];
+    NOT_ZEROED char head[PEER_MSG_RAFT_HEAD], heads[RAFT_MESSAGE_ENTRIES_MAX][PEER_MSG_ENTRY_HEAD];
+    NOT_ZEROED struct str parts[PEER_MSG_PARTS_MAX];
     size_t count = 0;
     peer_msg_raft_head(head, m);
     parts[count++] = str_make(head, sizeof(head));

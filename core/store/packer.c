@@ -96,7 +96,7 @@ void packer_pack(struct packer *p, uint64_t held_bytes, struct store_value **val
         return;
     if (!p->slots && !(p->slots = mem_calloc(SLOTS, sizeof(struct packer_base *))))
         return;
-    char delta[DELTA_TEXT_MAX / DELTA_SHARE];
+    NOT_ZEROED char delta[DELTA_TEXT_MAX / DELTA_SHARE];
     struct packer_base **slot = &p->slots[slot_of(*value)], *base = *slot;
     const size_t room = text.n / DELTA_SHARE;
     size_t size = base && base->size <= text.n + room && base->refs < UINT32_MAX

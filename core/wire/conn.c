@@ -438,7 +438,7 @@ static void deliver(struct conn *c, struct str bytes)
 /* Decrypted text, until there is none or the reader has had enough. */
 static void drain_tls(struct conn *c)
 {
-    char bytes[READ_STEP];
+    NOT_ZEROED char bytes[READ_STEP];
     while (c->state >= OPEN && c->state != CLOSED && !c->paused && !buf_len(&c->unread)) {
         ssize_t n = tls_read(c->tls, bytes, sizeof bytes);
         if (n == -E_AGAIN)
@@ -524,7 +524,7 @@ static void input_end(struct conn *c)
 
 static void read_some(struct conn *c)
 {
-    char bytes[BULK_BYTES];
+    NOT_ZEROED char bytes[BULK_BYTES];
     const size_t step = c->bulk ? BULK_BYTES : READ_STEP;
     if (c->tls && !list_empty(&c->again.link)) /* an error must not overtake what was read before */
         return;

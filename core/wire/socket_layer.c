@@ -57,7 +57,7 @@ static int flush(struct socket_layer *l)
 /* Feeds part of a record to the engine. Returns its size, 0 at the end of the stream, or -E_*. */
 static ssize_t fill(struct socket_layer *l)
 {
-    char bytes[RECORD_BYTES];
+    NOT_ZEROED char bytes[RECORD_BYTES];
     size_t want = l->record_left ? l->record_left : HEADER_BYTES - l->header_bytes;
     ssize_t n =
         l->below.ops->read(l->below.ctx, l->fd, bytes, want < sizeof bytes ? want : sizeof bytes);

@@ -230,7 +230,7 @@ static int on_head(llhttp_t *p)
     struct http1 *h = self(p);
     if (p->http_major != 1 || p->http_minor > 1)
         return refuse(h, E_UNSUPPORTED, "only HTTP/1.1 and HTTP/1.0 are supported");
-    struct http_head whole, *head = &whole;
+    NOT_ZEROED struct http_head whole, *head = &whole;
     memset(head, 0, offsetof(struct http_head, headers));
     describe(h, head);
     int rc = h->requests ? check_request(h, head) : 0;

@@ -414,7 +414,7 @@ void http2_reply(struct http_request *r, int status, const struct http_header *h
                  size_t header_count, int64_t length)
 {
     struct buf names CLEANUP_BUF, size CLEANUP_BUF;
-    nghttp2_nv nv[ANSWER_HEADERS + 3];
+    NOT_ZEROED nghttp2_nv nv[ANSWER_HEADERS + 3];
     size_t n = 0, names_n = sizeof ":statusdatecontent-length";
     nghttp2_data_provider2 from = {{.ptr = r}, on_read};
     struct http2 *h = r->h2;
