@@ -118,7 +118,7 @@ LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
 .PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
-    sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs coverage goals format size help clean deps kernel FORCE
+    sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
 # ---- third-party libraries ----
@@ -214,12 +214,12 @@ $(BUILD)/obj/shim_elf.o: $(BUILD)/shim.elf
 	@mkdir -p $(@D) && printf '.section .rodata.shim,"a"\n.balign 16\n.globl shim_elf_start,shim_elf_end\nshim_elf_start:\n.incbin "$<"\nshim_elf_end:\n.section .note.GNU-stack,"",@progbits\n' | $(CROSS)gcc -c -x assembler - -o $@
 
 # ---- the binary ----
-$(BUILD)/keelson.debug: $(BUILD)/core_main.a $(below_ship)
-	@echo "  LD      $@" && $(call LINK_ship,$^)
+$(BUILD)/keelson.debug: $(BUILD)/core_main.a $(below_ship) image/unwind.ld
+	@echo "  LD      $@" && $(call LINK_ship,$(filter %.a,$^)) -Wl,--no-eh-frame-hdr,-T,image/unwind.ld
 	@! readelf -lW $@ | grep -q INTERP || { echo "$@ asks for an interpreter" >&2; exit 1; }
 # Only debuggers unwind the stack, and they read keelson.debug.
 $(BUILD)/keelson: $(BUILD)/keelson.debug
-	@$(CROSS)strip -R .eh_frame -R .eh_frame_hdr -o $@ $< && echo "  BIN     $@ $$(stat -c %s $@) bytes"
+	@$(CROSS)strip -R .eh_frame -o $@ $< && echo "  BIN     $@ $$(stat -c %s $@) bytes"
 	@ln -sf keelson $(BUILD)/kubectl-keelson
 $(BUILD)/asan/keelson: $(BUILD)/asan/core_main.a $(below_asan)
 	@echo "  LD      $@" && $(call LINK_asan,$^)
@@ -354,6 +354,10 @@ $(call prog,tests/fault/attach_test.c tests/fault/attach_random_test.c): $(call 
 # The same for a guest, whose kernel has every tunnel and IPVS.
 $(BUILD)/deaths_test: $(patsubst %,$(BUILD)/obj/tests/fault/%.o,deaths_test two_nodes) $(below_ship)
 	@$(call LINK_ship,-s $^)
+# For tests/lib/hardening.py.
+hardened-programs: all $(TOOLS) $(BUILD)/planted_errors
+$(BUILD)/planted_errors: $(BUILD)/obj/tests/fault/planted_errors.o $(BUILD)/core_base.a
+	@$(call LINK_ship,$^)
 # Parsers of core/main too; its main.o is never drawn in, since libFuzzer and the replay have their own main.
 include tests/fuzz/fixtures.mk
 fakes_of = $(fixtures_$(basename $(notdir $(1))))
@@ -379,7 +383,7 @@ unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
 check-asan: $(CHECK_PROGS)
 	@image/prerequisites test
 	@$(RUN) --isolate -j $(JOBS) $^
-check: all $(CHECK_PROGS)
+check: hardened-programs $(CHECK_PROGS)
 	@image/prerequisites test && image/prerequisites lint
 	@$(RUN) -j $(JOBS) $(LINTS) $(call SCRIPTS,golden) --isolate $(CHECK_PROGS)
 TEST_SCRIPTS = tests/docs/tour_test.py tests/sim/seeds_test $(call SCRIPTS,cluster/api)
@@ -405,7 +409,7 @@ test-system:
 system-tools:
 	@image/prerequisites test-system
 host-programs: asan $(BUILD)/counted/keelson $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
-background-programs: $(SYSTEM_PROGS) $(SIMULATORS)
+background-programs: hardened-programs $(SYSTEM_PROGS) $(SIMULATORS)
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
 check_only = $(foreach w,$(ONLY),$(if $(findstring $(w),$(1)),,$(error ONLY: no program's path contains '$(w)')))

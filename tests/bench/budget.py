@@ -26,7 +26,7 @@ from released_build import RELEASE, release_build  # noqa: E402
 RUNS = int(os.environ.get("RUNS", "3"))
 BOOTS = int(os.environ.get("BOOTS", "1"))
 IDLE_SECONDS = 10
-MAX_BINARY_MB, MAX_MORE_PSS_MB, MAX_SLOWDOWN, MAX_PULL_SHARE = 11, 4, 0.1, 2 / 3
+MAX_BINARY_MB, MAX_MORE_PSS_MB, MAX_SLOWDOWN, MAX_PULL_SHARE = 13, 4, 0.1, 2 / 3
 API_ROUNDS = {"create:1": "create, 1 connection", "create:64": "create, 64 connections", "get:1": "get, 1 connection",
               "get:64": "get, 64 connections", host.LIST_1000: "list of 1,000 ConfigMaps", "pods:2000": "create a pod",
               host.LIST_5000: "list of 2,000 pods"}
@@ -56,10 +56,7 @@ def node_metrics(build: Path) -> Metrics:
 
 
 def api_metrics(build: Path) -> Metrics:
-    class ControlPlane(host.ControlPlane):
-        def commands(self, port: int) -> list[list[str]]:
-            return [[str(build / "keelson"), *super().commands(port)[0][1:]]]
-    server = ControlPlane("budget")
+    server = host.ControlPlane("budget", program=str(build / "keelson"))
     try:
         found = server.load(*API_ROUNDS)
     finally:

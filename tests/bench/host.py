@@ -51,7 +51,8 @@ def ticks(pid):
 
 
 class ControlPlane:
-    def __init__(self, name, *options, config="", seconds=30):
+    def __init__(self, name, *options, config="", seconds=30, program=None):
+        self.program = program or KEELSON
         self.dir = os.path.join(BUILD, f"bench-{name}.{os.getpid()}")
         self.kubeconfig = os.path.join(self.dir, "admin.kubeconfig")
         os.makedirs(self.dir)
@@ -76,7 +77,7 @@ class ControlPlane:
 
     def commands(self, port):
         """The last one serves the API."""
-        return [[KEELSON, "run", "--data", self.dir, "--role", "control", "--listen", f"127.0.0.1:{port}"]]
+        return [[self.program, "run", "--data", self.dir, "--role", "control", "--listen", f"127.0.0.1:{port}"]]
 
     def settle(self):
         self.kubectl("wait", "--for=create", "namespace/kube-public", "--timeout=20s")
