@@ -71,6 +71,7 @@ static void on_tick(void *ctx)
     console_login_tick(api);
     system_writes_tick(api);
     audit_tick(api);
+    api_problems_tick(api);
     problem_reports_tick(api);
     loop_timer_set(api->loop, &api->watch_timer, TICK_MS);
 }
@@ -114,6 +115,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     list_init(&api->measuring);
     list_init(&api->requests);
     list_init(&api->snapshots);
+    api_pools_init(api);
     pacer_init(&api->pacer, api->loop);
     large_writes_init(api);
     loop_timer_init(&api->watch_timer, on_tick, api);
@@ -180,6 +182,7 @@ void api_free(struct api *api)
     revocations_free(api);
     access_recovery_free(api);
     auth_free(api);
+    api_pools_done(api);
     problem_reports_free(api);
     api_problems_free(api);
     mem_free(api->node_name);
@@ -352,6 +355,8 @@ static void dispatch_resource(struct api_request *r)
     }
     bool reads = cstr_eq(r->url.verb, "get") || cstr_eq(r->url.verb, "list") || cstr_eq(r->url.verb, "watch");
     if (!reads && !resource_connects(r->resource) && options_check_query(r) != 0)
+        return;
+    if (cstr_eq(r->url.verb, "watch") && api_pool_take_stream(r, API_POOL_WATCHES) != 0)
         return;
     if (redaction_decide(r) == 0 && accept_check_table(r) == 0 && large_write_check_memory(r) == 0)
         large_write_schedule(r, dispatch_verb);
@@ -570,8 +575,13 @@ static void authenticate(struct api_request *r, const struct api_peer *peer)
     }
     if (peer->has_cert || peer->authorization)
         node_configuration_count_request(r->api, peer->address);
+    api_pools_identify(r);
     audit_begin(r, peer);
-    if (auth_impersonate(r) != 0 || large_write_check_memory(r) != 0)
+    if (auth_impersonate(r) != 0)
+        return;
+    if (r->as)
+        api_pools_identify(r);
+    if (large_write_check_memory(r) != 0)
         return;
     if (flow_admit(r, dispatch_admitted) == 0)
         dispatch_admitted(r);
@@ -606,6 +616,7 @@ int api_handle(struct api *api, const struct api_call *call, const struct api_re
     if (!r)
         return -E_NOMEM;
     r->needs_leader = call->needs_leader;
+    r->holder = holder_of_endpoint(str_of(call->peer.address));
     r->method = arena_strdup(&r->arena, call->method);
     read_headers(r, call);
     if (!r->method || call->body.n > LIMIT_BODY_BYTES || !copy_body(r, call)) {

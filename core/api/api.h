@@ -85,6 +85,8 @@ struct api_reply_ops {
                       bool deleted);
     /* Optional. What the caller shares with others is backed up, so long responses should wait. */
     bool (*congested)(void *ctx);
+    /* Optional. Before the response: whom the request has authenticated as (wire/holder.h). */
+    void (*identified)(void *ctx, const char *holder);
 };
 
 struct backup_seal;

@@ -193,8 +193,8 @@ static void on_abort(void *ctx)
     on_end(ctx);
 }
 
-static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL, NULL};
-static const struct api_reply_ops stored_ops = {on_head, on_body, on_end, on_proxy, on_abort, on_stored, NULL};
+static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL, NULL, NULL};
+static const struct api_reply_ops stored_ops = {on_head, on_body, on_end, on_proxy, on_abort, on_stored, NULL, NULL};
 
 /* ---- to the client ---- */
 

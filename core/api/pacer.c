@@ -15,6 +15,7 @@ enum {
     SLICE_BYTES = 63 * 1024,
     CLIENT_BYTES = 192 * 1024, /* less than the window to front, so that nothing piles up here */
     CONGESTED_MS = 1,
+    SPARE_BYTES = PACER_UNSENT_BYTES / SHARE_FACTOR, /* what the largest holder leaves to others */
 };
 
 static struct pacer *pacer_of(const struct paced *p)
@@ -25,6 +26,25 @@ static struct pacer *pacer_of(const struct paced *p)
 static bool has_memory(const struct pacer *pacer)
 {
     return pacer->values.bytes + pacer->buffer_bytes < PACER_UNSENT_BYTES;
+}
+
+static struct client_pool *pool_of(const struct paced *p)
+{
+    return &p->request->api->pools[API_POOL_RESPONSE_BYTES];
+}
+
+static bool is_small_holder(const struct paced *p)
+{
+    return share_victim(&pool_of(p)->shares, str_of(p->request->holder.text), SPARE_BYTES) != NULL;
+}
+
+static bool may_overtake(const struct paced *p)
+{
+    const struct pacer *pacer = pacer_of(p);
+    const char *holder = p->request->holder.text;
+    return is_small_holder(p) && holder_allows(holder, PACER_UNSENT_BYTES + SPARE_BYTES,
+                                               pacer->values.bytes + pacer->buffer_bytes,
+                                               share_held(&pool_of(p)->shares, str_of(holder)), 0);
 }
 
 static bool is_congested(const struct api_request *r)
@@ -46,11 +66,11 @@ static void move_to(struct paced *p, struct list *queue)
         list_push_back(queue, &p->link);
 }
 
-static void move_to_front(struct paced *p)
+static void move_to_front(struct paced *p, struct list *queue)
 {
     list_remove(&p->link);
-    p->queue = &pacer_of(p)->ready;
-    list_push_front(p->queue, &p->link);
+    p->queue = queue;
+    list_push_front(queue, &p->link);
 }
 
 static void count_buffer(struct paced *p)
@@ -60,6 +80,9 @@ static void count_buffer(struct paced *p)
     const size_t bytes = p->request->head_sent ? p->out.cap : 0;
     pacer_of(p)->buffer_bytes += bytes - p->counted_bytes;
     p->counted_bytes = bytes;
+    const size_t held = bytes + (p->inserted.value ? p->inserted.value->size : 0);
+    if (held != p->claim.amount)
+        client_pool_set(pool_of(p), p->request->holder.text, held, &p->claim);
 }
 
 static void release_inserted(struct paced *p)
@@ -147,7 +170,7 @@ static bool advance(struct paced *p)
     if (r->ended || p->queue || (p->rests && !may_send(p)))
         return false;
     if (p->starves && !may_send(p))
-        move_to(p, &pacer_of(p)->starved);
+        (is_small_holder(p) ? move_to_front : move_to)(p, &pacer_of(p)->starved);
     else if (p->cost >= STEP_COST || is_congested(r))
         move_to(p, &pacer_of(p)->ready);
     return !p->queue;
@@ -174,7 +197,7 @@ static struct paced *next_ready(struct pacer *pacer, struct list *congested)
     struct paced *p = LIST_FIRST(&pacer->starved, struct paced, link);
     if (p && has_memory(pacer)) {
         p->has_priority = true;
-        move_to_front(p);
+        move_to_front(p, &pacer->ready);
     }
     while ((p = LIST_FIRST(&pacer->ready, struct paced, link)) && is_congested(p->request)) {
         list_remove(&p->link);
@@ -195,7 +218,7 @@ static void on_task(void *ctx)
     while (cost < budget && (p = next_ready(pacer, &congested)))
         cost += run(p);
     while ((p = LIST_FIRST(&congested, struct paced, link)))
-        move_to_front(p);
+        move_to_front(p, &pacer->ready);
     schedule(pacer, cost < budget ? CONGESTED_MS : 0);
 }
 
@@ -231,6 +254,7 @@ void pacer_tick(struct pacer *pacer)
         struct api_request *r = p->request;
         if (!may_send(p) || loop_now_ms(pacer->loop) - p->blocked_ms < PACER_STALLED_S * 1000)
             continue;
+        client_pool_report(pool_of(p), NULL);
         request_enter(r);
         paced_abort(r, "the client has stopped reading, and other responses need the memory");
         request_leave(r);
@@ -318,6 +342,7 @@ bool paced_has_room(struct paced *p, const struct store_value *v)
             p->request)) /* controllers read at once, and must not wait for slow clients */
         return true;
     p->starves = !has_memory(pacer) || (!list_empty(&pacer->starved) && !p->has_priority);
+    p->starves = p->starves && !may_overtake(p);
     p->has_priority = false;
     return !p->starves;
 }

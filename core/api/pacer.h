@@ -8,6 +8,7 @@
  *   resting  has nothing to do until paced_wake
  *
  * While that memory is used up, a response that holds some of it and stays blocked is aborted.
+ * A client that holds much less than the largest holder does not wait behind that one's responses.
  */
 #ifndef API_PACER_H
 #define API_PACER_H
@@ -56,6 +57,7 @@ struct paced {
     struct list link, *queue;
     struct paced_text inserted;
     size_t inserted_at, counted_bytes;
+    struct share_claim claim;
     int64_t blocked_ms;
     bool last, starves, has_priority;
 };

@@ -3,6 +3,7 @@
 
 #include "api/server.h"
 #include "base/log.h"
+#include "base/share.h"
 #include "base/str_buffer.h"
 #include "codec/utf8.h"
 
@@ -11,6 +12,7 @@ enum { MAX_FAULTS = 1024, MESSAGE_BYTES = 700, ESCAPED_BYTES = 8 * MESSAGE_BYTES
 struct fault {
     struct list link;
     enum api_severity severity;
+    int64_t expires_ms; /* 0: never */
     char message[MESSAGE_BYTES];
     char key[];
 };
@@ -108,6 +110,25 @@ void api_problem_clear(struct api *api, const char *key)
         return;
     log_info("no longer reported: %s", f->message);
     remove_fault(api->problems, f);
+}
+
+void api_problem_note(struct api *api, const char *pool_name, const char *message)
+{
+    char key[MESSAGE_BYTES];
+    if (!str_format(key, sizeof key, "pool/%s", pool_name))
+        return;
+    api_problem_set(api, key, API_WARNING, "%s", message);
+    struct fault *f = map_get(&api->problems->by_key, str_of(key));
+    if (f)
+        f->expires_ms = loop_now_ms(api->loop) + SHARE_REPORTED_MS;
+}
+
+void api_problems_tick(struct api *api)
+{
+    struct fault *f, *next;
+    LIST_EACH_SAFE (f, next, &api->problems->by_severity[API_WARNING], link)
+        if (f->expires_ms && f->expires_ms <= loop_now_ms(api->loop))
+            api_problem_clear(api, f->key);
 }
 
 struct api_problem_state api_problems_state(const struct api *api)

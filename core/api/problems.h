@@ -24,6 +24,8 @@ enum api_severity {
  * 1,024 messages of up to 700 bytes. */
 void api_problem_set(struct api *api, const char *key, enum api_severity severity,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* A warning that a shared pool has run short, which ends a minute after the last call. */
+void api_problem_note(struct api *api, const char *pool_name, const char *message);
 /* Accepts a key that is not set. */
 void api_problem_clear(struct api *api, const char *key);
 
@@ -37,6 +39,7 @@ struct api_problem_state {
 
 int api_problems_new(struct api *api) MUST_CHECK;
 void api_problems_free(struct api *api);
+void api_problems_tick(struct api *api);
 struct api_problem_state api_problems_state(const struct api *api);
 /* Adds the arrays "problems" and "warnings", with as many messages as fit in max_bytes of JSON.
  * An incomplete array ends with a line that counts the rest. */

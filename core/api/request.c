@@ -16,6 +16,9 @@
 #include "base/str_buffer.h"
 
 enum { WARNINGS_BYTES = 16 * 1024 }; /* of one response; upstream's limit is 4,096 characters */
+enum {
+    HOLDERS_FROM_BYTES = 1024 * 1024
+}; /* of all requests; below it, nobody needs to know whose */
 #define WARNINGS_OMITTED "further warnings were omitted"
 
 static bool refuse_head(void *ctx, int status, const struct api_header *headers, size_t count)
@@ -46,6 +49,10 @@ static void count_memory(struct api_request *r)
     const size_t bytes = r->ended || !r->timeout_ms ? 0 : r->arena.used_bytes + r->work.used_bytes;
     r->api->request_bytes += bytes - r->counted_bytes;
     r->counted_bytes = bytes;
+    const size_t held = r->api->request_bytes < HOLDERS_FROM_BYTES ? 0 : bytes;
+    if (held != r->memory_claim.amount)
+        client_pool_set(&r->api->pools[API_POOL_REQUEST_BYTES], r->holder.text, held,
+                        &r->memory_claim);
 }
 
 /* Takes an ended request out of the server. Frees nothing that a caller may still be using. */
@@ -54,6 +61,7 @@ static void detach(struct api_request *r)
     ASSERT(r->entered > 0);
     loop_timer_cancel(r->api->loop, &r->deadline);
     count_memory(r);
+    share_release(&r->stream_claim);
     flow_end(r);
     if (r->ops != &no_client)
         api_metrics_request(r);
@@ -249,7 +257,9 @@ struct api_request *request_new(struct api *api, const struct api_reply_ops *ops
 struct api_request *request_new_internal(struct api *api)
 {
     struct api_request *r = request_new(api, &no_client, NULL);
-    if (r)
+    if (r) {
         r->method = "GET";
+        r->holder = (struct holder_name){HOLDER_CONTROL_PLANE};
+    }
     return r;
 }

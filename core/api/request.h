@@ -17,6 +17,7 @@
 #define API_REQUEST_H
 
 #include "api/api.h"
+#include "api/pools.h"
 #include "base/arena.h"
 #include "base/limits.h"
 #include "schema/schema.h"
@@ -105,6 +106,8 @@ struct api_request {
     const char *method;
     struct url url;
     struct user user;
+    struct holder_name holder; /* its address, until it has authenticated */
+    struct share_claim stream_claim, memory_claim;
     struct request_certificate certificate;
     struct console_login *console_login; /* auth/console_login.h; or NULL */
     struct accept accept;

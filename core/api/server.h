@@ -3,7 +3,7 @@
  *   api.c          creation and dispatch; request.h, request_info.c: what a request is
  *   object.h       the stored form and back, companions, kinds; selection.c: what selectors choose
  *   reply.h        objects in the form asked for; status.h: errors; field.h: what validation finds
- *   pacer.h        long responses in steps
+ *   pacer.h        long responses in steps; pools.h: what clients share
  *   write.h        one write while it is decided; metrics.h: what is counted
  *   catalog.h      all resources there are; endpoint.h: where a Service is reached
  *   verbs/         what a request does to objects: write, patch, delete, list, watch; subresources,
@@ -91,10 +91,11 @@ struct api {
     struct usage *usage;   /* NULL: history is off */
     struct list requests;
     size_t request_bytes; /* in the arenas of those that wait, other than watches */
+    struct client_pool pools[API_POOLS];
     struct pacer pacer;
     struct large_writes large_writes;
     struct list snapshots; /* kept for the next chunks of lists; newest last */
-    size_t snapshot_count;
+    struct share_pool snapshot_shares;
     struct list_items *list_items; /* verbs/list_items.h; NULL: none are kept */
     struct managed_memo managed_memo;
     int64_t managed_memo_until_ms;

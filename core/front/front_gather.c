@@ -309,6 +309,8 @@ static struct front_gather *gather_new(struct front_call *c)
 
 void front_gather(struct front_call *c, const struct imsg_in *m)
 {
+    if (c->backends.amount < AT_ONCE && !front_pools_admit_backend(c))
+        return;
     struct str host, name, target;
     uint64_t port = 0;
     if (!c->gather)

@@ -11,7 +11,7 @@
 #include "link/front_msg.h"
 #include "link/role_link.h"
 #include "wire/http/http_client.h"
-#include "wire/http/http_server.h"
+#include "wire/http/http_pools.h"
 #include "wire/http/websocket.h"
 #include "wire/revocation_list.h"
 
@@ -34,7 +34,8 @@ struct front {
     int64_t gzip_paid_us; /* when the budget has made up for all that was compressed */
     size_t gzip_streams;
     bool web_console;
-    size_t ui_unmeasured_bytes; /* of its files, sent since unread responses were last added up */
+    struct client_pool backends, queue; /* connections to kubelets and pods; bytes towards control */
+    size_t unmeasured_bytes; /* sent since unread responses were last added up */
     unsigned char *buffer;
     struct err failure; /* the role ends for it */
     size_t last_size;
@@ -51,6 +52,8 @@ struct front_call {
     struct front *front;
     uint32_t id;
     struct http_request *request; /* NULL: the client went away, or the answer has ended */
+    struct holder_name holder; /* its connection's, until control has authenticated it */
+    struct share_claim backends, queued;
     int64_t body_bytes;
     bool complete; /* its body */
     bool choked;   /* its body waits for the link's queue */
@@ -94,8 +97,20 @@ void front_control_gone(struct front *f);
 void front_control_drained(struct front *f); /* the link's queue is empty */
 void front_call_free(struct front_call *c); /* the answer has ended or was given up */
 void front_refuse(struct front_call *c, int status, const char *reason, const char *message);
+/* Clients send it again by themselves after a second: only where nothing was done. */
+void front_put_off(struct front_call *c, int status, const char *reason, const char *message);
+void front_cancel(struct front_call *c); /* tells control, if that has the request */
 void front_call_gone(struct front_call *c); /* the client went away: control is told, c is gone */
 void front_pay(struct front_call *c); /* gives control room back for what the client has taken */
+
+/* front_pools.c */
+void front_pools_init(struct front *f); /* once it has its server */
+void front_pools_identify(struct front_call *c, const struct imsg_in *m); /* c may be gone after */
+/* false: c was refused, and is gone. */
+bool front_pools_admit_backend(struct front_call *c);
+bool front_pools_admit_queued(struct front_call *c);
+void front_pools_count_queued(struct front_call *c, size_t bytes); /* towards control */
+void front_pools_count_sent(struct front *f, size_t bytes);        /* towards a client */
 
 /* front_revocations.c */
 void front_revocations_receive(struct front *f, const struct imsg_in *m);

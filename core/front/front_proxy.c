@@ -249,6 +249,7 @@ static void fetch_body(void *ctx, struct str bytes)
     struct front_call *c = ctx;
     if (!c->request)
         return;
+    front_pools_count_sent(c->front, bytes.n);
     if (!c->page)
         http_reply_write(c->request, bytes);
     else if (write_page(c, bytes, false) < 0)

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "client/node_certificates.h"
 #include "base/map.h"
+#include "base/str_buffer.h"
 #include "codec/json.h"
 #include "front/front_int.h"
 #include "front/socket_token.h"
@@ -24,6 +25,8 @@ static struct str id_key(const uint32_t *id)
 
 void front_call_free(struct front_call *c)
 {
+    share_release(&c->backends);
+    share_release(&c->queued);
     front_proxy_stop(c);
     front_gather_free(c->gather);
     front_gzip_stop(c);
@@ -82,8 +85,7 @@ void front_refuse(struct front_call *c, int status, const char *reason, const ch
     refuse(c, status, reason, message, false);
 }
 
-/* Clients send it again by themselves after a second: only where nothing was done. */
-static void put_off(struct front_call *c, int status, const char *reason, const char *message)
+void front_put_off(struct front_call *c, int status, const char *reason, const char *message)
 {
     refuse(c, status, reason, message, true);
 }
@@ -96,6 +98,12 @@ static void send_simple(struct front_call *c, uint16_t type)
     imsg_begin(&m, c->front->buffer, LIMIT_IMSG_BYTES, type, c->id);
     if (c->front->control)
         (void)!role_link_send(c->front->control, &m);
+}
+
+void front_cancel(struct front_call *c)
+{
+    if (map_has(&c->front->streams, id_key(&c->id)))
+        send_simple(c, FRONT_CANCEL);
 }
 
 /* Headers that are between the client and us, or that nobody behind us reads. */
@@ -155,6 +163,8 @@ static int send_request(struct front_call *c, const struct http_head *head)
 {
     struct imsg_out m;
     imsg_begin(&m, c->front->buffer, LIMIT_IMSG_BYTES, FRONT_REQUEST, c->id);
+    imsg_put_cstr(&m, FRONT_TAG_HOLDER, c->holder.text);
+    imsg_put_u64(&m, FRONT_TAG_HAS_BODY, head->has_body && !c->held);
     imsg_put_cstr(&m, FRONT_TAG_METHOD, head->method);
     imsg_put(&m, FRONT_TAG_TARGET, head->target);
     for (size_t i = 0; i < head->header_count && i < FRONT_HEADERS; i++) {
@@ -165,6 +175,7 @@ static int send_request(struct front_call *c, const struct http_head *head)
         imsg_put(&m, FRONT_TAG_HEADER_VALUE, head->headers[i].value);
     }
     put_peer(&m, c->request, loop_realtime_ns(c->front->loop) / 1000000000);
+    front_pools_count_queued(c, m.n);
     return role_link_send(c->front->control, &m);
 }
 
@@ -204,13 +215,11 @@ static void pass_to_control(struct front_call *c, const struct http_head *head)
 {
     struct front *f = c->front;
     if (!f->control) {
-        put_off(c, 503, "ServiceUnavailable", "the control plane is starting");
+        front_put_off(c, 503, "ServiceUnavailable", "the control plane is starting");
         return;
     }
-    if (role_link_queued(f->control) > FRONT_QUEUE_FULL) {
-        put_off(c, 429, "TooManyRequests", "too many requests, please try again later");
+    if (!front_pools_admit_queued(c))
         return;
-    }
     if (head->content_length > LIMIT_BODY_BYTES && !c->held) {
         front_refuse(c, 413, "RequestEntityTooLarge", "Request entity too large: limit is 3145728");
         return;
@@ -256,6 +265,7 @@ static void on_begin(void *server_ctx, struct http_request *r, const struct http
     }
     c->front = f;
     c->request = r;
+    STR_MUST_COPY(c->holder.text, sizeof c->holder.text, str_of(conn_holder(http_request_conn(r))));
     do /* after 2^32 requests, an old watch may still have the ID */
         c->id = ++f->next_id;
     while (!c->id || map_has(&f->streams, id_key(&c->id)));
@@ -283,7 +293,7 @@ static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
     }
     c->body_bytes += (int64_t)bytes.n;
     if (c->body_bytes > LIMIT_BODY_BYTES) {
-        send_simple(c, FRONT_CANCEL);
+        front_cancel(c);
         front_refuse(c, 413, "RequestEntityTooLarge", "Request entity too large: limit is 3145728");
         return;
     }
@@ -293,6 +303,7 @@ static void on_body(void *request_ctx, struct http_request *r, struct str bytes)
         imsg_begin(&m, c->front->buffer, LIMIT_IMSG_BYTES, FRONT_BODY, c->id);
         imsg_put_tail_head(&m, FRONT_TAG_BYTES, n);
         (void)!role_link_send_with_tail(c->front->control, &m, str_make(bytes.p, n));
+        front_pools_count_queued(c, n);
         bytes.p += n;
         bytes.n -= n;
     }
@@ -328,7 +339,7 @@ static void on_complete(void *request_ctx, struct http_request *r)
 void front_call_gone(struct front_call *c)
 {
     c->request = NULL;
-    send_simple(c, FRONT_CANCEL);
+    front_cancel(c);
     front_call_free(c);
 }
 
@@ -435,6 +446,7 @@ static struct str data_of(struct front *f, const struct imsg_in *m)
 static void on_data(struct front_call *c, struct str bytes)
 {
     c->owed += bytes.n;
+    front_pools_count_sent(c->front, bytes.n);
     if (c->socket) {
         front_socket_data(c, bytes);
         return;
@@ -442,7 +454,7 @@ static void on_data(struct front_call *c, struct str bytes)
     if (!c->gzip) {
         http_reply_write(c->request, bytes);
     } else if (front_gzip_write(c, bytes) < 0) {
-        send_simple(c, FRONT_CANCEL);
+        front_cancel(c);
         front_refuse(c, 500, "InternalError", "out of memory");
         return;
     }
@@ -465,6 +477,8 @@ static void on_proxy(struct front_call *c, struct imsg_in *m)
         front_refuse(c, 502, "InternalError", "the backend address is malformed");
         return;
     }
+    if (!front_pools_admit_backend(c))
+        return;
     if (!c->held) { /* the body has gone to control already: only a GET can be sent on */
         buf_init(&c->head, LIMIT_HEADER_BYTES);
         c->held = true;
@@ -485,6 +499,9 @@ void front_control_message(struct front *f, struct imsg_in *m)
     if (!c || (!c->request && !c->socket))
         return;
     switch (m->type) {
+    case FRONT_HOLDER:
+        front_pools_identify(c, m);
+        break;
     case FRONT_HEAD:
         on_head(c, m);
         break;
@@ -528,6 +545,7 @@ void front_control_message(struct front *f, struct imsg_in *m)
 void front_control_drained(struct front *f)
 {
     struct front_call *c;
+    client_pool_clear(&f->queue);
     if (!f->choked)
         return;
     f->choked = false;
@@ -551,5 +569,5 @@ void front_control_gone(struct front *f)
     front_revocations_discard_parts(f);
     LIST_EACH_SAFE(c, next, &f->calls, link)
     if (!c->fetch && !c->kubelet)
-        (may_repeat(c) ? put_off : front_refuse)(c, 503, "ServiceUnavailable", "the control plane has restarted");
+        (may_repeat(c) ? front_put_off : front_refuse)(c, 503, "ServiceUnavailable", "the control plane has restarted");
 }

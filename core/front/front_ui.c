@@ -15,11 +15,7 @@
 #define FILES       "*:*" ROOT
 #define PATH_POLICY "script-src " FILES "; style-src " FILES "; img-src " FILES "; font-src " FILES
 
-enum {
-    PLAIN_MAX_BYTES = 4 * 1024 * 1024,
-    UI_UNSENT_MAX_BYTES = 32 * 1024 * 1024,
-    MEASURE_EVERY_BYTES = 2 * 1024 * 1024,
-};
+enum { PLAIN_MAX_BYTES = 4 * 1024 * 1024 };
 
 static struct str path_of(const struct http_head *head)
 {
@@ -59,24 +55,6 @@ void front_ui_begin(struct front_call *c, const struct http_head *head)
         front_refuse(c, 404, "NotFound", "the web console has no such file: reload the page");
     else
         c->ui_status = cached.n && str_find(cached, str_of(c->ui_file->etag)) >= 0 ? 304 : 200;
-}
-
-static size_t holds_nothing(void *call)
-{
-    (void)call;
-    return 0;
-}
-
-/* Anonymous clients that request files and do not read them must not exhaust the memory. */
-static bool has_room(struct front *f)
-{
-    struct http_weighing weighing = {.holds = holds_nothing};
-    if (f->ui_unmeasured_bytes < MEASURE_EVERY_BYTES)
-        return true;
-    if (http_server_weigh(f->server, &weighing) > UI_UNSENT_MAX_BYTES)
-        return false;
-    f->ui_unmeasured_bytes = 0;
-    return true;
 }
 
 static int append_plain(void *ctx, struct str plain, struct err *err)
@@ -128,7 +106,7 @@ static void reply_file(struct front_call *c, struct str body)
         {STR("content-encoding"), STR("gzip")}, /* last, to be left out */
     };
     const size_t count = sizeof headers / sizeof headers[0];
-    c->front->ui_unmeasured_bytes += body.n;
+    front_pools_count_sent(c->front, body.n);
     reply(c, headers, c->takes_gzip && body.n ? count : count - 1, body);
 }
 
@@ -144,9 +122,8 @@ void front_ui_complete(struct front_call *c)
     buf_init(&plain, PLAIN_MAX_BYTES);
     if (c->ui_status == 304)
         reply_file(c, STR(""));
-    else if (!has_room(c->front))
-        front_refuse(c, 503, "ServiceUnavailable",
-                     "too many responses are waiting for slow clients: try again");
+    else if (!conn_is_open(http_request_conn(c->request))) /* evicted for what it has not read */
+        front_refuse(c, 429, "TooManyRequests", "too many unread responses");
     else if (c->takes_gzip)
         reply_file(c, gzip);
     else if (gunzip(gzip, &plain, &err) < 0)

@@ -17,8 +17,11 @@
 #include "base/field.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "base/str_buffer.h"
+#include "codec/json.h"
 #include "link/imsg_tail.h"
 #include "port/crypto.h"
+#include "wire/client_pool.h"
 
 /* Bodies of requests that nobody has looked at yet, all clients together: who they are from is
  * only known once they are complete. */
@@ -29,7 +32,8 @@ enum { WAITING_MAX = 64 * 1024 * 1024, BODIES_MAX = 64 * 1024 * 1024 };
 /* Queued towards front, all streams together; above it streams wait for the queue to be empty. */
 enum { LINK_HIGH = 4 * 1024 * 1024, CONGESTED_BYTES = 64 * 1024 };
 
-/* Complete responses that wait for their clients, all together; above it the longest stalled is aborted. */
+/* Complete responses that wait for their clients, all together; above it the largest holder's
+ * longest stalled one is aborted. */
 enum { UNREAD_MAX = 64 * 1024 * 1024 };
 
 struct front_stream {
@@ -43,9 +47,8 @@ struct front_stream {
     size_t head_size;
     struct buf waiting; /* of the answer, beyond the window */
     size_t on_the_way;
-    struct list unread_link;
-    size_t unread_bytes; /* counted in the link's */
-    size_t body_bytes; /* counted in the link's */
+    struct holder_name holder;
+    struct share_claim body, unread;
     bool told, ended;
     bool wide; /* its window is FRONT_WIDE_WINDOW_BYTES */
 };
@@ -58,9 +61,8 @@ struct front_link {
     struct list streams, waiting, ready;
     struct loop_task begin_ready;
     struct map by_id;
-    size_t body_bytes; /* of requests that are not complete yet */
-    struct list unread; /* by the time of their last progress */
-    size_t unread_bytes;
+    struct client_pool bodies; /* of requests that are not complete yet */
+    struct client_pool unread;
     struct loop_task drop_unread;
     unsigned wide_count;
     unsigned char *buffer;
@@ -95,13 +97,12 @@ static void narrow(struct front_stream *s)
 static void stream_free(struct front_stream *s)
 {
     narrow(s);
-    s->owner->body_bytes -= s->body_bytes;
+    share_release(&s->body);
     map_remove(&s->owner->by_id, id_key(&s->id));
     list_remove(&s->link);
     list_remove(&s->waiting_link);
     list_remove(&s->ready_link);
-    list_remove(&s->unread_link);
-    s->owner->unread_bytes -= s->unread_bytes;
+    share_release(&s->unread);
     buf_done(&s->request);
     buf_done(&s->waiting);
     mem_free(s);
@@ -131,6 +132,17 @@ static void put_headers(struct imsg_out *m, const struct http_header *headers, s
 void front_stream_set_ctx(struct front_stream *s, void *stream_ctx)
 {
     s->ctx = stream_ctx;
+}
+
+void front_stream_identify(struct front_stream *s, const char *holder)
+{
+    struct imsg_out m;
+    if (cstr_eq(s->holder.text, holder))
+        return;
+    STR_MUST_COPY(s->holder.text, sizeof s->holder.text, str_of(holder));
+    begin(s, &m, FRONT_HOLDER);
+    imsg_put_cstr(&m, FRONT_TAG_HOLDER, holder);
+    send_out(s, &m);
 }
 
 void front_stream_head(struct front_stream *s, int status, const struct http_header *headers,
@@ -207,20 +219,20 @@ bool front_stream_congested(const struct front_stream *s)
 static void drop_unread(void *ctx)
 {
     struct front_link *k = ctx;
-    while (k->unread_bytes > UNREAD_MAX) {
-        log_warn("response aborted: its client has stopped reading, and other responses need the memory");
-        front_stream_abort(LIST_FIRST(&k->unread, struct front_stream, unread_link));
-    }
+    client_pool_shrink(&k->unread, UNREAD_MAX);
+}
+
+static void evict_unread(struct share_claim *claim)
+{
+    front_stream_abort(LIST_OF(claim, struct front_stream, unread));
 }
 
 static void count_unread(struct front_stream *s)
 {
     struct front_link *k = s->owner;
-    k->unread_bytes += s->waiting.len - s->unread_bytes; /* what was sent from the buffer is still in memory */
-    s->unread_bytes = s->waiting.len;
-    list_remove(&s->unread_link);
-    list_push_back(&k->unread, &s->unread_link);
-    if (k->unread_bytes > UNREAD_MAX)
+    /* What was sent from the buffer is still in memory. */
+    client_pool_set(&k->unread, s->holder.text, s->waiting.len, &s->unread);
+    if (k->unread.shares.used > UNREAD_MAX)
         loop_defer(k->loop, &k->drop_unread);
 }
 
@@ -288,10 +300,41 @@ static void refuse(struct front_link *k, uint32_t id)
     (void)!role_link_send(k->link, &m);
 }
 
+static void refuse_body(struct share_claim *claim)
+{
+    static const struct http_header head[] = {{{"content-type", 12}, {"application/json", 16}},
+                                              {{"retry-after", 11}, {"1", 1}}};
+    struct front_stream *s = LIST_OF(claim, struct front_stream, body);
+    char message[CLIENT_POOL_MESSAGE_BYTES];
+    struct buf status CLEANUP_BUF;
+    buf_init(&status, FRONT_CHUNK_BYTES);
+    buf_puts(&status, "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},\"status\":\"Failure\",\"message\":");
+    json_write_string(&status, str_of(client_pool_refusal(&s->owner->bodies, s->holder.text, message)));
+    buf_puts(&status, ",\"reason\":\"TooManyRequests\",\"code\":429}\n");
+    s->told = true;
+    share_release(claim);
+    buf_done(&s->request);
+    front_stream_head(s, 429, head, 2);
+    if (front_stream_body(s, buf_str(&status)) >= 0)
+        front_stream_end(s);
+}
+
+/* false: it was refused, and s may be gone. */
+static bool admit_body(struct front_stream *s, size_t bytes)
+{
+    if (client_pool_take(&s->owner->bodies, s->holder.text, bytes, &s->body) == 0)
+        return true;
+    refuse_body(&s->body);
+    return false;
+}
+
 static void on_request(struct front_link *k, struct imsg_in *in)
 {
     struct front_stream *s = mem_zalloc(sizeof *s);
-    if (!s) {
+    struct str holder;
+    uint64_t has_body;
+    if (!s || !imsg_get(in, FRONT_TAG_HOLDER, &holder) || !str_copy(s->holder.text, sizeof s->holder.text, holder)) {
+        mem_free(s);
         refuse(k, in->id);
         return;
     }
@@ -299,7 +342,6 @@ static void on_request(struct front_link *k, struct imsg_in *in)
     s->id = in->id;
     list_init(&s->waiting_link);
     list_init(&s->ready_link);
-    list_init(&s->unread_link);
     list_push_back(&k->streams, &s->link);
     buf_init(&s->request, (size_t)LIMIT_BODY_BYTES + LIMIT_IMSG_BYTES);
     buf_init(&s->waiting, WAITING_MAX);
@@ -311,6 +353,8 @@ static void on_request(struct front_link *k, struct imsg_in *in)
         list_remove(&s->link);
         buf_done(&s->request);
         mem_free(s);
+    } else if (imsg_get_u64(in, FRONT_TAG_HAS_BODY, &has_body) && has_body) {
+        admit_body(s, sizeof *s + s->head_size);
     }
 }
 
@@ -405,23 +449,8 @@ static void decode(struct front_stream *s, struct arena *a, struct front_request
 
 static void on_body(struct front_stream *s, struct str bytes)
 {
-    static const struct http_header head[] = {{{"content-type", 12}, {"application/json", 16}},
-                                              {{"retry-after", 11}, {"1", 1}}};
-    if (s->told)
-        return;
-    if (s->owner->body_bytes + bytes.n > BODIES_MAX) {
-        s->told = true;
-        front_stream_head(s, 503, head, 2);
-        (void)!front_stream_body(
-            s, STR("{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},"
-                   "\"status\":\"Failure\",\"message\":\"too many large requests at "
-                   "once\",\"reason\":\"ServiceUnavailable\",\"code\":503}\n"));
-        front_stream_end(s);
-        return;
-    }
-    s->owner->body_bytes += bytes.n;
-    s->body_bytes += bytes.n;
-    buf_append_str(&s->request, bytes);
+    if (!s->told && admit_body(s, bytes.n))
+        buf_append_str(&s->request, bytes);
 }
 
 static void begin_request(struct front_stream *s)
@@ -432,8 +461,7 @@ static void begin_request(struct front_stream *s)
     if (s->told)
         return;
     s->told = true;
-    s->owner->body_bytes -= s->body_bytes;
-    s->body_bytes = 0;
+    share_release(&s->body);
     if (s->request.failed) {
         front_stream_abort(s);
         return;
@@ -513,6 +541,15 @@ static void cancel(struct front_stream *s)
     stream_free(s);
 }
 
+static void on_pressure(struct front_link *k, const struct imsg_in *in)
+{
+    char name[CLIENT_POOL_MESSAGE_BYTES], message[CLIENT_POOL_MESSAGE_BYTES];
+    struct str field;
+    if (imsg_get(in, FRONT_TAG_TARGET, &field) && str_copy(name, sizeof name, field) &&
+        imsg_get(in, FRONT_TAG_PROBLEM, &field) && str_copy(message, sizeof message, field))
+        k->handlers->pressure(k->ctx, name, message);
+}
+
 static void on_message(void *ctx, struct imsg_in *in)
 {
     struct front_link *k = ctx;
@@ -524,6 +561,8 @@ static void on_message(void *ctx, struct imsg_in *in)
         on_request(k, in);
         return;
     }
+    if (in->type == FRONT_PRESSURE)
+        on_pressure(k, in);
     if (!s)
         return; /* answered meanwhile */
     switch (in->type) {
@@ -558,6 +597,10 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
                    struct front_link **ret_link)
 {
     static const struct role_link_handlers link_handlers = {on_message, on_closed, on_link_drained};
+    static const struct client_pool_type bodies = {"incomplete requests", "send fewer large requests at once",
+                                                   BODIES_MAX, refuse_body};
+    static const struct client_pool_type unread = {"unread responses", "read its responses", UNREAD_MAX, evict_unread};
+    const struct client_pool_reporter reporter = {handlers->pressure, ctx};
     struct front_link *k = mem_zalloc(sizeof *k);
     if (!k)
         return -E_NOMEM;
@@ -566,7 +609,8 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
     list_init(&k->streams);
     list_init(&k->waiting);
     list_init(&k->ready);
-    list_init(&k->unread);
+    client_pool_init(&k->bodies, &bodies, l, reporter);
+    client_pool_init(&k->unread, &unread, l, reporter);
     loop_task_init(&k->drop_unread, drop_unread, k);
     k->loop = l;
     loop_task_init(&k->begin_ready, begin_ready, k);

@@ -38,6 +38,8 @@ struct front_link_handlers {
     /* The link ended; all streams have been cancelled. rc -E_CLOSED: front is gone. Free the link
      * here or later. */
     void (*closed)(void *ctx, int rc);
+    /* A pool of the link or of its front has run short (wire/client_pool.h). */
+    void (*pressure)(void *ctx, const char *pool_name, const char *message);
 };
 
 /* Takes fd over on success. */
@@ -48,6 +50,8 @@ void front_link_free(struct front_link *k); /* cancels what is under way; accept
 void front_link_send_revocations(struct front_link *k, struct str text);
 
 void front_stream_set_ctx(struct front_stream *s, void *stream_ctx);
+/* Before the head: whom the request has authenticated as (wire/holder.h). */
+void front_stream_identify(struct front_stream *s, const char *holder);
 void front_stream_head(struct front_stream *s, int status, const struct http_header *headers,
                        size_t count);
 /* Bytes now waiting or on their way to this client; -1: out of memory, the stream was aborted. */

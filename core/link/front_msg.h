@@ -31,6 +31,9 @@ enum front_msg_type {
     FRONT_DATA_AGAIN,
     /* Of no stream. BYTES: a part of the text of wire/revocation_list.h; VALUE: 1 with the last. */
     FRONT_REVOCATIONS,
+    FRONT_HOLDER, /* HOLDER: the request has authenticated as another than its connection's */
+    /* front -> control, of no stream. TARGET: a pool that has run short; PROBLEM: the message. */
+    FRONT_PRESSURE,
 };
 
 enum front_msg_tag {
@@ -54,6 +57,8 @@ enum front_msg_tag {
     FRONT_TAG_PUBLIC_HASH, /* these two of the client's certificate, as in struct cert_info */
     FRONT_TAG_ISSUED,
     FRONT_TAG_UID, /* of the user, if the certificate has one */
+    FRONT_TAG_HOLDER, /* wire/holder.h */
+    FRONT_TAG_HAS_BODY,
 };
 
 enum {

@@ -83,6 +83,7 @@ static void serving_ready(void *ctx, const struct keys_identity *id)
         log_err("API socket: %s", err_text(rc));
         return;
     }
+    front_pools_init(f);
     role_env_ready(role->env);
 }
 

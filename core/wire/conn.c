@@ -24,6 +24,7 @@
 #include "base/assert.h"
 #include "base/str_buffer.h"
 #include "wire/conn_half_close.h"
+#include "wire/conn_int.h"
 
 enum {
     READ_STEP = 16 * 1024,
@@ -34,38 +35,6 @@ enum {
     PEER_BUFFER_BYTES = 32 * 1024, /* any peer's kernel accepts this much */
     HANDSHAKE_MS = 10 * 1000,
     LINGER_MS = 10 * 1000
-};
-
-enum state { CONNECTING, HANDSHAKE, OPEN, FINISHING, CLOSED };
-
-struct conn {
-    struct loop *loop;
-    struct net net;
-    const struct conn_handlers *handlers;
-    void *ctx;
-    struct loop_fd fd;
-    struct loop_timer timer;
-    struct loop_task send;  /* what this turn wrote */
-    struct loop_task again; /* bytes that were unread, or TLS that holds more plain text */
-    struct list in_group;
-    struct tls *tls;
-    struct buf out; /* plain connection: unsent bytes; TLS: plain text not yet encrypted */
-    struct buf unread;
-    enum state state;
-    bool bulk, paused, high, freed, shut, peer_ended;
-    unsigned depth;
-    int linger_ms;
-    bool keep_input, backpressure_wanted, backpressure_allowed;
-    void (*on_input_ended)(void *ctx);
-    bool input_ended, output_ended; /* of a half-close */
-    int write_error; /* with keep_input: reported when the input has ended */
-    int64_t written; /* bytes that the socket has taken */
-    struct {
-        int limit_ms;
-        unsigned kinds; /* 0: the timer is a fixed deadline */
-        int64_t last_ms;
-        struct conn_sample sample;
-    } progress;
 };
 
 static void destroy(struct conn *c)
@@ -92,6 +61,8 @@ static void release(struct conn *c)
     if (c->state == CLOSED)
         return;
     c->state = CLOSED;
+    share_release(&c->claim);
+    share_release(&c->unsent_claim);
     list_remove(&c->in_group);
     loop_fd_remove(c->loop, &c->fd);
     loop_timer_cancel(c->loop, &c->timer);
@@ -200,6 +171,13 @@ void conn_progress_deadline(struct conn *c, int ms, unsigned kinds)
 void conn_deadline(struct conn *c, int ms)
 {
     conn_progress_deadline(c, ms, 0);
+}
+
+void conn_abort_soon(struct conn *c)
+{
+    c->aborted = c->peer_ended = true;
+    loop_task_cancel(&c->again);
+    set_deadline(c, 0);
 }
 
 /* ---- output ---- */
@@ -391,7 +369,7 @@ size_t conn_unsent(const struct conn *c)
 
 void conn_finish(struct conn *c)
 {
-    if (c->state == CLOSED || c->state == FINISHING)
+    if (c->state == CLOSED || c->state == FINISHING || c->aborted)
         return;
     const bool was_paused = c->paused;
     c->state = FINISHING;

@@ -170,7 +170,7 @@ bool aggregate_handle(struct api_request *r)
         fail_no_route(r);
     else if (!g->available)
         fail_status(r, 503, "ServiceUnavailable", NULL, "service unavailable");
-    else
+    else if (api_pool_take_stream(r, API_POOL_AGGREGATED) == 0)
         forward(r, g);
     return true;
 }

@@ -19,7 +19,8 @@ static void tell(struct api_request *r, enum audit_stage stage)
         buf_clear(&line);
         encoded = audit_event(r, q, stage, &line);
     }
-    audit_log_append(a->log, encoded ? buf_str(&line) : STR(""));
+    if (audit_log_append(a->log, r->holder.text, encoded ? buf_str(&line) : STR("")))
+        client_pool_report(&r->api->pools[API_POOL_AUDIT_BYTES], r->holder.text);
     metric_add(a->events, NULL, 1);
 }
 

@@ -4,15 +4,18 @@
 #include <inttypes.h>
 #include <pthread.h>
 
+#include "base/map.h"
 #include "base/str_buffer.h"
 #include "base/thread.h"
+#include "wire/holder.h"
 
 #define CURSOR_KEY "\"audit.keelson.dev/cursor\":\""
 #define LINE_END   "\"}}\n"
 #define SENT_FILE  "audit.sent"
 
 enum { STACK_BYTES = 128 * 1024, WRITE_BYTES = 256 * 1024, SCAN_BYTES = 4096, TAIL_BYTES = 128 };
-enum { BUFFER_BYTES = AUDIT_LOG_WAITING_BYTES + AUDIT_EVENT_BYTES + TAIL_BYTES };
+enum { BUFFER_BYTES = AUDIT_LOG_WAITING_BYTES / 4 * 5 + AUDIT_EVENT_BYTES + TAIL_BYTES };
+enum { HOLDERS_FROM_BYTES = 64 * 1024 }; /* a shorter queue needs no holders */
 enum { PREVIOUS, CURRENT, FILES };
 
 static const char *const names[FILES] = {[PREVIOUS] = "audit.log.1", [CURRENT] = "audit.log"};
@@ -36,6 +39,8 @@ struct audit_log {
     pthread_cond_t wake;
     struct log_file files[FILES]; /* only the thread changes them */
     struct buf waiting;
+    struct map held;      /* of `waiting`: a size_t for each holder. The thread does not use it */
+    size_t largest_bytes; /* of a record in `waiting` */
     uint64_t sequence, dropped;
     int cause;
     struct audit_cursor sent; /* the thread only reads it */
@@ -259,6 +264,7 @@ static void destroy(struct audit_log *l)
 {
     for (size_t i = 0; i < FILES; i++)
         close_file(l, l->files[i].handle);
+    map_done(&l->held, mem_free);
     pthread_cond_destroy(&l->wake);
     pthread_mutex_destroy(&l->lock);
     mem_free(l);
@@ -305,15 +311,48 @@ void audit_log_free(struct audit_log *l)
 
 /* ---- for the event loop ---- */
 
-void audit_log_append(struct audit_log *l, struct str event)
+static size_t held_bytes(const struct audit_log *l, const char *holder)
+{
+    const size_t *held = map_get(&l->held, str_of(holder));
+    return held ? *held : 0;
+}
+
+/* The largest record does not count, so that any event fits and none fills the queue. */
+static bool has_room(struct audit_log *l, const char *holder, size_t bytes)
+{
+    if (!buf_len(&l->waiting)) {
+        map_done(&l->held, mem_free);
+        l->largest_bytes = 0;
+    }
+    return holder_allows(holder, AUDIT_LOG_WAITING_BYTES, buf_len(&l->waiting) - l->largest_bytes,
+                         held_bytes(l, holder),
+                         bytes < l->largest_bytes ? bytes : l->largest_bytes);
+}
+
+static void count_record(struct audit_log *l, const char *holder, size_t bytes)
+{
+    l->largest_bytes = bytes > l->largest_bytes ? bytes : l->largest_bytes;
+    if (buf_len(&l->waiting) < HOLDERS_FROM_BYTES)
+        return;
+    size_t *held = map_get(&l->held, str_of(holder));
+    if (!held && (held = mem_zalloc(sizeof *held)) &&
+        map_set(&l->held, str_of(holder), held, NULL) < 0)
+        mem_free(held);
+    else if (held)
+        *held += bytes;
+}
+
+bool audit_log_append(struct audit_log *l, const char *holder, struct str event)
 {
     ASSERT(!event.n || str_ends(event, STR("}}")));
     pthread_mutex_lock(&l->lock);
     const struct record record = {++l->sequence, event.n};
-    const bool full = buf_len(&l->waiting) >= AUDIT_LOG_WAITING_BYTES;
+    const bool full = !has_room(l, holder, sizeof record + event.n);
+    const bool has_most = full && held_bytes(l, holder) > buf_len(&l->waiting) / 2;
     if (!full && event.n && buf_reserve(&l->waiting, sizeof record + event.n)) {
         buf_append(&l->waiting, &record, sizeof record);
         buf_append_str(&l->waiting, event);
+        count_record(l, holder, sizeof record + event.n);
         pthread_cond_signal(&l->wake);
     } else {
         l->waiting.failed = false;
@@ -321,6 +360,7 @@ void audit_log_append(struct audit_log *l, struct str event)
         l->cause = full ? -E_BUSY : -E_NOMEM;
     }
     pthread_mutex_unlock(&l->lock);
+    return has_most;
 }
 
 struct audit_log_state audit_log_state(struct audit_log *l)

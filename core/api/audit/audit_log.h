@@ -46,7 +46,8 @@ void audit_log_free(struct audit_log *l); /* accepts NULL; writes what waits */
 
 /* event: a JSON object whose last member is the object "annotations". Empty: there was no memory
  * for it, which counts as dropped. */
-void audit_log_append(struct audit_log *l, struct str event);
+/* Returns true if it was dropped because `holder` (wire/holder.h) has most of the queue. */
+bool audit_log_append(struct audit_log *l, const char *holder, struct str event);
 struct audit_log_state audit_log_state(struct audit_log *l);
 /* Appends between 1 and max_bytes. -E_NOT_FOUND: the position is not, or no longer, in the log. */
 int audit_log_read(struct audit_log *l, uint64_t position, size_t max_bytes,

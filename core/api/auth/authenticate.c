@@ -163,6 +163,8 @@ static int authenticate_token(struct api_request *r, struct str token,
     int rc = tokens_verify(r, &q, &r->user, &err);
     if (rc == -E_NOMEM)
         return fail_memory(r);
+    if (rc == -E_TOO_MANY)
+        return api_pool_refuse(r, API_POOL_OIDC_BYTES);
     if (rc == 0)
         return console_login_keep_token(r, token);
     return rc < 0 ? fail_unauthorized(r) : rc;

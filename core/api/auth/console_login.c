@@ -196,6 +196,8 @@ int console_login_authenticate(struct api_request *r, struct str token,
     int rc = console_record_open(&r->arena, token, v, &login.credential);
     if (rc == 0)
         rc = restore_user(r, login.credential, resume);
+    if (rc == -E_TOO_MANY)
+        return api_pool_refuse(r, API_POOL_OIDC_BYTES);
     if (rc < 0)
         return rc == -E_NOMEM ? fail_memory(r) : fail_ended(r, login.presented);
     if (rc == 0)
@@ -214,7 +216,8 @@ static struct console_record record_for(struct api_request *r, int64_t lifetime_
                                                                : CONSOLE_POOL_TOKENS,
                                    .expires_s = wanted_s < limit_s ? wanted_s : limit_s,
                                    .user = r->user.name,
-                                   .content = credential};
+                                   .content = credential,
+                                   .holder = r->holder.text};
 }
 
 /* Makes a secret for the record, and a response that has it as `field`. -E_NOMEM. */
@@ -289,6 +292,8 @@ static void create_code(struct api_request *r)
                add_link(r) < 0) {
         fail_memory(r);
     } else {
+        if (room.holds_most)
+            client_pool_report(&r->api->pools[API_POOL_CONSOLE_SESSIONS], r->holder.text);
         ops[1] = (struct store_op){.is_delete = true, .key = room.evict};
         request_txn(r, &room.unchanged, 1, ops, room.evict.n ? 2 : 1, code_stored);
     }
@@ -308,7 +313,7 @@ static void create_session(struct api_request *r)
     const struct signed_code *code = &r->console_login->code;
     /* Of no user, so that no login evicts it. */
     const struct console_record used = {
-        .pool = CONSOLE_POOL_CERTIFICATES, .expires_s = code->expires_s, .user = ""};
+        .pool = CONSOLE_POOL_CERTIFICATES, .expires_s = code->expires_s, .user = "", .holder = ""};
     const struct store_compare unused = {.kind = code->id.n ? STORE_COMPARE_MOD_REVISION
                                                             : STORE_COMPARE_EXISTS,
                                          .key = r->console_login->key};

@@ -1,10 +1,13 @@
 /* See console_record.h. */
 #include "api/auth/console_record.h"
 
+#include <stdlib.h>
+
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "port/crypto.h"
+#include "wire/holder.h"
 #include "wire/octets.h"
 
 #define PREFIX     "!console/"
@@ -44,6 +47,12 @@ static int cipher_new(struct str secret, struct crypto_aead **ret_cipher)
     return rc;
 }
 
+static void hash_owner(const struct console_record *record, uint8_t ret_hash[SHA256_BYTES])
+{
+    sha256_of(str_of(holder_is_namespace(record->holder) ? record->holder : record->user),
+              ret_hash);
+}
+
 int console_record_put(struct arena *a, struct str secret, const struct console_record *record,
                        struct store_op *ret_op)
 {
@@ -54,7 +63,7 @@ int console_record_put(struct arena *a, struct str secret, const struct console_
     uint8_t header[HEADER_BYTES] = {(uint8_t)record->pool};
     octets_set32(header + EXPIRY_AT, (uint32_t)(record->expires_s >> 32));
     octets_set32(header + EXPIRY_AT + 4, (uint32_t)record->expires_s);
-    sha256_of(str_of(record->user), header + OWNER_AT);
+    hash_owner(record, header + OWNER_AT);
     buf_init(&plain, LIMIT_OBJECT_BYTES);
     buf_init(&value, LIMIT_OBJECT_BYTES);
     json_write(&plain, record->content);
@@ -112,48 +121,81 @@ static int each_record(struct store *store, bool (*fn)(void *ctx, struct store_v
     return 0;
 }
 
-struct counts {
-    uint8_t pool, owner[SHA256_BYTES];
-    size_t in_pool, of_owner;
-    const struct store_value *next_to_expire; /* of the owner */
+struct records {
+    uint8_t pool, no_owner[SHA256_BYTES];
+    size_t count;
+    const struct store_value *values[2 * CONSOLE_RECORDS_PER_POOL];
 };
 
-static bool expires_before(const struct store_value *a, const struct store_value *b)
+static const char *owner_of(const struct store_value *v)
 {
-    return expiry_s(a) == expiry_s(b) ? a->mod_revision < b->mod_revision
-                                      : expiry_s(a) < expiry_s(b);
+    return store_value_bytes(v).p + OWNER_AT;
 }
 
-static bool count(void *ctx, struct store_value *v)
+static bool has_owner(const struct store_value *v, const void *owner)
 {
-    struct counts *c = ctx;
+    return memcmp(owner_of(v), owner, SHA256_BYTES) == 0;
+}
+
+static bool collect(void *ctx, struct store_value *v)
+{
+    struct records *all = ctx;
     const struct str value = store_value_bytes(v);
-    if (value.n < HEADER_BYTES || (uint8_t)value.p[0] != c->pool)
-        return true;
-    c->in_pool++;
-    if (memcmp(value.p + OWNER_AT, c->owner, sizeof c->owner) != 0)
-        return true;
-    c->of_owner++;
-    if (!c->next_to_expire || expires_before(v, c->next_to_expire))
-        c->next_to_expire = v;
-    return true;
+    if (value.n >= HEADER_BYTES && (uint8_t)value.p[0] == all->pool && !has_owner(v, all->no_owner))
+        all->values[all->count++] = v;
+    return all->count < sizeof all->values / sizeof all->values[0];
+}
+
+static int by_owner_and_expiry(const void *left, const void *right)
+{
+    const struct store_value *const *a = left, *const *b = right;
+    const int order = memcmp(owner_of(*a), owner_of(*b), SHA256_BYTES);
+    if (order || expiry_s(*a) != expiry_s(*b))
+        return order ? order : expiry_s(*a) < expiry_s(*b) ? -1 : 1;
+    return ((*a)->mod_revision > (*b)->mod_revision) - ((*a)->mod_revision < (*b)->mod_revision);
+}
+
+struct owned {
+    const struct store_value *next_to_expire;
+    size_t count;
+};
+
+static void count_owners(struct records *all, const uint8_t *owner, struct owned *own,
+                         struct owned *largest)
+{
+    struct owned current = {0};
+    qsort(all->values, all->count, sizeof all->values[0], by_owner_and_expiry);
+    for (size_t i = 0; i < all->count; i++) {
+        if (!i || !has_owner(all->values[i], owner_of(current.next_to_expire)))
+            current = (struct owned){all->values[i], 0};
+        if (++current.count > largest->count)
+            *largest = current;
+        if (has_owner(all->values[i], owner))
+            *own = current;
+    }
 }
 
 int console_record_find_room(struct store *store, const struct console_record *record,
                              struct console_room *ret_room)
 {
-    struct counts c = {.pool = (uint8_t)record->pool};
-    sha256_of(str_of(record->user), c.owner);
-    const int rc = each_record(store, count, &c);
+    struct records all = {.pool = (uint8_t)record->pool};
+    struct owned own = {0}, largest = {0};
+    uint8_t owner[SHA256_BYTES];
+    sha256_of(STR(""), all.no_owner);
+    hash_owner(record, owner);
+    const int rc = each_record(store, collect, &all);
     if (rc < 0)
         return rc;
+    count_owners(&all, owner, &own, &largest);
     const bool full =
-        c.of_owner >= CONSOLE_RECORDS_PER_USER || c.in_pool >= CONSOLE_RECORDS_PER_POOL;
-    if (full && !c.next_to_expire)
+        !holder_allows(record->holder, CONSOLE_RECORDS_PER_POOL, all.count, own.count, 1);
+    const struct owned *victim = largest.count > own.count + 1 ? &largest : &own;
+    if (full && !victim->next_to_expire)
         return -E_LIMIT;
     *ret_room = (struct console_room){
         .unchanged = {STORE_COMPARE_RANGE, STR(PREFIX), store_revision(store), STR(PREFIX_END)},
-        .evict = full ? store_value_key(c.next_to_expire) : STR("")};
+        .evict = full ? store_value_key(victim->next_to_expire) : STR(""),
+        .holds_most = full && own.count == largest.count};
     return 0;
 }
 

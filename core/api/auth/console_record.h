@@ -5,7 +5,7 @@
  *   key     "!console/", then HMAC-SHA-256(secret, "name") in hex
  *   value   1 byte    enum console_pool
  *           8 bytes   the expiry in seconds since 1970, big-endian
- *           32 bytes  SHA-256 of the user name
+ *           32 bytes  SHA-256 of the owner: the user name, or a service account's holder
  *           the rest  JSON, encrypted by AES-GCM with the key HMAC-SHA-256(secret, "key"), a nonce
  *                     of zeros, and the bytes above as associated data
  *
@@ -19,7 +19,6 @@
 
 enum {
     CONSOLE_SESSION_HOURS = 8,
-    CONSOLE_RECORDS_PER_USER = 16,
     CONSOLE_RECORDS_PER_POOL = 512,
 };
 
@@ -29,7 +28,8 @@ enum console_pool { CONSOLE_POOL_CERTIFICATES = 1, CONSOLE_POOL_TOKENS };
 struct console_record {
     enum console_pool pool;
     int64_t expires_s;
-    const char *user;
+    const char *user;   /* "": it is never evicted */
+    const char *holder; /* wire/holder.h */
     const struct json *content;
 };
 
@@ -46,6 +46,7 @@ int console_record_open(struct arena *a, struct str secret, const struct store_v
 struct console_room {
     struct store_compare unchanged; /* no record was added since they were counted */
     struct str evict;               /* a key to delete, borrowed for this turn; or empty */
+    bool holds_most;                /* it evicts a record of its own holder, which is the largest */
 };
 /* What the command that adds this record must contain. -E_LIMIT: its pool is full. -E_NOMEM. */
 int console_record_find_room(struct store *store, const struct console_record *record,

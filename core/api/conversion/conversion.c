@@ -383,7 +383,8 @@ static int begin(struct conversion_job *j, struct conversion_wait *w, const stru
                  struct err *err)
 {
     struct conversion_hook *h = hook_of(j->owner, j->crd);
-    int rc = h ? conversion_review_new(j->owner->api, j->crd, h, j->to, objects, done, j, &j->review, err)
+    int rc = h ? conversion_review_new(j->owner->api, w->r->holder.text, j->crd, h, j->to, objects,
+                                       done, j, &j->review, err)
                : err_set(err, E_NOMEM, "out of memory");
     if (rc < 0) {
         job_free(j);
@@ -504,6 +505,8 @@ int conversion_prepare(struct api_request *r, const struct schema_resource *res,
         return fail_memory(r);
     }
     rc = begin(j, w, objects, &err);
+    if (rc == -E_TOO_MANY && !r->head_sent)
+        return api_pool_refuse(r, API_POOL_WEBHOOK_CALLS);
     if (rc < 0)
         take_failure(w, err.text);
     return rc < 0 ? rc : REQUEST_WAITS;
@@ -531,5 +534,7 @@ int conversion_for_store(struct write *w, void (*go_on)(struct write *w))
     wait->go_on = go_on;
     wait->failed = NULL;
     int rc = begin(j, wait, objects, &err);
+    if (rc == -E_TOO_MANY)
+        return api_pool_refuse(w->r, API_POOL_WEBHOOK_CALLS);
     return rc < 0 ? fail_conversion(w->r, err.text) : REQUEST_WAITS;
 }

@@ -66,7 +66,7 @@ struct conversion_review;
 typedef void conversion_done_fn(void *ctx, const struct json *converted, const char *message);
 /* objects: an array of objects with apiVersion and kind, copied. Nonzero: done does not come; err
  * holds the whole message. */
-int conversion_review_new(struct api *api, struct crd *crd, struct conversion_hook *h,
+int conversion_review_new(struct api *api, const char *holder, struct crd *crd, struct conversion_hook *h,
                           const struct crd_version *to, const struct json *objects,
                           conversion_done_fn *done, void *ctx, struct conversion_review **ret,
                           struct err *err) MUST_CHECK;

@@ -176,7 +176,7 @@ static const char *review_version(const struct crd *crd)
     return CRD_GROUP "/v1";
 }
 
-int conversion_review_new(struct api *api, struct crd *crd, struct conversion_hook *h,
+int conversion_review_new(struct api *api, const char *holder, struct crd *crd, struct conversion_hook *h,
                           const struct crd_version *to, const struct json *objects,
                           conversion_done_fn *done, void *ctx, struct conversion_review **ret,
                           struct err *err)
@@ -199,7 +199,7 @@ int conversion_review_new(struct api *api, struct crd *crd, struct conversion_ho
                              json_path_cstr(json_first(objects), "kind")),
         .objects = json_clone(&c->arena, objects)};
     struct str body = write_review(c);
-    int rc = body.p ? webhook_call_new(api, &h->hook, body, answered, c, &c->call, &why) : -E_NOMEM;
+    int rc = body.p ? webhook_call_new(api, holder, &h->hook, body, answered, c, &c->call, &why) : -E_NOMEM;
     if (rc < 0) {
         err_set(err, -rc, "conversion webhook for %s failed: %s",
                 c->asked.kind ? c->asked.kind : "", why.text[0] ? why.text : err_text(rc));

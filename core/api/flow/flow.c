@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "api/local.h"
 #include "api/metrics.h"
 #include "api/object.h"
 #include "api/reply.h"
@@ -75,6 +76,7 @@ static void on_change(void *ctx, const struct store_event *e)
 static void entry_free(struct flow *f, struct flow_entry *e)
 {
     struct flow_tier *l = e->level;
+    share_release(&e->queued);
     flow_queues_leave(&l->queues, &e->ticket, flow_now_us(f));
     list_remove(&e->link);
     mem_free(e);
@@ -114,6 +116,7 @@ static void on_turn(void *ctx)
     LIST_EACH(l, &f->levels, link)
     while ((t = flow_queues_next(&l->queues, flow_now_us(f)))) {
         e = t->owner;
+        share_release(&e->queued);
         list_push_back(&f->ready, &e->link);
     }
     run_ready(f);
@@ -190,6 +193,8 @@ static const struct flow_class *classify(const struct flow *f, const struct api_
 
 static void answer_refused(struct api_request *r)
 {
+    if (!api_local_sent(r))
+        client_pool_report(&r->api->pools[API_POOL_FLOW_QUEUES], NULL);
     r->retry_after = 1;
     api_metrics_terminated(r, 429);
     reply_bytes(r, 429, "text/plain; charset=utf-8",
@@ -246,6 +251,18 @@ static struct flow_entry *entry_new(struct api_request *r, const struct flow_cla
     return e;
 }
 
+/* Each service account is a flow, as upstream, so a namespace could fill all queues. Once it has
+ * queued more than one user can, its further requests form a single flow. */
+static uint64_t flow_of(const struct flow_class *c, const struct api_request *r)
+{
+    const struct flow_queues *q = &((const struct flow_tier *)c->place)->queues;
+    const uint64_t per_flow = (uint64_t)q->shape.hand * q->shape.length;
+    if (q->waiting > per_flow && c->by == FLOW_BY_USER && holder_is_namespace(r->holder.text) &&
+        share_held(&r->api->pools[API_POOL_FLOW_QUEUES].shares, str_of(r->holder.text)) > per_flow)
+        return str_hash_stable(str_of(r->holder.text));
+    return flow_class_flow(c, r);
+}
+
 int flow_admit(struct api_request *r, void (*go_on)(struct api_request *r))
 {
     struct flow *f = r->api->flow;
@@ -254,7 +271,7 @@ int flow_admit(struct api_request *r, void (*go_on)(struct api_request *r))
     if (!c)
         return 0;
     struct flow_tier *l = c->place;
-    uint64_t flow = flow_class_flow(c, r);
+    uint64_t flow = flow_of(c, r);
     struct flow_entry *e = entry_new(r, c);
     if (!e)
         return fail_memory(r);
@@ -266,6 +283,8 @@ int flow_admit(struct api_request *r, void (*go_on)(struct api_request *r))
     case FLOW_QUEUE_FULL:
         return refused_at_once(r, e, "queue-full");
     case FLOW_WAITS:
+        if (!api_local_sent(r))
+            client_pool_set(&r->api->pools[API_POOL_FLOW_QUEUES], r->holder.text, 1, &e->queued);
         r->flow = e;
         return REQUEST_WAITS;
     case FLOW_RUNS:

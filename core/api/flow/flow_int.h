@@ -20,6 +20,7 @@ struct flow_tier {
 struct flow_entry { /* a request that waits or holds seats; outlives it until the next turn */
     struct list link; /* of flow->left, of flow->ready, or alone */
     struct flow_ticket ticket;
+    struct share_claim queued;
     struct flow_tier *level;
     struct api_request *request; /* NULL: it ended */
     void (*go_on)(struct api_request *r);

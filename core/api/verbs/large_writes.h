@@ -19,7 +19,7 @@ struct large_writes {
 void large_writes_init(struct api *api);
 void large_writes_done(struct api *api);
 
-/* A step: refuses a large write with 429 while other requests hold too much memory. */
+/* A step: refuses a large write with 429 while its holder is over its share of memory. */
 int large_write_check_memory(struct api_request *r);
 /* Calls `begin` now, or when it is the request's turn; never after the request has ended. */
 void large_write_schedule(struct api_request *r, void (*begin)(struct api_request *r));

@@ -27,6 +27,7 @@ enum {
 
 struct kept_snapshot {
     struct list link;
+    struct share_claim claim;
     struct store_snapshot *snap;
     int64_t until_ms;
     char prefix[];
@@ -61,7 +62,7 @@ void snapshots_expire(struct api *api, bool all)
             continue;
         list_remove(&k->link);
         store_snapshot_release(k->snap);
-        api->snapshot_count--;
+        share_release(&k->claim);
         mem_free(k);
     }
 }
@@ -77,8 +78,9 @@ static struct kept_snapshot *find_kept(struct api *api, struct str prefix, int64
 
 /* Failing to keep one costs the client a 410 later, nothing else. Only a list that begins with it
  * keeps it for longer: who goes on asking for the same chunk would hold it for ever. */
-static void keep_snapshot(struct api *api, struct str prefix, struct store_snapshot *snap, bool begins)
+static void keep_snapshot(struct api_request *r, struct str prefix, struct store_snapshot *snap, bool begins)
 {
+    struct api *api = r->api;
     int64_t until = loop_now_ms(api->loop) + SNAPSHOT_MS;
     struct kept_snapshot *k = find_kept(api, prefix, store_snapshot_revision(snap));
     if (k) {
@@ -86,20 +88,21 @@ static void keep_snapshot(struct api *api, struct str prefix, struct store_snaps
             k->until_ms = until;
         return;
     }
-    if (api->snapshot_count == SNAPSHOTS_KEPT) {
-        k = LIST_FIRST(&api->snapshots, struct kept_snapshot, link);
+    if (api->snapshot_shares.used == SNAPSHOTS_KEPT) {
+        k = LIST_OF(share_largest(&api->snapshot_shares)->claims.next, struct kept_snapshot, claim.link);
         k->until_ms = 0;
         snapshots_expire(api, false);
     }
     k = mem_zalloc(sizeof *k + prefix.n + 1);
-    if (!k)
+    if (!k || share_charge(&api->snapshot_shares, str_of(r->holder.text), 1, &k->claim) < 0) {
+        mem_free(k);
         return;
+    }
     memcpy(k->prefix, prefix.p, prefix.n);
     store_snapshot_hold(api->store, snap, prefix);
     k->snap = store_snapshot_ref(snap);
     k->until_ms = until;
     list_push_back(&api->snapshots, &k->link);
-    api->snapshot_count++;
 }
 
 /* ---- tokens ---- */
@@ -266,7 +269,7 @@ static void end_chunk(struct api_request *r, struct list_state *l)
     if (!selection_any(&l->selection))
         l->meta.remaining = (int64_t)store_snapshot_count(w->snapshot, end, w->to);
     w->to = end;
-    keep_snapshot(r->api, w->prefix, w->snapshot, !url_param(&r->url, "continue").n);
+    keep_snapshot(r, w->prefix, w->snapshot, !url_param(&r->url, "continue").n);
 }
 
 static void find_end(struct api_request *r, struct list_state *l)

@@ -179,6 +179,8 @@ static int token_review(struct api_request *r, struct json *o)
         return rc;
     if (rc == -E_NOMEM)
         return fail_memory(r);
+    if (rc == -E_TOO_MANY)
+        return api_pool_refuse(r, API_POOL_OIDC_BYTES);
     json_set_bool(a, status, "authenticated", rc == 0);
     json_set(a, status, "user", rc == 0 ? user_info(a, &u) : json_new(a, JSON_OBJECT));
     if (rc == 0)

@@ -25,6 +25,7 @@ static const int64_t expire_most_s = (int64_t)1 << 32;
 
 /* What waits for the signature; the request may be gone when it comes. */
 struct signing {
+    struct share_claim claim;
     struct api_request *r;
     int64_t expires_us;
 };
@@ -143,6 +144,7 @@ static void on_signed(void *arg, int rc, struct str token)
 {
     struct signing *s = arg;
     struct api_request *r = s->r;
+    share_release(&s->claim);
     request_enter(r);
     r->in_store = false;
     if (r->ended) {
@@ -164,6 +166,10 @@ static void sign(struct write *w, const struct json *claims, int64_t seconds)
         fail_memory(r);
         return;
     }
+    if (api_pool_take(r, API_POOL_SIGNATURES, &s->claim) != 0) {
+        mem_free(s);
+        return;
+    }
     s->r = r;
     s->expires_us = w->now_us + seconds * 1000000;
     r->in_store = true; /* the request outlives its caller until the signature comes */
@@ -171,6 +177,7 @@ static void sign(struct write *w, const struct json *claims, int64_t seconds)
     if (rc == 0)
         return;
     r->in_store = false;
+    share_release(&s->claim);
     mem_free(s);
     fail_code(r, rc, "the token could not be signed");
 }

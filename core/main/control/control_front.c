@@ -1,6 +1,7 @@
 /* See control_front.h. */
 #include "main/control/control_front.h"
 
+#include "api/problems.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "keys/rotation/certificate_usage.h"
@@ -85,7 +86,14 @@ static bool is_congested(void *ctx)
     return front_stream_congested(c->stream);
 }
 
-static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL, is_congested};
+static void on_identified(void *ctx, const char *holder)
+{
+    const struct call *c = ctx;
+    front_stream_identify(c->stream, holder);
+}
+
+static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL, is_congested,
+                                               on_identified};
 
 static void refuse(struct front_stream *s, int rc)
 {
@@ -161,6 +169,12 @@ static void on_closed(void *ctx, int rc)
         f->broken(f->ctx, E_LIMIT, "front is not reading responses: the send queue is full");
 }
 
+static void on_pressure(void *ctx, const char *pool_name, const char *message)
+{
+    struct control_front *f = ctx;
+    api_problem_note(f->api, pool_name, message);
+}
+
 static void revocations_changed(void *ctx, struct str text)
 {
     struct control_front *f = ctx;
@@ -170,7 +184,7 @@ static void revocations_changed(void *ctx, struct str text)
 
 static void linked(void *ctx, int fd)
 {
-    static const struct front_link_handlers handlers = {on_request, on_cancelled, on_drained, on_closed};
+    static const struct front_link_handlers handlers = {on_request, on_cancelled, on_drained, on_closed, on_pressure};
     struct control_front *f = ctx;
     front_link_free(f->link);
     f->link = NULL;

@@ -11,8 +11,9 @@
 #include "codec/pem.h"
 #include "store/peers/peer_link.h"
 #include "store/replica_status.h"
+#include "wire/client_pool.h"
 
-enum { RETRY_LEAST_MS = 50, RETRY_MOST_MS = 2000, ACCEPTED_MOST = 4 * RAFT_NODES_MAX, SAY_AGAIN_MS = 60 * 1000 };
+enum { RETRY_LEAST_MS = 50, RETRY_MOST_MS = 2000, HANDSHAKES_MAX = 4 * RAFT_NODES_MAX, SAY_AGAIN_MS = 60 * 1000 };
 enum { REDIAL_MS = 2000, DISTRUST_MS = 3000, TRUST_MAX_BYTES = 64 * 1024 };
 
 enum { ROUND_TRIPS = 10 };
@@ -52,6 +53,7 @@ struct accepted {
     struct peers *peers;
     struct list link;
     uint64_t id; /* 0: it has not greeted */
+    struct share_claim handshake;
     struct peer_link *in;
     struct loop_task gone;
     bool distrusted; /* it was accepted before a CA was revoked */
@@ -70,7 +72,7 @@ struct peers {
     int listen_fd;
     struct loop_fd listen;
     struct list peers, accepted;
-    unsigned accepted_count;
+    struct client_pool handshakes;
     void (*changed)(void *ctx);
     void *changed_ctx;
 };
@@ -303,7 +305,7 @@ static void accepted_free(struct accepted *a)
     loop_task_cancel(&a->gone);
     peer_link_free(a->in);
     list_remove(&a->link);
-    a->peers->accepted_count--;
+    share_release(&a->handshake);
     mem_free(a);
 }
 
@@ -333,6 +335,7 @@ static void in_opened(void *ctx, uint64_t id, const char *address)
             accepted_free(other);
     }
     a->id = id;
+    share_release(&a->handshake);
     struct peer *p = find(ps, id);
     if (p) { /* it is back: no need to wait */
         STR_MUST_COPY(p->greeted, sizeof p->greeted, str_of(address));
@@ -375,15 +378,25 @@ static void in_closed(void *ctx, int rc, const char *why)
 static const struct peer_link_handlers in_handlers = {
     .opened = in_opened, .message = in_message, .closed = in_closed};
 
-static void adopt(struct peers *ps, int fd)
+static void evict_handshake(struct share_claim *claim)
 {
-    struct accepted *a = ps->accepted_count < ACCEPTED_MOST ? mem_zalloc(sizeof *a) : NULL;
+    accepted_free(LIST_OF(claim, struct accepted, handshake));
+}
+
+static const struct client_pool_type handshakes = {"unauthenticated connections to the peer port",
+                                                   "close unused connections", HANDSHAKES_MAX, evict_handshake};
+
+static void adopt(struct peers *ps, int fd, const struct net_addr *from)
+{
+    const struct holder_name holder = holder_of_address(from);
+    struct accepted *a = mem_zalloc(sizeof *a);
     struct peer_link_options o = options(ps, &in_handlers, a);
     if (a && peer_link_accept(&o, fd, &a->in) == 0) {
         a->peers = ps;
         loop_task_init(&a->gone, gone, a);
         list_push_back(&ps->accepted, &a->link);
-        ps->accepted_count++;
+        if (client_pool_take(&ps->handshakes, holder.text, 1, &a->handshake) < 0)
+            accepted_free(a);
         return;
     }
     mem_free(a);
@@ -397,7 +410,7 @@ static void incoming(void *ctx, unsigned events)
     int fd;
     (void)events;
     if (ps->net.ops->accept(ps->net.ctx, ps->listen_fd, &fd, &from) == 0)
-        adopt(ps, fd);
+        adopt(ps, fd, &from);
 }
 
 /* ---- a revoked CA ---- */
@@ -513,6 +526,7 @@ int peers_new(struct loop *loop, struct net net, struct peers **ret_peers)
     peer_link_group_init(&p->dialed);
     list_init(&p->peers);
     list_init(&p->accepted);
+    client_pool_init(&p->handshakes, &handshakes, loop, (struct client_pool_reporter){0});
     buf_init(&p->trust_pem, TRUST_MAX_BYTES);
     loop_timer_init(&p->redial, redial, p);
     loop_timer_init(&p->distrust, close_distrusted, p);

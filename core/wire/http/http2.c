@@ -558,6 +558,15 @@ size_t http2_weigh(const struct http2 *h, const struct http_weighing *w)
     return sum;
 }
 
+size_t http2_unsent(const struct http2 *h)
+{
+    const struct http_request *r;
+    size_t sum = 0;
+    LIST_EACH (r, &h->streams, link)
+        sum += buf_len(&r->out);
+    return sum;
+}
+
 static int session_new(struct http2 *h)
 {
     nghttp2_mem mem = http2_mem();

@@ -31,5 +31,6 @@ void http2_trailers(struct http_request *r, const struct http_header *fields, si
 void http2_go_away(struct http_request *r); /* no further stream on its connection */
 void http2_unhurried(struct http_request *r);
 void http2_pause(struct http_request *r, bool paused);
+size_t http2_unsent(const struct http2 *h); /* of all its streams */
 
 #endif

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "wire/http/http2.h"
+#include "wire/http/http_pools.h"
 #include "wire/http/http_upgrade.h"
 
 enum {
@@ -38,7 +39,7 @@ struct http_server {
     struct loop_timer retry;
     struct list requests;
     size_t count;
-    bool full;
+    struct conn_pools pools;
     int64_t date_s; /* of `date`, which each answer has */
     char date[80];
 };
@@ -52,10 +53,6 @@ static void destroy(struct http_request *r)
     http2_free(r->h2);
     conn_free(r->conn);
     mem_free(r);
-    if (s->full) {
-        s->full = false;
-        loop_fd_set(s->loop, &s->listener, POLL_IN);
-    }
 }
 
 static void drop(struct http_request *r)
@@ -205,6 +202,7 @@ static void on_opened(void *ctx)
     struct http_request *r = ctx;
     const char *protocol = conn_tls(r->conn) ? tls_alpn(conn_tls(r->conn)) : NULL;
     conn_deadline(r->conn, r->server->head_ms);
+    conn_pools_identify_peer(&r->server->pools, r->conn);
     if (protocol && cstr_eq(protocol, "h2") && http2_new(r, &r->h2) < 0)
         drop(r);
 }
@@ -326,7 +324,7 @@ static int adopt(struct http_server *s, int fd, const struct net_addr *peer)
     int rc = conn_adopt(&o, fd, &c);
     if (rc < 0)
         s->net.ops->close(s->net.ctx, fd);
-    else if ((rc = http_server_take(s, c, peer, s->http2)) < 0)
+    else if ((rc = conn_pools_add(&s->pools, c, peer)) < 0 || (rc = http_server_take(s, c, peer, s->http2)) < 0)
         conn_free(c);
     return rc;
 }
@@ -345,13 +343,8 @@ static void on_listener(void *ctx, unsigned events)
     for (int i = 0; i < ACCEPTS_A_TURN; i++) {
         struct net_addr peer;
         int fd;
-        if (s->count >= LIMIT_CONNECTIONS) {
-            s->full = true;
-            loop_fd_set(s->loop, &s->listener, 0);
-            return;
-        }
         int rc = s->net.ops->accept(s->net.ctx, s->listener.fd, &fd, &peer);
-        if (rc == -E_AGAIN)
+        if (rc == -E_AGAIN || (rc == -E_LIMIT && conn_pools_free_descriptors(&s->pools)))
             return;
         if (rc == -E_LIMIT || rc == -E_NOMEM) {
             rest(s);
@@ -367,8 +360,7 @@ static void on_listener(void *ctx, unsigned events)
 static void on_retry(void *ctx)
 {
     struct http_server *s = ctx;
-    if (!s->full)
-        loop_fd_set(s->loop, &s->listener, POLL_IN);
+    loop_fd_set(s->loop, &s->listener, POLL_IN);
 }
 
 int http_server_new(const struct http_server_options *o, struct http_server **ret_server)
@@ -388,6 +380,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **re
     s->handlers = o->handlers;
     s->ctx = o->ctx;
     list_init(&s->requests);
+    conn_pools_init(&s->pools, s->loop, (struct client_pool_reporter){0});
     loop_fd_init(&s->listener, on_listener, s);
     loop_timer_init(&s->retry, on_retry, s);
     int rc = o->listen_fd < 0 ? 0 : loop_fd_add(s->loop, &s->listener, o->listen_fd, POLL_IN);
@@ -408,13 +401,32 @@ void http_server_free(struct http_server *s)
     loop_timer_cancel(s->loop, &s->retry);
     if (fd >= 0)
         s->net.ops->close(s->net.ctx, fd);
-    s->full = false;
     while (!list_empty(&s->requests)) {
         struct http_request *r = LIST_FIRST(&s->requests, struct http_request, link);
         ASSERT(!r->reading); /* not to be freed from inside its handlers */
         drop(r);
     }
+    conn_pools_done(&s->pools);
     mem_free(s);
+}
+
+struct conn_pools *http_server_pools(struct http_server *s)
+{
+    return &s->pools;
+}
+
+struct conn *http_request_conn(const struct http_request *r)
+{
+    return r->conn;
+}
+
+void http_server_limit_unsent(struct http_server *s)
+{
+    struct http_request *r;
+    LIST_EACH (r, &s->requests, link)
+        if (r->h2 && r->conn)
+            conn_set_owner_unsent(r->conn, http2_unsent(r->h2));
+    conn_pools_limit_unsent(&s->pools);
 }
 
 uint32_t http_server_streams(const struct http_server *s)

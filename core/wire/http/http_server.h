@@ -2,7 +2,7 @@
  * An HTTP/1.1 server on a listening socket: keep-alive connections, one request at a time on each,
  * answers streamed with back-pressure, upgrades handed over.
  *
- * Defences: 10 s for the head, a least rate for bodies, LIMIT_CONNECTIONS, and a pause of the
+ * Defences: 10 s for the head, a least rate for bodies, http_pools.h, and a pause of the
  * accept loop when descriptors run out. No timeout expires while the client is still reading a
  * response, however slowly.
  */

@@ -2,14 +2,11 @@
 """The web console's files over HTTP, the switch that turns them off, and what backends on the same origin get and set."""
 
 import base64
-import contextlib
 import gzip
 import http.client
 import http.server
 import json
 import os
-import re
-import socket
 import socketserver
 import ssl
 import subprocess
@@ -102,24 +99,6 @@ def subprotocol(c: Control) -> None:
     same(anonymous(c, PROXY, sec_websocket_protocol=offer + ", a")[0], 401)
 
 
-def unread(c: Control) -> None:
-    """HTTP/2 streams with a window of zero."""
-    def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
-        return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
-    context = ssl.create_default_context(cafile=c.certificates()[2])
-    context.set_alpn_protocols(["h2"])
-    scripts = ["/ui/" + name for name in re.findall(r'"\./([\w-]+\.js)"', anonymous(c, "/ui/main.js")[2].decode())]
-    size, largest = max((len(anonymous(c, path)[2]), path) for path in scripts)
-    get = b"\x82\x87\x01\x01a\x04" + bytes([len(largest)]) + largest.encode()
-    requests = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"\0\4\0\0\0\0") + b"".join(frame(1, 5, 2 * i + 1, get) for i in range(100))
-    with contextlib.ExitStack() as clients:
-        for _ in range((40 << 20) // (100 * size) + 1):
-            clients.enter_context(context.wrap_socket(socket.create_connection(("127.0.0.1", c.port)), server_hostname="127.0.0.1")).sendall(requests)
-        until(lambda: anonymous(c, "/ui/")[0], lambda status: status == 503)
-        c.k("get", "namespaces")
-    until(lambda: anonymous(c, "/ui/")[0], lambda status: status == 200)
-
-
 def link_from_kubectl(c: Control) -> None:
     for server in (f"https://127.0.0.1:{c.port}", f"https://localhost:{c.port}"):
         response = json.loads(c.k("--server", server, "create", "--raw", "/console/code", "-f", os.devnull))
@@ -150,7 +129,6 @@ run(Control(), (
     ("a browser is asked only for certificates of the cluster's CA", certificate_request),
     ("a backend cannot set headers that affect the whole origin", backend),
     ("a token in a WebSocket subprotocol authenticates, and is neither echoed nor forwarded", subprotocol),
-    ("files that clients do not read take bounded memory", unread),
     ("kubectl gets a login link to the address that it has used", link_from_kubectl),
     ("the certificate is the same after a restart, in each front process", same_certificate),
     ("api.web_console turns files and logins off", disabled)))

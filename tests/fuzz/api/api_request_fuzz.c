@@ -165,7 +165,8 @@ static void decode(struct response *r)
 
 static struct response *send_request(const struct step *s)
 {
-    static const struct api_reply_ops ops = {on_head, on_body, on_end, on_proxy, NULL, NULL, NULL};
+    static const struct api_reply_ops ops = {
+        .head = on_head, .body = on_body, .end = on_end, .proxy = on_proxy};
     const struct api_header headers[] = {{STR("content-type"), str_of(format_of(s)->content_type)},
                                          {STR("accept"), str_of(format_of(s)->accept)}};
     struct response *r = arena_zalloc(&arena, sizeof *r);

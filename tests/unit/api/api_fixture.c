@@ -164,7 +164,7 @@ static void on_proxy(void *ctx, const struct api_proxy_target *to)
     snprintf(a->server_name, sizeof a->server_name, "%s", to->server_name ? to->server_name : "");
 }
 
-static const struct api_reply_ops ops = {on_head, on_body, on_end, on_proxy, NULL, NULL, NULL};
+static const struct api_reply_ops ops = {.head = on_head, .body = on_body, .end = on_end, .proxy = on_proxy};
 
 static const char *const masters[] = {"system:masters", NULL};
 static const struct api_peer admin = {

@@ -1,4 +1,5 @@
 /* The audit log's files. Reopening the log waits for its thread. */
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +31,7 @@ static void reopen(struct world *w)
 static void append(struct world *w, int count)
 {
     while (count--)
-        audit_log_append(w->log, STR(EVENT));
+        audit_log_append(w->log, "user jane", STR(EVENT));
     reopen(w);
 }
 
@@ -138,6 +139,38 @@ static void the_log_of_an_older_release_is_continued(void **state)
     assert_string_equal(after(w, NULL), "{\"a\":1}\n" LINE("1-52-2"));
 }
 
+static pthread_mutex_t disk_stall = PTHREAD_MUTEX_INITIALIZER;
+
+static int stalled_write(void *ctx, struct disk_file *file, uint64_t offset, const void *p,
+                         size_t n)
+{
+    (void)ctx, (void)file, (void)offset, (void)p, (void)n;
+    pthread_mutex_lock(&disk_stall);
+    pthread_mutex_unlock(&disk_stall);
+    return 0;
+}
+
+static void a_slow_disk_costs_the_events_of_the_largest_holder(void **state)
+{
+    struct world *w = *state;
+    struct disk disk = sim_disk_port(w->sim);
+    static struct disk_ops ops;
+    ops = *disk.ops;
+    ops.write = stalled_write;
+    disk.ops = &ops;
+    audit_log_free(w->log);
+    assert_int_equal(audit_log_new(disk, UINT32_MAX, ++w->run, &w->log, NULL), 0);
+    pthread_mutex_lock(&disk_stall);
+    bool named = false;
+    while (!audit_log_state(w->log).dropped)
+        named = audit_log_append(w->log, "namespace a", STR(EVENT));
+    for (int i = 0; i < 100; i++)
+        audit_log_append(w->log, "namespace b", STR(EVENT));
+    pthread_mutex_unlock(&disk_stall);
+    assert_true(named);
+    assert_int_equal(audit_log_state(w->log).dropped, 1);
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_setup_teardown(x, setup, teardown)
@@ -147,6 +180,7 @@ int main(void)
         T(a_partial_line_is_removed_and_leaves_a_gap),
         T(the_cursor_of_a_lost_event_does_not_match_its_successor),
         T(a_failed_write_leaves_a_gap_and_the_log_continues),
+        T(a_slow_disk_costs_the_events_of_the_largest_holder),
         T(the_log_of_an_older_release_is_continued),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

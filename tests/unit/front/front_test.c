@@ -37,6 +37,7 @@ struct fixture {
     size_t requests, cancelled, still;
     char target[200], authorization[100], content[100];
     size_t body_bytes;
+    char pressure[CLIENT_POOL_MESSAGE_BYTES];
     /* the kubelet's side */
     size_t fetched;
     char seen[2000]; /* head of the last request */
@@ -70,6 +71,8 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
              str_of(r->authorization ? r->authorization : ""));
     str_copy(fx.content, sizeof fx.content, r->body);
     fx.body_bytes = r->body.n;
+    if (!str_starts(str_of(fx.authorization), STR("Bearer ")) && r->authorization)
+        front_stream_identify(s, r->authorization);
     if (str_starts(r->target, STR("/wait"))) {
         fx.waiting = s;
     } else if (str_starts(r->target, STR("/long"))) {
@@ -83,7 +86,7 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
         front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, "/page", POD "x/proxy"});
     } else if (str_ends(r->target, STR("/exec"))) {
         char name = r->target.p[sizeof POD - 1];
-        const char *at = name == 'x' ? "/x" : name == 'd' ? "/d" : "/r";
+        const char *at = name == 'x' ? "/x" : name == 'd' ? "/d" : name == 's' ? "/s" : "/r";
         front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, at, NULL});
     } else {
         struct http_header h = {STR("x-from"), STR("control")};
@@ -111,6 +114,12 @@ static void on_drained(void *stream_ctx, struct front_stream *s)
 static void on_link_closed(void *ctx, int rc)
 {
     (void)ctx, (void)rc;
+}
+
+static void on_pressure(void *ctx, const char *pool_name, const char *message)
+{
+    (void)ctx, (void)pool_name;
+    str_copy(fx.pressure, sizeof fx.pressure, str_of(message));
 }
 
 /* ---- kubelet ---- */
@@ -160,6 +169,9 @@ static void k_complete(void *ctx, struct http_request *r)
     switch ((char)(uintptr_t)ctx) {
     case 'x':
         fx.tunnel = http_request_upgrade(r, up, 2, &handlers, NULL);
+        break;
+    case 's':
+        http_reply(r, 200, NULL, 0, -1);
         break;
     case 'd':
         http_reply_whole(r, 403, "text/plain", STR("denied"));
@@ -225,7 +237,7 @@ static int setup(void **state)
 {
     static const struct role_link_handlers link_handlers = {front_message, front_closed, NULL};
     static const struct front_link_handlers control_handlers = {on_request, on_cancelled,
-                                                                on_drained, on_link_closed};
+                                                                on_drained, on_link_closed, on_pressure};
     static const struct http_server_handlers kubelet_handlers = {k_begin, k_body, k_complete,
                                                                  k_aborted, NULL};
     struct poll poll;
@@ -244,6 +256,7 @@ static int setup(void **state)
         role_link_new(fx.front.loop, pair[0], &link_handlers, &fx.front, &fx.front.control), 0);
     assert_int_equal(front_link_new(fx.front.loop, pair[1], &control_handlers, NULL, &fx.control), 0);
     fx.front.server = serve(&front_handlers, &fx.front, &fx.at);
+    front_pools_init(&fx.front);
     fx.kubelet = serve(&kubelet_handlers, NULL, &fx.kubelet_at);
     return 0;
 }
@@ -585,6 +598,52 @@ static void after_a_refused_upgrade_nothing_more_gets_through(void **state)
     }
 }
 
+static int open_stream_as(const char *holder, const char *status)
+{
+    char p[2000];
+    bool closed;
+    const int fd = dial(0);
+    snprintf(p, sizeof p, "GET " POD "s/exec HTTP/1.1\r\nHost: h\r\nAuthorization: %s\r\n\r\n", holder);
+    put(fd, p);
+    gather(fd, p, sizeof p, "\r\n\r\n", &closed);
+    assert_memory_equal(p + strlen("HTTP/1.1 "), status, 3);
+    return fd;
+}
+
+static void check_sharing(struct client_pool *pool)
+{
+    char p[2000];
+    bool closed;
+    int fds[32], n = 0;
+    pool->shares.capacity = 16;
+    while (n < 15)
+        fds[n++] = open_stream_as("namespace a", "200");
+    fds[n++] = open_stream_as("namespace a", "429");
+    fds[n++] = open_stream_as("namespace b", "200");
+    fds[n++] = open_stream_as("node n", "200");
+    fds[n++] = open_stream_as("administrator root", "200");
+    assert_int_equal(pool->shares.used, 18);
+    fds[n++] = open_stream_as("namespace c", "200");
+    assert_int_equal(pool->shares.used, 18);
+    gather(fds[0], p, sizeof p, NULL, &closed);
+    assert_true(closed);
+    assert_non_null(strstr(fx.pressure, "namespace a holds the most"));
+    while (n)
+        close(fds[--n]);
+}
+
+static void the_largest_holder_of_connections_gives_way(void **state)
+{
+    (void)state;
+    check_sharing(&http_server_pools(fx.front.server)->authenticated);
+}
+
+static void the_largest_holder_of_proxied_streams_gives_way(void **state)
+{
+    (void)state;
+    check_sharing(&fx.front.backends);
+}
+
 int main(void)
 {
 #define T(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -596,6 +655,8 @@ int main(void)
         T(a_reader_that_sleeps_gets_everything_when_it_wakes),
         T(a_few_responses_at_a_time_get_a_wide_window),
         T(too_many_unread_responses_cost_the_oldest),
+        T(the_largest_holder_of_connections_gives_way),
+        T(the_largest_holder_of_proxied_streams_gives_way),
         T(without_control_clients_get_a_status),
         T(a_proxied_request_carries_its_body_and_no_credentials),
         T(a_pod_that_does_not_listen_is_unavailable),

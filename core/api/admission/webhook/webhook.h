@@ -19,7 +19,6 @@
 #include "wire/http/url_client.h"
 
 enum {
-    WEBHOOK_CALLS = 512, /* under way at once */
     WEBHOOK_TIMEOUT_S = 10,
     POLICY_STEP_COST = 20000, /* of CEL; after it, the next policy waits for other work */
 };
@@ -52,7 +51,6 @@ struct hook_index { /* as of one moment; writes hold the one they began with */
 struct hooks { /* api->hooks */
     struct store_watch *watch;
     struct hook_index *index; /* NULL: to be read again */
-    unsigned calls;
     /* Freed from the loop: never within a callback of one of its own connections. */
     struct hook_index *dead;
     struct loop *loop;
@@ -103,7 +101,8 @@ struct webhook_call;
 /* rc 0: a 2xx answer, else message says what went wrong as upstream does. */
 typedef void webhook_done_fn(void *ctx, int rc, struct str body, const char *message);
 /* done comes once, unless the call is freed. Nonzero: it does not; err says why. */
-int webhook_call_new(struct api *api, struct webhook *h, struct str body, webhook_done_fn *done,
+/* -E_TOO_MANY: `holder` is over its share of calls. */
+int webhook_call_new(struct api *api, const char *holder, struct webhook *h, struct str body, webhook_done_fn *done,
                      void *ctx, struct webhook_call **ret, struct err *err) MUST_CHECK;
 void webhook_call_free(struct webhook_call *c);
 void webhook_close(struct webhook *h);

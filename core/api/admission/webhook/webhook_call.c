@@ -15,6 +15,7 @@ enum { SHOWN_URL_BYTES = 600, SHOWN_BODY_BYTES = 400, MAX_RETRIES = 10 /* as cli
 
 struct webhook_call {
     struct api *api;
+    struct share_claim claim;
     struct url_request *request;
     char url[SHOWN_URL_BYTES];
     webhook_done_fn *done;
@@ -76,7 +77,7 @@ void webhook_call_free(struct webhook_call *c)
     if (!c)
         return;
     url_request_cancel(c->request);
-    c->api->hooks->calls--;
+    share_release(&c->claim);
     mem_free(c);
 }
 
@@ -166,21 +167,25 @@ static int begin(struct webhook_call *c, struct arena *a, struct webhook *h, str
     return url_request_start(c->api->http, &o, &c->request, err);
 }
 
-int webhook_call_new(struct api *api, struct webhook *h, struct str body, webhook_done_fn *done,
-                     void *ctx, struct webhook_call **ret, struct err *err)
+int webhook_call_new(struct api *api, const char *holder, struct webhook *h, struct str body,
+                     webhook_done_fn *done, void *ctx, struct webhook_call **ret, struct err *err)
 {
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (api->hooks->calls >= WEBHOOK_CALLS)
-        return err_set(err, E_BUSY, "too many webhook calls in flight");
     if (!api->http)
         return err_set(err, E_UNSUPPORTED, "this API server has no network");
     struct webhook_call *c = mem_zalloc(sizeof *c);
     if (!c)
         return err_set(err, E_NOMEM, "out of memory");
     *c = (struct webhook_call){.api = api, .done = done, .ctx = ctx};
-    api->hooks->calls++;
-    int rc = begin(c, &a, h, body, err);
+    struct client_pool *pool = &api->pools[API_POOL_WEBHOOK_CALLS];
+    char text[CLIENT_POOL_MESSAGE_BYTES];
+    int rc = client_pool_take(pool, holder, 1, &c->claim);
+    if (rc == 0)
+        rc = begin(c, &a, h, body, err);
+    else
+        err_set(err, -rc, "%s",
+                rc == -E_NOMEM ? err_text(rc) : client_pool_refusal(pool, holder, text));
     if (rc < 0)
         webhook_call_free(c);
     else

@@ -225,10 +225,17 @@ static int start(struct hook_call *c, struct failure *f)
     if (rc != 1)
         return rc;
     c->began_us = api_now_us(run->q.w->api);
-    rc = webhook_call_new(run->q.w->api, c->hook, body, on_answer, c, &c->call, &err);
+    rc = webhook_call_new(run->q.w->api, run->q.w->r->holder.text, c->hook, body, on_answer, c, &c->call, &err);
     if (rc == 0) {
         run->waiting++;
         return 1;
+    }
+    if (rc == -E_TOO_MANY) { /* whatever the failurePolicy: load must not switch a webhook off */
+        struct arena *a = &run->q.w->r->arena;
+        *f = refused(429, "TooManyRequests", arena_strdup(a, err.text));
+        f->details = json_new(a, JSON_OBJECT);
+        json_set_i64(a, f->details, "retryAfterSeconds", 1);
+        return -1;
     }
     return call_failed(c, "failed to call webhook", err.text, f) ? -1 : 0;
 }

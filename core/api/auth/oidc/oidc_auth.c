@@ -13,8 +13,6 @@
 #include "codec/jwt.h"
 
 enum {
-    /* Waiting requests are unauthenticated, so their memory is bounded. */
-    MAX_WAITING_BYTES = 64 * 1024 * 1024,
     REQUEST_BYTES = 16 * 1024, /* besides the token and the body */
     LOG_INTERVAL_MS = 10 * 1000,
 };
@@ -30,7 +28,6 @@ struct oidc_issuer {
 
 struct oidc_auth {
     struct api *api;
-    size_t waiting_bytes;
     int64_t next_log_ms;
     size_t count;
     struct oidc_issuer issuers[];
@@ -40,7 +37,7 @@ struct oidc_wait { /* in the request's arena */
     struct list link;
     struct api_request *request;
     void (*resume)(struct api_request *r);
-    size_t bytes;
+    struct share_claim memory;
     uint64_t fetch;            /* the number of the first fetch that began after the request */
     struct url_request *claim; /* for the distributed claim */
     struct str distributed;
@@ -53,7 +50,7 @@ void oidc_auth_release(struct api_request *r)
     if (!w)
         return;
     r->oidc_wait = NULL;
-    r->api->oidc->waiting_bytes -= w->bytes;
+    share_release(&w->memory);
     list_remove(&w->link);
     url_request_cancel(w->claim);
 }
@@ -92,21 +89,20 @@ static void keys_fetched(void *ctx)
 static int begin_wait(struct oidc_issuer *issuer, struct api_request *r,
                       const struct token_query *q, struct err *err)
 {
-    struct oidc_auth *auth = r->api->oidc;
+    struct client_pool *pool = &r->api->pools[API_POOL_OIDC_BYTES];
+    char text[CLIENT_POOL_MESSAGE_BYTES];
     const size_t bytes = REQUEST_BYTES + 8 * q->token.n + r->body.n;
     if (r->oidc_wait)
         return 0;
-    if (auth->waiting_bytes + bytes > MAX_WAITING_BYTES)
-        return err_set(err, E_UNAUTHORIZED, "too many requests are waiting for the OIDC issuer");
     struct oidc_wait *w = arena_alloc(&r->arena, sizeof *w);
     if (!w)
         return err_set(err, E_NOMEM, "out of memory");
-    *w = (struct oidc_wait){.request = r,
-                            .resume = q->resume,
-                            .bytes = bytes,
-                            .fetch = oidc_keys_status(issuer->keys)->started + 1};
+    *w = (struct oidc_wait){
+        .request = r, .resume = q->resume, .fetch = oidc_keys_status(issuer->keys)->started + 1};
     list_init(&w->link);
-    auth->waiting_bytes += bytes;
+    const int rc = client_pool_take(pool, r->holder.text, bytes, &w->memory);
+    if (rc < 0)
+        return err_set(err, -rc, "%s", client_pool_refusal(pool, r->holder.text, text));
     r->oidc_wait = w;
     return 0;
 }

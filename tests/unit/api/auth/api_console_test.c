@@ -110,16 +110,20 @@ static void a_session_survives_a_new_ca_but_not_a_revoked_one(void **state)
     assert_int_equal(status_after(f, session, 0), 401);
 }
 
-static void records_are_bounded_and_evict_only_their_own_user(void **state)
+static void records_are_bounded_and_the_largest_holder_gives_way(void **state)
 {
     struct fixture *f = *state;
     const struct api_peer joe = login(f, certificate("joe")), first = login(f, certificate("jane"));
-    for (int i = 0; i < CONSOLE_RECORDS_PER_USER; i++)
+    for (int i = 0; i < CONSOLE_RECORDS_PER_POOL; i++)
         login(f, certificate("jane"));
-    assert_int_equal(stored(f), CONSOLE_RECORDS_PER_USER + 1);
+    assert_int_equal(stored(f), CONSOLE_RECORDS_PER_POOL / 16 * 15);
     assert_int_equal(status_after(f, first, 0), 401);
-    for (int i = CONSOLE_RECORDS_PER_USER + 1; i < CONSOLE_RECORDS_PER_POOL; i++)
+    for (int i = 2; i < CONSOLE_RECORDS_PER_POOL; i++)
         code(f, certificate(arena_printf(&f->arena, "user%d", i)));
+    assert_int_equal(stored(f), CONSOLE_RECORDS_PER_POOL);
+    struct api_peer admin = certificate("admin");
+    admin.cert_groups = (const char *const[]){"system:masters", NULL};
+    code(f, admin);
     expect(call(f, certificate("late"), "POST", CONSOLE_CODE_PATH), 429);
     assert_int_equal(status_after(f, joe, 0), 200);
     assert_int_equal(status_after(f, login(f, account(f)), 0), 200); /* the other pool */
@@ -156,7 +160,7 @@ static void a_signed_code_needs_the_cas_key_and_works_once(void **state)
     expect(call(f, good, "GET", "/api"), 401);
     const struct api_peer session = bearer(f, call(f, good, "POST", CONSOLE_SESSION_PATH), "token");
     expect(call(f, session, "GET", "/api/v1/secrets"), 200);
-    for (int i = 0; i <= CONSOLE_RECORDS_PER_USER; i++)
+    for (int i = 0; i <= CONSOLE_RECORDS_PER_POOL; i++)
         login(f, certificate("kubernetes-admin"));
     fixture_freeze(NOW_S + SIGNED_CODE_HOURS * HOUR_S - 1);
     fixture_pass(f, 61000);
@@ -182,7 +186,7 @@ int main(void)
         T(a_session_does_not_outlive_its_credential),
         T(a_session_ends_with_its_service_account),
         T(a_session_survives_a_new_ca_but_not_a_revoked_one),
-        T(records_are_bounded_and_evict_only_their_own_user),
+        T(records_are_bounded_and_the_largest_holder_gives_way),
         T(a_signed_code_needs_the_cas_key_and_works_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -251,6 +251,41 @@ static void stalled_readers_give_way_when_memory_is_used_up(void **state)
     assert_int_equal(f->api->pacer.buffer_bytes + f->api->request_bytes, 0);
 }
 
+static void act_as_another_user(struct fixture *f, bool another)
+{
+    f->impersonate = another ? "jane" : NULL;
+    f->impersonate_group = another ? "system:masters" : NULL;
+}
+
+static void stalled_readers_do_not_delay_another_user(void **state)
+{
+    enum { READERS = PACER_UNSENT_BYTES / (256 * KIB) + 10 };
+    struct fixture *f = *state;
+    struct answer *readers[READERS];
+    for (int i = 0; i < READERS; i++)
+        readers[i] = open_slow_stream(f, SECRETS "?pretty=true&limit=2", STALLED);
+    act_as_another_user(f, true);
+    expect(ask(f, "GET", SECRETS, NULL), 200);
+    for (int i = 0; i < READERS; i++)
+        answer_free(readers[i]);
+}
+
+static void paged_lists_do_not_expire_those_of_another_user(void **state)
+{
+    struct fixture *f = *state;
+    const char *next =
+        TEXT("/api/v1/namespaces?limit=1&continue=%s",
+             at(ask(f, "GET", "/api/v1/namespaces?limit=1", NULL), "metadata.continue"));
+    act_as_another_user(f, true);
+    for (int i = 0; i < 100; i++) {
+        expect(ask(f, "POST", "/api/v1/namespaces", "{\"metadata\":{\"generateName\":\"n\"}}"),
+               201);
+        expect(ask(f, "GET", "/api/v1/namespaces?limit=1", NULL), 200);
+    }
+    act_as_another_user(f, false);
+    expect(ask(f, "GET", next, NULL), 200);
+}
+
 static void a_collection_is_deleted_whatever_its_size(void **state)
 {
     struct fixture *f = *state;
@@ -279,6 +314,10 @@ static void large_writes_wait_for_the_memory_of_others(void **state)
     expect(writers[0], 201);
     expect(writers[WRITERS - 1], 429);
     expect(large, 429);
+    assert_non_null(
+        strstr(buf_cstr(&ask(f, "GET", "/problems", NULL)->body), "admin holds the most"));
+    fixture_pass(f, SHARE_REPORTED_MS + 1000);
+    assert_null(strstr(buf_cstr(&ask(f, "GET", "/problems", NULL)->body), "holds the most"));
     change(f, 1);
     answer_free(large);
     for (int i = 0; i < WRITERS; i++)
@@ -336,6 +375,8 @@ int main(void)
         T(a_collection_is_deleted_whatever_its_size),
         T(large_writes_wait_for_the_memory_of_others),
         T(large_writes_take_turns),
+        T(stalled_readers_do_not_delay_another_user),
+        T(paged_lists_do_not_expire_those_of_another_user),
         T(metrics_are_written_as_their_client_reads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -66,7 +66,7 @@ static bool still_armed(uint64_t nth)
 static bool try_one(struct fixture *f, uint64_t nth, const char *method, const char *target,
                     const char *body)
 {
-    static const struct api_reply_ops ops = {on_head, on_body, on_end, on_proxy, NULL, NULL, NULL};
+    static const struct api_reply_ops ops = {.head = on_head, .body = on_body, .end = on_end, .proxy = on_proxy};
     static const char *const masters[] = {"system:masters", NULL};
     const char *type =
         strcmp(method, "PATCH") ? "application/json" : "application/strategic-merge-patch+json";

@@ -1,0 +1,111 @@
+/* See holder.h. */
+#include "wire/holder.h"
+
+#include "base/identities.h"
+#include "base/share.h"
+#include "base/str_buffer.h"
+#include "port/crypto.h"
+#include "port/net.h"
+
+#define ADDRESS       "address "
+#define NAMESPACE     "namespace "
+#define NODE          "node "
+#define ADMINISTRATOR "administrator "
+
+enum { HASH_BYTES = sizeof "#0123456789abcdef" };
+
+static struct holder_name join(struct str kind, struct str name)
+{
+    struct holder_name h = {0};
+    size_t n = 0;
+    memcpy(h.text, kind.p, kind.n);
+    char *to = h.text + kind.n;
+    for (; n < name.n && kind.n + n < HOLDER_BYTES - HASH_BYTES; n++)
+        to[n] = (char)(name.p[n] >= ' ' && name.p[n] <= '~' ? name.p[n] : '?');
+    if (!str_eq(str_make(to, n), name))
+        STR_MUST_FORMAT(to + n, HASH_BYTES, "#%016llx", (unsigned long long)str_hash_stable(name));
+    return h;
+}
+
+struct holder_name holder_of_address(const struct net_addr *address)
+{
+    char text[NET_ADDR_TEXT];
+    return join(STR(ADDRESS), str_of(net_addr_format(address, false, text)));
+}
+
+struct holder_name holder_of_endpoint(struct str endpoint)
+{
+    const bool bracketed = str_starts(endpoint, STR("["));
+    const ptrdiff_t end = endpoint.n ? str_find_byte(endpoint, bracketed ? ']' : ':') : -1;
+    return join(STR(ADDRESS),
+                end < 0 ? endpoint : str_make(endpoint.p + bracketed, (size_t)end - bracketed));
+}
+
+struct holder_name holder_of_namespace(struct str name)
+{
+    return join(STR(NAMESPACE), name);
+}
+
+static bool remove_prefix(struct str *s, struct str prefix)
+{
+    if (!str_starts(*s, prefix))
+        return false;
+    *s = str_make(s->p + prefix.n, s->n - prefix.n);
+    return true;
+}
+
+struct holder_name holder_of_user(const char *name, const char *const *groups, size_t group_count)
+{
+    struct str rest = str_of(name), ns;
+    if (remove_prefix(&rest, STR("system:serviceaccount:")) && str_split(&rest, ':', &ns))
+        return holder_of_namespace(ns);
+    for (size_t i = 0; i < group_count; i++) {
+        if (cstr_eq(groups[i], "system:masters"))
+            return join(STR(ADMINISTRATOR), rest);
+        if (!identity_is_worker_group(groups[i]))
+            continue;
+        if (!remove_prefix(&rest, STR(IDENTITY_NODE_PREFIX)))
+            remove_prefix(&rest, STR(IDENTITY_DNS_PREFIX));
+        return join(STR(NODE), rest);
+    }
+    return join(STR("user "), rest);
+}
+
+struct holder_name holder_of_certificate(const struct cert_info *cert)
+{
+    const char *groups[CERT_MAX_ORGS] = {0};
+    if (identity_is_api_server(cert->common_name))
+        return (struct holder_name){HOLDER_CONTROL_PLANE};
+    for (size_t i = 0; i < cert->org_count; i++)
+        groups[i] = cert->orgs[i];
+    return holder_of_user(cert->common_name, groups, cert->org_count);
+}
+
+bool holder_is_address(const char *holder)
+{
+    return str_starts(str_of(holder), STR(ADDRESS));
+}
+
+bool holder_is_namespace(const char *holder)
+{
+    return str_starts(str_of(holder), STR(NAMESPACE));
+}
+
+uint64_t holder_reserve(const char *holder, uint64_t capacity, uint64_t held)
+{
+    const struct str name = str_of(holder);
+    if (held >= capacity / (SHARE_FACTOR + 1))
+        return 0;
+    if (str_starts(name, STR(ADMINISTRATOR)) || str_is(name, HOLDER_CONTROL_PLANE))
+        return capacity / 4;
+    return str_starts(name, STR(NODE)) ? capacity / 8 : 0;
+}
+
+bool holder_allows(const char *holder, uint64_t capacity, uint64_t used, uint64_t held,
+                   uint64_t amount)
+{
+    if (share_allows(capacity, used, held, amount))
+        return true;
+    const uint64_t reserve = holder_reserve(holder, capacity, held);
+    return reserve && used + amount <= capacity + reserve;
+}
