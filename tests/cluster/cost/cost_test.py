@@ -32,7 +32,8 @@ def lines(name: str) -> list[str]:
 
 
 class Test:
-    def __init__(self, node: host_node.HostNode) -> None:
+    def __init__(self, node: host_node.HostNode, suspects: bool) -> None:
+        self.suspects = suspects
         self.workload, self.scenes, schema = Workload(node), all_scenes(node.api), Schema(node.api)
         self.tally: Counter[str] = Counter()
         self.fields: dict[str, list[Field]] = {}
@@ -42,7 +43,7 @@ class Test:
             self.fields[name] = [f for f in found if re.search(scene.only, str(f))] + scene.extra
 
     def sweep(self, name: str, fields: list[Field], singly: bool, pairs: bool) -> None:
-        sweep = Sweep(self.workload, self.scenes[name])
+        sweep = Sweep(self.workload, self.scenes[name], self.suspects)
         growing = sweep.classify(fields)
         for field in growing if singly else ():
             sweep.screen([field])
@@ -60,7 +61,7 @@ class Test:
     def case(self, line: str) -> None:
         name, *wanted = line.split()
         by_name = {str(f).removeprefix(f"{name}:"): f for field in self.fields[name] for f in (field, *field.mistakes())}
-        sweep, fields = Sweep(self.workload, self.scenes[name]), [by_name[w.removeprefix(f"{name}:")] for w in wanted]
+        sweep, fields = Sweep(self.workload, self.scenes[name], self.suspects), [by_name[w.removeprefix(f"{name}:")] for w in wanted]
         refusal = self.workload.refusal(sweep.scene, [f for f in fields if not f.path.endswith("/invalid")], 1)
         expect(not refusal, refusal)
         sweep.screen(fields)
@@ -73,6 +74,7 @@ def main() -> int:
     parser.add_argument("--fields", default="", help="a regular expression that selects fields")
     parser.add_argument("--only", choices=("singly", "pairs"))
     parser.add_argument("--no-strings", action="store_true")
+    parser.add_argument("--suspects", action="store_true", help="faster: report what grows too fast at the small size, unconfirmed")
     parser.add_argument("--case", action="append", help="a line as in regressions.txt")
     parser.add_argument("--seed", type=int, default=1, help="of the sample")
     options = parser.parse_args()
@@ -83,7 +85,7 @@ def main() -> int:
     node.options = ("--config", str(config))
     try:
         node.start()
-        test, steps = Test(node), {}
+        test, steps = Test(node, options.suspects), {}
         for name, fields in test.fields.items():
             chosen = [f for f in fields if re.search(options.fields, str(f)) and not (options.no_strings and f.is_string)]
             if chosen and re.fullmatch(options.scenes or "", name):
@@ -98,7 +100,7 @@ def main() -> int:
         results = [attempt(name, step) for name, step in steps.items()]
         print("#", ", ".join(f"{n} {what}" for what, n in test.tally.items()))
         return int(not (results and all(results)))
-    except BaseException:
+    except Exception:
         print(Path(node.log.name).read_text()[-2000:])
         raise
     finally:

@@ -36,7 +36,8 @@ def is_product(a: Field, b: Field) -> bool:
 
 
 class Sweep:
-    def __init__(self, workload: Workload, scene: Scene) -> None:
+    def __init__(self, workload: Workload, scene: Scene, suspects: bool = False) -> None:
+        self.suspects = suspects  # report without confirmation
         self.workload, self.scene = workload, scene
         self.faults: list[str] = []
         self.invalid: dict[str, str] = {}  # fields that have no valid value, with the API's reason
@@ -89,7 +90,7 @@ class Sweep:
                     print(f"#   {role}: {cost.counts[role, kind]:,} {name}; for a tenth {sites[role, kind]:,}")
             left = {stack: n for stack, n in stacks.items() if any((role, address) in sites for address in stack)}
             for _ in range(3):
-                if sum(left.values()) > MIN_STEPS[CONFIRM_BOUNDED]:
+                if sum(left.values()) > (MIN_STEPS[SCREEN] if self.suspects else cost.counts[role, ALL_STEPS] // 10):
                     top = max(left, key=left.__getitem__)
                     steps = sum(left.pop(stack) for stack in list(left) if top[3] in stack)
                     print(f"#   {role}: {steps:,} of {cost.counts[role, ALL_STEPS]:,} steps: {self.workload.counters.describe(top)}", flush=True)
@@ -102,8 +103,9 @@ class Sweep:
             causes = self.reduce(fields, site, cost.counts[site])
             own, own_cost = (sites, cost) if causes == fields else self.excessive(causes, SCREEN)
             if own and not any(set(causes) == known for known, _ in self.judged) and not any(known <= set(causes) for known in self.faulty):
-                if ("control", STORED_BYTES) in own:
-                    self.report(causes, own, own_cost)  # a larger one might fill the store
+                obvious = any(s[1] == ALL_STEPS and own_cost.counts[s] > MIN_STEPS[CONFIRM_BOUNDED] * 5 for s in own)
+                if self.suspects or obvious or ("control", STORED_BYTES) in own:
+                    self.report(causes, own, own_cost)  # a larger one might take minutes, or fill the store
                 else:
                     self.confirm(causes, create_only)
             neighbors = {(site[0], address) for stack in cost.stacks[site[0]] if site[1] in stack for address in stack}
