@@ -72,7 +72,7 @@ static void write_quoted(struct buf *out, struct str s)
 {
     static const char letters[] = "abtnvfr"; /* of 7 to 13 */
     buf_putc(out, '"');
-    for (size_t i = 0; i < s.n; i++) {
+    for (size_t i = 0; i < s.n && !out->failed; i++) {
         unsigned char c = (unsigned char)s.p[i];
         if (c == '"' || c == '\\')
             buf_printf(out, "\\%c", c);

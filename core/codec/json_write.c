@@ -242,7 +242,7 @@ static void write_value(struct buf *out, const struct json *j, int level)
     bool object = j->type == JSON_OBJECT;
     int inner = level < 0 ? level : level + 1;
     put(out, object ? '{' : '[');
-    for (const struct json *m = j->list.first; m; m = m->next) {
+    for (const struct json *m = j->list.first; m && !out->failed; m = m->next) {
         if (m != j->list.first)
             put(out, ',');
         if (level >= 0)

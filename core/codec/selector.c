@@ -309,10 +309,9 @@ int selector_from_map(struct arena *a, const struct json *map, struct selector *
 
 static bool has_value(const struct selector_term *t, struct str value)
 {
-    for (uint32_t i = 0; i < t->value_count; i++)
-        if (str_eq(t->values[i], value))
-            return true;
-    return false;
+    if (t->value_count <= 1)
+        return t->value_count && str_eq(t->values[0], value);
+    return bsearch(&value, t->values, t->value_count, sizeof value, by_text) != NULL;
 }
 
 static bool term_holds(const struct selector_term *t, bool there, struct str value)

@@ -8,6 +8,7 @@
 #include "api/status.h"
 #include "api/write.h"
 #include "base/map.h"
+#include "codec/json_list_index.h"
 #include "schema/gateway_api.h"
 
 enum { REASON_BYTES = 1000 };
@@ -58,31 +59,26 @@ int admit_external_ips(struct write *w)
         "namespace: request that permission, or use type LoadBalancer");
 }
 
-static bool has_address(const struct json *gateway, struct str value)
-{
-    for (const struct json *j = json_first(json_path(gateway, "spec.addresses")); j; j = j->next)
-        if (str_eq(json_path_str(j, "value"), value))
-            return true;
-    return false;
-}
-
 int admit_gateway_addresses(struct write *w)
 {
-    const char *permitted = "";
+    struct buf permitted CLEANUP_BUF;
+    buf_init(&permitted, w->a->cap_bytes);
     if (w->subresource[0] || !cstr_eq(schema_resource_group(w->resource), GATEWAY_GROUP) ||
         !cstr_eq(schema_resource_plural(w->resource), "gateways"))
         return 0;
-    for (const struct json *j = json_first(json_path(w->object, "spec.addresses")); j && permitted;
-         j = j->next) {
+    CLEANUP_JSON_LIST_INDEX struct json_list_index before =
+        json_list_index_of(json_path(w->old, "spec.addresses"), "value");
+    for (const struct json *j = json_first(json_path(w->object, "spec.addresses")); j; j = j->next) {
         const struct str value = json_path_str(j, "value");
         if (value.n && str_find_byte(value, ',') < 0 &&
-            (has_address(w->old, value) ? gateway_address_is_permitted(w->old, value)
-                                        : may_set_addresses(w, STR(""))))
-            permitted = arena_printf(w->a, "%s%s%s", permitted, *permitted ? "," : "", value.p);
+            (json_list_index_get(&before, value) ? gateway_address_is_permitted(w->old, value)
+                                                 : may_set_addresses(w, STR(""))))
+            buf_printf(&permitted, "%s%s", buf_len(&permitted) ? "," : "", value.p);
     }
-    if (permitted && *permitted)
+    w->a->failed |= permitted.failed;
+    if (buf_len(&permitted))
         json_set_cstr(w->a, json_object_at(w->a, json_get(w->object, "metadata"), "annotations"),
-                      GATEWAY_PERMITTED_ADDRESSES, permitted);
+                      GATEWAY_PERMITTED_ADDRESSES, buf_cstr(&permitted));
     else
         json_remove(json_path(w->object, "metadata.annotations"), GATEWAY_PERMITTED_ADDRESSES);
     return w->a->failed ? fail_memory(w->r) : 0;

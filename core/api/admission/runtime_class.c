@@ -5,6 +5,7 @@
 #include "api/object.h"
 #include "api/status.h"
 #include "api/write.h"
+#include "codec/json_index.h"
 
 enum { COMPARED_MOST = 500 };
 
@@ -83,9 +84,10 @@ static void merge_tolerations(struct arena *a, struct json *spec, const struct j
 static int set_scheduling(struct write *w, struct json *spec, const struct json *scheduling)
 {
     const struct json *selector = json_get(scheduling, "nodeSelector");
+    CLEANUP_JSON_INDEX struct json_index own =
+        json_index_of(json_count(selector) ? json_object_at(w->a, spec, "nodeSelector") : NULL);
     for (const struct json *m = json_first(selector); m; m = m->next) {
-        struct json *own = json_object_at(w->a, spec, "nodeSelector");
-        const struct json *has = json_get_str(own, m->key);
+        const struct json *has = json_index_get(&own, m->key);
         if (has && !json_equal(has, m)) {
             const char *why =
                 arena_printf(w->a,
@@ -95,7 +97,7 @@ static int set_scheduling(struct write *w, struct json *spec, const struct json 
             return fail_forbidden(w->r, w->resource, w->name, why ? why : "");
         }
         if (!has)
-            json_set_key(w->a, own, m->key, json_clone(w->a, m));
+            json_index_set(&own, w->a, m->key, json_clone(w->a, m));
     }
     merge_tolerations(w->a, spec, json_get(scheduling, "tolerations"));
     return 0;

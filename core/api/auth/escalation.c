@@ -11,7 +11,7 @@
 #include "api/status.h"
 #include "api/write.h"
 
-enum { TEXT_BYTES = 64 * 1024, SHOWN_OF_MANY = 100 };
+enum { TEXT_BYTES = 64 * 1024, SHOWN_MAX = 1000, SHOWN_OF_MANY = 100 };
 
 struct gathering {
     struct arena *arena;
@@ -125,7 +125,7 @@ static int confirm(struct write *w, const struct rules *wanted)
         rc = secret_resources_cover(w->a, &g.rules, wanted, &missing);
     if (rc == 1)
         return 0;
-    const bool partial = rc == -E_TOO_LARGE;
+    const bool partial = rc == -E_TOO_LARGE || (rc == 0 && missing.count > SHOWN_MAX);
     if (partial)
         missing.count = SHOWN_OF_MANY;
     if (rc == 0 || partial)

@@ -29,11 +29,13 @@ struct role {
     struct rules rules;
     bool present;
     unsigned refs; /* of bindings */
+    uint64_t visited; /* in that walk */
 };
 
 struct subject {
     struct str key; /* of the map: behind this struct */
     struct list grants;
+    uint64_t visited;
 };
 
 struct grant {
@@ -57,6 +59,7 @@ struct rbac {
     struct store *store;
     struct store_watch *watch;
     struct map roles, subjects, bindings; /* bindings by store key */
+    uint64_t walk; /* counts each_grant, which visits a role once however often it is granted */
 };
 
 /* ---- roles ---- */
@@ -346,19 +349,24 @@ static bool grants_of(struct rbac *r, bool group, const char *ns, const char *na
 {
     char text[SUBJECT_KEY];
     struct str key = subject_key(text, group, str_of(ns), str_of(name));
-    const struct subject *s = key.p ? map_get(&r->subjects, key) : NULL;
+    struct subject *s = key.p ? map_get(&r->subjects, key) : NULL;
     const struct grant *g;
-    if (!s)
+    if (!s || s->visited == r->walk)
         return false;
-    LIST_EACH(g, &s->grants, link)
-        if (fn(ctx, g))
+    s->visited = r->walk;
+    LIST_EACH(g, &s->grants, link) {
+        struct role *role = g->binding->role;
+        if (role->visited != r->walk && fn(ctx, g))
             return true;
+        role->visited = r->walk;
+    }
     return false;
 }
 
 static bool each_grant(struct rbac *r, const struct user *u, const char *ns,
                        bool (*fn)(void *ctx, const struct grant *g), void *ctx)
 {
+    r->walk++;
     for (int scope = 0; scope < (ns[0] ? 2 : 1); scope++) {
         const char *in = scope ? ns : "";
         if (grants_of(r, false, in, u->name, fn, ctx))

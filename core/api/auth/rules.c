@@ -221,17 +221,26 @@ static int cover_below(struct cover *c, enum level level, size_t count)
 static int cover_level(struct cover *c, enum level level, const struct rule **held, size_t count)
 {
     const struct strs *values = list_of(c->wanted, level);
+    size_t covering = 0; /* candidates of the previous value, if they covered all below it */
     int rc = 0;
     for (size_t v = 0; v < values->count && rc == 0; v++) {
+        const size_t missing = c->missing->count;
+        bool same = true;
         size_t left = 0;
         for (size_t i = 0; i < count; i++) {
             const struct strs *list = list_of(held[i], level);
             c->comparisons += 1 + list->count;
-            if (list_covers(list, level, values->at[v]))
-                c->candidates[level][left++] = held[i];
+            if (!list_covers(list, level, values->at[v]))
+                continue;
+            same = same && (left >= covering || c->candidates[level][left] == held[i]);
+            c->candidates[level][left++] = held[i];
         }
         c->chosen[level] = (struct strs){&values->at[v], 1};
-        rc = ++c->comparisons > COMPARISONS_MAX ? -E_LIMIT : cover_below(c, level, left);
+        if (++c->comparisons > COMPARISONS_MAX)
+            rc = -E_LIMIT;
+        else if (!covering || left < covering || !same)
+            rc = cover_below(c, level, left);
+        covering = c->missing->count == missing ? left : 0;
     }
     c->chosen[level] = (struct strs){0};
     return rc;

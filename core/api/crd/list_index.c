@@ -51,7 +51,7 @@ static const struct json **slot_of(const struct list_index *x, const struct json
     return &x->slots[at];
 }
 
-struct list_index list_index_of(const struct json *list, const struct json *keys)
+static struct list_index build(struct arena *a, const struct json *list, const struct json *keys)
 {
     struct list_index x = {.list = json_is(list, JSON_ARRAY) ? list : NULL, .keys = keys};
     const size_t count = json_count(x.list);
@@ -59,12 +59,26 @@ struct list_index list_index_of(const struct json *list, const struct json *keys
         return x;
     while (x.mask < 2 * count)
         x.mask = 2 * x.mask + 1;
-    x.slots = mem_calloc(x.mask + 1, sizeof(const struct json *));
+    const size_t size_bytes = (x.mask + 1) * sizeof(const struct json *);
+    x.slots = a ? arena_zalloc(a, size_bytes) : mem_zalloc(size_bytes);
     for (const struct json *m = json_first(list); m && x.slots; m = m->next) {
         const struct json **slot = slot_of(&x, m);
         if (!*slot)
             *slot = m;
     }
+    return x;
+}
+
+struct list_index list_index_of(const struct json *list, const struct json *keys)
+{
+    return build(NULL, list, keys);
+}
+
+const struct list_index *list_index_new_set(struct arena *a, const struct json *list)
+{
+    struct list_index *x = arena_alloc(a, sizeof *x);
+    if (x)
+        *x = build(a, list, NULL);
     return x;
 }
 

@@ -19,6 +19,9 @@ struct list_index list_index_of(const struct json *list, const struct json *keys
 void list_index_done(struct list_index *x);
 #define CLEANUP_LIST_INDEX __attribute__((cleanup(list_index_done)))
 
+/* An index by value that lives as long as the arena. NULL: out of memory. */
+const struct list_index *list_index_new_set(struct arena *a, const struct json *list);
+
 /* The first element with the same identity, or NULL. */
 const struct json *list_index_find(const struct list_index *x, const struct json *element);
 

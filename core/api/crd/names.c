@@ -6,6 +6,7 @@
 #include "api/catalog.h"
 #include "api/crd/definition.h"
 
+#include "api/crd/list_index.h"
 #include "codec/time.h"
 
 static struct json *condition_at(struct write *w, struct json *status, const char *type)
@@ -93,24 +94,15 @@ static bool kind_taken(struct write *w, const struct catalog *all, struct str na
     return false;
 }
 
-static bool holds(const struct json *part, const struct json *name)
-{
-    if (!json_is(part, JSON_ARRAY))
-        return part && json_equal(part, name);
-    const struct json *m = json_first(part);
-    while (m && !json_equal(m, name))
-        m = m->next;
-    return m != NULL;
-}
-
 /* A name, or each of a list; those that it has already are its own. */
 static struct str find_taken(struct write *w, const struct catalog *all, const struct json *wanted,
                              const struct json *had, bool kind)
 {
     const struct json *m = json_is(wanted, JSON_ARRAY) ? json_first(wanted) : wanted;
+    CLEANUP_LIST_INDEX struct list_index before = list_index_of(had, NULL);
     for (; m; m = json_is(wanted, JSON_ARRAY) ? m->next : NULL) {
         struct str name = json_str(m);
-        if (name.n && !holds(had, m) &&
+        if (name.n && !json_equal(had, m) && !list_index_find(&before, m) &&
             (kind ? kind_taken(w, all, name) : resource_taken(w, all, name)))
             return name;
     }

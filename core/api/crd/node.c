@@ -1,6 +1,7 @@
 /* From a schema as JSON to what objects are held against. See node.h. */
 #include "api/crd/node.h"
 
+#include "api/crd/list_index.h"
 #include "api/crd/rules.h"
 
 #include <stdlib.h>
@@ -44,7 +45,7 @@ static void inherit(struct crd_node *n, const struct crd_node *child)
 static void build_properties(struct builder *b, struct crd_node *n, unsigned depth)
 {
     const struct json *properties = json_get(n->schema, "properties");
-    size_t count = json_count(properties);
+    size_t count = json_count(properties), presets = 0;
     if (!count)
         return;
     n->properties = arena_zalloc(b->arena, count * sizeof *n->properties);
@@ -53,10 +54,15 @@ static void build_properties(struct builder *b, struct crd_node *n, unsigned dep
         if (!child)
             return;
         inherit(n, child);
+        presets += child->preset != NULL;
         n->properties[n->property_count++] = (struct crd_property){m->key, child};
     }
     if (n->properties)
         qsort(n->properties, n->property_count, sizeof *n->properties, by_name);
+    n->presets = presets ? arena_alloc(b->arena, presets * sizeof *n->presets) : NULL;
+    for (size_t i = 0; i < n->property_count && n->presets; i++)
+        if (n->properties[i].node->preset)
+            n->presets[n->preset_count++] = n->properties[i];
 }
 
 static size_t build_list(struct builder *b, const struct json *list, struct crd_node ***ret,
@@ -116,6 +122,8 @@ static struct crd_node *build(struct builder *b, const struct json *schema, unsi
     n->preserve = json_path_bool(schema, "x-kubernetes-preserve-unknown-fields", false);
     n->embedded = json_path_bool(schema, "x-kubernetes-embedded-resource", false);
     n->preset = json_get(schema, "default");
+    if (json_get(schema, "enum"))
+        n->allowed = list_index_new_set(b->arena, json_get(schema, "enum"));
     /* One that cannot be compiled was refused when the definition was written. */
     if (pattern.n && regex_compile(b->arena, pattern, &n->pattern, NULL) < 0)
         n->pattern = NULL;

@@ -38,10 +38,13 @@ struct crd_node {
     bool closed; /* additionalProperties: false */
     struct crd_property *properties; /* by name */
     size_t property_count;
+    struct crd_property *presets; /* the properties that have a default, by name */
+    size_t preset_count;
     struct crd_node *additional, *items, *not;
     struct crd_node **all, **any, **one;
     size_t all_count, any_count, one_count;
     const struct json *preset; /* default */
+    const struct list_index *allowed; /* enum, or NULL */
     struct regex *pattern;
     const struct json *list_keys; /* of a list that is a map, else NULL */
     struct crd_rules *rules;      /* or NULL */

@@ -8,6 +8,7 @@
 #include "api/server.h"
 #include "base/limits.h"
 
+#include "api/crd/apply_schema.h"
 #include "api/status.h"
 #include "codec/json_index.h"
 #include "codec/names.h"
@@ -73,7 +74,7 @@ struct apply_node crd_apply_node(struct arena *a, const struct schema_resource *
 {
     const struct crd_version *v = crd_of(res);
     const struct crd_node *root = v ? schema_cache_get(v, a) : NULL;
-    return v ? apply_node_of_custom(root ? root->schema : NULL) : apply_node_of_type(schema_resource_type(res));
+    return v ? crd_apply_schema(root) : apply_node_of_type(schema_resource_type(res));
 }
 
 /* ---- the kind ---- */

@@ -144,26 +144,22 @@ static void fill_object(struct arena *a, const struct crd_node *n, struct json *
                         unsigned depth)
 {
     CLEANUP_JSON_INDEX struct json_index members = json_index_of(value);
-    for (size_t i = 0; i < n->property_count; i++) {
-        const struct crd_property *p = &n->properties[i];
-        if (!p->node->has_defaults)
-            continue;
-        struct json *m = json_index_get(&members, p->name);
-        if (p->node->preset && (!m || is_wanting(p->node, m)))
-            m = json_index_set(&members, a, p->name, json_clone(a, p->node->preset));
-        if (m)
-            fill(a, p->node, m, depth + 1);
+    for (size_t i = 0; i < n->preset_count && !a->failed; i++) {
+        const struct crd_property *p = &n->presets[i];
+        if (!json_index_get(&members, p->name))
+            json_index_set(&members, a, p->name, json_clone(a, p->node->preset));
     }
-    if (!n->additional || !n->additional->has_defaults)
-        return;
-    for (struct json *m = json_first(value); m; m = m->next)
-        if (!crd_node_property(n, m->key))
-            fill_part(a, n->additional, m, depth);
+    for (struct json *m = json_first(value); m; m = m->next) {
+        const struct crd_node *child = crd_node_property(n, m->key);
+        child = child ? child : n->additional;
+        if (child && child->has_defaults)
+            fill_part(a, child, m, depth);
+    }
 }
 
 static void fill(struct arena *a, const struct crd_node *n, struct json *value, unsigned depth)
 {
-    if (depth > DEPTH)
+    if (depth > DEPTH || is_leaf(n) || !n->has_defaults)
         return;
     if (json_is(value, JSON_OBJECT))
         fill_object(a, n, value, depth);
@@ -175,6 +171,5 @@ static void fill(struct arena *a, const struct crd_node *n, struct json *value, 
 void crd_default(struct arena *a, const struct crd_node *n, struct json *object)
 {
     drop_nulls(n, object, 0);
-    if (n->has_defaults)
-        fill(a, n, object, 0);
+    fill(a, n, object, 0);
 }

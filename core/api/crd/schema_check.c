@@ -7,7 +7,9 @@
 
 #include "api/crd/node.h"
 #include "api/crd/rules.h"
+#include "api/kinds/unique.h"
 #include "cel/cost.h"
+#include "codec/json_index.h"
 
 /* What holds where a schema stands. */
 struct place {
@@ -102,29 +104,19 @@ static void check_set(struct field_errors *e, const struct field *path, const st
         field_invalid(e, FIELD(FIELD(path, "items"), word), said, why);
 }
 
-static bool is_required(const struct json *items, struct str name)
-{
-    const struct json *required = json_get(items, "required");
-    for (const struct json *m = json_first(required); m; m = m->next)
-        if (str_eq(json_str(m), name))
-            return true;
-    return false;
-}
-
 static void check_key(struct field_errors *e, const struct field *items_path,
-                      const struct json *items, struct str name)
+                      const struct json *items, const struct json *p, bool required)
 {
     static const char needed[] = "this property is in x-kubernetes-list-map-keys, so it must have a "
                                  "default or be a required property",
                       whole[] = "this property is in x-kubernetes-list-map-keys, so it cannot be "
                                 "nullable";
-    const struct json *p = json_get_str(json_get(items, "properties"), name);
-    const struct field *at = FIELD_KEY(FIELD(items_path, "properties"), name);
+    const struct field *at = FIELD_KEY(FIELD(items_path, "properties"), p->key);
     struct str type = json_path_str(p, "type");
     if (str_is(type, "array") || str_is(type, "object"))
         field_invalid_str(e, FIELD(at, "type"), json_path_str(items, "type"),
                           "must be a scalar type if parent array's x-kubernetes-list-type is map");
-    if (!json_get(p, "default") && !is_required(items, name))
+    if (!json_get(p, "default") && !required)
         field_required(e, FIELD(at, "default"), needed);
     if (flag(p, "nullable"))
         field_forbidden(e, FIELD(at, "nullable"), whole);
@@ -147,16 +139,17 @@ static void check_keys(struct field_errors *e, const struct field *path, const s
                           "must be object if parent array's x-kubernetes-list-type is map");
         return;
     }
+    CLEANUP_JSON_INDEX struct json_index properties = json_index_of(json_get(items, "properties"));
+    struct unique required CLEANUP_UNIQUE = unique_of(e->arena, json_get(items, "required"));
+    struct unique seen CLEANUP_UNIQUE = {0};
     for (const struct json *k = json_first(keys); k; k = k->next) {
-        if (json_get_str(json_get(items, "properties"), json_str(k)))
-            check_key(e, items_path, items, json_str(k));
+        const struct json *property = json_index_get(&properties, json_str(k));
+        if (property)
+            check_key(e, items_path, items, property, unique_has(&required, json_str(k)));
         else
             field_invalid(e, at, keys, "entries must all be names of item properties");
-        for (const struct json *m = json_first(keys); m != k; m = m->next)
-            if (json_equal(m, k)) {
-                field_invalid(e, at, keys, "must not contain duplicate entries");
-                break;
-            }
+        if (!unique_add(&seen, json_str(k)))
+            field_invalid(e, at, keys, "must not contain duplicate entries");
     }
 }
 

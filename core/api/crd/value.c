@@ -14,6 +14,8 @@
 #include "codec/json_index.h"
 
 enum { DEPTH = 200, REGEX_STEPS = 20 * 1000 * 1000 };
+/* Only the first errors list all values of a long enum. */
+enum { FULL_ENUM_ERRORS = 8, SHORT_ENUM_BYTES = 256 };
 
 static void check(struct field_errors *e, const struct crd_node *n, const struct field *path,
                   const struct json *value, const struct json *old, unsigned depth);
@@ -170,16 +172,17 @@ static void check_enum(struct field_errors *e, const struct crd_node *n, const s
     const struct json *allowed = json_get(n->schema, "enum");
     struct buf text CLEANUP_BUF;
     buf_init(&text, LIMIT_OBJECT_BYTES);
-    if (!allowed)
+    if (!allowed || list_index_find(n->allowed, value))
         return;
-    for (const struct json *m = json_first(allowed); m; m = m->next)
-        if (json_equal(m, value))
-            return;
     buf_puts(&text, "Unsupported value: ");
     json_write(&text, value);
     buf_puts(&text, ": supported values: ");
     for (const struct json *m = json_first(allowed); m; m = m->next) {
         buf_puts(&text, m == json_first(allowed) ? "" : ", ");
+        if (e->count >= FULL_ENUM_ERRORS && buf_len(&text) > SHORT_ENUM_BYTES) {
+            buf_puts(&text, "...");
+            break;
+        }
         struct buf one CLEANUP_BUF;
         buf_init(&one, LIMIT_OBJECT_BYTES);
         json_write(&one, m);
@@ -193,17 +196,6 @@ static void check_enum(struct field_errors *e, const struct crd_node *n, const s
 
 /* ---- lists ---- */
 
-static void check_duplicates(struct field_errors *e, const struct field *path,
-                             const struct json *value)
-{
-    for (const struct json *m = json_first(value); m; m = m->next)
-        for (const struct json *k = m->next; k; k = k->next)
-            if (json_equal(m, k)) {
-                fail(e, path, value, "shouldn't contain duplicates");
-                return;
-            }
-}
-
 static void check_array(struct field_errors *e, const struct crd_node *n, const struct field *path,
                         const struct json *value, const struct json *old, unsigned depth)
 {
@@ -214,8 +206,6 @@ static void check_array(struct field_errors *e, const struct crd_node *n, const 
     if (count < least)
         fail(e, path, value,
              arena_printf(e->arena, "should have at least %lld items", (long long)least));
-    if (json_path_bool(n->schema, "uniqueItems", false))
-        check_duplicates(e, path, value);
     CLEANUP_LIST_INDEX struct list_index before = list_index_of(n->list_keys ? old : NULL, n->list_keys);
     for (const struct json *m = json_first(value); m && n->items; m = m->next, i++)
         check(e, n->items, FIELD_AT(path, i), m, list_index_find(&before, m), depth + 1);

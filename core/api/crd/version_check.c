@@ -5,6 +5,7 @@
  */
 #include "api/crd/crd.h"
 #include "api/crd/schema_check.h"
+#include "codec/json_list_index.h"
 
 enum { WARNING_BYTES = 256 };
 
@@ -124,6 +125,7 @@ static void check_selectable(struct field_errors *e, const struct field *path,
     static const char *const types[] = {"string", "boolean", "integer", NULL};
     const struct json *schema = json_path(v, "schema.openAPIV3Schema"), *found;
     int64_t i = 0, count = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(fields, "jsonPath");
     for (const struct json *m = json_first(fields); m; m = m->next) {
         const struct field *at = FIELD(FIELD_AT(path, i++), "jsonPath");
         struct str where = json_path_str(m, "jsonPath");
@@ -142,9 +144,7 @@ static void check_selectable(struct field_errors *e, const struct field *path,
             field_invalid_str(e, at, where,
                               "must point to a field of type string, boolean or integer. Enum "
                               "string fields and strings with formats are allowed.");
-        const struct json *k = json_first(fields);
-        while (k != m && !str_eq(json_path_str(k, "jsonPath"), where))
-            k = k->next;
+        const struct json *k = json_list_index_get(&index, where);
         if (k != m)
             field_duplicate(e, at, where);
         else
@@ -175,13 +175,15 @@ void version_check(struct field_errors *e, const struct field *spec, const struc
                  {"additionalPrinterColumns", check_columns},
                  {"selectableFields", check_selectable}};
     int64_t i = 0;
+    bool common[sizeof parts / sizeof parts[0]];
+    for (size_t k = 0; k < sizeof parts / sizeof parts[0]; k++)
+        common[k] = is_common(versions, parts[k].name);
     for (const struct json *v = json_first(versions); v; v = v->next, i++) {
         const struct field *at = FIELD_AT(FIELD(spec, "versions"), i);
         check_deprecation(e, at, v);
         for (size_t k = 0; k < sizeof parts / sizeof parts[0]; k++) {
-            bool common = is_common(versions, parts[k].name);
-            if (json_get(v, parts[k].name) && (!common || i == 0))
-                parts[k].check(e, FIELD(common ? spec : at, parts[k].name),
+            if (json_get(v, parts[k].name) && (!common[k] || i == 0))
+                parts[k].check(e, FIELD(common[k] ? spec : at, parts[k].name),
                                json_get(v, parts[k].name), v);
         }
     }

@@ -3,7 +3,9 @@
 
 #include "api/crd/schema_check.h"
 #include "api/kinds/kinds.h"
+#include "api/kinds/unique.h"
 #include "api/server.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 static void set_defaults(struct write *w)
@@ -30,13 +32,13 @@ static void add_stored_version(struct write *w)
     struct json *list =
         json_array_at(w->a, json_object_at(w->a, w->object, "status"), "storedVersions");
     const struct json *versions = json_path(w->object, "spec.versions");
+    struct unique stored CLEANUP_UNIQUE = unique_of(w->a, list);
     for (const struct json *v = json_first(versions); v; v = v->next) {
         struct str name = json_path_str(v, "name");
         if (!json_path_bool(v, "storage", false))
             continue;
-        for (const struct json *m = json_first(list); m; m = m->next)
-            if (str_eq(json_str(m), name))
-                return;
+        if (!unique_add(&stored, name))
+            return;
         json_append(w->a, list, json_new_str(w->a, name));
     }
 }
@@ -119,11 +121,9 @@ static bool one_schema(const struct json *versions)
 }
 
 /* A schema that was taken stays as it is, whatever is asked of new ones. */
-static bool was_taken(const struct write *w, const struct json *version)
+static bool was_taken(struct json_list_index *stored, const struct json *version)
 {
-    const struct json *v = json_first(json_path(w->old, "spec.versions"));
-    while (v && !str_eq(json_path_str(v, "name"), json_path_str(version, "name")))
-        v = v->next;
+    const struct json *v = json_list_index_get(stored, json_path_str(version, "name"));
     return v && json_equal(json_get(v, "schema"), json_get(version, "schema"));
 }
 
@@ -131,6 +131,8 @@ static void validate_schemas(struct write *w, const struct field *spec, const st
 {
     bool one = one_schema(versions);
     int64_t i = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index stored =
+        json_list_index_of(json_path(w->old, "spec.versions"), "name");
     for (const struct json *v = json_first(versions); v; v = v->next, i++) {
         const struct json *schema = json_path(v, "schema.openAPIV3Schema");
         const struct field *in = FIELD_AT(FIELD(spec, "versions"), i);
@@ -139,7 +141,7 @@ static void validate_schemas(struct write *w, const struct field *spec, const st
         if (!json_is(schema, JSON_OBJECT))
             field_required(&w->errors, FIELD(FIELD(in, "schema"), "openAPIV3Schema"),
                            "schemas are required");
-        else if ((!one || i == 0) && !was_taken(w, v))
+        else if ((!one || i == 0) && !was_taken(&stored, v))
             schema_check_all(&w->errors, &w->api->zones, at, schema);
     }
 }
@@ -147,6 +149,7 @@ static void validate_schemas(struct write *w, const struct field *spec, const st
 static void validate_versions(struct write *w, const struct field *spec,
                               const struct json *versions)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     const struct field *f = FIELD(spec, "versions");
     int64_t stored = 0, i = 0;
     for (const struct json *v = json_first(versions); v; v = v->next, i++) {
@@ -155,9 +158,8 @@ static void validate_versions(struct write *w, const struct field *spec,
             field_invalid_str(&w->errors, FIELD(FIELD_AT(f, i), "name"), json_path_str(v, "name"),
                               wrong);
         stored += json_path_bool(v, "storage", false);
-        for (const struct json *k = json_first(versions); k != v; k = k->next)
-            if (str_eq(json_path_str(k, "name"), json_path_str(v, "name")))
-                field_invalid(&w->errors, f, versions, "must contain unique version names");
+        if (!unique_add(&seen, json_path_str(v, "name")))
+            field_invalid(&w->errors, f, versions, "must contain unique version names");
     }
     if (stored != 1)
         field_invalid(&w->errors, f, versions,
@@ -167,6 +169,7 @@ static void validate_versions(struct write *w, const struct field *spec,
 static void validate_review_versions(struct field_errors *e, const struct field *f,
                                      const struct json *list)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     bool known = false;
     int64_t i = 0;
     if (!json_count(list)) {
@@ -178,9 +181,8 @@ static void validate_review_versions(struct field_errors *e, const struct field 
         known = known || str_is(json_str(m), "v1") || str_is(json_str(m), "v1beta1");
         if (wrong)
             field_invalid(e, FIELD_AT(f, i), m, wrong);
-        for (const struct json *k = json_first(list); k != m; k = k->next)
-            if (str_eq(json_str(k), json_str(m)))
-                field_invalid(e, FIELD_AT(f, i), m, "duplicate version");
+        if (!unique_add(&seen, json_str(m)))
+            field_invalid(e, FIELD_AT(f, i), m, "duplicate version");
     }
     if (!known)
         field_invalid(e, f, list, "must include at least one of v1, v1beta1");
@@ -219,10 +221,9 @@ static void validate_stored_versions(struct write *w)
     int64_t i = 0;
     if (!json_count(stored))
         field_invalid(&w->errors, f, stored, "must have at least one stored version");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(versions, "name");
     for (const struct json *m = json_first(stored); m; m = m->next, i++) {
-        const struct json *v = json_first(versions);
-        while (v && !str_eq(json_path_str(v, "name"), json_str(m)))
-            v = v->next;
+        const struct json *v = json_list_index_get(&index, json_str(m));
         if (v)
             continue;
         const char *name = json_cstr(m);

@@ -1,6 +1,8 @@
 /* Nodes: a kubelet registers with its status, so creation keeps it. */
+#include "api/crd/list_index.h"
 #include "api/kinds/kinds.h"
 #include "api/kinds/network/cidr.h"
+#include "api/kinds/unique.h"
 #include "codec/names.h"
 #include "codec/quantity.h"
 
@@ -28,17 +30,14 @@ static void check_taints(struct field_errors *e, const struct json *taints)
     static const char *const effects[] = {"NoSchedule", "PreferNoSchedule", "NoExecute", NULL};
     const struct field *f = FIELD(FIELD(NULL, "metadata"), "taints");
     int64_t i = 0;
+    struct unique seen CLEANUP_UNIQUE = {0};
     for (const struct json *t = json_first(taints); t; t = t->next, i++) {
         const struct field *at = FIELD_AT(f, i);
-        struct str key = json_path_str(t, "key"), effect = json_path_str(t, "effect");
-        const struct json *o = json_first(taints);
+        struct str key = json_path_str(t, "key");
         field_check_name(e, FIELD(at, "key"), key, names_qualified);
         field_check_name(e, FIELD(at, "value"), json_path_str(t, "value"), names_label_value);
         field_check_enum(e, FIELD(at, "effect"), json_get(t, "effect"), effects);
-        while (o != t && !(str_eq(json_path_str(o, "key"), key) &&
-                           str_eq(json_path_str(o, "effect"), effect)))
-            o = o->next;
-        if (o == t)
+        if (unique_add(&seen, unique_key(e->arena, t, (const char *const[]){"key", "effect", NULL})))
             continue;
         struct buf text CLEANUP_BUF;
         buf_init(&text, 4096);
@@ -67,6 +66,7 @@ static void check_ranges(struct field_errors *e, const struct json *ranges)
     const struct field *f = FIELD(FIELD(NULL, "spec"), "podCIDRs");
     unsigned four = 0, six = 0;
     int64_t i = 0;
+    CLEANUP_LIST_INDEX struct list_index index = list_index_of(ranges, NULL);
     for (const struct json *r = json_first(ranges); r; r = r->next, i++) {
         struct str s = json_str(r);
         cidr_validate_any(e, FIELD_AT(f, i), s, NULL);
@@ -74,9 +74,7 @@ static void check_ranges(struct field_errors *e, const struct json *ranges)
             six++;
         else
             four++;
-        const struct json *o = json_first(ranges);
-        while (o != r && !str_eq(json_str(o), s))
-            o = o->next;
+        const struct json *o = list_index_find(&index, r);
         if (o != r)
             field_duplicate(e, FIELD_AT(f, i), s);
     }
@@ -98,17 +96,15 @@ static void validate_update(struct write *w)
 {
     const struct field *spec = FIELD(NULL, "spec");
     const struct json *was = json_path(w->old, "spec.podCIDRs"),
-                      *now = json_path(w->object, "spec.podCIDRs"), *addresses, *o;
+                      *now = json_path(w->object, "spec.podCIDRs"), *addresses;
     struct str id = json_path_str(w->old, "spec.providerID");
     int64_t i = 0;
     if (cstr_eq(w->subresource, "status"))
         check_resources(&w->errors, json_get(w->object, "status"));
     addresses = json_path(w->object, "status.addresses");
+    CLEANUP_LIST_INDEX struct list_index index = list_index_of(addresses, NULL);
     for (const struct json *a = json_first(addresses); a; a = a->next, i++) {
-        o = json_first(addresses);
-        while (o != a && !json_equal(o, a))
-            o = o->next;
-        if (o != a)
+        if (list_index_find(&index, a) != a)
             field_duplicate_json(&w->errors, FIELD_AT(FIELD(FIELD(NULL, "status"), "addresses"), i),
                                  a);
     }

@@ -1,4 +1,5 @@
 /* ResourceQuota (pkg/apis/core/validation, pkg/registry/core/resourcequota). */
+#include "api/crd/list_index.h"
 #include "api/kinds/kinds.h"
 #include "codec/names.h"
 #include "quota/quota.h"
@@ -144,13 +145,10 @@ static void validate(struct write *w)
 static bool same_scopes(const struct json *a, const struct json *b)
 {
     for (size_t turn = 0; turn < 2; turn++) {
-        for (const struct json *m = json_first(turn ? b : a); m; m = m->next) {
-            const struct json *n = json_first(turn ? a : b);
-            while (n && !str_eq(json_str(m), json_str(n)))
-                n = n->next;
-            if (!n)
+        CLEANUP_LIST_INDEX struct list_index others = list_index_of(turn ? a : b, NULL);
+        for (const struct json *m = json_first(turn ? b : a); m; m = m->next)
+            if (!list_index_find(&others, m))
                 return false;
-        }
     }
     return true;
 }

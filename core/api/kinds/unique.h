@@ -3,6 +3,7 @@
 #define API_KINDS_UNIQUE_H
 
 #include "base/map.h"
+#include "codec/json.h"
 
 struct unique { /* all-zero: nothing seen */
     struct map map;
@@ -13,5 +14,10 @@ void unique_done(struct unique *u);
 
 /* false: it was added before. */
 bool unique_add(struct unique *u, struct str key);
+/* One key for the strings in these members, which end with NULL. */
+struct str unique_key(struct arena *a, const struct json *object, const char *const *members);
+bool unique_has(const struct unique *u, struct str key);
+/* The strings of a list. Running out of memory marks the arena as failed, which fails the request. */
+struct unique unique_of(struct arena *a, const struct json *list);
 
 #endif

@@ -3,7 +3,9 @@
  * upstream's pkg/apis/admissionregistration.
  */
 #include "api/admission/match.h"
+#include "api/crd/list_index.h"
 #include "api/kinds/kinds.h"
+#include "api/kinds/unique.h"
 #include "codec/names.h"
 
 enum { MAX_AUDIT_ANNOTATIONS = 20 };
@@ -39,6 +41,7 @@ static void check_wildcard(struct field_errors *e, const struct field *f, const 
 static void check_rule_resources(struct field_errors *e, const struct field *f,
                                  const struct json *list)
 {
+    struct unique any_subresource CLEANUP_UNIQUE = {0}, any_resource CLEANUP_UNIQUE = {0};
     bool all = false, every = false, plain = false;
     uint32_t i = 0;
     if (!json_count(list))
@@ -53,17 +56,22 @@ static void check_rule_resources(struct field_errors *e, const struct field *f,
         every = every || str_is(rest, "*");
         str_split(&rest, '/', &name);
         sub = rest;
-        if (!sub.p)
+        if (!sub.p) {
             plain = !str_is(name, "*"); /* of the last one, as upstream */
-        for (const struct json *o = json_first(list); o != m && sub.p; o = o->next) {
-            struct str other = json_str(o), other_name;
-            str_split(&other, '/', &other_name);
-            if ((str_eq(other_name, name) && str_is(other, "*")) ||
-                (str_eq(other, sub) && str_is(other_name, "*")))
-                field_invalid(e, FIELD_AT(f, i), m,
-                              arena_printf(e->arena, "if '%s' is present, must not specify %s",
-                                           json_cstr(o), json_cstr(m)));
+            continue;
         }
+        if (unique_has(&any_subresource, name))
+            field_invalid(e, FIELD_AT(f, i), m,
+                          arena_printf(e->arena, "if '" STR_FMT "/*' is present, must not specify %s",
+                                       STR_ARG(name), json_cstr(m)));
+        if (unique_has(&any_resource, sub))
+            field_invalid(e, FIELD_AT(f, i), m,
+                          arena_printf(e->arena, "if '*/" STR_FMT "' is present, must not specify %s",
+                                       STR_ARG(sub), json_cstr(m)));
+        if (str_is(sub, "*"))
+            unique_add(&any_subresource, name);
+        if (str_is(name, "*"))
+            unique_add(&any_resource, sub);
     }
     if (json_count(list) > 1 && all)
         field_invalid(e, f, list, "if '*/*' is present, must not specify other resources");
@@ -136,6 +144,7 @@ const struct cel_program *policy_expression_validate(struct field_errors *e, con
 static void check_conditions(struct field_errors *e, const struct field *f, const struct json *list,
                              size_t variables)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     const struct cel_env env = {.variables = match_variables, .variable_count = variables};
     uint32_t i = 0;
     if (json_count(list) > 64)
@@ -149,11 +158,8 @@ static void check_conditions(struct field_errors *e, const struct field *f, cons
             field_required(e, FIELD(at, "name"), NULL);
         else
             field_check_name(e, FIELD(at, "name"), name, names_qualified);
-        for (const struct json *o = json_first(list); o != m; o = o->next)
-            if (name.n && str_eq(json_path_str(o, "name"), name)) {
-                field_duplicate(e, FIELD(at, "name"), name);
-                break;
-            }
+        if (name.n && !unique_add(&seen, name))
+            field_duplicate(e, FIELD(at, "name"), name);
     }
 }
 
@@ -244,10 +250,9 @@ static void check_versions(struct field_errors *e, const struct field *f, const 
         field_required(e, f, "must specify one of v1, v1beta1");
         return;
     }
+    CLEANUP_LIST_INDEX struct list_index index = list_index_of(list, NULL);
     for (const struct json *m = json_first(list); m; m = m->next, i++) {
-        const struct json *o = json_first(list);
-        while (o != m && !json_equal(o, m))
-            o = o->next;
+        const struct json *o = list_index_find(&index, m);
         if (o != m)
             field_invalid(e, FIELD_AT(f, i), m, "duplicate version");
         else
@@ -292,17 +297,15 @@ static void check_webhook(struct field_errors *e, const struct field *f, const s
 
 static void validate_webhooks(struct write *w)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     const struct field *f = FIELD(NULL, "webhooks");
     const struct json *list = json_get(w->object, "webhooks");
     uint32_t i = 0;
     for (const struct json *h = json_first(list); h; h = h->next, i++) {
         check_webhook(&w->errors, FIELD_AT(f, i), h);
-        for (const struct json *o = json_first(list); o != h; o = o->next)
-            if (json_path_str(h, "name").n &&
-                str_eq(json_path_str(o, "name"), json_path_str(h, "name"))) {
-                field_duplicate(&w->errors, FIELD(FIELD_AT(f, i), "name"), json_path_str(h, "name"));
-                break;
-            }
+        const struct str name = json_path_str(h, "name");
+        if (name.n && !unique_add(&seen, name))
+            field_duplicate(&w->errors, FIELD(FIELD_AT(f, i), "name"), name);
     }
 }
 
@@ -372,17 +375,15 @@ static void check_validation(struct field_errors *e, const struct field *f, cons
 static void check_variables(struct field_errors *e, const struct field *f, const struct json *list,
                             struct match_env *x)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     uint32_t i = 0;
     for (const struct json *m = json_first(list); m; m = m->next, i++) {
         const struct field *at = FIELD_AT(f, i);
         struct str name = json_path_str(m, "name");
         if (!name.n)
             field_required(e, FIELD(at, "name"), "name is not specified");
-        for (const struct json *o = json_first(list); o != m; o = o->next)
-            if (name.n && str_eq(json_path_str(o, "name"), name)) {
-                field_duplicate(e, FIELD(at, "name"), name);
-                break;
-            }
+        if (name.n && !unique_add(&seen, name))
+            field_duplicate(e, FIELD(at, "name"), name);
         match_env_add(x, name,
                       policy_expression_validate(e, FIELD(at, "expression"),
                                                  json_get(m, "expression"), &x->env, NULL));
@@ -521,6 +522,7 @@ void policy_binding_validate(struct write *w)
 
 static void validate_binding(struct write *w)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     static const char *const actions[] = {"Audit", "Deny", "Warn", NULL};
     struct field_errors *e = &w->errors;
     const struct json *list = json_path(w->object, "spec.validationActions");
@@ -534,9 +536,8 @@ static void validate_binding(struct write *w)
         denies = denies || str_is(json_str(m), "Deny");
         warns = warns || str_is(json_str(m), "Warn");
         field_check_choice(e, FIELD_AT(at, i), m, actions);
-        for (const struct json *o = json_first(list); o != m; o = o->next)
-            if (str_eq(json_str(o), json_str(m)))
-                field_duplicate(e, FIELD_AT(at, i), json_str(m));
+        if (!unique_add(&seen, json_str(m)))
+            field_duplicate(e, FIELD_AT(at, i), json_str(m));
     }
     if (denies && warns)
         field_invalid(e, at, list, "must not contain both Deny and Warn (repeating the same validation "

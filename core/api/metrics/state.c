@@ -255,6 +255,8 @@ static void write_object(struct object_scan *s, const struct json *object)
     state_time(&at, json_path(object, "metadata.creationTimestamp"));
     at.index = FIRST_ROW;
     for (at.family = c->kind->families; at.family->name; at.family++) {
+        CLEANUP_JSON_LIST_INDEX struct json_list_index names = json_list_index_of(NULL, "name");
+        at.names = &names;
         write_items(&at, str_of(at.family->each));
         at.index += !cstr_eq(at.family->name, at.family[1].name);
     }

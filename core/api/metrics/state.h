@@ -14,6 +14,7 @@
 #define API_METRICS_STATE_H
 
 #include "api/metrics/object_scan.h"
+#include "codec/json_list_index.h"
 
 struct state_family;
 
@@ -22,6 +23,7 @@ struct state_item {
     const struct state_family *family;
     size_t index; /* of the family */
     const struct json *object, *outer, *item;
+    struct json_list_index *names; /* for the family to look up elements of one list of the object */
 };
 
 /* Writes the samples of one item, whose labels are set. value: at the row's place, or NULL. */

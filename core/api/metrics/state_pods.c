@@ -37,9 +37,8 @@ static void last_finish(const struct state_item *at, const struct json *statuses
 
 static void with_spec(const struct state_item *at, const struct json *containers)
 {
-    const struct json *c = json_first(containers);
-    while (c && !json_equal(json_get(c, "name"), json_get(at->item, "name")))
-        c = c->next;
+    at->names->list = containers;
+    const struct json *c = json_list_index_get(at->names, json_path_str(at->item, "name"));
     if (containers && str_is(containers->key, "initContainers"))
         object_scan_label(at->object_scan, STR("restart_policy"),
                           json_path_str(c, "restartPolicy"));

@@ -1,6 +1,7 @@
 /* What holds for the metadata of every object (apimachinery/pkg/api/validation, registry/rest). */
 
 #include "api/crd/crd.h"
+#include "api/crd/list_index.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "api/verbs/owners.h"
@@ -140,6 +141,7 @@ void meta_validate_finalizers(struct write *w, const struct field *f, const stru
 {
     static const char *const known[] = {"kubernetes", "orphan", "foregroundDeletion"};
     int64_t i = 0;
+    CLEANUP_LIST_INDEX struct list_index before = list_index_of(json_path(w->old, "metadata.finalizers"), NULL);
     for (const struct json *m = json_first(finalizers); m; m = m->next, i++) {
         struct str name = json_str(m);
         size_t k = 0;
@@ -150,7 +152,7 @@ void meta_validate_finalizers(struct write *w, const struct field *f, const stru
             field_invalid(&w->errors, FIELD_AT(f, i), m,
                           "name is neither a standard finalizer name nor is it fully qualified");
         else if (k == 3 && str_find_byte(name, '/') < 0 && crd_of(w->resource) &&
-                 !holds(json_path(w->old, "metadata.finalizers"), name))
+                 !list_index_find(&before, m))
             request_warn(w->r, "metadata.finalizers: \"" STR_FMT "\": prefer a domain-qualified finalizer name to "
                                "avoid accidental conflicts with other finalizer writers", STR_ARG(name));
     }
@@ -204,11 +206,11 @@ void meta_validate(struct write *w)
 void meta_validate_update(struct write *w)
 {
     const struct json *now = json_path(w->object, "metadata.finalizers");
-    const struct json *before = json_path(w->old, "metadata.finalizers");
     if (json_absent(json_path(w->old, "metadata.deletionTimestamp")))
         return;
+    CLEANUP_LIST_INDEX struct list_index before = list_index_of(json_path(w->old, "metadata.finalizers"), NULL);
     for (const struct json *m = json_first(now); m; m = m->next)
-        if (!holds(before, json_str(m))) {
+        if (!list_index_find(&before, m)) {
             const char *text =
                 arena_printf(w->a,
                              "no new finalizers can be added if the object is being deleted, found "

@@ -10,6 +10,7 @@
 #include "api/auth/auth.h"
 #include "api/conversion/conversion.h"
 #include "api/crd/schema_cache.h"
+#include "api/kinds/unique.h"
 #include "api/redaction.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -146,14 +147,6 @@ bool write_spec_same(const struct write *w)
 }
 
 /* Was the same said before? The message says it once, the causes as often as it was found. */
-static bool said(const struct write *w, const struct field_error *e)
-{
-    const struct field_error *o = w->errors.first;
-    while (o != e && !(cstr_eq(o->field, e->field) && cstr_eq(o->message, e->message)))
-        o = o->next;
-    return o != e;
-}
-
 static int fail_invalid_as(struct write *w, const char *kind)
 {
     struct arena *a = &w->r->arena;
@@ -162,13 +155,14 @@ static int fail_invalid_as(struct write *w, const char *kind)
     struct json *details = json_new(a, JSON_OBJECT), *causes = json_new(a, JSON_ARRAY);
     unsigned told = 0, unlisted = w->errors.count;
     buf_init(&text, LIMIT_REQUEST_ARENA);
+    struct unique said CLEANUP_UNIQUE = {0};
     for (const struct field_error *e = w->errors.first; e; e = e->next, unlisted--) {
         struct json *cause = json_new(a, JSON_OBJECT);
         json_set_cstr(a, cause, "reason", e->reason);
         json_set_cstr(a, cause, "message", e->message);
         json_set_cstr(a, cause, "field", e->field);
         json_append(a, causes, cause);
-        if (!said(w, e))
+        if (unique_add(&said, arena_join(a, (struct str[]){str_of(e->field), STR(": "), str_of(e->message)}, 3)))
             buf_printf(&text, "%s%s: %s", told++ ? ", " : "", e->field, e->message);
     }
     if (unlisted)

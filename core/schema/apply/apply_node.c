@@ -1,5 +1,6 @@
 /* Places in types: of the tables, of structural schemas, and of nothing. */
 #include "schema/apply/apply.h"
+#include "schema/apply/apply_custom.h"
 #include "schema/schema_int.h"
 
 /* ---- without a schema ---- */
@@ -225,15 +226,14 @@ static bool root_field(struct str key, struct apply_node *ret)
     return true;
 }
 
-static bool custom_field(struct apply_node n, struct str key, struct apply_node *ret,
-                         bool *ret_named)
+bool apply_custom_field(struct apply_node n, struct str key, const struct json *property,
+                        struct apply_node *ret, bool *ret_named)
 {
     const struct json *s = n.at;
     *ret_named = true;
     if ((n.level == 1 || json_bool(json_get(s, "x-kubernetes-embedded-resource"), false)) &&
         root_field(key, ret))
         return true;
-    const struct json *property = json_get_str(json_get(s, "properties"), key);
     if (property) {
         *ret = custom_node(property);
         return true;
@@ -244,6 +244,12 @@ static bool custom_field(struct apply_node n, struct str key, struct apply_node 
     if (json_is(more, JSON_OBJECT) || json_bool(more, false))
         return true;
     return !s || keeps_unknown(s);
+}
+
+static bool custom_field(struct apply_node n, struct str key, struct apply_node *ret,
+                         bool *ret_named)
+{
+    return apply_custom_field(n, key, json_get_str(json_get(n.at, "properties"), key), ret, ret_named);
 }
 
 static struct apply_node custom_element(struct apply_node n)

@@ -142,6 +142,7 @@ bool fieldset_equal(const struct fieldset *a, const struct fieldset *b)
 /* ---- combining ---- */
 
 enum combine { UNION, INTERSECTION, DIFFERENCE, WITHOUT };
+enum { SEARCH_RATIO = 16 }; /* a set that is so much larger than the other is searched, not walked */
 
 static int combine(struct arena *a, enum combine how, const struct fieldset *x,
                    const struct fieldset *y, struct fieldset *ret);
@@ -160,7 +161,12 @@ static int combine_children(struct arena *a, enum combine how, const struct fiel
                     : how == INTERSECTION && y->count < x->count ? y->count
                                                                  : x->count;
     int rc = fieldset_reserve(a, out, most);
-    while (rc == 0 && (i < x->count || j < y->count)) {
+    const bool search = how != UNION && y->count / SEARCH_RATIO > x->count;
+    while (rc == 0 && (i < x->count || (j < y->count && how == UNION))) {
+        if (search) {
+            const struct fieldset *found = fieldset_child(y, x->children[i].element);
+            j = found ? (uint32_t)(found - y->children) : y->count;
+        }
         int c = i == x->count   ? 1
                 : j == y->count ? -1
                                 : compare_nodes(&x->children[i], &y->children[j]);

@@ -1,6 +1,7 @@
 /* The entries of metadata.managedFields: reading, writing, order, and how many there may be. */
 #include <stdlib.h>
 
+#include "base/map.h"
 #include "schema/apply/managed_int.h"
 
 /* ---- reading ---- */
@@ -28,27 +29,47 @@ static int read_names(struct json *j, uint32_t at, struct managed_entry *e, stru
     return 0;
 }
 
+/* The entry with e's identity, or a new one. positions: one more than its index, by identity. */
+static struct managed_entry *find_or_add(struct managed *m, struct map *positions, const struct managed_entry *e)
+{
+    if (!positions) {
+        struct managed_entry *same = managed_find(m, e->manager, e->applied, e->version, e->subresource);
+        return same ? same : managed_add(m, e->manager, e->applied, e->version, e->subresource);
+    }
+    const size_t sizes[] = {e->manager.n, e->subresource.n};
+    const struct str parts[] = {str_make(sizes, sizeof sizes), e->manager, e->subresource, e->version};
+    const struct str key = arena_join(m->arena, parts, e->applied ? 3 : 4);
+    const uintptr_t known = key.p ? (uintptr_t)map_get(positions, key) : 0;
+    if (known)
+        return &m->entries[known - 1];
+    if (!key.p || map_set(positions, key, (void *)((uintptr_t)m->count + 1), NULL) < 0)
+        return NULL;
+    return managed_add(m, e->manager, e->applied, e->version, e->subresource);
+}
+
 static int read_entries(struct arena *a, const struct json *list, bool with_places, struct managed *ret,
                         struct err *err)
 {
     struct managed m = {.arena = a};
-    for (struct json *j = json_first(list); j; j = j->next) {
+    struct map positions = {0};
+    int rc = 0;
+    for (struct json *j = json_first(list); j && rc == 0; j = j->next) {
         struct managed_entry e;
-        int rc = read_names(j, m.count, &e, err);
+        rc = read_names(j, m.count, &e, err);
         if (rc == 0 && with_places)
             rc = fieldset_read(a, json_get(j, "fieldsV1"), &e.places, err);
         if (rc)
-            return rc;
-        struct managed_entry *same =
-            managed_find(&m, e.manager, e.applied, e.version, e.subresource);
-        struct managed_entry *to =
-            same ? same : managed_add(&m, e.manager, e.applied, e.version, e.subresource);
-        if (!to)
-            return err_set(err, E_NOMEM, "out of memory while reading managed fields");
-        *to = e;
+            break;
+        struct managed_entry *to = find_or_add(&m, json_count(list) > MANAGED_UPDATERS_MAX ? &positions : NULL, &e);
+        if (to)
+            *to = e;
+        else
+            rc = err_set(err, E_NOMEM, "out of memory while reading managed fields");
     }
-    *ret = m;
-    return 0;
+    map_done(&positions, NULL);
+    if (rc == 0)
+        *ret = m;
+    return rc;
 }
 
 int managed_read(struct arena *a, const struct json *list, struct managed *ret, struct err *err)
@@ -201,11 +222,13 @@ bool managed_same_but_times(const struct json *x, const struct json *y)
 {
     if (json_count(x) != json_count(y))
         return false;
+    /* Most entries keep their order, so each search begins where the last one ended. */
+    const struct json *o = json_first(y);
     for (const struct json *e = json_first(x); e; e = e->next) {
-        const struct json *o = json_first(y);
-        while (o && !same_entry(e, o))
-            o = o->next;
-        if (!o)
+        uint32_t left = json_count(y);
+        for (; left && !same_entry(e, o); left--)
+            o = o->next ? o->next : json_first(y);
+        if (!left)
             return false;
     }
     return true;
@@ -224,25 +247,55 @@ static int by_age(const void *x, const void *y)
     return c ? c : str_cmp(a->subresource, b->subresource);
 }
 
-static struct managed_entry *first_of_version(struct managed_entry **oldest, uint32_t count,
-                                              struct str version)
+int managed_union_add(struct arena *a, struct managed_union *u, struct fieldset s)
 {
-    for (uint32_t i = 0; i < count; i++)
-        if (str_eq(oldest[i]->version, version))
-            return oldest[i];
-    return NULL;
+    unsigned bit = 0;
+    int rc = 0;
+    for (; rc == 0 && u->count >> bit & 1; bit++)
+        rc = fieldset_union(a, &u->parts[bit], &s, &s);
+    u->parts[bit] = s;
+    u->count++;
+    return rc;
 }
 
-static int join(struct managed *m, struct managed_entry *bucket, struct managed_entry *e)
+int managed_union_get(struct arena *a, const struct managed_union *u, struct fieldset *ret)
 {
-    struct fieldset both;
-    int rc = fieldset_union(m->arena, &bucket->places, &e->places, &both);
+    struct fieldset all = {.member = false};
+    int rc = 0;
+    for (unsigned bit = 0; rc == 0 && u->count >> bit; bit++)
+        if (u->count >> bit & 1)
+            rc = fieldset_union(a, &all, &u->parts[bit], &all);
+    if (rc == 0)
+        *ret = all;
+    return rc;
+}
+
+struct bucket {
+    struct managed_entry *entry;
+    struct managed_union places;
+    struct bucket *next; /* of another version */
+};
+
+static int add_bucket(struct managed *m, struct bucket **all, struct managed_entry *oldest)
+{
+    struct managed_entry *earlier = managed_find(m, STR("ancient-changes"), false, oldest->version, STR(""));
+    struct bucket *b = arena_alloc(m->arena, sizeof *b);
+    if (!b)
+        return -E_NOMEM;
+    *b = (struct bucket){.entry = earlier ? earlier : oldest, .next = *all};
+    *all = b;
+    return managed_union_add(m->arena, &b->places, b->entry->places);
+}
+
+static int join(struct managed *m, struct bucket *b, struct managed_entry *e)
+{
+    struct managed_entry *bucket = b->entry;
+    int rc = managed_union_add(m->arena, &b->places, e->places);
     if (rc)
         return rc;
     bucket->manager = STR("ancient-changes");
     bucket->subresource = STR("");
     bucket->time = e->time; /* the later one */
-    bucket->places = both;
     bucket->kept = NULL;
     e->places = (struct fieldset){.member = false};
     return 0;
@@ -262,16 +315,20 @@ int managed_cap(struct managed *m)
         return 0;
     qsort(oldest, count, sizeof *oldest, by_age);
     left = count;
-    for (uint32_t i = 0; i < count && left > MANAGED_UPDATERS_MAX; i++) {
-        struct managed_entry *e = oldest[i], *first = first_of_version(oldest, i, e->version);
-        struct managed_entry *bucket =
-            managed_find(m, STR("ancient-changes"), false, e->version, STR(""));
-        if (!first || e == bucket)
-            continue;
-        int rc = join(m, bucket ? bucket : first, e);
-        if (rc)
-            return rc;
-        left--;
+    struct bucket *buckets = NULL;
+    int rc = 0;
+    for (uint32_t i = 0; i < count && left > MANAGED_UPDATERS_MAX && rc == 0; i++) {
+        struct bucket *b = buckets;
+        while (b && !str_eq(b->entry->version, oldest[i]->version))
+            b = b->next;
+        if (!b) {
+            rc = add_bucket(m, &buckets, oldest[i]);
+        } else if (b->entry != oldest[i]) {
+            rc = join(m, b, oldest[i]);
+            left--;
+        }
     }
-    return 0;
+    for (struct bucket *b = buckets; b && rc == 0; b = b->next)
+        rc = managed_union_get(m->arena, &b->places, &b->entry->places);
+    return rc;
 }

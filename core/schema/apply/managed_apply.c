@@ -1,4 +1,6 @@
 /* Server-side apply: one manager's configuration laid over an object. */
+#include <stdlib.h>
+
 #include "base/limits.h"
 #include "codec/json_lazy.h"
 #include "schema/apply/apply_int.h"
@@ -84,14 +86,12 @@ static int put_back(struct apply *p, struct apply_node type, const struct json *
 
 static int union_of_version(struct apply *p, struct str version, struct fieldset *ret)
 {
-    struct fieldset all = {.member = false};
+    struct managed_union all = {0};
     int rc = 0;
     for (uint32_t i = 0; i < p->m.count && rc == 0; i++)
         if (str_eq(p->m.entries[i].version, version))
-            rc = fieldset_union(p->arena, &all, &p->m.entries[i].places, &all);
-    if (rc == 0)
-        *ret = all;
-    return rc;
+            rc = managed_union_add(p->arena, &all, p->m.entries[i].places);
+    return rc ? rc : managed_union_get(p->arena, &all, ret);
 }
 
 /* What anybody owns comes back, in every version that is spoken; *at: the version of *pruned. */
@@ -205,20 +205,11 @@ static int conflict_places(struct apply *p, struct managed_changes *x,
 }
 
 /* Managers by name, so that the answer does not depend on when they wrote. */
-static const struct managed_entry *next_manager(const struct managed *m,
-                                                const struct managed_entry *after)
+static int by_manager(const void *x, const void *y)
 {
-    const struct managed_entry *best = NULL;
-    for (uint32_t i = 0; i < m->count; i++) {
-        const struct managed_entry *e = &m->entries[i];
-        int c = after ? str_cmp(e->manager, after->manager) : 1;
-        if (c < 0 || (c == 0 && e <= after))
-            continue;
-        c = best ? str_cmp(e->manager, best->manager) : -1;
-        if (c < 0)
-            best = e;
-    }
-    return best;
+    const struct managed_entry *a = *(const struct managed_entry *const *)x, *b = *(const struct managed_entry *const *)y;
+    const int order = str_cmp(a->manager, b->manager);
+    return order ? order : (a > b) - (a < b);
 }
 
 static int find_conflicts(struct apply *p, struct managed_changes *x,
@@ -229,8 +220,14 @@ static int find_conflicts(struct apply *p, struct managed_changes *x,
     int rc = 0;
     result->conflicts = NULL;
     result->conflict_count = 0;
-    for (const struct managed_entry *e = next_manager(&p->m, NULL); e && rc == 0;
-         e = next_manager(&p->m, e)) {
+    const struct managed_entry **sorted = arena_alloc(p->arena, p->m.count * sizeof *sorted);
+    if (!sorted)
+        return -E_NOMEM;
+    for (uint32_t i = 0; i < p->m.count; i++)
+        sorted[i] = &p->m.entries[i];
+    qsort(sorted, p->m.count, sizeof *sorted, by_manager);
+    for (uint32_t i = 0; i < p->m.count && rc == 0; i++) {
+        const struct managed_entry *e = sorted[i];
         struct fieldset s;
         if (e == own)
             continue;

@@ -39,13 +39,20 @@ int managed_reconcile(struct managed *m, const struct managed_context *c) MUST_C
 int managed_cap(struct managed *m) MUST_CHECK;
 void managed_set_places(struct managed_entry *e, const struct fieldset *places);
 
+/* The union of many sets, joined in pairs as in a merge sort. All-zero: empty. */
+struct managed_union {
+    uint32_t count;
+    struct fieldset parts[32]; /* for each bit of count, the union of so many */
+};
+int managed_union_add(struct arena *a, struct managed_union *u, struct fieldset s) MUST_CHECK;
+int managed_union_get(struct arena *a, const struct managed_union *u, struct fieldset *ret) MUST_CHECK;
+
 /* What changed, in each version that a manager speaks. */
 struct managed_changes {
     const struct managed_context *c;
     const struct json *old, *now;
     struct managed_change {
         struct str version;
-        bool known;
         struct apply_difference d;
         struct fieldset set; /* modified and added */
         struct managed_change *next;

@@ -50,16 +50,15 @@ int managed_changes_at(struct managed_changes *x, struct str version,
     for (const struct managed_change *m = x->first; m; m = m->next)
         if (str_eq(m->version, version)) {
             *ret = m;
-            return m->known ? 0 : -E_NOT_FOUND;
+            return 0;
         }
     struct managed_change *m = arena_zalloc(x->c->arena, sizeof *m);
     if (!m)
         return -E_NOMEM;
     m->version = version;
     int rc = compute(x, version, m);
-    if (rc && rc != -E_NOT_FOUND)
+    if (rc)
         return rc;
-    m->known = rc == 0;
     m->next = x->first;
     x->first = m;
     *ret = m;

@@ -3,8 +3,9 @@
 #include <ctype.h>
 #include <stdio.h>
 
-#include "codec/time.h"
 #include "base/str_buffer.h"
+#include "codec/json_index.h"
+#include "codec/time.h"
 #include "schema/printers/printers_int.h"
 
 enum { LISTED_MOST = 3, TEXT_MOST = 4 * 1024 * 1024 };
@@ -210,10 +211,11 @@ static void created_at_cells(struct printers_row *row, const struct json *o)
 /* "requests.cpu: 1/2, pods: 3/10" of the quotas that are (not) limits. */
 static void put_quota(struct printers_row *row, const struct json *o, bool limits)
 {
+    CLEANUP_JSON_INDEX struct json_index usage = json_index_of(json_path(o, "status.used"));
     CLEANUP_BUF struct buf b;
     buf_init(&b, TEXT_MOST);
     for (const struct json *h = json_first(json_path(o, "status.hard")); h; h = h->next) {
-        const struct json *used = json_get_str(json_path(o, "status.used"), h->key);
+        const struct json *used = json_index_get(&usage, h->key);
         if (str_starts(h->key, STR("limits.")) != limits)
             continue;
         buf_printf(&b, "%s" STR_FMT ": %s/%s", buf_len(&b) ? ", " : "", STR_ARG(h->key),

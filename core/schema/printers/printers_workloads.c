@@ -1,8 +1,9 @@
 /* Pods and the controllers of pods. */
 #include <stdio.h>
 
-#include "codec/time.h"
 #include "base/str_buffer.h"
+#include "codec/json_list_index.h"
+#include "codec/time.h"
 #include "schema/printers/printers_int.h"
 
 /* What printPod of upstream gathers while it looks through the container statuses. */
@@ -11,14 +12,6 @@ struct pod_view {
     int64_t restarts, sidecar_restarts, ready, total;
     int64_t last_restart_ms, sidecar_last_restart_ms; /* INT64_MIN: none */
 };
-
-static bool is_sidecar(const struct json *pod, const char *name)
-{
-    for (const struct json *c = json_first(json_path(pod, "spec.initContainers")); c; c = c->next)
-        if (cstr_eq(json_cstr(json_get(c, "name")), name))
-            return cstr_eq(json_cstr(json_get(c, "restartPolicy")), "Always");
-    return false;
-}
 
 static int64_t later(int64_t known, const struct json *status)
 {
@@ -45,9 +38,12 @@ static void reason_of_terminated(char *out, size_t size, const char *prefix,
 static bool look_at_init(struct pod_view *v, const struct json *pod)
 {
     int index = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index containers =
+        json_list_index_of(json_path(pod, "spec.initContainers"), "name");
     for (const struct json *s = json_first(json_path(pod, "status.initContainerStatuses")); s;
          s = s->next, index++) {
-        bool sidecar = is_sidecar(pod, json_cstr(json_get(s, "name")));
+        const struct json *container = json_list_index_get(&containers, json_path_str(s, "name"));
+        bool sidecar = str_is(json_path_str(container, "restartPolicy"), "Always");
         const struct json *terminated = json_path(s, "state.terminated");
         const char *waiting = json_path_cstr(s, "state.waiting.reason");
         int64_t restarts = json_i64(json_get(s, "restartCount"), 0);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 enum { OUR_MINOR = 35, NEVER = 1000, NAMES_MOST = 64 * 1024 };
+enum { VALUES_MAX = 512 }; /* that a message lists */
 
 /* ---- what was found ---- */
 
@@ -16,10 +17,19 @@ void finding_name(struct finding *f, const struct json *named)
 void finding_value(struct finding *f, struct str value)
 {
     size_t at = 0;
-    while (at < f->value_count && str_cmp(f->values[at], value) < 0)
-        at++;
+    for (size_t end = f->value_count; at < end;) {
+        const size_t middle = at + (end - at) / 2;
+        if (str_cmp(f->values[middle], value) < 0)
+            at = middle + 1;
+        else
+            end = middle;
+    }
     if (at < f->value_count && str_eq(f->values[at], value))
         return;
+    if (f->value_count >= VALUES_MAX) {
+        f->values[VALUES_MAX - 1] = STR("...");
+        return;
+    }
     if (f->value_count == f->value_room) {
         size_t room = f->value_room ? f->value_room * 2 : 16;
         struct str *more = arena_alloc(f->a, room * sizeof *more);

@@ -4,7 +4,9 @@
  */
 #include "api/kinds/access/certificate_issue.h"
 #include "api/kinds/kinds.h"
+#include "api/kinds/unique.h"
 #include "api/status.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 enum { SHORTEST_S = 600 };
@@ -45,14 +47,14 @@ static bool is_decision(const struct json *condition)
 /* Through status the decision stays as it is. */
 static void keep_decisions(struct write *w)
 {
-    struct json *now = json_array_at(w->a, json_object_at(w->a, w->object, "status"), "conditions");
-    for (uint32_t i = json_count(now); i-- > 0;)
-        if (is_decision(json_at(now, i)))
-            json_remove_at(now, i);
-    uint32_t at = 0;
+    struct json *status = json_object_at(w->a, w->object, "status"), *all = json_new(w->a, JSON_ARRAY);
     for (const struct json *c = json_first(json_path(w->old, "status.conditions")); c; c = c->next)
         if (is_decision(c))
-            json_insert_at(now, at++, json_clone(w->a, c));
+            json_append(w->a, all, json_clone(w->a, c));
+    for (const struct json *c = json_first(json_get(status, "conditions")); c; c = c->next)
+        if (!is_decision(c))
+            json_append(w->a, all, json_clone(w->a, c));
+    json_set(w->a, status, "conditions", all);
 }
 
 static void prepare_update(struct write *w)
@@ -81,6 +83,7 @@ static bool known_usage(struct str u)
 
 static void validate_usages(struct write *w, const struct field *f)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     const struct json *list = json_path(w->object, "spec.usages");
     uint32_t i = 0;
     if (!json_count(list))
@@ -88,9 +91,8 @@ static void validate_usages(struct write *w, const struct field *f)
     for (const struct json *u = json_first(list); u; u = u->next, i++) {
         if (!known_usage(json_str(u)))
             field_unsupported(&w->errors, FIELD_AT(f, i), json_str(u), usages);
-        for (const struct json *v = json_first(list); v != u; v = v->next)
-            if (str_eq(json_str(u), json_str(v)))
-                field_duplicate(&w->errors, FIELD_AT(f, i), json_str(u));
+        if (!unique_add(&seen, json_str(u)))
+            field_duplicate(&w->errors, FIELD_AT(f, i), json_str(u));
     }
 }
 
@@ -151,25 +153,19 @@ static void validate(struct write *w)
                           "may not specify a duration less than 600 seconds (10 minutes)");
 }
 
-static bool has_condition(const struct json *object, struct str type)
-{
-    for (const struct json *c = json_first(json_path(object, "status.conditions")); c; c = c->next)
-        if (str_eq(json_path_str(c, "type"), type))
-            return true;
-    return false;
-}
-
 static void validate_update(struct write *w)
 {
     const struct field *status = FIELD(NULL, "status");
     const struct json *now = json_path(w->object, "status.certificate"),
                       *was = json_path(w->old, "status.certificate");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index conditions =
+        json_list_index_of(json_path(w->object, "status.conditions"), "type");
     for (const struct json *c = json_first(json_path(w->old, "status.conditions")); c; c = c->next) {
         struct str type = json_path_str(c, "type");
         bool final = is_decision(c) || str_is(type, "Failed");
         const char *why = arena_printf(w->a, "updates may not remove a condition of type \"" STR_FMT
                                              "\"", STR_ARG(type));
-        if (final && !has_condition(w->object, type) && why)
+        if (final && !json_list_index_get(&conditions, type) && why)
             field_forbidden(&w->errors, FIELD(status, "conditions"), why);
     }
     if (json_str(was).n && !json_equal(now, was))

@@ -27,17 +27,15 @@ static bool lists_device(const struct json *status, const struct json *device)
 static void drop_deallocated(struct write *w)
 {
     struct json *status = json_get(w->object, "status"), *list = json_get(status, "devices");
-    uint32_t i = 0;
-    if (!cstr_eq(w->subresource, "status"))
+    if (!list || !cstr_eq(w->subresource, "status"))
         return;
+    struct json *kept = json_set(w->a, status, "devices", json_new(w->a, JSON_ARRAY));
     for (struct json *d = json_first(list), *next; d; d = next) {
         next = d->next;
-        if (lists_device(json_get(w->old, "status"), d) && !lists_device(status, d))
-            json_remove_at(list, i);
-        else
-            i++;
+        if (!lists_device(json_get(w->old, "status"), d) || lists_device(status, d))
+            json_append(w->a, kept, d);
     }
-    if (list && !json_count(list))
+    if (!json_count(kept))
         json_remove(status, "devices");
 }
 

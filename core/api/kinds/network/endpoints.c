@@ -1,6 +1,7 @@
 /* Endpoints and EndpointSlices (pkg/apis/core/validation, pkg/apis/discovery/validation). */
 #include "api/kinds/kinds.h"
 #include "api/kinds/network/cidr.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 enum { ADDRESSES_MOST = 100, PORTS_MOST = 20000, ENDPOINTS_MOST = 1000, TOPOLOGY_MOST = 16, HINTS_MOST = 8 };
@@ -204,14 +205,13 @@ static void check_slice_ports(struct field_errors *e, const struct field *f, con
         field_too_many(e, f, json_count(ports), PORTS_MOST);
         return;
     }
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(ports, "name");
     for (const struct json *p = json_first(ports); p; p = p->next, i++) {
         struct str name = json_path_str(p, "name");
         const struct field *at = FIELD_AT(f, i);
-        const struct json *o = json_first(ports);
         if (name.n)
             field_check_name(e, FIELD(at, "name"), name, names_dns1123_label);
-        while (o != p && !str_eq(json_path_str(o, "name"), name))
-            o = o->next;
+        const struct json *o = json_list_index_get(&index, name);
         if (o != p)
             field_duplicate(e, FIELD(at, "name"), name);
         if (json_str(json_get(p, "protocol")).n)

@@ -2,6 +2,7 @@
  * clusterIP, clusterIPs, ipFamilies and ipFamilyPolicy of a Service: what is said in one follows for
  * the others (pkg/registry/core/service). IPv4 is the cluster's first family.
  */
+#include "api/crd/list_index.h"
 #include "api/kinds/network/cidr.h"
 #include "api/kinds/network/service.h"
 #include "api/server.h"
@@ -115,11 +116,10 @@ void service_address_validate(struct field_errors *e, const struct json *service
         field_invalid(e, at, ips, "first value must match `clusterIP`");
     else if (!ip.n && json_count(ips))
         field_invalid(e, at, ips, "must be empty when `clusterIP` is not specified");
+    CLEANUP_LIST_INDEX struct list_index index = list_index_of(list, NULL);
     for (const struct json *m = json_first(list); m; m = m->next, i++) {
-        const struct json *o = json_first(list);
         field_check_choice(e, FIELD_AT(FIELD(f, "ipFamilies"), i), m, families);
-        while (o != m && !json_equal(o, m))
-            o = o->next;
+        const struct json *o = list_index_find(&index, m);
         if (o != m)
             field_duplicate(e, FIELD_AT(FIELD(f, "ipFamilies"), i), json_str(m));
     }

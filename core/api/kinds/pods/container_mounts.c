@@ -1,23 +1,7 @@
 /* Volumes in containers: mounts and block devices. See pod_parts.h. */
 #include "api/kinds/pods/pod_parts.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
-
-static bool has_value(const struct json *list, const char *member, struct str value)
-{
-    for (const struct json *m = json_first(list); m && value.n; m = m->next)
-        if (str_eq(json_str(json_get(m, member)), value))
-            return true;
-    return false;
-}
-
-static bool seen_before(const struct json *list, const struct json *at, const char *member)
-{
-    struct str value = json_str(json_get(at, member));
-    for (const struct json *m = json_first(list); m != at && value.n; m = m->next)
-        if (str_eq(json_str(json_get(m, member)), value))
-            return true;
-    return false;
-}
 
 static void check_propagation(struct field_errors *e, const struct field *f,
                               const struct json *mount, const struct json *container)
@@ -50,6 +34,9 @@ void mounts_validate(struct field_errors *e, const struct field *f, const struct
 {
     const struct json *mounts = json_get(container, "volumeMounts"),
                       *devices = json_get(container, "volumeDevices");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index paths = json_list_index_of(mounts, "mountPath");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index device_names = json_list_index_of(devices, "name");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index device_paths = json_list_index_of(devices, "devicePath");
     int64_t i = 0;
     f = FIELD(f, "volumeMounts");
     for (const struct json *m = json_first(mounts); m; m = m->next, i++) {
@@ -62,12 +49,12 @@ void mounts_validate(struct field_errors *e, const struct field *f, const struct
             field_not_found(e, FIELD(at, "name"), name);
         if (!path.n)
             field_required(e, FIELD(at, "mountPath"), NULL);
-        if (seen_before(mounts, m, "mountPath"))
+        if (path.n && json_list_index_get(&paths, path) != m)
             field_invalid_str(e, FIELD(at, "mountPath"), path, "must be unique");
-        if (has_value(devices, "name", name))
+        if (name.n && json_list_index_get(&device_names, name))
             field_invalid_str(e, FIELD(at, "name"), name,
                               "must not already exist in volumeDevices");
-        if (has_value(devices, "devicePath", path))
+        if (path.n && json_list_index_get(&device_paths, path))
             field_invalid_str(e, FIELD(at, "mountPath"), path,
                               "must not already exist as a path in volumeDevices");
         descending_path_validate(e, FIELD(f, "subPath"), sub);
@@ -84,6 +71,10 @@ void devices_validate(struct field_errors *e, const struct field *f, const struc
 {
     const struct json *mounts = json_get(container, "volumeMounts"),
                       *devices = json_get(container, "volumeDevices");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index names = json_list_index_of(devices, "name");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index paths = json_list_index_of(devices, "devicePath");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index mount_names = json_list_index_of(mounts, "name");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index mount_paths = json_list_index_of(mounts, "mountPath");
     int64_t i = 0;
     for (const struct json *d = json_first(devices); d; d = d->next, i++) {
         const struct field *at = FIELD_AT(FIELD(f, "volumeDevices"), i);
@@ -93,7 +84,7 @@ void devices_validate(struct field_errors *e, const struct field *f, const struc
         bool back = false;
         if (!name.n)
             field_required(e, FIELD(at, "name"), NULL);
-        if (seen_before(devices, d, "name"))
+        if (name.n && json_list_index_get(&names, name) != d)
             field_invalid_str(e, FIELD(at, "name"), name, "must be unique");
         if (!volume)
             field_not_found(e, FIELD(at, "name"), name);
@@ -103,15 +94,15 @@ void devices_validate(struct field_errors *e, const struct field *f, const struc
                               "Ephemeral for block mode");
         if (!path.n)
             field_required(e, FIELD(at, "devicePath"), NULL);
-        if (seen_before(devices, d, "devicePath"))
+        if (path.n && json_list_index_get(&paths, path) != d)
             field_invalid_str(e, FIELD(at, "devicePath"), path, "must be unique");
         while (path.n && str_split(&rest, '/', &part))
             back = back || str_is(part, "..");
         if (back)
             field_invalid_str(e, FIELD(at, "devicePath"), path, "can not contain backsteps ('..')");
-        if (has_value(mounts, "name", name))
+        if (name.n && json_list_index_get(&mount_names, name))
             field_invalid_str(e, FIELD(at, "name"), name, "must not already exist in volumeMounts");
-        if (has_value(mounts, "mountPath", path))
+        if (path.n && json_list_index_get(&mount_paths, path))
             field_invalid_str(e, FIELD(at, "devicePath"), path,
                               "must not already exist as a path in volumeMounts");
     }

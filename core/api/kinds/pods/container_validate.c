@@ -1,5 +1,7 @@
 /* What a container must be (pkg/apis/core/validation). */
 #include "api/kinds/pods/pod_parts.h"
+#include "api/kinds/unique.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 static const char *const protocols[] = {"SCTP", "TCP", "UDP", NULL};
@@ -20,15 +22,15 @@ static void check_port_number(struct field_errors *e, const struct field *f,
 
 static void ports_validate(struct field_errors *e, const struct field *f, const struct json *ports)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     int64_t i = 0;
     for (const struct json *p = json_first(ports); p; p = p->next, i++) {
         const struct field *at = FIELD_AT(f, i);
         struct str name = json_path_str(p, "name");
         if (name.n)
             field_check_name(e, FIELD(at, "name"), name, names_port_name);
-        for (const struct json *q = json_first(ports); q != p && name.n; q = q->next)
-            if (str_eq(json_path_str(q, "name"), name))
-                field_duplicate(e, FIELD(at, "name"), name);
+        if (name.n && !unique_add(&seen, name))
+            field_duplicate(e, FIELD(at, "name"), name);
         int64_t number = json_path_i64(p, "containerPort", 0),
                 host = json_path_i64(p, "hostPort", 0);
         if (number == 0)
@@ -184,11 +186,10 @@ static void resize_validate(struct field_errors *e, const struct field *f,
     static const char *const resources[] = {"cpu", "memory", NULL};
     static const char *const restarts[] = {"NotRequired", "RestartContainer", NULL};
     int64_t i = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(policies, "resourceName");
     for (const struct json *p = json_first(policies); p; p = p->next, i++) {
         struct str name = json_path_str(p, "resourceName");
-        const struct json *o = json_first(policies);
-        while (o != p && !str_eq(json_path_str(o, "resourceName"), name))
-            o = o->next;
+        const struct json *o = json_list_index_get(&index, name);
         if (o != p)
             field_duplicate(e, FIELD_AT(f, i), name);
         field_check_enum(e, f, json_get(p, "resourceName"), resources);

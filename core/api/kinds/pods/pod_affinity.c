@@ -1,6 +1,7 @@
 /* Where a pod may run: affinity and topology spread (pkg/apis/core/validation). */
 #include "api/kinds/pods/pod_parts.h"
 
+#include "api/kinds/unique.h"
 #include "codec/json_index.h"
 #include "codec/names.h"
 
@@ -197,6 +198,10 @@ void topology_spread_validate(struct field_errors *e, const struct field *f,
                               const struct json *constraints)
 {
     int64_t i = 0;
+    static const char *const identity[] = {"topologyKey", "whenUnsatisfiable", NULL};
+    struct map last = {0}; /* upstream reports all duplicates but the last */
+    for (struct json *c = json_first(constraints); c; c = c->next)
+        e->arena->failed |= map_set(&last, unique_key(e->arena, c, identity), c, NULL) < 0;
     for (const struct json *c = json_first(constraints); c; c = c->next, i++) {
         const struct field *at = FIELD_AT(f, i);
         struct str key = json_path_str(c, "topologyKey"),
@@ -209,11 +214,7 @@ void topology_spread_validate(struct field_errors *e, const struct field *f,
         if (!str_is(action, "DoNotSchedule") && !str_is(action, "ScheduleAnyway"))
             field_unsupported(e, FIELD(at, "whenUnsatisfiable"), action,
                               (const char *const[]){"DoNotSchedule", "ScheduleAnyway", NULL});
-        const struct json *o = c->next;
-        while (o && !(str_eq(json_path_str(o, "topologyKey"), key) &&
-                      str_eq(json_path_str(o, "whenUnsatisfiable"), action)))
-            o = o->next;
-        if (o)
+        if (map_get(&last, unique_key(e->arena, c, identity)) != c && !e->arena->failed)
             field_duplicate(e, FIELD(at, "{topologyKey, whenUnsatisfiable}"),
                             str_of(arena_printf(e->arena, "{" STR_FMT ", " STR_FMT "}",
                                                 STR_ARG(key), STR_ARG(action))));
@@ -224,4 +225,5 @@ void topology_spread_validate(struct field_errors *e, const struct field *f,
                          json_get(c, "labelSelector"), true);
         field_check_label_selector(e, FIELD(at, "labelSelector"), json_get(c, "labelSelector"));
     }
+    map_done(&last, NULL);
 }

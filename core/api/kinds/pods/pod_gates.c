@@ -1,5 +1,6 @@
 /* Gates, tolerations and operating system of pods. See pod_parts.h. */
 #include "api/kinds/pods/pod_parts.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 void readiness_gates_validate(struct field_errors *e, const struct field *f,
@@ -15,12 +16,11 @@ void scheduling_gates_validate(struct field_errors *e, const struct field *f,
                                const struct json *gates)
 {
     int64_t i = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(gates, "name");
     for (const struct json *g = json_first(gates); g; g = g->next, i++) {
         struct str name = json_path_str(g, "name");
-        const struct json *o = json_first(gates);
         field_check_name(e, FIELD_AT(f, i), name, names_qualified);
-        while (o != g && !str_eq(json_path_str(o, "name"), name))
-            o = o->next;
+        const struct json *o = json_list_index_get(&index, name);
         if (o != g)
             field_duplicate(e, FIELD_AT(f, i), name);
     }

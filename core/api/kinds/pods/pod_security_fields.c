@@ -1,5 +1,6 @@
 /* securityContext of pods, and what containers' have in common with it. See pod_parts.h. */
 #include "api/kinds/pods/pod_parts.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 enum { SYSCTL_NAME = 253, APP_ARMOR_NAME = 4095 };
@@ -106,12 +107,11 @@ static void check_sysctls(struct field_errors *e, const struct field *f, const s
                           const struct json *spec)
 {
     int64_t i = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(sysctls, "name");
     for (const struct json *s = json_first(sysctls); s; s = s->next, i++) {
         const struct field *at = FIELD(FIELD_AT(f, i), "name");
         struct str name = json_path_str(s, "name");
-        const struct json *o = json_first(sysctls);
-        while (o != s && !str_eq(json_path_str(o, "name"), name))
-            o = o->next;
+        const struct json *o = json_list_index_get(&index, name);
         if (!name.n)
             field_required(e, at, NULL);
         else if (!is_sysctl_name(name))

@@ -1,6 +1,7 @@
 /* What a pod's spec must be (pkg/apis/core/validation), also in the templates of workloads. */
 #include "api/kinds/pods/pod_parts.h"
 #include "api/kinds/unique.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 static bool check_restart(struct field_errors *e, const struct field *f, const struct json *c)
@@ -32,16 +33,6 @@ static void init_containers_validate(struct field_errors *e, const struct field 
     }
 }
 
-static bool has_container(const struct json *spec, struct str name)
-{
-    static const char *const lists[] = {"containers", "initContainers"};
-    for (size_t i = 0; i < 2; i++)
-        for (const struct json *c = json_first(json_get(spec, lists[i])); c; c = c->next)
-            if (str_eq(json_path_str(c, "name"), name))
-                return true;
-    return false;
-}
-
 static void ephemeral_validate(struct field_errors *e, const struct field *f,
                                const struct json *spec, const struct map *volumes,
                                struct map *names)
@@ -53,12 +44,14 @@ static void ephemeral_validate(struct field_errors *e, const struct field *f,
     static const char text[] = "cannot be set for an Ephemeral Container";
     int64_t i = 0;
     const struct json *c = json_first(json_get(spec, "ephemeralContainers"));
+    CLEANUP_JSON_LIST_INDEX struct json_list_index regular = json_list_index_of(json_get(spec, "containers"), "name");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index init = json_list_index_of(json_get(spec, "initContainers"), "name");
     for (; c; c = c->next, i++) {
         const struct field *at = FIELD_AT(f, i);
         struct str target = json_path_str(c, "targetContainerName");
         int64_t k = 0;
         container_validate(e, at, c, volumes, names);
-        if (target.n && !has_container(spec, target))
+        if (target.n && !json_list_index_get(&regular, target) && !json_list_index_get(&init, target))
             field_not_found(e, FIELD(at, "targetContainerName"), target);
         for (size_t n = 0; n < sizeof forbidden / sizeof forbidden[0]; n++)
             if (!json_absent(json_get(c, forbidden[n])))

@@ -5,6 +5,7 @@
 #include "api/kinds/pods/pod_rules.h"
 #include "api/local.h"
 #include "codec/json_index.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 static const struct field status = {NULL, "status", -1, {NULL, 0}};
@@ -56,38 +57,50 @@ static bool rule_matches(const struct json *rule, int64_t exit_code)
     return listed != str_is(json_path_str(rule, "exitCodes.operator"), "NotIn");
 }
 
-/* By the pod's policy, by its own policy or rules (KEP-5307), or by any container's rule that
- * restarts them all (KEP-5532). */
-static bool may_restart(const struct json *spec, struct str name, int64_t exit_code)
+/* By its own policy or rules (KEP-5307). */
+static bool may_restart(const struct json *container, int64_t exit_code)
 {
-    static const char *const lists[] = {"initContainers", "containers"};
-    bool may = policy_restarts(spec, exit_code);
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
-        for (const struct json *c = json_first(json_get(spec, lists[i])); c; c = c->next) {
-            bool own = str_eq(json_path_str(c, "name"), name);
-            may |= own && policy_restarts(c, exit_code);
-            for (const struct json *r = json_first(json_get(c, "restartPolicyRules")); r; r = r->next)
-                may |= (own && rule_matches(r, exit_code)) ||
-                       str_is(json_path_str(r, "action"), "RestartAllContainers");
-        }
+    bool may = policy_restarts(container, exit_code);
+    for (const struct json *r = json_first(json_get(container, "restartPolicyRules")); r; r = r->next)
+        may |= rule_matches(r, exit_code);
     return may;
+}
+
+/* KEP-5532 */
+static bool may_restart_all(const struct json *containers)
+{
+    for (const struct json *c = json_first(containers); c; c = c->next)
+        for (const struct json *r = json_first(json_get(c, "restartPolicyRules")); r; r = r->next)
+            if (str_is(json_path_str(r, "action"), "RestartAllContainers"))
+                return true;
+    return false;
 }
 
 /* What has ended for good does not run again. spec: NULL for containers that never restart. */
 static void check_containers(struct field_errors *e, const char *list, const struct json *now,
                              const struct json *was, const struct json *spec)
 {
+    const struct json *o = json_first(was);
     int64_t i = 0;
-    for (const struct json *o = json_first(was); o; o = o->next, i++) {
+    for (; o && json_absent(json_path(o, "state.terminated")); i++)
+        o = o->next;
+    if (!o || may_restart_all(json_get(spec, "initContainers")) || may_restart_all(json_get(spec, "containers")))
+        return;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index init = json_list_index_of(json_get(spec, "initContainers"), "name");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index regular = json_list_index_of(json_get(spec, "containers"), "name");
+    CLEANUP_UNIQUE struct unique alive = {0};
+    for (const struct json *n = json_first(now); n; n = n->next)
+        if (json_absent(json_path(n, "state.terminated")))
+            unique_add(&alive, json_path_str(n, "name"));
+    for (; o; o = o->next, i++) {
         const struct json *ended = json_path(o, "state.terminated");
-        if (json_absent(ended) ||
-            may_restart(spec, json_path_str(o, "name"), json_path_i64(ended, "exitCode", 0)))
-            continue;
-        for (const struct json *n = json_first(now); n; n = n->next)
-            if (str_eq(json_path_str(n, "name"), json_path_str(o, "name")) &&
-                json_absent(json_path(n, "state.terminated")))
-                field_forbidden(e, FIELD(FIELD_AT(FIELD(&status, list), i), "state"),
-                                "may not be transitioned to non-terminated state");
+        const struct str name = json_path_str(o, "name");
+        const int64_t code = json_path_i64(ended, "exitCode", 0);
+        if (!json_absent(ended) && unique_has(&alive, name) && !policy_restarts(spec, code) &&
+            !may_restart(json_list_index_get(&init, name), code) &&
+            !may_restart(json_list_index_get(&regular, name), code))
+            field_forbidden(e, FIELD(FIELD_AT(FIELD(&status, list), i), "state"),
+                            "may not be transitioned to non-terminated state");
     }
 }
 
@@ -97,6 +110,7 @@ static void check_addresses(struct field_errors *e, const char *name, const stru
     const struct field *f = FIELD(&status, name);
     unsigned four = 0, six = 0;
     int64_t i = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(list, "ip");
     for (const struct json *a = json_first(list); a; a = a->next, i++) {
         struct str ip = json_path_str(a, "ip");
         ip_validate(e, FIELD_AT(f, i), ip, json_get(was, name));
@@ -104,9 +118,7 @@ static void check_addresses(struct field_errors *e, const char *name, const stru
             six++;
         else
             four++;
-        const struct json *o = json_first(list);
-        while (o != a && !str_eq(json_path_str(o, "ip"), ip))
-            o = o->next;
+        const struct json *o = json_list_index_get(&index, ip);
         if (o != a)
             field_duplicate_json(e, FIELD_AT(f, i), a);
     }

@@ -3,7 +3,9 @@
  * neighbours in pkg/apis/core/validation).
  */
 #include "api/kinds/pods/pod_parts.h"
+#include "api/kinds/unique.h"
 #include "codec/json_index.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 static const struct field *spec_field(void)
@@ -53,23 +55,17 @@ static bool check_deadline(struct field_errors *e, const struct json *now, const
     return false;
 }
 
-static bool same_toleration(const struct json *a, const struct json *b)
-{
-    static const char *const members[] = {"key", "operator", "value", "effect"};
-    for (size_t i = 0; i < 4; i++)
-        if (!str_eq(json_str(json_get(a, members[i])), json_str(json_get(b, members[i]))))
-            return false;
-    return true;
-}
-
 static void check_tolerations(struct field_errors *e, const struct json *now,
                               const struct json *was)
 {
+    static const char *const identity[] = {"key", "operator", "value", "effect", NULL};
+    struct unique present CLEANUP_UNIQUE = {0};
+    if (json_equal(now, was))
+        return;
+    for (const struct json *n = json_first(now); n; n = n->next)
+        e->arena->failed |= map_set(&present.map, unique_key(e->arena, n, identity), NULL, NULL) < 0;
     for (const struct json *o = json_first(was); o; o = o->next) {
-        const struct json *n = json_first(now);
-        while (n && !same_toleration(n, o))
-            n = n->next;
-        if (!n) {
+        if (!unique_has(&present, unique_key(e->arena, o, identity))) {
             field_forbidden(e, FIELD(spec_field(), "tolerations"),
                             "existing toleration can not be modified except its tolerationSeconds");
             return;
@@ -80,11 +76,10 @@ static void check_tolerations(struct field_errors *e, const struct json *now,
 static void check_gates(struct field_errors *e, const struct json *now, const struct json *was)
 {
     int64_t i = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(was, "name");
     for (const struct json *n = json_first(now); n; n = n->next, i++) {
         struct str name = json_path_str(n, "name");
-        const struct json *o = json_first(was);
-        while (o && !str_eq(json_path_str(o, "name"), name))
-            o = o->next;
+        const struct json *o = json_list_index_get(&index, name);
         if (!o)
             field_forbidden(
                 e, FIELD(FIELD_AT(FIELD(spec_field(), "schedulingGates"), i), "name"),
@@ -243,21 +238,14 @@ static void check_update(struct field_errors *e, const struct json *now, const s
 
 /* ---- subresources ---- */
 
-static const struct json *named(const struct json *list, struct str name)
-{
-    const struct json *c = json_first(list);
-    while (c && !str_eq(json_path_str(c, "name"), name))
-        c = c->next;
-    return c;
-}
-
 /* Ephemeral containers come, and stay as they are. */
 static void check_ephemeral(struct field_errors *e, const struct json *now, const struct json *was)
 {
     const struct field *f = FIELD(spec_field(), "ephemeralContainers");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(now, "name");
     for (const struct json *o = json_first(was); o; o = o->next) {
         struct str name = json_path_str(o, "name");
-        const struct json *n = named(now, name);
+        const struct json *n = json_list_index_get(&index, name);
         struct buf text CLEANUP_BUF;
         buf_init(&text, 8192);
         if (!n) {

@@ -7,6 +7,7 @@
 #include "api/kinds/network/cidr.h"
 #include "api/kinds/node_selector_values.h"
 #include "api/kinds/storage/volume_source.h"
+#include "codec/json_list_index.h"
 #include "codec/quantity.h"
 
 static const char null_selector[] = "a null labelSelector results in matching no pod",
@@ -134,11 +135,10 @@ static void warn_repeated(struct write *w, const struct field *f, const struct j
                           const char *member)
 {
     int64_t i = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(list, member);
     for (const struct json *m = json_first(list); m; m = m->next, i++) {
-        const struct json *o = json_first(list);
         struct str value = json_str(json_get(m, member));
-        while (o != m && !str_eq(json_str(json_get(o, member)), value))
-            o = o->next;
+        const struct json *o = json_list_index_get(&index, value);
         if (o != m)
             request_warn(w->r, "%s: duplicate %s \"" STR_FMT "\"",
                          text(w, FIELD(FIELD_AT(f, i), member)), member, STR_ARG(value));

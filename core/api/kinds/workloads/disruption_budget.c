@@ -1,6 +1,7 @@
 /* PodDisruptionBudgets (pkg/apis/policy, pkg/registry/policy/poddisruptionbudget). */
 #include "api/kinds/workloads/workload.h"
 
+#include "api/kinds/unique.h"
 #include "codec/names.h"
 
 static void check_amount(struct field_errors *e, const struct field *f, const struct json *amount)
@@ -46,6 +47,7 @@ static const char *reason_rule(struct str s)
 static void check_conditions(struct field_errors *e, const struct field *f,
                              const struct json *conditions)
 {
+    struct unique seen CLEANUP_UNIQUE = {0};
     static const char *const states[] = {"False", "True", "Unknown", NULL};
     int64_t i = 0;
     for (const struct json *c = json_first(conditions); c; c = c->next, i++) {
@@ -55,11 +57,8 @@ static void check_conditions(struct field_errors *e, const struct field *f,
             field_required(e, FIELD(at, "type"), "must be set");
         else
             field_check_name(e, FIELD(at, "type"), type, names_qualified);
-        for (const struct json *o = json_first(conditions); o != c && type.n; o = o->next)
-            if (str_eq(json_path_str(o, "type"), type)) {
-                field_duplicate(e, FIELD(at, "type"), type);
-                break;
-            }
+        if (type.n && !unique_add(&seen, type))
+            field_duplicate(e, FIELD(at, "type"), type);
         struct str status = json_path_str(c, "status");
         if (!status.n ||
             (!str_is(status, "True") && !str_is(status, "False") && !str_is(status, "Unknown")))

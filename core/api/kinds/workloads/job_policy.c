@@ -1,6 +1,7 @@
 /* podFailurePolicy and successPolicy of Jobs. See job.h. */
 #include "api/kinds/workloads/job.h"
 
+#include "api/crd/list_index.h"
 #include "codec/names.h"
 
 enum { RULES = 20, EXIT_CODES = 255, PATTERNS = 20, INDEXES_TEXT = 64 * 1024 };
@@ -35,12 +36,11 @@ static void check_values(struct field_errors *e, const struct field *f, const st
         field_invalid(e, f, values, "at least one value is required");
     else if (json_count(values) > EXIT_CODES)
         field_too_many(e, f, json_count(values), EXIT_CODES);
+    CLEANUP_LIST_INDEX struct list_index index = list_index_of(values, NULL);
     for (const struct json *v = json_first(values); v; v = v->next, i++) {
         if (in && json_i64(v, 1) == 0)
             field_invalid(e, FIELD_AT(f, i), v, "must not be 0 for the In operator");
-        const struct json *o = json_first(values);
-        while (o != v && json_i64(o, 0) != json_i64(v, 0))
-            o = o->next;
+        const struct json *o = list_index_find(&index, v);
         if (o != v)
             field_duplicate_json(e, FIELD_AT(f, i), v);
         ordered = ordered && before <= json_i64(v, 0);

@@ -2,6 +2,7 @@
 #include "api/kinds/workloads/workload.h"
 
 #include "api/kinds/pods/pod_rules.h"
+#include "api/kinds/unique.h"
 #include "codec/names.h"
 
 static void default_claims(struct arena *a, struct json *claims)
@@ -83,15 +84,16 @@ static void check_template(struct field_errors *e, const struct field *f, const 
     struct json *pod = json_object_at(e->arena, template, "spec");
     json_remove(pod, "hostname");
     json_remove(pod, "subdomain");
+    struct unique names CLEANUP_UNIQUE = {0};
+    for (const struct json *v = json_first(json_get(pod, "volumes")); v; v = v->next)
+        unique_add(&names, json_path_str(v, "name"));
     for (const struct json *c = json_first(json_get(spec, "volumeClaimTemplates")); c;
          c = c->next) {
         struct str name = json_path_str(c, "metadata.name");
-        struct json *volumes = json_array_at(e->arena, pod, "volumes"), *v = json_first(volumes);
-        while (v && !str_eq(json_path_str(v, "name"), name))
-            v = v->next;
-        if (v || !name.n)
+        struct json *volumes = json_array_at(e->arena, pod, "volumes");
+        if (!name.n || !unique_add(&names, name))
             continue; /* the claim's takes the place of the pod's own */
-        v = json_append(e->arena, volumes, json_new(e->arena, JSON_OBJECT));
+        struct json *v = json_append(e->arena, volumes, json_new(e->arena, JSON_OBJECT));
         json_set_str(e->arena, v, "name", name);
         json_set_str(e->arena, json_object_at(e->arena, v, "persistentVolumeClaim"), "claimName",
                      name);
