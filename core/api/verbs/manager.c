@@ -10,7 +10,7 @@
 #include "schema/apply/managed.h"
 
 enum { MANAGER_MOST = 128 };
-/* Of each operation in one object. The work on managedFields grows with the square of this. */
+/* Of each operation in one object. Release 0.1.0 cannot read more. */
 enum { MANAGERS_MAX = 1000 };
 
 /* ---- who ---- */

@@ -42,19 +42,20 @@ class Test:
             found = [f for key, item in scene.objects.items() for f in schema.fields(key, item, set() if scene.only else seen)]
             self.fields[name] = [f for f in found if re.search(scene.only, str(f))] + scene.extra
 
-    def sweep(self, name: str, fields: list[Field], singly: bool, pairs: bool) -> None:
+    def sweep(self, name: str, fields: list[Field], only: str | None) -> None:
+        singly = only in (None, "singly")
         sweep = Sweep(self.workload, self.scenes[name], self.suspects)
         growing = sweep.classify(fields)
+        unlisted = [name for name in sweep.invalid if name not in lines("not_grown.txt")]
+        for invalid in unlisted:
+            print(f"# INVALID {invalid}: {sweep.invalid[invalid]}")
         for field in growing if singly else ():
             sweep.screen([field])
         for field in (mistake for f in fields if singly and not f.is_string for mistake in f.mistakes()):
             sweep.screen([field])
-        for batch in sweep.batches(growing) if pairs else ():
+        for batch in sweep.batches(growing, only != "batches") if only != "singly" else ():
             sweep.screen(batch)
         self.tally += sweep.tally
-        unlisted = [field for field in sweep.invalid if field not in lines("not_grown.txt")]
-        for field in unlisted:
-            print(f"# INVALID {field}: {sweep.invalid[field]}")
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
         expect(not unlisted, f"add valid values to values.py, or list in not_grown.txt: {' '.join(unlisted)}")
 
@@ -72,7 +73,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scenes", nargs="?", help="a regular expression for the scenes to sweep, such as 'Service|kubelet' or '.*'")
     parser.add_argument("--fields", default="", help="a regular expression that selects fields")
-    parser.add_argument("--only", choices=("singly", "pairs"))
+    parser.add_argument("--only", choices=("singly", "pairs", "batches"), help="batches: each field once, together with its neighbors")
     parser.add_argument("--no-strings", action="store_true")
     parser.add_argument("--suspects", action="store_true", help="faster: report what grows too fast at the small size, unconfirmed")
     parser.add_argument("--case", action="append", help="a line as in regressions.txt")
@@ -89,14 +90,14 @@ def main() -> int:
         for name, fields in test.fields.items():
             chosen = [f for f in fields if re.search(options.fields, str(f)) and not (options.no_strings and f.is_string)]
             if chosen and re.fullmatch(options.scenes or "", name):
-                steps[f"{name}: {len(chosen)} fields"] = functools.partial(test.sweep, name, chosen, options.only != "pairs", options.only != "singly")
+                steps[f"{name}: {len(chosen)} fields"] = functools.partial(test.sweep, name, chosen, options.only)
         for line in options.case or ([] if options.scenes else lines("regressions.txt")):
             steps[line[:100]] = functools.partial(test.case, line)
         if not (options.scenes or options.case):
             chance = random.Random(options.seed)
             for name in chance.sample(sorted(test.fields), SAMPLED_SCENES):
                 chosen = chance.sample(test.fields[name], min(SAMPLED_FIELDS, len(test.fields[name])))
-                steps[f"a sample of {name}"] = functools.partial(test.sweep, name, chosen, False, True)
+                steps[f"a sample of {name}"] = functools.partial(test.sweep, name, chosen, "batches")
         results = [attempt(name, step) for name, step in steps.items()]
         print("#", ", ".join(f"{n} {what}" for what, n in test.tally.items()))
         return int(not (results and all(results)))

@@ -72,4 +72,5 @@ class Counters:
 
     def describe(self, stack: Stack) -> str:
         words = ["addr2line", "-fsp", "-e", self.binary, *(hex(address - 1) for address in stack if address)]
-        return " < ".join(subprocess.run(words, check=True, capture_output=True, text=True).stdout.replace(" at ", " ").splitlines())
+        places = subprocess.run(words, check=True, capture_output=True, text=True).stdout
+        return " < ".join(line.partition(" (")[0].replace(" at ", " ") for line in places.splitlines())

@@ -37,7 +37,7 @@ def is_product(a: Field, b: Field) -> bool:
 
 class Sweep:
     def __init__(self, workload: Workload, scene: Scene, suspects: bool = False) -> None:
-        self.suspects = suspects  # report without confirmation
+        self.suspects = suspects  # report whole batches, without reduction or confirmation
         self.workload, self.scene = workload, scene
         self.faults: list[str] = []
         self.invalid: dict[str, str] = {}  # fields that have no valid value, with the API's reason
@@ -59,7 +59,7 @@ class Sweep:
                 return n > MAX_BYTES[site[1]] * large.input_bytes + MIN_BYTES[size] or n > MAX_GROWTH * max(small[site], large.input_bytes)
             # A call that only large inputs reach, such as for an index, has no count to compare with, so it must also matter.
             share = n / large.counts[site[0], ALL_STEPS]
-            return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 50) and (size == SCREEN or share > 0.25)
+            return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 40) and (size == SCREEN or share > 0.25)
         return {site: small[site] for site in sites if too_large(site)}, large
 
     def reduce(self, fields: list[Field], site: Site, count: int) -> list[Field]:
@@ -97,6 +97,11 @@ class Sweep:
 
     def screen(self, fields: list[Field], create_only: bool = False) -> None:
         sites, cost = self.excessive(fields, SCREEN, create_only)
+        if self.suspects:
+            if new := {site: n for site, n in sites.items() if not any(site in known for _, known in self.judged)}:
+                self.judged.append((set(fields), set(new)))
+                self.report(fields, new, cost)
+            return
         for site in sorted(sites, key=lambda s: -cost.counts[s]):
             if any(site in known and causes <= set(fields) for causes, known in self.judged):
                 continue
@@ -104,7 +109,7 @@ class Sweep:
             own, own_cost = (sites, cost) if causes == fields else self.excessive(causes, SCREEN)
             if own and not any(set(causes) == known for known, _ in self.judged) and not any(known <= set(causes) for known in self.faulty):
                 obvious = any(s[1] == ALL_STEPS and own_cost.counts[s] > MIN_STEPS[CONFIRM_BOUNDED] * 5 for s in own)
-                if self.suspects or obvious or ("control", STORED_BYTES) in own:
+                if obvious or ("control", STORED_BYTES) in own:
                     self.report(causes, own, own_cost)  # a larger one might take minutes, or fill the store
                 else:
                     self.confirm(causes, create_only)
@@ -131,15 +136,16 @@ class Sweep:
                 growing += [dataclasses.replace(field, limit=limit)] * (limit > 1)
         return growing
 
-    def batches(self, fields: list[Field]) -> Iterator[list[Field]]:
-        """Valid batches that cover the pairs. What does not fit one batch leads the next."""
+    def batches(self, fields: list[Field], all_pairs: bool) -> Iterator[list[Field]]:
+        """Valid batches that cover the fields, or all their pairs. What does not fit one batch leads the next."""
         lists, strings = [f for f in fields if not f.is_string], [f for f in fields if f.is_string]
         groups = [part[i:i + n] for part, n in ((lists, GROUP_LISTS), (strings, GROUP_STRINGS)) for i in range(0, len(part), n)]
         covered: set[frozenset[Field]] = set()
-        for wanted in [a + b for a, b in itertools.combinations(groups, 2)] or groups:
+        joined = itertools.combinations(groups, 2) if all_pairs else zip(groups[::2], groups[1::2] + [[]])
+        for wanted in [a + b for a, b in joined] or groups:
             waiting = wanted
             while waiting := [f for f in waiting if {f} not in self.faulty]:
-                batch = self.extend(waiting[:1], waiting[1:] + [f for f in wanted if f not in waiting])
+                batch = self.extend(waiting[:1], waiting[1:] + [f for f in wanted if all_pairs and f not in waiting])
                 waiting = [f for f in waiting if f not in batch]
                 pairs = set(map(frozenset, itertools.combinations(batch, 2)))
                 if not pairs <= covered or len(batch) == 1:
