@@ -57,9 +57,10 @@ class Sweep:
             n = large.counts[site]
             if site[1] in MAX_BYTES:
                 return n > MAX_BYTES[site[1]] * large.input_bytes + MIN_BYTES[size] or n > MAX_GROWTH * max(small[site], large.input_bytes)
-            # A call that only large inputs reach, such as for an index, has no count to compare with, so it must also matter.
-            share = n / large.counts[site[0], ALL_STEPS]
-            return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 40) and (size == SCREEN or share > 0.25)
+            total = site[0], ALL_STEPS
+            if not small[site]:  # only large inputs reach this call, so its callers are judged instead
+                return False
+            return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 40) and n > large.counts[total] * (0.02 if size == SCREEN else 0.25)
         return {site: small[site] for site in sites if too_large(site)}, large
 
     def reduce(self, fields: list[Field], site: Site, count: int) -> list[Field]:

@@ -52,7 +52,7 @@ class Workload:
         data = body if body is None or isinstance(body, (str, bytes)) else json.dumps(body, separators=(",", ":"))
         status, _, reply = self.api.request(method, path, data, 5 * DEADLINE, Content_Type=f"application/{media_type}",
                                             **({"Impersonate_User": user} if user else {}))
-        return "" if status < 300 else f"{status} " + re.sub(r"(.)\1{20,}", r"\1...", reply[:100000].decode(errors="replace").partition('"message":')[2])[:300]
+        return "" if status < 300 else f"{status} " + re.sub(r"(.)\1{20,}", r"\1...", reply[:100000].decode(errors="replace").partition('"message":')[2].partition(',"reason"')[0])[:300]
 
     @staticmethod
     def is_stored(item: Object) -> bool:
