@@ -1,20 +1,28 @@
 /* Services, their endpoints, and load balancing among them. A removed endpoint gets no new
  * requests; requests in flight keep a reference until they finish. */
 #include "base/str_buffer.h"
+#include "codec/json_index.h"
 #include "ingress/ingress_int.h"
 
 enum { SHUN_MS = 2000 };
 
 struct service_port {
-    struct str name;
-    struct endpoint **endpoints;
     size_t count, turn;
-    struct service_port *next;
+    struct endpoint *endpoints[];
+};
+
+struct slice {
+    struct json_index ports;
+    const struct json *addresses;
 };
 
 struct service {
     struct arena arena;
-    struct service_port *ports;
+    struct str host; /* by which it was found, or empty */
+    struct slice *slices;
+    size_t slice_count;
+    struct map
+        ports; /* those that were used, by name: all would take its ports times its addresses */
     bool stale;
 };
 
@@ -47,36 +55,50 @@ static struct endpoint *endpoint_new(struct ingress *g, struct str text, struct 
     return e;
 }
 
+static void port_free(void *port)
+{
+    struct service_port *p = port;
+    for (size_t i = 0; i < p->count; i++) {
+        struct endpoint *e = p->endpoints[i];
+        if (--e->listed == 0) {
+            upstream_http1_close_idle(e);
+            upstream_http2_close_idle(e);
+        }
+        endpoint_unref(e);
+    }
+    mem_free(p);
+}
+
 static void service_free(struct service *s)
 {
     if (!s)
         return;
-    for (const struct service_port *p = s->ports; p; p = p->next)
-        for (size_t i = 0; i < p->count; i++) {
-            struct endpoint *e = p->endpoints[i];
-            if (--e->listed == 0) {
-                upstream_http1_close_idle(e);
-                upstream_http2_close_idle(e);
-            }
-            endpoint_unref(e);
-        }
+    map_done(&s->ports, port_free);
+    for (size_t i = 0; i < s->slice_count; i++)
+        json_index_done(&s->slices[i].ports);
     arena_done(&s->arena);
     mem_free(s);
 }
 
-static int add_port(struct ingress *g, struct service *s, struct str host,
-                    const struct json *addresses)
+static uint16_t number_in(struct slice *slice, struct str port)
 {
-    struct service_port *p = arena_zalloc(&s->arena, sizeof *p);
-    if (!p || !(p->endpoints = arena_alloc(&s->arena, json_count(addresses) * sizeof(void *) + 1)))
-        return -E_NOMEM;
-    p->name = addresses->key;
-    p->next = s->ports;
-    s->ports = p;
-    for (const struct json *j = json_first(addresses); j; j = j->next) {
-        struct str key = arena_join(&s->arena, (struct str[]){json_str(j), STR(" "), host}, 3);
-        struct endpoint *e = key.p ? map_get(&g->endpoints, key) : NULL;
-        if (!key.p || (!e && !(e = endpoint_new(g, json_str(j), key))))
+    return (uint16_t)json_i64(json_index_get(&slice->ports, port), 0);
+}
+
+static int add_endpoints(struct ingress *g, struct service_port *p, struct str host,
+                         const struct json *addresses, uint16_t number)
+{
+    struct buf key CLEANUP_BUF = {.max_bytes = FEED_TEXT_BYTES};
+    char text[NET_ADDR_TEXT];
+    struct net_addr addr;
+    for (const struct json *j = json_first(addresses); j && number; j = j->next) {
+        if (net_addr_parse(json_str(j), false, &addr) < 0)
+            return -E_SYNTAX;
+        addr.port = number;
+        buf_clear(&key);
+        buf_printf(&key, "%s " STR_FMT, net_addr_format(&addr, true, text), STR_ARG(host));
+        struct endpoint *e = map_get(&g->endpoints, buf_str(&key));
+        if (key.failed || (!e && !(e = endpoint_new(g, str_of(text), buf_str(&key)))))
             return -E_NOMEM;
         e->refs++;
         e->listed++;
@@ -85,9 +107,51 @@ static int add_port(struct ingress *g, struct service *s, struct str host,
     return 0;
 }
 
+/* NULL: out of memory. */
+static struct service_port *port_of(struct ingress *g, struct service *s, struct str name)
+{
+    struct service_port *p = map_get(&s->ports, name);
+    uint32_t lists = 0;
+    size_t count = 0;
+    int rc = 0;
+    if (p)
+        return p;
+    for (; !count && lists < FEED_ADDRESS_LISTS; lists++)
+        for (size_t i = 0; i < s->slice_count; i++)
+            if (number_in(&s->slices[i], name))
+                count += json_count(json_at(s->slices[i].addresses, lists));
+    if (!(p = mem_zalloc(sizeof *p + count * sizeof(void *))))
+        return NULL;
+    for (size_t i = 0; i < s->slice_count && rc == 0; i++)
+        rc = add_endpoints(g, p, s->host, json_at(s->slices[i].addresses, lists - 1),
+                           number_in(&s->slices[i], name));
+    if (rc == 0 && map_set(&s->ports, name, p, NULL) == 0)
+        return p;
+    port_free(p);
+    return NULL;
+}
+
+/* Their connections stay open, and the first endpoint gets no more than its share. */
+static int keep_used_ports(struct ingress *g, struct service *s, const struct service *former)
+{
+    struct map_iter it;
+    struct str name;
+    void *value;
+    for (map_iter_init(&former->ports, &it); map_iter_next(&former->ports, &it, &name, &value);) {
+        const struct service_port *before = value;
+        if (!before->count)
+            continue;
+        struct service_port *p = port_of(g, s, name);
+        if (!p)
+            return -E_NOMEM;
+        p->turn = before->turn;
+    }
+    return 0;
+}
+
 int endpoints_found(struct ingress *g, struct str name, struct str text)
 {
-    struct json *ports = NULL;
+    struct json *slices = NULL;
     struct service *former = map_get(&g->services, name);
     const ptrdiff_t colon = str_find_byte(name, ':');
     struct service *s = mem_zalloc(sizeof *s);
@@ -95,13 +159,18 @@ int endpoints_found(struct ingress *g, struct str name, struct str text)
         return -E_NOMEM;
     arena_init(&s->arena, LIMIT_RECONCILE_ARENA);
     s->stale = former && former->stale;
-    int rc = json_parse(&s->arena, text, &json_options_trusted, &ports, NULL);
-    for (const struct json *j = json_first(ports); j && rc == 0; j = j->next)
-        rc = add_port(g, s, str_make(name.p, colon < 0 ? 0 : (size_t)colon), j);
+    int rc = json_parse(&s->arena, text, &json_options_trusted, &slices, NULL);
+    s->host = arena_str(&s->arena, str_make(name.p, colon < 0 ? 0 : (size_t)colon));
+    s->slices = arena_alloc(&s->arena, (json_count(slices) + 1) * sizeof *s->slices);
+    if (s->arena.failed)
+        rc = -E_NOMEM;
+    for (const struct json *j = json_first(slices); j && rc == 0; j = j->next)
+        s->slices[s->slice_count++] =
+            (struct slice){json_index_of(json_get(j, "ports")), json_get(j, "addresses")};
+    if (rc == 0 && former)
+        rc = keep_used_ports(g, s, former);
     if (rc == 0)
         rc = map_set(&g->services, name, s, NULL);
-    if (former && former->ports && s->ports) /* or the first would get more than its share */
-        s->ports->turn = former->ports->turn;
     service_free(rc < 0 ? s : former);
     return rc;
 }
@@ -177,10 +246,8 @@ static struct endpoint *choose(struct service_port *p, struct str id, const stru
 struct endpoint *endpoint_pick(struct ingress *g, const struct backend *b, struct str id,
                                const struct endpoint *failed)
 {
-    const struct service *s = map_get(&g->services, b->service);
-    struct service_port *p = s ? s->ports : NULL;
-    while (p && !str_eq(p->name, b->port))
-        p = p->next;
+    struct service *s = map_get(&g->services, b->service);
+    struct service_port *p = s ? port_of(g, s, b->port) : NULL;
     if (!p || !p->count)
         return NULL;
     struct endpoint *e = choose(p, id, failed);

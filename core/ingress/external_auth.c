@@ -1,6 +1,7 @@
 /* External authentication, like nginx's auth_request. The subrequest is an exchange without a
  * client: it has the headers of its parent and no body, and only the head of its response is used.
  */
+#include "codec/json_index.h"
 #include "ingress/ingress_int.h"
 #include "ingress/target.h"
 
@@ -107,10 +108,11 @@ bool external_auth_prepare(struct exchange *q, const struct http_head *head)
 static void copy_auth_headers(struct exchange *x, const struct http_head *head)
 {
     const struct json *names = json_get(x->route->external_auth, "headers");
+    CLEANUP_JSON_INDEX struct json_index sources =
+        json_index_of(json_get(x->route->external_auth, "sources"));
     for (const struct json *j = json_first(names); j; j = j->next) {
         const struct str name = target_lower(&x->arena, json_str(j));
-        const struct json *source =
-            json_get_str(json_get(x->route->external_auth, "sources"), json_str(j));
+        const struct json *source = json_index_get(&sources, json_str(j));
         forward_to_backend(x, name,
                            fields_get(&x->arena, head->headers, head->header_count,
                                       source ? json_str(source) : name));

@@ -24,11 +24,12 @@ static size_t put_addresses(struct buf *out, const struct net_addr *addrs, size_
 {
     char text[NET_ADDR_TEXT];
     size_t taken = 0;
-    buf_puts(out, "{\"\":[");
+    buf_printf(out, "[{\"ports\":{\"\":%u},\"addresses\":[[", count ? addrs[0].port : 0);
     for (size_t i = 0; i < count && addrs[i].family == addrs[0].family; i++)
         if (!net_addr_is_local(&addrs[i]))
-            buf_printf(out, "%s\"%s\"", taken++ ? "," : "", net_addr_format(&addrs[i], true, text));
-    buf_puts(out, "]}");
+            buf_printf(out, "%s\"%s\"", taken++ ? "," : "",
+                       net_addr_format(&addrs[i], false, text));
+    buf_puts(out, "]]}]");
     return taken;
 }
 

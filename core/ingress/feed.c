@@ -9,6 +9,7 @@
 
 #include "base/str_buffer.h"
 #include "client/controller.h"
+#include "codec/json_index.h"
 #include "ingress/ingress_int.h"
 #include "link/disable.h"
 #include "link/role_exit.h"
@@ -78,48 +79,42 @@ static struct str set_text(struct arena *a, const struct object *secret)
     return text && base64_decode(text, &n, coded) == 0 ? str_make(text, n) : STR("");
 }
 
-/* Of each port only the best kind of endpoints counts: ready before terminating, IPv4 before IPv6.
- */
-struct gathering {
-    struct arena *arena;
-    struct json *ports[4];
-};
-
-static bool gather_slice(void *ctx, struct object *o)
+/* The lists of addresses: ready before terminating, IPv4 before IPv6. */
+static bool write_slice(void *out, struct object *o)
 {
-    struct gathering *g = ctx;
-    const struct json *slice = object_json(o, g->arena);
-    char text[NET_ADDR_TEXT];
+    struct arena a CLEANUP_ARENA;
+    struct buf *text = out;
+    char ip[NET_ADDR_TEXT];
     struct net_addr addr;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    const struct json *slice = object_json(o, &a);
+    struct json *entry = json_new(&a, JSON_OBJECT), *lists[FEED_ADDRESS_LISTS];
+    CLEANUP_JSON_INDEX struct json_index ports = json_index_of(json_object_at(&a, entry, "ports"));
+    for (const struct json *p = json_first(json_get(slice, "ports")); p; p = p->next)
+        json_index_set(&ports, &a, json_path_str(p, "name"), json_clone(&a, json_get(p, "port")));
+    for (size_t i = 0; i < FEED_ADDRESS_LISTS; i++)
+        lists[i] = json_append(&a, json_array_at(&a, entry, "addresses"), json_new(&a, JSON_ARRAY));
     for (const struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next) {
         const bool ready = json_path_bool(e, "conditions.ready", true);
-        if ((!ready && !json_path_bool(e, "conditions.serving", false)) ||
-            !endpoint_address_parse(json_path_str(slice, "addressType"),
-                                    json_str(json_first(json_get(e, "addresses"))), &addr) ||
-            net_addr_is_local(&addr))
-            continue;
-        struct json *ports = g->ports[2 * !ready + (addr.family == 6)];
-        for (const struct json *p = json_first(json_get(slice, "ports")); p; p = p->next)
-            if ((addr.port = (uint16_t)json_path_i64(p, "port", 0)))
-                json_append(g->arena, json_array_at(g->arena, ports, json_path_cstr(p, "name")),
-                            json_new_cstr(g->arena, net_addr_format(&addr, true, text)));
+        if ((ready || json_path_bool(e, "conditions.serving", false)) &&
+            endpoint_address_parse(json_path_str(slice, "addressType"),
+                                   json_str(json_first(json_get(e, "addresses"))), &addr) &&
+            !net_addr_is_local(&addr))
+            json_append(&a, lists[2 * !ready + (addr.family == 6)],
+                        json_new_cstr(&a, net_addr_format(&addr, false, ip)));
     }
-    return true;
+    buf_puts(text, buf_len(text) > 1 ? "," : "");
+    json_write(text, entry);
+    text->failed |= a.failed;
+    return !text->failed;
 }
 
 static struct str service_text(struct ingress_feed *f, struct arena *a, const char *service)
 {
-    struct gathering g = {.arena = a};
-    struct buf text CLEANUP_BUF = {0};
-    for (int i = 0; i < 4; i++)
-        g.ports[i] = json_new(a, JSON_OBJECT);
-    cache_index_each(f->slices, BY_SERVICE, service, gather_slice, &g);
-    for (int i = 1; i < 4; i++)
-        for (const struct json *p = json_first(g.ports[i]); p; p = p->next)
-            if (!json_get_str(g.ports[0], p->key))
-                json_set_key(a, g.ports[0], p->key, json_clone(a, p));
-    buf_init(&text, FEED_TEXT_BYTES);
-    json_write(&text, g.ports[0]);
+    struct buf text CLEANUP_BUF = {.max_bytes = FEED_TEXT_BYTES};
+    buf_putc(&text, '[');
+    cache_index_each(f->slices, BY_SERVICE, service, write_slice, &text);
+    buf_putc(&text, ']');
     a->failed |= text.failed;
     return arena_str(a, buf_str(&text));
 }

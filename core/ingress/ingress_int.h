@@ -14,8 +14,9 @@
  * Service comes before the set that uses it. */
 enum feed_message {
     FEED_PART = 1, /* TEXT: goes before the text of the next message */
-    FEED_SERVICE,  /* VALUE: NAMESPACE/NAME, or HOST:PORT to look up; TEXT: {PORT-NAME: ["IP:PORT"]}
-                    */
+    FEED_SERVICE,  /* VALUE: NAMESPACE/NAME, or HOST:PORT to look up; TEXT: its slices, [{"ports":
+                      {NAME: NUMBER}, "addresses": [["IP"]]}]. A port gets the first of the lists
+                      that is not empty in all slices that have it. */
     FEED_SET,      /* VALUE: its name; TEXT */
     FEED_COMPLETE, /* what was not told on this link is gone */
     FEED_PROBLEM,  /* the other way. VALUE: a set's name, a space, a reason; TEXT */
@@ -23,6 +24,7 @@ enum feed_message {
 
 enum {
     FEED_TEXT_BYTES = 8 * 1024 * 1024,
+    FEED_ADDRESS_LISTS = 4,
     BACKLOG_BYTES = 64 * 1024, /* unsent on one side, from which on the other is not read */
     POOL_IDLE_MS = 60 * 1000,
     /* A connection to a backend gets no new request after this. NetworkPolicies apply only to new

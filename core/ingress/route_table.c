@@ -4,11 +4,15 @@
 #include "ingress/routes.h"
 #include "wire/url.h"
 
+#include <stdlib.h>
+
 enum { KEY_BYTES = 4 + ROUTE_SCOPE_BYTES + HOST_BYTES };
 
 struct site {
     struct route **routes; /* in the order in which they are tried */
-    size_t count;
+    size_t count, room;
+    size_t sorted;                /* the others belong to the set that is being entered */
+    const struct route_set *left; /* the last that has left, until another enters */
 };
 
 static struct str site_key(char key[KEY_BYTES], int64_t layer, int64_t port, struct str scope,
@@ -31,6 +35,15 @@ static bool goes_before(const struct route *a, const struct route *b)
     return a->rank != b->rank ? a->rank > b->rank : strcmp(a->set->order, b->set->order) < 0;
 }
 
+/* Of one set. */
+static int by_rank(const void *a, const void *b)
+{
+    const struct route *x = *(struct route *const *)a, *y = *(struct route *const *)b;
+    if (x->rank != y->rank)
+        return x->rank > y->rank ? -1 : 1;
+    return (x > y) - (x < y);
+}
+
 static int enter(struct route_table *t, struct str key, struct route *r)
 {
     struct site *s = map_get(&t->sites, key);
@@ -38,14 +51,32 @@ static int enter(struct route_table *t, struct str key, struct route *r)
         mem_free(s);
         return -E_NOMEM;
     }
-    struct route **routes = mem_realloc(s->routes, (s->count + 1) * sizeof *routes);
-    if (!routes)
-        return -E_NOMEM;
-    size_t at = s->count++;
-    for (; at > 0 && goes_before(r, routes[at - 1]); at--)
-        routes[at] = routes[at - 1];
-    routes[at] = r;
-    s->routes = routes;
+    const size_t needed =
+        2 * (s->count + 1) - s->sorted; /* with a copy of the new ones, for merge */
+    if (needed > s->room) {
+        struct route **routes = mem_realloc(s->routes, 2 * needed * sizeof *routes);
+        if (!routes)
+            return -E_NOMEM;
+        s->routes = routes;
+        s->room = 2 * needed;
+    }
+    s->routes[s->count++] = r;
+    s->left = NULL;
+    return 0;
+}
+
+static int merge(struct route_table *t, struct str key, struct route *r)
+{
+    struct site *s = map_get(&t->sites, key);
+    struct route **added = s->routes + s->count;
+    size_t old = s->sorted, rest = s->count - old;
+    (void)r;
+    memcpy(added, s->routes + old, rest * sizeof *added);
+    qsort(added, rest, sizeof *added, by_rank);
+    for (size_t at = s->count; rest;)
+        s->routes[--at] = old && goes_before(added[rest - 1], s->routes[old - 1]) ? s->routes[--old]
+                                                                                  : added[--rest];
+    s->sorted = s->count;
     return 0;
 }
 
@@ -53,12 +84,13 @@ static int leave(struct route_table *t, struct str key, struct route *r)
 {
     struct site *s = map_get(&t->sites, key);
     size_t kept = 0;
-    if (!s)
+    if (!s || s->left == r->set)
         return 0;
+    s->left = r->set;
     for (size_t i = 0; i < s->count; i++)
         if (s->routes[i]->set != r->set)
             s->routes[kept++] = s->routes[i];
-    s->count = kept;
+    s->count = s->sorted = kept;
     if (!kept) {
         mem_free(s->routes);
         mem_free(map_remove(&t->sites, key));
@@ -110,6 +142,8 @@ int route_table_put(struct route_table *t, struct route_set *s)
         route_set_unref(s);
     else if ((rc = each_site(t, s, enter)) < 0)
         route_table_remove(t, str_of(s->name));
+    else
+        each_site(t, s, merge);
     return rc;
 }
 

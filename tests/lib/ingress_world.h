@@ -121,7 +121,9 @@ static bool configure(struct ingress *g)
     struct route_set *s;
     return route_set_new(STR("set"), str_of(routes), &s, NULL) == 0 &&
            route_table_put(&g->table, s) == 0 &&
-           endpoints_put(g, STR("s"), STR("{\"\":[\"10.0.0.1:1\",\"10.0.0.2:1\"]}")) == 0;
+           endpoints_put(
+               g, STR("s"),
+               STR("[{\"ports\":{\"\":1},\"addresses\":[[\"10.0.0.1\",\"10.0.0.2\"]]}]")) == 0;
 }
 
 static void step(struct ingress *g, char what, int fd, struct str bytes)

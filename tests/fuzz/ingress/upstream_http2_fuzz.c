@@ -61,7 +61,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     proxy.asking = true; /* there is no supervisor */
     ASSERT(route_set_new(STR("set"), STR(ROUTES), &routes, NULL) == 0);
     ASSERT(route_table_put(&proxy.table, routes) == 0);
-    ASSERT(endpoints_put(&proxy, STR("s"), STR("{\"\":[\"10.0.0.1:1\"]}")) == 0);
+    ASSERT(endpoints_put(&proxy, STR("s"),
+                         STR("[{\"ports\":{\"\":1},\"addresses\":[[\"10.0.0.1\"]]}]")) == 0);
     listeners_settle(&proxy);
     loop_fd_init(&acceptor, on_acceptable, NULL);
     ASSERT(loop_fd_add(sim.loop, &acceptor, streams_listen(sim.streams, 0, PROXY_PORT), POLL_IN) ==

@@ -36,7 +36,9 @@ static void the_body_of_an_interim_answer_holds_nothing_up(void **state)
     struct ingress g;
     (void)state;
     world_begin(&g);
-    assert_int_equal(endpoints_put(&g, STR("s"), STR("{\"\":[\"10.0.0.1:1\"]}")), 0);
+    assert_int_equal(
+        endpoints_put(&g, STR("s"), STR("[{\"ports\":{\"\":1},\"addresses\":[[\"10.0.0.1\"]]}]")),
+        0);
     step(&g, 'f', CLIENT, STR(GET GET));
     step(&g, ' ', BACKEND_SOCKET, STR("HTTP/1.1 200 OK\r\nContent-Length: 65536\r\n\r\n"));
     static const char body[65536];
@@ -82,7 +84,9 @@ static void a_busy_backend_connection_is_replaced(void **state)
     struct ingress g;
     (void)state;
     world_begin(&g);
-    assert_int_equal(endpoints_put(&g, STR("s"), STR("{\"\":[\"10.0.0.1:1\"]}")), 0);
+    assert_int_equal(
+        endpoints_put(&g, STR("s"), STR("[{\"ports\":{\"\":1},\"addresses\":[[\"10.0.0.1\"]]}]")),
+        0);
     for (int i = 0; i < 3; i++) {
         world.sockets[BACKEND_SOCKET].unacknowledged = i > 0; /* closing it resets this */
         step(&g, ' ', CLIENT, STR(GET));
@@ -99,7 +103,9 @@ static void an_old_http2_session_gets_no_new_request(void **state)
     struct ingress g;
     (void)state;
     world_begin(&g);
-    assert_int_equal(endpoints_put(&g, STR("s"), STR("{\"\":[\"10.0.0.1:1\"]}")), 0);
+    assert_int_equal(
+        endpoints_put(&g, STR("s"), STR("[{\"ports\":{\"\":1},\"addresses\":[[\"10.0.0.1\"]]}]")),
+        0);
     for (int client = 0; client < 2; client++) {
         step(&g, ' ', client, STR("GET /2 HTTP/1.1\r\nHost: h\r\n\r\n"));
         assert_int_equal(world.sockets[BACKEND_SOCKET + 1].open, client);
