@@ -50,30 +50,14 @@ const char *address_group_name(struct arena *a, const struct json *spec)
     return text.failed ? NULL : arena_str(a, buf_str(&text)).p;
 }
 
-static uint16_t port_of_container(const struct json *container, const struct json *port)
+uint16_t address_group_port(const struct named_ports *pod, const struct json *port)
 {
-    const enum rules_protocol protocol = rules_protocol_of(json_path_cstr(port, "protocol"));
-    for (const struct json *p = json_first(json_get(container, "ports")); p; p = p->next)
-        if (str_eq(json_path_str(p, "name"), json_path_str(port, "port")) &&
-            rules_protocol_of(json_path_cstr(p, "protocol")) == protocol)
-            return (uint16_t)json_path_i64(p, "containerPort", 0);
-    return 0;
-}
-
-uint16_t address_group_port(const struct json *pod, const struct json *port)
-{
-    const struct json *c;
-    uint16_t number = 0;
-    for (c = json_first(json_path(pod, "spec.containers")); c && !number; c = c->next)
-        number = port_of_container(c, port);
-    for (c = json_first(json_path(pod, "spec.initContainers")); c && !number; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "restartPolicy"), "Always"))
-            number = port_of_container(c, port);
-    return number;
+    return named_ports_find(pod, json_path_str(port, "port"), json_path_cstr(port, "protocol"));
 }
 
 void address_group_add(const struct address_group *g, struct arena *a, const struct json *pod,
-                       const struct json *namespace_labels, struct json *addresses)
+                       const struct named_ports *ports, const struct json *namespace_labels,
+                       struct json *addresses)
 {
     const char *phase = json_path_cstr(pod, "status.phase");
     const bool named = json_path_str(g->spec, "port").n;
@@ -89,7 +73,7 @@ void address_group_add(const struct address_group *g, struct arena *a, const str
         char text[NET_ADDR_TEXT];
         if (net_addr_parse(json_path_str(j, "ip"), false, &addr) < 0)
             continue;
-        addr.port = named ? address_group_port(pod, g->spec) : 0;
+        addr.port = named ? address_group_port(ports, g->spec) : 0;
         if (addr.port || !named)
             json_append(a, addresses, json_new_cstr(a, net_addr_format(&addr, named, text)));
     }

@@ -8,6 +8,7 @@
 #ifndef CLIENT_ADDRESS_GROUP_H
 #define CLIENT_ADDRESS_GROUP_H
 
+#include "client/named_ports.h"
 #include "codec/selector.h"
 
 /* Only groups with this label are deleted. */
@@ -33,8 +34,9 @@ int address_group_init(struct address_group *g, struct arena *a, const char *nam
 /* Appends to an array what the pod adds to the group: "IP", or for a named port "IP:PORT". Pods
  * that have ended and those of the host's network add nothing. */
 void address_group_add(const struct address_group *g, struct arena *a, const struct json *pod,
-                       const struct json *namespace_labels, struct json *addresses);
+                       const struct named_ports *ports, const struct json *namespace_labels,
+                       struct json *addresses);
 /* The number that the pod has for {port: NAME, protocol}; 0: none. */
-uint16_t address_group_port(const struct json *pod, const struct json *port);
+uint16_t address_group_port(const struct named_ports *pod, const struct json *port);
 
 #endif

@@ -19,6 +19,7 @@ struct entry {
 };
 
 struct index {
+    uint64_t pass; /* counts the calls of fn */
     struct list link;
     cache_index_fn *fn;
     const char *component; /* the first that added it */
@@ -29,6 +30,7 @@ struct index {
 };
 
 struct bucket {
+    uint64_t pass; /* of its index: the last that emitted this value */
     struct list refs;
     struct index *index;
     struct ordered_entry *in_order;
@@ -120,7 +122,9 @@ static void emit(void *arg, const char *value)
 {
     struct emit_to *to = arg;
     struct index_ref *ref = to->before ? LIST_FIRST(to->before, struct index_ref, entry_link) : NULL;
-    if (ref && ref->bucket->index == to->index && cstr_eq(ref->bucket->value, value)) {
+    if (ref && ref->bucket->index == to->index && cstr_eq(ref->bucket->value, value) &&
+        ref->bucket->pass != to->index->pass) {
+        ref->bucket->pass = to->index->pass;
         list_remove(&ref->entry_link);
         list_push_back(&to->entry->refs, &ref->entry_link);
         return;
@@ -132,6 +136,11 @@ static void emit(void *arg, const char *value)
         to->rc = -E_NOMEM;
         return;
     }
+    if (b->pass == to->index->pass) { /* the object repeats the value, and is visited only once */
+        mem_free(ref);
+        return;
+    }
+    b->pass = to->index->pass;
     b->count++;
     ref->bucket = b;
     ref->entry = to->entry;
@@ -153,6 +162,7 @@ static int entry_index(struct cache *c, struct entry *e, const struct json *tree
         const struct activity activity = activity_on(c, ix->component, ix->name, e->object);
         ACTIVITY_AS(c->client->loop, &activity);
         to.index = ix;
+        ix->pass++;
         ix->fn(tree, emit, &to);
         while ((stale = LIST_FIRST(&before, struct index_ref, entry_link)) && stale->bucket->index == ix)
             ref_drop(stale);
@@ -203,6 +213,7 @@ static int index_add(struct cache *c, const char *index, cache_index_fn *fn, boo
         const struct activity activity = activity_on(c, ix->component, ix->name, to.entry->object);
         ACTIVITY_AS(c->client->loop, &activity);
         struct json *tree = object_json(to.entry->object, &a);
+        ix->pass++;
         if (tree)
             fn(tree, emit, &to);
         rc = tree ? to.rc : -E_NOMEM;

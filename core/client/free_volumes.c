@@ -52,6 +52,7 @@ static const char *value_of(char to[VALUE_BYTES], uint64_t hash, unsigned modes,
 
 struct filing {
     const struct json *volume;
+    unsigned modes;
     void (*emit)(void *, const char *);
     void *arg;
 };
@@ -60,7 +61,7 @@ static void file(const struct filing *f, enum place place, struct str key, struc
 {
     char text[VALUE_BYTES];
     f->emit(f->arg,
-            value_of(text, hash_of(f->volume, place, key, value), modes_of(f->volume),
+            value_of(text, hash_of(f->volume, place, key, value), f->modes,
                      storage_volume_size(f->volume), json_path_cstr(f->volume, "metadata.name")));
 }
 
@@ -78,7 +79,7 @@ static void file_by_labels(const struct filing *f, enum place place)
 
 static void index_free(const struct json *volume, void (*emit)(void *, const char *), void *arg)
 {
-    struct filing f = {volume, emit, arg};
+    struct filing f = {volume, modes_of(volume), emit, arg};
     if (!storage_free(volume))
         return;
     file_by_labels(&f, ALL);

@@ -27,13 +27,13 @@ bool port_list_next(struct str *rest, struct str *ret_name)
     return false;
 }
 
-bool port_list_has(struct str list, struct str name)
+int port_list_index(struct str list, struct map *set)
 {
-    struct str one;
-    while (port_list_next(&list, &one))
-        if (str_eq(one, name))
-            return true;
-    return false;
+    struct str name;
+    int rc = 0;
+    while (rc == 0 && port_list_next(&list, &name))
+        rc = map_set(set, name, NULL, NULL);
+    return rc;
 }
 
 void port_list_add(struct buf *list, struct str name)

@@ -12,6 +12,7 @@
 #ifndef CLIENT_NODE_BALANCER_H
 #define CLIENT_NODE_BALANCER_H
 
+#include "base/map.h"
 #include "codec/json.h"
 
 #define NODE_PORTS_CONDITION     "machine.keelson.dev/PortsReserved"
@@ -27,7 +28,8 @@ const char *port_name(const char *protocol, int64_t number, char ret_name[PORT_N
 const char *port_name_of(const struct json *port, char ret_name[PORT_NAME_BYTES]);
 /* Takes the first name from *rest. False: there is none. */
 bool port_list_next(struct str *rest, struct str *ret_name);
-bool port_list_has(struct str list, struct str name);
+/* Adds each name of the list to a set. -E_NOMEM. */
+int port_list_index(struct str list, struct map *set) MUST_CHECK;
 void port_list_add(struct buf *list, struct str name);
 /* Those that are reserved for the Service; empty: none. */
 struct str port_list_reserved(const struct json *service);

@@ -78,13 +78,16 @@ bool device_rule_selects(const struct json *taint_rule, struct device_id id)
            (!s.device[0] || cstr_eq(s.device, id.device));
 }
 
-const char *devices_claim_name(const struct json *pod, const struct json *entry)
+struct json_list_index devices_claim_statuses(const struct json *pod)
 {
-    const struct json *s = json_first(json_path(pod, "status.resourceClaimStatuses"));
+    return json_list_index_of(json_path(pod, "status.resourceClaimStatuses"), "name");
+}
+
+const char *devices_claim_name(struct json_list_index *statuses, const struct json *entry)
+{
     if (json_path_str(entry, "resourceClaimName").n)
         return json_path_cstr(entry, "resourceClaimName");
-    while (s && !str_eq(json_path_str(s, "name"), json_path_str(entry, "name")))
-        s = s->next;
+    const struct json *s = json_list_index_get(statuses, json_path_str(entry, "name"));
     return s ? json_path_cstr(s, "resourceClaimName") : NULL;
 }
 
@@ -158,8 +161,9 @@ static void emit_name(const struct json *pod, const char *name, void (*emit)(voi
 
 void devices_index_needs(const struct json *pod, void (*emit)(void *, const char *), void *arg)
 {
+    CLEANUP_JSON_LIST_INDEX struct json_list_index statuses = devices_claim_statuses(pod);
     for (const struct json *e = json_first(json_path(pod, "spec.resourceClaims")); e; e = e->next) {
-        emit_name(pod, devices_claim_name(pod, e), emit, arg);
+        emit_name(pod, devices_claim_name(&statuses, e), emit, arg);
         emit_name(pod, json_path_cstr(e, "resourceClaimTemplateName"), emit, arg);
     }
     emit_name(pod, json_path_cstr(pod, "status.extendedResourceClaimStatus.resourceClaimName"),

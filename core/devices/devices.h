@@ -6,6 +6,7 @@
 #define DEVICES_DEVICES_H
 
 #include "codec/json.h"
+#include "codec/json_list_index.h"
 
 #define DEVICES_GROUP     "resource.k8s.io"
 #define DEVICES_API       "/apis/" DEVICES_GROUP "/v1/"
@@ -34,8 +35,9 @@ const char *device_key(struct device_id id, char out[DEVICES_KEY]);
 const char *device_pool_key(struct device_id id, char out[DEVICES_KEY]);
 bool device_rule_selects(const struct json *taint_rule, struct device_id id);
 
+struct json_list_index devices_claim_statuses(const struct json *pod);
 /* The claim of an entry of a pod's spec.resourceClaims. NULL: not made yet; "": none is needed. */
-const char *devices_claim_name(const struct json *pod, const struct json *entry);
+const char *devices_claim_name(struct json_list_index *statuses, const struct json *entry);
 /* Whether a claim, and not the node, provides this extended resource of the pod. */
 bool devices_claim_provides(const struct json *pod, struct str resource);
 /* The name in allocatedResourcesStatus for an entry of a container's resources.claims. */

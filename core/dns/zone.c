@@ -21,6 +21,7 @@
 #include "dns/reverse_name.h"
 
 enum { TTL_S = 5, VERSION_TTL_S = 28800, MAX_LABELS = 8, MAX_CHAIN = 8 };
+enum { SRV_MAX = 4096 }; /* more than a message holds */
 enum { TYPE_IXFR = 251, TYPE_AXFR = 252 };
 
 #define LABEL_SERVICE "kubernetes.io/service-name"
@@ -46,6 +47,8 @@ struct lookup {
     const char *service_name, *ns;
     struct str port, protocol, host; /* filters; n == 0: any */
     bool srv;
+    size_t srv_count; /* of a headless Service, by addresses and ports, with duplicates */
+    bool full;        /* it has more than SRV_MAX distinct records, so the response is truncated */
     bool protocol_only; /* _PROTO.SERVICE: no records, but it exists if a name below it does (RFC 8020) */
 };
 
@@ -228,27 +231,54 @@ static const char *endpoint_host(struct arena *a, const struct json *endpoint, c
     return dashed ? dashed : "";
 }
 
-static void endpoint(struct lookup *l, const struct json *slice, const struct json *e, const struct json *ip)
+struct slice_ports { /* those that match the query */
+    bool any;
+    size_t count;            /* that have SRV records */
+    struct records distinct; /* one for each of their numbers */
+    struct map hosts;        /* whose SRV records were added */
+};
+
+static void read_ports(struct lookup *l, const struct json *list, struct slice_ports *ports)
+{
+    ports->any =
+        !json_count(list) && !l->srv; /* a service without ports has addresses all the same */
+    for (const struct json *p = json_first(list); p; p = p->next) {
+        if (!port_matches(l, p))
+            continue;
+        ports->any = true;
+        struct dns_record *r = wants(l, DNS_SRV) && !json_absent(json_get(p, "port"))
+                                   ? add(&ports->distinct, DNS_SRV)
+                                   : NULL;
+        if (r)
+            r->port = (uint16_t)json_path_i64(p, "port", 0);
+    }
+    ports->count = ports->distinct.count;
+    remove_duplicates(&ports->distinct, 0);
+}
+
+static void endpoint(struct lookup *l, struct slice_ports *ports, const struct json *e,
+                     const struct json *ip)
 {
     const char *host = endpoint_host(l->arena, e, json_cstr(ip));
-    char *full = arena_printf(l->arena, "%s.%s.%s.svc.%s", host, l->service_name, l->ns,
-                              l->zone->domain);
-
-    const struct json *ports = json_get(slice, "ports");
-    bool found = !json_count(ports) && !l->srv; /* a service without ports has addresses all the same */
-
-    if (!full || (l->host.n && !str_eq_nocase(l->host, str_of(host))))
+    if (l->full || (l->host.n && !str_eq_nocase(l->host, str_of(host))))
         return;
-    for (struct json *p = json_first(ports); p && !found; p = p->next)
-        found = port_matches(l, p);
-    l->exists |= found;
-    if (found)
-        add_addr(l, l->answers, l->owner, json_str(ip));
-    for (struct json *p = json_first(ports); p; p = p->next) {
-        if (!port_matches(l, p) || !wants(l, DNS_SRV) || json_absent(json_get(p, "port")))
-            continue;
-        add_srv(l, full, json_path_i64(p, "port", 0));
-        add_addr(l, l->extra, full, json_str(ip));
+    l->exists = true;
+    add_addr(l, l->answers, l->owner, json_str(ip));
+    char *name = ports->count ? arena_printf(l->arena, "%s.%s.%s.svc.%s", host, l->service_name,
+                                             l->ns, l->zone->domain)
+                              : NULL;
+    if (!name)
+        return;
+    l->srv_count += ports->count;
+    add_addr(l, l->extra, name, json_str(ip));
+    if (map_has(&ports->hosts, str_of(host)))
+        return;
+    l->arena->failed |= map_set(&ports->hosts, str_of(host), NULL, NULL) < 0;
+    for (size_t i = 0; i < ports->distinct.count; i++)
+        add_srv(l, name, ports->distinct.at[i].port);
+    if (l->answers->count > 2 * SRV_MAX) {
+        remove_duplicates(l->answers, 0);
+        l->full = l->answers->count > SRV_MAX;
     }
 }
 
@@ -256,10 +286,13 @@ static bool take_slice(void *ctx, struct object *o)
 {
     struct lookup *l = ctx;
     struct json *slice = object_json(o, l->arena);
-    for (struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next)
+    struct slice_ports ports = {.distinct.arena = l->arena};
+    read_ports(l, json_get(slice, "ports"), &ports);
+    for (struct json *e = json_first(json_get(slice, "endpoints")); e && ports.any; e = e->next)
         for (const struct json *ip = ready_addresses(e); ip; ip = ip->next)
-            endpoint(l, slice, e, ip);
-    return slice != NULL;
+            endpoint(l, &ports, e, ip);
+    map_done(&ports.hosts, NULL);
+    return slice && !l->full;
 }
 
 /* Of the types that a resolver looks up at the end of the chain; to all others such a name has nothing. */
@@ -287,8 +320,8 @@ static void external_name(struct lookup *l, struct str name)
 /* Each its share of 100. */
 static void weigh(struct lookup *l)
 {
-    size_t count = l->answers->count;
-    for (size_t i = 0; i < count; i++)
+    size_t count = l->srv_count ? l->srv_count : l->answers->count;
+    for (size_t i = 0; i < l->answers->count; i++)
         l->answers->at[i].weight = count < 100 ? (uint16_t)(100 / count) : 1;
 }
 
@@ -454,7 +487,6 @@ bool zone_exceeds_cidrs(const struct zone *z)
 struct reverse {
     struct lookup *lookup;
     struct net_addr addr;
-    struct map seen; /* slices by UID: the index has one as often as it repeats the address */
 };
 
 static void add_ptr(struct lookup *l, const char *target)
@@ -476,9 +508,6 @@ static bool reverse_slice(void *ctx, struct object *o)
     struct reverse *r = ctx;
     struct lookup *l = r->lookup;
     struct net_addr addr;
-    if (map_has(&r->seen, str_of(o->uid)))
-        return true;
-    l->arena->failed |= map_set(&r->seen, str_of(o->uid), o, NULL) < 0;
     struct json *slice = object_json(o, l->arena);
     const char *svc = json_cstr(json_get(json_path(slice, "metadata.labels"), LABEL_SERVICE));
     for (struct json *e = json_first(json_get(slice, "endpoints")); e; e = e->next)
@@ -509,7 +538,6 @@ static bool reverse(const struct zone *z, struct lookup *l, const char *name)
     struct reverse r = {.lookup = l, .addr = p.addr};
     if (l)
         cache_index_each(of_service ? z->services : z->slices, "ip", key, of_service ? reverse_service : reverse_slice, &r);
-    map_done(&r.seen, NULL);
     return true;
 }
 

@@ -2,6 +2,8 @@
 #include "node/admit.h"
 
 #include "base/limits.h"
+#include "client/host_ports.h"
+#include "codec/json_index.h"
 #include "codec/node_selector.h"
 #include "node/containers/container.h"
 #include "node/context.h"
@@ -198,66 +200,35 @@ static bool selects_this_node(struct step *s)
     if (!o || (json_count(selector) == 0 && !affinity))
         return true;
     const struct json *labels = json_path(object_json(o, s->a), "metadata.labels");
+    CLEANUP_JSON_INDEX struct json_index index = json_index_of(labels);
     for (struct json *m = json_first(selector); m; m = m->next) {
-        const struct json *label = json_get_str(labels, m->key);
+        const struct json *label = json_index_get(&index, m->key);
         if (!label || !str_eq(json_str(label), json_str(m)))
             return false;
     }
     return !affinity || node_selector_matches(affinity, n->o.node_name, labels);
 }
 
-/* Those that a pod holds as long as it runs: an array of v1.ContainerPort. */
-static struct json *host_ports(struct arena *a, const struct pod *p, const struct json *spec)
-{
-    struct json *all = json_new(a, JSON_ARRAY);
-    for (size_t i = 0; i < p->main_end; i++) {
-        const struct container *c = p->containers[i];
-        if (c->kind != CONTAINER_MAIN && c->kind != CONTAINER_SIDECAR)
-            continue;
-        const struct json *ports = json_get(container_spec(spec, c), "ports");
-        for (struct json *port = json_first(ports); port; port = port->next)
-            if (json_path_i64(port, "hostPort", 0))
-                json_append(a, all, json_clone(a, port));
-    }
-    return all;
-}
-
-static bool on_every_address(const struct json *port)
-{
-    struct str ip = json_path_str(port, "hostIP");
-    return !ip.n || str_is(ip, "0.0.0.0") || str_is(ip, "::");
-}
-
-static bool ports_clash(const struct json *x, const struct json *y)
-{
-    return json_path_i64(x, "hostPort", 0) == json_path_i64(y, "hostPort", 0) &&
-           str_eq(json_path_str(x, "protocol"), json_path_str(y, "protocol")) &&
-           (on_every_address(x) || on_every_address(y) ||
-            str_eq(json_path_str(x, "hostIP"), json_path_str(y, "hostIP")));
-}
-
-static bool holds_any(const struct pod *p, const struct json *wanted)
+static bool holds_any(const struct pod *p, const struct host_ports *wanted)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
-    const struct json *held = host_ports(&a, p, json_get(pod_tree(p, &a), "spec"));
-    for (struct json *x = json_first(held); x; x = x->next)
-        for (struct json *y = json_first(wanted); y; y = y->next)
-            if (ports_clash(x, y))
-                return true;
-    return false;
+    struct host_ports held;
+    host_ports_read(&a, json_get(pod_tree(p, &a), "spec"), &held);
+    return host_ports_conflict(&held, wanted);
 }
 
 static bool ports_are_free(struct step *s)
 {
     const struct node *n = s->pod->node;
-    const struct json *wanted = host_ports(s->a, s->pod, s->spec);
+    struct host_ports wanted;
+    host_ports_read(s->a, s->spec, &wanted);
     struct map_iter it;
     struct str key;
     void *other;
     map_iter_init(&n->pods, &it);
-    while (json_count(wanted) && map_iter_next(&n->pods, &it, &key, &other))
-        if (admit_counts(other) && holds_any(other, wanted))
+    while (wanted.count && map_iter_next(&n->pods, &it, &key, &other))
+        if (admit_counts(other) && holds_any(other, &wanted))
             return false;
     return true;
 }

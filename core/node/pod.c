@@ -168,12 +168,33 @@ const char *container_list(const struct container *c)
                                             : "initContainers";
 }
 
+struct json *container_specs_get(struct container_specs *x, const struct container *c)
+{
+    struct json_list_index *list = c->kind == CONTAINER_MAIN        ? &x->main
+                                   : c->kind == CONTAINER_EPHEMERAL ? &x->ephemeral
+                                                                    : &x->init;
+    if (!list->path)
+        *list = json_list_index_of(json_get(x->spec, container_list(c)), "name");
+    return json_list_index_get(list, str_of(c->name));
+}
+
+void container_specs_done(struct container_specs *x)
+{
+    json_list_index_done(&x->init);
+    json_list_index_done(&x->main);
+    json_list_index_done(&x->ephemeral);
+}
+
 struct json *container_spec(const struct json *spec, const struct container *c)
 {
-    for (struct json *j = json_first(json_get(spec, container_list(c))); j; j = j->next)
-        if (cstr_eq(json_path_cstr(j, "name"), c->name))
-            return j;
-    return NULL;
+    CLEANUP_CONTAINER_SPECS struct container_specs x = {.spec = spec};
+    return container_specs_get(&x, c);
+}
+
+struct json *step_container(const struct step *s, const struct container *c)
+{
+    return s->containers && s->containers->spec == s->spec ? container_specs_get(s->containers, c)
+                                                           : container_spec(s->spec, c);
 }
 
 /* ---- the work of each state ---- */
@@ -388,6 +409,8 @@ static void work(void *ctx)
         return;
     }
     s.spec = json_get(s.tree, "spec");
+    CLEANUP_CONTAINER_SPECS struct container_specs containers = {.spec = s.spec};
+    s.containers = &containers;
     pods_add_ephemeral(p, s.spec);
     pod_ref(p);
     if (p->source == POD_SOURCE_STATIC)

@@ -46,6 +46,7 @@ struct step {
     struct pod *pod;
     struct arena *a;
     const struct json *tree, *spec;
+    struct container_specs *containers; /* an index of `spec`, or NULL */
 };
 
 struct usage_reading { /* a sample of cumulative CPU time */

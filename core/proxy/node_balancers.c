@@ -105,13 +105,16 @@ static void on_reported(void *ctx, const struct client_reply *reply)
         log_debug("reporting the ports in use: %s", reply->message); /* the next poll repeats it */
 }
 
+/* False also when memory runs out. */
 static bool has_all(struct str list, struct str wanted)
 {
+    struct map set = {0};
     struct str port;
-    while (port_list_next(&wanted, &port))
-        if (!port_list_has(list, port))
-            return false;
-    return true;
+    bool all = port_list_index(list, &set) == 0;
+    while (all && port_list_next(&wanted, &port))
+        all = map_has(&set, port);
+    map_done(&set, NULL);
+    return all;
 }
 
 static void report(struct node_balancers *all, struct str in_use)

@@ -15,11 +15,12 @@
 #include "client/controller.h"
 #include "link/disable.h"
 #include "link/route_feed.h"
-#include "proxy/load_balancers.h"
+#include "proxy/capacity.h"
 #include "proxy/frontends.h"
-#include "proxy/node_balancers.h"
 #include "proxy/health.h"
+#include "proxy/load_balancers.h"
 #include "proxy/metrics.h"
+#include "proxy/node_balancers.h"
 #include "proxy/table.h"
 
 enum {
@@ -44,6 +45,7 @@ struct proxy {
     struct frontends frontends;    /* owners: "ns/service", and HOST_PORTS */
     struct map stale;        /* "ns/service": to be read again */
     bool all_stale;          /* also those that are not in `stale` */
+    struct capacity capacity;
     struct balancers balancers;
     struct node_balancers *node_balancers;
     struct proxy_health health;
@@ -124,9 +126,9 @@ static void mark_all(struct proxy *p)
     void *value;
     p->all_stale = false;
     cache_each(p->o.services, mark_service, p);
-    map_iter_init(&p->frontends.owners, &it);
-    while (map_iter_next(&p->frontends.owners, &it, &key, &value))
-        if (!str_eq(key, STR(HOST_PORTS)) && map_set(&p->stale, key, p, NULL) < 0)
+    map_iter_init(&p->capacity.by_service, &it);
+    while (map_iter_next(&p->capacity.by_service, &it, &key, &value))
+        if (map_set(&p->stale, key, p, NULL) < 0)
             p->all_stale = true;
 }
 
@@ -194,7 +196,44 @@ static bool take_slice(void *ctx, struct object *o)
     struct slices *s = ctx;
     const struct json *tree[] = {object_json(o, s->arena)};
     buf_append(&s->trees, tree, sizeof tree);
-    return true;
+    return !s->arena->failed;
+}
+
+static void warn_service(struct proxy *p, const char *key, const char *message)
+{
+    char namespace[KEY_BYTES];
+    const size_t slash = strcspn(key, "/");
+    STR_MUST_COPY(namespace, sizeof namespace, str_make(key, slash));
+    const struct object *service = cache_get(p->o.services, namespace, key + slash + 1);
+    if (service && p->o.service_rejected)
+        p->o.service_rejected(p->o.ctx, service, message);
+}
+
+/* Its former rules do not stay: they would lead to whoever gets the addresses of its pods. */
+static void leave_out(void *ctx, const char *key)
+{
+    struct proxy *p = ctx;
+    char message[MESSAGE_BYTES];
+    str_shorten_format(
+        message, sizeof message,
+        "Node %s has no rules for this Service: they exceed its namespace's share of the node's %d "
+        "entries. Use fewer ports, addresses, endpoints or source ranges",
+        p->o.node_name, TABLE_ENTRIES_MAX);
+    log_err("%s: %s", key, message);
+    warn_service(p, key, message);
+    p->in_step &= !map_has(&p->rejected, str_of(key));
+    (void)!frontends_set(&p->frontends, str_of(key), "", NULL, 0); /* removing never fails */
+}
+
+/* rc: of making the rules. -E_TOO_MANY: they are to be left out. */
+static int reserve_entries(struct proxy *p, const char *key, const struct table_input *in, int rc)
+{
+    const bool too_large =
+        rc == -E_LIMIT || (in->arena->failed && in->arena->used_bytes > TABLE_BYTES / 2);
+    if (rc < 0 && !too_large)
+        return rc;
+    return capacity_set(&p->capacity, key, too_large ? TABLE_ENTRIES_MAX + 1 : in->entries,
+                        loop_now_ms(p->o.client->loop), leave_out, p);
 }
 
 /* Of services that claim the same external address and port the oldest has it. */
@@ -222,6 +261,13 @@ static int read_service(struct proxy *p, struct str owner)
     int rc = a.failed || slices.trees.failed ? -E_NOMEM : node_balancers_set(p->node_balancers, owner, balanced, &in);
     if (rc == 0)
         rc = table_add(&in, service, trees, count);
+    rc = reserve_entries(p, key, &in, rc);
+    if (rc == -E_TOO_MANY) {
+        leave_out(p, key);
+        in.service_count = 0;
+        in.dns_delegated = false;
+        rc = 0;
+    }
     if (rc == 0)
         rc = balancers_set(&p->balancers, owner, service, trees, count);
     buf_done(&slices.trees);
@@ -263,7 +309,7 @@ static void failed(struct proxy *p, const char *why)
 
 static void report(struct proxy *p, const char *owner, const struct rules_service *rule, const char *reason)
 {
-    char message[MESSAGE_BYTES], address[NET_ADDR_TEXT], namespace[KEY_BYTES];
+    char message[MESSAGE_BYTES], address[NET_ADDR_TEXT];
     const char *protocol = rule->protocol == RULES_UDP ? "UDP" : rule->protocol == RULES_SCTP ? "SCTP" : "TCP";
     const char *slash = strchr(owner, '/');
     str_shorten_format(message, sizeof message, "The kernel of node %s rejected the rule for %s/%s; will retry: %s",
@@ -274,10 +320,7 @@ static void report(struct proxy *p, const char *owner, const struct rules_servic
             p->o.host_port_rejected(p->o.ctx, &rule->backends[0], message);
         return;
     }
-    STR_MUST_COPY(namespace, sizeof namespace, str_make(owner, (size_t)(slash - owner)));
-    const struct object *service = cache_get(p->o.services, namespace, slash + 1);
-    if (service && p->o.service_rejected)
-        p->o.service_rejected(p->o.ctx, service, message);
+    warn_service(p, owner, message);
 }
 
 static void on_rejected(void *ctx, size_t index, const char *reason)
@@ -347,6 +390,7 @@ static void apply(void *ctx)
         return;
     }
     p->dirty = false;
+    capacity_each_fitting(&p->capacity, read_again, p);
     if (t.partial && !t.service_count && !t.former_count) {
         proxy_metrics_end(&p->metrics, false, false);
         proxy_health_updated(&p->health);
@@ -418,6 +462,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs") && !disable_has(o->disabled, PART_SERVICE_PROXY))
         p->scheduler = json_path_cstr(o->settings, "ipvs_scheduler");
     frontends_init(&p->frontends);
+    capacity_init(&p->capacity);
     proxy_health_init(&p->health, &p->o);
     loop_timer_init(&p->timer, apply, p);
     loop_timer_init(&p->retry, on_retry, p);
@@ -462,6 +507,7 @@ void proxy_free(struct proxy *p)
     node_balancers_free(p->node_balancers);
     proxy_health_done(&p->health);
     frontends_done(&p->frontends);
+    capacity_done(&p->capacity);
     map_done(&p->stale, NULL);
     mem_free(p);
 }

@@ -1,133 +1,37 @@
 /* Rules of one Service from its EndpointSlices. See table.h. */
 #include "proxy/table.h"
 
-#include <stdlib.h>
 
 #include "client/dns_endpoints.h"
 #include "client/node_balancer.h"
 #include "port/address_pool.h"
 #include "port/endpoint_address.h"
-#include "proxy/frontends.h"
+#include "proxy/backends.h"
 
 #define SOURCE_RANGES "service.beta.kubernetes.io/load-balancer-source-ranges"
 
-struct backends {
-    struct net_addr *at;
-    size_t count, size;
+/* Where a rule is reached, and from where. */
+enum reach {
+    REACH_CLUSTER,  /* a cluster address */
+    REACH_OUTSIDE,  /* a node port or external address */
+    REACH_BALANCER, /* the address of a load balancer */
+};
+
+struct vip {
+    struct net_addr addr;
+    enum reach reach;
+    bool at_node; /* only for the ports of at_node_ports */
 };
 
 struct context {
     struct table_input *in;
     const struct json *service, *port;
-    const struct json *const *slices;
-    size_t slice_count;
-    bool is_dns; /* the Service kube-dns, while this node serves its address */
+    struct backend_index backends;
+    struct buf vips; /* struct vip */
+    struct map at_node_ports;
+    const struct net_prefix *sources;
+    size_t source_count;
 };
-
-static int add_backend(struct arena *a, struct backends *b, const struct net_addr *addr)
-{
-    if (b->count == b->size) {
-        size_t size = b->size ? b->size * 2 : 8;
-        struct net_addr *at = arena_alloc(a, size * sizeof *at);
-        if (!at)
-            return -E_NOMEM;
-        if (b->count)
-            memcpy(at, b->at, b->count * sizeof *at);
-        b->at = at;
-        b->size = size;
-    }
-    b->at[b->count++] = *addr;
-    return 0;
-}
-
-/* A list without the field means that nothing is known against the endpoint. */
-static bool usable(const struct json *endpoint, bool terminating_too)
-{
-    const struct json *c = json_get(endpoint, "conditions");
-    if (!terminating_too)
-        return json_bool(json_get(c, "ready"), true);
-    return json_bool(json_get(c, "serving"), true) && json_bool(json_get(c, "terminating"), false);
-}
-
-static uint16_t port_in_slice(const struct json *slice, const struct json *port)
-{
-    for (struct json *p = json_first(json_get(slice, "ports")); p; p = p->next)
-        if (cstr_eq(json_path_cstr(p, "name"), json_path_cstr(port, "name")) &&
-            cstr_eq(json_path_cstr(p, "protocol"), json_path_cstr(port, "protocol")))
-            return (uint16_t)json_path_i64(p, "port", 0);
-    return 0;
-}
-
-struct choice {
-    uint8_t family;
-    bool local, terminating;
-    const char *hints, *name; /* only endpoints whose list of hints has the name; NULL: all */
-};
-
-static bool has_name(const struct json *hints, const char *name)
-{
-    for (const struct json *j = json_first(hints); j; j = j->next)
-        if (cstr_eq(json_path_cstr(j, "name"), name))
-            return true;
-    return false;
-}
-
-/* -E_NOT_FOUND: an endpoint lacks the hints, so those of the others do not count. */
-static int collect_from(const struct context *c, const struct json *slice, const struct choice *by,
-                        struct backends *out)
-{
-    uint16_t number = c->is_dns && dns_slice_is_of_nodes(slice) ? 0 : port_in_slice(slice, c->port);
-    struct json *e = number ? json_first(json_get(slice, "endpoints")) : NULL;
-    int rc = 0;
-    for (; e && rc == 0; e = e->next) {
-        struct net_addr addr;
-        if (!usable(e, by->terminating) ||
-            (by->local && !cstr_eq(json_path_cstr(e, "nodeName"), c->in->node_name)) ||
-            !endpoint_address_parse(json_path_str(slice, "addressType"), json_str(json_first(json_get(e, "addresses"))), &addr) ||
-            addr.family != by->family)
-            continue;
-        addr.port = number;
-        if (by->hints && !json_count(json_path(e, by->hints)))
-            rc = -E_NOT_FOUND;
-        else if (!by->hints || has_name(json_path(e, by->hints), by->name))
-            rc = add_backend(c->in->arena, out, &addr);
-    }
-    return rc;
-}
-
-/* An endpoint may be in two slices for a while, and slices come in any order. */
-static void sort_unique(struct backends *b)
-{
-    size_t kept = 0;
-    if (b->count)
-        qsort(b->at, b->count, sizeof *b->at, frontends_compare_backends);
-    for (size_t i = 0; i < b->count; i++)
-        if (!kept || frontends_compare_backends(&b->at[kept - 1], &b->at[i]))
-            b->at[kept++] = b->at[i];
-    b->count = kept;
-}
-
-/* The first of these that there are: ready endpoints that are meant for this node, for its zone (KEP-3015,
- * KEP-2433), any ready ones, those that terminate but still serve (KEP-1669). A local policy knows no hints. */
-static int collect(const struct context *c, uint8_t family, bool local, struct backends *out)
-{
-    const struct choice choices[] = {{family, false, false, "hints.forNodes", c->in->node_name},
-                                     {family, false, false, "hints.forZones", c->in->node.zone},
-                                     {family, local, false, NULL, NULL},
-                                     {family, local, true, NULL, NULL}};
-    *out = (struct backends){0};
-    for (size_t k = 0; k < sizeof choices / sizeof choices[0] && !out->count; k++) {
-        int rc = 0;
-        for (size_t i = 0; i < c->slice_count && rc == 0 && choices[k].local == local; i++)
-            rc = collect_from(c, c->slices[i], &choices[k], out);
-        if (rc == -E_NOT_FOUND)
-            out->count = 0;
-        else if (rc < 0)
-            return rc;
-    }
-    sort_unique(out);
-    return 0;
-}
 
 void table_node_read(const struct json *node, struct table_node *ret_node)
 {
@@ -172,13 +76,6 @@ int table_add_host_port(struct table_input *in, const struct rules_host_port *po
                                               .host_port = true, .backends = to, .backend_count = 1});
 }
 
-/* Where a rule is reached, and from where. */
-enum reach {
-    REACH_CLUSTER,  /* a cluster address */
-    REACH_OUTSIDE,  /* a node port or external address */
-    REACH_BALANCER, /* the address of a load balancer */
-};
-
 bool table_is_from_pool(const struct json *service)
 {
     for (const struct json *j = json_first(json_path(service, "status.conditions")); j; j = j->next)
@@ -201,25 +98,25 @@ static const struct json *source_ranges(const struct context *c)
     return list;
 }
 
-static int read_sources(const struct context *c, struct rules_service *rule)
+static int read_sources(struct context *c)
 {
     const struct json *list = source_ranges(c);
     struct net_prefix *at = arena_alloc(c->in->arena, (json_count(list) + 1) * sizeof *at);
     if (!at || c->in->arena->failed)
         return -E_NOMEM;
-    rule->sources = at;
+    c->sources = at;
     for (struct json *j = json_first(list); j; j = j->next)
         if (net_prefix_parse(str_trim(json_str(j)), at) == 0)
-            at++, rule->source_count++;
+            at++, c->source_count++;
     return 0;
 }
 
-static int add_rule(const struct context *c, const struct net_addr *vip, bool node_port, enum reach reach)
+static int add_rule(struct context *c, const struct net_addr *vip, bool node_port, enum reach reach)
 {
     const struct json *spec = json_get(c->service, "spec");
     const char *policy = json_path_cstr(spec, reach == REACH_CLUSTER ? "internalTrafficPolicy" : "externalTrafficPolicy");
     bool sticky = cstr_eq(json_path_cstr(spec, "sessionAffinity"), "ClientIP"), local = cstr_eq(policy, "Local");
-    struct backends b, inside = {0};
+    struct backends b = {0}, inside = {0};
     struct rules_service rule = {
         .protocol = rules_protocol_of(json_path_cstr(c->port, "protocol")),
         .vip = *vip,
@@ -230,16 +127,20 @@ static int add_rule(const struct context *c, const struct net_addr *vip, bool no
         .local = reach != REACH_CLUSTER && local,
         .affinity_s = sticky ? (uint32_t)json_path_i64(spec, "sessionAffinityConfig.clientIP.timeoutSeconds", 10800) : 0,
     };
-    int rc = collect(c, vip->family, local, &b);
+    int rc = backends_of_port(&c->backends, c->port, vip->family, local, &b);
     if (rc == 0 && (rule.local || (local && !b.count)))
-        rc = collect(c, vip->family, false, &inside);
-    if (rc == 0 && reach == REACH_BALANCER)
-        rc = read_sources(c, &rule);
+        rc = backends_of_port(&c->backends, c->port, vip->family, false, &inside);
+    rule.sources = c->sources;
+    rule.source_count = reach == REACH_BALANCER ? c->source_count : 0;
     rule.backends = b.at;
     rule.backend_count = b.count;
     rule.inside = inside.at;
     rule.inside_count = rule.local ? inside.count : 0;
     rule.silent = !b.count && inside.count;
+    c->in->entries +=
+        TABLE_RULE_ENTRIES + rule.backend_count + rule.inside_count + rule.source_count;
+    if (c->in->entries > TABLE_ENTRIES_MAX)
+        return -E_LIMIT;
     return rc < 0 ? rc : append(c->in, &rule);
 }
 
@@ -252,48 +153,50 @@ bool table_has_family(const struct json *service, uint8_t family)
     return !json_count(list) && family == 4;
 }
 
-static int add_vip(const struct context *c, struct str ip, enum reach reach)
+static void add_vip(struct context *c, struct str ip, enum reach reach, bool at_node)
 {
-    struct net_addr vip;
-    if (net_addr_parse(ip, false, &vip) < 0 || !table_has_family(c->service, vip.family))
-        return 0;
-    if (net_addr_same_ip(&vip, &c->in->dns_addr) && !(c->in->dns_delegated && reach == REACH_CLUSTER))
-        return 0;
-    if (net_addr_same_ip(&vip, &(struct net_addr){.family = vip.family}))
-        return 0; /* no packet goes there, and in the kernel's maps it stands for the node's ports */
-    vip.port = (uint16_t)json_path_i64(c->port, "port", 0);
-    return add_rule(c, &vip, false, reach);
+    struct vip vip = {.reach = reach, .at_node = at_node};
+    if ((c->in->only_at_node && !at_node) || net_addr_parse(ip, false, &vip.addr) < 0 ||
+        !table_has_family(c->service, vip.addr.family))
+        return;
+    if (net_addr_same_ip(&vip.addr, &c->in->dns_addr) &&
+        !(c->in->dns_delegated && reach == REACH_CLUSTER))
+        return;
+    if (net_addr_same_ip(&vip.addr, &(struct net_addr){.family = vip.addr.family}))
+        return; /* no packet goes there, and in the kernel's maps it stands for the node's ports */
+    buf_append(&c->vips, &vip, sizeof vip);
 }
 
-/* ipMode Proxy: the balancer ends connections itself, and must be asked also by those within. */
-static int add_balancers(const struct context *c)
+/* A load balancer's come before external IPs: an address that is both keeps its source ranges. */
+static int read_vips(struct context *c)
 {
-    struct json *in = json_first(json_path(c->service, "status.loadBalancer.ingress"));
-    int rc = 0;
-    if (!cstr_eq(json_path_cstr(c->service, "spec.type"), "LoadBalancer"))
-        return 0;
-    for (; in && rc == 0; in = in->next)
-        if (json_path_str(in, "ip").n && !cstr_eq(json_path_cstr(in, "ipMode"), "Proxy"))
-            rc = add_vip(c, json_path_str(in, "ip"), REACH_BALANCER);
-    return rc;
-}
-
-static int add_at_node(const struct context *c)
-{
-    char name[PORT_NAME_BYTES], ip[NET_ADDR_TEXT];
-    int rc = 0;
-    for (size_t i = 0; i < c->in->at_node.addr_count && rc == 0; i++)
-        if (port_list_has(c->in->at_node.ports, str_of(port_name_of(c->port, name))))
-            rc = add_vip(c, str_of(net_addr_format(&c->in->at_node.addrs[i], false, ip)), REACH_BALANCER);
-    return rc;
+    const struct json *spec = json_get(c->service, "spec"),
+                      *j = json_first(json_get(spec, "clusterIPs"));
+    char ip[NET_ADDR_TEXT];
+    if (!j)
+        add_vip(c, json_path_str(spec, "clusterIP"), REACH_CLUSTER, false);
+    for (; j; j = j->next)
+        add_vip(c, json_str(j), REACH_CLUSTER, false);
+    if (cstr_eq(json_path_cstr(spec, "type"), "LoadBalancer"))
+        j = json_first(json_path(c->service, "status.loadBalancer.ingress"));
+    /* ipMode Proxy: the balancer terminates connections, also those from inside the cluster. */
+    for (; j; j = j->next)
+        if (!cstr_eq(json_path_cstr(j, "ipMode"), "Proxy"))
+            add_vip(c, json_path_str(j, "ip"), REACH_BALANCER, false);
+    for (size_t i = 0; i < c->in->at_node.addr_count; i++)
+        add_vip(c, str_of(net_addr_format(&c->in->at_node.addrs[i], false, ip)), REACH_BALANCER,
+                true);
+    for (j = json_first(json_get(spec, "externalIPs")); j; j = j->next)
+        add_vip(c, json_str(j), REACH_OUTSIDE, false);
+    return c->vips.failed ? -E_NOMEM : port_list_index(c->in->at_node.ports, &c->at_node_ports);
 }
 
 /* IPVS needs an address, so it has the port on the InternalIP only, and the packet filter on the others. */
-static int add_node_port(const struct context *c, uint8_t family)
+static int add_node_port(struct context *c, uint8_t family)
 {
     const struct net_addr any = {.family = family, .port = (uint16_t)json_path_i64(c->port, "nodePort", 0)};
     struct net_addr own = c->in->node.addrs[family == 6];
-    if (!any.port || !table_has_family(c->service, family))
+    if (!any.port || c->in->only_at_node || !table_has_family(c->service, family))
         return 0;
     own.port = any.port;
     int rc = add_rule(c, &any, true, REACH_OUTSIDE);
@@ -302,25 +205,31 @@ static int add_node_port(const struct context *c, uint8_t family)
 
 static int add_port(struct context *c)
 {
-    const struct json *spec = json_get(c->service, "spec");
+    struct vip *vips = (void *)c->vips.data;
+    char name[PORT_NAME_BYTES];
     int rc = 0;
-    if (c->in->only_at_node)
-        return add_at_node(c);
-
-    struct json *ip = json_first(json_get(spec, "clusterIPs"));
-    if (!ip)
-        rc = add_vip(c, json_path_str(spec, "clusterIP"), REACH_CLUSTER);
-    for (; ip && rc == 0; ip = ip->next)
-        rc = add_vip(c, json_str(ip), REACH_CLUSTER);
-    if (rc == 0)
-        rc = add_balancers(c); /* first: an address that is both keeps its source ranges */
-    if (rc == 0)
-        rc = add_at_node(c);
-    for (ip = json_first(json_get(spec, "externalIPs")); ip && rc == 0; ip = ip->next)
-        rc = add_vip(c, json_str(ip), REACH_OUTSIDE);
+    for (size_t i = 0; i < buf_len(&c->vips) / sizeof *vips && rc == 0; i++) {
+        vips[i].addr.port = (uint16_t)json_path_i64(c->port, "port", 0);
+        if (!vips[i].at_node || map_has(&c->at_node_ports, str_of(port_name_of(c->port, name))))
+            rc = add_rule(c, &vips[i].addr, false, vips[i].reach);
+    }
     if (rc == 0)
         rc = add_node_port(c, 4);
     return rc < 0 ? rc : add_node_port(c, 6);
+}
+
+static int add_ports(struct context *c)
+{
+    const struct json *ports = json_path(c->service, "spec.ports");
+    int rc = read_vips(c);
+    if (buf_len(&c->vips) / sizeof(struct vip) * json_count(ports) >
+        TABLE_ENTRIES_MAX / TABLE_RULE_ENTRIES)
+        return -E_LIMIT;
+    if (rc == 0)
+        rc = read_sources(c);
+    for (c->port = json_first(ports); c->port && rc == 0; c->port = c->port->next)
+        rc = add_port(c);
+    return rc;
 }
 
 /* A user's name server gets the queries while it has an endpoint; otherwise the node's own does. */
@@ -329,14 +238,9 @@ static int check_dns_delegation(struct context *c)
     const bool local = cstr_eq(json_path_cstr(c->service, "spec.internalTrafficPolicy"), "Local");
     struct backends b = {0};
     int rc = 0;
-    if (!c->in->dns_addr.family || c->in->only_at_node ||
-        !cstr_eq(json_path_cstr(c->service, "metadata.namespace"), "kube-system") ||
-        !cstr_eq(json_path_cstr(c->service, "metadata.name"), "kube-dns"))
-        return 0;
-    c->is_dns = true;
     for (c->port = json_first(json_path(c->service, "spec.ports")); c->port && rc == 0 && !b.count; c->port = c->port->next)
         if (json_path_i64(c->port, "port", 0) == c->in->dns_addr.port)
-            rc = collect(c, c->in->dns_addr.family, local, &b);
+            rc = backends_of_port(&c->backends, c->port, c->in->dns_addr.family, local, &b);
     c->in->dns_delegated = b.count > 0;
     return rc;
 }
@@ -344,16 +248,25 @@ static int check_dns_delegation(struct context *c)
 int table_add(struct table_input *in, const struct json *service, const struct json *const *slices,
               size_t slice_count)
 {
-    struct context c = {.in = in, .service = service, .slices = slices, .slice_count = slice_count};
+    struct context c = {.in = in, .service = service, .backends.in = in};
     int rc = 0;
     if (cstr_eq(json_path_cstr(service, "spec.type"), "ExternalName") ||
         cstr_eq(json_path_cstr(service, "spec.clusterIP"), "None") ||
         json_get(json_path(service, "metadata.labels"), "service.kubernetes.io/service-proxy-name"))
         return 0;
-    rc = check_dns_delegation(&c);
-    for (struct json *p = json_first(json_path(service, "spec.ports")); p && rc == 0; p = p->next) {
-        c.port = p;
-        rc = add_port(&c);
-    }
+    const bool is_dns = in->dns_addr.family && !in->only_at_node &&
+                        cstr_eq(json_path_cstr(service, "metadata.namespace"), "kube-system") &&
+                        cstr_eq(json_path_cstr(service, "metadata.name"), "kube-dns");
+    buf_init(&c.vips, in->arena->cap_bytes);
+    for (size_t i = 0; i < slice_count && rc == 0; i++)
+        if (!is_dns || !dns_slice_is_of_nodes(slices[i]))
+            rc = backend_index_add(&c.backends, slices[i]);
+    if (rc == 0 && is_dns)
+        rc = check_dns_delegation(&c);
+    if (rc == 0)
+        rc = add_ports(&c);
+    backend_index_done(&c.backends);
+    map_done(&c.at_node_ports, NULL);
+    buf_done(&c.vips);
     return rc;
 }

@@ -5,6 +5,10 @@
 #include "codec/json.h"
 #include "port/rules.h"
 
+/* A rule counts as TABLE_RULE_ENTRIES, and one more for each backend and source range. The maximum
+ * is what one message to the runtime holds (RUNTIME_BODY_MAX). */
+enum { TABLE_RULE_ENTRIES = 3, TABLE_ENTRIES_MAX = 830000 };
+
 struct table_node { /* what rules depend on of this node's Node */
     char zone[64];
     struct net_addr addrs[2]; /* its first InternalIP of IPv4 and of IPv6; family 0: none */
@@ -26,7 +30,7 @@ struct table_input {
     } at_node;
     struct net_addr dns_addr;
     bool dns_delegated; /* a result: kube-dns has endpoints of a user, and so has rules */
-    size_t service_count, service_size;
+    size_t service_count, service_size, entries;
     struct rules_service *services;
 };
 
@@ -35,7 +39,7 @@ bool table_is_from_pool(const struct json *service);
 /* A port of the node that leads to a pod. */
 int table_add_host_port(struct table_input *in, const struct rules_host_port *port) MUST_CHECK;
 /* Adds the rules of one Service; slices: its EndpointSlices. Fields that do not parse are skipped:
- * the API validated them. 0 or -E_NOMEM. */
+ * the API validated them. -E_LIMIT: it has more than TABLE_ENTRIES_MAX. -E_NOMEM. */
 int table_add(struct table_input *in, const struct json *service, const struct json *const *slices,
               size_t slice_count) MUST_CHECK;
 

@@ -279,19 +279,24 @@ static int shelve(struct sched_state *s, struct sched_class *c)
 
 static bool ask_terms(struct sched_state *s, struct sched_class *c, const struct sched_terms *terms)
 {
-    bool near = terms == &c->affinity;
-    for (size_t i = 0; i < terms->count; i++) {
+    const bool near = terms == &c->affinity, joint = near && terms->count > 1;
+    struct sched_query all = {.terms =
+                                  joint ? sched_term_set_get(s, c, terms->at, terms->count) : NULL};
+    bool ok = all.terms || !joint;
+    for (size_t i = 0; i < terms->count && ok; i++) {
         struct sched_term *t = &terms->at[i];
-        struct sched_query one = {t, 1, t->topology, .repels = terms == &c->anti_affinity,
+        struct sched_query one = {sched_term_set_get(s, c, t, 1), t->topology,
+                                  .repels = terms == &c->anti_affinity,
                                   .weight = near ? HARD_WEIGHT : t->weight};
-        struct sched_query all = {.terms = terms->at, .term_count = terms->count, .topology = t->topology};
-        t->topology_counts = sched_topology_counts_get(s, c, t, &one);
-        if (t->topology_counts && near && terms->count > 1)
+        t->topology_counts = one.terms ? sched_topology_counts_get(s, c, t, &one) : NULL;
+        sched_term_set_unref(s, one.terms);
+        all.topology = t->topology;
+        if (t->topology_counts && joint)
             t->topology_counts = sched_topology_counts_get(s, c, &t->topology_counts, &all);
-        if (!t->topology_counts)
-            return false;
+        ok = t->topology_counts;
     }
-    return true;
+    sched_term_set_unref(s, all.terms);
+    return ok;
 }
 
 /* ---- life ---- */
@@ -363,6 +368,10 @@ static void class_free(struct sched_state *s, struct sched_class *c)
     for (size_t i = 0; i < c->spread_count; i++)
         sched_topology_unref(s, c->spread[i].topology);
     list_remove(&c->link);
+    if (c->label_index)
+        json_index_done(c->label_index);
+    if (c->tolerations)
+        tolerations_done(c->tolerations);
     arena_done(&c->arena);
     mem_free(c);
     if (n)
@@ -383,17 +392,22 @@ static int compile(struct sched_state *s, struct sched_class *c, struct str key)
     c->requests = requests.resources;
     c->scored_cpu_milli = requests.scored_cpu_milli;
     c->scored_memory_bytes = requests.scored_memory_bytes;
-    sched_ports_read(&c->arena, json_get(tree, "spec"), &c->ports);
+    host_ports_read(&c->arena, json_get(tree, "spec"), &c->ports);
     c->priority = json_path_i64(tree, "spec.priority", 0);
     c->preempts = !cstr_eq(json_path_cstr(tree, "spec.preemptionPolicy"), "Never");
     c->namespace = namespace_of(s, json_path_str(tree, "metadata.namespace"));
     if (!c->namespace)
         return -E_NOMEM;
     list_push_back(&c->namespace->classes, &c->link);
-    CLEANUP_JSON_INDEX struct json_index labels = json_index_of(c->labels);
-    rc = compile_terms(s, c, &labels);
+    c->label_index = arena_zalloc(&c->arena, sizeof *c->label_index);
+    c->tolerations = arena_zalloc(&c->arena, sizeof *c->tolerations);
+    if (!c->label_index || !c->tolerations)
+        return -E_NOMEM;
+    *c->label_index = json_index_of(c->labels);
+    c->tolerations->list = json_path(tree, "spec.tolerations");
+    rc = compile_terms(s, c, c->label_index);
     if (rc == 0)
-        rc = compile_spread(s, c, &labels);
+        rc = compile_spread(s, c, c->label_index);
     if (rc == 0)
         rc = c->arena.failed ? -E_NOMEM : shelve(s, c);
     if (rc < 0)
@@ -452,6 +466,19 @@ static bool names(const struct json *list, const char *name)
     return false;
 }
 
+static bool get_label(const void *class, struct str key, struct str *ret_value)
+{
+    const struct json *value =
+        json_index_get(((const struct sched_class *)class)->label_index, key);
+    *ret_value = json_str(value);
+    return value;
+}
+
+bool sched_class_matches(const struct sched_class *c, const struct selector *selector)
+{
+    return selector_matches_by(selector, get_label, c);
+}
+
 bool sched_term_matches(const struct sched_term *t, const struct sched_namespace *own,
                         const struct sched_class *other)
 {
@@ -459,5 +486,5 @@ bool sched_term_matches(const struct sched_term *t, const struct sched_namespace
     bool here = !t->namespaces && !t->selects_namespaces ? there == own
                 : names(t->namespaces, there->name) ||
                       (t->selects_namespaces && selector_matches(&t->namespace_selector, there->labels));
-    return here && selector_matches(&t->selector, other->labels);
+    return here && sched_class_matches(other, &t->selector);
 }

@@ -7,8 +7,10 @@
 #define SCHED_CLASS_H
 
 #include "base/list.h"
+#include "client/host_ports.h"
 #include "client/selector_index.h"
-#include "sched/host_ports.h"
+#include "codec/json_index.h"
+#include "codec/taint.h"
 #include "sched/resources.h"
 
 struct sched_state;
@@ -62,9 +64,11 @@ struct sched_class {
      * but spec.volumeImages lists the images of image volumes. Of status, resourceClaimStatuses. */
     const struct json *tree;
     const struct json *labels;
+    struct json_index *label_index; /* these two are in the arena, and fill as they are used */
+    struct tolerations *tolerations;
     struct resources requests;
     int64_t scored_cpu_milli, scored_memory_bytes; /* as upstream scores pods: what asks for none counts a little */
-    struct sched_ports ports;
+    struct host_ports ports;
     int64_t priority;
     bool preempts; /* preemptionPolicy is not Never */
     struct sched_terms affinity, anti_affinity; /* required */
@@ -73,6 +77,8 @@ struct sched_class {
     size_t spread_count;
     struct list shares;            /* sched_share.class_link: where its pods are */
     struct list selected_by, asks; /* sched_tie.class_link, see counts/census.h */
+    struct map
+        ties; /* those of both lists: by the address of their purpose, or else of their counts */
     struct selector_index_entry *places;        /* on sched_state.class_index */
 };
 
@@ -84,6 +90,7 @@ void sched_class_unref(struct sched_state *s, struct sched_class *c);
 /* The classes that name a PersistentVolumeClaim. */
 void sched_classes_of_claim(const struct sched_state *s, const char *ns, struct str claim, selector_index_fn *fn, void *ctx);
 
+bool sched_class_matches(const struct sched_class *c, const struct selector *selector);
 /* Whether a term of a pod in namespace `own` is about pods of `other`. */
 bool sched_term_matches(const struct sched_term *t, const struct sched_namespace *own,
                         const struct sched_class *other);

@@ -463,6 +463,7 @@ int sched_state_init(struct sched_state *s)
     *s = (struct sched_state){0};
     list_init(&s->changed);
     list_init(&s->scopes);
+    list_init(&s->unused_scopes);
     list_init(&s->filter_caches);
     list_init(&s->assumed);
     int rc = sched_topology_ref(s, STR(SCHED_HOSTNAME_LABEL), &hostname);
@@ -499,6 +500,8 @@ void sched_state_done(struct sched_state *s)
     sched_scopes_trim(s, 0);
     sched_filter_caches_trim(s, 0);
     map_done(&s->counts_by_query, NULL);
+    map_done(&s->term_sets, NULL);
+    map_done(&s->scope_rules, NULL);
     map_done(&s->placed, NULL);
     map_done(&s->nominated, NULL);
     map_done(&s->nodes, NULL);

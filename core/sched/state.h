@@ -89,6 +89,7 @@ struct sched_node {
 struct sched_topology {
     char *key;
     uint32_t refs;
+    uint32_t next_free; /* while it has no references; see sched_state.free_topology */
     struct map domains; /* value -> struct sched_domain */
     uint32_t *unused;   /* numbers to give again */
     uint32_t unused_count, unused_size;
@@ -114,9 +115,14 @@ struct sched_state {
     struct selector_index class_index; /* under "", their namespace, each label (of no namespace) and each claim */
     struct map counts_by_query;          /* counts/census.h */
     struct selector_index counts_index;
-    struct list scopes, filter_caches;   /* counts/scope.h, filter_cache.h */
+    struct map term_sets;   /* counts/term_set.h */
+    struct map scope_rules; /* counts/scope.h */
+    struct list scopes, unused_scopes;
+    struct list filter_caches; /* filter_cache.h */
     struct sched_topology *topologies;
-    uint32_t topology_count;
+    uint32_t topology_count;    /* including the free ones */
+    uint32_t free_topology;     /* the index of the first free one, plus one; 0: none */
+    struct map topology_by_key; /* -> its index, plus one */
     uint64_t last_id;    /* of classes, censuses and scopes */
     uint32_t last_node;  /* id */
     size_t next_node;    /* in known: where the next pod begins to look */

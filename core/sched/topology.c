@@ -70,10 +70,10 @@ static int topology_fill(struct sched_state *s, uint32_t at)
     return 0;
 }
 
-/* One more column in every node. */
+/* Doubles the columns of every node. */
 static int topology_append(struct sched_state *s)
 {
-    uint32_t count = s->topology_count + 1;
+    uint32_t count = s->topology_count ? 2 * s->topology_count : 2;
     struct sched_topology *t = mem_realloc(s->topologies, count * sizeof *t);
     if (!t)
         return -E_NOMEM;
@@ -82,10 +82,14 @@ static int topology_append(struct sched_state *s)
         uint32_t *domains = mem_realloc(s->known[i]->domains, count * sizeof *domains);
         if (!domains)
             return -E_NOMEM;
-        domains[count - 1] = SCHED_NO_DOMAIN;
+        for (uint32_t k = s->topology_count; k < count; k++)
+            domains[k] = SCHED_NO_DOMAIN;
         s->known[i]->domains = domains;
     }
-    t[count - 1] = (struct sched_topology){0};
+    for (uint32_t k = count; k > s->topology_count; k--) {
+        t[k - 1] = (struct sched_topology){.next_free = s->free_topology};
+        s->free_topology = k;
+    }
     s->topology_count = count;
     return 0;
 }
@@ -100,36 +104,42 @@ static void topology_clear(struct sched_topology *t)
 
 int sched_topology_ref(struct sched_state *s, struct str key, uint32_t *ret_topology)
 {
-    uint32_t i = 0, unused = s->topology_count;
-    for (; i < s->topology_count; i++) {
-        if (!s->topologies[i].refs)
-            unused = i;
-        else if (str_is(key, s->topologies[i].key))
-            break;
+    key.n = key.n ? strnlen(key.p, key.n) : 0; /* as it is kept */
+    uintptr_t number = (uintptr_t)map_get(&s->topology_by_key, key);
+    if (number) {
+        s->topologies[number - 1].refs++;
+        *ret_topology = (uint32_t)number - 1;
+        return 0;
     }
-    if (i == s->topology_count) {
-        int rc = unused == s->topology_count ? topology_append(s) : 0;
-        if (rc < 0)
-            return rc;
-        struct sched_topology *t = &s->topologies[unused];
-        t->top = SCHED_NO_DOMAIN + 1;
-        t->key = mem_strndup(key.p ? key.p : "", key.n);
-        if (!t->key || topology_fill(s, unused) < 0) {
-            topology_clear(t);
-            return -E_NOMEM;
-        }
-        i = unused;
+    if (!s->free_topology && topology_append(s) < 0)
+        return -E_NOMEM;
+    number = s->free_topology;
+    const uint32_t at = s->free_topology - 1;
+    struct sched_topology *t = &s->topologies[at];
+    s->free_topology = t->next_free;
+    t->refs = 1;
+    t->top = SCHED_NO_DOMAIN + 1;
+    t->key = mem_strndup(key.p ? key.p : "", key.n);
+    if (!t->key || topology_fill(s, at) < 0 ||
+        map_set(&s->topology_by_key, key, (void *)number, NULL) < 0) {
+        sched_topology_unref(s, at);
+        return -E_NOMEM;
     }
-    s->topologies[i].refs++;
-    *ret_topology = i;
+    *ret_topology = at;
     return 0;
 }
 
 void sched_topology_unref(struct sched_state *s, uint32_t topology)
 {
     ASSERT(topology < s->topology_count && s->topologies[topology].refs);
-    if (--s->topologies[topology].refs == 0)
-        topology_clear(&s->topologies[topology]);
+    struct sched_topology *t = &s->topologies[topology];
+    if (--t->refs)
+        return;
+    if (t->key)
+        map_remove(&s->topology_by_key, str_of(t->key));
+    topology_clear(t);
+    t->next_free = s->free_topology;
+    s->free_topology = topology + 1;
 }
 
 void sched_topologies_done(struct sched_state *s)
@@ -137,6 +147,7 @@ void sched_topologies_done(struct sched_state *s)
     for (uint32_t i = 0; i < s->topology_count; i++)
         topology_clear(&s->topologies[i]);
     mem_free(s->topologies);
+    map_done(&s->topology_by_key, NULL);
     map_done(&s->images, mem_free);
 }
 

@@ -27,6 +27,7 @@ struct source_status {
 
 struct mount_sources {
     struct loop_timer expiry;
+    struct map by_source;
     size_t count;
     struct open_source {
         char *source;
@@ -185,6 +186,8 @@ static void sources_free(struct mount_sources *all)
         path_close(&all->at[i].fd);
         mem_free(all->at[i].source);
     }
+    if (all)
+        map_done(&all->by_source, NULL);
     mem_free(all);
 }
 
@@ -239,10 +242,11 @@ static int collect(struct opening *o, struct err *err)
     if (!all)
         return -E_NOMEM;
     for (const struct container_mount *m = s->mounts; m < s->mounts + s->mount_count; m++) {
-        if (!is_on_users_path(m->source))
+        if (!is_on_users_path(m->source) || map_has(&all->by_source, str_of(m->source)))
             continue;
-        all->at[all->count] = (struct open_source){.source = mem_strdup(m->source), .fd = -1};
-        if (!all->at[all->count++].source)
+        struct open_source *one = &all->at[all->count++];
+        *one = (struct open_source){.source = mem_strdup(m->source), .fd = -1};
+        if (!one->source || map_set(&all->by_source, str_of(m->source), one, NULL) < 0)
             return -E_NOMEM;
     }
     o->statuses_bytes = (all->count + 1) * sizeof *o->statuses;
@@ -279,10 +283,7 @@ void mount_sources_open(struct task *c, runtime_done_fn *done, void *ctx)
 
 static const struct open_source *find(const struct task *c, const char *source)
 {
-    for (size_t i = 0; c->sources && i < c->sources->count; i++)
-        if (cstr_eq(c->sources->at[i].source, source))
-            return &c->sources->at[i];
-    return NULL;
+    return c->sources ? map_get(&c->sources->by_source, str_of(source)) : NULL;
 }
 
 int mount_sources_get(const struct task *c, const char *source, struct mount_source *ret_source,

@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -49,32 +50,36 @@ int prepare_source(void *task, const char *source, struct mount_source *ret_sour
 
 /* ---- nested mount points ---- */
 
-/* The mount that mounts[i] will lie in: the last before it whose destination is above or at its own. */
-static const struct container_mount *parent_of(const struct container_spec *s, size_t i)
+/* The read-only volume of the pod that m will lie in, or NULL. That is the last mount before it
+ * whose destination is above or at its own. before: those by destination; m is added. -E_NOMEM. */
+static int read_only_parent(struct map *before, const struct container_mount *m,
+                            const struct container_mount **ret_parent)
 {
-    const char *path = s->mounts[i].destination;
-    while (i-- > 0) {
-        size_t n = strlen(s->mounts[i].destination);
-        if (strncmp(path, s->mounts[i].destination, n) == 0 && (path[n] == '/' || !path[n]))
-            return path[n] ? &s->mounts[i] : NULL;
+    const struct str path = str_of(m->destination);
+    const struct container_mount *same = map_get(before, path), *parent = same;
+    for (size_t n = 0; n < path.n && n < PATH_MAX; n++) {
+        const struct container_mount *above =
+            path.p[n] == '/' ? map_get(before, str_make(path.p, n)) : NULL;
+        if (above && (!parent || above > parent))
+            parent = above;
     }
-    return NULL;
-}
-
-/* The read-only volume of the pod that mounts[i] will lie in, or NULL. */
-static const struct container_mount *read_only_parent(const struct container_spec *s, size_t i)
-{
-    const struct container_mount *parent = parent_of(s, i);
-    bool own = parent && (strncmp(parent->source, "volume:", 7) == 0 || strncmp(parent->source, "files:", 6) == 0);
-    return own && prepare_has_option(parent, "ro") ? parent : NULL;
+    if (map_set(before, path, (void *)(uintptr_t)m, NULL) < 0)
+        return -E_NOMEM;
+    bool own = parent != same && (strncmp(parent->source, "volume:", 7) == 0 ||
+                                  strncmp(parent->source, "files:", 6) == 0);
+    *ret_parent = own && prepare_has_option(parent, "ro") ? parent : NULL;
+    return 0;
 }
 
 bool prepare_has_nested_mount_points(const struct container_spec *s)
 {
-    for (size_t i = 0; i < s->mount_count; i++)
-        if (read_only_parent(s, i))
-            return true;
-    return false;
+    const struct container_mount *parent = NULL;
+    struct map before = {0};
+    int rc = 0;
+    for (size_t i = 0; i < s->mount_count && rc == 0 && !parent; i++)
+        rc = read_only_parent(&before, &s->mounts[i], &parent);
+    map_done(&before, NULL);
+    return parent || rc < 0;
 }
 
 static int make_mount_point(struct task *c, const struct container_mount *parent, const struct container_mount *m,
@@ -101,10 +106,15 @@ static int make_mount_point(struct task *c, const struct container_mount *parent
 
 int prepare_nested_mount_points(struct task *c, const struct container_spec *s, uint64_t *progress, struct err *err)
 {
+    const struct container_mount *parent = NULL;
+    struct map before = {0};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < s->mount_count; i++, ++*progress)
-        if (read_only_parent(s, i))
-            rc = make_mount_point(c, read_only_parent(s, i), &s->mounts[i], err);
+        if (read_only_parent(&before, &s->mounts[i], &parent) < 0)
+            rc = err_set(err, E_NOMEM, "out of memory");
+        else if (parent)
+            rc = make_mount_point(c, parent, &s->mounts[i], err);
+    map_done(&before, NULL);
     return rc;
 }
 

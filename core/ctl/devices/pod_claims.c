@@ -17,16 +17,17 @@ struct pod_claims {
 
 struct made {
     struct arena *arena;
-    const char *entry, *claim;
+    struct map by_entry; /* -> the struct object of the claim that was created for it */
 };
 
-static bool find_made(void *ctx, struct object *o)
+static bool note_made(void *ctx, struct object *o)
 {
     struct made *m = ctx;
     const struct json *notes = json_path(object_json(o, m->arena), "metadata.annotations");
-    if (cstr_eq(json_cstr(json_get(notes, ENTRY_ANNOTATION)), m->entry))
-        m->claim = o->name;
-    return !m->claim;
+    const struct str entry = json_str(json_get(notes, ENTRY_ANNOTATION));
+    if (!map_has(&m->by_entry, entry) && map_set(&m->by_entry, entry, o, NULL) < 0)
+        m->arena->failed = true;
+    return !m->arena->failed;
 }
 
 static void make_claim(struct pod_claims *u, struct plan *p, const struct object *o,
@@ -62,13 +63,14 @@ static void make_claim(struct pod_claims *u, struct plan *p, const struct object
     plan_requeue(p, 1); /* to note its name */
 }
 
-static void note_claim(struct arena *a, struct json *patch, const struct made *m)
+static void note_claim(struct arena *a, struct json *patch, const struct json *entry,
+                       const char *claim)
 {
     struct json *list =
         json_array_at(a, json_object_at(a, patch, "status"), "resourceClaimStatuses");
     struct json *s = json_append(a, list, json_new(a, JSON_OBJECT));
-    json_set_cstr(a, s, "name", m->entry);
-    json_set_cstr(a, s, "resourceClaimName", m->claim);
+    json_set_cstr(a, s, "name", json_path_cstr(entry, "name"));
+    json_set_cstr(a, s, "resourceClaimName", claim);
 }
 
 static void reserve(struct pod_claims *u, struct plan *p, const struct object *pod,
@@ -92,21 +94,24 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         controller_key(a, key, &ns, &name) == 0 ? cache_get(u->pods, ns, name) : NULL;
     struct json *pod = o && !o->deleting ? object_json(o, a) : NULL,
                 *patch = json_new(a, JSON_OBJECT);
+    struct made made = {.arena = a};
+    CLEANUP_JSON_LIST_INDEX struct json_list_index statuses = devices_claim_statuses(pod);
     for (const struct json *e = json_first(json_path(pod, "spec.resourceClaims"));
          pod && e && !ctl_pod_finished(pod); e = e->next) {
-        const char *known = devices_claim_name(pod, e);
+        const char *known = devices_claim_name(&statuses, e);
         const struct object *claim = known ? cache_get(u->claims, ns, known) : NULL;
-        struct made m = {a, json_path_cstr(e, "name"), NULL};
         if (claim && json_path_str(pod, "spec.nodeName").n)
             reserve(u, p, o, claim);
         if (claim || cstr_eq(known, "") || !json_path_str(e, "resourceClaimTemplateName").n)
             continue;
-        cache_index_each(u->claims, "controller", o->uid, find_made, &m);
-        if (m.claim)
-            note_claim(a, patch, &m);
+        if (!made.by_entry.count)
+            cache_index_each(u->claims, "controller", o->uid, note_made, &made);
+        if ((claim = map_get(&made.by_entry, json_path_str(e, "name"))))
+            note_claim(a, patch, e, claim->name);
         else
             make_claim(u, p, o, pod, e);
     }
+    map_done(&made.by_entry, NULL);
     char *path =
         pod && json_count(patch) ? ctl_object_path(a, NULL, "v1", "pods", pod, "status") : NULL;
     if (path) {

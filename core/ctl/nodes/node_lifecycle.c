@@ -124,13 +124,14 @@ static struct json *wanted_taints(struct lifecycle *l, struct arena *a, struct p
     return out;
 }
 
-/* The order of what stays is kept, so equal sets are not always equal lists. */
+/* The order of what stays is kept, so equal sets are not always equal lists. Those that are not
+ * managed here are copies. */
 static bool same_taints(const struct json *have, const struct json *wanted)
 {
     if (json_count(have) != json_count(wanted))
         return false;
     for (struct json *t = json_first(wanted); t; t = t->next)
-        if (!find_taint(have, json_path_cstr(t, "key"), json_path_cstr(t, "effect")))
+        if (managed(t) && !find_taint(have, json_path_cstr(t, "key"), json_path_cstr(t, "effect")))
             return false;
     return true;
 }

@@ -6,6 +6,7 @@
  */
 #include "base/limits.h"
 #include "codec/condition.h"
+#include "codec/json_list_index.h"
 #include "codec/taint.h"
 #include "ctl/ctl_int.h"
 
@@ -32,23 +33,16 @@ static bool is_no_execute(const struct json *taint)
     return str_is(json_path_str(taint, "effect"), "NoExecute");
 }
 
-static const struct json *find_taint(const struct json *taints, const char *key)
-{
-    const struct json *t = json_first(taints);
-    while (t && !cstr_eq(json_path_cstr(t, "key"), key))
-        t = t->next;
-    return t;
-}
-
 /* A taint counts from when it was seen to arrive, or from timeAdded if it is older than this
  * leader. A node that alternates between not ready and unreachable has been failing all along. */
-static int64_t since_s(const struct json *taint, const struct json *before, int64_t now_s)
+static int64_t since_s(const struct json *taint, struct json_list_index *before, int64_t now_s)
 {
     const char *key = json_path_cstr(taint, "key");
-    const struct json *known = find_taint(before, key);
-    const int64_t added_s = before ? 0 : ctl_time(json_get(taint, "timeAdded"));
+    const struct json *known = json_list_index_get(before, str_of(key));
+    const int64_t added_s = before->list ? 0 : ctl_time(json_get(taint, "timeAdded"));
     if (!known && (cstr_eq(key, NOT_READY) || cstr_eq(key, UNREACHABLE)))
-        known = find_taint(before, cstr_eq(key, NOT_READY) ? UNREACHABLE : NOT_READY);
+        known =
+            json_list_index_get(before, str_of(cstr_eq(key, NOT_READY) ? UNREACHABLE : NOT_READY));
     return json_path_i64(known, "since", added_s && added_s < now_s ? added_s : now_s);
 }
 
@@ -73,11 +67,12 @@ static int reconcile_node(struct eviction *e, struct plan *p, const char *name)
     const struct json *node = object_json(cache_get(e->nodes, "", name), a);
     const char *noted = map_get(&e->tainted, str_of(name));
     const struct json *before = noted ? ctl_tree(a, noted) : NULL;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index by_key = json_list_index_of(before, "key");
     struct json *taints = json_new(a, JSON_ARRAY);
     for (const struct json *t = json_first(json_path(node, "spec.taints")); t; t = t->next)
         if (is_no_execute(t))
             json_set_i64(a, json_append(a, taints, json_clone(a, t)), "since",
-                         since_s(t, before, plan_now_s(p)));
+                         since_s(t, &by_key, plan_now_s(p)));
     if (a->failed)
         return -E_NOMEM;
     if (!json_count(taints))
@@ -91,11 +86,10 @@ static int reconcile_node(struct eviction *e, struct plan *p, const char *name)
 /* ---- pods ---- */
 
 /* Of several tolerations that match a taint, the first counts. */
-static int64_t seconds_left(const struct json *pod, const struct json *taint, int64_t now_s)
+static int64_t seconds_left(const struct json *pod, struct tolerations *tolerations,
+                            const struct json *taint, int64_t now_s)
 {
-    const struct json *t = json_first(json_path(pod, "spec.tolerations"));
-    while (t && !taint_tolerates(t, taint))
-        t = t->next;
+    const struct json *t = tolerations_find(tolerations, taint);
     const int64_t seconds = t ? json_path_i64(t, "tolerationSeconds", NEVER) : 0;
     if (seconds <= 0 || seconds == NEVER)
         return seconds;
@@ -115,12 +109,15 @@ static int64_t pod_seconds_left(const struct eviction *e, struct plan *p, const 
     const char *noted = map_get(&e->tainted, str_of(name));
     const struct json *dated = noted ? ctl_tree(a, noted) : NULL;
     const struct json *node = dated ? object_json(cache_get(e->nodes, "", name), a) : NULL;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index by_key = json_list_index_of(dated, "key");
+    CLEANUP_TOLERATIONS struct tolerations tolerations = {.list =
+                                                              json_path(pod, "spec.tolerations")};
     int64_t least = NEVER;
     for (struct json *t = json_first(json_path(node, "spec.taints")); t; t = t->next) {
         if (!is_no_execute(t))
             continue;
-        json_set_i64(a, t, "since", since_s(t, dated, plan_now_s(p)));
-        const int64_t left = seconds_left(pod, t, plan_now_s(p));
+        json_set_i64(a, t, "since", since_s(t, &by_key, plan_now_s(p)));
+        const int64_t left = seconds_left(pod, &tolerations, t, plan_now_s(p));
         least = left < least ? left : least;
     }
     return least;

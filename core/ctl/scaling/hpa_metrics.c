@@ -1,4 +1,6 @@
 /* The metrics of an autoscaler: what is asked for each, and how many pods follow from the answer. See hpa.h. */
+#include <stdlib.h>
+
 #include "base/limits.h"
 #include "codec/quantity.h"
 #include "codec/selector.h"
@@ -140,12 +142,17 @@ struct hpa_ask *hpa_metric_asks(struct hpa_look *l, size_t *ret_count)
 
 /* ---- answers ---- */
 
+static int by_metric(const void *metric, const void *request)
+{
+    return *(const int *)metric - ((const struct hpa_ask *)request)->metric;
+}
+
+/* After the request for the scale, they are in the order of their metrics. */
 static const struct hpa_ask *answer_of(const struct hpa_look *l, int metric)
 {
-    for (size_t i = 0; i < l->state->ask_count; i++)
-        if (l->state->asks[i].metric == metric)
-            return &l->state->asks[i];
-    return NULL;
+    return l->state->ask_count ? bsearch(&metric, l->state->asks + 1, l->state->ask_count - 1,
+                                         sizeof *l->state->asks, by_metric)
+                               : NULL;
 }
 
 static struct json *quantity_json(struct arena *a, int64_t milli, enum quantity_format format)
@@ -237,10 +244,10 @@ static const char *sample_use(struct hpa_look *l, struct hpa_sample *samples, co
 {
     struct map items = {0};
     const char *wrong = NULL;
-    for (size_t i = 0; i < l->state->ask_count; i++)
-        if (l->state->asks[i].metric == -1 && l->state->asks[i].rc == 0)
+    for (size_t i = 1; i < l->state->ask_count && l->state->asks[i].metric == -1; i++)
+        if (l->state->asks[i].rc == 0)
             index_items(&items, l->state->asks[i].answer, "metadata.name");
-        else if (l->state->asks[i].metric == -1)
+        else
             wrong = l->state->asks[i].message;
     if (!items.count)
         wrong = arena_printf(l->arena, "unable to get metrics for resource %s: %s%s", resource,

@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "client/address_group.h"
 #include "client/selector_index.h"
+#include "codec/json_index.h"
 #include "ctl/ctl_int.h"
 
 #define GROUP "machine.keelson.dev"
@@ -27,6 +28,7 @@ struct groups {
     struct ctl_unit unit;
     struct cache *policies, *pods, *namespaces, *stored;
     struct map by_key;
+    struct map specs; /* key of a group that is still queued -> its spec as text */
     struct selector_index by_pod,
         by_namespace; /* each group is under labels of pods, or of namespaces */
 };
@@ -46,29 +48,30 @@ static void group_free(void *value)
 /* ---- which groups are wanted ---- */
 
 static void want(struct arena *a, const struct json *policy, const struct json *spec,
-                 struct json *all)
+                 struct json_index *all)
 {
     const char *name = spec ? address_group_name(a, spec) : NULL;
     const char *key =
         name ? arena_printf(a, "%s/%s", json_path_cstr(policy, "metadata.namespace"), name) : NULL;
     if (key)
-        json_set(a, all, key, json_clone(a, spec));
+        json_index_set(all, a, str_of(key), json_clone(a, spec));
 }
 
 /* Key -> spec. Named ports of ingress are those of a node's own pods, and need no group. */
 static struct json *wanted_by(struct arena *a, const struct json *policy)
 {
-    struct json *all = json_new(a, JSON_OBJECT), *rule, *j;
+    CLEANUP_JSON_INDEX struct json_index all = json_index_of(json_new(a, JSON_OBJECT));
+    const struct json *rule, *j;
     for (rule = json_first(json_path(policy, "spec.ingress")); rule; rule = rule->next)
         for (j = json_first(json_get(rule, "from")); j; j = j->next)
-            want(a, policy, address_group_of_peer(j), all);
+            want(a, policy, address_group_of_peer(j), &all);
     for (rule = json_first(json_path(policy, "spec.egress")); rule; rule = rule->next) {
         for (j = json_first(json_get(rule, "to")); j; j = j->next)
-            want(a, policy, address_group_of_peer(j), all);
+            want(a, policy, address_group_of_peer(j), &all);
         for (j = json_first(json_get(rule, "ports")); j; j = j->next)
-            want(a, policy, address_group_of_port(a, j), all);
+            want(a, policy, address_group_of_port(a, j), &all);
     }
-    return all;
+    return all.object;
 }
 
 static void index_groups(const struct json *policy, void (*emit)(void *, const char *), void *arg)
@@ -101,6 +104,7 @@ struct candidate { /* read when the first group asks */
     const struct object *object;
     bool gone;
     const struct json *pod, *namespace;
+    struct named_ports ports;
 };
 
 static size_t member_bytes(const char *addresses)
@@ -116,12 +120,15 @@ static const struct json *addresses_of(struct groups *u, const struct group *g, 
     const struct object *namespace = cache_get(u->namespaces, "", c->object->namespace);
     if (c->gone || !namespace)
         return NULL;
-    if (!c->pod)
+    if (!c->pod) {
         c->pod = object_read(c->object, &c->arena);
+        c->ports = named_ports_of(&c->arena, c->pod);
+    }
     if (!c->namespace && !g->is.namespace)
         c->namespace = object_read(namespace, &c->arena);
     struct json *found = json_new(&c->arena, JSON_ARRAY);
-    address_group_add(&g->is, &c->arena, c->pod, json_path(c->namespace, "metadata.labels"), found);
+    address_group_add(&g->is, &c->arena, c->pod, &c->ports,
+                      json_path(c->namespace, "metadata.labels"), found);
     return found;
 }
 
@@ -269,10 +276,26 @@ static int index_group(struct groups *u, struct group *g)
                                        &g->places);
 }
 
+/* A policy is read once for all of its new groups. NULL: out of memory. */
+static const struct json *spec_of(struct groups *u, struct arena *a, const char *key,
+                                  const struct object *policy)
+{
+    const char *known = map_get(&u->specs, str_of(key));
+    if (known)
+        return ctl_tree(a, known);
+    const struct json *all = wanted_by(a, object_json(policy, a));
+    for (const struct json *j = json_first(all); j && !a->failed; j = j->next) {
+        char *text = map_has(&u->by_key, j->key) || map_has(&u->specs, j->key) ? NULL : ctl_text(j);
+        if (text && map_set(&u->specs, j->key, text, NULL) < 0)
+            mem_free(text);
+    }
+    return a->failed ? NULL : json_get(all, key);
+}
+
 static struct group *group_new(struct groups *u, struct arena *a, const char *key,
                                const struct object *policy)
 {
-    const struct json *spec = json_get(wanted_by(a, object_json(policy, a)), key);
+    const struct json *spec = spec_of(u, a, key, policy);
     struct group *g = spec ? mem_zalloc(sizeof *g) : NULL;
     struct search s = {u, g};
     if (!g)
@@ -341,6 +364,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (!policy || !g || g->incomplete) {
         group_free(map_remove(&u->by_key, str_of(key)));
         g = policy ? group_new(u, a, key, policy) : NULL;
+        mem_free(map_remove(&u->specs, str_of(key)));
     }
     if (!path || (policy && (!g || g->incomplete)))
         return err_set(err, E_NOMEM, "out of memory");
@@ -374,6 +398,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 static void done(struct ctl_unit *unit)
 {
     map_done(&((struct groups *)unit)->by_key, group_free);
+    map_done(&((struct groups *)unit)->specs, mem_free);
 }
 
 int address_groups_start(struct ctl *c)

@@ -5,6 +5,7 @@
 
 #include "base/str_buffer.h"
 #include "ctl/services/load_balancer_int.h"
+#include "port/rules.h"
 
 #define POOL_ANNOTATION "machine.keelson.dev/address-pool"
 #define METALLB(name)   "metallb.io/" name, "metallb.universe.tf/" name
@@ -125,13 +126,22 @@ bool address_request_is_specific(const struct address_request *r)
     return *r->pool || *r->address[0] || *r->address[1] || r->error;
 }
 
+/* Distinct for each protocol and number. */
+static unsigned bit_of(const struct json *port)
+{
+    const enum rules_protocol protocol = rules_protocol_of(json_path_cstr(port, "protocol"));
+    const unsigned row = protocol == RULES_TCP ? 0 : protocol == RULES_UDP ? 1 : 2;
+    return row << 16 | (uint16_t)json_path_i64(port, "port", 0);
+}
+
 static bool have_common_port(const struct json *service, const struct json *other)
 {
+    uint8_t own[(3 << 16) / 8] = {0};
     for (const struct json *p = json_first(json_path(service, "spec.ports")); p; p = p->next)
-        for (const struct json *q = json_first(json_path(other, "spec.ports")); q; q = q->next)
-            if (json_equal(json_get(p, "port"), json_get(q, "port")) &&
-                str_eq(json_path_str(p, "protocol"), json_path_str(q, "protocol")))
-                return true;
+        own[bit_of(p) / 8] |= (uint8_t)(1 << bit_of(p) % 8);
+    for (const struct json *p = json_first(json_path(other, "spec.ports")); p; p = p->next)
+        if (own[bit_of(p) / 8] >> bit_of(p) % 8 & 1)
+            return true;
     return false;
 }
 

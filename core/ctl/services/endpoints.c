@@ -19,6 +19,7 @@ struct endpoints_unit {
 struct addresses { /* the state of a selection */
     size_t count;     /* of members with a backend */
     int64_t verified; /* revision of the Endpoints that were found to say so; 0: none */
+    struct port_sets ports;
 };
 
 static struct json *address_of(struct arena *a, const struct json *service, const struct json *pod)
@@ -33,19 +34,6 @@ static struct json *address_of(struct arena *a, const struct json *service, cons
     return e;
 }
 
-/* Subsets are told apart by their ports. */
-static struct json *subset_of(struct arena *a, struct json *subsets, struct json *ports)
-{
-    struct json *s = json_first(subsets);
-    while (s && !json_equal(json_get(s, "ports"), ports))
-        s = s->next;
-    if (!s) {
-        s = json_append(a, subsets, json_new(a, JSON_OBJECT));
-        json_set(a, s, "ports", ports);
-    }
-    return s;
-}
-
 /* In Endpoints an unnamed port has no name at all. */
 static void drop_empty_names(struct json *ports)
 {
@@ -54,23 +42,45 @@ static void drop_empty_names(struct json *ports)
             json_remove(p, "name");
 }
 
+/* Subsets are told apart by their ports. known: the address of a port set -> its subset. */
+static struct json *subset_of(struct arena *a, struct json *subsets, struct map *known,
+                              const struct port_set *ports)
+{
+    const struct str key = str_make(&ports, sizeof(void *));
+    struct json *s = map_get(known, key);
+    if (s)
+        return s;
+    s = json_append(a, subsets, json_new(a, JSON_OBJECT));
+    if (ports->count)
+        drop_empty_names(json_set(a, s, "ports", ctl_tree(a, ports->text)));
+    a->failed |= map_set(known, key, s, NULL) < 0;
+    return s;
+}
+
+static void state_done(void *state)
+{
+    port_sets_done(&((struct addresses *)state)->ports);
+}
+
 static int read_pod(void *service, struct arena *a, struct selection_member *m, const struct json *pod)
 {
     struct addresses *state = m->of->state;
     struct backend *now = NULL;
     bool always = json_path_bool(service, "spec.publishNotReadyAddresses", false);
-    struct json *ports = service_ports(a, service, pod);
-    drop_empty_names(ports);
-    if (service_pod_address(pod, service_family(service, 0)) && (always || ctl_pod_active(pod)) &&
-        (json_count(ports) || !json_count(json_path(service, "spec.ports")))) {
-        now = backend_new(address_of(a, service, pod), ports, always || ctl_pod_ready(pod));
+    if (service_pod_address(pod, service_family(service, 0)) && (always || ctl_pod_active(pod))) {
+        now = backend_new(address_of(a, service, pod), port_set_get(&state->ports, a, service, pod),
+                          always || ctl_pod_ready(pod));
         if (!now)
             return -E_NOMEM;
+    }
+    if (now && !now->ports->count && json_count(json_path(service, "spec.ports"))) {
+        backend_free(now);
+        now = NULL;
     }
     if (!backend_same(m->kept, now))
         state->verified = 0;
     state->count = state->count + (now != NULL) - (m->kept != NULL);
-    mem_free(m->kept);
+    backend_free(m->kept);
     m->kept = now;
     return 0;
 }
@@ -85,6 +95,7 @@ static struct json *subsets_of(struct arena *a, const struct selection *s)
 {
     struct selection_member *chosen[SERVICE_ADDRESSES], *m;
     struct json *subsets = json_new(a, JSON_ARRAY);
+    struct map known = {0};
     size_t count = 0;
 
     for (int ready = 1; ready >= 0; ready--)
@@ -98,12 +109,10 @@ static struct json *subsets_of(struct arena *a, const struct selection *s)
     qsort(chosen, count, sizeof chosen[0], by_name);
     for (size_t i = 0; i < count; i++) {
         const struct backend *b = chosen[i]->kept;
-        struct json *subset = subset_of(a, subsets, ctl_tree(a, b->ports));
+        struct json *subset = subset_of(a, subsets, &known, b->ports);
         json_append(a, json_array_at(a, subset, b->ready ? "addresses" : "notReadyAddresses"), ctl_tree(a, b->address));
     }
-    for (struct json *subset = json_first(subsets); subset; subset = subset->next)
-        if (!json_count(json_get(subset, "ports")))
-            json_remove(subset, "ports");
+    map_done(&known, NULL);
     return subsets;
 }
 
@@ -252,6 +261,7 @@ int endpoints_start(struct ctl *c)
     if (rc < 0)
         return rc;
     u->selecting.state_size = sizeof(struct addresses);
+    u->selecting.state_done = state_done;
     u->selecting.gathers = true; /* each write has all addresses */
     u->selecting.unit.done = done;
     rc = ctl_unit_listen(&u->selecting.unit, "/api/v1/endpoints", endpoints_changed, &u->out);

@@ -35,6 +35,7 @@ struct slice {
 
 struct layout { /* the state of a selection */
     bool begun;
+    struct port_sets ports;
     const char *told; /* of automatic hints */
     struct slice *slices;
     struct map found; /* name of a pod -> the slice that had it at the beginning */
@@ -123,6 +124,7 @@ static void layout_done(void *state)
         mem_free(s);
     }
     map_done(&l->found, NULL);
+    port_sets_done(&l->ports);
 }
 
 static bool is_ours(const struct pass *w, const struct object *slice)
@@ -147,12 +149,12 @@ static bool take_over(void *ctx, struct object *o)
 
 static const char *ports_of(const struct slice *s)
 {
-    return s->count ? LIST_OF(s->backends.next, struct backend, link)->ports : "[]";
+    return s->count ? LIST_OF(s->backends.next, struct backend, link)->ports->text : "[]";
 }
 
 static bool fits(const struct slice *s, const struct backend *b)
 {
-    return s && (!s->count || (s->count < SLICE_ENDPOINTS && cstr_eq(ports_of(s), b->ports)));
+    return s && (!s->count || (s->count < SLICE_ENDPOINTS && ports_of(s) == b->ports->text));
 }
 
 static int place(struct layout *l, struct backend *b, struct slice *s)
@@ -190,13 +192,14 @@ static int read_pod(void *ctx, struct arena *a, struct selection_member *m, cons
     if (service_pod_address(pod, w->own->family) && !has_lost_node(w, pod)) {
         struct zone *zone = zones_of_node(&w->own->zones, json_path_cstr(pod, "spec.nodeName"));
         const struct json *e = endpoint_of(w, a, pod, zone);
-        now = backend_new(e, service_ports(a, w->service, pod), json_path_bool(e, "conditions.ready", false));
+        now = backend_new(e, port_set_get(&w->layout->ports, a, w->service, pod),
+                          json_path_bool(e, "conditions.ready", false));
         if (!now)
             return -E_NOMEM;
         now->zone = zone;
     }
     if (backend_same(was, now)) {
-        mem_free(now);
+        backend_free(now);
         return 0;
     }
     if (was) {
@@ -204,7 +207,7 @@ static int read_pod(void *ctx, struct arena *a, struct selection_member *m, cons
         list_remove(&was->link);
         home->count--;
         home->verified = 0;
-        mem_free(was);
+        backend_free(was);
     }
     m->kept = now;
     return now ? place(w->layout, now, home) : 0;

@@ -223,14 +223,16 @@ static struct json *ports_of_node(struct listing *l, const struct json *node)
 {
     struct arena *a = l->job->a;
     struct json *all = json_new(a, JSON_ARRAY);
-    const struct str in_use = node_annotation(node, NODE_PORTS_IN_USE);
+    struct map own = {0}, in_use = {0};
+    a->failed |= port_list_index(l->reserved, &own) < 0 ||
+                 port_list_index(node_annotation(node, NODE_PORTS_IN_USE), &in_use) < 0;
     bool any_open = false;
     char name[PORT_NAME_BYTES];
     for (const struct json *p = json_first(json_path(l->job->service, "spec.ports")); p;
          p = p->next) {
         struct json *entry = json_append(a, all, json_new(a, JSON_OBJECT));
-        const bool reserved = port_list_has(l->reserved, str_of(port_name_of(p, name)));
-        const bool conflict = reserved && port_list_has(in_use, str_of(name));
+        const bool reserved = map_has(&own, str_of(port_name_of(p, name)));
+        const bool conflict = reserved && map_has(&in_use, str_of(name));
         json_set_i64(a, entry, "port", json_path_i64(p, "port", 0));
         json_set_str(a, entry, "protocol", str_make(name, strcspn(name, "/")));
         if (!reserved || conflict)
@@ -241,6 +243,8 @@ static struct json *ports_of_node(struct listing *l, const struct json *node)
                        name, json_path_cstr(node, "metadata.name"));
         any_open |= reserved && !conflict;
     }
+    map_done(&own, NULL);
+    map_done(&in_use, NULL);
     return any_open ? all : NULL;
 }
 

@@ -1,6 +1,7 @@
 /* Reserves ports of the nodes' addresses for LoadBalancer Services. The first to request a port
  * keeps it, also while it has no address. What else listens on a node, only that node knows. */
 #include "base/limits.h"
+#include "codec/json_index.h"
 #include "ctl/services/load_balancer_int.h"
 
 enum { PORTS_MAX = 2048 /* their list fits into a condition's message */, EXPLAINED_MAX = 8 };
@@ -85,9 +86,9 @@ static const struct object *other_user(const struct balancer_job *j, const char 
 }
 
 /* Returns why the Service cannot have the port, or NULL. */
-static const char *reserve(struct balancer_job *j, const char *name)
+static const char *reserve(struct balancer_job *j, struct json_index *promises, const char *name,
+                           bool keeping)
 {
-    const bool keeping = port_list_has(port_list_reserved(j->service), str_of(name));
     const struct object *other;
     char token[LB_TOKEN_BYTES];
     for (size_t i = 0; i < sizeof system_ports / sizeof system_ports[0]; i++)
@@ -99,7 +100,7 @@ static const char *reserve(struct balancer_job *j, const char *name)
         return arena_printf(j->a, "is in use by Service %s/%s", other->namespace, other->name);
     balancer_token(LB_HAS_PORT, str_of(name), token);
     if (!keeping && !balancer_await(j, token))
-        json_set_bool(j->a, j->promises, token, true);
+        json_index_set(promises, j->a, str_of(token), json_new_bool(j->a, true));
     return NULL;
 }
 
@@ -114,13 +115,18 @@ struct str node_ports_reserve(struct balancer_job *j, struct buf *problems)
         return STR("");
     }
     buf_init(&list, LIMIT_BODY_BYTES);
+    CLEANUP_JSON_INDEX struct json_index promises = json_index_of(j->promises);
+    struct map kept = {0};
+    j->a->failed |= port_list_index(port_list_reserved(j->service), &kept) < 0;
     for (const struct json *p = json_first(ports); p; p = p->next) {
-        const char *why = reserve(j, port_name_of(p, name));
+        port_name_of(p, name);
+        const char *why = reserve(j, &promises, name, map_has(&kept, str_of(name)));
         if (!why)
             port_list_add(&list, str_of(name));
         else if (++refused <= EXPLAINED_MAX)
             buf_printf(problems, "Port %s %s. ", name, why);
     }
+    map_done(&kept, NULL);
     if (refused > EXPLAINED_MAX)
         buf_printf(problems, "%u more ports are unavailable. ", refused - EXPLAINED_MAX);
     j->a->failed |= list.failed;

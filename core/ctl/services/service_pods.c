@@ -47,66 +47,33 @@ const char *service_pod_address(const struct json *pod, const char *family)
     return NULL;
 }
 
-struct backend *backend_new(const struct json *address, const struct json *ports, bool ready)
+struct backend *backend_new(const struct json *address, struct port_set *ports, bool ready)
 {
-    CLEANUP_FREE char *first = ctl_text(address);
-    CLEANUP_FREE char *second = ctl_text(ports);
-    size_t n = str_of(first).n + 1, m = str_of(second).n + 1;
-    struct backend *b = first && second ? mem_zalloc(sizeof *b + n + m) : NULL;
-    if (!b)
+    CLEANUP_FREE char *text = ctl_text(address);
+    struct backend *b = text && ports ? mem_zalloc(sizeof *b + strlen(text) + 1) : NULL;
+    if (!b) {
+        port_set_unref(ports);
         return NULL;
+    }
     list_init(&b->link);
     b->ready = ready;
-    memcpy(b->address, first, n);
-    b->ports = memcpy(b->address + n, second, m);
+    b->ports = ports;
+    memcpy(b->address, text, strlen(text) + 1);
     return b;
+}
+
+void backend_free(struct backend *b)
+{
+    if (b)
+        port_set_unref(b->ports);
+    mem_free(b);
 }
 
 bool backend_same(const struct backend *a, const struct backend *b)
 {
     if (!a || !b)
         return a == b;
-    return a->ready == b->ready && cstr_eq(a->address, b->address) && cstr_eq(a->ports, b->ports);
-}
-
-/* Of init containers only the sidecars serve. */
-static int64_t named_port(const struct json *containers, bool init, const char *name, const char *protocol)
-{
-    for (struct json *c = json_first(containers); c; c = c->next)
-        for (struct json *p = json_first(json_get(c, "ports")); p; p = p->next)
-            if (cstr_eq(json_path_cstr(p, "name"), name) && (!init || cstr_eq(json_path_cstr(c, "restartPolicy"), "Always")) &&
-                cstr_eq(json_path_cstr(p, "protocol"), protocol))
-                return json_path_i64(p, "containerPort", 0);
-    return 0;
-}
-
-static int64_t target_port(const struct json *port, const struct json *pod)
-{
-    const struct json *target = json_get(port, "targetPort");
-    if (json_is(target, JSON_STRING)) {
-        const char *protocol = json_path_cstr(port, "protocol");
-        int64_t n = named_port(json_path(pod, "spec.containers"), false, json_cstr(target), protocol);
-        return n ? n : named_port(json_path(pod, "spec.initContainers"), true, json_cstr(target), protocol);
-    }
-    int64_t n = json_i64(target, 0);
-    return n ? n : json_path_i64(port, "port", 0);
-}
-
-struct json *service_ports(struct arena *a, const struct json *service, const struct json *pod)
-{
-    struct json *out = json_new(a, JSON_ARRAY);
-    for (struct json *p = json_first(json_path(service, "spec.ports")); p; p = p->next) {
-        int64_t number = target_port(p, pod);
-        if (number == 0)
-            continue;
-        struct json *port = json_append(a, out, json_new(a, JSON_OBJECT));
-        json_set_cstr(a, port, "name", json_path_cstr(p, "name"));
-        json_set_i64(a, port, "port", number);
-        json_set_cstr(a, port, "protocol", json_path_cstr(p, "protocol"));
-        if (json_get(p, "appProtocol"))
-            json_set_str(a, port, "appProtocol", json_path_str(p, "appProtocol"));
-    }
-    return out;
+    return a->ready == b->ready && cstr_eq(a->address, b->address) && a->ports == b->ports;
 }
 
 struct json *service_target_ref(struct arena *a, const struct json *pod)

@@ -3,6 +3,7 @@
 #define CTL_SERVICE_PODS_H
 
 #include "ctl/pod_selection.h"
+#include "ctl/services/port_sets.h"
 
 enum { SERVICE_ADDRESSES = 1000 }; /* of an Endpoints object, and of a mirrored subset */
 
@@ -17,8 +18,8 @@ struct backend {
     struct slice *slice;
     struct zone *zone, *serves; /* where it is, and what its hint says; NULL: not known, none */
     bool ready;
-    const char *ports; /* JSON, like the address */
-    char address[];
+    struct port_set *ports;
+    char address[]; /* JSON */
 };
 
 /* Wires services and their pods to the unit's keys ("ns/service"). size: of what embeds the unit. */
@@ -32,12 +33,10 @@ bool service_selects(const struct json *service); /* are its endpoints those of 
 const char *service_family(const struct json *service, uint32_t place);
 /* NULL: it has none of that family, or has finished. */
 const char *service_pod_address(const struct json *pod, const char *family);
-/* For mem_free. NULL: out of memory. */
-struct backend *backend_new(const struct json *address, const struct json *ports, bool ready);
+/* Takes over the reference to the ports. NULL: out of memory, also if `ports` is NULL. */
+struct backend *backend_new(const struct json *address, struct port_set *ports, bool ready);
+void backend_free(struct backend *b); /* accepts NULL; after port_sets_done, use mem_free */
 bool backend_same(const struct backend *a, const struct backend *b); /* either may be NULL */
-/* Ports of the service as this pod serves them, in the form of EndpointSlice.ports (name, port,
- * protocol, appProtocol), targetPort names resolved; a port that the pod does not have is left out. */
-struct json *service_ports(struct arena *a, const struct json *service, const struct json *pod);
 struct json *service_target_ref(struct arena *a, const struct json *pod);
 /* Is the pod to be shown by name in the service's DNS domain? */
 bool service_names_pod(const struct json *service, const struct json *pod);

@@ -156,31 +156,27 @@ static struct json *find(struct look *l, bool any)
 
 /* ---- when there is no volume ---- */
 
-struct first_pod {
-    struct arena *a;
-    const char *name;
-};
-
-static bool consumer(void *ctx, struct object *o)
+static void index_unscheduled(const struct json *pod, void (*emit)(void *, const char *), void *arg)
 {
-    struct first_pod *f = ctx;
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, OBJECT_BYTES);
-    const struct json *pod = object_json(o, &a);
     if (!json_path_str(pod, "spec.nodeName").n && !ctl_pod_finished(pod))
-        f->name = arena_strdup(f->a, o->name);
-    return !f->name;
+        storage_index_pod_claims(pod, emit, arg);
+}
+
+static bool consumer(void *ret_name, struct object *o)
+{
+    *(const char **)ret_name = o->name;
+    return false;
 }
 
 static void wait_for_consumer(struct look *l)
 {
-    struct first_pod pod = {l->a, NULL};
-    cache_index_each(l->b->pods, "claim", l->key, consumer, &pod);
-    const char *message = pod.name ? arena_printf(l->a, "waiting for pod %s to be scheduled", pod.name)
-                                   : "waiting for first consumer to be created before binding";
+    const char *pod = NULL;
+    cache_index_each(l->b->pods, "claim-unscheduled", l->key, consumer, &pod);
+    const char *message = pod ? arena_printf(l->a, "waiting for pod %s to be scheduled", pod)
+                              : "waiting for first consumer to be created before binding";
     if (message)
-        binder_tell(l->b, l->p, l->claim, "Normal", pod.name ? "WaitForPodScheduled" : "WaitForFirstConsumer",
-                    message);
+        binder_tell(l->b, l->p, l->claim, "Normal",
+                    pod ? "WaitForPodScheduled" : "WaitForFirstConsumer", message);
 }
 
 static void fail(struct look *l, const char *message)
@@ -508,5 +504,5 @@ int volume_binder_start(struct ctl *c)
         rc = free_volumes_index(b->volumes);
     if (rc == 0)
         rc = cache_index_add(b->volumes, "storage", storage_index_volume);
-    return rc < 0 ? rc : cache_index_add(b->pods, "claim", storage_index_pod_claims);
+    return rc < 0 ? rc : cache_index_add(b->pods, "claim-unscheduled", index_unscheduled);
 }

@@ -21,44 +21,45 @@ static bool shut_down(const struct json *pod)
            json_path_i64(pod, "metadata.deletionGracePeriodSeconds", 1) == 0;
 }
 
-static bool owns(const struct json *pod, const struct json *claim)
+/* A claim that is being deleted is in use by scheduled pods, any other by unfinished ones.
+ * owner: the uid of the pod for an ephemeral volume, which uses only a claim that it controls. */
+static const char *use_key(struct arena *a, bool deleting, const char *ns, struct str claim,
+                           const char *owner)
 {
-    for (const struct json *o = json_first(json_path(claim, "metadata.ownerReferences")); o; o = o->next)
-        if (json_path_bool(o, "controller", false) &&
-            str_eq(json_path_str(o, "uid"), json_path_str(pod, "metadata.uid")))
-            return true;
-    return false;
+    return arena_printf(a, "%d/%s/%s/" STR_FMT, deleting, ns, owner, STR_ARG(claim));
 }
 
-static bool uses(struct arena *a, const struct json *pod, const struct json *claim)
+static void index_uses(const struct json *pod, void (*emit)(void *, const char *), void *arg)
 {
-    struct str name = json_path_str(claim, "metadata.name");
-    const bool deleting = !json_absent(json_path(claim, "metadata.deletionTimestamp"));
-    if (deleting ? !json_path_str(pod, "spec.nodeName").n : ctl_pod_finished(pod))
-        return false;
+    struct arena a CLEANUP_ARENA;
+    const char *ns = json_path_cstr(pod, "metadata.namespace");
+    arena_init(&a, LIMIT_REQUEST_ARENA);
     for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next) {
-        if (!str_eq(storage_claim_name(a, pod, v), name) || !name.n)
+        const struct str name = storage_claim_name(&a, pod, v);
+        const bool ephemeral = json_absent(json_get(v, "persistentVolumeClaim"));
+        if (!name.n || (ephemeral && shut_down(pod)))
             continue;
-        if (!json_absent(json_get(v, "persistentVolumeClaim")) ||
-            (!shut_down(pod) && owns(pod, claim)))
+        for (int deleting = 0; deleting < 2; deleting++) {
+            const char *key = use_key(&a, deleting, ns, name,
+                                      ephemeral ? json_path_cstr(pod, "metadata.uid") : "");
+            if (key &&
+                (deleting ? json_path_str(pod, "spec.nodeName").n > 0 : !ctl_pod_finished(pod)))
+                emit(arg, key);
+        }
+    }
+}
+
+/* True also when memory runs out. */
+static bool is_used(const struct protection *u, struct arena *a, const struct object *claim)
+{
+    const char *const owners[] = {"", claim->controller_uid};
+    for (size_t i = 0; i < 2; i++) {
+        const char *key =
+            use_key(a, claim->deleting, claim->namespace, str_of(claim->name), owners[i]);
+        if (!key || cache_index_count(u->pods, "claim-use", key))
             return true;
     }
     return false;
-}
-
-struct search {
-    const struct json *claim;
-    bool used;
-};
-
-static bool look(void *ctx, struct object *pod)
-{
-    struct search *s = ctx;
-    struct arena a CLEANUP_ARENA;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *tree = object_read(pod, &a);
-    s->used = !tree || uses(&a, tree, s->claim) || a.failed;
-    return !s->used;
 }
 
 static void report_use(struct protection *u, struct plan *p, struct json *claim, bool used)
@@ -85,14 +86,13 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     struct object *o = cache_get(u->claims, ns, name);
     struct json *claim = object_json(o, a);
     char *path = client_path(a, NULL, "v1", ns, "persistentvolumeclaims", name, NULL);
-    struct search s = {claim, false};
     if (!claim || !path)
         return 0;
-    cache_index_each(u->pods, "claim", key, look, &s);
-    if (ctl_protection_settle(p, claim, FINALIZER, s.used))
+    const bool used = is_used(u, a, o);
+    if (ctl_protection_settle(p, claim, FINALIZER, used))
         plan_update(p, path, claim, u->claims);
     else if (!o->deleting)
-        report_use(u, p, claim, s.used);
+        report_use(u, p, claim, used);
     return 0;
 }
 
@@ -130,5 +130,5 @@ int pvc_protection_start(struct ctl *c)
     rc = ctl_unit_listen(u, "/api/v1/persistentvolumeclaims", ctl_enqueue_self, &t->claims);
     if (rc == 0)
         rc = ctl_unit_listen(u, "/api/v1/pods", pod_changed, &t->pods);
-    return rc < 0 ? rc : cache_index_add(t->pods, "claim", storage_index_pod_claims);
+    return rc < 0 ? rc : cache_index_add(t->pods, "claim-use", index_uses);
 }

@@ -137,10 +137,12 @@ static bool selected(const struct json *spec, const char *node, const struct jso
 static void judge(const struct daemon_want *w, const struct json *node, bool *ret_run, bool *ret_stay)
 {
     const struct json *labels = json_path(node, "metadata.labels");
+    CLEANUP_TOLERATIONS struct tolerations tolerations = {.list = w->tolerations};
     *ret_run = *ret_stay = selected(json_path(w->set, "spec.template.spec"), json_path_cstr(node, "metadata.name"), labels);
     for (struct json *t = json_first(json_path(node, "spec.taints")); t; t = t->next) {
         bool leave = cstr_eq(json_path_cstr(t, "effect"), "NoExecute");
-        if ((!leave && !cstr_eq(json_path_cstr(t, "effect"), "NoSchedule")) || taint_tolerated(w->tolerations, t))
+        if ((!leave && !cstr_eq(json_path_cstr(t, "effect"), "NoSchedule")) ||
+            tolerations_find(&tolerations, t))
             continue;
         *ret_run = false;
         *ret_stay &= !leave;

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "client/ordered.h"
+#include "codec/json_list_index.h"
 
 /* ---- who is concerned ---- */
 
@@ -199,21 +200,21 @@ static int64_t deletion_cost(const struct json *pod)
     return cost;
 }
 
-static bool is_sidecar(const struct json *pod, struct str name)
+static bool is_sidecar(struct json_list_index *init_containers, struct str name)
 {
-    const struct json *c = json_first(json_path(pod, "spec.initContainers"));
-    while (c && !str_eq(json_path_str(c, "name"), name))
-        c = c->next;
-    return cstr_eq(json_path_cstr(c, "restartPolicy"), "Always");
+    return cstr_eq(json_path_cstr(json_list_index_get(init_containers, name), "restartPolicy"),
+                   "Always");
 }
 
 static int64_t restarts(const struct json *pod, bool of_sidecars)
 {
     const char *list = of_sidecars ? "status.initContainerStatuses" : "status.containerStatuses";
+    CLEANUP_JSON_LIST_INDEX struct json_list_index init =
+        json_list_index_of(json_path(pod, "spec.initContainers"), "name");
     int64_t most = 0;
     for (struct json *c = json_first(json_path(pod, list)); c; c = c->next) {
         int64_t n = json_path_i64(c, "restartCount", 0);
-        if (n > most && (!of_sidecars || is_sidecar(pod, json_path_str(c, "name"))))
+        if (n > most && (!of_sidecars || is_sidecar(&init, json_path_str(c, "name"))))
             most = n;
     }
     return most;

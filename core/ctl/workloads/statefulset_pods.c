@@ -6,6 +6,7 @@
 
 #include "base/str_buffer.h"
 #include "codec/json_index.h"
+#include "codec/json_list_index.h"
 #include "ctl/workloads/statefulset.h"
 
 #define COMPONENT "statefulset-controller"
@@ -208,13 +209,11 @@ static void set_volumes(struct stateful_pass *s, struct json *spec, int64_t ordi
         json_set_str(a, v, "name", json_path_str(t, "metadata.name"));
         json_set_cstr(a, json_object_at(a, v, "persistentVolumeClaim"), "claimName", name ? name : "");
     }
-    for (const struct json *v = json_first(own); v; v = v->next) {
-        const struct json *t = claim_templates(s);
-        while (t && !str_eq(json_path_str(t, "metadata.name"), json_path_str(v, "name")))
-            t = t->next;
-        if (!t)
+    CLEANUP_JSON_LIST_INDEX struct json_list_index templates =
+        json_list_index_of(json_path(s->set, "spec.volumeClaimTemplates"), "metadata.name");
+    for (const struct json *v = json_first(own); v; v = v->next)
+        if (!json_list_index_get(&templates, json_path_str(v, "name")))
             json_append(a, volumes, json_clone(a, v));
-    }
     if (json_count(volumes))
         json_set(a, spec, "volumes", volumes);
 }

@@ -2,6 +2,7 @@
 #ifndef NODE_CONTAINERS_CONTAINER_H
 #define NODE_CONTAINERS_CONTAINER_H
 
+#include "codec/json_list_index.h"
 #include "node/types.h"
 
 /* What clients of the CRI have been told of a run or a sandbox (cri/events.c). */
@@ -72,6 +73,16 @@ struct container {
 const char *container_list(const struct container *c); /* of the spec: "containers", ... */
 /* The container's entry there. */
 struct json *container_spec(const struct json *spec, const struct container *c);
+struct json *step_container(const struct step *s, const struct container *c); /* of s->spec */
+
+/* The same for a loop over a pod's containers. Set `spec`, and zero the rest. */
+struct container_specs {
+    const struct json *spec;
+    struct json_list_index init, main, ephemeral;
+};
+struct json *container_specs_get(struct container_specs *x, const struct container *c);
+void container_specs_done(struct container_specs *x);
+#define CLEANUP_CONTAINER_SPECS __attribute__((cleanup(container_specs_done)))
 
 /* container.c */
 struct container *pod_container_new(struct pod *p, const char *name,

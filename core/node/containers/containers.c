@@ -27,7 +27,8 @@ static bool rule_applies(const struct json *rule, int exit_code)
 /* Of the first rule for its exit code, or "". */
 static const char *rule_action(const struct step *s, const struct container *c)
 {
-    for (struct json *r = json_first(json_get(container_spec(s->spec, c), "restartPolicyRules")); r; r = r->next)
+    for (struct json *r = json_first(json_get(step_container(s, c), "restartPolicyRules")); r;
+         r = r->next)
         if (rule_applies(r, c->now.exit_code))
             return json_path_cstr(r, "action");
     return "";
@@ -36,7 +37,7 @@ static const char *rule_action(const struct step *s, const struct container *c)
 /* A container's own rules come first, then its own policy, then the pod's (KEP-5307). */
 static bool restarts(const struct step *s, const struct container *c)
 {
-    const struct json *own = container_spec(s->spec, c);
+    const struct json *own = step_container(s, c);
     const char *policy = json_path_cstr(own, "restartPolicy");
     if (c->kind == CONTAINER_SIDECAR || c->replaced || rule_action(s, c)[0])
         return true;
@@ -52,7 +53,7 @@ static bool restarts(const struct step *s, const struct container *c)
 /* With another image in the spec, one that runs is replaced and one that backs off is tried at once. */
 static void follow_image(struct step *s, struct container *c)
 {
-    if (!c->image_name || cstr_eq(c->image_name, json_path_cstr(container_spec(s->spec, c), "image")))
+    if (!c->image_name || cstr_eq(c->image_name, json_path_cstr(step_container(s, c), "image")))
         return;
     if (c->state == CONTAINER_PULL_FAILED || c->state == CONTAINER_BACKOFF) {
         loop_timer_cancel(s->pod->node->loop, &c->timer);
@@ -64,19 +65,14 @@ static void follow_image(struct step *s, struct container *c)
     }
 }
 
-static bool has_to_wait(const struct container *c)
+static bool is_starting(const struct container *c)
 {
-    const struct pod *p = c->pod;
-    for (size_t i = p->init_count; c->kind == CONTAINER_MAIN && p->containers[i] != c; i++) {
-        const enum container_state state = p->containers[i]->state;
-        if (state == CONTAINER_PULLING || state == CONTAINER_CREATING || state == CONTAINER_POST_START)
-            return true;
-    }
-    return false;
+    return c->state == CONTAINER_PULLING || c->state == CONTAINER_CREATING ||
+           c->state == CONTAINER_POST_START;
 }
 
 /* Begins or restarts; true while it runs, is under way or will be. */
-static bool keep_up(struct step *s, struct container *c)
+static bool keep_up(struct step *s, struct container *c, bool has_to_wait)
 {
     follow_image(s, c);
     if (c->state == CONTAINER_EXITED) {
@@ -84,7 +80,7 @@ static bool keep_up(struct step *s, struct container *c)
             return false;
         container_restart(c);
     }
-    if (c->state == CONTAINER_IDLE && !has_to_wait(c))
+    if (c->state == CONTAINER_IDLE && !has_to_wait)
         container_begin(c);
     return true;
 }
@@ -111,7 +107,7 @@ static enum init initialize(struct step *s)
             run_again(c);
         if (init_succeeded(c))
             continue;
-        if (!keep_up(s, c))
+        if (!keep_up(s, c, false))
             return INIT_FAILED;
         if (c->kind == CONTAINER_INIT || !container_running(c) || !probes_started(c))
             return INIT_UNDER_WAY;
@@ -188,10 +184,12 @@ bool containers_work(struct step *s)
     }
     for (size_t i = 0; i < p->init_count; i++)
         if (p->containers[i]->kind == CONTAINER_SIDECAR)
-            keep_up(s, p->containers[i]);
-    bool any = false;
-    for (size_t i = p->init_count; i < p->main_end; i++)
-        any |= keep_up(s, p->containers[i]);
+            keep_up(s, p->containers[i], false);
+    bool any = false, starting = false;
+    for (size_t i = p->init_count; i < p->main_end; i++) {
+        any |= keep_up(s, p->containers[i], starting);
+        starting |= is_starting(p->containers[i]);
+    }
     return any;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "codec/json_list_index.h"
 #include "node/images/pull_record.h"
 #include "node/pod.h"
 #include "node/status/events.h"
@@ -189,7 +190,11 @@ int credentials_for(struct pod *p, struct arena *a, const struct json *spec, con
     struct buf all CLEANUP_BUF = {.max_bytes = FOUND_BYTES};
     struct finding f = {.a = a, .image = whole_name(a, str_of(image)), .all = &all};
     struct credentials c = {.pull.image = image};
-    for (struct json *r = json_first(json_get(spec, "imagePullSecrets")); r; r = r->next) {
+    CLEANUP_JSON_LIST_INDEX struct json_list_index secrets =
+        json_list_index_of(json_get(spec, "imagePullSecrets"), "name");
+    for (struct json *r = json_first(secrets.list); r; r = r->next) {
+        if (json_list_index_get(&secrets, json_path_str(r, "name")) != r)
+            continue; /* named before */
         struct json *secret = NULL;
         int rc = sources_read(p, a, SOURCE_SECRET, json_path_cstr(r, "name"), &secret, NULL);
         if (rc == -E_AGAIN)

@@ -13,7 +13,6 @@ struct downward { /* for many references to one pod */
 
 struct downward downward_of(struct step *s);
 void downward_done(struct downward *d);
-#define CLEANUP_DOWNWARD __attribute__((cleanup(downward_done)))
 
 /* path "metadata.name", "metadata.labels['x']", "metadata.labels", "status.podIP" ... The text is in
  * the arena. -E_INVALID: not a field that is offered. */

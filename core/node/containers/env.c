@@ -5,11 +5,13 @@
 #include "base/str_buffer.h"
 #include "node/containers/downward.h"
 #include "node/containers/env_file.h"
+#include "node/containers/references.h"
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/volumes/sources.h"
 
 enum { NAME_BYTES = 300 };
+enum { ENV_BYTES = 2 * LIMIT_OBJECT_BYTES }; /* with room for values that are replaced later */
 
 /* The slot that has this name, or the free one where it belongs. */
 static uint32_t *slot_of(const struct env *e, struct str name)
@@ -22,7 +24,7 @@ static uint32_t *slot_of(const struct env *e, struct str name)
 
 static bool grow(struct arena *a, struct env *e)
 {
-    struct env more = {.room = e->room ? e->room * 2 : 32};
+    struct env more = {.room = e->room ? e->room * 2 : 32, .bytes = e->bytes};
     more.pairs = arena_alloc(a, more.room * sizeof *more.pairs);
     more.by_name = arena_zalloc(a, 2 * more.room * sizeof *more.by_name);
     if (!more.pairs || !more.by_name)
@@ -41,9 +43,12 @@ void env_set(struct arena *a, struct env *e, struct str name, struct str value)
         return; /* the arena remembers it */
     uint32_t *slot = slot_of(e, name);
     if (!*slot) {
-        e->pairs[e->count++].name = arena_str(a, name);
+        e->pairs[e->count++] = (struct env_pair){.name = arena_str(a, name)};
+        e->bytes += name.n;
         *slot = (uint32_t)e->count;
     }
+    e->bytes = e->bytes - e->pairs[*slot - 1].value.n + value.n;
+    a->failed |= e->bytes > ENV_BYTES;
     e->pairs[*slot - 1].value = value;
 }
 
@@ -85,7 +90,7 @@ struct str env_expand(struct arena *a, const struct env *e, struct str text)
     struct buf b CLEANUP_BUF = {0};
     bool unclosed = false;
     buf_init(&b, LIMIT_OBJECT_BYTES);
-    if (str_find_byte(text, '$') < 0)
+    if (a->failed || str_find_byte(text, '$') < 0)
         return arena_str(a, text);
     for (size_t i = 0; i < text.n;) {
         if (text.p[i] != '$') {
@@ -194,7 +199,7 @@ static bool put_service(void *ctx, struct object *o)
         put_port(a, s->env, prefix, ip, port, first);
         first = false;
     }
-    return true;
+    return !a->failed;
 }
 
 /* ---- sources ---- */
@@ -225,18 +230,19 @@ static const char *kind_name(enum source_kind kind)
     return kind == SOURCE_CONFIG_MAP ? "ConfigMap" : "Secret";
 }
 
-static int put_all(struct step *s, struct env *e, const struct json *from, enum source_kind kind,
-                   struct err *err)
+static int put_all(struct references *r, struct env *e, const struct json *from,
+                   enum source_kind kind, struct err *err)
 {
     const struct json *ref = json_get(from, kind == SOURCE_CONFIG_MAP ? "configMapRef" : "secretRef");
-    struct json *object = NULL;
-    int rc = sources_read(s->pod, s->a, kind, json_path_cstr(ref, "name"), &object, err);
+    struct step *s = r->step;
+    struct source_data *source = NULL;
+    int rc = references_read(r, kind, json_path_cstr(ref, "name"), &source, err);
     if (rc == -E_NOT_FOUND && optional(ref))
         return 0;
     if (rc < 0)
         return rc;
     const char *prefix = json_path_cstr(from, "prefix");
-    for (struct json *m = json_first(json_get(object, "data")); m; m = m->next) {
+    for (struct json *m = json_first(source->data.object); m && !s->a->failed; m = m->next) {
         struct str value = {"", 0};
         rc = decoded(s->a, kind, m, &value);
         if (rc < 0)
@@ -248,55 +254,49 @@ static int put_all(struct step *s, struct env *e, const struct json *from, enum 
     return 0;
 }
 
-/* What the variables of one container refer to. Each ConfigMap and Secret is decoded once. */
-struct references {
-    struct step *step;
-    struct downward pod;
-    struct map config_maps, secrets; /* name -> struct json_index of its data, in the step's arena */
-};
-
-static void forget_data(void *index)
+/* The same for entries of envFrom that set the same variables. */
+static struct str entry_key(struct arena *a, const struct json *entry)
 {
-    json_index_done(index);
+    return str_of(node_json_text(a, entry));
 }
 
-static void references_done(struct references *r)
+/* Of equal entries, the first decides the order of the variables, and the last their values. */
+static int put_env_from(struct references *r, struct env *e, const struct json *list,
+                        struct err *err)
 {
-    downward_done(&r->pod);
-    map_done(&r->config_maps, forget_data);
-    map_done(&r->secrets, forget_data);
-}
-
-static int read_data(struct references *r, enum source_kind kind, const char *name, struct json_index **ret_data,
-                     struct err *err)
-{
-    struct map *known = kind == SOURCE_CONFIG_MAP ? &r->config_maps : &r->secrets;
-    struct json_index *data = map_get(known, str_of(name));
-    if (!data) {
-        struct json *object = NULL;
-        int rc = sources_read(r->step->pod, r->step->a, kind, name, &object, err);
-        if (rc < 0)
-            return rc;
-        if (!(data = arena_alloc(r->step->a, sizeof *data)) || map_set(known, str_of(name), data, NULL) < 0)
-            return err_set(err, E_NOMEM, "out of memory");
-        *data = json_index_of(json_get(object, "data"));
+    struct arena *a = r->step->a;
+    struct map last = {0}, seen = {0};
+    int rc = 0;
+    for (struct json *f = json_first(list); f; f = f->next)
+        if (map_set(&last, entry_key(a, f), f, NULL) < 0)
+            a->failed = true;
+    for (struct json *f = json_first(list); f && rc == 0 && !a->failed; f = f->next) {
+        const struct str key = entry_key(a, f);
+        if (map_has(&seen, key) && map_get(&last, key) != f)
+            continue;
+        a->failed |= map_set(&seen, key, f, NULL) < 0;
+        if (json_get(f, "configMapRef"))
+            rc = put_all(r, e, f, SOURCE_CONFIG_MAP, err);
+        else if (json_get(f, "secretRef"))
+            rc = put_all(r, e, f, SOURCE_SECRET, err);
     }
-    *ret_data = data;
-    return 0;
+    map_done(&last, NULL);
+    map_done(&seen, NULL);
+    return rc;
 }
 
 static int key_ref(struct references *r, const struct json *ref, enum source_kind kind, bool *ret_set,
                    struct str *ret, struct err *err)
 {
     struct step *s = r->step;
-    struct json_index *data = NULL;
+    struct source_data *source = NULL;
     const char *name = json_path_cstr(ref, "name");
-    int rc = read_data(r, kind, name, &data, err);
+    int rc = references_read(r, kind, name, &source, err);
     if (rc == -E_NOT_FOUND && optional(ref))
         return 0;
     if (rc < 0)
         return rc;
-    const struct json *value = json_index_get(data, json_path_str(ref, "key"));
+    const struct json *value = json_index_get(&source->data, json_path_str(ref, "key"));
     if (!value && optional(ref))
         return 0;
     if (!value)
@@ -306,8 +306,8 @@ static int key_ref(struct references *r, const struct json *ref, enum source_kin
     return decoded(s->a, kind, value, ret);
 }
 
-static int put_one(struct references *r, struct env *e, const struct json *container,
-                   const struct json *entry, struct err *err)
+static int put_one(struct references *r, struct env *e, const struct container *c,
+                   const struct json *container, const struct json *entry, struct err *err)
 {
     struct step *s = r->step;
     const struct json *from = json_get(entry, "valueFrom"), *ref;
@@ -327,7 +327,7 @@ static int put_one(struct references *r, struct env *e, const struct json *conta
         set = false;
         rc = key_ref(r, ref, SOURCE_SECRET, &set, &value, err);
     } else if ((ref = json_get(from, "fileKeyRef"))) {
-        rc = env_files_value(pod_container(s->pod, json_path_cstr(container, "name")), ref, &value, err);
+        rc = env_files_value(c, ref, &value, err);
         if (rc == -E_NOT_FOUND && optional(ref))
             return 0;
     } else {
@@ -338,9 +338,18 @@ static int put_one(struct references *r, struct env *e, const struct json *conta
     return rc;
 }
 
+int env_too_large(struct err *err)
+{
+    return err_set(err, E_NOMEM,
+                   "the container's variables, arguments and mounts exceed %d KiB, or the node is "
+                   "out of memory; use fewer or shorter ones, or set enableServiceLinks to false",
+                   LIMIT_OBJECT_BYTES / 1024);
+}
+
 int env_build(struct step *s, const struct json *container, struct env *ret_env, struct err *err)
 {
     struct env e = {0};
+    const struct container *c = pod_container(s->pod, json_path_cstr(container, "name"));
     struct services services = {s, &e};
     struct object *api = cache_get(s->pod->node->services, "default", "kubernetes");
     int rc = 0;
@@ -348,18 +357,13 @@ int env_build(struct step *s, const struct json *container, struct env *ret_env,
         put_service(&services, api);
     if (json_path_bool(s->spec, "enableServiceLinks", true))
         cache_index_each(s->pod->node->services, "namespace", s->pod->namespace, put_service, &services);
-    for (struct json *f = json_first(json_get(container, "envFrom")); f && rc == 0; f = f->next) {
-        if (json_get(f, "configMapRef"))
-            rc = put_all(s, &e, f, SOURCE_CONFIG_MAP, err);
-        else if (json_get(f, "secretRef"))
-            rc = put_all(s, &e, f, SOURCE_SECRET, err);
-    }
-    struct references references = {.step = s, .pod = downward_of(s)};
+    struct references references = references_of(s);
+    rc = put_env_from(&references, &e, json_get(container, "envFrom"), err);
     for (struct json *v = json_first(json_get(container, "env")); v && rc == 0 && !s->a->failed; v = v->next)
-        rc = put_one(&references, &e, container, v, err);
+        rc = put_one(&references, &e, c, container, v, err);
     references_done(&references);
     if (rc == 0 && s->a->failed)
-        rc = err_set(err, E_NOMEM, "out of memory");
+        rc = env_too_large(err);
     if (rc == 0)
         *ret_env = e;
     return rc;

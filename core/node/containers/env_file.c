@@ -12,7 +12,6 @@
 enum { FILE_BYTES = 1 << 20 };
 
 struct env_file {
-    struct env_file *next;
     struct container *container;
     struct str volume, path;
     struct map values;  /* see env_file_parse */
@@ -21,7 +20,7 @@ struct env_file {
 
 struct env_files {
     struct arena arena;
-    struct env_file *first;
+    struct map by_path; /* "volume/path" -> struct env_file */
     unsigned waiting;
 };
 
@@ -83,13 +82,20 @@ int env_file_parse(struct arena *a, struct str text, struct map *values, struct 
 
 /* ---- fetching ---- */
 
+static struct str key_of(struct env_files *all, const struct json *ref)
+{
+    return str_of(arena_printf(&all->arena, "%s/%s", json_path_cstr(ref, "volumeName"),
+                               json_path_cstr(ref, "path")));
+}
+
 static const struct env_file *file_of(const struct container *c, const struct json *ref)
 {
-    const struct env_file *f = c->env_files ? c->env_files->first : NULL;
-    const struct str volume = json_path_str(ref, "volumeName"), path = json_path_str(ref, "path");
-    while (f && !(str_eq(f->path, path) && str_eq(f->volume, volume)))
-        f = f->next;
-    return f;
+    return c->env_files ? map_get(&c->env_files->by_path, key_of(c->env_files, ref)) : NULL;
+}
+
+static void file_done(void *file)
+{
+    map_done(&((struct env_file *)file)->values, NULL);
 }
 
 int env_files_value(const struct container *c, const struct json *ref, struct str *ret_value,
@@ -112,10 +118,10 @@ int env_files_value(const struct container *c, const struct json *ref, struct st
 
 void env_files_free(struct container *c)
 {
-    for (struct env_file *f = c->env_files ? c->env_files->first : NULL; f; f = f->next)
-        map_done(&f->values, NULL);
-    if (c->env_files)
-        arena_done(&c->env_files->arena);
+    if (!c->env_files)
+        return;
+    map_done(&c->env_files->by_path, file_done);
+    arena_done(&c->env_files->arena);
     mem_free(c->env_files);
     c->env_files = NULL;
 }
@@ -163,14 +169,11 @@ static void fetch_file(struct container *c, const struct json *ref)
     struct env_file *f = arena_alloc(a, sizeof *f);
     const char *volume = arena_strdup(a, json_path_cstr(ref, "volumeName")),
                *path = arena_strdup(a, json_path_cstr(ref, "path"));
+    const struct str key = key_of(c->env_files, ref);
     const char *whole = a->failed ? NULL : arena_printf(a, "%s/%s/%s", c->pod->uid, volume, path);
-    if (!whole)
+    if (!whole || map_set(&c->env_files->by_path, key, f, NULL) < 0)
         return;
-    *f = (struct env_file){.next = c->env_files->first,
-                           .container = c,
-                           .volume = str_of(volume),
-                           .path = str_of(path)};
-    c->env_files->first = f;
+    *f = (struct env_file){.container = c, .volume = str_of(volume), .path = str_of(path)};
     c->env_files->waiting++;
     rt->ops->volume_open(rt->self, whole, file_opened, f);
 }

@@ -4,6 +4,9 @@
 #include "node/containers/spec.h"
 #include "node/volumes/volumes.h"
 
+#include <limits.h>
+#include <stdlib.h>
+
 struct fixed {
     const char *destination, *type, *source, *options; /* options: comma-separated */
 };
@@ -29,10 +32,17 @@ static const struct fixed pods[] = {
 
 enum { PODS = sizeof pods / sizeof pods[0], KERNELS = sizeof kernels / sizeof kernels[0] };
 
+struct ordered_mount {
+    struct json *mount;
+    size_t depth, position;
+};
+
 struct mount_list { /* of mounts, to be ordered */
     struct arena *a;
-    struct json **mounts;
+    struct ordered_mount *mounts;
     size_t count, room;
+    struct json_list_index volumes; /* of the pod */
+    struct map user_paths;          /* of the container's volumeMounts */
 };
 
 static unsigned depth(const char *path)
@@ -57,28 +67,30 @@ static struct json *new_mount(struct arena *a, const char *destination, const ch
     return m;
 }
 
-/* Behind those that are as deep, before the deeper ones. */
+static int by_depth(const void *a, const void *b)
+{
+    const struct ordered_mount *x = a, *y = b;
+    if (x->depth != y->depth)
+        return x->depth < y->depth ? -1 : 1;
+    return (x->position > y->position) - (x->position < y->position);
+}
+
+static void mount_list_done(struct mount_list *l)
+{
+    json_list_index_done(&l->volumes);
+    map_done(&l->user_paths, NULL);
+}
+
 static void put_mount(struct mount_list *l, const char *destination, const char *type, const char *source,
                       const char *options)
 {
     struct json *m = new_mount(l->a, destination, type, source, options);
-    size_t at = l->count;
     if (!m || !l->mounts || l->count == l->room) {
         l->a->failed = true;
         return;
     }
-    for (; at > 0 && depth(json_path_cstr(l->mounts[at - 1], "destination")) > depth(destination); at--)
-        l->mounts[at] = l->mounts[at - 1];
-    l->mounts[at] = m;
+    l->mounts[l->count] = (struct ordered_mount){m, depth(destination), l->count};
     l->count++;
-}
-
-static const struct json *by_name(const struct json *list, const char *name)
-{
-    for (struct json *j = json_first(list); j; j = j->next)
-        if (cstr_eq(json_path_cstr(j, "name"), name))
-            return j;
-    return NULL;
 }
 
 /* No "..", not absolute (CVE-2017-1002101: what a link does is the runtime's to check). */
@@ -117,7 +129,7 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
                       struct err *err)
 {
     const char *name = json_path_cstr(mount, "name");
-    const struct json *volume = by_name(json_get(s->spec, "volumes"), name);
+    const struct json *volume = json_list_index_get(&list->volumes, str_of(name));
     struct str sub = json_path_str(mount, "subPath"), expr = json_path_str(mount, "subPathExpr");
     if (!volume)
         return err_set(err, E_INVALID, "cannot find volume \"%s\" to mount into container", name);
@@ -163,25 +175,23 @@ int mounts_add_devices(struct step *s, const struct json *container, struct json
 }
 
 /* Does a volume of the pod lie there, or (above) on the way there? */
-static bool mounted_by_user(struct arena *a, const struct json *container, const char *destination, bool above)
+static bool mounted_by_user(const struct mount_list *l, const char *destination, bool above)
 {
-    for (struct json *m = json_first(json_get(container, "volumeMounts")); m; m = m->next) {
-        const char *path = volumes_clean_path(a, json_path_cstr(m, "mountPath"));
-        size_t n = strlen(path);
-        if (cstr_eq(path, destination) || (above && strncmp(path, destination, n) == 0 && destination[n] == '/'))
+    for (size_t n = 0; above && destination[n] && n < PATH_MAX; n++)
+        if (destination[n] == '/' && map_has(&l->user_paths, str_make(destination, n)))
             return true;
-    }
-    return false;
+    return map_has(&l->user_paths, str_of(destination));
 }
 
 /* A pod's volume at /dev brings its own terminals and queues. */
-static void put_kernels(struct step *s, const struct json *container, struct json *ret_array)
+static void put_kernels(struct step *s, const struct mount_list *list, const struct json *container,
+                        struct json *ret_array)
 {
     bool writable = security_privileged(container);
     for (size_t i = 0; i < KERNELS; i++) {
         const struct fixed *f = &kernels[i];
         bool sys = strncmp(f->destination, "/sys", 4) == 0;
-        if (!mounted_by_user(s->a, container, f->destination, strncmp(f->destination, "/dev/", 5) == 0))
+        if (!mounted_by_user(list, f->destination, strncmp(f->destination, "/dev/", 5) == 0))
             json_append(s->a, ret_array, new_mount(s->a, f->destination, f->type, f->source,
                                                    !sys ? f->options : arena_printf(s->a, "%s,%s", f->options, writable ? "rw" : "ro")));
     }
@@ -189,12 +199,12 @@ static void put_kernels(struct step *s, const struct json *container, struct jso
 
 /* What the image declares as volumes: directories that live as long as the container. Where the pod
  * has a volume, there or above, the data is meant to lie in that. */
-static void put_image_volumes(struct step *s, const struct json *container, const struct json *image, struct mount_list *list)
+static void put_image_volumes(struct step *s, const struct json *image, struct mount_list *list)
 {
     unsigned n = 0;
     for (struct json *v = json_first(json_path(image, "config.Volumes")); v; v = v->next, n++) {
         const char *path = volumes_clean_path(s->a, v->key.p);
-        if (!cstr_eq(path, "/") && !mounted_by_user(s->a, container, path, true))
+        if (!cstr_eq(path, "/") && !mounted_by_user(list, path, true))
             put_mount(list, path, "bind", arena_printf(s->a, "image-volume:%u", n), "rbind,rprivate,rw");
     }
 }
@@ -204,13 +214,20 @@ int mounts_build(struct step *s, const struct container *c, const struct json *c
 {
     const struct json *volumes = json_get(container, "volumeMounts");
     const char *message_path = json_path_cstr(container, "terminationMessagePath");
-    struct mount_list list = {.a = s->a, .room = PODS + json_count(volumes) + json_count(json_path(image, "config.Volumes")) + 1};
+    __attribute__((cleanup(mount_list_done))) struct mount_list list = {
+        .a = s->a,
+        .volumes = json_list_index_of(json_get(s->spec, "volumes"), "name"),
+        .room = PODS + json_count(volumes) + json_count(json_path(image, "config.Volumes")) + 1};
     list.mounts = arena_zalloc(s->a, list.room * sizeof *list.mounts);
-    put_kernels(s, container, ret_array);
+    for (struct json *m = json_first(volumes); m; m = m->next) {
+        const char *path = volumes_clean_path(s->a, json_path_cstr(m, "mountPath"));
+        s->a->failed |= map_set(&list.user_paths, str_of(path), m, NULL) < 0;
+    }
+    put_kernels(s, &list, container, ret_array);
     for (size_t i = 0; i < PODS; i++)
-        if (!mounted_by_user(s->a, container, pods[i].destination, false))
+        if (!mounted_by_user(&list, pods[i].destination, false))
             put_mount(&list, pods[i].destination, pods[i].type, pods[i].source, pods[i].options);
-    put_image_volumes(s, container, image, &list);
+    put_image_volumes(s, image, &list);
     for (struct json *m = json_first(volumes); m; m = m->next) {
         int rc = put_volume(s, m, env, &list, err);
         if (rc < 0)
@@ -218,7 +235,9 @@ int mounts_build(struct step *s, const struct container *c, const struct json *c
     }
     put_mount(&list, volumes_clean_path(s->a, message_path[0] ? message_path : "/dev/termination-log"), "bind",
               arena_printf(s->a, "pod:termination/%s", c->name), "rbind,rprivate,rw");
+    if (list.count)
+        qsort(list.mounts, list.count, sizeof *list.mounts, by_depth);
     for (size_t i = 0; i < list.count; i++)
-        json_append(s->a, ret_array, list.mounts[i]);
+        json_append(s->a, ret_array, list.mounts[i].mount);
     return 0;
 }

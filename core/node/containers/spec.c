@@ -21,8 +21,12 @@ static const char default_path[] = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbi
 
 static void append_expanded(struct arena *a, struct json *to, const struct json *from, const struct env *env)
 {
-    for (struct json *j = json_first(from); j; j = j->next)
-        json_append(a, to, json_new_str(a, env ? env_expand(a, env, json_str(j)) : json_str(j)));
+    size_t bytes = 0;
+    for (struct json *j = json_first(from); j && !a->failed; j = j->next) {
+        const struct str word = env ? env_expand(a, env, json_str(j)) : json_str(j);
+        json_append(a, to, json_new_str(a, word));
+        a->failed |= (bytes += word.n) > LIMIT_OBJECT_BYTES;
+    }
 }
 
 /* command replaces ENTRYPOINT and with it CMD; args replaces CMD. */
@@ -40,6 +44,8 @@ static int put_args(struct arena *a, const struct json *container, const struct 
         append_expanded(a, out, args, env);
     else if (!json_count(command))
         append_expanded(a, out, cmd, NULL);
+    if (a->failed)
+        return env_too_large(err);
     return json_count(out) ? 0 : err_set(err, E_INVALID, "no command specified: neither the container nor its image has one");
 }
 
@@ -53,13 +59,11 @@ static void put_env(struct arena *a, const struct json *image, const struct env 
                     const char *hostname, bool tty, struct json *process)
 {
     struct json *out = json_array_at(a, process, "env");
-    bool path = false, given;
+    bool path = false;
     struct str value;
     for (struct json *j = json_first(json_path(image, "config.Env")); j; j = j->next) {
-        given = false;
-        for (size_t i = 0; i < env->count && !given; i++)
-            given = names_variable(j, env->pairs[i].name);
-        if (!given)
+        struct str rest = json_str(j), name;
+        if (!str_split(&rest, '=', &name) || !rest.p || !env_get(env, name, &value))
             json_append(a, out, json_new_str(a, json_str(j)));
         path |= names_variable(j, STR("PATH"));
     }
@@ -187,7 +191,7 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
                struct err *err)
 {
     struct arena *a = s->a;
-    const struct json *container = container_spec(s->spec, c);
+    const struct json *container = step_container(s, c);
     struct buf text CLEANUP_BUF = {0};
     struct env env;
     int rc = check_selinux(s, c, container, err);
@@ -209,7 +213,7 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     buf_init(&text, LIMIT_OBJECT_BYTES);
     json_write(&text, root);
     *ret_text = arena_str(a, buf_str(&text));
-    return text.failed || a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
+    return text.failed || a->failed ? env_too_large(err) : 0;
 }
 
 int spec_signal_number(struct str name)

@@ -46,7 +46,7 @@ static size_t read_ports(const struct step *s, struct rules_host_port *to)
         enum container_kind kind = p->containers[i]->kind;
         if (kind != CONTAINER_MAIN && kind != CONTAINER_SIDECAR)
             continue;
-        const struct json *ports = json_get(container_spec(s->spec, p->containers[i]), "ports");
+        const struct json *ports = json_get(step_container(s, p->containers[i]), "ports");
         for (struct json *j = json_first(ports); j; j = j->next)
             for (size_t k = 0; k < network_addrs(p).count; k++) {
                 if (!read_port(&network_addrs(p).at[k], j, &one))

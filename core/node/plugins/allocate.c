@@ -134,7 +134,7 @@ static bool resource_fits(struct step *s, const struct container *c, const struc
                           unsigned nodes, bool all_free)
 {
     const struct node *n = s->pod->node;
-    int64_t wanted = c ? qos_request(container_spec(s->spec, c), r->name, false)
+    int64_t wanted = c ? qos_request(step_container(s, c), r->name, false)
                        : qos_pod_request(s->spec, r->name, false);
     struct choice choice;
     struct map_iter it;
@@ -334,8 +334,7 @@ bool allocate_work(struct step *s)
     const struct plugins *pl = s->pod->node->plugins;
     for (size_t i = 0; pl->resources.count && i < s->pod->main_end; i++) {
         const struct container *c = s->pod->containers[i];
-        for (const struct json *j =
-                 json_first(json_path(container_spec(s->spec, c), "resources.limits"));
+        for (const struct json *j = json_first(json_path(step_container(s, c), "resources.limits"));
              j; j = j->next) {
             struct resource *r = map_get(&pl->resources, j->key);
             if (r && !devices_claim_provides(s->tree, j->key) &&

@@ -231,7 +231,7 @@ static bool requests_for_extended(const struct step *s)
 {
     for (size_t i = 0; i < s->pod->main_end; i++)
         for (const struct json *j = json_first(
-                 json_path(container_spec(s->spec, s->pod->containers[i]), "resources.limits"));
+                 json_path(step_container(s, s->pod->containers[i]), "resources.limits"));
              j; j = j->next)
             if (quota_name_extended(j->key))
                 return true;

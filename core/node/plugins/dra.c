@@ -8,6 +8,7 @@
  * the next tick: a pod that failed for it would be replaced without end.
  */
 #include "base/str_buffer.h"
+#include "devices/devices.h"
 #include "node/context.h"
 #include "node/plugins/plugins_int.h"
 #include "node/pod.h"
@@ -190,13 +191,14 @@ static bool claims_known(struct step *s)
         fetch(s, EXTENDED_ENTRY, extended, true);
         return false;
     }
+    CLEANUP_JSON_LIST_INDEX struct json_list_index known = json_list_index_of(records, "entry");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index statuses = devices_claim_statuses(s->tree);
     for (const struct json *e = json_first(json_get(s->spec, "resourceClaims")); e; e = e->next) {
         const char *entry = json_path_cstr(e, "name");
         bool generated = !json_get(e, "resourceClaimName");
-        const struct json *naming =
-            generated ? find(json_path(s->tree, "status.resourceClaimStatuses"), "name", entry) : e;
+        const struct json *naming = generated ? json_list_index_get(&statuses, str_of(entry)) : e;
         const char *name = json_path_cstr(naming, "resourceClaimName");
-        if (find(records, "entry", entry) || (naming && !name[0]))
+        if (json_list_index_get(&known, str_of(entry)) || (naming && !name[0]))
             continue;                           /* known, or none was needed */
         if (strlen(entry) >= PLUGIN_NAME_BYTES) /* the API has not validated a static pod */
             complain(s->pod, entry, "its name is not a DNS label");

@@ -20,7 +20,8 @@ struct context {
     struct policy_input *in;
     const char *namespace;
     enum policy_kind direction;
-    const bool *selected; /* by pod */
+    const bool *selected;            /* by pod */
+    const struct named_ports *ports; /* by pod, of the selected ones */
 };
 
 static void put(struct buf *to, struct policy_entry e)
@@ -173,7 +174,7 @@ static void add_selected(const struct context *c, struct policy_entry e, const s
         const struct policy_pod *pod = &c->in->pods[i];
         for (size_t k = 0; c->selected[i] && k < pod->addr_count; k++) {
             e.first = pod->addrs[k];
-            e.first.port = port ? address_group_port(pod->tree, port) : 0;
+            e.first.port = port ? address_group_port(&c->ports[i], port) : 0;
             if (e.first.port || !port)
                 put(&c->in->entries, e);
         }
@@ -266,11 +267,15 @@ bool policy_table_add(struct policy_input *in, const struct json *policy)
 {
     const struct selector s = selector_of(in->arena, policy);
     bool *selected = arena_zalloc(in->arena, in->pod_count + 1), any = false, fits = true;
-    struct context c = {
-        .in = in, .namespace = json_path_cstr(policy, "metadata.namespace"), .selected = selected};
-    for (size_t i = 0; selected && i < in->pod_count; i++) {
+    struct named_ports *ports = arena_alloc(in->arena, (in->pod_count + 1) * sizeof *ports);
+    struct context c = {.in = in,
+                        .namespace = json_path_cstr(policy, "metadata.namespace"),
+                        .selected = selected,
+                        .ports = ports};
+    for (size_t i = 0; selected && ports && i < in->pod_count; i++) {
         selected[i] = cstr_eq(in->pods[i].namespace, c.namespace) &&
                       selector_matches(&s, json_path(in->pods[i].tree, "metadata.labels"));
+        ports[i] = named_ports_of(in->arena, selected[i] ? in->pods[i].tree : NULL);
         any |= selected[i] && in->pods[i].addr_count;
     }
     for (c.direction = POLICY_INGRESS; c.direction <= POLICY_EGRESS && any; c.direction++) {

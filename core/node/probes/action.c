@@ -218,14 +218,15 @@ static void refuse(struct action *a, const char *why)
 }
 
 /* As upstream, $(NAME) in a probe's command stands for a literal `value` of the container's env. */
-static const char *expand(struct arena *arena, const struct json *container, const struct json *word)
+static const char *expand(struct arena *arena, const struct json *container, struct env *env,
+                          const struct json *word)
 {
-    struct env env = {0};
     if (!strchr(json_cstr(word), '$'))
         return json_cstr(word);
-    for (const struct json *e = json_first(json_get(container, "env")); e; e = e->next)
-        env_set(arena, &env, json_path_str(e, "name"), json_path_str(e, "value"));
-    return arena_str(arena, env_expand(arena, &env, json_str(word))).p;
+    for (const struct json *e = env->count ? NULL : json_first(json_get(container, "env")); e;
+         e = e->next)
+        env_set(arena, env, json_path_str(e, "name"), json_path_str(e, "value"));
+    return arena_str(arena, env_expand(arena, env, json_str(word))).p;
 }
 
 static void start_exec(struct action *a, struct container *c, const struct json *container, const struct json *exec,
@@ -234,11 +235,12 @@ static void start_exec(struct action *a, struct container *c, const struct json 
     struct runtime *rt = a->node->runtime;
     struct arena arena CLEANUP_ARENA = {0};
     const struct json *command = json_get(exec, "command");
+    struct env env = {0};
     size_t i = 0;
     arena_init(&arena, LIMIT_REQUEST_ARENA);
     const char **args = arena_zalloc(&arena, (json_count(command) + 1) * sizeof *args);
     for (struct json *j = json_first(command); args && j; j = j->next)
-        args[i++] = hook ? json_cstr(j) : expand(&arena, container, j);
+        args[i++] = hook ? json_cstr(j) : expand(&arena, container, &env, j);
     if (arena.failed || i == 0) {
         refuse(a, arena.failed ? "out of memory" : "the exec handler has no command");
         return;

@@ -94,6 +94,7 @@ static void check_parts(struct pod *p, int64_t whole_bytes)
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *spec = json_get(pod_tree(p, &a), "spec");
+    CLEANUP_CONTAINER_SPECS struct container_specs containers = {.spec = spec};
     int64_t total = pod_limit(spec);
     if (total > 0 && whole_bytes > total) {
         const struct quantity q = quantity_from_i64(total, QUANTITY_BINARY_SI);
@@ -115,7 +116,7 @@ static void check_parts(struct pod *p, int64_t whole_bytes)
     }
     for (size_t i = 0; i < p->main_end; i++) {
         const struct container *c = p->containers[i];
-        struct str limit = container_limit(container_spec(spec, c));
+        struct str limit = container_limit(container_specs_get(&containers, c));
         check_part(p, whole_bytes, container_running(c) ? c->now.id : NULL, limit,
                    arena_printf(&a,
                                 "Container %s exceeded its local ephemeral storage limit \"" STR_FMT

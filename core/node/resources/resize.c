@@ -17,7 +17,7 @@ enum { AGAIN_MS = 5 * 1000 };
 
 static const char *wanted_text(struct step *s, const struct container *c)
 {
-    return node_json_text(s->a, json_get(container_spec(s->spec, c), "resources"));
+    return node_json_text(s->a, json_get(step_container(s, c), "resources"));
 }
 
 const struct json *resize_given_spec(struct step *s)
@@ -30,12 +30,13 @@ const struct json *resize_given_spec(struct step *s)
     } else if (json_parse(s->a, str_of(r->own), NULL, &have, NULL) == 0) {
         json_set(s->a, spec, "resources", have);
     }
+    CLEANUP_CONTAINER_SPECS struct container_specs containers = {.spec = spec};
     for (size_t i = 0; i < s->pod->main_end; i++) {
         struct container *c = s->pod->containers[i];
         if (!c->allocation->resources)
             node_text_set(&c->allocation->resources, wanted_text(s, c));
         else if (json_parse(s->a, str_of(c->allocation->resources), NULL, &have, NULL) == 0)
-            json_set(s->a, container_spec(spec, c), "resources", have);
+            json_set(s->a, container_specs_get(&containers, c), "resources", have);
     }
     return spec;
 }
@@ -126,25 +127,26 @@ static bool differs(const struct json *have, const struct json *want, bool cpu)
            amount(have, "limits") != amount(want, "limits");
 }
 
-static bool is_behind(struct step *s, const struct json *given, const struct container *c)
+static bool is_behind(struct step *s, struct container_specs *given, const struct container *c)
 {
-    const struct json *have = container_spec(given, c), *want = container_spec(s->spec, c);
+    const struct json *have = container_specs_get(given, c), *want = step_container(s, c);
     return c->allocation->restart_due || differs(have, want, true) || differs(have, want, false);
 }
 
 /* A container without a limit has the pod's. */
-static bool changes(struct step *s, const struct json *given, const struct container *c,
+static bool changes(struct step *s, struct container_specs *given, const struct container *c,
                     const char *resource)
 {
-    const struct json *have = container_spec(given, c), *want = container_spec(s->spec, c);
+    const struct json *have = container_specs_get(given, c), *want = step_container(s, c);
     const bool milli = cstr_eq(resource, "cpu");
     return qos_request(have, resource, milli) != qos_request(want, resource, milli) ||
-           qos_limit(given, have, resource, milli) != qos_limit(s->spec, want, resource, milli);
+           qos_limit(given->spec, have, resource, milli) !=
+               qos_limit(s->spec, want, resource, milli);
 }
 
-static bool needs_restart(struct step *s, const struct json *given, const struct container *c)
+static bool needs_restart(struct step *s, struct container_specs *given, const struct container *c)
 {
-    const struct json *want = container_spec(s->spec, c);
+    const struct json *want = step_container(s, c);
     for (const struct json *j = json_first(json_get(want, "resizePolicy")); j; j = j->next)
         if (str_is(json_path_str(j, "restartPolicy"), "RestartContainer") &&
             changes(s, given, c, json_path_cstr(j, "resourceName")))
@@ -153,7 +155,7 @@ static bool needs_restart(struct step *s, const struct json *given, const struct
 }
 
 /* One that is just starting or ending wakes the pod when it has. */
-static void resize_container(struct step *s, const struct json *given, struct container *c)
+static void resize_container(struct step *s, struct container_specs *given, struct container *c)
 {
     if (!container_alive(c)) {
         c->allocation->restart_due = false;
@@ -247,7 +249,7 @@ static void reserve(struct pod *p, const struct json *a, const struct json *b)
 }
 
 /* Containers without a limit have the pod's, so they follow it. */
-static void admit_own(struct step *s, const struct json *given)
+static void admit_own(struct step *s, struct container_specs *given)
 {
     struct pod *p = s->pod;
     node_text_set(&p->allocation->resize.own, node_json_text(s->a, json_get(s->spec, "resources")));
@@ -273,13 +275,14 @@ void resize_work(struct step *s)
 {
     struct pod *p = s->pod;
     const struct json *given = resize_given_spec(s);
+    CLEANUP_CONTAINER_SPECS struct container_specs containers = {.spec = given};
     const char *limits = pod_limits_text(s, s->spec);
     struct err err = {0};
     bool behind = false;
     if (s->a->failed)
         return;
     for (size_t i = 0; i < p->main_end; i++)
-        behind |= is_behind(s, given, p->containers[i]);
+        behind |= is_behind(s, &containers, p->containers[i]);
     /* After a restart or a reboot, the spec may say what the pod was never given. */
     if (!p->allocation->resize.limits || is_pending(p->allocation->resize.state))
         reserve(p, given, given);
@@ -291,7 +294,7 @@ void resize_work(struct step *s)
     }
     reserve(p, given, s->spec);
     if (differs(given, s->spec, true) || differs(given, s->spec, false)) {
-        admit_own(s, given);
+        admit_own(s, &containers);
         return;
     }
     if (behind && p->allocation->resize.state < RESIZE_IN_PROGRESS)
@@ -301,8 +304,8 @@ void resize_work(struct step *s)
         return;
     }
     for (size_t i = 0; behind && i < p->main_end; i++)
-        if (is_behind(s, given, p->containers[i]))
-            resize_container(s, given, p->containers[i]);
+        if (is_behind(s, &containers, p->containers[i]))
+            resize_container(s, &containers, p->containers[i]);
     if (behind || refresh_limits(s, given))
         return;
     if (!cstr_eq(limits, p->allocation->resize.limits)) {

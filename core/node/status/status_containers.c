@@ -46,9 +46,9 @@ static void put_waiting(struct step *s, struct json *state, const struct contain
 }
 
 /* Whether the pod ended while it was this container's turn to start for the first time. */
-static bool missed_start(const struct pod *p, const struct container *c)
+static bool missed_start(const struct pod *p, const struct container *c, bool ended)
 {
-    if (!p->phase || pod_any_running(p) || c->now.exited || c->last.exited)
+    if (!ended || c->now.exited || c->last.exited)
         return false;
     return c == p->containers[0] || (c->kind == CONTAINER_MAIN && (p->initialized || !p->init_count));
 }
@@ -94,11 +94,11 @@ static void put_mounts(struct arena *a, struct json *o, const struct json *conta
 
 /* A list of objects in a map-valued field would merge; state is replaced as a whole, because each
  * container's entry is (containerStatuses is an atomic list). */
-static struct json *build_one(struct step *s, const struct container *c)
+static struct json *build_one(struct step *s, const struct container *c, bool ended)
 {
     struct arena *a = s->a;
     struct json *o = json_new(a, JSON_OBJECT), *state, *last;
-    const struct json *spec = container_spec(s->spec, c);
+    const struct json *spec = step_container(s, c);
     bool waiting = container_waiting(c) || c->state == CONTAINER_CREATING;
     json_set_bool(a, o, "started", probes_started(c));
     json_set_bool(a, o, "ready", probes_ready(c) && c->kind != CONTAINER_EPHEMERAL);
@@ -120,7 +120,7 @@ static struct json *build_one(struct step *s, const struct container *c)
     put_user(a, o, shown);
     state = json_object_at(a, o, "state");
     last = json_object_at(a, o, "lastState");
-    if (container_waiting(c) && missed_start(s->pod, c)) {
+    if (container_waiting(c) && missed_start(s->pod, c, ended)) {
         put_missed_start(a, state);
         return o;
     }
@@ -144,6 +144,7 @@ static struct json *build_one(struct step *s, const struct container *c)
 void status_put_containers(struct step *s, struct json *status)
 {
     struct pod *p = s->pod;
+    const bool ended = p->phase && !pod_any_running(p);
     if (qos_has_own(s->spec))
         put_resources(s->a, status, resize_status(p).resources);
     struct json *allocated = resize_allocated(s);
@@ -153,7 +154,7 @@ void status_put_containers(struct step *s, struct json *status)
         const char *list = i < p->init_count ? "initContainerStatuses"
                            : i < p->main_end ? "containerStatuses"
                                              : "ephemeralContainerStatuses";
-        json_append(s->a, json_array_at(s->a, status, list), build_one(s, p->containers[i]));
+        json_append(s->a, json_array_at(s->a, status, list), build_one(s, p->containers[i], ended));
     }
     plugins_put_health(s, status);
 }

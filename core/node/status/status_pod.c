@@ -1,4 +1,5 @@
 /* The pod's part of its status: phase, conditions, addresses. See status.h. */
+#include "base/limits.h"
 #include "codec/time.h"
 #include "node/containers/container.h"
 #include "node/containers/containers.h"
@@ -95,7 +96,7 @@ static void put_condition(struct step *s, struct json *list, enum status_conditi
 static const char *named(struct step *s, const char *what, bool init, size_t *ret_count)
 {
     struct pod *p = s->pod;
-    const char *list = "";
+    struct buf list CLEANUP_BUF = {.max_bytes = LIMIT_BODY_BYTES};
     size_t count = 0;
     for (size_t i = 0; i < p->main_end; i++) {
         const struct container *c = p->containers[i];
@@ -105,11 +106,14 @@ static const char *named(struct step *s, const char *what, bool init, size_t *re
                         : c->kind != CONTAINER_INIT && !probes_ready(c);
         if (!bad)
             continue;
-        list = arena_printf(s->a, "%s%s%s", list ? list : "", count ? " " : "", c->name);
+        buf_puts(&list, count ? " " : "");
+        buf_puts(&list, c->name);
         count++;
     }
     *ret_count = count;
-    return count ? arena_printf(s->a, "containers with %s status: [%s]", what, list ? list : "") : "";
+    s->a->failed |= list.failed;
+    return count ? arena_printf(s->a, "containers with %s status: [%s]", what, buf_cstr(&list))
+                 : "";
 }
 
 static struct verdict initialized(struct step *s)
@@ -137,21 +141,16 @@ static struct verdict containers_ready(struct step *s, const char *phase)
     return (struct verdict){false, "ContainersNotReady", message};
 }
 
-static bool condition_true(struct step *s, const char *type)
-{
-    for (struct json *c = json_first(json_path(s->tree, "status.conditions")); c; c = c->next)
-        if (cstr_eq(json_path_cstr(c, "type"), type))
-            return cstr_eq(json_path_cstr(c, "status"), "True");
-    return false;
-}
-
 static struct verdict ready(struct step *s, struct verdict containers)
 {
     if (!containers.status)
         return containers;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index conditions =
+        json_list_index_of(json_path(s->tree, "status.conditions"), "type");
     for (struct json *g = json_first(json_get(s->spec, "readinessGates")); g; g = g->next) {
         const char *type = json_path_cstr(g, "conditionType");
-        if (condition_true(s, type))
+        if (cstr_eq(json_path_cstr(json_list_index_get(&conditions, str_of(type)), "status"),
+                    "True"))
             continue;
         const char *message = arena_printf(
             s->a, "corresponding condition of pod readiness gate \"%s\" does not exist or is not \"True\".", type);

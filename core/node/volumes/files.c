@@ -1,14 +1,17 @@
 /* The files of configMap, secret, downwardAPI and projected volumes. See volumes.h. */
+#include "base/limits.h"
 #include "codec/json_index.h"
 #include "node/containers/downward.h"
 #include "node/containers/spec.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volumes_int.h"
 
-enum { DEFAULT_MODE = 0644 };
+enum { DEFAULT_MODE = 0644, POD_FILES_BYTES = LIMIT_RECONCILE_ARENA };
 
 static int add(struct arena *a, struct file_list *l, const char *path, struct str content, int64_t mode)
 {
+    if ((l->from->bytes += content.n) > POD_FILES_BYTES)
+        return -E_LIMIT;
     if (l->count == l->room) {
         size_t room = l->room ? l->room * 2 : 16;
         struct runtime_file *more = arena_alloc(a, room * sizeof *more);
@@ -57,16 +60,15 @@ static int add_decoded(struct step *s, struct file_list *l, const char *path, co
                   : add(s->a, l, path, str_make(raw, n), mode);
 }
 
-static int add_items(struct step *s, const struct keyed *k, const struct json *data,
-                     const struct json *binary, struct file_list *l, struct err *err)
+static int add_items(struct step *s, const struct keyed *k, struct source_data *source,
+                     struct file_list *l, struct err *err)
 {
-    CLEANUP_JSON_INDEX struct json_index texts = json_index_of(data);
-    CLEANUP_JSON_INDEX struct json_index binaries = json_index_of(binary);
     int rc = 0;
     for (struct json *i = json_first(k->items); i && rc == 0; i = i->next) {
         struct str key = json_path_str(i, "key");
         const char *path = json_path_cstr(i, "path");
-        const struct json *text = json_index_get(&texts, key), *bytes = json_index_get(&binaries, key);
+        const struct json *text = json_index_get(&source->data, key),
+                          *bytes = json_index_get(&source->binary_data, key);
         if (!text && !bytes) {
             if (!k->optional)
                 return err_set(err, E_NOT_FOUND, "references non-existent %s key: " STR_FMT,
@@ -94,14 +96,15 @@ static int add_all(struct step *s, const struct keyed *k, const struct json *dat
 
 static int add_keyed(struct step *s, const struct keyed *k, struct file_list *l, struct err *err)
 {
-    struct json *object = NULL;
-    int rc = sources_read(s->pod, s->a, k->kind, k->name, &object, err);
+    struct source_data *source = NULL;
+    int rc = references_read(&l->from->references, k->kind, k->name, &source, err);
     if (rc == -E_NOT_FOUND && k->optional)
         return 0;
     if (rc < 0)
         return rc;
-    const struct json *data = json_get(object, "data"), *binary = json_get(object, "binaryData");
-    return json_count(k->items) ? add_items(s, k, data, binary, l, err) : add_all(s, k, data, binary, l, err);
+    return json_count(k->items)
+               ? add_items(s, k, source, l, err)
+               : add_all(s, k, source->data.object, source->binary_data.object, l, err);
 }
 
 /* ---- downward API ---- */
@@ -109,7 +112,7 @@ static int add_keyed(struct step *s, const struct keyed *k, struct file_list *l,
 static int add_downward(struct step *s, const struct json *items, int64_t mode, struct file_list *l,
                         struct err *err)
 {
-    CLEANUP_DOWNWARD struct downward pod = downward_of(s);
+    struct downward *pod = &l->from->references.pod;
     int rc = 0;
     for (struct json *i = json_first(items); i && rc == 0; i = i->next) {
         const char *path = json_path_cstr(i, "path");
@@ -117,9 +120,9 @@ static int add_downward(struct step *s, const struct json *items, int64_t mode, 
         struct str text = {"", 0};
         rc = check_path(path, err);
         if (rc == 0 && field)
-            rc = downward_field(&pod, json_path_cstr(field, "fieldPath"), &text, err);
+            rc = downward_field(pod, json_path_cstr(field, "fieldPath"), &text, err);
         else if (rc == 0 && resource)
-            rc = downward_resource(&pod, resource, NULL, &text, err);
+            rc = downward_resource(pod, resource, NULL, &text, err);
         if (rc == 0)
             rc = add(s->a, l, path, text, json_path_i64(i, "mode", mode));
     }
@@ -140,7 +143,7 @@ static struct keyed keyed_of(const struct json *source, enum source_kind kind, c
 static int add_private(struct step *s, struct file_list *l, const char *path, struct str content, int64_t mode,
                        struct err *err)
 {
-    int64_t user = security_one_user(s->spec);
+    int64_t user = l->from->user;
     if (user >= 0 || !json_absent(json_path(s->spec, "securityContext.fsGroup")))
         mode = 0600;
     int rc = check_path(path, err);
@@ -198,7 +201,8 @@ static int add_sources(struct step *s, struct volume *v, const struct json *proj
     int64_t mode = json_path_i64(projected, "defaultMode", DEFAULT_MODE);
     size_t place = 0;
     int worst = 0;
-    for (struct json *j = json_first(json_get(projected, "sources")); j; j = j->next) {
+    for (struct json *j = json_first(json_get(projected, "sources"));
+         j && l->from->bytes <= POD_FILES_BYTES && !s->a->failed; j = j->next) {
         struct err one = {0};
         int rc = add_projected(s, v, place++, j, mode, l, &one);
         if (rc < 0 && (worst == 0 || worst == -E_AGAIN))
@@ -213,13 +217,22 @@ bool volumes_is_files(const struct json *volume)
            json_get(volume, "projected");
 }
 
-int files_collect(struct step *s, struct volume *v, const struct json *volume, struct file_list *ret_list,
-                  struct err *err)
+struct file_sources file_sources_of(struct step *s)
+{
+    return (struct file_sources){.references = references_of(s),
+                                 .user = security_one_user(s->spec)};
+}
+
+int files_collect(struct file_sources *from, struct volume *v, const struct json *volume,
+                  struct file_list *ret_list, struct err *err)
 {
     const struct json *source;
-    struct file_list l = {0};
+    struct step *s = from->references.step;
+    struct file_list l = {.from = from};
     int rc = 0;
-    if ((source = json_get(volume, "configMap"))) {
+    if (from->bytes > POD_FILES_BYTES) {
+        rc = -E_LIMIT;
+    } else if ((source = json_get(volume, "configMap"))) {
         struct keyed k = keyed_of(source, SOURCE_CONFIG_MAP, "name", DEFAULT_MODE);
         rc = add_keyed(s, &k, &l, err);
     } else if ((source = json_get(volume, "secret"))) {
@@ -230,6 +243,10 @@ int files_collect(struct step *s, struct volume *v, const struct json *volume, s
     } else {
         rc = add_sources(s, v, json_get(volume, "projected"), &l, err);
     }
+    if (from->bytes > POD_FILES_BYTES)
+        return err_set(err, E_LIMIT,
+                       "the files of the pod's volumes exceed %d MiB together; mount fewer keys",
+                       POD_FILES_BYTES >> 20);
     if (rc == 0 && s->a->failed)
         rc = err_set(err, E_NOMEM, "out of memory");
     if (rc == 0)

@@ -56,6 +56,7 @@ void tokens_free(struct volume *v)
     struct token *t, *next;
     LIST_EACH_SAFE (t, next, &v->tokens, link)
         token_free(t);
+    map_done(&v->token_index, NULL);
 }
 
 /* ---- the offline copy ---- */
@@ -317,6 +318,17 @@ static void recall(struct token *t, const char *file)
 
 /* ---- finding ---- */
 
+struct token_key {
+    uint64_t audience_hash;
+    int64_t seconds;
+};
+
+static struct str key_of(const char *audience, int64_t seconds, struct token_key *room)
+{
+    *room = (struct token_key){str_hash(str_of(audience)), seconds};
+    return str_make(room, sizeof *room);
+}
+
 static struct token *token_new(struct volume *v, const char *account, const char *audience, int64_t seconds,
                                const char *file)
 {
@@ -330,7 +342,8 @@ static struct token *token_new(struct volume *v, const char *account, const char
     t->retry_ms = RETRY_FIRST_MS;
     list_push_back(&v->tokens, &t->link);
     loop_timer_init(&t->timer, check_due, t);
-    if (!t->account || !t->audience) {
+    if (!t->account || !t->audience ||
+        map_set(&v->token_index, key_of(audience, seconds, &(struct token_key){0}), t, NULL) < 0) {
         token_free(t);
         return NULL;
     }
@@ -345,12 +358,10 @@ static struct token *token_new(struct volume *v, const char *account, const char
 
 static struct token *token_find(const struct volume *v, const struct json *source)
 {
-    struct token *t;
-    LIST_EACH (t, &v->tokens, link)
-        if (cstr_eq(t->audience, json_path_cstr(source, "audience")) &&
-            t->seconds == json_path_i64(source, "expirationSeconds", DEFAULT_SECONDS))
-            return t;
-    return NULL;
+    const char *audience = json_path_cstr(source, "audience");
+    const int64_t seconds = json_path_i64(source, "expirationSeconds", DEFAULT_SECONDS);
+    struct token *t = map_get(&v->token_index, key_of(audience, seconds, &(struct token_key){0}));
+    return t && cstr_eq(t->audience, audience) ? t : NULL;
 }
 
 const char *token_expiration(const struct volume *v, const struct json *source)

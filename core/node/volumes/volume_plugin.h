@@ -25,6 +25,7 @@ struct volume {
     int64_t event_ms;                     /* when FailedMount was last told; 0: never */
     uint64_t content_hash, applying_hash; /* of the files last applied, and under way */
     struct list tokens;                   /* struct token */
+    struct map token_index;               /* the same, by lifetime and audience */
     struct list certificates;             /* struct certificate */
     char *persistent; /* of a claim (claims.c): the name of its PersistentVolume */
     char *path;       /* of a claim or a volume_plugin: what containers mount, on this machine */
@@ -34,6 +35,7 @@ struct volume {
     unsigned restrictions; /* of a local PersistentVolume: bits of volume_restrictions */
     bool recalled;         /* an earlier kubelet set it up, and containers have used it */
     bool may_create;       /* see struct volume_info */
+    bool used;             /* by one of pod_volumes.containers_read */
     bool applied;          /* this kubelet has set it up */
     bool block;            /* path is a device, for volumeDevices */
     bool image_absent;     /* of an image (image_volume.c): it was looked for */
@@ -49,6 +51,10 @@ struct pod_volumes {
     bool stale; /* something that they are made of has changed */
     bool use_trust_bundles;
     bool torn_down;
+    size_t containers_read;   /* by volume_is_used; a container's volumes never change */
+    size_t inputs;            /* volumes, their projected sources, and the containers' references */
+    struct loop_timer gather; /* see volumes_changed */
+    struct map by_name;
     size_t count;
     struct volume at[];
 };

@@ -15,6 +15,7 @@
 #include "node/volumes/nfs.h"
 
 enum { RETRY_MS = 2 * 1000, EVENT_MS = 30 * 1000 };
+enum { GATHER_FROM_INPUTS = 32, GATHER_MS_PER_INPUT = 2, GATHER_MAX_MS = 5000 };
 
 int node_watch_open(struct node *n, struct node_watch *w, const char *path, const char *field_selector,
                     const struct cache_handlers *handlers)
@@ -63,18 +64,40 @@ void volume_manager_free(struct volume_manager *m)
 
 /* ---- a pod's volumes ---- */
 
+static size_t count_references(const struct json *containers)
+{
+    size_t count = 0;
+    for (const struct json *c = json_first(containers); c; c = c->next) {
+        count += json_count(json_get(c, "envFrom"));
+        for (const struct json *v = json_first(json_get(c, "env")); v; v = v->next)
+            count += json_get(v, "valueFrom") != NULL;
+    }
+    return count;
+}
+
+static void gathered(void *pod)
+{
+    pod_wake(pod);
+}
+
 int volumes_new(struct pod *p, const struct json *spec)
 {
     const struct json *list = json_get(spec, "volumes");
     struct pod_volumes *all = p->volumes = mem_zalloc(sizeof *all + json_count(list) * sizeof *all->at);
     if (!all)
         return -E_NOMEM;
+    loop_timer_init(&all->gather, gathered, p);
+    all->inputs = count_references(json_get(spec, "initContainers")) +
+                  count_references(json_get(spec, "containers")) +
+                  json_count(json_get(spec, "imagePullSecrets"));
     for (const struct json *j = json_first(list); j; j = j->next) {
         struct volume *v = &all->at[all->count++];
         *v = (struct volume){.pod = p, .name = mem_strdup(json_path_cstr(j, "name"))};
         list_init(&v->tokens);
         list_init(&v->certificates);
-        if (!v->name)
+        all->inputs += 1 + json_count(json_path(j, "projected.sources"));
+        if (!v->name || (!map_has(&all->by_name, str_of(v->name)) &&
+                         map_set(&all->by_name, str_of(v->name), v, NULL) < 0))
             return -E_NOMEM;
     }
     return 0;
@@ -82,7 +105,11 @@ int volumes_new(struct pod *p, const struct json *spec)
 
 void volumes_free(struct pod *p)
 {
-    for (size_t i = 0; p->volumes && i < p->volumes->count; i++) {
+    if (!p->volumes)
+        return;
+    loop_timer_cancel(p->node->loop, &p->volumes->gather);
+    map_done(&p->volumes->by_name, NULL);
+    for (size_t i = 0; i < p->volumes->count; i++) {
         struct volume *v = &p->volumes->at[i];
         tokens_free(v);
         certificates_free(v);
@@ -107,10 +134,8 @@ struct volume_info volumes_at(const struct pod *p, size_t index)
 
 struct volume_info volumes_find(const struct pod *p, const char *name)
 {
-    for (size_t i = 0; i < p->volumes->count; i++)
-        if (cstr_eq(p->volumes->at[i].name, name))
-            return volumes_at(p, i);
-    return (struct volume_info){0};
+    const struct volume *v = map_get(&p->volumes->by_name, str_of(name));
+    return v ? volumes_at(p, (size_t)(v - p->volumes->at)) : (struct volume_info){0};
 }
 
 /* What the kubelet keeps up to date is read-only, as upstream. */
@@ -176,7 +201,7 @@ void volume_set_done(void *ctx, const struct runtime_result *r)
         v->applied = true;
         v->content_hash = v->applying_hash;
         node_text_set(&v->failure, NULL);
-        pod_wake(p);
+        volumes_changed(p);
     }
     volume_end(v);
 }
@@ -246,12 +271,13 @@ static uint64_t hash_of(const struct file_list *list)
     return h ? h : 1;
 }
 
-static void set_files(struct step *s, struct volume *v, const struct json *volume)
+static void set_files(struct step *s, struct file_sources *from, struct volume *v,
+                      const struct json *volume)
 {
     struct runtime *rt = v->pod->node->runtime;
     struct file_list list = {0};
     struct err err = {0};
-    int rc = files_collect(s, v, volume, &list, &err);
+    int rc = files_collect(from, v, volume, &list, &err);
     if (rc == -E_AGAIN)
         return; /* woken when it is there */
     if (rc < 0) {
@@ -270,13 +296,14 @@ static void set_files(struct step *s, struct volume *v, const struct json *volum
     rt->ops->volume_set(rt->self, &files, volume_set_done, v);
 }
 
-static void set_up(struct step *s, struct volume *v, const struct json *volume)
+static void set_up(struct step *s, struct file_sources *from, struct volume *v,
+                   const struct json *volume)
 {
     const struct json *source;
     if (volume_is_busy(v) || (v->plugin && v->plugin->update && v->plugin->update(s, v)))
         return;
     if (volumes_is_files(volume)) {
-        set_files(s, v, volume);
+        set_files(s, from, v, volume);
     } else if (json_get(volume, "emptyDir") && !(volume_is_ready(v) && v->applied)) {
         set_empty_dir(s, v, volume); /* also if it was found in use: release 0.1.0 did not show it */
     } else if (volume_is_ready(v)) {
@@ -300,21 +327,28 @@ static void set_up(struct step *s, struct volume *v, const struct json *volume)
 
 void volumes_changed(struct pod *p)
 {
-    p->volumes->stale = true;
-    pod_wake(p);
+    struct pod_volumes *all = p->volumes;
+    const int64_t delay_ms = (int64_t)all->inputs * GATHER_MS_PER_INPUT;
+    all->stale = true;
+    if (all->inputs < GATHER_FROM_INPUTS)
+        pod_wake(p);
+    else if (!loop_timer_armed(&all->gather))
+        loop_timer_set(p->node->loop, &all->gather,
+                       delay_ms < GATHER_MAX_MS ? delay_ms : GATHER_MAX_MS);
 }
 
 void volumes_recall(struct step *s)
 {
     struct pod *p = s->pod;
     const struct json *j = json_first(json_get(s->spec, "volumes"));
+    const bool any_running = pod_any_running(p);
     bool any_ran = false;
     for (size_t i = 0; i < p->container_count; i++)
         any_ran |= p->containers[i]->now.id[0] != 0;
     for (size_t i = 0; j && i < p->volumes->count && any_ran && sandbox_is_running(p); i++, j = j->next) {
         p->volumes->at[i].recalled = true;
         /* A claim's path is still to be looked up. Between two runs of a container, the sandbox may be a new one. */
-        set_ready(&p->volumes->at[i], pod_any_running(p) && !volumes_has_path(j));
+        set_ready(&p->volumes->at[i], any_running && !volumes_has_path(j));
     }
 }
 
@@ -331,14 +365,16 @@ bool volume_is_used(struct step *s, const char *name)
 {
     static const char *const uses[][2] = {{"volumeMounts", "name"}, {"volumeDevices", "name"},
                                           {"env", "valueFrom.fileKeyRef.volumeName"}};
-    for (size_t i = 0; i < s->pod->container_count; i++) {
-        const struct json *container = container_spec(s->spec, s->pod->containers[i]);
+    struct pod_volumes *all = s->pod->volumes;
+    struct volume *v;
+    for (; all->containers_read < s->pod->container_count; all->containers_read++) {
+        const struct json *container = step_container(s, s->pod->containers[all->containers_read]);
         for (size_t k = 0; k < sizeof uses / sizeof uses[0]; k++)
             for (const struct json *j = json_first(json_get(container, uses[k][0])); j; j = j->next)
-                if (str_is(json_path_str(j, uses[k][1]), name))
-                    return true;
+                if ((v = map_get(&all->by_name, json_path_str(j, uses[k][1]))))
+                    v->used = true;
     }
-    return false;
+    return (v = map_get(&all->by_name, str_of(name))) && v->used;
 }
 
 bool volumes_work(struct step *s)
@@ -348,13 +384,15 @@ bool volumes_work(struct step *s)
     if (p->state == POD_RUNNING && !p->volumes->stale)
         return true;
     p->volumes->stale = false;
+    struct file_sources from = file_sources_of(s);
     const struct json *j = json_first(json_get(s->spec, "volumes"));
     for (size_t i = 0; j && i < p->volumes->count; i++, j = j->next) {
         struct volume *v = &p->volumes->at[i];
         if (v->failure && !volume_is_used(s, v->name))
             continue; /* as upstream, it holds nothing up */
-        set_up(s, v, j);
+        set_up(s, &from, v, j);
         ready &= volume_is_ready(v);
     }
+    references_done(&from.references);
     return ready;
 }

@@ -15,7 +15,9 @@ void volumes_free(struct pod *p);
  * wrong is told by FailedMount events. */
 bool volumes_work(struct step *s);
 void volumes_retry_images(struct pod *p); /* ends the back-off of its image volumes */
-void volumes_changed(struct pod *p); /* something that they are made of: the pod is woken */
+/* Something that they are made of has changed. The pod is woken: at once, or, if it has many such
+ * inputs, after a delay that gathers their changes, because each sync reads all of them. */
+void volumes_changed(struct pod *p);
 /* Of a pod that is found running: its volumes are there, whatever has become of their sources. Their owners, modes
  * and tokens are left as they are. */
 void volumes_recall(struct step *s);

@@ -2,6 +2,7 @@
 #ifndef NODE_VOLUMES_VOLUMES_INT_H
 #define NODE_VOLUMES_VOLUMES_INT_H
 
+#include "node/containers/references.h"
 #include "node/volumes/volume_plugin.h"
 
 /* ---- volume_plugins.c ---- */
@@ -21,12 +22,20 @@ void image_volume_set_up(struct step *s, struct volume *v, const struct json *so
 void claims_set_up(struct step *s, struct volume *v, const struct json *source);
 
 /* ---- files.c: what configMap, secret, downwardAPI and projected volumes hold ---- */
+struct file_sources { /* for all volumes of one sync; the caller ends with references_done */
+    struct references references;
+    int64_t user; /* security_one_user */
+    size_t bytes; /* of the files so far */
+};
+struct file_sources file_sources_of(struct step *s);
+
 struct file_list {
+    struct file_sources *from;
     struct runtime_file *files; /* in the step's arena */
     size_t count, room;
 };
 /* -E_AGAIN: something is still being fetched. */
-int files_collect(struct step *s, struct volume *v, const struct json *source,
+int files_collect(struct file_sources *from, struct volume *v, const struct json *source,
                   struct file_list *ret_list, struct err *err) MUST_CHECK;
 
 /* ---- trust_bundle.c ---- */

@@ -9,18 +9,26 @@
 #include "sched/counts/domain_counts.h"
 #include "sched/state.h"
 
+struct sched_scope_rule; /* a node selection, shared by the scopes of all topologies */
+
 struct sched_scope {
-    struct list link; /* on sched_state.scopes; the last used first */
+    struct list link;   /* on sched_state.scopes */
+    struct list unused; /* without references, on sched_state.unused_scopes; the last used first */
     uint32_t refs, topology;
     uint64_t id;
-    struct arena arena;
-    const struct json *rule;
+    struct sched_scope_rule *rule;
     struct sched_domain_counts nodes;
 };
 
-/* With a reference; NULL: out of memory. rule: the members nodeSelector, affinity and tolerations
+/* With a reference; NULL: out of memory. spec: the members nodeSelector, affinity and tolerations
  * of a pod's spec, as far as they are honoured, and "labels", the keys that a node must have. */
-struct sched_scope *sched_scope_get(struct sched_state *s, const struct json *rule,
+struct sched_scope_rule *sched_scope_rule_get(struct sched_state *s,
+                                              const struct json *spec) MUST_CHECK;
+void sched_scope_rule_unref(struct sched_state *s,
+                            struct sched_scope_rule *rule); /* accepts NULL */
+
+/* With a reference; NULL: out of memory. */
+struct sched_scope *sched_scope_get(struct sched_state *s, struct sched_scope_rule *rule,
                                     uint32_t topology) MUST_CHECK;
 void sched_scope_unref(struct sched_state *s, struct sched_scope *scope); /* accepts NULL */
 bool sched_scope_has(const struct sched_scope *scope, const struct sched_node *node);

@@ -52,12 +52,21 @@ static void count_class(const struct sched_tie *tie, int sign)
     }
 }
 
+/* In sched_class.ties. */
+static struct str tie_key(const void *const *address)
+{
+    return str_make((const void *)address, sizeof *address);
+}
+
 /* Without a purpose: the class is selected. */
 static bool tie_new(struct sched_topology_counts *c, struct sched_class *class, const void *purpose)
 {
     struct sched_tie *tie = mem_alloc(sizeof *tie);
-    if (!tie)
+    const void *key = purpose ? purpose : c;
+    if (!tie || map_set(&class->ties, tie_key(&key), tie, NULL) < 0) {
+        mem_free(tie);
         return false;
+    }
     *tie = (struct sched_tie){.class = class, .topology_counts = c, .purpose = purpose};
     list_push_back(purpose ? &class->asks : &class->selected_by, &tie->class_link);
     list_push_back(purpose ? &c->askers : &c->members, &tie->counts_link);
@@ -67,6 +76,8 @@ static bool tie_new(struct sched_topology_counts *c, struct sched_class *class, 
 
 static void tie_free(struct sched_tie *tie)
 {
+    const void *key = tie->purpose ? tie->purpose : tie->topology_counts;
+    map_remove(&tie->class->ties, tie_key(&key));
     count_class(tie, -1);
     list_remove(&tie->class_link);
     list_remove(&tie->counts_link);
@@ -76,27 +87,15 @@ static void tie_free(struct sched_tie *tie)
 /* False: out of memory. */
 static bool match(struct sched_topology_counts *c, struct sched_class *class)
 {
-    const struct sched_tie *tie;
-    for (size_t i = 0; i < c->query.term_count; i++)
-        if (!sched_term_matches(&c->query.terms[i], c->namespace, class))
-            return true;
-    LIST_EACH (tie, &class->selected_by, class_link) {
-        if (tie->topology_counts == c)
-            return true;
-    }
-    if (tie_new(c, class, NULL))
+    const void *key = c;
+    if (!sched_term_set_matches(c->query.terms, class) || map_has(&class->ties, tie_key(&key)) ||
+        tie_new(c, class, NULL))
         return true;
     c->selected.failed = true;
     return false;
 }
 
 /* ---- finding the classes of new counts ---- */
-
-/* Of the selectors of services and an owner, the last is the narrowest. */
-static const struct sched_term *leading(const struct sched_topology_counts *c)
-{
-    return &c->query.terms[c->query.term_count - 1];
-}
 
 static void offer_class(void *topology_counts, void *class)
 {
@@ -108,7 +107,7 @@ static void search_in(struct sched_state *s, struct sched_topology_counts *c, co
 {
     char name[LABELS_VALUE];
     size_t count;
-    const struct selector *selector = &leading(c)->selector;
+    const struct selector *selector = &c->query.terms->leading->selector;
     const struct selector_term *t = selector_index_rarest(&s->class_index, "", selector, &count);
     if (selector->nothing)
         return;
@@ -125,9 +124,11 @@ static void search_in(struct sched_state *s, struct sched_topology_counts *c, co
 
 static void search(struct sched_state *s, struct sched_topology_counts *c)
 {
-    const struct sched_term *t = leading(c);
-    if (t->selects_namespaces || !t->namespaces) {
-        search_in(s, c, t->selects_namespaces ? "" : c->namespace->name);
+    const struct sched_term *t = c->query.terms->leading;
+    enum { INDEXED_NAMESPACES = 8 }; /* each has an entry for each value of the selector */
+    const bool everywhere = t->selects_namespaces || json_count(t->namespaces) > INDEXED_NAMESPACES;
+    if (everywhere || !t->namespaces) {
+        search_in(s, c, everywhere ? "" : c->query.terms->namespace->name);
         return;
     }
     for (const struct json *ns = json_first(t->namespaces); ns; ns = ns->next)
@@ -160,46 +161,15 @@ bool sched_topology_counts_repair(struct sched_state *s, struct sched_topology_c
 
 /* ---- lifecycle ---- */
 
-static void write_selector(struct buf *key, const struct selector *selector)
-{
-    buf_putc(key, selector->nothing ? '\t' : '\n');
-    selector_write(key, selector);
-}
+struct query_key {
+    int64_t numbers[6];
+};
 
-static void write_key(struct buf *key, const struct sched_class *class, const struct sched_query *q)
+static struct str key_of(const struct sched_query *q, struct query_key *room)
 {
-    const int64_t numbers[] = {q->topology, q->staying, q->repels, q->weight,
-                               q->scope ? (int64_t)q->scope->id : 0};
-    buf_append(key, numbers, sizeof numbers);
-    for (const struct sched_term *t = q->terms; t < q->terms + q->term_count; t++) {
-        write_selector(key, &t->selector);
-        buf_putc(key, '@');
-        if (t->namespaces)
-            json_write(key, t->namespaces);
-        if (t->selects_namespaces)
-            write_selector(key, &t->namespace_selector);
-        else if (!t->namespaces)
-            buf_puts(key, class->namespace->name);
-        buf_putc(key, ';');
-    }
-}
-
-static void *copy_of(struct arena *a, const void *from, size_t bytes)
-{
-    return arena_strndup(a, from, bytes);
-}
-
-static void own_selector(struct arena *a, struct selector *s)
-{
-    struct selector_term *terms = copy_of(a, s->terms, s->term_count * sizeof *terms);
-    s->terms = terms;
-    for (struct selector_term *t = terms; t && t < terms + s->term_count; t++) {
-        struct str *values = copy_of(a, t->values, t->value_count * sizeof *values);
-        t->key = arena_str(a, t->key);
-        t->values = values;
-        for (uint32_t i = 0; values && i < t->value_count; i++)
-            values[i] = arena_str(a, values[i]);
-    }
+    *room = (struct query_key){{q->topology, q->staying, q->repels, q->weight,
+                                q->scope ? (int64_t)q->scope->id : 0, (int64_t)q->terms->id}};
+    return str_make(room, sizeof *room);
 }
 
 static void free_if_unused(struct sched_state *s, struct sched_topology_counts *c)
@@ -209,36 +179,25 @@ static void free_if_unused(struct sched_state *s, struct sched_topology_counts *
     while (!list_empty(&c->members))
         tie_free(LIST_OF(c->members.next, struct sched_tie, counts_link));
     forget_counts(s, c);
-    map_remove(&s->counts_by_query, c->key);
+    map_remove(&s->counts_by_query, key_of(&c->query, &(struct query_key){0}));
     sched_scope_unref(s, c->query.scope);
-    arena_done(&c->arena);
+    sched_term_set_unref(s, c->query.terms);
     mem_free(c);
 }
 
-static struct sched_topology_counts *topology_counts_new(struct sched_state *s,
-                                                         const struct sched_class *class,
-                                                         const struct sched_query *q,
-                                                         struct str key)
+static struct sched_topology_counts *
+topology_counts_new(struct sched_state *s, const struct sched_query *q, struct str key)
 {
     struct sched_topology_counts *c = mem_alloc(sizeof *c);
     if (!c)
         return NULL;
-    *c = (struct sched_topology_counts){
-        .query = *q, .id = ++s->last_id, .namespace = class->namespace};
+    *c = (struct sched_topology_counts){.query = *q, .id = ++s->last_id};
     list_init(&c->members);
     list_init(&c->askers);
-    arena_init(&c->arena, LIMIT_REQUEST_ARENA);
+    q->terms->refs++;
     if (q->scope)
         q->scope->refs++;
-    struct sched_term *terms = copy_of(&c->arena, q->terms, q->term_count * sizeof *terms);
-    for (struct sched_term *t = terms; t && t < terms + q->term_count; t++) {
-        own_selector(&c->arena, &t->selector);
-        own_selector(&c->arena, &t->namespace_selector);
-        t->namespaces = t->namespaces ? json_clone(&c->arena, t->namespaces) : NULL;
-    }
-    c->query.terms = terms;
-    c->key = arena_str(&c->arena, key);
-    if (c->arena.failed || map_set(&s->counts_by_query, key, c, NULL) < 0) {
+    if (map_set(&s->counts_by_query, key, c, NULL) < 0) {
         free_if_unused(s, c);
         return NULL;
     }
@@ -258,22 +217,15 @@ struct sched_topology_counts *sched_topology_counts_get(struct sched_state *s,
                                                         const void *purpose,
                                                         const struct sched_query *query)
 {
-    struct buf key CLEANUP_BUF = {0};
-    struct sched_tie *tie;
-    buf_init(&key, LIMIT_REQUEST_ARENA);
-    write_key(&key, class, query);
-    if (key.failed)
-        return NULL;
-    struct sched_topology_counts *c = map_get(&s->counts_by_query, buf_str(&key));
-    LIST_EACH (tie, &class->asks, class_link) {
-        if (tie->purpose != purpose)
-            continue;
-        if (tie->topology_counts == c)
-            return sched_topology_counts_repair(s, c) ? c : NULL;
+    struct query_key room;
+    const struct str key = key_of(query, &room);
+    struct sched_topology_counts *c = map_get(&s->counts_by_query, key);
+    struct sched_tie *tie = map_get(&class->ties, tie_key(&purpose));
+    if (tie && tie->topology_counts == c)
+        return sched_topology_counts_repair(s, c) ? c : NULL;
+    if (tie)
         release(s, tie);
-        break;
-    }
-    if (!c && !(c = topology_counts_new(s, class, query, buf_str(&key))))
+    if (!c && !(c = topology_counts_new(s, query, key)))
         return NULL;
     if (sched_topology_counts_repair(s, c) && tie_new(c, class, purpose))
         return c;
@@ -316,4 +268,5 @@ void sched_topology_counts_remove_class(struct sched_state *s, struct sched_clas
     unselect(class);
     while (!list_empty(&class->asks))
         release(s, LIST_OF(class->asks.next, struct sched_tie, class_link));
+    map_done(&class->ties, NULL);
 }

@@ -9,12 +9,12 @@
 #define SCHED_COUNTS_TOPOLOGY_COUNTS_H
 
 #include "sched/counts/scope.h"
+#include "sched/counts/term_set.h"
 
 enum { SCHED_BY_NODE = INT32_MAX }; /* in place of a topology: each node by itself */
 
 struct sched_query {
-    const struct sched_term *terms; /* a pod must match all; only their selectors are used */
-    size_t term_count;              /* at least 1 */
+    struct sched_term_set *terms;
     uint32_t topology;
     bool staying;              /* without pods that are being deleted */
     struct sched_scope *scope; /* NULL: on all nodes */
@@ -28,9 +28,6 @@ struct sched_topology_counts {
     struct sched_query query;
     struct sched_domain_counts selected, asking;
     uint64_t id;
-    const struct sched_namespace *namespace; /* of the querying pod, for terms without namespaces */
-    struct arena arena;
-    struct str key;
     struct list members, askers; /* sched_tie.counts_link */
     struct selector_index_entry *places;
 };

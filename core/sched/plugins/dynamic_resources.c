@@ -39,7 +39,8 @@ static bool binding_failed(struct sched_part *p, const struct json *claim)
 static bool enqueue(const struct json *pod)
 {
     const struct json *entry = json_first(json_path(pod, "spec.resourceClaims"));
-    while (entry && devices_claim_name(pod, entry))
+    CLEANUP_JSON_LIST_INDEX struct json_list_index statuses = devices_claim_statuses(pod);
+    while (entry && devices_claim_name(&statuses, entry))
         entry = entry->next;
     return !entry;
 }
@@ -62,19 +63,10 @@ static const char *unusable(struct sched_part *p, bool generated, const struct o
     return NULL;
 }
 
-static int add_claim(struct sched_part *p, const struct json *entry, struct err *err)
+static int add_claim(struct sched_part *p, const struct json *entry, const char *name,
+                     struct pod_claim **end, struct err *err)
 {
     const struct inventory *v = p->self;
-    struct claim_state *w = p->data;
-    struct pod_claim **end = &w->claims;
-    const char *name = devices_claim_name(p->cycle->pod.class->tree, entry);
-    if (!name)
-        return err_set(err, E_NOT_FOUND, "waiting for a resourceclaim from template \"%s\"",
-                       json_path_cstr(entry, "resourceClaimTemplateName"));
-    while (*end && !cstr_eq(json_path_cstr((*end)->tree, "metadata.name"), name))
-        end = &(*end)->next;
-    if (*end || !name[0])
-        return 0;
     const struct object *o = cache_get(v->claims, p->cycle->pod.namespace, name);
     const struct json *claim = o ? object_json(o, p->cycle->arena) : NULL;
     const char *why =
@@ -88,6 +80,30 @@ static int add_claim(struct sched_part *p, const struct json *entry, struct err 
     (*end)->tree = claim;
     binding_failed(p, claim);
     return 0;
+}
+
+/* Each claim once, however many entries name it. */
+static int add_claims(struct sched_part *p, const struct json *entry, struct err *err)
+{
+    CLEANUP_JSON_LIST_INDEX struct json_list_index statuses =
+        devices_claim_statuses(p->cycle->pod.class->tree);
+    struct pod_claim **end = &((struct claim_state *)p->data)->claims;
+    struct map added = {0};
+    int rc = 0;
+    for (; entry && rc == 0; entry = entry->next) {
+        const char *name = devices_claim_name(&statuses, entry);
+        for (; *end && rc == 0; end = &(*end)->next)
+            rc = map_set(&added, json_path_str((*end)->tree, "metadata.name"), NULL, NULL);
+        if (rc < 0)
+            rc = err_set(err, E_NOMEM, "out of memory");
+        else if (!name)
+            rc = err_set(err, E_NOT_FOUND, "waiting for a resourceclaim from template \"%s\"",
+                         json_path_cstr(entry, "resourceClaimTemplateName"));
+        else if (name[0] && !map_has(&added, str_of(name)))
+            rc = add_claim(p, entry, name, end, err);
+    }
+    map_done(&added, NULL);
+    return rc;
 }
 
 static enum sched_verdict never(struct sched_part *p, const char *why)
@@ -148,8 +164,8 @@ static enum sched_verdict pre_filter(struct sched_part *p)
         return never(p, w ? "devices are not known yet" : "out of memory");
     w->classes = classes;
     int rc = pod ? read_extended(p, pod, &err) : 0;
-    for (; entry && rc == 0; entry = entry->next)
-        rc = add_claim(p, entry, &err);
+    if (rc == 0)
+        rc = add_claims(p, entry, &err);
     if (rc == 0)
         rc = device_requests_read(p->self, p->cycle->arena, w->claims, &w->device_requests, &err);
     return rc < 0 ? never(p, err.text) : SCHED_YES;

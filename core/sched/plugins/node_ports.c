@@ -10,7 +10,7 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
 {
     const struct sched_share *share;
     LIST_EACH(share, &node->shares, node_link)
-        if (share->count && sched_ports_conflict(&share->class->ports, &p->cycle->pod.class->ports)) {
+        if (share->count && host_ports_conflict(&share->class->ports, &p->cycle->pod.class->ports)) {
             sched_reason(p, "node(s) didn't have free ports for the requested pod ports");
             return SCHED_NO;
         }
@@ -20,7 +20,7 @@ static enum sched_verdict filter(struct sched_part *p, const struct sched_node *
 static uint64_t basis(struct sched_part *p, struct buf *key)
 {
     const struct sched_class *c = p->cycle->pod.class;
-    for (const struct sched_port *port = c->ports.at; port < c->ports.at + c->ports.count; port++)
+    for (const struct host_port *port = c->ports.at; port < c->ports.at + c->ports.count; port++)
         buf_printf(key, "%s %s %u,", port->ip, port->protocol, port->port);
     return 0;
 }
@@ -28,7 +28,7 @@ static uint64_t basis(struct sched_part *p, struct buf *key)
 static bool helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
 {
     (void)self;
-    return event->change != SCHED_POD_REMOVED || sched_ports_conflict(&event->class->ports, &waiting->ports);
+    return event->change != SCHED_POD_REMOVED || host_ports_conflict(&event->class->ports, &waiting->ports);
 }
 
 const struct sched_plugin sched_node_ports = {

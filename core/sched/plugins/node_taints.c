@@ -2,24 +2,20 @@
 #include "codec/taint.h"
 #include "sched/plugins/plugins.h"
 
-const struct json *sched_untolerated(const struct json *spec, const struct sched_node *node)
+const struct json *sched_untolerated(struct tolerations *tolerations, const struct sched_node *node)
 {
     for (struct json *t = json_first(node->taints); t; t = t->next) {
         const char *effect = json_path_cstr(t, "effect");
-        if ((cstr_eq(effect, "NoSchedule") || cstr_eq(effect, "NoExecute")) && !taint_tolerated(json_get(spec, "tolerations"), t))
+        if ((cstr_eq(effect, "NoSchedule") || cstr_eq(effect, "NoExecute")) &&
+            !tolerations_find(tolerations, t))
             return t;
     }
     return NULL;
 }
 
-static const struct json *spec_of(const struct sched_class *c)
-{
-    return json_get(c->tree, "spec");
-}
-
 static enum sched_verdict taint_filter(struct sched_part *p, const struct sched_node *node)
 {
-    if (!node->taints || !sched_untolerated(spec_of(p->cycle->pod.class), node))
+    if (!node->taints || !sched_untolerated(p->cycle->pod.class->tolerations, node))
         return SCHED_YES;
     sched_reason(p, "node(s) had untolerated taint(s)"); /* a pod's owner may not be allowed to read them */
     return SCHED_NEVER;
@@ -45,7 +41,7 @@ static int64_t taint_score(struct sched_part *p, const struct sched_node *node)
     int64_t intolerable = 0;
     for (struct json *t = json_first(node->taints); t; t = t->next)
         if (cstr_eq(json_path_cstr(t, "effect"), "PreferNoSchedule") &&
-            !taint_tolerated(json_get(spec_of(p->cycle->pod.class), "tolerations"), t))
+            !tolerations_find(p->cycle->pod.class->tolerations, t))
             intolerable++;
     return intolerable;
 }
@@ -59,7 +55,8 @@ static void taint_normalise(struct sched_part *p, struct sched_node *const *node
 static bool taint_helps(void *self, const struct sched_class *waiting, const struct sched_event *event)
 {
     (void)self;
-    return event->change != SCHED_NODE_CHANGED || !sched_untolerated(spec_of(waiting), event->node);
+    return event->change != SCHED_NODE_CHANGED ||
+           !sched_untolerated(waiting->tolerations, event->node);
 }
 
 const struct sched_plugin sched_taints = {

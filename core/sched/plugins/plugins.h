@@ -15,7 +15,8 @@ extern const struct sched_plugin sched_default_preemption;
 /* spec.nodeSelector and required node affinity. */
 bool sched_selects_node(const struct json *spec, const struct sched_node *node);
 /* The first taint of the node that keeps the pod off, or NULL. */
-const struct json *sched_untolerated(const struct json *spec, const struct sched_node *node);
+const struct json *sched_untolerated(struct tolerations *tolerations,
+                                     const struct sched_node *node);
 uint64_t sched_tolerations_basis(struct sched_part *p, struct buf *key);
 
 #endif

@@ -51,27 +51,39 @@ static const struct json *scope_rule(const struct sched_cycle *c, const struct s
     if (r->spread->honours_taints)
         json_set(a, rule, "tolerations", tolerations ? json_clone(a, tolerations) : json_new(a, JSON_ARRAY));
     for (const struct rule *other = d->rules; d->all_labels && other < d->rules + d->count; other++)
-        if (other != r)
+        if (d->count > 1)
             json_append(a, json_array_at(a, rule, "labels"), json_new_cstr(a, c->state->topologies[other->spread->topology].key));
     return rule;
 }
 
+struct node_policy { /* shared by the constraints with the same node inclusion policies */
+    bool known;
+    struct sched_scope_rule *rule; /* NULL: all nodes */
+};
+
 /* For scores, hosts are counted each by itself, whatever the policies say. */
-static bool rule_init(struct sched_cycle *c, const struct spread_data *d, struct rule *r, const struct selector *selectors,
-                      size_t count)
+static bool rule_init(struct sched_cycle *c, const struct spread_data *d, struct rule *r,
+                      struct node_policy *policy, const struct selector *selectors, size_t count)
 {
     bool hosts = !r->spread->hard && r->spread->topology == SCHED_HOSTNAME;
-    const struct json *nodes = hosts ? NULL : scope_rule(c, d, r);
+    const struct json *nodes = hosts || policy->known ? NULL : scope_rule(c, d, r);
     struct sched_term *terms = arena_zalloc(c->arena, count * sizeof *terms);
-    struct sched_query q = {terms, count, hosts ? SCHED_BY_NODE : r->spread->topology, .staying = true};
-    if (c->arena->failed || (json_count(nodes) && !(q.scope = sched_scope_get(c->state, nodes, q.topology))))
+    struct sched_query q = {.topology = hosts ? SCHED_BY_NODE : r->spread->topology,
+                            .staying = true};
+    policy->known |= !hosts;
+    if (c->arena->failed ||
+        (json_count(nodes) && !(policy->rule = sched_scope_rule_get(c->state, nodes))))
+        return false;
+    if (!hosts && policy->rule && !(q.scope = sched_scope_get(c->state, policy->rule, q.topology)))
         return false;
     r->own = true;
     for (size_t i = 0; i < count; i++) {
         terms[i].selector = selectors[i];
-        r->own = r->own && selector_matches(&selectors[i], c->pod.class->labels);
+        r->own = r->own && sched_class_matches(c->pod.class, &selectors[i]);
     }
-    r->topology_counts = sched_topology_counts_get(c->state, c->pod.class, r->spread, &q);
+    if ((q.terms = sched_term_set_get(c->state, c->pod.class, terms, count)))
+        r->topology_counts = sched_topology_counts_get(c->state, c->pod.class, r->spread, &q);
+    sched_term_set_unref(c->state, q.terms);
     sched_scope_unref(c->state, q.scope);
     return r->topology_counts != NULL;
 }
@@ -95,12 +107,16 @@ static struct spread_data *data_new(struct sched_part *p, bool hard)
     for (size_t i = 0; i < count; i++)
         if (spread[i].hard == hard)
             d->rules[d->count++].spread = &spread[i];
-    for (struct rule *r = d->rules; r < d->rules + d->count; r++)
-        if (!rule_init(p->cycle, d, r, defaults ? selectors : &r->spread->selector, defaults ? selector_count : 1)) {
-            p->cycle->arena->failed = true;
-            return NULL;
-        }
-    return d;
+    struct node_policy policies[4] = {0};
+    bool ok = true;
+    for (struct rule *r = d->rules; ok && r < d->rules + d->count; r++)
+        ok = rule_init(p->cycle, d, r,
+                       &policies[2 * r->spread->any_affinity + r->spread->honours_taints],
+                       defaults ? selectors : &r->spread->selector, defaults ? selector_count : 1);
+    for (size_t i = 0; i < sizeof policies / sizeof policies[0]; i++)
+        sched_scope_rule_unref(p->cycle->state, policies[i].rule);
+    p->cycle->arena->failed |= !ok;
+    return ok ? d : NULL;
 }
 
 /* ---- hard ---- */

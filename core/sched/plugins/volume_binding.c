@@ -14,7 +14,10 @@
 #include "codec/quantity.h"
 #include "storage/volume_capacity.h"
 
-struct want { /* a claim that is not bound */
+#include <stdlib.h>
+
+struct want {
+    size_t position; /* among the pod's */ /* a claim that is not bound */
     const struct json *claim;
     const char *key, *class_name;
     const char *promised; /* the node where another pod has it bound, or NULL */
@@ -66,10 +69,7 @@ static enum sched_verdict add_want(struct sched_part *p, struct volumes_of_pod *
     struct volume_binding *b = self_of(p);
     struct arena *a = p->cycle->arena;
     struct str class = storage_class_of(claim);
-    struct want *w;
-    for (w = v->wants; w < v->wants + v->want_count; w++)
-        if (cstr_eq(w->key, key))
-            return SCHED_YES; /* the pod has it twice */
+    struct want *w = &v->wants[v->want_count];
     *w = (struct want){.claim = claim, .key = key, .class_name = arena_strndup(a, class.p, class.n), .size = storage_claim_size(claim), .promised = volumes_promised(b, key)};
     w->class = w->class_name ? object_json(cache_get(b->classes, "", w->class_name), a) : NULL;
     if (!str_is(json_path_str(w->class, "volumeBindingMode"), "WaitForFirstConsumer") ||
@@ -84,11 +84,7 @@ static enum sched_verdict add_want(struct sched_part *p, struct volumes_of_pod *
     /* Once a provisioner has been told a node, it may be creating a volume. */
     w->any_free = !storage_annotation(claim, STORAGE_SELECTED_NODE).n &&
                   free_volumes_find(&(struct free_volumes_search){.volumes = b->volumes, .arena = a, .claim = claim});
-    /* The smallest chooses first, so that it does not take the volume that a larger one needs. */
-    const struct want added = *w;
-    for (v->want_count++; w > v->wants && w[-1].size > added.size; w--)
-        *w = w[-1];
-    *w = added;
+    w->position = v->want_count++;
     return SCHED_YES;
 }
 
@@ -113,7 +109,8 @@ static void narrow_to_hosts(struct sched_part *p, const struct json *volume)
         sched_narrow(p, h.names, h.count, elsewhere);
 }
 
-static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod *v, const struct json *source)
+static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod *v,
+                                    struct map *seen, const struct json *source)
 {
     struct volume_binding *b = self_of(p);
     const struct sched_pod *pod = &p->cycle->pod;
@@ -122,6 +119,11 @@ static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod 
     const char *name = volumes_claim_name(a, pod->name, source);
     const char *key = name ? arena_printf(a, "%s/%s", pod->namespace, name) : NULL;
     if (!key)
+        return never(p, NULL);
+    const bool repeated = map_has(seen, str_of(key));
+    if (repeated && !ephemeral)
+        return SCHED_YES;
+    if (map_set(seen, str_of(key), NULL, NULL) < 0)
         return never(p, NULL);
     struct object *o = cache_get(b->claims, pod->namespace, name);
     struct json *claim = object_json(o, a);
@@ -136,13 +138,22 @@ static enum sched_verdict add_claim(struct sched_part *p, struct volumes_of_pod 
     if (str_is(json_path_str(claim, "status.phase"), "Lost"))
         return never(p, arena_printf(a, "persistentvolumeclaim \"%s\" bound to non-existent persistentvolume \"%s\"", name, volume_name));
     if (!storage_annotation(claim, STORAGE_BIND_COMPLETED).n)
-        return add_want(p, v, claim, key);
+        return repeated ? SCHED_YES : add_want(p, v, claim, key);
     struct json *volume = object_json(cache_get(b->volumes, "", volume_name), a);
     if (!volume)
         return never(p, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
     v->bound[v->bound_count++] = volume;
     narrow_to_hosts(p, volume);
     return SCHED_YES;
+}
+
+/* The smallest chooses first, so that it does not take the volume that a larger one needs. */
+static int by_size(const void *a, const void *b)
+{
+    const struct want *x = a, *y = b;
+    if (x->size != y->size)
+        return x->size < y->size ? -1 : 1;
+    return (x->position > y->position) - (x->position < y->position);
 }
 
 static enum sched_verdict pre_filter(struct sched_part *p)
@@ -159,14 +170,19 @@ static enum sched_verdict pre_filter(struct sched_part *p)
     }
     if (!v || !v->bound || !v->wants)
         return never(p, NULL);
-    for (struct json *s = json_first(list); s; s = s->next) {
-        if (json_absent(json_get(s, "persistentVolumeClaim")) && json_absent(json_get(s, "ephemeral")))
+    enum sched_verdict verdict = SCHED_YES;
+    struct map seen = {0};
+    for (struct json *s = json_first(list); s && verdict == SCHED_YES; s = s->next) {
+        if (json_absent(json_get(s, "persistentVolumeClaim")) &&
+            json_absent(json_get(s, "ephemeral")))
             continue;
-        enum sched_verdict verdict = add_claim(p, v, s);
-        if (verdict != SCHED_YES)
-            return verdict;
+        verdict = add_claim(p, v, &seen, s);
         found++;
     }
+    map_done(&seen, NULL);
+    if (verdict != SCHED_YES)
+        return verdict;
+    qsort(v->wants, v->want_count, sizeof *v->wants, by_size);
     p->data = v;
     return found ? SCHED_YES : SCHED_SKIP;
 }

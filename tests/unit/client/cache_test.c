@@ -58,6 +58,12 @@ static int count(struct cache *c, const char *label)
     return n;
 }
 
+static void by_label_twice(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    by_label(tree, emit, arg);
+    by_label(tree, emit, arg);
+}
+
 static void a_cache_lists_in_chunks_watches_and_resumes(void **state)
 {
     struct script s;
@@ -66,7 +72,7 @@ static void a_cache_lists_in_chunks_watches_and_resumes(void **state)
     (void)state;
     script_init(&s);
     assert_int_equal(cache_new(&s.client, "/api/v1/pods", "spec.nodeName=a b", NULL, &c), 0);
-    assert_int_equal(cache_index_add(c, "label", by_label), 0);
+    assert_int_equal(cache_index_add(c, "label", by_label_twice), 0);
     assert_int_equal(cache_listen(c, &handlers, &seen, NULL), 0);
     script_turn(&s, 1);
     struct script_call *list = script_find(&s, "GET", "/api/v1/pods?fieldSelector=spec.nodeName%3Da%20b&limit=500");

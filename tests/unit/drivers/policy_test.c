@@ -194,11 +194,13 @@ static uint32_t find_group(void *world, const char *namespace, const struct json
     struct json *addresses = json_new(&arena, JSON_ARRAY);
     struct address_group g;
     assert_int_equal(address_group_init(&g, &arena, namespace, spec), 0);
-    for (const struct json *pod = json_first(json_get(world, "pods")); pod; pod = pod->next)
+    for (const struct json *pod = json_first(json_get(world, "pods")); pod; pod = pod->next) {
+        const struct named_ports ports = named_ports_of(&arena, pod);
         address_group_add(
-            &g, &arena, pod,
+            &g, &arena, pod, &ports,
             json_get(json_get(world, "namespaces"), json_path_cstr(pod, "metadata.namespace")),
             addresses);
+    }
     struct policy_entry e = {.kind = POLICY_MEMBER, .number = ++groups};
     for (const struct json *j = json_first(addresses); j; j = j->next) {
         assert_int_equal(net_addr_parse(json_str(j), json_get(spec, "port"), &e.first), 0);

@@ -230,6 +230,55 @@ static void many_variables_come_from_one_large_config_map(void **state)
     assert_true(has_env(parse(rt_container(&w, "app")->spec), "U=$($($"));
 }
 
+/* Each of its 70 volumes has one key of a large ConfigMap. */
+static void run_pod_with_many_volumes(const char *key)
+{
+    struct buf text CLEANUP_BUF = {.max_bytes = 1 << 21};
+    buf_printf(&text,
+               "{\"metadata\":{\"name\":\"cm\",\"namespace\":\"default\"},\"data\":{\"K\":\"v\","
+               "\"big\":\"%01000000d\"}}",
+               0);
+    api_put(&w, "configmaps", "default", "cm", buf_cstr(&text));
+    buf_clear(&text);
+    buf_puts(&text, "\"containers\":[{\"name\":\"app\",\"image\":\"i\"}],\"volumes\":[");
+    for (int i = 0; i < 70; i++)
+        buf_printf(&text,
+                   "%s{\"name\":\"v%d\",\"configMap\":{\"name\":\"cm\",\"items\":[{\"key\":\"%s\","
+                   "\"path\":\"f\"}]}}",
+                   i ? "," : "", i, key);
+    buf_puts(&text, "]");
+    api_put_pod(&w, "p1", buf_cstr(&text));
+    world_run(&w, 1000);
+}
+
+static void many_volumes_come_from_one_large_config_map(void **state)
+{
+    (void)state;
+    run_pod_with_many_volumes("K");
+    assert_false(api_has_event(&w, "FailedMount", ""));
+    assert_non_null(rt_container(&w, "app"));
+}
+
+static void too_many_bytes_of_files_are_reported(void **state)
+{
+    (void)state;
+    run_pod_with_many_volumes("big");
+    assert_true(api_has_event(&w, "FailedMount", "exceed 64 MiB"));
+}
+
+static void variables_that_double_each_other_are_reported(void **state)
+{
+    struct buf env CLEANUP_BUF = {.max_bytes = 1 << 20};
+    (void)state;
+    buf_puts(&env, "\"env\":[{\"name\":\"V0\",\"value\":\"x\"}");
+    for (int i = 0; i < 64; i++)
+        buf_printf(&env, ",{\"name\":\"V%d\",\"value\":\"$(V%d)$(V%d)\"}", i + 1, i, i);
+    buf_puts(&env, "]");
+    assert_null(spec_of("", buf_cstr(&env)));
+    assert_non_null(strstr(STATUS("p1", "containerStatuses.0.state.waiting.message"),
+                           "variables, arguments and mounts exceed"));
+}
+
 static void an_env_file_has_the_first_values_before_an_error(void **state)
 {
     struct map values = {0};
@@ -567,6 +616,9 @@ int main(void)
         T(environment_from_fields_and_resources),
         T(environment_from_config_maps_and_secrets),
         T(many_variables_come_from_one_large_config_map),
+        T(many_volumes_come_from_one_large_config_map),
+        T(too_many_bytes_of_files_are_reported),
+        T(variables_that_double_each_other_are_reported),
         T(an_env_file_has_the_first_values_before_an_error),
         T(a_missing_config_map_is_waited_for),
         T(services_are_in_the_environment),

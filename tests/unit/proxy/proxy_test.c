@@ -25,6 +25,10 @@ static uint16_t rejected_port;
 
 static void note(char sign, const struct rules_service *s, size_t count)
 {
+    if (count > 5000) {
+        buf_printf(&given, " %c%zu rules", sign, count);
+        return;
+    }
     for (size_t i = 0; i < count; i++)
         buf_printf(&given, " %c%u>%d", sign, s[i].vip.port,
                    s[i].backend_count ? s[i].backends[0].ip[3] : 0);
@@ -52,9 +56,10 @@ static void apply(void *self, const struct rules_table *t, runtime_rejected_fn *
 static void service_rejected(void *ctx, const struct object *service, const char *message)
 {
     (void)ctx;
-    assert_string_equal(
-        message,
-        "The kernel of node n1 rejected the rule for 203.0.113.1:81/TCP; will retry: refused");
+    if (!strstr(message, "has no rules for this Service"))
+        assert_string_equal(
+            message,
+            "The kernel of node n1 rejected the rule for 203.0.113.1:81/TCP; will retry: refused");
     buf_printf(&given, " !%s", service->name);
 }
 
@@ -256,6 +261,51 @@ static void a_slice_with_the_headless_label_is_ignored(void **state)
     assert_string_equal(settle(), " -80>1 +80>0");
 }
 
+static void wide_service(const char *namespace, int network, int addresses, int ports)
+{
+    struct buf text CLEANUP_BUF = {.max_bytes = 1 << 20};
+    buf_printf(&text,
+               "{\"type\":\"MODIFIED\",\"object\":{\"metadata\":{\"namespace\":\"%s\",\"name\":\"%"
+               "s\",\"resourceVersion\":\"%d\"},\"spec\":{\"type\":\"LoadBalancer\",\"ports\":[",
+               namespace, namespace, ++revision);
+    for (int i = 0; i < ports; i++)
+        buf_printf(&text, "%s{\"port\":%d}", i ? "," : "", 1000 + i);
+    buf_puts(&text, "],\"loadBalancerSourceRanges\":[");
+    for (int i = 0; i < 7; i++)
+        buf_printf(&text, "%s\"192.0.2.%d/32\"", i ? "," : "", i);
+    buf_puts(&text, "]},\"status\":{\"loadBalancer\":{\"ingress\":[");
+    for (int i = 0; i < addresses; i++)
+        buf_printf(&text, "%s{\"ip\":\"198.18.%d.%d\"}", i ? "," : "", network, i);
+    buf_puts(&text, "]}}}}\n");
+    script_data(script_find(&script, "GET", SERVICES), buf_cstr(&text));
+}
+
+static void a_service_that_exceeds_the_table_is_left_out_and_blocks_no_other(void **state)
+{
+    (void)state;
+    wide_service("huge", 1, 1, 1);
+    assert_string_equal(settle(), " +1000>0");
+    wide_service("huge", 1, 200, 1000);
+    slice(10, 10, 2);
+    const char *changes = settle();
+    assert_non_null(strstr(changes, " !huge"));
+    assert_non_null(strstr(changes, " -1000>0"));
+    assert_string_equal(strchr(changes, '+'), "+80>2");
+    wide_service("huge", 1, 1, 1);
+    assert_string_equal(settle(), " +1000>0");
+}
+
+static void the_largest_namespace_yields_its_entries_until_there_is_room(void **state)
+{
+    (void)state;
+    wide_service("large", 1, 77, 1000);
+    assert_string_equal(settle(), " +77000 rules");
+    wide_service("small", 2, 6, 1000);
+    assert_string_equal(settle(), " !large -77000 rules +6000 rules");
+    wide_service("small", 2, 0, 0);
+    assert_string_equal(settle(), " -6000 rules +77000 rules");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -266,6 +316,8 @@ int main(void)
         T(backends_that_stay_keep_their_places),
         T(a_slice_with_the_headless_label_is_ignored),
         T(no_change_is_lost_when_memory_runs_out),
+        T(a_service_that_exceeds_the_table_is_left_out_and_blocks_no_other),
+        T(the_largest_namespace_yields_its_entries_until_there_is_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
