@@ -19,6 +19,7 @@ os.environ["KEELSON"] = os.environ.get("COUNTED") or os.path.join(os.environ.get
 import host_node  # noqa: E402
 from control import expect  # noqa: E402
 from fields import Field, Schema  # noqa: E402
+from node_scenes import node_scenes  # noqa: E402
 from scenes import NODE, all_scenes  # noqa: E402
 from steps import attempt  # noqa: E402
 from sweep import Sweep  # noqa: E402
@@ -34,7 +35,7 @@ def lines(name: str) -> list[str]:
 class Test:
     def __init__(self, node: host_node.HostNode, suspects: bool) -> None:
         self.suspects = suspects
-        self.workload, self.scenes, schema = Workload(node), all_scenes(node.api), Schema(node.api)
+        self.workload, self.scenes, schema = Workload(node), all_scenes(node.api) | node_scenes(), Schema(node.api)
         self.tally: Counter[str] = Counter()
         self.fields: dict[str, list[Field]] = {}
         seen: set[str] = set()
