@@ -226,7 +226,8 @@ static void on_data(void *ctx, struct str bytes)
 {
     struct cache *c = ctx;
     buf_append_str(&c->reflector.input, bytes);
-    if (c->reflector.watching && c->reflector.status == 200)
+    if (c->reflector.watching && c->reflector.status == 200 &&
+        (c->reflector.input.failed || str_find_byte(bytes, '\n') >= 0))
         watch_data(c);
 }
 
