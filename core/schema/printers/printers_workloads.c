@@ -125,8 +125,13 @@ static void put_readiness_gates(struct printers_row *row, const struct json *pod
 {
     const struct json *gates = json_path(pod, "spec.readinessGates");
     int open = 0;
+    CLEANUP_JSON_LIST_INDEX struct json_list_index conditions =
+        json_list_index_of(json_path(pod, "status.conditions"), "type");
     for (const struct json *g = json_first(gates); g; g = g->next)
-        open += printers_condition_true(pod, json_cstr(json_get(g, "conditionType")));
+        open += cstr_eq(
+            json_path_cstr(json_list_index_get(&conditions, json_path_str(g, "conditionType")),
+                           "status"),
+            "True");
     if (json_count(gates))
         printers_putf(row, "%d/%u", open, json_count(gates));
     else

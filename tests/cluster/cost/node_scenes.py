@@ -62,8 +62,9 @@ def running() -> Scene:
 def waiting() -> Scene:
     """The containers wait for an init container, so the kubelet syncs the pod equally often at each size."""
     spec = {**POD, "nodeName": NODE, "initContainers": [{**CONTAINER, "name": "init"}]}
-    return dataclasses.replace(scene([pod(spec)], [written("Pod", "containers", {"spec containers": [{"name": "c<i>", "image": "a"}]})]),
-                               traffic=wait_for_container)
+    containers = written("Pod", "containers", {"spec containers": [{"name": "c<i>", "image": "a"}]})
+    containers.limit = 1000  # the pod must have room for their statuses
+    return dataclasses.replace(scene([pod(spec)], [containers]), traffic=wait_for_container)
 
 
 def placement() -> Scene:
