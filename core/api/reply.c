@@ -15,6 +15,7 @@
 #include "api/verbs/watch.h"
 #include "codec/yaml/yaml.h"
 #include "schema/printers/printers.h"
+#include "schema/protobuf/protobuf.h"
 
 enum { SPLICED_BYTES = 128 }; /* usual size of kind, apiVersion and resourceVersion */
 
@@ -108,7 +109,7 @@ bool accept_parse(struct api_request *r, bool is_resource)
     for (double best = -1; best < 1 && str_split(&rest, ',', &entry);) {
         struct accept one;
         if (weight_of(entry) > best && parse_one(entry, &one) && form_allowed(r, &one, is_resource) &&
-            (one.media != MEDIA_PROTOBUF || (is_resource && (one.form == FORM_PARTIAL || schema_resource_type(r->resource))))) {
+            (one.media != MEDIA_PROTOBUF || (is_resource && (one.form == FORM_PARTIAL || protobuf_supports(schema_resource_type(r->resource)))))) {
             r->accept = one;
             best = weight_of(entry);
             found = true;

@@ -14,7 +14,8 @@ static const struct schema_type *type_of_tree(const struct json *tree)
         group = str_make(version.p, (size_t)slash);
         version = str_make(version.p + slash + 1, version.n - (size_t)slash - 1);
     }
-    return schema_type_of_kind(group, version, json_str(json_get(tree, "kind")));
+    const struct schema_type *type = schema_type_of_kind(group, version, json_str(json_get(tree, "kind")));
+    return protobuf_supports(type) ? type : NULL;
 }
 
 static const char partial[] = "PartialObjectMetadata";

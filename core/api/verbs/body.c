@@ -60,7 +60,8 @@ int body_parse(struct api_request *r, struct arena *a, struct str body,
     struct json_options options = {.duplicate = problems ? on_duplicate : NULL, .ctx = &d};
     struct err err = {0};
     int rc;
-    if (str_eq_nocase(type, STR("application/vnd.kubernetes.protobuf")))
+    const bool is_protobuf = str_eq_nocase(type, STR("application/vnd.kubernetes.protobuf"));
+    if (is_protobuf)
         rc = protobuf_decode(a, body, ret, &err);
     else if (str_eq_nocase(type, STR("application/yaml")) || str_ends(type, STR("+yaml")))
         rc = parse_yaml(a, body, &options, ret, &err);
@@ -76,6 +77,8 @@ int body_parse(struct api_request *r, struct arena *a, struct str body,
     if (rc == -E_NOMEM)
         return fail_status(r, 413, "RequestEntityTooLarge", NULL,
                            "the request body exceeds the per-request memory limit");
+    if (rc == -E_UNSUPPORTED && is_protobuf)
+        return fail_status(r, 415, "UnsupportedMediaType", NULL, "%s", err.text);
     if (rc < 0 && cstr_eq(r->url.verb, "patch"))
         return fail_bad_request(r, "error decoding patch: %s", err.text);
     if (rc < 0)

@@ -464,6 +464,14 @@ static const struct schema_type *find_type(struct str version, struct str kind)
     return schema_type_of_kind(group, v, kind);
 }
 
+bool protobuf_supports(const struct schema_type *type)
+{
+    for (size_t i = 0; type && i < type->field_count; i++)
+        if (schema_fields[type->field_first + i].protobuf_number)
+            return true;
+    return false;
+}
+
 int protobuf_decode(struct arena *a, struct str body, struct json **ret_object, struct err *err)
 {
     struct decode d = {.arena = a, .err = err};
@@ -480,6 +488,9 @@ int protobuf_decode(struct arena *a, struct str body, struct json **ret_object, 
         return err_set(err, E_BAD_REQUEST,
                        "no kind \"" STR_FMT "\" is registered for version \"" STR_FMT "\"",
                        STR_ARG(kind.bytes), STR_ARG(version.bytes));
+    if (!protobuf_supports(type))
+        return err_set(err, E_UNSUPPORTED, "the kind " STR_FMT " has no protobuf form: send application/json or application/yaml",
+                       STR_ARG(kind.bytes));
     struct json *object = json_new(a, JSON_OBJECT);
     json_set_str(a, object, "kind", kind.bytes);
     json_set_str(a, object, "apiVersion", version.bytes);

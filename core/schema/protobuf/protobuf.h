@@ -11,11 +11,15 @@
 
 #include "schema/schema.h"
 
+/* Whether a kind has this form. Keelson's own have none, and neither have custom resources (NULL). */
+bool protobuf_supports(const struct schema_type *type);
+
 /*
  * The object as a tree with apiVersion and kind; run schema_check over it. -E_SYNTAX, with
  * the path of the field ("spec.containers[0].env[1]: malformed protobuf: ..."), when it is
  * malformed or holds what JSON has not; -E_BAD_REQUEST when the kind is unknown; -E_LIMIT: nested
  * too deep, or too many members; -E_NOMEM. Unknown field numbers are skipped, as upstream does.
+ * -E_UNSUPPORTED: see protobuf_supports.
  */
 int protobuf_decode(struct arena *a, struct str body, struct json **ret_object,
                     struct err *err) MUST_CHECK;

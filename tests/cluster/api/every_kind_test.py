@@ -97,6 +97,20 @@ class Kind:
         part = self.ask("GET", self.one(), accept="application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1")
         expect(part["kind"] == "PartialObjectMetadata" and "spec" not in part, part)
 
+    def protobuf(self):
+        """Keelson's own kinds have no such form, like custom resources."""
+        media, own = "application/vnd.kubernetes.protobuf", "keelson.dev/" in self.version
+        for path in self.one(), f"{self.here}?{self.selector}":
+            self.ask("GET", path, status=406 if own else 200, accept=media)
+            got = self.ask("GET", path, accept=media + ",application/json")
+            expect(isinstance(got, dict) == own and "every" in str(got), got)
+        expect(b"every" in self.ask("GET", self.one(), accept=media + ";as=PartialObjectMetadata;g=meta.k8s.io;v=v1"), "its metadata")
+        if own:
+            self.ask("GET", self.all + "?watch=1", status=406, accept=media)
+            meta = b"\n%c%s\x12%c%s" % (len(self.version), self.version.encode(), len(self.r["kind"]), self.r["kind"].encode())
+            status, _, out = self.c.request("PUT", self.one(), b"k8s\0\n%c%s" % (len(meta), meta), content_type=media)
+            expect(status == 415, out)
+
     def list(self):
         for path in {self.here, self.all}:
             got = self.ask("GET", path + "?" + self.selector)
@@ -183,7 +197,7 @@ def through(kind):
     def step(c):
         k = kind(c)
         expect(set(k.r["verbs"]) >= set(ONE_WAY) - {"deletecollection"}, k.r["verbs"])
-        for verb in ("create", "get", "list", "watch", "update", "patch", "status", "scale", "delete"):
+        for verb in ("create", "get", "protobuf", "list", "watch", "update", "patch", "status", "scale", "delete"):
             try:
                 getattr(k, verb)()
             except AssertionError as e:
