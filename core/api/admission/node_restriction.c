@@ -8,6 +8,7 @@
 #include "api/admission/pod_references.h"
 #include "api/admission/token_audience.h"
 #include "api/auth/auth.h"
+#include "api/auth/node_names.h"
 #include "api/object.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -272,7 +273,7 @@ static int write_lease(struct write *w, const char *node)
     if (!str_is(w->name, node))
         return refuse(w,
                       "can only access node lease with the same name as the requesting node");
-    return 0;
+    return w->is_delete ? 0 : node_name_check_lease(w);
 }
 
 static int write_machine(struct write *w, const char *node)

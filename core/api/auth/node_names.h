@@ -11,7 +11,7 @@
  * first row holds also for what was issued before the name became a control plane node's;
  * revocations.h enforces that. The other rows do not bind users who may approve such requests.
  *
- * Both functions are steps of a write (write.h). They respond with 409, which a joining machine
+ * These functions are steps of a write (write.h). They respond with 409, which a joining machine
  * shows on its console and retries.
  */
 #ifndef API_AUTH_NODE_NAMES_H
@@ -19,9 +19,16 @@
 
 #include "api/write.h"
 
+#define MEMBERS_KEY     "/machine.keelson.dev/members/"
+#define MEMBERS_KEY_END "/machine.keelson.dev/members0"
+
 /* For a new CertificateSigningRequest of one of the cluster's signers. */
 int node_name_check_request(struct write *w, const char *common_name, bool may_approve);
 /* For a new Member, which would cut off a running worker of the same name. */
 int node_name_check_member(struct write *w);
+/* For a node's own Lease. With a Member's disk ID, a worker would pass for that node under a new
+ * name, and get its volumes and its Member (ctl/nodes/node_rename.c). This one responds with 403.
+ */
+int node_name_check_lease(struct write *w);
 
 #endif

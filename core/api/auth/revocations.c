@@ -1,11 +1,9 @@
 /* See revocations.h. */
 #include "api/auth/revocations.h"
 
+#include "api/auth/node_names.h"
 #include "api/server.h"
 #include "api/status.h"
-
-#define MEMBERS_KEY     "/machine.keelson.dev/members/"
-#define MEMBERS_KEY_END "/machine.keelson.dev/members0"
 
 /* Listeners close connections. The delay lets the response reach a client that revokes itself. */
 enum { NOTIFY_DELAY_MS = 100 };

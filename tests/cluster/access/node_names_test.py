@@ -207,6 +207,18 @@ def renamed_to_a_worker(c: Control) -> None:
     expect(c.api.find("member", "before") and not c.api.find("member", "after"), "the worker has got the Member")
 
 
+def disk_of_a_member(c: Control) -> None:
+    own, copied = ({"machine.keelson.dev/disk-id": digit * 32} for digit in "23")
+    for item in member("original"), lease("original", annotations=copied):
+        c.api.create(item)
+    worker, why = token(c).certificate("copy"), "disk ID of the control plane node original"
+    worker.expect(403, "POST", LEASES, lease("copy", annotations=copied), why)
+    worker.expect(201, "POST", LEASES, lease("copy", annotations=own))
+    worker.expect(403, "PATCH", LEASES + "/copy", {"metadata": {"annotations": copied}}, why)
+    c.api.delete("member", "original")
+    worker.expect(200, "PATCH", LEASES + "/copy", {"metadata": {"annotations": copied}})
+
+
 with tempfile.NamedTemporaryFile("w") as config:
     print("{name: own, endpoint: 'balancer:6443', api: {cert_sans: [203.0.113.7]}}", file=config, flush=True)
     os.chmod(config.name, 0o644)
@@ -221,4 +233,5 @@ with tempfile.NamedTemporaryFile("w") as config:
         ("a control plane node that is off keeps its addresses", addresses_of_the_api),
         ("a node takes neither a pod CIDR nor another node's hostname label", own_node),
         ("a rename moves no Member to a worker", renamed_to_a_worker),
+        ("a worker cannot report the disk of a control plane node", disk_of_a_member),
     ))
