@@ -4,7 +4,7 @@
 secret, with matrix.tsv. Routes come from the schema and the servers' sources, and ports from the running nodes.
 
 A change of rights, and a new route, port or secret key, fail until that file has them: run this with --write, and
-review the difference. Requests that write are dry runs, or are invalid. Needs root."""
+review the difference. Requests that write are dry runs or invalid, except those for certificates. Needs root."""
 import base64
 import contextlib
 import difflib
@@ -349,6 +349,43 @@ def resources(c: Cluster) -> None:
             probe_resource(c, route, root_of(version), "/namespaces/team" * namespaced, resource, name, verbs)
 
 
+# ---- identities that lead to others ----
+
+def is_issued(c: Cluster, identity: Identity, subject: str, signer: str, names: str = "") -> bool:
+    """Requests a certificate, which then is in issued.pem. No administrator approves it."""
+    request = subprocess.run(["openssl", "req", "-new", "-config", "/dev/null", "-key", "worker.key", "-subj", subject,
+                              *["-addext", f"subjectAltName={names}"] * bool(names)], cwd=c.dir, check=True, capture_output=True).stdout
+    identity.send(c.host("node1").address, API, "POST", "/apis/certificates.k8s.io/v1/certificatesigningrequests", json.dumps({
+        "metadata": {"generateName": "matrix-"},
+        "spec": {"request": base64.b64encode(request).decode(), "signerName": f"kubernetes.io/{signer}",
+                 "usages": ["digital signature", "server auth" if names else "client auth"]}}))
+    status, text = identity.receive()
+    expect(status in (201, 401, 403, 409), text)
+    if status != 201:
+        return False
+    name = json.loads(text)["metadata"]["name"]
+    result = until(lambda: c.api().get("csr", name).get("status", {}),
+                   lambda s: "certificate" in s or "Failed" in str(s) or f"{name} is not approved" in c.log("node1", 1000))
+    Path(c.dir, "issued.pem").write_bytes(base64.b64decode(result.get("certificate", "")) + Path(c.dir, "worker.key").read_bytes())
+    return "certificate" in result
+
+
+def certificates(c: Cluster) -> None:
+    """For a new node, a control plane node, and each name of the API: a kubelet's client certificate, and with that a
+    serving certificate. Other identities cannot create a request, or have the CA anyway."""
+    served = subprocess.run(["openssl", "x509", "-noout", "-ext", "subjectAltName"], check=True, capture_output=True, text=True,
+                            input=ssl.get_server_certificate((c.host("node1").address, API))).stdout
+    for node in sorted({"new", "node1", *re.findall(r"(?:DNS|IP Address):([\w.-]+)[,\n]", served)}):
+        subject, admitted = f"/O=system:nodes/CN=system:node:{node}", c.admitted[f"certificate for the name {node}"]
+        admitted.update(client=set(), serving=set())
+        for name in "worker-token", "worker":
+            if is_issued(c, c.identities[name], subject, "kube-apiserver-client-kubelet"):
+                admitted["client"].add(name)
+                with contextlib.closing(Identity(certificate=Path(c.dir, "issued.pem"))) as kubelet:
+                    if is_issued(c, kubelet, subject, "kubelet-serving", f"DNS:{node}"):
+                        admitted["serving"].add(name)
+
+
 # ---- the verdicts ----
 
 def readers_get_no_configuration(c: Cluster) -> None:
@@ -394,6 +431,7 @@ if __name__ == "__main__":
         ("every identity tries every port", ports),
         ("every identity tries every path of the API, the kubelet and the rescue port", paths),
         ("every identity tries every verb of every resource", resources),
+        ("a worker and its token request the certificates of other names", certificates),
         ("only administrators and the nodes that need them get secrets of the configuration", readers_get_no_configuration),
         ("the results are those of matrix.tsv", matches_the_reviewed_file),
     ]))
