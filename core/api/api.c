@@ -30,6 +30,7 @@
 #include "api/redaction.h"
 #include "api/reply.h"
 #include "api/request.h"
+#include "api/default_objects.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "api/metrics/usage.h"
@@ -42,6 +43,7 @@
 #include "client/node_certificates.h"
 #include "codec/time.h"
 #include "store/format.h"
+#include "schema/protobuf/protobuf.h"
 
 enum {
     TICK_MS = 1000,
@@ -121,6 +123,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     loop_timer_init(&api->watch_timer, on_tick, api);
     crypto_random(&seed, sizeof seed);
     prng_init(&api->prng, seed);
+    buf_init(&api->proxy_ca_pem, 64 * 1024);
     buf_init(&api->proxy_cert_pem, 64 * 1024);
     buf_init(&api->proxy_key_pem, 64 * 1024);
     api->node_name = mem_strdup(o->node_name ? o->node_name : "");
@@ -173,6 +176,7 @@ void api_free(struct api *api)
     crds_free(api);
     conversions_free(api);
     hooks_free(api);
+    buf_done(&api->proxy_ca_pem);
     buf_done(&api->proxy_cert_pem);
     buf_done(&api->proxy_key_pem);
     flow_free(api);
@@ -202,13 +206,16 @@ int api_set_trust(struct api *api, struct str trust_pem)
     return 0;
 }
 
-void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem)
+void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem, struct str ca_pem)
 {
     api->proxy_identity++;
     buf_clear(&api->proxy_cert_pem);
     buf_clear(&api->proxy_key_pem);
+    buf_clear(&api->proxy_ca_pem);
     buf_append_str(&api->proxy_cert_pem, cert_pem);
     buf_append_str(&api->proxy_key_pem, key_pem);
+    buf_append_str(&api->proxy_ca_pem, ca_pem);
+    defaults_changed(api);
 }
 
 int64_t api_now_us(struct api *api)
@@ -412,8 +419,8 @@ static void dispatch_current(struct api_request *r)
         r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
         fail_status(
             r, 406, "NotAcceptable", NULL,
-            "only the following media types are accepted: application/json, application/yaml, "
-            "application/vnd.kubernetes.protobuf");
+            "only the following media types are accepted: application/json, application/yaml%s",
+            protobuf_supports(schema_resource_type(r->resource)) ? ", application/vnd.kubernetes.protobuf" : "");
         return;
     }
     if (access_recovery_requested(r)) {

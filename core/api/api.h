@@ -149,8 +149,9 @@ void api_attached_free(void *attached);
 
 int api_new(const struct api_options *o, struct api **ret_api, struct err *err) MUST_CHECK;
 void api_free(struct api *api);
-/* What other API servers know this one by (client certificate "front-proxy-client"), from now on. */
-void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem);
+/* What other API servers know this one by (client certificate "front-proxy-client"), from now on.
+ * ca_pem: the front proxy CAs, which the leader publishes for them. */
+void api_proxy_identity(struct api *api, struct str cert_pem, struct str key_pem, struct str ca_pem);
 /* Replaces api_options.ca_pem. api_bootstrap publishes it. -E_NOMEM. */
 int api_set_trust(struct api *api, struct str trust_pem) MUST_CHECK;
 /* The certificate that this node has issued for recovery.pub: see auth/recovery.h. Empty: no change. */

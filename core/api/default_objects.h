@@ -44,6 +44,9 @@ void defaults_add(struct defaults *d, const struct default_object *o);
 /* Whether the store has any object of a resource. */
 bool defaults_any_stored(struct defaults *d, const char *group, const char *resource);
 
+/* Has a leader compare the objects now, and not at the end of the period. */
+void defaults_changed(struct api *api);
+
 /* These three add all that are DEFAULT_ONCE, and no others. */
 void defaults_add_initial(struct defaults *d);
 void defaults_add_disabled(struct defaults *d); /* removes what they left */

@@ -110,7 +110,7 @@ struct api {
     struct flow *flow;
     struct audit *audit; /* NULL: no policy */
     struct aggregates *aggregates;
-    struct buf proxy_cert_pem, proxy_key_pem; /* of api_proxy_identity; empty: not yet */
+    struct buf proxy_cert_pem, proxy_key_pem, proxy_ca_pem; /* of api_proxy_identity; empty: not yet */
     uint64_t proxy_identity;                  /* counts its changes */
     struct url_client *http; /* NULL: no network */
     struct expiry *expiry;

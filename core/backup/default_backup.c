@@ -8,14 +8,9 @@
 
 enum { KEEP = 5, MAX_DISK_PERCENT = 10, RECHECK_MS = 1000 };
 
-/* A new cluster writes its format before its first object. An older one has changed the key since,
- * or has written it later. */
 bool default_backup_is_pending(struct store *store)
 {
-    const struct store_value *format = store_get(store, STR(STORE_FORMAT_KEY));
-    const struct store_value *first = store_get(store, STR("/core/namespaces/kube-system"));
-    return format && first && format->mod_revision < first->create_revision &&
-           store_format_of(format) >= BACKUP_COMPRESSED_FORMAT &&
+    return store_format_is_initial(store) && store_format(store) >= BACKUP_COMPRESSED_FORMAT &&
            !store_get(store, STR(CREATED_KEY));
 }
 

@@ -61,6 +61,8 @@ static int read_generations(struct ca_set *set, const struct json *root, struct 
         struct ca_generation *g = &set->at[set->count++];
         g->number = json_path_i64(j, "number", -1);
         g->request = json_path_cstr(j, "request");
+        g->proxy.previous_pem = json_path_str(j, "previousProxy");
+        g->proxy.cross_pem = json_path_str(j, "proxyCross");
         if (g->number < 0 || g->number > INT32_MAX)
             return err_set(err, E_SYNTAX, "a generation has no valid number");
         for (int kind = 0; kind < CA_KINDS; kind++) {
@@ -105,6 +107,12 @@ void ca_set_write(const struct ca_set *set, struct buf *out)
             json_write_string(out, g->ca[kind].cert_pem);
             buf_printf(out, ",\"%s\":", cross_names[kind]);
             json_write_string(out, g->ca[kind].cross_pem);
+        }
+        if (g->proxy.cross_pem.n) {
+            buf_puts(out, ",\"previousProxy\":");
+            json_write_string(out, g->proxy.previous_pem);
+            buf_puts(out, ",\"proxyCross\":");
+            json_write_string(out, g->proxy.cross_pem);
         }
         buf_putc(out, '}');
     }

@@ -36,6 +36,10 @@ struct ca_generation {
         uint64_t subject_id;
         bool forbids_sub_ca;
     } ca[CA_KINDS];
+    /* The previous generation's front proxy CA, and this one's as signed by it (proxy_ca.h). */
+    struct ca_proxy {
+        struct str previous_pem, cross_pem; /* both may be empty */
+    } proxy;
 };
 
 struct ca_set {
@@ -81,5 +85,7 @@ int ca_set_select_keys(const struct ca_set *set, struct str keys_pem, struct buf
  * the set must not be used. */
 int ca_set_add_next(struct ca_set *set, struct str keys_pem, const char *request, int64_t now_s,
                     struct buf *out_keys_pem, struct err *err) MUST_CHECK;
+/* After certificates were added: fills in what is derived from them. -E_LIMIT: they do not fit. */
+int ca_set_reparse(struct ca_set *set, struct err *err) MUST_CHECK;
 
 #endif

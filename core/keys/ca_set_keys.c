@@ -107,8 +107,7 @@ static int add_successor(struct ca_set *set, enum ca_kind kind, struct str keys_
     return rc;
 }
 
-/* Fills in what is derived from the certificates. */
-static int reparse(struct ca_set *set, struct err *err)
+int ca_set_reparse(struct ca_set *set, struct err *err)
 {
     CLEANUP_BUF struct buf text;
     struct ca_set parsed;
@@ -144,5 +143,5 @@ int ca_set_add_next(struct ca_set *set, struct str keys_pem, const char *request
     if (rc < 0)
         return rc;
     set->count++;
-    return reparse(set, err);
+    return ca_set_reparse(set, err);
 }

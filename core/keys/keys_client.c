@@ -12,6 +12,7 @@ enum { PEM_MOST = 64 * 1024, SIGN_WAITING = 256, INFO_ID = 1, IDENTITY_ID = 16, 
 
 struct identity {
     struct crypto_key *key; /* NULL: it comes with each certificate */
+    uint64_t value;         /* of KEYS_ISSUE */
     struct buf cert_pem, key_pem, ca_pem;
     void (*fn)(void *ctx, const struct keys_identity *id);
     void *ctx;
@@ -37,7 +38,6 @@ struct keys_client {
     int fd;
     struct loop_fd watch;
     struct identity identities[KEYS_PROFILE__COUNT];
-    uint64_t member; /* of KEYS_PEER */
     void (*info_fn)(void *ctx, const struct keys_info *info);
     void *info_ctx;
     struct buf info_ca, info_public;
@@ -69,8 +69,7 @@ static void ask_identity(struct keys_client *k, enum keys_profile profile)
     imsg_put_u64(&m, KEYS_TAG_PROFILE, profile);
     if (key)
         imsg_put(&m, KEYS_TAG_PUBLIC, buf_str(&der));
-    if (profile == KEYS_PEER)
-        imsg_put_u64(&m, KEYS_TAG_VALUE, k->member);
+    imsg_put_u64(&m, KEYS_TAG_VALUE, k->identities[profile].value);
     send(k, &m);
 }
 
@@ -352,10 +351,17 @@ int keys_client_identity(struct keys_client *k, enum keys_profile profile,
     return 0;
 }
 
+void keys_client_set_proxy_trust(struct keys_client *k, enum keys_proxy_trust trust)
+{
+    k->identities[KEYS_PROXY_CLIENT].value = trust;
+    if (k->identities[KEYS_PROXY_CLIENT].fn)
+        ask_identity(k, KEYS_PROXY_CLIENT);
+}
+
 int keys_client_peer(struct keys_client *k, uint64_t member, void (*fn)(void *ctx, const struct keys_identity *id),
                      void *ctx)
 {
-    k->member = member;
+    k->identities[KEYS_PEER].value = member;
     return keys_client_identity(k, KEYS_PEER, fn, ctx);
 }
 

@@ -37,6 +37,8 @@ int keys_client_identity(struct keys_client *k, enum keys_profile profile,
 /* As keys_client_identity with KEYS_PEER, for the replica of that id. ca_pem is the peer CA. */
 int keys_client_peer(struct keys_client *k, uint64_t member,
                      void (*fn)(void *ctx, const struct keys_identity *id), void *ctx) MUST_CHECK;
+/* For KEYS_PROXY_CLIENT, whose certificate is renewed if it was requested already. */
+void keys_client_set_proxy_trust(struct keys_client *k, enum keys_proxy_trust trust);
 /* The CA and the public halves of the service-account keys, the signing one first; again whenever
  * keys has made a new one (or has come back). */
 int keys_client_info(struct keys_client *k, void (*fn)(void *ctx, const struct keys_info *info),

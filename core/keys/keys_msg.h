@@ -9,7 +9,7 @@
 #include "link/role.h"
 
 enum keys_msg_type {
-    KEYS_ISSUE = 1, /* PROFILE, PUBLIC (DER), KEYS_PEER: VALUE (id of the replica); the id stays in use: renewals come under it too */
+    KEYS_ISSUE = 1, /* PROFILE, PUBLIC (DER), VALUE (KEYS_PEER: id of the replica; KEYS_PROXY_CLIENT: keys_proxy_trust); the id stays in use: renewals come under it too */
     KEYS_ISSUED,    /* CERT, CA; KEYS_FRONT_SERVING, whose request has no PUBLIC: also PRIVATE (api_identity.h) */
     KEYS_SIGN,      /* MESSAGE, VALUE (which key, as KEYS_INFO_IS named it) */
     KEYS_SIGNED,    /* SIGNATURE (64 bytes) */
@@ -79,10 +79,17 @@ enum keys_profile {
     KEYS_NODE_CLIENT,     /* client: system:node:NAME, system:nodes */
     KEYS_KUBELET_SERVING, /* server: system:node:NAME, the machine's addresses */
     KEYS_DNS_CLIENT,      /* client: system:coredns */
-    KEYS_PROXY_CLIENT,    /* client: front-proxy-client, whom other API servers believe */
+    KEYS_PROXY_CLIENT,    /* client: front-proxy-client, whom other API servers believe; see proxy_ca.h */
     KEYS_SCALER_CLIENT,   /* client: the service account kube-system/horizontal-pod-autoscaler */
     KEYS_PEER,            /* both: a replica of the store; of the peer CA, which signs nothing else */
     KEYS_PROFILE__COUNT
+};
+
+/* The CA by which running aggregated API servers verify KEYS_PROXY_CLIENT. */
+enum keys_proxy_trust {
+    KEYS_PROXY_TRUST_CLUSTER_CA, /* before stored format 4 */
+    KEYS_PROXY_TRUST_EITHER,     /* the cluster was upgraded to it */
+    KEYS_PROXY_TRUST_OWN_CA,
 };
 
 /* May the role at the other end of a link ask for this? */

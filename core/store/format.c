@@ -22,6 +22,15 @@ uint32_t store_format(struct store *s)
     return store_format_of(store_get(s, STR(STORE_FORMAT_KEY)));
 }
 
+/* A new cluster writes its format before its first object. An older one has changed the key since,
+ * or has written it later. */
+bool store_format_is_initial(struct store *s)
+{
+    const struct store_value *format = store_get(s, STR(STORE_FORMAT_KEY));
+    const struct store_value *first = store_get(s, STR("/core/namespaces/kube-system"));
+    return format && (!first || format->mod_revision < first->create_revision);
+}
+
 int store_format_check(struct store *s, struct err *err)
 {
     uint32_t format = store_format(s);

@@ -6,8 +6,12 @@
 #include "port/stored_format.h"
 #include "store/store.h"
 
+enum { PROXY_CA_FORMAT = 4 }; /* from which on the front proxy CA is published (keys/proxy_ca.h) */
+
 /* 1 until it is raised. */
 uint32_t store_format(struct store *s);
+/* Whether the cluster was created with its current format. */
+bool store_format_is_initial(struct store *s);
 /* -E_UNSUPPORTED, with the remedy: this release cannot read the store's format. */
 int store_format_check(struct store *s, struct err *err) MUST_CHECK;
 /* For the leader, before its first write: a store that is still empty gets the newest format. */

@@ -189,13 +189,17 @@ static int fill(struct issuing *i, const struct cert_profile *p, unsigned key_us
     return rc ? rc : set_authority_key(i);
 }
 
+static unsigned key_usage_of(const struct cert_profile *profile)
+{
+    unsigned signs = profile->use & CERT_USE_CA ? MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN : 0;
+    return MBEDTLS_X509_KU_DIGITAL_SIGNATURE | signs;
+}
+
 int cert_issue(const struct cert_profile *profile, const struct crypto_key *subject,
                const struct crypto_key *issuer_key, struct str issuer_cert_pem, struct buf *out_pem,
                struct err *err)
 {
-    unsigned signs = profile->use & CERT_USE_CA ? MBEDTLS_X509_KU_KEY_CERT_SIGN | MBEDTLS_X509_KU_CRL_SIGN : 0;
-    return cert_write(profile, MBEDTLS_X509_KU_DIGITAL_SIGNATURE | signs, subject, issuer_key, issuer_cert_pem,
-                      out_pem, err);
+    return cert_write(profile, key_usage_of(profile), subject, issuer_key, issuer_cert_pem, out_pem, err);
 }
 
 /* unique: in place of the serial number's random bytes, or NULL. */
@@ -253,7 +257,7 @@ int cert_issue_reproducible(const struct cert_profile *profile, const struct cry
     if (rc < 0)
         return err_set(err, -rc, "certificate of %s: %s", profile->common_name, err_text(rc));
     sha256_of(buf_str(&der), hash);
-    return write_pem(profile, MBEDTLS_X509_KU_DIGITAL_SIGNATURE, hash, subject, issuer_key, issuer_cert_pem, out_pem, err);
+    return write_pem(profile, key_usage_of(profile), hash, subject, issuer_key, issuer_cert_pem, out_pem, err);
 }
 
 /* ---- reading ---- */

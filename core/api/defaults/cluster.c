@@ -8,6 +8,7 @@
 #include "codec/time.h"
 #include "link/disable.h"
 #include "storage/storage.h"
+#include "store/format.h"
 
 #define OBJECT(group_, resource_, ns_, name_, ...) \
     ((struct default_object){group_, resource_, ns_, .name = (name_), __VA_ARGS__})
@@ -125,14 +126,18 @@ static void add_authentication(struct defaults *d)
     struct json *map =
         add(d,
             OBJECT("", "configmaps", "kube-system", "extension-apiserver-authentication",
-                   .update = update_data, .upkeep = DEFAULT_RECREATE),
+                   .update = update_data, .upkeep = DEFAULT_ENFORCE),
             "{'data':{'requestheader-allowed-names':'[\\'front-proxy-client\\']',"
             "'requestheader-username-headers':'[\\'X-Remote-User\\']',"
             "'requestheader-uid-headers':'[\\'X-Remote-Uid\\']',"
             "'requestheader-group-headers':'[\\'X-Remote-Group\\']',"
             "'requestheader-extra-headers-prefix':'[\\'X-Remote-Extra-\\']'}}");
     json_set_cstr(d->arena, json_get(map, "data"), "client-ca-file", d->api->ca_pem);
-    json_set_cstr(d->arena, json_get(map, "data"), "requestheader-client-ca-file", d->api->ca_pem);
+    const char *proxy_ca = store_format(d->api->store) < PROXY_CA_FORMAT
+                               ? d->api->ca_pem
+                               : buf_cstr(&d->api->proxy_ca_pem);
+    if (proxy_ca[0]) /* otherwise `keys` has not responded yet, and the stored value stays */
+        json_set_cstr(d->arena, json_get(map, "data"), "requestheader-client-ca-file", proxy_ca);
 }
 
 static void add_kubernetes(struct defaults *d)

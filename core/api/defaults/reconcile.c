@@ -256,6 +256,12 @@ static void run_pass(void *ctx)
     ready(b->ctx);
 }
 
+void defaults_changed(struct api *api)
+{
+    if (api->bootstrap)
+        loop_timer_set(api->loop, &api->bootstrap->timer, 0);
+}
+
 int api_bootstrap(struct api *api, void (*ready)(void *ctx), void *ctx)
 {
     static const char *const groups[] = {"system:masters", NULL};

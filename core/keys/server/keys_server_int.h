@@ -15,7 +15,7 @@ struct keys_issued {
     enum keys_profile profile;
     uint32_t id;
     struct crypto_key *public_key; /* NULL for KEYS_FRONT_SERVING */
-    uint64_t member;               /* KEYS_PEER: ID of the replica */
+    uint64_t value;                /* of KEYS_ISSUE */
 };
 
 struct keys_link {

@@ -2,6 +2,7 @@
 #include "keys/server/keys_server_int.h"
 
 #include "keys/api_identity.h"
+#include "keys/proxy_ca.h"
 #include "keys/secret_buf.h"
 
 static struct pki_subject subject_of(const struct keys_server *k, uint64_t member)
@@ -16,28 +17,44 @@ static struct pki_subject subject_of(const struct keys_server *k, uint64_t membe
                                 .sans = json_path(k->env->settings, "api.cert_sans")};
 }
 
+static int sign(const struct keys_server *k, const struct keys_issued *i, struct buf *cert,
+                struct buf *key, struct buf *trust, struct err *err)
+{
+    if (i->profile == KEYS_PROXY_CLIENT) {
+        CLEANUP_CA_SET struct ca_set set = {0};
+        const int rc = ca_set_parse(buf_str(&k->ca_set), &set, err);
+        return rc < 0 ? rc
+                      : proxy_ca_issue(&set, &k->ca, (enum keys_proxy_trust)i->value, i->public_key,
+                                       keys_now_s(k), cert, trust, err);
+    }
+    const struct pki_subject subject = subject_of(k, i->value);
+    const struct pki_ca *ca = i->profile == KEYS_PEER ? &k->peer_ca : &k->ca;
+    buf_append_str(trust, buf_str(&ca->trust_pem));
+    if (trust->failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    return i->profile == KEYS_FRONT_SERVING
+               ? api_identity_derive(ca, &subject, keys_now_s(k), cert, key, err)
+               : pki_issue(ca, i->profile, &subject, i->public_key, keys_now_s(k), cert, NULL, err);
+}
+
 static void issue(struct keys_link *l, struct keys_issued *i)
 {
     struct keys_server *k = l->server;
-    const struct pki_subject subject = subject_of(k, i->member);
-    const struct pki_ca *ca = i->profile == KEYS_PEER ? &k->peer_ca : &k->ca;
-    CLEANUP_BUF struct buf cert;
+    CLEANUP_BUF struct buf cert, trust;
     CLEANUP_SECRET_BUF struct buf key;
     struct err err = {0};
     struct imsg_out m;
     buf_init(&cert, KEYS_FILE_MAX);
+    buf_init(&trust, KEYS_FILE_MAX);
     buf_init(&key, KEYS_FILE_MAX);
-    int rc =
-        i->profile == KEYS_FRONT_SERVING
-            ? api_identity_derive(ca, &subject, keys_now_s(k), &cert, &key, &err)
-            : pki_issue(ca, i->profile, &subject, i->public_key, keys_now_s(k), &cert, NULL, &err);
+    const int rc = sign(k, i, &cert, &key, &trust, &err);
     if (rc < 0) {
         keys_reject(l, i->id, rc, err.text);
         return;
     }
     imsg_begin(&m, k->out, sizeof k->out, KEYS_ISSUED, i->id);
     imsg_put(&m, KEYS_TAG_CERT, buf_str(&cert));
-    imsg_put(&m, KEYS_TAG_CA, buf_str(&ca->trust_pem));
+    imsg_put(&m, KEYS_TAG_CA, buf_str(&trust));
     if (buf_len(&key))
         imsg_put(&m, KEYS_TAG_PRIVATE, buf_str(&key));
     keys_send(l, &m);
@@ -53,7 +70,7 @@ void keys_certificates_renew(struct keys_server *k)
 
 void keys_handle_issue(struct keys_link *l, const struct imsg_in *m)
 {
-    uint64_t profile, member = 0;
+    uint64_t profile, value = 0;
     struct str der;
     struct err err = {0};
     struct crypto_key *key = NULL;
@@ -67,7 +84,8 @@ void keys_handle_issue(struct keys_link *l, const struct imsg_in *m)
         keys_reject(l, m->id, -E_FORBIDDEN, "this link does not get certificates of that profile");
         return;
     }
-    if (profile == KEYS_PEER && (!imsg_get_u64(m, KEYS_TAG_VALUE, &member) || !member)) {
+    (void)imsg_get_u64(m, KEYS_TAG_VALUE, &value);
+    if (profile == KEYS_PEER && !value) {
         keys_reject(l, m->id, -E_SYNTAX, "a replica's certificate needs its id");
         return;
     }
@@ -78,7 +96,7 @@ void keys_handle_issue(struct keys_link *l, const struct imsg_in *m)
     }
     struct keys_issued *i = &l->issued[profile];
     crypto_key_free(i->public_key);
-    *i = (struct keys_issued){(enum keys_profile)profile, m->id, key, member};
+    *i = (struct keys_issued){(enum keys_profile)profile, m->id, key, value};
     issue(l, i);
 }
 

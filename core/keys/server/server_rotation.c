@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "keys/ca_set.h"
 #include "keys/hand_over.h"
+#include "keys/proxy_ca.h"
 #include "keys/secret_buf.h"
 #include "port/file.h"
 #include "port/secret_file.h"
@@ -158,6 +159,12 @@ static void handle(struct keys_link *l, const struct imsg_in *m, handler_fn *fn)
     keys_send(l, &out);
 }
 
+/* Before that, a member may run a release that drops the front proxy's certificates from a set. */
+static bool proxy_ca_is_published(const struct keys_server *k)
+{
+    return k->links[ROLE_CONTROL].issued[KEYS_PROXY_CLIENT].value != KEYS_PROXY_TRUST_CLUSTER_CA;
+}
+
 static int create(struct keys_server *k, const struct imsg_in *m, struct str uid,
                   struct buf *response, struct err *err)
 {
@@ -171,6 +178,8 @@ static int create(struct keys_server *k, const struct imsg_in *m, struct str uid
     if (rc == 0)
         rc = ca_set_add_next(&set, buf_str(&k->ca_keys), request, keys_now_s(k), &k->proposed_keys,
                              err);
+    if (rc == 0 && proxy_ca_is_published(k))
+        rc = proxy_ca_sign_next(&set, &k->ca, buf_str(&k->proposed_keys), err);
     if (rc == 0)
         ca_set_write(&set, response);
     return rc;

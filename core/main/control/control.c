@@ -31,7 +31,7 @@
 #include "join/cluster_record.h"
 #include "join/join_member.h"
 #include "join/member_addresses.h"
-#include "keys/keys_client.h"
+#include "keys/proxy_identity.h"
 #include "keys/rotation/certificate_usage.h"
 #include "keys/store_keys.h"
 #include "link/disable.h"
@@ -103,6 +103,7 @@ struct control {
     struct buf ca_pem; /* the trust bundle */
     struct buf ca_set; /* of keys */
     struct ca_member *ca_member;
+    struct proxy_identity proxy;
     struct certificate_usage *usage;
     bool ready;
     bool reopening; /* the store refuses work until the restart, so what fails now is no failure */
@@ -333,7 +334,7 @@ static void identified(void *ctx, const struct keys_identity *id)
 {
     struct control *c = ctx;
     if (c->api)
-        api_proxy_identity(c->api, id->cert_pem, id->key_pem);
+        api_proxy_identity(c->api, id->cert_pem, id->key_pem, id->ca_pem);
 }
 
 static void scaler_identified(void *ctx, const struct keys_identity *id)
@@ -360,8 +361,7 @@ static bool peer_connected(void *ctx, uint64_t id)
 
 static int go_on_alone(void *ctx)
 {
-    struct control *c = ctx;
-    return recovery_want(&c->recovery);
+    return recovery_want(&((struct control *)ctx)->recovery);
 }
 
 /* The leader publishes the bundle when it starts. */
@@ -518,7 +518,7 @@ static void start_api(struct control *c)
         rc = process_watch_new(c->env, c->api, c->store, c->mirror, &c->processes, &err);
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
         err_set(&err, -rc, "service account keys: %s", err_text(rc));
-    if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_PROXY_CLIENT, identified, c)) < 0)
+    if (rc == 0 && (rc = proxy_identity_start(&c->proxy, c->keys, c->store, identified, c)) < 0)
         err_set(&err, -rc, "certificate for other API servers: %s", err_text(rc));
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_SCALER_CLIENT, scaler_identified, c)) < 0)
         err_set(&err, -rc, "certificate for autoscalers: %s", err_text(rc));

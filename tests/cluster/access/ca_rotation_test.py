@@ -18,6 +18,7 @@ sys.path[:0] = [os.path.join(HERE, "..", "..", "lib"), os.path.join(HERE, "..", 
 import hosts  # noqa: E402
 import pages  # noqa: E402
 import witness  # noqa: E402
+from aggregated import Aggregated, authentication  # noqa: E402
 from control import expect  # noqa: E402
 from pods import annotate, apply, boot, get, kubectl, pod, thing, until  # noqa: E402
 from waiting import DEADLINE, STABLE_LEADER, retry  # noqa: E402
@@ -26,6 +27,7 @@ PAGE = "docs/operate/certificates.md"
 WORKER = "node4"
 CLIENT_KEY = "machine.keelson.dev/client-key"
 SHELLS: list[pages.Shell] = []
+AGGREGATED: list[Aggregated] = []  # one keeps the first front proxy CA, and one follows the changes
 FIRST: list[ssl.SSLContext] = []  # the administrator, with the first CA and a certificate of it
 
 
@@ -121,6 +123,16 @@ def start(h: hosts.Hosts) -> None:
     SHELLS.append(pages.Shell(h.dir))
     SHELLS[0].env["KUBECONFIG"] = h.kubeconfig("node1")
     until(lambda: get(h, "node", WORKER)["metadata"].get("annotations", {}), lambda notes: CLIENT_KEY in notes)
+    for name in ("stale", "current"):
+        AGGREGATED.append(Aggregated(name, f"{hosts.NETWORK}.1"))
+        AGGREGATED[-1].register(h.api())
+    front_proxy_works(h, 1)
+
+
+def front_proxy_works(h: hosts.Hosts, count: int) -> None:
+    until(lambda: authentication(h.api())["requestheader-client-ca-file"], lambda text: text.count("BEGIN CERTIFICATE") == count)
+    AGGREGATED[1].load(h.api())
+    until(lambda: [(name, s.name) for name in h.controls for s in AGGREGATED if not s.accepts(h.api(name))], lambda refused: not refused)
 
 
 def expire_worker(h: hosts.Hosts) -> None:
@@ -185,6 +197,7 @@ def published(h: hosts.Hosts, count: int) -> None:
     serving = "/apis/certificates.k8s.io/v1/clustertrustbundles?fieldSelector=spec.signerName=kubernetes.io/kube-apiserver-serving"
     until(lambda: [item["spec"]["trustBundle"] for item in h.api().call("GET", serving)["items"]], lambda texts: texts == [bundle])
     until(lambda: read(data(h, WORKER, "node/ca.crt")), lambda text: text == bundle)
+    front_proxy_works(h, count)
 
 
 def keelson(h: hosts.Hosts, *words: str) -> str:
@@ -285,6 +298,8 @@ def revocation(h: hosts.Hosts) -> None:
         until(lambda: peer_links(h), lambda found: len(found) >= 6 and not found & links)
         until(time.monotonic, lambda now: now > distrusted_at)
     retry(lambda: first_admin_gets(h, 401))  # the rescue port looks at its files now and then
+    first, current = (s.loaded["requestheader-client-ca-file"] for s in AGGREGATED)
+    expect(first != current, "the first front proxy CA is still trusted")
     kubectl(h, *undo.split())
     expect(listed(h) == ("revoked", "valid"), "the list after the revocation")
     expect("session has ended" in with_token(h, session, "get", "--raw", "/api"), "a web console session goes on")

@@ -62,6 +62,8 @@ struct machine {
     struct store *store;                     /* of a control plane node; NULL: not open */
     struct client *kubelet;                  /* of a worker; NULL: not connected */
     int64_t client_until_s, serving_until_s; /* of a worker's certificates */
+    int64_t proxy_until_s;                   /* of a control plane node's front proxy certificate */
+    uint64_t proxy_issuer_id;
     int64_t off_until_s;
 };
 

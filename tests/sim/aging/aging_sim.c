@@ -20,6 +20,8 @@
 #include "aging.h"
 
 #define MEMBERS "/apis/machine.keelson.dev/v1alpha1/members"
+#define AUTHENTICATION \
+    "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication"
 
 enum {
     YEARS = 25,
@@ -113,6 +115,21 @@ static const char *worker_is_healthy(struct machine *m)
     return port.status == 200 ? NULL : text("its port: %d %s", port.status, port.message);
 }
 
+/* Whether the front proxy has a certificate of the CA that aggregated API servers are given. */
+static const char *front_proxy_is_healthy(const struct machine *m)
+{
+    struct cert_info ca;
+    const struct response r = request(admin_at(m), "GET", AUTHENTICATION, "");
+    const struct str pem = json_path_str(r.body, "data.requestheader-client-ca-file");
+    if (cert_parse(pem, &ca, NULL) < 0 || str_eq(pem, json_path_str(r.body, "data.client-ca-file")))
+        return "the front proxy has no CA of its own";
+    if (m->proxy_issuer_id != ca.subject_id)
+        return "its front proxy certificate is of another CA";
+    return ca.not_after_s > now_s() && m->proxy_until_s > now_s()
+               ? NULL
+               : "its front proxy certificate has expired";
+}
+
 static const char *cluster_is_healthy(void *ctx)
 {
     (void)ctx;
@@ -120,6 +137,8 @@ static const char *cluster_is_healthy(void *ctx)
         const char *why = !m->on             ? NULL
                           : m->host < PLANES ? plane_is_healthy(m)
                                              : worker_is_healthy(m);
+        if (!why && m->on && m->host < PLANES)
+            why = front_proxy_is_healthy(m);
         if (why)
             return text("%s: %s (console: %s)", m->name, why, m->status);
     }

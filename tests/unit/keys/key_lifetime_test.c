@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "keys/account_keys.h"
-#include "keys/ca_set.h"
 #include "keys/hand_over.h"
+#include "keys/proxy_ca.h"
 
 enum { TEXT_BYTES = 64 * 1024 };
 static const int64_t start_s = 1800000000, day_s = 86400;
@@ -42,6 +42,10 @@ static int rotate_cas(struct ca_set *set, struct buf *keys, int64_t now_s)
     const int rc = ca_set_add_next(set, buf_str(keys), "uid", now_s, &next, &err);
     if (rc < 0)
         return rc;
+    struct pki_ca signer;
+    assert_int_equal(ca_set_signer(set, CA_CLUSTER, buf_str(keys), &signer, &err), 0);
+    assert_int_equal(proxy_ca_sign_next(set, &signer, buf_str(&next), &err), 0);
+    pki_ca_done(&signer);
     set->signing++;
     buf_clear(keys);
     return ca_set_select_keys(set, buf_str(&next), keys, &err);
