@@ -440,7 +440,7 @@ check-sim: $(BUILD)/sim/cluster_sim
 # Whole control planes, with what the role control asks of others answered by the simulation.
 PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,streams peer_tls partition) \
     tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c \
-    kernel-glue/abi/process_usage.c
+    kernel-glue/abi/path_walk.c kernel-glue/abi/process_usage.c
 PLANES_CORE := $(patsubst %,core_%,$(filter-out ingress node proxy dns lease oci,$(FOLDERS)))
 $(BUILD)/sim/planes_sim: $(PLANES:%.c=$(BUILD)/obj/%.o) $(patsubst %,$(BUILD)/%.a,$(PLANES_CORE) obj/crypto obj/tls)
 	@$(link_simulator)

@@ -18,13 +18,11 @@
 
 #include "base/log.h"
 #include "drivers/host/host_paths.h"
-#include "kernel-glue/abi/path.h"
+#include "kernel-glue/abi/path_walk.h"
 #include "kernel-glue/abi/quota.h"
 
 #define SCRATCH "quota-scratch" /* beside the directories that are mounted */
 #define COPY    SCRATCH "/copy"
-
-enum { MAX_DEPTH = 512 };
 
 struct walk {
     int root_fd;
@@ -64,54 +62,46 @@ static bool replace(struct walk *w, int dir_fd, const char *name, const struct s
            renameat(w->root_fd, COPY, dir_fd, name) == 0;
 }
 
-static int add_entries(struct walk *w, int dir_fd, int depth);
-
-/* NOLINTNEXTLINE(misc-no-recursion): bounded by MAX_DEPTH */
-static int add(struct walk *w, int dir_fd, const char *name, int depth)
+static int add(struct walk *w, int fd)
 {
+    if (quota_tree_add(w->root_fd, fd) == 0)
+        w->added++;
+    else if (errno == EPERM) /* it is immutable, so it does not grow either */
+        w->skipped++;
+    else
+        return -err_from_errno(errno);
+    return 0;
+}
+
+static int visit(void *ctx, int dir_fd, const char *name)
+{
+    struct walk *w = ctx;
     CLEANUP_FD int fd = -1;
     struct stat st;
-    int rc = 0;
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return -err_from_errno(errno);
     if (!S_ISDIR(st.st_mode) && !S_ISREG(st.st_mode)) {
         w->skipped += !replace(w, dir_fd, name, &st);
         return 0;
     }
-    if (depth > MAX_DEPTH || path_open_plain(dir_fd, name, O_RDONLY, true, &fd) < 0) {
+    if (path_open_plain(dir_fd, name, O_RDONLY, true, &fd) < 0) {
         w->skipped++;
         return 0;
     }
     if (quota_has_project(fd))
         return 0;
-    if (S_ISDIR(st.st_mode)) {
-        const struct timespec times[] = {st.st_atim, st.st_mtim};
-        if ((rc = add_entries(w, fd, depth + 1)) < 0)
-            return rc;
-        futimens(fd, times);
-    }
-    if (quota_tree_add(w->root_fd, fd) == 0)
-        w->added++;
-    else if (errno == EPERM) /* it is immutable, so it does not grow either */
-        w->skipped++;
-    else
-        rc = -err_from_errno(errno);
-    return rc;
+    return S_ISDIR(st.st_mode) ? PATH_WALK_ENTER : add(w, fd);
 }
 
-/* NOLINTNEXTLINE(misc-no-recursion): bounded by MAX_DEPTH */
-static int add_entries(struct walk *w, int dir_fd, int depth)
+static int leave(void *ctx, int dir_fd, const char *name, const struct stat *before)
 {
-    DIR *dir = path_open_dir(dir_fd, ".");
-    int rc = 0;
-    if (!dir)
-        return -err_from_errno(errno);
-    for (const char *name; rc == 0 && (name = path_next_name(dir));)
-        rc = add(w, dirfd(dir), name, depth);
-    if (rc == 0 && errno)
-        rc = -err_from_errno(errno);
-    closedir(dir);
-    return rc;
+    const struct timespec times[] = {before->st_atim, before->st_mtim};
+    CLEANUP_FD int fd = -1;
+    const int rc = path_open_plain(dir_fd, name, O_RDONLY, true, &fd);
+    if (rc < 0)
+        return rc;
+    futimens(fd, times);
+    return add(ctx, fd);
 }
 
 int host_quota_begin(const char *state_dir, struct err *err)
@@ -127,7 +117,8 @@ int host_quota_begin(const char *state_dir, struct err *err)
     if (quota_has_project(root_fd))
         return 0;
     struct walk w = {.root_fd = root_fd};
-    int rc = add_entries(&w, root_fd, 0);
+    int rc =
+        path_walk(root_fd, ".", &(struct path_walk){.visit = visit, .leave = leave, .ctx = &w});
     if (rc == 0)
         rc = path_remove_tree(root_fd, SCRATCH);
     if (rc == 0)

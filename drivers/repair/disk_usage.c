@@ -89,8 +89,9 @@ static int put_group(const struct report *r, int top_fd, const char *path, const
             files[USAGE_DISK_BYTES] += usage[USAGE_DISK_BYTES];
             files[USAGE_INODES]++;
         } else if (!is_group) {
-            usage_of_tree(dirfd(dir), name, usage);
-            rc = put_row(r, kind, child, usage, err);
+            rc = usage_of_tree(dirfd(dir), name, usage);
+            rc = rc < 0 ? err_set(err, -rc, "cannot measure %s/%s: %s", r->top, child, err_text(rc))
+                        : put_row(r, kind, child, usage, err);
         } else if (child_kind) {
             rc = put_group(r, top_fd, child, child_kind, err);
         }

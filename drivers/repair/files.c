@@ -62,8 +62,9 @@ static int list_entry(int dir_fd, const char *name, int out_fd, struct err *err)
     arena_init(&a, ROW_ARENA_BYTES);
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return errno == ENOENT ? 0 : err_set_errno(err, "%s", name);
-    if (S_ISDIR(st.st_mode))
-        usage_of_tree(dir_fd, name, usage);
+    const int rc = S_ISDIR(st.st_mode) ? usage_of_tree(dir_fd, name, usage) : 0;
+    if (rc < 0)
+        return err_set(err, -rc, "cannot measure %s: %s", name, err_text(rc));
     time_format(__builtin_mul_overflow(st.st_mtime, 1000000, &modified_us) ? 0 : modified_us,
                 modified);
     struct json *row = json_new(&a, JSON_OBJECT);

@@ -10,6 +10,7 @@
 
 #include "base/str_buffer.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/path_walk.h"
 
 static const char *const controllers[] = {"cpu", "memory", "pids", "io", "cpuset", "hugetlb", "rdma"};
 
@@ -181,25 +182,26 @@ int cgroup_kill(int root_fd, const char *path)
     return rc;
 }
 
+static int find_child(void *ctx, int dir_fd, const char *name)
+{
+    struct stat st;
+    (void)ctx;
+    return path_stat_cached(dir_fd, name, &st) == 0 && S_ISDIR(st.st_mode) ? PATH_WALK_ENTER : 0;
+}
+
+static int remove_child(void *busy, int dir_fd, const char *name, const struct stat *before)
+{
+    (void)before;
+    *(bool *)busy |= unlinkat(dir_fd, name, AT_REMOVEDIR) < 0 && errno != ENOENT;
+    return 0;
+}
+
 static int remove_below(int fd)
 {
-    DIR *d = fdopendir(fd);
-    struct dirent *e;
-    int rc = 0, child = -1;
-    if (!d) {
-        close(fd);
-        return -err_from_errno(errno);
-    }
-    while ((e = readdir(d))) {
-        if (e->d_type != DT_DIR || e->d_name[0] == '.')
-            continue;
-        if (open_path(dirfd(d), e->d_name, &child) == 0 && remove_below(child) < 0)
-            rc = -E_BUSY;
-        else if (unlinkat(dirfd(d), e->d_name, AT_REMOVEDIR) < 0 && errno != ENOENT)
-            rc = -E_BUSY;
-    }
-    closedir(d);
-    return rc;
+    bool busy = false;
+    const int rc = path_walk(fd, ".", &(struct path_walk){.visit = find_child, .leave = remove_child, .ctx = &busy});
+    close(fd);
+    return busy ? -E_BUSY : rc;
 }
 
 int cgroup_remove(int root_fd, const char *path)

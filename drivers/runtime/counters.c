@@ -127,8 +127,9 @@ static void add_links(struct count *c, struct json *group, pid_t pid)
 static void add_tree(struct count *c, struct json *to, const char *name, int dir, const char *path)
 {
     int64_t values[4] = {0};
+    if (usage_of_tree(dir, path, values) < 0) /* no metric is better than a wrong one */
+        return;
     struct json *tree = json_object_at(&c->a, to, name);
-    usage_of_tree(dir, path, values);
     json_set_i64(&c->a, tree, "bytes", values[USAGE_DISK_BYTES]);
     json_set_i64(&c->a, tree, "inodes", values[USAGE_INODES]);
 }

@@ -12,6 +12,7 @@
 #include <sys/statvfs.h>
 
 #include "base/field.h"
+#include "base/log.h"
 #include "base/str_buffer.h"
 #include "drivers/host/host_paths.h"
 #include "drivers/runtime/usage.h"
@@ -61,7 +62,9 @@ static int count_volume(struct survey *s, const char *name, int64_t size_bytes)
         if (!s->worker)
             return -E_AGAIN;
         s->worker->progress++;
-        usage_of_tree(fd, ".", values);
+        const int rc = usage_of_tree(fd, ".", values);
+        if (rc < 0) /* one volume must not keep others from being provisioned */
+            log_warn("only a part of volume %s was measured: %s", name, err_text(rc));
         used = (struct quota_amount){values[USAGE_DISK_BYTES], values[USAGE_INODES]};
     }
     const int64_t granted = size_bytes < 0 ? limit.bytes : size_bytes;

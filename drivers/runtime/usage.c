@@ -1,26 +1,28 @@
 /*
  * Resource usage of a pod, container or volume. Directories are walked in a worker. See engine.h.
  */
-#include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/local.h"
-#include "kernel-glue/abi/path.h"
+#include "kernel-glue/abi/path_walk.h"
 
-enum { DEADLINE_MS = 20000, WALK_DEPTH = 2048, WALKERS = 2, LOG_PATH_BYTES = 512 };
+enum { DEADLINE_MS = 20000, WALKERS = 2, LOG_PATH_BYTES = 512 };
 
 struct usage_call {
     struct list link; /* in engine.to_walk */
     struct engine *e;
     bool disk;
+    uint64_t namespace; /* a hash; 0: it is not for a pod */
 
     /* Valid in the worker's copy of the process only. */
     const struct sandbox *pod;
@@ -33,33 +35,42 @@ struct usage_call {
     char of[];
 };
 
-static void walk(int parent, const char *path, int depth, int64_t values[4])
+struct tree {
+    dev_t device;
+    int64_t *values;
+};
+
+/* It was deleted, cannot exist, or is a mount that refuses root or has lost its server. */
+static bool is_absent(int error)
 {
-    struct stat own, st;
-    int fd = -1;
-    if (depth > WALK_DEPTH || path_open_plain(parent, path, O_RDONLY | O_DIRECTORY, true, &fd) < 0)
-        return;
-    DIR *d = fstat(fd, &own) == 0 ? fdopendir(fd) : NULL;
-    if (!d) {
-        close(fd);
-        return;
-    }
-    for (const struct dirent *e = readdir(d); e; e = readdir(d)) {
-        if (cstr_eq(e->d_name, ".") || cstr_eq(e->d_name, "..") ||
-            path_stat_cached(fd, e->d_name, &st) < 0 || st.st_dev != own.st_dev)
-            continue;
-        int64_t names = S_ISDIR(st.st_mode) || st.st_nlink < 1 ? 1 : (int64_t)st.st_nlink;
-        values[USAGE_DISK_BYTES] += (int64_t)st.st_blocks * 512 / names;
-        values[USAGE_INODES]++;
-        if (S_ISDIR(st.st_mode))
-            walk(fd, e->d_name, depth + 1, values);
-    }
-    closedir(d);
+    return error == ENOENT || error == ENAMETOOLONG || error == EACCES || error == ENOTCONN ||
+           error == ESTALE;
 }
 
-void usage_of_tree(int parent, const char *path, int64_t values[4])
+static int count_entry(void *ctx, int dir_fd, const char *name)
 {
-    walk(parent, path, 0, values);
+    const struct tree *tree = ctx;
+    struct stat st;
+    const int rc = path_stat_cached(dir_fd, name, &st);
+    if (rc < 0)
+        return is_absent(errno) ? 0 : rc;
+    if (st.st_dev != tree->device)
+        return 0;
+    const int64_t names = S_ISDIR(st.st_mode) || st.st_nlink < 1 ? 1 : (int64_t)st.st_nlink;
+    tree->values[USAGE_DISK_BYTES] += (int64_t)st.st_blocks * 512 / names;
+    tree->values[USAGE_INODES]++;
+    return S_ISDIR(st.st_mode) ? PATH_WALK_ENTER : 0;
+}
+
+int usage_of_tree(int parent, const char *path, int64_t values[4])
+{
+    struct stat top;
+    const int rc = path_stat_cached(parent, path, &top);
+    if (rc < 0)
+        return is_absent(errno) ? 0 : rc;
+    struct tree tree = {.device = top.st_dev};
+    tree.values = values;
+    return path_walk(parent, path, &(struct path_walk){.visit = count_entry, .ctx = &tree});
 }
 
 static int64_t proc_number(long pid, const char *file, const char *key)
@@ -99,21 +110,20 @@ void usage_of_processes(const struct task *c, struct worker_output *worker, int6
     worker_leave(worker);
 }
 
-static void count_pod_files(const struct usage_call *u, int64_t values[4])
+static int count_pod_files(const struct usage_call *u, int64_t values[4])
 {
     const struct sandbox *p = u->pod;
     char path[LOG_PATH_BYTES];
     STR_MUST_FORMAT(path, sizeof path, "volumes/%s", u->volume ? u->volume : ".");
-    if (!u->task)
-        usage_of_tree(p->dir, path, values);
-    if (u->volume)
-        return;
+    int rc = u->task ? 0 : usage_of_tree(p->dir, path, values);
+    if (rc < 0 || u->volume)
+        return rc;
     if (!u->task) /* /etc/hosts and the like can be written too */
-        usage_of_tree(p->dir, "files", values);
-    if (!str_format(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
-                    u->task ? u->task->name : "."))
-        return;
-    usage_of_tree(p->e->logs_dir, path, values);
+        rc = usage_of_tree(p->dir, "files", values);
+    if (rc < 0 || !str_format(path, sizeof path, "%s_%s_%s/%s", p->namespace, p->name, p->uid,
+                              u->task ? u->task->name : "."))
+        return rc;
+    return usage_of_tree(p->e->logs_dir, path, values);
 }
 
 static bool lacks_controllers(const struct usage_call *u)
@@ -127,20 +137,19 @@ static int count_in_child(void *ctx, struct worker_output *out)
     const struct usage_call *u = ctx;
     struct task *c;
     if (!u->pod)
-        usage_of_tree(u->e->volumes_dir, u->volume, values);
-    else if (u->disk)
-        count_pod_files(u, values);
+        return usage_of_tree(u->e->volumes_dir, u->volume, values);
+    int rc = u->disk ? count_pod_files(u, values) : 0;
     if (u->volume)
-        return 0;
+        return rc;
     LIST_EACH (c, &u->pod->containers, link) {
         if (u->task ? c != u->task : c->state != RUNTIME_RUNNING)
             continue;
-        if (u->disk)
-            usage_of_tree(c->dir, ".", values); /* writable layer, VOLUMEs, termination log */
+        if (u->disk && rc == 0)
+            rc = usage_of_tree(c->dir, ".", values); /* writable layer, VOLUMEs, termination log */
         if (lacks_controllers(u))
             usage_of_processes(c, out, values);
     }
-    return 0;
+    return rc;
 }
 
 static void response(struct usage_call *u, bool found)
@@ -157,6 +166,8 @@ static void counted(void *ctx, const struct worker_output *w)
 {
     struct usage_call *u = ctx;
     struct engine *e = u->e;
+    if (w->rc < 0 && u->disk)
+        log_warn("cannot measure the disk usage of %s: %s", u->of, w->err.text);
     if (w->rc == 0 && u->disk) {
         u->usage.fs_bytes = w->values[USAGE_DISK_BYTES];
         u->usage.inodes = w->values[USAGE_INODES];
@@ -192,12 +203,18 @@ static bool is_local_volume(const struct engine *e, const char *path)
     return local_volume_is_own(&(struct local_volumes){e->volumes_dir, own}, path);
 }
 
+static const struct sandbox *pod_of(const struct usage_call *u)
+{
+    const struct task *task = engine_container(u->e, u->of);
+    return task ? task->pod : map_get(&u->e->pods, str_make(u->of, strcspn(u->of, "/:")));
+}
+
 static void begin(struct usage_call *u)
 {
     struct engine *e = u->e;
     const char *slash = strchr(u->of, '/');
     u->task = engine_container(e, u->of);
-    u->pod = u->task ? u->task->pod : map_get(&e->pods, str_make(u->of, strcspn(u->of, "/:")));
+    u->pod = pod_of(u);
     u->volume = slash ? slash + 1 : NULL;
     if (is_local_volume(e, u->of)) {
         u->volume = strrchr(u->of, '/') + 1;
@@ -217,12 +234,26 @@ static void begin(struct usage_call *u)
                      .deadline_ms = DEADLINE_MS, .fn = count_in_child, .done = counted, .ctx = u});
 }
 
+/* Namespaces take turns, so that large trees in one do not delay the limits of the others. */
+static void move_to_back(struct list *queue, uint64_t namespace)
+{
+    const struct list *last = queue->prev;
+    for (struct list *at = queue->next, *next; at != queue; at = next) {
+        next = at == last ? queue : at->next;
+        if (LIST_OF(at, struct usage_call, link)->namespace == namespace) {
+            list_remove(at);
+            list_push_back(queue, at);
+        }
+    }
+}
+
 /* All pods are asked about at once, and a process for each would take the disk from the store. */
 static void walk_next(struct engine *e)
 {
     while (e->walkers < WALKERS && !list_empty(&e->to_walk)) {
         struct usage_call *u = LIST_FIRST(&e->to_walk, struct usage_call, link);
         list_remove(&u->link);
+        move_to_back(&e->to_walk, u->namespace);
         begin(u);
     }
 }
@@ -242,6 +273,8 @@ void usage_measure(void *self, const char *id, runtime_usage_fn *done, void *ctx
                              .done = done,
                              .ctx = ctx};
     memcpy(u->of, id, size);
+    const struct sandbox *pod = pod_of(u);
+    u->namespace = pod ? str_hash(str_of(pod->namespace)) : 0;
     list_init(&u->link);
     if (u->disk)
         list_push_back(&e->to_walk, &u->link);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/str_buffer.h"
+#include "kernel-glue/abi/path_walk.h"
 
 void path_close(const int *fd)
 {
@@ -284,64 +285,35 @@ int path_make_file(int root_fd, const char *path, mode_t mode, int *ret_fd)
 
 /* ---- removal ---- */
 
-/* One entry of dir: removed when it is a file or an empty directory. 1: a directory with contents. */
-static int remove_entry(int dir_fd, const char *name)
+/* One entry of dir: removed when it is a file or an empty directory. PATH_WALK_ENTER: it has contents. */
+static int remove_entry(void *removed_any, int dir_fd, const char *name)
 {
-    if (unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT)
+    if (unlinkat(dir_fd, name, 0) == 0 ||
+        ((errno == EISDIR || errno == EPERM) && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0) || errno == ENOENT) {
+        *(bool *)removed_any = true;
         return 0;
-    if (errno != EISDIR && errno != EPERM)
-        return -err_from_errno(errno);
-    if (unlinkat(dir_fd, name, AT_REMOVEDIR) == 0 || errno == ENOENT)
-        return 0;
-    return errno == ENOTEMPTY || errno == EEXIST ? 1 : -err_from_errno(errno);
+    }
+    return errno == ENOTEMPTY || errno == EEXIST ? PATH_WALK_ENTER : -err_from_errno(errno);
 }
 
-/* Empties the directory as far as its entries are leaves; the first sub-directory with contents is
- * opened into *ret_child with its name. Depth costs no stack: the caller goes down and comes back. */
-static int clear_leaves(int dir_fd, char *ret_name, size_t size, int *ret_child)
+static int remove_emptied(void *removed_any, int dir_fd, const char *name, const struct stat *before)
 {
-    int copy = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), rc = 0;
-    DIR *d = copy >= 0 ? fdopendir(copy) : NULL;
-    struct dirent *e;
-    *ret_child = -1;
-    if (!d) {
-        if (copy >= 0)
-            close(copy);
-        return -err_from_errno(errno);
-    }
-    while (rc == 0 && (e = readdir(d)))
-        if (!dots(e->d_name) && (rc = remove_entry(dir_fd, e->d_name)) == 1) {
-            STR_MUST_FORMAT(ret_name, size, "%s", e->d_name);
-            rc = open2(dir_fd, e->d_name, O_RDONLY | O_DIRECTORY, 0,
-                       RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS | RESOLVE_BENEATH, ret_child);
-            if (rc < 0 && errno == EXDEV)
-                rc = -E_BUSY;
-            break;
-        }
-    closedir(d);
-    return rc;
+    (void)before;
+    return remove_entry(removed_any, dir_fd, name);
 }
 
 int path_remove_tree(int dir_fd, const char *name)
 {
-    char child_name[NAME_MAX + 1];
-    int rc = remove_entry(dir_fd, name), at, child;
-    if (rc <= 0)
-        return rc;
-    /* Each round clears one chain of directories from the top; a round removes at least one level,
-     * and every step is relative to an open descriptor, so a moved directory cannot lead us out. */
-    while (rc == 1) {
-        rc = open2(dir_fd, name, O_RDONLY | O_DIRECTORY, 0,
-                   RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS | RESOLVE_BENEATH, &at);
-        if (rc < 0)
-            return errno == EXDEV ? -E_BUSY : rc;
-        while ((rc = clear_leaves(at, child_name, sizeof child_name, &child)) == 0 && child >= 0) {
-            close(at);
-            at = child;
-        }
-        close(at);
-        if (rc == 0)
-            rc = remove_entry(dir_fd, name);
+    bool removed_any = true;
+    const struct path_walk how = {.visit = remove_entry, .leave = remove_emptied, .ctx = &removed_any};
+    int rc;
+    /* One round is enough unless the tree changes meanwhile. */
+    while ((rc = remove_entry(&removed_any, dir_fd, name)) == PATH_WALK_ENTER) {
+        if (!removed_any)
+            return missing(-E_BUSY, EBUSY);
+        removed_any = false;
+        if ((rc = path_walk(dir_fd, name, &how)) < 0)
+            break;
     }
     return rc;
 }

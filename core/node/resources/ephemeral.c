@@ -11,6 +11,7 @@
 #include "node/qos.h"
 #include "node/resources/allocation_int.h"
 #include "node/resources/eviction.h"
+#include "node/status/events.h"
 
 struct part {
     struct pod *pod;
@@ -63,10 +64,22 @@ static void count(struct pod *p, const char *id, runtime_usage_fn *done, void *c
     rt->ops->usage(rt->self, id, done, ctx);
 }
 
+static bool is_counted(struct pod *p, const struct runtime_result *r, const struct runtime_usage *u)
+{
+    if (r->rc < 0 || !u)
+        return false;
+    if (u->fs_bytes < 0)
+        events_pod(
+            p, NULL, "Warning", "FailedStorageCheck",
+            "Cannot measure the pod's files, so its ephemeral storage limits are not enforced. "
+            "It may have too many; the node's log has the reason");
+    return u->fs_bytes >= 0;
+}
+
 static void part_counted(void *ctx, const struct runtime_result *r, const struct runtime_usage *u)
 {
     struct part *part = ctx;
-    if (r->rc == 0 && u && u->fs_bytes > part->limit_bytes)
+    if (is_counted(part->pod, r, u) && u->fs_bytes > part->limit_bytes)
         pod_evict(part->pod, 0, part->message);
     part->pod->allocation->storage_checks--;
     pod_unref(part->pod);
@@ -128,7 +141,7 @@ static void check_parts(struct pod *p, int64_t whole_bytes)
 static void whole_counted(void *ctx, const struct runtime_result *r, const struct runtime_usage *u)
 {
     struct pod *p = ctx;
-    if (r->rc == 0 && u)
+    if (is_counted(p, r, u))
         check_parts(p, u->fs_bytes);
     p->allocation->storage_checks--;
     pod_unref(p);

@@ -79,6 +79,12 @@ static void tally_usage(void *ctx, const struct runtime_result *r, const struct 
     t->all = t->walked == 50 && t->unwalked == 1;
 }
 
+static void expect_early_turn(void *ctx, const struct runtime_result *r, const struct runtime_usage *u)
+{
+    (void)r, (void)u;
+    assert_true(((struct tally *)ctx)->walked < 5);
+}
+
 static int lowest_free_fd(void)
 {
     int fd = dup(1);
@@ -97,6 +103,7 @@ static void deep_directories_are_counted_by_few_processes(void **state)
         f->rt.ops->usage(f->rt.self, TEST_UID, tally_usage, &t);
     f->rt.ops->usage(f->rt.self, TEST_UID RUNTIME_USAGE_NO_DISK, tally_usage, &t);
     assert_true(lowest_free_fd() < before + 50);
+    f->rt.ops->usage(f->rt.self, "of-no-namespace", expect_early_turn, &t);
     fixture_wait(f, &t.all);
 }
 
