@@ -113,7 +113,7 @@ void early_limits(void)
         {"/proc/sys/kernel/printk_devkmsg", "on\n"},
         /* Else each session has a share of its own, and no step of the start gives way to another. */
         {"/proc/sys/kernel/sched_autogroup_enabled", "0"},
-        {"/proc/sys/fs/file-max", "1048576"},
+        {"/proc/sys/fs/file-max", "9223372036854775807"}, /* or one pod could take them all */
         {"/proc/sys/fs/nr_open", "1048576"},
         {"/proc/sys/fs/inotify/max_user_instances", "8192"},
         {"/proc/sys/fs/inotify/max_user_watches", "524288"},
