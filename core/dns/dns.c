@@ -31,8 +31,9 @@ struct dns {
     int64_t refusal_log_due_ms;
     struct loop_timer patience;
     struct loop_task flush;
-    struct list streams; /* the longest silent first */
-    size_t stream_count;
+    struct list streams;
+    struct holders holders;
+    struct dns_pool stream_pool;
     struct datagram out[SOCKETS_BATCH];
     size_t out_count, out_size;
     char out_bytes[2 * LIMIT_DNS_MESSAGE];
@@ -42,6 +43,8 @@ struct stream {
     struct list link;
     struct dns *dns;
     struct conn *conn;
+    struct net_addr peer;
+    struct dns_slot slot;
     struct buf in;
 };
 
@@ -119,12 +122,13 @@ static void on_node_udp(void *ctx, unsigned events)
 
 /* ---- TCP ---- */
 
-static void stream_free(struct stream *s)
+static void stream_free(void *stream)
 {
+    struct stream *s = stream;
     resolver_forget(s->dns->resolver, s);
     conn_free(s->conn);
     list_remove(&s->link);
-    s->dns->stream_count--;
+    dns_slot_release(&s->slot);
     buf_done(&s->in);
     mem_free(s);
 }
@@ -142,13 +146,20 @@ static void stream_data(void *ctx, struct str bytes)
     struct str rest = buf_str(&s->in), message;
     while (conn_is_open(s->conn) && message_unframe(&rest, &message)) {
         conn_deadline(s->conn, STREAM_IDLE_MS);
-        list_remove(&s->link);
-        list_push_back(&s->dns->streams, &s->link);
-        resolver_ask(s->dns->resolver, &(struct resolver_client){.stream = s}, message);
+        dns_slot_touch(&s->slot);
+        resolver_ask(s->dns->resolver, &(struct resolver_client){.stream = s, .addr = s->peer},
+                     message);
     }
     buf_consume(&s->in, buf_len(&s->in) - rest.n);
     if (s->in.failed)
         stream_free(s);
+}
+
+/* A server may close a connection at any time, and clients then retry. */
+static bool is_expendable(const struct dns_slot *longest_idle)
+{
+    (void)longest_idle;
+    return true;
 }
 
 static void accept_stream(struct dns *d, bool at_node)
@@ -162,8 +173,6 @@ static void accept_stream(struct dns *d, bool at_node)
         d->o.net.ops->close(d->o.net.ctx, fd);
         return;
     }
-    if (d->stream_count >= MAX_STREAMS)
-        stream_free(LIST_FIRST(&d->streams, struct stream, link));
     struct stream *s = mem_zalloc(sizeof *s);
     const struct conn_options o = {
         .loop = d->loop, .net = d->o.net, .handlers = &handlers, .ctx = s};
@@ -175,8 +184,11 @@ static void accept_stream(struct dns *d, bool at_node)
     s->dns = d;
     buf_init(&s->in, MESSAGE_MOST);
     list_push_back(&d->streams, &s->link);
-    d->stream_count++;
+    s->peer = peer;
     conn_deadline(s->conn, STREAM_IDLE_MS);
+    pool_slot_init(&s->slot.slot, stream_free, s);
+    if (dns_pool_take(&d->stream_pool, &peer, is_expendable, &s->slot) < 0)
+        stream_free(s);
 }
 
 static void on_tcp(void *ctx, unsigned events)
@@ -322,6 +334,7 @@ static void release(struct dns *d)
     close_at_node(d);
     resolver_free(d->resolver);
     forward_free(d->forward);
+    holders_done(&d->holders);
     loop_task_cancel(&d->flush);
     loop_timer_cancel(d->loop, &d->patience);
     loop_fd_remove(d->loop, &d->udp);
@@ -340,13 +353,15 @@ void dns_set_resolvers(struct dns *d, const struct net_addr *resolvers, size_t c
 
 int dns_new(const struct dns_options *o, struct dns **ret_dns, struct err *err)
 {
-    const struct forward_options f = {
-        .loop = o->client->loop, .net = o->net, .self = o->self, .settings = o->settings};
     struct dns *d = mem_zalloc(sizeof *d);
     if (!d)
         return err_set(err, E_NOMEM, "out of memory");
     d->o = *o;
-    d->loop = f.loop;
+    d->loop = o->client->loop;
+    d->holders = (struct holders){.loop = d->loop, .notes = o->pool_notes, .pods_fd = o->pods_fd};
+    static const struct client_pool_type streams = {"DNS connections", "close unused ones",
+                                                    MAX_STREAMS, pool_slot_evict};
+    dns_pool_init(&d->stream_pool, &d->holders, &streams);
     d->zone = (struct zone){.domain = o->domain, .self = o->self};
     memcpy(d->zone.cidrs, o->cidrs, sizeof o->cidrs);
     list_init(&d->streams);
@@ -358,10 +373,16 @@ int dns_new(const struct dns_options *o, struct dns **ret_dns, struct err *err)
     loop_task_init(&d->flush, flush, d);
     loop_timer_init(&d->patience, begin_reading, d);
     loop_timer_set(d->loop, &d->patience, SYNC_PATIENCE_MS);
+    const struct forward_options f = {.loop = d->loop,
+                                      .net = o->net,
+                                      .holders = &d->holders,
+                                      .self = o->self,
+                                      .settings = o->settings};
     int rc = forward_new(&f, &d->forward, err);
     const struct resolver_options r = {.loop = d->loop,
                                        .zone = &d->zone,
                                        .forward = d->forward,
+                                       .holders = &d->holders,
                                        .rewrites = json_get(o->settings, "rewrites"),
                                        .send = send_answer,
                                        .ctx = d};

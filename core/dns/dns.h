@@ -13,13 +13,16 @@
 struct dns;
 
 struct offline;
+struct pool_notes;
 
 struct dns_options {         /* all is kept */
     struct offline *offline; /* client/offline.h; or NULL */
     struct client *client;
     struct net net;
-    const char *domain;          /* "cluster.local" */
-    int udp_fd, tcp_fd;          /* taken over on success */
+    const char *domain; /* "cluster.local" */
+    int udp_fd, tcp_fd; /* taken over on success */
+    int pods_fd;        /* see holders.h; or -1 */
+    struct pool_notes *pool_notes;
     struct net_addr self;        /* our own address: never forwarded to */
     const struct json *settings; /* `dns` of keelson.yaml, checked */
     struct net_prefix cidrs[ZONE_CIDRS];

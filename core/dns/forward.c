@@ -24,6 +24,7 @@ struct forward {
 struct flight {
     struct forward *forward;
     struct list waiters;
+    struct net_addr client; /* the first, who is charged for it */
     struct str key;
     char key_bytes[MESSAGE_KEY];
 };
@@ -47,8 +48,10 @@ static void on_upstream_response(void *ctx, struct str response)
     struct forward *f = flight->forward;
     const int64_t said_s = message_lifetime_s(response);
     const int64_t life_ms = 1000 * (said_s < f->most_s ? said_s : f->most_s);
+    const struct holder_name holder = holders_name(f->o.holders, &flight->client);
     struct cached_response *kept =
-        life_ms ? response_cache_put(&f->response_cache, flight->key, response) : NULL;
+        life_ms ? response_cache_put(&f->response_cache, str_of(holder.text), flight->key, response)
+                : NULL;
     if (kept) {
         kept->until_ms = loop_now_ms(f->o.loop) + life_ms;
         kept->refresh_ms = kept->until_ms - life_ms / 5;
@@ -62,7 +65,8 @@ static void on_upstream_response(void *ctx, struct str response)
     mem_free(flight);
 }
 
-static int flight_of(struct forward *f, const struct dns_query *q, struct flight **ret_flight)
+static int flight_of(struct forward *f, const struct dns_query *q, const struct net_addr *client,
+                     struct flight **ret_flight)
 {
     char key[MESSAGE_KEY];
     struct flight *flight = map_get(&f->flights, message_key(q, key));
@@ -70,11 +74,12 @@ static int flight_of(struct forward *f, const struct dns_query *q, struct flight
         if (!(flight = mem_alloc(sizeof *flight)))
             return -E_NOMEM;
         flight->forward = f;
+        flight->client = *client;
         flight->key = message_key(q, flight->key_bytes);
         list_init(&flight->waiters);
         int rc = map_set(&f->flights, flight->key, flight, NULL);
-        if (rc < 0 ||
-            (rc = upstream_ask(upstream_of(f, q->name), q, on_upstream_response, flight)) < 0) {
+        if (rc < 0 || (rc = upstream_ask(upstream_of(f, q->name), q, client, on_upstream_response,
+                                         flight)) < 0) {
             map_remove(&f->flights, flight->key);
             mem_free(flight);
             return rc;
@@ -84,16 +89,18 @@ static int flight_of(struct forward *f, const struct dns_query *q, struct flight
     return 0;
 }
 
-int forward_ask(struct forward *f, const struct dns_query *q, struct forward_waiter *w)
+int forward_ask(struct forward *f, const struct dns_query *q, const struct net_addr *client,
+                struct forward_waiter *w)
 {
     struct flight *flight;
-    const int rc = flight_of(f, q, &flight);
+    const int rc = flight_of(f, q, client, &flight);
     if (rc == 0)
         list_push_back(&flight->waiters, &w->link);
     return rc;
 }
 
-struct str forward_recall(struct forward *f, const struct dns_query *q, uint32_t *ret_left_s)
+struct str forward_recall(struct forward *f, const struct dns_query *q,
+                          const struct net_addr *client, uint32_t *ret_left_s)
 {
     char key[MESSAGE_KEY];
     struct flight *flight;
@@ -101,7 +108,7 @@ struct str forward_recall(struct forward *f, const struct dns_query *q, uint32_t
     const int64_t now_ms = loop_now_ms(f->o.loop);
     if (!a || a->until_ms <= now_ms)
         return (struct str){0};
-    if (a->refresh_ms <= now_ms && flight_of(f, q, &flight) == 0)
+    if (a->refresh_ms <= now_ms && flight_of(f, q, client, &flight) == 0)
         a->refresh_ms = a->until_ms;
     *ret_left_s = (uint32_t)((a->until_ms - now_ms) / 1000);
     return a->message;
@@ -156,6 +163,7 @@ static int add_domain(struct forward *f, const struct json *given, struct err *e
     const struct str ca = json_path_str(given, "tls.ca");
     struct upstream_options o = {.loop = f->o.loop,
                                  .net = f->o.net,
+                                 .holders = f->o.holders,
                                  .domain = cstr_eq(name, ".") ? "" : name,
                                  .tls_name = json_path_cstr(given, "tls.server_name")};
     struct net_addr servers[UPSTREAM_SERVERS];
@@ -184,7 +192,8 @@ static int add_domain(struct forward *f, const struct json *given, struct err *e
 
 int forward_new(const struct forward_options *o, struct forward **ret_forward, struct err *err)
 {
-    const struct upstream_options plain = {.loop = o->loop, .net = o->net, .domain = ""};
+    const struct upstream_options plain = {
+        .loop = o->loop, .net = o->net, .holders = o->holders, .domain = ""};
     struct forward *f = mem_zalloc(sizeof *f);
     if (!f)
         return -E_NOMEM;

@@ -14,6 +14,7 @@ struct forward;
 struct forward_options {
     struct loop *loop;
     struct net net;
+    struct holders *holders;     /* kept */
     struct net_addr self;        /* never asked */
     const struct json *settings; /* `dns` of keelson.yaml, checked; kept */
 };
@@ -31,8 +32,10 @@ void forward_free(struct forward *f); /* when nobody waits any more */
 void forward_set_resolvers(struct forward *f, const struct net_addr *resolvers, size_t count);
 
 /* A remembered answer, valid in this turn, with the seconds that it has left; n 0: none. */
-struct str forward_recall(struct forward *f, const struct dns_query *q, uint32_t *ret_left_s);
+struct str forward_recall(struct forward *f, const struct dns_query *q,
+                          const struct net_addr *client, uint32_t *ret_left_s);
 /* As upstream_ask. */
-int forward_ask(struct forward *f, const struct dns_query *q, struct forward_waiter *w) MUST_CHECK;
+int forward_ask(struct forward *f, const struct dns_query *q, const struct net_addr *client,
+                struct forward_waiter *w) MUST_CHECK;
 
 #endif

@@ -16,7 +16,7 @@ struct resolver {
     struct response_cache of_zone; /* since its last change */
     struct list waiting;           /* the oldest first */
     struct loop_timer expiry;      /* armed while there are any */
-    size_t waiting_count;
+    struct dns_pool pool;
     int64_t report_due_ms;
     struct prng random;
     char out[MESSAGE_MOST];
@@ -32,6 +32,7 @@ struct waiting {
     struct list link;
     struct resolver *resolver;
     struct forward_waiter waiter;
+    struct dns_slot slot;
     struct question question;
     int64_t until_ms;
     char sent[QUESTION_BYTES], meant[QUESTION_BYTES]; /* what its queries point at */
@@ -88,7 +89,8 @@ static void waiting_free(struct waiting *w)
 {
     list_remove(&w->link);
     list_remove(&w->waiter.link);
-    if (!--w->resolver->waiting_count)
+    dns_slot_release(&w->slot);
+    if (list_empty(&w->resolver->waiting))
         loop_timer_cancel(w->resolver->o.loop, &w->resolver->expiry);
     mem_free(w);
 }
@@ -98,6 +100,11 @@ static void forwarded(void *ctx, struct str answer)
     struct waiting *w = ctx;
     on_forwarded(w->resolver, &w->question, answer, INT32_MAX);
     waiting_free(w);
+}
+
+static void give_up(void *waiting)
+{
+    forwarded(waiting, (struct str){0});
 }
 
 /* The exchange goes on, so the client's next attempt can get a response that is later still. */
@@ -111,7 +118,7 @@ static void expire(void *ctx)
             loop_timer_set(r->o.loop, &r->expiry, w->until_ms - now_ms);
             return;
         }
-        forwarded(w, (struct str){0});
+        give_up(w);
     }
 }
 
@@ -119,16 +126,21 @@ static void query_upstream(struct resolver *r, const struct question *q,
                            const struct dns_query *what)
 {
     uint32_t left_s;
-    const struct str known = forward_recall(r->o.forward, what, &left_s);
+    const struct str known = forward_recall(r->o.forward, what, &q->client.addr, &left_s);
     if (known.n) {
         on_forwarded(r, q, known, left_s);
         return;
     }
-    struct waiting *w = r->waiting_count < MAX_WAITING ? mem_alloc(sizeof *w) : NULL;
-    if (w)
-        *w = (struct waiting){
-            .resolver = r, .waiter = {.done = forwarded, .ctx = w}, .question = *q};
-    if (!w || forward_ask(r->o.forward, what, &w->waiter) < 0) {
+    struct waiting *w = mem_alloc(sizeof *w);
+    if (!w) {
+        refuse(r, q, DNS_SERVFAIL);
+        return;
+    }
+    *w = (struct waiting){.resolver = r, .waiter = {.done = forwarded, .ctx = w}, .question = *q};
+    pool_slot_init(&w->slot.slot, give_up, w);
+    if (dns_pool_take(&r->pool, &q->client.addr, NULL, &w->slot) < 0 ||
+        forward_ask(r->o.forward, what, &q->client.addr, &w->waiter) < 0) {
+        dns_slot_release(&w->slot);
         mem_free(w);
         refuse(r, q, DNS_SERVFAIL);
         return;
@@ -137,7 +149,7 @@ static void query_upstream(struct resolver *r, const struct question *q,
     w->question.meant.question.p = memcpy(w->meant, q->meant.question.p, q->meant.question.n);
     list_push_back(&r->waiting, &w->link);
     w->until_ms = loop_now_ms(r->o.loop) + UPSTREAM_CLIENT_MS;
-    if (!r->waiting_count++)
+    if (!loop_timer_armed(&r->expiry))
         loop_timer_set(r->o.loop, &r->expiry, UPSTREAM_CLIENT_MS);
 }
 
@@ -169,7 +181,8 @@ static void query_zone(struct resolver *r, struct question *q, struct str key)
         refuse(r, q, DNS_SERVFAIL);
     } else if (rc == 0) {
         report_truncation(r, q, buf_str(&out));
-        response_cache_put(&r->of_zone, key, buf_str(&out));
+        response_cache_put(&r->of_zone, str_of(holders_name(r->o.holders, &q->client.addr).text),
+                           key, buf_str(&out));
         deliver(r, q, buf_str(&out), INT32_MAX);
     } else {
         struct dns_query target = {.type = q->meant.type, .recursion_desired = true, .edns = true};
@@ -260,7 +273,9 @@ int resolver_new(const struct resolver_options *o, struct resolver **ret_resolve
     if (!r)
         return -E_NOMEM;
     r->o = *o;
-    r->waiting_count = 0;
+    static const struct client_pool_type type = {
+        "pending DNS queries", "repeat its queries less often", MAX_WAITING, pool_slot_evict};
+    dns_pool_init(&r->pool, o->holders, &type);
     r->report_due_ms = 0;
     list_init(&r->waiting);
     loop_timer_init(&r->expiry, expire, r);

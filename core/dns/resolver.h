@@ -23,6 +23,7 @@ struct resolver_options { /* all is kept */
     struct loop *loop;
     const struct zone *zone;
     struct forward *forward;
+    struct holders *holders;
     const struct json *rewrites; /* dns.rewrites of keelson.yaml, checked */
     void (*send)(void *ctx, const struct resolver_client *to, struct str answer);
     void *ctx;

@@ -5,27 +5,22 @@
 
 enum { MAX_BYTES = 2 * 1024 * 1024 };
 
-static size_t cost(const struct cached_response *a)
+static void entry_free(void *entry)
 {
-    return sizeof *a + 2 * a->key.n + a->message.n;
-}
-
-static void drop(struct response_cache *all, struct cached_response *a)
-{
-    list_remove(&a->link);
-    all->bytes -= cost(a);
+    struct cached_response *a = entry;
+    if (a)
+        share_release(&a->claim);
     mem_free(a);
 }
 
 void response_cache_init(struct response_cache *all)
 {
-    *all = (struct response_cache){0};
-    list_init(&all->by_use);
+    *all = (struct response_cache){.bytes.capacity = MAX_BYTES};
 }
 
 void response_cache_clear(struct response_cache *all)
 {
-    map_done(&all->by_key, mem_free);
+    map_done(&all->by_key, entry_free);
     response_cache_init(all);
 }
 
@@ -33,30 +28,31 @@ struct cached_response *response_cache_get(struct response_cache *all, struct st
 {
     struct cached_response *a = map_get(&all->by_key, key);
     if (a) {
-        list_remove(&a->link);
-        list_push_back(&all->by_use, &a->link);
+        list_remove(&a->claim.link);
+        list_push_back(&a->claim.holder->claims, &a->claim.link);
     }
     return a;
 }
 
-struct cached_response *response_cache_put(struct response_cache *all, struct str key,
-                                           struct str message)
+struct cached_response *response_cache_put(struct response_cache *all, struct str holder,
+                                           struct str key, struct str message)
 {
-    struct cached_response *a = mem_alloc(sizeof *a + key.n + message.n);
-    void *former = NULL;
-    if (!a || map_set(&all->by_key, key, a, &former) < 0) {
-        mem_free(a);
-        return NULL;
+    struct cached_response *a;
+    const size_t cost = sizeof *a + 2 * key.n + message.n;
+    entry_free(map_remove(&all->by_key, key));
+    while (all->bytes.used && all->bytes.used + cost > all->bytes.capacity) {
+        a = LIST_OF(share_largest(&all->bytes)->claims.next, struct cached_response, claim.link);
+        entry_free(map_remove(&all->by_key, a->key));
     }
-    if (former)
-        drop(all, former);
+    if (!(a = mem_alloc(sizeof *a + key.n + message.n)))
+        return NULL;
     *a = (struct cached_response){.key = {a->bytes, key.n},
                                   .message = {a->bytes + key.n, message.n}};
     memcpy(a->bytes, key.p, key.n);
     memcpy(a->bytes + key.n, message.p, message.n);
-    list_push_back(&all->by_use, &a->link);
-    for (all->bytes += cost(a); all->bytes > MAX_BYTES;)
-        drop(all, map_remove(&all->by_key,
-                             LIST_OF(all->by_use.next, struct cached_response, link)->key));
-    return a;
+    if (share_charge(&all->bytes, holder, cost, &a->claim) == 0 &&
+        map_set(&all->by_key, key, a, NULL) == 0)
+        return a;
+    entry_free(a);
+    return NULL;
 }

@@ -48,7 +48,7 @@ struct upstream {
     struct server servers[UPSTREAM_SERVERS];
     size_t server_count, best;
     struct list exchanges; /* the oldest first */
-    size_t exchange_count;
+    struct dns_pool pool;
 };
 
 struct udp_socket {
@@ -59,7 +59,8 @@ struct udp_socket {
 struct exchange {
     struct list link;
     struct upstream *upstream;
-    upstream_fn *done; /* NULL: a probe */
+    struct dns_slot slot; /* a probe has none */
+    upstream_fn *done;    /* NULL: a probe */
     void *ctx;
     struct buf query;
     struct server *sent_to; /* last; NULL: DUE */
@@ -106,7 +107,6 @@ static struct exchange *exchange_new(struct upstream *u, const struct dns_query 
     loop_timer_init(&e->timer, on_timer, e);
     loop_timer_set(u->o.loop, &e->timer, 0);
     list_push_back(&u->exchanges, &e->link);
-    u->exchange_count++;
     return e;
 }
 
@@ -126,7 +126,7 @@ static void exchange_free(struct exchange *e)
     close_sockets(e);
     loop_timer_cancel(e->upstream->o.loop, &e->timer);
     list_remove(&e->link);
-    e->upstream->exchange_count--;
+    dns_slot_release(&e->slot);
     buf_done(&e->query);
     mem_free(e);
 }
@@ -389,16 +389,19 @@ static void on_timer(void *ctx)
 }
 
 /* A new query matters more than one whose first client has given up. */
-static bool make_room(struct upstream *u)
+static bool is_abandoned(const struct dns_slot *slot)
 {
-    struct exchange *oldest = LIST_FIRST(&u->exchanges, struct exchange, link);
-    if (oldest->until_ms - loop_now_ms(u->o.loop) > LIFETIME_MS - UPSTREAM_CLIENT_MS)
-        return false;
-    finish(oldest, (struct str){0});
-    return true;
+    const struct exchange *e = LIST_OF(slot, struct exchange, slot);
+    return e->until_ms - loop_now_ms(e->upstream->o.loop) <= LIFETIME_MS - UPSTREAM_CLIENT_MS;
 }
 
-int upstream_ask(struct upstream *u, const struct dns_query *q, upstream_fn *done, void *ctx)
+static void revoked(void *exchange)
+{
+    finish(exchange, (struct str){0});
+}
+
+int upstream_ask(struct upstream *u, const struct dns_query *q, const struct net_addr *client,
+                 upstream_fn *done, void *ctx)
 {
     char text[NET_ADDR_TEXT];
     for (struct server *s = u->servers; s < u->servers + u->server_count; s++) {
@@ -412,14 +415,16 @@ int upstream_ask(struct upstream *u, const struct dns_query *q, upstream_fn *don
         s->loops = true;
         return -E_UNAVAILABLE;
     }
-    if (u->exchange_count >= MAX_EXCHANGES && !make_room(u))
-        return -E_TOO_MANY;
     struct exchange *e = exchange_new(u, q);
     if (!e)
         return -E_NOMEM;
     e->done = done;
     e->ctx = ctx;
-    return 0;
+    pool_slot_init(&e->slot.slot, revoked, e);
+    const int rc = dns_pool_take(&u->pool, client, is_abandoned, &e->slot);
+    if (rc < 0)
+        exchange_free(e);
+    return rc;
 }
 
 /* ---- life ---- */
@@ -450,6 +455,10 @@ int upstream_new(const struct upstream_options *o, struct upstream **ret_upstrea
     if (!u)
         return -E_NOMEM;
     u->o = *o;
+    static const struct client_pool_type type = {"forwarded DNS queries",
+                                                 "look up fewer names whose servers do not respond",
+                                                 MAX_EXCHANGES, pool_slot_evict};
+    dns_pool_init(&u->pool, o->holders, &type);
     list_init(&u->exchanges);
     *ret_upstream = u;
     return 0;

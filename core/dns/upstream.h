@@ -10,6 +10,7 @@
 #ifndef DNS_UPSTREAM_H
 #define DNS_UPSTREAM_H
 
+#include "dns/holders.h"
 #include "dns/message.h"
 
 enum { UPSTREAM_SERVERS = 4 };
@@ -22,6 +23,7 @@ struct upstream;
 struct upstream_options { /* all is kept */
     struct loop *loop;
     struct net net;
+    struct holders *holders;
     const char *domain;      /* that they are asked about; "": any */
     struct tls_context *tls; /* NULL: plain */
     const char *tls_name;
@@ -36,7 +38,7 @@ void upstream_free(struct upstream *u); /* queries in progress end without a cal
 void upstream_set_servers(struct upstream *u, const struct net_addr *servers, size_t count);
 /* done runs once, from the loop, within twice UPSTREAM_CLIENT_MS. Never after -E_TOO_MANY,
  * -E_NOMEM, or -E_UNAVAILABLE: it is our own question that has come back. */
-int upstream_ask(struct upstream *u, const struct dns_query *q, upstream_fn *done,
-                 void *ctx) MUST_CHECK;
+int upstream_ask(struct upstream *u, const struct dns_query *q, const struct net_addr *client,
+                 upstream_fn *done, void *ctx) MUST_CHECK;
 
 #endif

@@ -226,6 +226,15 @@ static void check_software(struct health_report *r, const struct json *node,
                           message[0] ? ": " : "", message);
 }
 
+/* Notes, because any tenant can cause them. */
+static void check_shared_resources(struct health_report *r, const struct json *node,
+                                   const struct json *machine)
+{
+    for (const struct json *e = json_first(json_get(machine, "exhaustedResources")); e; e = e->next)
+        health_report_add(r, about(node, false, "Shared resource exhausted", NULL), "%s: %s",
+                          json_path_cstr(node, "metadata.name"), json_cstr(e));
+}
+
 static void check_host(struct health_report *r, const struct json *node)
 {
     const struct json *c = condition_find(node, HEALTH_CONTAINERS_FAIL);
@@ -303,4 +312,5 @@ void health_node_check(struct health_report *r, const struct json *node, const s
     check_paths(r, node);
     check_hardware(r, node, machine);
     check_host(r, node);
+    check_shared_resources(r, node, machine);
 }

@@ -25,6 +25,7 @@ static void fail(struct image_job *j, const struct err *err)
 
 void image_job_free(struct image_job *j)
 {
+    share_release(&j->claim);
     image_plan_free(j->plan);
     if (j->archive_fd >= 0)
         close(j->archive_fd);

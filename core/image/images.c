@@ -64,7 +64,7 @@ static void refuse(runtime_image_fn *done, void *ctx, int rc, const char *messag
 
 /* ---- the queue ---- */
 
-/* Neither one image nor one registry takes all places. Loads have no name, and one directory. */
+/* No image, registry or namespace takes all places. Loads have no name, and one directory. */
 static bool has_place(struct images *im, const struct image_job *j)
 {
     unsigned all = 0, of_registry = 0;
@@ -75,7 +75,32 @@ static bool has_place(struct images *im, const struct image_job *j)
         all++;
         of_registry += other->registry == j->registry;
     }
-    return all < IMAGES_AT_ONCE && of_registry < IMAGES_AT_ONCE - 1;
+    return of_registry < IMAGES_AT_ONCE - 1 &&
+           share_allows(IMAGES_AT_ONCE, all, share_held(&im->pulls.shares, str_of(j->holder.text)), 1);
+}
+
+/* Of the waiting jobs that can start, the first of the smallest holder; or NULL. */
+static struct image_job *next_job(struct images *im)
+{
+    struct image_job *j, *best = NULL;
+    uint64_t min_held = UINT64_MAX;
+    LIST_EACH (j, &im->waiting, link) {
+        const uint64_t held = share_held(&im->pulls.shares, str_of(j->holder.text));
+        if (held < min_held && has_place(im, j)) {
+            best = j;
+            min_held = held;
+        }
+    }
+    return best;
+}
+
+/* Short waits are normal, so only a queue that lasts is reported. */
+static void report_backlog(void *ctx)
+{
+    struct images *im = ctx;
+    if (im->pulls.shares.used >= IMAGES_AT_ONCE - 1)
+        client_pool_report(&im->pulls, NULL);
+    loop_timer_set(im->o.loop, &im->backlog, POOL_NOTES_TICK_MS);
 }
 
 static void start_next(void *ctx)
@@ -87,13 +112,16 @@ static void start_next(void *ctx)
             image_job_advance(j);
     if (im->tidy_due)
         images_tidy(im, true);
-    LIST_EACH_SAFE (j, next, &im->waiting, link) {
-        if (!has_place(im, j))
-            continue;
+    while ((j = next_job(im))) {
         list_remove(&j->link);
         list_push_back(&im->active, &j->link);
+        client_pool_set(&im->pulls, j->holder.text, j->holder.text[0] != 0, &j->claim);
         image_job_start(j);
     }
+    if (list_empty(&im->waiting))
+        loop_timer_cancel(im->o.loop, &im->backlog);
+    else if (!loop_timer_armed(&im->backlog))
+        loop_timer_set(im->o.loop, &im->backlog, SHARE_REPORTED_MS);
     images_sweep(im);
 }
 
@@ -142,6 +170,8 @@ void images_pull(struct images *im, const struct runtime_pull *p, runtime_image_
     struct image_job *j = enqueue(im, done, ctx);
     if (j) {
         j->name = mem_strdup(p->image);
+        if (p->namespace.n)
+            j->holder = holder_of_namespace(p->namespace);
         j->max_bytes = p->max_bytes;
         j->registry = str_hash(str_of(reference.registry));
         j->auth = p->auth_json.n ? mem_strndup(p->auth_json.p, p->auth_json.n) : NULL;
@@ -370,6 +400,9 @@ int images_new(const struct images_options *o, struct images **ret_images, struc
     loop_task_init(&im->next, start_next, im);
     loop_task_init(&im->sweep, sweep, im);
     loop_timer_init(&im->tidy, tidy, im);
+    loop_timer_init(&im->backlog, report_backlog, im);
+    static const struct client_pool_type pulls = {"image pulls", "use smaller images or a faster registry", IMAGES_AT_ONCE, NULL};
+    client_pool_init(&im->pulls, &pulls, o->loop, pool_notes_reporter(o->pool_notes));
     im->registries = mem_strdup(o->registries ? o->registries : "[]");
     int rc = im->registries ? image_store_open(o->dir, &im->store, err)
                             : err_set(err, E_NOMEM, "out of memory");
@@ -402,6 +435,7 @@ void images_free(struct images *im)
         image_child_free(c);
     loop_task_cancel(&im->next);
     loop_task_cancel(&im->sweep);
+    loop_timer_cancel(im->o.loop, &im->backlog);
     loop_timer_cancel(im->o.loop, &im->tidy);
     image_store_close(im->store);
     mem_free(im->registries);

@@ -13,8 +13,11 @@
 
 struct images;
 
+struct pool_notes;
+
 struct images_options {
     struct loop *loop;
+    struct pool_notes *pool_notes; /* kept; or NULL */
     const char *dir;       /* DATA/images, absolute */
     const char *registries; /* those of keelson.yaml, as JSON; copied */
     const struct json *signatures; /* images.signatures of keelson.yaml, kept; or NULL */

@@ -6,6 +6,7 @@
 #include "image/images.h"
 #include "link/imsg.h"
 #include "loop/liveness.h"
+#include "wire/pool_notes.h"
 #include "port/image_store.h"
 #include "pull/reference.h"
 
@@ -68,7 +69,9 @@ struct image_job {
     int archive_fd;     /* load, or -1 */
     runtime_image_fn *done;
     void *ctx;
+    struct holder_name holder; /* "": it is not for a pod */
     /* how far it is */
+    struct share_claim claim; /* while it is active, if it has a holder */
     struct image_worker sources[IMAGE_WORKERS]; /* pull; the first may be unpack reading the archive */
     struct image_worker unpackers[IMAGE_WORKERS];
     int scratch_fd; /* their directory, or -1 */
@@ -84,6 +87,8 @@ struct images {
     struct image_store *store;
     struct list waiting; /* jobs */
     struct list active;
+    struct client_pool pulls;
+    struct loop_timer backlog; /* armed while jobs wait */
     struct loop_task next, sweep;
     struct loop_timer tidy; /* armed while failed pulls have left something */
     struct image_child *sweeper; /* empties a removed layer */

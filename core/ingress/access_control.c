@@ -5,8 +5,7 @@
 #include "port/password.h"
 
 #define BASIC STR("Basic ")
-/* Hashes are slow on purpose and there is one thread: they get a quarter of its time. */
-enum { HASHING_SHARE = 4, HASHING_AHEAD_MS = 2000, VERIFIED_MAX = 1024 };
+enum { VERIFIED_MAX = 1024 };
 
 /* From the right, as long as who says it is trusted. False: the end is reached. */
 static bool follow_hops(struct exchange *x, struct str list)
@@ -75,15 +74,11 @@ int access_check_path(struct exchange *x, struct route_query *q)
     return slash && slash < raw.p + raw.n && bypasses_route(x, q, raw) ? 400 : 0;
 }
 
-static bool may_hash(struct ingress *g, const char *hash)
+static bool may_hash(const struct exchange *x, const char *hash)
 {
-    const int64_t now_ms = loop_now_ms(g->loop);
-    if (g->hashing_until_ms > now_ms + HASHING_AHEAD_MS)
-        return false;
-    if (g->hashing_until_ms < now_ms)
-        g->hashing_until_ms = now_ms;
-    g->hashing_until_ms += (int64_t)HASHING_SHARE * password_cost_ms(hash);
-    return true;
+    return hash_budget_take(&x->ingress->hashing,
+                            str_of(holder_of_namespace(x->route->set->namespace).text),
+                            (uint64_t)password_cost_ms(hash));
 }
 
 static int check(struct exchange *x, struct str header)
@@ -106,7 +101,7 @@ static int check(struct exchange *x, struct str header)
         return 503;
     if (map_has(verified, key))
         return 0;
-    if (!may_hash(x->ingress, hash.p))
+    if (!may_hash(x, hash.p))
         return 429;
     if (!password_matches(hash.p, password.p))
         return 401;

@@ -33,6 +33,7 @@ static void exchange_free(struct exchange *x)
     struct ingress *g = x->ingress;
     drop_attempt(x);
     loop_timer_cancel(g->loop, &x->timer);
+    pool_slot_release(&x->slot);
     endpoint_unref(x->endpoint);
     client_limits_release(x->usage);
     route_set_unref(x->route ? x->route->set : NULL);
@@ -120,6 +121,7 @@ static bool set_timer(struct exchange *x)
 /* Something has moved: the time of silence begins again. */
 static void moved(struct exchange *x)
 {
+    pool_slot_touch(&x->slot);
     x->moved_ms = loop_now_ms(x->ingress->loop);
     x->client_sample.backlog = x->backend_sample.backlog = false;
     x->reply_unsent = 0;
@@ -281,6 +283,7 @@ void exchange_upgraded(struct exchange *x, const struct http_head *head, struct 
 {
     struct fields headers = forward_response(x, head);
     x->status = head->status;
+    pool_slot_release(&x->slot); /* for the tunnel */
     tunnel_join(x, http_request_upgrade(x->request, headers.at, headers.count, NULL, NULL),
                 backend);
     finish(x);
@@ -361,6 +364,17 @@ static int check_limits(struct exchange *x)
                : 0;
 }
 
+static int over_share(struct exchange *x)
+{
+    x->own_body = STR("503 Service Unavailable: this site has too many requests in progress\n");
+    return 503;
+}
+
+static void revoked(void *exchange)
+{
+    answer(exchange, over_share(exchange));
+}
+
 static int decide(struct exchange *x, const struct http_head *head)
 {
     /* Each side gets its own framing, so another coding would reach the backend unannounced. */
@@ -376,6 +390,9 @@ static int decide(struct exchange *x, const struct http_head *head)
     x->backend = route_next_backend(x->route);
     if (!x->backend || x->backend->status)
         return x->backend ? x->backend->status : 500;
+    pool_slot_init(&x->slot, revoked, x);
+    if (ingress_pools_admit(x->ingress, x->route, http_request_conn(x->request), &x->slot) < 0)
+        return over_share(x);
     if (x->backend->http2)
         http_request_unhurried(x->request);
     forward_request(x, head);

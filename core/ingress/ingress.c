@@ -122,6 +122,7 @@ void ingress_init(struct ingress *g, struct role_env *env)
     loop_task_init(&g->check_buffers, buffer_limit_enforce, g);
     loop_timer_init(&g->rebind, listeners_settle, g);
     loop_timer_init(&g->stop, stop_now, g->loop);
+    ingress_pools_init(g);
     client_limits_init(&g->client_limits, g->loop);
     udp_flows_init(g);
     telemetry_init(g);
@@ -136,6 +137,7 @@ void ingress_done(struct ingress *g)
     client_limits_done(&g->client_limits);
     telemetry_done(g);
     endpoints_done(g);
+    ingress_pools_done(g);
     route_table_done(&g->table);
     tls_context_release(g->default_tls);
     for (int http2 = 0; http2 < 2; http2++) {

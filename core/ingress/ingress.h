@@ -8,6 +8,7 @@
  *   route_set.c, route_table.c  routes; target.c: host and path normalization
  *   endpoints.c                 load balancing; external_name.c: backends with DNS names
  *   listener.c                  ports; buffer_limit.c: memory limit for clients
+ *   pools.c, hash_budget.c      what the namespaces of routes share
  *   isolation.c                 dedicated addresses, listener isolation, client certificates
  *   protocol_detection.c        new connections; preread.c: PROXY protocol and SNI
  *   exchange.c                  one request and its response; mirror.c: its copies

@@ -4,11 +4,15 @@
 
 #include "codec/time.h"
 #include "ingress/client_limits.h"
+#include "ingress/hash_budget.h"
 #include "ingress/ingress.h"
 #include "ingress/routes.h"
 #include "link/role_link.h"
 #include "port/udp_relay.h"
+#include "wire/http/http_pools.h"
 #include "wire/http/http_server.h"
+#include "wire/pool_notes.h"
+#include "wire/pool_slot.h"
 
 /* The feed. An empty text says that the thing is gone. A new link begins with everything, and a
  * Service comes before the set that uses it. */
@@ -53,12 +57,20 @@ struct ingress {
     struct tls_context *default_tls;                    /* all are made when needed */
     struct tls_context *backend_tls[2], *public_tls[2]; /* by http2; the latter verify */
     size_t exchanges, tunnel_count;
-    size_t mirror_bytes;      /* that copies of requests hold */
-    int64_t hashing_until_ms; /* access_control.c's budget */
+    struct pool_notes pool_notes;
+    /* These are divided among the namespaces of routes; see pools.c. */
+    struct conn_pools connections;
+    struct client_pool_type connection_types[3];
+    struct client_pool requests;     /* in progress, and tunnels */
+    struct client_pool idle;         /* HTTP/1.1 connections to backends */
+    struct client_pool mirror_bytes; /* that copies of requests hold */
+    struct hash_budget hashing;
     struct client_limits client_limits;
     struct {
         struct map flows;
-        struct list by_age[2]; /* those that are not established, and those that are */
+        struct client_pool slots;
+        struct share_pool unestablished; /* only to find the oldest of a namespace */
+        struct list by_age[2];           /* those that are not established, and those that are */
         struct loop_timer expire;
     } udp;
     struct route_metrics unrouted;
@@ -74,9 +86,17 @@ struct ingress {
 
 void ingress_init(struct ingress *g, struct role_env *env);
 void ingress_done(struct ingress *g);
+
 /* A Warning event on the set's object. */
 void ingress_report(struct ingress *g, const struct route_set *s, const char *reason,
                     const char *text);
+
+/* ---- pools.c ---- */
+void ingress_pools_init(struct ingress *g);
+void ingress_pools_done(struct ingress *g);
+/* Takes a slot for a request or tunnel of the route. -E_TOO_MANY, -E_NOMEM. */
+int ingress_pools_admit(struct ingress *g, const struct route *r, struct conn *client,
+                        struct pool_slot *slot) MUST_CHECK;
 
 /* ---- listener.c ---- */
 struct listener {
@@ -205,9 +225,10 @@ struct exchange {
     struct {
         struct mirror *to; /* not NULL: this is a copy, and has no `request` */
         struct exchange *original,
-            *next;    /* while the body arrives; the original's are its copies */
-        size_t bytes; /* its part of mirror_bytes */
+            *next;                /* while the body arrives; the original's are its copies */
+        struct share_claim bytes; /* its part of mirror_bytes */
     } mirror;
+    struct pool_slot slot; /* also covers its external auth request */
     struct arena arena;
     struct str scope;
     struct route *route; /* NULL: none matches */

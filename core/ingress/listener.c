@@ -5,7 +5,7 @@
 #include "base/str_buffer.h"
 #include "ingress/ingress_int.h"
 
-enum { REBIND_MS = 3000, REST_MS = 100, ACCEPTS_A_TURN = 16, PORT_CONNECTIONS = 16384 };
+enum { REBIND_MS = 3000, REST_MS = 100, ACCEPTS_A_TURN = 16 };
 
 size_t listener_connections(const struct listener *l)
 {
@@ -43,14 +43,14 @@ static void accept_some(struct listen_socket *d)
     struct net_addr peer;
     int rc = 0, fd;
     for (int i = 0; i < ACCEPTS_A_TURN && rc == 0; i++) {
-        rc = listener_connections(l) + l->ingress->tunnel_count < PORT_CONNECTIONS
-                 ? net->ops->accept(net->ctx, d->fd.fd, &fd, &peer)
-                 : -E_LIMIT;
+        rc = net->ops->accept(net->ctx, d->fd.fd, &fd, &peer);
         if (rc == 0 && !isolation_admits(l, fd, &peer))
             net->ops->close(net->ctx, fd);
         else if (rc == 0)
             detection_start(l, fd, &peer);
     }
+    if (rc == -E_LIMIT && conn_pools_free_descriptors(&l->ingress->connections))
+        return;
     if (rc < 0 && rc != -E_AGAIN) {
         loop_fd_set(l->ingress->loop, &d->fd, 0);
         loop_timer_set(l->ingress->loop, &l->rest, REST_MS);

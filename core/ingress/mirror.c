@@ -6,8 +6,7 @@
 #include "ingress/ingress_int.h"
 
 enum {
-    COPY_BYTES = 1024 * 1024, /* of a body that the mirror has not taken yet */
-    BUDGET_BYTES = 64 * 1024 * 1024,
+    COPY_BYTES = 1024 * 1024,     /* of a body that the mirror has not taken yet */
     CONNECTION_BYTES = 32 * 1024, /* charged to each copy, which also bounds their sockets */
 };
 
@@ -29,10 +28,14 @@ static bool account(struct exchange *copy)
 {
     struct ingress *g = copy->ingress;
     const size_t body = buf_len(&copy->kept) + (copy->sent ? copy->upstream->unsent(copy) : 0);
-    g->mirror_bytes -= copy->mirror.bytes;
-    copy->mirror.bytes = CONNECTION_BYTES + copy->arena.used_bytes + body;
-    g->mirror_bytes += copy->mirror.bytes;
-    return body <= COPY_BYTES && g->mirror_bytes <= BUDGET_BYTES;
+    const size_t bytes = CONNECTION_BYTES + copy->arena.used_bytes + body;
+    struct share_claim *claim = &copy->mirror.bytes;
+    const struct holder_name holder = holder_of_namespace(copy->route->set->namespace);
+    if (body > COPY_BYTES)
+        return false;
+    if (bytes <= claim->amount)
+        return share_resize(claim, bytes, loop_now_ms(g->loop)) == 0;
+    return client_pool_take(&g->mirror_bytes, holder.text, bytes - claim->amount, claim) == 0;
 }
 
 static void detach(struct exchange *copy)
@@ -48,7 +51,7 @@ static void detach(struct exchange *copy)
 void mirror_end(struct exchange *copy)
 {
     detach(copy);
-    copy->ingress->mirror_bytes -= copy->mirror.bytes;
+    share_release(&copy->mirror.bytes);
     exchange_discard(copy);
 }
 

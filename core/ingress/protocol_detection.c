@@ -190,7 +190,9 @@ void detection_start(struct listener *l, int fd, const struct net_addr *peer)
     list_push_back(&l->detections, &n->link);
     l->detection_count++;
     conn_deadline(n->conn, REQUEST_HEAD_MS);
-    if (l->tcp) /* the backend may speak first */
+    if (conn_pools_add(&l->ingress->connections, n->conn, peer) < 0)
+        detection_free(n);
+    else if (l->tcp) /* the backend may speak first */
         on_data(n, STR(""));
 }
 

@@ -14,6 +14,7 @@ struct tunnel {
     struct list link;
     struct ingress *ingress;
     struct route *route;
+    struct pool_slot slot;
     struct side client, backend;
     struct client_usage *usage;
     const struct backend *to;  /* of one that dials itself */
@@ -23,8 +24,10 @@ struct tunnel {
 
 static void dial(struct tunnel *t);
 
-static void tunnel_free(struct tunnel *t)
+static void tunnel_free(void *tunnel)
 {
+    struct tunnel *t = tunnel;
+    pool_slot_release(&t->slot);
     t->ingress->tunnel_count--;
     list_remove(&t->link);
     conn_free(t->client.conn);
@@ -37,6 +40,7 @@ static void tunnel_free(struct tunnel *t)
 
 static void moved(struct tunnel *t)
 {
+    pool_slot_touch(&t->slot);
     if (t->client.conn && conn_is_open(t->client.conn))
         conn_progress_deadline(t->client.conn, (int)t->route->read_ms, CONN_SENDING);
 }
@@ -151,6 +155,11 @@ static struct tunnel *tunnel_new(struct ingress *g, struct route *r, struct conn
     r->set->refs++;
     list_push_back(&g->tunnels, &t->link);
     g->tunnel_count++;
+    pool_slot_init(&t->slot, tunnel_free, t);
+    if (ingress_pools_admit(g, r, client, &t->slot) < 0) {
+        tunnel_free(t);
+        return NULL;
+    }
     conn_set_handlers(client, &handlers, &t->client);
     moved(t);
     return t;

@@ -19,6 +19,8 @@ struct flow_key {
 struct flow {
     struct list by_age, of_client; /* the latter counts towards the class's client-connections */
     struct flow_key key;
+    struct pool_slot slot;
+    struct share_claim unestablished;
     struct listen_socket *socket;
     struct udp_path path;
     struct route *route; /* with a reference to its set */
@@ -51,6 +53,8 @@ static void flow_free(struct flow *f)
     map_remove(&ingress_of(f)->udp.flows, str_make(&f->key, sizeof f->key));
     list_remove(&f->by_age);
     list_remove(&f->of_client);
+    pool_slot_release(&f->slot);
+    share_release(&f->unestablished);
     route_set_unref(f->route ? f->route->set : NULL);
     mem_free(f);
 }
@@ -76,6 +80,13 @@ static void touch(struct flow *f)
     f->expires_ms = loop_now_ms(g->loop) + idle_ms[f->established];
     list_remove(&f->by_age);
     list_push_back(&g->udp.by_age[f->established], &f->by_age);
+    pool_slot_touch(&f->slot);
+    if (f->established)
+        share_release(&f->unestablished);
+    if (f->unestablished.holder) {
+        list_remove(&f->unestablished.link);
+        list_push_back(&f->unestablished.holder->claims, &f->unestablished.link);
+    }
 }
 
 static void report_loss(struct listener *l, const char *why)
@@ -89,14 +100,37 @@ static void report_loss(struct listener *l, const char *why)
     ingress_report(l->ingress, s, "TooManyFlows", text);
 }
 
-/* A flood of new flows displaces only its like, unless there is no other. */
-static void evict(struct ingress *g)
+static void evict(void *flow)
 {
-    struct flow *f = LIST_FIRST(&g->udp.by_age[list_empty(&g->udp.by_age[0])], struct flow, by_age);
+    struct flow *f = flow;
     if (f->established || !f->replied)
         report_loss(f->socket->listener, "the node has reached its limit of flows. Add serving "
                                          "nodes, or set client-connections on the class");
     flow_free(f);
+}
+
+/* Within a namespace, a flood of new flows displaces only its like, unless there is no other. */
+static struct pool_slot *least_needed(const struct ingress *g, const char *holder)
+{
+    const struct share_holder *h = map_get(&g->udp.unestablished.holders, str_of(holder));
+    struct flow *f;
+    if (h) {
+        LIST_EACH (f, &h->claims, unestablished.link)
+            if (f->slot.claim.holder)
+                return &f->slot;
+    }
+    return pool_slot_oldest(&g->udp.slots, holder);
+}
+
+static int take_slot(struct flow *f)
+{
+    struct ingress *g = ingress_of(f);
+    const struct holder_name name = holder_of_namespace(f->route->set->namespace);
+    const char *holder = name.text;
+    int rc = pool_slot_take(&g->udp.slots, holder, &f->slot);
+    if (rc == -E_TOO_MANY)
+        rc = pool_slot_replace(&g->udp.slots, least_needed(g, holder), holder, &f->slot);
+    return rc < 0 ? rc : share_charge(&g->udp.unestablished, str_of(holder), 1, &f->unestablished);
 }
 
 static const struct backend *same_backend(const struct route *r, const struct backend *former)
@@ -188,8 +222,6 @@ static struct flow *flow_new(struct listen_socket *s, const struct udp_path *pat
     struct conn_group *group;
     if (!listener_admits_client(l, &path->peer, &group))
         return NULL;
-    if (g->udp.flows.count >= NODE_FLOWS)
-        evict(g);
     struct flow *f = mem_alloc(sizeof *f);
     if (!f || map_set(&g->udp.flows, str_make(key, sizeof *key), f, NULL) < 0) {
         mem_free(f);
@@ -201,6 +233,11 @@ static struct flow *flow_new(struct listen_socket *s, const struct udp_path *pat
     if (group)
         list_push_back(&group->members, &f->of_client);
     loop_fd_init(&f->fd, on_replies, f);
+    pool_slot_init(&f->slot, evict, f);
+    if (!follow_route(f) || take_slot(f) < 0) {
+        flow_free(f);
+        return NULL;
+    }
     if (!loop_timer_armed(&g->udp.expire))
         loop_timer_set(g->loop, &g->udp.expire, idle_ms[0]);
     return f;
@@ -252,6 +289,9 @@ void udp_flows_close(const struct listener *l)
 
 void udp_flows_init(struct ingress *g)
 {
+    static const struct client_pool_type type = {"UDP flows", "be served by more nodes", NODE_FLOWS,
+                                                 pool_slot_evict};
+    client_pool_init(&g->udp.slots, &type, g->loop, pool_notes_reporter(&g->pool_notes));
     list_init(&g->udp.by_age[0]);
     list_init(&g->udp.by_age[1]);
     loop_timer_init(&g->udp.expire, expire, g);

@@ -11,27 +11,34 @@ struct idle {
     struct endpoint *endpoint;
     struct conn *conn;
     int64_t connected_ms;
+    struct pool_slot slot;
 };
 
 static struct conn *idle_take(struct idle *i)
 {
     struct conn *c = i->conn;
     i->endpoint->idle_count--;
+    pool_slot_release(&i->slot);
     list_remove(&i->link);
     mem_free(i);
     return c;
 }
 
+static void idle_free(void *idle)
+{
+    conn_free(idle_take(idle));
+}
+
 static void idle_closed(void *ctx, int rc, const char *message)
 {
     (void)rc, (void)message;
-    conn_free(idle_take(ctx));
+    idle_free(ctx);
 }
 
 static void idle_received(void *ctx, struct str bytes)
 {
     (void)bytes;
-    conn_free(idle_take(ctx));
+    idle_free(ctx);
 }
 
 static void keep(struct exchange *x, struct conn *c)
@@ -49,13 +56,17 @@ static void keep(struct exchange *x, struct conn *c)
     conn_set_handlers(c, &handlers, i);
     conn_pause(c, false);
     conn_deadline(c, POOL_IDLE_MS);
+    pool_slot_init(&i->slot, idle_free, i);
+    if (pool_slot_take(&x->ingress->idle, holder_of_namespace(x->route->set->namespace).text,
+                       &i->slot) < 0)
+        idle_free(i);
 }
 
 void upstream_http1_close_idle(struct endpoint *e)
 {
     for (int tls = 0; tls < 2; tls++)
         while (!list_empty(&e->idle[tls]))
-            conn_free(idle_take(LIST_FIRST(&e->idle[tls], struct idle, link)));
+            idle_free(LIST_FIRST(&e->idle[tls], struct idle, link));
 }
 
 static void on_head(void *ctx, const struct http_head *head)
@@ -144,7 +155,7 @@ static int start(struct exchange *x)
     const int64_t now_ms = loop_now_ms(x->ingress->loop);
     struct idle *i;
     while ((i = idle_find(x)) && now_ms - i->connected_ms > POOL_REUSE_MS)
-        conn_free(idle_take(i));
+        idle_free(i);
     x->connected_ms = now_ms;
     if (!i || x->attempts > 1)
         return backend_connect(x->endpoint, x->backend, false, x->route->connect_ms, &handlers, x,

@@ -72,6 +72,8 @@ struct supervised {
     bool status_is_own; /* its current process said that */
     char last_error[192]; /* of the last process that failed, or "" */
     int64_t last_error_s;
+    char pools[REPORT_POOLS_BYTES]; /* the notes (wire/pool_notes.h) of the process pools_pid */
+    pid_t pools_pid;
     bool pinged; /* and has not responded */
     struct liveness liveness;
     const char *stuck;      /* why its process was killed, or NULL */

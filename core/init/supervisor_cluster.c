@@ -26,6 +26,10 @@ static int bind_dns(struct supervisor *s, struct err *err)
 {
     struct net_addr at = cluster_net_dns(&s->start.cluster);
     int udp, tcp;
+    int *pods = &s->sockets[ROLE_SOCKET_POD_NAMESPACES];
+    int rc = s->start.with_node && *pods < 0 ? file_memory("pods", STR(""), pods, err) : 0;
+    if (rc < 0)
+        return rc;
     at.port = CLUSTER_DNS_SOCKET_PORT;
     if (s->start.network.dns_off) {
         close_dns(s);
@@ -33,8 +37,7 @@ static int bind_dns(struct supervisor *s, struct err *err)
     }
     if (!s->start.with_node || net_addr_same_ip(&at, &s->cluster.dns))
         return 0;
-    int rc = machine_bind(&at, false, &udp, err);
-    if (rc < 0)
+    if ((rc = machine_bind(&at, false, &udp, err)) < 0)
         return rc;
     if ((rc = machine_bind(&at, true, &tcp, err)) < 0) {
         close(udp);

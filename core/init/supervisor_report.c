@@ -38,6 +38,7 @@ static void send_if_due(struct supervised *to)
             .name = str_of(role_get(id)->name),
             .state = str_of(stall ? stall : role_state_text(reported_state(r))),
             .late = r->liveness.ticks > 0,
+            .pools = str_of(r->pools_pid == r->pid ? r->pools : ""),
             .restarts = r->restarts,
             .last_error = str_of(r->last_error),
             .last_error_s = (uint64_t)r->last_error_s};
@@ -66,6 +67,10 @@ void supervisor_report_message(struct supervised *from, const struct imsg_in *m)
         s->report.health_pid = from->pid;
         if (s->o.changed)
             s->o.changed(s->o.ctx);
+    } else if (m->type == MSG_REPORT && imsg_get(m, TAG_VALUE, &line)) {
+        str_shorten(from->pools, sizeof from->pools, line);
+        from->pools_pid = from->pid;
+        supervisor_report_changed(s);
     } else if (m->type == MSG_REPORT && (from->id == ROLE_NODE || from->id == ROLE_CONTROL)) {
         from->report_requester = from->pid;
         send_if_due(from);

@@ -160,10 +160,10 @@ static size_t relay_targets(void *ctx, struct net_addr targets[CLIENT_SERVERS])
     return count;
 }
 
-int api_client_serve_loopback(struct api_client *c)
+int api_client_serve_loopback(struct api_client *c, struct pool_notes *notes)
 {
     const struct loopback_api_options o = {
-        .loop = c->env->loop, .net = c->env->net, .servers = relay_targets, .ctx = c,
+        .loop = c->env->loop, .net = c->env->net, .servers = relay_targets, .ctx = c, .pool_notes = notes,
         .port = (uint16_t)json_path_i64(c->env->settings, "network.loopback_api_port", 0)};
     return o.port && !c->loopback ? loopback_api_new(&o, &c->loopback) : 0;
 }

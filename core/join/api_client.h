@@ -9,6 +9,7 @@
 #include "join/identity.h"
 
 struct api_client;
+struct pool_notes;
 
 /* connected runs once, from the loop, when the client can be used (requests may still fail and be
  * retried while the server is not up). For the kubelet of a machine that has joined a cluster it runs only
@@ -23,7 +24,7 @@ struct identity *api_client_identity(struct api_client *c);
 void api_client_keep_reverse_tunnel(struct api_client *c, bool node_ready);
 bool api_client_behind_nat(const struct api_client *c); /* or a firewall: it needs that tunnel */
 /* Of the role `node`, once connected: opens network.loopback_api_port (loopback_api.h). -E_NOMEM. */
-int api_client_serve_loopback(struct api_client *c) MUST_CHECK;
+int api_client_serve_loopback(struct api_client *c, struct pool_notes *notes) MUST_CHECK;
 /* Once connected, on a control plane node: a second client, which never leaves the node's own API server.
  * NULL: out of memory. */
 struct client *api_client_local(struct api_client *c);

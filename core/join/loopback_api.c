@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "wire/conn.h"
+#include "wire/pool_slot.h"
 
 enum { RETRY_MS = 5000, ACCEPT_PAUSE_MS = 100, CONNECT_MS = 3000, BACKLOG = 128 };
 
@@ -12,7 +13,7 @@ struct loopback_api {
     struct loop_timer retry;
     bool listening, warned;
     struct list relays;
-    size_t relay_count;
+    struct client_pool pool;
 };
 
 struct side {
@@ -25,17 +26,19 @@ struct relay {
     struct list link;
     struct loopback_api *api;
     struct side client, server;
+    struct pool_slot slot;
     struct net_addr servers[CLIENT_SERVERS];
     size_t server_count, tried;
     bool connected;
 };
 
-static void relay_free(struct relay *r)
+static void relay_free(void *relay)
 {
+    struct relay *r = relay;
     conn_free(r->client.conn);
     conn_free(r->server.conn);
     list_remove(&r->link);
-    r->api->relay_count--;
+    pool_slot_release(&r->slot);
     mem_free(r);
 }
 
@@ -51,6 +54,7 @@ static void on_opened(void *ctx)
 static void on_data(void *ctx, struct str bytes)
 {
     struct side *s = ctx;
+    pool_slot_touch(&s->relay->slot);
     const int rc = s->other->conn ? conn_write(s->other->conn, bytes) : -E_CLOSED;
     if (rc < 0 && rc != -E_CLOSED)
         relay_free(s->relay);
@@ -104,10 +108,10 @@ static void connect_next(struct relay *r)
     relay_free(r);
 }
 
-static bool relay_start(struct loopback_api *l, int fd)
+static bool relay_start(struct loopback_api *l, int fd, const struct net_addr *peer)
 {
     static const struct conn_handlers handlers = {NULL, on_data, on_drained, on_closed};
-    struct relay *r = l->relay_count < LOOPBACK_API_CONNECTIONS ? mem_zalloc(sizeof *r) : NULL;
+    struct relay *r = mem_zalloc(sizeof *r);
     if (!r)
         return false;
     *r = (struct relay){.api = l, .client = {r, &r->server}, .server = {r, &r->client}};
@@ -117,10 +121,11 @@ static bool relay_start(struct loopback_api *l, int fd)
         return false;
     }
     list_push_back(&l->relays, &r->link);
-    if (++l->relay_count == LOOPBACK_API_CONNECTIONS && !l->warned)
-        log_warn("the API at 127.0.0.1:%u has %d connections, and refuses further ones", l->o.port,
-                 LOOPBACK_API_CONNECTIONS);
-    l->warned |= l->relay_count == LOOPBACK_API_CONNECTIONS;
+    pool_slot_init(&r->slot, relay_free, r);
+    if (pool_slot_take(&l->pool, holder_of_address(peer).text, &r->slot) < 0) {
+        relay_free(r);
+        return true;
+    }
     conn_allow_backpressure(r->client.conn);
     conn_pause(r->client.conn, true);
     r->server_count = l->o.servers(l->o.ctx, r->servers);
@@ -135,7 +140,7 @@ static void on_listener(void *ctx, unsigned events)
     int fd;
     (void)events;
     const int rc = l->o.net.ops->accept(l->o.net.ctx, l->listener.fd, &fd, &peer);
-    if (rc == 0 && !relay_start(l, fd))
+    if (rc == 0 && !relay_start(l, fd, &peer))
         l->o.net.ops->close(l->o.net.ctx, fd);
     if (rc < 0 && rc != -E_AGAIN) { /* out of descriptors: the listener would stay readable */
         loop_fd_set(l->o.loop, &l->listener, 0);
@@ -170,6 +175,10 @@ int loopback_api_new(const struct loopback_api_options *o, struct loopback_api *
     if (!l)
         return -E_NOMEM;
     l->o = *o;
+    static const struct client_pool_type type = {"connections to the API on loopback",
+                                                 "close unused ones", LOOPBACK_API_CONNECTIONS,
+                                                 pool_slot_evict};
+    client_pool_init(&l->pool, &type, o->loop, pool_notes_reporter(o->pool_notes));
     list_init(&l->relays);
     loop_fd_init(&l->listener, on_listener, l);
     loop_timer_init(&l->retry, start_listening, l);

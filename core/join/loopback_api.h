@@ -7,15 +7,16 @@
 #define JOIN_LOOPBACK_API_H
 
 #include "client/https.h"
-#include "loop/loop.h"
+#include "wire/pool_notes.h"
 
-enum { LOOPBACK_API_CONNECTIONS = 256 }; /* further ones are closed at once */
+enum { LOOPBACK_API_CONNECTIONS = 256 }; /* a further one replaces the longest idle */
 
 struct loopback_api;
 
 struct loopback_api_options {
     struct loop *loop;
     struct net net;
+    struct pool_notes *pool_notes; /* kept; or NULL */
     uint16_t port;
     /* The API servers, the best first. Returns how many. */
     size_t (*servers)(void *ctx, struct net_addr ret_servers[CLIENT_SERVERS]);

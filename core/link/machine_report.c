@@ -17,6 +17,7 @@ enum {
     TAG_PROCESS_ERROR,
     TAG_PROCESS_ERROR_S,
     TAG_PROCESS_LATE,
+    TAG_PROCESS_POOLS,
 };
 
 enum { SILENCE_TICK_MS = 2 * LIVENESS_TICK_MS }; /* so that the timer never fires between pings */
@@ -29,6 +30,15 @@ void machine_report_health(struct role_env *env, const char *line)
     str_shorten(text, sizeof text, str_of(line));
     imsg_begin(&m, buffer, sizeof buffer, MSG_REPORT, 0);
     imsg_put_cstr(&m, TAG_TEXT, text);
+    role_env_send(env, &m);
+}
+
+void machine_report_pools(void *env, struct str text)
+{
+    unsigned char buffer[REPORT_POOLS_BYTES + 64];
+    struct imsg_out m;
+    imsg_begin(&m, buffer, sizeof buffer, MSG_REPORT, 0);
+    imsg_put(&m, TAG_VALUE, text);
     role_env_send(env, &m);
 }
 
@@ -132,6 +142,8 @@ void machine_report_put(struct imsg_out *m, const struct machine_report *report)
         imsg_put(m, TAG_PROCESS_ERROR, p->last_error);
         imsg_put_u64(m, TAG_PROCESS_ERROR_S, p->last_error_s);
         imsg_put_u64(m, TAG_PROCESS_LATE, p->late);
+        if (p->pools.n)
+            imsg_put(m, TAG_PROCESS_POOLS, p->pools);
     }
 }
 
@@ -152,6 +164,8 @@ static void get_process_field(struct process_report *p, uint8_t tag, struct str 
         p->last_error_s = number_of(bytes);
     else if (tag == TAG_PROCESS_LATE)
         p->late = number_of(bytes);
+    else if (tag == TAG_PROCESS_POOLS)
+        p->pools = bytes;
 }
 
 void machine_report_get(const struct imsg_in *m, struct machine_report *ret_report)

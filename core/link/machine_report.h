@@ -35,6 +35,8 @@ void machine_report_request(struct role_env *env);
 void machine_report_store(struct role_env *env, enum start_msg_type type, uint64_t value);
 /* The other direction: a MSG_REPORT with TAG_TEXT, the node's health for its screen. */
 void machine_report_health(struct role_env *env, const char *line);
+/* Likewise with TAG_VALUE, from any role: the `publish` of wire/pool_notes.h. */
+void machine_report_pools(void *env, struct str text);
 void machine_report_put(struct imsg_out *m, const struct machine_report *report);
 /* Fields that are missing or malformed are zero. */
 void machine_report_get(const struct imsg_in *m, struct machine_report *ret_report);

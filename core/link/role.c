@@ -94,7 +94,8 @@ static const struct role roles[ROLE__COUNT] = {
     [ROLE_NODE] = {.name = "node",
                    .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                    .links = LINK(KEYS) | LINK(RUNTIME) | LINK(DNS),
-                   .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR) | SOCKET(DISK_KEY),
+                   .sockets = SOCKET(KUBELET) | SOCKET(TOKEN) | SOCKET(DIR) | SOCKET(DISK_KEY) |
+                              SOCKET(POD_NAMESPACES),
                    .dir = "node",
                    .oom_score_adj = -999,
                    .needs = NEED_DATA | NEED_ADDRESS | NEED_CONTAINERS,
@@ -103,7 +104,8 @@ static const struct role roles[ROLE__COUNT] = {
     [ROLE_DNS] = {.name = "dns",
                   .on = ROLE_ON_NODE | ROLE_ON_WORKER,
                   .links = LINK(KEYS),
-                  .sockets = SOCKET(DNS_UDP) | SOCKET(DNS_TCP) | SOCKET(DIR),
+                  .sockets =
+                      SOCKET(DNS_UDP) | SOCKET(DNS_TCP) | SOCKET(DIR) | SOCKET(POD_NAMESPACES),
                   .dir = "dns",
                   .oom_score_adj = -900,
                   .needs = NEED_DATA | NEED_ADDRESS | NEED_CALM,

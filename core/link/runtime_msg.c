@@ -375,6 +375,7 @@ void runtime_put_pull(struct buf *out, const struct runtime_pull *p)
     runtime_put_cstr(out, RT_IMAGE, p->image);
     runtime_put(out, RT_AUTH, p->auth_json);
     runtime_put(out, RT_VIA, p->neighbors_json);
+    runtime_put(out, RT_NAMESPACE, p->namespace);
     field_put_u64(out, RT_SIZE, (uint64_t)p->max_bytes);
     put_texts(out, RT_ENTRY, p->records);
 }
@@ -385,6 +386,7 @@ int runtime_get_pull(struct arena *a, const struct imsg_in *m, struct runtime_pu
     int rc = runtime_get_cstr(a, m, RT_IMAGE, &p.image);
     imsg_get(m, RT_AUTH, &p.auth_json);
     imsg_get(m, RT_VIA, &p.neighbors_json);
+    imsg_get(m, RT_NAMESPACE, &p.namespace);
     p.max_bytes = (int64_t)runtime_get_u64(m, RT_SIZE, 0);
     if (rc == 0)
         rc = texts(a, m, RT_ENTRY, &p.records);

@@ -6,12 +6,15 @@
 #include "dns/dns.h"
 #include "join/api_client.h"
 #include "join/offline_open.h"
+#include "link/machine_report.h"
+#include "wire/pool_notes.h"
 
 struct dns_role {
     struct role_env *env;
     struct api_client *api;
     struct dns *dns;
     struct offline *offline;
+    struct pool_notes pool_notes;
     struct err failure;
 };
 
@@ -37,6 +40,8 @@ static void connected(void *ctx, struct client *client)
         .domain = cluster->domain,
         .udp_fd = role_env_socket(env, ROLE_SOCKET_DNS_UDP),
         .tcp_fd = role_env_socket(env, ROLE_SOCKET_DNS_TCP),
+        .pods_fd = role_env_socket(env, ROLE_SOCKET_POD_NAMESPACES),
+        .pool_notes = &r->pool_notes,
         .self = cluster_net_dns(cluster),
         .cidrs = {cluster->services, cluster->services6, cluster->pods,
                   cluster_net_pods6(cluster, env->settings)},
@@ -53,6 +58,7 @@ static void connected(void *ctx, struct client *client)
 int dns_role_run(struct role_env *env, struct err *err)
 {
     struct dns_role r = {.env = env, .offline = offline_open(env, NULL, NULL)};
+    pool_notes_init(&r.pool_notes, env->loop, machine_report_pools, env);
     int rc = api_client_new(env, KEYS_DNS_CLIENT, "keelson-dns", connected, &r, &r.api, err);
     if (rc < 0)
         return err_wrap(err, rc, "API client");
@@ -61,6 +67,7 @@ int dns_role_run(struct role_env *env, struct err *err)
     if (rc == 0 && r.failure.code)
         rc = err_set(err, r.failure.code, "%s", r.failure.text);
     dns_free(r.dns);
+    pool_notes_done(&r.pool_notes);
     offline_free(r.offline);
     api_client_free(r.api);
     return rc;

@@ -48,6 +48,7 @@
 #include "port/tls.h"
 #include "proxy/metrics.h"
 #include "proxy/proxy.h"
+#include "wire/pool_notes.h"
 
 enum { ID_BYTES = 64 };
 
@@ -81,6 +82,8 @@ struct node_role {
     struct machine_agent *agent;
     struct machine_report_watch reports;
     struct loop_timer agent_start;
+    struct pool_notes pool_notes;
+    int pod_namespaces_fd;
     struct facts facts;
     struct offline *offline;
     struct cluster_review review;
@@ -351,6 +354,13 @@ static void host_ports(void *ctx, const struct rules_host_port *ports, size_t co
         give_up(r, "host ports", -E_NOMEM, NULL);
 }
 
+static void pod_namespaces(void *ctx, struct str table)
+{
+    const int fd = ((struct node_role *)ctx)->pod_namespaces_fd;
+    if (pwrite(fd, table.p, table.n, 0) != (ssize_t)table.n || ftruncate(fd, (off_t)table.n) < 0)
+        log_warn("cannot pass the pods' namespaces to dns, which divides its limits by address instead");
+}
+
 static bool link_of(const struct net_addr *addr, struct proxy_link *ret_link)
 {
     struct packet_card card;
@@ -408,6 +418,8 @@ static void fill(struct node_role *r, struct node_options *o)
         .network_made = network_made,
         .rules_changed = rules_changed,
         .host_ports = host_ports,
+        .pod_namespaces = pod_namespaces,
+        .pool_notes = &r->pool_notes,
         .relay_wanted = relay_wanted,
         .path_limits = path_limits,
         .route_probe = &netif_route_probe,
@@ -486,7 +498,7 @@ static void connected(void *ctx, struct client *client)
     struct node_role *r = ctx;
     counting_client_init(&r->counted, client);
     r->client = &r->counted.client;
-    if (api_client_serve_loopback(r->api) < 0)
+    if (api_client_serve_loopback(r->api, &r->pool_notes) < 0)
         give_up(r, "the API on loopback", -E_NOMEM, NULL);
     cluster_review_run(&r->review, r->env);
     start_when_ready(r);
@@ -547,6 +559,8 @@ int node_role_run(struct role_env *env, struct err *err)
 {
     struct node_role r = {.env = env, .ignored_settings = settings_review(env)};
     learn(&r);
+    r.pod_namespaces_fd = role_env_socket(env, ROLE_SOCKET_POD_NAMESPACES);
+    pool_notes_init(&r.pool_notes, env->loop, machine_report_pools, env);
     r.operations = operation_client_init(&r.operation_client, env);
     int rc = runtime_link_new(env->loop, &r.link);
     if (rc < 0)
@@ -578,6 +592,7 @@ int node_role_run(struct role_env *env, struct err *err)
     ingress_feed_free(r.ingress);
     proxy_free(r.proxy);
     node_free(r.node);
+    pool_notes_done(&r.pool_notes);
     offline_free(r.offline);
     bgp_node_routes_free(r.learned);
     route_feed_free(r.announced);

@@ -11,16 +11,19 @@
 #include "drivers/runtime/engine.h"
 #include "image/images.h"
 #include "init/settings_review.h"
+#include "link/machine_report.h"
 #include "link/outbound_client.h"
 #include "link/runtime_serve.h"
 #include "oci/spec.h"
 #include "port/file.h"
 #include "port/host_feature.h"
 #include "port/secret_file.h"
+#include "wire/pool_notes.h"
 
 struct runtime_role {
     struct role_env *env;
     struct images *images;
+    struct pool_notes pool_notes;
     struct buf outbound; /* settings of the HTTP client, for pulls */
     struct plugin_host plugins;
     struct engine *engine;
@@ -129,7 +132,7 @@ static int start(struct runtime_role *r, struct err *err)
         close(fd);
     struct images_options images = {.loop = env->loop, .dir = images_dir, .registries = registries,
                                     .signatures = json_path(env->settings, "images.signatures"),
-                                    .outbound = &r->outbound};
+                                    .outbound = &r->outbound, .pool_notes = &r->pool_notes};
     if (rc < 0 || (rc = read_outbound(r, err)) < 0 || (rc = images_new(&images, &r->images, err)) < 0)
         return rc;
     plugin_host_init(&r->plugins, env->loop, env->start.data_dir, run_dir, env->settings);
@@ -151,6 +154,7 @@ static int start(struct runtime_role *r, struct err *err)
 int runtime_role_run(struct role_env *env, struct err *err)
 {
     struct runtime_role r = {.env = env};
+    pool_notes_init(&r.pool_notes, env->loop, machine_report_pools, env);
     settings_review_huge_pages(env);
     take_over_dns_port();
     int rc = start(&r, err);
@@ -164,6 +168,7 @@ int runtime_role_run(struct role_env *env, struct err *err)
     }
     /* Pods live on in their shims; what was being asked is answered by nobody. */
     images_free(r.images);
+    pool_notes_done(&r.pool_notes);
     buf_done(&r.outbound);
     engine_close(r.engine);
     runtime_serve_free(r.serve);

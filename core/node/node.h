@@ -23,6 +23,7 @@ enum { NODE_MAX_ADDRS = 16, NODE_MAX_RESOLVERS = 4 };
 
 struct object;
 struct offline;
+struct pool_notes;
 struct rules_host_port;
 
 enum node_mark { NODE_READY, NODE_FIRST_POD, NODE_MARKS };
@@ -40,6 +41,7 @@ struct node_options {
     const char *disk_id;     /* join/disk_id.h; outlives the node, and may be "" at first; or NULL */
     struct runtime *runtime; /* outlives the node */
     struct machine_operations operations; /* for the kubelet's port */
+    struct pool_notes *pool_notes; /* outlives the node; or NULL */
 
     const char *node_name;
     struct net_addr addrs[NODE_MAX_ADDRS]; /* InternalIP addresses, the first is the primary one */
@@ -75,6 +77,8 @@ struct node_options {
     void (*rules_changed)(void *ctx);
     /* Optional: these ports of the node, all of them, lead to its pods now. Once at least. */
     void (*host_ports)(void *ctx, const struct rules_host_port *ports, size_t count);
+    /* Optional: the addresses of all its pods, each as "\nADDRESS NAMESPACE". */
+    void (*pod_namespaces)(void *ctx, struct str table);
     /* Optional: whether something is to carry the packets of the UDP tunnel. */
     void (*relay_wanted)(void *ctx, bool wanted);
     struct node_path_limits (*path_limits)(void *ctx); /* optional */

@@ -4,7 +4,7 @@
 
 #include "base/str.h"
 
-enum { REPORT_PROCESSES_MAX = 32, REPORT_PROBLEMS_BYTES = 600 };
+enum { REPORT_PROCESSES_MAX = 32, REPORT_PROBLEMS_BYTES = 600, REPORT_POOLS_BYTES = 768 };
 
 /* States of a process that has long not responded, and is not restarted (loop/liveness.h). */
 #define REPORT_DISK_WAIT    "DiskWait"
@@ -18,6 +18,7 @@ struct machine_report {
         struct str last_error; /* empty: it has not failed since the boot */
         uint64_t last_error_s; /* Unix time */
         bool late;             /* it has missed a ping */
+        struct str pools;      /* its notes; see wire/pool_notes.h */
     } processes[REPORT_PROCESSES_MAX];
     size_t process_count;
     struct str clock_source;     /* the NTP server; empty: none has responded, or this is a host */

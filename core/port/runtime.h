@@ -121,6 +121,7 @@ struct runtime_pull {
     /* NULL-terminated; NULL or empty unless the pull is for a pod. One is added to the image's pull_records: [N] if
      * the Nth login of auth_json was accepted, counting from 1. Otherwise, or if there is no [N], it is [0]. */
     const char *const *records;
+    struct str namespace; /* whose share of the pulls it uses; empty unless it is for a pod */
 };
 struct runtime_image {
     const char *id;         /* "sha256:<config digest>" */

@@ -129,3 +129,8 @@ void conn_pools_limit_unsent(struct conn_pools *p)
     client_pool_shrink(&p->anonymous_unsent, p->anonymous_unsent.shares.capacity);
     client_pool_shrink(&p->unsent, p->unsent.shares.capacity);
 }
+
+void conn_pools_set_unsent(struct conn_pools *p, struct conn *c, size_t bytes)
+{
+    client_pool_set(&p->unsent, conn_holder(c), c->claim.holder ? bytes : 0, &c->unsent_claim);
+}

@@ -36,5 +36,7 @@ bool conn_pools_free_descriptors(struct conn_pools *p);
 void conn_set_owner_unsent(struct conn *c, size_t bytes);
 /* Visits all connections, and evicts until their unsent output fits. */
 void conn_pools_limit_unsent(struct conn_pools *p);
+/* Instead, for an owner that counts by itself: charges the bytes to its holder in `unsent`. */
+void conn_pools_set_unsent(struct conn_pools *p, struct conn *c, size_t bytes);
 
 #endif

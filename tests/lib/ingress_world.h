@@ -5,11 +5,16 @@
 
 #include <stdlib.h>
 
+#include "base/str_buffer.h"
 #include "ingress/ingress_int.h"
+#include "port/machine_report.h"
 
 #define SITES   "\"sites\":[{\"port\":80}],"
 #define BACKEND "\"backends\":[{\"service\":\"s\"}]"
-enum { SOCKETS = 8, TURNS = 4 };
+#ifndef SOCKETS
+#define SOCKETS 8
+#endif
+enum { TURNS = 4 };
 
 static const char routes[] =
     "{\"ports\":[{\"port\":80,\"trusted\":[\"10.0.0.0/8\"]}],\"routes\":["
@@ -24,6 +29,7 @@ static const char routes[] =
 
 static struct world {
     int64_t now_ns;
+    char notes[REPORT_POOLS_BYTES];
     struct socket {
         bool open, ended, full;
         unsigned events;
@@ -153,6 +159,12 @@ static void step(struct ingress *g, char what, int fd, struct str bytes)
             abort();
 }
 
+static void keep_notes(void *ctx, struct str text)
+{
+    (void)ctx;
+    str_shorten(world.notes, sizeof world.notes, text);
+}
+
 static void world_begin(struct ingress *g)
 {
     static const struct poll_ops poll = {now_ns, now_ns, poll_set, poll_wait, poll_close};
@@ -168,6 +180,7 @@ static void world_begin(struct ingress *g)
     if (loop_new((struct poll){&poll, &world}, &env.loop) < 0)
         abort();
     ingress_init(g, &env);
+    g->pool_notes.publish = keep_notes;
     g->asking = true; /* there is no supervisor */
     if (!configure(g))
         abort();

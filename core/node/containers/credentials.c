@@ -189,7 +189,7 @@ int credentials_for(struct pod *p, struct arena *a, const struct json *spec, con
 {
     struct buf all CLEANUP_BUF = {.max_bytes = FOUND_BYTES};
     struct finding f = {.a = a, .image = whole_name(a, str_of(image)), .all = &all};
-    struct credentials c = {.pull.image = image};
+    struct credentials c = {.pull = {.image = image, .namespace = str_of(p->namespace)}};
     CLEANUP_JSON_LIST_INDEX struct json_list_index secrets =
         json_list_index_of(json_get(spec, "imagePullSecrets"), "name");
     for (struct json *r = json_first(secrets.list); r; r = r->next) {

@@ -117,6 +117,7 @@ void pulls_begin(struct pulls *all, const struct runtime_pull *p, runtime_image_
         arena_init(&u->memory, PULL_BYTES);
         u->pull.image = arena_strdup(&u->memory, p->image);
         u->pull.auth_json = arena_str(&u->memory, p->auth_json);
+        u->pull.namespace = arena_str(&u->memory, p->namespace);
         u->pull.records = copy_records(&u->memory, p->records);
         u->repository = arena_printf(&u->memory, "%s/%s", name.registry, name.repository);
         loop_defer(all->node->loop, &all->work);

@@ -65,6 +65,7 @@ void hostports_sync(struct step *s)
     bool open = sandbox_is_running(p) && !network_is_host(p) && p->state < POD_ENDED;
     if (open == (p->host_ports != NULL))
         return;
+    network_sandbox_changed(p);
     if (!open) {
         hostports_forget(p);
         return;

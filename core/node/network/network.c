@@ -32,6 +32,7 @@ struct network {
     bool restoring;         /* the bridge, after another program has changed it */
     int64_t quiet_until_ms; /* such changes are not reported */
     char *firewall_problem;
+    struct loop_task publish; /* the namespaces of the addresses */
 };
 
 struct pod_network {
@@ -263,6 +264,29 @@ static void self_changed(void *ctx, struct object *old, struct object *new)
 
 /* ---- life ---- */
 
+static void publish_namespaces(void *node)
+{
+    const struct node *n = node;
+    CLEANUP_BUF struct buf table;
+    char text[NET_ADDR_TEXT];
+    struct map_iter it;
+    void *value;
+    buf_init(&table, LIMIT_BODY_BYTES);
+    if (!n->o.pod_namespaces)
+        return;
+    for (map_iter_init(&n->pods, &it); map_iter_next(&n->pods, &it, NULL, &value);) {
+        const struct pod *p = value;
+        for (size_t i = 0; p->state < POD_ENDED && !network_is_host(p) && i < p->network->addr_count; i++)
+            buf_printf(&table, "\n%s %s", net_addr_format(&p->network->addrs[i], false, text), p->namespace);
+    }
+    n->o.pod_namespaces(n->o.ctx, buf_str(&table));
+}
+
+void network_sandbox_changed(struct pod *p)
+{
+    loop_defer(p->node->loop, &p->node->network->publish);
+}
+
 int network_new(struct node *n, struct network **ret_network)
 {
     static const struct cache_handlers handlers = {self_changed, NULL};
@@ -272,6 +296,7 @@ int network_new(struct node *n, struct network **ret_network)
     w->node = n;
     w->by_plugins = json_path_bool(n->o.settings, "network.cni", false);
     loop_timer_init(&w->retry, on_retry, w);
+    loop_task_init(&w->publish, publish_namespaces, n);
     int rc = cache_listen(n->self, &handlers, w, &w->listener);
     if (rc < 0) {
         mem_free(w);
@@ -286,6 +311,7 @@ void network_free(struct network *w)
     if (!w)
         return;
     loop_timer_cancel(w->node->loop, &w->retry);
+    loop_task_cancel(&w->publish);
     cache_unlisten(w->listener);
     ipam_free(w->ipam[0]);
     ipam_free(w->ipam[1]);

@@ -48,6 +48,7 @@ void network_adopt(struct pod *p, const struct net_addr *addrs, size_t count); /
 /* It gets the addresses of its status again, since the last known EndpointSlices have those. */
 void network_recall(struct pod *p, const struct json *tree);
 void network_release(struct pod *p);
+void network_sandbox_changed(struct pod *p); /* it has begun or ceased to use its addresses */
 /* It has an address of a former pod CIDR, which another node may have by now. Never with CNI plugins. */
 bool network_is_outdated(const struct pod *p);
 /* For runtime_pod.network_json. False: not now; if the pod is to blame, it has an event. */

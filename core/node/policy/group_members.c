@@ -1,6 +1,7 @@
 /* See group_members.h. */
 #include "node/policy/group_members.h"
 
+#include "base/share.h"
 #include "base/str_buffer.h"
 
 enum { NAME_BYTES = 256, GROUP_BYTES = 128 * 1024 * 1024 };
@@ -9,6 +10,7 @@ struct group {
     char namespace[NAME_BYTES], name[NAME_BYTES];
     uint32_t number;
     bool used, omitted;
+    struct share_claim claim;       /* during members_take */
     struct object *given, *current; /* NULL: no members */
     size_t count;                   /* of `current` */
 };
@@ -113,21 +115,15 @@ static bool read_current(struct group *g, const struct cache *groups)
     return !a.failed;
 }
 
-/* Returns the number of its members. */
-static size_t omit_largest(struct members *m)
+static void omit_largest(struct members *m, const struct share_holder *namespace)
 {
-    struct group *largest = NULL;
-    struct map_iter it;
-    struct str key;
-    void *value;
-    for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, &key, &value);) {
-        struct group *g = value;
-        if (!g->omitted && (!largest || g->count > largest->count))
+    struct group *g, *largest = LIST_OF(namespace->claims.next, struct group, claim.link);
+    LIST_EACH (g, &namespace->claims, claim.link)
+        if (g->count > largest->count)
             largest = g;
-    }
     largest->omitted = true;
-    m->omitted = largest->namespace;
-    return largest->count;
+    m->omitted = m->omitted ? m->omitted : largest->namespace;
+    share_release(&largest->claim);
 }
 
 void members_take(struct members *m, const struct cache *groups, size_t max_count, struct buf *gone,
@@ -136,19 +132,20 @@ void members_take(struct members *m, const struct cache *groups, size_t max_coun
     struct map_iter it;
     struct str key;
     void *value;
-    size_t count = 0;
+    struct share_pool pool = {0};
     for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, &key, &value);) {
         struct group *g = value;
         come->failed |= !read_current(g, groups);
         g->omitted = false;
-        count += g->count;
+        come->failed |= share_charge(&pool, str_of(g->namespace), g->count, &g->claim) < 0;
     }
     m->omitted = NULL;
-    while (count > max_count)
-        count -= omit_largest(m);
+    while (pool.used > max_count)
+        omit_largest(m, share_largest(&pool));
     for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, &key, &value);) {
         struct group *g = value;
         struct object *o = g->omitted ? NULL : g->current;
+        share_release(&g->claim);
         if (o != g->given)
             take_group(g, o, gone, come);
         if (!g->used)

@@ -23,7 +23,8 @@ void members_unuse(struct members *m);
 uint32_t members_use(struct members *m, const char *namespace, const char *name);
 bool members_uses(const struct members *m, const struct object *group);
 /* Appends the entries that have gone and come since the last time. When a buffer has failed,
- * only members_clear helps. The largest groups count as empty until the rest fit `max_count`. */
+ * only members_clear helps. The largest groups of the largest namespaces count as empty until the
+ * rest fit `max_count`. */
 void members_take(struct members *m, const struct cache *groups, size_t max_count, struct buf *gone,
                   struct buf *come);
 

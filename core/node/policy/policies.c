@@ -5,6 +5,8 @@
  */
 #include "node/policy/policies.h"
 
+#include <stdlib.h>
+
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
@@ -18,6 +20,7 @@
 #include "node/policy/proxy_sources.h"
 #include "node/sandbox.h"
 #include "node/status/events.h"
+#include "wire/pool_notes.h"
 
 enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
 enum { REPEAT_EVENTS_MS = 30 * 60 * 1000 }; /* events last an hour */
@@ -35,7 +38,9 @@ struct policies {
     struct node *node;
     struct cache *policies, *groups; /* NULL: the part is disabled; until one is needed */
     struct map subjects;             /* by uid */
-    struct loop_timer timer, repeat_events, retry;
+    struct loop_timer timer, repeat_events, retry, remind;
+    struct client_pool entries; /* only reports: each round divides them afresh */
+    struct holder_name refused; /* the largest namespace whose rules do not fit, or "" */
     int64_t requested_ms;
     uint64_t begun, enforced; /* rounds */
     struct members members;
@@ -213,6 +218,7 @@ struct round {
     struct policy_input in;
     struct json *namespaces; /* that have pods here and policies */
     struct buf former;
+    bool overflows;
 };
 
 static uint32_t use_group(void *ctx, const char *namespace, const struct json *spec)
@@ -261,6 +267,64 @@ static bool add_policy(void *ctx, struct object *policy)
     return !r->arena.failed;
 }
 
+static bool try_policy(void *ctx, struct object *policy)
+{
+    struct round *r = ctx;
+    r->overflows = !policy_table_add(&r->in, object_json(policy, r->in.arena));
+    return !r->overflows && !r->in.arena->failed;
+}
+
+static void clear_table(struct round *r)
+{
+    buf_clear(&r->in.entries);
+    r->in.admits_proxies = r->overflows = false;
+    for (size_t i = 0; i < r->in.pod_count; i++)
+        r->in.pods[i].isolated_by[0] = r->in.pods[i].isolated_by[1] = NULL;
+    members_unuse(&r->w->members);
+}
+
+struct demand {
+    const char *namespace;
+    size_t bytes;
+};
+
+static struct demand demand_of(struct round *r, const char *namespace)
+{
+    CLEANUP_ARENA struct arena scratch;
+    arena_init(&scratch, ROUND_BYTES);
+    r->in.arena = &scratch;
+    cache_index_each(r->w->policies, "namespace", namespace, try_policy, r);
+    const size_t bytes = r->overflows || scratch.failed ? SIZE_MAX : buf_len(&r->in.entries);
+    r->in.arena = &r->arena;
+    clear_table(r);
+    return (struct demand){namespace, bytes};
+}
+
+static int compare_demands(const void *a, const void *b)
+{
+    const struct demand *x = a, *y = b;
+    if (x->bytes != y->bytes)
+        return x->bytes < y->bytes ? -1 : 1;
+    return strcmp(x->namespace, y->namespace);
+}
+
+/* So it is the largest namespaces whose policies do not fit. */
+static void add_smallest_first(struct round *r)
+{
+    struct demand *all = arena_alloc(&r->arena, json_count(r->namespaces) * sizeof *all);
+    size_t count = 0;
+    if (!all)
+        return;
+    clear_table(r);
+    for (const struct json *j = json_first(r->namespaces); j; j = j->next)
+        all[count++] = demand_of(r, j->key.p);
+    qsort(all, count, sizeof *all, compare_demands);
+    for (size_t i = 0; i < count; i++) {
+        cache_index_each(r->w->policies, "namespace", all[i].namespace, add_policy, r);
+        r->w->refused = holder_of_namespace(str_of(all[i].namespace));
+    }
+}
+
 /* Those that run since before the kubelet started may not have been looked at yet. */
 static bool find_subjects(struct node *n)
 {
@@ -305,8 +369,11 @@ static bool make_table(struct round *r)
         r->in.pods[r->in.pod_count++] = (struct policy_pod){
             p->namespace, tree, network_addrs(p).at, held_addrs(p), {NULL, NULL}};
     }
-    for (const struct json *j = json_first(r->namespaces); j; j = j->next)
-        cache_index_each(w->policies, "namespace", j->key.p, add_policy, r);
+    w->refused = (struct holder_name){0};
+    for (const struct json *j = json_first(r->namespaces); j && !r->overflows; j = j->next)
+        cache_index_each(w->policies, "namespace", j->key.p, try_policy, r);
+    if (r->overflows)
+        add_smallest_first(r);
     const struct policy_pod *pod = r->in.pods;
     for (map_iter_init(&w->subjects, &it); !r->arena.failed && (s = next_subject(w, &it));)
         note_isolation(&r->arena, s, pod++);
@@ -329,6 +396,18 @@ static void warn_if_omitted(struct policies *w)
                     "The NetworkPolicies of this node's pods have more than 300,000 addresses and "
                     "ports, so the widest selectors match no peer; narrow those in namespace %s",
                     w->members.omitted);
+}
+
+/* A report expires, but this state lasts. */
+static void report_if_full(void *ctx)
+{
+    struct policies *w = ctx;
+    if (!w->refused.text[0] && !w->members.omitted)
+        return;
+    const struct holder_name largest =
+        w->refused.text[0] ? w->refused : holder_of_namespace(str_of(w->members.omitted));
+    client_pool_report(&w->entries, largest.text);
+    loop_timer_set(w->node->loop, &w->remind, SHARE_REPORTED_MS / 2);
 }
 
 static void repeat_events(void *ctx)
@@ -452,6 +531,7 @@ static void add_members(struct round *r)
                  &r->in.entries);
     if (!warned)
         warn_if_omitted(w);
+    report_if_full(w);
 }
 
 /* False: out of memory, or too many entries. */
@@ -524,6 +604,10 @@ int policies_new(struct node *n, struct policies **ret_policies)
     loop_timer_init(&w->timer, run_round, w);
     loop_timer_init(&w->repeat_events, repeat_events, w);
     loop_timer_init(&w->retry, schedule, w);
+    loop_timer_init(&w->remind, report_if_full, w);
+    static const struct client_pool_type type = {"NetworkPolicy addresses and ports",
+                                                 "simplify its policies", ENTRIES_MAX, NULL};
+    client_pool_init(&w->entries, &type, n->loop, pool_notes_reporter(n->o.pool_notes));
     buf_init(&w->given, ENTRIES_MAX * sizeof(struct policy_entry));
     if (disable_has(json_get(n->o.settings, DISABLE_KEY), PART_NETWORK_POLICY)) {
         *ret_policies = w;
@@ -545,6 +629,7 @@ void policies_free(struct policies *w)
     loop_timer_cancel(w->node->loop, &w->timer);
     loop_timer_cancel(w->node->loop, &w->repeat_events);
     loop_timer_cancel(w->node->loop, &w->retry);
+    loop_timer_cancel(w->node->loop, &w->remind);
     members_clear(&w->members);
     buf_done(&w->given);
     cache_free(w->policies);

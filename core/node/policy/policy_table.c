@@ -211,17 +211,43 @@ static const char *mention(struct arena *a, const char *others, const char *name
     return arena_printf(a, "%s%s%s", before, comma, length < NAMED_BYTES ? name : "...");
 }
 
+static bool has_room(const struct policy_input *in)
+{
+    return !in->max_entries ||
+           (!in->entries.failed &&
+            buf_len(&in->entries) / sizeof(struct policy_entry) <= in->max_entries);
+}
+
+/* Leaves out the pods that are isolated already, so that any number of such policies fits. */
+static void only_isolate(const struct context *c, struct policy_entry head)
+{
+    bool begun = false;
+    for (size_t i = 0; i < c->in->pod_count; i++) {
+        const struct policy_pod *pod = &c->in->pods[i];
+        if (!c->selected[i] || pod->isolated_by[c->direction])
+            continue;
+        for (size_t k = 0; k < pod->addr_count; k++) {
+            if (!begun)
+                put(&c->in->entries, head);
+            begun = true;
+            put(&c->in->entries, (struct policy_entry){.kind = POLICY_POD, .first = pod->addrs[k]});
+        }
+    }
+}
+
 static bool add_direction(const struct context *c, const struct json *policy)
 {
     const struct direction *d = &directions[c->direction];
     const char *name = json_path_cstr(policy, "metadata.name");
     const char *rules = explain_rules(c->in->arena, json_path(policy, d->rules), d->peers);
     const uint64_t number = str_hash_stable(json_path_str(policy, "metadata.uid"));
-    put(&c->in->entries, (struct policy_entry){.kind = c->direction, .number = number});
-    add_selected(c, (struct policy_entry){.kind = POLICY_POD}, NULL);
-    const size_t without_rules = buf_len(&c->in->entries);
+    const size_t size_before = buf_len(&c->in->entries);
     const bool failed_before = c->in->entries.failed;
-    bool fits = true;
+    const struct policy_entry head = {.kind = c->direction, .number = number};
+    put(&c->in->entries, head);
+    add_selected(c, (struct policy_entry){.kind = POLICY_POD}, NULL);
+
+    bool fits = has_room(c->in);
     for (const struct json *rule = json_first(json_path(policy, d->rules)); rule && fits;
          rule = rule->next) {
         const struct json *port = json_first(json_get(rule, "ports"));
@@ -231,13 +257,12 @@ static bool add_direction(const struct context *c, const struct json *policy)
             put(&c->in->entries, (struct policy_entry){.kind = POLICY_PORTS});
         for (; port; port = port->next)
             add_port(c, port);
-        fits = !c->in->max_entries ||
-               (!c->in->entries.failed &&
-                buf_len(&c->in->entries) / sizeof(struct policy_entry) <= c->in->max_entries);
+        fits = has_room(c->in);
     }
     if (!fits) {
         c->in->entries.failed = failed_before;
-        buf_truncate(&c->in->entries, without_rules);
+        buf_truncate(&c->in->entries, size_before);
+        only_isolate(c, head);
         rules = explain_rules(c->in->arena, NULL, d->peers);
     }
     for (size_t i = 0; i < c->in->pod_count; i++) {

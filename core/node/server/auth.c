@@ -6,7 +6,10 @@
 #include "node/context.h"
 #include "node/server/server_int.h"
 
-enum { REVIEWS_AT_ONCE = 32 };
+static void refuse(void *request)
+{
+    request_fail(request, 429, "too many clients are waiting for authorization: try again");
+}
 
 static void query(struct request *q, const char *path, struct json *spec, client_reply_fn *reported)
 {
@@ -16,14 +19,13 @@ static void query(struct request *q, const char *path, struct json *spec, client
     json_write(&body, spec);
     buf_puts(&body, "}");
     struct client_request r = {.method = "POST", .path = path, .body = buf_str(&body)};
-    if (q->server->reviews >= REVIEWS_AT_ONCE)
-        request_fail(q, 429, "%d clients are waiting for authorization: try again",
-                     REVIEWS_AT_ONCE);
+    const struct holder_name holder = holder_of_address(http_request_peer(q->http));
+    pool_slot_init(&q->slot, refuse, q);
+    if (pool_slot_take(&q->server->reviews, holder.text, &q->slot) < 0)
+        refuse(q);
     else if (body.failed || q->arena.failed ||
              client_do(q->server->node->client, &r, reported, q, &q->review) < 0)
         request_fail(q, 500, "out of memory");
-    else
-        q->server->reviews++;
 }
 
 /* NULL: the request has been answered. */
@@ -31,7 +33,7 @@ static struct json *response_of(struct request *q, const struct client_reply *r)
 {
     struct json *review = NULL;
     q->review = NULL;
-    q->server->reviews--;
+    pool_slot_release(&q->slot);
     if (r->rc == 0 && json_parse(&q->arena, r->body, NULL, &review, NULL) == 0)
         return review;
     request_fail(q, 503, "cannot reach the API server to authorize the request");
@@ -111,8 +113,6 @@ void review_begin(struct request *q)
 
 void review_forget(struct request *q)
 {
-    if (!q->review)
-        return;
-    client_cancel(q->server->node->client, q->review);
-    q->server->reviews--;
+    if (q->review)
+        client_cancel(q->server->node->client, q->review);
 }

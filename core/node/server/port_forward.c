@@ -12,6 +12,7 @@
 #include "base/str_buffer.h"
 #include "node/context.h"
 #include "node/pod.h"
+#include "node/server/server_int.h"
 #include "node/server/streams_int.h"
 
 enum { CHUNK_BYTES = 16 * 1024, TO_POD_BYTES = 4 * 1024 * 1024, TO_POD_ENOUGH = 256 * 1024 };
@@ -28,6 +29,7 @@ struct forward {
     uint32_t error_id, data_id;
     int fd;
     struct loop_fd watch;
+    struct pool_slot slot;
     struct buf to_pod, to_client;
     bool asked, client_ended, pod_ended, told;
 };
@@ -60,6 +62,7 @@ static void give_up(struct forward *f)
 {
     struct stream *s = f->stream;
     f->stream = NULL;
+    pool_slot_release(&f->slot);
     list_remove(&f->link);
     if (s) {
         s->forward_count--;
@@ -257,9 +260,19 @@ static int64_t number(const struct spdy_header *headers, size_t count, const cha
     return value;
 }
 
+static void refuse(void *forward)
+{
+    fail(forward, "its namespace has used its share of the node's streams: close some");
+}
+
 static void dial(struct forward *f)
 {
     struct runtime *rt = f->node->runtime;
+    pool_slot_init(&f->slot, refuse, f);
+    if (server_take_stream(f->node->server, f->pod, &f->slot) < 0) {
+        loop_defer(f->node->loop, &f->slot.revoked);
+        return;
+    }
     f->asked = true;
     rt->ops->dial(rt->self, f->pod->uid, f->port, dialled, f);
 }

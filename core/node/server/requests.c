@@ -11,7 +11,28 @@
 
 enum { UPGRADE_OUT_BYTES = 8 * 1024 * 1024 };
 
+/* false: the request has been refused. */
+static bool admit(struct request *q, struct pool_slot *slot)
+{
+    char text[CLIENT_POOL_MESSAGE_BYTES];
+    const int rc = server_take_stream(q->server, q->pod, slot);
+    if (rc == -E_TOO_MANY)
+        request_fail(q, 429, "%s", client_pool_refusal(&q->server->streams, holder_of_namespace(str_of(q->pod->namespace)).text, text));
+    else if (rc < 0)
+        request_fail(q, 500, "out of memory");
+    return rc == 0;
+}
+
 /* ---- logs ---- */
+
+static void log_revoked(void *ctx)
+{
+    struct request *q = ctx;
+    if (q->http)
+        http_reply_abort(q->http);
+    q->http = NULL;
+    request_free(q);
+}
 
 static bool log_data(void *ctx, struct str bytes)
 {
@@ -122,7 +143,8 @@ void requests_logs(struct request *q)
         request_fail(q, err_http_status(err.code), "%s", err.text);
         return;
     }
-    if (!choose_attempt(q))
+    pool_slot_init(&q->slot, log_revoked, q);
+    if (!choose_attempt(q) || !admit(q, &q->slot))
         return;
     const char *path = container_log_path(&q->arena, q->container, q->attempt);
     if (!path) {
@@ -145,12 +167,14 @@ struct upgrade { /* an upgraded connection */
     struct buf out;
     bool finishing, closed;
     struct loop_task free_task;
+    struct pool_slot slot;
 };
 
 static void upgrade_free(void *ctx)
 {
     struct upgrade *u = ctx;
     loop_task_cancel(&u->free_task);
+    pool_slot_release(&u->slot);
     list_remove(&u->link);
     stream_free(u->stream);
     conn_free(u->conn);
@@ -360,6 +384,11 @@ void requests_stream(struct request *q, bool exec, bool port_forward)
     struct upgrade *u = mem_zalloc(sizeof *u);
     if (!u) {
         request_fail(q, 500, "out of memory");
+        return;
+    }
+    pool_slot_init(&u->slot, upgrade_free, u);
+    if (!admit(q, &u->slot)) {
+        mem_free(u);
         return;
     }
     u->server = q->server;

@@ -15,9 +15,19 @@
 #include "node/server/body_pipe.h"
 #include "node/server/stream_tokens.h"
 #include "port/repair.h"
+#include "wire/http/http_pools.h"
 #include "wire/http/http_status.h"
 
 enum { ARENA_BYTES = 1024 * 1024, MOST_PARTS = 6 };
+enum { REVIEWS_MAX = 32, STREAMS_MAX = 4096 };
+
+static const struct client_pool_type reviews = {"kubelet authorizations", "send fewer requests at once", REVIEWS_MAX, pool_slot_evict};
+static const struct client_pool_type streams = {"log, exec and port-forward streams", "close unused ones", STREAMS_MAX, pool_slot_evict};
+
+int server_take_stream(struct server *s, const struct pod *p, struct pool_slot *slot)
+{
+    return pool_slot_take(&s->streams, holder_of_namespace(str_of(p->namespace)).text, slot);
+}
 
 /* ---- answers ---- */
 
@@ -28,6 +38,7 @@ void request_free(struct request *q)
     load_forget(q);
     repair_forget(q->repair);
     review_forget(q);
+    pool_slot_release(&q->slot);
     log_response_abandon(q->node_log);
     logread_free(q->logread);
     log_socket_free(q->log_socket);
@@ -293,6 +304,8 @@ int server_new(struct node *n, int listen_fd, struct server **ret_server)
     if (!s)
         return -E_NOMEM;
     s->node = n;
+    client_pool_init(&s->reviews, &reviews, n->loop, pool_notes_reporter(n->o.pool_notes));
+    client_pool_init(&s->streams, &streams, n->loop, pool_notes_reporter(n->o.pool_notes));
     list_init(&s->requests);
     list_init(&s->upgrades);
     list_init(&s->repairs);
@@ -307,6 +320,7 @@ int server_new(struct node *n, int listen_fd, struct server **ret_server)
         mem_free(s);
         return rc;
     }
+    conn_pools_init(http_server_pools(s->http), n->loop, pool_notes_reporter(n->o.pool_notes));
     *ret_server = s;
     return 0;
 }

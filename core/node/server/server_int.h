@@ -3,6 +3,8 @@
 #define NODE_SERVER_SERVER_INT_H
 
 #include "logs/log_service.h"
+#include "wire/pool_notes.h"
+#include "wire/pool_slot.h"
 #include "node/server/logread.h"
 #include "node/server/revocations.h"
 #include "node/server/server.h"
@@ -17,7 +19,8 @@ struct server {
     struct list requests; /* struct request */
     struct list upgrades; /* struct upgrade */
     struct list repairs;  /* struct repair */
-    unsigned reviews;     /* under way */
+    struct client_pool reviews; /* by client address */
+    struct client_pool streams; /* logs, upgrades and forwarded connections, by the namespace of the pod */
     struct log_service logs;
     struct health_slis slis;
     struct node_revocations revocations;
@@ -35,6 +38,7 @@ struct request {
     bool stranger; /* not the API server: RBAC decides */
     struct str authorization, accept;
     struct client_call *review;
+    struct pool_slot slot; /* of a review, or of a log */
     const char *subresource; /* that is being reviewed */
     bool websocket, spdy; /* what the client asks to upgrade to */
     struct str websocket_key, protocols;
@@ -50,6 +54,9 @@ struct request {
     struct repair *repair; /* or NULL */
     bool busy; /* the runtime's answer is awaited: the request outlives its connection */
 };
+
+/* As pool_slot_take. */
+int server_take_stream(struct server *s, const struct pod *p, struct pool_slot *slot) MUST_CHECK;
 
 /* Answers with a metav1.Status of that message. */
 void request_fail(struct request *q, int status, const char *fmt, ...) PRINTF_LIKE(3, 4);

@@ -444,24 +444,11 @@ size_t http_server_connections(const struct http_server *s)
     return s->count;
 }
 
-size_t http_server_weigh(struct http_server *s, struct http_weighing *w)
+void http_server_weigh(struct http_server *s, const struct http_weighing *w)
 {
-    struct http_request *r, *next;
-    size_t sum = 0;
-    LIST_EACH_SAFE(r, next, &s->requests, link)
-    {
-        size_t bytes = conn_unsent(r->conn) + (r->h2 ? http2_weigh(r->h2, w) : r->active ? w->holds(r->ctx) : 0);
-        if (bytes <= w->allowance_bytes)
-            continue;
-        bytes -= w->allowance_bytes;
-        if (w->close_bytes && bytes >= w->close_from_bytes) {
-            w->close_bytes -= bytes < w->close_bytes ? bytes : w->close_bytes;
-            drop(r);
-        } else {
-            sum += bytes;
-        }
-    }
-    return sum;
+    struct http_request *r;
+    LIST_EACH (r, &s->requests, link)
+        w->each(w->ctx, r->conn, conn_unsent(r->conn) + (r->h2 ? http2_weigh(r->h2, w) : r->active ? w->holds(r->ctx) : 0));
 }
 
 struct str http_server_date(struct http_server *s)

@@ -55,12 +55,11 @@ size_t http_server_connections(const struct http_server *s);
 
 struct http_weighing {
     size_t (*holds)(void *request_ctx); /* what the application keeps for a request under way */
-    size_t allowance_bytes;             /* of each connection, which do not count */
-    size_t close_bytes, close_from_bytes; /* so much is to go, in connections at least so heavy; counts down */
+    void (*each)(void *ctx, struct conn *c, size_t bytes); /* must not close it */
+    void *ctx;
 };
-/* The bytes that the connections which stay hold for their requests and answers. From a handler
- * only with close_bytes 0. */
-size_t http_server_weigh(struct http_server *s, struct http_weighing *w);
+/* Reports the bytes that each connection holds for its requests and responses. */
+void http_server_weigh(struct http_server *s, const struct http_weighing *w);
 
 void http_request_set_ctx(struct http_request *r, void *ctx);
 /* The client's certificate: as tls_peer_cert; -E_NOT_FOUND on a plain connection. */

@@ -9,7 +9,7 @@
 #include "port/ingress_identity.h"
 #include "tests/lib/ingress_world.h"
 
-enum { PRIVATE_PORT = 61000, NODE_FLOWS = 16384 };
+enum { PRIVATE_PORT = 61000, SHARE = 16384 / 16 * 15 };
 
 static struct listener *begin(struct ingress *g)
 {
@@ -71,17 +71,44 @@ static void idle_flows_expire(void **state)
     world_end(&g);
 }
 
+static void a_flood_displaces_no_flow_of_another_namespace(void **state)
+{
+    static const char set[] =
+        "{\"source\":{\"namespace\":\"b\"},\"nodes\":[\"10.0.0.1/32\"],"
+        "\"ports\":[{\"port\":61001,\"as\":53,\"udp\":true,\"scope\":\"b\"}],"
+        "\"routes\":[{\"scopedSites\":[{\"layer\":4,\"port\":53,\"scope\":\"b\"}]}]}";
+    struct ingress g;
+    struct listener *flooded = begin(&g);
+    struct route_set *s;
+    (void)state;
+    assert_int_equal(route_set_new(STR("b"), str_of(set), &s, NULL), 0);
+    assert_int_equal(route_table_put(&g.table, s), 0);
+    listeners_settle(&g);
+    g.udp.slots.shares.capacity = 32;
+    for (uint16_t port = 0; port < 500; port++) {
+        send_from(port % 100 ? flooded : LIST_OF(g.listeners.prev, struct listener, link), 1, port,
+                  0);
+        pass_seconds(&g, 0);
+    }
+    assert_int_equal(g.udp.flows.count, 31);
+    udp_flows_close(flooded);
+    assert_int_equal(g.udp.flows.count, 5);
+    assert_non_null(strstr(world.notes, "UDP flows"));
+    world_end(&g);
+}
+
 static void the_limit_of_flows_is_reported(void **state)
 {
     struct ingress g;
     struct listener *l = begin(&g);
     (void)state;
-    for (int port = 1; port <= NODE_FLOWS; port++)
+    for (int port = 1; port <= SHARE; port++)
         send_from(l, 1, (uint16_t)port, 0);
     assert_false(l->reported_loss);
-    send_from(l, 1, NODE_FLOWS + 1, 0);
+    send_from(l, 1, SHARE + 1, 0);
+    pass_seconds(&g, 0);
     assert_true(l->reported_loss);
-    assert_int_equal(g.udp.flows.count, NODE_FLOWS);
+    assert_int_equal(g.udp.flows.count, SHARE);
     route_table_remove(&g.table, STR("udp"));
     listeners_settle(&g);
     assert_int_equal(g.udp.flows.count, 0);
@@ -93,6 +120,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_nodes_may_send_to_the_private_port),
         cmocka_unit_test(idle_flows_expire),
+        cmocka_unit_test(a_flood_displaces_no_flow_of_another_namespace),
         cmocka_unit_test(the_limit_of_flows_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

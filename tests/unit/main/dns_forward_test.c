@@ -7,10 +7,12 @@
 #include <cmocka.h>
 
 #include "dns/forward.h"
+#include "dns/response_cache.h"
 
 enum { TTL_S = 25, TTL_MS = TTL_S * 1000 };
 
 static const struct net_addr server = {.family = 4, .ip = {192, 0, 2, 53}, .port = 53};
+static const struct net_addr client = {.family = 4, .ip = {192, 0, 2, 7}};
 static const struct dns_query query = {.name = "busy.example", .type = DNS_A, .class = 1};
 
 struct world {
@@ -18,6 +20,7 @@ struct world {
     struct arena arena;
     struct loop *loop;
     struct forward *forward;
+    struct holders holders;
     void *socket_tag;
     struct buf response; /* in transit */
     uint8_t queries;     /* the server responds to the Nth with 192.0.2.N */
@@ -102,7 +105,7 @@ static void advance(struct world *w, int64_t ms)
 static int cached(struct world *w)
 {
     uint32_t left_s;
-    const struct str response = forward_recall(w->forward, &query, &left_s);
+    const struct str response = forward_recall(w->forward, &query, &client, &left_s);
     const int number = response.n ? (uint8_t)response.p[response.n - 1] : 0;
     advance(w, 0);
     return number;
@@ -128,10 +131,12 @@ static int setup(void **state)
     struct json *settings = json_new(&w.arena, JSON_OBJECT);
     json_set_i64(&w.arena, settings, "cache_seconds", 30);
     assert_int_equal(loop_new((struct poll){&poll, &w}, &w.loop), 0);
-    const struct forward_options o = {.loop = w.loop, .net = {&net, &w}, .settings = settings};
+    w.holders = (struct holders){.loop = w.loop, .pods_fd = -1};
+    const struct forward_options o = {
+        .loop = w.loop, .holders = &w.holders, .net = {&net, &w}, .settings = settings};
     assert_int_equal(forward_new(&o, &w.forward, NULL), 0);
     forward_set_resolvers(w.forward, &server, 1);
-    assert_int_equal(forward_ask(w.forward, &query, &waiter), 0);
+    assert_int_equal(forward_ask(w.forward, &query, &client, &waiter), 0);
     advance(&w, 0);
     assert_true(size > 0);
     *state = &w;
@@ -161,6 +166,22 @@ static void a_name_in_use_is_prefetched_in_the_last_fifth_of_its_ttl(void **stat
     }
 }
 
+static void many_names_displace_only_those_of_their_holder(void **state)
+{
+    static const char message[1000];
+    const struct str response = str_make(message, sizeof message);
+    struct response_cache cache;
+    (void)state;
+    response_cache_init(&cache);
+    response_cache_put(&cache, STR("b"), STR("of b"), response);
+    response_cache_put(&cache, STR("a"), STR("of a"), response);
+    for (int i = 0; i < 3000; i++)
+        assert_non_null(response_cache_put(&cache, STR("a"), str_make(&i, sizeof i), response));
+    assert_non_null(response_cache_get(&cache, STR("of b")));
+    assert_null(response_cache_get(&cache, STR("of a")));
+    response_cache_clear(&cache);
+}
+
 static void an_unused_name_expires(void **state)
 {
     struct world *w = *state;
@@ -175,6 +196,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_name_in_use_is_prefetched_in_the_last_fifth_of_its_ttl),
+        T(many_names_displace_only_those_of_their_holder),
         T(an_unused_name_expires),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

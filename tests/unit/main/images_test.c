@@ -295,6 +295,20 @@ static void layers_that_are_there_are_not_fetched_again(void **state)
     assert_int_equal(pull(w), 0);
 }
 
+static void the_pulls_of_one_namespace_do_not_keep_another_waiting(void **state)
+{
+    struct world *w = *state;
+    char name[64];
+    for (int i = 0; i < 10; i++) {
+        snprintf(name, sizeof name, "127.0.0.1:%u/x:%d", w->liar.port, i);
+        images_pull(w->images, &(struct runtime_pull){.image = name, .namespace = i < 9 ? STR("a") : STR("b")}, on_image, w);
+    }
+    while (list_empty(&w->images->active))
+        assert_int_equal(loop_turn(w->loop, 0), 0);
+    assert_int_equal(share_held(&w->images->pulls.shares, STR("namespace a")), 2);
+    assert_int_equal(share_held(&w->images->pulls.shares, STR("namespace b")), 1);
+}
+
 static void a_stopped_pull_fails_and_can_be_repeated(void **state)
 {
     struct world *w = *state;
@@ -553,6 +567,7 @@ int main(int argc, char **argv)
         T(a_failed_pull_leaves_no_partial_layer_and_says_why),
         T(a_layer_with_another_diff_id_leaves_nothing),
         T(layers_that_are_there_are_not_fetched_again),
+        T(the_pulls_of_one_namespace_do_not_keep_another_waiting),
         T(a_stopped_pull_fails_and_can_be_repeated),
         T(a_removed_image_takes_its_layers_with_it),
         T(an_archive_of_docker_is_loaded_under_its_names),

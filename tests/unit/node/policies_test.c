@@ -68,16 +68,21 @@ static void where_the_kernel_cannot_only_selected_pods_wait_and_say_why(void **s
     assert_int_equal(rt_count(&w, "pod_create"), 2);
 }
 
-static void put_policy(const char *name, const char *rules)
+static void put_policy_in(const char *namespace, const char *name, const char *rules)
 {
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, 1 << 24);
-    api_put(&w, "networkpolicies", "default", name,
+    api_put(&w, "networkpolicies", namespace, name,
             arena_printf(
                 &a,
-                "{\"metadata\":{\"name\":\"%s\",\"namespace\":\"default\",\"uid\":\"%s\"},"
+                "{\"metadata\":{\"name\":\"%s\",\"namespace\":\"%s\",\"uid\":\"%s\"},"
                 "\"spec\":{\"podSelector\":{},\"policyTypes\":[\"Ingress\"],\"ingress\":[%s]}}",
-                name, name, rules));
+                name, namespace, name, rules));
+}
+
+static void put_policy(const char *name, const char *rules)
+{
+    put_policy_in("default", name, rules);
 }
 
 static void a_rejected_policy_is_reported_and_retried_until_it_is_accepted(void **state)
@@ -109,7 +114,7 @@ static void a_policy_beyond_the_limit_allows_nothing_and_blocks_no_other(void **
     put_policy("small", "{}");
     world_run(&w, 2000);
     assert_true(api_has_event(&w, "FailedNetworkPolicy", "NetworkPolicy huge isolates"));
-    assert_int_equal(rt_count(&w, "policy_apply 2 pods"), 1);
+    assert_true(api_has_event(&w, "NetworkPolicy", "small (from"));
     assert_int_equal(rt_count(&w, "pod_create"), 1);
 }
 
@@ -183,6 +188,29 @@ static void too_many_peers_match_nothing_and_new_restrictions_apply(void **state
     assert_int_equal(rt_count(&w, "policy_apply 0 pods, 100 entries for 0"), 1);
 }
 
+static void the_largest_namespace_is_the_one_that_does_not_fit(void **state)
+{
+    static const char *const namespaces[] = {"default", "b"};
+    struct buf rules CLEANUP_BUF = {.max_bytes = 1 << 20};
+    (void)state;
+    api_put_pod(&w, "open", one);
+    api_put(&w, "pods", "b", "p",
+            "{\"metadata\":{\"name\":\"p\",\"namespace\":\"b\",\"uid\":\"b\"},\"spec\":{"
+            "\"nodeName\":\"n1\",\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]}}");
+    for (int i = 0; i < 62490; i++) /* they fit alone */
+        buf_puts(&rules, i ? ",{}" : "{}");
+    const char *few = buf_cstr(&rules) + buf_len(&rules) - (3 * 20 - 1);
+    for (int i = 0; i < 2; i++) {
+        put_policy_in(namespaces[i], "large", buf_cstr(&rules));
+        put_policy_in(namespaces[!i], "small", few);
+        world_run(&w, 2000);
+        assert_true(api_has_event(&w, "FailedNetworkPolicy", "NetworkPolicy large isolates"));
+        assert_false(api_has_event(&w, "FailedNetworkPolicy", "NetworkPolicy small isolates"));
+        api_remove(&w, "networkpolicies", namespaces[i], "large");
+        api_remove(&w, "networkpolicies", namespaces[!i], "small");
+    }
+}
+
 static void a_pod_is_told_what_its_policies_allow(void **state)
 {
     (void)state;
@@ -209,6 +237,9 @@ static void a_policy_has_the_same_number_in_every_process(void **state)
     assert_true(policy_table_add(&in, policy));
     assert_int_equal(policy_table_of(&in.entries, NULL).at[0].number,
                      str_hash_stable(STR("0123456789")));
+    in.max_entries = policy_table_of(&in.entries, NULL).count;
+    assert_false(policy_table_add(&in, policy)); /* and takes no room, since the pod is isolated */
+    assert_int_equal(policy_table_of(&in.entries, NULL).count, in.max_entries);
     buf_done(&in.entries);
 }
 
@@ -224,6 +255,7 @@ int main(void)
         T(where_the_kernel_cannot_only_selected_pods_wait_and_say_why),
         T(a_change_does_not_give_two_thousand_peers_again),
         T(too_many_peers_match_nothing_and_new_restrictions_apply),
+        T(the_largest_namespace_is_the_one_that_does_not_fit),
         T(a_pod_is_told_what_its_policies_allow),
         cmocka_unit_test(a_policy_has_the_same_number_in_every_process),
     };

@@ -12,6 +12,7 @@
 
 #include "fake_tls.h"
 #include "fake_world.h"
+#include "node/server/server_int.h"
 #include "wire/http/spdy_int.h"
 #include "wire/http/websocket.h"
 
@@ -454,6 +455,54 @@ static void reconnect(void)
     client = world_connect(&w);
 }
 
+static bool is_closed(int fd)
+{
+    char chunk[4096];
+    ssize_t n;
+    while ((n = read(fd, chunk, sizeof chunk)) > 0)
+        ;
+    return n == 0;
+}
+
+static void one_namespace_cannot_take_all_streams(void **state)
+{
+    int open[5];
+    (void)state;
+    api_put(&w, "pods", "b", "p", "{\"metadata\":{\"name\":\"p\",\"namespace\":\"b\",\"uid\":\"b\"},\"spec\":{"
+            "\"nodeName\":\"n1\",\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]}}");
+    world_run(&w, 1000);
+    w.node->server->streams.shares.capacity = 4;
+    for (int i = 0; i < 5; i++) {
+        const char *target = i < 3 ? "/containerLogs/default/p1/app?follow=true" : "/containerLogs/b/p/app?follow=true";
+        assert_true(has(ask("GET", target, ""), "HTTP/1.1 200 "));
+        open[i] = client;
+        client = world_connect(&w);
+    }
+    assert_true(is_closed(open[0]));
+    assert_false(is_closed(open[1]));
+    assert_true(has(ask("GET", "/containerLogs/default/p1/app", ""), "namespace default has used its share"));
+    assert_true(has(ask("GET", "/exec/default/p1/app?command=x&output=1", WS_HEADERS("v5.channel.k8s.io")), "HTTP/1.1 429 "));
+    for (int i = 0; i < 5; i++)
+        close(open[i]);
+}
+
+static void a_client_that_fills_the_authorizations_gives_way(void **state)
+{
+    struct client_pool *reviews = &w.node->server->reviews;
+    struct pool_slot others[32];
+    (void)state;
+    for (int i = 0; i < 32; i++) {
+        pool_slot_init(&others[i], mem_free, NULL);
+        assert_int_equal(pool_slot_take(reviews, i < 30 ? "address 192.0.2.1" : i < 31 ? "address 192.0.2.2" : "address 192.0.2.3", &others[i]), 0);
+    }
+    fake_tls_peer_rc = -E_NOT_FOUND;
+    assert_false(has(ask("GET", "/metrics", "Authorization: Bearer t\r\n"), "HTTP/1.1 429 "));
+    assert_int_equal(api_count(&w, "POST", "tokenreviews"), 1);
+    assert_null(others[0].claim.holder);
+    for (int i = 0; i < 32; i++)
+        pool_slot_release(&others[i]);
+}
+
 static void exec_is_refused_before_it_is_upgraded(void **state)
 {
     (void)state;
@@ -571,6 +620,11 @@ static void a_refused_port_is_said_on_the_error_stream(void **state)
     open_stream(&h, 3, "data", "81", &frame);
     tunnel_receive(200);
     assert_true(str_find(buf_str(&tunnelled), STR("error forwarding port 81 to pod uid-p1: connection refused")) > 0);
+    w.node->server->streams.shares.capacity = 2;
+    open_stream(&h, 5, "error", "81", &frame);
+    open_stream(&h, 7, "data", "81", &frame);
+    tunnel_receive(200);
+    assert_true(str_find(buf_str(&tunnelled), STR("its namespace has used its share")) > 0);
     spdy_headers_done(&h);
     buf_done(&tunnelled);
     buf_done(&frame);
@@ -721,6 +775,8 @@ int main(void)
         T(input_is_delivered_after_its_client_has_left),
         T(an_attach_that_is_cut_short_fails),
         T(exec_works_before_the_runtime_has_reported_its_state),
+        T(one_namespace_cannot_take_all_streams),
+        T(a_client_that_fills_the_authorizations_gives_way),
         T(exec_is_refused_before_it_is_upgraded),
         T(exec_is_spoken_over_spdy_too),
         T(port_forward_copies_both_ways),
