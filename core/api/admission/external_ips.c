@@ -68,7 +68,8 @@ int admit_gateway_addresses(struct write *w)
         return 0;
     CLEANUP_JSON_LIST_INDEX struct json_list_index before =
         json_list_index_of(json_path(w->old, "spec.addresses"), "value");
-    for (const struct json *j = json_first(json_path(w->object, "spec.addresses")); j; j = j->next) {
+    for (const struct json *j = json_first(json_path(w->object, "spec.addresses")); j;
+         j = j->next) {
         const struct str value = json_path_str(j, "value");
         if (value.n && str_find_byte(value, ',') < 0 &&
             (json_list_index_get(&before, value) ? gateway_address_is_permitted(w->old, value)

@@ -27,7 +27,8 @@ static enum apply_shape shape(struct apply_node n)
 static bool field(struct apply_node n, struct str key, struct apply_node *ret, bool *ret_named)
 {
     const struct crd_node *node = n.at, *child = crd_node_property(node, key);
-    const bool found = apply_custom_field(plain(n), key, child ? child->schema : NULL, ret, ret_named);
+    const bool found =
+        apply_custom_field(plain(n), key, child ? child->schema : NULL, ret, ret_named);
     if (!*ret_named)
         *ret = compiled(node->additional, *ret);
     else if (child && ret->at == child->schema) /* a resource's metadata has a built-in type */
@@ -47,8 +48,10 @@ static bool list_key(struct apply_node n, uint32_t index, struct apply_key *ret)
     const struct json *key = json_at(node->list_keys, index);
     if (!json_is(key, JSON_STRING))
         return false;
-    const struct crd_node *property = node->items ? crd_node_property(node->items, key->string) : NULL;
-    *ret = (struct apply_key){.name = key->string, .default_value = property ? property->preset : NULL};
+    const struct crd_node *property =
+        node->items ? crd_node_property(node->items, key->string) : NULL;
+    *ret = (struct apply_key){.name = key->string,
+                              .default_value = property ? property->preset : NULL};
     return true;
 }
 

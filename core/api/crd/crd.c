@@ -74,29 +74,29 @@ static void read_state(struct crd *c, const struct json *object)
     c->deleted_us = time_text_ms(json_path_str(object, "metadata.deletionTimestamp"), 0) * 1000;
 }
 
-/* The best of the served versions that are better than a deprecated one and not deprecated. */
-static struct str successor_of(const struct json *versions, struct str version)
+/* The best of the served versions that are not deprecated, or "". */
+static struct str best_version(const struct json *versions)
 {
-    struct str best = version;
+    struct str best = STR("");
     for (const struct json *v = json_first(versions); v; v = v->next)
         if (json_path_bool(v, "served", false) && !json_path_bool(v, "deprecated", false) &&
-            catalog_compare_versions(json_path_str(v, "name"), best) < 0)
+            (!best.n || catalog_compare_versions(json_path_str(v, "name"), best) < 0))
             best = json_path_str(v, "name");
     return best;
 }
 
-static const char *deprecation_of(struct crd *c, const struct json *versions, const struct json *v)
+static const char *deprecation_of(struct crd *c, struct str next, const struct json *v)
 {
     const char *own = json_path_cstr(v, "deprecationWarning"),
                *kind = c->versions[c->version_count].names.kind;
-    struct str name = json_path_str(v, "name"), next = successor_of(versions, name);
+    struct str name = json_path_str(v, "name");
     if (!json_path_bool(v, "deprecated", false))
         return NULL;
     if (own[0])
         return arena_strdup(&c->arena, own);
     const char *text = arena_printf(&c->arena, "%s/" STR_FMT " %s is deprecated", c->group,
                                     STR_ARG(name), kind);
-    return str_eq(next, name) || !text
+    return !next.n || catalog_compare_versions(next, name) >= 0 || !text
                ? text
                : arena_printf(&c->arena, "%s; use %s/" STR_FMT " %s", text, c->group, STR_ARG(next),
                               kind);
@@ -122,7 +122,7 @@ static const char *type_name_of(struct arena *a, const char *group, const char *
 }
 
 static int add_version(struct crd *c, const struct json *spec, const struct json *accepted,
-                       const struct json *j)
+                       const struct json *j, struct str best)
 {
     struct crd_version *v = &c->versions[c->version_count];
     struct arena *a = &c->arena;
@@ -140,14 +140,14 @@ static int add_version(struct crd *c, const struct json *spec, const struct json
         .singular = copy_text(a, accepted, "singular"),
         .kind = copy_text(a, spec, "names.kind"),
         .list_kind = copy_text(a, accepted, "listKind"),
-        .short_names = names_of(a, json_get(accepted, "shortNames")),
-        .categories = names_of(a, json_get(accepted, "categories")),
+        .short_names = c->version_count ? c->versions[0].names.short_names : names_of(a, json_get(accepted, "shortNames")),
+        .categories = c->version_count ? c->versions[0].names.categories : names_of(a, json_get(accepted, "categories")),
         .namespaced = c->namespaced,
         .type_name = type_name_of(a, c->group, v->name, json_path_cstr(spec, "names.kind")),
         .columns = json_clone(a, json_get(j, "additionalPrinterColumns")),
         .owner = v,
     };
-    v->deprecation = deprecation_of(c, json_get(spec, "versions"), j);
+    v->deprecation = deprecation_of(c, best, j);
     int rc = schema_runtime_new(a, &v->names, NULL, NULL, &v->main);
     if (rc == 0 && json_is(json_get(v->subresources, "status"), JSON_OBJECT))
         rc = schema_runtime_new(a, &v->names, v->main, "status", &v->status);
@@ -195,8 +195,9 @@ static int fill(struct crd *c, const struct json *object)
     c->versions = arena_zalloc(&c->arena, json_count(versions) * sizeof *c->versions);
     if (!c->versions)
         return -E_NOMEM;
+    const struct str best = best_version(versions);
     for (const struct json *v = json_first(versions); v; v = v->next) {
-        int rc = add_version(c, spec, accepted, v);
+        int rc = add_version(c, spec, accepted, v, best);
         if (rc < 0)
             return rc;
     }

@@ -1,6 +1,7 @@
 /* ResourceQuota (pkg/apis/core/validation, pkg/registry/core/resourcequota). */
 #include "api/crd/list_index.h"
 #include "api/kinds/kinds.h"
+#include "api/kinds/unique.h"
 #include "codec/names.h"
 #include "quota/quota.h"
 
@@ -77,10 +78,12 @@ static void check_scopes(struct write *w, const struct field *spec)
     const struct field *f = FIELD(spec, "scopes");
     const struct json *scopes = json_path(w->object, "spec.scopes");
     struct seen seen = {0};
+    struct unique checked CLEANUP_UNIQUE = {0};
     for (const struct json *s = json_first(scopes); s; s = s->next) {
         if (!quota_scope_standard(json_str(s)))
             field_invalid(&w->errors, f, scopes, "unsupported scope");
-        check_fits(w, f, json_str(s), scopes);
+        else if (unique_add(&checked, json_str(s)))
+            check_fits(w, f, json_str(s), scopes);
         see(&seen, json_str(s));
     }
     check_conflicts(w, f, &seen);
@@ -120,11 +123,13 @@ static void check_selector(struct write *w, const struct field *spec)
     const struct field *f = FIELD(FIELD(spec, "scopeSelector"), "matchExpressions");
     const struct json *m = json_first(json_get(selector, "matchExpressions"));
     struct seen seen = {0};
+    struct unique checked CLEANUP_UNIQUE = {0};
     for (; m; m = m->next) {
         struct str scope = json_path_str(m, "scopeName");
         if (!quota_scope_standard(scope))
             field_invalid_str(&w->errors, FIELD(f, "scopeName"), scope, "unsupported scope");
-        check_fits(w, f, scope, selector);
+        else if (unique_add(&checked, scope))
+            check_fits(w, f, scope, selector);
         check_operator(w, f, m);
         see(&seen, scope);
     }

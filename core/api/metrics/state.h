@@ -23,7 +23,8 @@ struct state_item {
     const struct state_family *family;
     size_t index; /* of the family */
     const struct json *object, *outer, *item;
-    struct json_list_index *names; /* for the family to look up elements of one list of the object */
+    struct json_list_index
+        *names; /* for the family to look up elements of one list of the object */
 };
 
 /* Writes the samples of one item, whose labels are set. value: at the row's place, or NULL. */

@@ -184,7 +184,9 @@ struct json *apply_index_member(struct apply_index *x, struct str key)
     if (x->hint && str_eq(x->hint->key, key)) {
         found = x->hint;
     } else if (x->count <= SHORT) {
-        found = json_get_str(x->parent, key);
+        struct json *m = json_first(x->parent); /* the caller may have appended many */
+        for (uint32_t i = 0; m && i < x->count && !found; i++, m = m->next)
+            found = str_eq(m->key, key) ? m : NULL;
     } else if (x->sorted || index_all_members(x)) {
         const struct apply_item *item = apply_index_find(x, key);
         found = item ? item->value : NULL;

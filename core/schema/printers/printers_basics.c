@@ -80,15 +80,17 @@ static void endpoints_cells(struct printers_row *row, const struct json *o)
     for (const struct json *s = json_first(json_get(o, "subsets")); s; s = s->next) {
         const struct json *ports = json_get(s, "ports"), *port = json_first(ports);
         do { /* without ports each address stands alone */
+            const size_t end = count + json_count(json_get(s, "addresses"));
             for (const struct json *a = json_first(json_get(s, "addresses")); a; a = a->next) {
                 const char *ip = json_cstr(json_get(a, "ip"));
                 if (count++ >= LISTED_MOST)
-                    continue;
+                    break;
                 buf_printf(&b, strchr(ip, ':') && port ? "%s[%s]" : "%s%s", count > 1 ? "," : "",
                            ip);
                 if (port)
                     buf_printf(&b, ":%d", (int)json_i64(json_get(port, "port"), 0));
             }
+            count = end;
             port = port ? port->next : NULL;
         } while (port);
     }

@@ -6,6 +6,7 @@ Without arguments, it runs the cases in regressions.txt and a sample of all fiel
 
 import argparse
 import functools
+import itertools
 import os
 import random
 import re
@@ -47,7 +48,7 @@ class Test:
         singly = only in (None, "singly")
         sweep = Sweep(self.workload, self.scenes[name], self.suspects)
         growing = sweep.classify(fields)
-        unlisted = [name for name in sweep.invalid if name not in lines("not_grown.txt")]
+        unlisted = [name for name in sweep.invalid if not re.fullmatch("|".join(lines("not_grown.txt")), name)]
         for invalid in unlisted:
             print(f"# INVALID {invalid}: {sweep.invalid[invalid]}")
         for field in growing if singly else ():
@@ -56,6 +57,9 @@ class Test:
             sweep.screen([field])
         for batch in sweep.batches(growing, only != "batches") if only != "singly" else ():
             sweep.screen(batch)
+        if sweep.scene.each_pair and only in (None, "pairs"):
+            for pair in itertools.product((f for f in growing if f in sweep.scene.extra), (f for f in growing if re.fullmatch(sweep.scene.each_pair, f.path))):
+                sweep.screen(list(pair))
         self.tally += sweep.tally
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
         expect(not unlisted, f"add valid values to values.py, or list in not_grown.txt: {' '.join(unlisted)}")

@@ -32,6 +32,7 @@ class Scene:
     extra: list[Field] = dataclasses.field(default_factory=list)
     idle_seconds: float = 0.01  # longer than the delays by which the components batch their work
     traffic: Callable[[Api], None] = lambda api: None
+    each_pair: str = ""  # fields that also grow alone with each extra one, since in a batch one annotation can disable another
 
 
 def merged(base: Any, patch: Any) -> Any:
@@ -67,6 +68,7 @@ SAMPLES: Object = {
     "Pod": {"spec": PENDING}, "Deployment": WORKLOAD, "ReplicaSet": WORKLOAD, "StatefulSet": WORKLOAD, "ReplicationController": WORKLOAD,
     "DaemonSet": {"spec": {"template": {"spec": PENDING}}},
     "Job": {"spec": {"suspend": False, "completionMode": "Indexed", "completions": 90000, "template": {"spec": PENDING}}},
+    "CronJob": {"spec": {"jobTemplate": {"spec": {"completionMode": "Indexed", "completions": 90000}}}},
     "Service": {"spec": {"selector": {"app": "web"}, "ports": PORTS, "type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}},
     "Endpoints": {"subsets": [{"addresses": [{"ip": "10.1.1.1"}], "ports": PORTS}]},
     "EndpointSlice": {"metadata": {"labels": {"kubernetes.io/service-name": "it"}}, "ports": PORTS},
@@ -123,6 +125,9 @@ def extra_fields() -> list[Field]:
         written("Pod", "used-claims", {"spec resourceClaims": [{"name": "u<i>", "resourceClaimName": "u<i>"}], first + "resources claims": [{"name": "u<i>"}]}),
         written("Pod", "host-ports", {first + "ports": [{"containerPort": "<n>", "hostPort": "<n>", "protocol": "UDP"}]}),
         written("Pod", "chained-env", {first + "env": [{"name": "e<i>", "value": "$(e<previous>)"}]}),
+        written("Pod", "restart-rules", {first + "restartPolicy": "Never", first + "restartPolicyRules": [
+            {"action": "Restart", "exitCodes": {"operator": "In", "values": ["<n>"]}}]}),
+        written("Pod", "claim-statuses", {"spec resourceClaims": [{"name": "s<i>", "resourceClaimName": "s<i>"}], "status resourceClaimStatuses": [{"name": "s<i>"}]}),
         written("Pod", "sidecars", {"spec initContainers": [{"name": "s<i>", "image": "absent", "imagePullPolicy": "Never", "restartPolicy": "Always"}]}),
         written("Pod", "container-resources", {"spec containers": [
             {"name": "r<i>", "image": "absent", "imagePullPolicy": "Never", "resources": {"limits": {"example.com/r<i>": "1"}}}]}),
@@ -181,6 +186,7 @@ def all_scenes(api: Api) -> dict[str, Scene]:
         scenes[key].idle_seconds = 0.12
     for key in ("Ingress", "HTTPRoute"):
         scenes[key].traffic = request_page
+    scenes["Ingress"].each_pair = "spec.rules(.http.paths)?"
     labelled = {"metadata": {"labels": {"app": "it"}}}
     scenes.update({
         "kubelet": related(r"(ConfigMap|Secret):data|Pod:(metadata.(labels|annotations)|mounted|host-|chained|spec.(hostAliases|readinessGates|"

@@ -12,7 +12,7 @@ from typing import Iterator
 
 from fields import Field
 from scenes import Scene
-from workload import ALL_STEPS, PEAK_BYTES, STORED_BYTES, Cost, Site, Workload
+from workload import ALL_STEPS, PEAK_BYTES, Cost, Site, Workload
 
 SCREEN, CONFIRM = 400, 3000
 CONFIRM_BOUNDED = 990  # for what is refused at CONFIRM
@@ -21,13 +21,16 @@ MAX_GROWTH = 30
 # Smaller counts are not judged.
 MIN_STEPS = {SCREEN: 600_000, CONFIRM_BOUNDED: 20_000_000, CONFIRM: 30_000_000}
 MIN_BYTES = {SCREEN: 1 << 20, CONFIRM_BOUNDED: 8 << 20, CONFIRM: 8 << 20}
-# For each byte of input, however they grow.
-MAX_BYTES = {PEAK_BYTES: 400, STORED_BYTES: 40}
+MAX_MEMORY = 400  # for each byte of input, however it grows
+# Small enough that a product of two lists still fits an object, and so is stored.
+STORED_SIZE, MIN_STORED_BYTES = 200, 1 << 17
 GROUP_LISTS, GROUP_STRINGS = 8, 24
 # Pairs of fields whose result has an entry for each pair of their elements.
 PRODUCTS: list[tuple[str, str]] = [
     ("StatefulSet:spec.volumeClaimTemplates", "StatefulSet:selected-labels"),  # each claim gets the selector's labels
+    ("Endpoints:subsets.(notReadyA|a)ddresses", "Endpoints:subsets.ports"),  # /metrics/state has a sample for each
     ("LimitRange:spec.limits.(default.*|max|min)", "Pod:(spec.containers|container-resources)"),  # each container gets each default
+    ("Role:rules.*", "Role:rules.*"),  # each combination is compared with the writer's permissions, up to a documented limit
 ]
 
 
@@ -48,15 +51,15 @@ class Sweep:
     def excessive(self, fields: list[Field], size: int, create_only: bool = False) -> tuple[dict[Site, int], Cost]:
         """The sites that grow too fast with their counts at a tenth of the size, and the cost at the full size."""
         large = self.workload.measure(self.scene, fields, size, 1, create_only)
-        sites = [site for site, n in large.counts.items() if n > (MIN_BYTES if site[1] in MAX_BYTES else MIN_STEPS)[size]]
+        sites = [site for site, n in large.counts.items() if n > (MIN_BYTES if site[1] == PEAK_BYTES else MIN_STEPS)[size]]
         if not sites:
             return {}, large
         small = self.workload.measure(self.scene, fields, size, 10, create_only or bool(large.refusal)).counts
 
         def too_large(site: Site) -> bool:
             n = large.counts[site]
-            if site[1] in MAX_BYTES:
-                return n > MAX_BYTES[site[1]] * large.input_bytes + MIN_BYTES[size] or n > MAX_GROWTH * max(small[site], large.input_bytes)
+            if site[1] == PEAK_BYTES:
+                return n > MAX_MEMORY * large.input_bytes + MIN_BYTES[size] or n > MAX_GROWTH * max(small[site], large.input_bytes)
             total = site[0], ALL_STEPS
             if not small[site]:  # only large inputs reach this call, so its callers are judged instead
                 return False
@@ -86,9 +89,8 @@ class Sweep:
         self.faulty.append(set(fields))
         print(f"# FAULT {self.faults[-1]} ({cost.input_bytes:,} bytes) {cost.refusal[:100]}")
         for role, stacks in cost.stacks.items():
-            for kind, name in ((PEAK_BYTES, "bytes of memory"), (STORED_BYTES, "stored bytes")):
-                if (role, kind) in sites:
-                    print(f"#   {role}: {cost.counts[role, kind]:,} {name}; for a tenth {sites[role, kind]:,}")
+            if (role, PEAK_BYTES) in sites:
+                print(f"#   {role}: {cost.counts[role, PEAK_BYTES]:,} bytes of memory; for a tenth {sites[role, PEAK_BYTES]:,}")
             left = {stack: n for stack, n in stacks.items() if any((role, address) in sites for address in stack)}
             for _ in range(3):
                 if sum(left.values()) > (MIN_STEPS[SCREEN] if self.suspects else cost.counts[role, ALL_STEPS] // 10):
@@ -96,7 +98,17 @@ class Sweep:
                     steps = sum(left.pop(stack) for stack in list(left) if top[3] in stack)
                     print(f"#   {role}: {steps:,} of {cost.counts[role, ALL_STEPS]:,} steps: {self.workload.counters.describe(top)}", flush=True)
 
+    def check_stored(self, fields: list[Field]) -> None:
+        sent, large = self.workload.measure_stored(self.scene, fields, STORED_SIZE)
+        if large > MIN_STORED_BYTES + 10 * sent:
+            small = self.workload.measure_stored(self.scene, fields, STORED_SIZE, 10)[1]
+            if large > MIN_STORED_BYTES + 20 * small:
+                self.faults.append(" + ".join(map(str, fields)))
+                print(f"# FAULT {self.faults[-1]} ({sent:,} bytes)\n#   store: {large:,} bytes; for a tenth {small:,}")
+
     def screen(self, fields: list[Field], create_only: bool = False) -> None:
+        if not create_only:
+            self.check_stored(fields)
         sites, cost = self.excessive(fields, SCREEN, create_only)
         if self.suspects:
             if new := {site: n for site, n in sites.items() if not any(site in known for _, known in self.judged)}:
@@ -110,8 +122,8 @@ class Sweep:
             own, own_cost = (sites, cost) if causes == fields else self.excessive(causes, SCREEN)
             if own and not any(set(causes) == known for known, _ in self.judged) and not any(known <= set(causes) for known in self.faulty):
                 obvious = any(s[1] == ALL_STEPS and own_cost.counts[s] > MIN_STEPS[CONFIRM_BOUNDED] * 5 for s in own)
-                if obvious or ("control", STORED_BYTES) in own:
-                    self.report(causes, own, own_cost)  # a larger one might take minutes, or fill the store
+                if obvious:
+                    self.report(causes, own, own_cost)  # a larger one might take minutes
                 else:
                     self.confirm(causes, create_only)
             neighbors = {(site[0], address) for stack in cost.stacks[site[0]] if site[1] in stack for address in stack}

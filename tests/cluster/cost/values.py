@@ -55,7 +55,7 @@ TEXTS = {
     r"EnvVar\.value|.*\.subPathExpr": Text("$(n<i>)"),
 }
 FORMATS = {"Quantity": "1", "IntOrString": "<n>", "MicroTime": "2026-01-01T00:00:00.000000Z", "date-time": "2026-01-01T00:00:00Z", "byte": "AAAA"}
-KEYS = {r"ResourceQuota\w+\..*": "count/n<i>.example.com",
+KEYS = {r"PersistentVolumeClaimStatus\.allocated.*|.*[uU]serAnnotations": "example.com/n<i>", r"ResourceQuota\w+\..*": "count/n<i>.example.com",
         r"(?!Device\.|Capacity).*\.(limits|requests|overhead|podFixed|capacity|allocat\w+|default\w*|max\w*|min)": "kubernetes.io/n<i>"}
 SCALARS = {
     r".*\.(ip|externalIPs|clusterIPs|nameservers)|(Endpoint|AddressGroup)\.addresses|NodeAddress\.address": "<ip>",
@@ -69,6 +69,7 @@ SCALARS = {
     r".*\.operations": "CREATE", r".*\.accessModes": "ReadWriteOnce", r".*\.apiVersion": "v1", r".*\.iqn": "iqn.2026-01.com.example:n",
     r".*\.fieldPath": "metadata.name", r"ResourceFieldSelector\.resource": "limits.cpu", r".*\.jsonPath": ".spec.n<i>",
     r"ResourcePolicyRule\.verbs|NonResourcePolicyRule\.verbs": "get", r".*\.policyTypes": "Egress", r".*\.usages": "any",
+    r".*\.storedVersions": "v1", r"Device\w+\.requests?": "r", r"KeyRotationSpec\.keys": "Store",
     r".*\.allocatedResourceStatuses": "NodeResizePending", r".*\.scopes": "NotTerminating", r".*\.volumeLifecycleModes": "Persistent",
 }
 SELECTOR = {"matchLabels": {"app": "n<i>"}}
@@ -89,7 +90,10 @@ TYPES = {
     "(ConfigMap|Secret)(Projection|EnvSource|KeySelector)|ConfigMapVolumeSource": {"name": "it", "optional": True},
     "SecretVolumeSource": {"secretName": "it", "optional": True},
     "DownwardAPIVolumeFile": {"fieldRef": {"fieldPath": "metadata.name"}},
-    "(Local)?ObjectReference|PodDNSConfigOption|ClusterTrustBundleProjection": {"name": "n<i>"},
+    "(Local)?ObjectReference|PodDNSConfigOption": {"name": "n<i>"},
+    "ClusterTrustBundleProjection": {"signerName": "example.com/it", "optional": True},
+    "FCVolumeSource": {"lun": 1},
+    "ResourceHealth": {"health": "Healthy"},
     "SecretReference": {"name": "n<i>", "namespace": "default"},
     "ResourceFieldSelector": {"containerName": "c"},
     "PodCertificateProjection": {"keyType": "ED25519", "credentialBundlePath": "n<i>"},
@@ -99,7 +103,7 @@ TYPES = {
     "HostAlias": {"hostnames": ["n<i>"]},
     "(Device)?Toleration": {"key": "n<i>", "operator": "Exists"},
     "(Label|Node|Field)SelectorRequirement": {"operator": "NotIn", "values": ["n<i>"]},
-    "NodeSelectorTerm": {"matchExpressions": [{"key": "n<i>", "operator": "DoesNotExist"}]},
+    "NodeSelectorTerm": {"matchExpressions": [{"key": "n<i>", "operator": "NotIn", "values": ["v"]}]},
     "PodAffinityTerm|TopologySpreadConstraint": {"labelSelector": SELECTOR},
     "PersistentVolumeClaimSpec": CLAIM,
     "PersistentVolumeClaim": {"metadata": {"name": "n<i>"}, "spec": CLAIM},
@@ -127,6 +131,7 @@ TYPES = {
     "MetricTarget": {"type": "AverageValue", "averageValue": "1"},
     "HPAScalingPolicy": {"type": "Pods", "value": "<n>"},
     "PodFailurePolicyRule": {"action": "Ignore", "onExitCodes": {"operator": "In", "values": [1]}},
+    "PodFailurePolicyOnPodConditionsPattern": {"status": "True"},
     "SuccessPolicyRule": {"succeededCount": 1},
     "TopologySelectorTerm": {"matchLabelExpressions": [{"key": "n<i>", "values": ["v"]}]},
     "ContainerImage": {"names": ["n<i>"]},

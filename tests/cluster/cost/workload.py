@@ -15,7 +15,7 @@ from waiting import DEADLINE, until
 
 MERGE, PROTOBUF = "merge-patch+json", "vnd.kubernetes.protobuf"
 Site = tuple[str, int]  # a process, and a return address in it or one of these:
-ALL_STEPS, PEAK_BYTES, STORED_BYTES = 0, -1, -2
+ALL_STEPS, PEAK_BYTES = 0, -1
 
 
 @dataclasses.dataclass
@@ -111,18 +111,27 @@ class Workload:
     def stored_bytes(self) -> int:
         return int(float(re.findall(r"\nkeelson_store_used_bytes (\S+)", self.api.text("/metrics"))[0]))
 
+    def measure_stored(self, scene: Scene, fields: Sequence[Field], size: int, divisor: int = 1) -> tuple[int, int]:
+        """The bytes of the input, and those that it and the objects derived from it add to the store."""
+        objects, before = build(scene, fields, size, divisor), self.stored_bytes()
+        for item in objects:
+            self.create(item)
+        self.counters.wait_idle(scene.idle_seconds)
+        added = self.stored_bytes() - before
+        self.delete(objects)
+        self.counters.wait_idle(scene.idle_seconds)
+        return len(json.dumps(objects, separators=(",", ":"))), added
+
     def measure(self, scene: Scene, fields: Sequence[Field], size: int, divisor: int = 1, create_only: bool = False) -> Cost:
         objects, processes = build(scene, fields, size, divisor), self.counters.processes
         self.counters.wait_idle(0.002)
         cost = Cost(len(json.dumps(objects, separators=(",", ":"))), "", Counter(), {})
-        stored = 0 if create_only else self.stored_bytes()
         for process in processes.values():
             process.reset()
         try:
             cost.refusal = max([self.create(item) for item in objects])
             if not (cost.refusal or create_only):
                 self.counters.wait_idle(scene.idle_seconds)
-                cost.counts["control", STORED_BYTES] = max(self.stored_bytes() - stored, 0)
                 scene.traffic(self.api)
                 self.api.request("GET", "/metrics/state?labels=*&resources=" + ",".join(self.path(item, False).split("/")[-1] for item in objects))
                 for item, changed in zip(objects, build(scene, fields, size, divisor, changed=True)):
