@@ -5,9 +5,9 @@
  */
 #include "api/crd/schema_check.h"
 
+#include "api/crd/list_index.h"
 #include "api/crd/node.h"
 #include "api/crd/rules.h"
-#include "api/kinds/unique.h"
 #include "cel/cost.h"
 #include "codec/json_index.h"
 
@@ -140,15 +140,15 @@ static void check_keys(struct field_errors *e, const struct field *path, const s
         return;
     }
     CLEANUP_JSON_INDEX struct json_index properties = json_index_of(json_get(items, "properties"));
-    struct unique required CLEANUP_UNIQUE = unique_of(e->arena, json_get(items, "required"));
-    struct unique seen CLEANUP_UNIQUE = {0};
+    CLEANUP_LIST_INDEX struct list_index required = list_index_of(json_get(items, "required"), NULL);
+    CLEANUP_LIST_INDEX struct list_index all = list_index_of(keys, NULL);
     for (const struct json *k = json_first(keys); k; k = k->next) {
         const struct json *property = json_index_get(&properties, json_str(k));
         if (property)
-            check_key(e, items_path, items, property, unique_has(&required, json_str(k)));
+            check_key(e, items_path, items, property, list_index_find(&required, k) != NULL);
         else
             field_invalid(e, at, keys, "entries must all be names of item properties");
-        if (!unique_add(&seen, json_str(k)))
+        if (list_index_find(&all, k) != k)
             field_invalid(e, at, keys, "must not contain duplicate entries");
     }
 }

@@ -50,9 +50,9 @@ def ingress(name: str) -> Object:
     return thing("networking.k8s.io/v1", "Ingress", name, spec={"ingressClassName": "keelson", "rules": [rule]})
 
 
-CONTAINER = {"name": "c", "image": "busybox:latest", "imagePullPolicy": "Never", "command": ["sh", "-c", "sleep 100000"]}
-POD = {"containers": [CONTAINER], "volumes": [{"name": "v"}], "terminationGracePeriodSeconds": 0}
-PENDING = {**POD, "containers": [{**CONTAINER, "resources": {"requests": {"cpu": "4000"}}}]}
+CONTAINER: Object = {"name": "c", "image": "busybox:latest", "imagePullPolicy": "Never", "command": ["sh", "-c", "sleep 100000"]}
+POD: Object = {"containers": [CONTAINER], "volumes": [{"name": "v"}], "terminationGracePeriodSeconds": 0}
+PENDING: Object = {**POD, "containers": [{**CONTAINER, "resources": {"requests": {"cpu": "4000"}}}]}
 PORTS = [{"name": "http", "port": 80}]
 # These exist all the time.
 FIXTURES = [thing("v1", "Pod", "web", metadata={"labels": {"app": "web"}}, spec=POD),

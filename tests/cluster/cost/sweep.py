@@ -160,7 +160,7 @@ class Sweep:
             while waiting := [f for f in waiting if {f} not in self.faulty]:
                 batch = self.extend(waiting[:1], waiting[1:] + [f for f in wanted if all_pairs and f not in waiting])
                 waiting = [f for f in waiting if f not in batch]
-                pairs = set(map(frozenset, itertools.combinations(batch, 2)))
+                pairs = {frozenset(pair) for pair in itertools.combinations(batch, 2)}
                 if not pairs <= covered or len(batch) == 1:
                     covered |= pairs
                     yield batch
