@@ -27,7 +27,7 @@ struct sign { /* a signature (done), a backup's seal (sealed), a certificate or 
     void (*sealed)(void *arg, int rc, const struct backup_seal *seal);
     void *arg;
     struct keys_grant grant;
-    bool renew;
+    bool renew, sent;
     int64_t made_s;
     uint64_t key; /* that the message says signs it */
     struct str message, ca; /* behind this struct */
@@ -50,11 +50,13 @@ struct keys_client {
 
 /* ---- asking ---- */
 
-static void send(struct keys_client *k, const struct imsg_out *m)
+/* false: the socket is full. */
+static bool send(struct keys_client *k, const struct imsg_out *m)
 {
     int rc = k->fd < 0 ? 0 : imsg_send(k->fd, m);
     if (rc < 0 && rc != -E_CLOSED) /* the link is replaced when keys comes back: then asked again */
         log_warn("request to keys: %s", err_text(rc));
+    return rc != -E_AGAIN;
 }
 
 static void ask_identity(struct keys_client *k, enum keys_profile profile)
@@ -80,7 +82,7 @@ static void ask_info(struct keys_client *k)
     send(k, &m);
 }
 
-static void ask_sign(struct keys_client *k, const struct sign *s)
+static bool ask_sign(struct keys_client *k, const struct sign *s)
 {
     struct imsg_out m;
     imsg_begin(&m, k->out, sizeof k->out, s->type, s->id);
@@ -101,7 +103,18 @@ static void ask_sign(struct keys_client *k, const struct sign *s)
         imsg_put_u64(&m, KEYS_TAG_USAGE, s->grant.usage);
         imsg_put_u64(&m, KEYS_TAG_SECONDS, s->grant.seconds);
     }
-    send(k, &m);
+    return send(k, &m);
+}
+
+/* A few at a time, so that neither they nor their responses overflow the socket. */
+static void send_waiting(struct keys_client *k)
+{
+    enum { IN_FLIGHT = 16 };
+    unsigned count = 0;
+    struct sign *s;
+    LIST_EACH(s, &k->signs, link)
+        if (count++ == IN_FLIGHT || !(s->sent = s->sent || ask_sign(k, s)))
+            return;
 }
 
 /* ---- answers ---- */
@@ -169,6 +182,7 @@ static void signed_now(struct keys_client *k, uint32_t id, int rc, struct str an
     list_remove(&s->link);
     ASSERT(k->sign_count > 0);
     k->sign_count--;
+    send_waiting(k);
     sign_end(s, rc, answer, why);
 }
 
@@ -276,7 +290,8 @@ static void linked(void *ctx, int fd)
     if (k->info_fn)
         ask_info(k);
     LIST_EACH(s, &k->signs, link)
-        ask_sign(k, s);
+        s->sent = false;
+    send_waiting(k);
 }
 
 /* ---- for the role ---- */
@@ -395,7 +410,7 @@ static int ask(struct keys_client *k, const struct sign *what, struct str messag
     }
     list_push_back(&k->signs, &s->link);
     k->sign_count++;
-    ask_sign(k, s);
+    send_waiting(k);
     return 0;
 }
 

@@ -266,8 +266,8 @@ def webhook_calls(fill: Fill) -> None:
 def token_requests(fill: Fill) -> None:
     with stopped("keys"):
         fill(lambda: [streams(150, greedy(), TOKEN, "{}", wait=PING) for _ in range(2)])
-        refused(send(greedy(), TOKEN, "{}"))
         s = send(token("modest"), TOKEN, "{}")
+        refused(send(greedy(), TOKEN, "{}"))
     response(s, 201)
 
 
