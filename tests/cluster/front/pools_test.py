@@ -265,7 +265,7 @@ def webhook_calls(fill: Fill) -> None:
 
 def token_requests(fill: Fill) -> None:
     with stopped("keys"):
-        fill(lambda: [streams(150, greedy(), TOKEN, "{}", wait=PING) for _ in range(2)])
+        fill(lambda: streams(250, greedy(), TOKEN, "{}", wait=PING))
         s = send(token("modest"), TOKEN, "{}")
         refused(send(greedy(), TOKEN, "{}"))
     response(s, 201)

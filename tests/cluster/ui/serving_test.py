@@ -18,7 +18,7 @@ from typing import Any
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import host_node
 from control import Control, expect, run
-from pods import same, thing, until
+from pods import same, thing
 from waiting import DEADLINE, retry
 
 PROXY = "/api/v1/namespaces/default/services/echo:80/proxy/"
