@@ -38,7 +38,7 @@ def fill(template: Any, numbers: Sequence[int]) -> list[Any]:
 
 def put(parent: Object, key: str, template: Any, numbers: Sequence[int]) -> None:
     if isinstance(template, values.Text):
-        parent[key] = template.prefix + template.separator.join(fill(template.unit, numbers)) + template.suffix
+        parent[key] = template.prefix + template.separator.join(map(str, fill(template.unit, numbers))) + template.suffix
     elif isinstance(template, list):
         parent.setdefault(key, []).extend(fill(template[0], numbers))
     else:
