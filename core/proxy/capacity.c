@@ -2,6 +2,7 @@
 #include "proxy/capacity.h"
 
 #include "base/mem.h"
+#include "base/str_buffer.h"
 #include "proxy/table.h"
 
 #define HOLDER_PREFIX "namespace "
@@ -18,7 +19,7 @@ static const char *service_of(const struct demand *d)
     return d->name + strlen(HOLDER_PREFIX);
 }
 
-static struct str holder_of(const struct demand *d)
+static struct str namespace_of(const struct demand *d)
 {
     return str_make(d->name, strcspn(d->name, "/"));
 }
@@ -58,13 +59,14 @@ static struct demand *largest_of(const struct share_holder *holder)
     return largest;
 }
 
-int capacity_set(struct capacity *c, const char *service, size_t entries, int64_t now_ms,
-                 capacity_fn *evicted, void *ctx)
+int capacity_set(struct capacity *c, const char *service, size_t entries, capacity_fn *evicted,
+                 void *ctx)
 {
     if (!entries) {
         demand_free(map_remove(&c->by_service, str_of(service)));
         return 0;
     }
+    const int64_t now_ms = loop_now_ms(c->pool.loop);
     struct demand *d = demand_of(c, service);
     int rc;
     if (!d)
@@ -74,8 +76,10 @@ int capacity_set(struct capacity *c, const char *service, size_t entries, int64_
     if (d->claim.holder && share_resize(&d->claim, entries, now_ms) == 0)
         return 0;
     share_release(&d->claim);
-    while ((rc = share_take(&c->pool, holder_of(d), entries, now_ms, &d->claim)) == -E_TOO_MANY) {
-        const struct share_holder *holder = share_victim(&c->pool, holder_of(d), entries);
+    while ((rc = share_take(&c->pool.shares, namespace_of(d), entries, now_ms, &d->claim)) ==
+           -E_TOO_MANY) {
+        loop_timer_set(c->pool.loop, &c->report, 0);
+        const struct share_holder *holder = share_victim(&c->pool.shares, namespace_of(d), entries);
         struct demand *victim = holder ? largest_of(holder) : NULL;
         if (!victim) {
             list_push_back(&c->refused, &d->refused);
@@ -92,18 +96,38 @@ void capacity_each_fitting(const struct capacity *c, capacity_fn *fn, void *ctx)
 {
     const struct demand *d;
     LIST_EACH (d, &c->refused, refused)
-        if (share_allows(c->pool.capacity, c->pool.used, share_held(&c->pool, holder_of(d)),
-                         d->entries))
+        if (share_allows(c->pool.shares.capacity, c->pool.shares.used,
+                         share_held(&c->pool.shares, namespace_of(d)), d->entries))
             fn(ctx, service_of(d));
 }
 
-void capacity_init(struct capacity *c)
+static void report(void *capacity)
 {
-    *c = (struct capacity){.pool.capacity = TABLE_ENTRIES_MAX};
+    struct capacity *c = capacity;
+    const struct demand *d, *largest = NULL;
+    struct holder_name name;
+    LIST_EACH (d, &c->refused, refused)
+        if (!largest || d->entries > largest->entries)
+            largest = d;
+    if (!largest)
+        return;
+    str_shorten(name.text, sizeof name.text, namespace_of(largest));
+    client_pool_report(&c->pool, name.text);
+    loop_timer_set(c->pool.loop, &c->report, SHARE_REPORTED_MS / 2);
+}
+
+void capacity_init(struct capacity *c, struct loop *loop, struct client_pool_reporter reporter)
+{
+    static const struct client_pool_type type = {
+        "Service rules", "use fewer ports, addresses or endpoints", TABLE_ENTRIES_MAX, NULL};
+    *c = (struct capacity){0};
+    client_pool_init(&c->pool, &type, loop, reporter);
     list_init(&c->refused);
+    loop_timer_init(&c->report, report, c);
 }
 
 void capacity_done(struct capacity *c)
 {
+    loop_timer_cancel(c->pool.loop, &c->report);
     map_done(&c->by_service, demand_free);
 }

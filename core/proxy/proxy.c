@@ -233,7 +233,7 @@ static int reserve_entries(struct proxy *p, const char *key, const struct table_
     if (rc < 0 && !too_large)
         return rc;
     return capacity_set(&p->capacity, key, too_large ? TABLE_ENTRIES_MAX + 1 : in->entries,
-                        loop_now_ms(p->o.client->loop), leave_out, p);
+                        leave_out, p);
 }
 
 /* Of services that claim the same external address and port the oldest has it. */
@@ -462,7 +462,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     if (cstr_eq(json_path_cstr(o->settings, "mode"), "ipvs") && !disable_has(o->disabled, PART_SERVICE_PROXY))
         p->scheduler = json_path_cstr(o->settings, "ipvs_scheduler");
     frontends_init(&p->frontends);
-    capacity_init(&p->capacity);
+    capacity_init(&p->capacity, o->client->loop, o->reporter);
     proxy_health_init(&p->health, &p->o);
     loop_timer_init(&p->timer, apply, p);
     loop_timer_init(&p->retry, on_retry, p);

@@ -11,6 +11,7 @@
 #include "port/net_prefix.h"
 #include "port/rules.h"
 #include "port/runtime.h"
+#include "wire/client_pool.h"
 
 struct proxy;
 
@@ -36,6 +37,7 @@ struct proxy_options {
     int (*listeners)(void (*found)(void *ctx, enum rules_protocol protocol, const struct net_addr *at), void *ctx,
                      struct err *err);
     bool appliance;
+    struct client_pool_reporter reporter; /* of capacity.h */
     struct route_feed *routes; /* NULL: this node has no BGP */
     const char *node_name;
     struct net_prefix pod_range, pod_range6; /* all nodes' pods; family 0: none */

@@ -63,6 +63,14 @@ static void service_rejected(void *ctx, const struct object *service, const char
     buf_printf(&given, " !%s", service->name);
 }
 
+static char pool_report[CLIENT_POOL_MESSAGE_BYTES];
+
+static void report_pool(void *ctx, const char *pool, const char *message)
+{
+    (void)ctx, (void)pool;
+    snprintf(pool_report, sizeof pool_report, "%s", message);
+}
+
 static const char *settle(void)
 {
     buf_clear(&given);
@@ -110,6 +118,7 @@ static int setup(void **state)
                               .services = services,
                               .self = nodes,
                               .runtime = &runtime,
+                              .reporter.report = report_pool,
                               .service_rejected = service_rejected,
                               .node_name = "n1"};
     assert_int_equal(proxy_new(&o, &proxy), 0);
@@ -302,6 +311,7 @@ static void the_largest_namespace_yields_its_entries_until_there_is_room(void **
     assert_string_equal(settle(), " +77000 rules");
     wide_service("small", 2, 6, 1000);
     assert_string_equal(settle(), " !large -77000 rules +6000 rules");
+    assert_non_null(strstr(pool_report, "namespace large "));
     wide_service("small", 2, 0, 0);
     assert_string_equal(settle(), " -6000 rules +77000 rules");
 }
