@@ -467,6 +467,7 @@ static void start_when_ready(struct node_role *r)
         .link_of = link_of,
         .join = multicast_open,
         .listeners = listeners_each,
+        .reporter = pool_notes_reporter(&r->pool_notes),
         .appliance = r->env->start.appliance,
         .routes = r->announced,
         .services = node_services(r->node),

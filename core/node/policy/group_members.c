@@ -4,6 +4,8 @@
 #include "base/share.h"
 #include "base/str_buffer.h"
 
+#include <stdlib.h>
+
 enum { NAME_BYTES = 256, GROUP_BYTES = 128 * 1024 * 1024 };
 
 struct group {
@@ -115,12 +117,36 @@ static bool read_current(struct group *g, const struct cache *groups)
     return !a.failed;
 }
 
+static int largest_first(const void *a, const void *b)
+{
+    const struct group *x = *(struct group *const *)a, *y = *(struct group *const *)b;
+    return x->count != y->count ? (x->count > y->count ? -1 : 1) : strcmp(x->name, y->name);
+}
+
+/* Orders the claims of each namespace by size. False: out of memory. */
+static bool sort_claims(struct members *m)
+{
+    struct group **all = (struct group **)mem_calloc(m->groups.count, sizeof(void *));
+    struct map_iter it;
+    size_t count = 0;
+    void *g;
+    if (!all)
+        return false;
+    for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, NULL, &g);)
+        if (((struct group *)g)->claim.holder)
+            all[count++] = g;
+    qsort((void *)all, count, sizeof(void *), largest_first);
+    for (size_t i = 0; i < count; i++) {
+        list_remove(&all[i]->claim.link);
+        list_push_back(&all[i]->claim.holder->claims, &all[i]->claim.link);
+    }
+    mem_free((void *)all);
+    return true;
+}
+
 static void omit_largest(struct members *m, const struct share_holder *namespace)
 {
-    struct group *g, *largest = LIST_OF(namespace->claims.next, struct group, claim.link);
-    LIST_EACH (g, &namespace->claims, claim.link)
-        if (g->count > largest->count)
-            largest = g;
+    struct group *largest = LIST_OF(namespace->claims.next, struct group, claim.link);
     largest->omitted = true;
     m->omitted = m->omitted ? m->omitted : largest->namespace;
     share_release(&largest->claim);
@@ -140,6 +166,7 @@ void members_take(struct members *m, const struct cache *groups, size_t max_coun
         come->failed |= share_charge(&pool, str_of(g->namespace), g->count, &g->claim) < 0;
     }
     m->omitted = NULL;
+    come->failed |= pool.used > max_count && !sort_claims(m);
     while (pool.used > max_count)
         omit_largest(m, share_largest(&pool));
     for (map_iter_init(&m->groups, &it); map_iter_next(&m->groups, &it, &key, &value);) {

@@ -22,7 +22,7 @@
 #include "node/status/events.h"
 #include "wire/pool_notes.h"
 
-enum { GATHER_MS = 10, APART_MS = 100, RETRY_MS = 5000 };
+enum { GATHER_MS = 10, GATHER_MAX_MS = 1000, GROUPS_PER_MS = 2, APART_MS = 100, RETRY_MS = 5000 };
 enum { REPEAT_EVENTS_MS = 30 * 60 * 1000 }; /* events last an hour */
 enum { ENTRIES_MAX = 300000, MAX_RULE_ENTRIES = 250000, ROUND_BYTES = 256 * 1024 * 1024 };
 
@@ -38,7 +38,7 @@ struct policies {
     struct node *node;
     struct cache *policies, *groups; /* NULL: the part is disabled; until one is needed */
     struct map subjects;             /* by uid */
-    struct loop_timer timer, repeat_events, retry, remind;
+    struct loop_timer timer, gather, repeat_events, retry, remind;
     struct client_pool entries; /* only reports: each round divides them afresh */
     struct holder_name refused; /* the largest namespace whose rules do not fit, or "" */
     int64_t requested_ms;
@@ -73,10 +73,27 @@ static void reread(void *ctx)
     schedule(ctx);
 }
 
+/* True also when memory runs out. */
+static bool has_addresses(const struct object *group)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, ROUND_BYTES);
+    const struct json *tree = object_read(group, &a);
+    return json_count(json_get(tree, "addresses")) || (group && !tree);
+}
+
+/* A round visits all groups, so the more there are, the longer their changes are gathered. */
 static void group_changed(void *ctx, struct object *old, struct object *new)
 {
-    if (members_uses(&((struct policies *)ctx)->members, new ? new : old))
-        schedule(ctx);
+    struct policies *w = ctx;
+    const int64_t delay_ms = (int64_t)w->members.groups.count / GROUPS_PER_MS;
+    if (!members_uses(&w->members, new ? new : old) || !(has_addresses(new) || has_addresses(old)))
+        return;
+    if (delay_ms < APART_MS)
+        schedule(w);
+    else if (!loop_timer_armed(&w->gather))
+        loop_timer_set(w->node->loop, &w->gather,
+                       delay_ms < GATHER_MAX_MS ? delay_ms : GATHER_MAX_MS);
 }
 
 static void policy_changed(void *ctx, struct object *old, struct object *new)
@@ -604,6 +621,7 @@ int policies_new(struct node *n, struct policies **ret_policies)
     loop_timer_init(&w->timer, run_round, w);
     loop_timer_init(&w->repeat_events, repeat_events, w);
     loop_timer_init(&w->retry, schedule, w);
+    loop_timer_init(&w->gather, schedule, w);
     loop_timer_init(&w->remind, report_if_full, w);
     static const struct client_pool_type type = {"NetworkPolicy addresses and ports",
                                                  "simplify its policies", ENTRIES_MAX, NULL};
@@ -629,6 +647,7 @@ void policies_free(struct policies *w)
     loop_timer_cancel(w->node->loop, &w->timer);
     loop_timer_cancel(w->node->loop, &w->repeat_events);
     loop_timer_cancel(w->node->loop, &w->retry);
+    loop_timer_cancel(w->node->loop, &w->gather);
     loop_timer_cancel(w->node->loop, &w->remind);
     members_clear(&w->members);
     buf_done(&w->given);
