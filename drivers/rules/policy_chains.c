@@ -2,7 +2,7 @@
  * See policy_chains.h. The chains are:
  *
  *   ingress-IP   the pod itself: accept; each ingress-N of the pod; drop
- *   ingress-N    a policy: the other end in a group, or in the set ingress-N-M -> ingress-N-M
+ *   ingress-N    a policy: the other end in a group, range or set ingress-N-M -> ingress-N-M
  *   ingress-N-M  its rule M: the port fits: accept
  *
  * and the same for egress.
@@ -161,6 +161,26 @@ static void name_rule(const struct policy *p, size_t number, char ret_name[NFT_N
     STR_MUST_FORMAT(ret_name, NFT_NAME_BYTES, "%s-%zu", p->chain, number);
 }
 
+/* The kernel finds a set by walking all others, so only a rule with many ranges gets one.
+ * rule: the index of its POLICY_RULE entry. */
+static bool needs_set(const struct batch *b, const struct policy *p, size_t rule)
+{
+    enum { RANGES_WITHOUT_SET = 32 };
+    size_t count = 0;
+    for (size_t i = rule + 1; i < p->count && p->rules[i].kind != POLICY_RULE; i++)
+        count += p->rules[i].kind == POLICY_PEERS && p->rules[i].first.family == b->f->number;
+    return count > RANGES_WITHOUT_SET;
+}
+
+static void put_range(struct batch *b, const struct policy *p, const char *rule,
+                      const struct policy_entry *e)
+{
+    begin_with_peer(b, p->chain, p->direction);
+    nft_between(b->n, REG_KEY, e->first.ip, e->last.ip, b->f->n);
+    nft_jump(b->n, rule);
+    nft_rule_end(b->n);
+}
+
 static void fill_policy(struct batch *b, const struct policy *p)
 {
     char rule[NFT_NAME_BYTES] = "";
@@ -172,11 +192,12 @@ static void fill_policy(struct batch *b, const struct policy *p)
         if (e->kind == POLICY_RULE) {
             name_rule(p, rules++, rule);
             nft_chain(b->n, rule);
-            has_set = false;
+            has_set = needs_set(b, p, i);
+            if (has_set)
+                put_peers(b, p, rule, &(struct policy_entry){.kind = POLICY_PEERS});
+        } else if (e->kind == POLICY_PEERS && !has_set) {
+            put_range(b, p, rule, e);
         } else if (e->kind == POLICY_PEERS) {
-            if (!has_set)
-                put_peers(b, p, rule, e);
-            has_set = true;
             nft_interval(b->n, rule, e->first.ip, e->last.ip, b->f->n);
         } else if (e->kind == POLICY_PROXY) {
             put_proxy(b, p, rule, e);
@@ -197,9 +218,8 @@ static void empty_policy(struct batch *b, const struct policy *p)
         if (e->kind == POLICY_RULE) {
             name_rule(p, rules++, rule);
             nft_chain_remove(b->n, rule);
-        } else if (e->kind == POLICY_PEERS && e->first.family == b->f->number && rule[0]) {
-            nft_set_remove(b->n, rule);
-            rule[0] = 0;
+            if (needs_set(b, p, i))
+                nft_set_remove(b->n, rule);
         }
     }
 }

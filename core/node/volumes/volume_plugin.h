@@ -7,6 +7,7 @@
 #define NODE_VOLUMES_VOLUME_PLUGIN_H
 
 #include "base/backoff.h"
+#include "base/map.h"
 #include "client/cache.h"
 #include "node/volumes/volumes.h"
 

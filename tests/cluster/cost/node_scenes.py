@@ -7,7 +7,7 @@ import struct
 import name_servers
 from api_client import Api, Object
 from fields import Field, written
-from scenes import CONTAINER, NODE, PENDING, POD, PORTS, Scene, ingress, request_page, thing
+from scenes import CONTAINER, NODE, PENDING, POD, PORTS, Scene, ingress, merged, request_page, thing
 from values import BACKEND
 from waiting import DEADLINE, until
 
@@ -44,7 +44,7 @@ def query_names(api: Api) -> None:
 def running() -> Scene:
     key = {"name": "it", "items": [{"key": "k", "path": "f<i>"}]}
     volumes = [{"name": "p", "projected": {"sources": []}}, {"name": "v"}]
-    fields = {
+    fields: dict[str, Object] = {
         "env-from": {FIRST + "envFrom": [{"configMapRef": {"name": "it"}}]},
         "projected-keys": {"spec volumes 0 projected sources": [{"configMap": key}]},
         "mounts": {FIRST + "volumeMounts": [{"name": "v", "mountPath": "/m<i>"}]},
@@ -61,7 +61,7 @@ def running() -> Scene:
 
 def waiting() -> Scene:
     """The containers wait for an init container, so the kubelet syncs the pod equally often at each size."""
-    spec = {**POD, "nodeName": NODE, "initContainers": [{**CONTAINER, "name": "init"}]}
+    spec: Object = {**POD, "nodeName": NODE, "initContainers": [merged(CONTAINER, {"name": "init"})]}
     containers = written("Pod", "containers", {"spec containers": [{"name": "c<i>", "image": "a"}]})
     containers.limit = 1000  # the pod must have room for their statuses
     return dataclasses.replace(scene([pod(spec)], [containers]), traffic=wait_for_container)
@@ -72,7 +72,7 @@ def placement() -> Scene:
     values = {"key": "app", "operator": "In", "values": ["it"]}
     apart = {REQUIRED: [{"topologyKey": "t", "labelSelector": {"matchExpressions": [values]}}]}
     first_term = f"spec affinity podAntiAffinity {REQUIRED} 0 "
-    fields = {
+    fields: dict[str, Object] = {
         "affinity": {f"spec affinity podAffinity {REQUIRED}": [term]},
         "spread": {"spec topologySpreadConstraints": [{**term, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "nodeTaintsPolicy": "Honor"}]},
         "namespaces-and-values": {first_term + "namespaces": ["n<i>"], first_term + "labelSelector matchExpressions 0 values": ["n<i>"]},

@@ -441,17 +441,63 @@ static void a_service_that_the_kernel_rejects_blocks_no_other(void **state)
             assert_tcp(outside, "10.96.0.9", 100 + i, OUTSIDE);
 }
 
-/* The kernel takes no intervals that overlap. */
+/* Ranges that overlap show it, since the kernel would reject them in a set. */
+static void only_a_rule_with_many_ranges_has_a_set(void **state)
+{
+    struct policy_entry entries[64] = {{.kind = POLICY_INGRESS, .number = 1},
+                                       {.kind = POLICY_POD, .first = addr(POD, 0)},
+                                       {.kind = POLICY_RULE},
+                                       {.kind = POLICY_PORTS}};
+    struct policy_table t = {.at = entries, .count = 64};
+    struct err err = {0};
+    (void)state;
+    for (uint8_t i = 4; i < 64; i++) {
+        const struct net_addr one =
+            i == 63 ? addr(OUTSIDE, 0) : (struct net_addr){.family = 4, .ip = {198, 18, i}};
+        entries[i] = (struct policy_entry){.kind = POLICY_PEERS, .first = one, .last = one};
+    }
+    enter(node);
+    assert_int_equal(policy_apply(&t, NULL, &err), 0);
+    assert_tcp(outside, POD, PORT, OUTSIDE);
+    entries[4].last = addr("198.18.5.9", 0);
+    entries[5].last = addr("198.18.5.99", 0);
+    t = (struct policy_table){
+        .at = entries, .count = 6, .partial = true, .former = entries, .former_count = 64};
+    enter(node);
+    assert_int_equal(policy_apply(&t, NULL, &err), 0);
+    assert_tcp(outside, POD, PORT, "");
+    enter(node);
+    assert_int_equal(policy_apply(&(struct policy_table){0}, NULL, &err), 0);
+}
+
+#define EIGHT(x) x, x, x, x, x, x, x, x
+
+/* The kernel takes no set of intervals that overlap. */
 static void a_policy_that_the_kernel_rejects_isolates_and_blocks_no_other(void **state)
 {
     const struct policy_entry pod_entry = {.kind = POLICY_POD, .first = addr(POD, 0)};
+    const struct policy_entry range = {
+        .kind = POLICY_PEERS, .first = addr("192.0.2.0", 0), .last = addr("192.0.2.99", 0)};
     const struct policy_entry entries[] = {
-        {.kind = POLICY_INGRESS, .number = 1}, pod_entry, {.kind = POLICY_RULE},
-        {.kind = POLICY_PEERS, .first = addr("192.0.2.0", 0), .last = addr("192.0.2.99", 0)},
-        {.kind = POLICY_PEERS, .first = addr("192.0.2.50", 0), .last = addr("192.0.2.200", 0)}, {.kind = POLICY_PORTS},
-        {.kind = POLICY_INGRESS, .number = 2}, pod_entry, {.kind = POLICY_RULE}, {.kind = POLICY_GROUP, .number = 1}, {.kind = POLICY_PORTS},
+        {.kind = POLICY_INGRESS, .number = 1},
+        pod_entry,
+        {.kind = POLICY_RULE},
+        EIGHT(range),
+        EIGHT(range),
+        EIGHT(range),
+        EIGHT(range),
+        {.kind = POLICY_PEERS, .first = addr("192.0.2.50", 0), .last = addr("192.0.2.200", 0)},
+        {.kind = POLICY_PORTS},
+        {.kind = POLICY_INGRESS, .number = 2},
+        pod_entry,
+        {.kind = POLICY_RULE},
+        {.kind = POLICY_GROUP, .number = 1},
+        {.kind = POLICY_PORTS},
         {.kind = POLICY_MEMBER, .number = 1, .first = addr(OUTSIDE, 0)}};
-    const struct { size_t count; const char *client; } steps[] = {{6, ""}, {12, OUTSIDE}, {0, OUTSIDE}};
+    const struct {
+        size_t count;
+        const char *client;
+    } steps[] = {{37, ""}, {43, OUTSIDE}, {0, OUTSIDE}};
     struct err err = {0};
     (void)state;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
@@ -478,6 +524,7 @@ int main(void)
         cmocka_unit_test(a_service_changes_from_any_form_to_any_other_and_its_neighbour_stays),
         cmocka_unit_test(a_flow_follows_the_changes_of_its_service),
         cmocka_unit_test(a_service_that_the_kernel_rejects_blocks_no_other),
+        cmocka_unit_test(only_a_rule_with_many_ranges_has_a_set),
         cmocka_unit_test(a_policy_that_the_kernel_rejects_isolates_and_blocks_no_other),
     };
     if (needs_skip("ports_test", NEED_POD_NETWORK))
