@@ -4,6 +4,7 @@
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"
+#include "store/shares.h"
 #include "api/status.h"
 #include "base/str_buffer.h"
 
@@ -112,10 +113,14 @@ int fail_store(struct api_request *r, int rc)
     }
     if (rc == -E_NO_SPACE)
         return fail_code(r, rc, "the change was not stored: " STORE_DISK_FULL);
+    struct buf holders CLEANUP_BUF;
+    buf_init(&holders, LIMIT_OBJECT_BYTES);
+    store_shares_describe(r->api->store, r->url.ns, &holders);
     fail_status(r, err_http_status(rc), err_reason(rc), NULL,
-                "the change was not stored: the cluster's objects use %.1f MiB, and the quota is %.1f MiB. Delete "
+                "the change was not stored: the cluster's objects use %.1f MiB, and the quota is %.1f MiB%s. %sDelete "
                 "unneeded objects (deletes still work; `keelson health` names the largest), or raise store.quota in keelson.yaml or "
-                "a NodeConfiguration", (double)s.used_bytes / MIB, (double)s.quota_bytes / MIB);
+                "a NodeConfiguration", (double)s.used_bytes / MIB, (double)s.quota_bytes / MIB, buf_cstr(&holders),
+                s.quota_reached ? "" : "The rest is kept for namespaces that use less. ");
     return rc;
 }
 

@@ -18,6 +18,7 @@
 
 enum { DEFAULT_WORKERS = 4, UNSETTLED_MS = 5, SETTLE_PATIENCE_MS = 5000, MAX_AWAITED = 16 };
 enum { EVENTS_IN_FLIGHT = 32 };
+enum { BATCH_BYTES = 512 * 1024 }; /* so that one object's writes do not fill the store's queue */
 
 /* A write whose appearance a key waits for. */
 struct pending {
@@ -309,10 +310,11 @@ static int send_write(struct run *r, struct plan_write *w)
 /* Sends up to the next barrier; the answers bring us back here. */
 static void perform(struct run *r)
 {
-    while (r->next) {
+    for (size_t bytes = 0; r->next;) {
         struct plan_write *w = r->next;
-        if (w->after_barrier && r->in_flight)
+        if ((w->after_barrier || bytes >= BATCH_BYTES) && r->in_flight)
             return;
+        bytes += w->body.n;
         r->next = w->next;
         int rc = send_write(r, w);
         if (rc < 0 && !tolerated(w, rc))

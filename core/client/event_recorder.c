@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "base/share.h"
 #include "base/str_buffer.h"
 #include "codec/time.h"
 
@@ -44,6 +45,7 @@ struct subject {
 struct record {
     struct list link, queued;
     struct subject *subject;
+    struct share_claim claim;
     struct client_call *call;
     char *reason, *field_path, *resource_version, *message;
     uint64_t suffix; /* of the Event's name */
@@ -59,7 +61,7 @@ struct event_recorder {
     struct list by_age; /* subjects, least recently used first */
     struct list ready, delayed;
     struct loop_timer delay_timer, retry_timer;
-    size_t record_count;
+    struct share_pool records; /* by namespace */
     unsigned in_flight, max_in_flight;
     struct backoff backoff;
     uint64_t stamp;
@@ -78,7 +80,7 @@ static void record_free(struct record *c)
         client_cancel(r->client, c->call);
         r->in_flight--;
     }
-    r->record_count--;
+    share_release(&c->claim);
     list_remove(&c->link);
     list_remove(&c->queued);
     mem_free(c->reason);
@@ -285,14 +287,17 @@ static bool has_unsent(const struct subject *s)
 
 static void forget_old_subjects(struct event_recorder *r)
 {
-    struct subject *s, *next;
-    LIST_EACH_SAFE (s, next, &r->by_age, link) {
-        const bool full = r->record_count >= EVENT_RECORDS_MAX, unsent = has_unsent(s);
+    struct subject *s;
+    while ((s = LIST_FIRST(&r->by_age, struct subject, link))) {
+        const bool full = r->records.used >= EVENT_RECORDS_MAX;
+        if (full && has_unsent(s))
+            s = LIST_OF(share_largest(&r->records)->claims.next, struct record, claim.link)->subject;
+        const bool unsent = has_unsent(s);
         if (!full && (unsent || now_ms(r) - s->last_ms < FORGET_MS))
             return;
         if (unsent && !r->overflowed)
-            log_warn("%s: more than %d events wait for the API server; dropping the oldest",
-                     s->part[COMPONENT], EVENT_RECORDS_MAX);
+            log_warn("%s: more than %d events wait for the API server; dropping the oldest of namespace %s",
+                     s->part[COMPONENT], EVENT_RECORDS_MAX, event_namespace(s));
         r->overflowed |= unsent;
         map_remove(&r->subjects, str_make(s->key, s->key_bytes));
         subject_free(s);
@@ -359,7 +364,6 @@ static struct record *record_new(struct subject *s, const struct api_event *e)
     struct record *c = mem_zalloc(sizeof *c);
     if (!c)
         return NULL;
-    r->record_count++;
     r->stamp = stamp > r->stamp ? stamp : r->stamp + SUBJECT_BITS + 1;
     c->subject = s;
     c->suffix = r->stamp | (str_hash_stable(str_make(s->key, s->key_bytes)) & SUBJECT_BITS);
@@ -370,7 +374,8 @@ static struct record *record_new(struct subject *s, const struct api_event *e)
     c->message = mem_strdup(e->message);
     list_init(&c->queued);
     list_push_back(&s->records, &c->link);
-    if (c->reason && c->field_path && c->resource_version && c->message)
+    if (c->reason && c->field_path && c->resource_version && c->message &&
+        share_charge(&r->records, str_of(s->part[NAMESPACE]), 1, &c->claim) == 0)
         return c;
     record_free(c);
     return NULL;

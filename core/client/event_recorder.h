@@ -9,7 +9,8 @@
  *
  * Events are sent in order, and kept while the API is unavailable. One that the API rejects is
  * dropped. The recorder remembers EVENT_RECORDS_MAX Events; beyond that it forgets those of the
- * object that was quiet for longest, with a warning if they had not been sent.
+ * object that was quiet for longest. If they have not been sent, it forgets the oldest of the
+ * namespace with the most Events instead, with a warning.
  */
 #ifndef CLIENT_EVENT_RECORDER_H
 #define CLIENT_EVENT_RECORDER_H

@@ -12,9 +12,17 @@
 
 enum { FIRST_DELAY_MS = 5, LONGEST_DELAY_MS = 1000 * 1000, KEYS_PER_TURN = 32 };
 
+/* The items of one namespace. */
+struct group {
+    struct list turn;  /* on queue.turns while it has ready items */
+    struct list ready; /* the oldest first */
+    size_t items, busy;
+};
+
 struct item {
     struct queue *queue;
-    struct list ready; /* on queue.ready or queue.out; else self-linked */
+    struct group *group;
+    struct list ready; /* on group.ready or queue.out; else self-linked */
     int64_t since_ns;  /* when it was put there; real time, which also advances within a turn */
     struct loop_timer timer;
     int64_t timer_due_ms;
@@ -30,7 +38,8 @@ struct queue {
     void (*work)(void *ctx, const char *key);
     void *ctx;
     struct map items; /* key -> struct item */
-    struct list ready, out; /* the oldest first */
+    struct map groups; /* namespace -> struct group */
+    struct list turns, out; /* the oldest first */
     size_t ready_count;
     uint64_t adds, retries;
     struct histogram waited, worked;
@@ -50,15 +59,31 @@ static void resume(void *ctx)
     loop_defer_background(q->loop, &q->task);
 }
 
+static struct group *next_group(const struct queue *q)
+{
+    struct group *g;
+    if (q->busy >= q->workers + (q->workers > 1))
+        return NULL;
+    LIST_EACH(g, &q->turns, turn)
+        if (q->busy < q->workers || !g->busy)
+            return g;
+    return NULL;
+}
+
 static void run(void *ctx)
 {
     struct queue *q = ctx;
-    while (q->busy < q->workers && !list_empty(&q->ready) && !loop_timer_armed(&q->pause)) {
+    struct group *g;
+    while ((g = next_group(q)) && !loop_timer_armed(&q->pause)) {
         /* A new leader has a key for every object. Other queues must not wait for them all. */
         if (++q->started == KEYS_PER_TURN)
             queue_pause(q, 0);
-        struct item *it = LIST_FIRST(&q->ready, struct item, ready);
+        struct item *it = LIST_FIRST(&g->ready, struct item, ready);
         list_remove(&it->ready);
+        list_remove(&g->turn);
+        if (!list_empty(&g->ready))
+            list_push_back(&q->turns, &g->turn);
+        g->busy++;
         q->ready_count--;
         int64_t now_ns = loop_realtime_ns(q->loop);
         histogram_observe_ns(&q->waited, &queue_metric_specs[QUEUE_WAIT], now_ns - it->since_ns);
@@ -84,7 +109,7 @@ int queue_new(struct loop *l, unsigned workers, void (*work)(void *ctx, const ch
     q->workers = workers;
     q->work = work;
     q->ctx = ctx;
-    list_init(&q->ready);
+    list_init(&q->turns);
     list_init(&q->out);
     loop_task_init(&q->task, run, q);
     loop_timer_init(&q->pause, resume, q);
@@ -92,10 +117,38 @@ int queue_new(struct loop *l, unsigned workers, void (*work)(void *ctx, const ch
     return 0;
 }
 
+static struct str namespace_of(const char *key)
+{
+    const char *end = strrchr(key, '/'), *start = end;
+    while (start && start > key && start[-1] != '/')
+        start--;
+    return end ? str_make(start, (size_t)(end - start)) : STR("");
+}
+
+static struct group *group_join(struct queue *q, const char *key)
+{
+    struct group *g = map_get(&q->groups, namespace_of(key));
+    if (!g) {
+        g = mem_zalloc(sizeof *g);
+        if (!g || map_set(&q->groups, namespace_of(key), g, NULL) < 0) {
+            mem_free(g);
+            return NULL;
+        }
+        list_init(&g->turn);
+        list_init(&g->ready);
+    }
+    g->items++;
+    return g;
+}
+
 static void item_free(struct item *it)
 {
     loop_timer_cancel(it->queue->loop, &it->timer);
     list_remove(&it->ready);
+    if (it->group && --it->group->items == 0) {
+        list_remove(&it->group->turn);
+        mem_free(map_remove(&it->queue->groups, namespace_of(it->key)));
+    }
     mem_free(it);
 }
 
@@ -111,6 +164,7 @@ void queue_free(struct queue *q)
     loop_task_cancel(&q->task);
     loop_timer_cancel(q->loop, &q->pause);
     map_done(&q->items, item_free_value);
+    map_done(&q->groups, NULL);
     mem_free(q);
 }
 
@@ -120,7 +174,9 @@ static void make_ready(struct item *it)
     if (it->out) {
         it->dirty = true;
     } else if (list_empty(&it->ready)) {
-        list_push_back(&q->ready, &it->ready);
+        if (list_empty(&it->group->ready))
+            list_push_back(&q->turns, &it->group->turn);
+        list_push_back(&it->group->ready, &it->ready);
         q->ready_count++;
         q->adds++;
         it->since_ns = loop_realtime_ns(q->loop);
@@ -146,8 +202,9 @@ static struct item *item_of(struct queue *q, const char *key)
     list_init(&it->ready);
     loop_timer_init(&it->timer, on_delay, it);
     memcpy(it->key, key, k.n);
-    if (map_set(&q->items, k, it, NULL) < 0) {
-        mem_free(it);
+    it->group = group_join(q, key);
+    if (!it->group || map_set(&q->items, k, it, NULL) < 0) {
+        item_free(it);
         return NULL;
     }
     return it;
@@ -190,6 +247,7 @@ void queue_done(struct queue *q, const char *key, int rc)
     histogram_observe_ns(&q->worked, &queue_metric_specs[QUEUE_WORK], loop_realtime_ns(q->loop) - it->since_ns);
     ASSERT(q->busy > 0);
     q->busy--;
+    it->group->busy--;
     if (rc < 0) {
         int64_t wait = it->failures < 18 ? (int64_t)FIRST_DELAY_MS << it->failures : LONGEST_DELAY_MS;
         it->failures++;
@@ -205,7 +263,7 @@ void queue_done(struct queue *q, const char *key, int rc)
         map_remove(&q->items, str_of(it->key));
         item_free(it);
     }
-    if (!list_empty(&q->ready))
+    if (!list_empty(&q->turns))
         loop_defer_background(q->loop, &q->task);
 }
 

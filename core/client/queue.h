@@ -2,6 +2,8 @@
  * A work queue of keys: a key waits once however often it is added, is worked on by one worker at
  * a time, and comes back after a failure with back-off (5 ms doubling to 1,000 s, as upstream's
  * default controller rate limiter).
+ *
+ * Namespaces take turns. A key that has one ends in NAMESPACE/NAME.
  */
 #ifndef CLIENT_QUEUE_H
 #define CLIENT_QUEUE_H
@@ -12,7 +14,7 @@
 struct queue;
 
 /* work is called from the loop; it must end in queue_done for that key, now or later. At most
- * `workers` keys are out at once. */
+ * `workers` keys are out at once. If that is more than 1, a namespace without any may start one more. */
 int queue_new(struct loop *l, unsigned workers, void (*work)(void *ctx, const char *key), void *ctx,
               struct queue **ret_queue) MUST_CHECK;
 void queue_free(struct queue *q);

@@ -75,6 +75,7 @@
 /* How the controller marks what it creates. */
 #define ROUTING_COMPONENT "ingress-controller"
 #define ROUTING_CLASS     "keelson" /* is made when an object names it */
+#define ROUTING_SOURCE    INGRESS_ANNOTATION "source" /* of a set: KIND/NAMESPACE/NAME */
 #define ROUTING_SET_TYPE  INGRESS_ANNOTATION "routes"
 /* Of the Service that holds the address of a Gateway or IngressClass, which is to be no node's. */
 #define DEDICATED_LABEL   INGRESS_ANNOTATION "dedicated-address"

@@ -5,6 +5,7 @@
 #include "sched/profile.h"
 
 enum { BACKOFF_FIRST_MS = 1000, BACKOFF_LONGEST_MS = 10 * 1000, UNSCHEDULABLE_MS = 300 * 1000 };
+enum { ROUND_PODS = 100 }; /* of each namespace */
 
 /* ---- heaps ---- */
 
@@ -56,7 +57,7 @@ static void heap_remove(struct sched_heap *h, struct sched_item *it)
 static bool more_important(const struct sched_item *a, const struct sched_item *b)
 {
     int64_t pa = a->class->priority, pb = b->class->priority;
-    return pa != pb ? pa > pb : a->order < b->order;
+    return pa != pb ? pa > pb : a->round != b->round ? a->round < b->round : a->order < b->order;
 }
 
 static bool due_earlier(const struct sched_item *a, const struct sched_item *b)
@@ -159,11 +160,31 @@ static void leave(struct sched_queue *q, struct sched_item *it)
     crowd_leave(q, it);
 }
 
+static uint64_t next_round(struct sched_queue *q, const char *namespace)
+{
+    if (!q->active.count) {
+        map_done(&q->positions, mem_free);
+        map_init(&q->positions);
+        return q->round;
+    }
+    uint64_t *position = map_get(&q->positions, str_of(namespace));
+    if (!position && (!(position = mem_zalloc(sizeof *position)) ||
+                      map_set(&q->positions, str_of(namespace), position, NULL) < 0)) {
+        mem_free(position);
+        return q->round;
+    }
+    if (*position < q->round * ROUND_PODS)
+        *position = q->round * ROUND_PODS;
+    return (*position)++ / ROUND_PODS;
+}
+
 static void enter(struct sched_queue *q, struct sched_item *it, enum sched_wait wait)
 {
     struct sched_heap *h = heap_of(q, wait);
     leave(q, it);
     it->wait = wait;
+    if (wait == SCHED_ACTIVE)
+        it->round = next_round(q, it->namespace);
     if (h && heap_add(h, it))
         return;
     if (h) { /* no memory: found again when its time is over */
@@ -205,6 +226,7 @@ void sched_queue_done(struct sched_queue *q)
         item_free(q, value);
     map_done(&q->items, NULL);
     map_done(&q->crowds, NULL);
+    map_done(&q->positions, mem_free);
     mem_free(q->active.at);
     mem_free(q->backoff.at);
     mem_free(q->errors.at);
@@ -289,6 +311,8 @@ struct sched_item *sched_queue_take(struct sched_queue *q, int64_t now_ms)
     while (q->backoff.count && q->backoff.at[0]->due_ms <= now_ms)
         enter(q, q->backoff.at[0], SCHED_ACTIVE);
     it = q->active.count ? q->active.at[0] : q->backoff.count ? q->backoff.at[0] : NULL;
+    if (q->active.count)
+        q->round = it->round;
     if (it)
         enter(q, it, SCHED_TAKEN);
     return it;

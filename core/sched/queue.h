@@ -1,6 +1,6 @@
 /*
- * Pods waiting for a node: the most important first, then the one that has waited longest. See sched.h for
- * the states.
+ * Pods waiting for a node: the most important first, then the one that has waited longest. Once many pods
+ * of one namespace wait, namespaces take turns in rounds. See sched.h for the states.
  */
 #ifndef SCHED_QUEUE_H
 #define SCHED_QUEUE_H
@@ -26,7 +26,7 @@ struct sched_item {
     enum sched_wait wait;
     int64_t due_ms;   /* end of back-off */
     int64_t flush_ms; /* when unschedulable: tried whatever happened */
-    uint64_t order;
+    uint64_t order, round;
     unsigned failures;
     int64_t first_attempt_ns, attempt_ns; /* real time; 0: it was never tried */
     struct sched_class *class;
@@ -59,6 +59,8 @@ struct sched_queue {
     struct list deaf;          /* the others */
     struct list aside;         /* gated, taken */
     uint64_t next_order;
+    uint64_t round;       /* of the active pod that was taken last */
+    struct map positions; /* namespace -> the position of its next active pod, as uint64_t; while any is active */
 };
 
 void sched_queue_init(struct sched_queue *q, struct loop *l, struct sched_state *state);

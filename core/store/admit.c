@@ -4,6 +4,8 @@
  *
  * The disk's room is every replica's own; the quota of memory is the leader's to keep.
  */
+#include "base/share.h"
+#include "store/holder.h"
 #include "store/replace.h"
 #include "store/store_int.h"
 
@@ -18,12 +20,23 @@ enum {
     SMALL_GROWTH_BYTES = 2048, /* a deletion timestamp, or the status of a pod that has ended */
 };
 
+/* Allowances (shares.h), as parts of the room up to the end of the reserve. The largest of them is less than
+ * what a lone holder leaves free of the quota. */
+enum { CREATE_PART = 64, UPDATE_PART = 16, WORKLOAD_PART = 6 };
+enum {
+    SMALL_HOLDER_PART = 4, /* one that holds less than this part of that room needs no allowance */
+    REPLACE_PART = 64,     /* of the quota: the most that deletions add to an allowance */
+    APPLIED_MS = 2000,     /* by when an external etcd is taken to have applied a command */
+};
+
 struct change {
     bool any, only_deletes, adds, adds_optional;
     uint64_t bytes;
     int64_t growth;
     int64_t unreserved_growth; /* of the keys that have no claim to the reserve */
     bool adds_unreserved;
+    struct store_op largest; /* the put that grows the most: its holder answers for the command */
+    int64_t largest_growth;
 };
 
 uint64_t store_used(const struct store *s)
@@ -61,12 +74,20 @@ static uint64_t used_without_excess(const struct store *s)
     return store_used(s) - s->excess_bytes;
 }
 
-static bool may_use_reserve(const struct store *s, struct str key)
+/* Up to that percentage of the reserve. */
+static uint64_t room_until(const struct store *s, unsigned percent)
+{
+    const uint64_t end = s->o.quota_bytes + s->o.quota_bytes / RESERVE * percent / 100;
+    return end > used_without_excess(s) ? end - used_without_excess(s) : 0;
+}
+
+/* 0: the write has no claim to the reserve. */
+static uint64_t reserved_room(const struct store *s, struct str key, int64_t growth)
 {
     for (const struct store_reserved *r = s->o.quota_reserved; r && r->prefix; r++)
         if (str_starts(key, str_of(r->prefix)))
-            return used_without_excess(s) < s->o.quota_bytes + s->o.quota_bytes / RESERVE * r->percent / 100;
-    return false;
+            return growth > RESERVED_GROWTH_BYTES ? 0 : room_until(s, r->percent);
+    return 0;
 }
 
 /* Against the state as it is; of a deleted range nothing is counted. */
@@ -86,10 +107,14 @@ static void measure(const struct store *s, const struct store_op *op, struct cha
         return;
     c->only_deletes = false;
     c->adds = c->adds || !before;
-    c->adds_optional = c->adds_optional || (!before && !is_essential(s, op->key));
+    c->adds_optional = c->adds_optional || (!before && store_disk_full(s) && !is_essential(s, op->key));
     const int64_t after = (int64_t)(op->key.n + op->value.n + STORE_KEY_COST);
     c->growth += after;
-    if (after - before > RESERVED_GROWTH_BYTES || !may_use_reserve(s, op->key)) {
+    if (after - before > c->largest_growth) {
+        c->largest = *op;
+        c->largest_growth = after - before;
+    }
+    if (store_used(s) >= s->o.quota_bytes && !reserved_room(s, op->key, after - before)) {
         c->unreserved_growth += after - before;
         c->adds_unreserved = c->adds_unreserved || !before;
     }
@@ -138,8 +163,6 @@ static uint64_t unapplied_bytes(const struct store *s)
 static int quota_check(const struct store *s, const struct change *c)
 {
     uint64_t used = used_without_excess(s), end = s->o.quota_bytes + s->o.quota_bytes / RESERVE;
-    if (c->growth <= 0)
-        return 0;
     /* Large writes that all passed at once would use up the reserve. */
     if (used < s->o.quota_bytes)
         return c->growth > LARGE_BYTES && used + unapplied_bytes(s) >= s->o.quota_bytes ? -E_BUSY : 0;
@@ -148,31 +171,95 @@ static int quota_check(const struct store *s, const struct change *c)
     return c->adds_unreserved || used >= end || c->unreserved_growth > (int64_t)((end - used) / A_LITTLE) ? -E_QUOTA : 0;
 }
 
+/* The size to which this write may take a holder that is over its share. */
+static uint64_t allowance_end(const struct store *s, const struct change *c, struct store_share *share)
+{
+    const struct store_value *old = tree_get(s->root, c->largest.key);
+    uint64_t room = reserved_room(s, c->largest.key, c->largest_growth), part = CREATE_PART;
+    if (!share->allowance_from)
+        share->allowance_from = share->bytes;
+    if (share->allowance_from > share->bytes + s->o.quota_bytes / REPLACE_PART)
+        share->allowance_from = share->bytes + s->o.quota_bytes / REPLACE_PART;
+    if (!room && (!old || c->growth > SMALL_GROWTH_BYTES))
+        return 0;
+    if (old) {
+        const enum store_update update = store_update_of(old, c->largest.value);
+        if (update == STORE_UPDATE_ESSENTIAL)
+            return UINT64_MAX;
+        room = room_until(s, 100);
+        part = update == STORE_UPDATE_WORKLOAD ? WORKLOAD_PART : UPDATE_PART;
+    }
+    const uint64_t end = share->allowance_from + room / part;
+    return end > room / SMALL_HOLDER_PART ? end : room / SMALL_HOLDER_PART;
+}
+
+static bool fits_share(const struct store *s, const struct change *c, struct store_share *share, uint64_t admitted)
+{
+    const uint64_t held = share->bytes + admitted, growth = (uint64_t)c->growth;
+    return share_allows(s->o.quota_bytes, store_used(s) + admitted, held, growth) ||
+           held + growth <= allowance_end(s, c, share);
+}
+
+/* A command whose compare failed was admitted, and is never counted as applied. */
+static void forget_failed(const struct store *s, struct store_share *share)
+{
+    uint64_t max = 0;
+    if (!s->o.order.ops)
+        max = 2 * unapplied_bytes(s); /* which leaves out STORE_KEY_COST */
+    else if (loop_now_ms(s->o.loop) - share->admitted_ms < APPLIED_MS)
+        max = UINT64_MAX;
+    if (share->admitted_bytes > max)
+        share->admitted_bytes = max;
+}
+
+static int share_check(struct store *s, const struct change *c)
+{
+    if (s->shares.incomplete)
+        shares_recount(s);
+    const struct str holder = store_holder(c->largest.key, c->largest.value);
+    struct store_share first = {0}, *share = map_get(&s->shares.holders, holder);
+    if (!holder.n)
+        return 0;
+    share = share ? share : &first;
+    if (!fits_share(s, c, share, share->admitted_bytes)) {
+        if (!fits_share(s, c, share, 0)) {
+            s->shares.refused_bytes = (uint64_t)c->growth;
+            s->shares.reported_until_ms = loop_now_ms(s->o.loop) + SHARE_REPORTED_MS;
+            return -E_QUOTA;
+        }
+        forget_failed(s, share);
+        if (!fits_share(s, c, share, share->admitted_bytes))
+            return -E_BUSY;
+    }
+    share->admitted_bytes += (uint64_t)c->growth;
+    share->admitted_ms = loop_now_ms(s->o.loop);
+    return 0;
+}
+
 /* Where somebody else orders commands, each store looks after its own memory, and has no disk. */
 static bool disk_good(const struct store *s)
 {
     return !store_disk_full(s);
 }
 
-static bool quota_good(const struct store *s, uint64_t command_bytes)
+static bool enforces_quota(const struct store *s)
 {
-    bool decides = s->o.order.ops || s->raft.role == RAFT_LEADER;
-    return !s->o.quota_bytes || !decides || (store_used(s) < s->o.quota_bytes && command_bytes <= LARGE_BYTES);
+    return s->o.quota_bytes && (s->o.order.ops || s->raft.role == RAFT_LEADER);
 }
 
 static int admit(struct store *s, const struct change *c)
 {
     int rc = disk_good(s) ? 0 : disk_check(s, c);
-    return rc || quota_good(s, c->bytes) ? rc : quota_check(s, c);
+    if (rc || !enforces_quota(s) || c->growth <= 0)
+        return rc;
+    rc = quota_check(s, c);
+    return rc ? rc : share_check(s, c);
 }
 
 int store_admit(struct store *s, const struct command *command)
 {
     struct change c = {.only_deletes = true};
-    uint64_t bytes = 0;
-    for (size_t i = 0; i < command->op_count; i++)
-        bytes += command->ops[i].value.n;
-    if (disk_good(s) && quota_good(s, bytes))
+    if (disk_good(s) && !enforces_quota(s))
         return 0;
     update_excess(s);
     for (size_t i = 0; i < command->op_count; i++)
@@ -186,7 +273,7 @@ int store_admit_bytes(struct store *s, struct str command)
     struct store_compare compare;
     struct store_op op;
     struct change c = {.only_deletes = true};
-    if (disk_good(s) && quota_good(s, command.n))
+    if (disk_good(s) && !enforces_quota(s))
         return 0;
     update_excess(s);
     int rc = command_read(command, &r);

@@ -181,6 +181,7 @@ void store_count(struct store *s)
 {
     s->value_bytes = s->area_bytes = s->state_hash = 0;
     tree_range(s->root, STR(""), STR(""), count_one, s);
+    shares_recount(s);
 }
 
 void store_replace(struct store *s, struct tree_node *root, const struct snapfile_meta *meta)
@@ -212,6 +213,7 @@ static void publish(struct store *s, struct tree_node *root)
             count(s, e->value, true);
         if (e->previous)
             count(s, e->previous, false);
+        shares_count(s, e->previous, e->value);
     }
     watch_dispatch(&s->watches, from, to);
     history_trim(&s->history, watch_pinned(&s->watches), loop_now_ms(s->o.loop));

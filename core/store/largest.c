@@ -72,8 +72,7 @@ int largest_step(struct largest *l, struct store *s)
     return l->keys_left == 0;
 }
 
-/* As kubectl takes it. */
-static void put_resource(struct buf *out, struct str prefix)
+void largest_put_resource(struct buf *out, struct str prefix)
 {
     if (prefix.n <= 1) {
         buf_puts(out, str_is(prefix, "E") ? "keys of the etcd API" : "internal records");
@@ -91,7 +90,7 @@ void largest_describe(const struct largest *l, struct buf *out)
     for (size_t i = 0; i < LARGEST_RESOURCES && l->found[i].all.bytes; i++) {
         const struct largest_prefix *all = &l->found[i].all, *ns = &l->found[i].largest_namespace;
         buf_puts(out, i ? ", " : "");
-        put_resource(out, text_of(all));
+        largest_put_resource(out, text_of(all));
         buf_printf(out, " %.1f MiB", (double)all->bytes / MIB);
         if (ns->size)
             buf_printf(out, " (%.1f MiB in namespace " STR_FMT ")", (double)ns->bytes / MIB,

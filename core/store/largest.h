@@ -28,5 +28,7 @@ struct largest {
 int largest_step(struct largest *l, struct store *s) MUST_CHECK;
 /* "secrets 52.1 MiB (40.0 MiB in namespace shop), ..." */
 void largest_describe(const struct largest *l, struct buf *out);
+/* A store_key_resource, as kubectl takes it. */
+void largest_put_resource(struct buf *out, struct str prefix);
 
 #endif

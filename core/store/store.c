@@ -103,6 +103,7 @@ void store_close(struct store *s)
     tree_unref(s->root);
     tree_unref(s->replacement.root);
     packer_done(&s->packer);
+    shares_clear(&s->shares);
     if (!s->o.order.ops)
         s->disk.ops->done(s->disk.ctx);
     seal_free(s->o.seal);

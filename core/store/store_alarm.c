@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "client/controller.h"
 #include "store/largest.h"
+#include "store/shares.h"
 
 enum {
     LOOK_MS = 5 * 1000,
@@ -15,7 +16,7 @@ enum {
     MIB = 1024 * 1024,
 };
 
-enum level { WELL, NEAR, REACHED };
+enum level { WELL, NEAR, OVER_SHARE, REACHED };
 
 struct store_alarm {
     struct store *store;
@@ -30,10 +31,12 @@ struct store_alarm {
     int64_t compaction_told_s; /* of the last Event about a failed compaction; 0: it works */
 };
 
-static enum level level_of(const struct store_stats *s, enum level before)
+static enum level level_of(const struct store *store, const struct store_stats *s, enum level before)
 {
     if (s->quota_reached)
         return REACHED;
+    if (store_shares_exceeded(store))
+        return OVER_SHARE;
     uint64_t from = s->quota_bytes / 100 * (before == WELL ? NEAR_PERCENT : WELL_PERCENT);
     return s->quota_bytes && s->used_bytes >= from ? NEAR : WELL;
 }
@@ -76,22 +79,25 @@ static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum le
         const char *type, *reason, *what;
     } words[] = {
         [WELL] = {"Normal", "StoreHasRoom", "usage is back to normal"},
-        [NEAR] = {"Warning", "StoreNearQuota", "at the quota, writes that add or grow objects will be rejected; "
+        [NEAR] = {"Warning", "StoreNearQuota", "close to the quota, writes that add or grow objects are rejected; "
                                                "delete unneeded objects, or raise store.quota"},
+        [OVER_SHARE] = {"Warning", "StoreAtQuota", "that is its whole share, so its writes that add or grow objects "
+                                                   "are rejected; delete unneeded objects, or raise store.quota"},
         [REACHED] = {"Warning", "StoreAtQuota", "writes that add or grow objects are rejected, except for pods, "
                                                 "leases and repairs while a reserve lasts; delete unneeded "
                                                 "objects, or raise store.quota"},
     };
     struct buf largest CLEANUP_BUF;
     buf_init(&largest, 8 * STORE_KEY_MAX);
+    store_shares_describe(m->store, STR(""), &largest);
+    buf_printf(&largest, ": %s. Largest: ", words[level].what);
     largest_describe(m->largest, &largest);
-    const char *text = arena_printf(a, "The cluster's objects use %.1f MiB of a quota of %.1f MiB: %s. Largest: %s",
-                                    (double)s->used_bytes / MIB, (double)s->quota_bytes / MIB, words[level].what,
-                                    buf_cstr(&largest));
+    const char *text = arena_printf(a, "The cluster's objects use %.1f MiB of a quota of %.1f MiB%s",
+                                    (double)s->used_bytes / MIB, (double)s->quota_bytes / MIB, buf_cstr(&largest));
     if (!text)
         return;
     m->measured_s = plan_now_s(p);
-    m->report(m->ctx, level == REACHED, level == WELL ? NULL : text);
+    m->report(m->ctx, level >= OVER_SHARE, level == WELL ? NULL : text);
     if (level == m->told && (level == WELL || plan_now_s(p) - m->told_s < AGAIN_S))
         return;
     m->told = level;
@@ -110,7 +116,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     (void)key;
     (void)err;
     store_stats(m->store, &s);
-    enum level level = level_of(&s, m->told);
+    enum level level = level_of(m->store, &s, m->told);
     if (!m->largest && (level != m->told || (level != WELL && plan_now_s(p) - m->measured_s >= MEASURE_S)))
         m->largest = mem_zalloc(sizeof *m->largest);
     if (m->largest && largest_step(m->largest, m->store) == 0) {

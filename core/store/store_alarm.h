@@ -1,7 +1,7 @@
 /*
  * Says in time that the store's quota of memory (store_options.quota_bytes) will be reached: in the log
  * and as an Event of the leader's Node, from 80 % on, and again when it is reached, and when all is well
- * again. The message names the largest resources.
+ * again. The message names the largest holder (shares.h) and the largest resources.
  * A full disk and a failed compaction of an external etcd are Events too.
  */
 #ifndef STORE_STORE_ALARM_H

@@ -27,6 +27,7 @@
 #include "store/peers/keepalive.h"
 #include "store/peers/peer_msg.h"
 #include "store/peers/stream.h"
+#include "store/shares.h"
 #include "store/store.h"
 #include "store/tree.h"
 #include "store/value_set.h"
@@ -94,6 +95,7 @@ struct store {
     struct raft_members members; /* as of applied */
     uint64_t value_bytes;
     uint64_t area_bytes; /* replace_area_bytes */
+    struct store_shares shares;
     struct replacement replacement;
     uint64_t state_hash;
     struct packer packer;

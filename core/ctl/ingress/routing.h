@@ -24,7 +24,6 @@
 #include "schema/gateway_api.h"
 
 #define ROUTING_CONTROLLER  "keelson.dev/ingress"
-#define ROUTING_SOURCE      INGRESS_ANNOTATION "source"       /* of a set: its job's key */
 #define ROUTING_CLAIMS      INGRESS_ANNOTATION "claims"       /* of a set */
 #define ROUTING_SHARED      INGRESS_ANNOTATION "shared-hosts" /* of a class */
 #define ROUTING_ACME_DATA   "acme" /* of a set: the key of its renewal state */
