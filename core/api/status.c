@@ -4,9 +4,9 @@
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"
-#include "store/shares.h"
 #include "api/status.h"
 #include "base/str_buffer.h"
+#include "store/shares.h"
 
 
 struct json *status_object(struct arena *a, int http, const char *reason, const char *message)

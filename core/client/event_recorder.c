@@ -291,12 +291,14 @@ static void forget_old_subjects(struct event_recorder *r)
     while ((s = LIST_FIRST(&r->by_age, struct subject, link))) {
         const bool full = r->records.used >= EVENT_RECORDS_MAX;
         if (full && has_unsent(s))
-            s = LIST_OF(share_largest(&r->records)->claims.next, struct record, claim.link)->subject;
+            s = LIST_OF(share_largest(&r->records)->claims.next, struct record, claim.link)
+                    ->subject;
         const bool unsent = has_unsent(s);
         if (!full && (unsent || now_ms(r) - s->last_ms < FORGET_MS))
             return;
         if (unsent && !r->overflowed)
-            log_warn("%s: more than %d events wait for the API server; dropping the oldest of namespace %s",
+            log_warn("%s: more than %d events wait for the API server; dropping the oldest of "
+                     "namespace %s",
                      s->part[COMPONENT], EVENT_RECORDS_MAX, event_namespace(s));
         r->overflowed |= unsent;
         map_remove(&r->subjects, str_make(s->key, s->key_bytes));

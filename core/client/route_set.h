@@ -21,6 +21,8 @@
  *   KEY is a digest of the rest.
  * - loadBalancer: the status of an Ingress at a dedicated address; only for the controller.
  * - routes: a list of routes.
+ * - packed: {routes, backendTLS} in the packed form of codec/json_shared.h, in place of those
+ *   members. `routes` then closes all of their sites, for a proxy that does not know this member.
  *
  * A route has:
  *
@@ -74,7 +76,7 @@
 
 /* How the controller marks what it creates. */
 #define ROUTING_COMPONENT "ingress-controller"
-#define ROUTING_CLASS     "keelson" /* is made when an object names it */
+#define ROUTING_CLASS     "keelson"                   /* is made when an object names it */
 #define ROUTING_SOURCE    INGRESS_ANNOTATION "source" /* of a set: KIND/NAMESPACE/NAME */
 #define ROUTING_SET_TYPE  INGRESS_ANNOTATION "routes"
 /* Of the Service that holds the address of a Gateway or IngressClass, which is to be no node's. */
@@ -82,6 +84,7 @@
 #define DEDICATED_MANAGER "ingress.keelson.dev" /* of its EndpointSlices */
 
 enum { ROUTE_SET_BYTES = 1000 * 1000, ROUTE_SET_VERSION = 2, ROUTE_SCOPE_BYTES = 48 };
+enum { ROUTE_SET_SITES = 100 * 1000 };                               /* summed over its routes */
 enum { ROUTE_PRIVATE_PORT_MIN = 61000, ROUTE_PRIVATE_PORTS = 4536 }; /* above the ephemeral ones */
 
 /* These numbers are stored. */

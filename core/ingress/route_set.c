@@ -1,4 +1,5 @@
 /* Parses a route set from JSON. See routes.h. */
+#include "codec/json_shared.h"
 #include "ingress/routes.h"
 #include "ingress/target.h"
 
@@ -22,6 +23,20 @@ bool ranges_contain(const struct ranges *r, const struct net_addr *addr)
         if (net_prefix_contains(&r->at[i], addr))
             return true;
     return false;
+}
+
+/* Routes that share a list also share its parsed form. */
+static int read_ranges(struct route_set *s, const struct json *list, struct ranges *ret_ranges)
+{
+    const uintptr_t address = (uintptr_t)json_first(list);
+    const struct str key = str_make(&address, sizeof address);
+    const struct ranges *known = map_get(&s->ranges, key);
+    if (known) {
+        *ret_ranges = *known;
+        return 0;
+    }
+    const int rc = ranges_read(&s->arena, list, ret_ranges);
+    return rc < 0 ? rc : map_set(&s->ranges, key, ret_ranges, NULL);
 }
 
 static int64_t amount(const struct json *j, const char *name, int64_t otherwise)
@@ -74,9 +89,9 @@ static int read_match(struct arena *a, const struct json *j, struct route *r)
     return rc < 0 ? rc : read_conditions(a, query, false, &r->query);
 }
 
-static int read_backend_tls(struct route_set *s)
+static int read_backend_tls(struct route_set *s, const struct json *all)
 {
-    for (const struct json *j = json_first(json_get(s->json, "backendTLS")); j; j = j->next) {
+    for (const struct json *j = json_first(all); j; j = j->next) {
         struct backend_tls *t = arena_alloc(&s->arena, sizeof *t);
         if (!t)
             return -E_NOMEM;
@@ -129,7 +144,7 @@ static int read_limits(struct arena *a, const struct json *j, struct route *r)
                                     .rates = {[RATE_PER_SECOND] = amount(j, "perSecond", 0),
                                               [RATE_PER_MINUTE] = amount(j, "perMinute", 0)}};
     r->limits = limits;
-    return ranges_read(a, json_get(j, "exempt"), &limits->exempt);
+    return read_ranges(r->set, json_get(j, "exempt"), &limits->exempt);
 }
 
 static const struct json *read_answer(const struct json *j)
@@ -180,9 +195,9 @@ static int read_route(struct route_set *s, const struct json *j, struct route *r
     if (rc == 0)
         rc = read_limits(&s->arena, json_get(j, "limits"), r);
     if (rc == 0)
-        rc = ranges_read(&s->arena, json_get(j, "allow"), &r->allow);
+        rc = read_ranges(s, json_get(j, "allow"), &r->allow);
     if (rc == 0)
-        rc = ranges_read(&s->arena, json_get(j, "deny"), &r->deny);
+        rc = read_ranges(s, json_get(j, "deny"), &r->deny);
     if (rc == 0)
         rc = read_mirrors(&s->arena, json_get(j, "mirrors"), r);
     return rc < 0 ? rc : read_backends(&s->arena, json_get(j, "backends"), r);
@@ -217,7 +232,11 @@ static int read_set(struct route_set *s, struct str name, struct str text, struc
     int rc = json_parse(a, text, NULL, &tree, err);
     if (rc < 0)
         return rc;
-    const struct json *routes = json_get(tree, "routes"), *source = json_get(tree, "source");
+    struct json *packed = json_get(tree, "packed");
+    const struct json *body = packed ? json_unpack(a, packed) : tree;
+    if (!body)
+        return err_set(err, a->failed ? E_NOMEM : E_SYNTAX, "cannot unpack the routes");
+    const struct json *routes = json_get(body, "routes"), *source = json_get(tree, "source");
     s->json = tree;
     s->namespace = json_path_str(source, "namespace");
     s->exclusive = json_path_bool(tree, "exclusive", false);
@@ -227,12 +246,17 @@ static int read_set(struct route_set *s, struct str name, struct str text, struc
     s->order =
         s->label ? arena_printf(a, "%s %s", json_path_cstr(tree, "created"), s->label) : NULL;
     s->routes = arena_alloc(a, json_count(routes) * sizeof *s->routes + 1);
-    rc = read_backend_tls(s);
+    rc = read_backend_tls(s, json_get(body, "backendTLS"));
+    size_t sites = 0;
     for (const struct json *j = json_first(routes); j && rc == 0 && !a->failed; j = j->next) {
         struct route *r = &s->routes[s->route_count++];
         if ((rc = read_route(s, j, r)) == 0)
             rc = read_choices(r);
+        sites += json_count(json_get(j, "sites")) + json_count(json_get(j, "scopedSites"));
+        if (sites > ROUTE_SET_SITES)
+            rc = -E_LIMIT;
     }
+    map_done(&s->ranges, NULL);
     if (a->failed)
         rc = -E_NOMEM;
     return rc < 0 ? err_set(err, -rc, "route %zu: %s", s->route_count, err_text(rc)) : 0;

@@ -93,6 +93,7 @@ struct route_set {
     struct route *routes;
     size_t route_count;
     struct map backend_tls; /* by key */
+    struct map ranges;      /* while it is read: the address of a list -> struct ranges */
     struct route_metrics route_metrics;
     struct map verified; /* digests of credentials that were right */
     bool stale;          /* not told again since the feed began again */

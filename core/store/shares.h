@@ -30,7 +30,7 @@ struct store_share {
 
 struct store_shares {
     struct map holders; /* name -> struct store_share, while it holds anything */
-    bool incomplete; /* memory ran out, so they are counted again */
+    bool incomplete;    /* memory ran out, so they are counted again */
     uint64_t refused_bytes;
     int64_t reported_until_ms;
 };

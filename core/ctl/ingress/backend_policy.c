@@ -72,16 +72,6 @@ static struct verdict read_policy(struct job *j, const struct json *policy,
     return (struct verdict){0};
 }
 
-static const struct json *port_with(const struct json *service, const char *member,
-                                    const struct json *value)
-{
-    JSON_EACH (port, json_path(service, "spec.ports"))
-        if (json_equal(json_get(port, member), value) &&
-            str_is(json_path_str(port, "protocol"), "TCP"))
-            return port;
-    return NULL;
-}
-
 bool backend_policy_apply(struct job *j, const struct json *reference, const struct variant *v,
                           struct json *backend)
 {
@@ -95,11 +85,11 @@ bool backend_policy_apply(struct job *j, const struct json *reference, const str
     JSON_EACH (policy, policies)
         JSON_EACH (target, json_path(policy, "spec.targetRefs"))
             if (names_service(target, name))
-                json_set_bool(
-                    j->a, v->policies,
-                    job_text(j, "%s/%s", namespace, json_path_cstr(policy, "metadata.name")), true);
-    const struct json *port = port_with(job_get(j, KIND_SERVICE, namespace, name.p), "port",
-                                        json_get(reference, "port")),
+                job_add_name(
+                    j, v->policies,
+                    job_text(j, "%s/%s", namespace, json_path_cstr(policy, "metadata.name")));
+    const struct json *port = service_port(j, job_view(j, KIND_SERVICE, namespace, name.p),
+                                           json_get(reference, "port")),
                       *policy = oldest_for(policies, name, json_path_str(port, "name"));
     if (!policy && !(policy = oldest_for(policies, name, STR(""))))
         return true;
@@ -126,10 +116,10 @@ static struct verdict check_targets(struct job *j)
     JSON_EACH (target, json_path(j->object, "spec.targetRefs")) {
         const struct str name = json_path_str(target, "name");
         const struct json *section = json_get(target, "sectionName"),
-                          *service = job_get(j, KIND_SERVICE, j->namespace, name.p);
+                          *service = job_view(j, KIND_SERVICE, j->namespace, name.p);
         if (!names_service(target, name))
             return (struct verdict){"Invalid", "Only Services can be targets"};
-        if (!service || (section && !port_with(service, "name", section)))
+        if (!service || (section && !service_port(j, service, section)))
             return (struct verdict){"TargetNotFound",
                                     job_text(j,
                                              service

@@ -103,11 +103,10 @@ static struct str add_claim(struct job *j, const char *thing, bool shared)
     if (namespace.n && str_split(&namespace, ' ', &terms) && !str_is(namespace, j->namespace) &&
         !(shared && str_is(terms, "shared")))
         return namespace;
-    json_set_bool(j->a, j->claims,
-                  job_text(j, "%s%s %s %s", thing,
-                           json_path_cstr(j->object, "metadata.creationTimestamp"),
-                           shared ? "shared" : "own", j->namespace),
-                  true);
+    job_add_name(j, j->claims,
+                 job_text(j, "%s%s %s %s", thing,
+                          json_path_cstr(j->object, "metadata.creationTimestamp"),
+                          shared ? "shared" : "own", j->namespace));
     return STR("");
 }
 
@@ -144,10 +143,9 @@ const char *claim_secret_holder(struct job *j, const char *name)
 
 void claim_secret(struct job *j, const char *name)
 {
-    json_set_bool(j->a, j->claims,
-                  job_text(j, "Secret/%s/%s %s %s", j->namespace, name,
-                           json_path_cstr(j->object, "metadata.creationTimestamp"), j->key),
-                  true);
+    job_add_name(j, j->claims,
+                 job_text(j, "Secret/%s/%s %s %s", j->namespace, name,
+                          json_path_cstr(j->object, "metadata.creationTimestamp"), j->key));
 }
 
 static const char *place_at(struct job *j, const struct json *gateway, const struct json *listener)
@@ -159,7 +157,7 @@ static const char *place_at(struct job *j, const struct json *gateway, const str
 
 void claim_listener(struct job *j, const struct json *gateway, const struct json *listener)
 {
-    json_set_bool(j->a, j->claims, place_at(j, gateway, listener), true);
+    job_add_name(j, j->claims, place_at(j, gateway, listener));
 }
 
 size_t claims_at_listener(struct job *j, const struct json *listener)
@@ -170,12 +168,11 @@ size_t claims_at_listener(struct job *j, const struct json *listener)
 
 void claim_use(struct job *j, const char *thing)
 {
-    json_set_bool(j->a, j->claims,
-                  j->kind == KIND_INGRESS
-                      ? job_text(j, "%s ~ Ingresses", thing)
-                      : job_text(j, "%s %s %s", thing,
-                                 json_path_cstr(j->object, "metadata.creationTimestamp"), j->key),
-                  true);
+    job_add_name(j, j->claims,
+                 j->kind == KIND_INGRESS
+                     ? job_text(j, "%s ~ Ingresses", thing)
+                     : job_text(j, "%s %s %s", thing,
+                                json_path_cstr(j->object, "metadata.creationTimestamp"), j->key));
 }
 
 const char *claim_first_user(struct job *j, const char *thing, bool other)
@@ -191,11 +188,10 @@ const char *claim_first_user(struct job *j, const char *thing, bool other)
 
 void claim_policy(struct job *j, const char *policy, const struct json *gateway)
 {
-    json_set_bool(j->a, j->claims,
-                  job_text(j, "BackendTLSPolicy/%s %s/%s", policy,
-                           json_path_cstr(gateway, "metadata.namespace"),
-                           json_path_cstr(gateway, "metadata.name")),
-                  true);
+    job_add_name(j, j->claims,
+                 job_text(j, "BackendTLSPolicy/%s %s/%s", policy,
+                          json_path_cstr(gateway, "metadata.namespace"),
+                          json_path_cstr(gateway, "metadata.name")));
 }
 
 struct json *claims_at_policy(struct job *j)

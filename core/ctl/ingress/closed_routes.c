@@ -13,10 +13,10 @@ bool nginx_is_restricted(const struct nginx *n)
            json_get(n->route, "users") || json_get(n->route, "inquiry");
 }
 
-static struct json *closed_route(struct job *j, enum route_path type, const char *path,
-                                 int64_t length)
+static struct json *closed_route(struct job *j, struct json *set, enum route_path type,
+                                 const char *path, int64_t length)
 {
-    struct json *route = job_append(j, j->set, "routes");
+    struct json *route = job_append(j, set, "routes");
     json_set_i64(j->a, json_object_at(j->a, route, "answer"), "status", 503);
     json_set_i64(j->a, route, "pathType", type);
     json_set_cstr(j->a, route, "path", path);
@@ -78,7 +78,7 @@ struct json *closed_route_for_path(struct job *j, const struct nginx *n, const c
     }
     if (!pattern)
         return NULL;
-    return closed_route(j, ROUTE_REGEX, regex_problem(j, pattern) ? "^" : pattern,
+    return closed_route(j, j->set, ROUTE_REGEX, regex_problem(j, pattern) ? "^" : pattern,
                         (int64_t)strlen(path));
 }
 
@@ -88,17 +88,18 @@ struct json *closed_route_for_location(struct job *j, const struct json *locatio
     const struct str modifier = json_path_str(location, "modifier"),
                      path = json_path_str(location, "path");
     if (!str_starts(modifier, STR("~")))
-        return closed_route(j, str_is(modifier, "=") ? ROUTE_EXACT : ROUTE_BEGINNING, path.p,
-                            modifier.n ? INT32_MAX : (int64_t)path.n + 1);
+        return closed_route(j, j->set, str_is(modifier, "=") ? ROUTE_EXACT : ROUTE_BEGINNING,
+                            path.p, modifier.n ? INT32_MAX : (int64_t)path.n + 1);
     const char *pattern = job_text(j, "(?%ss)%s", str_is(modifier, "~*") ? "i" : "", path.p);
     if (regex_problem(j, pattern))
         pattern = *path.p == '^' ? literal_start(j, path.p) : "^";
-    return closed_route(j, ROUTE_REGEX, regex_problem(j, pattern) ? "^" : pattern, INT32_MAX);
+    return closed_route(j, j->set, ROUTE_REGEX, regex_problem(j, pattern) ? "^" : pattern,
+                        INT32_MAX);
 }
 
-struct json *closed_route_for_host(struct job *j)
+struct json *closed_route_for_host(struct job *j, struct json *set)
 {
-    struct json *route = closed_route(j, ROUTE_BEGINNING, "/", INT32_MAX);
+    struct json *route = closed_route(j, set, ROUTE_BEGINNING, "/", INT32_MAX);
     json_set_bool(j->a, route, "wholeHost", true);
     return route;
 }
@@ -115,9 +116,19 @@ void route_require_https(struct job *j, struct json *route, int64_t port, const 
             annotation));
 }
 
+struct restricting_annotations job_restrictions(struct job *j, const struct json *object)
+{
+    bool new;
+    struct restricting_annotations *found =
+        job_memo(j, job_text(j, "restrictions %p", (const void *)object), sizeof *found, &new);
+    if (found && new)
+        *found = restricting_annotations(j->a, object);
+    return found ? *found : (struct restricting_annotations){0};
+}
+
 static const char *apply_restrictions(struct job *j, const struct json *object, struct json *route)
 {
-    const struct restricting_annotations found = restricting_annotations(j->a, object);
+    const struct restricting_annotations found = job_restrictions(j, object);
     if (found.https_only && (j->kind == KIND_HTTP_ROUTE || j->kind == KIND_GRPC_ROUTE))
         route_require_https(j, route, HTTPS_PORT, found.https_only);
     return found.closes ? job_text(j,
@@ -134,9 +145,9 @@ const char *rule_foreign_restriction(struct job *j, const struct json *rule, str
     JSON_EACH (reference, json_get(rule, "backendRefs"))
         if (!why && !reference_check(j, j->object, reference, "Service", "InvalidKind").reason)
             why = apply_restrictions(j,
-                                     job_get(j, KIND_SERVICE,
-                                             reference_namespace(reference, j->object),
-                                             json_path_cstr(reference, "name")),
+                                     job_view(j, KIND_SERVICE,
+                                              reference_namespace(reference, j->object),
+                                              json_path_cstr(reference, "name")),
                                      route);
     return why;
 }
@@ -145,7 +156,10 @@ bool ingress_backend_is_restricted(struct job *j, const struct json *backend)
 {
     const char *name = json_path_cstr(backend, "service.name");
     const struct str action =
-        annotation_of(j->object, job_text(j, "alb.ingress.kubernetes.io/actions.%s", name));
-    return matches_any(action, "*fixed-response*") ||
-           restricting_annotations(j->a, job_get(j, KIND_SERVICE, j->namespace, name)).closes;
+        job_annotation(j, job_text(j, "alb.ingress.kubernetes.io/actions.%s", name));
+    bool new, *restricted = job_memo(j, job_text(j, "restricted %s", name), sizeof(bool), &new);
+    if (restricted && new)
+        *restricted = matches_any(action, "*fixed-response*") ||
+                      job_restrictions(j, job_view(j, KIND_SERVICE, j->namespace, name)).closes;
+    return !restricted || *restricted;
 }

@@ -147,14 +147,25 @@ static const char *transport_of(const struct job *j)
     return j->kind == KIND_UDP_ROUTE ? "UDP" : "TCP";
 }
 
-static const struct json *service_port(const struct job *j, const struct json *service,
-                                       const struct json *port)
+static const char *port_key(struct job *j, const struct json *port)
 {
-    JSON_EACH (p, port ? json_path(service, "spec.ports") : NULL)
-        if (json_equal(json_get(p, json_is(port, JSON_STRING) ? "name" : "port"), port) &&
-            str_is(json_path_str(p, "protocol"), transport_of(j)))
-            return p;
-    return NULL;
+    return job_text(j, "%ld/%s", json_i64(port, -1), json_cstr(port));
+}
+
+const struct json *service_port(struct job *j, const struct json *service, const struct json *port)
+{
+    bool new;
+    struct {
+        struct json *ports;
+    } *memo = job_memo(j, job_text(j, "ports %p", (const void *)service), sizeof *memo, &new);
+    if (memo && new) {
+        memo->ports = json_new(j->a, JSON_OBJECT);
+        JSON_EACH (p, json_path(service, "spec.ports"))
+            JSON_EACH (member, str_is(json_path_str(p, "protocol"), transport_of(j)) ? p : NULL)
+                if (str_is(member->key, "name") || str_is(member->key, "port"))
+                    job_set_member(j, memo->ports, port_key(j, member), json_alias(j->a, p));
+    }
+    return memo && port ? job_member(j, memo->ports, port_key(j, port)) : NULL;
 }
 
 /* It need not list its ports. NULL: the port is not known. */
@@ -171,7 +182,7 @@ static const char *external_key(struct job *j, const struct json *service, const
 struct verdict backend_resolve(struct job *j, const char *namespace, const char *name,
                                const struct json *port, struct json *backend)
 {
-    const struct json *service = job_get(j, KIND_SERVICE, namespace, name),
+    const struct json *service = job_view(j, KIND_SERVICE, namespace, name),
                       *listed = service_port(j, service, port);
     const bool external = str_is(json_path_str(service, "spec.type"), "ExternalName");
     const struct str protocol = json_path_str(listed, "appProtocol");
@@ -205,7 +216,7 @@ struct verdict backend_resolve(struct job *j, const char *namespace, const char 
     if (!json_get(backend, "tls"))
         json_set_bool(j->a, backend, "tls",
                       str_is(protocol, "kubernetes.io/wss") || str_is(protocol, "https"));
-    json_set_bool(j->a, j->services, key, true);
+    job_add_name(j, j->services, key);
     return (struct verdict){0};
 }
 
@@ -215,8 +226,8 @@ static bool may_call(struct job *j, struct str namespace, struct str name, const
     json_set_str(j->a, reference, "namespace", namespace);
     json_set_str(j->a, reference, "name", name);
     const struct json *labels =
-        json_path(job_get(j, KIND_SERVICE, json_path_cstr(reference, "namespace"),
-                          json_path_cstr(reference, "name")),
+        json_path(job_view(j, KIND_SERVICE, json_path_cstr(reference, "namespace"),
+                           json_path_cstr(reference, "name")),
                   "metadata.labels");
     const struct str application = json_str(json_get(labels, "app.kubernetes.io/name"));
     return (*shared && (matches_any(name, shared) || matches_any(namespace, shared) ||
@@ -237,8 +248,8 @@ const char *backend_by_host(struct job *j, const char *host, uint16_t port, cons
     if (labels && !service &&
         (str_is(rest, "svc.cluster.local") ||
          (!rest.p && !j->external &&
-          job_get(j, KIND_SERVICE, job_text(j, STR_FMT, STR_ARG(namespace)),
-                  job_text(j, STR_FMT, STR_ARG(name))))))
+          job_view(j, KIND_SERVICE, job_text(j, STR_FMT, STR_ARG(namespace)),
+                   job_text(j, STR_FMT, STR_ARG(name))))))
         return job_text(j,
                         "The cluster's domain is %s: write the host as " STR_FMT "." STR_FMT ".svc",
                         domain, STR_ARG(name), STR_ARG(namespace));
@@ -256,8 +267,18 @@ const char *backend_by_host(struct job *j, const char *host, uint16_t port, cons
                                backend)
             .message;
     json_set_cstr(j->a, backend, "service", key);
-    json_set_bool(j->a, j->services, key, true);
+    job_add_name(j, j->services, key);
     return NULL;
+}
+
+static const char *digest_of(struct job *j, struct str text)
+{
+    bool new;
+    struct str *digest = job_memo(j, job_text(j, "digest %p %zu", (const void *)text.p, text.n),
+                                  sizeof *digest, &new);
+    if (digest && new)
+        *digest = str_of(hashed_name(j, "", text));
+    return digest ? digest->p : "";
 }
 
 void backend_verify(struct job *j, struct json *backend, const struct backend_tls_spec *spec)
@@ -271,17 +292,19 @@ void backend_verify(struct job *j, struct json *backend, const struct backend_tl
                    {"certificate", spec->certificate},
                    {"key", spec->key}};
     struct json *settings = json_new(j->a, JSON_OBJECT);
-    for (size_t i = 0; i < sizeof members / sizeof members[0]; i++)
-        if (members[i].value.n)
-            json_set_str(j->a, settings, members[i].name, members[i].value);
+    const char *digests = job_text(j, "%d %d", j->kind == KIND_TLS_ROUTE, spec->unverified);
+    for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+        if (!members[i].value.n)
+            continue;
+        json_set(j->a, settings, members[i].name, json_alias_str(j->a, members[i].value));
+        digests = job_text(j, "%s %zu%s", digests, i, digest_of(j, members[i].value));
+    }
     if (j->kind == KIND_TLS_ROUTE)
         json_set_bool(j->a, settings, "stream", true);
     if (spec->unverified)
         json_set_bool(j->a, settings, "unverified", true);
-    CLEANUP_FREE char *text = ctl_text(settings);
-    const char *key = hashed_name(j, "tls", str_of(text));
-    j->a->failed |= !text;
-    json_set(j->a, json_object_at(j->a, j->set, "backendTLS"), key, settings);
+    const char *key = hashed_name(j, "tls", str_of(digests));
+    job_set_member(j, json_object_at(j->a, j->set, "backendTLS"), key, settings);
     json_set_bool(j->a, backend, "tls", true);
     json_set_cstr(j->a, backend, "verify", key);
 }
@@ -298,20 +321,40 @@ struct str pem_blocks(struct job *j, struct str text, struct str label)
     return str_of(job_text(j, "%s", buf_cstr(&all)));
 }
 
-const char *key_pair_read(struct job *j, const char *namespace, const char *name,
-                          struct str *ret_chain, struct str *ret_key)
+struct key_pair {
+    struct str chain, key;
+    const char *problem;
+};
+
+static struct key_pair key_pair_of(struct job *j, const char *namespace, const char *name)
 {
     const struct json *secret = job_get(j, KIND_SECRET, namespace, name);
-    const struct str chain = pem_blocks(j, secret_get(j, secret, "tls.crt"), STR("CERTIFICATE")),
-                     key = pem_blocks(j, secret_get(j, secret, "tls.key"), STR("PRIVATE KEY"));
-    if (!cert_matches_key_pem(chain, key))
-        return job_text(
+    struct key_pair pair = {
+        .chain = pem_blocks(j, secret_get(j, secret, "tls.crt"), STR("CERTIFICATE")),
+        .key = pem_blocks(j, secret_get(j, secret, "tls.key"), STR("PRIVATE KEY"))};
+    if (!cert_matches_key_pem(pair.chain, pair.key))
+        pair.problem = job_text(
             j,
             secret ? "Secret %s/%s must have a certificate in tls.crt and its key in tls.key"
                    : "Secret %s/%s not found",
             namespace, name);
-    *ret_chain = chain;
-    *ret_key = key;
+    return pair;
+}
+
+const char *key_pair_read(struct job *j, const char *namespace, const char *name,
+                          struct str *ret_chain, struct str *ret_key)
+{
+    bool new;
+    struct key_pair *pair =
+        job_memo(j, job_text(j, "key pair %s/%s", namespace, name), sizeof *pair, &new);
+    if (!pair)
+        return "out of memory";
+    if (new)
+        *pair = key_pair_of(j, namespace, name);
+    if (pair->problem)
+        return pair->problem;
+    *ret_chain = pair->chain;
+    *ret_key = pair->key;
     return NULL;
 }
 
@@ -322,8 +365,8 @@ struct json *certificate_route(struct job *j, const char *namespace, const char 
     if ((*ret_why = key_pair_read(j, namespace, name, &chain, &pem)))
         return NULL;
     struct json *route = job_append(j, j->set, "routes");
-    json_set_str(j->a, route, "certificate", chain);
-    json_set_str(j->a, route, "key", pem);
+    json_set(j->a, route, "certificate", json_alias_str(j->a, chain));
+    json_set(j->a, route, "key", json_alias_str(j->a, pem));
     return route;
 }
 

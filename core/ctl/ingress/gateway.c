@@ -149,7 +149,8 @@ static struct verdict check_conflict(struct job *j, const struct json *gateway,
     return (struct verdict){0};
 }
 
-struct json *listener_kinds(struct job *j, const struct json *gateway, const struct json *listener)
+static struct json *read_kinds(struct job *j, const struct json *gateway,
+                               const struct json *listener)
 {
     const struct json *named = json_path(listener, "allowedRoutes.kinds");
     struct json *kinds = json_new(j->a, JSON_OBJECT);
@@ -166,6 +167,19 @@ struct json *listener_kinds(struct job *j, const struct json *gateway, const str
             json_set_bool(j->a, kinds, routing_kind_name(kind), true);
     }
     return kinds;
+}
+
+struct json *listener_kinds(struct job *j, const struct json *gateway, const struct json *listener)
+{
+    bool new;
+    if (gateway == j->object) /* its placement may still change */
+        return read_kinds(j, gateway, listener);
+    struct {
+        struct json *kinds;
+    } *memo = job_memo(j, job_text(j, "kinds %p", (const void *)listener), sizeof *memo, &new);
+    if (memo && new)
+        memo->kinds = read_kinds(j, gateway, listener);
+    return memo ? memo->kinds : NULL;
 }
 
 /* clients: the CAs of an HTTPS listener that validates them, else empty. */
@@ -195,7 +209,7 @@ static struct verdict add_certificate(struct job *j, const struct json *listener
     if (supports_protocol(listener, "TLS"))
         json_set_bool(j->a, route, "stream", true);
     if (clients.n) {
-        json_set_str(j->a, route, "clientCA", clients);
+        json_set(j->a, route, "clientCA", json_alias_str(j->a, clients));
         json_set_cstr(j->a, route, "clientAuth", client_validation_name(j, j->object, listener));
         json_set_bool(j->a, route, "clientOptional",
                       client_validation_is_optional(client_validation(j->object, listener)));

@@ -10,7 +10,7 @@ static struct verdict add_bundle(struct job *j, const struct json *from,
 {
     const char *namespace = reference_namespace(reference, from),
                *name = json_path_cstr(reference, "name");
-    const struct json *map = job_get(j, KIND_CONFIG_MAP, namespace, name);
+    const struct json *map = job_view(j, KIND_CONFIG_MAP, namespace, name);
     const struct str blocks =
         pem_blocks(j, json_str(json_get(json_get(map, "data"), "ca.crt")), STR("CERTIFICATE"));
     struct cert_outline outline;
@@ -29,6 +29,12 @@ struct ca_bundle ca_bundle_read(struct job *j, const struct json *from,
                                 const struct json *references, const char *reason_if_other_kind)
 {
     struct ca_bundle bundle = {.pem = STR("")};
+    bool new;
+    struct ca_bundle *memo =
+        job_memo(j, job_text(j, "CAs %p %s", (const void *)references, reason_if_other_kind),
+                 sizeof *memo, &new);
+    if (!memo || !new)
+        return memo ? *memo : bundle;
     JSON_EACH (reference, references) {
         struct verdict v = reference_check(j, from, reference, "ConfigMap", reason_if_other_kind);
         if (!v.reason)
@@ -36,6 +42,7 @@ struct ca_bundle ca_bundle_read(struct job *j, const struct json *from,
         if (!bundle.problem.reason)
             bundle.problem = v;
     }
+    *memo = bundle;
     return bundle;
 }
 

@@ -10,7 +10,13 @@ struct ingress {
     struct nginx nginx;
     int64_t http_port, https_port;
     bool shared;
-    struct json *hosts; /* of its rules, as names of members */
+    struct json *hosts;     /* of its rules, as names of members */
+    struct json *tls_hosts; /* that spec.tls lists, likewise */
+    struct json *shown;     /* hosts that have got a certificate, likewise */
+    struct json *by_domain; /* ".example.org" -> those of `hosts` that are one label longer */
+    struct json *all_sites; /* a route with only the sites of all `hosts` */
+    struct json *cookie;    /* with session-cookie-path, that of all routes */
+    bool all_shown;         /* all `hosts` have got a certificate */
 };
 
 static const struct json *class_of(struct job *j)
@@ -60,7 +66,7 @@ static void add_backend(struct ingress *n, struct json *route, const struct json
                 : "Resource backends are not supported, only Services";
     const char *name = json_path_cstr(service, "name");
     const struct restricting_annotations found =
-        restricting_annotations(j->a, why ? NULL : job_get(j, KIND_SERVICE, j->namespace, name));
+        job_restrictions(j, why ? NULL : job_view(j, KIND_SERVICE, j->namespace, name));
     if (found.https_only) {
         route_require_https(j, route, n->https_port, found.https_only);
         set_add_port(j, n->https_port);
@@ -83,21 +89,11 @@ static void add_backend(struct ingress *n, struct json *route, const struct json
 static struct json *add_route(struct ingress *n, const struct json *to)
 {
     struct job *j = n->job;
-    struct json *route =
-        json_append(j->a, json_array_at(j->a, j->set, "routes"), json_clone(j->a, n->nginx.route));
+    struct json *route = json_append(j->a, json_array_at(j->a, j->set, "routes"),
+                                     json_alias_members(j->a, n->nginx.route));
     if (to)
         add_backend(n, route, to);
     return route;
-}
-
-/* The entry of spec.tls that lists this very host, or NULL. */
-static const struct json *tls_of(const struct job *j, const char *host)
-{
-    JSON_EACH (tls, json_path(j->object, "spec.tls"))
-        JSON_EACH (entry, json_get(tls, "hosts"))
-            if (str_is(json_str(entry), host))
-                return tls;
-    return NULL;
 }
 
 static void add_sites(struct ingress *n, struct json *route, const char *host)
@@ -114,16 +110,32 @@ static void add_to_all_hosts(struct ingress *n, struct json *route)
         add_sites(n, route, host->key.p);
 }
 
+/* The same for a route without sites, which then shares them with others. */
+static void close_at_all_hosts(struct ingress *n, struct json *route)
+{
+    struct arena *a = n->job->a;
+    if (!n->all_sites)
+        add_to_all_hosts(n, n->all_sites = json_new(a, JSON_OBJECT));
+    JSON_EACH (sites, n->all_sites)
+        json_set(a, route, sites->key.p, json_alias(a, sites));
+}
+
 static void scope_cookie(struct ingress *n, struct json *route, const char *path)
 {
-    struct json *cookie = json_get(route, "cookie");
-    if (n->nginx.cookie_path.n)
-        path = n->nginx.cookie_path.p;
-    if (!is_visible(str_of(path)) || strchr(path, ';'))
-        path = "/";
-    json_set_cstr(
-        n->job->a, cookie, "attributes",
-        job_text(n->job, "; Path=%s; HttpOnly%s", path, json_path_cstr(cookie, "attributes")));
+    struct job *j = n->job;
+    if (!json_get(route, "cookie"))
+        return;
+    if (!n->cookie || !n->nginx.cookie_path.n) {
+        if (n->nginx.cookie_path.n)
+            path = n->nginx.cookie_path.p;
+        if (!is_visible(str_of(path)) || strchr(path, ';'))
+            path = "/";
+        n->cookie = json_alias_members(j->a, json_get(route, "cookie"));
+        json_set_cstr(
+            j->a, n->cookie, "attributes",
+            job_text(j, "; Path=%s; HttpOnly%s", path, json_path_cstr(n->cookie, "attributes")));
+    }
+    json_set(j->a, route, "cookie", json_alias(j->a, n->cookie));
 }
 
 /* Exact stays exact, and a plain Prefix a prefix, whatever the annotations say. */
@@ -178,15 +190,28 @@ static void add_path(struct ingress *n, const char *host, const struct json *ent
                         path));
     struct json *route = add_route(n, json_get(entry, "backend"));
     add_sites(n, route, host);
-    if (tls_of(j, host)) /* also with the default certificate, and while its own is missing */
+    /* Also with the default certificate, and while its own is missing. */
+    if (job_member(j, n->tls_hosts, host))
         json_set_bool(j->a, route, "alwaysSecure", true);
     json_set_i64(j->a, route, "pathType", type);
     json_set_cstr(j->a, route, "path", pattern ? pattern : path);
     json_set_i64(j->a, route, "length", (int64_t)strlen(path));
     if (n->nginx.target.n && !str_is(n->nginx.target, path))
-        json_set_str(j->a, route, "target", n->nginx.target);
+        json_set(j->a, route, "target", json_alias_str(j->a, n->nginx.target));
     scope_cookie(n, route, type == ROUTE_PREFIX ? path : "/");
     add_sites(n, closed_route_for_path(j, &guards, path, type, false), host);
+}
+
+static void add_host(struct ingress *n, const char *host)
+{
+    struct job *j = n->job;
+    const char *domain = strchr(host, '.');
+    if (!job_add_name(j, n->hosts, host) || !domain)
+        return;
+    struct json *hosts = job_member(j, n->by_domain, domain);
+    if (!hosts)
+        hosts = job_set_member(j, n->by_domain, domain, json_new(j->a, JSON_ARRAY));
+    json_append(j->a, hosts, json_new_cstr(j->a, host));
 }
 
 static void add_rule(struct ingress *n, const struct json *rule)
@@ -196,15 +221,15 @@ static void add_rule(struct ingress *n, const struct json *rule)
     const struct json *paths = json_path(rule, "http.paths");
     if (!claim_host(j, host, n->shared))
         return;
-    json_set_bool(j->a, n->hosts, host, true);
+    add_host(n, host);
     if (n->nginx.app_root.n) {
-        struct json *route = add_route(n, NULL), *answer = json_object_at(j->a, route, "answer");
+        struct json *route = add_route(n, NULL),
+                    *answer = json_set(j->a, route, "answer", json_new(j->a, JSON_OBJECT));
         add_sites(n, route, host);
         json_set_i64(j->a, route, "pathType", ROUTE_EXACT);
         json_set_cstr(j->a, route, "path", "/");
-        json_remove(answer, "belowVersion");
         json_set_i64(j->a, answer, "status", 302);
-        json_set_str(j->a, answer, "location", n->nginx.app_root);
+        json_set(j->a, answer, "location", json_alias_str(j->a, n->nginx.app_root));
     }
     JSON_EACH (entry, paths) {
         add_path(n, host, entry);
@@ -239,29 +264,48 @@ static void add_default(struct ingress *n, const struct json *backend)
 static void show_certificate(struct ingress *n, struct json *route, const char *host)
 {
     struct job *j = n->job;
-    if (route && claim_certificate(j, host, n->https_port))
+    if (!route || !job_add_name(j, n->shown, host))
+        return;
+    if (claim_certificate(j, host, n->https_port))
         route_add_site(j, route, ROUTE_HANDSHAKE, n->https_port, host);
-    else if (route && *host != '*')
+    else if (*host != '*')
         job_problem(
             j,
             job_text(j, "The certificate for %s is not served: another namespace already has one",
                      *host ? host : "any host"));
-    JSON_EACH (own, *host == '*' ? n->hosts : NULL)
-        if (cstr_eq(strchr(own->key.p, '.'), host + 1) && !tls_of(j, own->key.p))
-            show_certificate(n, route, own->key.p);
+    JSON_EACH (own, *host == '*' ? job_member(j, n->by_domain, host + 1) : NULL)
+        if (!job_member(j, n->tls_hosts, json_cstr(own)))
+            show_certificate(n, route, json_cstr(own));
 }
+
+struct certificate {
+    struct json *route;
+    const char *why; /* there is none */
+    bool for_all_hosts;
+};
 
 static void add_tls(struct ingress *n, const struct json *tls)
 {
     struct job *j = n->job;
-    const char *secret = json_path_cstr(tls, "secretName"), *why;
+    const char *secret = json_path_cstr(tls, "secretName");
     const struct json *hosts =
         json_count(json_get(tls, "hosts")) ? json_get(tls, "hosts") : n->hosts;
     set_add_port(j, n->https_port);
     if (!*secret || n->nginx.passthrough)
         return;
-    struct json *route = certificate_route(j, j->namespace, secret, &why);
-    JSON_EACH (entry, hosts) {
+    bool new;
+    struct certificate *c =
+        job_memo(j, job_text(j, "certificate %p %s", (void *)n->shown, secret), sizeof *c, &new);
+    if (!c || (hosts == n->hosts && c->for_all_hosts))
+        return;
+    if (new)
+        c->route = certificate_route(j, j->namespace, secret, &c->why);
+    struct json *route = c->route;
+    const bool adds_nothing =
+        hosts == n->hosts && (!route || n->all_shown) && !renewal_is_asked_for(j);
+    c->for_all_hosts |= hosts == n->hosts;
+    n->all_shown |= hosts == n->hosts && route;
+    JSON_EACH (entry, adds_nothing ? NULL : hosts) {
         const char *host = hosts == n->hosts ? entry->key.p : json_cstr(entry);
         if (*host != '*' && !claim_host(j, host, n->shared))
             continue;
@@ -270,22 +314,27 @@ static void add_tls(struct ingress *n, const struct json *tls)
     }
     if (!json_count(hosts) && !json_count(json_path(j->object, "spec.rules")))
         show_certificate(n, route, "");
-    if (!route && !json_get(j->renewals, secret))
-        job_problem(j, why);
+    if (!route && !job_member(j, j->renewals, secret))
+        job_problem(j, c->why);
 }
 
 static void add_routes(struct ingress *n)
 {
     struct job *j = n->job;
     const struct json *spec = json_get(j->object, "spec");
+    n->shown = json_new(j->a, JSON_OBJECT);
+    n->all_shown = false;
+    JSON_EACH (tls, json_get(spec, "tls"))
+        JSON_EACH (host, json_get(tls, "hosts"))
+            job_add_name(j, n->tls_hosts, json_cstr(host));
     JSON_EACH (rule, json_get(spec, "rules"))
         add_rule(n, rule);
     if (json_get(spec, "defaultBackend"))
         add_default(n, json_get(spec, "defaultBackend"));
     if (n->nginx.closed_hosts)
-        add_to_all_hosts(n, closed_route_for_host(j));
+        close_at_all_hosts(n, closed_route_for_host(j, j->set));
     JSON_EACH (location, n->nginx.closed_locations)
-        add_to_all_hosts(n, closed_route_for_location(j, location));
+        close_at_all_hosts(n, closed_route_for_location(j, location));
     JSON_EACH (tls, json_get(spec, "tls"))
         add_tls(n, tls);
 }
@@ -294,8 +343,7 @@ static void add_routes(struct ingress *n)
 static void close_if_too_large(struct ingress *n)
 {
     struct job *j = n->job;
-    CLEANUP_FREE char *text = ctl_text(j->set);
-    if (text && strlen(text) + SOURCE_BYTES <= ROUTE_SET_BYTES)
+    if (job_set_text(j, ROUTE_SET_BYTES - SOURCE_BYTES).n)
         return;
     job_problem(
         j,
@@ -307,7 +355,11 @@ static void close_if_too_large(struct ingress *n)
 
 static void compile(struct job *j)
 {
-    struct ingress n = {.job = j, .nginx = nginx_read(j), .hosts = json_new(j->a, JSON_OBJECT)};
+    struct ingress n = {.job = j,
+                        .nginx = nginx_read(j),
+                        .hosts = json_new(j->a, JSON_OBJECT),
+                        .tls_hosts = json_new(j->a, JSON_OBJECT),
+                        .by_domain = json_new(j->a, JSON_OBJECT)};
     if (n.nginx.left_out)
         return;
     n.shared = str_is(annotation_of(j->class, ROUTING_SHARED), "true");

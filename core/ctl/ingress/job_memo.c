@@ -3,7 +3,7 @@
 #include "codec/json_index.h"
 #include "ctl/ingress/routing.h"
 
-static struct json_index *index_of(struct job *j, const struct json *object)
+struct json_index *job_index(struct job *j, const struct json *object)
 {
     const uintptr_t address = (uintptr_t)object;
     const struct str key = str_make(&address, sizeof address);
@@ -19,14 +19,14 @@ static struct json_index *index_of(struct job *j, const struct json *object)
 
 struct json *job_member(struct job *j, const struct json *object, const char *name)
 {
-    struct json_index *x = index_of(j, object);
+    struct json_index *x = job_index(j, object);
     return x ? json_index_get(x, str_of(name)) : NULL;
 }
 
 struct json *job_set_member(struct job *j, struct json *object, const char *name,
                             struct json *value)
 {
-    struct json_index *x = value ? index_of(j, object) : NULL;
+    struct json_index *x = value ? job_index(j, object) : NULL;
     return x ? json_index_set(x, j->a, str_of(name), value) : NULL;
 }
 
@@ -50,13 +50,14 @@ void *job_memo(struct job *j, const char *key, size_t size, bool *ret_new)
     return j->a->failed ? NULL : memo;
 }
 
-const struct json *job_read(struct job *j, enum routing_kind kind, const char *namespace,
+const struct json *job_view(struct job *j, enum routing_kind kind, const char *namespace,
                             const char *name)
 {
     bool new;
     struct {
         const struct json *object;
-    } *memo = job_memo(j, job_text(j, "object %d/%s/%s", kind, namespace, name), sizeof *memo, &new);
+    } *memo =
+        job_memo(j, job_text(j, "object %d/%s/%s", kind, namespace, name), sizeof *memo, &new);
     if (memo && new)
         memo->object = job_get(j, kind, namespace, name);
     return memo ? memo->object : NULL;

@@ -85,6 +85,17 @@ static void read_rewrites(struct nginx_reader *r)
     read_redirect(r, "temporal-redirect", 302);
 }
 
+/* Each path has its own copy, and no valid one is longer than a dot and a domain name. */
+static const char *take_attribute(struct nginx_reader *r, const char *name, const char *before)
+{
+    enum { VALUE_BYTES = 254 };
+    const char *text = nginx_take_token(r, name, before, "");
+    if (strlen(text) <= strlen(before) + VALUE_BYTES)
+        return text;
+    nginx_refuse(r, "is too long to be valid");
+    return "";
+}
+
 static void read_affinity(struct nginx_reader *r)
 {
     struct job *j = r->job;
@@ -95,8 +106,8 @@ static void read_affinity(struct nginx_reader *r)
         str_is(kind, "cookie") ? json_object_at(j->a, r->out.route, "cookie") : NULL;
     const int64_t age = nginx_take_number(r, "session-cookie-max-age", 1, INT32_MAX),
                   expires = nginx_take_number(r, "session-cookie-expires", 1, INT32_MAX);
-    const char *site = nginx_take_token(r, "session-cookie-samesite", "; SameSite=", ""),
-               *domain = nginx_take_token(r, "session-cookie-domain", "; Domain=", "");
+    const char *site = take_attribute(r, "session-cookie-samesite", "; SameSite="),
+               *domain = take_attribute(r, "session-cookie-domain", "; Domain=");
     json_set_cstr(j->a, cookie, "name",
                   nginx_take_token(r, "session-cookie-name", "", "INGRESSCOOKIE"));
     json_set_cstr(j->a, cookie, "attributes",
@@ -192,7 +203,7 @@ static void refuse_unread(struct nginx_reader *r)
             if (!is_so_already(r->name + strlen(NGINX_PREFIX), str_trim(json_str(other))))
                 nginx_refuse(r, "is not supported");
         } else if (json_str(other).n && /* a chart may have both the old prefix and the new */
-                   !annotation_of(r->job->object, job_text(r->job, "nginx.%s", r->name)).n) {
+                   !job_annotation(r->job, job_text(r->job, "nginx.%s", r->name)).n) {
             nginx_refuse(r, "belongs to another ingress controller");
         }
     }

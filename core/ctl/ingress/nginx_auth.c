@@ -19,7 +19,7 @@ static void add_user(struct job *j, struct json *users, struct str name, struct 
 {
     const char *text = job_text(j, STR_FMT, STR_ARG(str_trim(hash)));
     if (password_cost_ms(text) && json_count(users) < USERS_MAX)
-        json_set_key(j->a, users, name, json_new_cstr(j->a, text));
+        job_set_member(j, users, job_text(j, STR_FMT, STR_ARG(name)), json_new_cstr(j->a, text));
     else
         job_problem(j, "A user in auth-secret cannot log in: at most 1000 users are supported, "
                        "hashed with apr1, "
@@ -34,7 +34,7 @@ static void add_users(struct job *j, struct json *users, const struct json *secr
             str_split(&line, ':', &hash))
             add_user(j, users, name, hash);
     JSON_EACH (entry, map ? json_get(secret, "data") : NULL)
-        add_user(j, users, entry->key, secret_get(j, secret, entry->key.p));
+        add_user(j, users, entry->key, secret_decode(j, json_str(entry)));
 }
 
 void nginx_read_passwords(struct nginx_reader *r)
@@ -120,7 +120,7 @@ static void set_auth_header(struct job *j, struct json *auth, struct str name, s
     for (char *p = lower; p && *p; p++)
         *p = (char)tolower((unsigned char)*p);
     if (lower)
-        json_set_str(j->a, json_object_at(j->a, auth, "set"), lower, value);
+        job_set_member(j, json_object_at(j->a, auth, "set"), lower, json_new_str(j->a, value));
 }
 
 static void read_auth_snippet(struct nginx_reader *r, struct json *auth)

@@ -31,7 +31,7 @@ static void close_locations(struct nginx_reader *r, const struct json *locations
     struct json *paths = json_new(j->a, JSON_OBJECT);
     JSON_EACH (location, locations) {
         json_append(j->a, r->out.closed_locations, json_clone(j->a, location));
-        json_set_bool(j->a, paths, json_path_cstr(location, "path"), true);
+        job_add_name(j, paths, json_path_cstr(location, "path"));
     }
     report(r, why,
            job_text(j,
@@ -44,9 +44,10 @@ void nginx_refuse(struct nginx_reader *r, const char *why)
 {
     struct job *j = r->job;
     const struct json *all = json_path(j->object, "metadata.annotations"),
-                      *annotation = json_get(all, r->name);
-    const struct restriction found = annotation ? restriction_of(j->a, all, annotation)
-                                                : (struct restriction){.kind = RESTRICTS_ROUTES};
+                      *annotation = job_member(r->job, all, r->name);
+    const struct restriction found = annotation
+                                         ? restriction_of(j->a, job_index(j, all), annotation)
+                                         : (struct restriction){.kind = RESTRICTS_ROUTES};
     if (found.locations)
         close_locations(r, found.locations, why);
     if (found.directive.n)

@@ -5,10 +5,12 @@
 #include "base/str_buffer.h"
 #include "codec/condition.h"
 #include "ctl/ingress/routing.h"
+#include "release/version.h"
 
-#define LABEL "node-role.kubernetes.io/ingress"
-#define RBAC  "rbac.authorization.k8s.io"
-#define ROLE  "\"metadata\":{\"name\":\"" ROUTE_SET_SERVICE "\"},\"apiVersion\":\"" RBAC "/v1\""
+#define LABEL     "node-role.kubernetes.io/ingress"
+#define OLD_NODES "old nodes" /* what depends on whether there are any */
+#define RBAC      "rbac.authorization.k8s.io"
+#define ROLE      "\"metadata\":{\"name\":\"" ROUTE_SET_SERVICE "\"},\"apiVersion\":\"" RBAC "/v1\""
 enum { ADDRESSES = 16 }; /* Gateway API's bound */
 
 static struct str address_of(const struct json *node, const char *type)
@@ -35,9 +37,27 @@ static void read_addresses(const struct json *node, struct routing_node *n)
             n->pods[p.addr.family == 6] = p;
 }
 
+/* Release 0.3.0 or an earlier one. */
+static bool is_old(const struct json *node)
+{
+    struct str text = json_path_str(node, "status.nodeInfo.osImage"), product;
+    struct release_version running, last;
+    struct err err = {0};
+    return str_split(&text, ' ', &product) && str_is(product, "Keelson") && text.n &&
+           release_version_parse(text, &running, &err) == 0 &&
+           release_version_parse(STR("0.3.0"), &last, &err) == 0 &&
+           release_version_compare(&running, &last) <= 0;
+}
+
+bool nodes_read_packed_sets(struct job *j)
+{
+    job_depend(j, OLD_NODES);
+    return nodes_addresses(j) && !j->routing->old_nodes;
+}
+
 static bool same_node(const struct routing_node *a, const struct routing_node *b)
 {
-    bool same = a->labelled == b->labelled && cstr_eq(a->address, b->address);
+    bool same = a->labelled == b->labelled && a->old == b->old && cstr_eq(a->address, b->address);
     for (int i = 0; i < 2; i++)
         same &= net_addr_same_ip(&a->internal[i], &b->internal[i]) &&
                 net_addr_same_ip(&a->external[i], &b->external[i]) &&
@@ -56,13 +76,20 @@ void nodes_changed(struct routing *r, const char *name, const struct json *node)
         net_addr_parse(external.n ? external : address_of(node, "InternalIP"), false, &addr) == 0)
         net_addr_format(&addr, false, now.address);
     read_addresses(node, &now);
+    now.old = is_old(node);
     if (node && before && same_node(before, &now))
         return;
     routing_wake(r, ROUTING_EACH_NODE);
+    const bool had_old = r->old_nodes > 0;
+    r->old_nodes -= before && before->old;
     mem_free(map_remove(&r->nodes, str_of(name)));
     struct routing_node *kept = node ? mem_dup(&now, sizeof now) : NULL;
     if (kept && map_set(&r->nodes, str_of(name), kept, NULL) < 0)
         mem_free(kept);
+    else if (kept)
+        r->old_nodes += now.old;
+    if (had_old != (r->old_nodes > 0))
+        routing_wake(r, OLD_NODES);
     controller_enqueue(r->unit.controller, ROUTING_NODES);
 }
 

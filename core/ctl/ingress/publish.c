@@ -25,7 +25,7 @@ const char *job_text(struct job *j, const char *format, ...)
 
 void job_problem(struct job *j, const char *text)
 {
-    json_set_bool(j->a, j->problems, text, true);
+    job_add_name(j, j->problems, text);
 }
 
 struct json *job_append(struct job *j, struct json *parent, const char *name)
@@ -72,7 +72,11 @@ const char *hashed_name(struct job *j, const char *prefix, struct str text)
 
 struct str secret_get(struct job *j, const struct json *secret, const char *name)
 {
-    struct str coded = json_str(json_get(json_get(secret, "data"), name));
+    return secret_decode(j, json_str(json_get(json_get(secret, "data"), name)));
+}
+
+struct str secret_decode(struct job *j, struct str coded)
+{
     char *plain = arena_alloc(j->a, coded.n + 3);
     size_t n;
     return plain && base64_decode(plain, &n, coded) == 0 ? str_make(plain, n) : STR("");
@@ -129,16 +133,17 @@ static bool write_set(struct job *j, struct json *secret)
     if (!json_count(j->set) && !claims.n)
         return false;
     name_source(j);
-    CLEANUP_FREE char *text = ctl_text(j->set);
-    if (!text || strlen(text) > ROUTE_SET_BYTES) {
-        job_problem(
-            j,
-            "Not served: its routes and certificates exceed 1 MB. Split it into several objects");
+    const struct str text = job_set_text(j, ROUTE_SET_BYTES);
+    if (j->waiting)
+        return true;
+    if (!text.n) {
+        job_problem(j, "Not served: its routes and certificates exceed 1 MB, or 100,000 "
+                       "combinations of path, host and port. Split it into several objects");
         return false;
     }
     CLEANUP_FREE char *acme = json_count(j->acme) ? ctl_text(j->acme) : NULL;
     j->a->failed |= json_count(j->acme) && !acme;
-    if (str_is(secret_get(j, secret, ROUTE_SET_DATA), text) &&
+    if (str_eq(secret_get(j, secret, ROUTE_SET_DATA), text) &&
         str_eq(secret_get(j, secret, ROUTING_ACME_DATA), str_of(acme)) &&
         str_eq(annotation_of(secret, ROUTING_CLAIMS), claims))
         return true;
@@ -152,7 +157,7 @@ static bool write_set(struct job *j, struct json *secret)
     annotate(j, secret, ROUTING_SOURCE, str_of(j->key));
     annotate(j, secret, ROUTING_CLAIMS, claims);
     annotate(j, secret, ROUTE_SET_USES, names_joined(j, j->services, ","));
-    secret_put(j, secret, ROUTE_SET_DATA, str_of(text));
+    secret_put(j, secret, ROUTE_SET_DATA, text);
     if (acme)
         secret_put(j, secret, ROUTING_ACME_DATA, str_of(acme));
     else
@@ -187,7 +192,7 @@ void job_publish(struct job *j)
         plan_delete(j->plan, job_path(j, KIND_SET, ROUTE_SET_NAMESPACE, name, NULL),
                     cache_get(sets, ROUTE_SET_NAMESPACE, name), NULL, sets);
     }
-    if (!j->object)
+    if (!j->object || j->waiting)
         return;
     if (json_equal(j->status, json_get(j->object, "status"))) {
         report_problems(j);

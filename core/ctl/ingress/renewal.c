@@ -17,7 +17,6 @@
 #define TURN     "orders"
 
 enum {
-    ORDERS_AT_ONCE = 4,
     KEY_BYTES = 64 * 1024,
     CHECK_MIN_S = 10,
     CHECK_AFTER_FAILURE_S = 3600,
@@ -37,10 +36,9 @@ struct step {
 
 static void stop_running(struct renewal *n)
 {
-    n->routing->orders -= n->running;
-    if (n->running)
+    if (n->running.holder)
         routing_wake(n->routing, TURN);
-    n->running = false;
+    share_release(&n->running);
 }
 
 void renewal_stop(struct renewal *n)
@@ -178,15 +176,16 @@ static struct acme_options options_for(const struct step *s)
 /* False: the job runs again when another order ends. */
 static bool has_turn(struct job *j)
 {
-    if (j->routing->orders == ORDERS_AT_ONCE)
-        job_depend(j, TURN);
-    return j->routing->orders < ORDERS_AT_ONCE;
+    const struct share_pool *orders = &j->routing->orders;
+    if (share_allows(orders->capacity, orders->used, share_held(orders, str_of(j->namespace)), 1))
+        return true;
+    job_depend(j, TURN);
+    return false;
 }
 
-static void set_running(struct renewal *n)
+static void set_running(struct job *j, struct renewal *n)
 {
-    n->running = true;
-    n->routing->orders++;
+    j->a->failed |= share_charge(&j->routing->orders, str_of(j->namespace), 1, &n->running) < 0;
 }
 
 /* ---- orders ---- */
@@ -222,7 +221,7 @@ static void start_order(struct step *s, struct acme_options o)
     if (acme_order_new(&o, &s->renewal->acme, &err) < 0)
         record_failure(s, err.text);
     else
-        set_running(s->renewal);
+        set_running(s->job, s->renewal);
 }
 
 static void store_certificate(struct step *s, const struct acme_outcome *got)
@@ -353,7 +352,7 @@ static void start_check(struct step *s, const struct acme_options *o)
         return;
     }
     n->checking = true;
-    set_running(n);
+    set_running(s->job, n);
 }
 
 static int64_t wait_until(struct step *s, const struct acme_options *o, int64_t due)

@@ -24,9 +24,9 @@ struct renewal {
     struct routing *routing;
     struct acme *acme; /* an order or, with `checking`, a request for renewal information */
     bool checking;
-    bool running; /* it counts in routing->orders */
-    char *state;  /* JSON; newer than the stored state until that is written */
-    char owner[]; /* the job's key */
+    struct share_claim running; /* of routing->orders */
+    char *state;                /* JSON; newer than the stored state until that is written */
+    char owner[];               /* the job's key */
 };
 
 /* Advances the renewal and updates `state`. hosts: as member names; its own key is the name of the

@@ -14,6 +14,7 @@ static void renewal_free(void *value)
 {
     struct renewal *n = value;
     acme_free(n->acme);
+    share_release(&n->running);
     mem_free(n->state);
     mem_free(n);
 }
@@ -23,16 +24,27 @@ void renewals_done(struct routing *r)
     map_done(&r->renewals, renewal_free);
 }
 
+static struct json *hosts_of(struct job *j, const char *secret)
+{
+    struct json *hosts = job_member(j, j->renewals, secret);
+    return hosts ? hosts : job_set_member(j, j->renewals, secret, json_new(j->a, JSON_OBJECT));
+}
+
+bool renewal_is_asked_for(struct job *j)
+{
+    return str_is(job_annotation(j, ASKS), "true");
+}
+
 void renewal_want(struct job *j, const char *secret, const char *host)
 {
-    if (!str_is(annotation_of(j->object, ASKS), "true"))
+    if (!renewal_is_asked_for(j))
         return;
     if (!annotation_of(j->class, ACME_DIRECTORY).n)
         job_problem(j, ASKS " needs the annotation " ACME_DIRECTORY " on its class");
     else if (!*host || *host == '*')
         job_problem(j, ASKS " needs exact host names: a wildcard cannot be validated by http-01");
     else
-        json_set_bool(j->a, json_object_at(j->a, j->renewals, secret), host, true);
+        job_add_name(j, hosts_of(j, secret), host);
 }
 
 static struct renewal *renewal_new(struct job *j, const char *key)
@@ -53,7 +65,7 @@ static int64_t advance(struct job *j, struct renewal *n, struct json *secret,
 {
     const char *name = hosts->key.p;
     struct json *state =
-        n->state ? ctl_tree(j->a, n->state) : json_clone(j->a, json_get(j->acme_stored, name));
+        n->state ? ctl_tree(j->a, n->state) : json_clone(j->a, job_member(j, j->acme_stored, name));
     if (!json_is(state, JSON_OBJECT))
         state = json_new(j->a, JSON_OBJECT);
     if (j->a->failed)
@@ -66,7 +78,7 @@ static int64_t advance(struct job *j, struct renewal *n, struct json *secret,
     }
     mem_free(n->state);
     n->state = text;
-    json_set(j->a, j->acme, name, state);
+    job_set_member(j, j->acme, name, state);
     return next_s;
 }
 
@@ -108,7 +120,8 @@ static void release_others(struct job *j)
         if (!cstr_eq(((struct renewal *)n)->owner, j->key))
             continue;
         const size_t before = strlen("Secret//") + strlen(j->namespace);
-        if (key.n > before && json_get_str(j->renewals, str_make(key.p + before, key.n - before)))
+        if (key.n > before &&
+            job_member(j, j->renewals, job_text(j, "%.*s", (int)(key.n - before), key.p + before)))
             continue;
         routing_wake(j->routing, job_text(j, STR_FMT, STR_ARG(key)));
         renewal_stop(n);

@@ -204,9 +204,9 @@ static bool skipper_restricts(struct str text)
     return false;
 }
 
-static enum restriction_kind kind_of(const struct json *annotations, const struct subject *s)
+static enum restriction_kind kind_of(struct json_index *annotations, const struct subject *s)
 {
-    const struct str public = json_str(json_get(annotations, POMERIUM_PUBLIC));
+    const struct str public = json_str(json_index_get(annotations, STR(POMERIUM_PUBLIC)));
     if (str_is(s->domain, "ingress.pomerium.io") && !str_eq_nocase(public, STR("true")))
         return RESTRICTS_ROUTES; /* Pomerium denies by default */
     if (str_is(s->name, "canary"))
@@ -225,15 +225,15 @@ static enum restriction_kind kind_of(const struct json *annotations, const struc
     return r ? r->kind : RESTRICTS_NOTHING;
 }
 
-static struct str value_of(struct arena *a, const struct json *annotations, struct str domain,
+static struct str value_of(struct arena *a, struct json_index *annotations, struct str domain,
                            struct str name)
 {
     return str_trim(json_str(
-        json_get_str(annotations, arena_join(a, (struct str[]){domain, STR("/"), name}, 3))));
+        json_index_get(annotations, arena_join(a, (struct str[]){domain, STR("/"), name}, 3))));
 }
 
 /* Charts write one restriction for several controllers, and that for ingress-nginx is enforced. */
-static bool has_nginx_twin(struct arena *a, const struct json *annotations, const struct subject *s)
+static bool has_nginx_twin(struct arena *a, struct json_index *annotations, const struct subject *s)
 {
     if (str_is(s->domain, NGINX))
         return false;
@@ -250,13 +250,13 @@ static bool has_nginx_twin(struct arena *a, const struct json *annotations, cons
 /* Other Ingresses inherit from a master of F5's controller, and share the load balancer of a group
  * of AWS's. A client certificate that is not required restricts only the Ingress that asks for it.
  */
-static enum restriction_kind with_scope(struct arena *a, const struct json *annotations,
+static enum restriction_kind with_scope(struct arena *a, struct json_index *annotations,
                                         const struct subject *s, enum restriction_kind kind)
 {
-    const bool master =
-        str_is(json_str(json_get(annotations, "nginx.org/mergeable-ingress-type")), "master");
-    const bool group = json_get(annotations, ALB "/group.name") && str_is(s->domain, ALB) &&
-                       !has_phrase(s->name, "auth conditions jwt");
+    const bool master = str_is(
+        json_str(json_index_get(annotations, STR("nginx.org/mergeable-ingress-type"))), "master");
+    const bool group = json_index_get(annotations, STR(ALB "/group.name")) &&
+                       str_is(s->domain, ALB) && !has_phrase(s->name, "auth conditions jwt");
     if (kind == RESTRICTS_ROUTES && (master || group))
         return RESTRICTS_HOSTS;
     if (str_is(s->name, "auth-tls-secret") &&
@@ -266,7 +266,7 @@ static enum restriction_kind with_scope(struct arena *a, const struct json *anno
     return kind;
 }
 
-struct restriction restriction_of(struct arena *a, const struct json *annotations,
+struct restriction restriction_of(struct arena *a, struct json_index *annotations,
                                   const struct json *annotation)
 {
     const struct str key = annotation->key, domain = domain_of(key);
@@ -295,17 +295,17 @@ struct restricting_annotations restricting_annotations(struct arena *a, const st
 {
     const bool service = str_is(json_path_str(object, "kind"), "Service");
     struct restricting_annotations found = {0};
+    /* Only the public access of Pomerium lifts another annotation's restriction here. */
+    struct json *others = json_new(a, JSON_OBJECT);
+    json_set_str(a, others, POMERIUM_PUBLIC,
+                 json_str(json_get(json_path(object, "metadata.annotations"), POMERIUM_PUBLIC)));
+    struct json_index index CLEANUP_JSON_INDEX = json_index_of(others);
     for (const struct json *j = json_first(json_path(object, "metadata.annotations")); j;
          j = j->next) {
         /* ingress-nginx reads none from Services, which are therefore open under it too. */
         if (!is_controller_annotation(j->key) || (service && str_starts(j->key, STR(NGINX_PREFIX))))
             continue;
-        /* Only the public access of Pomerium lifts another annotation's restriction here. */
-        struct json *others = json_new(a, JSON_OBJECT);
-        json_set_str(
-            a, others, POMERIUM_PUBLIC,
-            json_str(json_get(json_path(object, "metadata.annotations"), POMERIUM_PUBLIC)));
-        const struct restriction r = restriction_of(a, others, j);
+        const struct restriction r = restriction_of(a, &index, j);
         if (r.kind == RESTRICTS_ROUTES || r.kind == RESTRICTS_HOSTS || r.locations)
             found.closes = j->key.p;
         else if (r.kind == RESTRICTS_TO_HTTPS)

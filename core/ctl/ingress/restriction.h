@@ -7,7 +7,7 @@
 #ifndef CTL_INGRESS_RESTRICTION_H
 #define CTL_INGRESS_RESTRICTION_H
 
-#include "codec/json.h"
+#include "codec/json_index.h"
 
 #define NGINX_PREFIX "nginx.ingress.kubernetes.io/"
 
@@ -29,7 +29,7 @@ struct restriction {
 
 bool is_controller_annotation(struct str key);
 /* annotation: a member of annotations. Allocation failures are recorded in the arena. */
-struct restriction restriction_of(struct arena *a, const struct json *annotations,
+struct restriction restriction_of(struct arena *a, struct json_index *annotations,
                                   const struct json *annotation);
 
 struct restricting_annotations { /* names, or NULL */

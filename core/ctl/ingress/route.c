@@ -11,7 +11,7 @@ static bool allows_namespace(struct job *j, const struct json *gateway, const st
     struct selector selector;
     if (str_is(json_path_str(rule, "from"), "Selector"))
         return selector_from_object(j->a, json_get(rule, "selector"), &selector, NULL) == 0 &&
-               selector_matches(&selector, json_path(job_get(j, KIND_NAMESPACE, "", j->namespace),
+               selector_matches(&selector, json_path(job_view(j, KIND_NAMESPACE, "", j->namespace),
                                                      "metadata.labels"));
     return str_is(json_path_str(rule, "from"), "All") ||
            str_is(json_path_str(gateway, "metadata.namespace"), j->namespace);
@@ -119,8 +119,8 @@ static enum attachment attach_at(struct job *j, const struct json *parent,
 static const struct json *gateway_of(struct job *j, const struct json *parent)
 {
     return is_gateway_reference(parent)
-               ? job_get(j, KIND_GATEWAY, reference_namespace(parent, j->object),
-                         json_path_cstr(parent, "name"))
+               ? job_view(j, KIND_GATEWAY, reference_namespace(parent, j->object),
+                          json_path_cstr(parent, "name"))
                : NULL;
 }
 

@@ -8,6 +8,7 @@
 #include "ctl/objects/graph.h"
 
 #define NETWORKING "networking.k8s.io"
+enum { ORDERS_AT_ONCE = 5 }; /* at ACME servers; one namespace gets four */
 
 static const struct kind_row {
     const char *name, *group, *plural;
@@ -236,16 +237,20 @@ static bool list_one(void *ctx, struct object *o)
     return json_append(l->job->a, l->found, typed(l->job, l->kind, object_json(o, l->job->a)));
 }
 
-struct json *job_list(struct job *j, enum routing_kind kind, const char *namespace)
+const struct json *job_list(struct job *j, enum routing_kind kind, const char *namespace)
 {
-    struct listing l = {j, kind, json_new(j->a, JSON_ARRAY)};
+    bool new;
+    struct listing *l = job_memo(j, job_text(j, "list %d/%s", kind, namespace), sizeof *l, &new);
+    if (!l || !new)
+        return l ? l->found : NULL;
+    *l = (struct listing){j, kind, json_new(j->a, JSON_ARRAY)};
     const struct cache *c = job_cache(j, kind);
     job_depend(j, job_text(j, "%s/%s/", kinds[kind].name, namespace));
     if (c && kinds[kind].index)
-        cache_index_each(c, ROUTING_INDEX, namespace, list_one, &l);
+        cache_index_each(c, ROUTING_INDEX, namespace, list_one, l);
     else if (c)
-        cache_each(c, list_one, &l);
-    return l.found;
+        cache_each(c, list_one, l);
+    return l->found;
 }
 
 const char *job_path(struct job *j, enum routing_kind kind, const char *namespace, const char *name,
@@ -298,6 +303,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     if (read && map_set(&j.routing->read, str_of(key), read, NULL) < 0)
         mem_free(read); /* it is then woken more often than it needs */
     buf_done(&j.read);
+    job_memos_done(&j);
     return a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
@@ -327,6 +333,7 @@ int routing_start(struct ctl *c)
         return rc;
     struct routing *r = (struct routing *)unit;
     unit->done = done;
+    r->orders.capacity = ORDERS_AT_ONCE;
     rc = ctl_unit_listen(unit, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
                          definition_changed, &r->definitions);
     for (enum routing_kind kind = 0; rc == 0 && kind <= KIND_GATEWAY; kind++)

@@ -5,6 +5,7 @@
  *
  *   routing.c   caches and dependency tracking
  *   publish.c   writes sets, statuses and events; nodes.c: the nodes that serve them
+ *   set_text.c  the stored form of a set; job_memo.c: what a job computes only once
  *   claims.c    host ownership; routes attached to a listener
  *   common.c    shared by all kinds: class settings, backends, certificates
  *   ingress.c   Ingresses; nginx*.c: their annotations; restriction.h, snippet.h and
@@ -19,7 +20,9 @@
 #ifndef CTL_INGRESS_ROUTING_H
 #define CTL_INGRESS_ROUTING_H
 
+#include "base/share.h"
 #include "client/route_set.h"
+#include "codec/json_shared.h"
 #include "ctl/ctl_int.h"
 #include "schema/gateway_api.h"
 
@@ -69,12 +72,13 @@ struct routing {
     struct map readers; /* what -> struct map of keys */
     struct map read;    /* key -> what, each with a line feed */
     struct map told;
-    struct map holders;     /* claims.c's */
-    struct map nodes;       /* nodes.c's */
-    char *addresses;        /* of those that serve, as JSON; NULL: not known yet */
-    struct map renewals;    /* renewals.c's */
-    unsigned orders;        /* in progress */
-    bool indexes_addresses; /* of Services; see address_requests.c */
+    struct map holders;       /* claims.c's */
+    struct map nodes;         /* nodes.c's */
+    char *addresses;          /* of those that serve, as JSON; NULL: not known yet */
+    struct map renewals;      /* renewals.c's */
+    size_t old_nodes;         /* nodes.c's */
+    struct share_pool orders; /* in progress, by namespace */
+    bool indexes_addresses;   /* of Services; see address_requests.c */
 };
 
 struct job {
@@ -93,6 +97,7 @@ struct job {
     struct json *renewals;                     /* name of a Secret -> hosts, likewise */
     struct json *acme;                         /* name of a Secret -> its state (renewal.h) */
     const struct json *acme_stored;            /* the same in the stored set, or NULL */
+    struct map indexes, memos;                 /* job_memo.c's */
     struct buf read;
     bool waiting; /* for a cache: nothing is written */
 };
@@ -105,11 +110,29 @@ void job_depend(struct job *j, const char *what);
 struct cache *job_cache(struct job *j, enum routing_kind kind);
 struct json *job_get(struct job *j, enum routing_kind kind, const char *namespace,
                      const char *name);
-struct json *job_list(struct job *j, enum routing_kind kind, const char *namespace);
+const struct json *job_list(struct job *j, enum routing_kind kind, const char *namespace);
 const char *job_path(struct job *j, enum routing_kind kind, const char *namespace, const char *name,
                      const char *subresource);
 /* With apiVersion, kind and name. */
 struct json *job_new_object(struct job *j, enum routing_kind kind, const char *name);
+
+/* ---- job_memo.c ---- */
+/* As json_get and json_set, in constant time. The object must then be changed only by these. */
+struct json *job_member(struct job *j, const struct json *object, const char *name);
+struct json *job_set_member(struct job *j, struct json *object, const char *name,
+                            struct json *value);
+struct json_index *job_index(struct job *j, const struct json *object);  /* theirs, or NULL */
+bool job_add_name(struct job *j, struct json *object, const char *name); /* false: it was there */
+struct str job_annotation(struct job *j, const char *name);              /* of the job's object */
+/* The same memory for the same key, zeroed when it is new. NULL: the arena has failed. */
+void *job_memo(struct job *j, const char *key, size_t size, bool *ret_new);
+/* As job_get, but each object is decoded once. */
+const struct json *job_view(struct job *j, enum routing_kind kind, const char *namespace,
+                            const char *name);
+void job_memos_done(struct job *j);
+
+/* ---- set_text.c ---- */
+struct str job_set_text(struct job *j, size_t max_bytes); /* empty: it is too large */
 
 /* ---- publish.c ---- */
 const char *job_text(struct job *j, const char *format, ...) PRINTF_LIKE(2, 3); /* never NULL */
@@ -123,6 +146,7 @@ void annotate(struct job *j, struct json *object, const char *name, struct str v
 struct str names_joined(struct job *j, const struct json *object, const char *between);
 const char *hashed_name(struct job *j, const char *prefix, struct str text);
 struct str secret_get(struct job *j, const struct json *secret, const char *name);
+struct str secret_decode(struct job *j, struct str coded); /* a value of its data */
 void secret_put(struct job *j, struct json *secret, const char *name, struct str value);
 /* Creates it, or updates it if it has a resourceVersion. */
 void job_store(struct job *j, enum routing_kind kind, const char *namespace,
@@ -154,6 +178,7 @@ struct json *claims_at_policy(struct job *j); /* Gateways, as NAMESPACE/NAME in 
 /* ---- nodes.c ---- */
 struct routing_node {
     bool labelled;
+    bool old;                                 /* its release cannot read packed sets */
     char address[NET_ADDR_TEXT];              /* "": it is not ready */
     struct net_addr internal[2], external[2]; /* IPv4, IPv6; family 0: none */
     struct net_prefix pods[2];
@@ -163,6 +188,7 @@ struct routing_node {
 /* All nodes, ending in NULL. Those serve that are labelled as the first is. NULL: the job waits. */
 const struct routing_node *const *nodes_all(struct job *j);
 void nodes_changed(struct routing *r, const char *name, const struct json *node);
+bool nodes_read_packed_sets(struct job *j);
 void nodes_job(struct job *j);
 const struct json *nodes_addresses(struct job *j);
 
@@ -179,6 +205,8 @@ void set_add_port(struct job *j, int64_t port);
 void set_add_udp_port(struct job *j, int64_t port); /* of a dedicated address */
 void route_add_site(struct job *j, struct json *route, enum route_layer layer, int64_t port,
                     const char *host);
+/* service: from job_view. port: a number or a name. NULL: it has none for the job's protocol. */
+const struct json *service_port(struct job *j, const struct json *service, const struct json *port);
 /* port: a number or a name. Unless all is well the backend gets nothing. */
 struct verdict backend_resolve(struct job *j, const char *namespace, const char *name,
                                const struct json *port, struct json *backend);
@@ -240,7 +268,9 @@ const char *nginx_verify_backend(struct job *j, const struct nginx *n, const cha
 struct json *closed_route_for_path(struct job *j, const struct nginx *n, const char *path,
                                    enum route_path type, bool invalid);
 struct json *closed_route_for_location(struct job *j, const struct json *location);
-struct json *closed_route_for_host(struct job *j);
+struct json *closed_route_for_host(struct job *j, struct json *set);
+/* Of an object that the job keeps: its own, or one from job_view. */
+struct restricting_annotations job_restrictions(struct job *j, const struct json *object);
 bool nginx_is_restricted(const struct nginx *n);
 /* Whether its Service's annotations restrict it, or it stands for a fixed response of AWS's. */
 bool ingress_backend_is_restricted(struct job *j, const struct json *backend);
@@ -314,6 +344,7 @@ bool backend_policy_apply(struct job *j, const struct json *reference, const str
                           struct json *backend);
 
 /* ---- renewals.c ---- */
+bool renewal_is_asked_for(struct job *j);
 void renewal_want(struct job *j, const char *secret, const char *host);
 void renewals_settle(struct job *j);
 void renewals_done(struct routing *r);

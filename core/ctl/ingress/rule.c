@@ -1,5 +1,6 @@
 /* Compiles one rule of a Gateway API route. Unsupported features are never skipped: requests that
  * match such a rule get status 500. */
+#include "codec/json_lazy.h"
 #include "codec/time.h"
 #include "ctl/ingress/routing.h"
 
@@ -35,7 +36,7 @@ static const char *add_backends(struct job *j, struct json *route, const struct 
         filtered |= json_count(json_get(reference, "filters")) > 0;
     JSON_EACH (reference, references) {
         struct json *to = filtered ? json_append(j->a, json_array_at(j->a, route, "choices"),
-                                                 json_clone(j->a, common))
+                                                 json_clone_nodes(j->a, common))
                                    : route;
         struct json *backend = job_append(j, to, "backends");
         job_copy(j, filtered ? to : backend, "weight", json_get(reference, "weight"));
@@ -136,7 +137,7 @@ static const char *match_call(struct job *j, struct json *route, const struct js
 static const char *add_match(struct job *j, const struct json *action, const struct json *match)
 {
     static const char *const lists[] = {"headers", "queryParams"};
-    struct json *route = json_clone(j->a, action);
+    struct json *route = json_alias_members(j->a, action);
     const char *why = j->kind == KIND_GRPC_ROUTE ? match_call(j, route, json_get(match, "method"))
                                                  : match_path(j, route, json_get(match, "path"));
     if (j->kind == KIND_HTTP_ROUTE)
@@ -161,7 +162,7 @@ const char *rule_compile(struct job *j, const struct json *rule, const struct va
         unsupported = rule_foreign_restriction(j, rule, action);
     const char *why = unsupported;
     JSON_EACH (member, v->base)
-        job_copy(j, action, member->key.p, member);
+        json_set(j->a, action, member->key.p, json_alias(j->a, member));
     const struct json *match = json_first(json_get(rule, "matches"));
     do {
         const char *wrong = add_match(j, unsupported ? v->base : action, match);

@@ -72,7 +72,7 @@ static bool may_pack(struct job *j)
     return nodes_read_packed_sets(j);
 }
 
-struct str set_text(struct job *j, size_t max_bytes)
+struct str job_set_text(struct job *j, size_t max_bytes)
 {
     struct json *body = json_new(j->a, JSON_OBJECT);
     uint32_t min_bytes;

@@ -178,6 +178,17 @@ def the_authority_can_ask_for_early_renewal(c: Bed) -> None:
     same(ca.times["early.test", "renewalInfo"][1] - ca.times["early.test", "renewalInfo"][0] > 9, True)
 
 
+def stalled_orders_of_one_namespace_leave_a_turn(c: Bed) -> None:
+    ca, hosts = authority(c), [f"stalled{n}.test" for n in range(6)]
+    c.put("Namespace", "stalled")
+    for host in hosts:
+        ca.faults[host, "order"] = [(200, {"Retry-After": "2"}, {"status": "processing"})] * 1000
+        order(c, host, f"stalled/{host}")
+    becomes(lambda: sum(bool(ca.orders_of(host)) for host in hosts) >= 4)
+    order(c, "prompt.test")
+    c.told("prompt.test", "has a new certificate")
+
+
 main(nothing_is_ordered_without_a_directory,
      a_new_host_gets_https_from_a_trusted_directory,
      a_further_host_gets_in_and_others_secrets_stay,
@@ -186,4 +197,5 @@ main(nothing_is_ordered_without_a_directory,
      a_gateway_gets_one_and_it_is_renewed,
      retry_after_is_obeyed_at_every_step,
      orders_and_back_off_survive_a_restart,
-     the_authority_can_ask_for_early_renewal)
+     the_authority_can_ask_for_early_renewal,
+     stalled_orders_of_one_namespace_leave_a_turn)

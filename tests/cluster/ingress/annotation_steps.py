@@ -65,7 +65,7 @@ def restricted_paths_do_not_fall_through_to_an_open_ingress(c: Bed) -> None:
     becomes(lambda: {path: who("site", path) for path in wanted}, wanted)
     c.told("site-snippet", r"restricts (/private, \.env$, /exact)")
     c.told("site-pcre", "requests that it may cover get 503")
-    c.put("Secret", "many", stringData={"auth": "".join(f"user{n}:{{SHA}}{'A' * 27}=\n" for n in range(1000))})
+    c.put("Secret", "many", stringData={"auth": "".join(f"{'u' * 1000}{n}:{{SHA}}{'A' * 27}=\n" for n in range(1000))})
     c.ingress("site-large", *(f"Prefix /large{n} b" for n in range(30)), host="site", nginx={"auth-type": "basic", "auth-secret": "many"})
     becomes(lambda: who("site", "/large1"), 503)
     c.told("site-large", "exceed 1 MB")

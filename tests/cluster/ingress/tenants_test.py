@@ -1,11 +1,13 @@
 #!/usr/bin/python3
 """What neither a namespace nor a client can do to others. Needs root."""
 
+import base64
+import hashlib
 import http.server
 import socket
 import struct
 
-from bed import MEGABYTE, NODE, Backend, Bed, ask, becomes, connect, main, same, who
+from bed import MEGABYTE, NODE, OURS, Backend, Bed, ask, becomes, connect, main, same, who
 
 
 def a_host_stays_with_the_namespace_that_had_it_first(c: Bed) -> None:
@@ -140,6 +142,52 @@ def clients_that_read_nothing_share_a_bounded_memory(c: Bed) -> None:
     same(who("p", over=modest), 200)
 
 
+def stored_routes(c: Bed, source: str) -> str:
+    return "".join(base64.b64decode(s["data"]["routes"]).decode() for s in c.api.list("secrets", "keelson-ingress")
+                   if s["metadata"].get("annotations", {}).get(OURS + "source") == source)
+
+
+def settings_are_stored_once_for_all_paths(c: Bed) -> None:
+    def copies() -> int:
+        return stored_routes(c, "Ingress/default/packed").count("10.91.0.5/32")
+
+    def served() -> list[str | int]:
+        login = {"Authorization": "Basic " + base64.b64encode(b"user:secret").decode()}
+        return [who("packed", "/p19", login), who("packed", "/p19", source="10.91.0.5"), who("packed", "/p19", login, source="10.91.0.5", port=443, trust=pem)]
+    pem = c.certificate("packed", "DNS:packed")
+    c.put("Secret", "users", stringData={"auth": "user:{SHA}" + base64.b64encode(hashlib.sha1(b"secret").digest()).decode()})
+    c.ingress("packed", *(f"Prefix /p{n} b" for n in range(20)), tls=[{"hosts": [host], "secretName": "packed"} for host in ("second.packed", "packed")],
+              nginx={"whitelist-source-range": "".join(f"172.16.{n}.0/24," for n in range(200)) + "10.91.0.5",
+                     "auth-type": "basic", "auth-secret": "users", "ssl-redirect": "false"})
+    becomes(served, [403, 401, "b"])
+    text = stored_routes(c, "Ingress/default/packed")
+    same((copies(), text.count("{SHA}"), text.count("BEGIN CERTIFICATE")), (1, 1, 1))
+
+    # What a proxy reads that does not know the packed form closes the host, so no other route gets its requests.
+    c.ingress("unpacked")
+    becomes(lambda: who("unpacked", "/p19"), "a")
+    c.put("Secret", "keelson-ingress/unpacked", stringData={"routes": text.replace('"packed"', '"unpacked"')})
+    becomes(lambda: who("unpacked", "/p19"), 503)
+
+    c.api.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}, "status": {"nodeInfo": {"osImage": "Keelson 0.3.0"}}})
+    becomes(copies, 20)
+    same(served(), [403, 401, "b"])
+    c.api.delete("node", "old")
+    becomes(copies, 1)
+
+
+def filters_are_stored_once_for_all_matches(c: Bed) -> None:
+    def header(name: str, value: str) -> list[dict[str, object]]:
+        return [{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": name, "value": value}]}}]
+    c.put("Gateway", "packed", spec={"gatewayClassName": "keelson", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]})
+    c.put("HTTPRoute", "packed", spec={"parentRefs": [{"name": "packed"}], "hostnames": ["filtered"], "rules": [{
+        "matches": [{"path": {"value": f"/p{n}"}} for n in range(8)], "filters": header("rule", "x" * 2000),
+        "backendRefs": [{"name": name, "port": 80, "filters": header("own", name)} for name in "ab"]}]})
+    for name in "ab":
+        becomes(lambda: tuple(map(ask("filtered", "/p7"), ("rule", "own"))), ("x" * 2000, name))  # noqa: B023
+    same(stored_routes(c, "HTTPRoute/default/packed").count("x" * 2000), 1)
+
+
 main(a_host_stays_with_the_namespace_that_had_it_first,
      routes_and_ingresses_take_nothing_of_each_other,
      a_class_can_share_hosts_and_a_free_one_is_taken_over,
@@ -147,4 +195,6 @@ main(a_host_stays_with_the_namespace_that_had_it_first,
      no_request_hides_in_another,
      metrics_are_not_for_the_outside,
      external_names_need_the_class_and_never_lead_to_loopback,
-     clients_that_read_nothing_share_a_bounded_memory)
+     clients_that_read_nothing_share_a_bounded_memory,
+     settings_are_stored_once_for_all_paths,
+     filters_are_stored_once_for_all_matches)

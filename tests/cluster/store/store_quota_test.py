@@ -74,10 +74,12 @@ def at_the_quota_what_adds_is_refused_with_a_remedy(c):
             break
         c.filled += 1
     expect(status == 507, f"{status} {body}")
+    expect("namespace default uses" in body and metric(c, "keelson_store_used_bytes") > QUOTA * 0.88, body)
+    while metric(c, "keelson_store_used_bytes") < QUOTA:  # no namespace gets the rest
+        expect(etcdctl("put", os.urandom(8).hex(), "x" * 100_000) == "OK\n", "refused below the quota")
     out = c.k("create", "configmap", "small", check=False)
     for words in ("quota is 8.0 MiB", "Delete unneeded objects", "store.quota in keelson.yaml"):
         expect(words in out, out)
-    expect(metric(c, "keelson_store_used_bytes") >= QUOTA, "refused below the quota")
 
 
 def it_is_seen_everywhere(c):

@@ -17,8 +17,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     struct json *all = json_new(&a, JSON_OBJECT);
     const struct json *annotation = json_set_key(&a, all, name, json_new_str(&a, value));
+    struct json_index index CLEANUP_JSON_INDEX = json_index_of(all);
     if (annotation)
-        restriction_of(&a, all, annotation);
+        restriction_of(&a, &index, annotation);
     for (struct str rest = value; snippet_next(&rest, &d);)
         if (snippet_unescape(&a, d.words[1]).n > d.words[1].n || d.arguments.n > value.n)
             abort();

@@ -137,6 +137,20 @@ static void the_oldest_are_forgotten(void **state)
     expect("POST", "\"uid\":\"p2\"", 201);
 }
 
+static void the_namespace_with_the_most_events_loses_them(void **state)
+{
+    const struct api_event e = {"v1", "Pod",  "quiet", "p",      "p",       "7",
+                                "",   "test", "",      "Normal", "Started", ""};
+    char name[16];
+    (void)state;
+    event_record(recorder, &e);
+    for (int i = 0; i < EVENT_RECORDS_MAX + 2; i++) {
+        STR_MUST_FORMAT(name, sizeof name, "p%d", i);
+        record(name, "Normal", "Started", "");
+    }
+    assert_non_null(script_find(&s, "POST", "/api/v1/namespaces/quiet/events"));
+}
+
 static void a_long_name_is_cut_to_a_valid_one(void **state)
 {
     char name[254] = "";
@@ -162,6 +176,7 @@ int main(void)
         TEST(updates_are_limited_but_new_events_are_not),
         TEST(events_outlast_an_outage_but_not_a_rejection),
         TEST(the_oldest_are_forgotten),
+        TEST(the_namespace_with_the_most_events_loses_them),
         TEST(a_long_name_is_cut_to_a_valid_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

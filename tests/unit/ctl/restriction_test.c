@@ -18,8 +18,9 @@ static void check(const char *const (*cases)[2], size_t count, enum restriction_
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     for (size_t i = 0; i < count; i++) {
         struct json *all = json_new(&a, JSON_OBJECT);
-        const struct restriction r =
-            restriction_of(&a, all, json_set_cstr(&a, all, cases[i][0], cases[i][1]));
+        const struct json *annotation = json_set_cstr(&a, all, cases[i][0], cases[i][1]);
+        struct json_index index CLEANUP_JSON_INDEX = json_index_of(all);
+        const struct restriction r = restriction_of(&a, &index, annotation);
         if (r.kind != kind || r.locations)
             fail_msg("%s: %s is of kind %d, not %d", cases[i][0], cases[i][1], r.kind, kind);
     }
@@ -216,7 +217,9 @@ static enum restriction_kind beside(const char *name, const char *value, const c
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *all = json_new(&a, JSON_OBJECT);
     json_set_cstr(&a, all, other_name, other_value);
-    return restriction_of(&a, all, json_set_cstr(&a, all, name, value)).kind;
+    const struct json *annotation = json_set_cstr(&a, all, name, value);
+    struct json_index index CLEANUP_JSON_INDEX = json_index_of(all);
+    return restriction_of(&a, &index, annotation).kind;
 }
 
 static void other_annotations_change_the_scope(void **state)
