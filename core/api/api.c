@@ -42,6 +42,7 @@
 #include "base/str_buffer.h"
 #include "client/node_certificates.h"
 #include "codec/time.h"
+#include "port/endpoint_address.h"
 #include "store/format.h"
 #include "schema/protobuf/protobuf.h"
 
@@ -599,8 +600,20 @@ static void authenticate_again(struct api_request *r)
     authenticate(r, r->peer);
 }
 
+static void set_connection(struct api_request *r, const struct api_peer *peer)
+{
+    struct net_addr a;
+    if (!peer->address || net_addr_parse(str_of(peer->address), true, &a) < 0)
+        return;
+    r->source = a;
+    if (net_addr_is_mapped(&a)) /* an IPv4 client of a listener at [::] */
+        r->source = (struct net_addr){.family = 4, .ip = {a.ip[12], a.ip[13], a.ip[14], a.ip[15]}, .port = a.port};
+    r->connected_ms = peer->connected_ms;
+}
+
 static void dispatch(struct api_request *r, const struct api_peer *peer)
 {
+    set_connection(r, peer);
     if (r->url.is_resource)
         find_resource(r);
     if (check_timeout(r) == 0)

@@ -34,6 +34,7 @@ struct api_peer {
     const char *address;            /* text, for audit */
     int64_t cert_not_before_s, cert_not_after_s;
     const char *cert_uid; /* or NULL */
+    int64_t connected_ms; /* loop_now_ms when its connection was accepted; 0: unknown */
 };
 
 struct api_header {

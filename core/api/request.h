@@ -109,6 +109,8 @@ struct api_request {
     struct holder_name holder; /* its address, until it has authenticated */
     struct share_claim stream_claim, memory_claim;
     struct request_certificate certificate;
+    struct net_addr source; /* of its connection; family 0: it has none */
+    int64_t connected_ms;   /* as in api_peer */
     struct console_login *console_login; /* auth/console_login.h; or NULL */
     struct accept accept;
     struct str body, content_type;

@@ -86,6 +86,10 @@ struct api {
     const struct json *prices, *disabled;
     const struct configuration_rules *configuration_rules;
     int64_t remote_requests; /* machine/node_configuration.h */
+    struct firewall_attempt { /* the first one to confirm a request; machine/firewall.h */
+        uint64_t request_hash;
+        int64_t time_ms, revision;
+    } firewall_attempt;
     struct client *front;  /* of api_front */
     struct list measuring; /* requests for costs that wait for it */
     struct usage *usage;   /* NULL: history is off */

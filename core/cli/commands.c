@@ -106,6 +106,9 @@ const struct cli_command cli_commands[] = {
     {"rescue", "unlock", rescue_unlock_main, "ADDRESS FILE --pin sha256//BASE64",
      "Unlocks a node whose TPM is cleared or gone, with the recovery passphrase in FILE.\n"
      "  --pin sha256//BASE64      the node's key, from its console"},
+    {"firewall", "confirm", firewall_confirm_main, "[FLAG...]",
+     "Confirms a firewall change on each node, which reverts it otherwise.\n"
+     "  --timeout DURATION        how long to wait for the rollout (default: no limit)"},
     {"reboot", "", reboot_main, "NODE [FLAG...]",
      "Reboots an appliance, and waits until it is Ready again.\n"
      "  --force                   give pods only 30 seconds; also hurries an earlier request\n"

@@ -26,6 +26,7 @@ int support_bundle_main(int argc, char **argv);
 int rescue_config_main(int argc, char **argv);
 int rescue_revert_main(int argc, char **argv);
 int rescue_unlock_main(int argc, char **argv);
+int firewall_confirm_main(int argc, char **argv);
 int reboot_main(int argc, char **argv);
 int shutdown_main(int argc, char **argv);
 int reset_main(int argc, char **argv);

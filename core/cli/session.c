@@ -144,6 +144,12 @@ int session_open_rescue(struct session *s, const char *address, const char *pin,
     return 0;
 }
 
+void session_disconnect(struct session *s)
+{
+    url_tls_free(s->tls);
+    s->tls = NULL;
+}
+
 int session_refresh_credential(struct session *s, struct err *err)
 {
     const struct kubeconfig *c = &s->config;
@@ -165,8 +171,7 @@ int session_refresh_credential(struct session *s, struct err *err)
         .insecure = c->insecure,
         .cert_chain_pem = s->rescue && chain[0].n ? arena_join(&s->memory, chain, 3) : chain[0],
         .key_pem = c->exec ? s->credential.key_pem : c->key_pem};
-    url_tls_free(s->tls);
-    s->tls = NULL;
+    session_disconnect(s);
     const int rc = url_tls_new(outbound_client_urls(s->outbound), &o, &s->tls, err);
     return rc < 0 ? err_wrap(err, rc, "the kubeconfig's certificates") : 0;
 }
@@ -181,8 +186,7 @@ void session_use_certificate(struct session *s, struct str ca_pem, struct str ce
     c->key_pem = key_pem;
     c->token = c->token_file = c->username = c->as = c->as_uid = "";
     c->as_groups = c->as_extra = c->exec = NULL;
-    url_tls_free(s->tls);
-    s->tls = NULL;
+    session_disconnect(s);
 }
 
 int session_finish(struct session *s, int rc, const struct err *err)

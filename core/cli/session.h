@@ -54,6 +54,8 @@ int session_open_rescue(struct session *s, const char *address, const char *pin,
  * --insecure-skip-tls-verify. */
 void session_use_certificate(struct session *s, struct str ca_pem, struct str cert_pem,
                              struct str key_pem);
+/* The next request opens a new connection. */
+void session_disconnect(struct session *s);
 /* Frees it, prints err if rc < 0, and returns the exit status. */
 int session_finish(struct session *s, int rc, const struct err *err);
 

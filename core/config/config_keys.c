@@ -6,6 +6,7 @@
 #include "config/config_check.h"
 #include "config/config_disable.h"
 #include "config/config_kernel.h"
+#include "config/config_keys_firewall.h"
 #include "config/config_keys_network.h"
 #include "config/config_keys_pods.h"
 #include "config/config_keys_scheduler.h"
@@ -145,6 +146,8 @@ const struct config_key config_keys[] = {
      .description = "erase that disk even if it holds data or another Keelson node"},
 
     NETWORK_ROWS,
+
+    FIREWALL_ROWS,
 
     NODE_ROWS,
 

@@ -17,7 +17,8 @@ enum {
     FIELD_LAYERS,
     FIELD_PROBLEM,
     FIELD_STATE,
-    FIELD_CHECKS_PODS
+    FIELD_CHECKS_PODS,
+    FIELD_NEEDS_CONFIRMATION
 };
 
 int config_sources_write(const struct config_sources *s, int *ret_fd, struct err *err)
@@ -31,6 +32,7 @@ int config_sources_write(const struct config_sources *s, int *ret_fd, struct err
     field_put(&out, FIELD_PROBLEM, s->problem);
     field_put_u64(&out, FIELD_STATE, s->state);
     field_put_u64(&out, FIELD_CHECKS_PODS, s->checks_pods);
+    field_put_u64(&out, FIELD_NEEDS_CONFIRMATION, s->needs_confirmation);
     if (out.failed)
         return err_set(err, E_NOMEM, "out of memory");
     return file_memory("configuration", buf_str(&out), ret_fd, err);
@@ -90,6 +92,7 @@ int config_sources_read(struct arena *a, int fd, struct config_sources *ret_sour
         .problem = get(fields, FIELD_PROBLEM),
         .state = (enum config_state)field_get_u64(fields, FIELD_STATE, CONFIG_CONFIRMED),
         .checks_pods = field_get_u64(fields, FIELD_CHECKS_PODS, 0),
+        .needs_confirmation = field_get_u64(fields, FIELD_NEEDS_CONFIRMATION, 0),
     };
     return 0;
 }

@@ -41,7 +41,8 @@ struct config_sources { /* any may be empty */
     struct str layers;
     struct str problem; /* why the last trial was reverted, or why the stored layers are unusable */
     enum config_state state;
-    bool checks_pods; /* the trial must show that pod traffic still works */
+    bool checks_pods;        /* the trial must show that pod traffic still works */
+    bool needs_confirmation; /* by an administrator, because the trial has a new firewall */
 };
 
 /* A new file in memory. */

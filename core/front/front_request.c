@@ -157,6 +157,7 @@ static void put_peer(struct imsg_out *m, struct http_request *r, int64_t now_s)
         imsg_put_cstr(m, FRONT_TAG_PROBLEM, err.code ? err.text : err_text(rc));
     }
     imsg_put_cstr(m, FRONT_TAG_ADDRESS, net_addr_format(http_request_peer(r), true, addr));
+    imsg_put_u64(m, FRONT_TAG_CONNECTED, (uint64_t)http_request_connected_ms(r));
 }
 
 static int send_request(struct front_call *c, const struct http_head *head)

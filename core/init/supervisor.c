@@ -523,6 +523,8 @@ static void happen(struct supervised *r, enum event event)
 void supervisor_start(struct supervisor *s, unsigned met)
 {
     s->met = met;
+    if (!supervisor_firewall_sync(s)) /* of the roles that serve a port, only `rescue` starts */
+        met &= ~(unsigned)NEED_DATA;
     for (enum role_id id = 1; id < ROLE__COUNT; id++)
         if (s->roles[id].outdated) /* a new process must not get anything from an outdated one */
             return;
@@ -722,6 +724,7 @@ int supervisor_init(struct supervisor *s, const struct supervisor_options *o, st
     loop_timer_init(&s->shutdown, stop_now, s);
     supervisor_configuration_init(s);
     supervisor_state_init(s);
+    supervisor_firewall_init(s);
     supervisor_liveness_init(s);
     for (int i = 0; i < ROLE_SOCKET__COUNT; i++)
         s->sockets[i] = -1;
@@ -750,6 +753,7 @@ void supervisor_done(struct supervisor *s)
 {
     supervisor_configuration_done(s);
     supervisor_state_done(s);
+    supervisor_firewall_done(s);
     loop_timer_cancel(s->o.loop, &s->liveness);
     for (int i = 0; i < ROLE__COUNT; i++) {
         drop_control(&s->roles[i]);

@@ -33,6 +33,7 @@
 #include "init/supervisor_addresses.h"
 #include "init/supervisor_cluster.h"
 #include "init/supervisor_configuration.h"
+#include "init/supervisor_firewall.h"
 #include "init/supervisor_state.h"
 #include "link/operation.h"
 #include "link/role.h"
@@ -112,7 +113,7 @@ struct supervisor_options {
     void (*operation_done)(void *ctx, enum machine_operation operation, struct imsg_in *result);
     /* The configuration has changed `start`. Returns more roles to restart. May be NULL. */
     uint32_t (*reconfigured)(void *ctx);
-    /* The node cannot read its secrets, and waits; "" once it can. May be NULL. */
+    /* The node cannot read its secrets or apply its firewall, and waits; "" once it can. May be NULL. */
     void (*waiting)(void *ctx, const char *problem);
     void (*restart)(void *ctx);            /* the whole node, to read keelson.yaml again */
     void (*signal)(void *ctx, int signal); /* SIGTERM, SIGINT, SIGHUP, SIGPWR */
@@ -134,6 +135,7 @@ struct supervisor {
     struct supervisor_state state;
     struct supervisor_cluster cluster;
     struct supervisor_addresses addresses;
+    struct supervisor_firewall firewall;
     bool stopping;
     int stop_stage;
     struct setup_child {

@@ -199,8 +199,9 @@ static bool trial_has_failed(struct supervisor *s)
 {
     struct supervisor_configuration *c = &s->configuration;
     struct err err = {0};
-    if (c->kernel_failure[0]) {
-        str_shorten(c->reason, sizeof c->reason, str_of(c->kernel_failure));
+    const char *failure = c->kernel_failure[0] ? c->kernel_failure : s->firewall.failure;
+    if (failure[0]) {
+        str_shorten(c->reason, sizeof c->reason, str_of(failure));
         return true;
     }
     for (enum role_id id = 1; id < ROLE__COUNT; id++) {

@@ -425,6 +425,9 @@ static void decode(struct front_stream *s, struct arena *a, struct front_request
         case FRONT_TAG_ADDRESS:
             r->address = text(a, bytes);
             break;
+        case FRONT_TAG_CONNECTED:
+            r->connected_ms = (int64_t)field_u64(bytes);
+            break;
         case FRONT_TAG_ISSUER:
             r->issuer_id = field_u64(bytes);
             break;

@@ -21,6 +21,7 @@ struct front_request { /* views, valid during the callback */
     const char *fingerprint;              /* of the certificate, hex; NULL: none */
     const uint8_t *public_hash;           /* of the certificate; NULL: none */
     int64_t issued_s;
+    int64_t connected_ms;
     const char *problem;                  /* NULL: none */
     uint64_t issuer_id, not_before_s, not_after_s; /* of the certificate; 0: none */
     const char *authorization;            /* the header's value, or NULL; not among headers */

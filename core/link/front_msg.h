@@ -59,6 +59,7 @@ enum front_msg_tag {
     FRONT_TAG_UID, /* of the user, if the certificate has one */
     FRONT_TAG_HOLDER, /* wire/holder.h */
     FRONT_TAG_HAS_BODY,
+    FRONT_TAG_CONNECTED, /* loop_now_ms when the connection was accepted */
 };
 
 enum {

@@ -13,6 +13,8 @@
  * The probe pod and the baseline's network paths count only if they succeeded before the trial, or
  * no change could pass while they fail.
  *
+ * With a new firewall, the last check is an administrator's confirmation (api/machine/firewall.h).
+ *
  * New kernel arguments need a reboot before the trial, and another one unless it is confirmed. The
  * request continues from the record in the boot slots (slots/arguments.h).
  */
@@ -46,6 +48,7 @@ struct configuration {
     char request[ID_BYTES], revision[ID_BYTES], phase[16], message[1024];
     int64_t trial_s;
     bool tried, was_rebooting;
+    bool asks_confirmation, has_confirmation;
     enum { PODS_UNKNOWN, PODS_WORK, PODS_BROKEN } pods_before;
     int64_t baseline_end_ms;
     char failure[FAILURE_BYTES]; /* during the trial; or "" */
@@ -218,6 +221,8 @@ static void got_layers(void *ctx, const struct client_reply *r)
     struct json *layers = read_reply(c, &a, r);
     if (!layers)
         return;
+    if (c->options->control_plane) /* its rules could lock the administrator out */
+        json_remove(layers, "firewallConfirmed");
     if (!str_is(json_path_str(layers, "revision"), c->revision)) {
         static const char why[] = "the NodeConfigurations have changed since the request";
         if (!revert_arguments(c, why))
@@ -290,6 +295,10 @@ static void health_checked(void *ctx, const char *failure)
 {
     struct configuration *c = ctx;
     c->operating = false;
+    if (!failure && json_get(c->running, "newFirewall") && !c->has_confirmation) {
+        c->asks_confirmation = true;
+        failure = "waiting for an administrator to run keelson firewall confirm";
+    }
     str_shorten(c->failure, sizeof c->failure, str_of(failure));
     if (failure)
         wait_for(c, "", c->failure);
@@ -338,6 +347,7 @@ static void take_request(struct configuration *c, const struct json *spec)
     c->trial_s = json_path_i64(spec, "trialSeconds", 0);
     c->remote_requests = -1;
     c->pods_before = PODS_UNKNOWN;
+    c->asks_confirmation = false;
     c->baseline_end_ms = loop_now_ms(c->options->loop) + BASELINE_MS;
     c->failure[0] = 0;
 }
@@ -419,6 +429,8 @@ static void advance(struct configuration *c, const struct json *machine, const s
         if (!cstr_eq(c->phase, "Trial"))
             set_phase(c, "Trial", "");
         c->tried = true;
+        c->has_confirmation =
+            str_is(request, c->request) && node_configuration_has_confirmation(machine);
         check(c);
         return;
     }
@@ -456,12 +468,31 @@ static void advance(struct configuration *c, const struct json *machine, const s
         get_layers(c, got_layers);
 }
 
+/* Whom the new firewall admits to the API. A worker's rules keep nobody from it. */
+static struct json *confirmation_sources(const struct configuration *c, struct arena *a)
+{
+    if (!c->options->control_plane) {
+        struct json *all = json_new(a, JSON_ARRAY);
+        json_append(a, all, json_new_cstr(a, "0.0.0.0/0"));
+        json_append(a, all, json_new_cstr(a, "::/0"));
+        return all;
+    }
+    struct json *cidrs = json_clone(a, json_path(c->running, "newFirewall.nodes"));
+    for (const struct json *s = json_first(json_path(c->running, "newFirewall.api")); s;
+         s = s->next)
+        json_append(a, cidrs, json_clone(a, s));
+    return cidrs;
+}
+
 static void report(struct configuration *c)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *status = json_clone(&a, c->running);
     const char *message = c->message[0] ? c->message : json_path_cstr(c->running, "problem");
+    if (c->asks_confirmation && json_get(status, "newFirewall"))
+        json_set(&a, status, "confirmFrom", confirmation_sources(c, &a));
+    json_remove(status, "newFirewall");
     json_remove(status, "trial");
     json_remove(status, "addressing");
     json_remove(status, "checksPods");

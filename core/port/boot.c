@@ -80,6 +80,7 @@ static const struct boot_step_rule rules[] = {
                             .takes_key = true},
     [STEP_REVERT_CONFIG] = {"config-revert", .limit_ms = MINUTE, .reports_crash = true,
                             .takes_file = true},
+    [STEP_FIREWALL] = {"firewall", .limit_ms = MINUTE, .reports_crash = true, .takes_file = true},
     [STEP_DISK_KEY] = {"disk-key", .limit_ms = 2 * MINUTE, .reports_crash = true,
                        .takes_file = true, .takes_key = true},
     [STEP_RAISE_FORMAT] = {"raise-format", .limit_ms = 2 * MINUTE, .reports_crash = true,

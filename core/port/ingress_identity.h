@@ -11,4 +11,6 @@ enum {
     INGRESS_DATAGRAM_PORT_MIN = 61000, /* of the proxy's UDP sockets */
 };
 
+enum { INGRESS_METRICS_PORT = 10264 }; /* unless its class sets another */
+
 #endif

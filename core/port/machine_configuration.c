@@ -21,3 +21,18 @@ bool node_configuration_is_rebooting(const struct json *status)
 {
     return str_starts(json_path_str(status, "message"), STR(CONFIGURATION_REBOOTING));
 }
+
+bool node_configuration_has_confirmation(const struct json *machine)
+{
+    const struct str request = json_path_str(machine, "spec.configuration.request");
+    return request.n && str_eq(request, json_path_str(machine, "spec.configuration.confirmed"));
+}
+
+bool node_configuration_awaits_confirmation(const struct json *machine)
+{
+    const struct json *status = json_path(machine, "status.configuration");
+    return json_count(json_get(status, "confirmFrom")) && node_configuration_in_progress(machine) &&
+           str_eq(json_path_str(status, "request"),
+                  json_path_str(machine, "spec.configuration.request")) &&
+           !node_configuration_has_confirmation(machine);
+}

@@ -16,5 +16,9 @@ bool node_configuration_is_rebooting(const struct json *status);
 bool node_configuration_in_progress(const struct json *machine);
 /* The phase in which its request has ended, or NULL. */
 const char *node_configuration_outcome(const struct json *machine);
+/* Whether an administrator has confirmed its request's firewall (api/machine/firewall.h), and
+ * whether the node is still waiting for that. */
+bool node_configuration_has_confirmation(const struct json *machine);
+bool node_configuration_awaits_confirmation(const struct json *machine);
 
 #endif

@@ -139,6 +139,7 @@ int salvage_configuration(struct str text, struct buf *out)
     if (!json_get(s->kept, "ca"))
         keep_join(s, section(s, root, text, "join"));
     keep_network(s, section(s, root, text, "network"));
+    keep(s, s->kept, STR("firewall"), section(s, root, text, "firewall"));
     json_write(out, s->kept);
     int rc = s->arena.failed || out->failed ? -E_NOMEM : 0;
     arena_done(&s->arena);

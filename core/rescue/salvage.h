@@ -10,8 +10,8 @@
 
 #include "base/buf.h"
 
-/* Appends a valid keelson.yaml with the valid parts of name, ca, network, join.ca_hash and
- * join.role. -E_NOMEM. */
+/* Appends a valid keelson.yaml with the valid parts of name, ca, network, firewall, join.ca_hash
+ * and join.role. -E_NOMEM. */
 int salvage_configuration(struct str text, struct buf *out) MUST_CHECK;
 
 #endif

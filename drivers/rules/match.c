@@ -56,6 +56,18 @@ void match_prefix(struct nft *n, const struct family *f, uint32_t offset,
     nft_compare(n, REG_KEY, inside, base.ip, f->n);
 }
 
+void match_inner_prefix(struct nft *n, const struct family *f, uint32_t offset,
+                        const struct net_prefix *p)
+{
+    static const uint8_t none[16];
+    const struct net_addr base = net_prefix_base(p);
+    uint8_t mask[16];
+    prefix_mask(p->bits, mask);
+    nft_load_transport(n, REG_KEY, offset, f->n);
+    nft_mask(n, REG_KEY, mask, none, f->n);
+    nft_compare(n, REG_KEY, true, base.ip, f->n);
+}
+
 void match_protocol(struct nft *n, enum rules_protocol protocol)
 {
     const uint8_t number = (uint8_t)protocol;

@@ -35,6 +35,9 @@ size_t match_target_key(const struct family *f, enum rules_protocol protocol,
 void match_target_load(struct nft *n, const struct family *f, bool any_address);
 void match_prefix(struct nft *n, const struct family *f, uint32_t offset,
                   const struct net_prefix *p, bool inside);
+/* An address of an encapsulated packet. offset: from the outer transport header. */
+void match_inner_prefix(struct nft *n, const struct family *f, uint32_t offset,
+                        const struct net_prefix *p);
 void match_protocol(struct nft *n, enum rules_protocol protocol);
 void match_own_address(struct nft *n, bool source); /* or the destination: is one of this node */
 void match_foreign_source(struct nft *n);

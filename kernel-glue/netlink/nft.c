@@ -58,10 +58,10 @@ void nft_done(struct nft *n)
 }
 
 /* Only failures are answered, and the last change, which asks for it. */
-static int send_batch(struct nft *n, bool commit, struct err *err)
+static int send_batch(struct nft *n, int given_fd, bool commit, struct err *err)
 {
     const uint32_t last = n->seq;
-    int fd, rc;
+    int fd = given_fd, rc;
     flush_elements(n);
     if (!n->last_message)
         return n->out.failed ? err_set(err, E_NOMEM, "nftables: out of memory") : 0;
@@ -69,21 +69,27 @@ static int send_batch(struct nft *n, bool commit, struct err *err)
         ((struct nlmsghdr *)(void *)(n->out.data + n->last_message))->nlmsg_flags |= NLM_F_ACK;
     if (commit) /* the kernel validates a batch without its end, and rolls it back */
         mark_batch(n, NFNL_MSG_BATCH_END);
-    if ((rc = netlink_open_own(NETLINK_NETFILTER_FAMILY, &fd, err)) < 0)
+    if (given_fd < 0 && (rc = netlink_open_own(NETLINK_NETFILTER_FAMILY, &fd, err)) < 0)
         return rc;
     rc = (commit && buf_len(&n->out) > WATCHED_BATCH_BYTES ? nft_call_unwatched : netlink_call)(fd, &n->out, last, err);
-    close(fd);
+    if (given_fd < 0)
+        close(fd);
     return rc < 0 ? err_wrap(err, rc, "nftables") : 0;
 }
 
 int nft_commit(struct nft *n, struct err *err)
 {
-    return send_batch(n, true, err);
+    return send_batch(n, -1, true, err);
+}
+
+int nft_commit_on(struct nft *n, int fd, struct err *err)
+{
+    return send_batch(n, fd, true, err);
 }
 
 int nft_check(struct nft *n, struct err *err)
 {
-    return send_batch(n, false, err);
+    return send_batch(n, -1, false, err);
 }
 
 /* ---- tables, chains, sets ---- */
@@ -98,6 +104,14 @@ static void table(struct nft *n, uint16_t type, uint16_t flags)
 void nft_table(struct nft *n)
 {
     table(n, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+}
+
+void nft_table_owned(struct nft *n)
+{
+    size_t at = nft_message(n, NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL);
+    netlink_put_cstr(&n->out, NFTA_TABLE_NAME, n->table);
+    netlink_put_be32(&n->out, NFTA_TABLE_FLAGS, NFT_TABLE_F_OWNER);
+    netlink_end(&n->out, at);
 }
 
 void nft_table_clear(struct nft *n, bool make)

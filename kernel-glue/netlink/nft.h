@@ -30,11 +30,14 @@ struct nft {
 void nft_begin(struct nft *n, uint8_t family, const char *table);
 /* Sends the batch. The table was there or not; both is fine where it is cleared. */
 int nft_commit(struct nft *n, struct err *err) MUST_CHECK;
+int nft_commit_on(struct nft *n, int fd, struct err *err) MUST_CHECK; /* by the caller's socket */
 /* A dry run in its place, as `nft --check`: the kernel changes nothing. */
 int nft_check(struct nft *n, struct err *err) MUST_CHECK;
 void nft_done(struct nft *n);
 
 void nft_table(struct nft *n); /* made unless it is there */
+/* A new table that only the socket of nft_commit_on can change, and that ends with that socket. */
+void nft_table_owned(struct nft *n);
 /* Removes the table if there is one, and with `make` makes an empty one. */
 void nft_table_clear(struct nft *n, bool make);
 void nft_chain(struct nft *n, const char *name);

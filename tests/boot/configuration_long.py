@@ -14,7 +14,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
-from pc import Pc  # noqa: E402
+from pc import Pc, run  # noqa: E402
 from pods import same  # noqa: E402
 from steps import attempt  # noqa: E402
 
@@ -118,6 +118,24 @@ def broken_before() -> None:
     boot()
 
 
+def firewall() -> None:
+    """a confirmed firewall returns at boot, and one that locks the administrator out reverts"""
+    def serves() -> bool:
+        try:
+            return bool(pc.api.text("/version", timeout=10))
+        except OSError:
+            return False
+    nodes = {"nodes": ["10.0.2.15/32"]}
+    apply({"network": STATIC, "firewall": {**nodes, "api": ["10.0.2.2/32"]}})
+    run(Path(cluster.BUILD, "keelson"), "firewall", "confirm", "--kubeconfig", pc.api.kubeconfig)
+    boot()
+    pc.wait("the firewall is on")
+    at = apply({"network": STATIC, "firewall": nodes}, trial_s=40)
+    wait(serves, lambda served: not served)
+    pc.wait("reverting the configuration", after=at)
+    expect("not confirmed within 40 s" in reaches("Failed"), "another reason")
+
+
 def deleted() -> None:
     """deleting the NodeConfiguration goes back to DHCP and the NIC's MTU"""
     with incidents.allowed("(keys|control|front|node|dns) exited and is restarted"):
@@ -128,7 +146,7 @@ def deleted() -> None:
 
 
 try:
-    passed = all([attempt(step.__doc__, step) for step in (confirmed, cluster_values, cut_off, no_address, broken_before, deleted)
+    passed = all([attempt(step.__doc__, step) for step in (confirmed, cluster_values, cut_off, no_address, broken_before, firewall, deleted)
                   if step is confirmed or step.__name__ in (sys.argv[1:] or [step.__name__])])
     if not passed:
         print("".join(f"# {line}\n" for line in pc.console().splitlines()[-80:]))

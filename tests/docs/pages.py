@@ -70,6 +70,7 @@ RUN_BY = {
     "docs/operate/releases.md#Reproduce a release": "tests/boot/release_long.py",
     "docs/operate/repair.md": "tests/cluster/machine/repair_test.py",
     "docs/operate/repair.md#Free a full disk": "tests/boot/repair_long.py",
+    "docs/security/firewall.md": "tests/cluster/machine/firewall_test.py",
     "docs/operate/rescue.md": RESCUE,
     "docs/operate/restore-objects.md": "tests/cluster/cli/objects_test.py",
     "docs/operate/rescue.md#Unlock the disk": "tests/cluster/machine/encryption_test.py",

@@ -2,6 +2,7 @@
 #include "api/machine/node_configuration.h"
 
 #include "api/admission/node_restriction.h"
+#include "api/machine/firewall.h"
 #include "api/machine/machine.h"
 #include "api/server.h"
 #include "codec/names.h"
@@ -149,6 +150,7 @@ static int commit(struct write *w)
     if (w->subresource[0] || (!w->is_create && write_spec_same(w)))
         return 0;
     node_configuration_check_capacity(w);
+    firewall_check_configuration(w);
     if (w->errors.count)
         return 0;
     if (node_configuration_each_stored(w->api, MACHINE_GROUP, "nodeconfigurations", warn_if_failed,

@@ -1,6 +1,7 @@
 /* The subresource nodemachines/layers. See node_configuration.h. */
 #include "api/machine/node_configuration.h"
 
+#include "api/machine/firewall.h"
 #include "api/machine/machine.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -76,6 +77,8 @@ void node_configuration_serve_layers(struct api_request *r)
     json_set(a, out, "layers", layers);
     json_set_i64(a, out, "storedFormat", store_format(r->api->store));
     json_set_bool(a, out, "withheld", withheld);
+    if (firewall_is_confirmed(r->api, layers))
+        json_set_bool(a, out, "firewallConfirmed", true);
     if (store_members(r->api->store)->count == 1)
         json_set_i64(a, out, "remoteRequests", r->api->remote_requests);
     if (a->failed)

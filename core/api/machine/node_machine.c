@@ -6,6 +6,7 @@
  *   spec.MEMBER    also takes `update` on nodemachines/MEMBER, which exists only in RBAC rules
  */
 #include "api/auth/auth.h"
+#include "api/machine/firewall.h"
 #include "api/machine/lock.h"
 #include "api/machine/machine.h"
 #include "api/status.h"
@@ -74,6 +75,7 @@ static int commit(struct write *w)
     const struct json *spec = json_get(w->object, "spec"), *old = json_get(w->old, "spec");
     int rc = check_differences(w, spec, old);
     rc = rc ? rc : check_differences(w, old, spec);
+    rc = rc ? rc : firewall_check_confirmation(w);
     return rc ? rc : machine_lock_commit_machine(w);
 }
 

@@ -8,11 +8,11 @@
 #include "ctl/ingress/dedicated.h"
 #include "ctl/ingress/restriction.h"
 #include "port/crypto.h"
+#include "port/ingress_identity.h"
 
 #define EXTERNAL       INGRESS_ANNOTATION "external-names"
 #define METRICS_FROM   INGRESS_ANNOTATION "metrics-from"
 #define PRIVATE_RANGES "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1,fc00::/7"
-enum { METRICS_PORT = 10264 };
 
 const struct json *class_get(struct job *j, enum routing_kind kind, const char *name)
 {
@@ -107,7 +107,8 @@ static void add_port(struct job *j, int64_t number, bool udp)
     set_client_connections(j, port);
     json_set_bool(j->a, port, "log",
                   !str_is(annotation_of(j->class, INGRESS_ANNOTATION "access-log"), "false"));
-    port = new_port(j, class_port(j, INGRESS_ANNOTATION "metrics-port", METRICS_PORT), false);
+    port =
+        new_port(j, class_port(j, INGRESS_ANNOTATION "metrics-port", INGRESS_METRICS_PORT), false);
     json_set_bool(j->a, port, "metrics", true);
     job_copy(j, port, "metricsFrom",
              annotation_of(j->class, METRICS_FROM).n ? class_ranges(j, METRICS_FROM)

@@ -60,6 +60,9 @@ int operation_configuration_status_confined(struct operation_call *call, struct 
     json_set_bool(a, call->result, "addressing", sources.state == CONFIG_TRIAL_ADDRESSING);
     json_set_bool(a, call->result, "checksPods", sources.checks_pods);
     json_set_str(a, call->result, "problem", sources.problem);
+    if (sources.needs_confirmation)
+        json_set(a, call->result, "newFirewall",
+                 json_clone(a, json_get(running.merge.tree, "firewall")));
     return 0;
 }
 
@@ -169,6 +172,10 @@ int operation_configuration_try_confined(struct operation_call *call,
     struct config_change change = config_compare(a, running.merge.tree, next.merge.tree);
     sources.problem = STR("");
     sources.checks_pods = json_path_bool(call->arguments, "checksPods", false);
+    const struct json *firewall = json_get(next.merge.tree, "firewall");
+    sources.needs_confirmation = !json_absent(firewall) &&
+                                 !json_equal(firewall, json_get(running.merge.tree, "firewall")) &&
+                                 !json_path_bool(call->arguments, "firewallConfirmed", false);
     sources.state = change.addressing ? CONFIG_TRIAL_ADDRESSING : CONFIG_TRIAL;
     imsg_put_u64(call->to_supervisor, TAG_CONFIG_RESTARTS, change.restarts);
     imsg_put_u64(call->to_supervisor, TAG_CONFIG_TRIAL_S, (uint64_t)trial_s);
@@ -209,6 +216,7 @@ int operation_configuration_confirm(struct operation_call *call, struct err *err
     if (json_parse(call->arena, sources.layers, NULL, &document, NULL) < 0)
         return err_set(err, E_NOMEM, "out of memory");
     sources.state = CONFIG_CONFIRMED;
+    sources.needs_confirmation = false;
     if ((rc = setup_put_sources(call->to_supervisor, &sources, err)) < 0 ||
         (rc = kernel_arguments_confirm(call, err)) < 0)
         return rc;

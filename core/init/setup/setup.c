@@ -53,6 +53,7 @@ static int (*const handlers[STEP__COUNT])(struct setup *s, struct err *err) = {
     [STEP_PARSE_CONFIG] = setup_config_file,
     [STEP_STORED_CONFIG] = setup_config_stored,
     [STEP_REVERT_CONFIG] = setup_config_revert,
+    [STEP_FIREWALL] = setup_firewall,
     [STEP_DISK_KEY] = setup_disk_key,
     [STEP_RAISE_FORMAT] = setup_raise_format,
     [STEP_WRITE_FILE] = setup_deliver,

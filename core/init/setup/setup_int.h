@@ -27,6 +27,7 @@ int setup_pod_modules(struct setup *s, struct err *err) MUST_CHECK;
 int setup_system(struct setup *s, struct err *err) MUST_CHECK;
 int setup_links(struct setup *s, struct err *err) MUST_CHECK;
 int setup_kernel(struct setup *s, struct err *err) MUST_CHECK;
+int setup_firewall(struct setup *s, struct err *err) MUST_CHECK;
 int setup_trim(struct setup *s, struct err *err) MUST_CHECK;
 int setup_trial_watchdog(struct setup *s, struct err *err) MUST_CHECK;
 int setup_trial_begin(struct setup *s, struct err *err) MUST_CHECK;

@@ -122,6 +122,7 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
     call.peer.cert_fingerprint = r->fingerprint;
     call.peer.cert_public_hash = r->public_hash;
     call.peer.cert_issued_s = r->issued_s;
+    call.peer.connected_ms = r->connected_ms;
     call.peer.cert_not_before_s = (int64_t)r->not_before_s;
     call.peer.cert_not_after_s = (int64_t)r->not_after_s;
     call.peer.cert_problem = r->problem;

@@ -114,6 +114,7 @@ static struct http_request *stream_new(struct http2 *h, int32_t id)
     r->server = h->carrier->server;
     r->conn = h->carrier->conn;
     r->peer = h->carrier->peer;
+    r->connected_ms = h->carrier->connected_ms;
     r->h2 = h;
     r->stream = id;
     buf_init(&r->out, CONN_OUTPUT_MAX);

@@ -279,6 +279,11 @@ const struct net_addr *http_request_peer(const struct http_request *r)
     return &r->peer;
 }
 
+int64_t http_request_connected_ms(const struct http_request *r)
+{
+    return r->connected_ms;
+}
+
 void http_request_pause(struct http_request *r, bool paused)
 {
     if (!r->active || r->paused == paused || (paused && r->body_done))
@@ -305,6 +310,7 @@ int http_server_take(struct http_server *s, struct conn *c, const struct net_add
         http1_allow_any_upgrade(r->parser);
     r->server = s;
     r->peer = *peer;
+    r->connected_ms = loop_now_ms(s->loop);
     r->conn = c;
     conn_set_handlers(c, &handlers, r);
     list_push_back(&s->requests, &r->link);

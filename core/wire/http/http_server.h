@@ -68,6 +68,7 @@ int http_request_peer_cert(struct http_request *r, struct cert_info *ret_info,
 bool http_request_peer_expired_cert(struct http_request *r, struct cert_info *ret_info);
 const struct tls *http_request_tls(struct http_request *r); /* NULL on a plain connection */
 const struct net_addr *http_request_peer(const struct http_request *r);
+int64_t http_request_connected_ms(const struct http_request *r); /* loop_now_ms at the accept */
 
 /*
  * The answer: reply, then write*, then end. length -1: chunked (or until close for HTTP/1.0).

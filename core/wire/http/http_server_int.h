@@ -21,6 +21,7 @@ struct http_request {
     struct conn *taken; /* handed over while reading: the rest of what was read is its */
     struct http1 *parser;
     struct net_addr peer;
+    int64_t connected_ms;
     void *ctx;
     int64_t left;      /* of an answer of fixed length; -1: other */
     size_t body_since; /* bytes of the body since the deadline was set */

@@ -222,6 +222,10 @@ def backups_are_compressed_only_once_no_member_can_roll_back(c: Node) -> None:
         status, _, body = restored.request("POST", BACKUPS, json.dumps({"metadata": {"name": "new"}, "spec": {"encryptAtRest": True}}),
                                            Content_Type="application/json")
         expect(status == 422 and b"confirmed on this release" in body, body)
+        firewall = {"metadata": {"name": "new"}, "spec": {"config": {"firewall": {"nodes": ["0.0.0.0/0"]}}}}
+        status, _, body = restored.request("POST", "/apis/machine.keelson.dev/v1alpha1/nodeconfigurations", json.dumps(firewall),
+                                           Content_Type="application/json")
+        expect(status == 422 and b"which has no firewall" in body, body)
     finally:
         restored.discard()
     until(lambda: Backup(fetch(c, "now/content?plain=true")).compressed)

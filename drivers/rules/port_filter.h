@@ -1,0 +1,26 @@
+/*
+ * The nftables rules of `firewall:`, which drop packets to Keelson's own ports by their source.
+ *
+ * The rules are stateless, so they also end the connections of a source that is no longer listed.
+ * Their tables belong to a socket: no other program can change or flush them, and the kernel
+ * removes them when that socket is closed.
+ */
+#ifndef DRIVERS_RULES_PORT_FILTER_H
+#define DRIVERS_RULES_PORT_FILTER_H
+
+#include "codec/json.h"
+#include "port/net_prefix.h"
+
+/* A port of 0 is not filtered. */
+struct port_filter {
+    const struct json *sources;                  /* `firewall`, validated */
+    struct net_prefix pods[2];                   /* IPv4, IPv6; family 0: none */
+    struct net_addr api, peers, kubelet, rescue; /* as they are bound */
+    uint16_t health_port, ingress_metrics_port, dns_port;
+    uint16_t udp_tunnel_port; /* 0: this machine has no tunnels of any type */
+};
+
+/* Adds tables with a new name, so that the previous ones can stay until these are in force. */
+int port_filter_open(const struct port_filter *filter, int *ret_fd, struct err *err) MUST_CHECK;
+
+#endif
