@@ -1,6 +1,6 @@
 /*
  * See path_walk.h. The names of the directories that are still to be entered form a stack. Below
- * the open levels, the way back is "..", which must lead to the directory that the walk came from.
+ * the open levels, the walk ascends through "..", which must be the directory that it came from.
  */
 #include "kernel-glue/abi/path_walk.h"
 
