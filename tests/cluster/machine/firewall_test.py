@@ -53,7 +53,7 @@ def reaches(source: str, target: str, *ports: int) -> None:
     same((source, {port for port, passed in zip(PORTS, found) if passed}), (source, set(ports)))
 
 
-def configuration(firewall: Json, name: str = "firewall", **spec: Any) -> Json:
+def configuration(firewall: object, name: str = "firewall", **spec: Any) -> Json:
     return thing("NodeConfiguration", name, VERSION, spec={"config": {"firewall": firewall}, "trialSeconds": 600, **spec})
 
 
