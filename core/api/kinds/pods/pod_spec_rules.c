@@ -54,6 +54,20 @@ static bool is_ephemeral_claim(struct pod_check *p, struct str claim)
 }
 
 /* The PersistentVolumeClaim of an ephemeral volume is named POD-VOLUME. */
+static void check_source_groups(struct field_errors *e, const struct field *f,
+                                const struct json *volume)
+{
+    static const char *const sources[] = {"dataSource", "dataSourceRef"};
+    static const char spec[] = "ephemeral.volumeClaimTemplate.spec";
+    for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {
+        const struct str group =
+            json_path_str(json_get(json_path(volume, spec), sources[i]), "apiGroup");
+        if (group.n)
+            field_check_name(e, FIELD(FIELD(FIELD(f, spec), sources[i]), "apiGroup"), group,
+                             names_dns1123_subdomain);
+    }
+}
+
 void pod_check_ephemeral_volumes(struct pod_check *p)
 {
     struct field_errors *e = p->errors;
@@ -69,6 +83,7 @@ void pod_check_ephemeral_volumes(struct pod_check *p)
         const struct str name = json_path_str(v, "name");
         if (json_absent(json_get(v, "ephemeral")) || !name.n)
             continue;
+        check_source_groups(e, f, v);
         const char *own =
             arena_printf(e->arena, STR_FMT "-" STR_FMT, STR_ARG(p->name), STR_ARG(name));
         const char *fault = own ? names_dns1123_subdomain(str_of(own)) : NULL;
