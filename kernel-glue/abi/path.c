@@ -312,7 +312,11 @@ int path_remove_tree(int dir_fd, const char *name)
         if (!removed_any)
             return missing(-E_BUSY, EBUSY);
         removed_any = false;
-        if ((rc = path_walk(dir_fd, name, &how)) < 0)
+        CLEANUP_FD int top = -1; /* path_walk would resolve ".." to dir_fd itself */
+        rc = open2(dir_fd, name, O_PATH | O_DIRECTORY, 0, RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS | RESOLVE_BENEATH, &top);
+        if (rc < 0)
+            return errno == EXDEV ? -E_BUSY : rc;
+        if ((rc = path_walk(top, ".", &how)) < 0)
             break;
     }
     return rc;

@@ -1,6 +1,6 @@
 /*
  * See path_walk.h. The names of the directories that are still to be entered form a stack. Below
- * the open levels, the walk ascends through "..", which must be the directory that it came from.
+ * the open levels, the walk ascends through "..", if that is the directory that it came from.
  */
 #include "kernel-glue/abi/path_walk.h"
 
@@ -38,10 +38,15 @@ static void pop_level(struct walk *w)
     buf_truncate(&w->levels, buf_len(&w->levels) - sizeof(struct level));
 }
 
+static const char *name_before(const struct walk *w, size_t end)
+{
+    const char *before = memrchr(w->names.data, 0, end - 1);
+    return before ? before + 1 : w->names.data;
+}
+
 static const char *last_name(const struct walk *w)
 {
-    const char *before = memrchr(w->names.data, 0, buf_len(&w->names) - 1);
-    return before ? before + 1 : w->names.data;
+    return name_before(w, buf_len(&w->names));
 }
 
 static void pop_name(struct walk *w)
@@ -91,25 +96,52 @@ static int enter(struct walk *w, int parent_fd)
     return -E_NOMEM;
 }
 
-static int reopen(struct level *parent, int child_fd)
+/* Takes the descriptor, and keeps it if it is of that level's directory. */
+static bool reopen(struct level *level, int fd)
 {
     struct stat st;
-    parent->fd = openat(child_fd, "..", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (parent->fd < 0 || fstat(parent->fd, &st) < 0)
-        return -err_from_errno(errno);
-    return st.st_dev == parent->st.st_dev && st.st_ino == parent->st.st_ino ? 0 : -E_CONFLICT;
+    if (fd >= 0 && fstat(fd, &st) == 0 && st.st_dev == level->st.st_dev &&
+        st.st_ino == level->st.st_ino)
+        level->fd = fd;
+    else
+        path_close(&fd);
+    return level->fd >= 0;
+}
+
+/* After a directory was moved: descends by name from the open levels, and drops the levels that are
+ * no longer in their place. */
+static int retrace(struct walk *w)
+{
+    struct level *levels = (struct level *)(void *)w->levels.data;
+    for (size_t i = PATH_WALK_OPEN_LEVELS; i < depth(w); i++) {
+        const char *name = name_before(w, levels[i].names_from);
+        int fd = -1, rc = path_open_plain(levels[i - 1].fd, name, O_PATH | O_DIRECTORY, true, &fd);
+        rc = rc < 0 ? failure(w) : 0;
+        if (!reopen(&levels[i], fd)) {
+            buf_truncate(&w->names, (size_t)(name - w->names.data));
+            buf_truncate(&w->levels, i * sizeof *levels);
+            return rc;
+        }
+        if (i > PATH_WALK_OPEN_LEVELS) {
+            path_close(&levels[i - 1].fd);
+            levels[i - 1].fd = -1;
+        }
+    }
+    return 0;
 }
 
 static int leave(struct walk *w)
 {
     const struct level child = *deepest(w);
     struct level *parent = deepest(w) - 1;
-    int rc = parent->fd < 0 ? reopen(parent, child.fd) : 0;
+    const bool moved =
+        parent->fd < 0 && !reopen(parent, openat(child.fd, "..", O_PATH | O_DIRECTORY | O_CLOEXEC));
+    int rc = 0;
     pop_level(w);
-    if (rc == 0 && w->how->leave)
+    if (!moved && w->how->leave)
         rc = w->how->leave(w->how->ctx, parent->fd, last_name(w), &child.st);
     pop_name(w);
-    return rc;
+    return moved ? retrace(w) : rc;
 }
 
 int path_walk(int dir_fd, const char *path, const struct path_walk *how)

@@ -20,7 +20,7 @@ struct path_walk { /* a negative result of a callback ends the walk */
     void *ctx;
 };
 
-/* -E_* by errno. -E_CONFLICT: a directory below the open levels was moved while it was walked. */
+/* -E_* by errno. A directory that is moved meanwhile may be missed, or walked twice. */
 int path_walk(int dir_fd, const char *path, const struct path_walk *how) MUST_CHECK;
 
 #endif
