@@ -70,7 +70,8 @@ int usage_of_tree(int parent, const char *path, int64_t values[4])
         return is_absent(errno) ? 0 : rc;
     struct tree tree = {.device = top.st_dev};
     tree.values = values;
-    return path_walk(parent, path, &(struct path_walk){.visit = count_entry, .ctx = &tree});
+    return path_walk(parent, path,
+                     &(struct path_walk){.visit = count_entry, .skips = is_absent, .ctx = &tree});
 }
 
 static int64_t proc_number(long pid, const char *file, const char *key)
@@ -168,10 +169,11 @@ static void counted(void *ctx, const struct worker_output *w)
     struct engine *e = u->e;
     if (w->rc < 0 && u->disk)
         log_warn("cannot measure the disk usage of %s: %s", u->of, w->err.text);
-    if (w->rc == 0 && u->disk) {
+    /* An unfinished walk gives a lower bound of the bytes, and leaves the inodes unknown. */
+    if (u->disk && (w->rc == 0 || w->values[USAGE_DISK_BYTES] > 0))
         u->usage.fs_bytes = w->values[USAGE_DISK_BYTES];
+    if (u->disk && w->rc == 0)
         u->usage.inodes = w->values[USAGE_INODES];
-    }
     if (w->rc == 0 && u->usage.memory_bytes < 0)
         u->usage.memory_bytes = u->usage.working_set_bytes = w->values[USAGE_RESIDENT_BYTES];
     if (w->rc == 0 && u->usage.threads < 0)

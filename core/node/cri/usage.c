@@ -69,7 +69,7 @@ static void measured(void *ctx, const struct runtime_result *result,
     } else {
         put_reading(c, 2, 2, u.cpu_ns, -1);
         put_reading(c, 3, 2, u.working_set_bytes, u.memory_bytes);
-        put_reading(c, 4, 3, u.fs_bytes, u.inodes);
+        put_reading(c, 4, 3, u.inodes < 0 ? -1 : u.fs_bytes, u.inodes);
         proto_wrap(&c->out, r->within_pod ? 5 : 1, from);
     }
     if (r->within_pod && (!s->next || s->next->is_pod)) {

@@ -68,10 +68,10 @@ static bool is_counted(struct pod *p, const struct runtime_result *r, const stru
 {
     if (r->rc < 0 || !u)
         return false;
-    if (u->fs_bytes < 0)
+    if (u->inodes < 0) /* fs_bytes is then unknown, or a lower bound */
         events_pod(
             p, NULL, "Warning", "FailedStorageCheck",
-            "Cannot measure the pod's files, so its ephemeral storage limits are not enforced. "
+            "Cannot measure all of the pod's files, so it can exceed its ephemeral storage limits. "
             "It may have too many; the node's log has the reason");
     return u->fs_bytes >= 0;
 }

@@ -187,8 +187,8 @@ static void keep_worse(struct candidate *worst, const struct candidate *c)
 /* First who uses more than it asked for, then the lower priority, then the larger excess. */
 static void consider(struct eviction *e, const struct pod *p, const struct runtime_usage *u)
 {
-    const int64_t used[PRESSURE_SIGNALS] = {u->working_set_bytes, u->fs_bytes, u->inodes,
-                                            u->threads};
+    const int64_t used[PRESSURE_SIGNALS] = {u->working_set_bytes, u->inodes < 0 ? -1 : u->fs_bytes,
+                                            u->inodes, u->threads};
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     const struct json *spec = json_get(pod_tree(p, &a), "spec");

@@ -11,7 +11,7 @@ static void measured(void *ctx, const struct runtime_result *r, const struct run
 {
     struct volume *v = ctx;
     const int64_t now_ms = loop_now_ms(v->pod->node->loop);
-    v->size.known = r->rc == 0 && u && u->fs_bytes >= 0;
+    v->size.known = r->rc == 0 && u && u->inodes >= 0; /* otherwise the walk did not finish */
     v->size.bytes = v->size.known ? u->fs_bytes : 0;
     v->size.due_ms = now_ms + INTERVAL_MS + (now_ms - v->size.began_ms) * PAUSE_PER_WALK_MS;
     pod_unref(v->pod);

@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -105,6 +106,28 @@ static void deep_directories_are_counted_by_few_processes(void **state)
     assert_true(lowest_free_fd() < before + 50);
     f->rt.ops->usage(f->rt.self, "of-no-namespace", expect_early_turn, &t);
     fixture_wait(f, &t.all);
+}
+
+static void expect_lower_bound(void *done, const struct runtime_result *r, const struct runtime_usage *u)
+{
+    assert_int_equal(r->rc, 0);
+    assert_true(u->fs_bytes >= 65536);
+    assert_int_equal(u->inodes, -1);
+    *(bool *)done = true;
+}
+
+static void an_unfinished_walk_reports_the_bytes_that_it_found(void **state)
+{
+    struct fixture *f = *state;
+    struct rlimit files;
+    bool done = false;
+    set_empty_dir(f, "e", RUNTIME_VOLUME_EMPTY_DIR, -1);
+    expect(f, 'a', ROOT, BIND("/x", "volume:e"), "", "mkdir -p /x/$(seq -s/ 50); seq 99999 >/x/f", "");
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &files), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)lowest_free_fd() + 30, files.rlim_max}), 0);
+    f->rt.ops->usage(f->rt.self, TEST_UID "/e", expect_lower_bound, &done);
+    fixture_wait(f, &done);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &files), 0);
 }
 
 static void files_are_for_the_pods_user_and_group(void **state)
@@ -288,6 +311,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(a_sub_path_that_is_made_is_as_writable_as_its_volume),
         T(deep_directories_are_counted_by_few_processes),
+        T(an_unfinished_walk_reports_the_bytes_that_it_found),
         T(files_are_for_the_pods_user_and_group),
         T(a_path_of_the_machine_that_is_missing_is_made),
         T(links_to_nothing_are_filled),

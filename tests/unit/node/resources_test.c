@@ -161,6 +161,21 @@ static void a_pod_keeps_to_its_own_limits_of_storage(void **state)
     assert_string_equal(STATUS("fits", "phase"), "Running");
 }
 
+static void an_unfinished_measurement_can_evict_a_pod(void **state)
+{
+    static const char limit[] = ",'resources':{'limits':{'ephemeral-storage':'2Mi'}}";
+    static const struct fake_usage usages[] = {{"uid-over", {.fs_bytes = 3 * MIB, .inodes = -1}},
+                                               {"uid-under", {.fs_bytes = MIB, .inodes = -1}},
+                                               {0}};
+    (void)state;
+    w.rt.usages = usages;
+    run("over", "", limit);
+    run("under", "", limit);
+    world_run(&w, TICK_MS);
+    assert_true(says("over", "total limit of containers 2Mi"));
+    assert_string_equal(STATUS("under", "phase"), "Running");
+}
+
 static void a_resize_reaches_both_cgroups_or_says_why_not(void **state)
 {
     (void)state;
@@ -452,6 +467,7 @@ int main(void)
         T(images_unused_for_the_maximum_age_go_from_an_empty_disk),
         T(images_unused_for_longest_go_down_to_the_low_mark),
         T(a_pod_keeps_to_its_own_limits_of_storage),
+        T(an_unfinished_measurement_can_evict_a_pod),
         T(a_resize_reaches_both_cgroups_or_says_why_not),
         T(a_resize_that_does_not_fit_waits_and_takes_no_room),
         T(what_is_allocatable_runs_short_before_the_machine),
