@@ -64,18 +64,20 @@ static void refuse(runtime_image_fn *done, void *ctx, int rc, const char *messag
 
 /* ---- the queue ---- */
 
-/* No image, registry or namespace takes all places. Loads have no name, and one directory. */
+/* No image, registry or namespace takes all places, and no namespace all those of a registry.
+ * Loads have no name, and one directory. */
 static bool has_place(struct images *im, const struct image_job *j)
 {
-    unsigned all = 0, of_registry = 0;
+    unsigned all = 0, of_registry = 0, own_of_registry = 0;
     struct image_job *other;
     LIST_EACH (other, &im->active, link) {
         if (j->name ? other->name && cstr_eq(j->name, other->name) : !other->name)
             return false;
         all++;
         of_registry += other->registry == j->registry;
+        own_of_registry += other->registry == j->registry && cstr_eq(other->holder.text, j->holder.text);
     }
-    return of_registry < IMAGES_AT_ONCE - 1 &&
+    return share_allows(IMAGES_AT_ONCE - 1, of_registry, own_of_registry, 1) &&
            share_allows(IMAGES_AT_ONCE, all, share_held(&im->pulls.shares, str_of(j->holder.text)), 1);
 }
 
@@ -98,7 +100,7 @@ static struct image_job *next_job(struct images *im)
 static void report_backlog(void *ctx)
 {
     struct images *im = ctx;
-    if (im->pulls.shares.used >= IMAGES_AT_ONCE - 1)
+    if (im->pulls.shares.used >= IMAGES_AT_ONCE - 2)
         client_pool_report(&im->pulls, NULL);
     loop_timer_set(im->o.loop, &im->backlog, POOL_NOTES_TICK_MS);
 }

@@ -11,7 +11,7 @@
 #include "pull/reference.h"
 
 enum { IMAGES_CONFIG_BYTES = 4 * 1024 * 1024 };
-enum { IMAGE_WORKERS = 3, IMAGES_AT_ONCE = 4 };
+enum { IMAGE_WORKERS = 3, IMAGES_AT_ONCE = 5 };
 
 enum layer_state { LAYER_WANTED, LAYER_FETCHING, LAYER_FETCHED, LAYER_UNPACKING, LAYER_UNPACKED, LAYER_KEPT };
 

@@ -299,13 +299,15 @@ static void the_pulls_of_one_namespace_do_not_keep_another_waiting(void **state)
 {
     struct world *w = *state;
     char name[64];
+    serve(w, 0);
+    assert_int_equal(kill(w->liar.pid, SIGSTOP), 0);
     for (int i = 0; i < 10; i++) {
         snprintf(name, sizeof name, "127.0.0.1:%u/x:%d", w->liar.port, i);
         images_pull(w->images, &(struct runtime_pull){.image = name, .namespace = i < 9 ? STR("a") : STR("b")}, on_image, w);
-    }
-    while (list_empty(&w->images->active))
         assert_int_equal(loop_turn(w->loop, 0), 0);
-    assert_int_equal(share_held(&w->images->pulls.shares, STR("namespace a")), 2);
+    }
+    assert_int_equal(kill(w->liar.pid, SIGCONT), 0);
+    assert_int_equal(share_held(&w->images->pulls.shares, STR("namespace a")), 3);
     assert_int_equal(share_held(&w->images->pulls.shares, STR("namespace b")), 1);
 }
 
