@@ -197,12 +197,13 @@ static void the_namespace_with_the_most_buffers_loses_connections(void **state)
 {
     (void)state;
     g.connections.unsent.shares.capacity = 3 << 20;
-    const int largest = stall('b', 10), first = stall('a', 8);
+    const int largest = stall('b', 10), small = stall('a', 6), large = stall('a', 9);
     for (int i = 0; i < 10; i++)
         stall('a', 8);
     step(&g, 'u', largest, STR(""));
     assert_true(world.sockets[largest].open);
-    assert_false(world.sockets[first].open);
+    assert_true(world.sockets[small].open);
+    assert_false(world.sockets[large].open);
     assert_noted("buffered ingress bytes: namespace a holds");
 }
 
