@@ -302,10 +302,10 @@ int mount_sources_get(const struct task *c, const char *source, struct mount_sou
 int mount_sources_take_devices(const struct task *c, struct arena *a, struct container_spec *s,
                                struct err *err)
 {
-    const size_t count = c->sources ? c->sources->count : 0, mount_count = s->mount_count;
-    if (!count)
+    const size_t count = s->mount_count; /* several may have the same source */
+    if (!c->sources || !c->sources->count)
         return 0;
-    struct container_mount *mounts = arena_alloc(a, mount_count * sizeof *mounts);
+    struct container_mount *mounts = arena_alloc(a, count * sizeof *mounts);
     struct container_device *devices = arena_alloc(a, (s->device_count + count) * sizeof *devices);
     struct container_device_rule *rules =
         arena_alloc(a, (s->device_rule_count + count) * sizeof *rules);
@@ -316,7 +316,7 @@ int mount_sources_take_devices(const struct task *c, struct arena *a, struct con
     for (size_t i = 0; i < s->device_rule_count; i++)
         rules[i] = s->device_rules[i];
     s->mount_count = 0;
-    for (const struct container_mount *m = s->mounts; m < s->mounts + mount_count; m++) {
+    for (const struct container_mount *m = s->mounts; m < s->mounts + count; m++) {
         const struct open_source *open = after(m->source, "device:") ? find(c, m->source) : NULL;
         if (!open) {
             mounts[s->mount_count++] = *m;

@@ -124,6 +124,18 @@ def upstream_paths(h: hosts.Hosts) -> None:
     same((data / "file").read_text(), "data")
 
 
+def repeated_device(h: hosts.Hosts) -> None:
+    device, names = Path(h.dir, "repeated"), [f"raw{n}" for n in range(20)]
+    os.mknod(device, stat.S_IFBLK | 0o600, os.makedev(240, 8))
+    claim = local(h, "repeated", device, "Block")
+    app = pod("repeated", "sleep 10000", container={"volumeDevices": [{"name": name, "devicePath": f"/dev/{name}"} for name in names]})
+    app["spec"]["volumes"] = [{"name": name, **claim} for name in names]
+    apply(h, app)
+    wait_ready(h, "repeated")
+    same(inside(h, "repeated", "stat -c %t:%T /dev/raw*").split(), ["f0:8"] * len(names))
+    delete(h, "repeated")
+
+
 def resolution(h: hosts.Hosts) -> None:
     volume, outside = directory(h, "volume"), directory(h, "outside")
     directory(h, "volume/inner")
@@ -280,6 +292,7 @@ LONG_STEPS = [("a start that hangs in the container's own process fails at its d
               ("beside another kubelet, volumes are in the data directory and its files stay", second_node)]
 STEPS = [("a pod's volumes are at upstream's paths while it exists", upstream_paths),
          ("hostPaths and subPaths resolve as on the node, and a subPath stays in its volume", resolution),
+         ("a container has one block device at many paths", repeated_device),
          ("a container has 600 mounts", many_mounts),
          ("a local volume's mount options restrict it, and a claim's size may be a fraction", mount_options),
          ("a source that has disappeared holds its container, and is not created", missing_sources),
