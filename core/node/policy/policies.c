@@ -243,7 +243,10 @@ static uint32_t use_group(void *ctx, const char *namespace, const struct json *s
     struct round *r = ctx;
     if (!r->w->groups && watch(r->w, ADDRESS_GROUPS_PATH, &of_groups, &r->w->groups) < 0)
         r->arena.failed = true;
-    const char *name = address_group_name(&r->arena, spec);
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, ROUND_BYTES);
+    const char *name = address_group_name(&a, spec);
+    r->arena.failed |= a.failed;
     const uint32_t number = r->arena.failed ? 0 : members_use(&r->w->members, namespace, name);
     r->arena.failed |= !number;
     return number;
@@ -276,10 +279,20 @@ static void warn_closed(struct policies *w, struct object *policy, const char *r
             events_pod(s->pod, NULL, "Warning", "FailedNetworkPolicy", "%s", message);
 }
 
+/* As policy_table_add. The tree is freed at once, or large policies would fail the whole round. */
+static bool compile_policy(struct round *r, const struct object *policy)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, ROUND_BYTES);
+    const bool fits = policy_table_add(&r->in, object_json(policy, &a));
+    r->in.arena->failed |= a.failed;
+    return fits;
+}
+
 static bool add_policy(void *ctx, struct object *policy)
 {
     struct round *r = ctx;
-    if (!policy_table_add(&r->in, object_json(policy, &r->arena)))
+    if (!compile_policy(r, policy))
         warn_closed(r->w, policy, "its rules exceed the node's limit of addresses and ports");
     return !r->arena.failed;
 }
@@ -287,7 +300,7 @@ static bool add_policy(void *ctx, struct object *policy)
 static bool try_policy(void *ctx, struct object *policy)
 {
     struct round *r = ctx;
-    r->overflows = !policy_table_add(&r->in, object_json(policy, r->in.arena));
+    r->overflows = !compile_policy(r, policy);
     return !r->overflows && !r->in.arena->failed;
 }
 
@@ -295,8 +308,10 @@ static void clear_table(struct round *r)
 {
     buf_clear(&r->in.entries);
     r->in.admits_proxies = r->overflows = false;
-    for (size_t i = 0; i < r->in.pod_count; i++)
+    for (size_t i = 0; i < r->in.pod_count; i++) {
         r->in.pods[i].isolated_by[0] = r->in.pods[i].isolated_by[1] = NULL;
+        r->in.pods[i].ports_known = false;
+    }
     members_unuse(&r->w->members);
 }
 
@@ -383,8 +398,10 @@ static bool make_table(struct round *r)
         cache_index_each(w->policies, "namespace", p->namespace, note_namespace, r);
         const struct json *tree =
             json_get(r->namespaces, p->namespace) ? pod_tree(p, &r->arena) : NULL;
-        r->in.pods[r->in.pod_count++] = (struct policy_pod){
-            p->namespace, tree, network_addrs(p).at, held_addrs(p), {NULL, NULL}};
+        r->in.pods[r->in.pod_count++] = (struct policy_pod){.namespace = p->namespace,
+                                                            .tree = tree,
+                                                            .addrs = network_addrs(p).at,
+                                                            .addr_count = held_addrs(p)};
     }
     w->refused = (struct holder_name){0};
     for (const struct json *j = json_first(r->namespaces); j && !r->overflows; j = j->next)

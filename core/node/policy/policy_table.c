@@ -20,8 +20,8 @@ struct context {
     struct policy_input *in;
     const char *namespace;
     enum policy_kind direction;
-    const bool *selected;            /* by pod */
-    const struct named_ports *ports; /* by pod, of the selected ones */
+    const bool *selected;  /* by pod */
+    struct arena *scratch; /* for this policy */
 };
 
 static void put(struct buf *to, struct policy_entry e)
@@ -153,7 +153,7 @@ static void add_peers(const struct context *c, const struct json *peers)
     }
     for (const struct json *j = json_first(peers); j; j = j->next) {
         const struct json *spec = address_group_of_peer(j);
-        if (spec && selects_proxy(c->in->arena, spec)) {
+        if (spec && selects_proxy(c->scratch, spec)) {
             put(&c->in->entries, (struct policy_entry){.kind = POLICY_PROXY});
             c->in->admits_proxies |= c->direction == POLICY_INGRESS;
         }
@@ -167,14 +167,22 @@ static void add_peers(const struct context *c, const struct json *peers)
     buf_append_str(&c->in->entries, buf_str(&ranges));
 }
 
+static const struct named_ports *ports_of(struct arena *a, struct policy_pod *pod)
+{
+    if (!pod->ports_known)
+        pod->ports = named_ports_of(a, pod->tree);
+    pod->ports_known = true;
+    return &pod->ports;
+}
+
 /* An entry for each address of each selected pod; with a named port, of those that have it. */
 static void add_selected(const struct context *c, struct policy_entry e, const struct json *port)
 {
     for (size_t i = 0; i < c->in->pod_count; i++) {
-        const struct policy_pod *pod = &c->in->pods[i];
+        struct policy_pod *pod = &c->in->pods[i];
         for (size_t k = 0; c->selected[i] && k < pod->addr_count; k++) {
             e.first = pod->addrs[k];
-            e.first.port = port ? address_group_port(&c->ports[i], port) : 0;
+            e.first.port = port ? address_group_port(ports_of(c->in->arena, pod), port) : 0;
             if (e.first.port || !port)
                 put(&c->in->entries, e);
         }
@@ -183,7 +191,7 @@ static void add_selected(const struct context *c, struct policy_entry e, const s
 
 static void add_port(const struct context *c, const struct json *port)
 {
-    const struct json *named = address_group_of_port(c->in->arena, port);
+    const struct json *named = address_group_of_port(c->scratch, port);
     struct policy_entry e = {.kind = named ? POLICY_TARGET : POLICY_PORTS,
                              .protocol = rules_protocol_of(json_path_cstr(port, "protocol"))};
     if (named && c->direction == POLICY_INGRESS) {
@@ -239,7 +247,7 @@ static bool add_direction(const struct context *c, const struct json *policy)
 {
     const struct direction *d = &directions[c->direction];
     const char *name = json_path_cstr(policy, "metadata.name");
-    const char *rules = explain_rules(c->in->arena, json_path(policy, d->rules), d->peers);
+    const char *rules = explain_rules(c->scratch, json_path(policy, d->rules), d->peers);
     const uint64_t number = str_hash_stable(json_path_str(policy, "metadata.uid"));
     const size_t size_before = buf_len(&c->in->entries);
     const bool failed_before = c->in->entries.failed;
@@ -263,7 +271,7 @@ static bool add_direction(const struct context *c, const struct json *policy)
         c->in->entries.failed = failed_before;
         buf_truncate(&c->in->entries, size_before);
         only_isolate(c, head);
-        rules = explain_rules(c->in->arena, NULL, d->peers);
+        rules = explain_rules(c->scratch, NULL, d->peers);
     }
     for (size_t i = 0; i < c->in->pod_count; i++) {
         const char **by = &c->in->pods[i].isolated_by[c->direction];
@@ -290,17 +298,17 @@ bool policy_selects(struct arena *a, const struct json *policy, const struct jso
 
 bool policy_table_add(struct policy_input *in, const struct json *policy)
 {
-    const struct selector s = selector_of(in->arena, policy);
-    bool *selected = arena_zalloc(in->arena, in->pod_count + 1), any = false, fits = true;
-    struct named_ports *ports = arena_alloc(in->arena, (in->pod_count + 1) * sizeof *ports);
+    struct arena scratch CLEANUP_ARENA;
+    arena_init(&scratch, in->arena->cap_bytes);
+    const struct selector s = selector_of(&scratch, policy);
+    bool *selected = arena_zalloc(&scratch, in->pod_count + 1), any = false, fits = true;
     struct context c = {.in = in,
                         .namespace = json_path_cstr(policy, "metadata.namespace"),
                         .selected = selected,
-                        .ports = ports};
-    for (size_t i = 0; selected && ports && i < in->pod_count; i++) {
+                        .scratch = &scratch};
+    for (size_t i = 0; selected && i < in->pod_count; i++) {
         selected[i] = cstr_eq(in->pods[i].namespace, c.namespace) &&
                       selector_matches(&s, json_path(in->pods[i].tree, "metadata.labels"));
-        ports[i] = named_ports_of(in->arena, selected[i] ? in->pods[i].tree : NULL);
         any |= selected[i] && in->pods[i].addr_count;
     }
     for (c.direction = POLICY_INGRESS; c.direction <= POLICY_EGRESS && any; c.direction++) {
@@ -310,6 +318,7 @@ bool policy_table_add(struct policy_input *in, const struct json *policy)
         if (type)
             fits &= add_direction(&c, policy);
     }
+    in->arena->failed |= scratch.failed;
     return fits;
 }
 

@@ -5,6 +5,7 @@
 #ifndef NODE_POLICY_POLICY_TABLE_H
 #define NODE_POLICY_POLICY_TABLE_H
 
+#include "client/named_ports.h"
 #include "codec/json.h"
 #include "port/policy.h"
 
@@ -14,10 +15,12 @@ struct policy_pod { /* of this node */
     const struct net_addr *addrs;
     size_t addr_count;
     const char *isolated_by[2]; /* a result, by direction: names and rules; NULL: by no policy */
+    bool ports_known;           /* they are read when the first policy needs them */
+    struct named_ports ports;
 };
 
 struct policy_input {
-    struct arena *arena;
+    struct arena *arena; /* holds only what is stored in `pods` */
     struct policy_pod *pods;
     size_t pod_count;
     /* The number of the AddressGroup with this spec. */

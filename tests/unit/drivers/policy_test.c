@@ -221,8 +221,10 @@ static void enforce(struct str text, bool whole)
     buf_init(&in.entries, 1 << 24);
     for (uint32_t i = 0; i < REF_PODS; i++) {
         const struct json *pod = json_at(json_get(world, "pods"), i);
-        pods[i] = (struct policy_pod){
-            json_path_cstr(pod, "metadata.namespace"), pod, ends[i].addrs, 2, {0}};
+        pods[i] = (struct policy_pod){.namespace = json_path_cstr(pod, "metadata.namespace"),
+                                      .tree = pod,
+                                      .addrs = ends[i].addrs,
+                                      .addr_count = 2};
     }
     buf_init(&members, 1 << 24);
     groups = 0;

@@ -243,6 +243,39 @@ static void a_policy_has_the_same_number_in_every_process(void **state)
     buf_done(&in.entries);
 }
 
+/* All namespaces share the arena, and no policy is applied once it fails. */
+static void many_policies_do_not_fill_the_arena(void **state)
+{
+    enum { COUNT = 1000 };
+    struct arena a CLEANUP_ARENA = {.cap_bytes = 1 << 20};
+    struct json *policy, *tree = json_new(&a, JSON_OBJECT), *container = json_new(&a, JSON_OBJECT);
+    const struct str text =
+        STR("{\"metadata\":{\"namespace\":\"default\"},\"spec\":{\"podSelector\":{},"
+            "\"policyTypes\":[\"Ingress\"],\"ingress\":[{\"ports\":[{\"port\":\"p7\"}]}]}}");
+    struct policy_pod pod = {.namespace = "default",
+                             .tree = tree,
+                             .addrs = &(struct net_addr){.family = 4, .ip = {10, 0, 0, 1}},
+                             .addr_count = 1};
+    struct policy_input in = {.arena = &a, .pods = &pod, .pod_count = 1, .entries.max_bytes = 4096};
+    (void)state;
+    json_append(&a, json_array_at(&a, json_object_at(&a, tree, "spec"), "containers"), container);
+    for (int i = 1; i <= COUNT; i++) {
+        struct json *port = json_new(&a, JSON_OBJECT);
+        json_set_cstr(&a, port, "name", arena_printf(&a, "p%d", i));
+        json_set_i64(&a, port, "containerPort", i);
+        json_append(&a, json_array_at(&a, container, "ports"), port);
+    }
+    assert_int_equal(json_parse(&a, text, NULL, &policy, NULL), 0);
+    for (int i = 0; i < COUNT; i++) {
+        buf_clear(&in.entries);
+        assert_true(policy_table_add(&in, policy));
+        assert_false(a.failed);
+        const struct policy_table t = policy_table_of(&in.entries, NULL);
+        assert_int_equal(t.at[t.count - 1].first.port, 7);
+    }
+    buf_done(&in.entries);
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 int main(void)
 {
@@ -258,6 +291,7 @@ int main(void)
         T(the_largest_namespace_is_the_one_that_does_not_fit),
         T(a_pod_is_told_what_its_policies_allow),
         cmocka_unit_test(a_policy_has_the_same_number_in_every_process),
+        cmocka_unit_test(many_policies_do_not_fill_the_arena),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
