@@ -17,6 +17,8 @@
 
 #define BY_SERVICE "ingress-service"
 enum { PART_BYTES = 32 * 1024, QUEUED_BYTES = 256 * 1024, AGAIN_MS = 1000 };
+/* With one more slice, a Service's text still fits into a message and into the proxy's arena. */
+enum { SERVICE_BYTES = 2 * 1024 * 1024 };
 
 struct ingress_feed {
     struct role_env *env;
@@ -79,11 +81,34 @@ static struct str set_text(struct arena *a, const struct object *secret)
     return text && base64_decode(text, &n, coded) == 0 ? str_make(text, n) : STR("");
 }
 
-/* The lists of addresses: ready before terminating, IPv4 before IPv6. */
-static bool write_slice(void *out, struct object *o)
+struct service_writer {
+    struct ingress_feed *feed;
+    const char *name;
+    struct buf *text;
+};
+
+static bool warn_truncated(void *writer, struct object *set)
 {
+    const struct service_writer *w = writer;
+    char key[512];
+    str_shorten_format(key, sizeof key,
+                       "%s TooManyEndpoints only some EndpointSlices of Service %s get traffic: "
+                       "their addresses and ports exceed %d MiB; split the Service",
+                       set->name, w->name, SERVICE_BYTES >> 20);
+    controller_enqueue(w->feed->events, key);
+    return true;
+}
+
+/* The lists of addresses: ready before terminating, IPv4 before IPv6. */
+static bool write_slice(void *writer, struct object *o)
+{
+    struct service_writer *w = writer;
+    struct buf *text = w->text;
+    if (buf_len(text) > SERVICE_BYTES) {
+        cache_index_each(w->feed->sets, BY_SERVICE, w->name, warn_truncated, w);
+        return false;
+    }
     struct arena a CLEANUP_ARENA;
-    struct buf *text = out;
     char ip[NET_ADDR_TEXT];
     struct net_addr addr;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
@@ -113,7 +138,8 @@ static struct str service_text(struct ingress_feed *f, struct arena *a, const ch
 {
     struct buf text CLEANUP_BUF = {.max_bytes = FEED_TEXT_BYTES};
     buf_putc(&text, '[');
-    cache_index_each(f->slices, BY_SERVICE, service, write_slice, &text);
+    cache_index_each(f->slices, BY_SERVICE, service, write_slice,
+                     &(struct service_writer){f, service, &text});
     buf_putc(&text, ']');
     a->failed |= text.failed;
     return arena_str(a, buf_str(&text));

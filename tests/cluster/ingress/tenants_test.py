@@ -188,6 +188,18 @@ def filters_are_stored_once_for_all_matches(c: Bed) -> None:
     same(stored_routes(c, "HTTPRoute/default/packed").count("x" * 2000), 1)
 
 
+def a_service_beyond_the_limit_is_served_in_part(c: Bed) -> None:
+    ports = [{"name": "web", "port": c.backends["b"].port}, *({"name": f"p{n:062}", "port": 1} for n in range(8000))]
+    for n in range(5):
+        c.api.create({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4", "ports": ports,
+                      "metadata": {"name": f"huge-{n}", "labels": {"kubernetes.io/service-name": "huge"}},
+                      "endpoints": [{"addresses": [NODE]}]})
+    c.service("huge")
+    c.ingress("huge", "Prefix / huge")
+    c.told("huge", "only some EndpointSlices of Service default/huge get traffic")
+    becomes(lambda: who("huge"), "b")
+
+
 main(a_host_stays_with_the_namespace_that_had_it_first,
      routes_and_ingresses_take_nothing_of_each_other,
      a_class_can_share_hosts_and_a_free_one_is_taken_over,
@@ -197,4 +209,5 @@ main(a_host_stays_with_the_namespace_that_had_it_first,
      external_names_need_the_class_and_never_lead_to_loopback,
      clients_that_read_nothing_share_a_bounded_memory,
      settings_are_stored_once_for_all_paths,
-     filters_are_stored_once_for_all_matches)
+     filters_are_stored_once_for_all_matches,
+     a_service_beyond_the_limit_is_served_in_part)
