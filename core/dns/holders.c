@@ -92,7 +92,8 @@ static struct pool_slot *replaceable(const struct dns_pool *pool, struct str nam
 int dns_pool_take(struct dns_pool *pool, const struct net_addr *client,
                   bool (*expendable)(const struct dns_slot *oldest), struct dns_slot *slot)
 {
-    int rc = share_charge(&pool->by_address, str_of(holder_of_address(client).text), 1,
+    char address[NET_ADDR_TEXT];
+    int rc = share_charge(&pool->by_address, str_of(net_addr_format(client, false, address)), 1,
                           &slot->of_address);
     if (rc < 0)
         return rc;

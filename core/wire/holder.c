@@ -27,18 +27,28 @@ static struct holder_name join(struct str kind, struct str name)
     return h;
 }
 
+/* A host on the Internet can use any address of its /64. In private ranges, a /64 is a LAN or the
+ * pods of a node, whose clients must stay apart. */
 struct holder_name holder_of_address(const struct net_addr *address)
 {
     char text[NET_ADDR_TEXT];
-    return join(STR(ADDRESS), str_of(net_addr_format(address, false, text)));
+    const bool is_global_ipv6 = address->family == 6 && (address->ip[0] & 0xe0) == 0x20;
+    if (!is_global_ipv6)
+        return join(STR(ADDRESS), str_of(net_addr_format(address, false, text)));
+    struct net_addr network = {.family = 6};
+    struct holder_name h = {0};
+    memcpy(network.ip, address->ip, sizeof network.ip / 2);
+    STR_MUST_FORMAT(h.text, sizeof h.text, ADDRESS "%s/64", net_addr_format(&network, false, text));
+    return h;
 }
 
 struct holder_name holder_of_endpoint(struct str endpoint)
 {
-    const bool bracketed = str_starts(endpoint, STR("["));
-    const ptrdiff_t end = endpoint.n ? str_find_byte(endpoint, bracketed ? ']' : ':') : -1;
-    return join(STR(ADDRESS),
-                end < 0 ? endpoint : str_make(endpoint.p + bracketed, (size_t)end - bracketed));
+    struct net_addr address;
+    if (str_starts(endpoint, STR("[")) && net_addr_parse(endpoint, true, &address) == 0)
+        return holder_of_address(&address);
+    const ptrdiff_t end = endpoint.n ? str_find_byte(endpoint, ':') : -1;
+    return join(STR(ADDRESS), end < 0 ? endpoint : str_make(endpoint.p, (size_t)end));
 }
 
 struct holder_name holder_of_namespace(struct str name)
