@@ -9,6 +9,7 @@
 #include "codec/json.h"
 #include "front/front_int.h"
 #include "front/summary_metrics.h"
+#include "wire/conn_claim.h"
 #include "wire/url.h"
 
 enum {
@@ -265,8 +266,10 @@ static int ask(struct kubelet *k)
                                           .timeout_ms = 2 * NODE_MS,
                                           .handlers = &handlers,
                                           .ctx = k};
-    reverse_tunnels_resolve(f->reverse_tunnels, k->name, &k->addr);
+    struct client_pool *streams = reverse_tunnels_resolve(f->reverse_tunnels, k->name, &k->addr);
     int rc = to.tls && get.target ? conn_connect(&to, &k->addr, &conn) : -E_UNAVAILABLE;
+    if (rc == 0 && streams)
+        rc = conn_claim_take(streams, conn, k->gather->call->holder.text);
     if (rc == 0)
         rc = http_call_new(&get, conn, &k->call);
     if (rc < 0)

@@ -104,10 +104,12 @@ void front_call_gone(struct front_call *c); /* the client went away: control is 
 void front_pay(struct front_call *c); /* gives control room back for what the client has taken */
 
 /* front_pools.c */
+struct client_pool_reporter front_pools_reporter(struct front *f);
 void front_pools_init(struct front *f); /* once it has its server */
 void front_pools_identify(struct front_call *c, const struct imsg_in *m); /* c may be gone after */
 /* false: c was refused, and is gone. */
 bool front_pools_admit_backend(struct front_call *c);
+bool front_pools_admit_tunneled(struct front_call *c, struct client_pool *streams); /* c->kubelet */
 bool front_pools_admit_queued(struct front_call *c);
 void front_pools_count_queued(struct front_call *c, size_t bytes); /* towards control */
 void front_pools_count_sent(struct front *f, size_t bytes);        /* towards a client */

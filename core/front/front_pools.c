@@ -1,6 +1,7 @@
 /* Admits requests to what the clients of one front share, and reports shortages to control. */
 #include "base/str_buffer.h"
 #include "front/front_int.h"
+#include "wire/conn_claim.h"
 
 enum {
     BACKEND_CONNECTIONS = 4096,
@@ -19,6 +20,11 @@ static void report(void *ctx, const char *pool_name, const char *message)
     imsg_put_cstr(&m, FRONT_TAG_PROBLEM, message);
     if (f->control)
         (void)!role_link_send(f->control, &m);
+}
+
+struct client_pool_reporter front_pools_reporter(struct front *f)
+{
+    return (struct client_pool_reporter){report, f};
 }
 
 static void refuse(struct front_call *c, const struct client_pool *pool, int rc)
@@ -47,7 +53,7 @@ void front_pools_init(struct front *f)
                                                      BACKEND_CONNECTIONS, evict_backend};
     static const struct client_pool_type queue = {
         "requests queued in a front end", "send fewer requests at once", FRONT_QUEUE_FULL, NULL};
-    const struct client_pool_reporter reporter = {report, f};
+    const struct client_pool_reporter reporter = front_pools_reporter(f);
     conn_pools_init(http_server_pools(f->server), f->loop, reporter);
     client_pool_init(&f->backends, &backends, f->loop, reporter);
     client_pool_init(&f->queue, &queue, f->loop, reporter);
@@ -74,6 +80,14 @@ bool front_pools_admit_backend(struct front_call *c)
     const int rc = client_pool_take(pool, c->holder.text, 1, &c->backends);
     if (rc < 0)
         refuse(c, pool, rc);
+    return rc == 0;
+}
+
+bool front_pools_admit_tunneled(struct front_call *c, struct client_pool *streams)
+{
+    const int rc = conn_claim_take(streams, c->kubelet, c->holder.text);
+    if (rc < 0)
+        refuse(c, streams, rc);
     return rc == 0;
 }
 

@@ -448,13 +448,15 @@ void front_proxy(struct front_call *c, const struct front_place *to)
                              .handlers = &handlers,
                              .ctx = c};
     int rc = remember(c, to, &at);
-    reverse_tunnels_resolve(f->reverse_tunnels, o.server_name, &at);
+    struct client_pool *streams = reverse_tunnels_resolve(f->reverse_tunnels, o.server_name, &at);
     if (rc == 0)
         rc = conn_connect(&o, &at, &c->kubelet);
     if (rc == -E_UNAVAILABLE)
         kubelet_closed(c, rc, "connection refused or host unreachable");
     else if (rc < 0)
         refuse_unreachable(c, err_text(rc));
+    else if (streams)
+        front_pools_admit_tunneled(c, streams);
 }
 
 void front_proxy_body(struct front_call *c, struct str bytes)

@@ -5,13 +5,17 @@
 #include "base/map.h"
 #include "base/str_buffer.h"
 #include "link/role_link.h"
+#include "wire/conn_claim.h"
 #include "wire/mux.h"
 
 #define NODE_USER "system:node:"
 
-enum { NAME_BYTES = 256, TUNNELS_PER_NODE = 16, BACKLOG = 128 };
+enum { NAME_BYTES = 256, TUNNELS_PER_NODE = 16, STREAMS_PER_FRONT = 512, BACKLOG = 128 };
 enum { TUNNEL_OPEN = 1, TUNNEL_CLOSED }; /* messages between fronts; their id is the port */
 enum { TUNNEL_TAG_NODE = 1, TUNNEL_TAG_SINCE };
+
+_Static_assert(STREAMS_PER_FRONT * 5 / 4 * ROLE_FRONTS < MUX_MAX_STREAMS,
+               "a tunnel carries all that the fronts admit, with their reserves");
 
 struct holder { /* a front of this machine */
     struct reverse_tunnels *all;
@@ -21,6 +25,7 @@ struct holder { /* a front of this machine */
 
 struct reverse_tunnels {
     struct role_env *env;
+    struct client_pool_reporter reporter;
     struct holder fronts[ROLE_FRONTS], *self;
     struct map by_node; /* struct list of its ways */
 };
@@ -31,11 +36,15 @@ struct tunnel {
     char node[NAME_BYTES];
     uint16_t port;
     uint64_t since_ns;
-    struct mux *mux; /* this and the listener: only where it is held */
+    struct client_pool streams; /* those of this front */
+    struct mux *mux;            /* this and the listener: only where it is held */
     struct loop_fd listener;
 };
 
 static const struct net_addr loopback = {.family = 4, .ip = {127, 0, 0, 1}};
+static const struct client_pool_type streams = {"streams through a reverse tunnel",
+                                                "close unused log, exec and port-forward streams",
+                                                STREAMS_PER_FRONT, conn_claim_evict};
 
 static struct tunnel *tunnel_new(struct holder *h, struct str node)
 {
@@ -56,6 +65,7 @@ static struct tunnel *tunnel_new(struct holder *h, struct str node)
         list_init(reverse_tunnels);
     }
     w->holder = h;
+    client_pool_init(&w->streams, &streams, h->all->env->loop, h->all->reporter);
     list_push_back(reverse_tunnels, &w->of_node);
     list_push_back(&h->reverse_tunnels, &w->of_holder);
     return w;
@@ -64,6 +74,7 @@ static struct tunnel *tunnel_new(struct holder *h, struct str node)
 static void tunnel_free(struct tunnel *w)
 {
     struct map *by_node = &w->holder->all->by_node;
+    client_pool_clear(&w->streams);
     list_remove(&w->of_holder);
     list_remove(&w->of_node);
     if (list_empty(map_get(by_node, str_of(w->node))))
@@ -71,20 +82,19 @@ static void tunnel_free(struct tunnel *w)
     mem_free(w);
 }
 
-void reverse_tunnels_resolve(const struct reverse_tunnels *all, const char *node,
-                             struct net_addr *at)
+struct client_pool *reverse_tunnels_resolve(const struct reverse_tunnels *all, const char *node,
+                                            struct net_addr *at)
 {
     struct list *reverse_tunnels = all && node ? map_get(&all->by_node, str_of(node)) : NULL;
-    struct tunnel *w;
-    uint64_t newest_ns = 0;
     if (!reverse_tunnels)
-        return;
-    *at = loopback;
+        return NULL;
+    struct tunnel *w, *newest = LIST_OF(reverse_tunnels->next, struct tunnel, of_node);
     LIST_EACH (w, reverse_tunnels, of_node)
-        if (w->since_ns >= newest_ns) {
-            newest_ns = w->since_ns;
-            at->port = w->port;
-        }
+        if (w->since_ns >= newest->since_ns)
+            newest = w;
+    *at = loopback;
+    at->port = newest->port;
+    return &newest->streams;
 }
 
 /* ---- the other fronts ---- */
@@ -150,12 +160,14 @@ static void front_linked(void *ctx, int fd)
         notify(h, TUNNEL_OPEN, w);
 }
 
-int reverse_tunnels_new(struct role_env *env, struct reverse_tunnels **ret_reverse_tunnels)
+int reverse_tunnels_new(struct role_env *env, struct client_pool_reporter reporter,
+                        struct reverse_tunnels **ret_reverse_tunnels)
 {
     struct reverse_tunnels *all = mem_zalloc(sizeof *all);
     if (!all)
         return -E_NOMEM;
     all->env = env;
+    all->reporter = reporter;
     for (unsigned i = 0; i < ROLE_FRONTS; i++) {
         all->fronts[i].all = all;
         list_init(&all->fronts[i].reverse_tunnels);

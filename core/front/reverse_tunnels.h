@@ -9,17 +9,19 @@
 #define FRONT_REVERSE_TUNNELS_H
 
 #include "link/role_env.h"
+#include "wire/client_pool.h"
 #include "wire/http/http_server.h"
 
 struct reverse_tunnels;
 
 /* Takes the links to the other fronts. Lives as long as the process. */
-int reverse_tunnels_new(struct role_env *env,
+int reverse_tunnels_new(struct role_env *env, struct client_pool_reporter reporter,
                         struct reverse_tunnels **ret_reverse_tunnels) MUST_CHECK;
 /* Replaces *at if that node has a tunnel. The newest is used, since an older one may be dead but
- * not yet timed out. Accepts NULL for the first two arguments. */
-void reverse_tunnels_resolve(const struct reverse_tunnels *all, const char *node,
-                             struct net_addr *at);
+ * not yet timed out. Accepts NULL for the first two arguments. Returns the pool in which the caller
+ * must count its connection now (wire/conn_claim.h), or NULL without a tunnel. */
+struct client_pool *reverse_tunnels_resolve(const struct reverse_tunnels *all, const char *node,
+                                            struct net_addr *at);
 
 enum reverse_tunnel_request { REVERSE_TUNNEL_NONE, REVERSE_TUNNEL_UNNEEDED, REVERSE_TUNNEL_WANTED };
 enum reverse_tunnel_request reverse_tunnel_requested(const struct http_request *r,

@@ -112,7 +112,7 @@ int front_run(struct role_env *env, struct err *err)
     if (rc == 0)
         rc = keys_client_identity(f->keys, KEYS_KUBELET_CLIENT, kubelet_client_ready, f);
     if (rc == 0)
-        rc = reverse_tunnels_new(env, &f->reverse_tunnels);
+        rc = reverse_tunnels_new(env, front_pools_reporter(f), &f->reverse_tunnels);
     if (rc < 0)
         return err_set(err, -rc, "front: %s", err_text(rc));
     role_env_on_link(env, ROLE_CONTROL, control_linked, f);

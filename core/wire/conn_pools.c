@@ -1,7 +1,8 @@
-/* See conn_pools.h. */
+/* See conn_pools.h and conn_claim.h. */
 #include "wire/conn_pools.h"
 
 #include "base/limits.h"
+#include "wire/conn_claim.h"
 #include "wire/conn_int.h"
 
 enum { FREED_DESCRIPTORS = 16 };
@@ -13,7 +14,7 @@ static void evict(struct conn *c)
     conn_abort_soon(c);
 }
 
-static void evict_connection(struct share_claim *claim)
+void conn_claim_evict(struct share_claim *claim)
 {
     evict(LIST_OF(claim, struct conn, claim));
 }
@@ -27,9 +28,9 @@ void conn_pools_init(struct conn_pools *p, struct loop *loop, struct client_pool
 {
     static const struct client_pool_type types[] = {
         {"unauthenticated connections", "close unused connections", LIMIT_CONNECTIONS,
-         evict_connection},
+         conn_claim_evict},
         {"connections", "close unused watches and connections", LIMIT_CONNECTIONS,
-         evict_connection},
+         conn_claim_evict},
         {"unsent bytes for unauthenticated clients", "read its responses",
          CONN_ANONYMOUS_UNSENT_BYTES, evict_unsent},
         {"unsent bytes", "read its responses", CONN_UNSENT_BYTES, evict_unsent},
@@ -48,10 +49,15 @@ void conn_pools_done(struct conn_pools *p)
     client_pool_clear(&p->unsent);
 }
 
+int conn_claim_take(struct client_pool *p, struct conn *c, const char *holder)
+{
+    return client_pool_take(p, holder, 1, &c->claim);
+}
+
 int conn_pools_add(struct conn_pools *p, struct conn *c, const struct net_addr *peer)
 {
     const struct holder_name holder = holder_of_address(peer);
-    return client_pool_take(&p->anonymous, holder.text, 1, &c->claim);
+    return conn_claim_take(&p->anonymous, c, holder.text);
 }
 
 static bool is_anonymous(const struct conn_pools *p, const struct conn *c)

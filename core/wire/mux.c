@@ -7,7 +7,6 @@
 enum frame { OPEN = 1, DATA, WINDOW, CLOSE, PING };
 enum {
     HEAD = 9,
-    MAX_STREAMS = 512,
     WINDOW_BYTES = 256 * 1024,
     DATA_MAX = 16 * 1024,
     OVERDRAFT = 64 * 1024, /* a sender stops after the read that has used its window up */
@@ -92,7 +91,7 @@ static int stream_new(struct mux *m, uint32_t id, int fd)
 {
     static const struct conn_handlers handlers = {NULL, stream_data, stream_grant, stream_closed};
     const struct str key = str_make(&id, sizeof id);
-    if (m->streams.count >= MAX_STREAMS || map_has(&m->streams, key))
+    if (m->streams.count >= MUX_MAX_STREAMS || map_has(&m->streams, key))
         return -E_TOO_MANY;
     struct stream *s = mem_alloc(sizeof *s);
     if (!s)

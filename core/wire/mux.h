@@ -19,6 +19,8 @@
 /* A header: who sees the request come from this address answers 204, as there is no NAT. */
 #define MUX_UNLESS_FROM "keelson-unless-from"
 
+enum { MUX_MAX_STREAMS = 3072 };
+
 struct mux;
 
 struct mux_options {
@@ -32,7 +34,7 @@ struct mux_options {
 /* Takes carrier over on success, and sets its handlers. */
 int mux_new(const struct mux_options *o, struct conn *carrier, struct mux **ret_mux) MUST_CHECK;
 void mux_free(struct mux *m); /* with its streams; accepts NULL */
-/* Takes fd over on success. -E_TOO_MANY beyond 512 at once, -E_NOMEM. */
+/* Takes fd over on success. -E_TOO_MANY beyond MUX_MAX_STREAMS at once, -E_NOMEM. */
 int mux_carry(struct mux *m, int fd) MUST_CHECK;
 
 #endif

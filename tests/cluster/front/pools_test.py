@@ -19,12 +19,15 @@ import socket
 import ssl
 import subprocess
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import cluster
+import host_node
+from aggregated import Aggregated
 from control import KEELSON, Control, expect, run
 from pods import same, thing
 from steps import Skip
@@ -38,6 +41,9 @@ ADDRESS, GREEDY = "address 127.0.0.1", "namespace greedy"
 DATA, HEADERS, SETTINGS, PING = 0, 1, 4, 6
 MB = 1 << 20
 
+if os.geteuid() == 0:
+    host_node.enter_namespace()
+    host_node.make_link()
 c = Control()
 silent = socket.create_server(("127.0.0.1", 0))  # never responds
 SILENT = f"https://127.0.0.1:{silent.getsockname()[1]}"
@@ -257,10 +263,92 @@ def queues(_: Fill) -> None:
     response(s, 404)
 
 
+def converted_resource() -> str:
+    """The path of a version that is not the stored one, with one object. Its webhook fails at once."""
+    schema = {"openAPIV3Schema": {"type": "object"}}
+    c.api.create(thing("CustomResourceDefinition", "cups.tea.test", "apiextensions.k8s.io/v1", spec={
+        "group": "tea.test", "scope": "Cluster", "names": {"plural": "cups", "kind": "Cup"},
+        "versions": [{"name": v, "served": True, "storage": v == "v2", "schema": schema} for v in ("v1", "v2")],
+        "conversion": {"strategy": "Webhook", "webhook": {
+            "conversionReviewVersions": ["v1"], "clientConfig": {"url": f"https://127.0.0.1:{c.port}"}}}}))
+    c.api.wait_condition("crd", "cups.tea.test", "Established")
+    c.api.call("POST", "/apis/tea.test/v2/cups", thing("Cup", "a", "tea.test/v2"))
+    return "/apis/tea.test/v1/cups"
+
+
 def webhook_calls(fill: Fill) -> None:
+    cups = converted_resource()
     fill(lambda: streams(30, greedy(), MAPS, config_map(hook="many"), wait=PING))
     refused(send(greedy(), MAPS, config_map(hook="fast")))
     response(send(token("modest"), MAPS, config_map(hook="fast")), 201)
+    for request in (cups + "/a", ""), (cups, ""), (cups, json.dumps(thing("Cup", "b", "tea.test/v1"))):
+        refused(send(greedy(), *request))
+        message = json.load(response(send(token("modest"), *request), 500))["message"]
+        expect("conversion webhook" in message and "share" not in message, message)
+
+
+def backend_address() -> str:
+    if os.geteuid():
+        raise Skip("the API dials no loopback address, and another one needs root")
+    return host_node.LINK
+
+
+class Watched(Aggregated):
+    """Leaves each watch open."""
+
+    def start(self) -> None:
+        self.make_certificates()
+        threading.Thread(target=self.accept, args=[socket.create_server((self.address, self.port))], daemon=True).start()
+
+    def accept(self, listener: socket.socket) -> None:
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.path("server.crt"), self.path("server.key"))
+        tls.num_tickets = 0
+        while True:
+            with contextlib.suppress(OSError):
+                s = held.enter_context(tls.wrap_socket(listener.accept()[0], server_side=True))
+                rest = b"\r\n" if b"watch=" in s.recv(MB) else b'Content-Length: 16\r\n\r\n{"resources":[]}'
+                s.sendall(b"HTTP/1.1 200 OK\r\nConnection: close\r\n" + rest)
+
+
+def aggregated(_: Fill) -> None:
+    server = Watched("watched", backend_address())
+    server.register(c.api)
+    held.callback(c.api.delete, "apiservice", "v1.watched.example.com")
+    c.api.wait_condition("apiservice", "v1.watched.example.com", "Available")
+    path = server.url + "/namespaces/default/things?watch=1"
+    oldest = send(greedy(), path)
+    first = response(oldest, 200)
+    for _connection in range(48):
+        streams(40, greedy(), path)
+    refused(send(greedy(), path))
+    for _connection in range(4):  # more than is free
+        streams(40, token("modest"), path)
+    response(send(token("modest"), path), 200)
+    with contextlib.suppress(http.client.IncompleteRead, ConnectionError, ssl.SSLError):
+        first.read()  # it was evicted, or this times out
+
+
+def reverse_tunnel(fill: Fill) -> None:
+    """The node never responds, so a request that gets a stream fails only when the tunnel closes."""
+    path, pem = "/api/v1/nodes/far/proxy/healthz", Path(c.data, "far.pem")
+    c.api.create(thing("Node", "far", status={"addresses": [{"type": "InternalIP", "address": backend_address()}]}))
+    held.callback(c.api.delete, "node", "far")
+    pem.write_bytes(subprocess.run(
+        ["openssl", "req", "-x509", "-config", os.devnull, "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-",
+         "-subj", "/O=system:nodes/CN=system:node:far", "-addext", "extendedKeyUsage=clientAuth", "-CA", "keys/ca.crt", "-CAkey", "keys/ca.key"],
+        cwd=c.data, check=True, capture_output=True).stdout)
+    tls = ssl.create_default_context(cafile=c.certificates()[2])
+    tls.load_cert_chain(pem)
+    with tls.wrap_socket(dial(), server_hostname="127.0.0.1") as tunnel:
+        tunnel.sendall(b"GET /way-back HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: keelson-mux/1\r\n\r\n")
+        expect(tunnel.recv(MB).startswith(b"HTTP/1.1 101"), "the tunnel opens")
+        fill(lambda: streams(100, greedy(), path, wait=PING))
+        refused(send(greedy(), path))
+        streams(50, token("modest"), path, wait=PING)  # more than is free
+        s = send(token("modest"), path)
+        c.api.text("/livez")
+    response(s, 503)
 
 
 def token_requests(fill: Fill) -> None:
@@ -300,6 +388,8 @@ POOLS = (
     ("unsent bytes for unauthenticated clients", ADDRESS, console_files),
     ("requests queued by priority and fairness", "namespace crowd", queues),
     ("webhook calls", GREEDY, webhook_calls),
+    ("requests to aggregated APIs", GREEDY, aggregated),
+    ("streams through a reverse tunnel", GREEDY, reverse_tunnel),
     ("token requests", GREEDY, token_requests),
     ("web console sessions", GREEDY, console_sessions),
 )
