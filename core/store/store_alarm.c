@@ -97,7 +97,7 @@ static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum le
     if (!text)
         return;
     m->measured_s = plan_now_s(p);
-    m->report(m->ctx, level >= OVER_SHARE, level == WELL ? NULL : text);
+    m->report(m->ctx, level == REACHED, level == WELL ? NULL : text);
     if (level == m->told && (level == WELL || plan_now_s(p) - m->told_s < AGAIN_S))
         return;
     m->told = level;

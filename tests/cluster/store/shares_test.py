@@ -39,7 +39,7 @@ def too_many_replicas(api: Api) -> None:
     expect(re.search(NAMED, text := refusal(api, "a")), text)
     expect(not (text := refusal(api, "b")), text)
     create(api, "v1", "Pod", "b", "db", **TEMPLATE)
-    until(lambda: re.search(NAMED + ": that is its whole share", api.text("/health-report")), what="health")
+    until(lambda: re.search(NAMED + ": that is its whole share", str(api.call("GET", "/health-report")["notes"])), what="a note in health")
     api.patch("deployment", "web", {"spec": {"replicas": 1}}, "a", fieldManager="repair")
     until(lambda: len(api.list("pods", "a")) == 1, what="scaling down")
     expect(not (text := refusal(api, "a")), text)
