@@ -20,6 +20,8 @@
  * node may have the volume. The API server enforces the latter. */
 #define ATTACHMENT_VOLUME    "machine.keelson.dev/volume"
 #define ATTACHMENT_EXCLUSIVE "machine.keelson.dev/exclusive"
+/* The namespace of the claim, against whose share of the store the attachment counts. */
+#define ATTACHMENT_NAMESPACE "machine.keelson.dev/claim-namespace"
 
 /* "kubernetes.io/csi/DRIVER^HANDLE", as a Node's status lists it. NULL: out of memory. */
 const char *attachment_volume_name(struct arena *a, struct str driver, struct str handle);

@@ -20,9 +20,9 @@ enum {
     SMALL_GROWTH_BYTES = 2048, /* a deletion timestamp, or the status of a pod that has ended */
 };
 
-/* Allowances (shares.h), as parts of the room up to the end of the reserve. The largest of them is less than
- * what a lone holder leaves free of the quota. */
-enum { CREATE_PART = 64, UPDATE_PART = 16, WORKLOAD_PART = 6 };
+/* Allowances (shares.h), as parts of the room up to the end of the reserve. That room shrinks as they
+ * are used, so the largest is less than what a lone holder leaves free of the quota. */
+enum { CREATE_PART = 64, UPDATE_PART = 16, WORKLOAD_PART = 6, LEASE_PART = 5 };
 enum {
     SMALL_HOLDER_PART = 4, /* one that holds less than this part of that room needs no allowance */
     REPLACE_PART = 64,     /* of the quota: the most that deletions add to an allowance */
@@ -187,7 +187,7 @@ static uint64_t allowance_end(const struct store *s, const struct change *c, str
         if (update == STORE_UPDATE_ESSENTIAL)
             return UINT64_MAX;
         room = room_until(s, 100);
-        part = update == STORE_UPDATE_WORKLOAD ? WORKLOAD_PART : UPDATE_PART;
+        part = update == STORE_UPDATE_LEASE ? LEASE_PART : update == STORE_UPDATE_WORKLOAD ? WORKLOAD_PART : UPDATE_PART;
     }
     const uint64_t end = share->allowance_from + room / part;
     return end > room / SMALL_HOLDER_PART ? end : room / SMALL_HOLDER_PART;

@@ -5,6 +5,7 @@
 #include "base/limits.h"
 #include "client/route_set.h"
 #include "codec/json_lazy.h"
+#include "storage/attachment.h"
 
 enum { SMALL_LEASE_BYTES = 2048 };
 
@@ -30,6 +31,8 @@ static struct str causing_namespace(struct str key, struct str text)
         return between(text, "", '/');
     if (str_starts(key, STR("/core/secrets/" ROUTE_SET_NAMESPACE "/")))
         return between(between(text, "\"" ROUTING_SOURCE "\":\"", '"'), "/", '/');
+    if (str_starts(key, STR("/storage.k8s.io/volumeattachments/")))
+        return between(text, "\"" ATTACHMENT_NAMESPACE "\":\"", '"');
     for (size_t i = 0; i < sizeof references / sizeof references[0]; i++)
         if (str_starts(key, str_of(references[i][0])))
             return between(between(text, references[i][1], '}'), "\"namespace\":\"", '"');
@@ -64,14 +67,14 @@ enum store_update store_update_of(const struct store_value *old, struct str text
     struct arena a CLEANUP_ARENA = {0};
     struct json *before, *after;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (str_is(resource, "/coordination.k8s.io/leases/") && text.n <= SMALL_LEASE_BYTES)
-        return STORE_UPDATE_ESSENTIAL;
     const struct str old_text = store_value_text(old, &a);
     if (!old_text.p || json_parse_lazily(&a, old_text, &before) < 0 ||
         json_parse_lazily(&a, text, &after) < 0)
         return STORE_UPDATE_ORDINARY;
     if (differs(before, after, "metadata.deletionTimestamp"))
         return STORE_UPDATE_ESSENTIAL;
+    if (str_is(resource, "/coordination.k8s.io/leases/") && text.n <= SMALL_LEASE_BYTES)
+        return STORE_UPDATE_LEASE;
     if (str_is(resource, "/core/pods/"))
         return json_path_str(before, "spec.nodeName").n && differs(before, after, "status")
                    ? STORE_UPDATE_ESSENTIAL

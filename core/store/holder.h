@@ -15,7 +15,8 @@ struct str store_value_holder(const struct store_value *v);
 enum store_update {
     STORE_UPDATE_ORDINARY,
     STORE_UPDATE_WORKLOAD,  /* a status, a number of replicas, or endpoints */
-    STORE_UPDATE_ESSENTIAL, /* the start of a deletion, a bound pod's status, or a small Lease */
+    STORE_UPDATE_LEASE,     /* of a small one */
+    STORE_UPDATE_ESSENTIAL, /* the start of a deletion, or a bound pod's status */
 };
 
 enum store_update store_update_of(const struct store_value *old, struct str text);

@@ -86,6 +86,8 @@ static void a_volume_follows_its_pod_once_it_is_unmounted(void **state)
         get(ATTACHMENTS "/csi-d5c6a14f751dddb6cf6e92c5353e4380bc81a7bf0f9c4fede13d04c8725ba5e2");
     assert_string_equal(json_path_cstr(o, "spec.attacher"), DRIVER);
     assert_string_equal(json_path_cstr(o, "spec.nodeName"), "a");
+    assert_string_equal(
+        json_cstr(json_get(json_path(o, "metadata.annotations"), ATTACHMENT_NAMESPACE)), "default");
     assert_string_equal(json_path_cstr(o, "spec.source.persistentVolumeName"), "data");
     assert_false(node_lists("a", "h"));
     node_set_in_use("a", "h", true);

@@ -108,6 +108,8 @@ static void create(const struct attach_view *v, struct plan *p)
     json_set_path(a, o, "metadata.name", json_new_cstr(a, v->name));
     struct json *annotations = json_object_at(a, json_get(o, "metadata"), "annotations");
     json_set_cstr(a, annotations, ATTACHMENT_VOLUME, v->volume);
+    json_set_str(a, annotations, ATTACHMENT_NAMESPACE,
+                 json_path_str(v->pods.at[0].tree, "metadata.namespace"));
     if (attachment_exclusive(v->persistent_volume))
         json_set_cstr(a, annotations, ATTACHMENT_EXCLUSIVE, "true");
     json_set_path(a, o, "spec.attacher", json_new_str(a, v->driver));

@@ -128,6 +128,21 @@ static void small_updates_leave_room_and_running_pods_keep_working(void **state)
         put("/apps/deployments/a/2", "\"metadata\":{\"deletionTimestamp\":\"t\"},", SIZE), 0);
 }
 
+static void growing_leases_leave_room(void **state)
+{
+    char key[64];
+    (void)state;
+    for (int size = 1; size < 2 * KIB; size += KIB) {
+        for (int i = 0; i < 200; i++) {
+            STR_MUST_FORMAT(key, sizeof key, "/coordination.k8s.io/leases/a/%d", i);
+            assert_true(put(key, "", size) == 0 || (size > 1 && i > 20));
+        }
+        fill("/core/configmaps/a/", "");
+    }
+    assert_int_equal(put("/core/configmaps/b/c", "", 4 * KIB), 0);
+    assert_int_equal(put(key, "", 1), 0); /* a renewal */
+}
+
 static void a_namespace_that_is_already_over_its_share_keeps_its_data(void **state)
 {
     (void)state;
@@ -180,6 +195,8 @@ static void derived_objects_count_against_their_namespace(void **state)
         {"/networking.k8s.io/ipaddresses/10.0.0.1", "{\"parentRef\":{\"namespace\":\"a\"}}", "a"},
         {"/core/persistentvolumes/v", "{\"claimRef\":{},\"secretRef\":{\"namespace\":\"a\"}}",
          "/core/persistentvolumes/"},
+        {"/storage.k8s.io/volumeattachments/v", "{\"machine.keelson.dev/claim-namespace\":\"a\"}",
+         "a"},
         {"!problems/1/2/3/4", "", ""},
     };
     (void)state;
@@ -206,6 +223,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_lone_namespace_gets_nearly_all_and_is_refused_first),
         TEST(small_updates_leave_room_and_running_pods_keep_working),
+        TEST(growing_leases_leave_room),
         TEST(a_namespace_that_is_already_over_its_share_keeps_its_data),
         TEST(writes_in_flight_count_until_they_fail),
         TEST(derived_objects_count_against_their_namespace),
