@@ -11,6 +11,7 @@
 #include "api/kinds/network/service.h"
 #include "api/kinds/network/service_ports.h"
 #include "api/kinds/network/service_ranges.h"
+#include "api/kinds/network/service_shares.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "base/str_buffer.h"
@@ -18,19 +19,13 @@
 
 #include <stdlib.h>
 
-#define IP_KEYS  "/alloc/clusterips/"
 #define IP_ADDRESS_KEYS "/networking.k8s.io/ipaddresses/"
-#define PORT_KEY "/alloc/nodeports/" STR_FMT "/%lld"
+#define PORT_KEY PORT_KEYS STR_FMT "/%lld"
 
 /* One command must be able to release all of a Service's keys, or take them and charge quotas. */
 enum { NODE_PORTS_MAX = 1000, NODE_PORTS_ETCD_MAX = 100 };
 /* Version 0.1.0 releases no more keys than these. */
 enum { OLD_KEYS_MAX = 60, FORMAT_WITH_MANY_KEYS = 2 };
-
-struct reservations {
-    struct str *keys; /* sorted */
-    size_t count;
-};
 
 static struct str ip_key(struct write *w, struct str ip)
 {
@@ -382,6 +377,9 @@ int service_allocate(struct write *w)
     if (w->errors.count)
         return 0;
     held_by(w, w->object, &wanted);
+    service_shares_check(w, &held, &wanted);
+    if (w->errors.count)
+        return 0;
     const char *owner = arena_printf(w->a, STR_FMT "/" STR_FMT, STR_ARG(w->ns), STR_ARG(w->name));
     for (size_t i = 0; i < wanted.count; i++)
         if (!has(&held, wanted.keys[i])) {

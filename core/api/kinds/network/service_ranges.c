@@ -109,6 +109,29 @@ const struct service_range *service_ranges_find(const struct service_range *all,
     return all;
 }
 
+/* Whether it lies in a larger one, or equals an earlier one. */
+static bool is_covered(const struct service_range *all, const struct service_range *range)
+{
+    for (bool earlier = true; all; all = all->next) {
+        earlier &= all != range;
+        if (all->cidr.bits < range->cidr.bits + earlier &&
+            net_prefix_contains(&all->cidr, &range->cidr.addr))
+            return true;
+    }
+    return false;
+}
+
+uint64_t service_ranges_size(const struct service_range *all, uint64_t enough)
+{
+    uint64_t total = 0;
+    for (const struct service_range *r = all; r && total < enough; r = r->next) {
+        const uint64_t size = size_of(&r->cidr), unusable = r->cidr.addr.family == 4 ? 2 : 1;
+        if (size > unusable && !is_covered(all, r))
+            total += size - unusable;
+    }
+    return total;
+}
+
 struct choice {
     struct write *w;
     bool (*is_free)(struct write *w, const struct net_addr *addr);

@@ -22,6 +22,8 @@ const struct service_range *service_ranges(struct write *w, bool six);
 /* The first that has this address for a Service, or NULL. */
 const struct service_range *service_ranges_find(const struct service_range *all,
                                                 const struct net_addr *addr);
+/* How many addresses they have for Services. Counting may stop at `enough`. */
+uint64_t service_ranges_size(const struct service_range *all, uint64_t enough);
 /* "10.96.0.0/12, 10.200.0.0/24" */
 const char *service_ranges_text(struct arena *a, const struct service_range *all);
 /* False: all are full. */

@@ -1,6 +1,7 @@
 /* Services and who stands behind them: Endpoints and EndpointSlices. */
 #include "../cases.h"
 
+#include "api/problems.h"
 #include "api/server.h"
 
 #define SERVICES "/api/v1/namespaces/default/services"
@@ -207,10 +208,56 @@ static void a_balancer_keeps_the_node_ports_that_it_has(void **state)
     assert_int_equal(json_path_i64(json_at(json_path(a->json, "spec.ports"), 1), "nodePort", 0), 30053);
 }
 
+static struct answer *create_in(struct fixture *f, const char *namespace, const char *type, const char *protocol)
+{
+    return ask(f, "POST", arena_printf(&f->arena, "/api/v1/namespaces/%s/services", namespace),
+               arena_printf(&f->arena, J({"metadata":{"generateName":"s"},"spec":{"type":"%s","ports":[{"port":80,"protocol":"%s"}]}}),
+                            type, protocol));
+}
+
+static void expect_share(struct fixture *f, const char *type, int count, const char *words)
+{
+    for (int i = 0; i < count; i++)
+        expect(create_in(f, "default", type, "TCP"), 201);
+    const size_t notes = api_problems_state(f->api).count;
+    struct answer *a = create_in(f, "default", type, "TCP");
+    expect(a, 422);
+    assert_non_null(strstr(at(a, "message"), words));
+    assert_int_equal(api_problems_state(f->api).count, notes + 1);
+}
+
+static void namespaces_share_the_node_ports(void **state)
+{
+    struct fixture *f = *state;
+    f->api->cluster.node_port_last = 30015;
+    expect(ask(f, "POST", SERVICES, SERVICE("type":"NodePort")), 201);
+    for (int i = 1; i < 16; i++) /* all of a tiny range */
+        expect(create_in(f, "default", "NodePort", "TCP"), 201);
+    f->api->cluster.node_port_last = 30063;
+    expect_share(f, "NodePort", 45, "namespace default has 61 of the 64 TCP node ports");
+    expect(create_in(f, "default", "NodePort", "UDP"), 201);
+    for (int i = 0; i < 3; i++)
+        expect(create_in(f, "kube-public", "NodePort", "TCP"), 201);
+    patch(f, J({"spec":{"selector":{"a":"b"}}}), 200);
+}
+
+static void namespaces_share_the_cluster_ips(void **state)
+{
+#define CIDRS "/apis/networking.k8s.io/v1/servicecidrs"
+    struct fixture *f = *state;
+    assert_int_equal(net_prefix_parse(STR("10.96.0.0/26"), &f->api->cluster.services), 0);
+    assert_int_equal(node_delete(&f->node, "/networking.k8s.io/servicecidrs/kubernetes"), 0);
+    expect(ask(f, "POST", CIDRS, J({"metadata":{"name":"inner"},"spec":{"cidrs":["10.96.0.0/27"]}})), 201);
+    expect_share(f, "ClusterIP", 57, "namespace default has 58 of the 62 IPv4 cluster IPs");
+    expect(create_in(f, "kube-public", "ClusterIP", "TCP"), 201);
+    expect(ask(f, "POST", CIDRS, J({"metadata":{"name":"more"},"spec":{"cidrs":["10.96.1.0/28"]}})), 201);
+    expect(create_in(f, "default", "ClusterIP", "TCP"), 201);
+}
+
 static void the_lowest_node_ports_are_allocated_last(void **state)
 {
     for (int i = 0; i < 2768; i++) {
-        struct answer *a = ask(*state, "POST", SERVICES, J({"metadata":{"generateName":"s"},"spec":{"type":"NodePort","ports":[{"port":80}]}}));
+        struct answer *a = create_in(*state, i < 2596 ? "default" : i < 2758 ? "kube-public" : "kube-system", "NodePort", "TCP");
         expect(a, 201);
         const int64_t port = json_path_i64(json_first(json_path(a->json, "spec.ports")), "nodePort", 0);
         assert_in_range(port, i < 2682 ? 30086 : 30000, i < 2682 ? 32767 : 30085);
@@ -227,6 +274,8 @@ int main(void)
                                         fixture_teardown),
         cmocka_unit_test_setup_teardown(a_second_family_is_taken_kept_and_given_back, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(a_balancer_keeps_the_node_ports_that_it_has, fixture_setup_boot, fixture_teardown),
+        cmocka_unit_test_setup_teardown(namespaces_share_the_node_ports, fixture_setup_boot, fixture_teardown),
+        cmocka_unit_test_setup_teardown(namespaces_share_the_cluster_ips, fixture_setup_boot, fixture_teardown),
         cmocka_unit_test_setup_teardown(the_lowest_node_ports_are_allocated_last, fixture_setup_boot, fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
