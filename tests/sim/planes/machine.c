@@ -216,6 +216,11 @@ int keys_client_identity(struct keys_client *k, enum keys_profile profile,
     return 0;
 }
 
+void keys_client_set_proxy_trust(struct keys_client *k, enum keys_proxy_trust trust)
+{
+    (void)k, (void)trust;
+}
+
 int keys_client_sign(void *client, struct str message, void (*done)(void *arg, int rc, const uint8_t sig[64]),
                      void *arg)
 {

@@ -53,7 +53,6 @@ static bool is_ephemeral_claim(struct pod_check *p, struct str claim)
     return !json_absent(json_get(pod_check_find(p, &p->volumes, lists, volume), "ephemeral"));
 }
 
-/* The PersistentVolumeClaim of an ephemeral volume is named POD-VOLUME. */
 static void check_source_groups(struct field_errors *e, const struct field *f,
                                 const struct json *volume)
 {
@@ -68,6 +67,7 @@ static void check_source_groups(struct field_errors *e, const struct field *f,
     }
 }
 
+/* The PersistentVolumeClaim of an ephemeral volume is named POD-VOLUME. */
 void pod_check_ephemeral_volumes(struct pod_check *p)
 {
     struct field_errors *e = p->errors;
