@@ -16,6 +16,7 @@ static const struct pod_rule {
     {.pod = pod_check_deletion_cost},
     {.pod = pod_check_profile_annotations},
     {.pod = pod_check_image_volumes},
+    {.pod = pod_check_ephemeral_sources},
     {.pod = pod_check_ephemeral_volumes},
     {.container = container_check_claims},
     {.container = container_check_resize_policy},

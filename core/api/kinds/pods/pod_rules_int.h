@@ -47,6 +47,7 @@ void container_check_init_ports(struct pod_check *p, const struct container_at *
 void pod_check_hostname_override(struct pod_check *p);
 void pod_check_runtime_class(struct pod_check *p);
 void pod_check_image_volumes(struct pod_check *p);
+void pod_check_ephemeral_sources(struct pod_check *p);
 void pod_check_ephemeral_volumes(struct pod_check *p);
 void pod_check_affinity_keys(struct pod_check *p);
 void pod_check_search_domains(struct pod_check *p);

@@ -67,6 +67,13 @@ static void check_source_groups(struct field_errors *e, const struct field *f,
     }
 }
 
+void pod_check_ephemeral_sources(struct pod_check *p)
+{
+    int64_t i = 0;
+    for (const struct json *v = json_first(json_get(p->spec, "volumes")); v; v = v->next, i++)
+        check_source_groups(p->errors, FIELD_AT(FIELD(p->spec_field, "volumes"), i), v);
+}
+
 /* The PersistentVolumeClaim of an ephemeral volume is named POD-VOLUME. */
 void pod_check_ephemeral_volumes(struct pod_check *p)
 {
@@ -83,7 +90,6 @@ void pod_check_ephemeral_volumes(struct pod_check *p)
         const struct str name = json_path_str(v, "name");
         if (json_absent(json_get(v, "ephemeral")) || !name.n)
             continue;
-        check_source_groups(e, f, v);
         const char *own =
             arena_printf(e->arena, STR_FMT "-" STR_FMT, STR_ARG(p->name), STR_ARG(name));
         const char *fault = own ? names_dns1123_subdomain(str_of(own)) : NULL;

@@ -20,6 +20,10 @@
 #define RESTARTS       ",'resizePolicy':[{'resourceName':'cpu','restartPolicy':'RestartContainer'}]"
 #define INIT(members)  ",'initContainers':[{'name':'i','image':'i'" members "}]"
 #define NAME_32        "a234567890123456789012345678901b"
+#define EPHEMERAL(source, group)                                                          \
+    VOLUME("'ephemeral':{'volumeClaimTemplate':{'spec':{'accessModes':['ReadWriteOnce']," \
+           "'resources':{'requests':{'storage':'1'}},'" source "':{'apiGroup':'" group    \
+           "','kind':'K','name':'n'}}}}")
 
 static const struct row {
     const char *error; /* part of the message; NULL: it is valid */
@@ -48,6 +52,9 @@ static const struct row {
             "volumeClaimTemplate':{'spec':{'accessModes':['ReadWriteOnce'],'resources':{'requests':"
             "{'storage':'1'}}}}}"),
      .only_pods = true},
+    {NULL, .spec = EPHEMERAL("dataSource", "example.com")},
+    {"spec.dataSource.apiGroup: Invalid", .spec = EPHEMERAL("dataSource", "example.com/v1")},
+    {"spec.dataSourceRef.apiGroup: Invalid", .spec = EPHEMERAL("dataSourceRef", "Example")},
     {"volumeDevices: Forbidden",
      ",'hostUsers':false" VOLUME("'persistentVolumeClaim':{'claimName':'a'}"),
      .container = ",'volumeDevices':[{'name':'v','devicePath':'/d'}]"},
