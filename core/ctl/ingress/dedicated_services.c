@@ -2,6 +2,7 @@
  * a load balancer's own changes stay. See dedicated.h. The garbage collector removes them with
  * their owner. */
 #include "codec/condition.h"
+#include "codec/json_index.h"
 #include "ctl/ingress/dedicated.h"
 #include "port/address_pool.h"
 
@@ -19,8 +20,9 @@ static bool is_contained(const struct json *part, const struct json *whole)
     const struct json *element = json_first(whole);
     if (array && json_count(part) != json_count(whole))
         return false;
+    CLEANUP_JSON_INDEX struct json_index members = json_index_of(whole);
     JSON_EACH (member, part) {
-        if (!is_contained(member, array ? element : json_get_str(whole, member->key)))
+        if (!is_contained(member, array ? element : json_index_get(&members, member->key)))
             return false;
         element = element ? element->next : NULL;
     }
@@ -182,13 +184,15 @@ static bool needs_node_ports(struct job *j, const struct json *request, const st
 static void add_metadata(struct job *j, struct json *service, const struct json *of_class)
 {
     const struct json *infrastructure = json_path(j->object, "spec.infrastructure");
-    JSON_EACH (member, of_class)
-        annotate(j, service, member->key.p, json_str(member));
-    JSON_EACH (member, json_get(infrastructure, "annotations"))
-        if (!json_get_str(of_class, member->key))
-            annotate(j, service, member->key.p, json_str(member));
-    JSON_EACH (member, json_get(infrastructure, "labels"))
-        label(j, service, member->key.p, json_cstr(member));
+    const struct json *own = json_get(infrastructure, "annotations");
+    struct json *metadata = json_get(service, "metadata");
+    if (json_count(of_class) || json_count(own)) {
+        struct json *annotations = json_object_at(j->a, metadata, "annotations");
+        json_set_members(j->a, annotations, of_class);
+        json_add_missing(j->a, annotations, own);
+    }
+    json_set_members(j->a, json_object_at(j->a, metadata, "labels"),
+                     json_get(infrastructure, "labels"));
     label(j, service, DEDICATED_LABEL, "true");
     if (j->kind == KIND_GATEWAY && strlen(j->name) <= LABEL_BYTES)
         label(j, service, GATEWAY_GROUP "/gateway-name", j->name);

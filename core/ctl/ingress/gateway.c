@@ -3,12 +3,20 @@
 #include "codec/condition.h"
 #include "ctl/ingress/dedicated.h"
 
-enum { STATUS_ADDRESSES = 16 }; /* Gateway API's bound */
+enum { STATUS_ADDRESSES = 16, STATUS_CONDITIONS = 8 }; /* Gateway API's bounds */
 
 void condition_set(struct job *j, struct json *of, const char *type, bool holds, const char *reason,
                    const char *message)
 {
     struct json *conditions = json_array_at(j->a, of, "conditions");
+    /* Gateway API forbids removing the conditions of others. */
+    if (json_count(conditions) >= STATUS_CONDITIONS && !condition_list_find(conditions, type)) {
+        job_problem(j, job_text(j,
+                                "The status has no room for the condition %s: remove one that "
+                                "another controller added",
+                                type));
+        return;
+    }
     ctl_condition_put(j->a, conditions, type, holds ? "True" : "False", reason,
                       message ? message : "", plan_now_text(j->plan));
     struct json *c = condition_list_find(conditions, type);

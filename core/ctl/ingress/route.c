@@ -3,6 +3,8 @@
 #include "codec/selector.h"
 #include "ctl/ingress/dedicated.h"
 
+enum { STATUS_PARENTS = 32 }; /* Gateway API's bound */
+
 enum attachment { NO_SUCH_LISTENER, NOT_ALLOWED, NO_COMMON_HOST, HOST_TAKEN, ATTACHED };
 
 static bool allows_namespace(struct job *j, const struct json *gateway, const struct json *listener)
@@ -146,12 +148,16 @@ static bool is_ours(const struct json *entry)
     return str_is(json_path_str(entry, "controllerName"), ROUTING_CONTROLLER);
 }
 
+/* NULL: the status is full. */
 static struct json *entry_for(struct job *j, const struct json *parent)
 {
     struct json *entry = json_first(json_get(j->status, "parents"));
     while (entry && !(is_ours(entry) && json_equal(json_get(entry, "parentRef"), parent)))
         entry = entry->next;
-    if (!entry) {
+    if (!entry && json_count(json_get(j->status, "parents")) >= STATUS_PARENTS) {
+        job_problem(j, "status.parents has no room for all Gateways: remove the entries of "
+                       "controllers that no longer serve this route");
+    } else if (!entry) {
         entry = job_append(j, j->status, "parents");
         job_copy(j, entry, "parentRef", parent);
         json_set_cstr(j->a, entry, "controllerName", ROUTING_CONTROLLER);
@@ -224,6 +230,8 @@ void route_job(struct job *j)
         int got = attach(j, parent, NULL);
         JSON_EACH (policy, got == ATTACHED ? first.policies : NULL)
             claim_policy(j, policy->key.p, gateway_of(j, parent));
+        if (!entry)
+            continue;
         condition_put(j, entry, "Accepted", verdicts[got < 0 ? NO_SUCH_LISTENER : got]);
         condition_put(j, entry, "ResolvedRefs", references);
     }

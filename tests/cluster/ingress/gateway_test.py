@@ -414,6 +414,22 @@ def another_load_balancer_can_provide_the_address(c: Bed) -> None:
     becomes(lambda: (condition(c, "clouded", "Programmed"), addresses(c, "clouded")), ("True", ["lb.test"]))
 
 
+def a_status_that_others_have_filled_is_reported(c: Bed) -> None:
+    gateway(c, "full", {**WEB, "hostname": "full"})
+    route(c, "full", to("a"), at="full")
+    conditions = [{"type": f"example.com/C{i}", "status": "True", "reason": "Set", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"} for i in range(8)]
+    parents = [{"parentRef": {"name": f"g{i}"}, "controllerName": "example.com/other"} for i in range(32)]
+    c.api.patch("httproute", "full/status", {"status": {"parents": parents}})
+    c.told("full", "status.parents has no room")
+    c.api.patch("gateway", "full/status", {"status": {"conditions": conditions, "listeners": None}})
+    c.told("full", "no room for the condition Accepted")
+    same((c.call("GET", "Gateway", "full")["status"]["conditions"], len(listeners(c, "full"))), (conditions, 1))
+    c.api.patch("gateway", "full/status", {"status": {"conditions": conditions[:1]}})
+    c.api.wait_condition("gateway", "full", "Accepted")
+    for kind in ("HTTPRoute", "Gateway"):
+        c.call("DELETE", kind, "full")
+
+
 def what_another_controller_says_stays(c: Bed) -> None:
     theirs = {"parentRef": {"name": "foreign"}, "controllerName": "example.com/other"}
     c.api.patch("httproute", "split/status", {"status": {"parents": [theirs]}})
@@ -460,6 +476,7 @@ main(a_new_cluster_has_the_kinds_and_leaves_others_objects_alone,
      a_gateway_presents_its_certificate_to_backends,
      clients_need_a_certificate_whatever_name_they_connect_to,
      a_tls_listener_can_terminate,
+     a_status_that_others_have_filled_is_reported,
      a_requested_address_must_be_nobody_elses,
      udp_routes_keep_a_flow_with_its_backend,
      settings_for_a_load_balancer_ask_for_a_dedicated_address,
