@@ -7,6 +7,7 @@
 #include "api/catalog.h"
 #include "api/object.h"
 #include "api/server.h"
+#include "base/map.h"
 #include "codec/time.h"
 
 enum { OWN_BYTES = 16 * 1024 * 1024, CUSTOM_GROUP = 1000, CUSTOM_VERSION = 100 };
@@ -94,10 +95,9 @@ static void say_available(struct api *api, struct arena *a, const char *name)
 }
 
 /* Its making comes back as a change, and then it is said to be available. */
-static void settle(struct api *api, struct arena *a, struct schema_group_version gv)
+static void settle(struct api *api, struct arena *a, struct schema_group_version gv, const char *name)
 {
-    const char *name = arena_printf(a, "%s.%s", gv.version, gv.group);
-    if (!name || cstr_eq(gv.group, METRICS_GROUP) ||
+    if (cstr_eq(gv.group, METRICS_GROUP) ||
         aggregate_find(api, str_of(gv.group), str_of(gv.version)))
         return;
     const struct json *o = object_load(api, a, "apiregistration.k8s.io", "apiservices", STR(""),
@@ -111,16 +111,8 @@ static void settle(struct api *api, struct arena *a, struct schema_group_version
 struct gone {
     struct api *api;
     struct arena *a;
-    const struct catalog *all;
+    struct map served; /* by the name of the APIService */
 };
-
-static bool served(const struct catalog *all, struct str group, struct str version)
-{
-    for (size_t i = 0; i < all->version_count; i++)
-        if (str_is(group, all->versions[i].group) && str_is(version, all->versions[i].version))
-            return true;
-    return false;
-}
 
 static bool is_own(const struct json *o)
 {
@@ -145,7 +137,7 @@ static bool look_at(void *ctx, struct store_value *v)
     struct gone *g = ctx;
     struct json *o;
     if (json_parse(g->a, store_value_bytes(v), NULL, &o, NULL) == 0 && is_own(o) &&
-        !served(g->all, json_path_str(o, "spec.group"), json_path_str(o, "spec.version")))
+        !map_has(&g->served, json_path_str(o, "metadata.name")))
         delete_own(g->api, g->a, o, v->mod_revision);
     return true;
 }
@@ -169,10 +161,17 @@ void own_register(struct api *api)
     arena_init(&a, OWN_BYTES);
     if (catalog_make(api, &a, &all) < 0 || store_snapshot_take(api->store, &snap) < 0)
         return;
-    for (size_t i = 0; i < all.version_count; i++)
-        settle(api, &a, all.versions[i]);
-    struct gone g = {api, &a, &all};
-    store_snapshot_range(snap, STR("/apiregistration.k8s.io/apiservices/"),
-                         STR("/apiregistration.k8s.io/apiservices0"), look_at, &g);
+    struct gone g = {.api = api, .a = &a};
+    bool complete = true;
+    for (size_t i = 0; complete && i < all.version_count; i++) {
+        const char *name = arena_printf(&a, "%s.%s", all.versions[i].version, all.versions[i].group);
+        complete = name && map_set(&g.served, str_of(name), &g, NULL) == 0;
+        if (complete)
+            settle(api, &a, all.versions[i], name);
+    }
+    if (complete)
+        store_snapshot_range(snap, STR("/apiregistration.k8s.io/apiservices/"),
+                             STR("/apiregistration.k8s.io/apiservices0"), look_at, &g);
+    map_done(&g.served, NULL);
     store_snapshot_release(snap);
 }

@@ -7,6 +7,7 @@
 #include "api/crd/definition.h"
 
 #include "api/crd/list_index.h"
+#include "base/map.h"
 #include "codec/time.h"
 
 static struct json *condition_at(struct write *w, struct json *status, const char *type)
@@ -54,56 +55,42 @@ struct conflict {
     struct str name;
 };
 
-static bool name_in(struct str name, const char *const *list)
+/* The names of the group's other resources. */
+struct used_names {
+    struct map resources, kinds;
+};
+
+static void add_name(struct write *w, struct map *names, const char *name)
 {
-    for (; list && *list; list++)
-        if (str_is(name, *list))
-            return true;
-    return false;
+    w->a->failed |= map_set(names, str_of(name), names, NULL) < 0;
 }
 
-/* Is a name that requests go by taken by another resource of the group? */
-static bool resource_taken(struct write *w, const struct catalog *all, struct str name)
+static void find_used_names(struct write *w, const struct catalog *group, struct used_names *used)
 {
-    struct str group = json_path_str(w->object, "spec.group");
-    for (size_t i = 0; i < all->resource_count; i++) {
-        const struct schema_resource *r = all->resources[i];
+    const struct crd *previous = NULL; /* its versions are adjacent and have the same names */
+    for (size_t i = 0; i < group->resource_count; i++) {
+        const struct schema_resource *r = group->resources[i];
         const struct crd_version *v = crd_of(r);
-        if (!str_is(group, schema_resource_group(r)) || schema_resource_subresource(r)[0] ||
-            (v && str_is(w->name, v->crd->name)))
+        if (schema_resource_subresource(r)[0] || (v && (v->crd == previous || str_is(w->name, v->crd->name))))
             continue;
-        if (str_is(name, schema_resource_plural(r)) || str_is(name, schema_resource_singular(r)) ||
-            name_in(name, schema_resource_short_names(r)))
-            return true;
+        previous = v ? v->crd : NULL;
+        add_name(w, &used->resources, schema_resource_plural(r));
+        add_name(w, &used->resources, schema_resource_singular(r));
+        for (const char *const *name = schema_resource_short_names(r); name && *name; name++)
+            add_name(w, &used->resources, *name);
+        add_name(w, &used->kinds, schema_resource_kind(r));
+        add_name(w, &used->kinds, schema_resource_list_kind(r));
     }
-    return false;
-}
-
-static bool kind_taken(struct write *w, const struct catalog *all, struct str name)
-{
-    struct str group = json_path_str(w->object, "spec.group");
-    for (size_t i = 0; i < all->resource_count; i++) {
-        const struct schema_resource *r = all->resources[i];
-        const struct crd_version *v = crd_of(r);
-        if (!str_is(group, schema_resource_group(r)) || schema_resource_subresource(r)[0] ||
-            (v && str_is(w->name, v->crd->name)))
-            continue;
-        if (str_is(name, schema_resource_kind(r)) || str_is(name, schema_resource_list_kind(r)))
-            return true;
-    }
-    return false;
 }
 
 /* A name, or each of a list; those that it has already are its own. */
-static struct str find_taken(struct write *w, const struct catalog *all, const struct json *wanted,
-                             const struct json *had, bool kind)
+static struct str find_taken(const struct map *used, const struct json *wanted, const struct json *had)
 {
     const struct json *m = json_is(wanted, JSON_ARRAY) ? json_first(wanted) : wanted;
     CLEANUP_LIST_INDEX struct list_index before = list_index_of(had, NULL);
     for (; m; m = json_is(wanted, JSON_ARRAY) ? m->next : NULL) {
         struct str name = json_str(m);
-        if (name.n && !json_equal(had, m) && !list_index_find(&before, m) &&
-            (kind ? kind_taken(w, all, name) : resource_taken(w, all, name)))
+        if (name.n && !json_equal(had, m) && !list_index_find(&before, m) && map_has(used, name))
             return name;
     }
     return (struct str){NULL, 0};
@@ -111,7 +98,7 @@ static struct str find_taken(struct write *w, const struct catalog *all, const s
 
 /* Takes over what is free and keeps the rest as it was. The last conflict is told, in upstream's
  * order. */
-static struct conflict accept_names(struct write *w, const struct catalog *all,
+static struct conflict accept_names(struct write *w, const struct used_names *used,
                                     struct json *accepted)
 {
     static const struct {
@@ -129,7 +116,7 @@ static struct conflict accept_names(struct write *w, const struct catalog *all,
         const struct json *part = json_get(names, parts[i].name);
         struct str taken = {NULL, 0};
         if (parts[i].reason)
-            taken = find_taken(w, all, part, json_get(accepted, parts[i].name), parts[i].kind);
+            taken = find_taken(parts[i].kind ? &used->kinds : &used->resources, part, json_get(accepted, parts[i].name));
         if (taken.p)
             found = (struct conflict){parts[i].reason, taken};
         else if (part)
@@ -159,7 +146,11 @@ void definition_settle_names(struct write *w)
                 *accepted = json_object_at(w->a, status, "acceptedNames");
     if (!accepted || catalog_of_group(w->api, w->a, json_path_str(w->object, "spec.group"), &all) < 0)
         return;
-    struct conflict c = accept_names(w, &all, accepted);
+    struct used_names used = {0};
+    find_used_names(w, &all, &used);
+    struct conflict c = accept_names(w, &used, accepted);
+    map_done(&used.resources, NULL);
+    map_done(&used.kinds, NULL);
     bool established = definition_is_established(w->object);
     if (c.reason) {
         const char *text = arena_printf(w->a, "\"" STR_FMT "\" is already in use", STR_ARG(c.name));

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "codec/json_index.h"
 #include "ctl/ctl_int.h"
 
 static const char group[] = "rbac.authorization.k8s.io";
@@ -16,26 +17,62 @@ struct aggregation {
     struct cache *roles;
 };
 
+/* A role is read once, however many selectors look at it. */
+struct candidate {
+    struct json_index labels;
+    bool selected;
+};
+
 struct gathering {
     struct arena *arena;
     struct selector selector;
     const char *self;
-    struct ctl_list found; /* by the selector */
+    struct map candidates; /* by name */
+    struct ctl_list found; /* by the selector, and by no earlier one */
     struct json *rules;
     struct map seen; /* the rules, as text */
     int rc;
 };
 
-static bool look(void *ctx, struct object *o)
+static void candidate_done(void *candidate)
 {
-    struct gathering *g = ctx;
+    json_index_done(&((struct candidate *)candidate)->labels);
+}
+
+/* NULL: out of memory. */
+static struct candidate *candidate_of(struct gathering *g, const struct object *o)
+{
+    struct candidate *c = map_get(&g->candidates, str_of(o->name));
+    if (c)
+        return c;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const struct json *role = object_json(o, &a);
-    if (!role)
+    c = arena_zalloc(g->arena, sizeof *c);
+    if (!role || !c || map_set(&g->candidates, str_of(o->name), c, NULL) < 0)
+        return NULL;
+    c->labels = json_index_of(json_clone(g->arena, json_path(role, "metadata.labels")));
+    return g->arena->failed ? NULL : c;
+}
+
+static bool get_label(const void *ctx, struct str key, struct str *ret_value)
+{
+    struct candidate *const *c = ctx;
+    const struct json *value = json_index_get(&(*c)->labels, key);
+    *ret_value = json_str(value);
+    return value != NULL;
+}
+
+static bool look(void *ctx, struct object *o)
+{
+    struct gathering *g = ctx;
+    struct candidate *c = g->rc == 0 ? candidate_of(g, o) : NULL;
+    if (!c) {
         g->rc = -E_NOMEM;
-    else if (!cstr_eq(o->name, g->self) && selector_matches(&g->selector, json_path(role, "metadata.labels")))
-        g->rc = ctl_list_put(g->arena, &g->found, (struct ctl_item){o, json_clone(g->arena, role)});
+    } else if (!c->selected && !cstr_eq(o->name, g->self) && selector_matches_by(&g->selector, get_label, &c)) {
+        c->selected = true;
+        g->rc = ctl_list_add(g->arena, &g->found, o);
+    }
     return g->rc == 0;
 }
 
@@ -89,6 +126,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     for (const struct json *s = json_first(selectors); s && g.rc == 0; s = s->next)
         gather(u, &g, s);
     map_done(&g.seen, NULL);
+    map_done(&g.candidates, candidate_done);
     if (g.rc < 0)
         return err_set(err, -g.rc, "cluster roles: %s", err_text(g.rc));
     if (json_equal(rules, json_get(role, "rules")) ||

@@ -13,6 +13,7 @@
  */
 #include "ctl/workloads/statefulset.h"
 
+#include "base/limits.h"
 #include "base/str_buffer.h"
 #include "storage/storage.h"
 
@@ -276,12 +277,25 @@ static bool look_again(void *workload, struct object *pod)
     return true;
 }
 
+/* Each reconcile reads all claims of a pod, so their binding and status must not cause one. */
+static bool same_ownership(const struct object *old, const struct object *new)
+{
+    if (!old || !new || old->deleting != new->deleting || !cstr_eq(old->uid, new->uid))
+        return false;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *before = json_path(object_read(old, &a), "metadata.ownerReferences"),
+                      *after = json_path(object_read(new, &a), "metadata.ownerReferences");
+    return !a.failed && json_equal(before, after);
+}
+
 static void claim_changed(void *unit, struct object *old, struct object *new)
 {
     const struct object *claim = new ? new : old;
     char key[LABELS_VALUE];
     STR_MUST_FORMAT(key, sizeof key, "%s/%s", claim->namespace, claim->name); /* the API bounds both */
-    cache_index_each(((struct workload *)unit)->pods, "claim", key, look_again, unit);
+    if (!same_ownership(old, new))
+        cache_index_each(((struct workload *)unit)->pods, "claim", key, look_again, unit);
 }
 
 int statefulset_start(struct ctl *c)

@@ -396,13 +396,14 @@ int64_t volumes_given(const struct volume_binding *b, const char *node, struct s
     return sum.bytes;
 }
 
-static void tell_users(struct volume_binding *b, const char *ns, const char *claim)
+static void tell_users(struct volume_binding *b, const char *ns, const char *claim, bool retry)
 {
     char key[LABELS_VALUE];
     if (!str_format(key, sizeof key, "%s/%s", ns, claim))
         return; /* no claim has such a name */
     selector_index_each(&b->waits, key, wake, b->host->client->loop);
-    cache_index_each(b->pods, "claim", key, b->host->retry_pod, b->host);
+    if (retry)
+        cache_index_each(b->pods, "claim", key, b->host->retry_pod, b->host);
 }
 
 /* by: 1 or -1 */
@@ -412,7 +413,7 @@ static void count(struct volume_binding *b, struct object *o, int by)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *volume = o ? object_json(o, &a) : NULL;
     const struct json *node = json_get(json_path(volume, "metadata.labels"), STORAGE_LOCAL_NODE);
-    tell_users(b, json_path_cstr(volume, "spec.claimRef.namespace"), json_path_cstr(volume, "spec.claimRef.name"));
+    tell_users(b, json_path_cstr(volume, "spec.claimRef.namespace"), json_path_cstr(volume, "spec.claimRef.name"), true);
     if (storage_free(volume))
         touch_hosts(b, volume);
     if (by > 0 ? storage_free(volume) : node != NULL)
@@ -440,10 +441,26 @@ static void volume_changed(void *ctx, struct object *old, struct object *new)
     count(b, new, 1);
 }
 
+/* Each attempt reads all claims of the pod, so a change of their conditions must not cause one. */
+static bool affects_scheduling(const struct object *old, const struct object *new)
+{
+    static const char *const paths[] = {"metadata.uid", "metadata.annotations", "metadata.ownerReferences",
+                                        "spec", "status.phase"};
+    if (!old || !new || old->deleting != new->deleting)
+        return true;
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *before = object_read(old, &a), *after = object_read(new, &a);
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+        if (!json_equal(json_path(before, paths[i]), json_path(after, paths[i])))
+            return true;
+    return a.failed;
+}
+
 static void claim_changed(void *ctx, struct object *old, struct object *new)
 {
     const struct object *claim = new ? new : old;
-    tell_users(ctx, claim->namespace, claim->name);
+    tell_users(ctx, claim->namespace, claim->name, affects_scheduling(old, new));
 }
 
 static void class_changed(void *ctx, struct object *old, struct object *new)
