@@ -1,3 +1,3 @@
 #!/bin/sh
 # Every list, map and string of every kind grows, singly and in pairs.
-exec "$(dirname "$0")/cost_test.py" '.*'
+exec "$(dirname "$0")/cost_test.py" '.*' --long-cases "$@"

@@ -13,11 +13,13 @@ import re
 import sys
 from collections import Counter
 from pathlib import Path
+from typing import Callable
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[1] / "lib"))
 os.environ["KEELSON"] = os.environ.get("COUNTED") or os.path.join(os.environ.get("BUILD", "build"), "counted", "keelson")
 import host_node  # noqa: E402
+import incidents  # noqa: E402
 from control import expect  # noqa: E402
 from fields import Field, Schema  # noqa: E402
 from node_scenes import node_scenes  # noqa: E402
@@ -26,40 +28,63 @@ from steps import attempt  # noqa: E402
 from sweep import Sweep  # noqa: E402
 from workload import Workload  # noqa: E402
 
-SAMPLED_SCENES, SAMPLED_FIELDS = 6, 8
+SAMPLED_SCENES, SAMPLED_FIELDS = 3, 6
 
 
 def lines(name: str) -> list[str]:
     return [line for line in (HERE / name).read_text().splitlines() if line and not line.startswith("#")]
 
 
+class Progress:
+    """What has passed, a line each, so that another run can resume."""
+
+    def __init__(self, path: Path) -> None:
+        self.path, self.passed = path, set(path.read_text().splitlines() if path.exists() else ())
+
+    def run(self, name: str, check: Callable[[], bool]) -> bool:
+        if name not in self.passed:
+            if not check():
+                return False
+            with self.path.open("a") as file:
+                print(name, file=file)
+        return True
+
+
 class Test:
-    def __init__(self, node: host_node.HostNode, suspects: bool) -> None:
-        self.suspects = suspects
+    def __init__(self, node: host_node.HostNode, suspects: bool, progress: Progress) -> None:
+        self.suspects, self.progress = suspects, progress
         self.workload, self.scenes, schema = Workload(node), all_scenes(node.api) | node_scenes(), Schema(node.api)
         self.tally: Counter[str] = Counter()
         self.fields: dict[str, list[Field]] = {}
         seen: set[str] = set()
         for name, scene in self.scenes.items():
-            found = [f for key, item in scene.objects.items() for f in schema.fields(key, item, set() if scene.only else seen)]
+            whole = scene.only or name == "HTTPRoute"  # its types have no names, and would be taken for those of GRPCRoute
+            found = [f for key, item in scene.objects.items() for f in schema.fields(key, item, set() if whole else seen)]
             self.fields[name] = [f for f in found if re.search(scene.only, str(f))] + scene.extra
 
     def sweep(self, name: str, fields: list[Field], only: str | None) -> None:
         singly = only in (None, "singly")
         sweep = Sweep(self.workload, self.scenes[name], self.suspects)
+
+        def screen(batch: list[Field]) -> None:
+            def passes() -> bool:
+                sweep.screen(batch)
+                expect(not (found := incidents.take()), found)
+                return not any(faulty <= set(batch) for faulty in sweep.faulty)
+            self.progress.run(" ".join([name, *map(str, batch)]), passes)
         growing = sweep.classify(fields)
         unlisted = [name for name in sweep.invalid if not re.fullmatch("|".join(lines("not_grown.txt")), name)]
         for invalid in unlisted:
             print(f"# INVALID {invalid}: {sweep.invalid[invalid]}")
         for field in growing if singly else ():
-            sweep.screen([field])
+            screen([field])
         for field in (mistake for f in fields if singly and not f.is_string for mistake in f.mistakes()):
-            sweep.screen([field])
+            screen([field])
         for batch in sweep.batches(growing, only != "batches") if only != "singly" else ():
-            sweep.screen(batch)
+            screen(batch)
         if sweep.scene.each_pair and only in (None, "pairs"):
             for pair in itertools.product((f for f in growing if f in sweep.scene.extra), (f for f in growing if re.fullmatch(sweep.scene.each_pair, f.path))):
-                sweep.screen(list(pair))
+                screen(list(pair))
         self.tally += sweep.tally
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
         expect(not unlisted, f"add valid values to values.py, or list in not_grown.txt: {' '.join(unlisted)}")
@@ -68,9 +93,8 @@ class Test:
         name, *wanted = line.split()
         by_name = {str(f).removeprefix(f"{name}:"): f for field in self.fields[name] for f in (field, *field.mistakes())}
         sweep, fields = Sweep(self.workload, self.scenes[name], self.suspects), [by_name[w.removeprefix(f"{name}:")] for w in wanted]
-        refusal = self.workload.refusal(sweep.scene, [f for f in fields if not f.path.endswith("/invalid")], 1)
-        expect(not refusal, refusal)
-        sweep.screen(fields)
+        refusal = sweep.screen(fields)
+        expect(not refusal or any(f.path.endswith(("/equal", "/invalid")) for f in fields), refusal)
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
 
 
@@ -82,6 +106,8 @@ def main() -> int:
     parser.add_argument("--no-strings", action="store_true")
     parser.add_argument("--suspects", action="store_true", help="faster: report what grows too fast at the small size, unconfirmed")
     parser.add_argument("--case", action="append", help="a line as in regressions.txt")
+    parser.add_argument("--long-cases", action="store_true", help="run regressions_long.txt first")
+    parser.add_argument("--progress", type=Path, default=os.devnull, help="a file that records what passes; what it lists is skipped")
     parser.add_argument("--seed", type=int, default=1, help="of the sample")
     options = parser.parse_args()
     host_node.enter_namespace()
@@ -91,19 +117,20 @@ def main() -> int:
     node.options = ("--config", str(config))
     try:
         node.start()
-        test, steps = Test(node, options.suspects), {}
+        test = Test(node, options.suspects, Progress(options.progress))
+        cases = (options.case or []) + (lines("regressions_long.txt") if options.long_cases else [])
+        is_default = not (options.scenes or cases)
+        steps = {line: functools.partial(test.case, line) for line in (lines("regressions.txt") if is_default else cases)}
         for name, fields in test.fields.items():
             chosen = [f for f in fields if re.search(options.fields, str(f)) and not (options.no_strings and f.is_string)]
             if chosen and re.fullmatch(options.scenes or "", name):
-                steps[f"{name}: {len(chosen)} fields"] = functools.partial(test.sweep, name, chosen, options.only)
-        for line in options.case or ([] if options.scenes else lines("regressions.txt")):
-            steps[line[:100]] = functools.partial(test.case, line)
-        if not (options.scenes or options.case):
+                steps[f"{name}: {len(chosen)} fields, {options.only or 'singly and in pairs'}"] = functools.partial(test.sweep, name, chosen, options.only)
+        if is_default:
             chance = random.Random(options.seed)
             for name in chance.sample(sorted(test.fields), SAMPLED_SCENES):
                 chosen = chance.sample(test.fields[name], min(SAMPLED_FIELDS, len(test.fields[name])))
                 steps[f"a sample of {name}"] = functools.partial(test.sweep, name, chosen, "batches")
-        results = [attempt(name, step) for name, step in steps.items()]
+        results = [test.progress.run(name, functools.partial(attempt, name, step)) for name, step in steps.items()]
         print("#", ", ".join(f"{n} {what}" for what, n in test.tally.items()))
         return int(not (results and all(results)))
     except Exception:

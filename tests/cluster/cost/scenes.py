@@ -119,6 +119,8 @@ def extra_fields() -> list[Field]:
         *documented_annotations("Pod", "bandwidth", Text("1")),
         written("Ingress", "regex-paths", {NGINX + "use-regex": "true", "spec rules 0 http paths": [
             {"path": "/(a|aa)*n<i>", "pathType": "ImplementationSpecific", "backend": BACKEND}]}),
+        written("Gateway", "dedicated-metadata", {"metadata annotations ingress.keelson.dev/address": "dedicated",
+                                                  "spec infrastructure labels": labels, "spec infrastructure annotations": labels}),
         written("Pod", "mounted-volumes", {"spec volumes": [{"name": "m<i>"}], first + "volumeMounts": [{"name": "m<i>", "mountPath": "/m<i>"}]}),
         written("Pod", "devices", {"spec volumes": [{"name": "d<i>", "persistentVolumeClaim": {"claimName": "d<i>"}}],
                                    first + "volumeDevices": [{"name": "d<i>", "devicePath": "/d<i>"}]}),

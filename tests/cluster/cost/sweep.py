@@ -24,12 +24,15 @@ MIN_BYTES = {SCREEN: 1 << 20, CONFIRM_BOUNDED: 8 << 20, CONFIRM: 8 << 20}
 MAX_MEMORY = 400  # for each byte of input, however it grows
 # Small enough that a product of two lists still fits an object, and so is stored.
 STORED_SIZE, MIN_STORED_BYTES = 200, 1 << 17
+# Some work waits for a timer. A slow, large run includes it, so a verdict needs a small run that waits for it too.
+TIMER_SECONDS = 1.1
 GROUP_LISTS, GROUP_STRINGS = 8, 24
 # Pairs of fields whose result has an entry for each pair of their elements.
 PRODUCTS: list[tuple[str, str]] = [
     ("StatefulSet:spec.volumeClaimTemplates", "StatefulSet:selected-labels"),  # each claim gets the selector's labels
     ("Endpoints:subsets.(notReadyA|a)ddresses", "Endpoints:subsets.ports"),  # /metrics/state has a sample for each
     ("LimitRange:spec.limits.(default.*|max|min)", "Pod:(spec.containers|container-resources)"),  # each container gets each default
+    ("Service:(spec.externalIPs|status.loadBalancer.ingress)", "Service:spec.ports"),  # a rule entry for each, up to a documented limit
     ("Role:rules.*", "Role:rules.*"),  # each combination is compared with the writer's permissions, up to a documented limit
 ]
 
@@ -42,13 +45,14 @@ class Sweep:
     def __init__(self, workload: Workload, scene: Scene, suspects: bool = False) -> None:
         self.suspects = suspects  # report whole batches, without reduction or confirmation
         self.workload, self.scene = workload, scene
+        self.slow_scene = dataclasses.replace(scene, idle_seconds=TIMER_SECONDS)
         self.faults: list[str] = []
         self.invalid: dict[str, str] = {}  # fields that have no valid value, with the API's reason
         self.tally: Counter[str] = Counter()
         self.judged: list[tuple[set[Field], set[Site]]] = []
         self.faulty: list[set[Field]] = []
 
-    def excessive(self, fields: list[Field], size: int, create_only: bool = False) -> tuple[dict[Site, int], Cost]:
+    def excessive(self, fields: list[Field], size: int, create_only: bool = False, verdict: bool = False) -> tuple[dict[Site, int], Cost]:
         """The sites that grow too fast with their counts at a tenth of the size, and the cost at the full size."""
         large = self.workload.measure(self.scene, fields, size, 1, create_only)
         sites = [site for site, n in large.counts.items() if n > (MIN_BYTES if site[1] == PEAK_BYTES else MIN_STEPS)[size]]
@@ -64,6 +68,8 @@ class Sweep:
             if not small[site]:  # only large inputs reach this call, so its callers are judged instead
                 return False
             return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 40) and n > large.counts[total] * (0.02 if size == SCREEN else 0.25)
+        if verdict and any(map(too_large, sites)):
+            small |= self.workload.measure(self.slow_scene, fields, size, 10, create_only or bool(large.refusal)).counts
         return {site: small[site] for site in sites if too_large(site)}, large
 
     def reduce(self, fields: list[Field], site: Site, count: int) -> list[Field]:
@@ -77,10 +83,10 @@ class Sweep:
                     fields, count = rest, left
         return fields
 
-    def confirm(self, fields: list[Field], create_only: bool = False) -> None:
-        sites, cost = self.excessive(fields, CONFIRM, create_only)
+    def confirm(self, fields: list[Field], size: int, create_only: bool) -> None:
+        sites, cost = self.excessive(fields, size, create_only, verdict=True)
         if cost.refusal and not (sites or create_only):
-            sites, cost = self.excessive(fields, CONFIRM_BOUNDED)
+            sites, cost = self.excessive(fields, CONFIRM_BOUNDED, verdict=True)
         if sites:
             self.report(fields, sites, cost)
 
@@ -101,20 +107,23 @@ class Sweep:
     def check_stored(self, fields: list[Field]) -> None:
         sent, large = self.workload.measure_stored(self.scene, fields, STORED_SIZE)
         if large > MIN_STORED_BYTES + 10 * sent:
-            small = self.workload.measure_stored(self.scene, fields, STORED_SIZE, 10)[1]
+            self.workload.counters.wait_idle(TIMER_SECONDS)  # until the derived objects are deleted
+            small = self.workload.measure_stored(self.slow_scene, fields, STORED_SIZE, 10)[1]
             if large > MIN_STORED_BYTES + 20 * small:
                 self.faults.append(" + ".join(map(str, fields)))
+                self.faulty.append(set(fields))
                 print(f"# FAULT {self.faults[-1]} ({sent:,} bytes)\n#   store: {large:,} bytes; for a tenth {small:,}")
 
-    def screen(self, fields: list[Field], create_only: bool = False) -> None:
+    def screen(self, fields: list[Field], create_only: bool = False) -> str:
+        """Adds to the faults. Returns the API's reason if it refuses the objects."""
         if not create_only:
             self.check_stored(fields)
-        sites, cost = self.excessive(fields, SCREEN, create_only)
+        sites, cost = self.excessive(fields, SCREEN, create_only, verdict=True)
         if self.suspects:
             if new := {site: n for site, n in sites.items() if not any(site in known for _, known in self.judged)}:
                 self.judged.append((set(fields), set(new)))
                 self.report(fields, new, cost)
-            return
+            return cost.refusal
         for site in sorted(sites, key=lambda s: -cost.counts[s]):
             if any(site in known and causes <= set(fields) for causes, known in self.judged):
                 continue
@@ -122,12 +131,10 @@ class Sweep:
             own, own_cost = (sites, cost) if causes == fields else self.excessive(causes, SCREEN)
             if own and not any(set(causes) == known for known, _ in self.judged) and not any(known <= set(causes) for known in self.faulty):
                 obvious = any(s[1] == ALL_STEPS and own_cost.counts[s] > MIN_STEPS[CONFIRM_BOUNDED] * 5 for s in own)
-                if obvious:
-                    self.report(causes, own, own_cost)  # a larger one might take minutes
-                else:
-                    self.confirm(causes, create_only)
+                self.confirm(causes, SCREEN if obvious else CONFIRM, create_only)  # a larger one might take minutes
             neighbors = {(site[0], address) for stack in cost.stacks[site[0]] if site[1] in stack for address in stack}
             self.judged.append((set(causes), {site, *own, *neighbors}))
+        return cost.refusal
 
     def classify(self, fields: list[Field]) -> list[Field]:
         """The fields that can grow, each with its limit. For the others, this checks the cost of the refusal."""
