@@ -605,9 +605,7 @@ static void set_connection(struct api_request *r, const struct api_peer *peer)
     struct net_addr a;
     if (!peer->address || net_addr_parse(str_of(peer->address), true, &a) < 0)
         return;
-    r->source = a;
-    if (net_addr_is_mapped(&a)) /* an IPv4 client of a listener at [::] */
-        r->source = (struct net_addr){.family = 4, .ip = {a.ip[12], a.ip[13], a.ip[14], a.ip[15]}, .port = a.port};
+    r->source = net_addr_unmapped(&a);
     r->connected_ms = peer->connected_ms;
 }
 

@@ -6,6 +6,7 @@
 #include "base/str_buffer.h"
 #include "link/role_link.h"
 #include "wire/conn_claim.h"
+#include "port/endpoint_address.h"
 #include "wire/mux.h"
 
 #define NODE_USER "system:node:"
@@ -255,8 +256,9 @@ enum reverse_tunnel_request reverse_tunnel_requested(const struct http_request *
     if (!head->upgrade || head->has_body || !str_is(head->target, MUX_PATH))
         return REVERSE_TUNNEL_NONE;
     const struct str said = http_header_get(head, MUX_UNLESS_FROM);
-    const bool direct = said.n && net_addr_parse(said, false, &own) == 0 &&
-                        net_addr_same_ip(&own, http_request_peer(r));
+    const struct net_addr peer = net_addr_unmapped(http_request_peer(r));
+    const bool direct =
+        said.n && net_addr_parse(said, false, &own) == 0 && net_addr_same_ip(&own, &peer);
     return direct ? REVERSE_TUNNEL_UNNEEDED : REVERSE_TUNNEL_WANTED;
 }
 

@@ -16,3 +16,10 @@ bool endpoint_address_parse(struct str address_type, struct str text, struct net
     *ret_addr = addr;
     return true;
 }
+
+struct net_addr net_addr_unmapped(const struct net_addr *addr)
+{
+    struct net_addr four = {.family = 4, .port = addr->port};
+    memcpy(four.ip, addr->ip + 12, 4);
+    return net_addr_is_mapped(addr) ? four : *addr;
+}

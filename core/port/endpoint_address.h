@@ -5,6 +5,8 @@
 #include "port/net.h"
 
 bool net_addr_is_mapped(const struct net_addr *addr); /* in ::ffff:0:0/96 */
+/* The IPv4 address of an IPv4 client of a listener at [::]; any other is unchanged. */
+struct net_addr net_addr_unmapped(const struct net_addr *addr);
 
 /* False for what the API server has not checked against loopback and link-local addresses
  * (CVE-2021-25737): an FQDN that looks like an IP address, and a stored IPv4-mapped address. */
