@@ -11,6 +11,8 @@ struct rollout {
     struct session *session;
     int64_t began_ms;
     const char *node, *request; /* that waits, in the round's arena; or NULL */
+    const struct json *sources; /* the NodeConfigurations of its trial */
+    uint64_t attempted;         /* hash of the request of the last attempt */
     struct err obstacle;        /* why the last confirmation was not accepted yet */
 };
 
@@ -22,9 +24,24 @@ static void note_waiting(void *ctx, const struct json *machine)
     r->node = arena_strdup(r->session->arena, json_path_cstr(machine, "metadata.name"));
     r->request =
         arena_strdup(r->session->arena, json_path_cstr(machine, "spec.configuration.request"));
+    r->sources = json_clone(r->session->arena, json_path(machine, "status.configuration.sources"));
 }
 
-static int confirm(struct session *s, struct rollout *r, struct err *err)
+/* Whether one of the trial's NodeConfigurations has been edited or deleted since it began. */
+static bool is_outdated(const struct rollout *r, const struct json *list)
+{
+    for (const struct json *source = json_first(r->sources); source; source = source->next) {
+        const struct json *c = json_first(json_get(list, "items"));
+        while (c && !str_eq(json_path_str(c, "metadata.uid"), json_path_str(source, "uid")))
+            c = c->next;
+        if (!c || json_path_str(c, "metadata.deletionTimestamp").n ||
+            json_path_i64(c, "metadata.generation", 0) != json_path_i64(source, "generation", 0))
+            return true;
+    }
+    return false;
+}
+
+static int confirm(struct session *s, struct rollout *r, bool outdated, struct err *err)
 {
     struct json *patch = json_new(s->arena, JSON_OBJECT), *machine;
     json_set_path(s->arena, patch, "spec.configuration.confirmed",
@@ -35,6 +52,15 @@ static int confirm(struct session *s, struct rollout *r, struct err *err)
         .object = patch};
     session_disconnect(s);
     const int rc = session_request(s, &request, &machine, err);
+    const bool first = r->attempted != str_hash(str_of(r->request));
+    r->attempted = str_hash(str_of(r->request));
+    if (rc < 0 && s->status == 409 && first) /* the server always asks for a second connection */
+        return 0;
+    if (rc < 0 && outdated && (s->status == 403 || s->status == 409)) {
+        progress_update(&s->progress, "waiting for %s to end its trial of the earlier rules",
+                        r->node);
+        return 0;
+    }
     if (rc < 0 && s->status == 409) {
         r->obstacle = *err;
         progress_update(&s->progress, "%s: %s", r->node, err->text);
@@ -55,10 +81,10 @@ static int check_rollout(struct session *s, void *ctx, struct err *err)
     const char *pending = NULL;
     r->node = r->request = NULL;
     int rc = session_each(s, MACHINE_API "/nodemachines", false, note_waiting, r, err);
-    if (rc == 0 && r->node && r->request)
-        return confirm(s, r, err);
     if (rc < 0 || (rc = session_get(s, MACHINE_API "/nodeconfigurations", &list, err)) < 0)
         return rc;
+    if (r->node && r->request)
+        return confirm(s, r, is_outdated(r, list), err);
     for (const struct json *c = json_first(json_get(list, "items")); c; c = c->next) {
         const bool current = json_path_i64(c, "status.observedGeneration", -1) ==
                              json_path_i64(c, "metadata.generation", 0);

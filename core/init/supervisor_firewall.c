@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "drivers/net/socket/socket.h"
+#include "drivers/rules/port_filter.h"
 #include "init/supervisor.h"
 #include "port/file.h"
 
@@ -19,6 +20,12 @@ static const char *bound_address(const struct supervisor *s, enum role_socket wh
     return net_addr_format(&at, true, text);
 }
 
+/* The copy of the tunnels' rules stays as it is until the stored configuration is known. */
+static bool manages_persistent_rules(const struct supervisor *s)
+{
+    return !s->start.appliance && s->start.with_node && (s->met & NEED_DATA);
+}
+
 /* The file of STEP_FIREWALL. */
 static void describe_addresses(const struct supervisor *s, char json[ADDRESSES_BYTES])
 {
@@ -27,11 +34,12 @@ static void describe_addresses(const struct supervisor *s, char json[ADDRESSES_B
     STR_MUST_FORMAT(
         json, ADDRESSES_BYTES,
         "{\"api\":\"%s\",\"peers\":\"%s\",\"kubelet\":\"%s\",\"rescue\":\"%s\","
-        "\"pods\":\"%s\",\"pods6\":\"%s\"}",
+        "\"pods\":\"%s\",\"pods6\":\"%s\",\"persistent\":%s}",
         bound_address(s, ROLE_SOCKET_API, text[0]), bound_address(s, ROLE_SOCKET_PEERS, text[1]),
         bound_address(s, ROLE_SOCKET_KUBELET, text[2]),
         bound_address(s, ROLE_SOCKET_RESCUE, text[3]), net_prefix_format(&cluster->pods, text[4]),
-        cluster->pods6.addr.family ? net_prefix_format(&cluster->pods6, text[5]) : "");
+        cluster->pods6.addr.family ? net_prefix_format(&cluster->pods6, text[5]) : "",
+        manages_persistent_rules(s) ? "true" : "false");
 }
 
 static void set_failure(struct supervisor *s, const char *failure)
@@ -99,7 +107,8 @@ bool supervisor_firewall_sync(struct supervisor *s)
     if (f->busy)
         return false;
     /* This process does not parse the settings. After a false match, the child returns no rules. */
-    if (strstr(s->start.settings, "\"firewall\":{")) {
+    if (strstr(s->start.settings, "\"firewall\":{") ||
+        (manages_persistent_rules(s) && port_filter_has_persistent())) {
         describe_addresses(s, addresses);
         wanted =
             (str_hash_stable(str_of(s->start.settings)) ^ str_hash_stable(str_of(addresses))) | 1;

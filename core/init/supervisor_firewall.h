@@ -1,7 +1,8 @@
 /*
  * Keeps the rules of `firewall:` in step with the running configuration. A child adds them, and the
  * supervisor holds the socket that they belong to (drivers/rules/port_filter.h). They therefore
- * last exactly as long as its listening sockets, and need neither repair nor cleanup.
+ * last exactly as long as its listening sockets, and need neither repair nor cleanup. On a host,
+ * the child also writes or removes the persistent copy of the tunnels' rules.
  *
  * If they cannot be added, the previous ones stay, a trial fails, and the step is retried.
  */

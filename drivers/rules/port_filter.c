@@ -123,16 +123,21 @@ static void put_tunnels(struct table *t)
     }
 }
 
-static void put_input(struct table *t)
+static void begin_input(struct table *t)
 {
     static const uint32_t loopback_index = 1;
-    const struct port_filter *filter = t->filter;
     nft_base_chain(&t->n, "input", "filter", NFT_HOOK_INPUT, AFTER_IPVS);
     nft_rule(&t->n, "input");
     nft_load_input(&t->n, REG_KEY);
     nft_compare(&t->n, REG_KEY, true, &loopback_index, sizeof loopback_index);
     nft_accept(&t->n);
     nft_rule_end(&t->n);
+}
+
+static void put_input(struct table *t)
+{
+    const struct port_filter *filter = t->filter;
+    begin_input(t);
     put_listener(t, &filter->api, "api");
     put_listener(t, &filter->peers, "nodes");
     put_listener(t, &filter->kubelet, "monitoring");
@@ -161,6 +166,26 @@ static int add_table(const struct port_filter *filter, int family, const char *n
     put_sources(&t, "rescue", "nodes");
     put_input(&t);
     const int rc = nft_commit_on(&t.n, fd, err);
+    nft_done(&t.n);
+    return rc;
+}
+
+bool port_filter_has_persistent(void)
+{
+    return nft_chain_exists(4, RULES_FIREWALL_TUNNEL_TABLE, NULL);
+}
+
+int port_filter_set_persistent(const struct port_filter *filter, struct err *err)
+{
+    struct table t = {.f = &match_families[0], .filter = filter};
+    nft_begin(&t.n, t.f->number, RULES_FIREWALL_TUNNEL_TABLE);
+    nft_table_clear(&t.n, filter->udp_tunnel_port != 0);
+    if (filter->udp_tunnel_port) {
+        put_sources(&t, "nodes", NULL);
+        begin_input(&t);
+        put_tunnels(&t);
+    }
+    const int rc = nft_commit(&t.n, err);
     nft_done(&t.n);
     return rc;
 }

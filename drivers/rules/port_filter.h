@@ -22,5 +22,9 @@ struct port_filter {
 
 /* Adds tables with a new name, so that the previous ones can stay until these are in force. */
 int port_filter_open(const struct port_filter *filter, int *ret_fd, struct err *err) MUST_CHECK;
+/* On a host, the tunnels outlast that socket, so an ordinary table holds a copy of their rules.
+ * Replaces the copy, or removes it if the filter has no tunnels. */
+int port_filter_set_persistent(const struct port_filter *filter, struct err *err) MUST_CHECK;
+bool port_filter_has_persistent(void);
 
 #endif

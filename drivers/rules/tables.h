@@ -5,7 +5,8 @@
 #define RULES_TABLE         "keelson" /* also in the bridge family */
 #define RULES_TUNNEL_TABLE  "keelson-tunnels"
 #define RULES_POLICY_TABLES "keelson-policy-a", "keelson-policy-b"
-/* These end with the supervisor: see port_filter.h. */
+/* See port_filter.h. Only the second outlasts the supervisor. */
 #define RULES_FIREWALL_TABLE_PREFIX "keelson-firewall-"
+#define RULES_FIREWALL_TUNNEL_TABLE "keelson-firewall-tunnels"
 
 #endif

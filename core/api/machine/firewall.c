@@ -7,6 +7,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "codec/condition.h"
+#include "health/paths.h"
 #include "store/format.h"
 
 enum { FORMAT_WITH_FIREWALL = 4 };
@@ -103,6 +104,22 @@ static bool node_is_unlisted(const void *cidrs, const struct json *node)
     return false;
 }
 
+/* Heartbeats would show this only at the last control plane node, after the others have kept the
+ * rules. A node behind NAT publishes no addresses for path checks. */
+static bool direct_node_is_unlisted(const void *cidrs, const struct json *node)
+{
+    CLEANUP_ARENA struct arena a;
+    struct net_addr own;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *first = json_first(json_path(node, "status.addresses"));
+    while (first && !str_is(json_path_str(first, "type"), "InternalIP"))
+        first = first->next;
+    return net_addr_parse(json_path_str(first, "address"), false, &own) == 0 &&
+           !net_addr_is_local(&own) && !is_listed(cidrs, &own) &&
+           condition_is_true(node, "Ready") &&
+           json_count(json_get(health_paths_record(&a, node), "addresses"));
+}
+
 void firewall_check_configuration(struct write *w)
 {
     static const char path[] = "spec.config.firewall";
@@ -122,6 +139,12 @@ void firewall_check_configuration(struct write *w)
                 w->a,
                 "must contain the address of the control plane node %s; see kubectl get members",
                 name));
+    else if ((name = find(w->api, w->a, "", "nodes", direct_node_is_unlisted, nodes)))
+        field_forbidden(
+            &w->errors, FIELD(FIELD(NULL, path), "nodes"),
+            arena_printf(w->a,
+                         "must contain the address of the node %s; see kubectl get nodes -o wide",
+                         name));
     if (w->errors.count)
         return;
     if ((name = find(w->api, w->a, "", "nodes", node_is_unlisted, nodes)))

@@ -1,4 +1,6 @@
 /* The setup step that adds the rules of `firewall:`. See init/supervisor_firewall.h. */
+#include <unistd.h>
+
 #include "config/config.h"
 #include "drivers/rules/port_filter.h"
 #include "init/setup/setup_int.h"
@@ -57,11 +59,16 @@ int setup_firewall(struct setup *s, struct err *err)
         .kubelet = address_of(addresses, "kubelet"),
         .rescue = address_of(addresses, "rescue"),
     };
+    const bool persistent = json_path_bool(addresses, "persistent", false);
     if (json_absent(filter.sources))
-        return 0;
+        return persistent ? port_filter_set_persistent(&filter, err) : 0;
     if (filter.kubelet.port)
         add_node_ports(&filter, settings);
-    if ((rc = port_filter_open(&filter, &fd, err)) == 0)
+    if ((rc = port_filter_open(&filter, &fd, err)) < 0)
+        return rc;
+    if (persistent && (rc = port_filter_set_persistent(&filter, err)) < 0)
+        close(fd);
+    else
         imsg_put_fd(s->result, fd);
     return rc;
 }

@@ -81,6 +81,10 @@ def tables(node: str) -> int:
     return int(h.inside(node, "nft", "list", "ruleset").stdout.count("keelson-firewall"))
 
 
+def dry_run(firewall: Any) -> str:
+    return str(h.kubectl("node1", "create", "--dry-run=server", "-f", "-", input=json.dumps(configuration(firewall, "dry")), check=False))
+
+
 def up() -> None:
     """the firewall is off by default"""
     boot(h)
@@ -96,13 +100,16 @@ def validation() -> None:
     """the API refuses or warns of rules that are invalid or leave somebody out"""
     for firewall, pattern in (({"api": [NODES]}, "invalid.*nodes"), ({"nodes": []}, "invalid.*nodes"), ({"nodes": [ADMIN]}, "a CIDR"),
                               ({"nodes": ["192.0.2.0/24"]}, "address of the control plane node node1"),
-                              ({"nodes": [f"{node1.address}/32"]}, f"of the node node2.*your address, {ADMIN}.*firewall confirm")):
-        matches(h.kubectl("node1", "create", "--dry-run=server", "-f", "-", input=json.dumps(configuration(firewall)), check=False), pattern)
+                              ({"nodes": [f"{node1.address}/32"]}, "invalid.*address of the node node2"),
+                              ({"nodes": [NODES]}, f"your address, {ADMIN}.*firewall confirm")):
+        retry(lambda: matches(dry_run(firewall), pattern))  # node2 has yet to publish its path checks
 
 
 def guide() -> None:
     """the guide: each source reaches its ports, and other ports stay open"""
-    matches(shell.run(GUIDE, "Turn it on"), "firewall of node2.*firewall of node1.*are applied")
+    output = shell.run(GUIDE, "Turn it on")
+    matches(output, "firewall of node2.*firewall of node1.*are applied")
+    expect("repeat the request" not in output, output)
     reaches(STRANGER, node1.address, RESCUE, SSH)
     reaches(ADMIN, node1.address, API, RESCUE, SSH)
     reaches(NEIGHBOR, node1.address, *PORTS)
@@ -134,6 +141,7 @@ def tunnels() -> None:
                 s.bind((source, 0))
                 s.sendto(packet, (node1.address, 0))
     until(lambda: re.findall(r"packets (\d+)", h.inside("node1", "nft", "list table ip seen").stdout), lambda n: n == ["0", "4", "4"])
+    h.inside("node1", "nft", "delete table ip seen")
 
 
 def flush() -> None:
@@ -148,6 +156,7 @@ def lockout() -> None:
     h.api().apply(configuration({"nodes": [NODES]}, "lockout", nodeName="node1", trialSeconds=15))
     until(lambda: not passes(ADMIN, node1.address, API, 0.5))
     until(lambda: "reverting the configuration" in h.log("node1", 1000))
+    retry(lambda: same(reported("node1")["phase"], "Reverted"))
     matches(shell.script("! keelson firewall confirm"), "node1 reverted the change: not confirmed within 15 s")
     reaches(ADMIN, node1.address, API, RESCUE, SSH)
     h.api().delete("nodeconfiguration", "lockout")
@@ -178,9 +187,14 @@ def refusals() -> None:
     h.pause("node2")  # its status now stands for that of a second control plane node
     h.api().patch("nodemachine", "node2/status", {"status": {"configuration": {"confirmFrom": [NODES]}}})
     response = confirm("node2")
+    refused = shell.script("! keelson firewall confirm")
+    h.api().patch("nodeconfiguration", "firewall", {"spec": {"trialSeconds": 601}})
+    after_edit = shell.script("! keelson firewall confirm --timeout 1s")
     h.resume("node2")
     matches(response, f"403 .*would lock you out: add {ADMIN} ")
     retry(lambda: matches(confirm("node2"), "^200"))
+    matches(refused, "would lock you out")
+    matches(after_edit, "timed out: waiting for node2 to end its trial")
 
 
 def heartbeats() -> None:
@@ -195,10 +209,11 @@ def heartbeats() -> None:
 
 
 def restart() -> None:
-    """the rules end with the node, and return at its start, without the API; a worker that has moved is admitted"""
+    """the tunnels' rules outlast the node, and the others return at its start, without the API; a worker that has moved is admitted"""
     for name in h.hosts:
         h.kill(name)
-        until(lambda: not tables(name))
+        until(lambda: tables(name) <= 1)
+    tunnels()
     h.move("node2", f"{hosts.NETWORK}.13")
     h.start("node2", wait=False)
     until(lambda: "node" in h.roles("node2"))
@@ -222,7 +237,8 @@ def joins_behind_nat() -> None:
     h.move("node2", "10.93.0.12")
     h.start("node2")
     until(lambda: reported("node2"), lambda status: status.get("phase") == "Confirmed", 2 * DEADLINE)
-    same(tables("node2"), 2)
+    same(tables("node2"), 3)
+    retry(lambda: matches(dry_run({"nodes": [NODES]}), "created.*node2; add it unless that node is behind NAT"))
     retry(lambda: h.api().text("/api/v1/nodes/node2/proxy/healthz", timeout=10))
 
 
@@ -235,6 +251,14 @@ def rescue() -> None:
     same([tables(name) for name in h.hosts], [0, 0])
     reaches(STRANGER, node1.address, *PORTS)
     shell.check_all_run("tests/cluster/machine/firewall_test.py")
+
+
+def leftover() -> None:
+    """a node that starts without a firewall removes the tunnels' rules of its last run"""
+    h.kill("node1")
+    h.inside("node1", "nft", "add table ip keelson-firewall-tunnels")
+    h.start("node1")
+    same(tables("node1"), 0)
 
 
 def control_only() -> None:
@@ -262,6 +286,6 @@ def control_only() -> None:
     same(tables("node1"), 0)
 
 
-STEPS = [up, validation, guide, pods, tunnels, flush, refusals, heartbeats, lockout, restart, joins_behind_nat, rescue, control_only]
+STEPS = [up, validation, guide, pods, tunnels, flush, refusals, heartbeats, lockout, restart, joins_behind_nat, rescue, leftover, control_only]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))
