@@ -84,7 +84,7 @@ def grow_at(steps: list[Step], key: str, template: Any, item: Object, numbers: S
             for other in [k for k in at if k != following and values.exclude_each_other(k, following)]:
                 del at[other]
         if step.key in values.DISCRIMINATORS and following != values.DISCRIMINATORS[step.key] and "apiGroup" not in at:
-            at[values.DISCRIMINATORS[step.key]] = following[0].upper() + following[1:]
+            at[values.DISCRIMINATORS[step.key]] = values.UNION_TYPES.get(following, following[0].upper() + following[1:])
     put(at, key, template, numbers)
 
 

@@ -30,6 +30,7 @@ IN_EVERY_KIND = r"metadata(\.labels|\.annotations)?$|emplate\.spec(\.containers(
 SHARED_TYPES = {"ObjectMeta", "PodSpec", "Container", "JobSpec", "JSONSchemaProps", "PersistentVolumeSpec", "ResourceClaimSpec"}
 UNIONS = {"Volume", "VolumeProjection", "EnvVar", "EnvFromSource", "NetworkPolicyPeer", "MetricSpec", "MetricStatus", "filters"}
 DISCRIMINATORS = {"metrics": "type", "currentMetrics": "type", "filters": "type", "mutations": "patchType", "subjects": "kind"}
+UNION_TYPES = {"cors": "CORS", "urlRewrite": "URLRewrite", "jsonPatch": "JSONPatch"}  # otherwise the member's name, capitalized
 VOLUMES = ("awsElasticBlockStore|azureDisk|azureFile|cephfs|cinder|csi|fc|flexVolume|flocker|gcePersistentDisk|glusterfs|hostPath|"
            "iscsi|local|nfs|photonPersistentDisk|portworxVolume|quobyte|rbd|scaleIO|storageos|vsphereVolume")
 ALTERNATIVES = (VOLUMES, "exec|httpGet|tcpSocket|grpc|sleep", "value|valueFrom", "configMapRef|secretRef", "fieldRef|resourceFieldRef",
