@@ -6,6 +6,7 @@
  * known node holds one use of each of its values, and of each of its images.
  */
 #include "base/assert.h"
+#include "codec/json_index.h"
 #include "sched/state.h"
 
 struct sched_domain {
@@ -154,10 +155,12 @@ void sched_topologies_done(struct sched_state *s)
 void sched_topology_node(struct sched_state *s, struct sched_node *n, const struct json *labels)
 {
     uint32_t *domains = n->domains;
+    CLEANUP_JSON_INDEX struct json_index before = json_index_of(n->labels);
+    CLEANUP_JSON_INDEX struct json_index after = json_index_of(labels);
     for (uint32_t i = 0; i < s->topology_count; i++) {
         struct sched_topology *t = &s->topologies[i];
-        const struct json *was = t->refs ? json_get(n->labels, t->key) : NULL;
-        const struct json *is = t->refs ? json_get(labels, t->key) : NULL;
+        const struct json *was = t->refs ? json_index_get(&before, str_of(t->key)) : NULL;
+        const struct json *is = t->refs ? json_index_get(&after, str_of(t->key)) : NULL;
         bool had = domains[i] != SCHED_NO_DOMAIN;
         if (had && is && str_eq(json_str(was), json_str(is)))
             continue;

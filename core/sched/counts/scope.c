@@ -2,6 +2,7 @@
 #include "sched/counts/scope.h"
 
 #include "base/limits.h"
+#include "codec/json_index.h"
 #include "sched/plugins/plugins.h"
 
 enum { UNUSED_KEPT = 16 };
@@ -53,8 +54,9 @@ void sched_scope_rule_unref(struct sched_state *s, struct sched_scope_rule *rule
 bool sched_scope_has(const struct sched_scope *scope, const struct sched_node *node)
 {
     struct sched_scope_rule *rule = scope->rule;
+    CLEANUP_JSON_INDEX struct json_index labels = json_index_of(node->labels);
     for (const struct json *key = json_first(json_get(rule->spec, "labels")); key; key = key->next)
-        if (!json_get_str(node->labels, json_str(key)))
+        if (!json_index_get(&labels, json_str(key)))
             return false;
     return sched_selects_node(rule->spec, node) &&
            !(rule->tolerations.list && sched_untolerated(&rule->tolerations, node));
@@ -69,8 +71,14 @@ static void count(struct sched_scope *scope, const struct sched_node *node, int 
 void sched_scopes_node(struct sched_state *s, const struct sched_node *node, int by)
 {
     struct sched_scope *scope;
+    const struct sched_scope_rule *rule = NULL; /* shared by the scopes of one pod */
+    bool has = false;
     LIST_EACH (scope, &s->scopes, link) {
-        count(scope, node, by);
+        if (scope->rule != rule)
+            has = sched_scope_has(scope, node);
+        rule = scope->rule;
+        if (has)
+            sched_domain_counts_add(&scope->nodes, node->domains[scope->topology], by);
     }
 }
 
