@@ -5,8 +5,8 @@
 #include "base/map.h"
 #include "base/str_buffer.h"
 #include "link/role_link.h"
-#include "wire/conn_claim.h"
 #include "port/endpoint_address.h"
+#include "wire/conn_claim.h"
 #include "wire/mux.h"
 
 #define NODE_USER "system:node:"
