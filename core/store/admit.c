@@ -180,6 +180,10 @@ static uint64_t allowance_end(const struct store *s, const struct change *c, str
         share->allowance_from = share->bytes;
     if (share->allowance_from > share->bytes + s->o.quota_bytes / REPLACE_PART)
         share->allowance_from = share->bytes + s->o.quota_bytes / REPLACE_PART;
+    if (!old && c->growth <= LARGE_BYTES && store_key_limits_holder(c->largest.key)) {
+        room = room_until(s, 100);
+        part = WORKLOAD_PART;
+    }
     if (!room && (!old || c->growth > SMALL_GROWTH_BYTES))
         return 0;
     if (old) {

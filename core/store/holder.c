@@ -86,3 +86,8 @@ enum store_update store_update_of(const struct store_value *old, struct str text
                ? STORE_UPDATE_WORKLOAD
                : STORE_UPDATE_ORDINARY;
 }
+
+bool store_key_limits_holder(struct str key)
+{
+    return str_starts(key, STR("/core/resourcequotas/"));
+}

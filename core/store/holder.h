@@ -20,5 +20,7 @@ enum store_update {
 };
 
 enum store_update store_update_of(const struct store_value *old, struct str text);
+/* A ResourceQuota, with which an administrator stops the growth. */
+bool store_key_limits_holder(struct str key);
 
 #endif

@@ -79,8 +79,8 @@ static void tell(struct store_alarm *m, struct plan *p, struct arena *a, enum le
         const char *type, *reason, *what;
     } words[] = {
         [WELL] = {"Normal", "StoreHasRoom", "usage is back to normal"},
-        [NEAR] = {"Warning", "StoreNearQuota", "close to the quota, writes that add or grow objects are rejected; "
-                                               "delete unneeded objects, or raise store.quota"},
+        [NEAR] = {"Warning", "StoreNearQuota", "close to the quota, at which writes that add or grow objects will be "
+                                               "rejected; delete unneeded objects, or raise store.quota"},
         [OVER_SHARE] = {"Warning", "StoreAtQuota", "that is its whole share, so its writes that add or grow objects "
                                                    "are rejected; delete unneeded objects, or raise store.quota"},
         [REACHED] = {"Warning", "StoreAtQuota", "writes that add or grow objects are rejected, except for pods, "

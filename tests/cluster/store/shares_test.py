@@ -40,6 +40,8 @@ def too_many_replicas(api: Api) -> None:
     expect(not (text := refusal(api, "b")), text)
     create(api, "v1", "Pod", "b", "db", **TEMPLATE)
     until(lambda: re.search(NAMED + ": that is its whole share", str(api.call("GET", "/health-report")["notes"])), what="a note in health")
+    create(api, "v1", "ResourceQuota", "a", "forgotten", spec={"hard": {"pods": "50"}})
+    until(lambda: api.get("resourcequota", "forgotten", "a")["status"].get("used"), what="the usage of the new ResourceQuota")
     api.patch("deployment", "web", {"spec": {"replicas": 1}}, "a", fieldManager="repair")
     until(lambda: len(api.list("pods", "a")) == 1, what="scaling down")
     expect(not (text := refusal(api, "a")), text)

@@ -234,7 +234,8 @@ static void crash(uint64_t restarts, int64_t clock_ahead_s)
                                        restarts,
                                        STR("exit status 1"),
                                        (uint64_t)(now_s + clock_ahead_s),
-                                       false};
+                                       false,
+                                       STR("")};
     trial_take_report(&trial, &(struct machine_report){.processes = {bgp}, .process_count = 1});
 }
 
