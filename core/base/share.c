@@ -10,12 +10,9 @@ bool share_allows(uint64_t capacity, uint64_t used, uint64_t held, uint64_t amou
     return (held + SHARE_FACTOR - 1) / SHARE_FACTOR <= capacity - used - amount;
 }
 
-static bool admits(struct share_pool *pool, uint64_t held, uint64_t amount, int64_t now_ms)
+static bool admits(const struct share_pool *pool, uint64_t held, uint64_t amount)
 {
-    if (share_allows(pool->capacity, pool->used, held, amount))
-        return true;
-    pool->reported_until_ms = now_ms + SHARE_REPORTED_MS;
-    return false;
+    return share_allows(pool->capacity, pool->used, held, amount);
 }
 
 static void set_amount(struct share_claim *claim, uint64_t amount)
@@ -67,18 +64,18 @@ int share_charge(struct share_pool *pool, struct str holder, uint64_t amount,
     return 0;
 }
 
-int share_take(struct share_pool *pool, struct str holder, uint64_t amount, int64_t now_ms,
+int share_take(struct share_pool *pool, struct str holder, uint64_t amount,
                struct share_claim *claim)
 {
-    if (!admits(pool, share_held(pool, holder), amount, now_ms))
+    if (!admits(pool, share_held(pool, holder), amount))
         return -E_TOO_MANY;
     return share_charge(pool, holder, amount, claim);
 }
 
-int share_resize(struct share_claim *claim, uint64_t amount, int64_t now_ms)
+int share_resize(struct share_claim *claim, uint64_t amount)
 {
     const struct share_holder *h = claim->holder;
-    if (amount > claim->amount && !admits(h->pool, h->held, amount - claim->amount, now_ms))
+    if (amount > claim->amount && !admits(h->pool, h->held, amount - claim->amount))
         return -E_TOO_MANY;
     set_amount(claim, amount);
     return 0;
@@ -121,10 +118,4 @@ struct share_holder *share_victim(const struct share_pool *pool, struct str hold
     const uint64_t wanted = share_held(pool, holder) + amount;
     struct share_holder *h = wanted > pool->used ? NULL : share_largest(pool);
     return h && h->held > wanted ? h : NULL;
-}
-
-struct share_holder *share_pressure(const struct share_pool *pool, int64_t now_ms)
-{
-    const bool recent = now_ms < pool->reported_until_ms;
-    return recent && pool->used > pool->capacity / 2 ? share_largest(pool) : NULL;
 }

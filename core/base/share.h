@@ -16,7 +16,7 @@
 
 enum {
     SHARE_FACTOR = 15,
-    SHARE_REPORTED_MS = 60 * 1000, /* after the last refusal */
+    SHARE_REPORTED_MS = 60 * 1000, /* for how long health shows a refusal */
 };
 
 /* The rule itself, for a pool that has its own counts. `used` includes `held`. */
@@ -41,17 +41,16 @@ struct share_claim {
 struct share_pool {
     uint64_t capacity, used;
     struct map holders;
-    int64_t reported_until_ms;
 };
 
 /* For a claim that holds nothing. -E_TOO_MANY: the rule refuses it. -E_NOMEM. */
-int share_take(struct share_pool *pool, struct str holder, uint64_t amount, int64_t now_ms,
+int share_take(struct share_pool *pool, struct str holder, uint64_t amount,
                struct share_claim *claim) MUST_CHECK;
 /* The same without the rule, for what exists already or comes from a reserve. -E_NOMEM. */
 int share_charge(struct share_pool *pool, struct str holder, uint64_t amount,
                  struct share_claim *claim) MUST_CHECK;
 /* Changes what a claim holds. -E_TOO_MANY leaves it as it was; shrinking never fails. */
-int share_resize(struct share_claim *claim, uint64_t amount, int64_t now_ms) MUST_CHECK;
+int share_resize(struct share_claim *claim, uint64_t amount) MUST_CHECK;
 void share_release(struct share_claim *claim); /* accepts one that holds nothing */
 
 uint64_t share_held(const struct share_pool *pool, struct str holder);
@@ -60,8 +59,5 @@ struct share_holder *share_largest(const struct share_pool *pool); /* NULL: it i
 /* After a refusal: the largest holder, if it holds more than `holder` would with `amount`. */
 struct share_holder *share_victim(const struct share_pool *pool, struct str holder,
                                   uint64_t amount);
-/* For health: the largest holder, if the pool refused something recently and is still more than
- * half full. */
-struct share_holder *share_pressure(const struct share_pool *pool, int64_t now_ms);
 
 #endif

@@ -15,7 +15,7 @@ static void pay(struct hash_budget *b, uint64_t ms)
     struct debt *d, *next;
     LIST_EACH_SAFE (d, next, &b->debts, link) {
         if (d->claim.amount > ms) {
-            (void)!share_resize(&d->claim, d->claim.amount - ms, 0);
+            (void)!share_resize(&d->claim, d->claim.amount - ms);
             return;
         }
         ms -= d->claim.amount;

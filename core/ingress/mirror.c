@@ -34,7 +34,7 @@ static bool account(struct exchange *copy)
     if (body > COPY_BYTES)
         return false;
     if (bytes <= claim->amount)
-        return share_resize(claim, bytes, loop_now_ms(g->loop)) == 0;
+        return share_resize(claim, bytes) == 0;
     return client_pool_take(&g->mirror_bytes, holder.text, bytes - claim->amount, claim) == 0;
 }
 

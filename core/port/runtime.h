@@ -137,7 +137,7 @@ typedef void runtime_image_fn(void *ctx, const struct runtime_result *r, const s
 
 struct runtime_usage { /* of one container or pod; -1: unknown */
     int64_t cpu_ns, memory_bytes, working_set_bytes;
-    int64_t fs_bytes, inodes; /* writable layers of running containers, logs, and of a pod its volumes on the disk */
+    int64_t fs_bytes, inodes; /* writable layers of running containers, logs, and of a pod its volumes on the disk; inodes < 0: a lower bound */
     int64_t threads;
 };
 #define RUNTIME_USAGE_NO_DISK ":processes"

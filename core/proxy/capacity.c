@@ -66,18 +66,16 @@ int capacity_set(struct capacity *c, const char *service, size_t entries, capaci
         demand_free(map_remove(&c->by_service, str_of(service)));
         return 0;
     }
-    const int64_t now_ms = loop_now_ms(c->pool.loop);
     struct demand *d = demand_of(c, service);
     int rc;
     if (!d)
         return -E_NOMEM;
     d->entries = entries;
     list_remove(&d->refused);
-    if (d->claim.holder && share_resize(&d->claim, entries, now_ms) == 0)
+    if (d->claim.holder && share_resize(&d->claim, entries) == 0)
         return 0;
     share_release(&d->claim);
-    while ((rc = share_take(&c->pool.shares, namespace_of(d), entries, now_ms, &d->claim)) ==
-           -E_TOO_MANY) {
+    while ((rc = share_take(&c->pool.shares, namespace_of(d), entries, &d->claim)) == -E_TOO_MANY) {
         loop_timer_set(c->pool.loop, &c->report, 0);
         const struct share_holder *holder = share_victim(&c->pool.shares, namespace_of(d), entries);
         struct demand *victim = holder ? largest_of(holder) : NULL;

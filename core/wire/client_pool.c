@@ -95,9 +95,8 @@ int client_pool_take(struct client_pool *p, const char *holder, uint64_t amount,
     struct share_pool *shares = &p->shares;
     const struct str name = str_of(holder);
     const uint64_t total = claim->amount + amount;
-    const int64_t now_ms = loop_now_ms(p->loop);
-    const int rc = claim->holder ? share_resize(claim, total, now_ms)
-                                 : share_take(shares, name, amount, now_ms, claim);
+    const int rc =
+        claim->holder ? share_resize(claim, total) : share_take(shares, name, amount, claim);
     if (rc != -E_TOO_MANY)
         return rc;
     client_pool_report(p, NULL);

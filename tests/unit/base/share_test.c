@@ -17,18 +17,15 @@ static void a_lone_holder_gets_nearly_all_and_is_named(void **state)
     struct share_pool pool = {.capacity = CAPACITY};
     struct share_claim large = {0}, small = {0};
     (void)state;
-    assert_int_equal(share_take(&pool, STR("a"), 1, 0, &large), 0);
+    assert_int_equal(share_take(&pool, STR("a"), 1, &large), 0);
     for (uint64_t amount = 2; amount <= 150; amount++)
-        assert_int_equal(share_resize(&large, amount, 0), 0);
-    assert_null(share_pressure(&pool, 0));
-    assert_int_equal(share_resize(&large, 151, 0), -E_TOO_MANY);
-    assert_int_equal(share_take(&pool, STR("b"), 5, 0, &small), 0);
-    assert_string_equal(share_pressure(&pool, 0)->name, "a");
-    assert_null(share_pressure(&pool, SHARE_REPORTED_MS));
+        assert_int_equal(share_resize(&large, amount), 0);
+    assert_int_equal(share_resize(&large, 151), -E_TOO_MANY);
+    assert_int_equal(share_take(&pool, STR("b"), 5, &small), 0);
+    assert_string_equal(share_largest(&pool)->name, "a");
     assert_ptr_equal(share_victim(&pool, STR("b"), 1), large.holder);
     assert_null(share_victim(&pool, STR("a"), 1));
     share_release(&large);
-    assert_null(share_pressure(&pool, 0));
     share_release(&small);
     assert_int_equal(mem_live_count(), 0);
 }
@@ -47,13 +44,13 @@ static void no_holder_is_refused_what_a_larger_one_would_get(void **state)
         const uint64_t amount = 1 + prng_next(&r) % 4;
         share_release(c);
         mem_fail_nth(i % 4);
-        const int rc = share_take(&pool, name, amount, 0, c);
+        const int rc = share_take(&pool, name, amount, c);
         mem_fail_nth(0);
         assert_true(pool.used <= CAPACITY && (rc == 0) == (c->holder != NULL));
         if (rc != -E_TOO_MANY)
             continue;
         refusals++;
-        assert_int_equal(share_take(&pool, str_of(share_largest(&pool)->name), amount, 0, c), rc);
+        assert_int_equal(share_take(&pool, str_of(share_largest(&pool)->name), amount, c), rc);
     }
     for (size_t i = 0; i < CLAIMS; i++)
         share_release(&claims[i]);
