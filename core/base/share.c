@@ -42,6 +42,7 @@ static struct share_holder *holder_new(struct share_pool *pool, struct str key)
     if (!h)
         return NULL;
     h->pool = pool;
+    h->serial = pool->next_serial++;
     list_init(&h->claims);
     memcpy(h->name, key.p, key.n);
     if (map_set(&pool->holders, key, h, NULL) == 0)
@@ -107,7 +108,7 @@ struct share_holder *share_largest(const struct share_pool *pool)
     for (map_iter_init(&pool->holders, &it); map_iter_next(&pool->holders, &it, &name, &value);) {
         struct share_holder *h = value;
         if (!largest || h->held > largest->held ||
-            (h->held == largest->held && strcmp(h->name, largest->name) < 0))
+            (h->held == largest->held && h->serial < largest->serial))
             largest = h;
     }
     return largest;

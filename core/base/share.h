@@ -26,7 +26,7 @@ bool share_allows(uint64_t capacity, uint64_t used, uint64_t held, uint64_t amou
 struct share_holder {
     struct share_pool *pool;
     struct list claims; /* oldest first */
-    uint64_t held;
+    uint64_t held, serial;
     char name[]; /* as health shows it, such as "namespace shop" */
 };
 
@@ -40,6 +40,7 @@ struct share_claim {
 /* Set `capacity`, and zero the rest. An empty pool holds no memory. */
 struct share_pool {
     uint64_t capacity, used;
+    uint64_t next_serial;
     struct map holders;
 };
 
@@ -54,7 +55,7 @@ int share_resize(struct share_claim *claim, uint64_t amount) MUST_CHECK;
 void share_release(struct share_claim *claim); /* accepts one that holds nothing */
 
 uint64_t share_held(const struct share_pool *pool, struct str holder);
-/* These read all holders. Among equals, the first by name. */
+/* These read all holders. Among equals, the oldest. */
 struct share_holder *share_largest(const struct share_pool *pool); /* NULL: it is empty */
 /* After a refusal: the largest holder, if it holds more than `holder` would with `amount`. */
 struct share_holder *share_victim(const struct share_pool *pool, struct str holder,

@@ -26,6 +26,9 @@ static void a_lone_holder_gets_nearly_all_and_is_named(void **state)
     assert_ptr_equal(share_victim(&pool, STR("b"), 1), large.holder);
     assert_null(share_victim(&pool, STR("a"), 1));
     share_release(&large);
+    assert_int_equal(share_take(&pool, STR("a"), 5, &large), 0);
+    assert_ptr_equal(share_largest(&pool), small.holder);
+    share_release(&large);
     share_release(&small);
     assert_int_equal(mem_live_count(), 0);
 }
