@@ -85,6 +85,9 @@ def every_kind(c):
             if "list" not in r["verbs"]:
                 continue
             status, headers, body = c.request("GET", f"{path}/{r['name']}", accept=PROTOBUF)
+            if "keelson.dev/" in version:  # like custom resources
+                expect(status == 406, f"{r['name']}: {status}")
+                continue
             expect(status == 200 and headers["content-type"] == PROTOBUF, f"{r['name']}: {status} {headers} {body[:200]}")
             got = opened(body)
             expect(got[:2] == (version, r["kind"] + "List"), f"{got[:2]} of {r['name']}")
