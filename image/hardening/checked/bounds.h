@@ -10,10 +10,10 @@
 /* Declares unchecked_NAME, which is the library's function. */
 #define CHECKED_ORIGINAL(name) extern __typeof__(name) unchecked_##name __asm__(#name)
 
-#define CHECKED_BOUND(bound, size)                                                                 \
+#define CHECKED_BOUND(bound, size) \
     ((bound) != __SIZE_MAX__ && (size) > (bound) ? __builtin_trap() : (void)0)
 /* Bytes may span the members of a struct. A string must stay in its member. */
-#define CHECKED_BYTES(p, size) CHECKED_BOUND(__builtin_dynamic_object_size(p, 0), size)
+#define CHECKED_BYTES(p, size)  CHECKED_BOUND(__builtin_dynamic_object_size(p, 0), size)
 #define CHECKED_STRING(p, size) CHECKED_BOUND(__builtin_dynamic_object_size(p, 1), size)
 
 #endif
