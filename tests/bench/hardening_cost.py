@@ -42,7 +42,7 @@ def rows(table: Any) -> None:
                 for side in run % 2, 1 - run % 2:
                     serial = f"serial:{(1 + number * RUNS + run) * 100000}"
                     samples[side].append(servers[side].load("seconds:1", serial, name)[name]["server_cpu_us"])
-            ours, theirs = map(statistics.median, samples)
+            ours, theirs = (statistics.median(side) for side in samples)
             ratios.append(ours / theirs)
             table.beside(what, f"{ours:,.1f} us", f"{theirs:,.1f} us", theirs / ours)
     mean = statistics.geometric_mean(ratios)

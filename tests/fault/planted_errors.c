@@ -16,6 +16,8 @@
 #include "base/mem.h"
 #include "base/mem_cache.h"
 
+size_t strlcpy(char *to, const char *from, size_t n); /* the linter's libc may lack it */
+
 enum { FIELD = 16, KIB = 1024 };
 
 static volatile size_t wrong; /* 0 or 1 */

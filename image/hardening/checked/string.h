@@ -46,7 +46,8 @@ CHECKED_FUNCTION char *strcat(char *to, const char *from)
 
 CHECKED_FUNCTION char *strncat(char *to, const char *from, size_t n)
 {
-    CHECKED_STRING(to, __builtin_strlen(to) + __builtin_strnlen(from, n) + 1);
+    const char *end = __builtin_memchr(from, 0, n);
+    CHECKED_STRING(to, __builtin_strlen(to) + (end ? (size_t)(end - from) : n) + 1);
     return __builtin_strncat(to, from, n);
 }
 
@@ -65,7 +66,7 @@ CHECKED_FUNCTION char *stpcpy(char *to, const char *from)
     return __builtin_stpcpy(to, from);
 }
 
-CHECKED_ORIGINAL(strlcpy);
+size_t unchecked_strlcpy(char *to, const char *from, size_t n) __asm__("strlcpy");
 CHECKED_FUNCTION size_t strlcpy(char *to, const char *from, size_t n)
 {
     CHECKED_STRING(to, n);

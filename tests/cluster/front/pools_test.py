@@ -303,7 +303,7 @@ class Watched(Aggregated):
     def accept(self, listener: socket.socket) -> None:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(self.path("server.crt"), self.path("server.key"))
-        tls.num_tickets = 0
+        setattr(tls, "num_tickets", 0)
         while True:
             with contextlib.suppress(OSError):
                 s = held.enter_context(tls.wrap_socket(listener.accept()[0], server_side=True))
