@@ -117,7 +117,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench lint \
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -323,7 +323,7 @@ run:
 	@qemu/run
 
 # ---- tests ----
-ifneq ($(and $(ARCH_DIR),$(filter test% check% soak% unit asan fuzz bench,$(MAKECMDGOALS))),)
+ifneq ($(and $(ARCH_DIR),$(filter test% check% soak% unit asan fuzz bench compare,$(MAKECMDGOALS))),)
 $(error tests start from the amd64 build: leave out ARCH, and run make test-long ONLY="arm64 mixed_arch")
 endif
 # A unit test sees only the archives of core that its folder may use, so a broken neighbour does not break it.
@@ -509,6 +509,13 @@ $(BUILD)/bench/hollow_bench: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/be
 bench:
 	+@$(call build,all $(BENCH_PROGS),$(BUILD)/keelson.img)
 	@BUILD=$(BUILD) KEELSON=$(BUILD)/keelson PARTS="$(PARTS)" tests/bench/bench
+
+compare:
+	@$(call check_number,SEED); $(call check_number,COUNT)
+	@image/prerequisites test-system && image/prerequisites kubeadm
+	+@$(call build,all)
+	@PATH="$$PATH:$(CURDIR)/build/tools:$(CURDIR)/build/tools/kubernetes/bin" BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson \
+	    tests/compare/run $(PARTS)
 
 # ---- odds and ends ----
 format:
