@@ -121,6 +121,10 @@ static struct bucket *bucket_of(struct index *ix, const char *value)
 static void emit(void *arg, const char *value)
 {
     struct emit_to *to = arg;
+    if (!value) {
+        to->rc = -E_NOMEM;
+        return;
+    }
     struct index_ref *ref = to->before ? LIST_FIRST(to->before, struct index_ref, entry_link) : NULL;
     if (ref && ref->bucket->index == to->index && cstr_eq(ref->bucket->value, value) &&
         ref->bucket->pass != to->index->pass) {

@@ -45,7 +45,7 @@ size_t cache_count(const struct cache *c);
 void cache_each(const struct cache *c, bool (*fn)(void *ctx, struct object *o), void *ctx);
 
 /* An index: fn calls emit for each value under which the object is found. Added before the first
- * list arrives or later; computed once for each version of an object. */
+ * list arrives or later; computed once for each version of an object. Emit NULL if out of memory. */
 typedef void cache_index_fn(const struct json *tree, void (*emit)(void *arg, const char *value), void *arg);
 int cache_index_add(struct cache *c, const char *index, cache_index_fn *fn) MUST_CHECK;
 void cache_index_each(const struct cache *c, const char *index, const char *value,

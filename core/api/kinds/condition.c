@@ -55,7 +55,7 @@ void conditions_validate(struct field_errors *e, const struct field *f, const st
     if (most >= 0 && json_count(list) > most)
         field_too_many(e, f, json_count(list), most);
     for (const struct json *c = json_first(list); c; c = c->next, i++) {
-        if (!unique_add(&seen, json_path_str(c, "type")))
+        if (!unique_add(e->arena, &seen, json_path_str(c, "type")))
             field_duplicate(e, FIELD(FIELD_AT(f, i), "type"), json_path_str(c, "type"));
         check_condition(e, FIELD_AT(f, i), c);
     }

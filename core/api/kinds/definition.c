@@ -37,7 +37,7 @@ static void add_stored_version(struct write *w)
         struct str name = json_path_str(v, "name");
         if (!json_path_bool(v, "storage", false))
             continue;
-        if (!unique_add(&stored, name))
+        if (!unique_add(w->a, &stored, name))
             return;
         json_append(w->a, list, json_new_str(w->a, name));
     }
@@ -158,7 +158,7 @@ static void validate_versions(struct write *w, const struct field *spec,
             field_invalid_str(&w->errors, FIELD(FIELD_AT(f, i), "name"), json_path_str(v, "name"),
                               wrong);
         stored += json_path_bool(v, "storage", false);
-        if (!unique_add(&seen, json_path_str(v, "name")))
+        if (!unique_add(w->a, &seen, json_path_str(v, "name")))
             field_invalid(&w->errors, f, versions, "must contain unique version names");
     }
     if (stored != 1)
@@ -181,7 +181,7 @@ static void validate_review_versions(struct field_errors *e, const struct field 
         known = known || str_is(json_str(m), "v1") || str_is(json_str(m), "v1beta1");
         if (wrong)
             field_invalid(e, FIELD_AT(f, i), m, wrong);
-        if (!unique_add(&seen, json_str(m)))
+        if (!unique_add(e->arena, &seen, json_str(m)))
             field_invalid(e, FIELD_AT(f, i), m, "duplicate version");
     }
     if (!known)

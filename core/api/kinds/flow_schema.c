@@ -17,7 +17,7 @@ void flow_status_validate(struct write *w)
     for (const struct json *c = json_first(list); c; c = c->next, i++) {
         const struct field *at = FIELD(FIELD_AT(f, i), "type");
         struct str type = json_path_str(c, "type");
-        if (!unique_add(&seen, type))
+        if (!unique_add(w->a, &seen, type))
             field_duplicate(&w->errors, at, type);
         if (!type.n)
             field_required(&w->errors, at, "must not be empty");

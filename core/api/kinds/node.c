@@ -37,7 +37,7 @@ static void check_taints(struct field_errors *e, const struct json *taints)
         field_check_name(e, FIELD(at, "key"), key, names_qualified);
         field_check_name(e, FIELD(at, "value"), json_path_str(t, "value"), names_label_value);
         field_check_enum(e, FIELD(at, "effect"), json_get(t, "effect"), effects);
-        if (unique_add(&seen, unique_key(e->arena, t, (const char *const[]){"key", "effect", NULL})))
+        if (unique_add(e->arena, &seen, unique_key(e->arena, t, (const char *const[]){"key", "effect", NULL})))
             continue;
         struct buf text CLEANUP_BUF;
         buf_init(&text, 4096);

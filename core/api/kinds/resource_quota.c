@@ -82,7 +82,7 @@ static void check_scopes(struct write *w, const struct field *spec)
     for (const struct json *s = json_first(scopes); s; s = s->next) {
         if (!quota_scope_standard(json_str(s)))
             field_invalid(&w->errors, f, scopes, "unsupported scope");
-        else if (unique_add(&checked, json_str(s)))
+        else if (unique_add(w->a, &checked, json_str(s)))
             check_fits(w, f, json_str(s), scopes);
         see(&seen, json_str(s));
     }
@@ -128,7 +128,7 @@ static void check_selector(struct write *w, const struct field *spec)
         struct str scope = json_path_str(m, "scopeName");
         if (!quota_scope_standard(scope))
             field_invalid_str(&w->errors, FIELD(f, "scopeName"), scope, "unsupported scope");
-        else if (unique_add(&checked, scope))
+        else if (unique_add(w->a, &checked, scope))
             check_fits(w, f, scope, selector);
         check_operator(w, f, m);
         see(&seen, scope);

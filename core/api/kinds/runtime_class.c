@@ -18,7 +18,7 @@ static void check_tolerations(struct field_errors *e, const struct field *f, con
     uint32_t i = 0;
     node_tolerations_validate(e, FIELD(f, "tolerations"), list); /* so deep upstream too */
     for (const struct json *t = json_first(list); t; t = t->next, i++)
-        if (!unique_add(&seen, identity(e->arena, t)))
+        if (!unique_add(e->arena, &seen, identity(e->arena, t)))
             field_duplicate_json(e, FIELD_AT(f, i), t);
 }
 

@@ -6,14 +6,12 @@ void unique_done(struct unique *u)
     map_done(&u->map, NULL);
 }
 
-bool unique_add(struct unique *u, struct str key)
+bool unique_add(struct arena *a, struct unique *u, struct str key)
 {
     struct str k = key.p ? key : STR("");
     if (map_has(&u->map, k))
         return false;
-    /* Without memory a duplicate may pass; the write itself will not. */
-    int rc = map_set(&u->map, k, u, NULL);
-    (void)rc;
+    a->failed |= map_set(&u->map, k, u, NULL) < 0;
     return true;
 }
 

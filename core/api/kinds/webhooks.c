@@ -69,9 +69,9 @@ static void check_rule_resources(struct field_errors *e, const struct field *f,
                           arena_printf(e->arena, "if '*/" STR_FMT "' is present, must not specify %s",
                                        STR_ARG(sub), json_cstr(m)));
         if (str_is(sub, "*"))
-            unique_add(&any_subresource, name);
+            unique_add(e->arena, &any_subresource, name);
         if (str_is(name, "*"))
-            unique_add(&any_resource, sub);
+            unique_add(e->arena, &any_resource, sub);
     }
     if (json_count(list) > 1 && all)
         field_invalid(e, f, list, "if '*/*' is present, must not specify other resources");
@@ -158,7 +158,7 @@ static void check_conditions(struct field_errors *e, const struct field *f, cons
             field_required(e, FIELD(at, "name"), NULL);
         else
             field_check_name(e, FIELD(at, "name"), name, names_qualified);
-        if (name.n && !unique_add(&seen, name))
+        if (name.n && !unique_add(e->arena, &seen, name))
             field_duplicate(e, FIELD(at, "name"), name);
     }
 }
@@ -304,7 +304,7 @@ static void validate_webhooks(struct write *w)
     for (const struct json *h = json_first(list); h; h = h->next, i++) {
         check_webhook(&w->errors, FIELD_AT(f, i), h);
         const struct str name = json_path_str(h, "name");
-        if (name.n && !unique_add(&seen, name))
+        if (name.n && !unique_add(w->a, &seen, name))
             field_duplicate(&w->errors, FIELD(FIELD_AT(f, i), "name"), name);
     }
 }
@@ -382,7 +382,7 @@ static void check_variables(struct field_errors *e, const struct field *f, const
         struct str name = json_path_str(m, "name");
         if (!name.n)
             field_required(e, FIELD(at, "name"), "name is not specified");
-        if (name.n && !unique_add(&seen, name))
+        if (name.n && !unique_add(e->arena, &seen, name))
             field_duplicate(e, FIELD(at, "name"), name);
         match_env_add(x, name,
                       policy_expression_validate(e, FIELD(at, "expression"),
@@ -536,7 +536,7 @@ static void validate_binding(struct write *w)
         denies = denies || str_is(json_str(m), "Deny");
         warns = warns || str_is(json_str(m), "Warn");
         field_check_choice(e, FIELD_AT(at, i), m, actions);
-        if (!unique_add(&seen, json_str(m)))
+        if (!unique_add(w->a, &seen, json_str(m)))
             field_duplicate(e, FIELD_AT(at, i), json_str(m));
     }
     if (denies && warns)

@@ -162,7 +162,7 @@ static int fail_invalid_as(struct write *w, const char *kind)
         json_set_cstr(a, cause, "message", e->message);
         json_set_cstr(a, cause, "field", e->field);
         json_append(a, causes, cause);
-        if (unique_add(&said, arena_join(a, (struct str[]){str_of(e->field), STR(": "), str_of(e->message)}, 3)))
+        if (unique_add(a, &said, arena_join(a, (struct str[]){str_of(e->field), STR(": "), str_of(e->message)}, 3)))
             buf_printf(&text, "%s%s: %s", told++ ? ", " : "", e->field, e->message);
     }
     if (unlisted)

@@ -46,11 +46,13 @@ static void index_volume(const struct json *volume, void (*emit)(void *, const c
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     const char *name = attach_volume_of(&a, volume);
-    if (!name)
-        return;
-    emit(arg, index_value(&a, ATTACH_VOLUMES_BY_NAME, name, ""));
-    emit(arg,
-         index_value(&a, ATTACH_VOLUMES_BY_DRIVER, json_path_cstr(volume, "spec.csi.driver"), ""));
+    if (name) {
+        emit(arg, index_value(&a, ATTACH_VOLUMES_BY_NAME, name, ""));
+        emit(arg, index_value(&a, ATTACH_VOLUMES_BY_DRIVER,
+                              json_path_cstr(volume, "spec.csi.driver"), ""));
+    }
+    if (a.failed)
+        emit(arg, NULL);
 }
 
 static void index_attachment(const struct json *attachment, void (*emit)(void *, const char *),
@@ -64,6 +66,8 @@ static void index_attachment(const struct json *attachment, void (*emit)(void *,
                        : index_value(&a, ATTACH_ATTACHMENTS_BY_PERSISTENT_VOLUME, source, ""));
     emit(arg, index_value(&a, ATTACH_ATTACHMENTS_BY_NODE,
                           json_path_cstr(attachment, "spec.nodeName"), ""));
+    if (a.failed)
+        emit(arg, NULL);
 }
 
 static void index_node(const struct json *node, void (*emit)(void *, const char *), void *arg)
@@ -116,6 +120,8 @@ static void index_pod(const struct json *pod, void (*emit)(void *, const char *)
             json_get(v, "ephemeral") ? json_path_cstr(pod, "metadata.uid") : "");
         emit(arg, index_value(&a, POD_CLAIM, node, claim));
     }
+    if (a.failed)
+        emit(arg, NULL);
 }
 
 int attach_indexes_add(struct attach_controller *c)

@@ -42,11 +42,12 @@ static void index_uses(const struct json *pod, void (*emit)(void *, const char *
         for (int deleting = 0; deleting < 2; deleting++) {
             const char *key = use_key(&a, deleting, ns, name,
                                       ephemeral ? json_path_cstr(pod, "metadata.uid") : "");
-            if (key &&
-                (deleting ? json_path_str(pod, "spec.nodeName").n > 0 : !ctl_pod_finished(pod)))
+            if (deleting ? json_path_str(pod, "spec.nodeName").n > 0 : !ctl_pod_finished(pod))
                 emit(arg, key);
         }
     }
+    if (a.failed)
+        emit(arg, NULL);
 }
 
 /* True also when memory runs out. */

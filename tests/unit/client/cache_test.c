@@ -64,6 +64,35 @@ static void by_label_twice(const struct json *tree, void (*emit)(void *, const c
     by_label(tree, emit, arg);
 }
 
+static bool index_has_memory;
+
+static void by_label_with_memory(const struct json *tree, void (*emit)(void *, const char *), void *arg)
+{
+    if (index_has_memory)
+        by_label(tree, emit, arg);
+    else
+        emit(arg, NULL);
+}
+
+static void an_index_without_memory_fails_the_list(void **state)
+{
+    struct script s;
+    struct cache *c;
+    (void)state;
+    script_init(&s);
+    assert_int_equal(cache_new(&s.client, "/api/v1/pods", NULL, NULL, &c), 0);
+    assert_int_equal(cache_index_add(c, "label", by_label_with_memory), 0);
+    for (int attempt = 0; attempt < 2; attempt++) {
+        index_has_memory = attempt;
+        script_turn(&s, 5000);
+        script_answer(script_find(&s, "GET", "/api/v1/pods?"), 200, LIST("10", "", POD("a", "3", "x")));
+        assert_int_equal(cache_synced(c), attempt);
+    }
+    assert_int_equal(count(c, "x"), 1);
+    cache_free(c);
+    script_done(&s);
+}
+
 static void a_cache_lists_in_chunks_watches_and_resumes(void **state)
 {
     struct script s;
@@ -455,6 +484,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_cache_lists_in_chunks_watches_and_resumes),
+        cmocka_unit_test(an_index_without_memory_fails_the_list),
         cmocka_unit_test(a_failing_list_is_tried_again_with_patience),
         cmocka_unit_test(caches_that_fail_together_retry_at_different_times),
         cmocka_unit_test(a_late_listener_is_told_what_is_there),

@@ -91,7 +91,7 @@ static void validate_usages(struct write *w, const struct field *f)
     for (const struct json *u = json_first(list); u; u = u->next, i++) {
         if (!known_usage(json_str(u)))
             field_unsupported(&w->errors, FIELD_AT(f, i), json_str(u), usages);
-        if (!unique_add(&seen, json_str(u)))
+        if (!unique_add(w->a, &seen, json_str(u)))
             field_duplicate(&w->errors, FIELD_AT(f, i), json_str(u));
     }
 }

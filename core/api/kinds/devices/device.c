@@ -33,7 +33,7 @@ void device_set(struct field_errors *e, const struct field *f, const struct json
     if (most >= 0 && json_count(list) > most)
         return;
     for (const struct json *m = json_first(list); m; m = m->next, i++)
-        if (!unique_add(&seen, json_str(key_of(m, key))))
+        if (!unique_add(e->arena, &seen, json_str(key_of(m, key))))
             field_duplicate(e, FIELD_AT(f, i), json_str(key_of(m, key)));
 }
 

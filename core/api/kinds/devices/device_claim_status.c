@@ -105,7 +105,7 @@ static void check_devices(struct field_errors *e, const struct field *f, const s
     uint32_t i = 0;
     device_each(e, f, list, -1, check_device, status);
     for (const struct json *d = json_first(list); d; d = d->next, i++)
-        if (!unique_add(&seen, str_of(device_name(e->arena, d))))
+        if (!unique_add(e->arena, &seen, str_of(device_name(e->arena, d))))
             field_duplicate(e, FIELD_AT(f, i), str_of(device_name(e->arena, d)));
 }
 

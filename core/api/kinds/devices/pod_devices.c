@@ -25,11 +25,11 @@ static void add_names(struct check *c, const char *path)
          container = container->next) {
         struct str name = json_path_str(container, "name");
         const struct json *r;
-        unique_add(&c->names, name);
+        unique_add(a, &c->names, name);
         for (r = json_first(json_path(container, "resources.requests")); r; r = r->next)
-            unique_add(&c->names, pair(a, name, r->key));
+            unique_add(a, &c->names, pair(a, name, r->key));
         for (r = json_first(json_path(container, "resources.claims")); r; r = r->next)
-            unique_add(&c->names, pair(a, name, str_of(devices_status_name(a, r))));
+            unique_add(a, &c->names, pair(a, name, str_of(devices_status_name(a, r))));
     }
 }
 
@@ -66,7 +66,7 @@ static void check_extended_claim(struct check *c, const struct field *f, const s
                 "must match the extended resource name of an entry in "
                 "spec.initContainers.resources.requests or spec.containers.resources.requests");
         device_label_validate(e, FIELD(f, "requestName"), request);
-        if (!unique_add(&seen, pair(e->arena, both, request)))
+        if (!unique_add(e->arena, &seen, pair(e->arena, both, request)))
             field_duplicate(e, FIELD(at, "requestName"), request);
     }
     if (claim.n)
@@ -88,7 +88,7 @@ static void check_devices(struct field_errors *e, const struct field *f, const s
             field_required(e, FIELD(at, "message"), "must be non-empty if specified");
         if (json_str(message).n > DEVICES_HEALTH_MESSAGE_BYTES)
             field_too_long(e, FIELD(at, "message"), DEVICES_HEALTH_MESSAGE_BYTES);
-        if (!unique_add(&seen, json_path_str(d, "resourceID")))
+        if (!unique_add(e->arena, &seen, json_path_str(d, "resourceID")))
             field_duplicate(e, FIELD(at, "resourceID"), json_path_str(d, "resourceID"));
     }
 }

@@ -110,9 +110,9 @@ void container_check_claims(struct pod_check *p, const struct container_at *c)
             use = str_of(
                 arena_printf(e->arena, STR_FMT "/" STR_FMT, STR_ARG(name), STR_ARG(request)));
         }
-        if (!unique_add(&names, name) && (!request.n || map_has(&uses.map, name)))
+        if (!unique_add(e->arena, &names, name) && (!request.n || map_has(&uses.map, name)))
             field_duplicate(e, f, name);
-        else if (!unique_add(&uses, use))
+        else if (!unique_add(e->arena, &uses, use))
             field_duplicate(e, f, use);
         if (!pod_check_find(p, &p->claims, lists, name))
             report_unknown_claim(p, f, name);

@@ -29,7 +29,7 @@ static void ports_validate(struct field_errors *e, const struct field *f, const 
         struct str name = json_path_str(p, "name");
         if (name.n)
             field_check_name(e, FIELD(at, "name"), name, names_port_name);
-        if (name.n && !unique_add(&seen, name))
+        if (name.n && !unique_add(e->arena, &seen, name))
             field_duplicate(e, FIELD(at, "name"), name);
         int64_t number = json_path_i64(p, "containerPort", 0),
                 host = json_path_i64(p, "hostPort", 0);

@@ -91,7 +91,7 @@ void container_host_ports_validate(struct field_errors *e, const struct field *f
             continue;
         struct str text = str_of(arena_printf(e->arena, "%s/%s/%lld", json_path_cstr(p, "protocol"),
                                               json_path_cstr(p, "hostIP"), (long long)port));
-        if (!unique_add(seen, text))
+        if (!unique_add(e->arena, seen, text))
             field_duplicate(e, FIELD(FIELD_AT(FIELD(f, "ports"), i), "hostPort"), text);
     }
 }

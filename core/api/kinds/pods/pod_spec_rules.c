@@ -110,12 +110,12 @@ static void check_term_keys(struct pod_check *p, const struct field *f, const st
     if (!json_count(keys))
         return;
     for (const struct json *m = json_first(json_get(selector, "matchLabels")); m; m = m->next)
-        unique_add(&once, m->key);
+        unique_add(p->errors->arena, &once, m->key);
     for (const struct json *x = json_first(json_get(selector, "matchExpressions")); x; x = x->next)
-        if (!unique_add(&once, json_path_str(x, "key")))
-            unique_add(&twice, json_path_str(x, "key"));
+        if (!unique_add(p->errors->arena, &once, json_path_str(x, "key")))
+            unique_add(p->errors->arena, &twice, json_path_str(x, "key"));
     for (const struct json *k = json_first(keys); k; k = k->next, i++)
-        if (p->form == POD_FORM_SOURCE ? !unique_add(&once, json_str(k))
+        if (p->form == POD_FORM_SOURCE ? !unique_add(p->errors->arena, &once, json_str(k))
                                        : map_has(&twice.map, json_str(k)))
             field_invalid(p->errors, FIELD_AT(f, i), k,
                           "exists in both matchLabelKeys and labelSelector");

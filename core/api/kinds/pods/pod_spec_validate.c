@@ -171,7 +171,7 @@ static void check_resource_claims(struct field_errors *e, const struct field *f,
         unsigned given = 0;
         if (!name.n)
             field_required(e, FIELD(at, "name"), NULL);
-        else if (!unique_add(&names, name))
+        else if (!unique_add(e->arena, &names, name))
             field_duplicate(e, FIELD(at, "name"), name);
         else
             field_check_name(e, FIELD(at, "name"), name, names_dns1123_label);

@@ -91,7 +91,7 @@ static void check_containers(struct field_errors *e, const char *list, const str
     CLEANUP_UNIQUE struct unique alive = {0};
     for (const struct json *n = json_first(now); n; n = n->next)
         if (json_absent(json_path(n, "state.terminated")))
-            unique_add(&alive, json_path_str(n, "name"));
+            unique_add(e->arena, &alive, json_path_str(n, "name"));
     for (; o; o = o->next, i++) {
         const struct json *ended = json_path(o, "state.terminated");
         const struct str name = json_path_str(o, "name");
@@ -139,14 +139,14 @@ static void check_claims(struct field_errors *e, const struct json *pod)
     CLEANUP_UNIQUE struct unique seen = {0};
     const struct json *s = json_first(json_path(pod, "status.resourceClaimStatuses"));
     for (const struct json *c = s ? json_first(json_path(pod, "spec.resourceClaims")) : NULL; c; c = c->next)
-        unique_add(&claims, json_path_str(c, "name"));
+        unique_add(e->arena, &claims, json_path_str(c, "name"));
     for (int64_t i = 0; s; s = s->next, i++) {
         const struct field *f = FIELD_AT(FIELD(&status, "resourceClaimStatuses"), i);
         const struct json *claim = json_get(s, "resourceClaimName");
         struct str name = json_path_str(s, "name");
         if (!map_has(&claims.map, name))
             field_invalid_str(e, FIELD(f, "name"), name, "must match the name of an entry in `spec.resourceClaims`");
-        if (!unique_add(&seen, name))
+        if (!unique_add(e->arena, &seen, name))
             field_duplicate(e, FIELD(f, "name"), name);
         if (!json_absent(claim))
             field_check_name(e, FIELD(f, "resourceClaimName"), json_str(claim), names_dns1123_subdomain);

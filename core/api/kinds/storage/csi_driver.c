@@ -45,7 +45,7 @@ static void check_tokens(struct field_errors *e, const struct field *f, const st
     for (const struct json *t = json_first(list); t; t = t->next, i++) {
         struct str audience = json_path_str(t, "audience");
         const struct json *seconds = json_get(t, "expirationSeconds");
-        if (!unique_add(&seen, audience)) {
+        if (!unique_add(e->arena, &seen, audience)) {
             field_duplicate(e, FIELD(FIELD_AT(f, i), "audience"), audience);
             continue;
         }

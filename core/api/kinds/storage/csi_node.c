@@ -12,7 +12,7 @@ static void check_keys(struct field_errors *e, const struct field *f, const stru
     for (const struct json *m = json_first(keys); m; m = m->next) {
         if (!json_str(m).n)
             field_required(e, f, NULL);
-        if (!unique_add(&seen, json_str(m)))
+        if (!unique_add(e->arena, &seen, json_str(m)))
             field_duplicate(e, f, json_str(m));
         field_check_name(e, f, json_str(m), names_qualified);
     }
@@ -34,7 +34,7 @@ static void validate(struct write *w)
             field_invalid_str(e, FIELD(f, "nodeID"), id, "must be 256 characters or less");
         field_check_not_negative(e, FIELD(FIELD(f, "allocatable"), "count"),
                                  json_path(d, "allocatable.count"));
-        if (!unique_add(&seen, name))
+        if (!unique_add(w->a, &seen, name))
             field_duplicate(e, FIELD(f, "name"), name);
         check_keys(e, f, json_get(d, "topologyKeys"));
     }

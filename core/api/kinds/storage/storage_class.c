@@ -51,7 +51,7 @@ static void check_expression(struct field_errors *e, const struct field *f, cons
     if (!json_count(values))
         field_required(e, at, NULL);
     for (const struct json *m = json_first(values); m; m = m->next, i++)
-        if (!unique_add(&seen, json_str(m)))
+        if (!unique_add(e->arena, &seen, json_str(m)))
             field_duplicate(e, FIELD_AT(at, i), json_str(m));
     field_check_name(e, FIELD(f, "key"), json_path_str(x, "key"), names_qualified);
 }
@@ -66,7 +66,7 @@ static void check_term(struct write *w, const struct field *f, const struct json
         struct str key = json_path_str(x, "key");
         const struct field *key_at = FIELD(FIELD_AT(at, i), "key");
         check_expression(&w->errors, FIELD_AT(at, i), x);
-        if (!unique_add(&seen, key))
+        if (!unique_add(w->a, &seen, key))
             field_duplicate(&w->errors, key_at, key);
         if (node_label_deprecated(key))
             request_warn(w->r, "%s: %s", field_text(w->a, key_at), node_label_deprecated(key));
@@ -112,7 +112,7 @@ static void check_topologies(struct write *w)
     uint32_t i = 0;
     for (const struct json *t = json_first(list); t; t = t->next, i++) {
         check_term(w, FIELD_AT(f, i), t);
-        if (!unique_add(&seen, canonical(w->a, t)))
+        if (!unique_add(w->a, &seen, canonical(w->a, t)))
             field_duplicate(&w->errors, FIELD(FIELD_AT(f, i), "matchLabelExpressions"), STR(""));
     }
 }

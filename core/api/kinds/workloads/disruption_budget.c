@@ -57,7 +57,7 @@ static void check_conditions(struct field_errors *e, const struct field *f,
             field_required(e, FIELD(at, "type"), "must be set");
         else
             field_check_name(e, FIELD(at, "type"), type, names_qualified);
-        if (type.n && !unique_add(&seen, type))
+        if (type.n && !unique_add(e->arena, &seen, type))
             field_duplicate(e, FIELD(at, "type"), type);
         struct str status = json_path_str(c, "status");
         if (!status.n ||

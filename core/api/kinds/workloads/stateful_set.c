@@ -86,12 +86,12 @@ static void check_template(struct field_errors *e, const struct field *f, const 
     json_remove(pod, "subdomain");
     struct unique names CLEANUP_UNIQUE = {0};
     for (const struct json *v = json_first(json_get(pod, "volumes")); v; v = v->next)
-        unique_add(&names, json_path_str(v, "name"));
+        unique_add(e->arena, &names, json_path_str(v, "name"));
     for (const struct json *c = json_first(json_get(spec, "volumeClaimTemplates")); c;
          c = c->next) {
         struct str name = json_path_str(c, "metadata.name");
         struct json *volumes = json_array_at(e->arena, pod, "volumes");
-        if (!name.n || !unique_add(&names, name))
+        if (!name.n || !unique_add(e->arena, &names, name))
             continue; /* the claim's takes the place of the pod's own */
         struct json *v = json_append(e->arena, volumes, json_new(e->arena, JSON_OBJECT));
         json_set_str(e->arena, v, "name", name);
