@@ -6,6 +6,8 @@
 
 /* The condition of a Service that is true while its balancer's address is from a pool. */
 #define ADDRESS_POOL_CONDITION "machine.keelson.dev/AddressAssigned"
+/* Part of its message while an address is withheld for other namespaces. */
+#define ADDRESS_POOL_OVER_SHARE "has used up its share of AddressPool"
 
 struct address_range { /* of one family; both ends belong to it */
     struct net_addr first, last;

@@ -4,7 +4,7 @@
  *   load_balancer.c     decides who provides a Service's addresses, and writes the status
  *   address_request.c   what a Service requests, in Keelson's terms and in MetalLB's
  *   pinned_address.c    what it requests in Cilium's and kube-vip's
- *   pool_addresses.c    addresses from AddressPools
+ *   pool_addresses.c    addresses from AddressPools; pool_shares.c: how many a namespace gets
  *   node_addresses.c    the nodes' addresses (client/node_balancer.h); node_ports.c: their ports
  *
  * Allocation failures are recorded in the job's arena.
@@ -100,6 +100,12 @@ void pinned_address_report(struct balancer_job *j, bool provided, bool requested
 bool pool_addresses_offered(struct balancer_job *j); /* to Services that request nothing */
 bool pool_addresses_kept(struct balancer_job *j);    /* it requests an address that it has */
 void pool_addresses_assign(struct balancer_job *j);
+/* Assigned only on request: some devices take it for a network or broadcast address. */
+bool pool_addresses_excluded(const struct net_addr *a);
+
+/* ---- pool_shares.c ---- */
+/* Whether the Service's namespace may take one more address of the pool with these ranges. */
+bool pool_shares_allow(struct balancer_job *j, const struct json *ranges, uint8_t family);
 
 /* ---- node_addresses.c ---- */
 int node_addresses_start(struct balancers *u) MUST_CHECK;

@@ -21,6 +21,7 @@ struct choice { /* of one family's address */
     bool taken;
     const char *conflict;       /* with whom and why, for `only` */
     const char *withheld;       /* a sentence on the first address that is not for Services */
+    const char *over_share;     /* a pool that withheld an address from this namespace */
     struct json *tried;         /* addresses of Services with the same sharing key */
     const char *pool, *address; /* found so far */
 };
@@ -127,8 +128,7 @@ static bool take(struct choice *c, const struct net_addr *addr)
     return !c->taken;
 }
 
-/* Some devices take these for a network's own, or its broadcast. */
-static bool is_excluded(const struct net_addr *a)
+bool pool_addresses_excluded(const struct net_addr *a)
 {
     static const uint8_t zeros[8];
     return a->family == 6 ? memcmp(a->ip + 8, zeros, sizeof zeros) == 0
@@ -139,7 +139,7 @@ static bool is_excluded(const struct net_addr *a)
 static bool take_first(struct choice *c, struct address_range *r, size_t max)
 {
     do {
-        if (!is_excluded(&r->first) && take(c, &r->first))
+        if (!pool_addresses_excluded(&r->first) && take(c, &r->first))
             return true;
     } while (--max && address_range_shift(r));
     return false;
@@ -196,6 +196,13 @@ static bool take_of_range(struct choice *c, struct address_range r)
     return take_first(c, &low, LOW_ADDRESSES) || take_next(c, r);
 }
 
+/* Keeping or sharing an address takes no more of a pool. */
+static bool takes_more(const struct choice *c)
+{
+    const struct balancer_job *j = c->job;
+    return c->address && !cache_index_count(j->u->services, LB_INDEX, c->address);
+}
+
 /* Of the pools that have an address to give, the first by name. */
 static bool try_pool(void *ctx, struct object *o)
 {
@@ -207,11 +214,17 @@ static bool try_pool(void *ctx, struct object *o)
     const struct json *spec = json_get(object_json(o, c->job->a), "spec");
     if (json_path_bool(spec, "onRequest", false) && !*wanted && !c->named)
         return true;
-    for (const struct json *e = json_first(json_get(spec, "addresses")); e && c->pool != o->name;
-         e = e->next)
-        if (address_range_parse(json_str(e), &r) == 0 && r.first.family == c->family &&
-            take_of_range(c, r))
-            c->pool = o->name;
+    const struct json *ranges = json_get(spec, "addresses"), *e = json_first(ranges);
+    const char *former = c->address;
+    while (e && (address_range_parse(json_str(e), &r) < 0 || r.first.family != c->family ||
+                 !take_of_range(c, r)))
+        e = e->next;
+    if (e && takes_more(c) && !pool_shares_allow(c->job, ranges, c->family)) {
+        c->over_share = o->name;
+        c->address = former;
+    } else if (e) {
+        c->pool = o->name;
+    }
     return true;
 }
 
@@ -270,6 +283,11 @@ static const char *outcome(const struct choice *c)
         return arena_printf(a, "Assigned %s from AddressPool %s", c->address, c->pool);
     if (*r->pool && !cache_get(c->job->u->pools, "", r->pool))
         return arena_printf(a, "The annotation %s does not name an AddressPool", r->pool_source);
+    if (c->over_share)
+        return arena_printf(a,
+                            "Namespace %s " ADDRESS_POOL_OVER_SHARE
+                            " %s: delete unneeded Services, or add IPv%d addresses to it",
+                            c->job->object->namespace, c->over_share, c->family);
     if (c->withheld)
         return arena_printf(a, "No AddressPool for this Service has a free IPv%d address, and %s",
                             c->family, c->withheld);

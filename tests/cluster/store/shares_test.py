@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A namespace cannot fill the store through controllers, with the built-in store or an external etcd."""
+"""A namespace cannot fill the store or an AddressPool through controllers, with the built-in store or an external etcd."""
 
 import os
 import re
@@ -60,6 +60,21 @@ def too_many_ingresses(api: Api) -> None:
     until(lambda: "Ingress/b/web" in str(api.list("secrets", "keelson-ingress")), what="the other namespace's routes")
 
 
+def too_many_load_balancers(api: Api) -> None:
+    def served(namespace: str) -> int:
+        return sum("ingress" in s["status"]["loadBalancer"] for s in api.list("services", namespace))
+    spec = {"type": "LoadBalancer", "ports": [{"port": 80}]}
+    create(api, "machine.keelson.dev/v1alpha1", "AddressPool", "", "lan", spec={"addresses": ["192.0.2.1-192.0.2.20"]})
+    for n in range(21):
+        create(api, "v1", "Service", "a", f"web{n}", spec=spec)
+    until(lambda: (served("a"), str(api.list("services", "a")).count("Namespace a has used up its share")), lambda n: n == (19, 2))
+    until(lambda: "namespace a asked for more than its share of load balancer" in str(api.call("GET", "/health-report")["notes"]))
+    create(api, "v1", "Service", "b", "web", spec=spec)
+    until(lambda: served("b"), what="the last address")
+    api.patch("addresspool", "lan", {"spec": {"addresses": ["192.0.2.1-192.0.2.24"]}})
+    until(lambda: served("a") == 21, what="addresses from the larger pool")
+
+
 def the_built_in_store_is_shared() -> None:
     c = Control()
     config = os.path.join(c.data, "keelson.yaml")
@@ -70,6 +85,7 @@ def the_built_in_store_is_shared() -> None:
     try:
         c.start()
         too_many_replicas(c.api)
+        too_many_load_balancers(c.api)
         too_many_ingresses(c.api)
     finally:
         c.discard()

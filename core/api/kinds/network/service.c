@@ -4,6 +4,7 @@
  */
 #include "api/kinds/network/service.h"
 #include "api/kinds/network/service_ports.h"
+#include "api/kinds/network/service_shares.h"
 #include "codec/names.h"
 
 static const struct kind_field fields[] = {
@@ -172,8 +173,10 @@ static void validate_update(struct write *w)
     const struct json *port = json_get(now, "healthCheckNodePort");
     const struct json *ips = json_get(now, "clusterIPs"), *old_ips = json_get(was, "clusterIPs");
     load_balancer_status_validate(w);
-    if (cstr_eq(w->subresource, "status"))
+    if (cstr_eq(w->subresource, "status")) {
+        service_shares_note_status(w);
         return;
+    }
     if (service_health_checked(was) && service_health_checked(now) &&
         json_i64(port, 0) != json_path_i64(was, "healthCheckNodePort", 0))
         field_forbidden(&w->errors, FIELD(f, "healthCheckNodePort"), "field is immutable");

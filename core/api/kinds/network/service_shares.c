@@ -5,6 +5,8 @@
 #include "api/problems.h"
 #include "api/server.h"
 #include "base/share.h"
+#include "codec/condition.h"
+#include "port/address_pool.h"
 
 static const struct pool {
     const char *name, *prefix, *end;
@@ -99,4 +101,18 @@ void service_shares_check(struct write *w, const struct reservations *held,
         if (after > before)
             check_pool(w, &pools[i], after - before);
     }
+}
+
+void service_shares_note_status(struct write *w)
+{
+    const struct json *assigned = condition_find(w->object, ADDRESS_POOL_CONDITION);
+    if (!strstr(json_path_cstr(assigned, "message"), ADDRESS_POOL_OVER_SHARE))
+        return;
+    const char *text = arena_printf(w->a,
+                                    "namespace " STR_FMT
+                                    " asked for more than its share of load balancer addresses; "
+                                    "delete unneeded Services, or enlarge the AddressPool",
+                                    STR_ARG(w->ns));
+    if (text)
+        api_problem_note(w->api, "load balancer addresses", text);
 }

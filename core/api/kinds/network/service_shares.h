@@ -18,5 +18,7 @@ struct reservations {
 /* Adds a field error if the Service grows, and takes its namespace beyond its share of a pool. */
 void service_shares_check(struct write *w, const struct reservations *held,
                           const struct reservations *wanted);
+/* Tells health if the new status says that the namespace is over its share of an AddressPool. */
+void service_shares_note_status(struct write *w);
 
 #endif
