@@ -27,10 +27,14 @@ int upgrade_format_raise(struct upgrade_pass *pass)
     int rc = release_version_parse(str_of(keelson_version), &own, &err);
     if (rc < 0)
         return rc;
+    /* With an external etcd there are no Members, and any node may read the store. */
+    const bool all =
+        !pass->controller->unit.ctl->replicas && !cache_count(pass->controller->members);
     UPGRADE_EACH_NODE (n, pass) {
-        if (n->control_plane && !is_confirmed(n, &own))
+        const bool reads_store = n->control_plane || (all && !n->foreign);
+        if (reads_store && !is_confirmed(n, &own))
             return 0;
-        members += n->control_plane;
+        members += reads_store;
     }
     return members ? format->raise(format->ctx, format->newest) : 0;
 }

@@ -118,6 +118,17 @@ static void a_format_is_raised_only_when_all_members_are_confirmed(void **state)
     assert_int_equal(format, 2);
 }
 
+static void without_members_a_format_waits_for_all_nodes(void **state)
+{
+    (void)state;
+    begin("", NODE("a") "," NODE("b"), "");
+    unit_list(&f, MACHINES, 10, machine("a", keelson_version, "Confirmed", ""));
+    report(machine("b", "0.1.0", "Confirmed", ""));
+    assert_int_equal(format, 1);
+    report(machine("b", keelson_version, "Confirmed", ""));
+    assert_int_equal(format, 2);
+}
+
 static void no_format_is_raised_during_an_upgrade_and_nodes_are_told_the_current_one(void **state)
 {
     int minor_bytes = (int)(strchr(strchr(keelson_version, '.') + 1, '.') - keelson_version);
@@ -236,6 +247,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_format_is_raised_only_when_all_members_are_confirmed, teardown),
+        cmocka_unit_test_teardown(without_members_a_format_waits_for_all_nodes, teardown),
         cmocka_unit_test_teardown(
             no_format_is_raised_during_an_upgrade_and_nodes_are_told_the_current_one, teardown),
         cmocka_unit_test_teardown(no_node_starts_during_a_configuration_change, teardown),
