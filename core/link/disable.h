@@ -18,14 +18,15 @@
 #define PART_INGRESS        "ingress"
 #define PART_LOAD_BALANCERS "load-balancers"
 #define PART_LOCAL_STORAGE  "local-storage"
+#define PART_FORCED_DETACH  "forced-detach"
 #define PART_SCHEDULER      "scheduler"
 #define PART_CONTROLLERS    "controllers"
 
 /* clang-format off */
 #define DISABLE_PARTS(X)                                                                  \
     X(PART_DNS) X(PART_METRICS_API) X(PART_SERVICE_PROXY) X(PART_NETWORK_POLICY)          \
-    X(PART_INGRESS) X(PART_LOAD_BALANCERS) X(PART_LOCAL_STORAGE) X(PART_SCHEDULER)        \
-    X(PART_CONTROLLERS)
+    X(PART_INGRESS) X(PART_LOAD_BALANCERS) X(PART_LOCAL_STORAGE) X(PART_FORCED_DETACH)    \
+    X(PART_SCHEDULER) X(PART_CONTROLLERS)
 
 /* Rows of the table in ctl/ctl.c. Users write them with DISABLE_SUFFIX. */
 #define DISABLE_CONTROLLERS(X)                                                            \

@@ -118,6 +118,22 @@ static void a_volume_follows_its_pod_once_it_is_unmounted(void **state)
     assert_int_equal(world.refused_creates + world.refused_deletes, 0);
 }
 
+static void forced_detach_can_be_disabled(void **state)
+{
+    struct arena a CLEANUP_ARENA;
+    (void)state;
+    arena_init(&a, 65536);
+    struct json *disabled = json_new(&a, JSON_ARRAY);
+    json_append(&a, disabled, json_alias_str(&a, STR("forced-detach")));
+    world.leaders[0].ctl.disabled = disabled;
+    mount_on_a();
+    node_set_ready("a", false);
+    replace_pod_on_b();
+    world_settle(20 * MINUTE_MS);
+    assert_true(node_lists("a", "h") && !detaching("a"));
+    world.leaders[0].ctl.disabled = NULL;
+}
+
 static void an_unhealthy_node_loses_the_volume_after_six_minutes(void **state)
 {
     (void)state;
@@ -432,6 +448,7 @@ int main(void)
 #define T(x) cmocka_unit_test_setup_teardown(x, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(a_volume_follows_its_pod_once_it_is_unmounted),
+        T(forced_detach_can_be_disabled),
         T(an_unhealthy_node_loses_the_volume_after_six_minutes),
         T(a_returning_pod_and_a_new_leader_restart_the_timeout),
         T(an_out_of_service_node_loses_the_volume_once_its_pod_is_gone),

@@ -1,5 +1,6 @@
 /* Decides on one VolumeAttachment, and on one Node's status.volumesAttached. See attach.h. */
 #include "ctl/attach/attach.h"
+#include "link/disable.h"
 
 #define ATTACHMENTS "/apis/storage.k8s.io/v1/volumeattachments"
 
@@ -77,7 +78,8 @@ static bool should_detach(const struct attach_view *v, const struct attach_state
     if (!is_live(v) || v->pods.count)
         return false;
     return !may_be_mounted(v, s) || v->node_out_of_service ||
-           (!v->node_ready && until_forced_ms(v, s) <= 0);
+           (!v->node_ready && until_forced_ms(v, s) <= 0 &&
+            !disable_has(v->controller->unit.ctl->disabled, PART_FORCED_DETACH));
 }
 
 /* Drivers such as Longhorn delete the attachment of a failed node, and force-delete its pods only

@@ -93,12 +93,12 @@ static int64_t decide(struct hpa_look *l, const char **ret_why)
 }
 
 /* A target that somebody else has scaled to zero stays there. */
-static void note_zero(struct hpa_look *l, bool scaled_to_zero)
+static void note_zero(struct hpa_look *l, bool scaled_to_zero, bool rescaled)
 {
     l->state->scaled_to_zero = scaled_to_zero;
     if (scaled_to_zero)
         hpa_condition_set(l, "ScaledToZero", true, "ScaledToZero", "the HPA controller scaled the workload to zero");
-    else if (ctl_condition(l->hpa, "ScaledToZero"))
+    else if (rescaled || ctl_condition(l->hpa, "ScaledToZero"))
         hpa_condition_set(l, "ScaledToZero", false, "NotScaledToZero", "the HPA controller did not scale the workload to zero");
 }
 
@@ -156,7 +156,7 @@ static void rescaled(struct hpa_look *l)
     hpa_event(l, "Normal", "SuccessfulRescale", message);
     hpa_condition_set(l, "AbleToScale", true, "SucceededRescale",
                   arena_printf(l->arena, "the HPA controller was able to update the target scale to %lld", replicas));
-    note_zero(l, replicas == 0);
+    note_zero(l, replicas == 0, true);
     json_set_i64(l->arena, l->status, "desiredReplicas", replicas);
     json_set_cstr(l->arena, l->status, "lastScaleTime", plan_now_text(l->plan));
     hpa_pace_note(l, replicas);
@@ -218,7 +218,7 @@ static bool evaluate(struct hpa_look *l)
     hpa_condition_set(l, "AbleToScale", true, "SucceededGetScale", "the HPA controller was able to get the target's current scale");
     hpa_pace_begin(l);
     bool said_zero = cstr_eq(json_path_cstr(ctl_condition(l->hpa, "ScaledToZero"), "status"), "True");
-    note_zero(l, l->current == 0 && (said_zero || l->state->scaled_to_zero));
+    note_zero(l, l->current == 0 && (said_zero || l->state->scaled_to_zero), false);
     json_remove(l->status, "currentMetrics");
     json_remove(l->status, "currentReplicas");
     if (l->current)

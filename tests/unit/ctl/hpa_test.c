@@ -391,6 +391,12 @@ static void it_wakes_only_what_it_has_scaled_to_zero(void **state)
     expect_write(SCALE, "\"spec\":{\"replicas\":3}");
     expect_write(STATUS, "NotScaledToZero");
     unit_close(&f);
+    begin_with(DEPLOYMENT, 0, "\"metrics\":[" QUEUE "]", "", "", pods(1));
+    scale_is(1);
+    answer(EXTERNAL, "{\"items\":[{\"value\":\"25\"}]}");
+    expect_write(SCALE, "\"spec\":{\"replicas\":3}");
+    expect_write(STATUS, "NotScaledToZero");
+    unit_close(&f);
     begin_with(DEPLOYMENT, 0, "\"metrics\":[" QUEUE "]", "", "", "");
     scale_is(0);
     expect_write(STATUS, "ScalingDisabled");
