@@ -124,7 +124,7 @@ static void forced_detach_can_be_disabled(void **state)
     (void)state;
     arena_init(&a, 65536);
     struct json *disabled = json_new(&a, JSON_ARRAY);
-    json_append(&a, disabled, json_alias_str(&a, STR("forced-detach")));
+    json_append(&a, disabled, json_new_cstr(&a, "forced-detach"));
     world.leaders[0].ctl.disabled = disabled;
     mount_on_a();
     node_set_ready("a", false);
