@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+# binary: shipped
+"""A cluster of 0.3.0 is upgraded node by node, with the built-in store and with an external etcd. Its Ingress works at
+each stage, and the new stored format is used only where all nodes can read it. Needs root."""
+
+import base64
+import http.client
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import etcd  # noqa: E402
+import hosts  # noqa: E402
+from pods import boot, pod, same, thing, wait_ready  # noqa: E402
+from released_build import release_build  # noqa: E402
+from waiting import retry, until  # noqa: E402
+
+OLD, NEW = str(release_build("0.3.0") / "keelson"), os.environ["KEELSON"]
+STORE = sys.argv[1] if sys.argv[1:] else sys.exit(max(subprocess.call([__file__, store]) != 0 for store in ("built-in", "etcd")))
+
+
+def fetch(address: str) -> bytes:
+    connection = http.client.HTTPConnection(address, timeout=5)
+    connection.request("GET", "/7", headers={"Host": "web.test"})
+    return connection.getresponse().read()
+
+
+def has_packed_routes(h: hosts.Hosts) -> bool:
+    return any(b'"packed"' in base64.b64decode(v) for s in h.api().list("secrets", "keelson-ingress") for v in s.get("data", {}).values())
+
+
+def has_proxy_ca(h: hosts.Hosts) -> bool:
+    data = h.api().get("configmap", "extension-apiserver-authentication", "kube-system")["data"]
+    return bool(data["requestheader-client-ca-file"] != data["client-ca-file"])
+
+
+def check(h: hosts.Hosts, proxy_ca: bool, packed: bool) -> None:
+    until(lambda: (has_proxy_ca(h), has_packed_routes(h)), lambda found: found == (proxy_ca, packed), 180)
+    for host in h.hosts.values():
+        retry(lambda: same(fetch(host.address), b"hello\n"))
+
+
+def switch(h: hosts.Hosts, name: str, binary: str) -> None:
+    def version() -> object:
+        return h.api().get("nodemachine", name)["status"]["version"]
+    before = version()
+    h.stop(name)
+    h.install(binary)
+    h.start(name)
+    until(version, lambda now: now != before)
+
+
+def start(h: hosts.Hosts) -> None:
+    """0.3.0 serves a large Ingress"""
+    h.install(OLD)
+    boot(h)
+    web = pod("web", "echo hello >/tmp/7; exec httpd -f -h /tmp", nodeName="node2")
+    web["metadata"]["labels"] = {"app": "web"}
+    paths = [{"path": f"/{n}", "pathType": "Exact", "backend": {"service": {"name": "web", "port": {"number": 80}}}} for n in range(50)]
+    ingress = thing("Ingress", "web", "networking.k8s.io/v1", spec={"rules": [{"host": "web.test", "http": {"paths": paths}}]})
+    ingress["metadata"]["annotations"] = {"nginx.ingress.kubernetes.io/whitelist-source-range": ",".join(f"10.{n}.0.0/16" for n in range(200))}
+    h.api().apply(web, thing("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]}), ingress)
+    wait_ready(h, "web")
+    check(h, proxy_ca=False, packed=False)
+
+
+def control_plane(h: hosts.Hosts) -> None:
+    """the control plane is upgraded"""
+    switch(h, "node1", NEW)
+    check(h, proxy_ca=STORE == "built-in", packed=False)
+
+
+def worker(h: hosts.Hosts) -> None:
+    """the worker is upgraded"""
+    switch(h, "node2", NEW)
+    check(h, proxy_ca=True, packed=True)
+
+
+class EtcdHosts(hosts.Hosts):
+    def lay_network(self) -> None:
+        super().lay_network()
+        self.url = f"http://{hosts.NETWORK}.1:2379"
+        self.host("node1").options = []
+        self.etcd = subprocess.Popen([etcd.find_tool("etcd", "etcd-server"), "--data-dir", f"{self.dir}/etcd", "--unsafe-no-fsync",
+                                      "--listen-client-urls", self.url, "--advertise-client-urls", self.url], stderr=subprocess.DEVNULL)
+
+    def write_config(self, name: str, text: str) -> None:
+        if name == "node1":
+            subprocess.run([self.binary, "config", "new", "--name", name, "--out", f"{self.dir}/ca"], check=True, capture_output=True)
+            with open(f"{self.dir}/ca/keelson.yaml") as f:
+                text += f.read().split("name: node1\n", 1)[1] + f"store: {{etcd: {{endpoints: ['{self.url}']}}}}\n"
+        super().write_config(name, text)
+
+    def down(self) -> None:
+        self.etcd.kill()
+        self.etcd.wait()
+        super().down()
+
+
+hosts.enter_namespace()
+nodes = (EtcdHosts if STORE == "etcd" else hosts.Hosts)(2, control=1)
+sys.exit(hosts.run(nodes, [(f"{STORE}: {step.__doc__}", step) for step in (start, control_plane, worker)]))
