@@ -1,6 +1,5 @@
 /* The stored form of objects and what is kept decoded beside it. See object.h. */
 #include "api/conversion/conversion.h"
-#include "api/crd/schema_cache.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "base/assert.h"
@@ -104,10 +103,11 @@ static int decode(struct arena *a, const struct schema_resource *res, struct str
     struct json *o;
     const char *group = schema_resource_group(res);
     const struct crd_version *custom = crd_of(res);
-    int rc = custom ? conversion_find(custom, stored, &stored) : 0;
+    struct str text = stored;
+    int rc = custom ? conversion_find(custom, stored, &text) : 0;
     if (rc < 0)
         return rc;
-    rc = lazily ? json_parse_lazily(a, stored, &o) : json_parse(a, stored, NULL, &o, NULL);
+    rc = lazily ? json_parse_lazily(a, text, &o) : json_parse(a, text, NULL, &o, NULL);
     if (rc < 0)
         return rc == -E_NOMEM ? rc : -E_CORRUPT;
     if (custom)
@@ -123,7 +123,7 @@ static int decode(struct arena *a, const struct schema_resource *res, struct str
     whole->list.last = o->list.last;
     whole->list.count += o->list.count;
     set_revision(a, whole, revision);
-    rc = custom && schema_cache_conforms(custom, stored) ? 0 : convert_from_stored(a, res, whole);
+    rc = custom ? conversion_apply_schemas(a, custom, stored, whole) : convert_from_stored(a, res, whole);
     if (rc < 0)
         return rc;
     *ret = whole;

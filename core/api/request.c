@@ -46,7 +46,9 @@ static void request_free(struct api_request *r)
 
 static void count_memory(struct api_request *r)
 {
-    const size_t bytes = r->ended || !r->timeout_ms ? 0 : r->arena.used_bytes + r->work.used_bytes;
+    const size_t bytes = r->ended || !r->timeout_ms
+                             ? 0
+                             : r->arena.used_bytes + r->work.used_bytes + conversion_held_bytes(r);
     r->api->request_bytes += bytes - r->counted_bytes;
     r->counted_bytes = bytes;
     const size_t held = r->api->request_bytes < HOLDERS_FROM_BYTES ? 0 : bytes;

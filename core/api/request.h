@@ -139,7 +139,7 @@ struct api_request {
     void (*on_stored)(struct api_request *r, const struct store_result *result);
     void *state;   /* what the verb keeps from one callback to the next; on_cancel frees it */
     bool watching; /* it is a watch, whose head is or will be sent */
-    struct conversion_wait *conversion; /* conversion/conversion.h */
+    struct conversion_state *conversion; /* conversion/conversion.h */
     struct api_peer *peer;              /* a copy, while authentication waits */
     struct oidc_wait *oidc_wait;        /* auth/oidc/oidc_auth.h */
     void (*on_cancel)(struct api_request *r); /* frees what the verb holds */

@@ -5,6 +5,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/write.h"
 #include "base/str_buffer.h"
 #include "store/shares.h"
 
@@ -179,6 +180,8 @@ int fail_forbidden(struct api_request *r, const struct schema_resource *res, str
                    const char *why)
 {
     const char *what = status_qualified(&r->arena, res);
+    if (!name.n && r->write)
+        name = write_shown_name(r->write);
     if (name.n)
         fail_status(r, 403, "Forbidden", details_of(r, res, name),
                     "%s \"" STR_FMT "\" is forbidden: %s", what, STR_ARG(name), why);

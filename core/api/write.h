@@ -40,11 +40,9 @@ struct write {
         chose; /* something free was taken (a name, an address): a conflict means to choose again */
     int status;        /* HTTP status of success */
     struct buf stored; /* the new state; empty when the object is removed */
-    struct json *stored_form; /* of an object that a webhook converted for the store, or NULL */
-    struct buf own_form;      /* and what is answered then: stored, in the request's version */
     bool removes;      /* this update takes the last hold off an object being deleted */
     void (*on_done)(struct write *w, struct str stored, int64_t revision); /* answers */
-    void (*again)(struct api_request *r); /* from the start, on a conflict */
+    void (*again)(struct api_request *r); /* from the start, on a conflict or after a conversion */
     struct hook_run *hooks;               /* webhooks that it goes through, or NULL */
     /* What admission sees instead of object and old (a Binding, a Scale), and how what it made of
      * that comes into object. NULL: the object itself. */
@@ -73,7 +71,7 @@ int write_submit(struct write *w, struct store_op own,
 /* A write of r in its (cleared) work arena; NULL: answered. Freed by write_done. */
 struct write *write_new(struct api_request *r, const struct schema_resource *main_resource,
                         struct str ns, struct str name);
-int write_load(struct write *w); /* old and current; nonzero: answered (not found) */
+int write_load(struct write *w); /* old and current; a step, which resumes with w->again */
 /* Takes w->object through defaults, admission and validation to the store; answers through on_done,
  * or with an error. again: what to do on a conflict when the client named no revision. */
 void write_decide(struct write *w);
@@ -93,10 +91,12 @@ int body_check_names(struct api_request *r, const struct json *sent, const char 
 void body_keep_reset(struct arena *a, struct json *object);
 void body_warn_retired(struct api_request *r, const struct schema_problems *problems);
 enum schema_validation body_validation(const struct api_request *r);
-/* w->stored of w->object, or of w->stored_form. -E_TOO_LARGE, -E_NOMEM. */
-int write_encode(struct write *w) MUST_CHECK;
-/* What of it is to be answered. */
-struct str write_bytes(const struct write *w);
+/* A step: w->stored of w->object, in the storage version, and ready to be decoded as w->resource. */
+int write_encode(struct write *w, void (*resume)(struct api_request *r)) MUST_CHECK;
+/* For the new value; NULL: it is made when it is needed. */
+struct companion *write_companion(const struct write *w);
+/* For messages: a new object goes by its generateName until mutating admission is over. */
+struct str write_shown_name(const struct write *w);
 /* Frees what the write holds beside its arena; harmless when there is none. */
 void write_done(struct api_request *r);
 int fail_invalid(struct write *w);
@@ -133,6 +133,7 @@ int admit_persistent_volume_claim_resize(struct write *w);
 int admit_resource_quota(struct write *w);
 
 /* meta.c */
+void meta_prepare_admission(struct write *w);
 void meta_prepare_create(struct write *w);
 int meta_check_uid(struct write *w);      /* that it is the object meant; nonzero: answered */
 int meta_prepare_update(struct write *w); /* nonzero: answered */
@@ -158,7 +159,7 @@ int manager_check_options(struct api_request *r, bool applying);
 /* 422: an option is not acceptable. reason: of the cause ("FieldValueInvalid"). message NULL: no memory. */
 int fail_option(struct api_request *r, const char *field, const char *reason, const char *message);
 
-/* manager.c: field managers. nonzero: answered. */
+/* manager.c: field managers. The first two are steps, which resume with w->again. */
 /* managedFields after an update; sent: what the request held, or NULL. */
 int manager_track(struct write *w, const struct json *sent);
 /* Server-side apply: w->object from w->old (NULL: there is none) and config, of the main kind. */

@@ -1,12 +1,17 @@
 /* The order of admission; each may change the object or answer the request. */
 #include "api/admission/pod_references.h"
 #include "api/admission/pod_resize.h"
-#include "api/audit/audit.h"
 #include "api/write.h"
+
+/* An update is checked by admit_result, without the parts that its resource ignores. */
+static int admit_node_create(struct write *w)
+{
+    return w->is_create ? admit_node_restriction(w) : 0;
+}
 
 /* As upstream's: what changes the object comes before what only judges it. */
 static int (*const steps[])(struct write *w) = {
-    admit_namespace,       admit_node_restriction, admit_node_taint, admit_limit_ranger,
+    admit_namespace,       admit_node_create,      admit_node_taint, admit_limit_ranger,
     admit_service_account, admit_priority,         admit_tolerations, admit_topology_labels,
     /* of storage and networking */
     admit_default_storage_class, admit_storage_object_in_use_protection,
@@ -16,8 +21,6 @@ static int (*const steps[])(struct write *w) = {
 int admit(struct write *w)
 {
     int rc = 0;
-    if (w->is_create)
-        audit_name(w->r, w->name);
     for (size_t i = 0; i < sizeof steps / sizeof steps[0] && rc == 0; i++)
         rc = steps[i](w);
     return rc;
@@ -25,7 +28,8 @@ int admit(struct write *w)
 
 int admit_result(struct write *w)
 {
-    int rc = admit_pod_security(w);
+    int rc = w->is_create ? 0 : admit_node_restriction(w);
+    rc = rc ? rc : admit_pod_security(w);
     rc = rc ? rc : admit_external_ips(w);
     return rc ? rc : admit_owner_references(w);
 }

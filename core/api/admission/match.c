@@ -1,7 +1,7 @@
 /* See match.h; as upstream's plugin/webhook/predicates and plugin/policy/matching. */
 #include "api/admission/match.h"
 
-#include "api/crd/crd.h"
+#include "api/conversion/conversion.h"
 #include "codec/json_index.h"
 #include "codec/json_lazy.h"
 #include "schema/json_assign.h"
@@ -85,7 +85,7 @@ static const struct schema_resource *equivalent(const struct schema_resource *r,
     const char *sub = schema_resource_subresource(r), *plural = schema_resource_plural(r);
     while (custom && *at < custom->crd->version_count) {
         const struct crd_version *v = &custom->crd->versions[(*at)++];
-        if (v->served && v != custom && sub_of(v, sub))
+        if (v != custom && sub_of(v, sub))
             return sub_of(v, sub);
     }
     while (!custom && *at < schema_resource_count()) {
@@ -148,7 +148,7 @@ const struct json *match_namespace(const struct hook_request *q)
 static int namespace_selected(const struct hook_request *q, const struct json *json)
 {
     struct selector s;
-    if (!q->ns.n || selects_all(json))
+    if ((!q->ns.n && !is_resource(q, "", "namespaces")) || selects_all(json))
         return 1;
     const struct json *ns = match_namespace(q);
     if (!ns)
@@ -188,47 +188,69 @@ int match_resources(const struct hook_request *q, const struct json *match, cons
 
 /* ---- the object in another version ---- */
 
-int match_convert(struct arena *a, const struct schema_resource *from,
-                  const struct schema_resource *to, struct json *object, struct json **ret)
+/* A Scale is the same in all versions of its resource. */
+static bool same_kind(const struct schema_resource *x, const struct schema_resource *y)
 {
-    struct buf stored CLEANUP_BUF;
-    int64_t revision = 0;
-    CLEANUP_ARENA struct arena scratch = {.cap_bytes = a->cap_bytes};
-    buf_init(&stored, LIMIT_REQUEST_ARENA); /* its managedFields may not fit the store */
-    *ret = object;
-    if (!object || from == to ||
-        (cstr_eq(schema_resource_kind_group(from), schema_resource_kind_group(to)) &&
-         cstr_eq(schema_resource_kind_version(from), schema_resource_kind_version(to))))
-        return 0;
-    if (str_to_i64(json_path_str(object, "metadata.resourceVersion"), &revision) < 0)
-        revision = 0;
-    struct json *copy = json_clone_nodes(&scratch, object);
-    int rc = copy ? object_encode(&scratch, schema_resource_main(from), copy, &stored) : -E_NOMEM;
-    return rc < 0 ? rc
-                  : object_decode(a, schema_resource_main(to), buf_str(&stored), revision, ret);
+    return x == y || (cstr_eq(schema_resource_kind_group(x), schema_resource_kind_group(y)) &&
+                      cstr_eq(schema_resource_kind_version(x), schema_resource_kind_version(y)));
 }
 
-int match_adopt(struct arena *a, const struct schema_resource *as, struct json *object,
-                struct err *err)
-{
-    const struct schema_type *type = schema_resource_type(as);
-    int rc = type ? schema_check(a, type, object, SCHEMA_IGNORE, NULL, err)
-                  : crd_check(a, as, object, SCHEMA_IGNORE, NULL, err);
-    return rc == 0 && type ? schema_default(a, type, object) : rc;
-}
-
-int match_change(struct hook_request *q, const struct json *made)
+static int assign_object(struct hook_request *q, const struct schema_resource *as, const struct json *made)
 {
     struct arena *a = q->w->a;
-    if (json_equal(q->object, made))
-        return 0;
     struct json *object = q->owns_object ? q->object : json_clone_nodes(a, q->object);
     if (!object)
         return -E_NOMEM;
     json_assign(a, object, made);
     q->object = object;
     q->owns_object = true;
-    return a->failed ? -E_NOMEM : 1;
+    q->changed_as = same_kind(as, q->resource) ? NULL : as;
+    return a->failed ? -E_NOMEM : 0;
+}
+
+int match_convert_back(struct hook_request *q)
+{
+    if (!q->changed_as)
+        return 0;
+    CLEANUP_ARENA struct arena a = {.cap_bytes = q->w->a->cap_bytes};
+    const struct crd_version *custom = crd_of(q->resource);
+    struct json *object;
+    const int rc = conversion_object(q->w->r, &a, q->changed_as, q->resource, q->object, &object);
+    if (rc == 0 && custom && custom->storage) /* otherwise the storage version may have those fields */
+        conversion_prune(&a, custom, object);
+    return rc ? rc : a.failed ? -E_NOMEM : assign_object(q, q->resource, object);
+}
+
+int match_convert(struct hook_request *q, struct arena *a, const struct schema_resource *as,
+                  struct json **ret_object, struct json **ret_old)
+{
+    int rc = q->changed_as == as ? 0 : match_convert_back(q);
+    *ret_object = q->object;
+    *ret_old = q->old;
+    if (rc < 0 || same_kind(as, q->resource))
+        return rc;
+    if (q->object && !q->changed_as)
+        rc = conversion_object(q->w->r, a, q->resource, as, q->object, ret_object);
+    if (!q->old || (rc < 0 && rc != -E_AGAIN))
+        return rc;
+    const int second = conversion_object(q->w->r, a, q->resource, as, q->old, ret_old); /* in the same wait */
+    return rc ? rc : second;
+}
+
+int match_change(struct hook_request *q, struct arena *a, const struct schema_resource *as,
+                 const struct json *shown, struct json *made, struct err *err)
+{
+    const struct schema_type *type = schema_resource_type(as);
+    int rc = type ? schema_check(a, type, made, SCHEMA_IGNORE, NULL, err)
+                  : crd_check(a, as, made, SCHEMA_IGNORE, NULL, err);
+    if (rc == 0)
+        rc = type ? schema_default(a, type, made) : crd_of(as) ? crd_from_stored(a, as, made) : 0;
+    if (rc < 0 || a->failed)
+        return rc < 0 ? rc : -E_NOMEM;
+    if (json_equal(shown, made))
+        return 0;
+    rc = assign_object(q, as, made);
+    return rc < 0 ? rc : 1;
 }
 
 /* ---- AdmissionRequest ---- */

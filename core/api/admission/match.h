@@ -27,6 +27,7 @@ struct hook_request {
     const struct schema_resource *resource; /* as asked for, with its subresource */
     struct str ns, name;                    /* ns of a namespace: itself */
     struct json *object, *old;              /* of the resource's kind; NULL: there is none */
+    const struct schema_resource *changed_as; /* not NULL: a mutation has left object in this version */
     bool owns_object;                       /* it is a copy, which match_change may overwrite */
     struct match_memo *memo;                /* or NULL */
 };
@@ -41,17 +42,17 @@ bool match_exempt(const struct hook_request *q);
  */
 int match_resources(const struct hook_request *q, const struct json *match, const char *rules,
                     const struct schema_resource **ret_as) MUST_CHECK;
-/* The object in the kind of another resource that stands for the same. NULL stays NULL. */
-int match_convert(struct arena *a, const struct schema_resource *from,
-                  const struct schema_resource *to, struct json *object,
-                  struct json **ret) MUST_CHECK;
-/* Makes an object that webhooks or policies made, shown as `as`, one of its type: unknown fields go,
- * defaults come. */
-int match_adopt(struct arena *a, const struct schema_resource *as, struct json *object,
-                struct err *err) MUST_CHECK;
-/* Makes q->object equal to an object that a mutation made in a temporary arena, so that a write holds
- * one copy however many mutations there are. 1: it has changed; 0; -E_NOMEM. */
-int match_change(struct hook_request *q, const struct json *made) MUST_CHECK;
+/* The object and the old one in the version of an equivalent resource; NULL stays NULL. Consecutive
+ * mutations of one version need no conversion between them. Errors as for conversion_object. */
+int match_convert(struct hook_request *q, struct arena *a, const struct schema_resource *as,
+                  struct json **ret_object, struct json **ret_old) MUST_CHECK;
+/* Takes what a mutation made of `shown`, a result of match_convert, in a temporary arena. Unknown fields
+ * go and defaults come. A write holds one copy however many mutations there are.
+ * 1: q->object has changed; 0; or an error. */
+int match_change(struct hook_request *q, struct arena *a, const struct schema_resource *as,
+                 const struct json *shown, struct json *made, struct err *err) MUST_CHECK;
+/* After mutations, brings q->object back to the request's version. Errors as for conversion_object. */
+int match_convert_back(struct hook_request *q) MUST_CHECK;
 /* An AdmissionRequest without uid, object and oldObject. NULL: out of memory. */
 struct json *match_request(const struct hook_request *q, const struct schema_resource *as);
 /* Of the request: the object itself when it is a namespace, or as stored; NULL: there is none. */

@@ -11,7 +11,7 @@ static int fail_terminating(struct write *w)
     const char *why = arena_printf(
         a, "unable to create new content in namespace " STR_FMT " because it is being terminated",
         STR_ARG(w->ns));
-    json_set_str(a, d, "name", w->name);
+    json_set_str(a, d, "name", write_shown_name(w));
     if (schema_resource_group(w->resource)[0])
         json_set_cstr(a, d, "group", schema_resource_group(w->resource));
     json_set_cstr(a, d, "kind", schema_resource_plural(w->resource));
@@ -21,7 +21,7 @@ static int fail_terminating(struct write *w)
     json_set_cstr(a, cause, "field", "metadata.namespace");
     json_append(a, json_array_at(a, d, "causes"), cause);
     return fail_status(w->r, 403, "Forbidden", d, "%s \"" STR_FMT "\" is forbidden: %s",
-                       status_qualified(a, w->resource), STR_ARG(w->name), why ? why : "");
+                       status_qualified(a, w->resource), STR_ARG(write_shown_name(w)), why ? why : "");
 }
 
 /* The stored text is read only if it has the member's name somewhere. */

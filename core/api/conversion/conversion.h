@@ -1,16 +1,17 @@
 /*
- * Custom resources whose versions a webhook converts (apiextensions-apiserver,
- * pkg/apiserver/conversion).
+ * Converts objects between the versions of their kind, which for a custom resource may take a call
+ * of its webhook (apiextensions-apiserver, pkg/apiserver/conversion).
  *
- * What is stored of a custom object ends with the version that it was stored as. Reading it as
- * another one takes a call of the webhook, which no reader can wait for: a verb first prepares the
- * values that it is going to decode, and is called again when they are there. What was converted is
- * held by the requests that asked for it, and found by object_decode.
+ * Any stage of a request can wait for that. It calls conversion_object or conversion_stored, before
+ * it does anything that it cannot repeat. If the result is not known yet, it gets -E_AGAIN and passes
+ * that to conversion_wait. It is then run again, and the same call returns the result or the failure.
+ * Objects that it requested for one version before it waits go into one ConversionReview.
  *
- * Metadata alone never asks the webhook: the garbage collector and the end of a namespace must not
- * depend on it. Labels are selected as stored, fields as the request's version has them.
+ * A stored custom object ends with its version. Reading only metadata never calls the webhook.
+ * Labels are selected as stored, fields as the request's version has them.
  *
- *   conversion.c         values for readers, objects for the store
+ *   conversion.c         what is converted, and how
+ *   conversion_cache.c   results, calls in progress, and the requests that wait for them
  *   conversion_review.c  ConversionReview: one call for several objects
  */
 #ifndef API_CONVERSION_CONVERSION_H
@@ -22,35 +23,52 @@
 enum {
     CONVERSION_BATCH = 500,                /* objects in one call */
     CONVERSION_BATCH_BYTES = 1024 * 1024,  /* of them as stored; one larger object goes alone */
+    CONVERSION_HELD_BYTES = 32 * 1024 * 1024, /* of results; a request with more makes no further call */
     CONVERSION_TIMEOUT_S = 30,
 };
 
 int conversions_new(struct api *api) MUST_CHECK; /* api->conversions */
 void conversions_free(struct api *api);
 
+/* A copy of the object in the version of another resource, neither pruned nor defaulted. It may share
+ * the object's strings. -E_AGAIN; -E_UNAVAILABLE: the webhook has failed; -E_NOMEM. */
+int conversion_object(struct api_request *r, struct arena *a, const struct schema_resource *from,
+                      const struct schema_resource *to, const struct json *object, struct json **ret) MUST_CHECK;
+/* Lets object_decode read the text as res. The same errors. */
+int conversion_stored(struct api_request *r, const struct schema_resource *res, struct str stored,
+                      int64_t revision) MUST_CHECK;
+/* Makes a step (request.h) of their result: it waits after -E_AGAIN, and responds with other errors. */
+int conversion_wait(struct api_request *r, int rc, void (*resume)(struct api_request *r));
+/* The message for their last error. */
+const char *conversion_error(const struct api_request *r, int rc);
+size_t conversion_held_bytes(const struct api_request *r);
+
 /* Does reading that resource in this form ever ask a webhook? */
 bool conversion_asks(const struct api_request *r, const struct schema_resource *res);
 /* Can the bytes be decoded as res now? */
 bool conversion_ready(const struct schema_resource *res, struct str stored);
-/*
- * Makes values ready, of which the caller keeps no reference. 0: all are, until the request prepares
- * others or ends. Else the caller returns: the request was answered with an error, or again(r) comes
- * later. A failed conversion is told to failed(r, message) when that is given.
- */
+/* A step: conversion_stored for the values that a verb works on next. If the first is another than
+ * last time, the request's earlier results are released. `failed`, if given, responds to a failure. */
 int conversion_prepare(struct api_request *r, const struct schema_resource *res,
                        struct store_value *const *values, size_t count,
-                       void (*again)(struct api_request *r),
+                       void (*resume)(struct api_request *r),
                        void (*failed)(struct api_request *r, const char *message)) MUST_CHECK;
-/* The object as the storage version has it becomes w->stored_form. 0: it needs no webhook; else as
- * above with go_on. */
-int conversion_for_store(struct write *w, void (*go_on)(struct write *w)) MUST_CHECK;
+/* A GET keeps the value that it has prepared: it would never catch up with a busy object. */
+struct store_value *conversion_value_to_read(const struct api_request *r, struct store_value *current);
 /* The resource in whose version custom objects are stored; others are their own. */
 const struct schema_resource *conversion_storage(const struct schema_resource *res);
+/* False for a custom object that is not stored in that version. */
+bool conversion_is_current(const struct schema_resource *res, struct str stored);
 /* Lets go of what was prepared, and of what is under way. */
 void conversion_release(struct api_request *r);
 
 /* Stored bytes in the form of the version; -E_UNAVAILABLE: not prepared. */
 int conversion_find(const struct crd_version *to, struct str stored, struct str *ret) MUST_CHECK;
+/* For the tree of that result: it has the defaults of the stored version, and only the fields of `to`. */
+int conversion_apply_schemas(struct arena *a, const struct crd_version *to, struct str stored,
+                             struct json *object) MUST_CHECK;
+/* Removes unknown fields, and nulls that the version does not allow. The arena may fail. */
+void conversion_prune(struct arena *a, const struct crd_version *v, struct json *object);
 
 /* ---- the webhook of a definition ---- */
 struct conversion_hook {

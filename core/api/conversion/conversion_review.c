@@ -1,5 +1,6 @@
 /* ConversionReview: what a definition's webhook is asked and what it may answer. */
 #include "api/conversion/conversion.h"
+#include "codec/names.h"
 #include "port/crypto.h"
 
 struct conversion_review {
@@ -54,6 +55,21 @@ static int check_review(const struct conversion_question *q, const struct json *
                    json_path_cstr(result, "status"));
 }
 
+/* An object that was stored with invalid ones could not be updated. */
+static int check_labels_or_annotations(struct arena *a, const char *name, const struct json *map, struct err *err)
+{
+    struct field_errors errors = {.arena = a};
+    const struct field *f = FIELD(FIELD(NULL, "metadata"), name);
+    if (cstr_eq(name, "annotations"))
+        meta_validate_annotations(&errors, f, map);
+    else
+        for (const struct json *m = json_first(map); m; m = m->next) {
+            field_faults(&errors, f, m->key, names_qualified(m->key));
+            field_faults(&errors, f, json_str(m), names_label_value(json_str(m)));
+        }
+    return errors.first ? err_set(err, E_INVALID, "%s: %s", errors.first->field, errors.first->message) : 0;
+}
+
 /* Only labels and annotations are the webhook's. */
 static int take_metadata(struct arena *a, const struct json *before, struct json *object,
                          struct err *err)
@@ -73,6 +89,9 @@ static int take_metadata(struct arena *a, const struct json *before, struct json
         for (const struct json *m = json_first(map); m; m = m->next)
             if (!json_is(m, JSON_STRING))
                 return err_set(err, E_INVALID, "metadata.%s: Invalid value: the value of " STR_FMT " is not a string", theirs[i], STR_ARG(m->key));
+        if (!json_equal(map, json_get(json_get(before, "metadata"), theirs[i])) &&
+            check_labels_or_annotations(a, theirs[i], map, err) < 0)
+            return -E_INVALID;
         json_set(a, meta, theirs[i], json_clone(a, map));
     }
     json_set(a, object, "metadata", meta);

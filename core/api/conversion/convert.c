@@ -70,8 +70,6 @@ int convert_to_stored(struct arena *a, const struct schema_resource *res, struct
 
 int convert_from_stored(struct arena *a, const struct schema_resource *res, struct json *object)
 {
-    if (crd_of(res))
-        return crd_from_stored(a, res, object);
     if (is_new_event(res))
         rename_members(object, false);
     return is_old_autoscaler(res) ? autoscaler_to_v1(a, object) : 0;

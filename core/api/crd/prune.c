@@ -121,6 +121,11 @@ static void drop_nulls(const struct crd_node *n, struct json *value, unsigned de
     }
 }
 
+void crd_drop_nulls(const struct crd_node *n, struct json *object)
+{
+    drop_nulls(n, object, 0);
+}
+
 static bool is_wanting(const struct crd_node *n, const struct json *value)
 {
     return value->type == JSON_NULL && !n->nullable && !json_absent(n->preset);

@@ -9,7 +9,6 @@
 #include <stdio.h>
 
 #include "api/admission/webhook/webhook.h"
-#include "api/conversion/conversion.h"
 #include "api/local.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -301,11 +300,10 @@ static void answer(struct write *w, struct str stored, int64_t revision)
 }
 
 /* As it would be marked. */
-static void answer_dry_run(struct write *w)
+static void answer_dry_run(struct api_request *r)
 {
-    if (object_encode(w->a, w->resource, w->object, &w->stored) < 0)
-        fail_memory(w->r);
-    else
+    struct write *w = r->write;
+    if (write_encode(w, answer_dry_run) == 0)
         answer(w, buf_str(&w->stored), w->current->mod_revision);
 }
 
@@ -327,7 +325,7 @@ static void on_stored(struct api_request *r, const struct store_result *result)
         advance(r);
         attempt(r);
     } else if (result->rc == 0) {
-        answer(w, w->removes ? w->current_text : write_bytes(w), result->revision);
+        answer(w, w->removes ? w->current_text : buf_str(&w->stored), result->revision);
     } else if (result->rc != -E_CONFLICT) {
         fail_store(r, result->rc);
     } else if (++r->attempts < WRITE_RETRIES) {
@@ -337,26 +335,19 @@ static void on_stored(struct api_request *r, const struct store_result *result)
     }
 }
 
-static void put(struct write *w)
+static void submit(struct api_request *r)
 {
+    struct write *w = r->write;
     struct store_op own = {.is_delete = w->removes, .key = w->key};
     if (w->removes && w->kind->deleted)
         w->kind->deleted(w);
     if (!w->removes) {
-        if (write_encode(w) < 0 || w->a->failed) {
-            fail_memory(w->r);
+        if (write_encode(w, submit) != 0)
             return;
-        }
         own.value = buf_str(&w->stored);
-        own.attached = companion_new(w->kind, w->object);
+        own.attached = write_companion(w);
     }
     write_submit(w, own, on_stored);
-}
-
-static void submit(struct write *w)
-{
-    if (w->removes || conversion_for_store(w, put) == 0)
-        put(w);
 }
 
 static bool protected_namespace(const struct write *w)
@@ -391,11 +382,11 @@ static bool remove_one(struct write *w)
     if (w->a->failed)
         fail_memory(r);
     else if (change && !r->dry_run)
-        submit(w);
+        submit(r);
     else if (d->collection)
         return false;
     else if (change && !w->removes)
-        answer_dry_run(w);
+        answer_dry_run(r);
     else
         answer(w, w->current_text, w->current->mod_revision);
     return true;
@@ -553,8 +544,8 @@ void rest_delete_collection(struct api_request *r)
     d->collection = c;
     paced_init(&c->paced, r, collection_step);
     c->revision = store_revision(r->api->store);
-    /* Controllers do not read the items, and the response does not wait for a conversion webhook. */
-    const bool lists = !api_local_sent(r) && !conversion_asks(r, r->resource);
+    /* Controllers do not read the items. */
+    const bool lists = !api_local_sent(r);
     if (!walk_init(&c->walk, r, &c->selection) || (lists && store_snapshot_take(r->api->store, &c->before) < 0)) {
         fail_memory(r);
         return;

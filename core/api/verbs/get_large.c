@@ -14,7 +14,7 @@ static void step(struct api_request *r)
 {
     struct paced *p = r->paced;
     const struct schema_resource *res = schema_resource_main(r->resource);
-    struct store_value *v = store_get(r->api->store, str_of(r->state));
+    struct store_value *v = conversion_value_to_read(r, store_get(r->api->store, str_of(r->state)));
     if (!v) {
         fail_not_found(r, res, r->url.name);
         return;

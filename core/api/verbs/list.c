@@ -411,5 +411,6 @@ void rest_list_snapshot(struct api_request *r, struct store_snapshot *snapshot, 
         return;
     l->walk.snapshot = store_snapshot_ref(snapshot);
     l->walk.to = to;
+    l->converts = conversion_asks(r, r->resource);
     start(r, l);
 }

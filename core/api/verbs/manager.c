@@ -93,11 +93,6 @@ static const struct schema_resource *resource_at(const struct write *w, struct s
     return other;
 }
 
-/*
- * A custom object is neither pruned nor defaulted for the other version: an apply converts its
- * result there and back, and would lose the fields which that version lacks. No webhook is called
- * either, so an object that needs one keeps the type that it fits.
- */
 static int convert(void *ctx, struct str from, struct str to, const struct json *object,
                    struct apply_node *ret_type, struct json **ret_object)
 {
@@ -105,17 +100,12 @@ static int convert(void *ctx, struct str from, struct str to, const struct json 
     const struct schema_resource *source = resource_at(w, from), *target = resource_at(w, to);
     if (!source || !target)
         return -E_NOT_FOUND;
-    const struct crd_version *custom = crd_of(w->resource);
-    struct json *copy = json_clone_nodes(w->a, object);
-    int rc = copy ? convert_to_stored(w->a, source, copy) : -E_NOMEM;
-    if (rc == 0 && !custom)
-        rc = convert_from_stored(w->a, target, copy);
-    if (rc)
-        return rc;
-    json_set_str(w->a, copy, "apiVersion", to);
-    *ret_type = crd_apply_node(w->a, custom && custom->crd->webhook ? w->resource : target);
-    *ret_object = copy;
-    return w->a->failed ? -E_NOMEM : 0;
+    int rc = object ? conversion_object(w->r, w->a, source, target, object, ret_object) : 0;
+    if (rc == -E_UNAVAILABLE && !patch_is_apply(w->r))
+        request_warn(w->r, "the field managers of " STR_FMT " may keep fields that this request changes: %s",
+                     STR_ARG(to), conversion_error(w->r, rc));
+    *ret_type = crd_apply_node(w->a, target);
+    return w->a->failed ? -E_NOMEM : rc;
 }
 
 static int context(struct write *w, struct managed_context *ret)
@@ -171,7 +161,7 @@ int manager_track(struct write *w, const struct json *sent)
     /* What could not be read back is not kept: such an object goes on untracked. */
     if (rc == 0 && json_check_limits(w->object, NULL) != 0)
         managed_attach(w->object, NULL);
-    return rc ? fail_code(w->r, rc, NULL) : 0;
+    return conversion_wait(w->r, rc, w->again);
 }
 
 static int fail_conflicts(struct write *w, const struct managed_result *result)
@@ -220,22 +210,14 @@ int manager_apply(struct write *w, const struct json *config)
     }
     if (rc == -E_LIMIT)
         return fail_bad_request(w->r, "the object with its managed fields has %s", err.text);
-    if (rc == -E_NOMEM)
-        return fail_memory(w->r);
+    if (rc == -E_NOMEM || rc == -E_AGAIN || rc == -E_UNAVAILABLE)
+        return conversion_wait(w->r, rc, w->again);
     if (rc == -E_CONFLICT)
         return fail_conflicts(w, &result);
     if (rc == -E_INVALID && result.problems)
         return fail_status(w->r, 500, NULL, NULL, "failed to create typed patch object (%s): %s",
                            described(w, config), result.problems);
     return fail_status(w->r, 500, NULL, NULL, "%s", err.text);
-}
-
-/* Any write moves a custom object to today's storage version: migrations rely on it. */
-static bool stored_as_older(struct write *w)
-{
-    const struct schema_resource *storage = conversion_storage(w->resource);
-    return crd_of(storage) &&
-           !str_ends(w->current_text, str_of(arena_printf(w->a, "/%s\"}", schema_resource_version(storage))));
 }
 
 /* Members in another order and other times in managedFields are no change. */
@@ -252,5 +234,6 @@ bool manager_unchanged(struct write *w)
     same = json_equal(w->object, w->old) && managed_same_but_times(before, now);
     managed_attach(w->old, before);
     managed_attach(w->object, now);
-    return same && !stored_as_older(w);
+    /* Any write moves a custom object to today's storage version: migrations rely on it. */
+    return same && conversion_is_current(w->resource, w->current_text);
 }

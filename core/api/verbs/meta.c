@@ -22,15 +22,29 @@ const char *write_random_suffix(struct write *w)
     return kept ? kept : "";
 }
 
+void meta_prepare_admission(struct write *w)
+{
+    static const char *const assigned[] = {"uid", "creationTimestamp", "deletionTimestamp",
+                                           "deletionGracePeriodSeconds", "selfLink"};
+    struct json *meta = json_object_at(w->a, w->object, "metadata");
+    for (size_t i = 0; w->is_create && i < sizeof assigned / sizeof assigned[0]; i++)
+        json_remove(meta, assigned[i]);
+    if (!w->ns.n)
+        json_remove(meta, "namespace");
+    else if (!json_path_str(meta, "namespace").n)
+        json_set_str(w->a, meta, "namespace", w->ns);
+}
+
+struct str write_shown_name(const struct write *w)
+{
+    return w->name.n ? w->name : json_path_str(w->object, "metadata.generateName");
+}
+
 void meta_prepare_create(struct write *w)
 {
-    static const char *const dropped[] = {"deletionTimestamp", "deletionGracePeriodSeconds",
-                                          "selfLink",          "resourceVersion",
-                                          "managedFields"};
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     char uid[37];
-    for (size_t i = 0; i < sizeof dropped / sizeof dropped[0]; i++)
-        json_remove(meta, dropped[i]);
+    json_remove(meta, "resourceVersion");
     struct str base = json_str(json_get(meta, "generateName"));
     if (!w->name.n && base.n) {
         if (base.n > GENERATED_BASE)
@@ -41,10 +55,6 @@ void meta_prepare_create(struct write *w)
     }
     if (w->name.n)
         json_set_str(w->a, meta, "name", w->name);
-    if (w->ns.n)
-        json_set_str(w->a, meta, "namespace", w->ns);
-    else
-        json_remove(meta, "namespace");
     crypto_uuid(uid);
     json_set_cstr(w->a, meta, "uid", uid);
     json_set_cstr(w->a, meta, "creationTimestamp", w->now);

@@ -175,7 +175,7 @@ static struct json *scale_of(struct write *w, const struct json *o, int64_t revi
 static void scale_answer(struct write *w, struct str stored, int64_t revision)
 {
     struct json *o, *s = NULL;
-    if (json_parse(w->a, stored, NULL, &o, NULL) == 0)
+    if (object_decode(w->a, w->resource, stored, revision, &o) == 0)
         s = scale_of(w, o, revision);
     if (s)
         reply_view(w->r, s);

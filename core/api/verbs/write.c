@@ -7,9 +7,9 @@
 
 #include "api/admission/quota_flight.h"
 #include "api/admission/webhook/webhook.h"
+#include "api/audit/audit.h"
 #include "api/auth/auth.h"
 #include "api/conversion/conversion.h"
-#include "api/crd/schema_cache.h"
 #include "api/kinds/unique.h"
 #include "api/redaction.h"
 #include "api/reply.h"
@@ -47,7 +47,6 @@ void write_done(struct api_request *r)
     hooks_release(w);
     store_value_unref(w->current);
     buf_done(&w->stored);
-    buf_done(&w->own_form);
     r->write = NULL;
     arena_clear(&r->work);
 }
@@ -84,7 +83,6 @@ struct write *write_new(struct api_request *r, const struct schema_resource *mai
     w->now_us = api_now_us(r->api);
     time_format(w->now_us, w->now);
     buf_init(&w->stored, LIMIT_OBJECT_BYTES);
-    buf_init(&w->own_form, LIMIT_OBJECT_BYTES);
     r->write = w;
     return w;
 }
@@ -105,7 +103,7 @@ int write_load(struct write *w)
 {
     if (!make_key(w))
         return fail_memory(w->r);
-    struct store_value *v = store_get(w->api->store, w->key);
+    struct store_value *v = conversion_value_to_read(w->r, store_get(w->api->store, w->key));
     if (!v)
         return fail_not_found(w->r, w->resource, w->name);
     allow_memory_for(w->r, v->size);
@@ -125,20 +123,6 @@ int write_load(struct write *w)
         rc = schema_check(w->a, type, w->old, SCHEMA_IGNORE, NULL, NULL);
     managed_attach(w->old, managed);
     return rc < 0 ? fail_code(w->r, rc, NULL) : 0;
-}
-
-int write_encode(struct write *w)
-{
-    const struct schema_resource *storage = conversion_storage(w->resource);
-    if (!w->stored_form)
-        return object_encode(w->a, storage, w->object, &w->stored);
-    int rc = object_encode(w->a, storage, w->stored_form, &w->stored);
-    return rc < 0 ? rc : object_encode(w->a, w->resource, w->object, &w->own_form);
-}
-
-struct str write_bytes(const struct write *w)
-{
-    return buf_str(w->stored_form ? &w->own_form : &w->stored);
 }
 
 bool write_spec_same(const struct write *w)
@@ -284,7 +268,7 @@ static void on_stored(struct api_request *r, const struct store_result *result)
     r->on_stored = NULL; /* see write_release_trees */
     quota_flight_end(w, result->rc == 0);
     if (result->rc == 0) {
-        w->on_done(w, write_bytes(w), w->removes ? w->current->mod_revision : result->revision);
+        w->on_done(w, buf_str(&w->stored), w->removes ? w->current->mod_revision : result->revision);
         return;
     }
     if (result->rc != -E_CONFLICT) {
@@ -310,7 +294,7 @@ static void submit(struct write *w)
     struct store_op own = {.is_delete = w->removes, .key = w->key};
     if (!w->removes) {
         own.value = buf_str(&w->stored);
-        own.attached = companion_new(w->kind, w->object);
+        own.attached = write_companion(w);
     }
     if (write_submit(w, own, on_stored) == 0)
         quota_flight_begin(w);
@@ -320,7 +304,7 @@ void write_release_trees(struct api_request *r)
 {
     struct write *w = r->write;
     struct arena small;
-    if (r->on_stored != on_stored || !w || !w->object || w->charged || w->stored_form || w->api->general_path)
+    if (r->on_stored != on_stored || !w || !w->object || w->charged || w->api->general_path)
         return;
     arena_init(&small, r->work.cap_bytes);
     struct write *kept = arena_alloc(&small, sizeof *kept);
@@ -334,7 +318,7 @@ void write_release_trees(struct api_request *r)
                            .current = w->current, .subresource = w->subresource, .is_create = w->is_create,
                            .applied = w->applied, .own_compares = w->own_compares,
                            .wanted_revision = w->wanted_revision, .generated_name = w->generated_name,
-                           .status = w->status, .stored = w->stored, .own_form = w->own_form, .removes = w->removes,
+                           .status = w->status, .stored = w->stored, .removes = w->removes,
                            .on_done = w->on_done, .again = w->again};
     arena_done(&r->work);
     r->work = small;
@@ -351,37 +335,34 @@ static void charge(struct write *w)
         submit(w);
 }
 
-/* Who set which fields: of what the client sent, before anything is added here. */
+/* Who set which fields: of what the client sent, before admission adds to it. */
 static int track(struct write *w, struct json *sent)
 {
-    if (w->applied) {
-        managed_attach(w->object, sent);
+    struct json *object = w->object;
+    /* The scheduler's binding belongs to nobody, as upstream. */
+    if (w->applied || cstr_eq(w->subresource, "binding")) {
+        managed_attach(object, sent);
         return 0;
     }
-    /* The scheduler's binding belongs to nobody, as upstream. */
-    return cstr_eq(w->subresource, "binding") ? (managed_attach(w->object, sent), 0)
-                                              : manager_track(w, sent);
+    if (!w->subresource[0] || cstr_eq(w->subresource, "status"))
+        return manager_track(w, sent);
+    restrict_to_subresource(w); /* no set of fields describes what the others ignore */
+    const int rc = w->a->failed ? fail_memory(w->r) : manager_track(w, sent);
+    if (rc == 0)
+        managed_attach(object, managed_detach(w->object));
+    w->object = object;
+    return rc;
 }
 
-/* What an update may touch, and what is set where the client is silent. */
-static int settle(struct write *w)
+static int set_defaults(struct write *w)
 {
     const struct schema_type *type = schema_resource_type(w->resource);
-    int rc;
     owners_deduplicate(w);
-    if (!w->is_create) {
-        if (cstr_eq(w->subresource, "status") && crd_of(w->resource))
-            restrict_to_custom_status(w);
-        else if (w->subresource[0] && !cstr_eq(w->subresource, "binding"))
-            restrict_to_subresource(w);
-        if ((rc = meta_prepare_update(w)) != 0)
-            return rc;
-        /* The main resource leaves status alone. */
-        if (!w->subresource[0] && (w->kind->flags & KIND_STATUS))
-            take(w, w->object, w->old, "status");
-    }
     if (keeps_text(w))
         return 0;
+    meta_prepare_admission(w);
+    if (w->is_create)
+        audit_name(w->r, w->name);
     if (type && schema_default(w->a, type, w->object) < 0)
         return fail_memory(w->r);
     if (w->kind->set_defaults)
@@ -392,20 +373,40 @@ static int settle(struct write *w)
 static int prepare(struct write *w)
 {
     struct json *sent = managed_detach(w->object);
-    int rc = settle(w);
-    if (rc != 0)
-        return rc;
-    if (w->is_create) {
-        if ((w->kind->flags & KIND_STATUS) && !(w->kind->flags & KIND_KEEP_STATUS))
-            rc = schema_reset(w->a, schema_resource_type(w->resource), w->object, "status");
-        if (rc != 0)
-            return fail_memory(w->r);
-        meta_prepare_create(w);
-        if (!make_key(w))
-            return fail_memory(w->r);
-    }
-    rc = track(w, sent);
+    int rc = set_defaults(w);
+    rc = rc ? rc : track(w, sent);
     return rc ? rc : admit(w);
+}
+
+static int restrict_update(struct write *w)
+{
+    if (cstr_eq(w->subresource, "status") && crd_of(w->resource))
+        restrict_to_custom_status(w);
+    else if (w->subresource[0] && !cstr_eq(w->subresource, "binding"))
+        restrict_to_subresource(w);
+    else if (!w->subresource[0] && (w->kind->flags & KIND_STATUS))
+        take(w, w->object, w->old, "status");
+    return meta_prepare_update(w);
+}
+
+static int restrict_create(struct write *w)
+{
+    if ((w->kind->flags & KIND_STATUS) && !(w->kind->flags & KIND_KEEP_STATUS) &&
+        schema_reset(w->a, schema_resource_type(w->resource), w->object, "status") != 0)
+        return fail_memory(w->r);
+    meta_prepare_create(w);
+    audit_name(w->r, w->name);
+    return make_key(w) ? 0 : fail_memory(w->r);
+}
+
+/* Sets the fields that neither a client nor mutating admission can choose. */
+static int restrict_object(struct write *w)
+{
+    struct json *managed = managed_detach(w->object);
+    const int rc = w->is_create ? restrict_create(w) : restrict_update(w);
+    if (rc == 0)
+        managed_attach(w->object, managed);
+    return rc;
 }
 
 /* ---- admission from outside ---- */
@@ -423,13 +424,11 @@ static struct hook_request hook_request(struct write *w)
                                  .old = w->view ? w->old_view : w->old};
 }
 
-/* A new object's name, identity and birth are not for webhooks to choose. */
-static void take_system_fields(struct write *w, const struct json *before)
+static int check_names(struct write *w)
 {
-    static const char *const own[] = {"name",       "namespace", "uid", "creationTimestamp",
-                                      "generation", "deletionTimestamp"};
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-        take(w, json_get(w->object, "metadata"), before, own[i]);
+    if (cstr_eq(w->r->url.verb, "create"))
+        w->name = json_path_str(w->object, "metadata.name");
+    return body_check_names(w->r, w->object, NULL);
 }
 
 /* What webhooks made of it: they may not do more than a client. */
@@ -440,17 +439,21 @@ static int take_made(struct write *w, struct json *object)
         w->take_view(w);
         return 0;
     }
-    struct json *before = json_get(w->object, "metadata"), *meta = json_get(object, "metadata");
-    struct json *managed = json_get(before, "managedFields");
-    if (!json_is(meta, JSON_OBJECT))
+    if (!json_is(json_get(object, "metadata"), JSON_OBJECT))
         return fail_bad_request(w->r, "metadata is missing from the object after mutating webhooks");
-    if (managed && !json_get(meta, "managedFields"))
-        json_set(w->a, meta, "managedFields", json_clone(w->a, managed));
+    const struct json *before = json_path(w->object, "metadata.managedFields");
+    struct json *managed = managed_detach(object);
+    struct err err = {0};
+    if (!json_equal(managed, before) && managed_check(w->a, managed, &err) < 0) {
+        request_warn(w->r, "a mutating admission webhook or policy made .metadata.managedFields invalid, so "
+                           "that change is ignored: %s", err.text);
+        managed = json_clone(w->a, before);
+    }
     w->object = object;
-    take_system_fields(w, before);
-    int rc = settle(w);
-    w->name = json_path_str(w->object, "metadata.name");
-    return rc == 0 && !make_key(w) ? fail_memory(w->r) : rc;
+    int rc = check_names(w);
+    rc = rc ? rc : set_defaults(w);
+    managed_attach(object, managed);
+    return rc;
 }
 
 /* Between the rounds of webhooks: as upstream, admission from within sees what they made. */
@@ -522,37 +525,17 @@ static int validate(struct write *w)
     return w->errors.count ? fail_invalid(w) : 0;
 }
 
-static void keep(struct write *w)
+static void keep(struct api_request *r)
 {
-    struct api_request *r = w->r;
-    int rc = write_encode(w);
-    /* As upstream, an object that fits only without its managedFields is stored without them. */
-    if (rc == -E_TOO_LARGE && !w->applied && (crd_of(w->resource) || !object_converted(w->resource)) &&
-        json_remove(json_get(w->object, "metadata"), "managedFields")) {
-        json_remove(json_get(w->stored_form, "metadata"), "managedFields");
-        buf_clear(&w->stored);
-        buf_clear(&w->own_form);
-        rc = write_encode(w);
-    }
-    if (rc == -E_TOO_LARGE) {
-        fail_status(r, 413, "RequestEntityTooLarge", NULL, "Request entity too large: limit is %d",
-                    (int)LIMIT_OBJECT_BYTES);
+    struct write *w = r->write;
+    if (write_encode(w, keep) != 0)
         return;
-    }
-    if (rc < 0 || w->a->failed) {
-        fail_memory(r);
-        return;
-    }
-    /* A scale is not pruned, and a new object loses the default of its status. */
-    const struct crd_version *custom = crd_of(w->resource);
-    if (custom && r->resource != custom->scale && !(w->is_create && custom->status))
-        schema_cache_note_conforming(custom, write_bytes(w));
     w->own_compares = w->compare_count;
     w->own_ops = w->op_count;
     if (!r->dry_run)
         charge(w);
     else if (admit_resource_quota(w) == 0)
-        w->on_done(w, write_bytes(w), w->current ? w->current->mod_revision : w->wanted_revision);
+        w->on_done(w, buf_str(&w->stored), w->current ? w->current->mod_revision : w->wanted_revision);
 }
 
 /* The object stands: to the store. */
@@ -567,14 +550,14 @@ static void finish(struct write *w, struct json *object)
         w->kind->deleted(w);
     if (manager_unchanged(w))
         w->on_done(w, w->current_text, w->current->mod_revision);
-    else if (w->removes || conversion_for_store(w, keep) == 0)
-        keep(w);
+    else
+        keep(w->r);
 }
 
 static void decide_made(struct write *w)
 {
     static const struct hook_ops ops = {NULL, finish};
-    if (admit_result(w) != 0 || prepare_kind(w) != 0 || validate(w) != 0 ||
+    if (restrict_object(w) != 0 || admit_result(w) != 0 || prepare_kind(w) != 0 || validate(w) != 0 ||
         admit_validated(w) != 0)
         return;
     struct hook_request q = hook_request(w);
@@ -615,13 +598,6 @@ int body_check_names(struct api_request *r, const struct json *sent, const char 
                                       "the name of the object (" STR_FMT
                                       ") does not match the name on the URL (" STR_FMT ")",
                                       STR_ARG(name), STR_ARG(r->url.name));
-}
-
-static int check_names(struct write *w)
-{
-    if (cstr_eq(w->r->url.verb, "create"))
-        w->name = json_path_str(w->object, "metadata.name");
-    return body_check_names(w->r, w->object, NULL);
 }
 
 /* 0 if the object names none. */
@@ -776,7 +752,7 @@ void rest_get(struct api_request *r)
         return;
     const struct schema_resource *res = resource_main(r->resource);
     struct str key = object_key(&r->arena, res, r->url.ns, r->url.name);
-    struct store_value *v = key.p ? store_get(r->api->store, key) : NULL;
+    struct store_value *v = key.p ? conversion_value_to_read(r, store_get(r->api->store, key)) : NULL;
     struct str text = v ? store_value_text(v, &r->arena) : STR("");
     if (!v)
         fail_not_found(r, res, r->url.name);

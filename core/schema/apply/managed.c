@@ -126,12 +126,20 @@ int managed_reconcile(struct managed *m, const struct managed_context *c)
     for (uint32_t i = 0; i < m->count && rc == 0; i++) {
         struct managed_entry *e = &m->entries[i];
         struct fieldset places = e->places;
-        if (str_eq(e->version, c->version))
-            rc = apply_reconcile(m->arena, c->type, &places, &places);
+        struct apply_node type = c->type;
+        if (str_eq(e->version, c->version) ||
+            (c->convert && c->convert(c->ctx, c->version, e->version, NULL, &type, NULL) == 0))
+            rc = apply_reconcile(m->arena, type, &places, &places);
         if (rc == 0)
             managed_set_places(e, &places);
     }
     return rc;
+}
+
+int managed_check(struct arena *a, const struct json *list, struct err *err)
+{
+    struct managed m;
+    return managed_read(a, list, &m, err);
 }
 
 /* ---- writing ---- */

@@ -23,7 +23,9 @@ struct managed_context {
     const char *now;         /* metav1.Time as text */
     struct fieldset ignored; /* what this resource or subresource does not write */
     /* An object in another version, and its type. -E_NOT_FOUND: there is no such version; then
-     * managers that speak it are forgotten. NULL: there is only one. */
+     * managers that speak it are forgotten. -E_AGAIN ends an update or apply with that error.
+     * -E_UNAVAILABLE ends an apply; an update then assumes that the fields have the same names there.
+     * Without an object it returns only the type. NULL: there is only one version. */
     int (*convert)(void *ctx, struct str from, struct str to, const struct json *object,
                    struct apply_node *ret_type, struct json **ret_object);
     void *ctx;
@@ -66,6 +68,9 @@ const char *managed_conflict_message(struct arena *a, const struct managed_resul
 /* The entries, taken out of an object's metadata; and put back (NULL: there are none). */
 struct json *managed_detach(struct json *object);
 void managed_attach(struct json *object, struct json *list);
+
+/* -E_SYNTAX: not a list of valid entries; -E_NOMEM. Accepts NULL. */
+int managed_check(struct arena *a, const struct json *list, struct err *err) MUST_CHECK;
 
 /* Are they the same but for the times in them? */
 bool managed_same_but_times(const struct json *x, const struct json *y);

@@ -33,7 +33,7 @@ struct managed_entry *managed_find(struct managed *m, struct str manager, bool a
                                    struct str version, struct str subresource);
 struct managed_entry *managed_add(struct managed *m, struct str manager, bool applied,
                                   struct str version, struct str subresource);
-/* Sets of the context's version, brought in line with its type. */
+/* Brings each set in line with the type of its version. */
 int managed_reconcile(struct managed *m, const struct managed_context *c) MUST_CHECK;
 /* Puts the oldest of too many updates together. */
 int managed_cap(struct managed *m) MUST_CHECK;

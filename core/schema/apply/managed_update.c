@@ -20,23 +20,46 @@ static int without_ignored(const struct managed_context *c, struct fieldset *s)
     return fieldset_empty(&c->ignored) ? 0 : fieldset_without(c->arena, s, &c->ignored, s);
 }
 
+/* 1 if only fields have changed that no conversion touches, 0, or an error. */
+static int is_same_in_all_versions(struct arena *a, const struct managed_change *change)
+{
+    static const struct fieldset of_metadata[] = {FIELDSET_MEMBER("finalizers"), FIELDSET_MEMBER("ownerReferences")};
+    static const struct fieldset of_object[] = {{FIELDSET_FIELD("metadata"), FIELDSET_CHILDREN(of_metadata)}};
+    struct fieldset s;
+    int rc = fieldset_union(a, &change->set, &change->d.removed, &s);
+    rc = rc ? rc : managed_strip(a, &s, &s);
+    rc = rc ? rc : fieldset_without(a, &s, &(struct fieldset){FIELDSET_CHILDREN(of_object)}, &s);
+    return rc ? rc : fieldset_empty(&s);
+}
+
+/* Replaces the type and both objects by those of the version, if that can change their difference. */
+static int convert_both(struct managed_changes *x, struct str version, struct apply_node *type,
+                        const struct json **old, const struct json **now)
+{
+    const struct managed_context *c = x->c;
+    const struct managed_change *own;
+    struct apply_node other;
+    struct json *before = NULL, *after = NULL;
+    int rc = c->convert ? c->convert(c->ctx, c->version, version, NULL, &other, NULL) : -E_NOT_FOUND;
+    rc = rc ? rc : managed_changes_at(x, c->version, &own);
+    rc = rc ? rc : is_same_in_all_versions(c->arena, own);
+    if (rc)
+        return rc < 0 ? rc : 0;
+    rc = c->convert(c->ctx, c->version, version, *old, type, &before);
+    if (rc && rc != -E_AGAIN)
+        return rc;
+    const int second = c->convert(c->ctx, c->version, version, *now, type, &after); /* in the same wait */
+    *old = before;
+    *now = after;
+    return rc ? rc : second;
+}
+
 static int compute(struct managed_changes *x, struct str version, struct managed_change *change)
 {
     const struct managed_context *c = x->c;
     struct apply_node type = c->type;
     const struct json *old = x->old, *now = x->now;
-    struct json *converted;
-    int rc = 0;
-    if (!str_eq(version, c->version)) {
-        if (!c->convert)
-            return -E_NOT_FOUND;
-        if (old) {
-            rc = c->convert(c->ctx, c->version, version, old, &type, &converted);
-            old = rc ? NULL : converted;
-        }
-        rc = rc ? rc : c->convert(c->ctx, c->version, version, now, &type, &converted);
-        now = rc ? NULL : converted;
-    }
+    int rc = str_eq(version, c->version) ? 0 : convert_both(x, version, &type, &old, &now);
     rc = rc ? rc : apply_compare(c->arena, type, old, now, &change->d);
     rc = rc ? rc : without_ignored(c, &change->d.removed);
     rc = rc ? rc : without_ignored(c, &change->d.modified);
@@ -71,6 +94,8 @@ static int lose(struct managed *m, struct managed_changes *x, struct managed_ent
     const struct managed_change *change;
     struct fieldset left = e->places;
     int rc = managed_changes_at(x, e->version, &change);
+    if (rc == -E_UNAVAILABLE)
+        rc = managed_changes_at(x, x->c->version, &change);
     if (rc == -E_NOT_FOUND) {
         e->places = (struct fieldset){.member = false};
         return 0;
@@ -330,7 +355,7 @@ int managed_update(const struct managed_context *c, struct json *live, struct js
     managed_detach(object);
     struct json *live_list = live ? managed_detach(live) : NULL;
     int rc = update(c, live, live_list, object, sent);
-    if (rc && rc != -E_NOMEM) {
+    if (rc && rc != -E_NOMEM && rc != -E_AGAIN) {
         /* An object that does not fit its own type keeps the entries it has. */
         managed_attach(object, json_clone(c->arena, live_list));
         rc = c->arena->failed ? -E_NOMEM : 0;

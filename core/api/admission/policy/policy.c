@@ -1,13 +1,16 @@
 /* Policies over a write: every one with every binding and parameter, then the first refusal. */
 #include "api/admission/policy/policy.h"
 #include "api/audit/audit.h"
+#include "api/conversion/conversion.h"
 #include "api/status.h"
 
 struct judging {
-    const struct hook_request *q;
+    struct hook_request *q;
     const struct policy *p;
     const struct policy_binding *b;
     const struct schema_resource *as;
+    struct arena converted;
+    const struct schema_resource *converted_as; /* of object and old; NULL: there are none yet */
     struct json *object, *old;
     int rc;
     const char *message; /* of the first that denies */
@@ -71,11 +74,26 @@ static void refused(void *ctx, const struct policy_refusal *why)
                      j->p->name, j->b->name, why->message ? why->message : "");
 }
 
+static int convert(struct judging *j)
+{
+    if (j->converted_as == j->as)
+        return 0;
+    arena_clear(&j->converted);
+    const int rc = match_convert(j->q, &j->converted, j->as, &j->object, &j->old);
+    j->converted_as = rc == 0 ? j->as : NULL;
+    return rc;
+}
+
 static void with_param(void *ctx, const struct json *param)
 {
     struct judging *j = ctx;
-    if (j->rc == 0)
-        j->rc = policy_eval(j->p, j->q, j->as, j->object, j->old, param, refused, j);
+    struct api_request *r = j->q->w->r;
+    const int rc = j->rc ? j->rc : convert(j);
+    if (rc != -E_UNAVAILABLE)
+        j->rc = rc ? rc : policy_eval(j->p, j->q, j->as, j->object, j->old, param, refused, j);
+    else if (!j->p->ignores_failure && !j->denied)
+        deny(j, arena_printf(&r->arena, "failed to configure binding: failed to convert object version: %s",
+                             conversion_error(r, rc)), STR(""));
 }
 
 static void judge_binding(struct judging *j)
@@ -88,7 +106,7 @@ static void judge_binding(struct judging *j)
         err_set(&err, E_NOT_FOUND, "namespaces \"" STR_FMT "\" not found", STR_ARG(j->q->ns));
     else if (rc == 1)
         rc = policy_params(j->p, j->b, j->q, with_param, j, &err);
-    if (rc == -E_NOMEM)
+    if (rc == -E_NOMEM || rc == -E_AGAIN)
         j->rc = rc;
     else if (rc < 0 && !j->p->ignores_failure) {
         const char *why = arena_printf(&j->q->w->r->arena, "failed to configure binding: %s", err.text);
@@ -96,29 +114,19 @@ static void judge_binding(struct judging *j)
     }
 }
 
-static void judge_policy(struct judging *j)
+static void judge_policy(struct judging *j, struct policy_position *next)
 {
-    const struct hook_request *q = j->q;
-    int rc = match_resources(q, json_get(j->p->spec, "matchConstraints"), "resourceRules", &j->as);
+    int rc = match_resources(j->q, json_get(j->p->spec, "matchConstraints"), "resourceRules", &j->as);
     j->b = NULL;
-    if (rc == 0)
-        return;
-    CLEANUP_ARENA struct arena converted = {.cap_bytes = q->w->a->cap_bytes};
-    if (rc == 1)
-        rc = match_convert(&converted, q->resource, j->as, q->object, &j->object);
-    if (rc == 0)
-        rc = match_convert(&converted, q->resource, j->as, q->old, &j->old);
-    if (rc < 0) {
-        if (!j->p->ignores_failure)
-            deny(j, rc == -E_NOT_FOUND ? "failed to configure policy: the namespace is not found"
-                                       : "failed to configure policy: the object cannot be converted",
-                 STR(""));
-        return;
-    }
-    for (size_t i = 0; i < j->p->binding_count && j->rc == 0; i++) {
-        j->b = &j->p->bindings[i];
+    if (rc < 0 && !j->p->ignores_failure)
+        deny(j, "failed to configure policy: the namespace is not found", STR(""));
+    for (; rc == 1 && next->binding < j->p->binding_count; next->binding++) {
+        j->b = &j->p->bindings[next->binding];
         judge_binding(j);
+        if (j->rc)
+            return;
     }
+    *next = (struct policy_position){.policy = next->policy + 1};
 }
 
 static int http_of(const char *reason)
@@ -149,15 +157,18 @@ static int answer(const struct judging *j)
                        STR_ARG(q->name), j->message ? j->message : "out of memory");
 }
 
-int policies_judge(const struct hook_index *x, const struct hook_request *q, size_t *next)
+int policies_judge(const struct hook_index *x, const struct hook_request *q, struct policy_position *next)
 {
     struct hook_request request = *q;
     request.memo = &(struct match_memo){0};
-    struct judging j = {.q = &request};
-    while (*next < x->policy_count && j.rc == 0 && q->w->policy_cost < POLICY_STEP_COST) {
-        j.p = &x->policies[(*next)++];
-        judge_policy(&j);
+    struct judging j = {.q = &request, .converted.cap_bytes = q->w->a->cap_bytes};
+    while (next->policy < x->policy_count && j.rc == 0 && q->w->policy_cost < POLICY_STEP_COST) {
+        j.p = &x->policies[next->policy];
+        judge_policy(&j, next);
     }
+    arena_done(&j.converted);
+    if (j.rc == -E_AGAIN)
+        return j.denied ? answer(&j) : REQUEST_WAITS;
     if (j.rc == -E_NOMEM)
         return fail_memory(q->w->r);
     if (j.rc < 0)

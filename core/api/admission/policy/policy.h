@@ -70,7 +70,8 @@ int policy_eval(const struct policy *p, const struct hook_request *q,
                 void (*refused)(void *ctx, const struct policy_refusal *why), void *ctx) MUST_CHECK;
 
 /* policy_param.c: the parameters of a binding; fn for each, also once with NULL when it has none to
- * name. -E_INVALID: err says why they cannot be found. */
+ * name. -E_INVALID: err says why they cannot be found. -E_AGAIN, before any call of fn: they have to
+ * be converted. */
 int policy_params(const struct policy *p, const struct policy_binding *b,
                   const struct hook_request *q, void (*fn)(void *ctx, const struct json *param),
                   void *ctx, struct err *err) MUST_CHECK;

@@ -5,13 +5,14 @@
  * changes nothing.
  */
 #include "api/admission/policy/policy.h"
-#include "api/crd/crd.h"
+#include "api/conversion/conversion.h"
 #include "api/status.h"
 #include "codec/json_lazy.h"
 #include "codec/patch.h"
 
 struct mutating {
     struct hook_request *q;
+    struct hook_request input; /* q before this round */
     const struct policy *p;
     const struct policy_binding *b;
     const struct schema_resource *as;
@@ -23,7 +24,7 @@ struct mutating {
 static void deny(struct mutating *m, const char *why)
 {
     struct arena *a = &m->q->w->r->arena;
-    if (m->message || m->p->ignores_failure)
+    if (m->message || m->rc || m->p->ignores_failure)
         return;
     m->message = m->b ? arena_printf(a, "policy '%s' with binding '%s' denied request: %s", m->p->name,
                                      m->b->name, why)
@@ -113,11 +114,13 @@ static int patch_over(struct arena *a, struct json *object, const struct json *p
 static int start_run(struct mutating *m, struct arena *a, const struct json *param,
                      struct policy_run *run, struct json **ret_object, struct err *err)
 {
-    const struct hook_request *q = m->q;
     struct json *old;
-    int rc = match_convert(a, q->resource, m->as, q->object, ret_object);
-    rc = rc ? rc : match_convert(a, q->resource, m->as, q->old, &old);
-    return rc ? rc : policy_run_init(run, a, m->p, q, m->as, *ret_object, old, param, err);
+    int rc = match_convert(m->q, a, m->as, ret_object, &old);
+    if (rc == -E_AGAIN) /* only a binding's first evaluation can need a new conversion */
+        m->rc = rc;
+    if (rc < 0)
+        return err_set(err, -rc, "failed to convert object version: %s", conversion_error(m->q->w->r, rc));
+    return policy_run_init(run, a, m->p, m->q, m->as, *ret_object, old, param, err);
 }
 
 static int mutate(struct mutating *m, const struct policy_mutation *mutation, const struct json *param,
@@ -135,9 +138,7 @@ static int mutate(struct mutating *m, const struct policy_mutation *mutation, co
                                      : lay_over(m, &a, object, said, &made, err);
     if (rc < 0 || !made)
         return rc;
-    rc = match_adopt(&a, m->as, made, err);
-    rc = rc ? rc : match_convert(&a, m->as, m->q->resource, made, &made);
-    rc = rc ? rc : a.failed ? -E_NOMEM : match_change(m->q, made);
+    rc = match_change(m->q, &a, m->as, object, made, err);
     m->changed = m->changed || rc > 0;
     return rc;
 }
@@ -158,7 +159,7 @@ static void with_param(void *ctx, const struct json *param)
     if (m->rc < 0 || !m->q->object)
         return;
     int rc = m->p->conditions.count ? conditions_hold(m, param, &err) : 1;
-    for (size_t i = 0; rc == 1 && i < m->p->mutation_count; i++) {
+    for (size_t i = 0; rc == 1 && m->rc == 0 && i < m->p->mutation_count; i++) {
         struct err why = {0};
         int failed = mutate(m, &m->p->mutations[i], param, &why);
         if (failed < 0)
@@ -177,10 +178,10 @@ static void judge_binding(struct mutating *m)
     const struct json *match = json_get(m->b->spec, "matchResources");
     const struct schema_resource *as;
     struct err err = {0};
-    int rc = match ? match_resources(m->q, match, "resourceRules", &as) : 1;
+    int rc = match ? match_resources(&m->input, match, "resourceRules", &as) : 1;
     if (rc == 1)
         rc = policy_params(m->p, m->b, m->q, with_param, m, &err);
-    if (rc == -E_NOMEM)
+    if (rc == -E_NOMEM || rc == -E_AGAIN)
         m->rc = rc;
     else if (rc < 0)
         deny(m, arena_printf(m->q->w->a, "failed to configure binding: %s",
@@ -215,43 +216,52 @@ void policy_round_changed(struct policy_round *round)
 
 static void judge_policy(struct mutating *m, struct policy_round *round, size_t first)
 {
-    int rc = match_resources(m->q, json_get(m->p->spec, "matchConstraints"), "resourceRules", &m->as);
+    int rc = match_resources(&m->input, json_get(m->p->spec, "matchConstraints"), "resourceRules", &m->as);
     m->b = NULL;
     if (rc < 0)
         deny(m, rc == -E_NOT_FOUND ? "failed to configure policy: the namespace is not found"
                                    : "failed to configure policy");
-    for (size_t i = 0; i < m->p->binding_count && rc == 1 && m->rc == 0; i++) {
+    for (size_t i = round->next.binding; i < m->p->binding_count && rc == 1; i++) {
         struct policy_turn *turn = &round->of[first + i];
         if (round->second && !turn->again)
             continue;
-        turn->again = m->changed = false;
+        m->changed = false;
         m->b = &m->p->bindings[i];
         judge_binding(m);
+        if (m->rc) {
+            round->next.binding = i;
+            return;
+        }
+        turn->again = false;
         if (m->changed) {
             policy_round_changed(round);
             round->changed = true;
         }
         turn->previous = m->p->reinvoked;
     }
+    round->next = (struct policy_position){.policy = round->next.policy + 1};
 }
 
 int policies_mutate(const struct hook_index *x, struct hook_request *q, struct policy_round *round)
 {
-    struct mutating m = {.q = q};
+    struct mutating m = {.q = q, .input = *q};
     size_t first = 0;
+    m.input.object = round->input;
     round->changed = false;
     if (!round->of)
         for (size_t i = 0; i < x->mutating_policy_count; i++)
             round->count += x->mutating_policies[i].binding_count;
     if (!round->of && !(round->of = arena_zalloc(q->w->a, (round->count + 1) * sizeof *round->of)))
         return fail_memory(q->w->r);
-    for (size_t i = 0; i < round->next; i++)
+    for (size_t i = 0; i < round->next.policy; i++)
         first += x->mutating_policies[i].binding_count;
-    while (round->next < x->mutating_policy_count && m.rc == 0 && q->w->policy_cost < POLICY_STEP_COST) {
-        m.p = &x->mutating_policies[round->next++];
+    while (round->next.policy < x->mutating_policy_count && m.rc == 0 && q->w->policy_cost < POLICY_STEP_COST) {
+        m.p = &x->mutating_policies[round->next.policy];
         judge_policy(&m, round, first);
         first += m.p->binding_count;
     }
+    if (m.rc == -E_AGAIN)
+        return m.message ? answer(&m) : REQUEST_WAITS;
     if (m.rc < 0)
         return fail_memory(q->w->r);
     return m.message ? answer(&m) : 0;

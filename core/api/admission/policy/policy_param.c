@@ -1,7 +1,7 @@
 /* Which objects a binding's policy is evaluated with; as upstream's generic.CollectParams. */
 #include "api/admission/policy/policy.h"
 #include "api/catalog.h"
-#include "api/crd/crd.h"
+#include "api/conversion/conversion.h"
 #include "api/server.h"
 
 const struct schema_resource *policy_param_resource(struct api *api, struct arena *a,
@@ -33,6 +33,8 @@ struct search {
     void (*fn)(void *ctx, const struct json *param);
     void *ctx;
     struct match_param **decoded;
+    struct api_request *converting; /* not NULL: this pass only converts them */
+    int conversion_rc;
     size_t found;
     bool failed;
 };
@@ -57,6 +59,11 @@ static const struct json *decode(struct search *s, struct store_value *v)
 
 static void use(struct search *s, struct store_value *v)
 {
+    if (s->converting) {
+        const int rc = conversion_stored(s->converting, s->resource, store_value_bytes(v), v->mod_revision);
+        s->conversion_rc = rc ? rc : s->conversion_rc;
+        return;
+    }
     const struct json *o = decode(s, v);
     s->found++;
     s->failed = !o;
@@ -76,7 +83,7 @@ static bool look_at(void *ctx, struct store_value *v)
     s->failed = !c;
     if (c && selector_matches_by(&s->selector, label_get, c))
         use(s, v);
-    return !s->failed;
+    return !s->failed && (s->conversion_rc == 0 || s->conversion_rc == -E_AGAIN);
 }
 
 static int by_selector(struct search *s, struct api *api, const struct json *selector,
@@ -109,6 +116,18 @@ static int search(struct search *s, struct api *api, const struct json *ref, str
     return 0;
 }
 
+static int convert_all(struct search s, struct api_request *r, const struct json *ref, struct str ns,
+                       struct err *err)
+{
+    if (!conversion_asks(r, s.resource))
+        return 0;
+    s.converting = r;
+    const int rc = search(&s, r->api, ref, ns, err);
+    if (s.failed)
+        return -E_NOMEM;
+    return s.conversion_rc ? err_set(err, -s.conversion_rc, "%s", conversion_error(r, s.conversion_rc)) : rc;
+}
+
 int policy_params(const struct policy *p, const struct policy_binding *b,
                   const struct hook_request *q, void (*fn)(void *ctx, const struct json *param),
                   void *ctx, struct err *err)
@@ -136,7 +155,8 @@ int policy_params(const struct policy *p, const struct policy_binding *b,
         return err_set(err, E_INVALID,
                        "cannot use namespaced paramRef in policy binding that matches "
                        "cluster-scoped resources");
-    int rc = search(&s, q->w->api, ref, namespaced ? ns : STR(""), err);
+    int rc = convert_all(s, q->w->r, ref, ns, err);
+    rc = rc ? rc : search(&s, q->w->api, ref, ns, err);
     if (s.failed || s.a->failed)
         return err_set(err, E_NOMEM, "out of memory");
     if (rc == 0 && !s.found && cstr_eq(json_path_cstr(ref, "parameterNotFoundAction"), "Deny"))

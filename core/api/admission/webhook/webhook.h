@@ -109,8 +109,13 @@ void webhook_close(struct webhook *h);
 
 /* ---- policy.c, policy_mutate.c ---- */
 int policies_read(struct api *api, struct hook_index *x) MUST_CHECK;
-/* Evaluates policies from *next on, which it advances, up to POLICY_STEP_COST. nonzero: answered */
-int policies_judge(const struct hook_index *x, const struct hook_request *q, size_t *next) MUST_CHECK;
+struct policy_position {
+    size_t policy, binding;
+};
+/* Evaluates policies from *next on, which it advances, up to POLICY_STEP_COST.
+ * REQUEST_WAITS: the caller has to wait for a conversion; negative: answered. */
+int policies_judge(const struct hook_index *x, const struct hook_request *q,
+                   struct policy_position *next) MUST_CHECK;
 
 struct policy_turn { /* of one policy with one binding */
     bool previous, again; /* to be called again when something changes; is to be */
@@ -118,10 +123,11 @@ struct policy_turn { /* of one policy with one binding */
 struct policy_round { /* all-zero to begin with; second: only those that are to be called again */
     struct policy_turn *of;
     size_t count;
-    size_t next; /* as for policies_judge */
+    struct policy_position next;
+    struct json *input; /* the object before this round, which selectors are matched against */
     bool second, changed; /* out: whether the object is another one */
 };
-/* Changes q->object. nonzero: answered */
+/* Changes q->object. Returns as policies_judge. */
 int policies_mutate(const struct hook_index *x, struct hook_request *q,
                     struct policy_round *round) MUST_CHECK;
 /* Something changed the object after them. */

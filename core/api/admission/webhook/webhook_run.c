@@ -6,7 +6,7 @@
 #include "api/metrics.h"
 #include "api/admission/system_writes.h"
 #include "api/admission/webhook/webhook.h"
-#include "api/crd/crd.h"
+#include "api/conversion/conversion.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "codec/json_lazy.h"
@@ -20,6 +20,7 @@ struct hook_call {
     const struct schema_resource *as; /* what it was told that the object is */
     char uid[37];
     int64_t began_us;
+    bool selected;
     bool previous, again; /* called before, to be called again when something changes; is to be */
 };
 
@@ -92,6 +93,18 @@ static bool call_failed(struct hook_call *c, const char *what, const char *why, 
     return true;
 }
 
+static void resume(struct api_request *r);
+
+/* Makes a step of the result of a conversion. No failurePolicy of a webhook covers its failure. */
+static int await_conversion(struct hook_run *run, int rc)
+{
+    struct api_request *r = run->q.w->r;
+    if (rc != -E_UNAVAILABLE)
+        return conversion_wait(r, rc, resume);
+    const struct failure f = internal(run, conversion_error(r, rc));
+    return answer(run, &f);
+}
+
 /* ---- is it called? ---- */
 
 static struct failure refused(int http, const char *reason, const char *message)
@@ -99,14 +112,14 @@ static struct failure refused(int http, const char *reason, const char *message)
     return (struct failure){http, reason, message ? message : "out of memory", NULL};
 }
 
-static bool conditions_fail(struct hook_call *c, struct json *object, struct json *old, int *ret,
+static bool conditions_fail(struct hook_call *c, struct json *object, struct json *old, bool *ret,
                             struct failure *f)
 {
     struct hook_run *run = c->run;
     struct arena *a = &run->q.w->r->arena;
     struct match_scope scope;
     struct err err = {0};
-    *ret = 1;
+    *ret = true;
     if (!c->hook->conditions.count)
         return false;
     CLEANUP_ARENA struct arena scratch = {.cap_bytes = run->q.w->a->cap_bytes};
@@ -119,34 +132,40 @@ static bool conditions_fail(struct hook_call *c, struct json *object, struct jso
     *f = refused(403, "Forbidden",
                  arena_printf(a, "%s%s%s \"" STR_FMT "\" is forbidden: %s",
                               schema_resource_plural(run->q.resource), group[0] ? "." : "", group,
-                              STR_ARG(run->q.name), err.text));
+                              STR_ARG(write_shown_name(run->q.w)), err.text));
     return true;
 }
 
-/* 1: it is to be called, with *ret_body; 0: it does not concern it; -1: *f. */
-static int consider(struct hook_call *c, struct arena *scratch, struct str *ret_body, struct failure *f)
+/* A step: sets c->selected. A selected webhook's objects can then be converted without waiting. */
+static int select_hook(struct hook_call *c)
+{
+    struct hook_run *run = c->run;
+    struct hook_request *q = &run->q;
+    struct json *shown, *old;
+    struct failure f;
+    int rc = match_resources(q, c->hook->spec, "rules", &c->as);
+    c->selected = false;
+    if (rc == -E_NOT_FOUND)
+        return fail_status(q->w->r, 404, "NotFound", NULL, "namespaces \"" STR_FMT "\" not found", STR_ARG(q->ns));
+    if (rc != 1)
+        return 0;
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = q->w->a->cap_bytes};
+    if ((rc = await_conversion(run, match_convert(q, &scratch, c->as, &shown, &old))) != 0)
+        return rc;
+    return conditions_fail(c, shown, old, &c->selected, &f) ? answer(run, &f) : 0;
+}
+
+/* 1: it is to be called, with *ret_body; 0: it is passed over; -1: *f. */
+static int make_review(struct hook_call *c, struct arena *scratch, struct str *ret_body, struct failure *f)
 {
     struct hook_run *run = c->run;
     struct hook_request *q = &run->q;
     struct arena *a = &q->w->r->arena;
     struct json *shown, *old;
-    int concerned, rc = match_resources(q, c->hook->spec, "rules", &c->as);
-    if (rc == -E_NOT_FOUND) {
-        *f = refused(404, "NotFound",
-                     arena_printf(a, "namespaces \"" STR_FMT "\" not found", STR_ARG(q->ns)));
+    if (match_convert(q, scratch, c->as, &shown, &old) < 0) {
+        *f = internal(run, NULL);
         return -1;
     }
-    if (rc != 1)
-        return 0;
-    if (match_convert(scratch, q->resource, c->as, q->object, &shown) < 0 ||
-        match_convert(scratch, q->resource, c->as, q->old, &old) < 0) {
-        *f = internal(run, "the object could not be converted");
-        return -1;
-    }
-    if (conditions_fail(c, shown, old, &concerned, f))
-        return -1;
-    if (!concerned)
-        return 0;
     if (q->w->r->dry_run && !c->hook->dry_run) {
         *f = refused(400, "BadRequest",
                      arena_printf(a, "admission webhook \"%s\" does not support dry run",
@@ -174,7 +193,7 @@ static bool take_patch(struct hook_call *c, struct json *patch, struct failure *
 {
     struct hook_run *run = c->run;
     struct arena *a = run->q.w->a;
-    struct json *copy, *made = NULL;
+    struct json *shown, *old, *copy = NULL, *made = NULL;
     struct err err = {0};
     if (!patch || !json_count(patch))
         return true;
@@ -186,15 +205,13 @@ static bool take_patch(struct hook_call *c, struct json *patch, struct failure *
         return false;
     }
     CLEANUP_ARENA struct arena scratch = {.cap_bytes = a->cap_bytes};
-    int rc = match_convert(&scratch, run->q.resource, c->as, run->q.object, &copy);
-    if (rc == 0 && copy == run->q.object && !(copy = json_clone_nodes(&scratch, copy)))
+    int rc = match_convert(&run->q, &scratch, c->as, &shown, &old);
+    if (rc == 0 && !(copy = json_clone_nodes(&scratch, shown)))
         rc = -E_NOMEM;
     rc = rc ? rc : patch_json(&scratch, copy, patch, &made, &err);
     if (rc == 0 && !json_is(made, JSON_OBJECT))
         rc = err_set(&err, E_INVALID, "the patch result is not an object");
-    if (rc == 0 && (rc = match_convert(&scratch, c->as, run->q.resource, made, &made)) == 0)
-        rc = match_adopt(&scratch, run->q.resource, made, &err);
-    rc = rc ? rc : scratch.failed ? -E_NOMEM : match_change(&run->q, made);
+    rc = rc ? rc : match_change(&run->q, &scratch, c->as, shown, made, &err);
     if (rc < 0) {
         *f = internal(run, err.text[0] ? err.text : err_text(rc));
         return false;
@@ -221,7 +238,7 @@ static int start(struct hook_call *c, struct failure *f)
     struct err err = {0};
     struct str body;
     CLEANUP_ARENA struct arena scratch = {.cap_bytes = run->q.w->a->cap_bytes};
-    int rc = consider(c, &scratch, &body, f);
+    int rc = c->selected ? make_review(c, &scratch, &body, f) : 0;
     if (rc != 1)
         return rc;
     c->began_us = api_now_us(run->q.w->api);
@@ -245,56 +262,70 @@ static int begin_second(struct hook_run *run)
 {
     struct write *w = run->q.w;
     run->second = run->policies.second = true;
-    run->at = run->policies.next = 0;
+    run->at = 0;
+    run->policies.next = (struct policy_position){0};
     run->policies_done = false;
     run->last_output = json_clone_nodes(w->a, run->q.object);
     run->q.owns_object = false; /* settle makes it the write's */
     if (run->ops->settle && run->ops->settle(w, &run->q.object) != 0)
         return -1;
+    run->policies.input = run->q.object;
     if (!json_equal(run->q.object, run->last_output))
         policy_round_changed(&run->policies);
     return 0;
 }
 
-/* Policies come before webhooks, in both rounds. */
+/* Makes a step of the result of policies_judge or policies_mutate. */
+static int await_policies(struct hook_run *run, int rc, size_t count)
+{
+    if (rc == REQUEST_WAITS)
+        return await_conversion(run, -E_AGAIN);
+    if (rc != 0 || run->policies.next.policy == count)
+        return rc;
+    loop_defer_background(run->q.w->api->loop, &run->resume);
+    return REQUEST_WAITS;
+}
+
+/* A step. Policies come before webhooks, in both rounds. */
 static int by_policies(struct hook_run *run)
 {
-    if (policies_mutate(run->index, &run->q, &run->policies) != 0)
-        return -1;
+    int rc = policies_mutate(run->index, &run->q, &run->policies);
     run->changed = run->changed || run->policies.changed;
-    run->policies_done = run->policies.next == run->index->mutating_policy_count;
+    rc = await_policies(run, rc, run->index->mutating_policy_count);
+    rc = rc ? rc : await_conversion(run, match_convert_back(&run->q));
+    run->policies_done = rc == 0;
     if (run->policies_done && run->second && !json_equal(run->q.object, run->last_output))
         for (size_t i = 0; i < run->count; i++)
             run->calls[i].again = run->calls[i].again || run->calls[i].previous;
-    return 0;
+    return rc;
 }
 
-/* 1: done; 0: it goes on later; -1: answered. */
-static int go_through(struct hook_run *run)
+/* A step. */
+static int by_webhooks(struct hook_run *run)
+{
+    while (run->at < run->count) {
+        struct hook_call *c = &run->calls[run->at];
+        struct failure f;
+        c->selected = false;
+        int rc = run->second && !c->again ? 0 : select_hook(c);
+        if (rc != 0)
+            return rc;
+        run->at++;
+        c->again = false;
+        if ((rc = start(c, &f)) != 0)
+            return rc < 0 ? answer(run, &f) : REQUEST_WAITS;
+    }
+    return await_conversion(run, match_convert_back(&run->q));
+}
+
+/* A step. */
+static int mutate(struct hook_run *run)
 {
     for (;;) {
-        if (!run->policies_done && by_policies(run) != 0)
-            return -1;
-        if (!run->policies_done) {
-            loop_defer_background(run->q.w->api->loop, &run->resume);
-            return 0;
-        }
-        while (run->at < run->count) {
-            struct hook_call *c = &run->calls[run->at++];
-            struct failure f;
-            if (run->second && !c->again)
-                continue;
-            c->again = false;
-            int rc = start(c, &f);
-            if (rc < 0)
-                answer(run, &f);
-            if (rc)
-                return rc < 0 ? -1 : 0;
-        }
-        if (run->second || !run->changed)
-            return 1;
-        if (begin_second(run) != 0)
-            return -1;
+        int rc = run->policies_done ? 0 : by_policies(run);
+        rc = rc ? rc : by_webhooks(run);
+        if (rc != 0 || run->second || !run->changed || (rc = begin_second(run)) != 0)
+            return rc;
     }
 }
 
@@ -356,7 +387,7 @@ static void on_answer(void *ctx, int rc, struct str body, const char *message)
     } else if (run->mutating) {
         if (c->hook->reinvoked)
             c->previous = true;
-        if (go_through(run) == 1)
+        if (mutate(run) == 0)
             finish(run);
     } else {
         if (!fine && !run->failure.http)
@@ -372,13 +403,12 @@ static void on_answer(void *ctx, int rc, struct str body, const char *message)
 /* nonzero: it goes on later, or is answered. */
 static int validate(struct hook_run *run)
 {
-    const int rc = policies_judge(run->index, &run->q, &run->policies.next);
-    if (rc != 0)
+    int rc = policies_judge(run->index, &run->q, &run->policies.next);
+    if ((rc = await_policies(run, rc, run->index->policy_count)) != 0)
         return rc;
-    if (run->policies.next < run->index->policy_count) {
-        loop_defer_background(run->q.w->api->loop, &run->resume);
-        return REQUEST_WAITS;
-    }
+    for (; run->at < run->count; run->at++)
+        if ((rc = select_hook(&run->calls[run->at])) != 0)
+            return rc;
     for (size_t i = 0; i < run->count; i++) {
         struct failure f;
         if (start(&run->calls[i], &f) < 0 && !run->failure.http)
@@ -387,15 +417,19 @@ static int validate(struct hook_run *run)
     return run->waiting ? REQUEST_WAITS : 0;
 }
 
-static void resume(void *ctx)
+static void resume(struct api_request *r)
 {
-    struct hook_run *run = ctx;
-    struct api_request *r = run->q.w->r;
-    request_enter(r);
-    run->q.w->policy_cost = 0;
-    if (run->mutating ? go_through(run) == 1 : validate(run) == 0)
+    struct hook_run *run = r->write->hooks;
+    r->write->policy_cost = 0;
+    if ((run->mutating ? mutate(run) : validate(run)) == 0)
         finish(run);
-    request_leave(r);
+}
+
+static void on_turn(void *ctx)
+{
+    request_enter(ctx);
+    resume(ctx);
+    request_leave(ctx);
 }
 
 static int run_new(const struct hook_request *q, const struct hook_ops *ops,
@@ -410,12 +444,12 @@ static int run_new(const struct hook_request *q, const struct hook_ops *ops,
         return fail_memory(q->w->r);
     }
     *run = (struct hook_run){.q = *q, .ops = ops, .index = index, .calls = calls, .count = count,
-                             .mutating = mutating};
+                             .mutating = mutating, .policies.input = q->object};
     for (size_t i = 0; i < count; i++) {
         calls[i].run = run;
         calls[i].hook = &all[i];
     }
-    loop_task_init(&run->resume, resume, run);
+    loop_task_init(&run->resume, on_turn, q->w->r);
     q->w->hooks = run;
     *ret = run;
     return 0;
@@ -453,8 +487,8 @@ int hooks_mutate(const struct hook_request *q, const struct hook_ops *ops)
         return rc;
     if ((rc = run_new(q, ops, index, true, &run)) != 0)
         return rc;
-    if (go_through(run) != 1)
-        return REQUEST_WAITS;
+    if ((rc = mutate(run)) != 0)
+        return rc;
     if (run->changed) { /* by policies, which wait for nobody */
         finish(run);
         return REQUEST_WAITS;
