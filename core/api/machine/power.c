@@ -288,7 +288,7 @@ static void submit(struct power *p)
     struct write *w = p->w;
     int rc = put_event(p);
     if (rc == 0)
-        rc = write_encode(w);
+        rc = object_encode(w->a, w->resource, w->object, &w->stored);
     write_compare(w, w->key, w->current->mod_revision);
     write_put(w, w->key, buf_str(&w->stored));
     if (rc < 0 || w->a->failed) {

@@ -314,9 +314,6 @@ def selects(c):
     c.api.patch("namespace", "gated", {"metadata": {"labels": {"gate": "on"}}})
     wait_root_ca(c)
     chosen = {"namespaceSelector": {"matchLabels": {"gate": "on"}}}
-    with Hooks(c, hook("x.example.com", "/no-metadata", ["CREATE"], ["horizontalpodautoscalers"], group="autoscaling", versions=["v1"]), kind="Mutating"):
-        rejected("Internal error", c.api.create,
-            {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}})
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["configmaps"], **chosen)):
         c.api.create(thing("ConfigMap", "s"))
         not_created(c, "denied the request", "s", metadata={"name": "s", "namespace": "gated"})
@@ -350,7 +347,7 @@ def selects(c):
                 c.api.create(autoscaler)
                 c.api.delete("hpa", "h")
     with Hooks(c, hook("x.example.com", "/no-metadata", ["CREATE"], ["horizontalpodautoscalers"], group="autoscaling", versions=["v1"]), kind="Mutating"):
-        rejected("Internal error", c.api.create,
+        rejected("name or generateName is required", c.api.create,
             {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}})
     with Hooks(c, hook("x.example.com", "/deny", ["*"], ["*/*"], group="*")):
         pass  # its own removal is not asked about

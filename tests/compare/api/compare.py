@@ -10,6 +10,7 @@ stored anything, the number of warnings, and watch events. Both servers run in a
 
 import argparse
 import concurrent.futures
+import functools
 import json
 import re
 import signal
@@ -19,6 +20,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent), str(HERE.parents[1] / "lib")]
+import admission
+import conversion
 import differences
 import isolation
 import kinds
@@ -29,12 +32,14 @@ from generator import Generator
 from report import Report, argument_parser
 
 GROUPS = sorted(path.stem for path in HERE.glob("samples/*.yaml"))
+SUITES = ["scenarios", "conversion", "admission"]
 THREADS = 24  # most of them wait for a watch to end
 
 
 def arguments():
     parser = argument_parser(__doc__, 1000)
     parser.add_argument("--kinds", nargs="*", choices=GROUPS, default=GROUPS, help="the files of samples/ to use; by default all")
+    parser.add_argument("--suites", nargs="+", choices=SUITES, default=SUITES, help="by default all; those with webhooks get a tenth of the count")
     parser.add_argument("--corpus", nargs="+", default=[], metavar="FILE", help="YAML or JSON Lines with more CRDs and objects")
     parser.add_argument("--only", default="", metavar="PATTERN", help="skip the cases of other kinds")
     parser.add_argument("--steps", type=int, default=14, help="requests in a case, without the watch")
@@ -44,22 +49,20 @@ def arguments():
     return parser.parse_args()
 
 
-def compare_scenarios(pair, args, report):
-    loaded = kinds.load(pair, list(kinds.read_objects([HERE / f"samples/{group}.yaml" for group in args.kinds] + args.corpus)))
-
-    def play(seed):
-        generator = Generator(seed, loaded, args.odd)
+def compare_scenarios(pair, args, report, generators, player):
+    def play(case):
+        seed, generator = case
         length = args.steps if re.search(args.only, generator.kind.name) else 0
-        return seed, generator.kind, *scenario.play(pair, generator, length, report.reason)
+        return seed, generator.kind, *player(pair, generator, length, report.reason)
 
     pool = concurrent.futures.ThreadPoolExecutor(THREADS)
     try:
-        for seed, kind, requests, findings in pool.map(play, range(args.seed, args.seed + args.count) if loaded else []):
+        for seed, kind, requests, findings in pool.map(play, generators):
             report.count(requests)
             for finding in (f for f in findings if report.difference(seed, f.line)):
                 if args.out:
                     print(json.dumps({"seed": seed, "line": finding.line, "resource": kind.resource, "history": finding.history}), file=args.out, flush=True)
-                for s in scenario.shrink(pair, kind.resource, finding) if report.unexplained <= args.shrink else []:
+                for s in scenario.shrink(pair, kind.resource, finding) if report.unexplained <= args.shrink and finding.difference.aspect != "review" else []:
                     print(f"    {s.verb}/{s.subresource} {s.version} {urllib.parse.urlencode(s.query)} {differences.brief(s.body, 2000)}")
     finally:
         pool.shutdown(cancel_futures=True)
@@ -73,13 +76,34 @@ def compare_paging(pair, args, report):
             report.difference(seed, difference)
 
 
+def compare_with_webhooks(pair, args, report, loaded):
+    recorder, seeds = admission.Recorder(), range(args.seed, args.seed + 1 + args.count // 10)
+    families = conversion.install(pair, recorder)
+    if "conversion" in args.suites:
+        compare_scenarios(pair, args, report, ((s, conversion.ConvertingGenerator(s, families, args.odd)) for s in seeds), scenario.play)
+    if "admission" not in args.suites:
+        return
+    with admission.installed(pair, recorder, families):
+        generators = ((s, Generator(s, loaded, args.odd) if s % 4 and loaded else conversion.ConvertingGenerator(s, families, args.odd)) for s in seeds)
+        compare_scenarios(pair, args, report, generators, functools.partial(admission.play, recorder))
+        for lines in admission.other_requests(pair, recorder):
+            report.count()
+            for line in lines:
+                report.difference(args.seed, line)
+
+
 def main():
     args, report = arguments(), Report("api", "requests")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     isolation.enter_namespace()
     with servers.both() as pair:
-        compare_scenarios(pair, args, report)
-        compare_paging(pair, args, report)
+        loaded = kinds.load(pair, list(kinds.read_objects([HERE / f"samples/{group}.yaml" for group in args.kinds] + args.corpus)))
+        if "scenarios" in args.suites and loaded:
+            generators = ((seed, Generator(seed, loaded, args.odd)) for seed in range(args.seed, args.seed + args.count))
+            compare_scenarios(pair, args, report, generators, scenario.play)
+            compare_paging(pair, args, report)
+        if args.suites != ["scenarios"]:
+            compare_with_webhooks(pair, args, report, loaded)
     report.finish()
 
 

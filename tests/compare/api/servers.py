@@ -24,7 +24,7 @@ from waiting import DEADLINE, GiveUp, until
 GATES = """ClusterTrustBundle ClusterTrustBundleProjection ContainerRestartRules DRAConsumableCapacity DRADeviceBindingConditions
 DRADeviceTaints DRAExtendedResource DRAPartitionableDevices DeploymentReplicaSetTerminatingReplicas EnvFiles HPAConfigurableTolerance
 HPAScaleToZero HostnameOverride ImageVolume MaxUnavailableStatefulSet MutableCSINodeAllocatableCount PodCertificateRequest
-RelaxedServiceNameValidation ResourceHealthStatus StrictIPCIDRValidation""".split()
+MutatingAdmissionPolicy RelaxedServiceNameValidation ResourceHealthStatus StrictIPCIDRValidation""".split()
 IDLE_SECONDS = 30  # after which a server may have closed a connection
 
 
@@ -95,7 +95,7 @@ def upstream(*flags):
             --token-auth-file tokens.csv --authorization-mode AlwaysAllow --enable-priority-and-fairness=false --allow-privileged
             --service-account-key-file tls.key --service-account-signing-key-file tls.key
             --service-account-issuer https://kubernetes.default.svc --service-cluster-ip-range 10.96.0.0/12
-            --runtime-config certificates.k8s.io/v1alpha1=true,certificates.k8s.io/v1beta1=true
+            --runtime-config certificates.k8s.io/v1alpha1=true,certificates.k8s.io/v1beta1=true,admissionregistration.k8s.io/v1beta1=true
             --feature-gates {",".join(gate + "=true" for gate in GATES)}"""
         with peer(directory, *etcd.split()), peer(directory, *api.split(), *flags) as process:
             tls = ssl.create_default_context(cafile=f"{directory}/tls.crt")

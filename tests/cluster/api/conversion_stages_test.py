@@ -1,0 +1,273 @@
+#!/usr/bin/env python3
+"""Each stage of a request waits for a conversion webhook, and copes with what happens meanwhile. Queues are stored as v2."""
+
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import os
+import re
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+from control import Control, expect, run
+from queues import GROUP, Operator, rules
+from waiting import DEADLINE, until
+
+REGISTRY = "/apis/admissionregistration.k8s.io/v1/"
+CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+APPLY = "apply-patch+yaml"
+
+
+class ScriptedOperator(Operator):
+    def __init__(self):
+        super().__init__()
+        self.reviews, self.patches, self.during, self.labels = {}, {}, lambda request: None, {}
+
+    def conversion(self, request):
+        self.seen.append(request)
+        if failure := self.during(request):
+            return {"result": {"status": "Failed", "message": failure}}
+        response = super().conversion(request)
+        for o in response["convertedObjects"] if self.labels else []:
+            o["metadata"]["labels"] = self.labels
+        return response
+
+    def admission(self, path, request):
+        self.reviews[path] = request
+        return request["object"] and [{"op": "add", "path": at, "value": value} for at, value in self.patches.get(path, {}).items()]
+
+
+operator = ScriptedOperator()
+
+
+@contextlib.contextmanager
+def converting(during):
+    operator.during = during
+    operator.seen.clear()
+    try:
+        yield
+    finally:
+        operator.during = lambda request: None
+
+
+@contextlib.contextmanager
+def held(number=1):
+    """The webhook delays that call until the end of the block. Yields a function that waits for the call."""
+    reached, released = threading.Event(), threading.Event()
+
+    def during(_):
+        if len(operator.seen) == number:
+            reached.set()
+            released.wait(DEADLINE)
+    with converting(during):
+        try:
+            yield lambda: expect(reached.wait(DEADLINE), f"no call {number}")
+        finally:
+            released.set()
+
+
+@contextlib.contextmanager
+def configured(c, **objects):
+    with contextlib.ExitStack() as stack:
+        for plural, body in objects.items():
+            send(c, "POST", REGISTRY + plural, {"metadata": {"name": "it"}, **body})
+            stack.callback(send, c, "DELETE", f"{REGISTRY}{plural}/it")
+        yield
+
+
+def path(version, name="", kind="Queue"):
+    return f"/apis/{GROUP}/{version}/namespaces/default/{kind.lower()}s/{name}".rstrip("/")
+
+
+def send(c, method, where, body=None, status=None, content=None):
+    content = content or ("merge-patch+json" if method == "PATCH" else "json")
+    got, _, out = c.request(method, where, body and json.dumps(body), content_type="application/" + content)
+    expect(got == status if status else got < 300, f"{method} {where}: {got} {out[:600]}")
+    return json.loads(out)
+
+
+def in_background(*arguments, **more):
+    return concurrent.futures.ThreadPoolExecutor(1).submit(*arguments, **more)
+
+
+def manifest(version, name, kind="Queue", **spec):
+    return {"apiVersion": f"{GROUP}/{version}", "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def apply(c, version, name, manager="git", status=None, kind="Queue", **spec):
+    return send(c, "PATCH", f"{path(version, name, kind)}?fieldManager={manager}", manifest(version, name, kind, **spec), status, APPLY)
+
+
+def same(actual, expected):
+    expect(actual == expected, f"{actual}, expected {expected}")
+
+
+def owned(o):
+    return {e["manager"]: sorted(e["fieldsV1"].get("f:spec", {})) for e in o["metadata"].get("managedFields", [])}
+
+
+def ownership(c):
+    for name in "dropped", "shared", "contested":
+        apply(c, "v1", name, size=1, cohort="a")
+    same(apply(c, "v3", "dropped", capacity={"slots": 1})["spec"], {"capacity": {"slots": 1}})
+    apply(c, "v2", "shared", "other", slots=1, cohortName="a")
+    same(apply(c, "v2", "shared", "other", slots=1)["spec"], {"slots": 1, "cohortName": "a"})
+    same(apply(c, "v2", "contested", "other", 409, cohortName="b")["details"]["causes"][0]["field"], ".spec.cohort")
+    same(owned(send(c, "PATCH", path("v2", "contested?fieldManager=edit"), {"spec": {"slots": 2}})), {"git": ["f:cohort"], "edit": ["f:slots"]})
+
+
+def ownership_without_the_webhook(c):
+    apply(c, "v1", "down", size=1, note="a")
+    with converting(lambda _: "out of order"):
+        for finalizers in ["a.test/a"], None:
+            send(c, "PATCH", path("v2", "down"), {"metadata": {"finalizers": finalizers}})
+        same(operator.seen, [])
+        same(owned(send(c, "PATCH", path("v2", "down?fieldManager=edit"), {"spec": {"note": "b"}})), {"git": ["f:size"], "edit": ["f:note"]})
+        expect("out of order" in apply(c, "v2", "down", "other", 500, slots=2)["message"], "an apply needs it")
+
+
+def subresources_and_deletion(c):
+    apply(c, "v1", "life", size=3)
+    same(send(c, "GET", path("v3", "life/scale"))["spec"], {"replicas": 3})
+    same(send(c, "PATCH", path("v1", "life/scale"), {"spec": {"replicas": 4}})["spec"], {"replicas": 4})
+    send(c, "PATCH", path("v1", "life"), {"metadata": {"finalizers": ["a.test/a"]}})
+    same(send(c, "DELETE", path("v1", "life?dryRun=All"))["spec"], {"size": 4})
+    same([o["spec"] for o in send(c, "DELETE", path("v1") + "?fieldSelector=metadata.name=life")["items"]], [{"size": 4}])
+    same(send(c, "PATCH", path("v1", "life"), {"metadata": {"finalizers": None}})["spec"], {"size": 4})
+    send(c, "GET", path("v2", "life"), status=404)
+
+
+def labels_of_the_webhook(c):
+    try:
+        operator.labels = {"by": "webhook"}
+        same(apply(c, "v1", "labelled", size=1)["metadata"].get("labels"), operator.labels)
+        same(len(send(c, "GET", path("v2") + "?labelSelector=by")["items"]), 1)
+        operator.labels = {"by": "not valid"}
+        expect("metadata.labels" in apply(c, "v1", "mislabelled", status=500)["message"], "they are validated")
+    finally:
+        operator.labels = {}
+
+
+def defaults_of_the_stored_version(c):
+    for kind, change in ("Lane", {}), ("Track", {"conversion": None}):
+        crd = operator.definition(kind)
+        crd["spec"].update(change)
+        send(c, "POST", CRDS, crd)
+        apply(c, "v2", "old", kind=kind)
+        for version, field in zip(crd["spec"]["versions"], ("cohort", "note")):
+            version["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"][field]["default"] = version["name"]
+        send(c, "PATCH", f"{CRDS}/{crd['metadata']['name']}", crd)
+        same(send(c, "GET", path("v1", "old", kind))["spec"], {"note": "v2"})
+
+
+def admission_webhooks(c):
+    operator.patches = {"two": {"/spec/cohortName": "a"}, "three": {"/spec/sharing/order": "b"}}
+    condition = [{"name": "large", "expression": "object != null && object.spec.slots > 1"}]
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [
+            operator.webhook("two", rules("v2"), failurePolicy="Ignore"), operator.webhook("three", rules("v3"))]},
+            validatingwebhookconfigurations={"webhooks": [operator.webhook("large", rules("v2"), matchConditions=condition)]}):
+        same(apply(c, "v1", "admitted", size=1)["spec"], {"size": 1, "cohort": "a", "policy": {"order": "b"}})
+        expect("large" not in operator.reviews, "the condition does not hold")
+        same(owned(apply(c, "v1", "admitted", size=2)), {"git": ["f:size"]})
+        review = operator.reviews["large"]
+        same((review["oldObject"]["spec"]["slots"], review["object"]["spec"]["slots"], review["requestKind"]["version"]), (1, 2, "v1"))
+        with converting(lambda request: request["desiredAPIVersion"].endswith("v3") and "out of order"):
+            expect("out of order" in send(c, "DELETE", path("v2", "admitted"), status=500)["message"], "the cause")
+        send(c, "DELETE", path("v1", "admitted"))
+        same(operator.reviews["three"]["oldObject"]["spec"]["capacity"], {"slots": 2})
+
+
+def policies(c):
+    apply(c, "v2", "limit", slots=5)
+    binding = {"policyName": "it", "paramRef": {"name": "limit", "parameterNotFoundAction": "Deny"}}
+
+    def policy(version, parameter, **spec):
+        return {"spec": {"paramKind": {"apiVersion": f"{GROUP}/{parameter}", "kind": "Queue"},
+                         "matchConstraints": {"resourceRules": [{**rules(version)[0], "operations": ["CREATE"]}]}, **spec}}
+    append = {"patchType": "ApplyConfiguration", "applyConfiguration": {
+        "expression": "Object{spec: Object.spec{order: object.spec.order + string(params.spec.capacity.slots)}}"}}
+    with configured(c, mutatingadmissionpolicies=policy("v2", "v3", reinvocationPolicy="Never", mutations=[append, append]),
+                    mutatingadmissionpolicybindings={"spec": binding},
+                    validatingadmissionpolicies=policy("v3", "v1", validations=[{"expression": "object.spec.capacity.slots <= params.spec.size"}]),
+                    validatingadmissionpolicybindings={"spec": {**binding, "validationActions": ["Deny"]}}):
+        same(apply(c, "v1", "small", size=5, policy={"order": "x"})["spec"]["policy"], {"order": "x55"})
+        expect("failed expression" in apply(c, "v1", "large", status=422, size=6, policy={"order": "x"})["message"], "denied")
+        for name in "limit", "unchecked":
+            with converting(lambda request: request["objects"][0]["metadata"]["name"] == name and "out of order"):
+                expect("out of order" in apply(c, "v2", "unchecked", status=422, slots=1, order="x")["message"], name)
+
+
+def busy_object(c):
+    def change(_):
+        expect(len(operator.seen) == 1, "the read has started again")
+        send(c, "PATCH", path("v2", "busy"), {"spec": {"slots": 2}})
+    for name, note in ("busy", ""), ("busy/scale", ""), ("busy", "x" * 200_000):
+        apply(c, "v2", "busy", "git&force=true", slots=1, note=note)
+        with converting(change):
+            expect(1 in send(c, "GET", path("v1", name))["spec"].values(), name)
+
+
+def interruptions(c):
+    """At each call of an apply that needs many: its client leaves, and then another write gets in first."""
+    def prepare(name):
+        apply(c, "v1", name, size=1, cohort="a")
+        operator.seen.clear()
+        return name
+    operator.patches = {"two": {"/spec/order": "b"}}
+    only_v3 = [{"name": "v3", "expression": "request.requestKind.version == 'v3'"}]
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("two", rules("v2"), matchConditions=only_v3)]}):
+        expected = apply(c, "v3", prepare("counted"), capacity={"slots": 2})["spec"]
+        expect(len(operator.seen) > 5, operator.seen)
+        for number in range(1, len(operator.seen) + 1):
+            left, raced = prepare(f"left-{number}"), prepare(f"raced-{number}")
+            with held(number) as reach:
+                write = in_background(apply, c, "v3", raced, capacity={"slots": 2})
+                reach()
+                send(c, "PATCH", path("v2", raced), {"metadata": {"finalizers": ["a.test/a"]}})
+            same((write.result()["spec"], write.result()["metadata"]["finalizers"]), (expected, ["a.test/a"]))
+            with held(number) as reach, contextlib.closing(http.client.HTTPSConnection("127.0.0.1", c.port, context=c.tls())) as client:
+                client.request("PATCH", path("v3", left + "?fieldManager=git"), json.dumps(manifest("v3", left, capacity={"slots": 2})),
+                               {"Content-Type": "application/" + APPLY})
+                reach()
+                client.close()
+                until(lambda: not writes_in_progress(c), what="the cancellation")
+            same(send(c, "GET", path("v2", left))["spec"], {"slots": 1, "cohortName": "a"})
+
+
+def writes_in_progress(c):
+    return int(re.search(r'^apiserver_current_inflight_requests\{request_kind="mutating"\} (\d+)', c.api.text("/metrics"), re.M)[1])
+
+
+def changed_definition(c):
+    send(c, "POST", CRDS, operator.definition("Row"))
+    for method, body in ("PATCH", operator.definition("Row", "v3")), ("DELETE", None):
+        with held() as reach:
+            write = in_background(apply, c, "v1", "late", status=503, kind="Row", size=1)
+            reach()
+            send(c, method, f"{CRDS}/rows.{GROUP}", body)
+        expect("changed during the request" in write.result()["message"], write.result())
+
+
+def timeout(c):
+    with held():
+        apply(c, "v1", "slow", "git&timeout=100ms", 504, size=1)
+    send(c, "GET", path("v2", "slow"), status=404)
+
+
+run(Control("--disable", "controllers,scheduler"), (
+    ("the control plane starts", Control.start),
+    ("a CRD with three versions", lambda c: send(c, "POST", CRDS, operator.definition())),
+    ("ownership follows renamed fields in apply and update", ownership),
+    ("updates of the stored version survive a failing webhook", ownership_without_the_webhook),
+    ("scale, deletion and the last finalizer in another version", subresources_and_deletion),
+    ("the webhook's labels are returned, selected and validated", labels_of_the_webhook),
+    ("a read has the defaults of the stored version", defaults_of_the_stored_version),
+    ("admission webhooks see and patch their own versions", admission_webhooks),
+    ("policies see their versions of objects and parameters", policies),
+    ("a read does not chase a busy object", busy_object),
+    ("a conflict or a cancellation at each conversion", interruptions),
+    ("a write does not outlive its CRD or storage version", changed_definition),
+    ("a request that times out stores nothing", timeout),
+))
