@@ -15,11 +15,13 @@
 enum {
     MAX_EXCHANGES = 512,
     TRY_MS = 1500,
+    BRIEF_TRY_MS = 100,
     LIFETIME_MS = 2 * UPSTREAM_CLIENT_MS,
     TRIES = LIFETIME_MS / TRY_MS + UPSTREAM_SERVERS,
     STREAM_SILENT_MS = 2 * TRY_MS,
     STREAM_IDLE_MS = 30 * 1000,
-    PROBE_APART_MS = 60 * 1000,
+    PROBE_APART_MS = 5 * 1000,
+    LOOP_SKIP_MS = 60 * 1000,
     READS_A_TURN = 8,
 };
 
@@ -46,7 +48,8 @@ struct server {
 struct upstream {
     struct upstream_options o;
     struct server servers[UPSTREAM_SERVERS];
-    size_t server_count, best;
+    size_t server_count;
+    unsigned silent;       /* the servers that have not responded since a timeout, by bit_of */
     struct list exchanges; /* the oldest first */
     struct dns_pool pool;
 };
@@ -68,6 +71,7 @@ struct exchange {
     unsigned asked, failed; /* sets of servers, by bit_of */
     unsigned tries_left;
     bool stream;
+    bool brief; /* the wait for `sent_to` */
     int64_t until_ms;
     struct udp_socket sockets[2]; /* IPv4, IPv6 */
     struct loop_timer timer;
@@ -92,7 +96,6 @@ static struct exchange *exchange_new(struct upstream *u, const struct dns_query 
     if (!e)
         return NULL;
     *e = (struct exchange){.upstream = u,
-                           .turn = u->best,
                            .tries_left = TRIES,
                            .stream = u->o.tls,
                            .until_ms = loop_now_ms(u->o.loop) + LIFETIME_MS};
@@ -183,7 +186,6 @@ static void on_response(struct exchange *e, struct server *s, struct str answer)
         if (all_failed(e))
             finish(e, answer);
     } else {
-        u->best = (size_t)(s - u->servers);
         finish(e, answer);
     }
 }
@@ -213,6 +215,7 @@ static void on_datagram(void *ctx, unsigned events)
         const struct str answer = str_make(bytes, (size_t)n);
         struct server *s = asked_server(e, &from);
         if (s && dns_answers(answer, buf_str(&e->query))) {
+            e->upstream->silent &= ~bit_of(s);
             on_response(e, s, answer);
             return;
         }
@@ -280,6 +283,7 @@ static void stream_data(void *ctx, struct str bytes)
     while (message_unframe(&rest, &answer)) {
         struct exchange *e = exchange_of(c->server, answer);
         c->awaited = false;
+        c->server->upstream->silent &= ~bit_of(c->server);
         conn_deadline(c->conn, STREAM_IDLE_MS);
         if (!e)
             continue;
@@ -367,8 +371,8 @@ static void on_timer(void *ctx)
     struct upstream *u = e->upstream;
     const int64_t now_ms = loop_now_ms(u->o.loop), left_ms = e->until_ms - now_ms;
     if (e->sent_to) {
-        if (e->sent_to == &u->servers[u->best] && u->server_count)
-            u->best = (u->best + 1) % u->server_count;
+        if (e->done && !e->brief)
+            u->silent |= bit_of(e->sent_to);
         probe(e->sent_to);
         try_next(e);
         return;
@@ -380,12 +384,15 @@ static void on_timer(void *ctx)
     while (e->failed & bit_of(&u->servers[e->turn % u->server_count]))
         e->turn++;
     struct server *s = e->sent_to = &u->servers[e->turn % u->server_count];
+    const unsigned responsive = ((1u << u->server_count) - 1) & ~u->silent;
+    e->brief = e->done && u->silent & bit_of(s) && responsive & ~e->asked;
+    const int64_t try_ms = e->brief ? BRIEF_TRY_MS : TRY_MS;
     e->asked |= bit_of(s);
     if ((s->loops && now_ms < s->probe_until_ms) ||
         (e->stream ? send_stream : send_datagram)(e, s) < 0)
         give_up_on(e, s);
     else
-        loop_timer_set(u->o.loop, &e->timer, left_ms < TRY_MS ? left_ms : TRY_MS);
+        loop_timer_set(u->o.loop, &e->timer, left_ms < try_ms ? left_ms : try_ms);
 }
 
 /* A new query matters more than one whose first client has given up. */
@@ -413,6 +420,7 @@ int upstream_ask(struct upstream *u, const struct dns_query *q, const struct net
                     "dns.forward",
                     net_addr_format(&s->addr, true, text));
         s->loops = true;
+        s->probe_until_ms = loop_now_ms(u->o.loop) + LOOP_SKIP_MS;
         return -E_UNAVAILABLE;
     }
     struct exchange *e = exchange_new(u, q);
@@ -437,10 +445,10 @@ void upstream_set_servers(struct upstream *u, const struct net_addr *servers, si
         connection_close(&u->servers[i].connections[1]);
     }
     LIST_EACH (e, &u->exchanges, link) {
-        e->asked = e->failed = 0;
+        e->turn = e->asked = e->failed = 0;
         try_again(e);
     }
-    u->best = 0;
+    u->silent = 0;
     u->server_count = count < UPSTREAM_SERVERS ? count : UPSTREAM_SERVERS;
     for (size_t i = 0; i < u->server_count; i++) {
         u->servers[i] = (struct server){.upstream = u, .addr = servers[i]};

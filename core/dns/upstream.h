@@ -4,8 +4,11 @@
  * (after truncation) and TLS (RFC 7858), all queries to a server share one connection. A response
  * to any transmission is accepted, also after another server was tried (RFC 1035, 7.3).
  *
- * The server that responded last is tried first. Loop detection: a server that timed out is sent a
- * random name; if that comes back as a query, the server forwards to us and is skipped for a while.
+ * Each query tries the servers in order, since only the first may know the LAN's names. One that
+ * has timed out is waited for only briefly, until it responds to anything.
+ *
+ * Loop detection: a server that timed out is sent a random name; if that comes back as a query, the
+ * server forwards to us and is skipped for a while.
  */
 #ifndef DNS_UPSTREAM_H
 #define DNS_UPSTREAM_H

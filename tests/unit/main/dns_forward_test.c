@@ -1,4 +1,4 @@
-/* The cache of forwarded responses, with a simulated clock and upstream server. */
+/* Caching and failover of forwarded queries, with a simulated clock and upstream servers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,9 +9,10 @@
 #include "dns/forward.h"
 #include "dns/response_cache.h"
 
-enum { TTL_S = 25, TTL_MS = TTL_S * 1000 };
+enum { TTL_S = 25, TTL_MS = TTL_S * 1000, SOCKETS = 32 };
 
 static const struct net_addr server = {.family = 4, .ip = {192, 0, 2, 53}, .port = 53};
+static const struct net_addr second_server = {.family = 4, .ip = {192, 0, 2, 54}, .port = 53};
 static const struct net_addr client = {.family = 4, .ip = {192, 0, 2, 7}};
 static const struct dns_query query = {.name = "busy.example", .type = DNS_A, .class = 1};
 
@@ -21,7 +22,10 @@ struct world {
     struct loop *loop;
     struct forward *forward;
     struct holders holders;
-    void *socket_tag;
+    void *socket_tags[SOCKETS];
+    int sockets, response_fd;
+    struct net_addr responder;
+    enum { WORKS, FAILS, SILENT } first_server;
     struct buf response; /* in transit */
     uint8_t queries;     /* the server responds to the Nth with 192.0.2.N */
 };
@@ -35,8 +39,7 @@ static int64_t now_ns(void *ctx)
 static int poll_set(void *ctx, int fd, unsigned events, void *tag)
 {
     struct world *w = ctx;
-    (void)fd;
-    w->socket_tag = events ? tag : NULL;
+    w->socket_tags[fd] = events ? tag : NULL;
     return 0;
 }
 
@@ -44,8 +47,8 @@ static int poll_wait(void *ctx, int timeout_ms, struct poll_event *ret_events, i
 {
     const struct world *w = ctx;
     (void)timeout_ms, (void)max;
-    *ret_events = (struct poll_event){w->socket_tag, POLL_IN};
-    return w->socket_tag && buf_len(&w->response);
+    *ret_events = (struct poll_event){w->socket_tags[w->response_fd], POLL_IN};
+    return w->socket_tags[w->response_fd] && buf_len(&w->response);
 }
 
 static void poll_close(void *ctx)
@@ -55,8 +58,10 @@ static void poll_close(void *ctx)
 
 static int udp_open(void *ctx, const struct net_addr *at, int *ret_fd)
 {
-    (void)ctx, (void)at;
-    *ret_fd = 3;
+    struct world *w = ctx;
+    (void)at;
+    assert_true(w->sockets < SOCKETS);
+    *ret_fd = w->sockets++;
     return 0;
 }
 
@@ -71,9 +76,16 @@ static ssize_t send_to(void *ctx, int fd, const void *p, size_t n, const struct 
     struct dns_query q;
     const struct dns_record record = {
         .type = DNS_A, .ttl_s = TTL_S, .addr = {.family = 4, .ip = {192, 0, 2, ++w->queries}}};
-    const struct dns_answer answer = {
-        .recursion_available = true, .records = &record, .record_count = 1};
-    (void)fd, (void)to;
+    const bool first = net_addr_same_ip(to, &server);
+    const struct dns_answer answer = {.rcode = first && w->first_server == FAILS ? DNS_SERVFAIL
+                                                                                 : DNS_NOERROR,
+                                      .recursion_available = true,
+                                      .records = &record,
+                                      .record_count = 1};
+    if (first && w->first_server == SILENT)
+        return (ssize_t)n;
+    w->response_fd = fd;
+    w->responder = *to;
     assert_int_equal(dns_query_parse(str_make(p, n), &q), 0);
     q.edns = false; /* so the address ends the message */
     dns_answer_write(&w->response, &q, &answer, DNS_UDP_PLAIN);
@@ -90,7 +102,7 @@ static ssize_t recv_from(void *ctx, int fd, void *p, size_t n, struct net_addr *
     assert_true(size <= n);
     memcpy(p, w->response.data, size);
     buf_clear(&w->response);
-    *ret_from = server;
+    *ret_from = w->responder;
     return (ssize_t)size;
 }
 
@@ -190,6 +202,38 @@ static void an_unused_name_expires(void **state)
     assert_int_equal(w->queries, 1);
 }
 
+/* Looks up a new name. */
+static void assert_response(struct world *w, const struct net_addr *from, int64_t after_ms)
+{
+    const int64_t began_ms = w->now_ms;
+    struct dns_query q = query;
+    size_t size = 0;
+    struct forward_waiter waiter = {.done = responded, .ctx = &size};
+    q.name[0] = (char)('c' + w->sockets);
+    assert_int_equal(forward_ask(w->forward, &q, &client, &waiter), 0);
+    for (int64_t ms = 0; !size && w->now_ms - began_ms <= after_ms; ms = 100) {
+        advance(w, ms);
+        advance(w, 0);
+    }
+    assert_int_equal(w->now_ms - began_ms, after_ms);
+    assert_true(net_addr_same_ip(&w->responder, from));
+}
+
+static void the_first_server_is_asked_again_after_a_failure_or_a_timeout(void **state)
+{
+    struct world *w = *state;
+    forward_set_resolvers(w->forward, (struct net_addr[]){server, second_server}, 2);
+    w->first_server = FAILS;
+    assert_response(w, &second_server, 0);
+    for (int outage = 0; outage < 2; outage++) {
+        w->first_server = WORKS;
+        assert_response(w, &server, 0);
+        w->first_server = SILENT;
+        assert_response(w, &second_server, 1500);
+        assert_response(w, &second_server, 100);
+    }
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -198,6 +242,7 @@ int main(void)
         T(a_name_in_use_is_prefetched_in_the_last_fifth_of_its_ttl),
         T(many_names_displace_only_those_of_their_holder),
         T(an_unused_name_expires),
+        T(the_first_server_is_asked_again_after_a_failure_or_a_timeout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
