@@ -130,7 +130,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
         put_endpoint(a, json_array_at(a, slice, "endpoints"), &m.at[i]);
     put_port(a, slice, "dns", "UDP");
     put_port(a, slice, "dns-tcp", "TCP");
-    slice_write(p, d->slices, slice);
+    slice_write(p, d->slices, slice, 0);
     return 0;
 }
 

@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "ctl/services/service_pods.h"
 #include "ctl/services/slices.h"
+#include "ctl/services/trigger_time.h"
 
 #define OVER_CAPACITY "endpoints.kubernetes.io/over-capacity"
 #define COMPONENT "endpoint-controller"
@@ -20,6 +21,7 @@ struct addresses { /* the state of a selection */
     size_t count;     /* of members with a backend */
     int64_t verified; /* revision of the Endpoints that were found to say so; 0: none */
     struct port_sets ports;
+    struct trigger_time trigger;
 };
 
 static struct json *address_of(struct arena *a, const struct json *service, const struct json *pod)
@@ -79,6 +81,7 @@ static int read_pod(void *service, struct arena *a, struct selection_member *m, 
     }
     if (!backend_same(m->kept, now))
         state->verified = 0;
+    trigger_time_note(&state->trigger, m->kept, now, pod);
     state->count = state->count + (now != NULL) - (m->kept != NULL);
     backend_free(m->kept);
     m->kept = now;
@@ -144,6 +147,7 @@ static void write_out(struct service_unit *u, struct arena *a, struct plan *p,
     const char *name = json_path_cstr(service, "metadata.name");
     struct json *labels = labels_of(a, service);
     struct object *o = cache_get(u->out, ns, name);
+    const int64_t trigger_ms = trigger_time_take(&state->trigger, service, !o);
     if (o ? o->resource_version == state->verified : !service_may_create(u, ns))
         return;
     struct json *tree = object_json(o, a), *subsets = subsets_of(a, s);
@@ -157,6 +161,7 @@ static void write_out(struct service_unit *u, struct arena *a, struct plan *p,
         }
         json_set(a, tree, "subsets", subsets);
         json_set(a, meta, "labels", labels);
+        trigger_time_annotate(a, tree, trigger_ms);
         char *path = ctl_object_path(a, NULL, "v1", "endpoints", tree, NULL);
         char *prefix = arena_printf(a, "Failed to update endpoint %s/%s", ns, name);
         if (a->failed)
@@ -172,6 +177,7 @@ static void write_out(struct service_unit *u, struct arena *a, struct plan *p,
     json_set_cstr(a, meta, "name", name);
     json_set_cstr(a, meta, "namespace", ns);
     note_capacity(a, meta, over);
+    trigger_time_annotate(a, tree, trigger_ms);
     json_set(a, meta, "labels", labels);
     json_set(a, tree, "subsets", subsets);
     char *path = client_path(a, NULL, "v1", ns, "endpoints", NULL, NULL);

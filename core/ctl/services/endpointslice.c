@@ -12,6 +12,7 @@
 #include "ctl/services/service_pods.h"
 #include "ctl/services/slices.h"
 #include "ctl/services/topology_hints.h"
+#include "ctl/services/trigger_time.h"
 
 #define COMPONENT "endpoint-slice-controller"
 
@@ -36,6 +37,7 @@ struct slice {
 struct layout { /* the state of a selection */
     bool begun;
     struct port_sets ports;
+    struct trigger_time trigger;
     const char *told; /* of automatic hints */
     struct slice *slices;
     struct map found; /* name of a pod -> the slice that had it at the beginning */
@@ -50,6 +52,7 @@ struct pass {
     const struct object *object;
     const struct json *service;
     struct layout *layout;
+    int64_t trigger_ms;
     struct map wanted; /* names of slices */
 };
 
@@ -202,6 +205,7 @@ static int read_pod(void *ctx, struct arena *a, struct selection_member *m, cons
         backend_free(now);
         return 0;
     }
+    trigger_time_note(&w->layout->trigger, was, now, pod);
     if (was) {
         ASSERT(home->count > 0);
         list_remove(&was->link);
@@ -310,7 +314,7 @@ static bool settle(struct pass *w, struct slice *s)
     LIST_EACH(b, &s->backends, link)
         add_hint(a, json_append(a, endpoints, ctl_tree(a, b->address)), "forZones", b->serves ? b->serves->name : "");
     const char *prefix = arena_printf(a, "Error updating Endpoint Slices for Service %s/%s", w->object->namespace, w->object->name);
-    if (slice_write(w->plan, w->unit->out, tree))
+    if (slice_write(w->plan, w->unit->out, tree, w->trigger_ms))
         plan_event_failed(w->plan, w->service, "FailedToUpdateEndpointSlices", COMPONENT, prefix);
     else if (o)
         s->verified = o->resource_version;
@@ -339,6 +343,7 @@ static void go_on_at(struct layout *l, struct slice *last_done)
 static int write_slices(struct pass *w, const char *key)
 {
     struct slice *last_done = NULL;
+    w->trigger_ms = trigger_time_take(&w->layout->trigger, w->service, !cache_index_count(w->unit->out, w->own->index, key));
     int rc = drop_empty(w->layout), left = SLICES_A_PASS;
     for (struct slice *s = w->layout->slices; s && rc == 0; s = s->next) {
         if (left && settle(w, s) && --left == 0)

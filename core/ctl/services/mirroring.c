@@ -5,6 +5,7 @@
  */
 #include "ctl/services/service_pods.h"
 #include "ctl/services/slices.h"
+#include "ctl/services/trigger_time.h"
 #include "port/endpoint_address.h"
 
 #define COMPONENT "endpoint-slice-mirroring-controller"
@@ -79,13 +80,13 @@ static int mirror(struct pass *s, const struct json *subset, unsigned number, bo
              json_clone(a, json_get(meta, "annotations")));
     struct json *notes = json_object_at(a, json_get(slice, "metadata"), "annotations");
     json_remove(notes, "kubectl.kubernetes.io/last-applied-configuration");
-    json_remove(notes, "endpoints.kubernetes.io/last-change-trigger-time");
+    trigger_time_annotate(a, slice, 0);
     json_set(a, slice, "endpoints", list);
     json_set(a, slice, "ports", json_clone(a, json_get(subset, "ports")));
     for (struct json *port = json_first(json_array_at(a, slice, "ports")); port; port = port->next)
         json_set_str(a, port, "name",
                      json_path_str(port, "name")); /* in a slice it is never absent */
-    if (slice_write(s->plan, s->unit->slices, slice)) {
+    if (slice_write(s->plan, s->unit->slices, slice, 0)) {
         plan_event_failed(s->plan, s->endpoints, "FailedToUpdateEndpointSlices", COMPONENT,
                           "Error updating Endpoint Slices");
         s->wrote = true;

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "ctl/services/trigger_time.h"
 
 #define LABEL_SERVICE  "kubernetes.io/service-name"
 #define LABEL_HEADLESS "service.kubernetes.io/headless"
@@ -106,7 +107,8 @@ static char *path_of(struct plan *p, const char *ns, const char *name)
     return client_path(plan_arena(p), "discovery.k8s.io", "v1", ns, "endpointslices", name, NULL);
 }
 
-bool slice_write(struct plan *p, const struct cache *slices, const struct json *wanted)
+bool slice_write(struct plan *p, const struct cache *slices, struct json *wanted,
+                 int64_t trigger_ms)
 {
     static const char *const parts[] = {"ports", "endpoints", "metadata.labels",
                                         "metadata.annotations"};
@@ -124,6 +126,7 @@ bool slice_write(struct plan *p, const struct cache *slices, const struct json *
         json_set_path(a, have, parts[i], json_clone(a, to));
         differs = true;
     }
+    trigger_time_annotate(a, have ? have : wanted, trigger_ms);
     if (path && !have)
         plan_create(p, path, wanted, slices, PLAN_TOLERATE_NOTHING);
     else if (path && differs)

@@ -21,8 +21,9 @@ int slices_listen(struct ctl_unit *u, const char *index, struct cache **ret_cach
 struct json *slice_new(struct arena *a, const char *manager, const char *owner_kind,
                        const struct json *owner, const char *name, const char *address_type);
 /* Creates or updates it. Annotations are left alone unless it has that member. False: it is so
- * already. */
-bool slice_write(struct plan *p, const struct cache *slices, const struct json *wanted);
+ * already. trigger_ms: see trigger_time.h. It alone causes no write. */
+bool slice_write(struct plan *p, const struct cache *slices, struct json *wanted,
+                 int64_t trigger_ms);
 void slice_delete(struct plan *p, const struct cache *slices, const struct object *o);
 
 #endif

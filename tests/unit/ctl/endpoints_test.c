@@ -132,6 +132,28 @@ static void a_refused_slice_is_reported_on_the_service(void **state)
     assert_non_null(strstr(f.events, "Slices for Service ns/s: exceeded quota"));
 }
 
+static void a_write_has_the_time_of_the_change_that_caused_it(void **state)
+{
+    ctl_start_fn *const starts[] = {endpoints_start, endpointslice_start};
+    for (size_t i = 0; i < 2; i++) {
+        const char *path = i ? SLICES : ENDPOINTS;
+        objects_begin(&f, starts[i]);
+        service("ADDED", ",'creationTimestamp':'2020-01-01T00:00:00Z'", "");
+        assert_non_null(strstr(store("POST", path), "trigger-time\":\"2020-01-01T00:00:00Z"));
+        pod(1, "'containers':[{" PORT "}]");
+        assert_null(strstr(store("PUT", path), "trigger-time"));
+        objects_change(&f, "/api/v1/pods", "MODIFIED",
+                       "{'metadata':{'namespace':'ns','name':'p1','labels':{'app':'a'}},"
+                       "'spec':{'containers':[{" PORT "}]},'status':{'podIP':'10.0.0.1',"
+                       "'conditions':[{'type':'Ready','status':'True',"
+                       "'lastTransitionTime':'2021-01-01T00:00:00Z'}]}}");
+        assert_non_null(strstr(store("PUT", path), "trigger-time\":\"2021-01-01T00:00:00Z"));
+        assert_null(unit_write(&f, "PUT", path));
+        if (i == 0)
+            teardown(state);
+    }
+}
+
 int main(void)
 {
 #define T(x) cmocka_unit_test_teardown(x, teardown)
@@ -143,6 +165,7 @@ int main(void)
         T(of_init_containers_only_sidecars_have_named_ports),
         T(a_pod_is_in_a_slice_only_while_its_node_exists),
         T(a_refused_slice_is_reported_on_the_service),
+        T(a_write_has_the_time_of_the_change_that_caused_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
