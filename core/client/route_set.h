@@ -57,6 +57,7 @@
  * - target: the path for the backend, with $1 to $9 for the groups of `path`.
  * - cookie: {name, attributes}.
  * - bodyBytes, tries, retryMs, connectMs, sendMs, readMs, attemptMs, totalMs.
+ * - idleMs: replaces readMs once the response has begun, and in a tunnel.
  *
  * location, signIn, `set` and external auth's target may have the variables of route_variables.h.
  */

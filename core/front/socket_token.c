@@ -37,8 +37,9 @@ static int rewrite(struct arena *a, const struct http_head *head, const struct o
 {
     struct http_head *copy = arena_alloc(a, sizeof *copy);
     char *token = arena_alloc(a, offer->token.n + 3);
+    struct http_header *headers = arena_alloc(a, (head->header_count + 1) * sizeof *headers);
     size_t size, n = 0;
-    if (!copy || !token || offer->others.failed)
+    if (!copy || !headers || !token || offer->others.failed)
         return err_set(err, E_NOMEM, "out of memory");
     if (offer->token_count > 1 || !buf_len(&offer->others))
         return err_set(err, E_UNAUTHORIZED,
@@ -49,14 +50,15 @@ static int rewrite(struct arena *a, const struct http_head *head, const struct o
                        "the WebSocket subprotocol is not a base64url-encoded bearer token");
     if (head->header_count == LIMIT_HEADER_COUNT)
         return err_set(err, E_UNAUTHORIZED, "too many headers beside the bearer token");
-    memcpy(copy, head, offsetof(struct http_head, headers));
+    *copy = *head;
+    copy->headers = headers;
     for (size_t i = 0; i < head->header_count; i++)
         if (!str_is(head->headers[i].name, HEADER))
-            copy->headers[n++] = head->headers[i];
-    copy->headers[n++] = (struct http_header){STR(HEADER), arena_str(a, buf_str(&offer->others))};
+            headers[n++] = head->headers[i];
+    headers[n++] = (struct http_header){STR(HEADER), arena_str(a, buf_str(&offer->others))};
     if (head->upgrade && http_header_has(head, "upgrade", "websocket") &&
         !http_header_get(head, "authorization").p)
-        copy->headers[n++] = (struct http_header){
+        headers[n++] = (struct http_header){
             STR("authorization"), str_of(arena_printf(a, "Bearer %.*s", (int)size, token))};
     copy->header_count = n;
     if (a->failed)

@@ -45,6 +45,17 @@ int access_check_address(const struct route *r, const struct net_addr *client)
                : 0;
 }
 
+/* Some backends take "delete" for DELETE, which may have a route or an auth rule of its own. */
+int access_check_method(const char *method)
+{
+    static const char *const standard[] = {"GET",   "POST",    "HEAD",  "PUT",    "DELETE",
+                                           "PATCH", "OPTIONS", "TRACE", "CONNECT"};
+    for (size_t i = 0; i < sizeof standard / sizeof standard[0]; i++)
+        if (str_eq_nocase(str_of(method), str_of(standard[i])))
+            return cstr_eq(method, standard[i]) ? 0 : 400;
+    return 0;
+}
+
 /* Whether the path, read so, is one that another object guards or has closed. */
 static bool bypasses_route(const struct exchange *x, struct route_query *q, struct str path)
 {

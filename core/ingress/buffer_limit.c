@@ -21,7 +21,8 @@ void buffer_limit_account(struct ingress *g, size_t bytes)
 static size_t holds(void *exchange)
 {
     const struct exchange *x = exchange;
-    return x->arena.used_bytes + x->kept.cap + (x->sent ? x->upstream->unsent(x) : 0);
+    return x->arena.used_bytes + x->kept.cap + x->interim_bytes +
+           (x->sent ? x->upstream->unsent(x) : 0);
 }
 
 static void charge(void *pools, struct conn *c, size_t bytes)

@@ -1,14 +1,31 @@
-/* Services, their endpoints, and load balancing among them. A removed endpoint gets no new
- * requests; requests in flight keep a reference until they finish. */
+/*
+ * Services, their endpoints, and load balancing among them. A removed endpoint gets no new
+ * requests; requests in flight keep a reference until they finish.
+ *
+ * A Service is kept as the feed's text, which is smaller than its stored EndpointSlices. Endpoints
+ * exist for each address of each port, so a port's are loaded only when a request needs them, and
+ * within the namespace's share of memory.
+ */
 #include "base/str_buffer.h"
 #include "codec/json_index.h"
 #include "ingress/ingress_int.h"
 
 enum { SHUN_MS = 2000 };
+enum { BYTES_PER_ENDPOINT = 320 }; /* with its key, and its entries in the map and in a port */
 
 struct service_port {
     size_t count, turn;
-    struct endpoint *endpoints[];
+    uint32_t list;               /* which of each slice's lists has its addresses */
+    struct endpoint **endpoints; /* NULL: not loaded */
+    struct share_claim bytes;
+};
+
+struct service {
+    struct str text;
+    struct str host;  /* by which it was found, or empty */
+    struct map ports; /* those that were used, by name */
+    bool stale;
+    char storage[];
 };
 
 struct slice {
@@ -16,14 +33,10 @@ struct slice {
     const struct json *addresses;
 };
 
-struct service {
+struct slices { /* a Service's text, parsed; all-zero until it is needed */
     struct arena arena;
-    struct str host; /* by which it was found, or empty */
-    struct slice *slices;
-    size_t slice_count;
-    struct map
-        ports; /* those that were used, by name: all would take its ports times its addresses */
-    bool stale;
+    struct slice *at;
+    size_t count;
 };
 
 void endpoint_unref(struct endpoint *e)
@@ -55,10 +68,9 @@ static struct endpoint *endpoint_new(struct ingress *g, struct str text, struct 
     return e;
 }
 
-static void port_free(void *port)
+static void port_unload(struct service_port *p)
 {
-    struct service_port *p = port;
-    for (size_t i = 0; i < p->count; i++) {
+    for (size_t i = 0; p->endpoints && i < p->count && p->endpoints[i]; i++) {
         struct endpoint *e = p->endpoints[i];
         if (--e->listed == 0) {
             upstream_http1_close_idle(e);
@@ -66,18 +78,51 @@ static void port_free(void *port)
         }
         endpoint_unref(e);
     }
-    mem_free(p);
+    mem_free(p->endpoints);
+    p->endpoints = NULL;
+    share_release(&p->bytes);
+}
+
+void endpoints_evict(struct share_claim *claim)
+{
+    port_unload(LIST_OF(claim, struct service_port, bytes));
+}
+
+static void port_free(void *port)
+{
+    port_unload(port);
+    mem_free(port);
 }
 
 static void service_free(struct service *s)
 {
-    if (!s)
-        return;
-    map_done(&s->ports, port_free);
-    for (size_t i = 0; i < s->slice_count; i++)
-        json_index_done(&s->slices[i].ports);
-    arena_done(&s->arena);
+    if (s)
+        map_done(&s->ports, port_free);
     mem_free(s);
+}
+
+static int slices_parse(struct slices *all, const struct service *s)
+{
+    struct json *list;
+    if (all->at)
+        return 0;
+    arena_init(&all->arena, LIMIT_RECONCILE_ARENA);
+    const int rc = json_parse(&all->arena, s->text, &json_options_trusted, &list, NULL);
+    if (rc < 0)
+        return rc;
+    if (!(all->at = arena_alloc(&all->arena, (json_count(list) + 1) * sizeof *all->at)))
+        return -E_NOMEM;
+    for (const struct json *j = json_first(list); j; j = j->next)
+        all->at[all->count++] =
+            (struct slice){json_index_of(json_get(j, "ports")), json_get(j, "addresses")};
+    return 0;
+}
+
+static void slices_done(struct slices *all)
+{
+    for (size_t i = 0; i < all->count; i++)
+        json_index_done(&all->at[i].ports);
+    arena_done(&all->arena);
 }
 
 static uint16_t number_in(struct slice *slice, struct str port)
@@ -85,7 +130,8 @@ static uint16_t number_in(struct slice *slice, struct str port)
     return (uint16_t)json_i64(json_index_get(&slice->ports, port), 0);
 }
 
-static int add_endpoints(struct ingress *g, struct service_port *p, struct str host,
+/* Advances *next. */
+static int add_endpoints(struct ingress *g, struct endpoint ***next, struct str host,
                          const struct json *addresses, uint16_t number)
 {
     struct buf key CLEANUP_BUF = {.max_bytes = FEED_TEXT_BYTES};
@@ -102,77 +148,93 @@ static int add_endpoints(struct ingress *g, struct service_port *p, struct str h
             return -E_NOMEM;
         e->refs++;
         e->listed++;
-        p->endpoints[p->count++] = e;
+        *(*next)++ = e;
     }
     return 0;
 }
 
 /* NULL: out of memory. */
-static struct service_port *port_of(struct ingress *g, struct service *s, struct str name)
+static struct service_port *port_of(struct service *s, struct slices *all, struct str name)
 {
     struct service_port *p = map_get(&s->ports, name);
-    uint32_t lists = 0;
-    size_t count = 0;
-    int rc = 0;
-    if (p)
+    if (p || slices_parse(all, s) < 0)
         return p;
-    for (; !count && lists < FEED_ADDRESS_LISTS; lists++)
-        for (size_t i = 0; i < s->slice_count; i++)
-            if (number_in(&s->slices[i], name))
-                count += json_count(json_at(s->slices[i].addresses, lists));
-    if (!(p = mem_zalloc(sizeof *p + count * sizeof(void *))))
+    if (!(p = mem_zalloc(sizeof *p)) || map_set(&s->ports, name, p, NULL) < 0) {
+        mem_free(p);
         return NULL;
-    for (size_t i = 0; i < s->slice_count && rc == 0; i++)
-        rc = add_endpoints(g, p, s->host, json_at(s->slices[i].addresses, lists - 1),
-                           number_in(&s->slices[i], name));
-    if (rc == 0 && map_set(&s->ports, name, p, NULL) == 0)
-        return p;
-    port_free(p);
-    return NULL;
+    }
+    for (uint32_t list = 0; !p->count && list < FEED_ADDRESS_LISTS; list++) {
+        p->list = list;
+        for (size_t i = 0; i < all->count; i++)
+            if (number_in(&all->at[i], name))
+                p->count += json_count(json_at(all->at[i].addresses, list));
+    }
+    return p;
 }
 
-/* Their connections stay open, and the first endpoint gets no more than its share. */
-static int keep_used_ports(struct ingress *g, struct service *s, const struct service *former)
+/* -E_TOO_MANY: the holder has no room. Repeating that refusal parses nothing. */
+static int port_load(struct ingress *g, struct service *s, struct slices *all, struct str name,
+                     const char *holder)
 {
+    struct service_port *p = port_of(s, all, name);
+    if (!p || !p->count)
+        return p ? 0 : -E_NOMEM;
+    int rc = client_pool_take(&g->endpoint_bytes, holder,
+                              p->count * (BYTES_PER_ENDPOINT + 2 * s->host.n), &p->bytes);
+    if (rc == 0)
+        rc = slices_parse(all, s);
+    if (rc == 0 && !(p->endpoints = mem_zalloc(p->count * sizeof(void *))))
+        rc = -E_NOMEM;
+    struct endpoint **next = p->endpoints;
+    for (size_t i = 0; i < all->count && rc == 0; i++)
+        rc = add_endpoints(g, &next, s->host, json_at(all->at[i].addresses, p->list),
+                           number_in(&all->at[i], name));
+    if (rc < 0)
+        port_unload(p);
+    return rc;
+}
+
+/* Their connections stay open, and the first endpoint gets no more than its share. A port that
+ * fails here is tried again by its next request. */
+static void keep_loaded_ports(struct ingress *g, struct service *s, const struct service *former)
+{
+    struct slices all = {0};
+    struct holder_name holder;
     struct map_iter it;
     struct str name;
     void *value;
     for (map_iter_init(&former->ports, &it); map_iter_next(&former->ports, &it, &name, &value);) {
-        const struct service_port *before = value;
-        if (!before->count)
+        struct service_port *before = value;
+        if (!before->endpoints)
             continue;
-        struct service_port *p = port_of(g, s, name);
+        struct service_port *p = port_of(s, &all, name);
         if (!p)
-            return -E_NOMEM;
+            break;
         p->turn = before->turn;
+        STR_MUST_COPY(holder.text, sizeof holder.text, str_of(before->bytes.holder->name));
+        share_release(&before->bytes);
+        (void)port_load(g, s, &all, name, holder.text);
     }
-    return 0;
+    slices_done(&all);
 }
 
 int endpoints_found(struct ingress *g, struct str name, struct str text)
 {
-    struct json *slices = NULL;
     struct service *former = map_get(&g->services, name);
     const ptrdiff_t colon = str_find_byte(name, ':');
-    struct service *s = mem_zalloc(sizeof *s);
-    if (!s)
+    const size_t host_size = colon < 0 ? 0 : (size_t)colon;
+    struct service *s = mem_zalloc(sizeof *s + host_size + text.n + 1);
+    if (!s || map_set(&g->services, name, s, NULL) < 0) {
+        mem_free(s);
         return -E_NOMEM;
-    arena_init(&s->arena, LIMIT_RECONCILE_ARENA);
+    }
+    s->host = str_make(memcpy(s->storage, name.p, host_size), host_size);
+    s->text = str_make(memcpy(s->storage + host_size, text.p, text.n), text.n);
     s->stale = former && former->stale;
-    int rc = json_parse(&s->arena, text, &json_options_trusted, &slices, NULL);
-    s->host = arena_str(&s->arena, str_make(name.p, colon < 0 ? 0 : (size_t)colon));
-    s->slices = arena_alloc(&s->arena, (json_count(slices) + 1) * sizeof *s->slices);
-    if (s->arena.failed)
-        rc = -E_NOMEM;
-    for (const struct json *j = json_first(slices); j && rc == 0; j = j->next)
-        s->slices[s->slice_count++] =
-            (struct slice){json_index_of(json_get(j, "ports")), json_get(j, "addresses")};
-    if (rc == 0 && former)
-        rc = keep_used_ports(g, s, former);
-    if (rc == 0)
-        rc = map_set(&g->services, name, s, NULL);
-    service_free(rc < 0 ? s : former);
-    return rc;
+    if (former)
+        keep_loaded_ports(g, s, former);
+    service_free(former);
+    return 0;
 }
 
 static void forget(struct ingress *g, struct str service)
@@ -243,12 +305,37 @@ static struct endpoint *choose(struct service_port *p, struct str id, const stru
     return p->endpoints[p->turn++ % p->count];
 }
 
-struct endpoint *endpoint_pick(struct ingress *g, const struct backend *b, struct str id,
-                               const struct endpoint *failed)
+/* A DNS name counts against the namespace of the first route that uses it. */
+static void load_for_route(struct ingress *g, struct route *r, const struct backend *b,
+                           struct service *s)
+{
+    char text[384];
+    struct slices all = {0};
+    const ptrdiff_t slash = str_find_byte(b->service, '/');
+    const struct holder_name holder =
+        holder_of_namespace(slash < 0 ? r->set->namespace : str_make(b->service.p, (size_t)slash));
+    const int rc = port_load(g, s, &all, b->port, holder.text);
+    slices_done(&all);
+    if (rc != -E_TOO_MANY || r->reported_endpoints)
+        return;
+    r->reported_endpoints = true;
+    str_shorten_format(text, sizeof text,
+                       "Service " STR_FMT " gets no traffic, because %s has used its share of the "
+                       "proxy's endpoints: route to fewer addresses and ports",
+                       STR_ARG(b->service), holder.text);
+    ingress_report(g, r->set, "TooManyEndpoints", text);
+}
+
+struct endpoint *endpoint_pick(struct ingress *g, struct route *r, const struct backend *b,
+                               struct str id, const struct endpoint *failed)
 {
     struct service *s = map_get(&g->services, b->service);
-    struct service_port *p = s ? port_of(g, s, b->port) : NULL;
-    if (!p || !p->count)
+    struct service_port *p = s ? map_get(&s->ports, b->port) : NULL;
+    if (s && !(p && p->endpoints)) {
+        load_for_route(g, r, b, s);
+        p = map_get(&s->ports, b->port);
+    }
+    if (!p || !p->count || !p->endpoints)
         return NULL;
     struct endpoint *e = choose(p, id, failed);
     e->refs++;

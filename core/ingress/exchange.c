@@ -15,6 +15,7 @@
 #include "wire/url.h"
 
 enum { EXCHANGE_BYTES = 2 * 1024 * 1024, CLIENT_LEFT = 499, LAST_WRITES_MS = 100 };
+enum { INTERIM_BYTES = 256 }; /* counted for each 1xx beside its headers */
 
 static void proceed(struct exchange *x);
 
@@ -104,13 +105,22 @@ static int64_t min_deadline(const struct exchange *x, int64_t wait_ms, int64_t s
     return left_ms < wait_ms ? left_ms : wait_ms;
 }
 
+/* For how long nothing may move. */
+static int64_t silence_limit_ms(const struct exchange *x)
+{
+    const struct route *r = x->route;
+    if (!x->sent)
+        return r->connect_ms;
+    if (x->responding && x->request)
+        return x->held && r->idle_ms < PAUSED_CLIENT_MS ? PAUSED_CLIENT_MS : r->idle_ms;
+    return x->complete || x->responding ? r->read_ms : r->send_ms;
+}
+
 /* Sets the timer for the next sample of progress. Returns false if a timeout has expired. */
 static bool set_timer(struct exchange *x)
 {
     const struct route *r = x->route;
-    int64_t ms = !x->sent ? r->connect_ms : x->complete || x->responding ? r->read_ms : r->send_ms;
-    if (x->held && ms < LINGER_MS) /* it is the client who is slow */
-        ms = LINGER_MS;
+    int64_t ms = silence_limit_ms(x);
     ms = min_deadline(x, ms ? ms / CONN_SAMPLES + 1 : 0, x->moved_ms, ms);
     ms = min_deadline(x, min_deadline(x, ms, x->began_ms, r->total_ms), x->attempt_began_ms,
                       r->attempt_ms);
@@ -143,7 +153,7 @@ static bool queues_advanced(struct exchange *x)
 
 static void attempt(struct exchange *x, const struct endpoint *failed)
 {
-    struct endpoint *e = endpoint_pick(x->ingress, x->backend, x->sticky, failed);
+    struct endpoint *e = endpoint_pick(x->ingress, x->route, x->backend, x->sticky, failed);
     if (!e) {
         answer(x, 503);
         return;
@@ -239,6 +249,22 @@ void exchange_drained(void *exchange)
     moved(exchange);
 }
 
+/* The server has sent 100 Continue itself. The others have no back-pressure, so they are bounded.
+ */
+void exchange_interim(void *exchange, const struct http_head *head)
+{
+    struct exchange *x = exchange;
+    if (!x->request || head->status <= 100 || x->interim_bytes > LIMIT_HEADER_BYTES)
+        return;
+    const struct fields headers = forward_response(x, head);
+    x->interim_bytes += INTERIM_BYTES + head->header_count * sizeof *headers.at;
+    for (size_t i = 0; i < headers.count; i++)
+        x->interim_bytes += headers.at[i].name.n + headers.at[i].value.n;
+    buffer_limit_account(x->ingress, x->interim_bytes);
+    http_reply_interim(x->request, head->status, headers.at, headers.count);
+    moved(x);
+}
+
 void exchange_head(struct exchange *x, const struct http_head *head, bool whole)
 {
     if (x->mirror.to) {
@@ -277,6 +303,17 @@ void exchange_body(void *exchange, struct str bytes)
         x->upstream->pause(x, true);
     }
     moved(x);
+}
+
+void exchange_trailers(struct exchange *x, const struct http_head *trailers)
+{
+    if (!x->request)
+        return;
+    const struct fields f = forward_trailers(x, trailers);
+    if (x->arena.failed)
+        answer(x, 503);
+    else
+        http_reply_trailers(x->request, f.at, f.count);
 }
 
 void exchange_upgraded(struct exchange *x, const struct http_head *head, struct conn *backend)
@@ -380,13 +417,16 @@ static int decide(struct exchange *x, const struct http_head *head)
     /* Each side gets its own framing, so another coding would reach the backend unannounced. */
     const struct str coding = x->has_body ? http_header_get(head, "transfer-encoding") : STR("");
     int status = coding.n && !str_eq_nocase(coding, STR("chunked")) ? 501 : find_route(x, head);
-    if (status || (status = access_check_address(x->route, &x->client)) ||
-        (status = forward_to_https(x)) || (x->route->limits && (status = check_limits(x))) ||
+    if (status || (status = access_check_method(x->method)) ||
+        (status = access_check_address(x->route, &x->client)) || (status = forward_to_https(x)) ||
+        (x->route->limits && (status = check_limits(x))) ||
         (x->route->cors && (status = cors_decide(x, head))) ||
         (status = access_check_password(x, head)) || (status = forward_redirect(x)))
         return status;
     if (too_large(x, x->length))
         return 413;
+    if (forward_is_loop(head))
+        return 508;
     x->backend = route_next_backend(x->route);
     if (!x->backend || x->backend->status)
         return x->backend ? x->backend->status : 500;
@@ -478,7 +518,7 @@ static void on_begin(void *ctx, struct http_request *r, const struct http_head *
     exchange_init(x);
     http_request_set_ctx(r, x);
     x->method = arena_strdup(&x->arena, head->method);
-    x->target = arena_str(&x->arena, head->target);
+    x->target = target_copy(&x->arena, head->target);
     x->authority = arena_str(&x->arena, http_header_get(head, "host"));
     access_identify_client(x, head);
     if (!x->arena.failed)

@@ -10,7 +10,8 @@
 #define JOIN(arena, ...)                                 \
     arena_join(arena, (const struct str[]){__VA_ARGS__}, \
                sizeof((const struct str[]){__VA_ARGS__}) / sizeof(struct str))
-enum { OWN_HEADERS = 8 };
+#define VIA STR("1.1 keelson")
+enum { OWN_HEADERS = 8, CONNECTION_OPTIONS = 32, MAX_PASSES = 10 };
 
 /* RFC 9110, section 7.6.1, and what the two ends write themselves. */
 static const struct str of_one_hop[] = {NAME("connection"),
@@ -49,11 +50,23 @@ static bool is_among(struct str name, const struct str *names)
     return names->n;
 }
 
-static bool is_hop_by_hop(struct str name, struct str connection)
+/* The names in Connection. They are bounded, since each is compared with each header. */
+struct connection_options {
+    struct str names[CONNECTION_OPTIONS];
+    size_t count;
+};
+
+static void read_connection_options(const struct http_head *head, struct connection_options *o)
 {
-    struct str token;
-    while (connection.n >= name.n && str_split(&connection, ',', &token))
-        if (str_eq_nocase(str_trim(token), name))
+    struct str rest = http_header_get(head, "connection"), name;
+    for (o->count = 0; o->count < CONNECTION_OPTIONS && str_split(&rest, ',', &name);)
+        o->names[o->count++] = str_trim(name);
+}
+
+static bool is_hop_by_hop(struct str name, const struct connection_options *options)
+{
+    for (size_t i = 0; i < options->count; i++)
+        if (str_eq_nocase(options->names[i], name))
             return true;
     return is_among(name, of_one_hop);
 }
@@ -259,18 +272,30 @@ static bool is_forged(const struct exchange *x, struct str name)
 
 static void copy_headers(struct exchange *x, const struct http_head *head)
 {
-    struct str connection = http_header_get(head, "connection"), cookies[2 * LIMIT_HEADER_COUNT];
+    struct connection_options options;
+    struct str *cookies = arena_alloc(&x->arena, (2 * head->header_count + 1) * sizeof *cookies);
     size_t count = 0;
+    if (!cookies)
+        return;
+    read_connection_options(head, &options);
     for (const struct http_header *h = head->headers; h < head->headers + head->header_count; h++) {
         if (str_eq(h->name, STR("cookie"))) {
             cookies[count++] = h->value;
             cookies[count++] = STR("; ");
-        } else if (!is_hop_by_hop(h->name, connection) && !is_forged(x, h->name)) {
+        } else if (!is_hop_by_hop(h->name, &options) && !is_forged(x, h->name)) {
             add(&x->headers, arena_str(&x->arena, h->name), arena_str(&x->arena, h->value));
         }
     }
     if (count)
         forward_cookies(x, cookies, count - 1);
+}
+
+bool forward_is_loop(const struct http_head *head)
+{
+    size_t passes = 0;
+    for (size_t i = 0; i < head->header_count; i++)
+        passes += str_eq(head->headers[i].name, STR("via")) && str_eq(head->headers[i].value, VIA);
+    return passes >= MAX_PASSES;
 }
 
 void forward_request(struct exchange *x, const struct http_head *head)
@@ -302,10 +327,10 @@ void forward_request(struct exchange *x, const struct http_head *head)
         add(f, STR("te"), STR("trailers"));
     }
     modify(&x->arena, f, r->request_headers);
-    /* A name may lead back here. The limit of headers ends such a circle. */
+    /* A name may lead back here. */
     if (str_find_byte(x->backend->service, ':') >= 0 ||
         str_find_byte(r->external_auth_backend.service, ':') >= 0)
-        add(f, STR("via"), STR("1.1 keelson"));
+        add(f, STR("via"), VIA);
 }
 
 /* gRPC's own table for HTTP's statuses. */
@@ -335,11 +360,14 @@ static void describe_own(const struct exchange *x, struct fields *f)
 static void pass_on(struct exchange *x, struct fields *f, const struct http_head *head)
 {
     const struct json *cookie = x->route->cookie;
-    struct str connection = http_header_get(head, "connection");
-    for (const struct http_header *h = head->headers; h < head->headers + head->header_count; h++)
-        if (!is_hop_by_hop(h->name, connection) && !str_eq(h->name, STR("date")) &&
+    struct connection_options options;
+    read_connection_options(head, &options);
+    for (size_t i = 0; i < head->header_count; i++) {
+        const struct http_header *h = &head->headers[i];
+        if (!is_hop_by_hop(h->name, &options) && !str_eq(h->name, STR("date")) &&
             !(x->route->cors && str_starts(h->name, STR("access-control-allow-"))))
             add(f, h->name, h->value);
+    }
     if (head->upgrade) {
         add(f, STR("connection"), STR("Upgrade"));
         add(f, STR("upgrade"), http_header_get(head, "upgrade"));
@@ -348,6 +376,15 @@ static void pass_on(struct exchange *x, struct fields *f, const struct http_head
         add(f, STR("set-cookie"),
             JOIN(&x->arena, json_path_str(cookie, "name"), STR("="), str_of(x->endpoint->id),
                  json_path_str(cookie, "attributes"), x->secure ? STR("; Secure") : STR("")));
+}
+
+struct fields forward_trailers(struct exchange *x, const struct http_head *trailers)
+{
+    struct fields f = fields_new(&x->arena, trailers->header_count, NULL);
+    for (size_t i = 0; i < trailers->header_count; i++)
+        if (!is_among(trailers->headers[i].name, of_one_hop))
+            add(&f, trailers->headers[i].name, trailers->headers[i].value);
+    return f;
 }
 
 struct fields forward_response(struct exchange *x, const struct http_head *head)

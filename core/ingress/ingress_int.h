@@ -35,6 +35,7 @@ enum {
        ones. */
     POOL_REUSE_MS = 30 * 1000,
     LINGER_MS = 60 * 1000,
+    PAUSED_CLIENT_MS = 3600 * 1000, /* for which it may read nothing of what waits for it */
     REQUEST_HEAD_MS = 60 * 1000,
     ENDPOINT_ID = 17,
     CLIENT_STREAMS = 100, /* of one HTTP/2 connection */
@@ -64,6 +65,7 @@ struct ingress {
     struct client_pool requests;     /* in progress, and tunnels */
     struct client_pool idle;         /* HTTP/1.1 connections to backends */
     struct client_pool mirror_bytes; /* that copies of requests hold */
+    struct client_pool endpoint_bytes;
     struct hash_budget hashing;
     struct client_limits client_limits;
     struct {
@@ -191,13 +193,15 @@ struct endpoint {
 int endpoints_put(struct ingress *g, struct str service, struct str text) MUST_CHECK;
 /* What a name stands for now; text as in FEED_SERVICE. */
 int endpoints_found(struct ingress *g, struct str name, struct str text) MUST_CHECK;
+void endpoints_evict(struct share_claim *claim); /* of endpoint_bytes */
 void endpoints_done(struct ingress *g);
 void endpoints_mark(struct ingress *g);
 void endpoints_sweep(struct ingress *g); /* drops the Services that were not put since the mark */
 /* The endpoint with that id; else the next in round-robin order, avoiding `failed` and recently
- * failed ones if possible. Returns a new reference, or NULL if there is none. */
-struct endpoint *endpoint_pick(struct ingress *g, const struct backend *b, struct str id,
-                               const struct endpoint *failed);
+ * failed ones if possible. Returns a new reference, or NULL if there is none, or the Service is
+ * over its namespace's share. */
+struct endpoint *endpoint_pick(struct ingress *g, struct route *r, const struct backend *b,
+                               struct str id, const struct endpoint *failed);
 void endpoint_mark_failed(struct endpoint *e); /* a connection attempt failed */
 void endpoint_unref(struct endpoint *e);       /* accepts NULL */
 
@@ -272,6 +276,7 @@ struct exchange {
     struct str own_body; /* of one that is made here */
     bool responding, held;
     int64_t sent_bytes;
+    size_t interim_bytes;
 };
 
 extern const struct http_server_handlers exchange_handlers; /* their context: a struct layer */
@@ -291,9 +296,12 @@ void upstream_http2_close_idle(struct endpoint *e);
 
 void exchange_sent(struct exchange *x); /* the head is on its way: the body may follow */
 void exchange_drained(void *exchange);
+void exchange_interim(void *exchange, const struct http_head *head);
 /* whole: nothing follows, not even trailers. x may be gone after it. */
 void exchange_head(struct exchange *x, const struct http_head *head, bool whole);
 void exchange_body(void *exchange, struct str bytes);
+/* x may be gone after it. */
+void exchange_trailers(struct exchange *x, const struct http_head *trailers);
 /* After these two the attempt is dropped. */
 void exchange_upgraded(struct exchange *x, const struct http_head *head, struct conn *backend);
 void exchange_ended(struct exchange *x, int rc);
@@ -317,6 +325,7 @@ void mirror_end(struct exchange *copy);
 void access_identify_client(struct exchange *x, const struct http_head *head);
 /* 0, or the status with which it is refused. */
 int access_check_address(const struct route *r, const struct net_addr *client);
+int access_check_method(const char *method);
 int access_check_path(struct exchange *x, struct route_query *q); /* q: what found its route */
 int access_check_password(struct exchange *x, const struct http_head *head);
 
@@ -324,6 +333,7 @@ int access_check_password(struct exchange *x, const struct http_head *head);
 /* 0, or the status of a redirect or of the route's own response. */
 int forward_to_https(struct exchange *x);
 int forward_redirect(struct exchange *x);
+bool forward_is_loop(const struct http_head *head);
 void forward_request(struct exchange *x, const struct http_head *head);
 /* One more header for the client, or the backend. The value is copied; without one nothing is
  * added. */
@@ -334,6 +344,7 @@ struct str forward_target(struct exchange *x); /* the client's, without dot segm
  * joins the values with commas. */
 struct str fields_get(struct arena *a, const struct http_header *at, size_t count, struct str name);
 void fields_remove(struct fields *f, struct str name);
+struct fields forward_trailers(struct exchange *x, const struct http_head *trailers);
 /* The headers for the client. head NULL: of a response that is made here. */
 struct fields forward_response(struct exchange *x, const struct http_head *head);
 

@@ -99,6 +99,7 @@ static struct listener *listener_new(struct ingress *g, uint16_t port)
                                     .body_limit = {1, LINGER_MS},
                                     .head_ms = REQUEST_HEAD_MS,
                                     .any_upgrade = true,
+                                    .lenient = true,
                                     .listen_fd = -1,
                                     .handlers = &exchange_handlers};
     struct listener *l = mem_zalloc(sizeof *l);

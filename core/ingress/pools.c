@@ -8,6 +8,7 @@
 
 enum { CONNECTIONS_MAX = 16384, REQUESTS_MAX = 16384, IDLE_BACKENDS_MAX = 8192 };
 enum { BUFFER_BYTES = 128 * 1024 * 1024, MIRROR_BYTES = 64 * 1024 * 1024 };
+enum { ENDPOINT_BYTES = 64 * 1024 * 1024 };
 
 static void set_type(struct client_pool *pool, struct client_pool_type *storage,
                      struct client_pool_type type)
@@ -32,6 +33,8 @@ void ingress_pools_init(struct ingress *g)
                                                  IDLE_BACKENDS_MAX, pool_slot_evict};
     static const struct client_pool_type mirrors = {"mirrored requests", "scale up its mirrors",
                                                     MIRROR_BYTES, NULL};
+    static const struct client_pool_type endpoints = {
+        "ingress endpoints", "route to fewer addresses and ports", ENDPOINT_BYTES, endpoints_evict};
     const struct client_pool_reporter reporter = pool_notes_reporter(&g->pool_notes);
     pool_notes_init(&g->pool_notes, g->loop, machine_report_pools, g->env);
     conn_pools_init(&g->connections, g->loop, reporter);
@@ -41,6 +44,7 @@ void ingress_pools_init(struct ingress *g)
     client_pool_init(&g->requests, &requests, g->loop, reporter);
     client_pool_init(&g->idle, &idle, g->loop, reporter);
     client_pool_init(&g->mirror_bytes, &mirrors, g->loop, reporter);
+    client_pool_init(&g->endpoint_bytes, &endpoints, g->loop, reporter);
     hash_budget_init(&g->hashing, g->loop, reporter);
 }
 

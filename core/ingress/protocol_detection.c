@@ -6,6 +6,7 @@
 #include "ingress/ingress_int.h"
 #include "ingress/preread.h"
 #include "ingress/target.h"
+#include "wire/conn_stall.h"
 
 #define HTTP2_PREFACE STR("PRI * ")
 enum { YEAR_S = 365 * 24 * 3600 };
@@ -189,6 +190,7 @@ void detection_start(struct listener *l, int fd, const struct net_addr *peer)
     buf_init(&n->bytes, PREREAD_BYTES);
     list_push_back(&l->detections, &n->link);
     l->detection_count++;
+    conn_set_stall_ms(n->conn, PAUSED_CLIENT_MS);
     conn_deadline(n->conn, REQUEST_HEAD_MS);
     if (conn_pools_add(&l->ingress->connections, n->conn, peer) < 0)
         detection_free(n);

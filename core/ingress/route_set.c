@@ -3,7 +3,7 @@
 #include "ingress/routes.h"
 #include "ingress/target.h"
 
-enum { CONNECT_MS = 5000, SILENCE_MS = 60 * 1000, TRIES = 3 };
+enum { CONNECT_MS = 5000, SILENCE_MS = 60 * 1000, IDLE_MS = 3600 * 1000, TRIES = 3 };
 
 int ranges_read(struct arena *a, const struct json *list, struct ranges *ret_ranges)
 {
@@ -187,6 +187,7 @@ static int read_route(struct route_set *s, const struct json *j, struct route *r
         .connect_ms = amount(j, "connectMs", CONNECT_MS),
         .send_ms = amount(j, "sendMs", SILENCE_MS),
         .read_ms = amount(j, "readMs", SILENCE_MS),
+        .idle_ms = amount(j, "idleMs", amount(j, "readMs", IDLE_MS)),
         .attempt_ms = amount(j, "attemptMs", 0),
         .total_ms = amount(j, "totalMs", 0),
     };

@@ -74,7 +74,10 @@ struct route {
     int64_t retry_ms;        /* after which no further attempt starts; 0: no limit */
     const struct json *users, *answer, *redirect, *rewrite, *request_headers, *response_headers,
         *cookie, *cors, *external_auth;
-    int64_t secure_port, body_bytes, tries, connect_ms, send_ms, read_ms, attempt_ms, total_ms;
+    int64_t secure_port, body_bytes, tries, connect_ms, send_ms, attempt_ms, total_ms;
+    int64_t read_ms;         /* for a response to begin */
+    int64_t idle_ms;         /* for more of it, and for a tunnel */
+    bool reported_endpoints; /* that there is no room for those of a backend */
     struct tls_context *tls; /* made for the first client */
 };
 

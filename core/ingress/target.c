@@ -15,6 +15,32 @@ struct str target_lower(struct arena *a, struct str text)
     return str_make(p, p ? text.n : 0);
 }
 
+static size_t put_escape(char *to, char c)
+{
+    static const char digits[] = "0123456789ABCDEF";
+    to[0] = '%';
+    to[1] = digits[(uint8_t)c >> 4];
+    to[2] = digits[c & 15];
+    return 3;
+}
+
+struct str target_copy(struct arena *a, struct str target)
+{
+    size_t path_size = 0, escapes = 0, n = 0;
+    for (; path_size < target.n && target.p[path_size] != '?'; path_size++)
+        escapes += !isascii(target.p[path_size]);
+    char *to = arena_alloc(a, target.n + 2 * escapes + 1);
+    if (!to)
+        return str_make(NULL, 0);
+    for (size_t i = 0; i < target.n; i++)
+        if (i < path_size && !isascii(target.p[i]))
+            n += put_escape(to + n, target.p[i]);
+        else
+            to[n++] = target.p[i];
+    to[n] = 0;
+    return str_make(to, n);
+}
+
 static bool is_plain(char c, const char *others)
 {
     return (c >= 'a' && c <= 'z') || isalnum((unsigned char)c) || (c && strchr(others, c));
@@ -98,7 +124,6 @@ int target_loose(struct arena *a, struct str path, struct str *ret_path)
 
 struct str target_escape(struct arena *a, struct str text, bool in_query)
 {
-    static const char digits[] = "0123456789ABCDEF";
     char *to = arena_alloc(a, 3 * text.n + 1);
     size_t n = 0;
     for (size_t i = 0; to && i < text.n; i++) {
@@ -106,9 +131,7 @@ struct str target_escape(struct arena *a, struct str text, bool in_query)
             to[n++] = text.p[i];
             continue;
         }
-        to[n++] = '%';
-        to[n++] = digits[(uint8_t)text.p[i] >> 4];
-        to[n++] = digits[text.p[i] & 15];
+        n += put_escape(to + n, text.p[i]);
     }
     return to ? str_make(to, n) : STR("");
 }

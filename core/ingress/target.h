@@ -7,6 +7,9 @@
 
 /* A terminated copy in lower case; p is NULL when memory ran out. */
 struct str target_lower(struct arena *a, struct str text);
+/* A terminated copy of a request target, with escapes for the non-ASCII bytes of its path. Some
+ * backends would strip those as whitespace, and read "/admin\xa0" as "/admin". */
+struct str target_copy(struct arena *a, struct str target);
 /* Of "Host.:80" that is "host". -E_SYNTAX, -E_NOMEM. */
 int target_host(struct arena *a, struct str authority, struct str *ret_host) MUST_CHECK;
 /* Decoded, with slashes merged and "." and ".." resolved; *ret_dots: it had such a segment.

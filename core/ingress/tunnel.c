@@ -42,7 +42,7 @@ static void moved(struct tunnel *t)
 {
     pool_slot_touch(&t->slot);
     if (t->client.conn && conn_is_open(t->client.conn))
-        conn_progress_deadline(t->client.conn, (int)t->route->read_ms, CONN_SENDING);
+        conn_progress_deadline(t->client.conn, (int)t->route->idle_ms, CONN_SENDING);
 }
 
 static void begin_dialling(struct tunnel *t)
@@ -130,7 +130,7 @@ static void dial(struct tunnel *t)
         struct endpoint *failed = t->dialling;
         if (failed)
             endpoint_mark_failed(failed);
-        t->dialling = endpoint_pick(t->ingress, t->to, STR(""), failed);
+        t->dialling = endpoint_pick(t->ingress, t->route, t->to, STR(""), failed);
         endpoint_unref(failed);
         if (t->dialling &&
             backend_connect(t->dialling, t->to->verify && conn_tls(t->client.conn) ? t->to : &plain,

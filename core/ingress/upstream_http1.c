@@ -105,13 +105,14 @@ static int send_head(struct exchange *x)
         .loop = x->ingress->loop,
         .method = x->method,
         .target = x->next_target,
-        .host = x->next_host,
+        .host = *x->next_host ? x->next_host : x->endpoint->text,
         .headers = x->headers.at,
         .header_count = x->headers.count,
         .streamed = x->has_body,
         .stream_length = x->length,
-        .bare_lf = true,
+        .lenient = true,
         .handlers = &handlers,
+        .interim = exchange_interim,
         .ctx = x,
     };
     struct http_call *call;
@@ -119,6 +120,7 @@ static int send_head(struct exchange *x)
     if (rc < 0)
         return rc;
     conn_allow_backpressure(x->opening); /* the route's timeouts apply */
+    conn_keep_input(x->opening);         /* it may respond and close without reading the body */
     x->backend_conn = x->opening;
     x->opening = NULL;
     x->call = call;

@@ -3,6 +3,8 @@
  * the session's until nghttp2 closes it; its exchange may leave before. Frames are sent only from
  * `flush`, so nghttp2 is never entered twice. A stream that the backend refused, or that lay beyond
  * its GOAWAY, counts as not sent.
+ *
+ * Responses are validated here, since nghttp2 would refuse one for a stray Keep-Alive or Upgrade.
  */
 #include "ingress/ingress_int.h"
 #include "wire/http/http2_mem.h"
@@ -19,6 +21,7 @@ struct session {
     int64_t connected_ms;
     bool used;         /* a response has come */
     struct arena text; /* of the one header block that is being received */
+    struct buf fields; /* its struct http_header */
     struct http_head head;
 };
 
@@ -29,6 +32,7 @@ struct stream {
     int32_t id;
     struct buf out;
     size_t uncredited;
+    int64_t left;        /* of the response's Content-Length; -1: it has none */
     bool last, answered; /* the request, the response is complete */
 };
 
@@ -65,6 +69,7 @@ static void session_end(void *ctx, int rc, const char *message)
     conn_free(s->conn);
     endpoint_unref(s->endpoint);
     arena_done(&s->text);
+    buf_done(&s->fields);
     mem_free(s);
 }
 
@@ -74,7 +79,9 @@ void upstream_http2_close_idle(struct endpoint *e)
         for (struct list *at = e->sessions[tls].next; at != &e->sessions[tls];) {
             struct session *s = LIST_OF(at, struct session, link);
             at = at->next;
-            if (!s->count || !e->ingress->exchanges)
+            if (e->ingress->exchanges) /* one of them may be calling from within nghttp2 */
+                flush_soon(s);
+            else
                 session_end(s, 0, NULL);
         }
 }
@@ -107,11 +114,34 @@ static int on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, voi
     struct session *s = user;
     (void)h2, (void)frame;
     arena_clear(&s->text);
-    s->head.header_count = 0;
+    buf_clear(&s->fields);
     s->head.status = 0;
     s->head.content_length = -1;
     s->used = true;
     return 0;
+}
+
+/* False: it is invalid, or there are too many. */
+static bool add_field(struct session *s, struct http_header h)
+{
+    int64_t number;
+    if (str_eq(h.name, STR(":status"))) {
+        if (s->head.status || h.value.n != 3 || str_to_i64(h.value, &number) < 0)
+            return false;
+        s->head.status = (int)number;
+        return number >= 100 && number != 101;
+    }
+    if (str_eq(h.name, STR("content-length"))) {
+        if (str_to_i64(h.value, &number) < 0 ||
+            (s->head.content_length >= 0 && s->head.content_length != number))
+            return false;
+        s->head.content_length = number;
+        return number >= 0;
+    }
+    buf_append(&s->fields, &h, sizeof h);
+    return !s->fields.failed && !str_starts(h.name, STR(":")) &&
+           nghttp2_check_header_name((const uint8_t *)h.name.p, h.name.n) &&
+           nghttp2_check_header_value((const uint8_t *)h.value.p, h.value.n);
 }
 
 static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
@@ -119,38 +149,40 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
 {
     struct session *s = user;
     struct http_header h = {arena_str(&s->text, str_make(name, name_n)),
-                            arena_str(&s->text, str_make(value, value_n))};
-    int64_t number;
+                            arena_str(&s->text, str_trim(str_make(value, value_n)))};
     (void)h2, (void)frame, (void)flags;
-    if (s->text.failed || s->head.header_count == LIMIT_HEADER_COUNT)
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
-    if (str_eq(h.name, STR(":status")) && str_to_i64(h.value, &number) == 0)
-        s->head.status = (int)number;
-    else if (str_eq(h.name, STR("content-length")) && str_to_i64(h.value, &number) == 0)
-        s->head.content_length = number;
-    else
-        s->head.headers[s->head.header_count++] = h;
-    /* nghttp2 takes any three digits but 1xx for a final status, and would deliver its body. */
-    if (str_eq(h.name, STR(":status")) && s->head.status < 100)
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
-    return 0;
+    return !s->text.failed && add_field(s, h) ? 0 : NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+}
+
+/* x may be gone after it. */
+static void end_header_block(struct session *s, struct exchange *x, bool last)
+{
+    s->head.headers = (const void *)s->fields.data;
+    s->head.header_count = buf_len(&s->fields) / sizeof *s->head.headers;
+    if (x->responding ? s->head.status || !last : !s->head.status) {
+        exchange_ended(x, -E_SYNTAX);
+    } else if (x->responding) {
+        exchange_trailers(x, &s->head);
+    } else if (s->head.status < 200) {
+        exchange_interim(x, &s->head);
+    } else {
+        ((struct stream *)x->call)->left = s->head.content_length;
+        exchange_head(x, &s->head, last && s->head.content_length <= 0);
+    }
 }
 
 static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *user)
 {
-    struct session *s = user;
     struct exchange *x = exchange_of(h2, frame->hd.stream_id);
     const bool last = frame->hd.flags & NGHTTP2_FLAG_END_STREAM,
                headers = frame->hd.type == NGHTTP2_HEADERS;
     if (!x || (!headers && frame->hd.type != NGHTTP2_DATA))
         return 0;
-    if (headers && x->responding && x->request)
-        http_reply_trailers(x->request, s->head.headers, s->head.header_count);
-    else if (headers && !x->responding && s->head.status >= 200)
-        exchange_head(x, &s->head, last);
+    if (headers)
+        end_header_block(user, x, last);
     if (last && (x = exchange_of(h2, frame->hd.stream_id))) {
         ((struct stream *)x->call)->answered = true;
-        exchange_ended(x, 0);
+        exchange_ended(x, x->responding ? 0 : -E_SYNTAX);
     }
     return 0;
 }
@@ -163,9 +195,15 @@ static int on_chunk(nghttp2_session *h2, uint8_t flags, int32_t id, const uint8_
     nghttp2_session_consume_connection(h2, n);
     if (!x)
         return 0;
+    struct stream *t = x->call;
+    if (!x->responding || (t->left >= 0 && (int64_t)n > t->left)) {
+        exchange_ended(x, -E_SYNTAX);
+        return 0;
+    }
+    t->left -= t->left < 0 ? 0 : (int64_t)n;
     exchange_body(x, str_make(data, n));
     if (x->held)
-        ((struct stream *)x->call)->uncredited += n;
+        t->uncredited += n;
     else
         nghttp2_session_consume_stream(h2, id, n);
     return 0;
@@ -232,6 +270,7 @@ static bool begin_protocol(struct session *s)
     bool made = nghttp2_session_callbacks_new(&calls) == 0 && nghttp2_option_new(&option) == 0;
     if (made) {
         nghttp2_option_set_no_auto_window_update(option, 1);
+        nghttp2_option_set_no_http_messaging(option, 1);
         nghttp2_session_callbacks_set_on_begin_headers_callback(calls, on_begin_headers);
         nghttp2_session_callbacks_set_on_header_callback(calls, on_header);
         nghttp2_session_callbacks_set_on_frame_recv_callback(calls, on_frame);
@@ -267,7 +306,8 @@ static struct session *session_for(struct exchange *x)
     s->endpoint->refs++;
     list_push_back(all, &s->link);
     list_init(&s->streams);
-    arena_init(&s->text, LIMIT_HEADER_BYTES);
+    arena_init(&s->text, (size_t)2 * LIMIT_HEADER_BYTES); /* with its padding */
+    buf_init(&s->fields, HTTP_LENIENT_HEADER_COUNT * sizeof(struct http_header));
     loop_task_init(&s->flush, flush, s);
     if (begin_protocol(s) && backend_connect(s->endpoint, x->backend, true, x->route->connect_ms,
                                              &handlers, s, &s->conn) == 0)

@@ -25,6 +25,7 @@
 #include "base/str_buffer.h"
 #include "wire/conn_half_close.h"
 #include "wire/conn_int.h"
+#include "wire/conn_stall.h"
 
 enum {
     READ_STEP = 16 * 1024,
@@ -152,6 +153,8 @@ static bool check_progress(struct conn *c)
     int limit_ms = c->progress.limit_ms;
     if (c->state == FINISHING && c->progress.sample.backlog && limit_ms < CONN_STALL_MS)
         limit_ms = CONN_STALL_MS;
+    if (c->progress.sample.backlog && limit_ms < c->stall_ms)
+        limit_ms = c->stall_ms;
     const int64_t left_ms = c->progress.last_ms + limit_ms - now_ms;
     if (left_ms > 0)
         loop_timer_set(c->loop, &c->timer, left_ms < step_ms ? left_ms : step_ms);
@@ -732,6 +735,16 @@ void conn_set_handlers(struct conn *c, const struct conn_handlers *handlers, voi
 void conn_set_linger(struct conn *c, int linger_ms)
 {
     c->linger_ms = linger_ms;
+}
+
+void conn_set_stall_ms(struct conn *c, int ms)
+{
+    c->stall_ms = ms;
+}
+
+int conn_stall_ms(const struct conn *c)
+{
+    return c->stall_ms;
 }
 
 void conn_allow_backpressure(struct conn *c)

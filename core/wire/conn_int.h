@@ -25,7 +25,7 @@ struct conn {
     enum state state;
     bool bulk, paused, high, freed, shut, peer_ended, aborted;
     unsigned depth;
-    int linger_ms;
+    int linger_ms, stall_ms;
     bool keep_input, backpressure_wanted, backpressure_allowed;
     void (*on_input_ended)(void *ctx);
     bool input_ended, output_ended; /* of a half-close */

@@ -29,6 +29,7 @@ static const char routes[] =
 
 static struct world {
     int64_t now_ns;
+    void (*written)(int fd, struct str bytes); /* may be NULL */
     char notes[REPORT_POOLS_BYTES];
     struct socket {
         bool open, ended, full;
@@ -108,8 +109,11 @@ static ssize_t net_read(void *ctx, int fd, void *p, size_t n)
 
 static ssize_t net_write(void *ctx, int fd, const void *p, size_t n)
 {
-    (void)p;
-    return net_state(ctx, fd) ? -E_CLOSED : socket_of(ctx, fd)->full ? -E_AGAIN : (ssize_t)n;
+    if (net_state(ctx, fd) || socket_of(ctx, fd)->full)
+        return net_state(ctx, fd) ? -E_CLOSED : -E_AGAIN;
+    if (world.written)
+        world.written(fd, str_make(p, n));
+    return (ssize_t)n;
 }
 
 static size_t net_unacknowledged(void *ctx, int fd)

@@ -55,6 +55,7 @@ static void add_timeout(struct job *j, struct json *route, const char *member, s
     json_set_i64(j->a, route, member, ns / 1000000);
     json_set_i64(j->a, route, "readMs", INT32_MAX);
     json_set_i64(j->a, route, "sendMs", INT32_MAX);
+    json_set_i64(j->a, route, "idleMs", INT32_MAX);
 }
 
 static const char *add_action(struct job *j, struct json *route, const struct json *rule,
@@ -63,6 +64,7 @@ static const char *add_action(struct job *j, struct json *route, const struct js
     const int64_t silence_ms = j->kind == KIND_HTTP_ROUTE ? HTTP_SILENCE_MS : STREAM_SILENCE_MS;
     json_set_i64(j->a, route, "readMs", silence_ms);
     json_set_i64(j->a, route, "sendMs", silence_ms);
+    json_set_i64(j->a, route, "idleMs", STREAM_SILENCE_MS);
     add_timeout(j, route, "totalMs", json_path_str(rule, "timeouts.request"));
     add_timeout(j, route, "attemptMs", json_path_str(rule, "timeouts.backendRequest"));
     const char *why = filters_add(j, route, json_get(rule, "filters"), v),

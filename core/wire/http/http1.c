@@ -11,6 +11,7 @@
 #include <llhttp.h>
 
 #include "base/mem.h"
+#include "wire/http/http1_normalizer.h"
 #include "wire/http/http_upgrade.h"
 #include "wire/mux.h"
 
@@ -25,6 +26,9 @@ struct http1 {
     void *ctx;
     struct buf text; /* target, then names and values */
     size_t target_n;
+    bool lenient;
+    struct http1_normalizer normalizer;
+    size_t authority_n; /* lenient: the authority and the method follow the target in `text` */
     struct span *spans;
     size_t span_count;
     size_t head_bytes; /* of the head (then: trailers and chunk extensions) so far */
@@ -110,6 +114,19 @@ static int on_trailer(struct http1 *h, size_t n)
                                               : 0;
 }
 
+static int make_room_for_field(struct http1 *h)
+{
+    if (h->span_count == (h->lenient ? (size_t)HTTP_LENIENT_HEADER_COUNT : LIMIT_HEADER_COUNT))
+        return refuse(h, E_TOO_LARGE, "too many headers");
+    if (h->span_count != LIMIT_HEADER_COUNT)
+        return 0;
+    struct span *spans = mem_realloc(h->spans, sizeof *spans * HTTP_LENIENT_HEADER_COUNT);
+    if (!spans)
+        return refuse(h, E_NOMEM, "out of memory");
+    h->spans = spans;
+    return 0;
+}
+
 static int on_field(llhttp_t *p, const char *at, size_t n)
 {
     struct http1 *h = self(p);
@@ -117,8 +134,8 @@ static int on_field(llhttp_t *p, const char *at, size_t n)
         return on_trailer(h, n);
     struct span *s = h->span_count ? &h->spans[h->span_count - 1] : NULL;
     if (!s || s->value_at) { /* value_at: the value of the one before has begun */
-        if (h->span_count == LIMIT_HEADER_COUNT)
-            return refuse(h, E_TOO_LARGE, "too many headers");
+        if (make_room_for_field(h))
+            return HPE_USER;
         s = &h->spans[h->span_count++];
         *s = (struct span){.name_at = (uint16_t)buf_len(&h->text)};
     }
@@ -175,11 +192,14 @@ static bool speaks(const struct http_head *head)
 static void describe_request(struct http1 *h, struct http_head *head)
 {
     llhttp_t *p = &h->parser;
-    head->method = llhttp_method_name((llhttp_method_t)p->method);
+    head->method = h->lenient ? h->text.data + h->target_n + h->authority_n
+                              : llhttp_method_name((llhttp_method_t)p->method);
+    /* With mixed line endings, a proxy in front of this one may have seen another end of the request. */
+    head->keep_alive &= !(h->normalizer.bare_lf && h->normalizer.crlf);
     head->target = str_make(h->text.data, h->target_n);
     head->expect_continue = head->minor == 1 && http_header_has(head, "expect", "100-continue");
     if (p->upgrade && !speaks(head) &&
-        !(h->any_upgrade && !(p->flags & F_CHUNKED) && http_upgrade_protocol(head).n))
+        !(h->any_upgrade && (h->lenient || !(p->flags & F_CHUNKED)) && http_upgrade_protocol(head).n))
         p->upgrade = 0; /* an offer (such as h2c) that may be ignored */
     head->upgrade = p->upgrade;
     head->has_body = p->content_length > 0 || (p->flags & F_CHUNKED);
@@ -188,7 +208,7 @@ static void describe_request(struct http1 *h, struct http_head *head)
 static int check_request(struct http1 *h, const struct http_head *head)
 {
     size_t hosts = count_header(head, "host");
-    if (h->parser.method == HTTP_CONNECT)
+    if (cstr_eq(head->method, "CONNECT"))
         return refuse(h, E_UNSUPPORTED, "CONNECT is not supported");
     if (hosts > 1 || (head->minor == 1 && hosts == 0))
         return refuse(h, E_SYNTAX, "a request needs exactly one Host header");
@@ -196,23 +216,36 @@ static int check_request(struct http1 *h, const struct http_head *head)
         return refuse(h, E_SYNTAX, "the request target must be a path");
     if (head->minor == 0 && (h->parser.flags & F_TRANSFER_ENCODING))
         return refuse(h, E_SYNTAX, "HTTP/1.0 does not support Transfer-Encoding");
-    if (head->upgrade && head->has_body && speaks(head))
+    if (head->upgrade && head->has_body && speaks(head) && !h->lenient)
         return refuse(h, E_SYNTAX, "an upgrade request cannot have a body");
     return 0;
 }
 
-static void describe(struct http1 *h, struct http_head *head)
+/* RFC 9112, section 3.2.2. */
+static void replace_host(const struct http1 *h, struct http_head *head, struct http_header *headers)
+{
+    size_t i = 0;
+    while (i < head->header_count && !str_is(headers[i].name, "host"))
+        i++;
+    head->header_count += i == head->header_count;
+    headers[i] = (struct http_header){STR("host"), str_make(h->text.data + h->target_n, h->authority_n)};
+}
+
+static void describe(struct http1 *h, struct http_head *head, struct http_header *headers)
 {
     llhttp_t *p = &h->parser;
     head->is_request = h->requests;
     head->minor = p->http_minor;
     for (size_t i = 0; i < h->span_count; i++) {
         const struct span *s = &h->spans[i];
-        head->headers[i] =
+        headers[i] =
             (struct http_header){str_make(h->text.data + s->name_at, s->name_n),
                                  str_trim(str_make(h->text.data + s->value_at, s->value_n))};
     }
+    head->headers = headers;
     head->header_count = h->span_count;
+    if (h->authority_n)
+        replace_host(h, head, headers);
     head->keep_alive = llhttp_should_keep_alive(p);
     head->content_length = p->flags & F_CONTENT_LENGTH ? (int64_t)p->content_length : -1;
     if (h->requests) {
@@ -230,9 +263,12 @@ static int on_head(llhttp_t *p)
     struct http1 *h = self(p);
     if (p->http_major != 1 || p->http_minor > 1)
         return refuse(h, E_UNSUPPORTED, "only HTTP/1.1 and HTTP/1.0 are supported");
-    NOT_ZEROED struct http_head whole, *head = &whole;
-    memset(head, 0, offsetof(struct http_head, headers));
-    describe(h, head);
+    struct http_head whole = {0}, *head = &whole;
+    CLEANUP_FREE struct http_header *headers = mem_alloc((h->span_count + 1) * sizeof *headers);
+    if (!headers)
+        return refuse(h, E_NOMEM, "out of memory");
+    describe(h, head, headers);
+    http1_normalizer_expect(&h->normalizer, p->flags & F_CHUNKED ? HTTP1_CHUNK_SIZE : HTTP1_BODY, 0);
     int rc = h->requests ? check_request(h, head) : 0;
     if (rc == 0 && head->content_length < -1)
         rc = refuse(h, E_TOO_LARGE, "the content length is too large");
@@ -263,6 +299,13 @@ static int on_body(llhttp_t *p, const char *at, size_t n)
     return h->freed ? HPE_USER : 0;
 }
 
+static int on_chunk_header(llhttp_t *p)
+{
+    http1_normalizer_expect(&self(p)->normalizer, p->content_length ? HTTP1_CHUNK_DATA : HTTP1_TRAILERS,
+                            p->content_length);
+    return 0;
+}
+
 static int on_complete(llhttp_t *p)
 {
     struct http1 *h = self(p);
@@ -270,6 +313,7 @@ static int on_complete(llhttp_t *p)
         return 0;
     h->in_message = false;
     h->head_bytes = 0;
+    http1_normalizer_expect(&h->normalizer, HTTP1_START_LINE, 0);
     bool upgrade = p->upgrade;
     if (h->handlers->end)
         h->handlers->end(h->ctx);
@@ -285,6 +329,7 @@ static const llhttp_settings_t settings = {
     .on_headers_complete = on_head,
     .on_chunk_extension_name = on_extension,
     .on_chunk_extension_value = on_extension,
+    .on_chunk_header = on_chunk_header,
     .on_body = on_body,
     .on_message_complete = on_complete,
 };
@@ -304,6 +349,7 @@ int http1_new(bool requests, const struct http1_handlers *handlers, void *ctx,
     h->handlers = handlers;
     h->ctx = ctx;
     buf_init(&h->text, LIMIT_HEADER_BYTES);
+    http1_normalizer_init(&h->normalizer, requests);
     *ret_http1 = h;
     return 0;
 }
@@ -317,6 +363,7 @@ void http1_free(struct http1 *h)
         return;
     }
     drop_head(h);
+    http1_normalizer_done(&h->normalizer);
     mem_free(h);
 }
 
@@ -328,6 +375,12 @@ void http1_expect_no_body(struct http1 *h)
 void http1_allow_bare_lf(struct http1 *h)
 {
     llhttp_set_lenient_optional_cr_before_lf(&h->parser, 1);
+}
+
+void http1_set_lenient(struct http1 *h)
+{
+    h->lenient = true;
+    llhttp_set_lenient_keep_alive(&h->parser, !h->requests); /* a 1xx may already say "close" */
 }
 
 void http1_allow_any_upgrade(struct http1 *h)
@@ -351,6 +404,48 @@ static int over(struct http1 *h)
     return -E_CLOSED;
 }
 
+/* Parses up to `size` bytes of `rest`, and advances it. */
+static llhttp_errno_t parse(struct http1 *h, struct str *rest, size_t size)
+{
+    const llhttp_errno_t e = llhttp_execute(&h->parser, rest->p, size);
+    const char *at = e == HPE_OK ? NULL : llhttp_get_error_pos(&h->parser);
+    const size_t taken = at ? (size_t)(at - rest->p) : size;
+    *rest = str_make(rest->p + taken, rest->n - taken);
+    return e;
+}
+
+static llhttp_errno_t parse_line(struct http1 *h, const struct http1_line *line)
+{
+    const llhttp_errno_t e = llhttp_execute(&h->parser, line->text.p, line->text.n);
+    if (e != HPE_OK || !line->method.n)
+        return e;
+    buf_clear(&h->text);
+    if (line->authority.n && !str_starts(line->target, STR("/")))
+        buf_putc(&h->text, '/');
+    buf_append_str(&h->text, line->target);
+    h->target_n = buf_len(&h->text);
+    if ((h->authority_n = line->authority.n))
+        buf_append_str(&h->text, line->authority);
+    buf_append_str(&h->text, line->method);
+    return (llhttp_errno_t)add_text(h, "", 1);
+}
+
+/* Returns the parser's llhttp_errno_t, or the normalizer's -E_*. */
+static int parse_leniently(struct http1 *h, struct str *rest, struct err *err)
+{
+    int rc = llhttp_get_errno(&h->parser);
+    while (rest->n && rc == HPE_OK && !h->freed) {
+        struct http1_line line;
+        const size_t size = http1_normalizer_take_data(&h->normalizer, rest->n);
+        if (size)
+            rc = parse(h, rest, size);
+        else if ((rc = http1_normalizer_take_line(&h->normalizer, rest, &line, err)) == 0 && line.text.n)
+            rc = parse_line(h, &line);
+    }
+    http1_normalizer_trim(&h->normalizer);
+    return rc;
+}
+
 int http1_feed(struct http1 *h, struct str bytes, size_t *ret_taken, bool *ret_upgraded,
                struct err *err)
 {
@@ -363,12 +458,15 @@ int http1_feed(struct http1 *h, struct str bytes, size_t *ret_taken, bool *ret_u
     if (bytes.n == 0)
         return 0;
     h->in_feed = true;
-    llhttp_errno_t e = llhttp_execute(&h->parser, bytes.p, bytes.n);
-    const char *at = e == HPE_OK ? bytes.p + bytes.n : llhttp_get_error_pos(&h->parser);
-    *ret_taken = at ? (size_t)(at - bytes.p) : bytes.n;
+    struct str rest = bytes;
+    const int rc = h->lenient ? parse_leniently(h, &rest, err) : (int)parse(h, &rest, rest.n);
+    *ret_taken = bytes.n - rest.n;
     if (h->freed)
         return over(h);
     h->in_feed = false;
+    if (rc < 0)
+        return rc;
+    const llhttp_errno_t e = (llhttp_errno_t)rc;
     *ret_upgraded = e == HPE_PAUSED_UPGRADE;
     if (e != HPE_OK && e != HPE_PAUSED && e != HPE_PAUSED_UPGRADE)
         return failed(h, e, err);
@@ -381,7 +479,7 @@ int http1_feed(struct http1 *h, struct str bytes, size_t *ret_taken, bool *ret_u
 int http1_finish(struct http1 *h)
 {
     if (!h->in_message)
-        return 0;
+        return buf_len(&h->normalizer.line) ? -E_CLOSED : 0;
     if (h->requests || h->in_head)
         return -E_CLOSED;
     h->in_feed = true;
@@ -423,11 +521,14 @@ const char *http_status_text(int status)
         const char *text;
     } known[] = {
         {101, "Switching Protocols"},
+        {102, "Processing"},
+        {103, "Early Hints"},
         {200, "OK"},
         {201, "Created"},
         {202, "Accepted"},
         {204, "No Content"},
         {206, "Partial Content"},
+        {207, "Multi-Status"},
         {301, "Moved Permanently"},
         {302, "Found"},
         {303, "See Other"},
@@ -454,6 +555,7 @@ const char *http_status_text(int status)
         {503, "Service Unavailable"},
         {504, "Gateway Timeout"},
         {507, "Insufficient Storage"},
+        {508, "Loop Detected"},
     };
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
         if (known[i].status == status)

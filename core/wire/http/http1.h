@@ -1,13 +1,15 @@
 /*
  * HTTP/1.1 messages (RFC 9110, 9112), read strictly and written plainly; sans-I/O. Refused, not
  * repaired: Content-Length beside Transfer-Encoding, bare LF, space before a colon, folded lines,
- * too many or too large headers.
+ * too many or too large headers. A proxy accepts more, with http1_set_lenient.
  */
 #ifndef WIRE_HTTP_HTTP1_H
 #define WIRE_HTTP_HTTP1_H
 
 #include "base/buf.h"
 #include "base/limits.h"
+
+enum { HTTP_LENIENT_HEADER_COUNT = 1000 }; /* in place of LIMIT_HEADER_COUNT */
 
 struct http_header {
     struct str name, value; /* name in lower case */
@@ -24,7 +26,7 @@ struct http_head { /* views, valid while the message's head is being handled */
     bool upgrade; /* request: to a protocol of ours (WebSocket, SPDY/3.1, mux); answer: 101 */
     bool has_body;
     int64_t content_length; /* -1: not said */
-    struct http_header headers[LIMIT_HEADER_COUNT]; /* last: not cleared beyond header_count */
+    const struct http_header *headers;
 };
 
 /* First value of a header; {NULL, 0} when absent. name in lower case. */
@@ -45,6 +47,9 @@ void http1_free(struct http1 *h); /* also from inside a handler: then the feed r
 void http1_expect_no_body(struct http1 *h); /* the next answer is to a HEAD request */
 /* For the answers of others' programs, CGI above all (RFC 9112, section 2.2). */
 void http1_allow_bare_lf(struct http1 *h);
+/* For a proxy that writes each message anew: accepts the forms of http1_normalizer.h. An absolute
+ * target becomes a path and the Host header. Before the first byte. */
+void http1_set_lenient(struct http1 *h);
 /*
  * Takes bytes; *ret_taken of them (set in every case). Stops after a complete message (call again
  * for the next one) and at an upgrade (then *ret_upgraded, the rest belongs to the new protocol).

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "wire/conn_stall.h"
 #include "wire/http/http2_mem.h"
 
 enum {
@@ -19,9 +20,7 @@ enum {
     CONNECTION_WINDOW = 1024 * 1024,
     IDLE_MS = 180 * 1000,
     PSEUDO_FIELDS = 3, /* that become no header: method, scheme, path */
-    METHOD_MAX = 32,
-    ANSWER_HEADERS = 2 * LIMIT_HEADER_COUNT,
-    TRAILERS = LIMIT_HEADER_COUNT,
+    METHOD_MAX = 256,
 };
 
 struct field {
@@ -42,7 +41,7 @@ struct http2 {
     /* The header block that is being received: there is only one at a time. */
     struct buf text;
     struct buf cookies; /* joined: browsers send each as a field (RFC 9113, section 8.2.3) */
-    struct field fields[LIMIT_HEADER_COUNT + 8];
+    struct buf fields; /* of struct field */
     size_t field_count;
     bool too_large;
 };
@@ -64,8 +63,10 @@ static void deadline(struct http2 *h)
     if (h->broken)
         return;
     h->body_since = 0;
+    const int stall_ms = h->answered ? conn_stall_ms(h->carrier->conn) : 0; /* for a closed window */
     const int ms = h->uploading             ? http_server_body_limit(h->carrier->server).ms
                    : h->count > h->answered ? 0
+                   : stall_ms > IDLE_MS     ? stall_ms
                                             : IDLE_MS;
     conn_progress_deadline(h->carrier->conn, ms, CONN_SENDING);
 }
@@ -146,6 +147,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     (void)frame;
     buf_clear(&h->text);
     buf_clear(&h->cookies);
+    buf_clear(&h->fields);
     h->field_count = 0;
     h->too_large = false;
     return 0;
@@ -159,8 +161,8 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     (void)flags;
     if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
         return 0; /* trailers: nobody asks for them */
-    struct field *f = &h->fields[h->field_count];
-    if (h->too_large || h->field_count == sizeof h->fields / sizeof h->fields[0] ||
+    struct field field, *f = &field;
+    if (h->too_large || h->field_count == http_server_max_headers(h->carrier->server) + PSEUDO_FIELDS ||
         buf_len(&h->text) + buf_len(&h->cookies) + name_n + value_n > LIMIT_HEADER_BYTES) {
         h->too_large = true;
         return 0;
@@ -176,11 +178,13 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     f->value = (uint32_t)buf_len(&h->text);
     f->value_n = (uint32_t)value_n;
     buf_append(&h->text, value, value_n);
+    buf_append(&h->fields, f, sizeof *f);
     h->field_count++;
     return 0;
 }
 
-static void put_field(struct http_head *head, struct str name, struct str value, struct str *method)
+static void put_field(struct http_head *head, struct http_header *headers, struct str name, struct str value,
+                      struct str *method)
 {
     if (str_is(name, ":method")) {
         *method = value;
@@ -193,8 +197,7 @@ static void put_field(struct http_head *head, struct str name, struct str value,
             head->content_length = -1;
         if (str_is(name, "expect") && str_eq_nocase(value, STR("100-continue")))
             head->expect_continue = true;
-        if (head->header_count < LIMIT_HEADER_COUNT)
-            head->headers[head->header_count++] = (struct http_header){name, value};
+        headers[head->header_count++] = (struct http_header){name, value};
     }
 }
 
@@ -209,8 +212,8 @@ static void go_on(struct http2 *h, int32_t id)
 
 static void begin(struct http2 *h, int32_t id, bool has_body)
 {
-    struct http_head head;
-    memset(&head, 0, offsetof(struct http_head, headers));
+    CLEANUP_FREE struct http_header *headers = mem_alloc((h->field_count + 1) * sizeof *headers);
+    struct http_head head = {.headers = headers};
     head.is_request = head.keep_alive = true;
     head.minor = 1;
     head.has_body = has_body;
@@ -218,22 +221,22 @@ static void begin(struct http2 *h, int32_t id, bool has_body)
     struct str method = {0};
     char method_text[METHOD_MAX];
     void *ctx;
-    struct http_request *r = h->text.failed ? NULL : stream_new(h, id); /* `fields` would point past it */
+    struct http_request *r = !headers || h->fields.failed || h->text.failed ? NULL : stream_new(h, id); /* `fields` would point past it */
     if (!r) {
         reset(h, id, NGHTTP2_INTERNAL_ERROR);
         return;
     }
     const char *text = buf_str(&h->text).p;
     for (size_t i = 0; i < h->field_count; i++) {
-        const struct field *f = &h->fields[i];
+        const struct field *f = (const struct field *)(const void *)h->fields.data + i;
         struct str name = str_make(text + f->name, f->name_n), value = str_make(text + f->value, f->value_n);
-        put_field(&head, name, str_starts(name, STR(":")) ? value : str_trim(value), &method);
+        put_field(&head, headers, name, str_starts(name, STR(":")) ? value : str_trim(value), &method);
     }
     const bool cookies = buf_len(&h->cookies) > 0;
     if (cookies)
-        put_field(&head, STR("cookie"), buf_str(&h->cookies), &method);
+        put_field(&head, headers, STR("cookie"), buf_str(&h->cookies), &method);
     if (h->cookies.failed || h->too_large ||
-        h->field_count + cookies > LIMIT_HEADER_COUNT + PSEUDO_FIELDS) {
+        head.header_count > http_server_max_headers(r->server)) {
         r->active = true;
         http_reply_whole(r, 431, "text/plain", STR("the headers are too large\n"));
         return;
@@ -303,9 +306,11 @@ static int on_chunk(nghttp2_session *session, uint8_t flags, int32_t id, const u
 /* The body has ended: with it the stream, or with the trailers behind it. */
 static uint32_t finish_flags(struct http2 *h, struct http_request *r)
 {
-    nghttp2_nv nv[TRAILERS];
+    if (!buf_len(&r->trailers))
+        return NGHTTP2_DATA_FLAG_EOF;
+    CLEANUP_FREE nghttp2_nv *nv = r->trailers.failed ? NULL : mem_alloc(r->trailer_count * sizeof *nv);
     size_t n = 0;
-    for (struct str left = buf_str(&r->trailers); left.n && n < TRAILERS;) {
+    for (struct str left = buf_str(&r->trailers); nv && left.n;) {
         uint16_t sizes[2];
         memcpy(sizes, left.p, sizeof sizes);
         uint8_t *name = (uint8_t *)left.p + sizeof sizes;
@@ -313,9 +318,7 @@ static uint32_t finish_flags(struct http2 *h, struct http_request *r)
         nv[n++] = (nghttp2_nv){name, name + sizes[0], sizes[0], sizes[1], NGHTTP2_NV_FLAG_NONE};
         left = str_make(left.p + taken, left.n - taken);
     }
-    if (n == 0)
-        return NGHTTP2_DATA_FLAG_EOF;
-    if (nghttp2_submit_trailer(h->session, r->stream, nv, n) < 0)
+    if (!nv || nghttp2_submit_trailer(h->session, r->stream, nv, n) < 0)
         reset(h, r->stream, NGHTTP2_INTERNAL_ERROR);
     return NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
 }
@@ -415,7 +418,7 @@ void http2_reply(struct http_request *r, int status, const struct http_header *h
                  size_t header_count, int64_t length)
 {
     struct buf names CLEANUP_BUF, size CLEANUP_BUF;
-    NOT_ZEROED nghttp2_nv nv[ANSWER_HEADERS + 3];
+    CLEANUP_FREE nghttp2_nv *nv = mem_alloc((header_count + 3) * sizeof *nv);
     size_t n = 0, names_n = sizeof ":statusdatecontent-length";
     nghttp2_data_provider2 from = {{.ptr = r}, on_read};
     struct http2 *h = r->h2;
@@ -427,18 +430,19 @@ void http2_reply(struct http_request *r, int status, const struct http_header *h
         names_n += headers[i].name.n;
     r->bodiless = status == 204 || status == 304 || status < 200;
     r->left = length;
-    bool ok = buf_reserve(&names, names_n) != NULL; /* names do not move under nv */
+    bool ok = nv && buf_reserve(&names, names_n) != NULL; /* names do not move under nv */
     ok = ok && put_nv(&nv[n++], &names, (struct http_header){STR(":status"), str_make(code, sizeof code)});
     ok = ok && put_nv(&nv[n++], &names, (struct http_header){STR("date"), http_server_date(r->server)});
     if (length >= 0 && (!r->bodiless || status == 304)) {
         buf_put_i64(&size, length);
         ok = ok && !size.failed && put_nv(&nv[n++], &names, (struct http_header){STR("content-length"), buf_str(&size)});
     }
-    for (size_t i = 0; ok && i < header_count && i < ANSWER_HEADERS; i++)
+    for (size_t i = 0; ok && i < header_count; i++)
         if (!is_hop_header(headers[i].name))
             ok = put_nv(&nv[n++], &names, headers[i]);
     bool empty = r->bodiless || r->head_only;
-    if (!ok || nghttp2_submit_response2(h->session, r->stream, nv, n, empty ? NULL : &from) < 0)
+    if (!ok || (r->replied ? nghttp2_submit_response2(h->session, r->stream, nv, n, empty ? NULL : &from)
+                           : nghttp2_submit_headers(h->session, NGHTTP2_FLAG_NONE, r->stream, NULL, nv, n, NULL)) < 0)
         reset(h, r->stream, NGHTTP2_INTERNAL_ERROR);
     flush_soon(h);
 }
@@ -503,7 +507,8 @@ void http2_end(struct http_request *r, bool give_up)
 void http2_trailers(struct http_request *r, const struct http_header *fields, size_t count)
 {
     buf_clear(&r->trailers);
-    for (size_t i = 0; i < count && i < TRAILERS; i++) {
+    r->trailer_count = count;
+    for (size_t i = 0; i < count; i++) {
         uint16_t sizes[2] = {(uint16_t)fields[i].name.n, (uint16_t)fields[i].value.n};
         buf_append(&r->trailers, sizes, sizeof sizes);
         buf_append(&r->trailers, fields[i].name.p, sizes[0]);
@@ -609,6 +614,7 @@ int http2_new(struct http_request *carrier, struct http2 **ret_http2)
     h->carrier = carrier;
     list_init(&h->streams);
     buf_init(&h->text, LIMIT_HEADER_BYTES);
+    buf_init(&h->fields, (HTTP_LENIENT_HEADER_COUNT + PSEUDO_FIELDS) * sizeof(struct field));
     buf_init(&h->cookies, LIMIT_HEADER_BYTES);
     loop_task_init(&h->flush, flush, h);
     int rc = session_new(h);
@@ -640,6 +646,7 @@ void http2_free(struct http2 *h)
     }
     nghttp2_session_del(h->session);
     buf_done(&h->text);
+    buf_done(&h->fields);
     buf_done(&h->cookies);
     mem_free(h);
 }

@@ -22,6 +22,7 @@ int http2_feed(struct http2 *h, struct str bytes) MUST_CHECK;
 size_t http2_weigh(const struct http2 *h, const struct http_weighing *w); /* of all its streams */
 void http2_drained(struct http2 *h); /* the connection has room again */
 
+/* An interim response unless r->replied. */
 void http2_reply(struct http_request *r, int status, const struct http_header *headers,
                  size_t header_count, int64_t length);
 void http2_write(struct http_request *r, struct str bytes);

@@ -17,6 +17,7 @@ struct http_call {
     struct conn *conn;
     struct http1 *parser;
     const struct http_call_handlers *handlers;
+    void (*interim)(void *ctx, const struct http_head *head);
     void *ctx;
     struct loop_timer timer;
     struct conn *moved; /* handed over while reading: the rest of what was read is its */
@@ -59,8 +60,13 @@ static void end(struct http_call *h, int rc, const char *message)
 static void on_head(void *ctx, const struct http_head *head)
 {
     struct http_call *h = ctx;
-    if (h->ended || (head->status < 200 && head->status != 101))
-        return; /* 100 Continue and its like */
+    if (h->ended)
+        return;
+    if (head->status < 200 && head->status != 101) {
+        if (h->interim)
+            h->interim(h->ctx, head);
+        return;
+    }
     h->answered = true;
     h->keep_alive = head->keep_alive;
     h->upgraded = head->upgrade;
@@ -215,6 +221,7 @@ int http_call_new(const struct http_call_options *o, struct conn *c, struct http
     h->loop = o->loop;
     h->conn = c;
     h->handlers = o->handlers;
+    h->interim = o->interim;
     h->ctx = o->ctx;
     h->chunked = o->streamed && o->stream_length < 0;
     h->sent = !o->streamed;
@@ -223,6 +230,8 @@ int http_call_new(const struct http_call_options *o, struct conn *c, struct http
         http1_expect_no_body(h->parser);
     if (o->bare_lf)
         http1_allow_bare_lf(h->parser);
+    if (o->lenient)
+        http1_set_lenient(h->parser);
     conn_set_handlers(c, &conn_handlers, h);
     conn_deadline(c, 0);
     rc = send_request(h, o);

@@ -29,8 +29,10 @@ struct http_call_options {
     bool streamed;         /* the body follows by http_call_write, then http_call_write_end */
     int64_t stream_length; /* when streamed: its length; -1: chunked */
     bool bare_lf;          /* may end a line of the answer */
+    bool lenient;          /* as http1_set_lenient */
     int timeout_ms;        /* for the whole answer; 0: none */
     const struct http_call_handlers *handlers; /* kept */
+    void (*interim)(void *ctx, const struct http_head *head); /* a 1xx other than 101; may be NULL */
     void *ctx;
 };
 

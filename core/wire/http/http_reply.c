@@ -88,6 +88,24 @@ void http_reply(struct http_request *r, int status, const struct http_header *he
     send(r, buf_str(&b));
 }
 
+void http_reply_interim(struct http_request *r, int status, const struct http_header *headers,
+                        size_t header_count)
+{
+    struct buf b CLEANUP_BUF;
+    buf_init(&b, HEAD_MAX);
+    if (!r->active || r->replied || !r->conn || r->http10)
+        return;
+    if (r->stream) {
+        http2_reply(r, status, headers, header_count, -1);
+        return;
+    }
+    put_status(&b, status);
+    put_headers(&b, headers, header_count);
+    buf_puts(&b, "\r\n");
+    if (!b.failed)
+        send(r, buf_str(&b));
+}
+
 void http_reply_write(struct http_request *r, struct str bytes)
 {
     char size[24];
@@ -125,8 +143,23 @@ void http_reply_give(struct http_request *r, struct buf *bytes)
 
 void http_reply_trailers(struct http_request *r, const struct http_header *fields, size_t count)
 {
-    if (r->active && r->conn && r->stream && r->replied && !r->bodiless)
+    struct buf b CLEANUP_BUF;
+    buf_init(&b, HEAD_MAX);
+    if (!r->active || !r->conn || !r->replied || r->bodiless)
+        return;
+    if (r->stream)
         http2_trailers(r, fields, count);
+    if (!r->chunked || r->head_only)
+        return;
+    buf_puts(&b, "0\r\n");
+    put_headers(&b, fields, count);
+    buf_puts(&b, "\r\n");
+    r->chunked = false;
+    r->left = 0;
+    if (b.failed)
+        r->close = true; /* without the last chunk */
+    else
+        send(r, buf_str(&b));
 }
 
 void http_request_unhurried(struct http_request *r)

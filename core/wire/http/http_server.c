@@ -29,7 +29,7 @@ struct http_server {
     struct net net;
     struct tls_context *tls;
     struct conn_group *group;
-    bool http2, any_upgrade;
+    bool http2, any_upgrade, lenient;
     int head_ms;
     uint32_t streams;
     struct http_body_limit body_limit;
@@ -308,6 +308,8 @@ int http_server_take(struct http_server *s, struct conn *c, const struct net_add
     }
     if (s->any_upgrade)
         http1_allow_any_upgrade(r->parser);
+    if (s->lenient)
+        http1_set_lenient(r->parser);
     r->server = s;
     r->peer = *peer;
     r->connected_ms = loop_now_ms(s->loop);
@@ -381,6 +383,7 @@ int http_server_new(const struct http_server_options *o, struct http_server **re
     s->http2 = o->http2 && !o->tls;
     s->streams = o->streams;
     s->head_ms = o->head_ms ? o->head_ms : HEAD_MS;
+    s->lenient = o->lenient;
     s->any_upgrade = o->any_upgrade;
     s->body_limit = o->body_limit.ms ? o->body_limit : (struct http_body_limit){BODY_STEP, BODY_MS};
     s->handlers = o->handlers;
@@ -433,6 +436,11 @@ void http_server_limit_unsent(struct http_server *s)
         if (r->h2 && r->conn)
             conn_set_owner_unsent(r->conn, http2_unsent(r->h2));
     conn_pools_limit_unsent(&s->pools);
+}
+
+size_t http_server_max_headers(const struct http_server *s)
+{
+    return s->lenient ? (size_t)HTTP_LENIENT_HEADER_COUNT : LIMIT_HEADER_COUNT;
 }
 
 uint32_t http_server_streams(const struct http_server *s)

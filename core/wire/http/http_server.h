@@ -39,6 +39,7 @@ struct http_server_options {
     struct http_body_limit body_limit;           /* zeroed: 4 KB in 30 s */
     int head_ms;                                 /* for the TLS handshake, and for each head; 0: 10 s */
     bool any_upgrade;                            /* as http1_allow_any_upgrade */
+    bool lenient;                                /* as http1_set_lenient; HTTP/2 allows as many headers */
     int listen_fd;                               /* taken over on success; non-blocking; -1: none */
     struct conn_group *group;                    /* of accepted connections, or NULL */
     const struct http_server_handlers *handlers; /* kept */
@@ -78,6 +79,9 @@ int64_t http_request_connected_ms(const struct http_request *r); /* loop_now_ms 
  */
 void http_reply(struct http_request *r, int status, const struct http_header *headers,
                 size_t header_count, int64_t length);
+/* A 1xx before http_reply. An HTTP/1.0 client gets none. */
+void http_reply_interim(struct http_request *r, int status, const struct http_header *headers,
+                        size_t header_count);
 void http_reply_write(struct http_request *r, struct str bytes);
 /* The same, without copying where it can: bytes is empty then, and may be used again. */
 void http_reply_give(struct http_request *r, struct buf *bytes);
@@ -92,8 +96,8 @@ void http_request_close_after(struct http_request *r);
 /* The client has to open another connection for further requests. Before http_reply. */
 void http_request_reconnect(struct http_request *r);
 /*
- * After reply with length -1 on an HTTP/2 stream, before end: fields sent behind the body. Copied.
- * Dropped where the request came over HTTP/1.
+ * After the last write, before end: fields sent behind the body. Copied.
+ * Dropped from an HTTP/1 response that is not chunked.
  */
 void http_reply_trailers(struct http_request *r, const struct http_header *fields, size_t count);
 /* The body of an HTTP/2 request comes when its sender pleases: no least rate is asked of it. */

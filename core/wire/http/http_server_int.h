@@ -16,6 +16,7 @@ struct http_request {
     int32_t stream;     /* 0: this is a connection */
     struct buf out;     /* stream: of the answer, not yet framed */
     struct buf trailers; /* stream: for each field u16 and u16 sizes, name, value */
+    size_t trailer_count;
     size_t uncredited;  /* stream: bytes of the body that came while paused */
     struct conn *conn;  /* NULL once handed over; a stream: its connection's */
     struct conn *taken; /* handed over while reading: the rest of what was read is its */
@@ -39,6 +40,7 @@ struct http_request {
     bool reading; /* inside on_data: it cleans up */
 };
 
+size_t http_server_max_headers(const struct http_server *s);
 uint32_t http_server_streams(const struct http_server *s);
 struct http_body_limit http_server_body_limit(const struct http_server *s);
 /* As RFC 9110 has it; borrowed until the next turn of the loop. */

@@ -8,7 +8,8 @@
  * first. Never one that carries HTTP requests, such as h2c or TLS, because those would bypass the
  * proxy's routes. Empty: there is none. */
 struct str http_upgrade_protocol(const struct http_head *head);
-/* A request with such a protocol is then an upgrade, unless its body is chunked. */
+/* A request with such a protocol is then an upgrade, unless a strict parser finds a chunked body.
+ */
 void http1_allow_any_upgrade(struct http1 *h);
 
 #endif

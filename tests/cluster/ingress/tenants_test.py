@@ -98,7 +98,7 @@ def external_names_need_the_class_and_never_lead_to_loopback(c: Bed) -> None:
     c.put("EndpointSlice", "later", labels={"kubernetes.io/service-name": "later"}, addressType="IPv4", endpoints=[{"addresses": [NODE]}])
     becomes(lambda: who("outer"), "b")
     lead("later.default.svc.cluster.local", 80)  # in a circle
-    becomes(lambda: who("outer"), 431)
+    becomes(lambda: who("outer"), 508)
     with socket.create_server(("127.0.0.1", 0)) as own, open(c.log.name, errors="replace") as log:
         lead("localhost", own.getsockname()[1])
         becomes(lambda: log.seek(0) or "localhost: loopback" in log.read())

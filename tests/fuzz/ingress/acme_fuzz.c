@@ -99,10 +99,11 @@ static void respond(struct url_client *c, struct str text)
                                 .message = "failed",
                                 .retry_after_ms = text.p[0] & RETRY_AFTER ? 2000 : -1,
                                 .body = str_make(text.p + 1, text.n - 1)};
-    struct http_head head = {.header_count = 1, .headers = {{STR("location")}}};
+    struct http_header location = {.name = STR("location")};
+    const struct http_head head = {.header_count = 1, .headers = &location};
     c->waiting = false;
     result.rc = result.status ? 0 : -E_UNAVAILABLE;
-    str_split(&result.body, '\n', &head.headers[0].value);
+    str_split(&result.body, '\n', &location.value);
     if (result.status)
         c->request.on_head(c->request.ctx, &head, &result);
     c->request.end(c->request.ctx, &result);

@@ -225,6 +225,52 @@ static void password_checks_get_a_quarter_of_the_time_and_are_shared(void **stat
     assert_noted("ingress password checks: namespace a holds");
 }
 
+/* With the ports "1" to FLOOD. */
+static void put_service(const char *name, int addresses)
+{
+    CLEANUP_BUF struct buf text = {.max_bytes = FEED_TEXT_BYTES};
+    buf_puts(&text, "[{\"ports\":{");
+    for (int i = 1; i <= FLOOD; i++)
+        buf_printf(&text, "\"%d\":%d%s", i, i, i < FLOOD ? "," : "},\"addresses\":[[");
+    for (int i = 1; i <= addresses; i++)
+        buf_printf(&text, "\"10.0.%d.%d\"%s", name[0], i, i < addresses ? "," : "]]}]");
+    assert_int_equal(endpoints_put(&g, str_of(name), buf_str(&text)), 0);
+}
+
+/* Tries the first ports of the Service, always for a route of namespace b. */
+static int served_ports(const char *service, int count)
+{
+    const struct route_set *set = map_get(&g.table.sets, STR("b"));
+    char port[16];
+    int served = 0;
+    for (int i = 1; i <= count; i++) {
+        STR_MUST_FORMAT(port, sizeof port, "%d", i);
+        const struct backend b = {.service = str_of(service), .port = str_of(port)};
+        struct endpoint *e = endpoint_pick(&g, set->routes, &b, STR(""), NULL);
+        served += e != NULL;
+        endpoint_unref(e);
+    }
+    return served;
+}
+
+static void many_endpoints_leave_room_for_other_namespaces(void **state)
+{
+    (void)state;
+    put_service("a/s", 100);
+    put_service("b/s", 100);
+    assert_int_equal(served_ports("a/s", 1), 1);
+    g.endpoint_bytes.shares.capacity = CAPACITY * held(&g.endpoint_bytes, "a");
+    assert_int_equal(served_ports("a/s", FLOOD), SHARE);
+    assert_noted("ingress endpoints: namespace a holds");
+    assert_int_equal(served_ports("b/s", 4), 4);
+    assert_int_equal(served_ports("a/s", FLOOD), CAPACITY - 4);
+    put_service("a/s", 250);
+    assert_true(g.endpoints.count <= (size_t)CAPACITY * 100);
+    assert_int_equal(served_ports("b/s", 4), 4);
+    put_service("a/s", 10);
+    assert_int_equal(served_ports("a/s", FLOOD), FLOOD);
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -238,6 +284,7 @@ int main(void)
         T(a_slow_mirror_leaves_room_for_others),
         T(the_namespace_with_the_most_buffers_loses_connections),
         T(password_checks_get_a_quarter_of_the_time_and_are_shared),
+        T(many_endpoints_leave_room_for_other_namespaces),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 #include "tests/lib/ingress_world.h"
 
 #define GET "GET / HTTP/1.1\r\nHost: h\r\n\r\n"
-enum { CLIENT = 0, BACKEND_SOCKET = 2 };
+enum { CLIENT = 0, BACKEND_SOCKET = 2, HOUR_S = 3600 };
 
 static void an_http2_client_that_reads_no_answer_is_closed(void **state)
 {
@@ -23,7 +23,7 @@ static void an_http2_client_that_reads_no_answer_is_closed(void **state)
     assert_int_equal(g.exchanges, 1);
     step(&g, ' ', BACKEND_SOCKET, STR("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx"));
     assert_int_equal(g.exchanges, 0);
-    for (int minute = 0; minute < 3; minute++) {
+    for (int minute = 0; minute < 60; minute++) {
         assert_true(world.sockets[CLIENT].open);
         step(&g, 't', CLIENT, STR("\0\0\x08\6\0\0\0\0\0any ping"));
     }
@@ -114,17 +114,18 @@ static void an_old_http2_session_gets_no_new_request(void **state)
     world_end(&g);
 }
 
-/* The peer reads from the kernel's queue for 10 minutes, which raises no event, and then stops. */
-static void read_slowly_then_stall(struct ingress *g, int fd)
+/* The peer reads from the kernel's queue for 10 times the limit, which raises no event, and then
+ * stops. */
+static void read_slowly_then_stall(struct ingress *g, int fd, int limit_s)
 {
     world.sockets[fd].unacknowledged = 1000;
     for (int i = 0; i < 120; i++) {
         world.sockets[fd].unacknowledged--;
-        pass_seconds(g, 5);
+        pass_seconds(g, limit_s / 12);
         assert_int_equal(g->exchanges, 1);
     }
     for (int i = 0; i < 18; i++)
-        pass_seconds(g, 5);
+        pass_seconds(g, limit_s / 12);
     assert_int_equal(g->exchanges, 0);
 }
 
@@ -136,7 +137,7 @@ static void a_client_may_read_a_response_slowly(void **state)
     step(&g, 'f', CLIENT, STR(GET));
     step(&g, ' ', BACKEND_SOCKET, STR("HTTP/1.1 200 OK\r\nContent-Length: 9999999\r\n\r\n"));
     step(&g, 'b', BACKEND_SOCKET, STR(""));
-    read_slowly_then_stall(&g, CLIENT);
+    read_slowly_then_stall(&g, CLIENT, HOUR_S);
     world_end(&g);
 }
 
@@ -146,7 +147,7 @@ static void a_backend_may_read_a_request_slowly(void **state)
     (void)state;
     world_begin(&g);
     step(&g, ' ', CLIENT, STR("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx"));
-    read_slowly_then_stall(&g, BACKEND_SOCKET);
+    read_slowly_then_stall(&g, BACKEND_SOCKET, 60);
     world_end(&g);
 }
 
@@ -195,15 +196,65 @@ static void a_client_may_read_from_a_tunnel_slowly(void **state)
     world.sockets[CLIENT].unacknowledged = 1000;
     for (int i = 0; i < 120; i++) {
         world.sockets[CLIENT].unacknowledged--;
-        pass_seconds(&g, 5);
+        pass_seconds(&g, HOUR_S / 12);
         assert_true(world.sockets[CLIENT].open);
     }
     for (int i = 0; i < 18 && world.sockets[CLIENT].open; i++) {
-        world.now_ns += 5000000000LL;
+        world.now_ns += HOUR_S / 12 * 1000000000LL;
         assert_int_equal(loop_turn(g.loop, 0), 0);
     }
     assert_false(world.sockets[CLIENT].open);
     world_end(&g);
+}
+
+#define OK        "HTTP/1.1 200 OK\r\n"
+#define UPGRADE   "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n"
+#define WEBSOCKET "GET / HTTP/1.1\r\nHost: h\r\n" UPGRADE, "HTTP/1.1 101 X\r\n" UPGRADE
+#define CLOSING   "GET / HTTP/1.0\r\n\r\n"
+
+static void responses_paused_downloads_and_quiet_streams_have_their_own_timeouts(void **state)
+{
+    static const struct {
+        const char *settings, *request, *response;
+        bool paused; /* the backend sends on, and the client reads nothing */
+        int socket, limit_s;
+    } rows[] = {
+        {"", GET, "", false, BACKEND_SOCKET, 60},
+        {"", GET, OK "\r\nevent", false, CLIENT, HOUR_S},
+        {"", WEBSOCKET, false, CLIENT, HOUR_S},
+        {"", GET, OK "\r\n", true, CLIENT, HOUR_S},
+        {"", GET, OK "Content-Length: 9\r\n\r\n", true, CLIENT, HOUR_S},
+        {"", CLOSING, OK "Content-Length: 9\r\n\r\n", true, CLIENT, HOUR_S},
+        {"", GET, OK "Content-Length: 0\r\n\r\n", false, CLIENT, 180},
+        {",\"readMs\":20000", GET, "", false, BACKEND_SOCKET, 20},
+        {",\"readMs\":20000", GET, OK "\r\nevent", false, CLIENT, 20},
+        {",\"readMs\":20000", WEBSOCKET, false, CLIENT, 20},
+        {",\"readMs\":20000", GET, OK "\r\n", true, CLIENT, HOUR_S},
+        {",\"readMs\":7200000", GET, OK "\r\n", true, CLIENT, 2 * HOUR_S},
+        {",\"readMs\":20000,\"idleMs\":90000", WEBSOCKET, false, CLIENT, 90},
+        {",\"totalMs\":30000", GET, OK "\r\n", true, CLIENT, 30},
+        {",\"attemptMs\":30000", GET, OK "\r\nevent", false, CLIENT, 30},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct ingress g;
+        struct route_set *s;
+        char text[256];
+        int seconds = 0;
+        world_begin(&g);
+        STR_MUST_FORMAT(text, sizeof text, "{\"routes\":[{" SITES BACKEND ",\"tries\":1%s}]}",
+                        rows[i].settings);
+        assert_int_equal(route_set_new(STR("set"), str_of(text), &s, NULL), 0);
+        assert_int_equal(route_table_put(&g.table, s), 0);
+        step(&g, rows[i].paused ? 'f' : ' ', CLIENT, str_of(rows[i].request));
+        step(&g, ' ', BACKEND_SOCKET, str_of(rows[i].response));
+        step(&g, rows[i].paused ? 'b' : ' ', BACKEND_SOCKET, STR(""));
+        for (; world.sockets[rows[i].socket].open && seconds < 3 * HOUR_S; seconds += 5)
+            pass_seconds(&g, 5);
+        if (seconds != rows[i].limit_s)
+            fail_msg("row %zu ends after %d s", i, seconds);
+        world_end(&g);
+    }
 }
 
 int main(void)
@@ -219,6 +270,7 @@ int main(void)
         cmocka_unit_test(a_client_may_send_a_body_slowly),
         cmocka_unit_test(a_client_has_a_minute_to_begin_and_one_for_its_headers),
         cmocka_unit_test(a_client_may_read_from_a_tunnel_slowly),
+        cmocka_unit_test(responses_paused_downloads_and_quiet_streams_have_their_own_timeouts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
