@@ -4,6 +4,7 @@
 #include "api/server.h"
 #include "base/assert.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "codec/json_lazy.h"
 #include "codec/time.h"
 
@@ -169,8 +170,8 @@ int object_encode(struct arena *a, const struct schema_resource *res, struct jso
         json_write(out, m);
     }
     if (crd_of(res)) /* last, where conversion.c finds it */
-        buf_printf(out, ",\"apiVersion\":\"%s/%s\"", schema_resource_group(res),
-                   schema_resource_version(res));
+        json_format(out, ",\"apiVersion\":\"%s/%s\"", schema_resource_group(res),
+                    schema_resource_version(res));
     buf_putc(out, '}');
     out->max_bytes = max_bytes;
     return buf_len(out) > max_bytes ? -E_TOO_LARGE : out->failed ? -E_NOMEM : 0;

@@ -13,6 +13,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "api/verbs/watch.h"
+#include "codec/json_format.h"
 #include "codec/yaml/yaml.h"
 #include "schema/printers/printers.h"
 #include "schema/protobuf/protobuf.h"
@@ -263,14 +264,11 @@ void reply_tree(struct api_request *r, int status, const struct json *tree)
 
 /* ---- forms ---- */
 
-static void put_group_version(struct buf *out, const struct schema_resource *res)
+static void put_type_meta(struct buf *out, const char *kind, const struct schema_resource *res)
 {
     const char *group = schema_resource_group(res);
-    if (group[0]) {
-        buf_puts(out, group);
-        buf_putc(out, '/');
-    }
-    buf_puts(out, schema_resource_version(res));
+    json_format(out, "\"kind\":\"%s\",\"apiVersion\":\"%s%s%s\",", kind, group, group[0] ? "/" : "",
+                schema_resource_version(res));
 }
 
 static const struct schema_resource *main_of(const struct schema_resource *res)
@@ -346,13 +344,8 @@ int form_write(struct api_request *r, struct buf *out, const struct schema_resou
         buf_putc(out, '}');
     } else {
         buf_putc(out, '{');
-        if (!item) {
-            buf_puts(out, "\"kind\":\"");
-            buf_puts(out, schema_resource_kind(main_of(res)));
-            buf_puts(out, "\",\"apiVersion\":\"");
-            put_group_version(out, res);
-            buf_puts(out, "\",");
-        }
+        if (!item)
+            put_type_meta(out, schema_resource_kind(main_of(res)), res);
         put_spliced(out, stored, stored.n, revision);
     }
     return out->failed ? -E_NOMEM : 0;
@@ -407,7 +400,7 @@ static void put_list_meta(struct buf *out, int64_t revision, const char *next, i
 {
     buf_printf(out, "\"metadata\":{\"resourceVersion\":\"%lld\"", (long long)revision);
     if (next)
-        buf_printf(out, ",\"continue\":\"%s\"", next);
+        json_format(out, ",\"continue\":\"%s\"", next);
     if (next && remaining >= 0)
         buf_printf(out, ",\"remainingItemCount\":%lld", (long long)remaining);
     buf_puts(out, "},");
@@ -417,13 +410,12 @@ static int put_list_head(struct api_request *r, struct buf *out, const struct sc
                          const struct list_meta *meta, const struct json *columns)
 {
     if (r->accept.form == FORM_OBJECT) {
-        buf_printf(out, "{\"kind\":\"%s\",\"apiVersion\":\"", schema_resource_list_kind(res));
-        put_group_version(out, res);
-        buf_puts(out, "\",");
+        buf_putc(out, '{');
+        put_type_meta(out, schema_resource_list_kind(res), res);
     } else {
-        buf_printf(out, "{\"kind\":\"%s\",\"apiVersion\":\"meta.k8s.io/" STR_FMT "\",",
-                   r->accept.form == FORM_TABLE ? "Table" : "PartialObjectMetadataList",
-                   STR_ARG(r->accept.version));
+        json_format(out, "{\"kind\":\"%s\",\"apiVersion\":\"meta.k8s.io/" STR_FMT "\",",
+                    r->accept.form == FORM_TABLE ? "Table" : "PartialObjectMetadataList",
+                    STR_ARG(r->accept.version));
     }
     put_list_meta(out, meta->revision, meta->next, meta->remaining);
     if (r->accept.form == FORM_TABLE) {

@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "link/role_exit.h"
 #include "port/disk_dir.h"
@@ -217,7 +218,7 @@ static int stage_backup(struct restoring *r, struct str name, int64_t created_s,
     crypto_random(id, sizeof id);
     const char *key =
         arena_printf(&r->arena, REPLACE_STAGED IN_PLACE_BACKUPS STR_FMT, STR_ARG(name));
-    const char *value = arena_printf(
+    const char *value = json_format_arena(
         &r->arena,
         "{\"metadata\":{\"name\":\"" STR_FMT "\",\"uid\":\"%08x-%04x-4%03x-8%03x-%04x%08x\","
         "\"generation\":1,\"creationTimestamp\":\"%s\"},"

@@ -14,6 +14,7 @@
 #include "base/map.h"
 #include "base/str_buffer.h"
 #include "codec/json.h"
+#include "codec/json_format.h"
 #include "front/front_int.h"
 #include "front/socket_token.h"
 #include "link/imsg_tail.h"
@@ -55,7 +56,7 @@ static void status_body(struct buf *b, int status, const char *reason, const cha
     buf_puts(b, "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},\"status\":\"Failure\","
                 "\"message\":");
     json_write_string(b, str_of(message));
-    buf_printf(b, ",\"reason\":\"%s\",\"code\":%d}\n", reason, status);
+    json_format(b, ",\"reason\":\"%s\",\"code\":%d}\n", reason, status);
 }
 
 static void refuse(struct front_call *c, int status, const char *reason, const char *message, bool again)

@@ -4,6 +4,7 @@
  * stay in use. Loopback and link-local addresses are never accepted.
  */
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "ingress/ingress_int.h"
 #include "link/cluster_net.h"
 #include "wire/resolve.h"
@@ -27,8 +28,8 @@ static size_t put_addresses(struct buf *out, const struct net_addr *addrs, size_
     buf_printf(out, "[{\"ports\":{\"\":%u},\"addresses\":[[", count ? addrs[0].port : 0);
     for (size_t i = 0; i < count && addrs[i].family == addrs[0].family; i++)
         if (!net_addr_is_local(&addrs[i]))
-            buf_printf(out, "%s\"%s\"", taken++ ? "," : "",
-                       net_addr_format(&addrs[i], false, text));
+            json_format(out, "%s\"%s\"", taken++ ? "," : "",
+                        net_addr_format(&addrs[i], false, text));
     buf_puts(out, "]]}]");
     return taken;
 }

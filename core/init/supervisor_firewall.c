@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "drivers/net/socket/socket.h"
 #include "drivers/rules/port_filter.h"
 #include "init/supervisor.h"
@@ -31,7 +32,7 @@ static void describe_addresses(const struct supervisor *s, char json[ADDRESSES_B
 {
     const struct cluster_net *cluster = &s->start.cluster;
     char text[6][NET_PREFIX_TEXT];
-    STR_MUST_FORMAT(
+    STR_MUST_FIT(json_format_fixed(
         json, ADDRESSES_BYTES,
         "{\"api\":\"%s\",\"peers\":\"%s\",\"kubelet\":\"%s\",\"rescue\":\"%s\","
         "\"pods\":\"%s\",\"pods6\":\"%s\",\"persistent\":%s}",
@@ -39,7 +40,7 @@ static void describe_addresses(const struct supervisor *s, char json[ADDRESSES_B
         bound_address(s, ROLE_SOCKET_KUBELET, text[2]),
         bound_address(s, ROLE_SOCKET_RESCUE, text[3]), net_prefix_format(&cluster->pods, text[4]),
         cluster->pods6.addr.family ? net_prefix_format(&cluster->pods6, text[5]) : "",
-        manages_persistent_rules(s) ? "true" : "false");
+        manages_persistent_rules(s) ? "true" : "false"));
 }
 
 static void set_failure(struct supervisor *s, const char *failure)

@@ -13,6 +13,7 @@
 #include "base/str_buffer.h"
 #include "client/https.h"
 #include "codec/json.h"
+#include "codec/json_format.h"
 #include "join/cluster_learn.h"
 #include "join/find.h"
 #include "join/join_files.h"
@@ -218,10 +219,10 @@ static void create(struct join_member *j)
     buf_init(&body, 8192);
     snprintf(id, sizeof id, "%016llx", (unsigned long long)j->o.id);
     size_t n = base64_encode(key, buf_str(&j->public_der).p, buf_len(&j->public_der));
-    buf_printf(&body,
-               "{\"apiVersion\":\"machine.keelson.dev/v1alpha1\",\"kind\":\"Member\",\"metadata\":{\"name\":\"%s\"},"
-               "\"spec\":{\"id\":\"%s\",\"address\":\"%s\",\"key\":\"%.*s\"}}",
-               j->o.env->start.node_name, id, j->o.address, (int)n, key);
+    json_format(&body,
+                "{\"apiVersion\":\"machine.keelson.dev/v1alpha1\",\"kind\":\"Member\",\"metadata\":{\"name\":\"%s\"},"
+                "\"spec\":{\"id\":\"%s\",\"address\":\"%s\",\"key\":\"%.*s\"}}",
+                j->o.env->start.node_name, id, j->o.address, (int)n, key);
     if (body.failed)
         failed(j, err_text(-E_NOMEM));
     else

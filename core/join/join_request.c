@@ -8,6 +8,7 @@
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 
 #define REQUESTS "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 
@@ -141,10 +142,10 @@ static int post(struct join_request *r, struct err *err)
     if (!encoded)
         return err_set(err, E_NOMEM, "out of memory");
     base64_encode(encoded, buf_str(&pem).p, buf_len(&pem));
-    buf_printf(&body,
-               "{\"apiVersion\":\"certificates.k8s.io/v1\",\"kind\":\"CertificateSigningRequest\",\"metadata\":"
-               "{\"generateName\":\"%s\"},\"spec\":{\"signerName\":\"%s\",\"usages\":%s,\"request\":\"%s\"",
-               r->o.prefix, r->o.signer, r->o.usages, encoded);
+    json_format(&body,
+                "{\"apiVersion\":\"certificates.k8s.io/v1\",\"kind\":\"CertificateSigningRequest\",\"metadata\":"
+                "{\"generateName\":\"%s\"},\"spec\":{\"signerName\":\"%s\",\"usages\":%s,\"request\":\"%s\"",
+                r->o.prefix, r->o.signer, r->o.usages, encoded);
     if (r->o.expiration_s)
         buf_printf(&body, ",\"expirationSeconds\":%lld", (long long)r->o.expiration_s);
     buf_puts(&body, "}}");

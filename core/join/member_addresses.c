@@ -6,6 +6,7 @@
 #include "api/local.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/json_format.h"
 #include "join/candidates.h"
 
 #define MEMBERS "/apis/machine.keelson.dev/v1alpha1/members"
@@ -87,9 +88,9 @@ static void patch(struct member_addresses *m, struct arena *a, const struct json
                   const char *address)
 {
     const char *name = json_path_cstr(member, "metadata.name");
-    const char *body =
-        arena_printf(a, "{\"metadata\":{\"resourceVersion\":\"%s\"},\"spec\":{\"address\":\"%s\"}}",
-                     json_path_cstr(member, "metadata.resourceVersion"), address);
+    const char *body = json_format_arena(
+        a, "{\"metadata\":{\"resourceVersion\":\"%s\"},\"spec\":{\"address\":\"%s\"}}",
+        json_path_cstr(member, "metadata.resourceVersion"), address);
     const struct client_request request = {.method = "PATCH",
                                            .path = arena_printf(a, MEMBERS "/%s", name),
                                            .content_type = "application/merge-patch+json",

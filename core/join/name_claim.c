@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "port/crypto.h"
 #include "port/file.h"
@@ -141,13 +142,13 @@ static void claim(struct name_claim *c, const char *version)
 {
     char now[TIME_TEXT], body[768];
     time_format_micro(loop_realtime_ns(c->o.client->loop) / 1000, now);
-    STR_MUST_FORMAT(body, sizeof body,
-                    "{\"apiVersion\":\"coordination.k8s.io/v1\",\"kind\":\"Lease\",\"metadata\":{"
-                    "\"name\":\"%s\",\"namespace\":\"" NAMESPACE "\",\"resourceVersion\":\"%s\","
-                    "\"annotations\":{\"" ANNOTATION
-                    "\":\"%s\"}},\"spec\":{\"holderIdentity\":\"%s\","
-                    "\"leaseDurationSeconds\":%d,\"renewTime\":\"%s\"}}",
-                    c->o.node_name, version, c->text, c->o.node_name, LEASE_SECONDS, now);
+    STR_MUST_FIT(json_format_fixed(
+        body, sizeof body,
+        "{\"apiVersion\":\"coordination.k8s.io/v1\",\"kind\":\"Lease\",\"metadata\":{"
+        "\"name\":\"%s\",\"namespace\":\"" NAMESPACE "\",\"resourceVersion\":\"%s\","
+        "\"annotations\":{\"" ANNOTATION "\":\"%s\"}},\"spec\":{\"holderIdentity\":\"%s\","
+        "\"leaseDurationSeconds\":%d,\"renewTime\":\"%s\"}}",
+        c->o.node_name, version, c->text, c->o.node_name, LEASE_SECONDS, now));
     send_request(c, version[0] ? "PATCH" : "POST", str_of(body), claimed);
 }
 

@@ -2,6 +2,7 @@
 #include "keys/ca_set.h"
 
 #include "codec/json.h"
+#include "codec/json_format.h"
 
 enum { ARENA_MAX_BYTES = 1024 * 1024, MARGIN_MAX_S = 5 * 365 * 24 * 3600 };
 
@@ -103,9 +104,9 @@ void ca_set_write(const struct ca_set *set, struct buf *out)
         buf_printf(out, "%s{\"number\":%lld,\"request\":", i ? "," : "", (long long)g->number);
         json_write_string(out, str_of(g->request));
         for (int kind = 0; kind < CA_KINDS; kind++) {
-            buf_printf(out, ",\"%s\":", cert_names[kind]);
+            json_format(out, ",\"%s\":", cert_names[kind]);
             json_write_string(out, g->ca[kind].cert_pem);
-            buf_printf(out, ",\"%s\":", cross_names[kind]);
+            json_format(out, ",\"%s\":", cross_names[kind]);
             json_write_string(out, g->ca[kind].cross_pem);
         }
         if (g->proxy.cross_pem.n) {

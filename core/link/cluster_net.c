@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "codec/names.h"
 #include "port/file.h"
 
@@ -274,9 +275,10 @@ void cluster_net_write(const struct cluster_net *c, struct buf *out)
 {
     char text[VALUE_BYTES];
     for (const struct key *k = keys; k < KEYS_END; k++) {
-        const char *value = value_text(c, k, text), *quote = k->type == MASK ? "" : "\"";
+        const char *value = value_text(c, k, text);
         if (value[0])
-            buf_printf(out, "%c\"%s\":%s%s%s", k == keys ? '{' : ',', k->name, quote, value, quote);
+            json_format(out, k->type == MASK ? "%s\"%s\":%s" : "%s\"%s\":\"%s\"",
+                        k == keys ? "{" : ",", k->name, value);
     }
     buf_puts(out, "}\n");
 }

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "link/cluster_net.h"
 #include "port/file.h"
 #include "wire/http/http_proxy.h"
@@ -150,7 +151,7 @@ int outbound_settings(const struct role_env *env, struct buf *out, struct err *e
     for (size_t i = 0; i < net->resolver_count; i++) {
         struct net_addr server = net->resolvers[i];
         server.port = server.port ? server.port : 53;
-        buf_printf(out, "%s\"%s\"", i ? "," : "", net_addr_format(&server, true, address));
+        json_format(out, "%s\"%s\"", i ? "," : "", net_addr_format(&server, true, address));
     }
     buf_puts(out, "],");
     put_member(out, "search", str_of(net->search));

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/json_format.h"
 #include "link/disable.h"
 #include "node/containers/container.h"
 #include "node/context.h"
@@ -18,26 +19,31 @@
 enum { AGAIN_MS = 2000 };
 
 /* It meets the restricted Pod Security Standard. The image's name is only shown. */
-#define MANIFEST                                                                           \
-    "{\"metadata\":{\"name\":\"" NAME "\",\"namespace\":\"" NAMESPACE "\"},"               \
-    "\"spec\":{\"automountServiceAccountToken\":false,\"enableServiceLinks\":false,"       \
-    "\"dnsPolicy\":\"ClusterFirst\",\"restartPolicy\":\"OnFailure\","                      \
-    "\"terminationGracePeriodSeconds\":0,"                                                 \
-    "\"securityContext\":{\"runAsNonRoot\":true,\"runAsUser\":65534,\"runAsGroup\":65534," \
-    "\"seccompProfile\":{\"type\":\"RuntimeDefault\"}},"                                   \
-    "\"volumes\":[{\"name\":\"scratch\",\"emptyDir\":{}},"                                 \
-    "{\"name\":\"pod\",\"downwardAPI\":{\"defaultMode\":420,\"items\":[{\"path\":\"uid\"," \
-    "\"fieldRef\":{\"apiVersion\":\"v1\",\"fieldPath\":\"metadata.uid\"}}]}}],"            \
-    "\"containers\":[{\"name\":\"probe\",\"image\":\"keelson.invalid/probe:built-in\","    \
-    "\"imagePullPolicy\":\"Never\",\"command\":[\"/" PROBE_PROGRAM "\","                   \
-    "\"/pod/uid\",\"/scratch/uid\",\"%s\",\"%s\"],"                                        \
-    "\"terminationMessagePath\":\"" PROBE_MESSAGE_PATH "\","                               \
-    "\"resources\":{\"requests\":{\"cpu\":\"0\",\"memory\":\"0\"},"                        \
-    "\"limits\":{\"cpu\":\"1\",\"memory\":\"32Mi\"}},"                                     \
-    "\"securityContext\":{\"allowPrivilegeEscalation\":false,"                             \
-    "\"capabilities\":{\"drop\":[\"ALL\"]}},"                                              \
-    "\"volumeMounts\":[{\"name\":\"scratch\",\"mountPath\":\"/scratch\"},"                 \
-    "{\"name\":\"pod\",\"mountPath\":\"/pod\"}]}]}}"
+static const char *format_manifest(struct arena *a, const char *host, const char *port)
+{
+    return json_format_arena(
+        a,
+        "{\"metadata\":{\"name\":\"" NAME "\",\"namespace\":\"" NAMESPACE "\"},"
+        "\"spec\":{\"automountServiceAccountToken\":false,\"enableServiceLinks\":false,"
+        "\"dnsPolicy\":\"ClusterFirst\",\"restartPolicy\":\"OnFailure\","
+        "\"terminationGracePeriodSeconds\":0,"
+        "\"securityContext\":{\"runAsNonRoot\":true,\"runAsUser\":65534,\"runAsGroup\":65534,"
+        "\"seccompProfile\":{\"type\":\"RuntimeDefault\"}},"
+        "\"volumes\":[{\"name\":\"scratch\",\"emptyDir\":{}},"
+        "{\"name\":\"pod\",\"downwardAPI\":{\"defaultMode\":420,\"items\":[{\"path\":\"uid\","
+        "\"fieldRef\":{\"apiVersion\":\"v1\",\"fieldPath\":\"metadata.uid\"}}]}}],"
+        "\"containers\":[{\"name\":\"probe\",\"image\":\"keelson.invalid/probe:built-in\","
+        "\"imagePullPolicy\":\"Never\",\"command\":[\"/" PROBE_PROGRAM "\","
+        "\"/pod/uid\",\"/scratch/uid\",\"%s\",\"%s\"],"
+        "\"terminationMessagePath\":\"" PROBE_MESSAGE_PATH "\","
+        "\"resources\":{\"requests\":{\"cpu\":\"0\",\"memory\":\"0\"},"
+        "\"limits\":{\"cpu\":\"1\",\"memory\":\"32Mi\"}},"
+        "\"securityContext\":{\"allowPrivilegeEscalation\":false,"
+        "\"capabilities\":{\"drop\":[\"ALL\"]}},"
+        "\"volumeMounts\":[{\"name\":\"scratch\",\"mountPath\":\"/scratch\"},"
+        "{\"name\":\"pod\",\"mountPath\":\"/pod\"}]}]}}",
+        host, port);
+}
 
 /* Also the orphan that an earlier process has left, which has the same UID. */
 static struct pod *find(const struct node *n)
@@ -70,8 +76,7 @@ static const char *write_manifest(struct arena *a, struct node *n)
         const struct object *api = cache_get(node_services(n), "default", "kubernetes");
         host = json_path_cstr(api ? object_read(api, a) : NULL, "spec.clusterIP");
     }
-    return host ? arena_printf(a, MANIFEST, host,
-                               disable_has(disabled, PART_SERVICE_PROXY) ? "0" : "443")
+    return host ? format_manifest(a, host, disable_has(disabled, PART_SERVICE_PROXY) ? "0" : "443")
                 : NULL;
 }
 

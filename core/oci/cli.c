@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/version.h"
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "oci/cli_int.h"
 #include "port/file.h"
@@ -152,9 +153,9 @@ static bool put_log(const struct oci_call *call, const char *level, const char *
         return false;
     }
     time_format((int64_t)time(NULL) * 1000000, now);
-    buf_printf(&line,
-               json ? "{\"time\":\"%s\",\"level\":\"%s\",\"msg\":" : "time=\"%s\" level=%s msg=",
-               now, level);
+    json_format(&line,
+                json ? "{\"time\":\"%s\",\"level\":\"%s\",\"msg\":" : "time=\"%s\" level=%s msg=",
+                now, level);
     json_write_string(&line, str_of(text));
     dprintf(fd, "%s%s\n", buf_cstr(&line), json ? "}" : "");
     if (filed)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "oci/cli_int.h"
 
@@ -112,7 +113,8 @@ static int notify(struct sample *s, const char *type, const struct json *data, s
 {
     struct buf line CLEANUP_BUF;
     buf_init(&line, REPORT_BYTES);
-    buf_printf(&line, "{\"type\":\"%s\",\"id\":\"%s\"%s", type, s->c->id, data ? ",\"data\":" : "");
+    json_format(&line, "{\"type\":\"%s\",\"id\":\"%s\"%s", type, s->c->id,
+                data ? ",\"data\":" : "");
     if (data)
         json_write(&line, data);
     if (line.failed || s->a.failed)

@@ -2,6 +2,7 @@
 #include "proxy/health.h"
 
 #include "base/log.h"
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "link/disable.h"
 #include "wire/http/http_server.h"
@@ -48,13 +49,13 @@ static int describe(const struct proxy_health *h, bool with_node, struct buf *bo
     char now[TIME_TEXT], updated[TIME_TEXT];
     time_format_micro(loop_realtime_ns(h->o->client->loop) / 1000, now);
     time_format_micro(h->updated_us, updated);
-    buf_printf(body, "{\"lastUpdated\":\"%s\",\"currentTime\":\"%s\",", ok ? now : updated, now);
+    json_format(body, "{\"lastUpdated\":\"%s\",\"currentTime\":\"%s\",", ok ? now : updated, now);
     if (with_node)
         buf_printf(body, "\"nodeEligible\":%s,", boolean(h->node_eligible));
     buf_printf(body, "\"healthy\":%s", boolean(healthy));
     for (int six = 0; h->updated_us && six <= (h->o->pod_range6.addr.family == 6); six++)
-        buf_printf(body, "%s:{\"lastUpdated\":\"%s\",\"healthy\":%s}",
-                   six ? ",\"IPv6\"" : ",\"status\":{\"IPv4\"", updated, boolean(healthy));
+        json_format(body, "%s:{\"lastUpdated\":\"%s\",\"healthy\":%s}",
+                    six ? ",\"IPv6\"" : ",\"status\":{\"IPv4\"", updated, boolean(healthy));
     buf_puts(body, h->updated_us ? "}}" : "}");
     return ok ? 200 : 503;
 }

@@ -2,6 +2,7 @@
 #include "release/manifest.h"
 
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "port/signature.h"
 
 #define KEY_END "-----END PUBLIC KEY-----"
@@ -113,16 +114,16 @@ void release_manifest_write(const struct release_manifest *m, struct buf *out)
     char kernel[SHA256_HEX], system[SHA256_HEX];
     hex_encode(kernel, m->kernel.sha256, SHA256_BYTES);
     hex_encode(system, m->system.sha256, SHA256_BYTES);
-    buf_printf(out,
-               "{\"kind\":\"KeelsonRelease\",\"version\":\"%s\",\"architecture\":\"%s\","
-               "\"upgradesFrom\":\"%s\","
-               "\"formats\":{\"readsMin\":%lld,\"readsMax\":%lld,\"writes\":%lld},"
-               "\"kernel\":{\"size\":%llu,\"sha256\":\"%s\"},"
-               "\"system\":{\"size\":%llu,\"sha256\":\"%s\",\"name\":\"%s\"}}\n",
-               m->version, m->architecture, m->upgrades_from, (long long)m->reads_min,
-               (long long)m->reads_max, (long long)m->writes,
-               (unsigned long long)m->kernel.size_bytes, kernel,
-               (unsigned long long)m->system.size_bytes, system, m->system_name);
+    json_format(out,
+                "{\"kind\":\"KeelsonRelease\",\"version\":\"%s\",\"architecture\":\"%s\","
+                "\"upgradesFrom\":\"%s\","
+                "\"formats\":{\"readsMin\":%lld,\"readsMax\":%lld,\"writes\":%lld},"
+                "\"kernel\":{\"size\":%llu,\"sha256\":\"%s\"},"
+                "\"system\":{\"size\":%llu,\"sha256\":\"%s\",\"name\":\"%s\"}}\n",
+                m->version, m->architecture, m->upgrades_from, (long long)m->reads_min,
+                (long long)m->reads_max, (long long)m->writes,
+                (unsigned long long)m->kernel.size_bytes, kernel,
+                (unsigned long long)m->system.size_bytes, system, m->system_name);
 }
 
 int release_manifest_check_size(const struct release_manifest *m, uint64_t kernel_max_bytes,

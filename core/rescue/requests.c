@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
+#include "codec/json_format.h"
 #include "codec/utf8.h"
 #include "config/config.h"
 #include "port/credentials.h"
@@ -71,13 +72,13 @@ static void reply(struct request *q, const char *content_type, const char *text)
 
 static void succeed(struct request *q, const char *outcome)
 {
-    char text[TEXT_BYTES];
-    str_shorten_format(
-        text, sizeof text,
-        "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},\"status\":\"Success\","
-        "\"message\":\"%s\",\"code\":200}\n",
-        outcome);
-    reply(q, "application/json", text);
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, LIMIT_BODY_BYTES);
+    json_format(&text,
+                "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},\"status\":\"Success\","
+                "\"message\":\"%s\",\"code\":200}\n",
+                outcome);
+    reply(q, "application/json", buf_cstr(&text));
 }
 
 static void operate(struct request *q, enum machine_operation operation, struct json *arguments,

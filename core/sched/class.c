@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
+#include "codec/json_format.h"
 #include "codec/json_index.h"
 #include "sched/counts/topology_counts.h"
 
@@ -48,7 +49,7 @@ static void write_containers(struct buf *b, const char *key, const struct json *
     static const char *const keys[] = {"image", "ports", "resources", "restartPolicy", "restartPolicyRules", NULL};
     if (json_count(list) == 0)
         return;
-    buf_printf(b, "%s\"%s\":[", *first ? "" : ",", key);
+    json_format(b, "%s\"%s\":[", *first ? "" : ",", key);
     for (struct json *c = json_first(list); c; c = c->next) {
         bool none = true;
         buf_puts(b, c == json_first(list) ? "{" : ",{");
@@ -63,7 +64,7 @@ static void write_containers(struct buf *b, const char *key, const struct json *
 static void element(struct buf *b, const char *key, const struct json *value, bool *none, bool *first)
 {
     if (*none)
-        buf_printf(b, "%s\"%s\":[", *first ? "" : ",", key);
+        json_format(b, "%s\"%s\":[", *first ? "" : ",", key);
     else
         buf_putc(b, ',');
     json_write(b, value);

@@ -5,6 +5,7 @@
 #include "base/buf.h"
 #include "base/str_buffer.h"
 #include "codec/archive/tar_write.h"
+#include "codec/json_format.h"
 #include "port/crypto.h"
 #include "port/file.h"
 
@@ -33,10 +34,11 @@ int probe_image_open(int *ret_fd, struct err *err)
     buf_append_str(&layer, tar_end_mark());
     sha256_of(buf_str(&layer), digest);
     hex_encode(diff_id, digest, sizeof digest);
-    STR_MUST_FORMAT(config, sizeof config,
-                    "{\"architecture\":\"" ARCH_NAME "\",\"os\":\"linux\",\"config\":{},"
-                    "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:%s\"]}}",
-                    diff_id);
+    STR_MUST_FIT(json_format_fixed(config, sizeof config,
+                                   "{\"architecture\":\"" ARCH_NAME
+                                   "\",\"os\":\"linux\",\"config\":{},"
+                                   "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:%s\"]}}",
+                                   diff_id));
     put_file(&archive, "layer.tar", buf_str(&layer));
     put_file(&archive, "config.json", str_of(config));
     put_file(&archive, "manifest.json",

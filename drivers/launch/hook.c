@@ -5,12 +5,13 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "codec/json_format.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/subprocess.h"
 
 const char *hook_state(struct arena *a, const char *object, const char *status, int pid)
 {
-    return arena_printf(a, "{\"status\":\"%s\",\"pid\":%d,%s", status, pid, object + 1);
+    return json_format_arena(a, "{\"status\":\"%s\",\"pid\":%d,%s", status, pid, object + 1);
 }
 
 static bool enter_directory(const void *directory)

@@ -7,6 +7,7 @@
 
 #include "base/str_buffer.h"
 #include "codec/json.h"
+#include "codec/json_format.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/external.h"
@@ -184,7 +185,7 @@ static int put_bundle(struct preparation *p, struct task *c, struct arena *a, st
         field_put_cstr(&p->plan, PLAN_ROOT_PATH, place);
         json_set_path(a, config, "root.path", json_new_str(a, str_of(place)));
         buf_clear(&text);
-        buf_printf(&text, "{\"ociVersion\":\"" CONTAINER_OCI_VERSION "\",\"id\":\"%s\",\"bundle\":", c->id);
+        json_format(&text, "{\"ociVersion\":\"" CONTAINER_OCI_VERSION "\",\"id\":\"%s\",\"bundle\":", c->id);
         json_write_string(&text, str_of(path));
         buf_putc(&text, '}');
         field_put(&p->plan, PLAN_STATE, buf_str(&text));

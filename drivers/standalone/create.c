@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "codec/json.h"
+#include "codec/json_format.h"
 #include "drivers/file/replace.h"
 #include "drivers/standalone/standalone_int.h"
 #include "port/file.h"
@@ -34,8 +35,8 @@ static int describe(struct standalone *c, const struct container_spec *s, const 
         return rc;
     close(dir);
     close(root);
-    buf_printf(&text,
-               "{\"ociVersion\":\"" CONTAINER_OCI_VERSION "\",\"id\":\"%s\",\"bundle\":", c->id);
+    json_format(&text,
+                "{\"ociVersion\":\"" CONTAINER_OCI_VERSION "\",\"id\":\"%s\",\"bundle\":", c->id);
     json_write_string(&text, str_of(c->bundle));
     for (size_t i = 0; i < s->annotation_count; i++) {
         buf_puts(&text, i ? "," : ",\"annotations\":{");

@@ -15,6 +15,7 @@
 #include "base/kubernetes.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
+#include "codec/json_format.h"
 
 enum { DOCUMENT_BYTES = 24 * 1024 * 1024 };
 
@@ -22,9 +23,9 @@ static void put_strings(struct buf *out, const char *name, const char *const *li
 {
     if (!list || !list[0])
         return;
-    buf_printf(out, ",\"%s\":[", name);
+    json_format(out, ",\"%s\":[", name);
     for (size_t i = 0; list[i]; i++)
-        buf_printf(out, "%s\"%s\"", i ? "," : "", list[i]);
+        json_format(out, "%s\"%s\"", i ? "," : "", list[i]);
     buf_putc(out, ']');
 }
 
@@ -47,7 +48,7 @@ static void put_verbs(struct buf *out, const struct schema_resource *res)
     buf_puts(out, ",\"verbs\":[");
     for (size_t i = 0; i < sizeof order / sizeof order[0]; i++)
         if (verbs & order[i]) {
-            buf_printf(out, "%s\"%s\"", first ? "" : ",", schema_verb_name(order[i]));
+            json_format(out, "%s\"%s\"", first ? "" : ",", schema_verb_name(order[i]));
             first = false;
         }
     buf_putc(out, ']');
@@ -68,28 +69,28 @@ static void put_storage_hash(struct buf *out, const struct schema_resource *res)
         return; /* no stored kind has such long names */
     sha256_of(str_of(form), digest);
     base64_encode(hash, digest, 8);
-    buf_printf(out, ",\"storageVersionHash\":\"%s\"", hash);
+    json_format(out, ",\"storageVersionHash\":\"%s\"", hash);
 }
 
 static void write_resource_list(struct buf *out, const struct catalog *all, size_t version)
 {
     const struct schema_group_version gv = all->versions[version];
     bool first = true;
-    buf_printf(out,
-               "{\"kind\":\"APIResourceList\",\"apiVersion\":\"v1\",\"groupVersion\":\"%s%s%s\","
-               "\"resources\":[",
-               gv.group, gv.group[0] ? "/" : "", gv.version);
+    json_format(out,
+                "{\"kind\":\"APIResourceList\",\"apiVersion\":\"v1\",\"groupVersion\":\"%s%s%s\","
+                "\"resources\":[",
+                gv.group, gv.group[0] ? "/" : "", gv.version);
     for (size_t i = all->first[version]; i < all->resource_count; i = all->next[i]) {
         const struct schema_resource *res = all->resources[i];
-        buf_printf(out, "%s{\"name\":\"%s\",\"singularName\":\"%s\",\"namespaced\":%s",
-                   first ? "" : ",", schema_resource_name(res), schema_resource_singular(res),
-                   schema_resource_namespaced(res) ? "true" : "false");
+        json_format(out, "%s{\"name\":\"%s\",\"singularName\":\"%s\",\"namespaced\":%s",
+                    first ? "" : ",", schema_resource_name(res), schema_resource_singular(res),
+                    schema_resource_namespaced(res) ? "true" : "false");
         first = false;
         if (!cstr_eq(schema_resource_kind_group(res), gv.group) ||
             !cstr_eq(schema_resource_kind_version(res), gv.version))
-            buf_printf(out, ",\"group\":\"%s\",\"version\":\"%s\"", schema_resource_kind_group(res),
-                       schema_resource_kind_version(res));
-        buf_printf(out, ",\"kind\":\"%s\"", schema_resource_kind(res));
+            json_format(out, ",\"group\":\"%s\",\"version\":\"%s\"", schema_resource_kind_group(res),
+                        schema_resource_kind_version(res));
+        json_format(out, ",\"kind\":\"%s\"", schema_resource_kind(res));
         put_verbs(out, res);
         put_strings(out, "shortNames", schema_resource_short_names(res));
         put_strings(out, "categories", schema_resource_categories(res));
@@ -101,8 +102,8 @@ static void write_resource_list(struct buf *out, const struct catalog *all, size
 
 static void put_version(struct buf *out, struct schema_group_version gv)
 {
-    buf_printf(out, "{\"groupVersion\":\"%s/%s\",\"version\":\"%s\"}", gv.group, gv.version,
-               gv.version);
+    json_format(out, "{\"groupVersion\":\"%s/%s\",\"version\":\"%s\"}", gv.group, gv.version,
+                gv.version);
 }
 
 /* first: the index of its preferred version. head: with kind and apiVersion. */
@@ -110,7 +111,7 @@ static void write_group(struct buf *out, const struct catalog *all, size_t first
 {
     const struct schema_group_version preferred = all->versions[first];
     buf_puts(out, head ? "{\"kind\":\"APIGroup\",\"apiVersion\":\"v1\"," : "{");
-    buf_printf(out, "\"name\":\"%s\",\"versions\":[", preferred.group);
+    json_format(out, "\"name\":\"%s\",\"versions\":[", preferred.group);
     for (size_t i = first; i < all->version_count && cstr_eq(all->versions[i].group, preferred.group); i++) {
         if (i > first)
             buf_putc(out, ',');
@@ -143,19 +144,19 @@ static void write_group_list(struct buf *out, const struct catalog *all)
 
 static void put_response_kind(struct buf *out, const struct schema_resource *res)
 {
-    buf_printf(out, "\"responseKind\":{\"group\":\"%s\",\"version\":\"%s\",\"kind\":\"%s\"}",
-               schema_resource_kind_group(res), schema_resource_kind_version(res),
-               schema_resource_kind(res));
+    json_format(out, "\"responseKind\":{\"group\":\"%s\",\"version\":\"%s\",\"kind\":\"%s\"}",
+                schema_resource_kind_group(res), schema_resource_kind_version(res),
+                schema_resource_kind(res));
 }
 
 static void put_resource_v2(struct buf *out, const struct catalog *all, size_t index)
 {
     const struct schema_resource *res = all->resources[index];
-    buf_printf(out, "{\"resource\":\"%s\",", schema_resource_plural(res));
+    json_format(out, "{\"resource\":\"%s\",", schema_resource_plural(res));
     put_response_kind(out, res);
-    buf_printf(out, ",\"scope\":\"%s\",\"singularResource\":\"%s\"",
-               schema_resource_namespaced(res) ? "Namespaced" : "Cluster",
-               schema_resource_singular(res));
+    json_format(out, ",\"scope\":\"%s\",\"singularResource\":\"%s\"",
+                schema_resource_namespaced(res) ? "Namespaced" : "Cluster",
+                schema_resource_singular(res));
     put_verbs(out, res);
     put_strings(out, "shortNames", schema_resource_short_names(res));
     put_strings(out, "categories", schema_resource_categories(res));
@@ -167,8 +168,8 @@ static void put_resource_v2(struct buf *out, const struct catalog *all, size_t i
             !cstr_eq(schema_resource_group(sub), schema_resource_group(res)) ||
             !cstr_eq(schema_resource_version(sub), schema_resource_version(res)))
             break;
-        buf_printf(out, "%s{\"subresource\":\"%s\",", first ? ",\"subresources\":[" : ",",
-                   schema_resource_subresource(sub));
+        json_format(out, "%s{\"subresource\":\"%s\",", first ? ",\"subresources\":[" : ",",
+                    schema_resource_subresource(sub));
         first = false;
         put_response_kind(out, sub);
         put_verbs(out, sub);
@@ -181,7 +182,7 @@ static void put_version_v2(struct buf *out, const struct catalog *all, size_t ve
 {
     const struct schema_group_version gv = all->versions[version];
     bool first = true;
-    buf_printf(out, "{\"version\":\"%s\",\"resources\":[", gv.version);
+    json_format(out, "{\"version\":\"%s\",\"resources\":[", gv.version);
     for (size_t i = all->first[version]; i < all->resource_count; i = all->next[i]) {
         const struct schema_resource *res = all->resources[i];
         if (schema_resource_subresource(res)[0])
@@ -197,10 +198,10 @@ static void put_version_v2(struct buf *out, const struct catalog *all, size_t ve
 static void write_aggregated(struct buf *out, const struct catalog *all, bool core, struct str version)
 {
     const char *last = NULL;
-    buf_printf(out,
-               "{\"kind\":\"APIGroupDiscoveryList\",\"apiVersion\":\"apidiscovery.k8s.io/" STR_FMT
-               "\",\"metadata\":{},\"items\":[",
-               STR_ARG(version));
+    json_format(out,
+                "{\"kind\":\"APIGroupDiscoveryList\",\"apiVersion\":\"apidiscovery.k8s.io/" STR_FMT
+                "\",\"metadata\":{},\"items\":[",
+                STR_ARG(version));
     for (size_t i = 0; i < all->version_count; i++) {
         struct schema_group_version gv = all->versions[i];
         if (!gv.group[0] != core)
@@ -208,7 +209,7 @@ static void write_aggregated(struct buf *out, const struct catalog *all, bool co
         if (cstr_eq(last, gv.group)) {
             buf_putc(out, ',');
         } else {
-            buf_printf(
+            json_format(
                 out, "%s{\"metadata\":{\"name\":\"%s\",\"creationTimestamp\":null},\"versions\":[",
                 last ? "]}," : "", gv.group);
             last = gv.group;
@@ -273,11 +274,11 @@ static void reply_root(struct api_request *r, struct buf *out, const struct cata
         return;
     }
     if (core)
-        buf_printf(out,
-                   "{\"kind\":\"APIVersions\",\"versions\":[\"v1\"],\"serverAddressByClientCIDRs\":"
-                   "[{\"clientCIDR\":"
-                   "\"0.0.0.0/0\",\"serverAddress\":\"%s:%u\"}]}\n",
-                   r->api->node_addr, (unsigned)r->api->port);
+        json_format(out,
+                    "{\"kind\":\"APIVersions\",\"versions\":[\"v1\"],\"serverAddressByClientCIDRs\":"
+                    "[{\"clientCIDR\":"
+                    "\"0.0.0.0/0\",\"serverAddress\":\"%s:%u\"}]}\n",
+                    r->api->node_addr, (unsigned)r->api->port);
     else
         write_group_list(out, all);
     reply_discovery(r, "application/json", out);
@@ -285,7 +286,7 @@ static void reply_root(struct api_request *r, struct buf *out, const struct cata
 
 static void reply_version(struct api_request *r, struct buf *out)
 {
-    buf_printf(
+    json_format(
         out,
         "{\n  \"major\": \"1\",\n  \"minor\": \"" KUBERNETES_MINOR "\",\n"
         "  \"gitVersion\": \"" KUBERNETES_VERSION "+keelson\",\n"

@@ -12,6 +12,7 @@
 #include "api/status.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
+#include "codec/json_format.h"
 
 enum { DOCUMENT_BYTES = 24 * 1024 * 1024 };
 
@@ -190,8 +191,8 @@ static void reply_v3_index(struct api_request *r)
         if (!g)
             digest_of(crds, crds_of_version(&all, i, crds), hash);
         STR_MUST_FORMAT(path, sizeof path, "%s%s/%s", gv.group[0] ? "apis/" : "api", gv.group, gv.version);
-        buf_printf(&out, "%s\"%s\":{\"serverRelativeURL\":\"/openapi/v3/%s%s%s\"}", before, path,
-                   path, hash[0] ? "?hash=" : "", hash);
+        json_format(&out, "%s\"%s\":{\"serverRelativeURL\":\"/openapi/v3/%s%s%s\"}", before, path,
+                    path, hash[0] ? "?hash=" : "", hash);
         before = ",";
     }
     buf_puts(&out, "}}\n");

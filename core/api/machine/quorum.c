@@ -8,6 +8,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "codec/json_format.h"
 #include "store/survivor.h"
 
 enum { TEXT_MOST = 8 * 1024, WORK_MOST = 1024 * 1024 };
@@ -155,10 +156,10 @@ void quorum_explain(struct api *api, struct buf *out)
     else if (here < all / 2 + 1)
         explain_missing(api, here, all, out);
     else if (moved(api))
-        buf_printf(out, "the other members have not connected to the new address of %s yet. If that lasts, check the "
-                        "firewall. Members that run release 0.1.0 must be told, through the API server of "
-                        "one of them: kubectl patch member %s --type merge -p '{\"spec\":{\"address\":\"%s\"}}'", api->node_name, api->node_name,
-                   api->replicas.address);
+        json_format(out, "the other members have not connected to the new address of %s yet. If that lasts, check the "
+                         "firewall. Members that run release 0.1.0 must be told, through the API server of "
+                         "one of them: kubectl patch member %s --type merge -p '{\"spec\":{\"address\":\"%s\"}}'", api->node_name, api->node_name,
+                    api->replicas.address);
     else
         buf_printf(out, "the datastore has no leader yet: %u of %u voting members are connected and an election is "
                         "in progress", here, all);

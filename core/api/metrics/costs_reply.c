@@ -7,6 +7,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "codec/json_format.h"
 #include "codec/names.h"
 #include "codec/time.h"
 #include "schema/printers/printers.h"
@@ -49,9 +50,9 @@ static void write_samples(struct costs *c, const struct cost_row *row)
 static void write_parts(struct buf *out, const char *member, const struct cost_row *row,
                         double hours)
 {
-    buf_printf(out, ",\"%s\":{", member);
+    json_format(out, ",\"%s\":{", member);
     for (size_t i = 0; i < COST_PARTS; i++)
-        buf_printf(out, "%s\"%s\":\"%.6f\"", i ? "," : "", cost_part_names[i], row->of[i] * hours);
+        json_format(out, "%s\"%s\":\"%.6f\"", i ? "," : "", cost_part_names[i], row->of[i] * hours);
     buf_putc(out, '}');
 }
 
@@ -62,7 +63,7 @@ static void write_window(struct buf *out, const struct costs *c, const struct co
     time_format(w->start_s * 1000000, start);
     time_format(w->end_s * 1000000, end);
     write_parts(out, "accumulated", row, (double)c->sampled_minutes / 60);
-    buf_printf(out, ",\"window\":{\"start\":\"%s\",\"end\":\"%s\"", start, end);
+    json_format(out, ",\"window\":{\"start\":\"%s\",\"end\":\"%s\"", start, end);
     buf_printf(out, ",\"seconds\":%lld,\"measuredSeconds\":%lld}",
                (long long)(w->end_s - w->start_s), (long long)c->sampled_minutes * USAGE_MINUTE_S);
 }

@@ -7,6 +7,7 @@
 #include "api/request.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "codec/json_format.h"
 #include "link/disable.h"
 
 enum { TEXT_BYTES = 64 * 1024 };
@@ -47,17 +48,12 @@ static bool is_disabled(const struct api *api, const struct component *c)
 static struct str describe(struct api_request *r, const struct component *c)
 {
     const char *problem = c->problem(r->api);
-    struct buf quoted CLEANUP_BUF;
-    buf_init(&quoted, TEXT_BYTES);
-    json_write_string(&quoted, str_of(problem ? problem : "ok"));
-    if (quoted.failed)
-        return str_of(NULL);
-    return str_of(arena_printf(&r->arena,
-                               OBJECT_PREFIX "\"name\":\"%s\",\"creationTimestamp\":null},"
-                               "\"conditions\":[{\"type\":\"Healthy\",\"status\":\"%s\","
-                               "\"%s\":%s}]}",
-                               c->name, problem ? "False" : "True", problem ? "error" : "message",
-                               buf_cstr(&quoted)));
+    return str_of(json_format_arena(&r->arena,
+                                    OBJECT_PREFIX "\"name\":\"%s\",\"creationTimestamp\":null},"
+                                    "\"conditions\":[{\"type\":\"Healthy\",\"status\":\"%s\","
+                                    "\"%s\":\"%s\"}]}",
+                                    c->name, problem ? "False" : "True", problem ? "error" : "message",
+                                    problem ? problem : "ok"));
 }
 
 static void list(struct api_request *r)

@@ -224,9 +224,9 @@ void list_item_write_event(struct paced *p, const char *type, struct store_value
         put_enveloped(p, type, v, revision);
         return;
     }
-    buf_puts(&p->out, "{\"type\":\"");
-    buf_puts(&p->out, type);
-    buf_puts(&p->out, "\",\"object\":");
+    buf_puts(&p->out, "{\"type\":");
+    json_write_string(&p->out, str_of(type));
+    buf_puts(&p->out, ",\"object\":");
     put_json(p, v, revision, false);
     buf_puts(&p->out, "}\n");
 }

@@ -9,6 +9,7 @@
 #include "api/write.h"
 #include "client/foreign_node.h"
 #include "codec/condition.h"
+#include "codec/json_format.h"
 #include "codec/selector.h"
 
 enum { TARGET_BYTES = 16 * 1024 };
@@ -139,10 +140,10 @@ static void list_usage(struct choice *c)
     }
     choose_nodes(c);
     const char *empty =
-        arena_printf(&r->arena,
-                     "{\"kind\":\"%sMetricsList\",\"apiVersion\":\"metrics.k8s.io/v1beta1\","
-                     "\"metadata\":{},\"items\":[]}\n",
-                     c->of_nodes ? "Node" : "Pod");
+        json_format_arena(&r->arena,
+                          "{\"kind\":\"%sMetricsList\",\"apiVersion\":\"metrics.k8s.io/v1beta1\","
+                          "\"metadata\":{},\"items\":[]}\n",
+                          c->of_nodes ? "Node" : "Pod");
     if (c->failed || r->arena.failed)
         fail_memory(r);
     else if (c->first)

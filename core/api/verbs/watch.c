@@ -24,6 +24,7 @@
 #include "api/verbs/walk.h"
 #include "base/assert.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "storage/storage.h"
 
 enum {
@@ -121,9 +122,9 @@ static int frame_write(struct api_request *r, struct buf *out, enum event_type t
         return -E_NOMEM;
     if (r->accept.media == MEDIA_PROTOBUF)
         return protobuf_put_stored_event(r, out, event_names[type], r->resource, text, revision);
-    buf_puts(out, "{\"type\":\"");
-    buf_puts(out, event_names[type]);
-    buf_puts(out, "\",\"object\":");
+    buf_puts(out, "{\"type\":");
+    json_write_string(out, str_of(event_names[type]));
+    buf_puts(out, ",\"object\":");
     int rc = form_write(r, out, r->resource, text, revision, false);
     buf_puts(out, "}\n");
     return rc < 0 || out->failed ? -E_NOMEM : 0;
@@ -265,9 +266,9 @@ static void send_bookmark(struct api_request *r, int64_t revision, bool initial_
     else if (r->accept.form == FORM_PARTIAL)
         buf_puts(&out, "\"kind\":\"PartialObjectMetadata\",\"apiVersion\":\"meta.k8s.io/v1\",");
     else
-        buf_printf(&out, "\"kind\":\"%s\",\"apiVersion\":\"%s%s%s\",",
-                   schema_resource_kind(r->resource), group, group[0] ? "/" : "",
-                   schema_resource_version(r->resource));
+        json_format(&out, "\"kind\":\"%s\",\"apiVersion\":\"%s%s%s\",",
+                    schema_resource_kind(r->resource), group, group[0] ? "/" : "",
+                    schema_resource_version(r->resource));
     put_bookmark_metadata(&out, revision, initial_end);
     buf_puts(&out, "}}\n");
     send_frame(r, out.failed ? STR("") : buf_str(&out));

@@ -4,6 +4,7 @@
  * over the text of data.kubeconfig. Who holds a token thus knows that address and CA come from
  * someone else who holds it. Signatures of tokens that are gone or over are taken away.
  */
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "ctl/ctl_int.h"
 #include "port/crypto.h"
@@ -60,7 +61,7 @@ static char *in_base64url(struct arena *a, const void *p, size_t n)
 static const char *detached(struct arena *a, struct str id, struct str secret, struct str content)
 {
     uint8_t mac[SHA256_BYTES];
-    char *plain_header = arena_printf(a, "{\"alg\":\"HS256\",\"kid\":\"%.*s\"}", (int)id.n, id.p);
+    char *plain_header = json_format_arena(a, "{\"alg\":\"HS256\",\"kid\":\"%.*s\"}", (int)id.n, id.p);
     char *header = plain_header ? in_base64url(a, plain_header, strlen(plain_header)) : NULL;
     char *payload = in_base64url(a, content.p, content.n);
     char *message = header && payload ? arena_printf(a, "%s.%s", header, payload) : NULL;

@@ -4,6 +4,7 @@
  * A short Retry-After is waited out. A long one ends the attempt, which frees its place for other
  * orders; the caller starts another at outcome.retry_at_s.
  */
+#include "codec/json_format.h"
 #include "ctl/ingress/acme_int.h"
 #include "ctl/ingress/routing.h"
 
@@ -72,9 +73,9 @@ static struct str signed_body(struct acme *m)
     const char *both = arena_printf(a, "%s.%s", protected, payload);
     if (!both || crypto_sign(m->account_key, str_of(both), signature) < 0)
         a->failed = true;
-    return str_of(arena_printf(a, "{\"protected\":\"%s\",\"payload\":\"%s\",\"signature\":\"%s\"}",
-                               protected, payload,
-                               acme_base64url(a, str_make(signature, sizeof signature))));
+    return str_of(json_format_arena(
+        a, "{\"protected\":\"%s\",\"payload\":\"%s\",\"signature\":\"%s\"}", protected, payload,
+        acme_base64url(a, str_make(signature, sizeof signature))));
 }
 
 /* ---- responses ---- */

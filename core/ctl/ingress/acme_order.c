@@ -9,6 +9,7 @@
  * A resumed order enters at the step that its status calls for. If the CA no longer has it, or it
  * is invalid, a new one is placed. Otherwise an order is discarded only when the CA rejects it.
  */
+#include "codec/json_format.h"
 #include "codec/pem.h"
 #include "ctl/ingress/acme_int.h"
 #include "ctl/ingress/routing.h"
@@ -379,10 +380,10 @@ static int describe_key(struct acme *m, struct err *err)
         crypto_key_public_der(m->account_key, &der) < 0 || buf_len(&der) != P256_DER_BYTES)
         return err_set(err, E_INVALID, "the account's Secret in kube-system has no P-256 key");
     const char *y = buf_str(&der).p + P256_DER_BYTES - COORDINATE_BYTES;
-    m->jwk =
-        arena_printf(&m->arena, "{\"crv\":\"P-256\",\"kty\":\"EC\",\"x\":\"%s\",\"y\":\"%s\"}",
-                     acme_base64url(&m->arena, str_make(y - COORDINATE_BYTES, COORDINATE_BYTES)),
-                     acme_base64url(&m->arena, str_make(y, COORDINATE_BYTES)));
+    m->jwk = json_format_arena(
+        &m->arena, "{\"crv\":\"P-256\",\"kty\":\"EC\",\"x\":\"%s\",\"y\":\"%s\"}",
+        acme_base64url(&m->arena, str_make(y - COORDINATE_BYTES, COORDINATE_BYTES)),
+        acme_base64url(&m->arena, str_make(y, COORDINATE_BYTES)));
     return 0;
 }
 

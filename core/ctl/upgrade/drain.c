@@ -9,6 +9,7 @@
  */
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "ctl/upgrade/budgets.h"
 
 enum {
@@ -70,10 +71,11 @@ static void evict(struct drain *d, struct eviction *e, const struct object *pod,
     struct buf body CLEANUP_BUF;
     buf_init(&body, 1024);
     /* Names and UIDs need no escaping. */
-    buf_printf(&body,
-               "{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"%s\"},"
-               "\"deleteOptions\":{\"preconditions\":{\"uid\":\"%s\"}%s}}",
-               pod->name, pod->uid, dry_run ? ",\"dryRun\":[\"All\"]" : "");
+    json_format(
+        &body,
+        "{\"apiVersion\":\"policy/v1\",\"kind\":\"Eviction\",\"metadata\":{\"name\":\"%s\"},"
+        "\"deleteOptions\":{\"preconditions\":{\"uid\":\"%s\"}%s}}",
+        pod->name, pod->uid, dry_run ? ",\"dryRun\":[\"All\"]" : "");
     const struct client_request request = {
         .method = "POST",
         .path = client_path(pass->arena, NULL, "v1", pod->namespace, "pods", pod->name, "eviction"),

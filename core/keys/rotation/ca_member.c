@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "client/node_certificates.h"
+#include "codec/json_format.h"
 
 #define SET_KEY "!ca/set"
 #define SEALED  "!ca/sealed/"
@@ -222,8 +223,8 @@ static void sealed(void *ctx, int rc, struct str bytes, struct str why)
         base64_encode(keys, bytes.p, bytes.n);
     const struct store_op op = {
         .key = key_of(&a, SEALED, str_of(m->sealing.id)),
-        .value = str_of(arena_printf(&a, "{\"set\":\"%s\",\"key\":\"%s\",\"keys\":\"%s\"}",
-                                     m->sealing.set, m->sealing.key, keys ? keys : ""))};
+        .value = str_of(json_format_arena(&a, "{\"set\":\"%s\",\"key\":\"%s\",\"keys\":\"%s\"}",
+                                          m->sealing.set, m->sealing.key, keys ? keys : ""))};
     if (a.failed)
         finish(m, -E_NOMEM, STR(""));
     else

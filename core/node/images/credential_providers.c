@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "node/containers/credentials.h"
 #include "node/context.h"
@@ -124,10 +125,11 @@ static bool query(struct providers *all, const struct json *provider, const char
     list_push_back(&all->requesting, &c->link);
     arena_init(&c->memory, MEMORY_BYTES);
     STR_MUST_COPY(c->repository, sizeof c->repository, str_of(repository));
-    STR_MUST_FORMAT(request, sizeof request,
-                    "{\"kind\":\"CredentialProviderRequest\",\"apiVersion\":\"" API_VERSION
-                    "\",\"image\":\"%s\"}\n",
-                    repository);
+    STR_MUST_FIT(
+        json_format_fixed(request, sizeof request,
+                          "{\"kind\":\"CredentialProviderRequest\",\"apiVersion\":\"" API_VERSION
+                          "\",\"image\":\"%s\"}\n",
+                          repository));
     rt->ops->plugin_open(rt->self, RUNTIME_PROVIDER_RUN, provider->key.p, str_of(request),
                          on_response, c);
     return true;

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/json_format.h"
 #include "codec/time.h"
 #include "node/context.h"
 #include "node/network/network.h"
@@ -157,7 +158,7 @@ static void announced(void *ctx, const struct client_reply *r)
 
 static void put_note(struct buf *out, const char *name, const char *value)
 {
-    buf_printf(out, value ? "\"%s\":\"%s\"," : "\"%s\":%s,", name, value ? value : "null");
+    json_format(out, value ? "\"%s\":\"%s\"," : "\"%s\":%s,", name, value ? value : "null");
 }
 
 static void announce(struct tunnel_manager *o, struct arena *a, const struct offer *next,
@@ -178,7 +179,7 @@ static void announce(struct tunnel_manager *o, struct arena *a, const struct off
         put_note(&body, KEY, has_key ? key : NULL);
         put_note(&body, KEY_MADE, has_key ? now : NULL);
     }
-    buf_printf(&body, "\"" OPEN "\":\"%s\"}}}", open ? open : "");
+    json_format(&body, "\"" OPEN "\":\"%s\"}}}", open ? open : "");
     const struct client_request r = {
         .method = "PATCH",
         .path = client_path(a, NULL, "v1", NULL, "nodes", o->node->o.node_name, NULL),

@@ -1,5 +1,6 @@
 /* NodeMetrics and PodMetrics of metrics.k8s.io/v1beta1, for `kubectl top` and autoscalers. */
 #include "base/limits.h"
+#include "codec/json_format.h"
 #include "codec/selector.h"
 #include "codec/time.h"
 #include "node/containers/container.h"
@@ -80,10 +81,10 @@ static void response(struct request *q, struct snapshot *s, const char *kind,
     struct buf out CLEANUP_BUF = {0};
     buf_init(&out, LIMIT_REQUEST_ARENA);
     if (!param(q, "name").n) {
-        buf_printf(&out,
-                   "{\"kind\":\"%sList\",\"apiVersion\":\"metrics.k8s.io/"
-                   "v1beta1\",\"metadata\":{},\"items\":",
-                   kind);
+        json_format(&out,
+                    "{\"kind\":\"%sList\",\"apiVersion\":\"metrics.k8s.io/"
+                    "v1beta1\",\"metadata\":{},\"items\":",
+                    kind);
         json_write(&out, items);
         if (url_query_flag(&q->query, "machine"))
             write_machine(s, &out);

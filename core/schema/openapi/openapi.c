@@ -1,6 +1,7 @@
 /* The documents: a head, the paths and the schemas, written piece by piece. */
 #include "base/kubernetes.h"
 #include "base/limits.h"
+#include "codec/json_format.h"
 #include "schema/openapi/openapi_int.h"
 
 enum { PIECE_BYTES = 8 * 1024 * 1024 }; /* of one path or schema; a definition has 1.5 MB at most */
@@ -76,9 +77,9 @@ static void put_head(struct openapi_writer *w, const char *title, const char *ve
         openapi_proto_bytes(w->out, 2, buf_str(&info));
         return;
     }
-    buf_printf(w->out, "{%s,\"info\":{\"title\":\"%s\",\"version\":\"%s\"},\"paths\":{",
-               w->document == OPENAPI_V3_JSON ? "\"openapi\":\"3.0.0\"" : "\"swagger\":\"2.0\"",
-               title, version);
+    json_format(w->out, "{%s,\"info\":{\"title\":\"%s\",\"version\":\"%s\"},\"paths\":{",
+                w->document == OPENAPI_V3_JSON ? "\"openapi\":\"3.0.0\"" : "\"swagger\":\"2.0\"",
+                title, version);
 }
 
 static bool includes(const struct openapi_writer *w, const char *group, const char *version)

@@ -2,6 +2,7 @@
 #include "wire/http/http_status.h"
 
 #include "codec/json.h"
+#include "codec/json_format.h"
 
 enum { STATUS_MAX_BYTES = 16 * 1024 };
 
@@ -21,6 +22,6 @@ void http_reply_status(struct http_request *r, int status, const char *message)
     buf_puts(&out, "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},"
                    "\"status\":\"Failure\",\"message\":");
     json_write_string(&out, str_of(message));
-    buf_printf(&out, ",\"reason\":\"%s\",\"code\":%d}\n", reason_of(status), status);
+    json_format(&out, ",\"reason\":\"%s\",\"code\":%d}\n", reason_of(status), status);
     http_reply_whole(r, status, "application/json", buf_str(&out));
 }

@@ -3,6 +3,7 @@
 #include "api/audit/audit.h"
 #include "api/conversion/conversion.h"
 #include "api/status.h"
+#include "codec/json_format.h"
 
 struct judging {
     struct hook_request *q;
@@ -52,8 +53,8 @@ static void audit_failure(struct judging *j, const struct policy_refusal *why)
         return;
     buf_puts(&text, "[{\"message\":");
     json_write_string(&text, str_of(why->message ? why->message : ""));
-    buf_printf(&text, ",\"policy\":\"%s\",\"binding\":\"%s\",\"expressionIndex\":%zu,\"validationActions\":",
-               j->p->name, j->b->name, why->index);
+    json_format(&text, ",\"policy\":\"%s\",\"binding\":\"%s\",\"expressionIndex\":%zu,\"validationActions\":",
+                j->p->name, j->b->name, why->index);
     json_write(&text, json_get(j->b->spec, "validationActions"));
     buf_puts(&text, "}]");
     audit_annotate(r, key, buf_cstr(&text));
