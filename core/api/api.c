@@ -241,11 +241,13 @@ static struct str *header_field(struct api_request *r, struct str name)
 /* Of a repeated header the first one counts, as upstream. */
 static void read_headers(struct api_request *r, const struct api_call *call)
 {
-    for (size_t i = 0; i < call->header_count; i++) {
-        const struct api_header *h = &call->headers[i];
+    r->headers = arena_alloc(&r->arena, (call->header_count + 1) * sizeof *r->headers);
+    for (size_t i = 0; r->headers && i < call->header_count; i++) {
+        struct api_header *h = &r->headers[r->header_count++];
+        *h = (struct api_header){arena_str(&r->arena, call->headers[i].name), arena_str(&r->arena, call->headers[i].value)};
         struct str *field = header_field(r, h->name);
         if (field && !field->p)
-            *field = arena_str(&r->arena, h->value);
+            *field = h->value;
         else if (str_starts(h->name, STR("impersonate-")))
             auth_read_impersonation(r, h);
     }
@@ -416,7 +418,8 @@ static void serve_cluster_net(struct api_request *r)
 static void dispatch_current(struct api_request *r)
 {
     static const char *const health[] = {"/healthz", "/livez", "/readyz"};
-    if (!accept_parse(r, r->kind != NULL) && !component_requested(r)) {
+    const bool aggregated = aggregate_requested(r);
+    if (!accept_parse(r, r->kind != NULL) && !aggregated && !component_requested(r)) {
         r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
         fail_status(
             r, 406, "NotAcceptable", NULL,
@@ -440,7 +443,8 @@ static void dispatch_current(struct api_request *r)
     api_metrics_authorization(r->api, rc == 0);
     if (rc != 0)
         return;
-    if (aggregate_handle(r)) {
+    if (aggregated) {
+        aggregate_forward(r);
         if (cstr_eq(r->url.verb, "watch"))
             flow_begun(r);
         return;
@@ -612,7 +616,7 @@ static void set_connection(struct api_request *r, const struct api_peer *peer)
 static void dispatch(struct api_request *r, const struct api_peer *peer)
 {
     set_connection(r, peer);
-    if (r->url.is_resource)
+    if (r->url.is_resource && !r->url.extra_segments)
         find_resource(r);
     if (check_timeout(r) == 0)
         authenticate(r, peer);
@@ -637,7 +641,7 @@ int api_handle(struct api *api, const struct api_call *call, const struct api_re
     r->holder = holder_of_endpoint(str_of(call->peer.address));
     r->method = arena_strdup(&r->arena, call->method);
     read_headers(r, call);
-    if (!r->method || call->body.n > LIMIT_BODY_BYTES || !copy_body(r, call)) {
+    if (r->arena.failed || call->body.n > LIMIT_BODY_BYTES || !copy_body(r, call)) {
         if (call->body.n > LIMIT_BODY_BYTES)
             fail_status(r, 413, "RequestEntityTooLarge", NULL,
                         "Request entity too large: limit is %d", (int)LIMIT_BODY_BYTES);

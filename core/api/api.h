@@ -16,6 +16,7 @@
 
 struct api;
 struct client;
+struct front_aggregated;
 struct schema_resource;
 struct url_client;
 struct api_request; /* one request being answered */
@@ -44,7 +45,7 @@ struct api_header {
 struct api_call {
     const char *method;
     struct str target;                /* raw path and query */
-    const struct api_header *headers; /* accept, content-type, user-agent, if-none-match, ... */
+    const struct api_header *headers; /* `upgrade` only if the transport can relay that */
     size_t header_count;
     struct api_peer peer;
     struct str body; /* whole (bounded by LIMIT_BODY_BYTES) */
@@ -58,6 +59,7 @@ struct api_proxy_target {
     const char *server_name; /* for TLS verification; "": TLS without it; NULL: plain HTTP */
     const char *target;      /* path and query */
     const char *prefix;      /* of a proxy: the path under which its root is seen; else NULL */
+    const struct front_aggregated *aggregated; /* link/front_link.h; or NULL */
     bool gathered;           /* this kubelet and the next ones answer lists, which become one */
     const struct api_proxy_target *next;
 };

@@ -59,11 +59,54 @@ int catalog_compare_versions(struct str x, struct str y)
     return a.minor == b.minor ? 0 : a.minor > b.minor ? -1 : 1;
 }
 
-static int by_group_version(const void *x, const void *y)
+bool catalog_is_built_in(struct schema_group_version gv)
 {
-    const struct schema_group_version *a = x, *b = y;
-    int c = strcmp(a->group, b->group);
-    return c ? c : catalog_compare_versions(str_of(a->version), str_of(b->version));
+    for (size_t i = 0; i < schema_group_version_count(); i++) {
+        struct schema_group_version fixed = schema_group_version_at(i);
+        if (cstr_eq(gv.group, fixed.group) && cstr_eq(gv.version, fixed.version))
+            return true;
+    }
+    return false;
+}
+
+struct ranked {
+    struct schema_group_version gv;
+    int64_t group_priority, version_priority;
+};
+
+static int by_group(const void *x, const void *y)
+{
+    const struct ranked *a = x, *b = y;
+    int c = strcmp(a->gv.group, b->gv.group);
+    return c ? c : (int)(b->group_priority - a->group_priority);
+}
+
+static int by_priority(const void *x, const void *y)
+{
+    const struct ranked *a = x, *b = y;
+    int c = (int)(b->group_priority - a->group_priority);
+    c = c ? c : strcmp(a->gv.group, b->gv.group);
+    c = c ? c : (int)(b->version_priority - a->version_priority);
+    return c ? c : catalog_compare_versions(str_of(a->gv.version), str_of(b->gv.version));
+}
+
+/* A group has the highest priority that one of its versions gives it. */
+static void sort_by_priority(struct api *api, struct arena *a, struct schema_group_version *versions, size_t count)
+{
+    struct ranked *all = arena_alloc(a, (count + 1) * sizeof *all);
+    if (!all)
+        return;
+    for (size_t i = 0; i < count; i++) {
+        const struct aggregate *g = aggregate_find(api, str_of(versions[i].group), str_of(versions[i].version));
+        all[i] = (struct ranked){versions[i], g ? g->group_priority : CUSTOM_GROUP, g ? g->version_priority : CUSTOM_VERSION};
+    }
+    qsort(all, count, sizeof *all, by_group);
+    for (size_t i = 1; i < count; i++)
+        if (cstr_eq(all[i].gv.group, all[i - 1].gv.group))
+            all[i].group_priority = all[i - 1].group_priority;
+    qsort(all, count, sizeof *all, by_priority);
+    for (size_t i = 0; i < count; i++)
+        versions[i] = all[i].gv;
 }
 
 struct making {
@@ -149,7 +192,6 @@ static size_t place_in_tables(const struct making *m, struct schema_group_versio
 /* By group; versions of a group that the tables have too go behind that group's own. */
 static void place_versions(struct making *m)
 {
-    qsort(m->versions + m->fixed, m->version_count - m->fixed, sizeof m->versions[0], by_group_version);
     for (size_t i = m->fixed; i < m->version_count; i++) {
         struct schema_group_version gv = m->versions[i];
         size_t at = place_in_tables(m, gv);
@@ -200,14 +242,12 @@ int catalog_of_group(struct api *api, struct arena *a, struct str group, struct 
         return rc;
     for (size_t i = 0; i < count; i++)
         served += all[i]->version_count;
-    size_t others = 0, parts = 0;
+    size_t others = 0;
     const struct aggregate *g;
-    LIST_EACH(g, aggregates_all(api), link) {
+    LIST_EACH(g, aggregates_all(api), link)
         others++;
-        parts += g->resource_count;
-    }
     struct making m = {.arena = a};
-    const size_t max_resources = schema_resource_count() + 3 * served + parts;
+    const size_t max_resources = schema_resource_count() + 3 * served;
     m.versions = arena_alloc(a, (schema_group_version_count() + served + others) * sizeof m.versions[0]);
     m.resources = arena_alloc(a, max_resources * sizeof(const struct schema_resource *));
     m.next = arena_alloc(a, max_resources * sizeof *m.next);
@@ -218,7 +258,8 @@ int catalog_of_group(struct api *api, struct arena *a, struct str group, struct 
         add_crd(&m, all[i]);
     LIST_EACH(g, aggregates_all(api), link)
         if (!group.p || str_is(group, g->group))
-            add(&m, g->group, g->version, g->resources, g->resource_count);
+            add(&m, g->group, g->version, NULL, 0);
+    sort_by_priority(api, a, m.versions + m.fixed, m.version_count - m.fixed);
     place_versions(&m);
     place_own_last(&m);
     const size_t *first = end_chains(&m);

@@ -1,4 +1,4 @@
-/* The set of all served API resources: built-in, CRD-defined and aggregated. */
+/* The set of all served API group versions, with the resources of those that are not aggregated. */
 #ifndef API_CATALOG_H
 #define API_CATALOG_H
 
@@ -20,6 +20,7 @@ int catalog_make(struct api *api, struct arena *a, struct catalog *ret) MUST_CHE
 int catalog_of_group(struct api *api, struct arena *a, struct str group,
                      struct catalog *ret) MUST_CHECK;
 
+bool catalog_is_built_in(struct schema_group_version gv);
 /* Upstream's order, the better one first: v2, v1, v1beta1, then others by name. */
 int catalog_compare_versions(struct str x, struct str y);
 

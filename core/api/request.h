@@ -39,6 +39,7 @@ struct url {
     struct str group, version, ns, resource, name, subresource; /* decoded; n == 0: none */
     struct str proxy_root; /* the path up to a proxy subresource, undecoded */
     struct str rest;       /* what follows that, as url_path_decode returns it; or empty */
+    bool extra_segments;   /* after the subresource: only aggregated API servers have such paths */
 };
 
 /* -E_BAD_REQUEST: an encoded slash, a dot segment or a NUL in what names an object; -E_LIMIT. */
@@ -113,6 +114,8 @@ struct api_request {
     int64_t connected_ms;   /* as in api_peer */
     struct console_login *console_login; /* auth/console_login.h; or NULL */
     struct accept accept;
+    struct api_header *headers; /* all of api_call */
+    size_t header_count;
     struct str body, content_type;
     struct str if_none_match, accept_header, user_agent, audit_header, origin, host;
     struct user *as; /* whom the Impersonate- headers name; NULL: there are none */
@@ -141,6 +144,7 @@ struct api_request {
     bool watching; /* it is a watch, whose head is or will be sent */
     struct conversion_state *conversion; /* conversion/conversion.h */
     struct api_peer *peer;              /* a copy, while authentication waits */
+    struct auth_reviews *reviews;       /* auth/webhook/review.h */
     struct oidc_wait *oidc_wait;        /* auth/oidc/oidc_auth.h */
     void (*on_cancel)(struct api_request *r); /* frees what the verb holds */
     void (*on_drained)(struct api_request *r);

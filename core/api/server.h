@@ -68,6 +68,7 @@ struct api {
     struct node_graph *node_graph;
     struct node_pods *node_pods;
     struct oidc_auth *oidc;
+    struct auth_webhooks *auth_webhooks; /* or NULL */
     struct arena auth_arena;
     struct rules node_rules; /* of system:node */
     int (*sign)(void *ctx, struct str message,

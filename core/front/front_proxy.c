@@ -1,5 +1,5 @@
 /*
- * Fetching an answer from a kubelet, or through a proxy subresource from a pod: the request goes on
+ * Fetching an answer from a kubelet or an aggregated API server, or through a proxy subresource from a pod: the request goes on
  * without the client's credentials (to a kubelet with our own certificate); after an upgrade bytes
  * are spliced both ways, and after anything else but 101 the client's connection ends with the
  * answer, so that nothing can be smuggled behind it (CVE-2018-1002105). Redirects are never followed:
@@ -212,7 +212,7 @@ static void fetch_head(void *ctx, const struct http_head *head)
     }
     if (!c->prefix && head->status >= 300 && head->status < 400 && head->status != 304) {
         front_refuse(c, 502, "InternalError",
-                     "the node responded with a redirect, which is not followed");
+                     "the backend responded with a redirect, which is not followed");
         return;
     }
     if (read_page(c, head) < 0) {
@@ -303,12 +303,23 @@ static bool asks_for_page(struct front_call *c)
     return false;
 }
 
+/* Each group of a user is a header for an aggregated API server, so FRONT_HEADERS is no bound. */
+static struct http_header *alloc_headers(const struct front_call *c)
+{
+    enum { ADDED = 3 };
+    const struct str head = buf_str(&c->head);
+    size_t texts = 0;
+    for (size_t i = 0; i < head.n; i++)
+        texts += !head.p[i];
+    return c->head.failed ? NULL : mem_calloc(texts / 2 + ADDED, sizeof(struct http_header));
+}
+
 static size_t kept_headers(struct front_call *c, struct http_header *out)
 {
     struct str rest = buf_str(&c->head), name, value;
     size_t n = 0;
     const bool plain = asks_for_page(c);
-    while (rest.p && rest.n && n < FRONT_HEADERS && str_split(&rest, 0, &name) &&
+    while (rest.p && rest.n && str_split(&rest, 0, &name) &&
            str_split(&rest, 0, &value)) {
         if (plain && str_is(name, "accept-encoding"))
             continue;
@@ -332,8 +343,8 @@ static void kubelet_opened(void *ctx)
                                                        fetch_drained};
     struct front_call *c = ctx;
     struct conn *conn = c->kubelet;
-    struct http_header headers[FRONT_HEADERS + 3];
-    size_t n = kept_headers(c, headers);
+    CLEANUP_FREE struct http_header *headers = alloc_headers(c);
+    size_t n = headers ? kept_headers(c, headers) : 0;
     bool streamed = c->has_body && !c->upgrade;
     struct http_call_options o = {.loop = c->front->loop,
                                   .method = c->method,
@@ -351,7 +362,7 @@ static void kubelet_opened(void *ctx)
     }
     c->kubelet = NULL;
     conn_allow_backpressure(conn); /* a command reads its stdin when it likes */
-    int rc = http_call_new(&o, conn, &c->fetch);
+    int rc = headers ? http_call_new(&o, conn, &c->fetch) : -E_NOMEM;
     if (rc < 0) {
         conn_free(conn);
         refuse_unreachable(c, err_text(rc));
@@ -423,12 +434,11 @@ static struct tls_context *choose_tls(struct front *f, const char *server_name)
     return f->any_server;
 }
 
-void front_proxy(struct front_call *c, const struct front_place *to)
+static void dial(struct front_call *c, const struct front_place *to, struct tls_context *tls)
 {
     static const struct conn_handlers handlers = {kubelet_opened, NULL, NULL, kubelet_closed};
     struct front *f = c->front;
     struct net_addr at;
-    struct tls_context *tls = to->server_name ? choose_tls(f, to->server_name) : NULL;
 
     if (net_addr_parse(str_of(to->host), false, &at) < 0) {
         front_refuse(c, 502, "InternalError",
@@ -448,7 +458,7 @@ void front_proxy(struct front_call *c, const struct front_place *to)
                              .handlers = &handlers,
                              .ctx = c};
     int rc = remember(c, to, &at);
-    struct client_pool *streams = reverse_tunnels_resolve(f->reverse_tunnels, o.server_name, &at);
+    struct client_pool *streams = to->aggregated ? NULL : reverse_tunnels_resolve(f->reverse_tunnels, o.server_name, &at);
     if (rc == 0)
         rc = conn_connect(&o, &at, &c->kubelet);
     if (rc == -E_UNAVAILABLE)
@@ -457,6 +467,24 @@ void front_proxy(struct front_call *c, const struct front_place *to)
         refuse_unreachable(c, err_text(rc));
     else if (streams)
         front_pools_admit_tunneled(c, streams);
+}
+
+void front_proxy(struct front_call *c, const struct front_place *to)
+{
+    const struct front_aggregated *g = to->aggregated;
+    if (!g) {
+        dial(c, to, to->server_name ? choose_tls(c->front, to->server_name) : NULL);
+        return;
+    }
+    const struct tls_config config = {.peer = g->ca_pem.n ? TLS_PEER_REQUIRED : TLS_PEER_NONE, .trust_pem = g->ca_pem,
+                                      .cert_chain_pem = g->cert_pem, .key_pem = g->key_pem};
+    struct tls_context *tls = NULL;
+    struct err err = {0};
+    if (tls_context_new(&config, &tls, &err) < 0)
+        refuse_unreachable(c, err.text);
+    else
+        dial(c, to, tls);
+    tls_context_release(tls);
 }
 
 void front_proxy_body(struct front_call *c, struct str bytes)

@@ -18,6 +18,7 @@
 #include "front/front_int.h"
 #include "front/socket_token.h"
 #include "link/imsg_tail.h"
+#include "wire/http/http_upgrade.h"
 
 static struct str id_key(const uint32_t *id)
 {
@@ -171,10 +172,11 @@ static int send_request(struct front_call *c, const struct http_head *head)
     imsg_put(&m, FRONT_TAG_TARGET, head->target);
     for (size_t i = 0; i < head->header_count && i < FRONT_HEADERS; i++) {
         const struct str name = head->headers[i].name;
-        if ((own_header(name) && !str_is(name, "host")) || str_is(name, "cookie"))
+        if ((own_header(name) && !str_is(name, "host") && !str_is(name, "connection")) ||
+            str_is(name, "cookie") || (str_is(name, "upgrade") && !head->upgrade))
             continue;
         imsg_put(&m, FRONT_TAG_HEADER_NAME, name);
-        imsg_put(&m, FRONT_TAG_HEADER_VALUE, head->headers[i].value);
+        imsg_put(&m, FRONT_TAG_HEADER_VALUE, str_is(name, "upgrade") ? http_upgrade_protocol(head) : head->headers[i].value);
     }
     put_peer(&m, c->request, loop_realtime_ns(c->front->loop) / 1000000000);
     front_pools_count_queued(c, m.n);
@@ -463,10 +465,32 @@ static void on_data(struct front_call *c, struct str bytes)
     front_pay(c);
 }
 
+/* The headers go to c->head. False: the backend is no aggregated API server. */
+static bool read_aggregated(struct front_call *c, const struct imsg_in *m, struct front_aggregated *to)
+{
+    struct imsg_cursor at = {0};
+    struct str bytes;
+    uint8_t tag;
+    if (!imsg_get(m, FRONT_TAG_CA, &to->ca_pem) || !imsg_get(m, FRONT_TAG_CERT, &to->cert_pem) ||
+        !imsg_get(m, FRONT_TAG_KEY, &to->key_pem))
+        return false;
+    buf_done(&c->head);
+    buf_init(&c->head, LIMIT_IMSG_BYTES);
+    while (imsg_next(m, &at, &tag, &bytes))
+        if (tag == FRONT_TAG_HEADER_NAME || tag == FRONT_TAG_HEADER_VALUE) {
+            c->head.failed |= str_find_byte(bytes, 0) >= 0;
+            buf_append_str(&c->head, bytes);
+            buf_putc(&c->head, 0);
+        }
+    c->upgrade = true;
+    return true;
+}
+
 static void on_proxy(struct front_call *c, struct imsg_in *m)
 {
     char host[300], server_name[300], target[LIMIT_HEADER_BYTES], prefix[2048];
     struct str h = {0}, name = {0}, t = {0}, under = {0};
+    struct front_aggregated aggregated = {0};
     uint64_t port = 0;
     map_remove(&c->front->streams, id_key(&c->id)); /* control has let it go */
     bool named = imsg_get(m, FRONT_TAG_SERVER_NAME, &name);
@@ -476,7 +500,7 @@ static void on_proxy(struct front_call *c, struct imsg_in *m)
         !str_copy(host, sizeof host, h) || !str_copy(target, sizeof target, t) ||
         (named && !str_copy(server_name, sizeof server_name, name)) ||
         (proxied && !str_copy(prefix, sizeof prefix, under))) {
-        front_refuse(c, 502, "InternalError", "the backend address is malformed");
+        front_refuse(c, 502, "InternalError", "the backend address is malformed, or the request's URL and headers are too large");
         return;
     }
     if (!front_pools_admit_backend(c))
@@ -486,7 +510,7 @@ static void on_proxy(struct front_call *c, struct imsg_in *m)
         c->held = true;
     }
     front_proxy(c, &(struct front_place){host, (uint16_t)port, named ? server_name : NULL, target,
-                                         proxied ? prefix : NULL});
+                                         proxied ? prefix : NULL, read_aggregated(c, m, &aggregated) ? &aggregated : NULL});
 }
 
 void front_control_message(struct front *f, struct imsg_in *m)

@@ -262,6 +262,14 @@ static void send_place(struct front_stream *s, uint16_t type, const struct front
     imsg_put_cstr(&m, FRONT_TAG_SERVER_NAME, at->server_name);
     imsg_put_cstr(&m, FRONT_TAG_TARGET, last ? at->target : NULL);
     imsg_put_cstr(&m, FRONT_TAG_PREFIX, at->prefix);
+    if (at->aggregated) {
+        imsg_put(&m, FRONT_TAG_CA, at->aggregated->ca_pem);
+        imsg_put(&m, FRONT_TAG_CERT, at->aggregated->cert_pem);
+        imsg_put(&m, FRONT_TAG_KEY, at->aggregated->key_pem);
+        put_headers(&m, at->aggregated->headers, at->aggregated->header_count);
+    }
+    if (m.failed) /* front refuses one without fields */
+        begin(s, &m, type);
     send_out(s, &m);
     if (last)
         stream_free(s);

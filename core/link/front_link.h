@@ -61,10 +61,17 @@ int64_t front_stream_body(struct front_stream *s, struct str bytes);
 bool front_stream_congested(const struct front_stream *s);
 void front_stream_end(struct front_stream *s);   /* s is gone after */
 void front_stream_abort(struct front_stream *s); /* s is gone after */
+struct front_aggregated { /* how a connection upgrade is sent to an aggregated API server */
+    struct str ca_pem;    /* empty: the server is not verified */
+    struct str cert_pem, key_pem;
+    const struct http_header *headers; /* in place of the client's */
+    size_t header_count;
+};
 struct front_place { /* as struct api_proxy_target */
     const char *host;
     uint16_t port;
     const char *server_name, *target, *prefix;
+    const struct front_aggregated *aggregated;
 };
 void front_stream_proxy(struct front_stream *s, const struct front_place *at); /* s is gone after */
 /* One of the kubelets whose lists make the answer. s is gone after the last. */

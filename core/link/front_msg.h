@@ -60,6 +60,9 @@ enum front_msg_tag {
     FRONT_TAG_HOLDER, /* wire/holder.h */
     FRONT_TAG_HAS_BODY,
     FRONT_TAG_CONNECTED, /* loop_now_ms when the connection was accepted */
+    FRONT_TAG_CA, /* these three, and headers, in a PROXY: struct front_aggregated */
+    FRONT_TAG_CERT,
+    FRONT_TAG_KEY,
 };
 
 enum {

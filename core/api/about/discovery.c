@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "api/about/discovery.h"
+#include "api/aggregate/aggregate.h"
 #include "api/conversion/conversion.h"
 #include "api/next_turn.h"
 #include "api/reply.h"
@@ -178,10 +179,19 @@ static void put_resource_v2(struct buf *out, const struct catalog *all, size_t i
     buf_puts(out, first ? "}" : "]}");
 }
 
-static void put_version_v2(struct buf *out, const struct catalog *all, size_t version)
+static void put_version_v2(struct buf *out, struct api *api, const struct catalog *all, size_t version)
 {
     const struct schema_group_version gv = all->versions[version];
     bool first = true;
+    const struct aggregate *g = aggregate_serving(api, str_of(gv.group), str_of(gv.version));
+    if (g) {
+        /* What other servers list must leave room for the rest. */
+        const bool fits = buf_len(out) + buf_len(&g->resources) < DOCUMENT_BYTES / 2;
+        const struct str resources = fits && buf_len(&g->resources) ? buf_str(&g->resources) : STR("[]");
+        json_format(out, "{\"version\":\"%s\",\"resources\":" STR_FMT ",\"freshness\":\"%s\"}", gv.version,
+                    STR_ARG(resources), fits && g->current ? "Current" : "Stale");
+        return;
+    }
     json_format(out, "{\"version\":\"%s\",\"resources\":[", gv.version);
     for (size_t i = all->first[version]; i < all->resource_count; i = all->next[i]) {
         const struct schema_resource *res = all->resources[i];
@@ -195,7 +205,7 @@ static void put_version_v2(struct buf *out, const struct catalog *all, size_t ve
     buf_puts(out, "],\"freshness\":\"Current\"}");
 }
 
-static void write_aggregated(struct buf *out, const struct catalog *all, bool core, struct str version)
+static void write_aggregated(struct buf *out, struct api *api, const struct catalog *all, bool core, struct str version)
 {
     const char *last = NULL;
     json_format(out,
@@ -214,7 +224,7 @@ static void write_aggregated(struct buf *out, const struct catalog *all, bool co
                 last ? "]}," : "", gv.group);
             last = gv.group;
         }
-        put_version_v2(out, all, i);
+        put_version_v2(out, api, all, i);
     }
     buf_puts(out, last ? "]}]}\n" : "]}\n");
 }
@@ -269,7 +279,7 @@ static void reply_root(struct api_request *r, struct buf *out, const struct cata
         STR_MUST_FORMAT(type, sizeof type,
                         "application/json;g=apidiscovery.k8s.io;v=" STR_FMT ";as=APIGroupDiscoveryList",
                         STR_ARG(r->accept.version));
-        write_aggregated(out, all, core, r->accept.version);
+        write_aggregated(out, r->api, all, core, r->accept.version);
         reply_discovery(r, type, out);
         return;
     }

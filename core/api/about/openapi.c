@@ -6,6 +6,7 @@
  */
 #include "api/about/discovery.h"
 #include "api/aggregate/aggregate.h"
+#include "api/aggregate/swagger.h"
 #include "api/crd/crd.h"
 #include "api/pacer.h"
 #include "api/server.h"
@@ -16,30 +17,28 @@
 
 enum { DOCUMENT_BYTES = 24 * 1024 * 1024 };
 
+struct sources { /* of a document, besides the tables */
+    struct crd *const *crds;
+    struct swagger *const *swaggers; /* of aggregated servers */
+    size_t crd_count, swagger_count;
+};
+
 struct openapi_reply {
     struct openapi_writer writer;
     struct paced paced;
     enum { BEGIN, PATHS, SCHEMAS, END } next;
     struct crd **crds;
-    size_t count, at;
+    struct swagger **swaggers;
+    struct map written;
+    size_t count, swagger_count, at;
     struct str version; /* the only one, or NULL: all */
 };
-
-static bool is_built_in(struct schema_group_version gv)
-{
-    for (size_t i = 0; i < schema_group_version_count(); i++) {
-        struct schema_group_version fixed = schema_group_version_at(i);
-        if (cstr_eq(gv.group, fixed.group) && cstr_eq(gv.version, fixed.version))
-            return true;
-    }
-    return false;
-}
 
 /* The CRDs of a v3 document, borrowed. */
 static size_t crds_of_version(const struct catalog *all, size_t version, struct crd **ret)
 {
     size_t count = 0;
-    if (is_built_in(all->versions[version]))
+    if (catalog_is_built_in(all->versions[version]))
         return 0;
     for (size_t i = all->first[version]; i < all->resource_count; i = all->next[i]) {
         const struct crd_version *v = crd_of(all->resources[i]);
@@ -49,14 +48,16 @@ static size_t crds_of_version(const struct catalog *all, size_t version, struct 
     return count;
 }
 
-static void digest_of(struct crd *const *crds, size_t count, char ret[SHA256_HEX])
+static void digest_of(struct sources s, char ret[SHA256_HEX])
 {
     struct sha256 hash;
     uint8_t digest[SHA256_BYTES];
     sha256_init(&hash);
     sha256_update(&hash, keelson_version, strlen(keelson_version));
-    for (size_t i = 0; i < count; i++)
-        sha256_update(&hash, crds[i]->digest, SHA256_BYTES);
+    for (size_t i = 0; i < s.crd_count; i++)
+        sha256_update(&hash, s.crds[i]->digest, SHA256_BYTES);
+    for (size_t i = 0; i < s.swagger_count; i++)
+        sha256_update(&hash, s.swaggers[i]->digest, SHA256_BYTES);
     sha256_final(&hash, digest);
     hex_encode(ret, digest, sizeof digest);
 }
@@ -69,7 +70,11 @@ static void reply_free(struct api_request *r)
     r->state = NULL;
     for (size_t i = 0; i < d->count; i++)
         crd_unref(d->crds[i]);
+    for (size_t i = 0; i < d->swagger_count; i++)
+        swagger_unref(d->swaggers[i]);
     mem_free(d->crds);
+    mem_free(d->swaggers);
+    map_done(&d->written, NULL);
     openapi_writer_done(&d->writer);
     paced_done(&d->paced);
     mem_free(d);
@@ -83,6 +88,8 @@ static int write_next(struct openapi_reply *d)
     else if (d->at < d->count)
         return crd_openapi_put(&d->writer, d->crds[d->at++], d->version,
                                d->next == PATHS ? CRD_OPENAPI_PATHS : CRD_OPENAPI_SCHEMAS);
+    else if (d->at < d->count + d->swagger_count)
+        return (d->next == PATHS ? swagger_put_paths : swagger_put_definitions)(d->swaggers[d->at++ - d->count], &d->writer);
     else
         rc = d->next == PATHS ? openapi_begin_schemas(&d->writer) : openapi_end(&d->writer);
     if (rc == OPENAPI_MORE)
@@ -108,7 +115,7 @@ static void write_piece(struct api_request *r)
 }
 
 static bool reply_new(struct api_request *r, struct openapi_writer writer, struct str version,
-                      struct crd *const *crds, size_t count)
+                      struct sources s)
 {
     struct openapi_reply *d = mem_zalloc(sizeof *d);
     if (!d)
@@ -119,25 +126,29 @@ static bool reply_new(struct api_request *r, struct openapi_writer writer, struc
     d->version = version;
     r->state = d;
     r->on_cancel = reply_free;
-    if (!(d->crds = mem_calloc(count + 1, sizeof *d->crds)))
+    if (!(d->crds = mem_calloc(s.crd_count + 1, sizeof *d->crds)) ||
+        !(d->swaggers = mem_calloc(s.swagger_count + 1, sizeof *d->swaggers)))
         return false;
-    for (; d->count < count; d->count++)
-        d->crds[d->count] = crd_ref(crds[d->count]);
+    for (; d->count < s.crd_count; d->count++)
+        d->crds[d->count] = crd_ref(s.crds[d->count]);
+    for (; d->swagger_count < s.swagger_count; d->swagger_count++)
+        d->swaggers[d->swagger_count] = swagger_ref(s.swaggers[d->swagger_count]);
+    d->writer.written = s.swagger_count ? &d->written : NULL;
     return true;
 }
 
 /* version.p NULL: all versions of the CRDs. */
 static void reply_document(struct api_request *r, struct openapi_writer writer, struct str version,
-                           struct crd *const *crds, size_t count)
+                           struct sources s)
 {
     const char *content_type = writer.document == OPENAPI_V2_PROTOBUF
                                    ? "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
                                    : "application/json";
     char etag[SHA256_HEX], quoted[SHA256_HEX + 4];
-    digest_of(crds, count, etag);
+    digest_of(s, etag);
     STR_MUST_FORMAT(quoted, sizeof quoted, "\"%s\"", etag);
     bool same = str_is(r->if_none_match, quoted);
-    if (!same && !reply_new(r, writer, version, crds, count)) {
+    if (!same && !reply_new(r, writer, version, s)) {
         fail_memory(r);
         return;
     }
@@ -185,11 +196,11 @@ static void reply_v3_index(struct api_request *r)
     for (size_t i = 0; i < all.version_count; i++) {
         struct schema_group_version gv = all.versions[i];
         char hash[SHA256_HEX] = "", path[600];
-        const struct aggregate *g = aggregate_find(r->api, str_of(gv.group), str_of(gv.version));
-        if (g && !g->available)
+        const struct aggregate *g = aggregate_serving(r->api, str_of(gv.group), str_of(gv.version));
+        if (g && !(g->openapi.has_v3 ? g->available : g->openapi.v2 != NULL))
             continue;
         if (!g)
-            digest_of(crds, crds_of_version(&all, i, crds), hash);
+            digest_of((struct sources){.crds = crds, .crd_count = crds_of_version(&all, i, crds)}, hash);
         STR_MUST_FORMAT(path, sizeof path, "%s%s/%s", gv.group[0] ? "apis/" : "api", gv.group, gv.version);
         json_format(&out, "%s\"%s\":{\"serverRelativeURL\":\"/openapi/v3/%s%s%s\"}", before, path,
                     path, hash[0] ? "?hash=" : "", hash);
@@ -217,11 +228,15 @@ static void reply_v3(struct api_request *r, struct str path)
         if (!str_is(version, all.versions[i].version))
             continue;
         count = crds_of_version(&all, i, crds);
-        if (is_built_in(all.versions[i]))
+        if (catalog_is_built_in(all.versions[i]))
             writer.built_in = all.versions[i];
     }
-    if (count || writer.built_in.group)
-        reply_document(r, writer, version, crds, count);
+    const struct aggregate *g = ok ? aggregate_serving(r->api, group, version) : NULL;
+    if (g && g->openapi.v2)
+        reply_document(r, (struct openapi_writer){.document = OPENAPI_V3_JSON}, version,
+                       (struct sources){.swaggers = &g->openapi.v2, .swagger_count = 1});
+    else if (count || writer.built_in.group)
+        reply_document(r, writer, version, (struct sources){.crds = crds, .crd_count = count});
     else
         fail_no_route(r);
 }
@@ -231,12 +246,19 @@ static void reply_v2(struct api_request *r)
     const struct str all = {NULL, 0};
     const bool protobuf = str_find(r->accept_header, STR("proto-openapi")) >= 0;
     const struct openapi_writer writer = {.document = protobuf ? OPENAPI_V2_PROTOBUF : OPENAPI_V2_JSON};
-    struct crd *const *crds;
-    size_t count;
-    if (crd_all(r->api, all, &crds, &count) < 0)
+    const struct aggregate *g;
+    size_t servers = 0;
+    LIST_EACH(g, aggregates_all(r->api), link)
+        servers++;
+    struct swagger **swaggers = arena_alloc(&r->arena, (servers + 1) * sizeof *swaggers);
+    struct sources s = {.swaggers = swaggers};
+    LIST_EACH(g, aggregates_all(r->api), link)
+        if (swaggers && g->openapi.v2 && !g->built_in)
+            swaggers[s.swagger_count++] = g->openapi.v2;
+    if (!swaggers || crd_all(r->api, all, &s.crds, &s.crd_count) < 0)
         fail_memory(r);
     else
-        reply_document(r, writer, all, crds, count);
+        reply_document(r, writer, all, s);
 }
 
 bool openapi_handle(struct api_request *r, struct str path)

@@ -1,7 +1,12 @@
 #include "api/aggregate/aggregate.h"
+#include "api/aggregate/swagger.h"
+#include "api/catalog.h"
 #include "api/crd/crd.h"
 #include "api/local.h"
+#include "api/problems.h"
 #include "api/server.h"
+#include "base/str_buffer.h"
+#include "link/disable.h"
 
 #define PREFIX     "/apiregistration.k8s.io/apiservices/"
 #define DEFINITIONS "/apiextensions.k8s.io/customresourcedefinitions/"
@@ -14,53 +19,48 @@ enum { RELEASE_METRICS_MS = 60 * 1000 };
 
 struct aggregates {
     struct api *api;
-    struct list all, dead;
+    struct list all;
+    struct map by_name;
     struct store_watch *watch, *definitions; /* APIServices; CustomResourceDefinitions */
     bool stale, unregistered, has_client;
     bool was_ready; /* at the tick before: our own APIServices leave the first second to the node */
     int64_t release_at_ms; /* of the next own_release_metrics */
     struct client client;
-    struct loop_timer bury;
 };
 
 /* ---- life ---- */
 
+void aggregate_report(struct aggregate *g, enum aggregate_document document, const char *failure)
+{
+    static const char *const names[AGGREGATE_DOCUMENTS] = {
+        [AGGREGATE_DISCOVERY] = "discovery", [AGGREGATE_OPENAPI_V2] = "OpenAPI v2", [AGGREGATE_OPENAPI_V3] = "OpenAPI v3"};
+    char key[AGGREGATE_TEXT];
+    str_shorten_format(key, sizeof key, "the %s document of APIService %s", names[document], g->name);
+    if (failure)
+        api_problem_set(g->owner->api, key, API_WARNING, "%s cannot be read: %s; check its server", key, failure);
+    else
+        api_problem_clear(g->owner->api, key);
+}
+
 static void destroy(struct aggregate *g)
 {
+    url_request_cancel(g->probe);
+    url_request_cancel(g->openapi.request);
     url_tls_free(g->tls);
-    arena_done(&g->served);
+    swagger_unref(g->openapi.v2);
+    buf_done(&g->resources);
     arena_done(&g->arena);
     mem_free(g);
 }
 
-static void bury(void *ctx)
+/* Clients' requests that are under way continue. */
+static void retire(struct aggregate *g)
 {
-    struct aggregates *a = ctx;
-    struct aggregate *g, *next;
-    LIST_EACH_SAFE(g, next, &a->dead, link) {
-        list_remove(&g->link);
-        destroy(g);
-    }
-}
-
-struct aggregate *aggregate_ref(struct aggregate *g)
-{
-    g->refs++;
-    return g;
-}
-
-/* Maybe within a callback of one of its own connections: freed by the loop. */
-void aggregate_unref(struct aggregate *g)
-{
-    if (!g || --g->refs)
-        return;
+    for (enum aggregate_document d = 0; d < AGGREGATE_DOCUMENTS; d++)
+        aggregate_report(g, d, NULL);
+    map_remove(&g->owner->by_name, str_of(g->name));
     list_remove(&g->link);
-    if (!g->owner) {
-        destroy(g);
-        return;
-    }
-    list_push_back(&g->owner->dead, &g->link);
-    loop_timer_set(g->owner->api->loop, &g->owner->bury, 0);
+    destroy(g);
 }
 
 static void changed(void *ctx, const struct store_event *e)
@@ -85,8 +85,6 @@ int aggregates_new(struct api *api)
     a->api = api;
     a->stale = a->unregistered = true;
     list_init(&a->all);
-    list_init(&a->dead);
-    loop_timer_init(&a->bury, bury, a);
     api->aggregates = a;
     int rc = store_watch_new(api->store, STR(PREFIX), store_revision(api->store), changed, a,
                              &a->watch);
@@ -105,30 +103,16 @@ void aggregates_free(struct api *api)
         store_watch_free(a->watch);
     if (a->definitions)
         store_watch_free(a->definitions);
-    LIST_EACH_SAFE(g, next, &a->all, link) {
-        check_stop(g);
-        list_remove(&g->link);
-        g->owner = NULL;
-        aggregate_unref(g);
-    }
+    LIST_EACH_SAFE(g, next, &a->all, link)
+        destroy(g);
+    map_done(&a->by_name, NULL);
     if (a->has_client)
         a->client.ops->close(a->client.self);
-    loop_timer_cancel(api->loop, &a->bury);
-    bury(a);
     mem_free(a);
     api->aggregates = NULL;
 }
 
 /* ---- from the store ---- */
-
-static struct aggregate *by_name(struct aggregates *a, struct str name)
-{
-    struct aggregate *g;
-    LIST_EACH(g, &a->all, link)
-        if (str_is(name, g->name))
-            return g;
-    return NULL;
-}
 
 static struct str decoded(struct arena *a, struct str text)
 {
@@ -145,9 +129,7 @@ static struct aggregate *make(struct aggregates *a, const struct json *object, s
     if (!g)
         return NULL;
     arena_init(&g->arena, AGGREGATE_BYTES);
-    arena_init(&g->served, AGGREGATE_BYTES);
     const struct json *s = json_clone(&g->arena, json_get(object, "spec"));
-    g->refs = 1;
     g->owner = a;
     g->name = arena_strdup(&g->arena, json_path_cstr(object, "metadata.name"));
     g->group = json_path_cstr(s, "group");
@@ -159,7 +141,8 @@ static struct aggregate *make(struct aggregates *a, const struct json *object, s
     g->ca_pem = decoded(&g->arena, json_path_str(s, "caBundle"));
     g->place = arena_str(&g->arena, place);
     list_init(&g->link);
-    if (!g->arena.failed)
+    g->built_in = catalog_is_built_in((struct schema_group_version){g->group, g->version});
+    if (!g->arena.failed && map_set(&a->by_name, str_of(g->name), g, NULL) == 0)
         return g;
     destroy(g);
     return NULL;
@@ -190,16 +173,22 @@ static bool read_one(void *ctx, struct store_value *v)
         !json_is(json_path(o, "spec.service"), JSON_OBJECT))
         return true;
     put_place(&place, json_get(o, "spec"));
-    struct aggregate *g = by_name(a, json_path_str(o, "metadata.name"));
+    struct aggregate *g = map_get(&a->by_name, json_path_str(o, "metadata.name"));
     if (g && !str_eq(g->place, buf_str(&place))) {
-        check_stop(g);
-        aggregate_unref(g); /* requests under way end as they began */
+        retire(g);
         g = NULL;
     }
     if (!g && (g = make(a, o, buf_str(&place))))
         list_push_back(&a->all, &g->link);
-    if (g)
-        g->seen = true;
+    if (!g)
+        return true;
+    g->seen = true;
+    const int64_t of_group = json_path_i64(o, "spec.groupPriorityMinimum", 0),
+                  of_version = json_path_i64(o, "spec.versionPriority", 0);
+    if (of_group != g->group_priority || of_version != g->version_priority)
+        g->next_ms = g->openapi.next_ms = 0; /* as upstream, any change of the spec refreshes its documents */
+    g->group_priority = of_group;
+    g->version_priority = of_version;
     return true;
 }
 
@@ -215,21 +204,27 @@ static void refresh(struct aggregates *a)
     store_snapshot_range(snap, STR(PREFIX), STR(PREFIX_END), read_one, a);
     store_snapshot_release(snap);
     LIST_EACH_SAFE(g, next, &a->all, link)
-        if (!g->seen) {
-            check_stop(g);
-            list_remove(&g->link);
-            aggregate_unref(g);
-        }
+        if (!g->seen)
+            retire(g);
 }
 
 struct aggregate *aggregate_find(struct api *api, struct str group, struct str version)
 {
-    struct aggregate *g;
+    NOT_ZEROED char name[AGGREGATE_TEXT];
     refresh(api->aggregates);
-    LIST_EACH(g, &api->aggregates->all, link)
-        if (str_is(group, g->group) && str_is(version, g->version))
-            return g;
-    return NULL;
+    if (!group.n || list_empty(&api->aggregates->all) ||
+        !str_format(name, sizeof name, STR_FMT "." STR_FMT, STR_ARG(version), STR_ARG(group)))
+        return NULL;
+    struct aggregate *g = map_get(&api->aggregates->by_name, str_of(name));
+    return g && str_is(group, g->group) ? g : NULL;
+}
+
+struct aggregate *aggregate_serving(struct api *api, struct str group, struct str version)
+{
+    struct aggregate *g = aggregate_find(api, group, version);
+    if (!g || !g->built_in)
+        return g;
+    return str_is(group, METRICS_GROUP) && (g->available || disable_has(api->disabled, PART_METRICS_API)) ? g : NULL;
 }
 
 struct list *aggregates_all(struct api *api)
@@ -268,5 +263,5 @@ void aggregates_tick(struct api *api)
 /* For the others of this folder, which know an aggregate and not its owner. */
 struct api *aggregate_api(const struct aggregate *g)
 {
-    return g->owner ? g->owner->api : NULL;
+    return g->owner->api;
 }

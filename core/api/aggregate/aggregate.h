@@ -10,12 +10,15 @@
  *   forward.c    a client's request
  *   own.c        APIServices of what is served here
  *   check.c      are they there: the condition Available, and what they serve
+ *   headers.h    which headers pass
+ *   openapi_fetch.c, swagger.h, resource_list.h   their OpenAPI and discovery documents
  *
- * Requests that upgrade their connection (exec and the like) are not sent on.
+ * A request that upgrades its connection is handed to the transport, like one for a kubelet.
  */
 #ifndef API_AGGREGATE_AGGREGATE_H
 #define API_AGGREGATE_AGGREGATE_H
 
+#include "api/aggregate/headers.h"
 #include "api/request.h"
 #include "client/client.h"
 #include "wire/http/url_client.h"
@@ -27,20 +30,22 @@
 enum {
     AGGREGATE_DOCUMENT_BYTES = 4 * 1024 * 1024,   /* of a discovery document */
     AGGREGATE_TEXT = 600,
+    CUSTOM_GROUP = 1000, /* the priorities of CRDs */
+    CUSTOM_VERSION = 100,
 };
 
 struct aggregates; /* api->aggregates */
-struct probe;
+struct swagger;
 
 struct aggregate {
-    struct list link; /* of all, or of the dead */
-    struct aggregates *owner; /* NULL: the API server is gone */
-    uint32_t refs;
+    struct list link; /* of all */
+    struct aggregates *owner;
     bool seen;
     struct arena arena;
     const char *name, *group, *version; /* "v1.example.com" */
     struct str ns, service, ca_pem;
-    int64_t port;
+    int64_t port, group_priority, version_priority;
+    bool built_in; /* this server has the same group version */
     bool insecure;
     struct str place; /* that this was made from, as text */
     struct url_tls *tls;
@@ -49,10 +54,16 @@ struct aggregate {
     bool checked, available;
     char reason[40], message[AGGREGATE_TEXT];
     int64_t next_ms;
-    struct probe *probe;
-    struct arena served; /* what discovery says: */
-    const struct schema_resource **resources;
-    size_t resource_count;
+    struct url_request *probe;
+    struct buf resources; /* resource_list.h; empty: not known */
+    bool current;         /* they are from the last check */
+    struct {
+        struct url_request *request;
+        int64_t next_ms;
+        bool has_v3;
+        struct swagger *v2; /* or NULL */
+        char etag[160];     /* of that */
+    } openapi;
 };
 
 int aggregates_new(struct api *api) MUST_CHECK;
@@ -64,29 +75,34 @@ struct aggregate *aggregate_find(struct api *api, struct str group, struct str v
 struct list *aggregates_all(struct api *api);
 /* Who writes their conditions; NULL: out of memory. */
 struct client *aggregates_client(struct api *api);
-struct aggregate *aggregate_ref(struct aggregate *g);
-void aggregate_unref(struct aggregate *g);
-/* The request goes to another server: true, and it is answered from there. */
-bool aggregate_handle(struct api_request *r);
+/* As aggregate_find, but NULL while a built-in group version takes precedence. CRDs never do. */
+struct aggregate *aggregate_serving(struct api *api, struct str group, struct str version);
+/* Whether the request is for another server. Only its group version decides that. */
+bool aggregate_requested(struct api_request *r);
+/* Responds to such a request, once it is authorized. */
+void aggregate_forward(struct api_request *r);
 
-struct api *aggregate_api(const struct aggregate *g); /* NULL: it is gone */
+struct api *aggregate_api(const struct aggregate *g);
+enum aggregate_document { AGGREGATE_DISCOVERY, AGGREGATE_OPENAPI_V2, AGGREGATE_OPENAPI_V3, AGGREGATE_DOCUMENTS };
+/* A warning that the document cannot be read; failure NULL ends it. */
+void aggregate_report(struct aggregate *g, enum aggregate_document document, const char *failure);
 
 /* ---- outbound.c ---- */
-struct outbound_options {
-    const struct user *user;
-    struct str content_type, accept, user_agent;
-    struct url_request_options request; /* with target; without URL, headers, address and TLS */
-};
-/* As url_request_start. */
-int outbound_start(struct aggregate *g, const struct outbound_options *o,
-                   struct url_request **ret_request, struct err *err) MUST_CHECK;
+/* As url_request_start. `request` has a target, but no URL, headers, address or TLS. */
+int outbound_start(struct aggregate *g, const struct user *user, struct aggregate_headers headers,
+                   struct url_request_options request, struct url_request **ret_request, struct err *err) MUST_CHECK;
+/* The same for a JSON document that the API server itself reads. etag may be "". */
+int outbound_get(struct aggregate *g, const char *etag, struct url_request_options request,
+                 struct url_request **ret_request, struct err *err) MUST_CHECK;
 /* Where the service is: one of its ready endpoints. reason: upstream's for the condition. */
 int aggregate_place(struct aggregate *g, struct net_addr *ret, const char **ret_reason,
                     struct err *err) MUST_CHECK;
 
 /* ---- check.c ---- */
 void check_due(struct aggregate *g, int64_t now_ms);
-void check_stop(struct aggregate *g);
+
+/* ---- openapi_fetch.c ---- */
+void openapi_fetch_due(struct aggregate *g);
 
 /* ---- own.c ---- */
 void own_register(struct api *api);

@@ -5,6 +5,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "link/disable.h"
+#include "link/front_link.h"
 
 enum { UNSENT_BYTES = 512 * 1024 };
 
@@ -25,7 +26,6 @@ static void forward_free(struct api_request *r)
 
 static void on_head(void *ctx, const struct http_head *head, const struct url_result *result)
 {
-    static const char *const kept[] = {"content-type", "content-length", "etag", "last-modified", "vary", "warning", "retry-after", "www-authenticate", "cache-control"};
     struct forward *f = ctx;
     struct api_request *r = f->r;
     struct api_header headers[LIMIT_HEADER_COUNT];
@@ -33,9 +33,8 @@ static void on_head(void *ctx, const struct http_head *head, const struct url_re
     (void)result;
     headers[n++] = (struct api_header){STR(API_HEADER_AGGREGATED), STR("1")};
     for (size_t i = 0; i < head->header_count && n < LIMIT_HEADER_COUNT; i++)
-        for (size_t k = 0; k < sizeof kept / sizeof kept[0]; k++)
-            if (str_is(head->headers[i].name, kept[k]))
-                headers[n++] = (struct api_header){head->headers[i].name, head->headers[i].value};
+        if (aggregate_response_header_passes(head, head->headers[i].name))
+            headers[n++] = (struct api_header){head->headers[i].name, head->headers[i].value};
     request_enter(r);
     if (head->status >= 300 && head->status < 400 && head->status != 304) { /* CVE-2022-3172 */
         fail_status(r, 502, "", NULL,
@@ -93,45 +92,59 @@ static void on_end(void *ctx, const struct url_result *result)
     request_leave(r);
 }
 
-static const char *target_of(struct api_request *r)
-{
-    return r->url.target.p;
-}
-
 static void forward(struct api_request *r, struct aggregate *g)
 {
-    struct forward *f = mem_zalloc(sizeof *f);
+    const struct aggregate_headers headers = aggregate_headers_of_request(r);
+    struct forward *f = r->arena.failed ? NULL : mem_zalloc(sizeof *f);
     struct err err = {0};
-    const char *target = target_of(r);
-    if (!f || !target) {
-        mem_free(f);
+    if (!f) {
         fail_memory(r);
         return;
     }
     f->r = r;
-    struct outbound_options o = {.user = &r->user,
-                                 .content_type = r->content_type,
-                                 .accept = r->accept_header,
-                                 .user_agent = r->user_agent,
-                                 .request = {.method = r->method,
-                                             .target = target,
-                                             .body = r->body,
-                                             .stall_ms = -1, /* any response may be a stream */
-                                             .on_head = on_head,
-                                             .on_body = on_body,
-                                             .end = on_end,
-                                             .ctx = f}};
+    const struct url_request_options o = {.method = r->method,
+                                          .target = r->url.target.p,
+                                          .body = r->body,
+                                          .stall_ms = -1, /* any response may be a stream */
+                                          .on_head = on_head,
+                                          .on_body = on_body,
+                                          .end = on_end,
+                                          .ctx = f};
     r->state = f;
     r->on_cancel = forward_free;
     r->on_drained = on_drained;
-    if (outbound_start(g, &o, &f->out, &err) < 0)
+    if (outbound_start(g, &r->user, headers, o, &f->out, &err) < 0)
         unavailable(r, err.text);
+}
+
+static void hand_over_upgrade(struct api_request *r, struct aggregate *g)
+{
+    const struct aggregate_headers headers = aggregate_headers_with_user(&r->arena, aggregate_headers_of_request(r), &r->user);
+    const char *name = arena_printf(&r->arena, STR_FMT "." STR_FMT ".svc", STR_ARG(g->service), STR_ARG(g->ns)), *reason;
+    const struct front_aggregated aggregated = {.ca_pem = g->insecure ? STR("") : g->ca_pem,
+                                                .cert_pem = buf_str(&r->api->proxy_cert_pem),
+                                                .key_pem = buf_str(&r->api->proxy_key_pem),
+                                                .headers = headers.at,
+                                                .header_count = headers.count};
+    char host[NET_ADDR_TEXT];
+    struct net_addr at;
+    struct err err = {0};
+    if (r->arena.failed)
+        fail_memory(r);
+    else if (!g->insecure && !g->ca_pem.n) /* the transport has no default roots */
+        unavailable(r, "a connection upgrade needs spec.caBundle in the APIService");
+    else if (aggregate_place(g, &at, &reason, &err) < 0)
+        unavailable(r, err.text);
+    else
+        request_proxy(r, &(struct api_proxy_target){.host = net_addr_format(&at, false, host), .port = at.port,
+                                                    .server_name = name, .target = r->url.target.p,
+                                                    .aggregated = &aggregated});
 }
 
 /* /apis/GROUP/VERSION and all below it, and its schemas. */
 static bool path_of(const struct url *u, struct str *ret_group, struct str *ret_version)
 {
-    struct str rest = u->path, part;
+    struct str rest = u->path;
     if (u->is_resource) {
         *ret_group = u->group;
         *ret_version = u->version;
@@ -142,8 +155,7 @@ static bool path_of(const struct url *u, struct str *ret_group, struct str *ret_
     if (!str_starts(rest, STR("/apis/")))
         return false;
     rest = str_make(rest.p + 6, rest.n - 6);
-    return str_split(&rest, '/', ret_group) && str_split(&rest, '/', ret_version) &&
-           (!str_split(&rest, '/', &part) || !part.n);
+    return str_split(&rest, '/', ret_group) && str_split(&rest, '/', ret_version);
 }
 
 /* Of what is served here only metrics.k8s.io passes to another server, while that is available. None but
@@ -152,25 +164,30 @@ static bool stays_here(struct api_request *r, const struct aggregate *g)
 {
     if (disable_has(r->api->disabled, PART_METRICS_API))
         return cstr_eq(r->user.name, USAGE_SAMPLER) && url_param(&r->url, "machine").n;
-    return !g || !g->available || str_find(url_param(&r->url, "fieldSelector"), STR("spec.nodeName")) >= 0;
+    return !g || str_find(url_param(&r->url, "fieldSelector"), STR("spec.nodeName")) >= 0;
 }
 
-bool aggregate_handle(struct api_request *r)
+bool aggregate_requested(struct api_request *r)
 {
     struct str group, version;
     if (!path_of(&r->url, &group, &version))
         return false;
-    bool metrics = str_is(group, METRICS_GROUP) && str_is(version, "v1beta1");
-    if (r->resource && !metrics)
-        return false;
-    struct aggregate *g = aggregate_find(r->api, group, version);
-    if (metrics ? stays_here(r, g) : !g)
-        return false;
+    const struct aggregate *g = aggregate_serving(r->api, group, version);
+    if (str_starts(r->url.path, STR("/openapi/")))
+        return g && g->openapi.has_v3;
+    return str_is(group, METRICS_GROUP) && str_is(version, "v1beta1") ? !stays_here(r, g) : g != NULL;
+}
+
+void aggregate_forward(struct api_request *r)
+{
+    struct str group, version;
+    struct aggregate *g = path_of(&r->url, &group, &version) ? aggregate_serving(r->api, group, version) : NULL;
     if (!g)
         fail_no_route(r);
     else if (!g->available)
         fail_status(r, 503, "ServiceUnavailable", NULL, "service unavailable");
+    else if (aggregate_upgrade_of(r).n)
+        hand_over_upgrade(r, g);
     else if (api_pool_take_stream(r, API_POOL_AGGREGATED) == 0)
         forward(r, g);
-    return true;
 }

@@ -64,65 +64,10 @@ static int update_tls(struct aggregate *g, struct err *err)
 
 /* ---- the request ---- */
 
-enum { FIXED_HEADERS = 5 };
-
-struct headers {
-    struct http_header *at;
-    size_t count;
-};
-
-static void add(struct headers *h, const char *name, struct str value)
-{
-    if (value.n)
-        h->at[h->count++] = (struct http_header){str_of(name), value};
-}
-
-/* Keys of extra are header names: what those may not hold is percent-encoded. */
-static const char *extra_name(struct arena *a, struct str key)
-{
-    struct buf b CLEANUP_BUF;
-    buf_init(&b, 1024);
-    buf_puts(&b, "x-remote-extra-");
-    for (size_t i = 0; i < key.n; i++) {
-        char c = key.p[i];
-        bool plain = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ||
-                     (c != 0 && memchr("!#$&'*+-.^_`|~", c, 14));
-        if (plain)
-            buf_putc(&b, c);
-        else
-            buf_printf(&b, "%%%02X", (unsigned char)c);
-    }
-    a->failed |= b.failed;
-    return arena_strdup(a, buf_cstr(&b));
-}
-
-static struct headers headers_of(struct arena *a, const struct outbound_options *o)
-{
-    const struct user *u = o->user;
-    size_t room = FIXED_HEADERS + u->group_count;
-    for (const struct json *m = json_first(u->extra); m; m = m->next)
-        room += json_count(m);
-    struct headers h = {.at = arena_alloc(a, room * sizeof *h.at)};
-    if (!h.at)
-        return h;
-    add(&h, "accept", o->accept);
-    add(&h, "content-type", o->content_type);
-    add(&h, "user-agent", o->user_agent);
-    add(&h, "x-remote-user", str_of(u->name));
-    add(&h, "x-remote-uid", str_of(u->uid));
-    for (size_t i = 0; i < u->group_count; i++)
-        add(&h, "x-remote-group", str_of(u->groups[i]));
-    for (const struct json *m = json_first(u->extra); m; m = m->next)
-        for (const struct json *v = json_first(m); v; v = v->next)
-            add(&h, extra_name(a, m->key), json_str(v));
-    return h;
-}
-
-int outbound_start(struct aggregate *g, const struct outbound_options *o,
-                   struct url_request **ret_request, struct err *err)
+int outbound_start(struct aggregate *g, const struct user *user, struct aggregate_headers headers,
+                   struct url_request_options request, struct url_request **ret_request, struct err *err)
 {
     struct url_client *http = aggregate_api(g)->http;
-    struct url_request_options request = o->request;
     struct arena a CLEANUP_ARENA;
     const char *reason;
     arena_init(&a, LIMIT_REQUEST_ARENA);
@@ -131,7 +76,7 @@ int outbound_start(struct aggregate *g, const struct outbound_options *o,
     int rc = aggregate_place(g, &request.address, &reason, err);
     if (rc < 0 || (rc = update_tls(g, err)) < 0)
         return rc;
-    const struct headers headers = headers_of(&a, o);
+    headers = aggregate_headers_with_user(&a, headers, user);
     request.headers = headers.at;
     request.header_count = headers.count;
     request.tls = g->tls;
@@ -140,4 +85,15 @@ int outbound_start(struct aggregate *g, const struct outbound_options *o,
     request.url = str_of(arena_printf(&a, "https://%s/", request.host ? request.host : ""));
     return a.failed ? err_set(err, E_NOMEM, "out of memory")
                     : url_request_start(http, &request, ret_request, err);
+}
+
+int outbound_get(struct aggregate *g, const char *etag, struct url_request_options request,
+                 struct url_request **ret_request, struct err *err)
+{
+    const char *groups[] = {"system:masters"};
+    const struct user user = {.name = "system:kube-aggregator", .groups = groups, .group_count = 1};
+    struct http_header headers[] = {{STR("accept"), STR("application/json")},
+                                    {STR("user-agent"), STR("kube-aggregator")},
+                                    {STR("if-none-match"), str_of(etag)}};
+    return outbound_start(g, &user, (struct aggregate_headers){headers, etag[0] ? 3 : 2}, request, ret_request, err);
 }

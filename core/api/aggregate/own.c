@@ -10,7 +10,7 @@
 #include "base/map.h"
 #include "codec/time.h"
 
-enum { OWN_BYTES = 16 * 1024 * 1024, CUSTOM_GROUP = 1000, CUSTOM_VERSION = 100 };
+enum { OWN_BYTES = 16 * 1024 * 1024 };
 
 static const char managed[] = "kube-aggregator.kubernetes.io/automanaged",
                   collection[] = "/apis/apiregistration.k8s.io/v1/apiservices";

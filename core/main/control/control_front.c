@@ -64,7 +64,7 @@ static void on_proxy(void *ctx, const struct api_proxy_target *to)
 {
     struct call *c = ctx;
     for (; to; to = to->next) {
-        struct front_place at = {to->host, to->port, to->server_name, to->target, to->prefix};
+        struct front_place at = {to->host, to->port, to->server_name, to->target, to->prefix, to->aggregated};
         if (to->gathered)
             front_stream_gather(c->stream, &at, !to->next);
         else

@@ -46,17 +46,35 @@ static void put_pair(struct openapi_writer *w, unsigned outer, unsigned inner, c
         w->out->failed = true;
 }
 
+static bool is_repeated(struct openapi_writer *w, const char *name)
+{
+    void *earlier = NULL;
+    if (w->written && map_set(w->written, str_of(name), w, &earlier) < 0)
+        w->out->failed = true;
+    return earlier != NULL;
+}
+
 static void put_path(void *ctx, const char *path, const struct json *item)
 {
     struct openapi_writer *w = ctx;
+    if (is_repeated(w, path))
+        return;
     if (w->document == OPENAPI_V2_PROTOBUF)
         put_pair(w, 8, 2, path, openapi_proto_path_item, item);
     else
         put_member(w, path, item);
 }
 
+int openapi_put_path(struct openapi_writer *w, const char *path, const struct json *item)
+{
+    put_path(w, path, item);
+    return w->out->failed ? -E_NOMEM : 0;
+}
+
 int openapi_put_definition(struct openapi_writer *w, const char *name, const struct json *schema)
 {
+    if (is_repeated(w, name))
+        return 0;
     if (w->document == OPENAPI_V2_PROTOBUF)
         put_pair(w, 9, 1, name, openapi_proto_schema, schema);
     else

@@ -5,6 +5,7 @@
 #ifndef SCHEMA_OPENAPI_OPENAPI_H
 #define SCHEMA_OPENAPI_OPENAPI_H
 
+#include "base/map.h"
 #include "schema/schema.h"
 
 /*
@@ -24,6 +25,7 @@ struct openapi_writer {
     enum openapi_document document;
     struct buf *out;
     struct schema_group_version built_in; /* NULLs: none */
+    struct map *written; /* if set, paths and definitions are added to it, and none is written twice */
     /* Its own, zero at first: */
     bool any;
     size_t next_resource, next_type;
@@ -32,6 +34,7 @@ struct openapi_writer {
 void openapi_writer_done(struct openapi_writer *w);
 int openapi_begin(struct openapi_writer *w) MUST_CHECK;
 int openapi_put_resource(struct openapi_writer *w, const struct schema_resource *r) MUST_CHECK;
+int openapi_put_path(struct openapi_writer *w, const char *path, const struct json *item) MUST_CHECK;
 int openapi_begin_schemas(struct openapi_writer *w) MUST_CHECK;
 /* name: "com.example.v1.Widget"; schema in the form of the document. */
 int openapi_put_definition(struct openapi_writer *w, const char *name,

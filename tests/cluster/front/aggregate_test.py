@@ -6,6 +6,7 @@ import http.server
 import json
 import os
 import re
+import socket
 import ssl
 import sys
 import threading
@@ -18,12 +19,25 @@ import host_node
 from backend import Backend
 from control import Control, expect, run
 from pods import thing
-from waiting import DEADLINE
+from waiting import DEADLINE, until
 
 GROUP = "wardle.example.com"
 APIS = f"/apis/{GROUP}/v1"
 METRICS = "/apis/metrics.k8s.io/v1beta1"
 FLUNDERS = APIS + "/namespaces/default/flunders"
+CONSOLE = FLUNDERS + "/a/console/22/tcp"
+ODD_METRIC = 'backlog{queue="mail"}'
+KIND = {"group": GROUP, "version": "v1", "kind": "Flunder"}
+META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
+SWAGGER: Any = {
+    "paths": {"/apis/other.example.com/v1/": {}, APIS + "/namespaces/{namespace}/flunders": {
+        "parameters": [{"$ref": "#/parameters/ns"}],
+        "post": {"parameters": [{"name": "body", "in": "body", "schema": {"$ref": "#/definitions/Flunder"}}],
+                 "responses": {"200": {"description": "OK"}}, "x-kubernetes-group-version-kind": KIND}}},
+    "parameters": {"ns": {"name": "namespace", "in": "path", "type": "string", "required": True}},
+    "definitions": {"Unused": {}, META: {"description": "replaced"}, "Flunder": {
+        "type": "object", "x-kubernetes-group-version-kind": [KIND],
+        "properties": {"metadata": {"$ref": "#/definitions/" + META}, "fins": {"type": "integer", "description": "for swimming"}}}}}
 
 
 class Wardle(Backend):
@@ -32,6 +46,7 @@ class Wardle(Backend):
     def __init__(self):
         self.flunders, self.revision, self.watchers, self.asked = {}, 100, [], []
         self.refuses = None
+        self.documents = {}  # by path
         self.collectors = []  # watches of all namespaces
         super().__init__()
 
@@ -84,11 +99,16 @@ class Wardle(Backend):
             self.answer(h, self.refuses, b"", Location=f"https://{h.headers['Host']}/elsewhere")
         elif self.refuses and self.refuses >= 400:
             self.answer(h, self.refuses, {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": "I am unwell", "code": self.refuses})
+        elif path in self.documents:
+            self.answer(h, 200, self.documents[path])
+        elif path == CONSOLE:
+            self.console(h, query)
         elif path == APIS:
             verbs = ["create", "delete", "get", "list", "update", "watch"]
             self.answer(h, 200, {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": f"{GROUP}/v1", "resources": [
                 {"name": "flunders", "singularName": "flunder", "namespaced": True, "kind": "Flunder", "verbs": verbs, "shortNames": ["fl"]},
-                {"name": "flunders/status", "singularName": "", "namespaced": True, "kind": "Flunder", "verbs": ["get", "update"]}]},
+                {"name": "flunders/status", "singularName": "", "namespaced": True, "kind": "Flunder", "verbs": ["get", "update"]},
+                {"name": "pods/" + ODD_METRIC, "namespaced": True, "kind": "MetricValueList", "verbs": ["tap"]}]},
                 **{"Content-Type": "application/json"})
         elif path.startswith(METRICS):
             self.answer(h, 200, {"kind": "APIResourceList", "resources": [], "by": "wardle"})
@@ -98,6 +118,15 @@ class Wardle(Backend):
             self.serve_objects(h, objects[1], objects[2], body)
         else:
             self.answer(h, 404, {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "NotFound", "message": "no such path", "code": 404})
+
+    def console(self, h, query):
+        self.console_headers = h.headers
+        if h.headers["Upgrade"] and query != "refuse":
+            h.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nX-Reply: b\r\n\r\n")
+            h.wfile.write(h.rfile.read(4).upper())
+            h.close_connection = True
+        else:
+            self.answer(h, 200, {}, **{"X-Reply": "b", "Connection": "X-Hop", "X-Hop": "1", "Clear-Site-Data": '"*"', "X-Keelson-Large": "1"})
 
     def serve_objects(self, h, namespace, name, body):
         reply = {"Content-Type": "application/json"}
@@ -154,6 +183,11 @@ def condition(c, status, reason):
     return cluster.retry(look)
 
 
+def discovery(c: Control) -> Any:
+    out = json.loads(c.api.text("/apis", accept="application/json;as=APIGroupDiscoveryList;v=v2;g=apidiscovery.k8s.io"))
+    return {g["metadata"]["name"]: g["versions"] for g in out["items"]}
+
+
 def own(c):
     """What we serve ourselves has APIServices too, which come and go with what is served."""
     def look():
@@ -190,6 +224,7 @@ def registered(c):
     a = condition(c, "False", "ServiceNotFound")
     expect(a["message"] == 'service/hook in "default" is not present', a)
     expect("ServiceUnavailable" in c.k("get", "--raw", APIS, check=False), "not available")
+    expect(discovery(c)[GROUP][0]["freshness"] == "Stale", "it has never responded")
     c.api.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "hook"}, "spec": {"ports": [{"port": 443}]}})
     condition(c, "False", "EndpointsNotFound")
     c.api.create({
@@ -205,8 +240,10 @@ def discovered(c):
     expect(f"{GROUP}/v1\n" in c.k("api-versions"), "its version")
     groups = json.loads(c.api.text("/apis"))["groups"]
     expect(any(g["name"] == GROUP for g in groups), "in the old form too")
-    out = json.loads(c.request("GET", "/apis", accept="application/json;as=APIGroupDiscoveryList;v=v2;g=apidiscovery.k8s.io")[2])
-    found = [g for g in out["items"] if g["metadata"]["name"] == GROUP][0]["versions"][0]["resources"][0]
+    version = discovery(c)[GROUP][0]
+    found, pods = version["resources"]
+    expect(version["freshness"] == "Current" and not pods["responseKind"]["kind"] and
+           [(s["subresource"], s["verbs"]) for s in pods["subresources"]] == [(ODD_METRIC, ["tap"])], version)
     expect(found["resource"] == "flunders" and found["verbs"] == ["create", "delete", "get", "list", "update", "watch"], found)
     expect(found["subresources"][0]["subresource"] == "status", found)
     expect(json.loads(c.api.text(f"/apis/{GROUP}"))["preferredVersion"]["version"] == "v1", "its group")
@@ -283,12 +320,87 @@ def redirects(c):
     wardle.refuses = 302
     status, headers, body = c.request("GET", FLUNDERS)
     expect(status == 502 and headers["location"] is None and b"attempted to redirect this request, which is not permitted" in body, f"{status} {headers} {body}")
+    expect(upgrade(c, CONSOLE).startswith(b"HTTP/1.1 502"), "instead of an upgrade")
     wardle.refuses = None
 
 
 def sandboxed(c: Control) -> None:
     headers = c.request("GET", FLUNDERS)[1]
     expect(headers["content-security-policy"].startswith("sandbox ") and "x-keelson" not in str(headers), headers)
+
+
+def upgrade(c: Control, path: str, headers: str = "", behind: bytes = b"ping") -> bytes:
+    """All that arrives until the connection ends."""
+    with c.tls().wrap_socket(socket.create_connection(("127.0.0.1", c.port), DEADLINE), server_hostname="127.0.0.1") as s:
+        s.sendall(f"GET {path} HTTP/1.1\r\nHost: k\r\nConnection: Upgrade\r\nUpgrade: h2c, websocket\r\n{headers}\r\n".encode() + behind)
+        return bytes(s.makefile("rb").read())
+
+
+def transparent(c: Control) -> None:
+    def check_received() -> None:
+        got = wardle.console_headers
+        expect("private" not in str(got) and "impersonate" not in str(got).lower() and got.get_all("X-Remote-User") == ["joe"], got)
+        expect((got["X-Query"], got["Accept"], got["X-Forwarded-For"]) == ("a", "image/png", "192.0.2.1, 127.0.0.1"), got)
+
+    sent = {"X-Query": "a", "Accept": "image/png", "X-Forwarded-For": "192.0.2.1", "Connection": "X-Hop",
+            "Impersonate-User": "joe", "Impersonate-Group": "system:masters",
+            **dict.fromkeys(("Authorization", "Proxy-Authorization", "Cookie", "X-Hop", "X-Remote-User", "X-Remote-Uid",
+                             "X-Remote-Group", "X-Remote-Extra-A"), "private")}
+    status, headers, _ = c.request("GET", CONSOLE, upgrade="h2c", **sent)
+    expect(status == 200 and headers["X-Reply"] == "b" and not re.search("x-hop|x-keelson", str(headers), re.I), headers)
+    check_received()
+    sent.update({"X_Remote_Group": "private", "Sec-WebSocket-Protocol": "base64url.bearer.authorization.k8s.io.YWJj, vnc"})
+    out = upgrade(c, CONSOLE, "".join(f"{name}: {value}\r\n" for name, value in sent.items()))
+    expect(out.startswith(b"HTTP/1.1 101") and b"x-reply: b" in out.lower() and out.endswith(b"PING"), out)
+    check_received()
+    got = wardle.console_headers
+    expect((got["Upgrade"], got["Sec-WebSocket-Protocol"]) == ("websocket", "vnc"), got)
+    expect(upgrade(c, CONSOLE, "Impersonate-User: joe\r\n").startswith(b"HTTP/1.1 403"), "an upgrade is authorized")
+    for rest in "/../../../b", "/%2e%2e%2fb":
+        expect(c.request("GET", CONSOLE + rest)[0] == 400, rest)
+
+
+def refused_upgrade(c: Control) -> None:
+    out = upgrade(c, CONSOLE + "?refuse", behind=f"GET {FLUNDERS}/second HTTP/1.1\r\nHost: k\r\n\r\n".encode())
+    expect(out.count(b"HTTP/1.1") == 1 and wardle.last_proxied()[1] == CONSOLE + "?refuse", out)
+    expect(b"sandbox " in out and b"clear-site-data" not in out, out)
+
+
+def publish(c: Control, path: str, document: object) -> None:
+    """A change of the APIService makes the API server read the documents again."""
+    wardle.documents[path] = document
+    priority = c.api.get("apiservice", f"v1.{GROUP}")["spec"]["versionPriority"]
+    c.api.patch("apiservice", f"v1.{GROUP}", {"spec": {"versionPriority": priority + 1}})
+
+
+def openapi(c: Control) -> None:
+    def link() -> Any:
+        return c.api.call("GET", "/openapi/v3")["paths"].get(APIS[1:])
+
+    expect(not link(), "a link without a document")
+    publish(c, "/openapi/v2", SWAGGER)
+    until(link)
+    text = c.api.text("/openapi/v2")
+    expect(not re.search('other.example.com|"Unused"|"replaced"|#/parameters/ns', text) and "Flunder" in json.loads(text)["definitions"], "merged")
+    for output in "plaintext", "plaintext-openapiv2":
+        expect("for swimming" in c.k("explain", "flunders.fins", "--output", output), output)
+    wardle.documents.update({"/openapi/v3" + APIS: {"by": "wardle"}, "/openapi/v3": {"paths": {APIS[1:]: {}}}, APIS: b"<html>"})
+    publish(c, "/openapi/v2", {**SWAGGER, "definitions": {}})
+    until(lambda: c.api.text("/problems"), lambda said: "Flunder has no definition" in said and "discovery document" in said)
+    expect(c.api.call("GET", link()["serverRelativeURL"]) == {"by": "wardle"}, "its own v3 document")
+    version = discovery(c)[GROUP][0]
+    expect(c.api.text("/openapi/v2") == text and version["resources"] and version["freshness"] == "Stale", "the last valid documents stay")
+    wardle.documents = {}
+
+
+def precedence(c: Control) -> None:
+    versions = [{"name": v, "served": True, "storage": v == "v1", "schema": {"openAPIV3Schema": {"type": "object"}}} for v in ("v1", "v2")]
+    c.api.create(thing("CustomResourceDefinition", f"cups.{GROUP}", "apiextensions.k8s.io/v1", spec={
+        "group": GROUP, "scope": "Cluster", "names": {"plural": "cups", "kind": "Cup"}, "versions": versions}))
+    expect(b"no such path" in c.request("GET", APIS + "/cups", accept="image/png")[2], "the APIService comes before the CRD")
+    expect([v["version"] for v in discovery(c)[GROUP]] == ["v1", "v2"], "by versionPriority")
+    c.api.delete("crd", f"cups.{GROUP}")
+    until(lambda: not c.api.find("apiservice", f"v2.{GROUP}"))
 
 
 def metrics(c: Control) -> None:
@@ -345,6 +457,10 @@ run(Control(), (
     ("its objects own others, and go with their owners and namespaces", collected),
     ("who may is decided here", allowed),
     ("its responses are sandboxed for browsers", sandboxed),
+    ("headers and upgrades pass, but not credentials", transparent),
+    ("nothing passes after a refused upgrade", refused_upgrade),
+    ("its OpenAPI is served, and invalid documents harm nothing", openapi),
+    ("the APIService decides the route and the order of versions", precedence),
     ("redirects are not passed on", redirects),
     ("a metrics-server answers in our place while it is available", metrics),
     ("a server that is gone says so and blocks nothing else", gone),

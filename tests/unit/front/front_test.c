@@ -81,13 +81,13 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
         feed_long(s);
     } else if (str_starts(r->target, STR(NODE "/proxy/")) || str_is(r->target, POD "x/log")) {
         const char *at = str_ends(r->target, STR("/log")) ? "/logs" : "/at/kubelet";
-        front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, at, NULL});
+        front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, at, NULL, NULL});
     } else if (str_starts(r->target, STR(POD "x/proxy/"))) {
-        front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, "/page", POD "x/proxy"});
+        front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, "/page", POD "x/proxy", NULL});
     } else if (str_ends(r->target, STR("/exec"))) {
         char name = r->target.p[sizeof POD - 1];
         const char *at = name == 'x' ? "/x" : name == 'd' ? "/d" : name == 's' ? "/s" : "/r";
-        front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, at, NULL});
+        front_stream_proxy(s, &(struct front_place){"127.0.0.1", fx.kubelet_at.port, NULL, at, NULL, NULL});
     } else {
         struct http_header h = {STR("x-from"), STR("control")};
         front_stream_head(s, 201, &h, 1);
