@@ -113,8 +113,8 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->prices = o->prices;
     api->disabled = o->disabled;
     api->configuration_rules = o->configuration_rules;
-    api->pod_security_minor = o->pod_security_minor;
-    api->pod_security = pod_security_configuration(o->pod_security);
+    api->pod_security_minor = (unsigned)json_path_i64(o->settings, "pod_security_minor_version", 0);
+    api->pod_security = pod_security_configuration(json_get(o->settings, "pod_security"));
     list_init(&api->measuring);
     list_init(&api->requests);
     list_init(&api->snapshots);
@@ -353,6 +353,8 @@ static void warn_deprecated(struct api_request *r)
 
 static void dispatch_resource(struct api_request *r)
 {
+    if (redaction_decide(r) != 0 || auth_wait(r, dispatch_resource) != 0)
+        return;
     warn_deprecated(r);
     if (r->url.query.dropped)
         request_warn(r, URL_QUERY_DROPPED ", and is ignored");
@@ -368,7 +370,7 @@ static void dispatch_resource(struct api_request *r)
         return;
     if (cstr_eq(r->url.verb, "watch") && api_pool_take_stream(r, API_POOL_WATCHES) != 0)
         return;
-    if (redaction_decide(r) == 0 && accept_check_table(r) == 0 && large_write_check_memory(r) == 0)
+    if (accept_check_table(r) == 0 && large_write_check_memory(r) == 0)
         large_write_schedule(r, dispatch_verb);
 }
 
@@ -439,7 +441,9 @@ static void dispatch_current(struct api_request *r)
         serve_cluster_net(r);
         return;
     }
-    int rc = auth_authorize(r);
+    int rc = auth_authorize(r, dispatch_current);
+    if (rc == REQUEST_WAITS)
+        return;
     api_metrics_authorization(r->api, rc == 0);
     if (rc != 0)
         return;
@@ -560,6 +564,18 @@ static void dispatch_admitted(struct api_request *r)
     }
 }
 
+static void dispatch_authenticated(struct api_request *r)
+{
+    if (auth_impersonate(r, dispatch_authenticated) != 0)
+        return;
+    if (r->as)
+        api_pools_identify(r);
+    if (large_write_check_memory(r) != 0)
+        return;
+    if (flow_admit(r, dispatch_admitted) == 0)
+        dispatch_admitted(r);
+}
+
 static void authenticate_again(struct api_request *r);
 
 /* Only a bearer token makes a request wait, so nothing else of the peer is needed afterwards. */
@@ -589,14 +605,7 @@ static void authenticate(struct api_request *r, const struct api_peer *peer)
         node_configuration_count_request(r->api, peer->address);
     api_pools_identify(r);
     audit_begin(r, peer);
-    if (auth_impersonate(r) != 0)
-        return;
-    if (r->as)
-        api_pools_identify(r);
-    if (large_write_check_memory(r) != 0)
-        return;
-    if (flow_admit(r, dispatch_admitted) == 0)
-        dispatch_admitted(r);
+    dispatch_authenticated(r);
 }
 
 static void authenticate_again(struct api_request *r)

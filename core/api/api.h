@@ -130,8 +130,6 @@ struct api_options {
     struct api_replicas replicas;
     bool dual_stack;           /* Services may have IPv6 addresses, too */
     bool web_console;          /* auth/console_login.h */
-    const struct json *pod_security; /* api.pod_security of keelson.yaml, kept; or NULL */
-    unsigned pod_security_minor; /* for namespaces that name no version; 0: latest */
     const struct configuration_rules *configuration_rules; /* kept; NULL: only nodes validate */
     const struct json *disabled; /* `disable` of keelson.yaml, kept; or NULL */
     const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */

@@ -2,7 +2,6 @@
 #include "api/redaction.h"
 
 #include "api/auth/auth.h"
-#include "api/auth/secret_resources.h"
 #include "api/kinds/kinds.h"
 #include "api/local.h"
 #include "api/server.h"
@@ -20,7 +19,7 @@ int redaction_decide(struct api_request *r)
         user_in(&r->user, "system:masters"))
         return 0;
     const int rc = auth_ask_of(r, &ask);
-    r->redacts = rc != 0 || secret_resource_access(r->api->rbac, &ask) != SECRET_ACCESS_FULL;
+    r->redacts = rc != 0 || auth_secret_access(r, &ask) != SECRET_ACCESS_FULL;
     return rc;
 }
 

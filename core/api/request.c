@@ -5,6 +5,7 @@
 #include "api/admission/system_writes.h"
 #include "api/audit/audit.h"
 #include "api/auth/oidc/oidc_auth.h"
+#include "api/auth/webhook/review.h"
 #include "api/conversion/conversion.h"
 #include "api/crd/crd.h"
 #include "api/flow/flow.h"
@@ -72,6 +73,7 @@ static void detach(struct api_request *r)
     list_remove(&r->link);
     list_remove(&r->turn_link);
     oidc_auth_release(r);
+    auth_reviews_release(r);
     /* Nobody waits for its charges, and the store may answer after the api has gone. */
     if (r->write)
         quota_flight_end(r->write, false);
@@ -204,11 +206,14 @@ int request_txn(struct api_request *r, const struct store_compare *compares, siz
     r->in_store = true;
     typeof(store_txn) *txn = r->needs_leader ? store_txn_as_leader : store_txn;
     /* Parts of a tree that could not be read looked empty to whatever decided on this command. */
-    int rc = r->work.failed
-                 ? -E_NOMEM
+    int rc = r->work.failed ? -E_NOMEM
+             : auth_reviews_pending(r)
+                 ? -E_AGAIN /* fail_status restarts the write */
                  : txn(r->api->store, compares, compare_count, ops, op_count, on_store_done, r);
-    if (rc == 0)
+    if (rc == 0) {
+        auth_reviews_release(r); /* MAX_REVIEWS applies to each object of a collection */
         return 0;
+    }
     r->in_store = false;
     for (size_t i = 0; i < op_count; i++)
         api_attached_free(ops[i].attached);

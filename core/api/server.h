@@ -139,9 +139,9 @@ int auth_authenticate(struct api_request *r, const struct api_peer *peer,
                       void (*resume)(struct api_request *r));
 void auth_read_impersonation(struct api_request *r, const struct api_header *h);
 /* The user that the request's Impersonate- headers name takes the place of the one who asks.
- * nonzero: answered. */
-int auth_impersonate(struct api_request *r);
-int auth_authorize(struct api_request *r); /* nonzero: answered */
+ * This and the next are steps, which `resume` repeats. */
+int auth_impersonate(struct api_request *r, void (*resume)(struct api_request *r));
+int auth_authorize(struct api_request *r, void (*resume)(struct api_request *r));
 void token_request(struct api_request *r);
 
 /* ---- the verbs ---- */

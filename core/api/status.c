@@ -1,6 +1,8 @@
 /* Error answers: metav1.Status, worded as upstream's apimachinery/pkg/api/errors. */
 #include <stdio.h>
+#include "api/admission/quota_flight.h"
 #include "api/admission/system_writes.h"
+#include "api/auth/auth.h"
 #include "api/reply.h"
 #include "api/request.h"
 #include "api/server.h"
@@ -40,6 +42,11 @@ static void fail_plain(struct api_request *r)
 int fail_status(struct api_request *r, int http, const char *reason, struct json *details,
                 const char *fmt, ...)
 {
+    /* A refusal may be due to a provisional decision (auth/auth.h); a timeout is not. */
+    if (http != 504 && r->write && auth_wait(r, r->write->again) != 0) {
+        quota_flight_end(r->write, false);
+        return -E_BAD_REQUEST;
+    }
     char message[8192];
     va_list ap;
     va_start(ap, fmt);

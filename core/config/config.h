@@ -13,7 +13,7 @@
 
 enum { CONFIG_FILE_MOST = 768 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536 };
 enum { CONFIG_INSTALL = 1024, CONFIG_IMPORTED = 1024, CONFIG_AUDIT_WEBHOOK = 32768 };
-enum { CONFIG_NODE_IP = 128 };
+enum { CONFIG_NODE_IP = 128, CONFIG_AUTH_WEBHOOKS = 32768 };
 
 /* What the supervisor needs itself, and what it passes to the roles unparsed. */
 struct config {
@@ -40,6 +40,7 @@ struct config {
     char settings[START_SETTINGS];      /* see role_start */
 
     char audit_webhook[CONFIG_AUDIT_WEBHOOK]; /* compact JSON, or "" */
+    char auth_webhooks[CONFIG_AUTH_WEBHOOKS]; /* likewise */
 
     /* The first mistake that earlier releases accepted, if `problem` has a code. A node starts in
      * spite of it; commands and the API refuse it. It is not sent to the supervisor. */

@@ -1,42 +1,13 @@
 /*
  * Validates api.authentication, an AuthenticationConfiguration of apiserver.config.k8s.io, by the
- * rules of kube-apiserver. As there, null and "" mean that a field is not set, except in `prefix`.
+ * rules of kube-apiserver. In `prefix`, "" is a value.
  */
 #include "api/auth/auth.h"
 #include "api/auth/oidc/claim_mapping.h"
-#include "base/str_buffer.h"
 #include "config/config_check.h"
+#include "config/config_document.h"
 
-#define API_GROUP "apiserver.config.k8s.io"
-
-enum { MAX_ISSUERS = 64, MAX_ELEMENTS = 256 };
-
-struct field_rule {
-    const char *name;
-    enum json_type type;
-    bool list; /* of that type */
-    bool required;
-    const struct field_rule *members; /* ends with one without a name */
-    /* Of the value or each element, once its members are valid. As in config_keys.h. */
-    const char *(*check)(struct config_value *v);
-    const char *unique[2]; /* paths at which the elements of a list must differ; "": themselves */
-};
-
-static bool is_set(const struct json *j)
-{
-    return !json_absent(j) && !(json_is(j, JSON_STRING) && !j->string.n) &&
-           !(json_is(j, JSON_ARRAY) && !json_count(j));
-}
-
-static bool has(const struct config_value *v, const char *member)
-{
-    return is_set(json_get(v->json, member));
-}
-
-static bool unset_or(const struct config_value *v, const char *member, const char *text)
-{
-    return !has(v, member) || str_is(json_path_str(v->json, member), text);
-}
+enum { MAX_ISSUERS = 64 };
 
 /* ---- rules ---- */
 
@@ -59,14 +30,14 @@ static const char *check_issuer(struct config_value *v)
     if (str_eq(without_final_slashes(json_path_str(v->json, "url")),
                without_final_slashes(json_path_str(v->json, "discoveryURL"))))
         return config_blame(v, "discoveryURL", "the discovery document's URL, not the issuer's");
-    if (has(v, "certificateAuthority") &&
+    if (field_is_set(v, "certificateAuthority") &&
         !config_certificates_ok(json_path_str(v->json, "certificateAuthority")))
         return config_blame(v, "certificateAuthority", "valid PEM certificates");
-    if (!unset_or(v, "audienceMatchPolicy", "MatchAny"))
+    if (!field_is_unset_or(v, "audienceMatchPolicy", "MatchAny"))
         return config_blame(v, "audienceMatchPolicy", "MatchAny");
-    if (json_count(json_get(v->json, "audiences")) > 1 && !has(v, "audienceMatchPolicy"))
+    if (json_count(json_get(v->json, "audiences")) > 1 && !field_is_set(v, "audienceMatchPolicy"))
         return config_blame(v, "audiences", "one audience, or `audienceMatchPolicy: MatchAny`");
-    if (!unset_or(v, "egressSelectorType", "controlplane"))
+    if (!field_is_unset_or(v, "egressSelectorType", "controlplane"))
         return config_blame(v, "egressSelectorType",
                             "controlplane: issuers are reached from the node's own network");
     return NULL;
@@ -76,18 +47,18 @@ static const char one_source[] = "either claim or expression";
 
 static const char *check_claim_rule(struct config_value *v)
 {
-    if (has(v, "claim") == has(v, "expression"))
+    if (field_is_set(v, "claim") == field_is_set(v, "expression"))
         return one_source;
-    if (has(v, "claim") && has(v, "message"))
+    if (field_is_set(v, "claim") && field_is_set(v, "message"))
         return config_blame(v, "message", "a message only with expression");
-    if (has(v, "expression") && has(v, "requiredValue"))
+    if (field_is_set(v, "expression") && field_is_set(v, "requiredValue"))
         return config_blame(v, "requiredValue", "a required value only with claim");
     return NULL;
 }
 
 static const char *check_source(struct config_value *v)
 {
-    return has(v, "claim") && has(v, "expression") ? one_source : NULL;
+    return field_is_set(v, "claim") && field_is_set(v, "expression") ? one_source : NULL;
 }
 
 static const char *check_prefixed(struct config_value *v)
@@ -95,14 +66,16 @@ static const char *check_prefixed(struct config_value *v)
     const bool prefix = !json_absent(json_get(v->json, "prefix"));
     if (check_source(v))
         return one_source;
-    if (has(v, "expression") && prefix)
+    if (field_is_set(v, "expression") && prefix)
         return config_blame(v, "prefix", "a prefix only with claim: add it in the expression");
-    return has(v, "claim") && !prefix ? "the key 'prefix' beside claim; \"\" is no prefix" : NULL;
+    return field_is_set(v, "claim") && !prefix ? "the key 'prefix' beside claim; \"\" is no prefix"
+                                               : NULL;
 }
 
 static const char *check_username(struct config_value *v)
 {
-    return has(v, "claim") || has(v, "expression") ? check_prefixed(v) : one_source;
+    return field_is_set(v, "claim") || field_is_set(v, "expression") ? check_prefixed(v)
+                                                                     : one_source;
 }
 
 static const char *check_extra_key(struct config_value *v)
@@ -131,21 +104,15 @@ static const char *check_path(struct config_value *v)
 
 static const char *check_anonymous(struct config_value *v)
 {
-    if (has(v, "conditions") && !json_path_bool(v->json, "enabled", false))
+    if (field_is_set(v, "conditions") && !json_path_bool(v->json, "enabled", false))
         return config_blame(v, "conditions", "conditions only with `enabled: true`");
     return NULL;
 }
 
 static const char *check_document(struct config_value *v)
 {
-    if (!unset_or(v, "kind", "AuthenticationConfiguration"))
-        return config_blame(v, "kind", "AuthenticationConfiguration");
-    if (!unset_or(v, "apiVersion", API_GROUP "/v1") &&
-        !unset_or(v, "apiVersion", API_GROUP "/v1beta1") &&
-        !unset_or(v, "apiVersion", API_GROUP "/v1alpha1"))
-        return config_blame(v, "apiVersion", API_GROUP "/v1, v1beta1 or v1alpha1");
     if (json_count(json_get(v->json, "jwt")) <= MAX_ISSUERS)
-        return NULL;
+        return config_document_check_kind(v, "AuthenticationConfiguration");
     err_set(&v->scratch, E_INVALID, "at most %d issuers", MAX_ISSUERS);
     return config_blame(v, "jwt", v->scratch.text);
 }
@@ -204,92 +171,10 @@ static const struct field_rule document[] = {
     {0},
 };
 
-/* ---- validation by the schema ---- */
-
-static const char *check_value(struct config_value *v, const struct field_rule *f,
-                               const struct json *j);
-
-static const struct json *part_at(const struct json *j, const char *path)
-{
-    return path[0] ? json_path(j, path) : j;
-}
-
-/* Blames the second of two equal values. */
-static bool repeats(struct config_value *v, const struct json *list, const char *path)
-{
-    for (const struct json *b = path ? json_first(list) : NULL; b; b = b->next) {
-        v->json = part_at(b, path);
-        for (const struct json *a = json_first(list); a != b && is_set(v->json); a = a->next)
-            if (str_eq(json_str(part_at(a, path)), json_str(v->json)))
-                return true;
-    }
-    return false;
-}
-
-static const char *check_list(struct config_value *v, const struct field_rule *f,
-                              const struct json *list)
-{
-    if (!json_is(list, JSON_ARRAY))
-        return "a list";
-    if (json_count(list) > MAX_ELEMENTS) {
-        err_set(&v->scratch, E_INVALID, "at most %d elements", MAX_ELEMENTS);
-        return v->scratch.text;
-    }
-    for (const struct json *element = json_first(list); element; element = element->next) {
-        const char *expected = check_value(v, f, element);
-        if (expected || !is_set(element))
-            return expected ? expected : "a non-empty string";
-    }
-    return repeats(v, list, f->unique[0]) || repeats(v, list, f->unique[1])
-               ? "a value that no earlier element of the list has"
-               : NULL;
-}
-
-static const char *check_member(struct config_value *v, const struct field_rule *members,
-                                const struct json *member)
-{
-    v->json = member;
-    for (const struct field_rule *f = members; f->name; f++) {
-        if (!str_is(member->key, f->name))
-            continue;
-        if (json_absent(member))
-            return NULL;
-        return f->list ? check_list(v, f, member) : check_value(v, f, member);
-    }
-    v->scratch.text[0] = 0;
-    for (const struct field_rule *f = members; f->name; f++)
-        str_shorten_append(v->scratch.text, sizeof v->scratch.text, "%s %s",
-                           f == members ? "one of" : ",", f->name);
-    return v->scratch.text;
-}
-
-static const char *check_value(struct config_value *v, const struct field_rule *f,
-                               const struct json *j)
-{
-    static const char *const types[] = {
-        [JSON_BOOL] = "true or false", [JSON_STRING] = "a string", [JSON_OBJECT] = "a mapping"};
-    v->json = j;
-    if (!json_is(j, f->type) || str_find_byte(json_str(j), 0) >= 0)
-        return types[f->type];
-    for (const struct json *member = json_first(j); member; member = member->next) {
-        const char *expected = check_member(v, f->members, member);
-        if (expected)
-            return expected;
-    }
-    v->json = j;
-    for (const struct field_rule *m = f->members; m && m->name; m++) {
-        if (m->required && !has(v, m->name)) {
-            err_set(&v->scratch, E_INVALID, "the key '%s' with a value", m->name);
-            return v->scratch.text;
-        }
-    }
-    return f->check && is_set(j) ? f->check(v) : NULL;
-}
-
 const char *config_check_authentication(struct config_value *v)
 {
     static const struct field_rule root = {OBJECT(document), .check = check_document};
-    return check_value(v, &root, v->json);
+    return config_document_check(v, &root);
 }
 
 const char *config_check_api(struct config_value *v)

@@ -3,6 +3,7 @@
 #include "config/config_keys.h"
 
 #include "config/config_audit.h"
+#include "config/config_auth_webhooks.h"
 #include "config/config_check.h"
 #include "config/config_disable.h"
 #include "config/config_kernel.h"
@@ -388,6 +389,9 @@ const struct config_key config_keys[] = {
      .default_text = "`true`",
      .description = "writing a ResourceClaim's status also needs `resourceclaims/driver` or "
                     "`resourceclaims/binding`. With `false`, a DRA driver can change allocations"},
+    {"api.owner_change_requires_delete", .type = CONFIG_BOOL, .restarts = RESTART(CONTROL),
+     .default_text = "`false`; `true` in a cluster that 0.3.0 or earlier created",
+     .description = "changing an object's owners needs the permission to delete it"},
     {"api.service_account", .type = CONFIG_OBJECT, .restarts = RESTART(CONTROL)},
     {"api.service_account.issuer", .type = CONFIG_TEXT, .max = 255,
      .check = config_check_issuer_url, .default_text = "`https://kubernetes.default.svc.DOMAIN`",
@@ -402,6 +406,7 @@ const struct config_key config_keys[] = {
     {"api.authentication", .type = CONFIG_ANY, .restarts = RESTART(CONTROL),
      .check = config_check_authentication, .default_text = "none",
      .description = "an [AuthenticationConfiguration](../operate/authentication.md)"},
+    AUTH_WEBHOOK_ROWS,
     {"api.pod_security", .type = CONFIG_ANY, .restarts = RESTART(CONTROL),
      .check = config_check_pod_security, .default_text = "`privileged`, without exemptions",
      .description = "[Pod Security defaults and exemptions](../security/pod-security.md): a "

@@ -71,7 +71,7 @@ static const struct role roles[ROLE__COUNT] = {
                       .links = LINK(KEYS),
                       .sockets = SOCKET(DIR) | SOCKET(PEERS) | SOCKET(TOKEN) | SOCKET(ETCD) |
                                  SOCKET(DATASTORE) | SOCKET(OUTBOUND) | SOCKET(PROXY_ENV) |
-                                 SOCKET(DISK_KEY) | SOCKET(AUDIT_WEBHOOK),
+                                 SOCKET(DISK_KEY) | SOCKET(AUDIT_WEBHOOK) | SOCKET(AUTH_WEBHOOKS),
                       .dir = "store",
                       .oom_score_adj = -900,
                       .memory_min_bytes = 64 * 1024 * 1024,

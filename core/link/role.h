@@ -78,6 +78,7 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET_AUDIT_WEBHOOK, /* no socket: a file in memory, api.audit_webhook of keelson.yaml as JSON */
     ROLE_SOCKET_API_FILTER, /* ROLE_SOCKET_API again, if pods must be admitted to it (init/api_listener.h) */
     ROLE_SOCKET_POD_NAMESPACES, /* no socket: a file in memory that `node` writes for `dns` (dns/holders.h) */
+    ROLE_SOCKET_AUTH_WEBHOOKS, /* no socket: a file in memory, api.auth_webhooks of keelson.yaml as JSON */
     ROLE_SOCKET__COUNT
 };
 

@@ -31,6 +31,9 @@ def configuration(place: str, *keys: str) -> dict[str, Any]:
 
     values: dict[str, Any] = {
         "api.audit_webhook": {"url": f"https://{NOWHERE}/events?key={m('api.audit_webhook')}", "token": m("api.audit_webhook")},
+        "api.auth_webhooks": {"token": {"kubeconfig": "planted"}, "kubeconfigs": {"planted": {
+            "clusters": [{"cluster": {"server": f"https://{NOWHERE}/{m('api.auth_webhooks')}"}}],
+            "users": [{"user": {"token": m("api.auth_webhooks")}}]}}},
         "backup.passphrase": m("backup.passphrase"),
         "bgp.peers": [{"address": "10.92.0.1", "as": 64513, "passive": True, "password": m("bgp.peers")}],
         "encryption.recovery_passphrase": m("encryption.recovery_passphrase"),

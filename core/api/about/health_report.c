@@ -12,49 +12,62 @@
 #include "health/cluster.h"
 #include "port/crypto.h"
 
-enum { MAX_FINDINGS = 500, REASON_BYTES = 4096 };
+enum { MAX_FINDINGS = 500 };
+
+struct permissions {
+    bool kinds[HEALTH_KINDS], machines, problems;
+    struct json *forbidden;
+};
 
 struct assessment {
     struct object_scan scan;
     struct health_cluster cluster;
     enum health_kind_id kind;
-    struct auth_ask request; /* as it was authorized */
     const char *namespace;
-    bool reads_machines;
-    struct json *forbidden;
+    struct permissions may_read;
 };
 
-static bool allows(struct assessment *h, const struct auth_ask *ask, const char *name)
+static bool allows(struct api_request *r, struct permissions *p, const struct auth_ask *ask)
 {
-    struct api_request *r = h->scan.request;
-    CLEANUP_BUF struct buf reason;
-    buf_init(&reason, REASON_BYTES);
-    if (auth_allows(r->api, ask, &reason))
+    if (auth_allows(r, ask, NULL))
         return true;
-    json_append(&r->arena, h->forbidden, json_new_cstr(&r->arena, name));
+    json_append(&r->arena, p->forbidden,
+                json_new_cstr(&r->arena, ask->is_resource ? ask->resource : ask->path));
     return false;
 }
 
-static bool may_list(struct assessment *h, const char *group, const char *resource, const char *ns)
+/* A step (request.h). */
+static int find_permissions(struct api_request *r, const char *ns, struct permissions *p)
 {
-    struct auth_ask ask = h->request;
-    ask.is_resource = true;
-    ask.verb = "list";
-    ask.group = group;
-    ask.resource = resource;
-    ask.ns = ns;
-    return allows(h, &ask, resource);
+    struct auth_ask path;
+    const int rc = auth_ask_of(r, &path);
+    if (rc != 0)
+        return rc;
+    struct auth_ask list = path;
+    list.is_resource = true;
+    list.verb = "list";
+    list.group = MACHINE_GROUP;
+    list.resource = "nodemachines";
+    p->forbidden = json_new(&r->arena, JSON_ARRAY);
+    p->machines = allows(r, p, &list);
+    for (size_t i = 0; i < HEALTH_KINDS; i++) {
+        list.group = health_kinds[i].group;
+        list.resource = health_kinds[i].resource;
+        list.ns = health_kinds[i].workload ? ns : "";
+        p->kinds[i] = allows(r, p, &list);
+    }
+    path.path = "/problems";
+    p->problems = allows(r, p, &path);
+    return auth_wait(r, health_report_serve);
 }
 
 static void finish(struct assessment *h)
 {
     struct api_request *r = h->scan.request;
     struct arena *a = &r->arena;
-    struct auth_ask ask = h->request;
     struct cert_outline ca;
     struct json *reports = NULL;
-    ask.path = "/problems";
-    const int rc = allows(h, &ask, ask.path) ? problem_reports_list(r, &reports) : 0;
+    const int rc = h->may_read.problems ? problem_reports_list(r, &reports) : 0;
     health_cluster_add_reports(&h->cluster, reports);
     health_cluster_finish(
         &h->cluster, cert_outline(str_of(r->api->ca_pem), &ca) == 0 ? ca.not_after_s * 1000 : 0, 0);
@@ -62,7 +75,7 @@ static void finish(struct assessment *h)
     json_set(a, out, "problems", h->cluster.report.problems);
     json_set(a, out, "notes", h->cluster.report.notes);
     json_set_i64(a, out, "omitted", h->cluster.report.omitted);
-    json_set(a, out, "forbidden", h->forbidden);
+    json_set(a, out, "forbidden", h->may_read.forbidden);
     if (rc < 0 || a->failed)
         fail_memory(r);
     else
@@ -73,7 +86,7 @@ static void add_object(struct object_scan *s, const struct json *object)
 {
     struct assessment *h = (struct assessment *)s;
     const struct json *machine =
-        h->kind == HEALTH_NODES && h->reads_machines
+        h->kind == HEALTH_NODES && h->may_read.machines
             ? object_scan_load(s, "/" MACHINE_GROUP "/nodemachines", STR(""),
                                json_path_str(object, "metadata.name"))
             : NULL;
@@ -95,7 +108,7 @@ static void begin_kind(struct object_scan *s)
     for (; h->kind < HEALTH_KINDS; h->kind++) {
         const struct health_kind *k = &health_kinds[h->kind];
         const char *ns = k->workload ? h->namespace : "";
-        if (!may_list(h, k->group, k->resource, ns))
+        if (!h->may_read.kinds[h->kind])
             continue;
         const char *prefix =
             arena_printf(&s->scratch, "/%s/%s%s%s", k->group[0] ? k->group : "core", k->resource,
@@ -114,14 +127,17 @@ void health_report_serve(struct api_request *r)
         fail_bad_request(r, "namespace: %s", names_dns1123_label(ns));
         return;
     }
+    const char *namespace = ns.n ? arena_str(&r->arena, ns).p : "";
+    struct permissions may_read;
+    if (find_permissions(r, namespace, &may_read) != 0)
+        return;
     struct assessment *h = (struct assessment *)object_scan_new(r, sizeof *h);
-    if (!h || auth_ask_of(r, &h->request) != 0)
+    if (!h)
         return;
     health_cluster_init(&h->cluster, &r->arena, api_now_us(r->api) / 1000);
     h->cluster.report.max_findings = MAX_FINDINGS;
-    h->namespace = ns.n ? arena_str(&r->arena, ns).p : "";
-    h->forbidden = json_new(&r->arena, JSON_ARRAY);
-    h->reads_machines = may_list(h, MACHINE_GROUP, "nodemachines", "");
+    h->namespace = namespace;
+    h->may_read = may_read;
     if (r->arena.failed)
         fail_memory(r);
     else

@@ -42,7 +42,7 @@ static bool may_set_addresses(struct write *w, struct str name)
                                  .path = ""};
     struct buf reason CLEANUP_BUF = {0};
     buf_init(&reason, REASON_BYTES);
-    return ask.ns && ask.name && auth_allows(w->api, &ask, &reason);
+    return ask.ns && ask.name && auth_allows(w->r, &ask, &reason);
 }
 
 int admit_external_ips(struct write *w)

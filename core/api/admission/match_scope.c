@@ -70,15 +70,19 @@ static int check(void *ctx, const struct cel_check *c, bool *ret_allowed, struct
                            .ns = text(a, c->namespace),
                            .name = text(a, c->name),
                            .path = text(a, c->path),
-                           .field_selector = c->field_selector};
+                           .field_selector = c->field_selector,
+                           .label_selector = c->label_selector};
     buf_init(&reason, 2000);
     if (c->service_account_name.n) {
         if (!service_account(a, c, &account))
             return err_set(err, E_NOMEM, "out of memory");
         ask.user = &account;
     }
-    *ret_allowed = auth_allows(s->q->w->api, &ask, &reason);
+    struct err failure = {0};
+    *ret_allowed = auth_decide(s->q->w->r, &ask, &reason, &failure) == AUTH_ALLOW;
     *ret_reason = arena_str(a, buf_str(&reason));
+    if (failure.code)
+        return err_set(err, failure.code, "%s", failure.text);
     return a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 

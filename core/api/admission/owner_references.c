@@ -5,8 +5,11 @@
  * default, so charts do not grant that.
  */
 #include "api/auth/auth.h"
+#include "api/object.h"
+#include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
+#include "client/cluster_switch.h"
 
 static int check_delete(struct write *w)
 {
@@ -26,12 +29,21 @@ static int check_delete(struct write *w)
                            .ns = ns,
                            .name = name,
                            .path = ""};
-    if (auth_allows(w->api, &ask, &reason))
+    if (auth_allows(w->r, &ask, &reason))
         return 0;
     const char *why =
         arena_printf(w->a, "cannot set an ownerRef on a resource you can't delete: %s, <nil>",
                      buf_len(&reason) ? buf_cstr(&reason) : "");
     return why ? fail_forbidden(w->r, w->resource, w->name, why) : fail_memory(w->r);
+}
+
+static bool is_enforced(struct write *w)
+{
+    const struct json *key = json_get(w->api->settings, "owner_change_requires_delete");
+    if (!json_absent(key))
+        return json_bool(key, true);
+    const struct json *namespace = object_load(w->api, w->a, "", "namespaces", STR(""), STR(SWITCH_NAMESPACE), NULL);
+    return cluster_switch(namespace, SWITCH_OWNER_CHANGES) != SWITCH_ALWAYS;
 }
 
 int admit_owner_references(struct write *w)
@@ -41,5 +53,5 @@ int admit_owner_references(struct write *w)
     if (w->is_delete || w->view || cstr_eq(w->subresource, "binding") ||
         (!json_count(now) && !json_count(old)) || (now && old && json_equal(now, old)))
         return 0;
-    return w->is_create ? 0 : check_delete(w); /* who makes an object could as well not make it */
+    return w->is_create || !is_enforced(w) ? 0 : check_delete(w); /* who makes an object could as well not make it */
 }

@@ -55,7 +55,7 @@ static bool granted(struct write *w, const struct json *pod, const char *audienc
                                  .ns = json_path_cstr(pod, "metadata.namespace"),
                                  .name = arena_strndup(w->a, w->name.p, w->name.n),
                                  .path = ""};
-    return ask.name && auth_allows(w->api, &ask, NULL);
+    return ask.name && auth_allows(w->r, &ask, NULL);
 }
 
 int admit_token_audience(struct write *w, const struct json *pod)

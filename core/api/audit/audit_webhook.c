@@ -1,6 +1,7 @@
 /* See audit_webhook.h. Either the timer is armed or a request is in flight. */
 #include "api/audit/audit_webhook.h"
 
+#include "api/authorization_header.h"
 #include "api/problems.h"
 #include "api/server.h"
 #include "base/backoff.h"
@@ -190,21 +191,6 @@ static void send_batch(void *ctx)
         retry_later(h, err.text, 0);
 }
 
-static const char *authorization_of(struct arena *a, const struct json *settings)
-{
-    if (json_path_str(settings, "token").n)
-        return arena_printf(a, "Bearer %s", json_path_cstr(settings, "token"));
-    if (!json_path_str(settings, "username").n)
-        return NULL;
-    const struct str pair = str_of(arena_printf(a, "%s:%s", json_path_cstr(settings, "username"),
-                                                json_path_cstr(settings, "password")));
-    char *encoded = arena_alloc(a, base64_encoded_size(pair.n));
-    if (!encoded)
-        return NULL;
-    base64_encode(encoded, pair.p, pair.n);
-    return arena_printf(a, "Basic %s", encoded);
-}
-
 int audit_webhook_new(struct api *api, struct audit_log *log, const struct json *settings,
                       struct audit_webhook **ret_webhook)
 {
@@ -216,7 +202,7 @@ int audit_webhook_new(struct api *api, struct audit_log *log, const struct json 
     arena_init(&h->arena, LIMIT_REQUEST_ARENA);
     loop_timer_init(&h->timer, send_batch, h);
     h->settings = json_clone(&h->arena, settings);
-    h->authorization = authorization_of(&h->arena, settings);
+    h->authorization = authorization_header_of(&h->arena, settings);
     if (h->arena.failed) {
         audit_webhook_free(h);
         return -E_NOMEM;

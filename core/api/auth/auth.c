@@ -7,6 +7,7 @@
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/auth/seen.h"
 #include "api/auth/signing/key_registry.h"
+#include "api/auth/webhook/webhooks.h"
 #include "api/server.h"
 
 enum { ARENA_BYTES = 256 * 1024 };
@@ -44,6 +45,7 @@ void auth_free(struct api *api)
 {
     rbac_free(api->rbac);
     node_graph_free(api->node_graph);
+    auth_webhooks_free(api->auth_webhooks);
     oidc_auth_free(api->oidc);
     mem_free(api->seen);
     arena_done(&api->auth_arena);

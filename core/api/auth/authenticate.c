@@ -85,12 +85,16 @@ static bool asks_cluster_info(const struct api_request *r)
            str_is(u->resource, "configmaps") && str_is(u->name, "cluster-info") && !u->subresource.n;
 }
 
+bool auth_path_bootstraps(const struct api_request *r)
+{
+    return asks_cluster_info(r) || str_is(r->url.path, TRUST_BUNDLE_PATH) || access_recovery_requested(r);
+}
+
 static bool allows_anonymous(const struct api_request *r)
 {
     const struct json *config = json_path(r->api->settings, "authentication.anonymous");
     const struct json *conditions = json_get(config, "conditions");
-    /* No setting closes these: nodes and administrators need them to obtain credentials. */
-    if (asks_cluster_info(r) || str_is(r->url.path, TRUST_BUNDLE_PATH) || access_recovery_requested(r))
+    if (auth_path_bootstraps(r))
         return true;
     if (json_absent(config))
         return auth_path_open(r) || issuer_serves(r->url.path);

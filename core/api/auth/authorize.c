@@ -1,14 +1,22 @@
 /*
  * May they. In upstream's order: the administrators (system:masters) may do anything; nodes what
- * the node authorizer says; then roles and bindings decide.
+ * the node authorizer says; then roles and bindings decide. An AuthorizationConfiguration sets another
+ * order, with webhooks.
  */
 #include "api/audit/audit.h"
 #include "api/auth/auth.h"
 #include "api/auth/secret_resources.h"
+#include "api/auth/webhook/access_review.h"
+#include "api/auth/webhook/review.h"
+#include "api/local.h"
 #include "api/problems.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/write.h"
+#include "base/identities.h"
+#include "client/node_certificates.h"
 #include "codec/selector.h"
+#include "port/credentials.h"
 
 enum { REASON_BYTES = 8192 };
 
@@ -36,22 +44,106 @@ static const char *quoted(struct arena *a, const char *text)
     return kept ? kept : "\"\"";
 }
 
-bool auth_allows(struct api *api, const struct auth_ask *ask, struct buf *reason)
+/* What the Node and RBAC authorizers grant them no webhook can deny or delay: it may run in this
+ * cluster, and its configuration is changed through this API. */
+static bool is_essential(const struct api_request *r, const struct user *u)
 {
-    if (user_in(ask->user, "system:masters"))
-        return true;
-    if (node_authorizer_allows(api, ask, reason))
-        return true;
-    if (!api->rbac || !rbac_allows(api->rbac, ask, reason))
+    static const char *const groups[] = {ADMIN_GROUP, "system:nodes", IDENTITY_DNS_GROUP, EXPIRED_NODES_GROUP,
+                                         "system:bootstrappers"};
+    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++)
+        if (user_in(u, groups[i]))
+            return true;
+    if (u != &r->user || r->as)
+        return identity_is_api_server(u->name);
+    return auth_path_open(r) || auth_path_bootstraps(r) || cstr_eq(r->certificate.user, "system:coredns") ||
+           cstr_eq(r->certificate.user, "system:serviceaccount:kube-system:horizontal-pod-autoscaler");
+}
+
+enum secret_access auth_secret_access(struct api_request *r, const struct auth_ask *ask)
+{
+    struct auth_ask creation;
+    const enum secret_access access = secret_resource_access(r->api->rbac, ask, &creation);
+    return access == SECRET_ACCESS_FULL || auth_allows(r, &creation, NULL) ? SECRET_ACCESS_FULL : access;
+}
+
+static bool hides_secrets(struct api_request *r, const struct auth_ask *ask, struct buf *reason)
+{
+    struct auth_ask creation;
+    if (secret_resource_access(r->api->rbac, ask, &creation) != SECRET_ACCESS_NONE || auth_allows(r, &creation, NULL))
         return false;
-    if (secret_resource_access(api->rbac, ask) != SECRET_ACCESS_NONE)
-        return true;
     if (reason) {
         buf_clear(reason);
         buf_printf(reason, "it reveals the cluster's secrets, so a read-only role must name %s/%s", ask->resource,
                    ask->subresource);
     }
-    return false;
+    return true;
+}
+
+static bool role_allows(struct api_request *r, const struct auth_ask *ask, struct buf *reason)
+{
+    return r->api->rbac && rbac_allows(r->api->rbac, ask, reason) && !hides_secrets(r, ask, reason);
+}
+
+static enum auth_decision consult(const struct authorizer *z, struct api_request *r, const struct auth_ask *ask,
+                                  struct buf *reason, struct err *failure)
+{
+    if (z->type == AUTHORIZER_NODE)
+        return node_authorizer_allows(r->api, ask, reason) ? AUTH_ALLOW : AUTH_NO_OPINION;
+    if (z->type == AUTHORIZER_RBAC)
+        return role_allows(r, ask, reason) ? AUTH_ALLOW : AUTH_NO_OPINION;
+    const enum auth_decision decision = access_review_decide(z, r, ask, reason, failure);
+    return decision == AUTH_ALLOW && hides_secrets(r, ask, reason) ? AUTH_NO_OPINION : decision;
+}
+
+/* The reason is that of the deciding authorizer, or else has a line from each. */
+static enum auth_decision consult_in_order(const struct authorizer *z, struct api_request *r, const struct auth_ask *ask,
+                                           struct buf *reason, struct err *failure)
+{
+    enum auth_decision decision = AUTH_NO_OPINION;
+    for (; z && decision == AUTH_NO_OPINION; z = z->next) {
+        struct buf one CLEANUP_BUF;
+        struct err err = {0};
+        buf_init(&one, REASON_BYTES);
+        decision = consult(z, r, ask, &one, &err);
+        if (err.code || decision != AUTH_NO_OPINION)
+            *failure = err;
+        if (reason && decision != AUTH_NO_OPINION)
+            buf_clear(reason);
+        if (reason && buf_len(&one))
+            buf_printf(reason, "%s%s", buf_len(reason) ? "\n" : "", buf_cstr(&one));
+    }
+    return decision;
+}
+
+enum auth_decision auth_decide(struct api_request *r, const struct auth_ask *ask, struct buf *reason, struct err *failure)
+{
+    const struct auth_webhooks *webhooks = r->api->auth_webhooks;
+    if (user_in(ask->user, "system:masters"))
+        return AUTH_ALLOW;
+    if (!webhooks || !webhooks->authorizers || (api_local_sent(r) && ask->user == &r->user))
+        return node_authorizer_allows(r->api, ask, reason) || role_allows(r, ask, reason) ? AUTH_ALLOW : AUTH_NO_OPINION;
+    if (is_essential(r, ask->user) && (node_authorizer_allows(r->api, ask, reason) || role_allows(r, ask, reason)))
+        return AUTH_ALLOW;
+    if (reason)
+        buf_clear(reason);
+    return consult_in_order(webhooks->authorizers, r, ask, reason, failure);
+}
+
+bool auth_allows(struct api_request *r, const struct auth_ask *ask, struct buf *reason)
+{
+    struct err failure = {0};
+    return auth_decide(r, ask, reason, &failure) == AUTH_ALLOW;
+}
+
+int auth_wait(struct api_request *r, void (*resume)(struct api_request *r))
+{
+    const int rc = auth_reviews_pending(r) ? auth_reviews_wait(r, resume) : 0;
+    if (rc == -E_TOO_MANY)
+        return api_pool_refuse(r, API_POOL_OIDC_BYTES);
+    if (rc == -E_LIMIT)
+        return fail_status(r, 403, "Forbidden", NULL, "the request needs more than %d calls of authorization webhooks",
+                           MAX_REVIEWS);
+    return rc < 0 ? fail_memory(r) : rc;
 }
 
 const char *auth_denial(struct arena *a, const struct auth_ask *ask, const char *reason)
@@ -135,11 +227,19 @@ int auth_ask_of(struct api_request *r, struct auth_ask *ret)
     return r->arena.failed ? fail_memory(r) : 0;
 }
 
-int auth_require(struct api_request *r, const struct auth_ask *ask)
+int auth_require(struct api_request *r, const struct auth_ask *ask, void (*resume)(struct api_request *r))
 {
+    struct err failure = {0};
     struct buf reason CLEANUP_BUF;
     buf_init(&reason, REASON_BYTES);
-    bool allowed = auth_allows(r->api, ask, &reason);
+    bool allowed = auth_decide(r, ask, &reason, &failure) == AUTH_ALLOW;
+    const int rc = auth_wait(r, resume);
+    if (rc != 0)
+        return rc;
+    if (!allowed && failure.code) {
+        audit_annotate(r, "authorization.k8s.io/reason", "internal error");
+        return fail_status(r, 500, "InternalError", NULL, "Internal error occurred: %s", failure.text);
+    }
     audit_annotate(r, "authorization.k8s.io/decision", allowed ? "allow" : "forbid");
     audit_annotate(r, "authorization.k8s.io/reason", buf_cstr(&reason));
     if (allowed)
@@ -153,10 +253,10 @@ int auth_require_verb(struct api_request *r, const char *verb)
     struct auth_ask ask;
     int rc = auth_ask_of(r, &ask);
     ask.verb = verb;
-    return rc ? rc : auth_require(r, &ask);
+    return rc ? rc : auth_require(r, &ask, r->write->again);
 }
 
-int auth_authorize(struct api_request *r)
+int auth_authorize(struct api_request *r, void (*resume)(struct api_request *r))
 {
     struct auth_ask ask;
     const bool authorizes_itself = str_is(r->url.path, HEALTH_REPORT_PATH) && user_in(&r->user, "system:authenticated");
@@ -166,5 +266,5 @@ int auth_authorize(struct api_request *r)
         return 0;
     }
     int rc = auth_ask_of(r, &ask);
-    return rc ? rc : auth_require(r, &ask);
+    return rc ? rc : auth_require(r, &ask, resume);
 }

@@ -22,7 +22,7 @@ static const char *denial(const struct write *w, const char *verb, const char *s
                                  .path = ""};
     struct buf reason CLEANUP_BUF;
     buf_init(&reason, LIMIT_OBJECT_BYTES);
-    if (auth_allows(w->api, &ask, &reason))
+    if (auth_allows(w->r, &ask, &reason))
         return NULL;
     const char *message =
         auth_denial(w->a, &ask, buf_len(&reason) && !reason.failed ? buf_cstr(&reason) : "");

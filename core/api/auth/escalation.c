@@ -40,7 +40,7 @@ static bool may(struct write *w, const char *verb, const char *resource, struct 
                            .ns = arena_strndup(a, ns.n ? ns.p : "", ns.n),
                            .name = arena_strndup(a, name.n ? name.p : "", name.n),
                            .path = ""};
-    return ask.ns && ask.name && auth_allows(w->api, &ask, NULL);
+    return ask.ns && ask.name && auth_allows(w->r, &ask, NULL);
 }
 
 /* Missing parts of the same group, resource and name become one rule with several verbs. */

@@ -92,7 +92,7 @@ static bool allows(struct attempt *t, const char *group, const char *resource,
                                 .ns = ns,
                                 .name = name,
                                 .path = ""};
-    return auth_allows(t->r->api, &t->last, NULL);
+    return auth_allows(t->r, &t->last, NULL);
 }
 
 static bool allows_identity(struct attempt *t)
@@ -114,7 +114,7 @@ static bool allows_identity(struct attempt *t)
 }
 
 /* Sets t->mode. A refusal names a constrained verb only to a user who has the other of the two. */
-static int authorize(struct attempt *t)
+static int authorize(struct attempt *t, void (*resume)(struct api_request *r))
 {
     struct api_request *r = t->r;
     struct auth_ask action, missing = {0};
@@ -128,13 +128,14 @@ static int authorize(struct attempt *t)
                                    r->url.verb);
         if (!action.verb)
             return fail_memory(r);
-        const bool may_act = auth_allows(r->api, &action, NULL), may_be = allows_identity(t);
+        const bool may_act = auth_allows(r, &action, NULL), may_be = allows_identity(t);
         if (may_act && may_be)
-            return 0;
+            return auth_wait(r, resume);
         if (may_act || may_be)
             missing = may_act ? t->last : action;
     }
-    return allows_identity(t) ? 0 : auth_require(r, missing.verb ? &missing : &t->last);
+    return allows_identity(t) ? auth_wait(r, resume)
+                              : auth_require(r, missing.verb ? &missing : &t->last, resume);
 }
 
 static void add_implied_groups(const struct attempt *t, struct arena *a, struct user *u)
@@ -150,7 +151,7 @@ static void add_implied_groups(const struct attempt *t, struct arena *a, struct 
     user_add_authenticated(a, u);
 }
 
-int auth_impersonate(struct api_request *r)
+int auth_impersonate(struct api_request *r, void (*resume)(struct api_request *r))
 {
     struct attempt t = {.r = r};
     if (!r->as) /* the headers may have been lost for lack of memory */
@@ -158,7 +159,7 @@ int auth_impersonate(struct api_request *r)
     if (!r->as->name[0])
         return fail_bad_request(r, "requested groups, uid or extra without impersonating a user");
     classify(&t, r->as->name);
-    const int rc = authorize(&t);
+    const int rc = authorize(&t, resume);
     if (rc != 0)
         return rc;
     add_implied_groups(&t, &r->arena, r->as);

@@ -31,6 +31,7 @@ struct auth_ask {
     const char *group, *version, *resource, *subresource, *ns, *name; /* of a resource */
     const char *path;                                                 /* otherwise */
     struct str field_selector, label_selector; /* as given, of list, watch and deletecollection */
+    const struct json *reviewed; /* the resourceAttributes of an access review; or NULL */
 };
 
 /* From the array `rules` of a role; NULL is none. -E_NOMEM. */

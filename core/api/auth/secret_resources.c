@@ -39,18 +39,17 @@ static struct auth_ask creation_of(const struct secret_resource *s, const struct
 struct search {
     const struct secret_resource *secret;
     const struct auth_ask *ask;
-    struct auth_ask creation;
     bool revealed;
 };
 
 static void examine(void *ctx, const struct rule *rule)
 {
     struct search *s = ctx;
-    s->revealed = s->revealed || rule_allows(rule, &s->creation) ||
-                  (names(rule, s->secret) && rule_allows(rule, s->ask));
+    s->revealed = s->revealed || (names(rule, s->secret) && rule_allows(rule, s->ask));
 }
 
-enum secret_access secret_resource_access(struct rbac *rbac, const struct auth_ask *ask)
+enum secret_access secret_resource_access(struct rbac *rbac, const struct auth_ask *ask,
+                                          struct auth_ask *ret_creation)
 {
     if (!ask->is_resource || !cstr_eq(ask->group, GROUP))
         return SECRET_ACCESS_FULL;
@@ -61,7 +60,8 @@ enum secret_access secret_resource_access(struct rbac *rbac, const struct auth_a
         /* Other verbs are not served there, but constrained impersonation is authorized by them. */
         if (s->by_wildcard == SECRET_ACCESS_NONE && !cstr_eq(ask->verb, "get"))
             break;
-        struct search search = {.secret = s, .ask = ask, .creation = creation_of(s, ask->user)};
+        struct search search = {.secret = s, .ask = ask};
+        *ret_creation = creation_of(s, ask->user);
         rbac_rules_for(rbac, ask->user, "", examine, &search);
         return search.revealed ? SECRET_ACCESS_FULL : s->by_wildcard;
     }

@@ -17,8 +17,10 @@ enum secret_access {
     SECRET_ACCESS_NONE,
 };
 
-/* For a request that rbac_allows. */
-enum secret_access secret_resource_access(struct rbac *rbac, const struct auth_ask *ask);
+/* For an allowed request. Unless the access is full, *ret_creation is the permission that makes it
+ * so. */
+enum secret_access secret_resource_access(struct rbac *rbac, const struct auth_ask *ask,
+                                          struct auth_ask *ret_creation);
 
 /* Whether `have` reveals all that the rules of `wanted` reveal by name. It assumes that `have`
  * covers `wanted`, and reports as rules_cover does. */

@@ -6,6 +6,7 @@
 #include "api/auth/auth.h"
 #include "api/auth/issuer.h"
 #include "api/auth/oidc/oidc_auth.h"
+#include "api/auth/webhook/token_review.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "codec/jwt.h"
@@ -128,8 +129,8 @@ static int verify_account(struct api_request *r, const struct token_query *q, st
     return request_catch_up(r, q->resume) == REQUEST_WAITS ? REQUEST_WAITS : -E_UNAUTHORIZED;
 }
 
-int tokens_verify(struct api_request *r, const struct token_query *q, struct user *ret,
-                  struct err *err)
+static int verify_here(struct api_request *r, const struct token_query *q, struct user *ret,
+                       struct err *err)
 {
     struct api *api = r->api;
     struct oidc_issuer *external = oidc_auth_find(api->oidc, q->arena, q->token);
@@ -140,4 +141,14 @@ int tokens_verify(struct api_request *r, const struct token_query *q, struct use
         return rc;
     return external ? oidc_auth_verify(external, r, q, ret, err)
                     : verify_bootstrap(api, q->arena, q->token, ret, err);
+}
+
+int tokens_verify(struct api_request *r, const struct token_query *q, struct user *ret,
+                  struct err *err)
+{
+    const struct auth_webhooks *webhooks = r->api->auth_webhooks;
+    const int rc = verify_here(r, q, ret, err);
+    if (rc != -E_UNAUTHORIZED || !q->token.n || !webhooks || !webhooks->token)
+        return rc;
+    return token_review_verify(webhooks->token, r, q, ret, err);
 }

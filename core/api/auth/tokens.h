@@ -1,4 +1,4 @@
-/* Bearer tokens: of service accounts, bootstrap tokens, and of the configured OIDC issuers. */
+/* Bearer tokens: of service accounts, bootstrap tokens, of OIDC issuers and of the token webhook. */
 #ifndef API_AUTH_TOKENS_H
 #define API_AUTH_TOKENS_H
 

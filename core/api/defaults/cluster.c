@@ -198,8 +198,9 @@ static void add_token_tracking(struct defaults *d)
 
 void defaults_add_cluster(struct defaults *d)
 {
-    static const char switches[] = "'annotations':{'" SWITCH_CLASSLESS_INGRESS
-                                   "':'auto','" SWITCH_NODE_LOAD_BALANCERS "':'auto'}";
+    static const char switches[] =
+        "'annotations':{'" SWITCH_CLASSLESS_INGRESS "':'auto','" SWITCH_NODE_LOAD_BALANCERS
+        "':'auto','" SWITCH_OWNER_CHANGES "':'always'}";
     for (size_t i = 0; i < NAMESPACES; i++)
         add(d, OBJECT("", "namespaces", "", namespaces[i], .upkeep = DEFAULT_RECREATE),
             "{'metadata':{%s}}", cstr_eq(namespaces[i], SWITCH_NAMESPACE) ? switches : "");

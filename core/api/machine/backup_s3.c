@@ -94,7 +94,7 @@ static bool may_get(struct write *w, const char *group, const char *resource,
                                  .ns = ns,
                                  .name = name,
                                  .path = ""};
-    return auth_allows(w->api, &ask, NULL);
+    return auth_allows(w->r, &ask, NULL);
 }
 
 /* Whoever chooses the endpoint receives the backups, and parts of the Secret. */

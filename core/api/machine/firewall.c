@@ -201,7 +201,7 @@ static bool is_administrator(struct write *w)
                                         .ns = "",
                                         .name = "",
                                         .path = ""};
-    return auth_allows(w->api, &everything, NULL);
+    return auth_allows(w->r, &everything, NULL);
 }
 
 static int check_client(struct write *w)

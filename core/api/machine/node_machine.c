@@ -24,7 +24,7 @@ static bool may_change(struct write *w, const char *member, const char *name)
                            .ns = "",
                            .name = name,
                            .path = ""};
-    return auth_allows(w->api, &ask, NULL);
+    return auth_allows(w->r, &ask, NULL);
 }
 
 static int check_change(struct write *w, const char *member)

@@ -455,9 +455,12 @@ void connect_handle(struct api_request *r)
         pod_log(r);
         return;
     }
+    struct write *w = write_new(r, schema_resource_main(r->resource), r->url.ns, r->url.name);
+    if (!w)
+        return;
+    w->again = connect_handle;
     if (stream_route_of(r) && authorize_stream(r) != 0)
         return;
-    struct write *w = write_new(r, schema_resource_main(r->resource), r->url.ns, r->url.name);
-    if (w && decode_options(w) == 0 && hooks_ask(w, "CONNECT", admitted) == 0)
+    if (decode_options(w) == 0 && hooks_ask(w, "CONNECT", admitted) == 0)
         admitted(w);
 }

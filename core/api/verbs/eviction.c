@@ -21,6 +21,17 @@ static void evict_admitted(struct write *w)
     rest_delete(w->r);
 }
 
+static void admit_eviction(struct api_request *r)
+{
+    struct write *w = write_new(r, resource_main(r->resource), r->url.ns, r->url.name);
+    if (!w)
+        return;
+    w->view = r->state;
+    w->again = admit_eviction;
+    if (hooks_ask(w, "CREATE", evict_admitted) == 0)
+        rest_delete(r);
+}
+
 void eviction_handle(struct api_request *r)
 {
     struct json *eviction;
@@ -39,12 +50,8 @@ void eviction_handle(struct api_request *r)
         return;
     }
     r->kind = kind_find(resource_main(r->resource));
-    struct write *w = write_new(r, resource_main(r->resource), r->url.ns, r->url.name);
-    if (!w)
-        return;
-    w->view = eviction;
-    if (hooks_ask(w, "CREATE", evict_admitted) == 0)
-        rest_delete(r);
+    r->state = eviction; /* until rest_delete */
+    admit_eviction(r);
 }
 
 bool eviction_is(const struct api_request *r)

@@ -2,6 +2,7 @@
  * Nothing is stored. */
 #include "api/auth/auth.h"
 #include "api/auth/tokens.h"
+#include "api/auth/webhook/webhooks.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -64,6 +65,8 @@ static void read_ask(struct arena *a, const struct json *spec, struct auth_ask *
     ask->name = json_path_cstr(res, "name");
     ask->path = json_path_cstr(path, "path");
     ask->field_selector = selector_text(a, json_get(res, "fieldSelector"));
+    ask->label_selector = json_path_str(res, "labelSelector.rawSelector");
+    ask->reviewed = res;
 }
 
 static void set_answer(struct api_request *r, struct json *o, const struct user *u)
@@ -74,7 +77,13 @@ static void set_answer(struct api_request *r, struct json *o, const struct user 
     struct auth_ask ask = {.user = u};
     buf_init(&reason, REASON_BYTES);
     read_ask(a, json_get(o, "spec"), &ask);
-    json_set_bool(a, status, "allowed", auth_allows(r->api, &ask, &reason));
+    struct err failure = {0};
+    const enum auth_decision decision = auth_decide(r, &ask, &reason, &failure);
+    json_set_bool(a, status, "allowed", decision == AUTH_ALLOW);
+    if (decision == AUTH_DENY)
+        json_set_bool(a, status, "denied", true);
+    if (failure.code)
+        json_set_cstr(a, status, "evaluationError", failure.text);
     if (buf_len(&reason))
         json_set_str(a, status, "reason", buf_str(&reason));
     json_set(a, o, "status", status);
@@ -84,7 +93,7 @@ static void set_answer(struct api_request *r, struct json *o, const struct user 
 static bool other_user(struct arena *a, const struct json *spec, struct user *u)
 {
     bool fits = true;
-    *u = (struct user){.name = json_path_cstr(spec, "user"), .uid = json_path_cstr(spec, "uid")};
+    *u = (struct user){.name = json_path_cstr(spec, "user"), .uid = json_path_cstr(spec, "uid"), .extra = json_get(spec, "extra")};
     for (const struct json *m = json_first(json_get(spec, "groups")); m; m = m->next)
         fits = user_append_group(a, u, json_cstr(m)) && fits;
     return fits;
@@ -149,14 +158,18 @@ static int rules_review(struct api_request *r, struct json *o)
     struct listing l = {a, json_array_at(a, status, "resourceRules"),
                         json_array_at(a, status, "nonResourceRules")};
     bool node = node_of_user(&r->user) != NULL;
+    bool webhook = false;
+    for (const struct authorizer *z = r->api->auth_webhooks ? r->api->auth_webhooks->authorizers : NULL; z; z = z->next)
+        webhook |= z->type == AUTHORIZER_WEBHOOK;
     if (!ns[0])
         return fail_bad_request(r, "no namespace on request");
     if (r->api->rbac)
         rbac_rules_for(r->api->rbac, &r->user, ns, list_rule, &l);
-    json_set_bool(a, status, "incomplete", node);
-    if (node)
+    json_set_bool(a, status, "incomplete", node || webhook);
+    if (node || webhook)
         json_set_cstr(a, status, "evaluationError",
-                      "node authorizer does not support user rule resolution");
+                      node ? "node authorizer does not support user rule resolution"
+                           : "webhook authorizer does not support user rule resolution");
     json_set(a, o, "status", status);
     return 0;
 }
@@ -195,6 +208,7 @@ void reviews_handle(struct api_request *r)
 {
     struct json *o;
     const char *plural = schema_resource_plural(r->resource);
+    arena_clear(&r->work); /* of an attempt that waited */
     int rc = body_read(r, &r->work, r->resource, &o);
     if (rc != 0)
         return;
@@ -206,7 +220,7 @@ void reviews_handle(struct api_request *r)
         rc = rules_review(r, o);
     else
         rc = access_review(r, o, plural);
-    if (rc != 0)
+    if (rc != 0 || auth_wait(r, reviews_handle) != 0)
         return;
     if (r->work.failed)
         fail_memory(r);

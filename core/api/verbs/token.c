@@ -248,6 +248,7 @@ void token_request(struct api_request *r)
     if (!w || body_read(r, w->a, r->resource, &w->object) != 0 || check_name(w) != 0 || write_load(w) != 0)
         return;
     w->subresource = "token";
+    w->again = token_request;
     if (admit_node_restriction(w) != 0 || check_uid(w) != 0)
         return;
     w->view = w->object;

@@ -6,13 +6,13 @@
 #include "main/control/control.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "api/about/problem_reports.h"
 #include "api/api.h"
 #include "api/audit/backends.h"
 #include "api/auth/revocations.h"
+#include "api/auth/webhook/webhooks.h"
 #include "api/host_notes.h"
 #include "api/local.h"
 #include "api/machine/backups.h"
@@ -479,8 +479,6 @@ static void start_api(struct control *c)
         .settings = json_get(c->env->settings, "api"),
         .web_console = c->env->start.web_console,
         .dual_stack = cluster_net_pods6(&c->env->start.cluster, c->env->settings).addr.family != 0,
-        .pod_security = json_path(c->env->settings, "api.pod_security"),
-        .pod_security_minor = (unsigned)json_path_i64(c->env->settings, "api.pod_security_minor_version", 0),
         .configuration_rules = &config_rules,
         .disabled = json_get(c->env->settings, DISABLE_KEY),
         .prices = json_get(c->env->settings, "costs"),
@@ -490,6 +488,8 @@ static void start_api(struct control *c)
     int rc = role_env_url_client(c->env, &o.http, &err);
     if (rc == 0)
         rc = api_new(&o, &c->api, &err);
+    if (rc == 0)
+        rc = auth_webhooks_open(c->api, role_env_socket(c->env, ROLE_SOCKET_AUTH_WEBHOOKS), &err);
     if (rc == 0)
         rc = audit_open(c->api, c->env->settings, c->dir_fd, role_env_socket(c->env, ROLE_SOCKET_AUDIT_WEBHOOK), &err);
     if (rc == 0) {

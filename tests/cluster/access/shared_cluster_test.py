@@ -110,6 +110,13 @@ def a_team_gains_no_rights(c: Cluster) -> None:
     refused(c, "PodSecurity", web("more", hostNetwork=True))
     refused(c, "PodSecurity", web("more", {"securityContext": {}}))
     refused(c, "externalIPs", service("more", externalIPs=["192.0.2.1"]))
+    rbac = "rbac.authorization.k8s.io/v1"
+    for item in (thing("Role", "patcher", rbac, rules=[{"verbs": ["patch"], "apiGroups": [""], "resources": ["services"]}]),
+                 thing("RoleBinding", "patcher", rbac, roleRef={"kind": "Role", "name": "patcher"}, subjects=[{"kind": "User", "name": "bob"}])):
+        c.red.create(within("red", item))
+    owners = '{"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "gone", "uid": "1"}]}}'
+    out = c.teams["blue"].request("PATCH", "/api/v1/namespaces/red/services/web", owners, Content_Type="application/merge-patch+json")[2]
+    expect(b"cannot set an ownerRef" in out, out)
     c.api().create(within("kube-system", web(hostNetwork=True)), dryRun="All")
 
 

@@ -50,6 +50,8 @@ def owners(c):
     cluster.retry(lambda: expect(send(c, "POST", CM, child("free"), "writer")[0] == 201, "may create"))
     expect(send(c, "POST", CM, child("new", ref), "writer")[0] == 201, "who makes it may name its owner")
     patch = {"Content_Type": "application/merge-patch+json"}
+    expect(send(c, "PATCH", CM + "/new", {"metadata": {"ownerReferences": None}}, "writer", **patch)[0] == 200, "a new cluster has no check")
+    c.api.patch("namespace", "kube-system", {"metadata": {"annotations": {"keelson.dev/owner-changes-without-delete": None}}})
     refused(send(c, "PATCH", CM + "/free", {"metadata": {"ownerReferences": [ref]}}, "writer", **patch),
             'configmaps "free" is forbidden: cannot set an ownerRef on a resource you can\'t delete: , <nil>')
     send(c, "POST", CM, child("owned", ref))
@@ -188,6 +190,7 @@ def pod_makers(c):
 
 CONFIG = """
 api:
+  owner_change_requires_delete: false
   pod_security_minor: 28
   pod_security:
     apiVersion: apiserver.config.k8s.io/v1
@@ -236,9 +239,16 @@ def defaults_and_exemptions(c: Control) -> None:
     expect(send(c, "POST", pods, pod)[0] == 201, "a label overrides the default")
 
 
+def owners_by_key(c: Control) -> None:
+    allow(c, "patcher", ("patch", "", "configmaps"))
+    expect("owner-changes" not in str(c.api.get("namespace", "kube-system")["metadata"]["annotations"]), "a restart marks the cluster as new")
+    status, out = send(c, "PATCH", CM + "/owned", {"metadata": {"ownerReferences": None}}, "patcher", Content_Type="application/merge-patch+json")
+    expect(status == 200, out)
+
+
 run(Control(), (
     ("the control plane starts", lambda c: c.start()),
-    ("owners are set by those who may delete", owners),
+    ("in an older cluster, owners are changed by those who may delete", owners),
     ("a new node takes no pods before it is ready", new_nodes),
     ("pods bear their node's zone and region", topology),
     ("certificates are signed and approved by those who may for the signer", signing),
@@ -246,4 +256,5 @@ run(Control(), (
     ("what makes pods is warned of", pod_makers),
     ("the cluster chooses the version of the standards", older_standards),
     ("the cluster sets Pod Security defaults and exemptions", defaults_and_exemptions),
+    ("a key turns the check of owners off", owners_by_key),
 ))

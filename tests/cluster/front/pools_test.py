@@ -375,7 +375,7 @@ def console_sessions(_: Fill) -> None:
 
 
 POOLS = (
-    ("requests waiting for the OIDC issuer", ADDRESS, oidc),
+    ("requests waiting for the OIDC issuer or an auth webhook", ADDRESS, oidc),
     ("unauthenticated connections", ADDRESS, idle_connections),
     ("unauthenticated connections to the peer port", ADDRESS, peer_connections),
     ("connections", GREEDY, connections),

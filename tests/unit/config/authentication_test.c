@@ -1,4 +1,5 @@
-/* Mistakes in api.authentication and api.service_account are refused with their place. */
+/* Mistakes in api.authentication, api.auth_webhooks and api.service_account are refused with their
+ * place. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,30 +9,42 @@
 
 #include "config/config.h"
 
-static const char valid[] = "api:\n"
-                            " authentication:\n"
-                            "  apiVersion: apiserver.config.k8s.io/v1\n"
-                            "  kind: AuthenticationConfiguration\n"
-                            "  jwt:\n"
-                            "  - issuer: {url: 'https://a.example', audiences: [one]}\n"
-                            "    claimMappings: {username: {claim: sub, prefix: ''}}\n"
-                            "  - issuer:\n"
-                            "      url: https://b.example\n"
-                            "      discoveryURL: https://d.example/\n"
-                            "      certificateAuthority: null\n"
-                            "      audiences: [two, three]\n"
-                            "      audienceMatchPolicy: MatchAny\n"
-                            "      egressSelectorType: controlplane\n"
-                            "    claimValidationRules:\n"
-                            "    - {claim: hd, requiredValue: x}\n"
-                            "    - {expression: claims.a == 1, message: m}\n"
-                            "    claimMappings:\n"
-                            "      username: {expression: claims.name}\n"
-                            "      uid: {claim: oid}\n"
-                            "      extra: [{key: e.example/t, valueExpression: claims.t}]\n"
-                            "    userValidationRules: [{expression: user.uid != ''}]\n"
-                            "  anonymous: {enabled: true, conditions: [{path: /livez}]}\n"
-                            " service_account: {issuer: 'https://own.example'}\n";
+static const char valid[] =
+    "api:\n"
+    " authentication:\n"
+    "  apiVersion: apiserver.config.k8s.io/v1\n"
+    "  kind: AuthenticationConfiguration\n"
+    "  jwt:\n"
+    "  - issuer: {url: 'https://a.example', audiences: [one]}\n"
+    "    claimMappings: {username: {claim: sub, prefix: ''}}\n"
+    "  - issuer:\n"
+    "      url: https://b.example\n"
+    "      discoveryURL: https://d.example/\n"
+    "      certificateAuthority: null\n"
+    "      audiences: [two, three]\n"
+    "      audienceMatchPolicy: MatchAny\n"
+    "      egressSelectorType: controlplane\n"
+    "    claimValidationRules:\n"
+    "    - {claim: hd, requiredValue: x}\n"
+    "    - {expression: claims.a == 1, message: m}\n"
+    "    claimMappings:\n"
+    "      username: {expression: claims.name}\n"
+    "      uid: {claim: oid}\n"
+    "      extra: [{key: e.example/t, valueExpression: claims.t}]\n"
+    "    userValidationRules: [{expression: user.uid != ''}]\n"
+    "  anonymous: {enabled: true, conditions: [{path: /livez}]}\n"
+    " service_account: {issuer: 'https://own.example'}\n"
+    " auth_webhooks:\n"
+    "  kubeconfigs:\n"
+    "   /etc/k.yaml: {clusters: [{cluster: {server: 'https://hook'}}], users: [{user: {token: "
+    "t}}]}\n"
+    "  token: {kubeconfig: /etc/k.yaml, cache_ttl: 0s}\n"
+    "  authorization:\n"
+    "   authorizers: [{type: Node, name: node}, {type: RBAC, name: rbac},\n"
+    "    {type: Webhook, name: hook, webhook: {matchConditionSubjectAccessReviewVersion: v1,\n"
+    "     timeout: 3s, failurePolicy: Deny, subjectAccessReviewVersion: v1beta1,\n"
+    "     connectionInfo: {type: KubeConfigFile, kubeConfigFile: /etc/k.yaml},\n"
+    "     matchConditions: [{expression: has(request.uid)}]}}]\n";
 
 static const struct mistake {
     const char *right, *wrong, *message;
@@ -70,6 +83,20 @@ static const struct mistake {
     {"/livez", "livez", "a path"},
     {"own.example", "b.example", "neither api.oidc nor api.authentication"},
     {"own.example", "own.example#x", "fragment"},
+    {"https://hook", "http://hook", "since credentials are set"},
+    {"{clusters: [{", "{clusters: [{name: other, ", "current-context"},
+    {"token: t}", "tokenFile: t}", "without 'tokenFile'"},
+    {"token: t}", "client-key-data: t}", "base64"},
+    {"kubeconfig: /etc", "kubeconfig: /usr", "a name in"},
+    {"ConfigFile: /etc", "ConfigFile: /usr", "a name in"},
+    {"ttl: 0s", "ttl: -1s", "a duration"},
+    {"type: Node", "type: RBAC", "one authorizer of type Node"},
+    {"type: Node", "type: AlwaysAllow", "Node, RBAC or Webhook"},
+    {"name: hook", "name: rbac", "no earlier element"},
+    {"timeout: 3s", "timeout: 31s", "up to 30s"},
+    {"Policy: Deny", "Policy: Ignore", "NoOpinion or Deny"},
+    {"matchConditionSubjectAccessReviewVersion: v1,", "", "matchConditionSubject"},
+    {"request.uid", "request.name", "CEL"},
 };
 
 static void mistakes_are_refused_with_their_line(void **state)

@@ -1,6 +1,7 @@
 /* Policies over a write: every one with every binding and parameter, then the first refusal. */
 #include "api/admission/policy/policy.h"
 #include "api/audit/audit.h"
+#include "api/auth/webhook/review.h"
 #include "api/conversion/conversion.h"
 #include "api/status.h"
 #include "codec/json_format.h"
@@ -65,7 +66,7 @@ static void refused(void *ctx, const struct policy_refusal *why)
     struct judging *j = ctx;
     if (why->denies || has_action(j->b, "Deny"))
         deny(j, why->message, why->reason);
-    if (why->denies)
+    if (why->denies || auth_reviews_pending(j->q->w->r)) /* the write will start again */
         return;
     if (has_action(j->b, "Audit"))
         audit_failure(j, why);

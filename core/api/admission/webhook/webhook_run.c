@@ -3,6 +3,8 @@
  * those before it made, and those that ask for it once more when something changed after them;
  * validating ones all at once. As upstream's plugin/webhook/{mutating,validating}/dispatcher.go.
  */
+#include "api/auth/auth.h"
+#include "api/auth/webhook/review.h"
 #include "api/metrics.h"
 #include "api/admission/system_writes.h"
 #include "api/admission/webhook/webhook.h"
@@ -241,6 +243,8 @@ static int start(struct hook_call *c, struct failure *f)
     int rc = c->selected ? make_review(c, &scratch, &body, f) : 0;
     if (rc != 1)
         return rc;
+    if (auth_reviews_pending(run->q.w->r)) /* the write will start again */
+        return 0;
     c->began_us = api_now_us(run->q.w->api);
     rc = webhook_call_new(run->q.w->api, run->q.w->r->holder.text, c->hook, body, on_answer, c, &c->call, &err);
     if (rc == 0) {
@@ -339,7 +343,8 @@ static void finish(struct hook_run *run)
         return;
     }
     hooks_release(w);
-    ops->go_on(w, object);
+    if (auth_wait(w->r, w->again) == 0)
+        ops->go_on(w, object);
 }
 
 /* What a call says; false: *f refuses the write. */
@@ -503,7 +508,7 @@ int hooks_validate(const struct hook_request *q, const struct hook_ops *ops)
     struct hook_run *run;
     int rc = index_for(q, false, &index);
     if (rc != 0 || !index)
-        return rc;
+        return rc ? rc : auth_wait(q->w->r, q->w->again);
     if ((rc = run_new(q, ops, index, false, &run)) != 0)
         return rc;
     if ((rc = validate(run)) != 0)
@@ -511,5 +516,5 @@ int hooks_validate(const struct hook_request *q, const struct hook_ops *ops)
     if (run->failure.http)
         return answer(run, &run->failure);
     hooks_release(q->w);
-    return 0;
+    return auth_wait(q->w->r, q->w->again);
 }

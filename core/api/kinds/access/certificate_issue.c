@@ -118,7 +118,7 @@ int certificate_check_admin_approval(struct write *w)
                                         .name = "",
                                         .path = ""};
     if (!has_client_signer(w) || !condition_find(w->object, "Approved") ||
-        condition_find(w->old, "Approved") || auth_allows(w->api, &everything, NULL))
+        condition_find(w->old, "Approved") || auth_allows(w->r, &everything, NULL))
         return 0;
     const struct csr_info *info = read_request(w);
     if (!info)

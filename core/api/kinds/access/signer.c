@@ -28,7 +28,7 @@ static bool may(struct write *w, const char *verb, const char *name)
                            .ns = "",
                            .name = name,
                            .path = ""};
-    return name && auth_allows(w->api, &ask, NULL);
+    return name && auth_allows(w->r, &ask, NULL);
 }
 
 bool signer_allows(struct write *w, const char *verb, const char *signer)
