@@ -510,10 +510,12 @@ bench:
 	+@$(call build,all $(BENCH_PROGS),$(BUILD)/keelson.img)
 	@BUILD=$(BUILD) KEELSON=$(BUILD)/keelson PARTS="$(PARTS)" tests/bench/bench
 
+$(BUILD)/regexp_matcher: $(BUILD)/obj/tests/compare/regexp/matcher.o $(patsubst %,$(BUILD)/core_%.a,cel codec base)
+	@$(call LINK_ship,$^)
 compare:
 	@$(call check_number,SEED); $(call check_number,COUNT)
 	@image/prerequisites test-system && image/prerequisites kubeadm
-	+@$(call build,all)
+	+@$(call build,all $(BUILD)/regexp_matcher)
 	@PATH="$$PATH:$(CURDIR)/build/tools:$(CURDIR)/build/tools/kubernetes/bin" BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson \
 	    tests/compare/run $(PARTS)
 

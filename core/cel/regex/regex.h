@@ -1,10 +1,7 @@
 /*
- * Regular expressions in RE2's syntax (github.com/google/re2/wiki/Syntax), matched in time linear
- * in the text: a machine whose threads advance together, no backtracking. Bounded in size of
- * expression and program and in steps.
- *
- * Not there: classes of Unicode properties (\pL), which are refused, and letter case beyond ASCII
- * under (?i).
+ * Regular expressions with the syntax and the matches of Go's regexp (pkg.go.dev/regexp/syntax), in
+ * time linear in the text: threads advance together, without backtracking. The size of the program
+ * and the steps of a match are bounded.
  */
 #ifndef CEL_REGEX_REGEX_H
 #define CEL_REGEX_REGEX_H
@@ -13,8 +10,8 @@
 
 enum {
     REGEX_REPEAT = 1000,   /* of {n,m}, as RE2 */
-    REGEX_PROGRAM = 20000, /* instructions */
-    REGEX_NESTING = 250,
+    REGEX_PROGRAM = 200000, /* instructions */
+    REGEX_NESTING = 1000, /* of the tree, as in Go */
 };
 
 struct regex;
@@ -26,6 +23,10 @@ int regex_compile(struct arena *a, struct str pattern, struct regex **ret,
 /* The same, for regex_find_group too. */
 int regex_compile_groups(struct arena *a, struct str pattern, struct regex **ret,
                          struct err *err) MUST_CHECK;
+
+/* Go's error for the expression, or NULL. Release 0.3.0 accepted these, so they still compile: nested
+ * counts above REGEX_REPEAT, an unknown [:name:], (?-:x), and {n} or (?i)* with nothing to repeat. */
+const char *regex_nonportable(const struct regex *r);
 
 struct regex_match {
     bool found;

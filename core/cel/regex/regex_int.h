@@ -1,21 +1,20 @@
-/* Between the reader of regular expressions and their machine. */
+/* Between the parser, the compiler and the matcher of regular expressions. */
 #ifndef CEL_REGEX_REGEX_INT_H
 #define CEL_REGEX_REGEX_INT_H
 
 #include "cel/regex/regex.h"
+#include "cel/regex/regex_class.h"
 
-struct regex_range {
-    uint32_t low, high;
-};
+#define REGEX_NO_CHAR UINT32_MAX
 
 enum regex_op {
-    RE_CHAR,  /* low */
-    RE_CLASS, /* ranges */
-    RE_SPLIT, /* next, then other */
-    RE_JUMP,
-    RE_ASSERT, /* assertion */
-    RE_OPEN,   /* the group `low` */
-    RE_CLOSE,
+    RE_CHAR,    /* c */
+    RE_ANY_BUT, /* c */
+    RE_CLASS,   /* set */
+    RE_SPLIT,   /* next, then other */
+    RE_ASSERT,  /* assertion */
+    RE_OPEN,    /* group */
+    RE_CLOSE,   /* group */
     RE_MATCH,
 };
 
@@ -29,36 +28,49 @@ enum regex_assertion {
 };
 
 struct regex_inst {
-    uint8_t op;        /* enum regex_op */
-    uint8_t assertion; /* enum regex_assertion */
-    uint32_t next, other;
-    uint32_t low;                     /* RE_CHAR */
-    uint32_t count;                   /* of ranges */
-    const struct regex_range *ranges; /* in order, apart from each other */
+    enum regex_op op;
+    uint32_t next;
+    union {
+        uint32_t c, other, group;
+        enum regex_assertion assertion;
+        const struct regex_class *set;
+    };
 };
 
 struct regex {
-    struct regex_inst *program;
-    uint32_t count;
+    const char *nonportable;
+    uint32_t start, count;
+    struct regex_inst program[];
 };
 
-/* ---- the tree between text and program ---- */
-enum regex_node_kind { NODE_EMPTY, NODE_CLASS, NODE_ASSERT, NODE_CHAIN, NODE_CHOICE, NODE_REPEAT };
+enum regex_node_kind { NODE_INST, NODE_CHAIN, NODE_CHOICE, NODE_CAPTURE, NODE_REPEAT };
+
+struct regex_repeat {
+    int min, max; /* max -1: no end */
+    bool lazy;
+};
 
 struct regex_node {
-    uint8_t kind;
-    uint8_t assertion;
-    bool lazy;
-    uint32_t group;           /* NODE_CHOICE: its number, if it captures */
-    int min, max;             /* NODE_REPEAT; max -1: no end */
-    struct regex_node *first; /* parts */
-    struct regex_node *last;
-    struct regex_node *next; /* among the parts of the parent */
-    struct regex_range *ranges;
-    uint32_t count;
+    enum regex_node_kind kind;
+    bool nullable; /* it can match the empty string */
+    unsigned height;
+    unsigned copies;             /* the largest product of nested repeat counts */
+    uint64_t size;               /* bounds its instructions, and the work to emit them */
+    struct regex_node *last;     /* of its parts */
+    struct regex_node *previous; /* among the parts of a chain or choice */
+    union {
+        struct regex_inst inst;
+        struct regex_node *first; /* of a chain or choice */
+        uint32_t group;
+        struct regex_repeat repeat;
+    };
 };
 
-int regex_parse(struct arena *a, struct str pattern, struct regex_node **ret,
-                struct err *err) MUST_CHECK;
+struct regex_lexer;
+
+/* The tree is in scratch. NULL: the lexer has the error. */
+const struct regex_node *regex_parse(struct regex_lexer *x, struct arena *scratch);
+/* REGEX_NO_CHAR at the end; a malformed byte is U+FFFD. */
+uint32_t regex_char_at(struct str s, size_t at, size_t *ret_length);
 
 #endif

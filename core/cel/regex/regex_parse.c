@@ -1,596 +1,345 @@
-/* Text of a regular expression to a tree. Errors are worded as Go's regexp/syntax. */
-#include "base/str_buffer.h"
+/* Parses a regular expression into a tree, without recursion, and enforces the limits on its size.
+ * Errors are worded as Go's regexp/syntax. */
+#include <ctype.h>
+
 #include "cel/regex/regex_int.h"
-#include "codec/utf8.h"
+#include "cel/regex/regex_lex.h"
 
-struct flags {
-    bool fold, multi_line, dot_all, ungreedy;
+#define FLAG_LETTERS "imsU"
+enum { FOLD = 1, MULTI_LINE = 2, DOT_ALL = 4, UNGREEDY = 8 };
+
+struct group { /* that is open; the whole expression is the outermost one */
+    struct group *outer;
+    struct regex_node *alternatives, *items; /* the last of each */
+    unsigned number, outer_flags;
 };
 
-struct reader {
-    struct arena *arena;
-    struct err *err;
-    struct str text;
-    size_t at;
-    struct flags flags;
-    bool quoting; /* between \Q and \E */
-    unsigned depth, groups;
-    int rc;
+struct parser {
+    struct regex_lexer *lexer;
+    struct arena *scratch;
+    struct group *group;
+    unsigned flags, group_count;
+    size_t repeat_start, repeat_end; /* of the last repetition operator */
+    size_t empty_end;                /* of the last (?flags) or \Q\E */
+    struct regex_node spare;         /* stands in for a node after an error */
 };
 
-static int complain(struct reader *r, const char *what, size_t from, size_t to)
+static void fail_whole(struct parser *p, const char *what)
 {
-    if (r->rc == 0)
-        r->rc = err_set(r->err, E_SYNTAX, "error parsing regexp: %s: `%.*s`", what,
-                        (int)(to - from), r->text.p + from);
-    return r->rc;
+    regex_lex_fail(p->lexer, what, 0, p->lexer->text.n);
 }
 
-static struct regex_node *node(struct reader *r, enum regex_node_kind kind)
+static void fail_too_large(struct parser *p)
 {
-    struct regex_node *n = r->rc < 0 ? NULL : arena_zalloc(r->arena, sizeof *n);
-    if (n)
-        n->kind = (uint8_t)kind;
-    else if (r->rc == 0)
-        r->rc = err_set(r->err, E_NOMEM, "out of memory");
+    fail_whole(p, "expression too large");
+    p->lexer->rc = -E_LIMIT;
+}
+
+static void *allocate(struct parser *p, size_t size_bytes)
+{
+    if (p->scratch->used_bytes > p->scratch->cap_bytes / 2)
+        fail_too_large(p);
+    void *block = p->lexer->rc < 0 ? NULL : arena_alloc(p->scratch, size_bytes);
+    if (!block && p->lexer->rc == 0)
+        p->lexer->rc = -E_NOMEM;
+    return block;
+}
+
+static struct regex_node *node_new(struct parser *p, struct regex_node value)
+{
+    if (value.size > REGEX_PROGRAM)
+        fail_too_large(p);
+    if (value.height >= REGEX_NESTING)
+        fail_whole(p, "expression nests too deeply");
+    struct regex_node *n = allocate(p, sizeof *n);
+    if (!n)
+        return &p->spare;
+    *n = value;
     return n;
 }
 
-static void add_part(struct regex_node *parent, struct regex_node *part)
+static void push(struct parser *p, struct regex_node **list, struct regex_node *n)
 {
-    if (!parent || !part)
+    if (p->lexer->rc < 0)
         return;
-    if (parent->last)
-        parent->last->next = part;
+    n->previous = *list;
+    *list = n;
+}
+
+static void push_inst(struct parser *p, struct regex_inst inst)
+{
+    const struct regex_node n = {
+        .kind = NODE_INST, .inst = inst, .size = 1, .copies = 1, .nullable = inst.op == RE_ASSERT};
+    push(p, &p->group->items, node_new(p, n));
+}
+
+static void push_class(struct parser *p, const struct regex_class *set)
+{
+    push_inst(p, (struct regex_inst){.op = RE_CLASS, .set = set});
+}
+
+static void push_char(struct parser *p, uint32_t c)
+{
+    const struct regex_class *cases = p->flags & FOLD ? regex_lex_cases(p->lexer, c) : NULL;
+    if (cases)
+        push_class(p, cases);
     else
-        parent->first = part;
-    parent->last = part;
+        push_inst(p, (struct regex_inst){.op = RE_CHAR, .c = c});
 }
 
-static int peek(const struct reader *r, size_t ahead)
+/* A chain or choice of a list. Parts of the same kind are spliced in, and add no height. Nor does a
+ * list of single characters, which is one string or class to Go. */
+static struct regex_node *join(struct parser *p, enum regex_node_kind kind, struct regex_node *list)
 {
-    return r->at + ahead < r->text.n ? (unsigned char)r->text.p[r->at + ahead] : -1;
-}
-
-static bool looking_at(const struct reader *r, const char *text)
-{
-    return str_starts(str_make(r->text.p + r->at, r->text.n - r->at), str_of(text));
-}
-
-static uint32_t next_char(struct reader *r)
-{
-    const char *p = r->text.p + r->at;
-    size_t n = utf8_length(p, r->text.n - r->at);
-    if (n == 0) {
-        if (r->rc == 0)
-            r->rc = err_set(r->err, E_SYNTAX, "error parsing regexp: invalid UTF-8");
-        r->at = r->text.n;
-        return 0;
+    struct regex_node n = {
+        .kind = kind, .size = !list, .copies = 1, .nullable = kind == NODE_CHAIN};
+    struct regex_node **link = &n.last;
+    if (list && !list->previous)
+        return list;
+    for (struct regex_node *part = list; part; part = part->previous) {
+        const bool splice = part->kind == kind && part->last;
+        const unsigned height = part->height + (!splice && part->kind != NODE_INST);
+        n.height = height > n.height ? height : n.height;
+        n.copies = part->copies > n.copies ? part->copies : n.copies;
+        n.size += part->size + (kind == NODE_CHOICE);
+        n.nullable =
+            kind == NODE_CHAIN ? n.nullable && part->nullable : n.nullable || part->nullable;
+        *link = splice ? part->last : part;
+        n.first = splice ? part->first : part;
+        link = &n.first->previous;
     }
-    uint32_t c = n == 1 ? (unsigned char)*p : (unsigned char)*p & (0x7fu >> n);
-    for (size_t i = 1; i < n; i++)
-        c = c << 6 | ((unsigned char)p[i] & 0x3f);
-    r->at += n;
-    return c;
+    return node_new(p, n);
 }
 
-/* ---- sets of characters ---- */
-
-struct set {
-    struct regex_range *ranges;
-    uint32_t count, room;
-};
-
-static void set_add(struct reader *r, struct set *s, uint32_t low, uint32_t high)
+static struct regex_node parent_of(struct regex_node *part, enum regex_node_kind kind)
 {
-    if (r->rc < 0)
+    return (struct regex_node){.kind = kind,
+                               .last = part,
+                               .size = part->size + 2,
+                               .height = part->height + 1,
+                               .copies = part->copies,
+                               .nullable = part->nullable};
+}
+
+static void end_alternative(struct parser *p)
+{
+    push(p, &p->group->alternatives, join(p, NODE_CHAIN, p->group->items));
+    p->group->items = NULL;
+}
+
+static void open_group(struct parser *p, bool captures)
+{
+    struct group *g = allocate(p, sizeof *g);
+    if (!g)
         return;
-    if (s->count == s->room) {
-        uint32_t room = s->room ? s->room * 2 : 8;
-        struct regex_range *ranges = arena_alloc(r->arena, room * sizeof *ranges);
-        if (!ranges) {
-            r->rc = err_set(r->err, E_NOMEM, "out of memory");
-            return;
-        }
-        if (s->count > 0)
-            memcpy(ranges, s->ranges, s->count * sizeof *ranges);
-        s->ranges = ranges;
-        s->room = room;
+    *g = (struct group){
+        .outer = p->group, .number = captures ? ++p->group_count : 0, .outer_flags = p->flags};
+    p->group = g;
+}
+
+static void close_group(struct parser *p)
+{
+    const struct group *g = p->group;
+    if (!g->outer) {
+        fail_whole(p, "unexpected )");
+        return;
     }
-    s->ranges[s->count++] = (struct regex_range){low, high};
-}
-
-/* With (?i) the letters of ASCII stand for both cases. */
-static void set_add_fold(struct reader *r, struct set *s, uint32_t low, uint32_t high)
-{
-    set_add(r, s, low, high);
-    for (uint32_t c = 'A'; r->flags.fold && c <= 'Z'; c++) {
-        if (c >= low && c <= high)
-            set_add(r, s, c + 32, c + 32);
-        if (c + 32 >= low && c + 32 <= high)
-            set_add(r, s, c, c);
+    end_alternative(p);
+    struct regex_node *n = join(p, NODE_CHOICE, g->alternatives);
+    if (g->number) {
+        n = node_new(p, parent_of(n, NODE_CAPTURE));
+        n->group = g->number;
     }
+    p->flags = g->outer_flags;
+    p->group = g->outer;
+    push(p, &p->group->items, n);
 }
 
-/* In order, joined where they touch. */
-static void set_sort(struct set *s)
+/* After "(?P<" or "(?<". */
+static void parse_name(struct parser *p, size_t start)
 {
-    for (uint32_t gap = s->count / 2; gap > 0; gap /= 2)
-        for (uint32_t i = gap; i < s->count; i++)
-            for (uint32_t j = i; j >= gap && s->ranges[j].low < s->ranges[j - gap].low; j -= gap) {
-                struct regex_range swap = s->ranges[j];
-                s->ranges[j] = s->ranges[j - gap];
-                s->ranges[j - gap] = swap;
-            }
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < s->count; i++) {
-        if (n > 0 && s->ranges[i].low <= s->ranges[n - 1].high + 1) {
-            if (s->ranges[i].high > s->ranges[n - 1].high)
-                s->ranges[n - 1].high = s->ranges[i].high;
-        } else {
-            s->ranges[n++] = s->ranges[i];
-        }
+    struct str name = {0};
+    bool valid = regex_lex_until(p->lexer, '>', &name) && name.n;
+    for (size_t i = 0; valid && i < name.n; i++)
+        valid = name.p[i] == '_' || isalnum((unsigned char)name.p[i]);
+    if (!valid)
+        regex_lex_fail(p->lexer, "invalid named capture", start, p->lexer->at);
+    open_group(p, true);
+}
+
+static unsigned read_flags(struct regex_lexer *x)
+{
+    unsigned flags = 0;
+    for (ptrdiff_t i; (i = str_find_byte(STR(FLAG_LETTERS), (char)regex_lex_peek(x, 0))) >= 0;
+         x->at++)
+        flags |= 1u << i;
+    return flags;
+}
+
+/* After "(?". */
+static void parse_flags(struct parser *p, size_t start)
+{
+    static const char invalid[] = "invalid or unsupported Perl syntax";
+    struct regex_lexer *x = p->lexer;
+    const unsigned set = read_flags(x);
+    const bool minus = regex_lex_accept(x, "-");
+    const unsigned cleared = read_flags(x);
+    const int end = regex_lex_char(x);
+    if (end == ':') {
+        if (minus && !cleared)
+            regex_lex_tolerate(x, invalid, start, x->at);
+        open_group(p, false);
+    } else if (end == ')' && (!minus || cleared)) {
+        p->empty_end = x->at;
+    } else {
+        regex_lex_fail(x, invalid, start, x->at);
     }
-    s->count = n;
+    p->flags = (p->flags | set) & ~cleared;
 }
 
-static void set_invert(struct reader *r, struct set *s)
+/* -1 without digits or with a leading zero. */
+static int read_count(struct regex_lexer *x)
 {
-    struct set out = {0};
-    uint32_t from = 0;
-    set_sort(s);
-    for (uint32_t i = 0; i < s->count; i++) {
-        if (s->ranges[i].low > from)
-            set_add(r, &out, from, s->ranges[i].low - 1);
-        from = s->ranges[i].high + 1;
-    }
-    if (from <= 0x10ffff)
-        set_add(r, &out, from, 0x10ffff);
-    *s = out;
-}
-
-static struct regex_node *set_node(struct reader *r, struct set *s)
-{
-    struct regex_node *n = node(r, NODE_CLASS);
-    set_sort(s);
-    if (n) {
-        n->ranges = s->ranges;
-        n->count = s->count;
-    }
-    return n;
-}
-
-static struct regex_node *char_node(struct reader *r, uint32_t c)
-{
-    struct set s = {0};
-    set_add_fold(r, &s, c, c);
-    return set_node(r, &s);
-}
-
-struct named {
-    const char *name;
-    const char *ranges; /* pairs */
-};
-
-static const struct named perl[] = {
-    {"d", "09"}, {"s", "\t\n\f\r  "}, {"w", "09AZaz__"}, {NULL, NULL}};
-static const struct named posix[] = {{"[:alnum:]", "09AZaz"},
-                                     {"[:alpha:]", "AZaz"},
-                                     {"[:blank:]", "\t\t  "},
-                                     {"[:digit:]", "09"},
-                                     {"[:graph:]", "!~"},
-                                     {"[:lower:]", "az"},
-                                     {"[:print:]", " ~"},
-                                     {"[:punct:]", "!/:@[`{~"},
-                                     {"[:space:]", "\t\r  "},
-                                     {"[:upper:]", "AZ"},
-                                     {"[:word:]", "09AZaz__"},
-                                     {"[:xdigit:]", "09AFaf"},
-                                     {NULL, NULL}};
-
-static void add_named(struct reader *r, struct set *s, const struct named *n, bool inverted)
-{
-    struct set own = {0};
-    for (const char *p = n->ranges; *p; p += 2)
-        set_add(r, &own, (unsigned char)p[0], (unsigned char)p[1]);
-    if (inverted)
-        set_invert(r, &own);
-    for (uint32_t i = 0; i < own.count; i++)
-        set_add(r, s, own.ranges[i].low, own.ranges[i].high);
-}
-
-/* \d \D \s ... at the backslash; adds it and moves behind it. */
-static bool take_perl(struct reader *r, struct set *s)
-{
-    int c = peek(r, 1);
-    for (const struct named *n = perl; n->name; n++)
-        if (peek(r, 0) == '\\' && c > 0 && (c | 0x20) == n->name[0]) {
-            add_named(r, s, n, !(c & 0x20));
-            r->at += 2;
-            return true;
-        }
-    return false;
-}
-
-static bool take_posix(struct reader *r, struct set *s)
-{
-    for (const struct named *n = posix; n->name; n++) {
-        char inverted[16];
-        STR_MUST_FORMAT(inverted, sizeof inverted, "[:^%s", n->name + 2);
-        bool plain = looking_at(r, n->name);
-        if (plain || looking_at(r, inverted)) {
-            add_named(r, s, n, !plain);
-            r->at += strlen(n->name) + !plain;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* ---- escapes ---- */
-
-static int hex_digit(int c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-/* Behind \x: two digits, or any number in braces. */
-static int64_t hex_escape(struct reader *r)
-{
-    int64_t v = 0;
-    unsigned n = 0;
-    bool braces = peek(r, 0) == '{';
-    r->at += braces;
-    while (hex_digit(peek(r, 0)) >= 0 && (braces ? v <= 0x10ffff : n < 2)) {
-        v = v * 16 + hex_digit(peek(r, 0));
-        r->at++;
-        n++;
-    }
-    if (n == 0 || (!braces && n != 2) || (braces && peek(r, 0) != '}') || v > 0x10ffff)
+    int count = 0;
+    const int first = regex_lex_peek(x, 0);
+    if (!isdigit(first) || (first == '0' && isdigit(regex_lex_peek(x, 1))))
         return -1;
-    r->at += braces;
-    return v;
+    for (int c; isdigit(c = regex_lex_peek(x, 0)); x->at++)
+        count = count > REGEX_REPEAT ? count : count * 10 + c - '0';
+    return count;
 }
 
-/* One character behind a backslash. */
-static uint32_t escape(struct reader *r)
+/* *, +, ?, {n}, {n,} or {n,m}. */
+static bool read_repeat(struct regex_lexer *x, struct regex_repeat *r)
 {
-    static const char from[] = "aftnrv", to[] = "\a\f\t\n\r\v";
-    size_t start = r->at++;
-    int c = peek(r, 0);
-    int64_t v = -1;
-    if (c < 0) {
-        complain(r, "trailing backslash at end of expression", start, start);
-        return 0;
+    const size_t start = x->at;
+    const int c = regex_lex_char(x);
+    if (c == '*' || c == '+' || c == '?') {
+        *r = (struct regex_repeat){.min = c == '+', .max = c == '?' ? 1 : -1};
+        return true;
     }
-    const char *simple = strchr(from, c);
-    if (c >= '0' && c <= '7' && (c == '0' || (peek(r, 1) >= '0' && peek(r, 1) <= '7'))) {
-        for (v = 0; peek(r, 0) >= '0' && peek(r, 0) <= '7' && r->at < start + 4; r->at++)
-            v = v * 8 + peek(r, 0) - '0';
-    } else if (simple && *simple) {
-        v = to[simple - from];
-        r->at++;
-    } else if (c == 'x') {
-        r->at++;
-        v = hex_escape(r);
-    } else if (c < 0x80 && c != '_' && hex_digit(c) < 0 &&
-               !((c | 0x20) >= 'a' && (c | 0x20) <= 'z')) {
-        v = c;
-        r->at++;
+    if (c == '{' && (r->min = read_count(x)) >= 0) {
+        r->max = regex_lex_accept(x, ",") ? read_count(x) : r->min;
+        if (regex_lex_accept(x, "}"))
+            return true;
     }
-    if (v < 0)
-        complain(r, "invalid escape sequence", start, r->at > start + 1 ? r->at : start + 2);
-    return v < 0 ? 0 : (uint32_t)v;
+    x->at = start;
+    return false;
 }
 
-/* ---- [...] ---- */
-
-static uint32_t class_char(struct reader *r, size_t start)
+static void repeat_last_item(struct parser *p, struct regex_repeat r, size_t start)
 {
-    if (peek(r, 0) == '\\')
-        return escape(r);
-    if (r->at >= r->text.n) {
-        complain(r, "missing closing ]", start, r->text.n);
-        return 0;
-    }
-    return next_char(r);
+    struct regex_node n = parent_of(p->group->items, NODE_REPEAT);
+    const unsigned copies = (unsigned)(r.max >= 0 ? r.max : r.min ? r.min : 1);
+    n.repeat = r;
+    n.nullable |= !r.min;
+    n.size = copies * (n.last->size + (r.min != r.max)) + 1;
+    n.copies = copies ? n.copies * copies : 1;
+    if (n.copies > REGEX_REPEAT)
+        regex_lex_tolerate(p->lexer, "invalid repeat count", start, p->lexer->at);
+    p->group->items = n.last->previous;
+    push(p, &p->group->items, node_new(p, n));
 }
 
-static struct regex_node *parse_class(struct reader *r)
+static bool parse_repeat(struct parser *p)
 {
-    struct set s = {0};
-    size_t start = r->at++;
-    bool inverted = peek(r, 0) == '^', first = true;
-    r->at += inverted;
-    while (r->rc == 0 && (peek(r, 0) != ']' || first)) {
-        size_t from = r->at;
-        first = false;
-        if (take_posix(r, &s) || take_perl(r, &s))
-            continue;
-        if (looking_at(r, "\\p") || looking_at(r, "\\P")) {
-            complain(r, "invalid character class range", from, from + 2);
-            break;
-        }
-        uint32_t low = class_char(r, start), high = low;
-        if (peek(r, 0) == '-' && peek(r, 1) != ']' && peek(r, 1) >= 0) {
-            r->at++;
-            high = class_char(r, start);
-        }
-        if (high < low)
-            complain(r, "invalid character class range", from, r->at);
-        set_add_fold(r, &s, low, high);
-        if (r->at >= r->text.n)
-            complain(r, "missing closing ]", start, r->text.n);
-    }
-    r->at++;
-    if (inverted)
-        set_invert(r, &s);
-    return set_node(r, &s);
-}
-
-/* ---- atoms ---- */
-
-static struct regex_node *parse_choice(struct reader *r);
-
-static struct regex_node *assertion(struct reader *r, enum regex_assertion what, size_t length)
-{
-    struct regex_node *n = node(r, NODE_ASSERT);
-    if (n)
-        n->assertion = (uint8_t)what;
-    r->at += length;
-    return n;
-}
-
-/* Behind "(?": flags to set, up to ')' or ':'. Whether they were well-formed. */
-static bool read_flags(struct reader *r, struct flags *flags)
-{
-    bool on = true, any = false;
-    for (;; r->at++) {
-        int c = peek(r, 0);
-        if (c == ')' || c == ':')
-            return any || c == ':' || on;
-        if (c == '-' && on) {
-            on = false;
-            any = false;
-            continue;
-        }
-        bool *flag = c == 'i'   ? &flags->fold
-                     : c == 'm' ? &flags->multi_line
-                     : c == 's' ? &flags->dot_all
-                     : c == 'U' ? &flags->ungreedy
-                                : NULL;
-        if (!flag)
-            return false;
-        *flag = on;
-        any = true;
-    }
-}
-
-/* Behind "(?P<" or "(?<": the name and its '>'. */
-static bool read_name(struct reader *r)
-{
-    size_t start = r->at;
-    for (int c; (c = peek(r, 0)) != '>'; r->at++)
-        if (c != '_' && !(c >= '0' && c <= '9') && !((c | 0x20) >= 'a' && (c | 0x20) <= 'z'))
-            return false;
-    r->at++;
-    return r->at > start + 1;
-}
-
-static struct regex_node *parse_group(struct reader *r)
-{
-    size_t start = r->at++;
-    struct flags outer = r->flags;
-    bool named = looking_at(r, "?P<") || looking_at(r, "?<");
-    unsigned group = named || peek(r, 0) != '?' ? ++r->groups : 0;
-    if (named) {
-        r->at += peek(r, 1) == 'P' ? 3 : 2;
-        if (!read_name(r)) {
-            complain(r, "invalid named capture", start, r->text.n);
-            return NULL;
-        }
-    } else if (peek(r, 0) == '?') {
-        struct flags flags = r->flags;
-        r->at++;
-        if (!read_flags(r, &flags)) {
-            complain(r, "invalid or unsupported Perl syntax", start,
-                     r->at < r->text.n ? r->at + 1 : r->at);
-            return NULL;
-        }
-        r->flags = flags;
-        if (r->text.p[r->at++] == ')')
-            return node(r, NODE_EMPTY);
-    }
-    if (++r->depth > REGEX_NESTING) {
-        complain(r, "expression nests too deeply", 0, r->text.n);
-        return NULL;
-    }
-    struct regex_node *n = parse_choice(r);
-    if (n)
-        n->group = group;
-    r->depth--;
-    r->flags = outer;
-    if (peek(r, 0) != ')')
-        complain(r, "missing closing )", 0, r->text.n);
-    r->at++;
-    return n;
-}
-
-static struct regex_node *dot(struct reader *r)
-{
-    struct set s = {0};
-    r->at++;
-    if (!r->flags.dot_all)
-        set_add(r, &s, '\n', '\n');
-    set_invert(r, &s);
-    return set_node(r, &s);
-}
-
-/* A character between \Q and \E; a repetition behind \E is of the last. */
-static struct regex_node *quoted(struct reader *r)
-{
-    struct regex_node *n = NULL;
-    r->quoting = r->at < r->text.n && !looking_at(r, "\\E");
-    n = r->quoting ? char_node(r, next_char(r)) : node(r, NODE_EMPTY);
-    if (looking_at(r, "\\E")) {
-        r->quoting = false;
-        r->at += 2;
-    }
-    return n;
-}
-
-static struct regex_node *parse_backslash(struct reader *r)
-{
-    struct set s = {0};
-    size_t start = r->at;
-    if (take_perl(r, &s))
-        return set_node(r, &s);
-    switch (peek(r, 1)) {
-    case 'A':
-        return assertion(r, RE_BEGIN_TEXT, 2);
-    case 'z':
-        return assertion(r, RE_END_TEXT, 2);
-    case 'b':
-        return assertion(r, RE_WORD, 2);
-    case 'B':
-        return assertion(r, RE_NO_WORD, 2);
-    case 'Q':
-        r->at += 2;
-        return quoted(r);
-    case 'p':
-    case 'P':
-        complain(r, "invalid character class range", start, start + 2);
-        return NULL;
-    default:
-        return char_node(r, escape(r));
-    }
-}
-
-static struct regex_node *parse_atom(struct reader *r)
-{
-    if (r->quoting)
-        return quoted(r);
-    switch (peek(r, 0)) {
-    case '(':
-        return parse_group(r);
-    case '[':
-        return parse_class(r);
-    case '.':
-        return dot(r);
-    case '^':
-        return assertion(r, r->flags.multi_line ? RE_BEGIN_LINE : RE_BEGIN_TEXT, 1);
-    case '$':
-        return assertion(r, r->flags.multi_line ? RE_END_LINE : RE_END_TEXT, 1);
-    case '\\':
-        return parse_backslash(r);
-    case '*':
-    case '+':
-    case '?':
-        complain(r, "missing argument to repetition operator", r->at, r->at + 1);
-        return NULL;
-    default:
-        return char_node(r, next_char(r));
-    }
-}
-
-/* ---- repetition ---- */
-
-static int read_count(struct reader *r, size_t *at)
-{
-    int v = -1;
-    for (; *at < r->text.n && r->text.p[*at] >= '0' && r->text.p[*at] <= '9'; (*at)++)
-        v = (v < 0 ? 0 : v > REGEX_REPEAT ? v : v * 10) + (r->text.p[*at] - '0');
-    return v;
-}
-
-/* {n}, {n,} or {n,m}; else the brace is a character. Moves behind it. */
-static bool read_braces(struct reader *r, int *min, int *max)
-{
-    size_t at = r->at + 1, start = r->at;
-    *min = read_count(r, &at);
-    *max = *min;
-    if (*min < 0)
+    static const char missing[] = "missing argument to repetition operator";
+    struct regex_lexer *x = p->lexer;
+    const size_t start = x->at;
+    struct regex_repeat r = {0};
+    if (!read_repeat(x, &r))
         return false;
-    if (at < r->text.n && r->text.p[at] == ',') {
-        at++;
-        *max = read_count(r, &at);
-    }
-    if (at >= r->text.n || r->text.p[at] != '}')
+    const bool invalid =
+        r.min > REGEX_REPEAT || r.max > REGEX_REPEAT || (r.max >= 0 && r.max < r.min);
+    if (invalid)
+        (p->group->items ? regex_lex_fail : regex_lex_tolerate)(x, "invalid repeat count", start,
+                                                                x->at);
+    r.lazy = regex_lex_accept(x, "?") != !!(p->flags & UNGREEDY);
+    if (start == p->repeat_end) {
+        regex_lex_fail(x, "invalid nested repetition operator", p->repeat_start, x->at);
+    } else if (p->group->items) {
+        repeat_last_item(p, r, start);
+    } else if (start == p->empty_end) {
+        regex_lex_tolerate(x, missing, start, x->at);
+    } else if (x->text.p[start] == '{') {
+        regex_lex_tolerate(x, missing, start, x->at);
+        x->at = start;
         return false;
-    r->at = at + 1;
-    if (*min > REGEX_REPEAT || *max > REGEX_REPEAT || (*max >= 0 && *max < *min))
-        complain(r, "invalid repeat count", start, r->at);
+    } else {
+        regex_lex_fail(x, missing, start, x->at);
+    }
+    p->repeat_start = start;
+    p->repeat_end = x->at;
     return true;
 }
 
-static bool read_repeat(struct reader *r, int *min, int *max)
+static bool parse_assertion(struct parser *p)
 {
-    int c = peek(r, 0);
-    if (c == '{')
-        return read_braces(r, min, max);
-    if (c != '*' && c != '+' && c != '?')
-        return false;
-    *min = c == '+';
-    *max = c == '?' ? 1 : -1;
-    r->at++;
-    return true;
+    static const struct {
+        const char *text;
+        enum regex_assertion plain, multi_line;
+    } assertions[] = {
+        {"^", RE_BEGIN_TEXT, RE_BEGIN_LINE},
+        {"$", RE_END_TEXT, RE_END_LINE},
+        {"\\A", RE_BEGIN_TEXT, RE_BEGIN_TEXT},
+        {"\\z", RE_END_TEXT, RE_END_TEXT},
+        {"\\b", RE_WORD, RE_WORD},
+        {"\\B", RE_NO_WORD, RE_NO_WORD},
+    };
+    for (size_t i = 0; i < sizeof assertions / sizeof *assertions; i++)
+        if (regex_lex_accept(p->lexer, assertions[i].text)) {
+            const enum regex_assertion which =
+                p->flags & MULTI_LINE ? assertions[i].multi_line : assertions[i].plain;
+            push_inst(p, (struct regex_inst){.op = RE_ASSERT, .assertion = which});
+            return true;
+        }
+    return false;
 }
 
-static struct regex_node *parse_repeat(struct reader *r)
+static void parse_token(struct parser *p)
 {
-    struct regex_node *n = parse_atom(r);
-    int min, max;
-    size_t start = r->at;
-    bool again = false;
-    while (r->rc == 0 && !r->quoting && r->at < r->text.n && read_repeat(r, &min, &max)) {
-        struct regex_node *repeat = node(r, NODE_REPEAT);
-        bool lazy = peek(r, 0) == '?';
-        r->at += lazy;
-        if (again)
-            complain(r, "invalid nested repetition operator", start, r->at);
-        if (!repeat)
-            break;
-        repeat->min = min;
-        repeat->max = max;
-        repeat->lazy = lazy != r->flags.ungreedy;
-        add_part(repeat, n);
-        n = repeat;
-        again = true;
+    struct regex_lexer *x = p->lexer;
+    const size_t start = x->at, left = x->text.n - start;
+    const struct regex_class *set;
+    if ((left > 4 && regex_lex_accept(x, "(?P<")) || (left > 3 && regex_lex_accept(x, "(?<"))) {
+        parse_name(p, start);
+    } else if (regex_lex_accept(x, "(?")) {
+        parse_flags(p, start);
+    } else if (regex_lex_accept(x, "(")) {
+        open_group(p, true);
+    } else if (regex_lex_accept(x, ")")) {
+        close_group(p);
+    } else if (regex_lex_accept(x, "|")) {
+        end_alternative(p);
+    } else if (regex_lex_accept(x, ".")) {
+        push_inst(p, (struct regex_inst){.op = RE_ANY_BUT,
+                                         .c = p->flags & DOT_ALL ? REGEX_NO_CHAR : '\n'});
+    } else if (regex_lex_accept(x, "\\Q")) {
+        while (x->rc == 0 && x->at < x->text.n && !regex_lex_accept(x, "\\E"))
+            push_char(p, (uint32_t)regex_lex_char(x));
+        p->empty_end = x->at;
+    } else if ((set = regex_lex_class(x, p->flags & FOLD))) {
+        push_class(p, set);
+    } else if (!parse_repeat(p) && !parse_assertion(p)) {
+        push_char(p, regex_lex_literal(x));
     }
-    return n;
 }
 
-static struct regex_node *parse_chain(struct reader *r)
+const struct regex_node *regex_parse(struct regex_lexer *x, struct arena *scratch)
 {
-    struct regex_node *chain = node(r, NODE_CHAIN);
-    while (r->rc == 0 && r->at < r->text.n &&
-           (r->quoting || (peek(r, 0) != '|' && peek(r, 0) != ')')))
-        add_part(chain, parse_repeat(r));
-    return chain;
-}
-
-static struct regex_node *parse_choice(struct reader *r)
-{
-    struct regex_node *choice = node(r, NODE_CHOICE);
-    add_part(choice, parse_chain(r));
-    while (r->rc == 0 && peek(r, 0) == '|') {
-        r->at++;
-        add_part(choice, parse_chain(r));
-    }
-    return choice;
-}
-
-int regex_parse(struct arena *a, struct str pattern, struct regex_node **ret, struct err *err)
-{
-    struct reader r = {.arena = a, .err = err, .text = pattern};
-    struct regex_node *n = parse_choice(&r);
-    if (r.rc == 0 && r.at < pattern.n)
-        complain(&r, "unexpected )", 0, pattern.n);
-    if (r.rc < 0)
-        return r.rc;
-    *ret = n;
-    return 0;
+    struct group whole = {0};
+    struct parser p = {.lexer = x,
+                       .scratch = scratch,
+                       .group = &whole,
+                       .repeat_end = SIZE_MAX,
+                       .empty_end = SIZE_MAX};
+    while (x->rc == 0 && x->at < x->text.n)
+        parse_token(&p);
+    if (p.group != &whole)
+        fail_whole(&p, "missing closing )");
+    if (x->rc < 0)
+        return NULL;
+    end_alternative(&p);
+    const struct regex_node *root = join(&p, NODE_CHOICE, whole.alternatives);
+    return x->rc < 0 ? NULL : root;
 }

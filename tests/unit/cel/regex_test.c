@@ -83,6 +83,20 @@ static void the_leftmost_and_preferred_match_is_found(void **state)
         {"\\Aab\\z", "ab", "0:ab"},
         {"[\\d\\-x]+", "1-x", "0:1-x"},
         {"(?U)a+", "aaa", "0:a"},
+        {"\\PC+", "\u00e9a\u200b", "0:\u00e9a"},
+        {"[^\\pS\\p{Z}]+", "\u20ac a", "4:a"},
+        {"\\p{Greek}\\p{^Greek}\\P{^Han}", "\u03b1a\u4e16", "0:\u03b1a\u4e16"},
+        {"\\p{uppercase letter}\\p{Any}\\p{ASCII}\\P{Assigned}", "aA\nb\u0378", "1:A\nb\u0378"},
+        {"\\p{Old_Italic}", "\U00010300", "0:\U00010300"},
+        {"[a\\_]+", "a_", "0:a_"},
+        {"[[:cntrl:]][[:^ascii:]]", "\t\u00e9", "0:\t\u00e9"},
+        {"(?i)\u03c3+", "\u03a3\u03c2\u03c3", "0:\u03a3\u03c2\u03c3"},
+        {"(?i)\u0101[j-l]\\p{Lu}[[:upper:]]", "\u0100\u212aab", "0:\u0100\u212aab"},
+        {"(?i)\\W", "k\u212a", "-"},
+        {"a(?i)+\\Q\\E?", "aaA", "0:aa"},
+        {"a{01}", "a{01}", "0:a{01}"},
+        {"(|a)*", "aa", "0:"},
+        {"(|a)+", "aa", "0:"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const char *got = find(cases[i][0], cases[i][1]);
@@ -108,14 +122,44 @@ static void malformed_expressions_are_refused(void **state)
         {"(?=a)", "!error parsing regexp: invalid or unsupported Perl syntax: `(?=`"},
         {"(a)\\1", "!error parsing regexp: invalid escape sequence: `\\1`"},
         {"\xff", "!error parsing regexp: invalid UTF-8"},
-        {"((a{500}){500}){500}", "!error parsing regexp: expression too large"},
+        {"((a{500}){500}){500}", "!error parsing regexp: invalid repeat count: `{500}`"},
+        {"((((){999}){999}){999}){999}", "!error parsing regexp: invalid repeat count: `{999}`"},
+        {"\\p{Elvish}", "!error parsing regexp: invalid character class range: `\\p{Elvish}`"},
+        {"(?<a-b>c)", "!error parsing regexp: invalid named capture: `(?<a-b>`"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         assert_string_equal(find(cases[i][0], "a"), cases[i][1]);
-    char nested[2000];
-    memset(nested, '(', sizeof nested);
-    nested[sizeof nested - 1] = 0;
-    assert_true(strstr(find(nested, "a"), "expression nests too deeply") != NULL);
+}
+
+static const char *nested(const char *open, const char *close, int depth)
+{
+    const char *text = "a";
+    while (depth--)
+        text = arena_printf(&arena, "%s%s%s", open, text, close);
+    return text;
+}
+
+static void size_is_bounded(void **state)
+{
+    (void)state;
+    assert_string_equal(find(nested("(", ")", 999), "a"), "0:a");
+    assert_non_null(strstr(find(nested("(", ")", 1000), "a"), "expression nests too deeply"));
+    assert_string_equal(find(nested("(?:b?", ")", 1100), "a"), "0:a");
+    assert_string_equal(find(nested("", "\\pL{1000}", 199), "a"), "-");
+    assert_non_null(strstr(find(nested("", "\\pL{1000}", 200), "a"), "expression too large"));
+}
+
+static void what_only_release_0_3_accepted_still_matches(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"(a{1,63}){1,127}", "0:a"}, {"[[:any:]]", "0:a]"}, {"(?-:a)", "0:a"}, {"{2}", "2:{2}"}, {"(?i)*A", "0:a"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct regex *r;
+        assert_string_equal(find(cases[i][0], "a]{2}"), cases[i][1]);
+        assert_int_equal(regex_compile(&arena, str_of(cases[i][0]), &r, NULL), 0);
+        assert_non_null(regex_nonportable(r));
+    }
 }
 
 static void time_is_linear_and_bounded(void **state)
@@ -138,6 +182,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(the_leftmost_and_preferred_match_is_found, setup, teardown),
         cmocka_unit_test_setup_teardown(malformed_expressions_are_refused, setup, teardown),
+        cmocka_unit_test_setup_teardown(size_is_bounded, setup, teardown),
+        cmocka_unit_test_setup_teardown(what_only_release_0_3_accepted_still_matches, setup, teardown),
         cmocka_unit_test_setup_teardown(time_is_linear_and_bounded, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
