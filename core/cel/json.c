@@ -3,6 +3,7 @@
  * place; a scalar is read as its schema says.
  */
 #include "cel/cel_int.h"
+#include "cel/duration_format.h"
 #include "codec/time.h"
 
 static const char *json_name(const struct json *j)
@@ -79,7 +80,7 @@ static int from_text(struct cel_run *run, const struct json *j, const struct cel
                              : cel_time_parse(j->string, &v.time, err);
     } else if (type->kind == CEL_T_DURATION) {
         v.kind = CEL_DURATION;
-        if (duration_parse(j->string, &v.i64, err) < 0)
+        if (!duration_format_parse(j->string, &v.i64))
             rc = err_set(err, E_INVALID, "Invalid duration " STR_FMT, STR_ARG(j->string));
     } else {
         v.string = j->string;

@@ -150,7 +150,16 @@ static const struct cel_type *text_of_a_request(struct maker *m)
     return t;
 }
 
-static const struct cel_type *make_metadata(struct maker *m, const char *name)
+static const struct cel_type *make_name(struct maker *m, const struct json *schema, uint64_t max_length)
+{
+    struct cel_type *t = new_type(m, CEL_T_STRING, 2);
+    const uint64_t own = bound(schema, "maxLength", 1, max_length);
+    if (t)
+        t->max_size = 4 * (own < max_length ? own : max_length);
+    return t;
+}
+
+static const struct cel_type *make_metadata(struct maker *m, const struct json *properties, const char *name)
 {
     struct cel_type *t = new_type(m, CEL_T_OBJECT, 2);
     struct cel_field *fields = arena_zalloc(m->arena, 2 * sizeof *fields);
@@ -158,8 +167,8 @@ static const struct cel_type *make_metadata(struct maker *m, const char *name)
         m->oom = true;
         return NULL;
     }
-    fields[0] = (struct cel_field){STR("name"), text_of_a_request(m)};
-    fields[1] = (struct cel_field){STR("generateName"), text_of_a_request(m)};
+    fields[0] = (struct cel_field){STR("name"), make_name(m, json_get(properties, "name"), 253)};
+    fields[1] = (struct cel_field){STR("generateName"), make_name(m, json_get(properties, "generateName"), 252)};
     t->name = name;
     t->fields = fields;
     t->field_count = 2;
@@ -175,11 +184,13 @@ static bool is_complete(const struct json *properties)
 }
 
 /* What every resource has. Of metadata only the names are to be seen then. */
-static size_t add_root_fields(struct maker *m, struct cel_field *fields, const char *name)
+static size_t add_root_fields(struct maker *m, struct cel_field *fields, const struct json *properties,
+                              const char *name)
 {
     fields[0] = (struct cel_field){STR("apiVersion"), text_of_a_request(m)};
     fields[1] = (struct cel_field){STR("kind"), text_of_a_request(m)};
-    fields[2] = (struct cel_field){STR("metadata"), make_metadata(m, join(m, name, "metadata", 8))};
+    fields[2] = (struct cel_field){
+        STR("metadata"), make_metadata(m, json_path(properties, "metadata.properties"), join(m, name, "metadata", 8))};
     return 3;
 }
 
@@ -202,7 +213,7 @@ static struct cel_type *make_object(struct maker *m, const struct json *schema, 
     root = root && !is_complete(properties);
     t->name = name;
     t->fields = fields;
-    t->field_count = root ? add_root_fields(m, fields, name) : 0;
+    t->field_count = root ? add_root_fields(m, fields, properties, name) : 0;
     for (const struct json *p = json_first(properties); p && !m->oom; p = p->next) {
         if (!can_be_spelled(p->key) || (root && is_root_field(p->key)))
             continue;

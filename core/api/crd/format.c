@@ -1,163 +1,228 @@
-/* Formats of values. See format.h. */
+/* See format.h. */
 #include "api/crd/format.h"
 
+#include <ctype.h>
+
 #include "base/str_buffer.h"
+#include "cel/duration_format.h"
+#include "cel/lib/url.h"
+#include "cel/regex/regex.h"
 #include "codec/names.h"
 #include "codec/time.h"
 
-static bool is_hex(char c)
+#define WHOLE(pattern) "^(?:" pattern ")$"
+#define HEX            "[[:xdigit:]]"
+#define UUID(version, variant) \
+    WHOLE(HEX "{8}-?" HEX "{4}-?" version HEX "{3}-?" variant HEX "{3}-?" HEX "{12}")
+/* 6, 8 or 20 bytes; more: two further ones. */
+#define MAC(first, more)  first "(" more "){2}(" more "|(" more "){7})?"
+#define MAC_BY(separator) MAC(HEX HEX separator HEX HEX, "(" separator HEX HEX "){2}")
+#define OCTET             "\\s*(25[0-5]|(2[0-4]|1\\d|[1-9])?\\d)\\s*"
+#define HOST_CHAR         "[\\d\\pL\\pS]"
+/* RFC 5322, with UTF-8. */
+#define ATOM     "[^\\0- \\x7f()<>[\\]:;@\\\\,.\"]+"
+#define DOT_ATOM ATOM "(\\." ATOM ")*"
+#define QUOTED   "\"([^\"\\\\\\r\\n]|\\\\.)+\""
+#define ADDRESS  "(" DOT_ATOM "|" QUOTED ")@ *(" DOT_ATOM "|\\[[.:[:xdigit:]]+])"
+#define COMMENT  "[ \t]|\\(.*\\)"
+#define PHRASE   "(" ATOM "|" QUOTED "|\"\"|\\.|" COMMENT ")"
+#define MAILBOX  "[ \t]*(" ADDRESS "|" PHRASE "*< *" ADDRESS ">)(" COMMENT ")*"
+
+struct crd_format { /* one way to check it, or none */
+    const char *name;
+    bool (*fits)(struct arena *a, struct str s);
+    const char *pattern;
+    const char *(*name_rule)(struct str s);
+};
+
+static bool matches(struct arena *a, const char *pattern, struct str s)
 {
-    return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'f');
+    struct regex *regex;
+    struct regex_match match = {0};
+    if (regex_compile(a, str_of(pattern), &regex, NULL) < 0 ||
+        regex_find(regex, s, 0, true, UINT64_MAX, &match) < 0)
+        a->failed = true;
+    return match.found;
 }
 
-/* Hexadecimal digits and nothing else but what stands at the same place in the pattern. */
-static bool fits_pattern(struct str s, const char *pattern)
+static bool is_base64(struct arena *a, struct str s)
 {
-    if (s.n != strlen(pattern))
-        return false;
-    for (size_t i = 0; i < s.n; i++)
-        if (pattern[i] == 'x' ? !is_hex(s.p[i]) : s.p[i] != pattern[i])
+    (void)a;
+    size_t padding = 0;
+    while (padding < 2 && padding < s.n && s.p[s.n - 1 - padding] == '=')
+        padding++;
+    for (size_t i = 0; i + padding < s.n; i++)
+        if (!isalnum((unsigned char)s.p[i]) && s.p[i] != '+' && s.p[i] != '/')
             return false;
-    return true;
+    return s.n % 4 == 0;
 }
 
-static bool is_base64(struct str s)
+static bool is_date(struct arena *a, struct str s)
 {
-    size_t pad = 0;
-    if (s.n % 4)
-        return false;
-    while (pad < 2 && pad < s.n && s.p[s.n - 1 - pad] == '=')
-        pad++;
-    for (size_t i = 0; i + pad < s.n; i++) {
-        char c = s.p[i];
-        bool good = (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') ||
-                    c == '+' || c == '/';
-        if (!good)
-            return false;
-    }
-    return true;
-}
-
-static bool is_digits(struct str s)
-{
-    for (size_t i = 0; i < s.n; i++)
-        if (s.p[i] < '0' || s.p[i] > '9')
-            return false;
-    return s.n > 0;
-}
-
-static bool is_date(struct str s)
-{
+    (void)a;
     char text[32];
     int64_t us;
-    if (s.n != 10)
-        return false;
-    return str_format(text, sizeof text, STR_FMT "T00:00:00Z", STR_ARG(s)) &&
-           time_parse(str_make(text, s.n + strlen("T00:00:00Z")), &us, NULL) == 0;
+    return s.n == 10 && str_format(text, sizeof text, STR_FMT "T00:00:00Z", STR_ARG(s)) &&
+           time_parse(str_of(text), &us, NULL) == 0;
 }
 
-static bool is_cidr(struct str s)
-{
-    ptrdiff_t slash = str_find_byte(s, '/');
-    if (slash < 0)
-        return false;
-    struct str bits = str_make(s.p + slash + 1, s.n - (size_t)slash - 1),
-               ip = str_make(s.p, (size_t)slash);
-    uint64_t n;
-    bool six = str_find_byte(ip, ':') >= 0;
-    return is_digits(bits) && str_to_u64(bits, &n) == 0 && n <= (six ? 128 : 32) && !names_ip(ip);
-}
-
-static bool is_mac(struct str s)
-{
-    return fits_pattern(s, "xx:xx:xx:xx:xx:xx") || fits_pattern(s, "xx-xx-xx-xx-xx-xx") ||
-           fits_pattern(s, "xxxx.xxxx.xxxx");
-}
-
-static bool is_uuid(struct str s)
-{
-    return fits_pattern(s, "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx") ||
-           fits_pattern(s, "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx");
-}
-
-static bool is_duration(struct str s)
-{
-    int64_t ns;
-    return duration_parse(s, &ns, NULL) == 0;
-}
-
-static bool is_time(struct str s)
+static bool is_time(struct arena *a, struct str s)
 {
     int64_t us;
-    return time_parse(s, &us, NULL) == 0;
+    return time_parse(s, &us, NULL) == 0 ||
+           (s.n > 10 && is_date(a, str_make(s.p, 10)) &&
+            matches(a,
+                    "(?i)^.{10}t([01]\\d|2[0-3])(:[0-5]\\d){2}(.\\d+)?(z|[-+]\\d\\d:\\d\\d)(t|$)",
+                    s));
 }
 
-static bool is_uri(struct str s)
+static bool is_duration(struct arena *a, struct str s)
 {
-    return str_find(s, STR(":")) > 0 || (s.n && s.p[0] == '/');
+    (void)a;
+    int64_t ns;
+    return duration_format_parse(s, &ns);
 }
 
-static bool is_email(struct str s)
+static bool is_uri(struct arena *a, struct str s)
 {
-    ptrdiff_t at = str_find_byte(s, '@');
-    return at > 0 && (size_t)at + 1 < s.n && str_find_byte(s, ' ') < 0;
+    struct url url;
+    const char *problem;
+    return cel_url_parse(a, s, &url, &problem) == 0;
 }
 
-static bool is_ip4(struct str s)
+/* Its numbers may have leading zeros. */
+static bool is_padded_ip(struct str s)
 {
-    return !names_ip(s) && str_find_byte(s, ':') < 0;
+    char text[48];
+    size_t n = 0;
+    for (size_t i = 0; i < s.n && n < sizeof text; i++)
+        if (s.p[i] != '0' || (n && isxdigit((unsigned char)text[n - 1])) || i + 1 == s.n ||
+            !isxdigit((unsigned char)s.p[i + 1]))
+            text[n++] = s.p[i];
+    return !names_ip(str_make(text, n));
 }
 
-static bool is_ip6(struct str s)
+static bool is_ipv4(struct arena *a, struct str s)
 {
+    (void)a;
+    return is_padded_ip(s) && str_find_byte(s, '.') >= 0;
+}
+
+static bool is_ipv6(struct arena *a, struct str s)
+{
+    (void)a;
     return !names_ip(s) && str_find_byte(s, ':') >= 0;
 }
 
-static bool is_color(struct str s)
+static bool is_cidr(struct arena *a, struct str s)
 {
-    return fits_pattern(s, "#xxx") || fits_pattern(s, "#xxxxxx") || fits_pattern(s, "xxx") ||
-           fits_pattern(s, "xxxxxx");
+    (void)a;
+    struct str ip;
+    uint64_t bits;
+    return str_split(&s, '/', &ip) && s.n && str_to_u64(s, &bits) == 0 &&
+           bits <= (str_find_byte(ip, ':') >= 0 ? 128 : 32) && is_padded_ip(ip);
 }
 
-static bool is_hostname(struct str s)
+static bool is_hostname(struct arena *a, struct str s)
 {
-    return s.n && s.n <= 255 && !names_dns1123_subdomain(s);
+    struct str rest = s, label;
+    while (str_split(&rest, '.', &label))
+        if (label.n > 63 || s.n > 255)
+            return false;
+    return !names_dns1123_subdomain(s) ||
+           matches(
+               a, WHOLE(HOST_CHAR "-?" HOST_CHAR "*|(" HOST_CHAR "(-*" HOST_CHAR ")*\\.)+\\pL{2,}"),
+               s);
 }
 
-static bool is_label(struct str s)
+static bool is_isbn10(struct arena *a, struct str s)
 {
-    return !names_dns1123_label(s);
+    unsigned sum = 0, place = 0;
+    for (size_t i = 0; i < s.n; i++)
+        if (isalnum((unsigned char)s.p[i]))
+            sum += ++place * (s.p[i] == 'X' ? 10 : (unsigned)(s.p[i] - '0'));
+    return sum % 11 == 0 && matches(a, WHOLE("[-\\s]*(\\d[-\\s]*){9}[\\dX][-\\s]*"), s);
 }
 
-static bool is_subdomain(struct str s)
+static bool is_isbn13(struct arena *a, struct str s)
 {
-    return !names_dns1123_subdomain(s);
+    unsigned sum = 0, place = 0;
+    for (size_t i = 0; i < s.n; i++)
+        if (isdigit((unsigned char)s.p[i]))
+            sum += (place++ % 2 ? 3 : 1) * (unsigned)(s.p[i] - '0');
+    return sum % 10 == 0 && matches(a, WHOLE("[-\\s]*(\\d[-\\s]*){13}"), s);
 }
 
-static bool fits_text(struct str format, struct str s)
+static bool is_isbn(struct arena *a, struct str s)
 {
-    static const struct {
-        const char *format;
-        bool (*fits)(struct str s);
-    } formats[] = {{"byte", is_base64},         {"cidr", is_cidr},
-                   {"date", is_date},           {"date-time", is_time},
-                   {"datetime", is_time},       {"duration", is_duration},
-                   {"email", is_email},         {"hexcolor", is_color},
-                   {"hostname", is_hostname},   {"ipv4", is_ip4},
-                   {"ipv6", is_ip6},            {"k8s-long-name", is_subdomain},
-                   {"k8s-short-name", is_label}, {"mac", is_mac},
-                   {"uri", is_uri},             {"uuid", is_uuid}};
-    for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++)
-        if (str_is(format, formats[i].format))
-            return formats[i].fits(s);
-    return true;
+    return is_isbn10(a, s) || is_isbn13(a, s);
 }
 
-bool crd_format_fits(struct str format, const struct json *value)
+/* A known issuer's prefix and length, and Luhn's check digit. */
+static bool is_credit_card(struct arena *a, struct str s)
 {
-    if (json_is(value, JSON_STRING))
-        return fits_text(format, value->string);
-    if (json_is(value, JSON_INT) && str_is(format, "int32"))
-        return value->i64 >= INT32_MIN && value->i64 <= INT32_MAX;
-    return true;
+    char digits[17];
+    size_t n = 0;
+    int sum = 0;
+    for (size_t i = 0; i < s.n && n < sizeof digits; i++)
+        if (isdigit((unsigned char)s.p[i]))
+            digits[n++] = s.p[i];
+    for (size_t i = 0; i < n; i++) {
+        const int weighted = (digits[n - 1 - i] - '0') << i % 2;
+        sum += weighted / 10 + weighted % 10;
+    }
+    static const char *const issuers[] = {"^4", "^3(0[0-5]|6|8)", "^(34|37|1800|2131)",
+                                          "^(35|4|5[1-5]|6011|65)"};
+    return sum % 10 == 0 && n >= 13 && n <= 16 && matches(a, issuers[n - 13], str_make(digits, n));
+}
+
+static const struct crd_format formats[] = {
+    {"bsonobjectid", .pattern = WHOLE(HEX "{24}")},
+    {"byte", .fits = is_base64},
+    {"cidr", .fits = is_cidr},
+    {"creditcard", .fits = is_credit_card},
+    {"date", .fits = is_date},
+    {"datetime", .fits = is_time},
+    {"duration", .fits = is_duration},
+    {"email", .pattern = WHOLE(MAILBOX "|" PHRASE "+:" MAILBOX ";")},
+    {"hexcolor", .pattern = WHOLE("#?(" HEX "{3}){1,2}")},
+    {"hostname", .fits = is_hostname},
+    {"ipv4", .fits = is_ipv4},
+    {"ipv6", .fits = is_ipv6},
+    {"isbn", .fits = is_isbn},
+    {"isbn10", .fits = is_isbn10},
+    {"isbn13", .fits = is_isbn13},
+    {"k8slongname", .name_rule = names_dns1123_subdomain},
+    {"k8sshortname", .name_rule = names_dns1123_label},
+    {"mac", .pattern = WHOLE(MAC_BY(":") "|" MAC_BY("-") "|" MAC(HEX "{4}", "\\." HEX "{4}"))},
+    {.name = "password"},
+    {"rgbcolor", .pattern = WHOLE("rgb\\((" OCTET ",){2}" OCTET "\\)")},
+    {"ssn", .pattern = WHOLE("\\d{3}[- ]\\d\\d[- ]\\d{4}")},
+    {"uri", .fits = is_uri},
+    {"uuid", .pattern = UUID(HEX, HEX)},
+    {"uuid3", .pattern = UUID("3", HEX)},
+    {"uuid4", .pattern = UUID("4", "[89abAB]")},
+    {"uuid5", .pattern = UUID("5", "[89abAB]")},
+};
+
+const struct crd_format *crd_format_find(struct str name)
+{
+    char plain[16];
+    size_t n = 0;
+    for (size_t i = 0; i < name.n && n < sizeof plain; i++)
+        if (name.p[i] != '-')
+            plain[n++] = name.p[i];
+    for (size_t i = 0; n && i < sizeof formats / sizeof *formats; i++)
+        if (str_is(str_make(plain, n), formats[i].name))
+            return &formats[i];
+    return NULL;
+}
+
+bool crd_format_fits(struct arena *scratch, const struct crd_format *format, struct str text)
+{
+    if (format->fits)
+        return format->fits(scratch, text);
+    if (format->pattern)
+        return matches(scratch, format->pattern, text);
+    return !format->name_rule || !format->name_rule(text);
 }

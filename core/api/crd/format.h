@@ -1,10 +1,15 @@
-/* Formats of values (`format` in a schema), those that upstream looks at. */
+/* The values of `format` that upstream validates in strings (kube-openapi/pkg/validation/strfmt).
+ */
 #ifndef API_CRD_FORMAT_H
 #define API_CRD_FORMAT_H
 
-#include "codec/json.h"
+#include "base/arena.h"
 
-/* An unknown format fits everything. */
-bool crd_format_fits(struct str format, const struct json *value);
+struct crd_format;
+
+/* NULL: it is unknown. Hyphens in the name are ignored. */
+const struct crd_format *crd_format_find(struct str name);
+/* Out of memory: scratch has failed. */
+bool crd_format_fits(struct arena *scratch, const struct crd_format *format, struct str text);
 
 #endif

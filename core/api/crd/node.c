@@ -1,6 +1,7 @@
 /* From a schema as JSON to what objects are held against. See node.h. */
 #include "api/crd/node.h"
 
+#include "api/crd/format.h"
 #include "api/crd/list_index.h"
 #include "api/crd/rules.h"
 
@@ -38,6 +39,7 @@ static void inherit(struct crd_node *n, const struct crd_node *child)
     if (!child)
         return;
     n->has_defaults |= child->has_defaults;
+    n->has_embedded |= child->has_embedded;
     n->has_rules |= child->has_rules;
     n->has_keyed_lists |= child->has_keyed_lists;
 }
@@ -124,23 +126,26 @@ static struct crd_node *build(struct builder *b, const struct json *schema, unsi
     n->preset = json_get(schema, "default");
     if (json_get(schema, "enum"))
         n->allowed = list_index_new_set(b->arena, json_get(schema, "enum"));
-    /* One that cannot be compiled was refused when the definition was written. */
-    if (pattern.n && regex_compile(b->arena, pattern, &n->pattern, NULL) < 0)
-        n->pattern = NULL;
+    if (type == CRD_STRING || type == CRD_INT_OR_STRING || type == CRD_ANY)
+        n->format = crd_format_find(json_path_str(schema, "format"));
+    /* An invalid one was refused when the definition was written. */
+    if (pattern.n && !b->arena->failed && regex_compile(b->arena, pattern, &n->pattern, NULL) == -E_NOMEM)
+        b->arena->failed = true;
     n->rules = crd_rules_new(b->arena, schema);
     n->has_defaults = n->preset != NULL;
+    n->has_embedded = n->embedded;
     n->has_rules = n->rules != NULL;
     n->has_keyed_lists = n->is_set || n->list_keys;
     build_children(b, n, depth);
     return n;
 }
 
-int crd_node_new(struct arena *a, const struct json *schema, const struct crd_node **ret)
+int crd_node_new(struct arena *a, const struct json *schema, bool root, const struct crd_node **ret)
 {
     struct crd_node *n = build(&(struct builder){.arena = a}, schema, 0);
     if (!n || a->failed)
         return -E_NOMEM;
-    n->root = true;
+    n->root = root;
     *ret = n;
     return 0;
 }

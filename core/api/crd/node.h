@@ -31,7 +31,7 @@ struct crd_node {
     const struct json *schema;
     enum crd_type type;
     bool nullable, preserve, embedded, root;
-    bool has_defaults; /* here or below */
+    bool has_defaults, has_embedded; /* here or below */
     bool has_rules, has_keyed_lists; /* here or below; a set is a keyed list too */
     bool only_type; /* the schema says nothing else */
     bool is_set;
@@ -46,12 +46,13 @@ struct crd_node {
     const struct json *preset; /* default */
     const struct list_index *allowed; /* enum, or NULL */
     struct regex *pattern;
+    const struct crd_format *format; /* of strings, or NULL */
     const struct json *list_keys; /* of a list that is a map, else NULL */
     struct crd_rules *rules;      /* or NULL */
 };
 
-/* The whole schema of a version. -E_NOMEM. */
-int crd_node_new(struct arena *a, const struct json *schema,
+/* root: it is the whole schema of a version. -E_NOMEM. */
+int crd_node_new(struct arena *a, const struct json *schema, bool root,
                  const struct crd_node **ret) MUST_CHECK;
 const struct crd_node *crd_node_property(const struct crd_node *n, struct str name);
 
@@ -68,9 +69,8 @@ void crd_drop_nulls(const struct crd_node *n, struct json *object); /* only the 
 /* old: what it was before, or NULL. */
 void crd_validate(struct field_errors *e, const struct crd_node *n, const struct field *path,
                   const struct json *value, const struct json *old);
-/* A value that stands at the node, which is no resource of its own (a default). */
-void crd_validate_part(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                       const struct json *value);
+/* Whether value equals old, which may be NULL, apart from the order of map lists. */
+bool crd_unchanged(const struct crd_node *n, const struct json *value, const struct json *old);
 /* Those of another collection too. */
 void crd_errors_add(struct field_errors *e, const struct field_errors *from);
 

@@ -1,10 +1,8 @@
 /* The behaviour of custom objects: what a kind of the tables has in a file of its own. */
 #include "api/crd/crd.h"
-#include "api/crd/list_index.h"
 #include "api/crd/node.h"
-#include "api/crd/rules.h"
-#include "api/crd/scale.h"
 #include "api/crd/schema_cache.h"
+#include "api/crd/validate.h"
 #include "api/server.h"
 #include "base/limits.h"
 
@@ -121,91 +119,11 @@ static void prepare_update(struct write *w)
                      json_path_i64(w->old, "metadata.generation", 0) + 1);
 }
 
-/* ---- lists that are sets or maps by keys ---- */
-
-static void report_duplicate(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                             const struct json *element)
-{
-    CLEANUP_ARENA struct arena a = {.cap_bytes = LIMIT_REQUEST_ARENA};
-    struct json *keys = json_new(&a, JSON_OBJECT);
-    for (const struct json *k = json_first(n->list_keys); k; k = k->next)
-        json_set_key(&a, keys, json_str(k), json_clone(&a, json_get_str(element, json_str(k))));
-    field_duplicate_json(e, path, n->is_set ? element : keys);
-}
-
-static void check_unique(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                         const struct json *list)
-{
-    CLEANUP_LIST_INDEX struct list_index elements = list_index_of(list, n->list_keys);
-    int64_t i = 0;
-    for (const struct json *m = json_first(list); m; m = m->next, i++)
-        if (list_index_find(&elements, m) != m)
-            report_duplicate(e, n, FIELD_AT(path, i), m);
-}
-
-static void check_lists(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                        const struct json *value)
-{
-    int64_t i = 0;
-    if (!n->has_keyed_lists)
-        return;
-    if (json_is(value, JSON_OBJECT)) {
-        for (const struct json *m = json_first(value); m; m = m->next) {
-            const struct crd_node *child = crd_node_property(n, m->key);
-            if (child)
-                check_lists(e, child, FIELD(path, m->key.p), m);
-            else if (n->additional)
-                check_lists(e, n->additional, FIELD_KEY(path, m->key), m);
-        }
-        return;
-    }
-    if (!json_is(value, JSON_ARRAY))
-        return;
-    if (n->is_set || n->list_keys)
-        check_unique(e, n, path, value);
-    for (const struct json *m = json_first(value); m && n->items; m = m->next, i++)
-        check_lists(e, n->items, FIELD_AT(path, i), m);
-}
-
-/* Rules may count on types, required fields and bounds. */
-static bool blocks_rules(const struct field_errors *e)
-{
-    static const char *const reasons[] = {"FieldValueNotSupported", "FieldValueRequired",
-                                          "FieldValueTooLong", "FieldValueTooMany",
-                                          "FieldValueTypeInvalid"};
-    unsigned unlisted = e->count;
-    for (const struct field_error *f = e->first; f; f = f->next, unlisted--)
-        for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++)
-            if (cstr_eq(f->reason, reasons[i]))
-                return true;
-    return unlisted > 0;
-}
-
-static void validate(struct write *w)
-{
-    const struct crd_version *v = version_of(w);
-    const struct crd_node *root = schema_cache_get(v, w->a);
-    if (root)
-        crd_validate(&w->errors, root, NULL, w->object, w->old);
-    crd_scale_validate(&w->errors, json_get(v->subresources, "scale"), w->object, w->old);
-    if (!root)
-        return;
-    check_lists(&w->errors, root, NULL, w->object);
-    if (!root->has_rules)
-        return;
-    if (blocks_rules(&w->errors))
-        field_invalid_str(&w->errors, FIELD(NULL, "<nil>"), STR("null"),
-                          "some validation rules were not checked because the object was invalid; "
-                          "correct the existing errors to complete validation");
-    else
-        crd_rules_run(&w->errors, &w->api->zones, root, NULL, w->object, w->old);
-}
-
 /* Of updates through the subresource too, which validate does not see. */
 static void validate_update(struct write *w)
 {
     if (cstr_eq(w->subresource, "status"))
-        validate(w);
+        crd_validate_write(w);
 }
 
 static int commit(struct write *w)
@@ -239,7 +157,7 @@ void crd_kind_init(struct crd_version *v, struct arena *a)
         .set_defaults = set_defaults,
         .prepare_create = prepare_create,
         .prepare_update = prepare_update,
-        .validate = validate,
+        .validate = crd_validate_write,
         .validate_update = validate_update,
         .commit = commit,
         .form = (uint64_t)v->crd->revision * LIMIT_JSON_NODES + v->crd->version_count,

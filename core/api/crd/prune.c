@@ -8,6 +8,8 @@
 
 enum { DEPTH = 200 };
 
+static const struct crd_node no_fields;
+
 /* Of a resource or an embedded one: always there. */
 static bool is_frame(const struct crd_node *n, struct str key)
 {
@@ -42,6 +44,8 @@ static void prune_metadata(struct arena *a, struct json *meta, struct schema_pro
         schema_type_find(STR("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"));
     struct schema_problems own = {0};
     struct str field = STR("unknown field \"");
+    if (meta->type == JSON_NULL)
+        *meta = (struct json){.type = JSON_OBJECT, .key = meta->key, .next = meta->next};
     if (!json_is(meta, JSON_OBJECT) || schema_check(a, type, meta, SCHEMA_WARN, &own, NULL) < 0)
         return;
     for (const struct schema_problem *p = own.first; p; p = p->next)
@@ -66,9 +70,11 @@ static void prune_object(struct arena *a, const struct crd_node *n, bool preserv
         const struct crd_node *child = crd_node_property(n, m->key);
         if (!child)
             child = n->additional;
+        if (!child && n->closed)
+            child = &no_fields;
         if (child) {
             prune(a, child, child->preserve, m, problems, FIELD(path, m->key.p), depth + 1);
-        } else if (!preserve && !(json_bool(json_get(n->schema, "additionalProperties"), false))) {
+        } else if (!preserve && !json_get(n->schema, "additionalProperties")) {
             report(a, problems, path, m->key);
             json_index_remove(&members, m->key);
         }
@@ -82,10 +88,11 @@ static void prune(struct arena *a, const struct crd_node *n, bool preserve, stru
         return;
     if (json_is(value, JSON_OBJECT)) {
         prune_object(a, n, preserve, value, problems, path, depth);
-    } else if (json_is(value, JSON_ARRAY) && n->items) {
+    } else if (json_is(value, JSON_ARRAY)) {
+        const struct crd_node *items = n->items ? n->items : &no_fields;
         size_t i = 0;
         for (struct json *m = json_first(value); m; m = m->next, i++)
-            prune(a, n->items, n->items->preserve, m, problems, FIELD_AT(path, i), depth + 1);
+            prune(a, items, preserve || items->preserve, m, problems, FIELD_AT(path, i), depth + 1);
     }
 }
 

@@ -2,6 +2,7 @@
 #include "api/crd/rules.h"
 
 #include "api/crd/list_index.h"
+#include "api/crd/schema_check.h"
 #include "base/limits.h"
 #include "codec/json_index.h"
 
@@ -41,6 +42,16 @@ struct crd_rules *crd_rules_new(struct arena *a, const struct json *schema)
     return rules;
 }
 
+static struct str field_of(struct arena *a, const struct json *schema, struct str path)
+{
+    CLEANUP_BUF struct buf field;
+    buf_init(&field, LIMIT_OBJECT_BYTES);
+    if (!path.n || schema_find(a, schema, path, true, &field, &schema))
+        return STR("");
+    a->failed |= field.failed;
+    return arena_str(a, buf_str(&field));
+}
+
 static int compile(const struct crd_node *n)
 {
     struct arena *a = n->rules->arena;
@@ -51,7 +62,7 @@ static int compile(const struct crd_node *n)
         r->rule = str_trim(json_path_str(m, "rule"));
         r->message = str_trim(json_path_str(m, "message"));
         r->reason = json_path_str(m, "reason");
-        r->field_path = json_path_str(m, "fieldPath");
+        r->field_path = field_of(a, n->schema, json_path_str(m, "fieldPath"));
         r->optional_old = json_path_bool(m, "optionalOldSelf", false);
         struct crd_rule_env *x = arena_zalloc(a, sizeof *x);
         struct str text = json_path_str(m, "messageExpression");
@@ -79,10 +90,11 @@ struct running {
     struct arena *scratch;
     uint64_t left; /* of the object's budget */
     bool stopped;
+    struct running *unchanged; /* for unchanged values, with a budget of their own */
 };
 
 static void walk(struct running *x, const struct crd_node *n, const struct field *path,
-                 const struct json *value, const struct json *old, unsigned depth);
+                 const struct json *value, const struct json *old, bool unchanged, unsigned depth);
 
 static const char *type_word(const struct crd_node *n)
 {
@@ -91,24 +103,24 @@ static const char *type_word(const struct crd_node *n)
     return words[n->type];
 }
 
-static void complain(struct running *x, const struct crd_node *n, const struct crd_rule *r,
-                     const struct field *path, const char *detail)
+static void complain(struct running *x, const struct crd_rule *r, const struct field *path,
+                     const struct json *value, const char *detail)
 {
-    struct field below = {path, NULL, 0, {NULL, 0}};
-    const struct field *at = path;
-    if (r && r->field_path.n) {
-        below.name = r->field_path.p + (r->field_path.p[0] == '.');
-        at = &below;
-    }
-    struct str type = str_of(type_word(n));
-    if (r && str_is(r->reason, "FieldValueRequired"))
+    const struct field *at = r->field_path.n ? FIELD(path, r->field_path.p) : path;
+    const bool shown = value->type != JSON_OBJECT && value->type != JSON_ARRAY,
+               duplicate = str_is(r->reason, "FieldValueDuplicate");
+    if (str_is(r->reason, "FieldValueRequired"))
         field_required(x->e, at, detail);
-    else if (r && str_is(r->reason, "FieldValueForbidden"))
+    else if (str_is(r->reason, "FieldValueForbidden"))
         field_forbidden(x->e, at, detail);
-    else if (r && str_is(r->reason, "FieldValueDuplicate"))
-        field_duplicate(x->e, at, type);
+    else if (duplicate && shown)
+        field_duplicate_json(x->e, at, value);
+    else if (duplicate)
+        field_add(x->e, at, "FieldValueDuplicate", "Duplicate value");
+    else if (shown)
+        field_invalid(x->e, at, value, detail);
     else
-        field_invalid_str(x->e, at, type, detail);
+        field_add(x->e, at, "FieldValueInvalid", arena_printf(x->e->arena, "Invalid value: %s", detail));
 }
 
 /* What a rule says when it does not hold. */
@@ -162,44 +174,43 @@ static void run_rule(struct running *x, const struct crd_node *n, const struct c
     if (rc == 0)
         rc = cel_eval(r->program, &run, &result, &err);
     if (run.cost > x->left) {
-        complain(x, n, NULL, path,
-                 "validation failed due to running out of cost budget, no further validation rules "
-                 "will be run");
+        field_invalid_str(x->e, path, str_of(type_word(n)),
+                          "validation failed due to running out of cost budget, no further validation rules "
+                          "will be run");
         x->stopped = true;
         return;
     }
     x->left -= run.cost;
     if (rc < 0) {
         fail(x, n, r, path, rc, &err);
+        x->stopped = rc == -E_LIMIT;
         return;
     }
     if (result.kind == CEL_BOOL && result.boolean)
         return;
     const char *text = message_of(x, r, &run);
-    complain(x, n, r, path, text ? text : "");
+    complain(x, r, path, value, text ? text : "");
 }
 
 static void run_rules(struct running *x, const struct crd_node *n, const struct field *path,
-                      const struct json *value, const struct json *old)
+                      const struct json *value, const struct json *old, bool unchanged)
 {
     if (!n->rules->compiled && compile(n) < 0) {
         x->e->arena->failed = x->stopped = true;
         return;
     }
-    /* What did not change may stay as it is, even if a newer rule would not have it. */
-    bool unchanged = old && json_equal(value, old);
     for (size_t i = 0; i < json_count(n->rules->source) && !x->stopped; i++) {
         const struct crd_rule *r = &n->rules->at[i];
-        if (!r->program || (r->transition && !old && !r->optional_old) ||
-            (unchanged && !r->transition))
+        struct running *into = unchanged && !r->transition ? x->unchanged : x;
+        if (!r->program || (r->transition && !old && !r->optional_old) || into->stopped)
             continue;
         arena_clear(x->scratch);
-        run_rule(x, n, r, path, value, old);
+        run_rule(into, n, r, path, value, old);
     }
 }
 
 static void walk_below(struct running *x, const struct crd_node *n, const struct field *path,
-                       const struct json *value, const struct json *old, unsigned depth)
+                       const struct json *value, const struct json *old, bool unchanged, unsigned depth)
 {
     int64_t i = 0;
     if (json_is(value, JSON_OBJECT)) {
@@ -208,35 +219,41 @@ static void walk_below(struct running *x, const struct crd_node *n, const struct
             const struct crd_node *child = crd_node_property(n, m->key);
             const struct json *was = json_index_get(&before, m->key);
             if (child && child->has_rules)
-                walk(x, child, FIELD(path, m->key.p), m, was, depth + 1);
+                walk(x, child, FIELD(path, m->key.p), m, was, unchanged, depth + 1);
             else if (!child && n->additional && n->additional->has_rules)
-                walk(x, n->additional, FIELD_KEY(path, m->key), m, was, depth + 1);
+                walk(x, n->additional, FIELD_KEY(path, m->key), m, was, unchanged, depth + 1);
         }
     } else if (json_is(value, JSON_ARRAY) && n->items && n->items->has_rules) {
         CLEANUP_LIST_INDEX struct list_index before = list_index_of(n->list_keys ? old : NULL, n->list_keys);
         for (const struct json *m = json_first(value); m && !x->stopped; m = m->next, i++)
-            walk(x, n->items, FIELD_AT(path, i), m, list_index_find(&before, m), depth + 1);
+            walk(x, n->items, FIELD_AT(path, i), m, list_index_find(&before, m), unchanged, depth + 1);
     }
 }
 
 static void walk(struct running *x, const struct crd_node *n, const struct field *path,
-                 const struct json *value, const struct json *old, unsigned depth)
+                 const struct json *value, const struct json *old, bool unchanged, unsigned depth)
 {
     if (depth > DEPTH || value->type == JSON_NULL)
         return;
     if (old && old->type == JSON_NULL)
         old = NULL;
+    if (!unchanged && (n->rules || n->items))
+        unchanged = crd_unchanged(n, value, old);
     if (n->rules)
-        run_rules(x, n, path, value, old);
-    walk_below(x, n, path, value, old, depth);
+        run_rules(x, n, path, value, old, unchanged);
+    walk_below(x, n, path, value, old, unchanged, depth);
 }
 
-void crd_rules_run(struct field_errors *e, const struct zone_files *zones, const struct crd_node *n,
-                   const struct field *path, const struct json *value, const struct json *old)
+void crd_rules_run(struct field_errors *e, struct field_errors *unchanged, const struct zone_files *zones,
+                   const struct crd_node *n, const struct field *path, const struct json *value,
+                   const struct json *old)
 {
     struct arena scratch CLEANUP_ARENA;
     struct running x = {.zones = zones, .e = e, .scratch = &scratch, .left = CEL_LIMIT_OBJECT};
+    struct running second = x;
+    second.e = unchanged;
+    x.unchanged = &second;
     arena_init(&scratch, SCRATCH);
     if (n->has_rules)
-        walk(&x, n, path, value, old, 0);
+        walk(&x, n, path, value, old, false, 0);
 }

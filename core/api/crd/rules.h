@@ -7,9 +7,11 @@
 
 /* The rules of one node, not yet compiled. NULL: it has none, or the arena has failed. */
 struct crd_rules *crd_rules_new(struct arena *a, const struct json *schema);
-/* Evaluates all rules of an object. old: what it was before, or NULL. */
-void crd_rules_run(struct field_errors *e, const struct zone_files *zones, const struct crd_node *n,
-                   const struct field *path, const struct json *value, const struct json *old);
+/* Evaluates all rules of an object. old: what it was before, or NULL. unchanged: gets the errors of
+ * values that are as they were, unless the rule uses oldSelf. */
+void crd_rules_run(struct field_errors *e, struct field_errors *unchanged, const struct zone_files *zones,
+                   const struct crd_node *n, const struct field *path, const struct json *value,
+                   const struct json *old);
 
 /* What expressions of a rule see: self and oldSelf. It must stay where it is while they compile. */
 struct crd_rule_env {

@@ -50,7 +50,7 @@ static void check_field_path(struct field_errors *e, const struct field *path, s
 {
     const struct json *found;
     const struct field *f = FIELD(path, "fieldPath");
-    const char *wrong = schema_find(e->arena, schema, at, true, &found);
+    const char *wrong = schema_find(e->arena, schema, at, true, NULL, &found);
     if (!str_trim(at).n)
         field_invalid_str(e, f, at, "must be non-empty if specified");
     if (has_line_break(at))

@@ -123,7 +123,7 @@ static int compile(struct crd_version *v)
     const struct json *schema =
         copy_without_descriptions(&entry->arena, json_path(version, CRD_SCHEMA_PATH), false);
     if (scratch.failed || entry->arena.failed ||
-        crd_node_new(&entry->arena, schema, &entry->root) < 0) {
+        crd_node_new(&entry->arena, schema, true, &entry->root) < 0) {
         schema_cache_remove(v);
         return -E_NOMEM;
     }

@@ -5,9 +5,11 @@
  */
 #include "api/crd/schema_check.h"
 
+#include "api/crd/extensions.h"
 #include "api/crd/list_index.h"
 #include "api/crd/node.h"
 #include "api/crd/rules.h"
+#include "base/limits.h"
 #include "cel/cost.h"
 #include "codec/json_index.h"
 
@@ -58,6 +60,8 @@ static void check_words(struct field_errors *e, const struct place *at, const st
     if (at->in_meta && flag(s, "x-kubernetes-embedded-resource"))
         field_forbidden(e, FIELD(path, "x-kubernetes-embedded-resource"),
                         "must not be used inside of resource meta");
+    if (at->root && flag(s, "nullable"))
+        field_forbidden(e, FIELD(path, "nullable"), "nullable cannot be true at the root");
     if (flag(s, "uniqueItems"))
         field_forbidden(e, FIELD(path, "uniqueItems"),
                         "uniqueItems cannot be set to true since the runtime complexity becomes "
@@ -210,8 +214,6 @@ static void check_properties(struct checking *c, const struct place *at, const s
     for (const struct json *m = json_first(json_get(s, "properties")); m; m = m->next) {
         struct place p =
             below(at, FIELD_KEY(FIELD(at->path, "properties"), m->key), s);
-        if (!p.loose && str_is(json_path_str(s, "x-kubernetes-map-type"), "atomic"))
-            p.loose = at->path;
         for (size_t i = 0; i < 3; i++)
             if ((at->root || flag(s, "x-kubernetes-embedded-resource")) &&
                 str_is(m->key, frame[i])) {
@@ -265,33 +267,46 @@ static void check(struct checking *c, struct place at, const struct json *s)
 
 /* ---- defaults ---- */
 
+/* in_meta: in an embedded resource's metadata, which is not pruned by the schema. */
 static void check_default(struct field_errors *e, const struct zone_files *zones,
-                          const struct field *path, const struct json *s)
+                          const struct field *path, const struct json *s, bool root, bool in_meta)
 {
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = LIMIT_REQUEST_ARENA};
     const struct json *preset = json_get(s, "default");
     const struct crd_node *node;
-    if (json_absent(preset) || crd_node_new(e->arena, s, &node) < 0)
+    if (json_absent(preset))
         return;
-    struct json *pruned = json_clone(e->arena, preset);
-    crd_prune(e->arena, node, pruned, NULL);
-    if (!json_equal(pruned, preset))
-        field_invalid(e, FIELD(path, "default"), preset, "must not have unknown fields");
+    struct json *pruned = json_clone(&scratch, preset);
+    if (crd_node_new(&scratch, s, root, &node) < 0) {
+        e->arena->failed = true;
+        return;
+    }
+    struct schema_problems unknown = {0};
+    crd_prune(&scratch, node, pruned, &unknown);
+    if (unknown.count && !in_meta)
+        field_invalid(e, path, preset, "must not have unknown fields");
     unsigned before = e->count;
-    crd_validate_part(e, node, FIELD(path, "default"), preset);
+    crd_validate_embedded(e, node, path, preset);
     if (e->count == before)
-        crd_rules_run(e, zones, node, FIELD(path, "default"), preset, NULL);
+        crd_validate(e, node, path, preset, NULL);
+    if (e->count == before)
+        crd_rules_run(e, e, zones, node, path, preset, preset);
+    if (e->count == before)
+        crd_rules_run(e, e, zones, node, path, preset, NULL);
 }
 
 /* Not below additionalProperties, where upstream does not look either. */
 static void check_defaults(struct field_errors *e, const struct zone_files *zones,
-                           const struct field *path, const struct json *s, unsigned depth)
+                           const struct field *path, const struct json *s, bool in_meta, unsigned depth)
 {
     if (!json_is(s, JSON_OBJECT) || depth > SCHEMA_DEPTH)
         return;
-    check_default(e, zones, path, s);
-    check_defaults(e, zones, FIELD(path, "items"), json_get(s, "items"), depth + 1);
+    check_default(e, zones, FIELD(path, "default"), s, !depth, in_meta);
+    check_defaults(e, zones, FIELD(path, "items"), json_get(s, "items"), in_meta, depth + 1);
     for (const struct json *m = json_first(json_get(s, "properties")); m; m = m->next)
-        check_defaults(e, zones, FIELD_KEY(FIELD(path, "properties"), m->key), m, depth + 1);
+        check_defaults(e, zones, FIELD_KEY(FIELD(path, "properties"), m->key), m,
+                       in_meta || (str_is(m->key, "metadata") && flag(s, "x-kubernetes-embedded-resource")),
+                       depth + 1);
 }
 
 void schema_check_all(struct field_errors *e, const struct zone_files *zones,
@@ -301,7 +316,7 @@ void schema_check_all(struct field_errors *e, const struct zone_files *zones,
     unsigned before = e->count;
     schema_check_structure(e, path, schema);
     if (e->count == before)
-        check_defaults(e, zones, path, schema, 0);
+        check_defaults(e, zones, path, schema, false, 0);
     check(&c, (struct place){.path = path, .root = true, .has_rules = e->count == before, .times = 1},
           schema);
     crd_errors_add(e, &c.rules);

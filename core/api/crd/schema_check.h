@@ -15,9 +15,9 @@ void schema_check_all(struct field_errors *e, const struct zone_files *zones,
 void schema_check_structure(struct field_errors *e, const struct field *path,
                             const struct json *schema);
 /* The schema at a path such as .spec.x or, with brackets, .spec['x']: NULL and *ret, or what is wrong
- * with the path. */
+ * with the path. field, if not NULL, gets the path as errors name it. */
 const char *schema_find(struct arena *a, const struct json *schema, struct str path, bool brackets,
-                        const struct json **ret);
+                        struct buf *field, const struct json **ret);
 
 /* version_check.c: the other parts of a version. all: what the versions have in common stands at
  * spec to upstream, and messages name that place. */

@@ -47,7 +47,7 @@ static const char *take_bracket(struct arena *a, struct str *rest, struct str *r
 }
 
 const char *schema_find(struct arena *a, const struct json *schema, struct str path, bool brackets,
-                        const struct json **ret)
+                        struct buf *field, const struct json **ret)
 {
     while (path.n) {
         struct str token = take_token(&path), name;
@@ -65,6 +65,10 @@ const char *schema_find(struct arena *a, const struct json *schema, struct str p
         if (wrong)
             return wrong;
         const struct json *properties = json_get(schema, "properties");
+        if (field && properties)
+            buf_printf(field, "%s" STR_FMT, buf_len(field) ? "." : "", STR_ARG(name));
+        else if (field)
+            buf_printf(field, "[" STR_FMT "]", STR_ARG(name));
         schema = properties ? json_get_str(properties, name)
                             : json_get(schema, "additionalProperties");
         if (!json_is(schema, JSON_OBJECT))

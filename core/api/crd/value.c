@@ -5,6 +5,7 @@
  */
 #include "api/crd/node.h"
 
+#include <float.h>
 #include <math.h>
 
 #include "api/crd/format.h"
@@ -17,8 +18,10 @@ enum { DEPTH = 200, REGEX_STEPS = 20 * 1000 * 1000 };
 /* Only the first errors list all values of a long enum. */
 enum { FULL_ENUM_ERRORS = 8, SHORT_ENUM_BYTES = 256 };
 
-static void check(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                  const struct json *value, const struct json *old, unsigned depth);
+/* Returns a score that grows with the checks made. Of alternatives that all fail, the first with the
+ * highest score is reported, so the weights are upstream's. */
+static size_t check(struct field_errors *e, const struct crd_node *n, const struct field *path,
+                    const struct json *value, const struct json *old, unsigned depth);
 
 /* "spec.x in body ..." */
 static const char *worded(struct field_errors *e, const struct field *path, const char *rest)
@@ -45,10 +48,16 @@ static const char *type_name(const struct json *value)
     return names[value->type];
 }
 
+/* Apart from rounding errors. */
+static bool is_integer(double x)
+{
+    return fabs(x) < 0x1p53 && fabs(x - floor(x + 0.5)) <= 1e-9 * fabs(x);
+}
+
 static bool is_whole(const struct json *value)
 {
     return value->type == JSON_INT ||
-           (value->type == JSON_DOUBLE && value->number == floor(value->number));
+           (value->type == JSON_DOUBLE && value->number == floor(value->number) && is_integer(value->number));
 }
 
 static bool has_type(const struct crd_node *n, const struct json *value)
@@ -119,7 +128,13 @@ static void check_number(struct field_errors *e, const struct crd_node *n,
              arena_printf(a, "should be greater than %s%s", above ? "" : "or equal to ",
                           number_text(a, least)));
     double parts = step && number_of(step) > 0 ? number_of(value) / number_of(step) : 0;
-    if (parts != floor(parts))
+    const bool exact = value->type == JSON_INT && json_is(step, JSON_INT) && step->i64 > 0;
+    const struct str format = json_path_str(s, "format");
+    const double x = number_of(value);
+    if ((n->type == CRD_INTEGER && str_is(format, "int32") && (x < INT32_MIN || x > INT32_MAX)) ||
+        (n->type == CRD_NUMBER && str_is(format, "float") && fabs(x) > FLT_MAX))
+        fail(e, path, value, arena_printf(a, "must be of type " STR_FMT, STR_ARG(format)));
+    if (exact ? value->i64 % step->i64 != 0 : !is_integer(parts))
         fail(e, path, value,
              arena_printf(a, "should be a multiple of %s", number_text(a, step)));
 }
@@ -141,11 +156,12 @@ static void check_string(struct field_errors *e, const struct crd_node *n,
             most = json_path_i64(s, "maxLength", -1);
     if (most >= 0 && length > most)
         field_too_long(e, path, (size_t)most);
-    if (length < least)
+    else if (length < least)
         fail(e, path, value,
              arena_printf(e->arena, "should be at least %lld chars long", (long long)least));
-    if (n->pattern && (regex_find(n->pattern, json_str(value), 0, true, REGEX_STEPS, &match) < 0 ||
-                       !match.found))
+    else if (n->pattern && regex_find(n->pattern, json_str(value), 0, true, REGEX_STEPS, &match) < 0)
+        fail(e, path, value, "is too long to be matched against its pattern");
+    else if (n->pattern && !match.found)
         fail(e, path, value,
              arena_printf(e->arena, "should match '" STR_FMT "'",
                           STR_ARG(json_path_str(s, "pattern"))));
@@ -154,9 +170,13 @@ static void check_string(struct field_errors *e, const struct crd_node *n,
 static void check_format(struct field_errors *e, const struct crd_node *n,
                          const struct field *path, const struct json *value)
 {
-    struct str format = json_path_str(n->schema, "format");
-    if (!format.n || crd_format_fits(format, value))
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = LIMIT_REQUEST_ARENA};
+    const bool fits = value->type == JSON_STRING ? crd_format_fits(&scratch, n->format, value->string)
+                                                 : n->type != CRD_ANY || value->type == JSON_ARRAY;
+    e->arena->failed |= scratch.failed;
+    if (fits)
         return;
+    struct str format = json_path_str(n->schema, "format");
     struct buf shown CLEANUP_BUF;
     buf_init(&shown, LIMIT_OBJECT_BYTES);
     json_write(&shown, value);
@@ -196,7 +216,7 @@ static void check_enum(struct field_errors *e, const struct crd_node *n, const s
 
 /* ---- lists ---- */
 
-static void check_array(struct field_errors *e, const struct crd_node *n, const struct field *path,
+static size_t check_array(struct field_errors *e, const struct crd_node *n, const struct field *path,
                         const struct json *value, const struct json *old, unsigned depth)
 {
     int64_t count = json_count(value), least = json_path_i64(n->schema, "minItems", 0),
@@ -207,8 +227,10 @@ static void check_array(struct field_errors *e, const struct crd_node *n, const 
         fail(e, path, value,
              arena_printf(e->arena, "should have at least %lld items", (long long)least));
     CLEANUP_LIST_INDEX struct list_index before = list_index_of(n->list_keys ? old : NULL, n->list_keys);
+    size_t score = 2;
     for (const struct json *m = json_first(value); m && n->items; m = m->next, i++)
-        check(e, n->items, FIELD_AT(path, i), m, list_index_find(&before, m), depth + 1);
+        score += check(e, n->items, FIELD_AT(path, i), m, list_index_find(&before, m), depth + 1);
+    return score;
 }
 
 /* ---- objects ---- */
@@ -219,26 +241,28 @@ static bool in_frame(const struct crd_node *n, struct str key)
            (str_is(key, "apiVersion") || str_is(key, "kind") || str_is(key, "metadata"));
 }
 
-static void check_members(struct field_errors *e, const struct crd_node *n,
+static size_t check_members(struct field_errors *e, const struct crd_node *n,
                           const struct field *path, const struct json *value, const struct json *old, unsigned depth)
 {
     CLEANUP_JSON_INDEX struct json_index before = json_index_of(old);
+    size_t score = 1;
     for (const struct json *m = json_first(value); m; m = m->next) {
         const struct crd_node *child = crd_node_property(n, m->key);
         if (!child && !in_frame(n, m->key)) {
             child = n->additional;
             if (n->closed)
-                field_add(e, FIELD(path, m->key.p), "FieldValueInvalid",
+                field_add(e, path, "FieldValueInvalid",
                           arena_printf(e->arena,
                                        "Invalid value: \"\": %s in body is a forbidden property",
                                        field_text(e->arena, FIELD(path, m->key.p))));
         }
         if (child)
-            check(e, child, FIELD(path, m->key.p), m, json_index_get(&before, m->key), depth + 1);
+            score += check(e, child, FIELD(path, m->key.p), m, json_index_get(&before, m->key), depth + 1);
     }
+    return score;
 }
 
-static void check_object(struct field_errors *e, const struct crd_node *n,
+static size_t check_object(struct field_errors *e, const struct crd_node *n,
                          const struct field *path, const struct json *value, const struct json *old, unsigned depth)
 {
     int64_t count = json_count(value), least = json_path_i64(n->schema, "minProperties", 0),
@@ -253,22 +277,22 @@ static void check_object(struct field_errors *e, const struct crd_node *n,
     for (const struct json *m = json_first(required); m; m = m->next)
         if (!json_index_get(&members, json_str(m)))
             field_required(e, FIELD(path, json_cstr(m)), NULL);
-    if (n->embedded && !n->root) {
-        static const char *const needed[] = {"apiVersion", "kind"};
-        for (size_t i = 0; i < 2; i++)
-            if (!json_path_str(value, needed[i]).n)
-                field_required(e, FIELD(path, needed[i]), "must not be empty");
-    }
-    check_members(e, n, path, value, old, depth);
+    return check_members(e, n, path, value, old, depth);
 }
 
 /* ---- combinations ---- */
 
-static struct field_errors try(struct field_errors *e, const struct crd_node *n,
-                               const struct field *path, const struct json *value, const struct json *old, unsigned depth)
+struct attempt {
+    struct field_errors errors;
+    size_t score;
+};
+
+/* Without the old value: an unchanged field would satisfy every alternative. */
+static struct attempt try(struct field_errors *e, const struct crd_node *n, const struct field *path,
+                          const struct json *value, unsigned depth)
 {
-    struct field_errors own = {.arena = e->arena};
-    check(&own, n, path, value, old, depth + 1);
+    struct attempt own = {.errors.arena = e->arena};
+    own.score = check(&own.errors, n, path, value, NULL, depth + 1);
     return own;
 }
 
@@ -286,33 +310,34 @@ void crd_errors_add(struct field_errors *e, const struct field_errors *from)
         field_add(e, FIELD(NULL, f->field), f->reason, arena_strdup(e->arena, f->message));
 }
 
-static void check_all(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                      const struct json *value, const struct json *old, unsigned depth)
+static size_t check_all(struct field_errors *e, const struct crd_node *n, const struct field *path,
+                        const struct json *value, unsigned depth)
 {
-    size_t good = 0;
+    size_t good = 0, score = 0;
     for (size_t i = 0; i < n->all_count; i++) {
-        struct field_errors own = try(e, n->all[i], path, value, old, depth);
-        good += own.count == 0;
-        crd_errors_add(e, &own);
+        struct attempt own = try(e, n->all[i], path, value, depth);
+        good += own.errors.count == 0;
+        score += own.score;
+        crd_errors_add(e, &own.errors);
     }
     if (good < n->all_count)
         fail_combined(e, path,
                       good ? "must validate all the schemas (allOf)"
                            : "must validate all the schemas (allOf). None validated");
+    return score;
 }
 
-/* How many of them fit; *ret_best: errors of the one that was nearest. */
+/* How many of them fit; *ret_best: the first that does, or else the one that was nearest. */
 static size_t count_fits(struct field_errors *e, struct crd_node *const *nodes, size_t count,
-                         const struct field *path, const struct json *value,
-                         const struct json *old, unsigned depth, struct field_errors *ret_best)
+                         const struct field *path, const struct json *value, unsigned depth,
+                         struct attempt *ret_best)
 {
     size_t good = 0;
-    *ret_best = (struct field_errors){.arena = e->arena};
     for (size_t i = 0; i < count; i++) {
-        struct field_errors own = try(e, nodes[i], path, value, old, depth);
-        good += own.count == 0;
-        if (!i || own.count < ret_best->count)
+        struct attempt own = try(e, nodes[i], path, value, depth);
+        if (!i || (!good && (!own.errors.count || own.score > ret_best->score)))
             *ret_best = own;
+        good += own.errors.count == 0;
     }
     return good;
 }
@@ -326,20 +351,20 @@ static bool has_any_type(const struct crd_node *n, const struct json *value)
     return false;
 }
 
-static void check_combined(struct field_errors *e, const struct crd_node *n,
-                           const struct field *path, const struct json *value, const struct json *old, unsigned depth)
+static size_t check_combined(struct field_errors *e, const struct crd_node *n,
+                             const struct field *path, const struct json *value, unsigned depth)
 {
-    struct field_errors best;
-    check_all(e, n, path, value, old, depth);
+    struct attempt any = {0}, one = {0};
+    const size_t score = check_all(e, n, path, value, depth);
     if (n->any_count && !has_any_type(n, value) &&
-        !count_fits(e, n->any, n->any_count, path, value, old, depth, &best)) {
+        !count_fits(e, n->any, n->any_count, path, value, depth, &any)) {
         fail_combined(e, path, "must validate at least one schema (anyOf)");
-        crd_errors_add(e, &best);
+        crd_errors_add(e, &any.errors);
     }
-    size_t fits = count_fits(e, n->one, n->one_count, path, value, old, depth, &best);
+    size_t fits = count_fits(e, n->one, n->one_count, path, value, depth, &one);
     if (n->one_count && !fits) {
         fail_combined(e, path, "must validate one and only one schema (oneOf). Found none valid");
-        crd_errors_add(e, &best);
+        crd_errors_add(e, &one.errors);
     } else if (fits > 1) {
         fail_combined(
             e, path,
@@ -348,42 +373,47 @@ static void check_combined(struct field_errors *e, const struct crd_node *n,
                          "alternatives",
                          fits));
     }
-    if (n->not && try(e, n->not, path, value, old, depth).count == 0)
+    if (n->not && try(e, n->not, path, value, depth).errors.count == 0)
         fail_combined(e, path, "must not validate the schema (not)");
+    return score + any.score + (fits > 1 ? 0 : one.score);
 }
 
-static void check(struct field_errors *e, const struct crd_node *n, const struct field *path,
+static size_t check(struct field_errors *e, const struct crd_node *n, const struct field *path,
                   const struct json *value, const struct json *old, unsigned depth)
 {
-    if (depth > DEPTH)
-        return;
     /* What did not change may stay as it is, even if the schema would not have it any more. */
-    if ((value->type == JSON_NULL && n->nullable) || (old && json_equal(value, old)))
-        return;
-    if (!has_type(n, value)) {
+    if (depth > DEPTH || (value->type == JSON_NULL && n->nullable) || crd_unchanged(n, value, old))
+        return 0;
+    if (!has_type(n, value))
         fail_type(e, n, path, value);
-        return;
-    }
     if (n->only_type)
-        return;
+        return 0;
     check_enum(e, n, path, value);
-    check_format(e, n, path, value);
-    if (value->type == JSON_OBJECT)
-        check_object(e, n, path, value, old, depth);
-    else if (value->type == JSON_ARRAY)
-        check_array(e, n, path, value, old, depth);
-    else if (value->type == JSON_STRING)
+    if (value->type == JSON_NULL)
+        return 1;
+    size_t score = n->format ? 7 : 4;
+    if (n->format)
+        check_format(e, n, path, value);
+    if (value->type == JSON_OBJECT) {
+        score += check_object(e, n, path, value, old, depth);
+    } else if (value->type == JSON_ARRAY) {
+        score += check_array(e, n, path, value, old, depth);
+    } else if (value->type == JSON_STRING) {
         check_string(e, n, path, value);
-    else if (value->type == JSON_INT || value->type == JSON_DOUBLE)
+        score += 1;
+    } else if (value->type != JSON_BOOL) {
         check_number(e, n, path, value);
+        score += 2;
+    }
     if (!n->all_count && !n->any_count && !n->one_count && !n->not)
-        return;
+        return score;
     /* A valid value has errors too: those of the alternatives that it does not match. */
     CLEANUP_ARENA struct arena scratch = {.cap_bytes = LIMIT_REQUEST_ARENA};
     struct field_errors combined = {.arena = &scratch};
-    check_combined(&combined, n, path, value, old, depth);
+    score += check_combined(&combined, n, path, value, depth);
     crd_errors_add(e, &combined);
     e->arena->failed |= scratch.failed;
+    return score;
 }
 
 void crd_validate(struct field_errors *e, const struct crd_node *n, const struct field *path,
@@ -393,10 +423,22 @@ void crd_validate(struct field_errors *e, const struct crd_node *n, const struct
         check(e, n, path, value, old, 0);
 }
 
-void crd_validate_part(struct field_errors *e, const struct crd_node *n, const struct field *path,
-                       const struct json *value)
+bool crd_unchanged(const struct crd_node *n, const struct json *value, const struct json *old)
 {
-    struct crd_node part = *n;
-    part.root = false;
-    check(e, &part, path, value, NULL, 0);
+    if (!old)
+        return false;
+    const bool object = value->type == JSON_OBJECT;
+    if (!n || !(object ? n->has_keyed_lists : value->type == JSON_ARRAY && n->list_keys))
+        return json_equal(value, old);
+    if (value->type != old->type || json_count(value) != json_count(old))
+        return false;
+    CLEANUP_JSON_INDEX struct json_index members = json_index_of(object ? old : NULL);
+    CLEANUP_LIST_INDEX struct list_index elements = list_index_of(old, n->list_keys);
+    for (const struct json *m = json_first(value); m; m = m->next) {
+        const struct crd_node *child = object ? crd_node_property(n, m->key) : n->items;
+        if (!crd_unchanged(child ? child : n->additional, m,
+                           object ? json_index_get(&members, m->key) : list_index_find(&elements, m)))
+            return !object && json_equal(value, old); /* it may have duplicate keys */
+    }
+    return true;
 }

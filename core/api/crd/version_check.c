@@ -133,7 +133,7 @@ static void check_selectable(struct field_errors *e, const struct field *path,
             field_required(e, at, NULL);
             continue;
         }
-        const char *wrong = schema_find(e->arena, schema, where, false, &found);
+        const char *wrong = schema_find(e->arena, schema, where, false, NULL, &found);
         if (wrong) {
             field_invalid_str(e, at, where, arena_printf(e->arena, "is an invalid path: %s", wrong));
             continue;

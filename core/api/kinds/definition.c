@@ -2,6 +2,7 @@
 #include "api/crd/definition.h"
 
 #include "api/crd/schema_check.h"
+#include "api/crd/schema_warnings.h"
 #include "api/kinds/kinds.h"
 #include "api/kinds/unique.h"
 #include "api/server.h"
@@ -260,6 +261,8 @@ static void validate(struct write *w)
                       json_get(spec, "preserveUnknownFields"),
                       "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in "
                       "spec.versions[*].schema instead");
+    if (!w->errors.count)
+        crd_warn_about_schemas(w);
     validate_stored_versions(w);
 }
 

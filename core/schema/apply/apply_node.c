@@ -163,23 +163,29 @@ struct apply_node apply_node_of_type(const struct schema_type *type)
     return type ? (struct apply_node){&type_ops, type, 0} : any_node();
 }
 
-/* ---- a structural schema; level 1: the root of an object ---- */
+/* ---- a structural schema ---- */
+
+/* Levels. Below x-kubernetes-preserve-unknown-fields, any field may be applied; it is pruned later. */
+enum { CUSTOM_ROOT = 1, CUSTOM_BELOW_PRESERVED };
 
 static const struct apply_ops custom_ops;
-
-static struct apply_node custom_node(const struct json *schema)
-{
-    return json_is(schema, JSON_OBJECT) ? (struct apply_node){&custom_ops, schema, 0} : any_node();
-}
 
 static bool says(const struct json *schema, const char *key, const char *value)
 {
     return cstr_eq(json_cstr(json_get(schema, key)), value);
 }
 
-static bool keeps_unknown(const struct json *schema)
+static bool keeps_unknown(struct apply_node n)
 {
-    return json_bool(json_get(schema, "x-kubernetes-preserve-unknown-fields"), false);
+    return n.level == CUSTOM_BELOW_PRESERVED ||
+           json_bool(json_get(n.at, "x-kubernetes-preserve-unknown-fields"), false);
+}
+
+static struct apply_node custom_node(struct apply_node parent, const struct json *schema)
+{
+    if (!json_is(schema, JSON_OBJECT))
+        return any_node();
+    return (struct apply_node){&custom_ops, schema, keeps_unknown(parent) ? CUSTOM_BELOW_PRESERVED : 0};
 }
 
 static enum apply_shape custom_list(const struct json *schema)
@@ -192,7 +198,7 @@ static enum apply_shape custom_list(const struct json *schema)
 static enum apply_shape custom_shape(struct apply_node n)
 {
     const struct json *s = n.at;
-    if (n.level == 1)
+    if (n.level == CUSTOM_ROOT)
         return APPLY_STRUCT;
     const struct str type = json_str(json_get_str(s, STR("type")));
     if (json_bool(json_get_str(s, STR("x-kubernetes-int-or-string")), false))
@@ -231,19 +237,19 @@ bool apply_custom_field(struct apply_node n, struct str key, const struct json *
 {
     const struct json *s = n.at;
     *ret_named = true;
-    if ((n.level == 1 || json_bool(json_get(s, "x-kubernetes-embedded-resource"), false)) &&
+    if ((n.level == CUSTOM_ROOT || json_bool(json_get(s, "x-kubernetes-embedded-resource"), false)) &&
         root_field(key, ret))
         return true;
     if (property) {
-        *ret = custom_node(property);
+        *ret = custom_node(n, property);
         return true;
     }
     const struct json *more = json_get(s, "additionalProperties");
     *ret_named = false;
-    *ret = custom_node(more);
+    *ret = custom_node(n, more);
     if (json_is(more, JSON_OBJECT) || json_bool(more, false))
         return true;
-    return !s || keeps_unknown(s);
+    return !s || keeps_unknown(n) || (!more && n.level != CUSTOM_ROOT && !json_count(json_get(s, "properties")));
 }
 
 static bool custom_field(struct apply_node n, struct str key, struct apply_node *ret,
@@ -254,7 +260,7 @@ static bool custom_field(struct apply_node n, struct str key, struct apply_node 
 
 static struct apply_node custom_element(struct apply_node n)
 {
-    return custom_node(json_get(n.at, "items"));
+    return custom_node(n, json_get(n.at, "items"));
 }
 
 static bool custom_key(struct apply_node n, uint32_t index, struct apply_key *ret)
@@ -271,7 +277,7 @@ static const struct apply_ops custom_ops = {custom_shape, custom_field, custom_e
 
 struct apply_node apply_node_of_custom(const struct json *schema)
 {
-    return (struct apply_node){&custom_ops, schema, 1};
+    return (struct apply_node){&custom_ops, schema, CUSTOM_ROOT};
 }
 
 /* ---- for all of them ---- */
