@@ -372,17 +372,17 @@ def rule(spec, name="r"):
 def rules(c):
     create(c, definition("rules", "Rule", one_version(RULES)))
     for spec, message in (
-            ("{min: 3, max: 2, items: []}", 'spec: Invalid value: "object": min is above max'),
+            ("{min: 3, max: 2, items: []}", 'spec: Invalid value: min is above max'),
             ("{min: 3, max: 200, items: []}", "spec.max: Forbidden: max is not below 100"),
-            ("{min: 3, max: 4, items: [abcdef]}", 'spec: Invalid value: "object": failed rule: self.items.all(i, i.size() < 5)'),
+            ("{min: 3, max: 4, items: [abcdef]}", 'spec: Invalid value: failed rule: self.items.all(i, i.size() < 5)'),
             ("{min: x, max: 2, items: []}", "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation")):
         out = create(c, rule(spec), check=False)
         expect('Rule.example.com "r" is invalid: ' in out and message in out, out)
     create(c, rule("{min: 1, max: 2, items: [], once: a, keyed: [{k: x, v: 3}]}"))
     for change, message in (
-            ('{"once":"b"}', 'spec.once: Invalid value: "string": once is set once'),
-            ('{"free":"b"}', 'spec: Invalid value: "object": free comes or stays away'),
-            ('{"keyed":[{"k":"y","v":1},{"k":"x","v":2}]}', 'spec.keyed[1].v: Invalid value: "integer": v only grows')):
+            ('{"once":"b"}', 'spec.once: Invalid value: "b": once is set once'),
+            ('{"free":"b"}', 'spec: Invalid value: free comes or stays away'),
+            ('{"keyed":[{"k":"y","v":1},{"k":"x","v":2}]}', 'spec.keyed[1].v: Invalid value: 2: v only grows')):
         out = patch_error(c, "rules", "r", {"spec": json.loads(change)})
         expect(message in out, out)
     c.api.patch("rules", "r", {"spec": {"keyed": [{"k": "y", "v": 1}, {"k": "x", "v": 4}]}})

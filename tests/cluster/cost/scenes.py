@@ -76,7 +76,7 @@ SAMPLES: Object = {
     "Gateway": {"spec": FIXTURES[3]["spec"]}, "GatewayClass": {"spec": {"controllerName": "keelson.dev/ingress"}},
     **{f"{protocol}Route": ROUTE for protocol in ("HTTP", "GRPC", "TLS", "TCP", "UDP")},
     "ReferenceGrant": {"spec": {"from": [{"group": "", "kind": "a", "namespace": "a"}], "to": [{"group": "", "kind": "Service"}]}},
-    "BackendTLSPolicy": {"spec": {"targetRefs": [{"group": "", "kind": "Service", "name": "web"}], "validation": {"hostname": "a"}}},
+    "BackendTLSPolicy": {"spec": {"targetRefs": [{"group": "", "kind": "Service", "name": "web"}], "validation": {"hostname": "a", "wellKnownCACertificates": "System"}}},
     "TokenReview": {"spec": {"token": "a"}}, "SelfSubjectRulesReview": {"spec": {"namespace": "default"}},
     "SelfSubjectAccessReview": {"spec": REVIEW}, "SubjectAccessReview": {"spec": {**REVIEW, "user": "jane"}},
     "LocalSubjectAccessReview": {"spec": {**REVIEW, "user": "jane"}},

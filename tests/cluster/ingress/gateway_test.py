@@ -53,7 +53,7 @@ def a_new_cluster_has_the_kinds_and_leaves_others_objects_alone(c: Bed) -> None:
     c.api.wait_condition("gateway", "main", "Programmed")
     same(c.k("get", "gtw", "main", "--no-headers").split()[:4], ["main", "keelson", NODE, "True"])
     becomes(lambda: (who("any"), said(c.call("GET", "GatewayClass", "keelson")["status"])), (404, {"Accepted": "True"}))
-    same((is_open(81), "status" in c.call("GET", "Gateway", "foreign")), (False, False))
+    same((is_open(81), said(c.call("GET", "Gateway", "foreign")["status"])), (False, {"Accepted": "Pending", "Programmed": "Pending"}))
     bad = {"apiVersion": f"{GATEWAY}/v1beta1", "kind": "HTTPRoute", "metadata": {"name": "bad"}, "spec": {"hostnames": ["A b"]}}
     same("spec.hostnames[0]: Invalid" in c.k("create", "-f", "-", input=json.dumps(bad), check=False), True)
 
@@ -107,7 +107,7 @@ def listeners_choose_hosts_and_namespaces(c: Bed) -> None:
     c.serve("team/d")
     allowed = {"namespaces": {"from": "Selector", "selector": {"matchLabels": {"in": "yes"}}}}
     gateway(c, "picky", {**WEB, "port": 8080, "hostname": "*.w.test", "allowedRoutes": allowed},
-            {**WEB, "name": "udp", "protocol": "UDP"}, {**WEB, "name": "one", "port": 82}, {**WEB, "name": "two", "port": 82})
+            {**WEB, "name": "udp", "protocol": "UDP"}, https("one", 82, "none"), https("two", 82, "none", protocol="TLS"))
     route(c, "team/deep", to("d"), hosts=[], at="picky", namespace="default")
     route(c, "team/elsewhere", to("d"), at="picky", namespace="default")
     route(c, "lost", to("a"), sectionName="none")
@@ -418,7 +418,7 @@ def a_status_that_others_have_filled_is_reported(c: Bed) -> None:
     gateway(c, "full", {**WEB, "hostname": "full"})
     route(c, "full", to("a"), at="full")
     conditions = [{"type": f"example.com/C{i}", "status": "True", "reason": "Set", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"} for i in range(8)]
-    parents = [{"parentRef": {"name": f"g{i}"}, "controllerName": "example.com/other"} for i in range(32)]
+    parents = [{"parentRef": {"name": f"g{i}"}, "controllerName": "example.com/other", "conditions": conditions[:1]} for i in range(32)]
     c.api.patch("httproute", "full/status", {"status": {"parents": parents}})
     c.told("full", "status.parents has no room")
     c.api.patch("gateway", "full/status", {"status": {"conditions": conditions, "listeners": None}})

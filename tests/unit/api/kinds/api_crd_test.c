@@ -78,7 +78,7 @@ static void objects_are_held_against_the_schema(void **state)
                "invalid; correct the existing errors to complete validation]"},
         {"{\"size\":0}", "Widget.example.com \"w\" is invalid: spec.size: Invalid value: 0: "
                          "spec.size in body should be greater than or equal to 1"},
-        {"{\"size\":50}", "Widget.example.com \"w\" is invalid: spec: Invalid value: \"object\": "
+        {"{\"size\":50}", "Widget.example.com \"w\" is invalid: spec: Invalid value: "
                           "too large"},
         {"{\"size\":5,\"tags\":[\"a\",\"B\"]}",
          "Widget.example.com \"w\" is invalid: spec.tags[1]: Invalid value: \"B\": spec.tags[1] in "
