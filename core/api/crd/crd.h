@@ -12,7 +12,7 @@
  *   names.c        conditions of a definition, whose kind is kinds/definition.c
  *   schema_check.c what a schema must be; node.h, node.c: a schema made ready for use
  *   value.c        objects against schemas; prune.c: unknown fields and defaults
- *   object.c       the behaviour of custom objects
+ *   object.c       the behaviour of custom objects; validate.h: the validation of a write
  *   cleanup.c      what follows when definitions change or go
  */
 #ifndef API_CRD_CRD_H

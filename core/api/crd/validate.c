@@ -53,6 +53,8 @@ static void validate_values(struct write *w, const struct crd_node *root)
     else if (status)
         crd_validate(&found, status, FIELD(NULL, "status"), json_get(w->object, "status"),
                      json_get(w->old, "status"));
+    for (struct field_error *f = found.first; f && is_status(w); f = f->next)
+        f->field = cstr_eq(f->field, "<nil>") ? "status" : f->field;
     if (found.count && updates_built_in(w))
         crd_validate(&stored, root, NULL, w->old, NULL);
     add_new_errors(w, &found, &stored);

@@ -434,11 +434,14 @@ bool crd_unchanged(const struct crd_node *n, const struct json *value, const str
         return false;
     CLEANUP_JSON_INDEX struct json_index members = json_index_of(object ? old : NULL);
     CLEANUP_LIST_INDEX struct list_index elements = list_index_of(old, n->list_keys);
-    for (const struct json *m = json_first(value); m; m = m->next) {
+    const struct json *twin = json_first(old); /* at the same position, for duplicate keys */
+    for (const struct json *m = json_first(value); m && twin; m = m->next, twin = twin->next) {
         const struct crd_node *child = object ? crd_node_property(n, m->key) : n->items;
-        if (!crd_unchanged(child ? child : n->additional, m,
-                           object ? json_index_get(&members, m->key) : list_index_find(&elements, m)))
-            return !object && json_equal(value, old); /* it may have duplicate keys */
+        const struct json *was = object ? json_index_get(&members, m->key) : list_index_find(&elements, m);
+        if (!object && was == list_index_find(&elements, twin))
+            was = twin;
+        if (!crd_unchanged(child ? child : n->additional, m, was))
+            return false;
     }
     return true;
 }

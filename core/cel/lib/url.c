@@ -1,6 +1,7 @@
 /* Written after the behaviour of net/url: what it takes, what it refuses, what it escapes. */
 #include "cel/lib/url.h"
 
+#include "codec/names.h"
 #include "codec/percent.h"
 
 static bool is_letter(char c)
@@ -109,6 +110,12 @@ static const char *split_host(struct str host, struct url *u)
             return "missing ']' in host";
         u->hostname = str_make(host.p + 1, end - 2);
         colon = end;
+        const ptrdiff_t zone = str_find(u->hostname, STR("%25"));
+        const struct str ip = str_make(u->hostname.p, zone < 0 ? u->hostname.n : (size_t)zone);
+        if (names_ip(ip) || str_find_byte(ip, ':') < 0)
+            return "invalid IP-literal";
+    } else if (str_find_byte(host, '[') >= 0) {
+        return "invalid IP-literal";
     } else {
         for (size_t i = 0; i < host.n; i++)
             if (host.p[i] == ':')
@@ -133,7 +140,8 @@ static const char *take_authority(struct str authority, struct url *u)
     while (at > 0 && authority.p[at - 1] != '@')
         at--;
     for (size_t i = 0; i + 1 < at; i++)
-        if (!is_unreserved(authority.p[i]) && !one_of(authority.p[i], ":!$&'()*+,;=%@"))
+        if (authority.p[i] == '%' ? percent_byte(authority, i) < 0
+                                  : !is_unreserved(authority.p[i]) && !one_of(authority.p[i], ":!$&'()*+,;=@"))
             return "net/url: invalid userinfo";
     return split_host(str_make(authority.p + at, authority.n - at), u);
 }

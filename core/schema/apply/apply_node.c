@@ -202,7 +202,7 @@ static enum apply_shape custom_shape(struct apply_node n)
         return APPLY_STRUCT;
     const struct str type = json_str(json_get_str(s, STR("type")));
     if (json_bool(json_get_str(s, STR("x-kubernetes-int-or-string")), false))
-        return APPLY_SCALAR;
+        return APPLY_ANY;
     if (str_eq(type, STR("array")))
         return custom_list(s);
     if (str_eq(type, STR("object"))) {
@@ -211,7 +211,7 @@ static enum apply_shape custom_shape(struct apply_node n)
         return json_get(s, "properties") ? APPLY_STRUCT : APPLY_MAP;
     }
     if (str_eq(type, STR("string")))
-        return APPLY_STRING;
+        return json_get(s, "format") && !says(s, "format", "byte") ? APPLY_SCALAR : APPLY_STRING;
     if (str_eq(type, STR("boolean")))
         return APPLY_BOOL;
     return str_eq(type, STR("integer")) || str_eq(type, STR("number")) ? APPLY_NUMBER : APPLY_ANY;

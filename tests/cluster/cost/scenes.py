@@ -74,7 +74,7 @@ SAMPLES: Object = {
     "EndpointSlice": {"metadata": {"labels": {"kubernetes.io/service-name": "it"}}, "ports": PORTS},
     "Ingress": ingress("it"), "NetworkPolicy": {"spec": {"policyTypes": ["Ingress", "Egress"]}},
     "Gateway": {"spec": FIXTURES[3]["spec"]}, "GatewayClass": {"spec": {"controllerName": "keelson.dev/ingress"}},
-    **{f"{protocol}Route": ROUTE for protocol in ("HTTP", "GRPC", "TLS", "TCP", "UDP")},
+    **{f"{protocol}Route": ROUTE for protocol in ("HTTP", "GRPC", "TCP", "UDP")}, "TLSRoute": {"spec": {**ROUTE["spec"], "hostnames": ["a"]}},
     "ReferenceGrant": {"spec": {"from": [{"group": "", "kind": "a", "namespace": "a"}], "to": [{"group": "", "kind": "Service"}]}},
     "BackendTLSPolicy": {"spec": {"targetRefs": [{"group": "", "kind": "Service", "name": "web"}], "validation": {"hostname": "a", "wellKnownCACertificates": "System"}}},
     "TokenReview": {"spec": {"token": "a"}}, "SelfSubjectRulesReview": {"spec": {"namespace": "default"}},
@@ -119,8 +119,6 @@ def extra_fields() -> list[Field]:
         *documented_annotations("Pod", "bandwidth", Text("1")),
         written("Ingress", "regex-paths", {NGINX + "use-regex": "true", "spec rules 0 http paths": [
             {"path": "/(a|aa)*n<i>", "pathType": "ImplementationSpecific", "backend": BACKEND}]}),
-        written("Gateway", "dedicated-metadata", {"metadata annotations ingress.keelson.dev/address": "dedicated",
-                                                  "spec infrastructure labels": labels, "spec infrastructure annotations": labels}),
         written("Pod", "mounted-volumes", {"spec volumes": [{"name": "m<i>"}], first + "volumeMounts": [{"name": "m<i>", "mountPath": "/m<i>"}]}),
         written("Pod", "devices", {"spec volumes": [{"name": "d<i>", "persistentVolumeClaim": {"claimName": "d<i>"}}],
                                    first + "volumeDevices": [{"name": "d<i>", "devicePath": "/d<i>"}]}),

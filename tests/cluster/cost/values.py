@@ -28,7 +28,7 @@ SET_BY_THE_SERVER = r"^(apiVersion|kind)$|metadata\.(name|namespace|uid|resource
 # Controllers copy or compare these, so they grow in each kind although their types are shared.
 IN_EVERY_KIND = r"metadata(\.labels|\.annotations)?$|emplate\.spec(\.containers(\.env)?|\.volumes)?$|^spec$|^status$"
 SHARED_TYPES = {"ObjectMeta", "PodSpec", "Container", "JobSpec", "JSONSchemaProps", "PersistentVolumeSpec", "ResourceClaimSpec"}
-UNIONS = {"Volume", "VolumeProjection", "EnvVar", "EnvFromSource", "NetworkPolicyPeer", "MetricSpec", "MetricStatus", "filters"}
+UNIONS = {"Volume", "VolumeProjection", "EnvVar", "EnvFromSource", "NetworkPolicyPeer", "MetricSpec", "MetricStatus", "filters", "listeners"}
 DISCRIMINATORS = {"metrics": "type", "currentMetrics": "type", "filters": "type", "mutations": "patchType", "subjects": "kind"}
 UNION_TYPES = {"cors": "CORS", "urlRewrite": "URLRewrite", "jsonPatch": "JSONPatch"}  # otherwise the member's name, capitalized
 VOLUMES = ("awsElasticBlockStore|azureDisk|azureFile|cephfs|cinder|csi|fc|flexVolume|flocker|gcePersistentDisk|glusterfs|hostPath|"
@@ -39,7 +39,8 @@ ALTERNATIVES = (VOLUMES, "exec|httpGet|tcpSocket|grpc|sleep", "value|valueFrom",
                 "resource|pods|object|external|containerResource", "applyConfiguration|jsonPatch", "devices|sharedCounters",
                 "nonResourceURLs|resources", "nonResourceURLs|apiGroups", "persistentVolumeName|inlineVolumeSpec",
                 "resourceClaimName|resourceClaimTemplateName", "resourceAttributes|nonResourceAttributes", "user|group|serviceAccount",
-                "minAvailable|maxUnavailable")
+                "minAvailable|maxUnavailable", "caCertificateRefs|wellKnownCACertificates",
+                "requestMirror|(request|response)HeaderModifier|requestRedirect|urlRewrite|cors|extensionRef")
 
 LETTERS = Text("a" * 32)
 TEXTS = {
@@ -70,6 +71,7 @@ SCALARS = {
     r".*\.operations": "CREATE", r".*\.accessModes": "ReadWriteOnce", r".*\.apiVersion": "v1", r".*\.iqn": "iqn.2026-01.com.example:n",
     r".*\.fieldPath": "metadata.name", r"ResourceFieldSelector\.resource": "limits.cpu", r".*\.jsonPath": ".spec.n<i>",
     r"ResourcePolicyRule\.verbs|NonResourcePolicyRule\.verbs": "get", r".*\.policyTypes": "Egress", r".*\.usages": "any",
+    r"cors\.allowOrigins": "https://n<i>",
     r".*\.storedVersions": "v1", r"Device\w+\.requests?": "r", r"KeyRotationSpec\.keys": "Store",
     r".*\.allocatedResourceStatuses": "NodeResizePending", r".*\.scopes": "NotTerminating", r".*\.volumeLifecycleModes": "Persistent",
 }
@@ -144,7 +146,10 @@ TYPES = {
     "ScheduledWindow": {"start": "08:00", "end": "18:00", "replicas": 0},
     "CustomResourceDefinitionVersion": {"storage": False, "schema": {"openAPIV3Schema": {"type": "object"}}},
     "CustomResourceColumnDefinition": {"type": "string"},
-    "backendRefs": {"name": "web", "port": 80},
-    "listeners": {"protocol": "HTTP", "port": 80, "hostname": "n<i>.example.com"},
+    "addresses": {"value": "<ip>"},
+    "filters": {"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "web", "port": 80}}},
+    "subjectAltNames": {"hostname": "n<i>"},
+    "backendRefs?": {"name": "web", "port": 80},
+    "listeners": {"protocol": "HTTPS", "port": 443, "tls": {"certificateRefs": [{"name": "n<i>"}]}, "hostname": "n<i>.example.com"},
     "matches": {"headers": [{"name": "n<i>", "value": "v"}]},
 }

@@ -431,7 +431,8 @@ def a_status_that_others_have_filled_is_reported(c: Bed) -> None:
 
 
 def what_another_controller_says_stays(c: Bed) -> None:
-    theirs = {"parentRef": {"name": "foreign"}, "controllerName": "example.com/other"}
+    theirs = {"parentRef": {"name": "foreign"}, "controllerName": "example.com/other",
+              "conditions": c.call("GET", "Gateway", "foreign")["status"]["conditions"]}
     c.api.patch("httproute", "split/status", {"status": {"parents": [theirs]}})
     becomes(lambda: of_route(c, "split")["Accepted"], "True")
     route(c, "split", to("a"), at="foreign")

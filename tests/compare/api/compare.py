@@ -22,6 +22,7 @@ HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent), str(HERE.parents[1] / "lib")]
 import admission
 import conversion
+import custom_corpus
 import differences
 import isolation
 import kinds
@@ -97,7 +98,8 @@ def main():
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     isolation.enter_namespace()
     with servers.both() as pair:
-        loaded = kinds.load(pair, list(kinds.read_objects([HERE / f"samples/{group}.yaml" for group in args.kinds] + args.corpus)))
+        samples = kinds.read_objects([HERE / f"samples/{group}.yaml" for group in args.kinds] + args.corpus)
+        loaded = kinds.load(pair, [*samples, *custom_corpus.objects(pair[0], args.kinds, args.seed)])
         if "scenarios" in args.suites and loaded:
             generators = ((seed, Generator(seed, loaded, args.odd)) for seed in range(args.seed, args.seed + args.count))
             compare_scenarios(pair, args, report, generators, scenario.play)

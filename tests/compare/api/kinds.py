@@ -69,6 +69,7 @@ def custom_kind(upstream, crd, version):
         return None
     for each in served:
         until(lambda: f'"{name}"'.encode() in upstream.send("GET", prefix(each)).body, what=f"{name} in {each}")
+        upstream.get(f"{prefix(each)}/{crd['spec']['names']['plural']}?limit=1")  # starts its watch cache before the first write
     same_schema = [v for v in served if v != version and served[v] == served[version]]
     return Kind(name, [version] + same_schema, upstream.get(prefix(version))["resources"], served[version])
 

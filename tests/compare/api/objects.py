@@ -38,6 +38,8 @@ class Objects:
         return self.random.random() < p
 
     def value(self, schema, key, depth=0):
+        if isinstance(schema.get("example"), list) and schema["example"] and schema.get("type") != "array":
+            return clone(self.pick(schema["example"]))
         form = "int-or-string" if schema.get("x-kubernetes-int-or-string") else schema.get("format")
         if "enum" in schema or form in FORMATS:
             return self.pick(schema.get("enum") or FORMATS[form])

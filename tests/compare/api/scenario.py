@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+import custom_notes
 import differences
 import protobuf
 from session import METHODS, Session, new_name
@@ -24,7 +25,7 @@ def play(servers, generator, length, accepted):
             step = generator.step(upstream.stored) if requests < length else generator.watch()
             requests += 1
             expected = upstream.send(step)
-            found = [Finding(d, d.line(kind.label, step), [*history, (step, expected)])
+            found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(kind, step, expected), [*history, (step, expected)])
                      for d in differences.between(step, expected, keelson.send(step))]
             findings += sorted(found, key=lambda f: bool(accepted(f.line)))[:1]
             if any(f.difference.aspect in DIVERGED for f in found):

@@ -54,6 +54,10 @@ def main() -> None:
     classes = ["Any", "Assigned", "ASCII", *subprocess.check_output([program, "classes"], text=True).split()]
     ours, theirs, report = Matcher(BUILD / "regexp_matcher"), Matcher(program), Report("regexp", "patterns")
 
+    # Go looks for the script Old_Italic as "Olditalic", and does not find it.
+    unknown = [name for name in classes if theirs.run(f"\\p{{{name}}}", "") != "false"]
+    classes = [name for name in classes if name not in unknown]
+
     def difference(pattern: str, text: str) -> str:
         a, b = ours.run(pattern, text), theirs.run(pattern, text)
         return "" if a == b else f"{pattern[:300]!a} in {text[:50]!a}: Keelson {a[:200]}, Go {b[:200]}"
@@ -72,6 +76,8 @@ def main() -> None:
             found = difference(pattern, text)
         report.difference(seed, found)
 
+    for name in unknown:
+        compare("any", f"\\p{{{name}}}", "")
     for seed in range(options.seed, options.seed + options.count):
         generator = Generator(seed, classes)
         pattern = generator.pattern()

@@ -1,0 +1,35 @@
+"""Facts about a request for a custom object, which accepted.tsv needs to tell known differences from new ones."""
+
+import re
+
+IN_UPSTREAMS_ERROR = {"null": r'must be of type [\w,]+: "null"', "null in enum": "Unsupported value: null",
+                      "fractional factor": "factor MultipleOf", "empty bytes": 'must be of type byte: ""',
+                      "embedded": r"\.(apiVersion|kind|metadata): Invalid value: .*(must be a string|cannot unmarshal)"}
+FRAME = ("apiVersion", "kind", "metadata")
+
+
+def of_value(value, schema, preserved=False):
+    preserved = preserved or schema.get("x-kubernetes-preserve-unknown-fields")
+    if schema.get("x-kubernetes-embedded-resource") and isinstance(value, dict):
+        value = {k: v for k, v in value.items() if k not in FRAME}
+    if isinstance(value, list):
+        for item in value:
+            yield from of_value(item, schema.get("items", {}), preserved)
+    for key, member in value.items() if isinstance(value, dict) else ():
+        child = schema.get("properties", {}).get(key, schema.get("additionalProperties"))
+        if isinstance(child, dict):
+            yield from of_value(member, child)
+        elif not preserved:
+            yield "pruned field"
+
+
+def notes(kind, step, upstream):
+    """Such as " [null] [pruned field]"."""
+    if not kind.custom:
+        return ""
+    found = {note for note, pattern in IN_UPSTREAMS_ERROR.items() if upstream.status >= 400 and re.search(pattern, upstream.body["message"])}
+    if step.verb == "apply" and upstream.status != 500:
+        found.update(of_value({k: v for k, v in step.body.items() if k not in FRAME}, kind.schema))
+    if upstream.stored and not upstream.stored["metadata"].get("managedFields"):
+        found.add("no managedFields")
+    return "".join(f" [{note}]" for note in sorted(found))
