@@ -332,9 +332,24 @@ static int write_parsed(struct api_request *r, struct buf *out, const struct sch
     return out->failed || a.failed ? -E_NOMEM : 0;
 }
 
+/* Only the items of custom resources name their type. */
+static int write_converted_item(struct api_request *r, struct buf *out, const struct schema_resource *res,
+                                struct str stored, int64_t revision)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    struct json *o = tree_of(r, &a, res, stored, revision);
+    json_remove(o, "kind");
+    json_remove(o, "apiVersion");
+    json_write(out, o);
+    return !o || out->failed || a.failed ? -E_NOMEM : 0;
+}
+
 int form_write(struct api_request *r, struct buf *out, const struct schema_resource *res,
                struct str stored, int64_t revision, bool item)
 {
+    if (item && r->accept.form == FORM_OBJECT && object_converted(res) && schema_resource_type(res))
+        return write_converted_item(r, out, res, stored, revision);
     if (r->accept.form == FORM_TABLE || r->redacts ||
         (object_converted(res) && r->accept.form != FORM_PARTIAL))
         return write_parsed(r, out, res, stored, revision, false);

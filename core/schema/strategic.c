@@ -145,6 +145,24 @@ static int merge_list(struct merger *m, const struct schema_field *f, struct jso
     return rc;
 }
 
+/* A list that the object lacks loses only directives and nulls: elements may share a merge key. */
+static int take_new_list(struct merger *m, const struct schema_field *f, struct json *list)
+{
+    for (uint32_t left = json_count(list); left > 0; left--) {
+        struct json *e = shift(list);
+        if (json_get(e, DIRECTIVE) && !str_is(json_str(json_get(e, DIRECTIVE)), "merge"))
+            continue;
+        if (json_is(e, JSON_OBJECT)) {
+            struct json *empty = json_new(m->arena, JSON_OBJECT);
+            int rc = empty ? merge_map(m, schema_field_type(f), empty, e, &e) : fail_memory(m);
+            if (rc)
+                return rc;
+        }
+        json_append(m->arena, list, e);
+    }
+    return 0;
+}
+
 static int apply_retain_keys(struct merger *m, struct json_index *members, struct json *patch)
 {
     struct json *keys = json_get(patch, RETAIN_KEYS), set = {.type = JSON_OBJECT};
@@ -213,7 +231,7 @@ static int merge_member(struct merger *m, const struct schema_type *type,
     const struct schema_field *f = type ? schema_type_field(type, value->key) : NULL;
     struct json *there = json_index_get(members, value->key);
     bool merges = !f || f->wrap != SCHEMA_ONE || !(f->patch & SCHEMA_PATCH_REPLACE);
-    if (value->type == JSON_NULL) {
+    if (value->type == JSON_NULL || (json_absent(there) && str_is(json_str(json_get(value, DIRECTIVE)), "delete"))) {
         json_index_remove(members, value->key);
         return 0;
     }
@@ -228,8 +246,10 @@ static int merge_member(struct merger *m, const struct schema_type *type,
     }
     if (value->type == JSON_ARRAY && f && f->wrap == SCHEMA_ARRAY &&
         (f->patch & SCHEMA_PATCH_MERGE)) {
-        struct json *on = json_is(there, JSON_ARRAY) ? there : json_new(m->arena, JSON_ARRAY);
-        int rc = on ? merge_list(m, f, on, value, order) : fail_memory(m);
+        const bool is_new = !json_is(there, JSON_ARRAY);
+        struct json *on = is_new ? value : there;
+        int rc = is_new ? take_new_list(m, f, value) : 0;
+        rc = rc ? rc : merge_list(m, f, on, is_new ? NULL : value, order);
         if (rc)
             return rc;
         return json_index_set(members, m->arena, value->key, on) ? 0 : fail_memory(m);

@@ -1,5 +1,5 @@
 /* Priority: the number behind a pod's priorityClassName, or that of the default class, or 0. */
-#include "api/object.h"
+#include "api/kinds/kinds.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -33,11 +33,25 @@ static const struct json *find_default(struct write *w)
     return f.found;
 }
 
+static int admit_class(struct write *w)
+{
+    if (!json_path_bool(w->object, "globalDefault", false) || json_path_bool(w->old, "globalDefault", false))
+        return 0;
+    const struct str other = json_path_str(find_default(w), "metadata.name");
+    if (!other.n || str_eq(other, w->name))
+        return 0;
+    const char *why = arena_printf(w->a, "PriorityClass " STR_FMT " is already the default: unset its "
+                                         "globalDefault first", STR_ARG(other));
+    return fail_forbidden(w->r, w->resource, w->name, why ? why : "");
+}
+
 int admit_priority(struct write *w)
 {
     struct json *spec = json_get(w->object, "spec");
     bool pod = cstr_eq(schema_resource_plural(w->resource), "pods") &&
                !schema_resource_group(w->resource)[0];
+    if (w->kind == &kind_priority_class)
+        return admit_class(w);
     if (!pod || !spec)
         return 0;
     if (!w->is_create) {

@@ -55,6 +55,9 @@ static struct json *metric_to_v1(struct arena *a, const struct json *m, const ch
         if (!json_absent(value))
             json_set(a, json_object_at(a, out, members[i].type), spell(a, members[i].v1, star),
                      json_clone(a, value));
+        else if (source && cstr_eq(star, "current") && cstr_eq(members[i].v1, "*AverageValue") &&
+                 !cstr_eq(members[i].type, "external")) /* v1 requires it */
+            json_set_cstr(a, json_object_at(a, out, members[i].type), "currentAverageValue", "0");
     }
     return out;
 }

@@ -16,6 +16,12 @@ static void set_label(struct write *w)
         json_set_str(w->a, labels, "kubernetes.io/metadata.name", name);
 }
 
+static void set_defaults(struct write *w)
+{
+    set_label(w);
+    set_missing(w->a, json_object_at(w->a, w->object, "status"), "phase", "Active");
+}
+
 static void prepare_create(struct write *w)
 {
     struct json *spec = json_object_at(w->a, w->object, "spec"),
@@ -51,7 +57,7 @@ static void validate_update(struct write *w)
 {
     bool ends = !json_absent(json_path(w->old, "metadata.deletionTimestamp"));
     struct str phase = json_path_str(w->object, "status.phase");
-    if (cstr_eq(w->subresource, "status") && phase.n && !str_is(phase, ends ? "Terminating" : "Active"))
+    if (cstr_eq(w->subresource, "status") && !str_is(phase, ends ? "Terminating" : "Active"))
         field_invalid_str(&w->errors, FIELD(FIELD(NULL, "status"), "Phase"), phase,
                           ends ? "may only be 'Terminating' if `deletionTimestamp` is not empty"
                                : "may only be 'Active' if `deletionTimestamp` is empty");
@@ -63,7 +69,7 @@ const struct kind kind_namespace = {
     .flags = KIND_STATUS | KIND_RETURN_DELETED,
     .name_rule = names_dns1123_label,
     .fields = fields,
-    .set_defaults = set_label,
+    .set_defaults = set_defaults,
     .prepare_create = prepare_create,
     .prepare_update = prepare_update,
     .validate = validate,

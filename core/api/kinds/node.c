@@ -22,6 +22,18 @@ static void set_defaults(struct write *w)
     } else if (first && !one.n) {
         json_set_str(w->a, spec, "podCIDR", json_str(first));
     }
+    struct json *status = json_get(w->object, "status");
+    if (json_get(status, "capacity") && !json_get(status, "allocatable"))
+        json_set(w->a, status, "allocatable", json_clone(w->a, json_get(status, "capacity")));
+}
+
+/* The fields of dynamic kubelet configuration stay only where they are stored. */
+static void prepare(struct write *w)
+{
+    if (!json_path(w->old, "spec.configSource"))
+        json_remove(json_get(w->object, "spec"), "configSource");
+    if (!json_path(w->old, "status.config"))
+        json_remove(json_get(w->object, "status"), "config");
 }
 
 /* The path is upstream's: taints lie in spec, and are told of in metadata. */
@@ -85,6 +97,8 @@ static void check_ranges(struct field_errors *e, const struct json *ranges)
 static void validate(struct write *w)
 {
     const struct json *spec = json_get(w->object, "spec");
+    if (json_get(spec, "externalID"))
+        request_warn(w->r, "spec.externalID: this field is deprecated and has no effect");
     check_taints(&w->errors, json_get(spec, "taints"));
     check_resources(&w->errors, json_get(w->object, "status"));
     if (!json_count(json_path(w->old, "spec.podCIDRs")))
@@ -111,6 +125,8 @@ static void validate_update(struct write *w)
     if (json_count(was) && !json_equal(was, now))
         field_forbidden(&w->errors, FIELD(spec, "podCIDRs"),
                         "node updates may not change podCIDR except from \"\" to valid");
+    if (!str_eq(json_path_str(w->object, "spec.externalID"), json_path_str(w->old, "spec.externalID")))
+        field_forbidden(&w->errors, FIELD(spec, "externalID"), "may not be updated");
     if (id.n && !str_eq(id, json_path_str(w->object, "spec.providerID")))
         field_forbidden(&w->errors, FIELD(spec, "providerID"),
                         "node updates may not change providerID except from \"\" to valid");
@@ -122,6 +138,8 @@ const struct kind kind_node = {
     .flags = KIND_STATUS | KIND_KEEP_STATUS,
     .fields = fields,
     .set_defaults = set_defaults,
+    .prepare_create = prepare,
+    .prepare_update = prepare,
     .validate = validate,
     .validate_update = validate_update,
 };

@@ -1,13 +1,38 @@
 /* Kinds with little to say: service accounts, leases, priority classes. */
 #include "api/kinds/kinds.h"
 
+/* Only the name of a reference counts. */
+static void prepare_account(struct write *w)
+{
+    const struct json *secrets = json_get(w->object, "secrets");
+    if (json_equal(secrets, json_get(w->old, "secrets")))
+        return;
+    for (struct json *s = json_first(secrets); s; s = s->next)
+        for (struct json *m = json_first(s), *next; m; m = next) {
+            next = m->next;
+            if (!str_is(m->key, "name"))
+                json_remove_key(s, m->key);
+        }
+}
+
 const struct kind kind_service_account = {
     .group = "",
     .resource = "serviceaccounts",
     .flags = KIND_RETURN_DELETED,
+    .prepare_create = prepare_account,
+    .prepare_update = prepare_account,
 };
 
 /* ---- leases ---- */
+
+/* Coordinated leader election is off, as upstream's default. */
+static void prepare_lease(struct write *w)
+{
+    static const char *const names[] = {"strategy", "preferredHolder"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (!json_get(json_get(w->old, "spec"), names[i]))
+            json_remove(json_get(w->object, "spec"), names[i]);
+}
 
 static void validate_lease(struct write *w)
 {
@@ -24,6 +49,8 @@ const struct kind kind_lease = {
     .group = "coordination.k8s.io",
     .resource = "leases",
     .flags = KIND_CREATE_ON_UPDATE | KIND_CONDITIONAL,
+    .prepare_create = prepare_lease,
+    .prepare_update = prepare_lease,
     .validate = validate_lease,
 };
 

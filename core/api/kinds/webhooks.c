@@ -463,9 +463,11 @@ static void validate_policy(struct write *w)
     uint32_t i = 0;
     if (!x) /* the arena tells */
         return;
-    if (!json_count(checks) && !json_count(audit))
-        field_required(e, FIELD(f, "validations"),
-                       "validations or auditAnnotations must contain at least one item");
+    if (!json_count(checks) && !json_count(audit)) {
+        static const char neither[] = "validations or auditAnnotations must contain at least one item";
+        field_required(e, FIELD(f, "validations"), neither);
+        field_required(e, FIELD(f, "auditAnnotations"), neither);
+    }
     for (m = json_first(checks); m; m = m->next, i++)
         check_validation(e, FIELD_AT(FIELD(f, "validations"), i), m, &x->env);
     check_annotations(w, FIELD(f, "auditAnnotations"), audit, &x->env);

@@ -208,19 +208,19 @@ static void mark(struct write *w, int64_t from_us, int64_t grace)
     char text[TIME_TEXT];
     time_format(from_us + seconds_clamp(grace) * 1000000, text);
     json_set_cstr(w->a, meta, "deletionTimestamp", text);
-    json_set_i64(w->a, meta, "deletionGracePeriodSeconds", grace);
     int64_t generation = json_path_i64(meta, "generation", 0);
     if (generation > 0 && json_absent(json_path(w->old, "metadata.deletionTimestamp")))
         json_set_i64(w->a, meta, "generation", generation + 1);
     if (cstr_eq(schema_resource_plural(w->resource), "namespaces"))
         json_set_path(w->a, w->object, "status.phase", json_new_cstr(w->a, "Terminating"));
+    else
+        json_set_i64(w->a, meta, "deletionGracePeriodSeconds", grace);
 }
 
-static bool held(const struct write *w)
+static bool has_contents(const struct write *w)
 {
-    return json_count(json_path(w->object, "metadata.finalizers")) ||
-           (cstr_eq(schema_resource_plural(w->resource), "namespaces") &&
-            json_count(json_path(w->object, "spec.finalizers")));
+    return cstr_eq(schema_resource_plural(w->resource), "namespaces") &&
+           json_count(json_path(w->object, "spec.finalizers"));
 }
 
 /* Decides w->object and w->removes; false: nothing is to be changed. */
@@ -228,23 +228,19 @@ static bool decide(struct write *w, const struct delete_options *o)
 {
     const struct json *meta = json_get(w->old, "metadata");
     const struct json *stamp = json_get(meta, "deletionTimestamp");
-    int64_t grace = grace_of(w, o);
-    set_propagation(w, o);
-    if (json_absent(stamp)) {
-        w->removes = grace == 0 && !held(w);
-        if (!w->removes)
-            mark(w, w->now_us, grace);
-        return true;
-    }
-    int64_t before = json_path_i64(meta, "deletionGracePeriodSeconds", 0);
-    if (grace == 0 && !held(w)) {
-        w->removes = true;
-        return true;
-    }
+    const int64_t grace = grace_of(w, o), before = json_path_i64(meta, "deletionGracePeriodSeconds", 0);
     /* A period can only become shorter, counted from the first DELETE. */
-    if (before > 0 && grace < before && (o->grace_seconds >= 0 || grace == 0))
+    const bool shortens = grace < before && (o->grace_seconds >= 0 || grace == 0);
+    if (!json_absent(stamp) && ((before > 0 && !shortens) || has_contents(w)))
+        return false;
+    set_propagation(w, o);
+    if (json_absent(stamp))
+        mark(w, w->now_us, grace);
+    else if (shortens)
         mark(w, time_text_ms(json_str(stamp), 0) * 1000 - seconds_clamp(before) * 1000000, grace);
-    return !json_equal(w->object, w->old);
+    w->removes = !json_path_i64(w->object, "metadata.deletionGracePeriodSeconds", 0) && !has_contents(w) &&
+                 !json_count(json_path(w->object, "metadata.finalizers"));
+    return w->removes || !json_equal(w->object, w->old);
 }
 
 /* ---- answers and the next one ---- */
@@ -295,6 +291,9 @@ static void answer(struct write *w, struct str stored, int64_t revision)
         eviction_answer(r);
     else if (w->removes && !(w->kind->flags & KIND_RETURN_DELETED))
         reply_success(r, w->resource, w->name, json_path_cstr(w->old, "metadata.uid"));
+    else if (w->removes && (w->kind->flags & KIND_GRACEFUL) &&
+             object_encode(w->a, w->resource, w->object, &w->stored) == 0) /* with its deletionTimestamp */
+        reply_stored(r, 200, w->resource, buf_str(&w->stored), revision);
     else
         reply_stored(r, 200, w->resource, stored, revision);
 }

@@ -2,8 +2,10 @@
  */
 #include "api/conversion/conversion.h"
 #include "api/crd/crd.h"
+#include "api/kinds/kinds.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/scale.h"
 #include "api/write.h"
 #include "codec/json_lazy.h"
 #include "codec/utf8.h"
@@ -48,6 +50,18 @@ static struct str name_of_agent(struct write *w)
     return cut;
 }
 
+static struct fieldset ignored_of_certificate_request(const char *subresource)
+{
+    static const struct fieldset conditions[] = {FIELDSET_MEMBER("conditions")};
+    static const struct fieldset certificate[] = {FIELDSET_MEMBER("certificate")};
+    static const struct fieldset sets[][2] = {
+        {FIELDSET_MEMBER("spec"), FIELDSET_MEMBER("status")},
+        {FIELDSET_MEMBER("spec"), {FIELDSET_FIELD("status"), FIELDSET_CHILDREN(conditions)}},
+        {FIELDSET_MEMBER("spec"), {FIELDSET_FIELD("status"), FIELDSET_CHILDREN(certificate)}}};
+    const size_t i = !subresource[0] ? 0 : cstr_eq(subresource, "status") ? 1 : 2;
+    return (struct fieldset){FIELDSET_CHILDREN(sets[i])};
+}
+
 /* What a write of this resource or subresource does not touch, whatever it says (upstream: the
  * reset fields of its strategy). */
 static struct fieldset ignored_fields(struct write *w, const char *subresource)
@@ -60,6 +74,13 @@ static struct fieldset ignored_fields(struct write *w, const char *subresource)
         {FIELDSET_FIELD("metadata"), FIELDSET_CHILDREN(of_metadata)}, FIELDSET_MEMBER("spec")};
     static const struct fieldset of_part[] = {FIELDSET_MEMBER("metadata"), FIELDSET_MEMBER("status")};
     static const struct fieldset of_spec[] = {FIELDSET_MEMBER("spec")};
+    static const struct fieldset labels[] = {FIELDSET_MEMBER("labels")};
+    static const struct fieldset of_deployment[] = {{FIELDSET_FIELD("metadata"), FIELDSET_CHILDREN(labels)},
+                                                    FIELDSET_MEMBER("spec")};
+    if (w->kind == &kind_certificate_request)
+        return ignored_of_certificate_request(subresource);
+    if (cstr_eq(subresource, "status") && w->kind == &kind_deployment)
+        return (struct fieldset){FIELDSET_CHILDREN(of_deployment)};
     if (cstr_eq(subresource, "status") && cstr_eq(schema_resource_plural(w->resource), "pods") && !crd_of(w->resource))
         return (struct fieldset){FIELDSET_CHILDREN(of_status_and_labels)};
     if (cstr_eq(subresource, "status"))
@@ -123,6 +144,8 @@ static int context(struct write *w, struct managed_context *ret)
                                     .convert = convert,
                                     .ignored = ignored_fields(w, subresource),
                                     .ctx = w,
+                                    .built_in = schema_resource_type(w->resource),
+                                    .replicas = cstr_eq(subresource, "scale") ? scale_replicas_path(w) : NULL,
                                     .memo = memo ? &w->api->managed_memo : NULL};
     return w->a->failed ? -E_NOMEM : 0;
 }

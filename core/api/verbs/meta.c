@@ -159,7 +159,7 @@ void meta_validate_finalizers(struct write *w, const struct field *f, const stru
         while (k < 3 && !str_is(name, known[k]))
             k++;
         if (k == 3 && str_find_byte(name, '/') < 0 && knows_finalizers(w))
-            field_invalid(&w->errors, FIELD_AT(f, i), m,
+            field_invalid(&w->errors, cstr_eq(f->up->name, "spec") ? f : FIELD_AT(f, i), m,
                           "name is neither a standard finalizer name nor is it fully qualified");
         else if (k == 3 && str_find_byte(name, '/') < 0 && crd_of(w->resource) &&
                  !list_index_find(&before, m))

@@ -4,6 +4,7 @@
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "api/verbs/scale.h"
 #include "api/write.h"
 #include "base/str_buffer.h"
 #include "codec/json_index.h"
@@ -135,6 +136,11 @@ static const char *scale_path(struct write *w, const char *name, const char *oth
     return path + (path[0] == '.');
 }
 
+const char *scale_replicas_path(struct write *w)
+{
+    return scale_path(w, "specReplicasPath", "spec.replicas");
+}
+
 static struct json *scale_of(struct write *w, const struct json *o, int64_t revision)
 {
     struct arena *a = w->a;
@@ -147,8 +153,10 @@ static struct json *scale_of(struct write *w, const struct json *o, int64_t revi
     if (revision > 0)
         json_set_cstr(a, meta, "resourceVersion", arena_printf(a, "%lld", (long long)revision));
     json_set(a, s, "metadata", meta);
-    json_set_path(a, s, "spec.replicas", json_new_i64(a, json_path_i64(o, scale_path(w, "specReplicasPath", "spec.replicas"),
-                                         0)));
+    const int64_t replicas = json_path_i64(o, scale_replicas_path(w), 0);
+    struct json *spec = json_object_at(a, s, "spec");
+    if (replicas)
+        json_set_i64(a, spec, "replicas", replicas);
     json_set_path(a, s, "status.replicas", json_new_i64(a, json_path_i64(o, scale_path(w, "statusReplicasPath", "status.replicas"),
                                          0)));
     if (crd_of(w->resource)) {
@@ -187,7 +195,9 @@ static void scale_answer(struct write *w, struct str stored, int64_t revision)
 static int scale_wanted(struct write *w, struct json **ret)
 {
     struct api_request *r = w->r;
-    const struct json *now = scale_of(w, w->old, w->current->mod_revision);
+    struct json *now = scale_of(w, w->old, w->current->mod_revision);
+    if (!json_path(now, "spec.replicas")) /* so that a JSON patch can replace it */
+        json_set_path(w->a, now, "spec.replicas", json_new_i64(w->a, 0));
     int rc = !now                             ? fail_memory(r)
              : cstr_eq(r->url.verb, "update") ? body_read(r, w->a, r->resource, &w->object)
                                               : patch_apply(r, w->a, r->resource, now, &w->object);
@@ -203,7 +213,7 @@ static int scale_apply(struct write *w, const struct json *config)
 {
     struct json *whole = json_new(w->a, JSON_OBJECT);
     const struct json *replicas = json_path(config, "spec.replicas");
-    const char *path = scale_path(w, "specReplicasPath", "spec.replicas");
+    const char *path = scale_replicas_path(w);
     json_set_str(w->a, whole, "apiVersion", json_str(json_get(w->old, "apiVersion")));
     json_set_str(w->a, whole, "kind", json_str(json_get(w->old, "kind")));
     json_set_path(w->a, whole, "metadata.name", json_new_str(w->a, w->name));
@@ -218,7 +228,7 @@ static int scale_apply(struct write *w, const struct json *config)
 static void take_scale(struct write *w)
 {
     const struct json *replicas = json_path(w->view, "spec.replicas");
-    json_set_path(w->a, w->object, scale_path(w, "specReplicasPath", "spec.replicas"),
+    json_set_path(w->a, w->object, scale_replicas_path(w),
                   json_new_i64(w->a, json_i64(replicas, 0)));
 }
 
@@ -262,7 +272,7 @@ static void scale(struct api_request *r)
             return;
     } else {
         w->object = json_clone(w->a, w->old);
-        json_set_path(w->a, w->object, scale_path(w, "specReplicasPath", "spec.replicas"),
+        json_set_path(w->a, w->object, scale_replicas_path(w),
                       json_new_i64(w->a, replicas));
     }
     w->old_view = scale_of(w, w->old, w->current->mod_revision);

@@ -10,6 +10,7 @@
 #include "api/audit/audit.h"
 #include "api/auth/auth.h"
 #include "api/conversion/conversion.h"
+#include "api/kinds/added_defaults.h"
 #include "api/kinds/unique.h"
 #include "api/redaction.h"
 #include "api/reply.h"
@@ -367,6 +368,7 @@ static int set_defaults(struct write *w)
         return fail_memory(w->r);
     if (w->kind->set_defaults)
         w->kind->set_defaults(w);
+    added_defaults_set(w);
     return 0;
 }
 

@@ -72,7 +72,6 @@ static void wrong_type(struct check *c, enum apply_shape want, const struct json
     else
         put_value(&b, j,
                   want == APPLY_BOOL     ? "expected boolean, got &{"
-                  : want == APPLY_SCALAR ? "expected any scalar, got &{"
                   : want == APPLY_MAP    ? "expected map, got &{"
                                          : "expected list, got &{",
                   false);
@@ -139,7 +138,7 @@ static void check_node(struct check *c, struct apply_node n, const struct json *
 {
     enum apply_shape shape = n.ops->shape(n);
     bool is_map = shape == APPLY_STRUCT || shape == APPLY_MAP || shape == APPLY_MAP_ATOMIC;
-    if (j->type == JSON_NULL || c->failed || shape == APPLY_ANY)
+    if (j->type == JSON_NULL || c->failed || shape == APPLY_ANY || shape == APPLY_SCALAR)
         return;
     if (is_map && j->type == JSON_OBJECT)
         check_members(c, n, j);

@@ -118,12 +118,9 @@ static int compare_elements(struct arena *a, struct apply_node n, const struct j
     return rc;
 }
 
-/* A null where there was nothing says nothing new. */
 static void compare_leaf(const struct json *old, const struct json *now,
                          struct apply_difference *out)
 {
-    if (!old && now->type == JSON_NULL)
-        return;
     if (!old)
         out->added.member = true;
     else if (!now)

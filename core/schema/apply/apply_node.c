@@ -75,8 +75,9 @@ static enum apply_shape value_shape(const struct schema_field *f)
         if (f->wrap == SCHEMA_ONE && f->map_type != SCHEMA_MAP_NONE)
             return f->map_type == SCHEMA_MAP_ATOMIC ? APPLY_MAP_ATOMIC : APPLY_STRUCT;
         return t && t->map_type == SCHEMA_MAP_ATOMIC ? APPLY_MAP_ATOMIC : APPLY_STRUCT;
+    case SCHEMA_OBJECT: /* RawExtension is atomic */
+        return t && f->map_type != SCHEMA_MAP_GRANULAR ? APPLY_SCALAR : APPLY_ANY;
     case SCHEMA_ANY:
-    case SCHEMA_OBJECT:
         return APPLY_ANY;
     case SCHEMA_INT_OR_STRING:
     case SCHEMA_QUANTITY:
@@ -124,11 +125,12 @@ static struct apply_node field_element(struct apply_node n)
     return field_node(n.at, n.level + 1);
 }
 
-/* What a key is when an element does not have it: required ones are their type's zero value. */
-static const char *key_preset(const struct schema_field *key)
+/* What a key is when an element does not have it: its default, or the zero that Go writes. */
+static const char *key_preset(const struct schema_type *t, const struct schema_field *key)
 {
     const char *preset = key ? schema_field_default(key) : NULL;
-    if (preset || !key || !schema_field_required(key))
+    if (preset || !key ||
+        (schema_field_omitempty(key) && !cstr_eq(schema_type_short_name(t), "LocalObjectReference")))
         return preset;
     return key->shape == SCHEMA_STRING                                ? "\"\""
            : key->shape == SCHEMA_INT32 || key->shape == SCHEMA_INT64 ? "0"
@@ -145,7 +147,7 @@ static bool field_key(struct apply_node n, uint32_t index, struct apply_key *ret
             continue;
         const struct schema_type *t = schema_field_type(f);
         const struct schema_field *k = t ? schema_type_field(t, part) : NULL;
-        *ret = (struct apply_key){.name = part, .default_text = key_preset(k)};
+        *ret = (struct apply_key){.name = part, .default_text = key_preset(t, k)};
         return part.n > 0;
     }
     return false;

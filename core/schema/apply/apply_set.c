@@ -41,7 +41,7 @@ int apply_with_parents(struct arena *a, struct apply_node n, const struct fields
 static bool is_atomic(struct apply_node n)
 {
     enum apply_shape shape = n.ops->shape(n);
-    return shape == APPLY_LIST_ATOMIC || shape == APPLY_MAP_ATOMIC;
+    return shape == APPLY_LIST_ATOMIC || shape == APPLY_MAP_ATOMIC || shape == APPLY_SCALAR;
 }
 
 /* Almost no set needs anything, and then nothing is copied. */

@@ -29,6 +29,8 @@ struct managed_context {
     int (*convert)(void *ctx, struct str from, struct str to, const struct json *object,
                    struct apply_node *ret_type, struct json **ret_object);
     void *ctx;
+    const struct schema_type *built_in; /* or NULL. Nobody owns what its empty object has. */
+    const char *replicas;               /* of a write through a Scale: the path of that field */
     struct managed_memo *memo; /* or NULL; the result is the same */
 };
 

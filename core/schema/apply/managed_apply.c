@@ -314,9 +314,16 @@ static int note_last_applied(struct apply *p, struct json *object)
 /* Objects that were not tracked have one manager for what was there before. */
 static int before_first_apply(struct apply *p)
 {
-    struct json nothing = {.type = JSON_OBJECT};
-    struct managed_changes changes = {.c = p->c, .old = &nothing, .now = p->live};
-    return p->m.count ? 0 : managed_track(p->c, &p->m, &changes, STR("before-first-apply"));
+    const struct managed_context *c = p->c;
+    struct managed_changes changes = {.c = c, .now = p->live};
+    if (!json_count(p->live) || (c->replicas ? managed_owns_replicas(c, &p->m) : p->m.count > 0))
+        return 0;
+    if (c->replicas) {
+        struct json *old = json_clone_nodes(p->arena, p->live);
+        json_set_path(p->arena, old, c->replicas, json_new_i64(p->arena, 0));
+        changes.old = old;
+    }
+    return managed_track(c, &p->m, &changes, STR("before-first-apply"));
 }
 
 /* The manager's new set; *last: what it was, of *last_at. */

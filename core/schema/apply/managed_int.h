@@ -50,7 +50,7 @@ int managed_union_get(struct arena *a, const struct managed_union *u, struct fie
 /* What changed, in each version that a manager speaks. */
 struct managed_changes {
     const struct managed_context *c;
-    const struct json *old, *now;
+    const struct json *old, *now; /* old NULL: the type's empty object */
     struct managed_change {
         struct str version;
         struct apply_difference d;
@@ -62,6 +62,8 @@ int managed_changes_at(struct managed_changes *x, struct str version,
                        const struct managed_change **ret) MUST_CHECK;
 /* Fields that no manager owns: names, what the server sets. */
 int managed_strip(struct arena *a, const struct fieldset *s, struct fieldset *ret) MUST_CHECK;
+/* Whether an entry has c->replicas. The Scale is tracked only then. */
+bool managed_owns_replicas(const struct managed_context *c, const struct managed *m);
 /* An update of entries that are read already. */
 int managed_track(const struct managed_context *c, struct managed *m, struct managed_changes *x,
                   struct str manager) MUST_CHECK;

@@ -76,6 +76,8 @@ static void put_members(struct buf *key, const struct json *j, bool is_element)
         } else if (identifies) {
             json_write(key, m);
             buf_putc(key, (char)END);
+        } else { /* a zero may be what the empty object has */
+            buf_putc(key, (char)(json_str(m).n || json_i64(m, 0) || json_bool(m, false)));
         }
     }
     buf_putc(key, (char)END);

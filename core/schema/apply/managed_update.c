@@ -67,6 +67,27 @@ static int compute(struct managed_changes *x, struct str version, struct managed
     return rc ? rc : fieldset_union(c->arena, &change->d.modified, &change->d.added, &change->set);
 }
 
+static int empty_object(const struct managed_context *c, const struct json **ret)
+{
+    struct json *empty = json_new(c->arena, JSON_OBJECT);
+    if (!empty || (c->built_in && schema_check(c->arena, c->built_in, empty, SCHEMA_IGNORE, NULL, NULL) < 0))
+        return -E_NOMEM;
+    *ret = c->built_in ? empty : NULL;
+    return 0;
+}
+
+bool managed_owns_replicas(const struct managed_context *c, const struct managed *m)
+{
+    for (uint32_t i = 0; i < m->count; i++) {
+        const struct fieldset *s = &m->entries[i].places;
+        for (struct str path = str_of(c->replicas), name; s && str_split(&path, '.', &name);)
+            s = fieldset_child(s, fieldset_name(c->arena, name));
+        if (s && s->member)
+            return true;
+    }
+    return false;
+}
+
 int managed_changes_at(struct managed_changes *x, struct str version,
                        const struct managed_change **ret)
 {
@@ -79,7 +100,8 @@ int managed_changes_at(struct managed_changes *x, struct str version,
     if (!m)
         return -E_NOMEM;
     m->version = version;
-    int rc = compute(x, version, m);
+    int rc = x->old ? 0 : empty_object(x->c, &x->old);
+    rc = rc ? rc : compute(x, version, m);
     if (rc)
         return rc;
     m->next = x->first;
@@ -112,6 +134,8 @@ static int gain(const struct managed_context *c, struct managed *m, struct manag
 {
     const struct managed_change *change;
     struct fieldset own;
+    if (c->replicas && !json_path_i64(x->now, c->replicas, 0))
+        return 0; /* a Scale omits a zero */
     int rc = managed_changes_at(x, c->version, &change);
     rc = rc ? rc : managed_strip(m->arena, &change->set, &own);
     if (rc || fieldset_empty(&own))
@@ -335,7 +359,7 @@ static int update(const struct managed_context *c, const struct json *live, stru
         managed_attach(object, json_clone(c->arena, live_list));
         return c->arena->failed ? -E_NOMEM : 0;
     }
-    if (c->memo) {
+    if (c->memo && !c->replicas) {
         bool takes_sent = !c->subresource.n && json_is(sent, JSON_ARRAY);
         rc = update_by_memo(c, &changes, change, takes_sent ? sent : live_list, &m);
         if (rc != NOT_APPLICABLE)
@@ -345,7 +369,8 @@ static int update(const struct managed_context *c, const struct json *live, stru
     if (rc || (live && !m.count))
         return rc;
     rc = managed_reconcile(&m, c);
-    rc = rc ? rc : managed_track(c, &m, &changes, c->manager);
+    if (rc == 0 && (!c->replicas || managed_owns_replicas(c, &m)))
+        rc = managed_track(c, &m, &changes, c->manager);
     return rc ? rc : write_copies(&m, object);
 }
 

@@ -110,7 +110,7 @@ static void endpoint_slice_cells(struct printers_row *row, const struct json *o)
         if (ports++ >= LISTED_MOST)
             continue;
         if (json_absent(number))
-            buf_printf(&p, "%s*", ports > 1 ? "," : "");
+            buf_printf(&p, "%s%s", ports > 1 ? "," : "", json_get(one, "name") ? json_path_cstr(one, "name") : "*");
         else
             buf_printf(&p, "%s%d", ports > 1 ? "," : "", (int)json_i64(number, 0));
     }

@@ -41,10 +41,11 @@ static void drop_deallocated(struct write *w)
 
 static void validate_claim(struct write *w)
 {
-    if (!w->is_create)
-        return; /* it cannot change: see below */
+    if (!w->is_create && write_spec_same(w))
+        return;
     device_claim_validate(&w->errors, FIELD(NULL, "spec"), json_get(w->object, "spec"));
-    device_admin_validate(w, json_path(w->object, "spec.devices.requests"));
+    if (w->is_create)
+        device_admin_validate(w, json_path(w->object, "spec.devices.requests"));
 }
 
 static void update_claim(struct write *w)
@@ -76,12 +77,18 @@ static void default_template(struct write *w)
 static void validate_template(struct write *w)
 {
     const struct field *f = FIELD(NULL, "spec");
-    if (!w->is_create)
+    if (!w->is_create && write_spec_same(w))
         return;
+    for (const struct json *m = json_first(json_path(w->object, "spec.metadata")); m; m = m->next)
+        if (str_is(m->key, "annotations"))
+            meta_validate_annotations(&w->errors, FIELD(f, "metadata.annotations"), m);
+        else if (!str_is(m->key, "labels") && !json_absent(m))
+            field_forbidden(&w->errors, FIELD(FIELD(f, "metadata"), m->key.p), "cannot be set");
     field_check_labels(&w->errors, FIELD(FIELD(f, "metadata"), "labels"),
                        json_path(w->object, "spec.metadata.labels"));
     device_claim_validate(&w->errors, FIELD(f, "spec"), json_path(w->object, "spec.spec"));
-    device_admin_validate(w, json_path(w->object, "spec.spec.devices.requests"));
+    if (w->is_create)
+        device_admin_validate(w, json_path(w->object, "spec.spec.devices.requests"));
 }
 
 static void update_template(struct write *w)

@@ -134,10 +134,18 @@ static void validate(struct write *w)
     device_set(e, FIELD(f, "sharedCounters"), counters, SETS_MOST, "name", check_set, NULL);
 }
 
+static void set_defaults(struct write *w)
+{
+    for (struct json *d = json_first(json_path(w->object, "spec.devices")); d; d = d->next)
+        for (struct json *taint = json_first(json_get(d, "taints")); taint; taint = taint->next)
+            set_missing(w->a, taint, "timeAdded", w->now);
+}
+
 const struct kind kind_resource_slice = {
     .group = "resource.k8s.io",
     .resource = "resourceslices",
     .flags = KIND_GENERATION | KIND_RETURN_DELETED,
     .fields = fields,
+    .set_defaults = set_defaults,
     .validate = validate,
 };

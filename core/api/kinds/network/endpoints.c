@@ -4,7 +4,7 @@
 #include "codec/json_list_index.h"
 #include "codec/names.h"
 
-enum { ADDRESSES_MOST = 100, PORTS_MOST = 20000, ENDPOINTS_MOST = 1000, TOPOLOGY_MOST = 16, HINTS_MOST = 8 };
+enum { ADDRESSES_MOST = 100, PORTS_MOST = 20000, ENDPOINTS_MOST = 1000, HINTS_MOST = 8 };
 
 static const char *const protocols[] = {"SCTP", "TCP", "UDP", NULL};
 
@@ -179,7 +179,7 @@ static void check_endpoint(struct write *w, const struct field *f, struct str ty
 {
     struct field_errors *e = &w->errors;
     const struct json *addresses = json_get(p, "addresses"), *node = json_get(p, "nodeName"),
-                      *host = json_get(p, "hostname"), *topology = json_get(p, "deprecatedTopology");
+                      *host = json_get(p, "hostname");
     int64_t i = 0;
     if (!json_count(addresses))
         field_required(e, FIELD(f, "addresses"), "must contain at least 1 address");
@@ -189,9 +189,6 @@ static void check_endpoint(struct write *w, const struct field *f, struct str ty
         check_address(w, FIELD_AT(FIELD(f, "addresses"), i++), type, json_str(a));
     if (!json_absent(node))
         field_check_name(e, FIELD(f, "nodeName"), json_str(node), names_dns1123_subdomain);
-    if (json_count(topology) > TOPOLOGY_MOST)
-        field_too_many(e, FIELD(f, "deprecatedTopology"), json_count(topology), TOPOLOGY_MOST);
-    field_check_labels(e, FIELD(f, "deprecatedTopology"), topology);
     if (!json_absent(host))
         field_check_name(e, FIELD(f, "hostname"), json_str(host), names_dns1123_label);
     check_hints(e, FIELD(FIELD(f, "hints"), "forZones"), json_path(p, "hints.forZones"), names_label_value);
@@ -231,9 +228,11 @@ static void validate_slice(struct write *w)
     field_check_enum(&w->errors, FIELD(NULL, "addressType"), type, types);
     if (json_count(endpoints) > ENDPOINTS_MOST)
         field_too_many(&w->errors, f, json_count(endpoints), ENDPOINTS_MOST);
-    else
+    else if (w->is_create || !json_equal(endpoints, json_get(w->old, "endpoints")))
         for (const struct json *p = json_first(endpoints); p; p = p->next)
             check_endpoint(w, FIELD_AT(f, i++), json_str(type), p);
+    if (w->is_create && str_is(json_str(type), "FQDN"))
+        request_warn(w->r, "spec.addressType: FQDN endpoints are deprecated");
     check_slice_ports(&w->errors, FIELD(NULL, "ports"), json_get(w->object, "ports"));
 }
 
@@ -243,13 +242,24 @@ static void update_slice(struct write *w)
                           json_get(w->object, "addressType"), json_get(w->old, "addressType"));
 }
 
-/* generation counts changes of endpoints and ports, which lie outside a spec. */
+/* deprecatedTopology cannot be written through v1. */
+static void drop_topology(struct write *w)
+{
+    const struct json *endpoints = json_get(w->object, "endpoints");
+    if (json_equal(endpoints, json_get(w->old, "endpoints")))
+        return;
+    for (struct json *e = json_first(endpoints); e; e = e->next)
+        json_remove(e, "deprecatedTopology");
+}
+
+/* generation counts changes of labels, endpoints and ports, which lie outside a spec. */
 static void prepare_slice(struct write *w)
 {
-    static const char *const parts[] = {"endpoints", "ports", "addressType"};
+    static const char *const parts[] = {"endpoints", "ports", "metadata.labels"};
     bool same = true;
     for (size_t i = 0; i < 3; i++)
-        same = same && json_equal(json_get(w->object, parts[i]), json_get(w->old, parts[i]));
+        same = same && json_equal(json_path(w->object, parts[i]), json_path(w->old, parts[i]));
+    drop_topology(w);
     if (!same)
         json_set_i64(w->a, json_get(w->object, "metadata"), "generation",
                      json_path_i64(w->old, "metadata.generation", 0) + 1);
@@ -260,6 +270,7 @@ const struct kind kind_endpoint_slice = {
     .resource = "endpointslices",
     .flags = KIND_GENERATION,
     .set_defaults = set_slice,
+    .prepare_create = drop_topology,
     .prepare_update = prepare_slice,
     .validate = validate_slice,
     .validate_update = update_slice,

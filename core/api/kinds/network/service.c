@@ -112,22 +112,52 @@ static void drop_of_type(struct json *spec, const struct json *old)
     drop(spec, old, "loadBalancerClass", was, is);
 }
 
-/* A type without node ports gives them back, unless the update names them; another keeps them. */
-static void keep_node_ports(struct write *w, const struct json *spec, const struct json *old)
+static struct str node_port_key(struct arena *a, const struct json *port)
 {
-    struct map before = {0};
-    for (struct json *p = json_first(json_get(old, "ports")); p; p = p->next)
+    return str_of(arena_printf(a, "%lld", (long long)json_path_i64(port, "nodePort", 0)));
+}
+
+static struct str name_key(struct arena *a, const struct json *port)
+{
+    return str_of(arena_printf(a, "/%s", json_path_cstr(port, "name")));
+}
+
+static struct str number_key(struct arena *a, const struct json *port)
+{
+    return service_ports_key(a, port, "port");
+}
+
+typedef struct str port_key_fn(struct arena *a, const struct json *port);
+
+static struct map index_node_ports(struct arena *a, const struct json *spec, port_key_fn *key)
+{
+    struct map index = {0};
+    for (struct json *p = json_first(json_get(spec, "ports")); p; p = p->next)
         if (json_path_i64(p, "nodePort", 0))
-            service_ports_add(&before, w->a, service_ports_key(w->a, p, "port"), p);
-    for (struct json *p = json_first(json_get(spec, "ports")); p && before.count; p = p->next) {
-        const struct json *was = map_get(&before, service_ports_key(w->a, p, "port"));
-        int64_t number = json_path_i64(was, "nodePort", 0), own = json_path_i64(p, "nodePort", 0);
-        if (was && !service_has_node_ports(w->object) && own == number &&
-            !str_is(json_path_str(spec, "type"), "LoadBalancer"))
-            json_remove(p, "nodePort");
-        else if (was && service_has_node_ports(w->object) && !own)
-            json_set_i64(w->a, p, "nodePort", number);
+            service_ports_add(&index, a, key(a, p), p);
+    return index;
+}
+
+/* A port without a node port gets that of the old port with its key, unless another one has it. */
+static void keep_node_ports(struct arena *a, const struct json *spec, const struct json *old, port_key_fn *key)
+{
+    struct map before = index_node_ports(a, old, key), used = index_node_ports(a, spec, node_port_key);
+    for (struct json *p = json_first(json_get(spec, "ports")); p; p = p->next) {
+        const struct json *was = json_path_i64(p, "nodePort", 0) ? NULL : map_get(&before, key(a, p));
+        if (was && !map_has(&used, node_port_key(a, was)))
+            json_set_i64(a, p, "nodePort", json_path_i64(was, "nodePort", 0));
     }
+    map_done(&before, NULL);
+    map_done(&used, NULL);
+}
+
+/* Those that the update adds stay, for validation to reject. */
+static void drop_node_ports(struct arena *a, const struct json *spec, const struct json *old)
+{
+    struct map before = index_node_ports(a, old, node_port_key);
+    for (struct json *p = json_first(json_get(spec, "ports")); p && before.count; p = p->next)
+        if (map_has(&before, node_port_key(a, p)))
+            json_remove(p, "nodePort");
     map_done(&before, NULL);
 }
 
@@ -138,7 +168,12 @@ static void prepare_update(struct write *w)
     const struct json *old = json_get(w->old, "spec");
     service_address_keep(w);
     service_address_settle(w);
-    keep_node_ports(w, spec, old);
+    if (service_has_node_ports(w->object)) {
+        keep_node_ports(w->a, spec, old, name_key);
+        keep_node_ports(w->a, spec, old, number_key);
+    } else if (!str_is(json_path_str(spec, "type"), "LoadBalancer")) {
+        drop_node_ports(w->a, spec, old);
+    }
     drop_of_type(spec, old);
     if (str_is(json_path_str(old, "type"), "LoadBalancer") && !str_is(json_path_str(spec, "type"), "LoadBalancer"))
         json_set_path(w->a, w->object, "status.loadBalancer", json_new(w->a, JSON_OBJECT));
@@ -148,6 +183,27 @@ static void prepare_update(struct write *w)
 }
 
 /* ---- validation ---- */
+
+static void check_immutable(struct write *w)
+{
+    const struct field *f = FIELD(NULL, "spec");
+    const struct json *now = json_get(w->object, "spec"), *was = json_get(w->old, "spec");
+    const struct json *port = json_get(now, "healthCheckNodePort");
+    const struct json *ips = json_get(now, "clusterIPs"), *old_ips = json_get(was, "clusterIPs");
+    if (service_health_checked(was) && service_health_checked(now) &&
+        json_i64(port, 0) != json_path_i64(was, "healthCheckNodePort", 0))
+        field_forbidden(&w->errors, FIELD(f, "healthCheckNodePort"), "field is immutable");
+    if (str_is(json_path_str(now, "type"), "LoadBalancer") &&
+        str_is(json_path_str(was, "type"), "LoadBalancer") &&
+        !str_eq(json_path_str(now, "loadBalancerClass"), json_path_str(was, "loadBalancerClass")))
+        field_invalid(&w->errors, FIELD(f, "loadBalancerClass"), json_get(now, "loadBalancerClass"),
+                      "may not change once set");
+    if (service_external(w->object) || service_external(w->old))
+        return;
+    for (uint32_t i = 0; i < json_count(ips) && i < json_count(old_ips); i++)
+        if (!json_equal(json_at(ips, i), json_at(old_ips, i)))
+            field_invalid(&w->errors, FIELD_AT(FIELD(f, "clusterIPs"), i), ips, "may not change once set");
+}
 
 /* Addresses are reserved before anything else is looked at: what is wrong with them is told alone. */
 static void validate(struct write *w)
@@ -164,32 +220,22 @@ static void validate(struct write *w)
     w->errors = others;
     service_validate(&w->errors, w->object, w->old);
     service_warn(w);
+    if (!w->is_create)
+        check_immutable(w);
 }
 
 static void validate_update(struct write *w)
 {
-    const struct field *f = FIELD(NULL, "spec");
-    const struct json *now = json_get(w->object, "spec"), *was = json_get(w->old, "spec");
-    const struct json *port = json_get(now, "healthCheckNodePort");
-    const struct json *ips = json_get(now, "clusterIPs"), *old_ips = json_get(was, "clusterIPs");
-    load_balancer_status_validate(w);
-    if (cstr_eq(w->subresource, "status")) {
-        service_shares_note_status(w);
+    static const char path[] = "status.loadBalancer.ingress";
+    const struct json *ingress = json_path(w->object, path);
+    if (!cstr_eq(w->subresource, "status"))
         return;
-    }
-    if (service_health_checked(was) && service_health_checked(now) &&
-        json_i64(port, 0) != json_path_i64(was, "healthCheckNodePort", 0))
-        field_forbidden(&w->errors, FIELD(f, "healthCheckNodePort"), "field is immutable");
-    if (str_is(json_path_str(now, "type"), "LoadBalancer") &&
-        str_is(json_path_str(was, "type"), "LoadBalancer") &&
-        !str_eq(json_path_str(now, "loadBalancerClass"), json_path_str(was, "loadBalancerClass")))
-        field_invalid(&w->errors, FIELD(f, "loadBalancerClass"), json_get(now, "loadBalancerClass"),
-                      "may not change once set");
-    if (service_external(w->object) || service_external(w->old))
-        return;
-    for (uint32_t i = 0; i < json_count(ips) && i < json_count(old_ips); i++)
-        if (!json_equal(json_at(ips, i), json_at(old_ips, i)))
-            field_invalid(&w->errors, FIELD_AT(FIELD(f, "clusterIPs"), i), ips, "may not change once set");
+    if (json_count(ingress) && !str_is(json_path_str(w->object, "spec.type"), "LoadBalancer") &&
+        !json_equal(ingress, json_path(w->old, path)))
+        field_forbidden(&w->errors, FIELD(NULL, path), "may only be used when `spec.type` is 'LoadBalancer'");
+    else
+        load_balancer_status_validate(w);
+    service_shares_note_status(w);
 }
 
 const struct kind kind_service = {

@@ -19,12 +19,26 @@ static const struct kind_field fields[] = {
     {.selector = NULL},
 };
 
+/* podIP is the first of podIPs, and wins where the two differ. */
+static void default_addresses(struct arena *a, struct json *status)
+{
+    const struct str ip = json_path_str(status, "podIP");
+    const struct str first = json_path_str(json_first(json_get(status, "podIPs")), "ip");
+    if (ip.n && !str_eq(ip, first)) {
+        struct json *list = json_set(a, status, "podIPs", json_new(a, JSON_ARRAY));
+        json_set_str(a, json_append(a, list, json_new(a, JSON_OBJECT)), "ip", ip);
+    } else if (!ip.n && first.n) {
+        json_set_str(a, status, "podIP", first);
+    }
+}
+
 static void set_defaults(struct write *w)
 {
     struct json *spec = json_object_at(w->a, w->object, "spec");
     pod_annotations_drop(w->object);
     pod_spec_default(w->a, spec, json_get(w->old, "spec"));
     pod_default(w->a, spec);
+    default_addresses(w->a, json_get(w->object, "status"));
     if (json_path_i64(spec, "terminationGracePeriodSeconds", 0) < 0)
         json_set_i64(w->a, spec, "terminationGracePeriodSeconds", 1);
 }
@@ -77,6 +91,8 @@ static void prepare_create(struct write *w)
                                      json_new(w->a, JSON_OBJECT));
         json_set_cstr(w->a, c, "type", "PodScheduled");
         json_set_cstr(w->a, c, "status", "False");
+        json_set(w->a, c, "lastProbeTime", json_new(w->a, JSON_NULL));
+        json_set_cstr(w->a, c, "lastTransitionTime", w->now);
         json_set_cstr(w->a, c, "reason", "SchedulingGated");
         json_set_cstr(w->a, c, "message",
                       "Scheduling is blocked due to non-empty scheduling gates");

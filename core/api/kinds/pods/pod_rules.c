@@ -29,6 +29,7 @@ static const struct pod_rule {
     {.pod = pod_check_hostname_override},
     {.pod = pod_check_runtime_class},
     {.pod = pod_check_windows},
+    {.pod = pod_check_windows_options, .container = container_check_windows_options},
     {.container = container_check_env_files},
     {.pod = pod_check_profile_fields,
      .container = container_check_profile_fields,

@@ -54,6 +54,10 @@ void pod_check_search_domains(struct pod_check *p);
 void pod_check_addresses(struct pod_check *p);
 void pod_check_windows(struct pod_check *p);
 
+/* windows_options.c */
+void pod_check_windows_options(struct pod_check *p);
+void container_check_windows_options(struct pod_check *p, const struct container_at *c);
+
 /* pod_annotations.c */
 void pod_check_mirror(struct pod_check *p);
 void pod_check_deletion_cost(struct pod_check *p);

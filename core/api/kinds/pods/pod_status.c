@@ -215,10 +215,10 @@ void pod_status_validate(struct write *w)
     check_containers(e, "ephemeralContainerStatuses", json_get(now, "ephemeralContainerStatuses"),
                      json_get(was, "ephemeralContainerStatuses"), NULL);
     check_generation(e, &status, now);
-    struct str ip = json_path_str(now, "podIP"), listed = json_path_str(json_first(json_get(now, "podIPs")), "ip");
-    if (ip.n && !str_eq(ip, listed) && !str_eq(ip, json_path_str(was, "podIP")))
-        ip_validate(e, FIELD_AT(FIELD(&status, "podIPs"), 0), ip, NULL);
-    check_addresses(e, "podIPs", json_get(now, "podIPs"), was);
+    /* An earlier release stored podIP without podIPs, and did not validate it. */
+    if (json_count(json_get(now, "podIPs")) > 1 || !json_path_str(now, "podIP").n ||
+        !str_eq(json_path_str(now, "podIP"), json_path_str(was, "podIP")))
+        check_addresses(e, "podIPs", json_get(now, "podIPs"), was);
     if (json_count(hosts)) {
         struct str first = json_path_str(json_first(hosts), "ip");
         if (!str_eq(first, json_path_str(now, "hostIP")))

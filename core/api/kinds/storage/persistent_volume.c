@@ -220,6 +220,8 @@ static void validate(struct write *w)
     if (str_is(json_str(policy), "Recycle") && is_root(json_path_str(spec, "hostPath.path")))
         field_forbidden(e, FIELD(f, "persistentVolumeReclaimPolicy"),
                         "may not be 'recycle' for a hostPath mount of '/'");
+    if (str_is(json_str(policy), "Recycle"))
+        request_warn(w->r, "spec.persistentVolumeReclaimPolicy: Recycle is deprecated; use dynamic provisioning");
     check_names(e, f, spec);
     volume_mode_validate(e, FIELD(f, "volumeMode"), json_get(spec, "volumeMode"));
     check_attributes_class(w, f, spec);

@@ -309,9 +309,10 @@ static void check_quantities(struct field_errors *e, const struct field *f, cons
 {
     for (const struct json *m = json_first(map); m; m = m->next) {
         struct quantity q;
+        const unsigned before = e->count;
         if (names)
             check_resource_name(e, f, m->key);
-        if (quantity_parse(json_str(m), &q, NULL) < 0)
+        if (e->count > before || quantity_parse(json_str(m), &q, NULL) < 0)
             continue;
         if (quantity_value(&q) < 0)
             field_invalid_int(e, FIELD_KEY(f, m->key), quantity_value(&q),
@@ -331,7 +332,7 @@ static void check_status(struct write *w)
     check_quantities(&w->errors, FIELD(f, "capacity"), json_get(status, "capacity"), false);
     for (const struct json *m = json_first(json_get(status, "allocatedResourceStatuses")); m;
          m = m->next) {
-        const struct field *at = FIELD(f, "allocatedResourceStatus");
+        const struct field *at = FIELD(f, "allocatedResourceStatuses");
         size_t i = 0;
         check_resource_name(&w->errors, at, m->key);
         while (resizes[i] && !str_is(json_str(m), resizes[i]))

@@ -38,18 +38,22 @@ static void default_rules(struct arena *a, struct json *behavior, const char *na
     add_policy(a, list, "Percent", 100);
 }
 
-/* By these annotations v1 shows what only v2 has; a client does not set them. */
-static void drop_annotations(struct write *w)
+/* By these annotations v1 shows what only v2 has. */
+static const char *const of_status[] = {"autoscaling.alpha.kubernetes.io/conditions",
+                                        "autoscaling.alpha.kubernetes.io/current-metrics", NULL};
+static const char *const of_spec[] = {"autoscaling.alpha.kubernetes.io/metrics",
+                                      "autoscaling.alpha.kubernetes.io/behavior", NULL};
+
+/* To their stored values, if any. */
+static void reset_annotations(struct write *w, const char *const *names)
 {
-    static const char *const of_status[] = {"autoscaling.alpha.kubernetes.io/conditions",
-                                            "autoscaling.alpha.kubernetes.io/current-metrics"};
-    static const char *const of_spec[] = {"autoscaling.alpha.kubernetes.io/metrics",
-                                          "autoscaling.alpha.kubernetes.io/behavior"};
-    struct json *meta = json_get(w->object, "metadata"), *annotations = json_get(meta, "annotations");
-    for (size_t i = 0; i < 2; i++) {
-        json_remove(annotations, of_status[i]);
-        if (!is_v1(w))
-            json_remove(annotations, of_spec[i]);
+    struct json *meta = json_get(w->object, "metadata"), *annotations = json_object_at(w->a, meta, "annotations");
+    for (; *names; names++) {
+        const struct json *was = json_get(json_path(w->old, "metadata.annotations"), *names);
+        if (was)
+            json_set(w->a, annotations, *names, json_clone(w->a, was));
+        else
+            json_remove(annotations, *names);
     }
     if (annotations && !json_count(annotations))
         json_remove(meta, "annotations");
@@ -57,12 +61,16 @@ static void drop_annotations(struct write *w)
 
 static void set_defaults(struct write *w)
 {
-    drop_annotations(w);
     struct json *spec = json_object_at(w->a, w->object, "spec");
     struct json *behavior = json_get(spec, "behavior");
     set_missing_i64(w->a, spec, "minReplicas", 1);
-    if (is_v1(w))
-        return; /* v2's come with the conversion */
+    if (is_v1(w)) { /* v2's come with the conversion */
+        if (autoscaler_to_v2(w->a, w->object) < 0 || autoscaler_to_v1(w->a, w->object) < 0)
+            w->a->failed = true;
+        return;
+    }
+    reset_annotations(w, of_status);
+    reset_annotations(w, of_spec);
     autoscaler_default_metrics(w->a, spec);
     if (json_absent(behavior))
         return;
@@ -236,6 +244,28 @@ static void check_replicas(struct write *w, const struct field *f, const struct 
                           "must be greater than or equal to `minReplicas`");
 }
 
+/* Only a ReplicationController is scalable without an API group. A stored reference may stay. */
+static void check_target_group(struct write *w, const struct field *f)
+{
+    const struct json *ref = json_path(w->object, "spec.scaleTargetRef"), *was = json_path(w->old, "spec.scaleTargetRef");
+    const struct str version = json_path_str(ref, "apiVersion"), kind = json_path_str(ref, "kind");
+    const ptrdiff_t slash = str_find_byte(version, '/');
+    if (was && str_eq(version, json_path_str(was, "apiVersion")) && str_eq(kind, json_path_str(was, "kind")))
+        return;
+    if (slash >= 0 && strchr(version.p + slash + 1, '/'))
+        field_invalid_str(&w->errors, f, version, "must be GROUP/VERSION");
+    else if (slash <= 0 && !str_is(kind, "ReplicationController"))
+        field_invalid_str(&w->errors, f, version, "apiVersion must specify API group");
+}
+
+static void check_container_resource(struct write *w, const struct field *f, const struct json *metric)
+{
+    const struct str name = json_path_str(metric, "containerResource.name");
+    if (name.n && json_count(metric) == 2 && str_find_byte(name, '/') < 0 && !str_is(name, "cpu") &&
+        !str_is(name, "memory") && !str_is(name, "ephemeral-storage") && !str_starts(name, STR("hugepages-")))
+        field_invalid_str(&w->errors, FIELD(f, "containerResource.name"), name, "must be a standard resource for containers");
+}
+
 static void validate(struct write *w)
 {
     struct field_errors *e = &w->errors;
@@ -250,7 +280,11 @@ static void validate(struct write *w)
     const struct json *spec = json_get(object, "spec");
     check_replicas(w, f, spec);
     check_reference(e, FIELD(f, "scaleTargetRef"), json_get(spec, "scaleTargetRef"));
+    check_target_group(w, FIELD(f, "scaleTargetRef.apiVersion"));
+    const bool new_metrics = !json_equal(json_path(w->object, "spec.metrics"), json_path(w->old, "spec.metrics"));
     for (const struct json *m = json_first(json_get(spec, "metrics")); m; m = m->next) {
+        if (new_metrics)
+            check_container_resource(w, FIELD_AT(FIELD(f, "metrics"), i), m);
         check_metric(e, FIELD_AT(FIELD(f, "metrics"), i++), m);
         outside = outside || str_is(json_path_str(m, "type"), "Object") ||
                   str_is(json_path_str(m, "type"), "External");
@@ -270,9 +304,15 @@ static void validate_update(struct write *w)
                          (const char *const[]){"currentReplicas", "desiredReplicas", NULL});
 }
 
+static void prepare_create(struct write *w)
+{
+    reset_annotations(w, of_status);
+}
+
 /* In v1, annotations hold a part of the spec. */
 static void prepare_update(struct write *w)
 {
+    reset_annotations(w, w->subresource[0] ? of_spec : of_status);
     if (!is_v1(w) || w->subresource[0])
         return;
     struct json *now = json_clone(w->a, w->object), *was = json_clone(w->a, w->old);
@@ -288,6 +328,7 @@ const struct kind kind_autoscaler = {
     .resource = "horizontalpodautoscalers",
     .flags = KIND_STATUS | KIND_GENERATION,
     .set_defaults = set_defaults,
+    .prepare_create = prepare_create,
     .prepare_update = prepare_update,
     .validate = validate,
     .validate_update = validate_update,

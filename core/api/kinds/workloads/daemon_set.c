@@ -13,6 +13,7 @@ static void set_defaults(struct write *w)
     struct arena *a = w->a;
     struct json *spec = json_object_at(a, w->object, "spec");
     template_default(a, spec, json_get(w->old, "spec"));
+    set_missing(a, json_object_at(a, json_object_at(a, w->object, "metadata"), "annotations"), generation, "0");
     set_missing_i64(a, spec, "revisionHistoryLimit", 10);
     struct json *strategy = json_object_at(a, spec, "updateStrategy");
     set_missing(a, strategy, "type", "RollingUpdate");
@@ -37,13 +38,19 @@ static void set_generation(struct write *w, uint64_t n)
     json_set_cstr(w->a, json_object_at(w->a, meta, "annotations"), generation, text ? text : "");
 }
 
-static void prepare_create(struct write *w)
+static uint64_t check_generation(struct write *w)
 {
     const struct json *given = json_get(json_path(w->object, "metadata.annotations"), generation);
     uint64_t n = 0;
     if (json_str(given).n && str_to_u64(json_str(given), &n) < 0)
         field_invalid(&w->errors, FIELD_KEY(FIELD(FIELD(NULL, "metadata"), "annotations"), str_of(generation)), given,
                       "must be a non-negative integer");
+    return n;
+}
+
+static void prepare_create(struct write *w)
+{
+    const uint64_t n = check_generation(w);
     set_generation(w, n < 1 ? 1 : n);
 }
 
@@ -51,6 +58,7 @@ static void prepare_update(struct write *w)
 {
     bool same =
         json_equal(json_path(w->object, "spec.template"), json_path(w->old, "spec.template"));
+    check_generation(w);
     set_generation(w, generation_of(w->old) + (same ? 0 : 1));
 }
 
