@@ -1,5 +1,6 @@
 /* Priority: the number behind a pod's priorityClassName, or that of the default class, or 0. */
 #include "api/kinds/kinds.h"
+#include "api/kinds/old_workloads.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -86,7 +87,11 @@ int admit_priority(struct write *w)
     if (class && !name.n)
         json_set_str(w->a, spec, "priorityClassName", json_path_str(class, "metadata.name"));
     struct str policy = json_path_str(class, "preemptionPolicy");
-    if (json_absent(json_get(spec, "preemptionPolicy")))
+    const struct json *own = json_get(spec, "preemptionPolicy");
+    if (own && str_is(policy, "Never") && !str_eq(json_str(own), policy) &&
+        !json_equal(own, json_path(write_source_template(w), "spec.preemptionPolicy")))
+        return fail_forbidden(w->r, w->resource, w->name, "its PriorityClass never preempts: remove spec.preemptionPolicy");
+    if (json_absent(own))
         json_set_str(w->a, spec, "preemptionPolicy",
                      policy.n ? policy : STR("PreemptLowerPriority"));
     return w->a->failed ? fail_memory(w->r) : 0;

@@ -139,6 +139,7 @@ def from_client_side(c):
 
 
 def subresources(c):
+    c.api.patch("service", "s", {"spec": {"type": "LoadBalancer", "loadBalancerClass": "example.com/probe"}})
     out = c.k("apply", "--server-side", "--subresource=status", "--field-manager=probe", "-f", "-", check=False,
               input="apiVersion: v1\nkind: Service\nmetadata: {name: s}\nstatus: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}\n")
     if "unknown flag" in out:  # an older kubectl

@@ -46,8 +46,7 @@ def content(o):
         return [{c["name"]: re.sub(r"^(\d+[smhdy])+$", "AGE", str(cell)) for c, cell in zip(o["columnDefinitions"], row["cells"])} for row in o["rows"] or []]
     if o and "items" in o:
         return [content(item) for item in o["items"] or []]
-    newer = "generation" if o and "scaleTargetRef" in (o.get("spec") or {}) and "maxReplicas" in o["spec"] else ""  # an HPA has none in 1.34
-    return o and {**o, "metadata": {k: v for k, v in o.get("metadata", {}).items() if k not in ("managedFields", newer)}}
+    return o and {**o, "metadata": {k: v for k, v in o.get("metadata", {}).items() if k != "managedFields"}}
 
 
 def owners(o):
@@ -65,8 +64,9 @@ def between(step, a, b):
         aspect = "refused" if a.status < 300 <= b.status else "accepted" if b.status < 300 <= a.status else "code"
         yield Difference(aspect, f"{a.status}/{b.status}", *(x.body.get("message") if x.status >= 300 else "" for x in (a, b)))
     elif a.status >= 300:
-        if causes(a.body) != causes(b.body):
-            yield Difference("conflicts" if a.status == 409 else "causes", str(a.status), causes(a.body), causes(b.body))
+        x, y = causes(a.body), causes(b.body)
+        for field in sorted({*x} ^ {*y}):
+            yield Difference("conflicts" if a.status == 409 else "causes", f"{a.status} {'-' if field in x else '+'}{field}", x, y)
     else:
         for aspect, x, y in (("object", content(a.stored), content(b.stored)), ("owners", owners(a.stored), owners(b.stored)), ("wrote", a.wrote, b.wrote),
                              ("events" if step.verb == "watch" else "response", content(a.body), content(b.body))):

@@ -9,6 +9,8 @@ from session import NAME, UID, VERSION, Step
 
 TABLE = "application/json;g=meta.k8s.io;v=v1;as=Table"
 PARTIAL = "application/json;g=meta.k8s.io;v=v1;as=PartialObjectMetadataList"
+# One server would write their status, or they would affect concurrent scenarios.
+NEVER_STORED = ("ValidatingAdmissionPolicy", "FlowSchema", "ServiceCIDR")
 
 
 class Generator:
@@ -22,6 +24,7 @@ class Generator:
         # Not both: upstream's status writes take fields from managers of other versions (differences.md).
         several = len(self.kind.versions) > 1 and self.chance(0.4)
         self.versions, self.subresources = (self.kind.versions, []) if several else (self.kind.versions[:1], self.kind.subresources)
+        self.wanted = None  # the object that the last write asked for
         self.applied = {}  # the last accepted configuration, by manager and subresource
 
     def options(self, **choices):
@@ -58,7 +61,8 @@ class Generator:
             dryRun=(0.04, "All"), fieldValidation=(0.2, "Strict", "Ignore"), force=(0.6 if verb == "apply" else 0, "true"))}
         if not stored:
             self.applied = {}
-            return Step(verb, version, "", query, {**self.objects.mutate(self.sample), **head})
+            self.wanted = {**self.objects.mutate(self.sample), **head}
+            return Step(verb, version, "", {**query, "dryRun": "All"} if self.kind.name in NEVER_STORED else query, self.wanted)
         subresource = self.pick(self.subresources) if self.subresources and self.chance(0.3) else ""
         old = {**stored, **head, "metadata": {k: v for k, v in stored["metadata"].items()
                                               if k in (*METADATA["properties"], "name", "resourceVersion")}}
@@ -73,7 +77,8 @@ class Generator:
                     **self.objects.part(source, self.kind.schema, ("spec", "status")), "metadata": {"name": NAME}}
             new = {**self.objects.mutate(base, subresource), **head}
         else:
-            new = self.objects.mutate({**self.sample, **head, "metadata": old["metadata"]} if self.chance(0.1) else old, subresource)
+            new = self.objects.mutate({**self.sample, **head, "metadata": old["metadata"]} if self.chance(0.1) and subresource in ("", "status") else old, subresource)
+        self.wanted = new
         body = (merge_patch(old, new) if verb == "merge" else list(json_patch(old, new)) if verb == "json" else
                 strategic_patch(self.objects, old, new, self.kind.schema) if verb == "strategic" else new)
         return Step(verb, version, subresource, query, body)

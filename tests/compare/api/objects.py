@@ -53,7 +53,7 @@ class Objects:
                 return items[:1] if repeats(items, schema) else items
             case "object":
                 names = self.field_names(schema)
-                chosen = {*schema.get("required", []), *({"name", "type"} & {*names}),
+                chosen = {*schema.get("required", []), *({"name", "type", *(["image"] if "command" in names else [])} & {*names}),
                           *self.random.sample(names, min(len(names), self.pick([1, 1, 2]) if depth < 4 else 0))}
                 return {n: self.value(self.kind.child(schema, n), n, depth + 1) for n in sorted(chosen)}
         if "pattern" in schema:
@@ -92,11 +92,23 @@ class Objects:
         elif is_list and repeats(node, schema):
             del node[key]
 
+    def mutate_pod(self, pod, subresource):
+        """Only what the subresource writes: upstream's managers would also own the changes that it ignores."""
+        holder, schema, name = pod.setdefault("spec", {}), self.kind.child(self.kind.schema, "spec"), "ephemeralContainers"
+        if subresource == "resize":
+            holder, name = self.pick(holder.get("containers") or [{}]), "resources"
+            schema = self.kind.child(self.kind.child(schema, "containers"), 0)
+        holder[name] = holder.get(name) or ({} if subresource == "resize" else [{"name": "e", "image": "e"}])
+        self.edit(*self.pick(list(self.containers(holder[name], self.kind.child(schema, name), name))))
+        return pod
+
     def mutate(self, whole, subresource=""):
         whole = clone(whole)
+        if subresource in ("resize", "ephemeralcontainers"):
+            return self.mutate_pod(whole, subresource)
         metadata = whole["metadata"]
         fixed = {k: metadata.pop(k) for k in list(metadata) if k not in METADATA["properties"]}
-        tops = sorted(set(self.kind.schema["properties"]) - {"status", "metadata"}) or ["metadata"]
+        tops = sorted(set(self.kind.schema["properties"]) - {"status", "metadata", *NEVER}) or ["metadata"]
         for _ in range(self.pick([0, 1, 1, 1, 2, 3])):
             top = "status" if self.chance(0.85 if subresource == "status" else 0.03) else "metadata" if self.chance(0.25) else self.pick(tops)
             schema = self.kind.child(self.kind.schema, top)

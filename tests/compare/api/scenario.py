@@ -4,11 +4,13 @@ from typing import NamedTuple
 
 import custom_notes
 import differences
+import notes
 import protobuf
 from session import METHODS, Session, new_name
 from shrink import shrink_json, shrink_list
 
 DIVERGED = ("refused", "accepted", "object", "owners", "wrote")  # after which the servers hold different objects
+NEWER_FIELD = "changes this field"  # in a reason of accepted.tsv: the scenario goes on
 
 
 class Finding(NamedTuple):
@@ -27,8 +29,12 @@ def play(servers, generator, length, accepted):
             expected = upstream.send(step)
             found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(kind, step, expected), [*history, (step, expected)])
                      for d in differences.between(step, expected, keelson.send(step))]
-            findings += sorted(found, key=lambda f: bool(accepted(f.line)))[:1]
-            if any(f.difference.aspect in DIVERGED for f in found):
+            found = [f._replace(line=f.line + notes.of_difference(generator, f.difference)) for f in found]
+            others = [f for f in found if NEWER_FIELD not in (accepted(f.line) or "")]
+            # Later aspects follow from the first.
+            findings += sorted((f for f in others if f.difference.aspect == others[0].difference.aspect),
+                               key=lambda f: bool(accepted(f.line)))[:1] or found[:1]
+            if any(f.difference.aspect in DIVERGED for f in others):
                 break
             if expected.status < 300:
                 generator.accepted(step)

@@ -87,7 +87,7 @@ def upstream(*flags):
         for command in ("ecparam -name prime256v1 -genkey -noout -out tls.key",
                         "req -x509 -key tls.key -subj /CN=upstream -addext subjectAltName=IP:127.0.0.1 -out tls.crt"):
             subprocess.run(["openssl", *command.split()], cwd=directory, check=True, capture_output=True)
-        Path(directory, "tokens.csv").write_text(f"{token},admin,admin,system:masters\n")
+        Path(directory, "tokens.csv").write_text(f"{token},kubernetes-admin,,system:masters\n")
         etcd = f"""etcd --unsafe-no-fsync --log-level error --listen-client-urls {store} --advertise-client-urls {store}
             --listen-peer-urls {members} --initial-advertise-peer-urls {members} --initial-cluster default={members}"""
         api = f"""kube-apiserver --etcd-servers {store} --etcd-compaction-interval 0 --secure-port {port} --bind-address 127.0.0.1

@@ -61,6 +61,9 @@
 - {apiVersion: flowcontrol.apiserver.k8s.io/v1, kind: PriorityLevelConfiguration, spec: {type: Limited, limited: {limitResponse: {type: Queue, queuing: {}}}}}
 - {apiVersion: certificates.k8s.io/v1, kind: CertificateSigningRequest, spec: {signerName: a.test/a, usages: [client auth],
     request: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlHTE1EOENBUUF3RERFS01BZ0dBMVVFQXd3QllUQXFNQVVHQXl0bGNBTWhBRURWalZlcTNVL3VXc1ZrL3kxUApmYWcvdUlib1FTOWxRV2J0K0tQa0xObWFvQUF3QlFZREsyVndBMEVBdXVpTDNDdWMwVEpFU1pDbGpBdld3R1NVCmFoY2JMMGZtZzZUY05IdW1Ja3BmY0pRTXNNOEdwWEZwbnhBSExuMFV0Q0QzMmhuMC9RekVibytLTjdweUFBPT0KLS0tLS1FTkQgQ0VSVElGSUNBVEUgUkVRVUVTVC0tLS0tCg==}}
+- {apiVersion: networking.k8s.io/v1, kind: ServiceCIDR, spec: {cidrs: [192.0.2.0/24]}}
+- {apiVersion: flowcontrol.apiserver.k8s.io/v1, kind: FlowSchema, spec: {priorityLevelConfiguration: {name: a}, rules: [
+    {subjects: [{kind: User, user: {name: a}}], resourceRules: [{verbs: [get], apiGroups: [a], resources: [a], namespaces: [a]}]}]}}
 # These match no request, because no generated value is "*" or a group that is served.
 - {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, webhooks: &webhooks [{name: a.a.test, sideEffects: None,
     clientConfig: {service: {namespace: a, name: a}}, admissionReviewVersions: [v1],

@@ -126,7 +126,7 @@ static void what_is_filled_in(void **state)
     assert_int_equal(int_at(a, "status.disruptionsAllowed"), 0);
     a = ask(f, "POST", SCALERS,
             J({"metadata":{"name":"a","annotations":{"autoscaling.alpha.kubernetes.io/conditions":"[]"}},
-               "spec":{"maxReplicas":2,"scaleTargetRef":{"kind":"Deployment","name":"d"}}}));
+               "spec":{"maxReplicas":2,"scaleTargetRef":{"apiVersion":"apps/v1","kind":"Deployment","name":"d"}}}));
     expect(a, 201);
     assert_null(json_path(a->json, "metadata.annotations"));
 }

@@ -14,6 +14,7 @@ static const struct invalid_case autoscalers[] = {
      "Invalid spec.maxReplicas: Invalid value: 0: must be greater than 0\n"
      "Required spec.scaleTargetRef.kind: Required value\n"
      "Required spec.scaleTargetRef.name: Required value\n"
+     "Invalid spec.scaleTargetRef.apiVersion: Invalid value: \"\": apiVersion must specify API group\n"
      "Forbidden spec.metrics: Forbidden: must specify at least one Object or External metric to "
      "support scaling to zero replicas"},
     {HPA("minReplicas" : 5, "metrics" : [
@@ -97,7 +98,7 @@ static void annotations_that_mean_nothing_are_dropped(void **state)
                J({"metadata" : {"name" : "h", "annotations" : {
                                     "autoscaling.alpha.kubernetes.io/metrics" : "[{\"pods\":5}]",
                                     "autoscaling.alpha.kubernetes.io/behavior" : "{\"ScaleUp\":3}"}},
-                  "spec" : {"scaleTargetRef" : {"kind" : "D", "name" : "d"}, "maxReplicas" : 2,
+                  "spec" : {"scaleTargetRef" : {"apiVersion" : "a/v1", "kind" : "D", "name" : "d"}, "maxReplicas" : 2,
                             "targetCPUUtilizationPercentage" : 5}})),
            201);
     struct answer *a = ask(f, "GET", V2 "/h", NULL);

@@ -131,6 +131,32 @@ static void a_resize_gives_an_old_pod_no_defaults(void **state)
     assert_null(json_path(a->json, "spec.resources.requests"));
 }
 
+static void a_stored_template_gets_no_added_default(void **state)
+{
+    static const char spec[] =
+        "'volumes':[{'name':'v','emptyDir':{}}],'containers':[{'name':'c','image':'i','env':[{"
+        "'name':'e','valueFrom':{'fileKeyRef':{'volumeName':'v','path':'p','key':'k'}}}]}]";
+    struct fixture *f = *state;
+    store_deployment(f, "old", spec);
+    struct answer *a = ask(f, "PATCH", APPS "deployments/old", "{\"spec\":{\"replicas\":2}}");
+    expect(a, 200);
+    assert_null(strstr(buf_cstr(&a->body), "optional"));
+    expect(a = create_set(f, "old", "u", spec), 201);
+    assert_null(strstr(buf_cstr(&a->body), "optional"));
+}
+
+static void only_a_workload_may_preempt_against_its_class(void **state)
+{
+#define PREEMPTING CONTAINERS ",'priorityClassName':'c','preemptionPolicy':'PreemptLowerPriority'"
+    char class[] = "{'metadata':{'name':'c'},'preemptionPolicy':'Never'}";
+    char pod[] = "{'metadata':{'name':'p'},'spec':{" PREEMPTING "}}";
+    struct fixture *f = *state;
+    expect(ask(f, "POST", "/apis/scheduling.k8s.io/v1/priorityclasses", quoted(class)), 201);
+    store_deployment(f, "old", PREEMPTING);
+    expect(roll_out(f, "old", PREEMPTING), 201);
+    expect(ask(f, "POST", PODS, quoted(pod)), 403);
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, fixture_setup_boot, fixture_teardown)
@@ -139,6 +165,8 @@ int main(void)
         WITH(an_old_workload_may_request_less_than_its_containers),
         WITH(pods_of_an_old_workload_keep_their_qos_class),
         WITH(a_resize_gives_an_old_pod_no_defaults),
+        WITH(a_stored_template_gets_no_added_default),
+        WITH(only_a_workload_may_preempt_against_its_class),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

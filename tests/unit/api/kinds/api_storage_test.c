@@ -215,7 +215,7 @@ static void claims_grow_and_change_nothing_else(void **state)
            422);
     static const struct invalid_case status[] = {
         {J({"status":{"allocatedResources":{"cpu":"1"},"allocatedResourceStatuses":{"storage":"Odd"}}}),
-         "NotSupported status.allocatedResourceStatus: Unsupported value: \"storage\": supported values: "
+         "NotSupported status.allocatedResourceStatuses: Unsupported value: \"storage\": supported values: "
          "\"ControllerResizeInProgress\", \"ControllerResizeInfeasible\", \"NodeResizeInProgress\", "
          "\"NodeResizeInfeasible\", \"NodeResizePending\"\n"
          "NotSupported status.allocatedResources: Unsupported value: \"cpu\": supported values: \"storage\""},

@@ -1,0 +1,18 @@
+"""Facts about a request for a built-in kind, which accepted.tsv needs to tell known differences from new ones."""
+
+
+def has_empty(kind, value, schema):
+    """Whether it holds an empty list or map, as opposed to an empty struct."""
+    if not isinstance(value, (dict, list)):
+        return False
+    members = value.items() if isinstance(value, dict) else enumerate(value)
+    return (not value and "properties" not in schema) or any(has_empty(kind, v, kind.child(schema, k)) for k, v in members)
+
+
+def of_difference(generator, difference):
+    """Such as " [empty]"."""
+    kind, (*_, upstream, keelson) = generator.kind, difference
+    facts = {"empty": not kind.custom and has_empty(kind, generator.wanted, kind.schema),
+             # Placeholders for node ports rise in the order in which they appear.
+             "reused": difference.where.endswith(".nodePort") and type(upstream) is type(keelson) is int and keelson < upstream}
+    return "".join(f" [{fact}]" for fact, holds in facts.items() if holds)
