@@ -106,6 +106,27 @@ static void check_item(struct field_errors *e, const struct field *f, const stru
         check_ratio(e, f, q);
 }
 
+/* No pod could reach a ratio above max / min. */
+static void check_ratio_bounds(struct field_errors *e, const struct field *f, const struct json *item)
+{
+    CLEANUP_JSON_INDEX struct json_index minima = json_index_of(json_get(item, "min"));
+    CLEANUP_JSON_INDEX struct json_index maxima = json_index_of(json_get(item, "max"));
+    struct quantity ratio, min, max;
+    for (const struct json *q = json_first(json_get(item, "maxLimitRequestRatio")); q; q = q->next)
+        if (read_quantity(q, &ratio) && read_quantity(json_index_get(&minima, q->key), &min) &&
+            read_quantity(json_index_get(&maxima, q->key), &max) && min.nano &&
+            (double)ratio.nano / 1e9 > (double)max.nano / (double)min.nano)
+            field_invalid(e, FIELD_KEY(FIELD(f, "maxLimitRequestRatio"), q->key), q, "must not be greater than max/min");
+}
+
+static bool stored_ratios_are_bounded(struct write *w)
+{
+    struct field_errors found = {.arena = w->a};
+    for (const struct json *l = json_first(json_path(w->old, "spec.limits")); l; l = l->next)
+        check_ratio_bounds(&found, NULL, l);
+    return !found.count;
+}
+
 /* A type of this API, or somebody's own with a domain. */
 static void check_type(struct field_errors *e, const struct field *f, struct str type)
 {
@@ -122,6 +143,7 @@ static void validate(struct write *w)
 {
     const struct field *f = FIELD(FIELD(NULL, "spec"), "limits");
     CLEANUP_JSON_INDEX struct json_index seen = json_index_of(json_new(w->a, JSON_OBJECT));
+    const bool bounded = stored_ratios_are_bounded(w);
     int64_t i = 0;
     for (const struct json *l = json_first(json_path(w->object, "spec.limits")); l;
          l = l->next, i++) {
@@ -131,6 +153,8 @@ static void validate(struct write *w)
             field_duplicate(&w->errors, FIELD(FIELD_AT(f, i), "type"), type);
         json_index_set(&seen, w->a, type, json_new(w->a, JSON_NULL));
         check_item(&w->errors, FIELD_AT(f, i), l);
+        if (bounded)
+            check_ratio_bounds(&w->errors, FIELD_AT(f, i), l);
     }
 }
 

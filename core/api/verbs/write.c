@@ -502,7 +502,7 @@ static int check_new(struct write *w)
 static int validate(struct write *w)
 {
     size_t warned = w->r->warning_count;
-    bool meta_last = w->kind->flags & KIND_META_LAST;
+    bool meta_last = w->is_create && (w->kind->flags & KIND_META_LAST);
     if (!meta_last)
         meta_validate(w);
     if (w->kind->validate && !cstr_eq(w->subresource, "status"))

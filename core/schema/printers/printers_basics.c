@@ -6,6 +6,7 @@
 #include "base/str_buffer.h"
 #include "codec/json_index.h"
 #include "codec/time.h"
+#include "schema/json_sort.h"
 #include "schema/printers/printers_int.h"
 
 enum { LISTED_MOST = 3, TEXT_MOST = 4 * 1024 * 1024 };
@@ -26,7 +27,32 @@ static void put_listed(struct printers_row *row, struct buf *b, size_t count,
     printers_put_buf(row, b, when_empty);
 }
 
+static void write_sorted_keys(struct buf *b, struct json *set)
+{
+    json_sort(set);
+    for (const struct json *m = json_first(set); m; m = m->next)
+        if (!m->next || !str_eq(m->key, m->next->key))
+            buf_printf(b, "%s" STR_FMT, buf_len(b) ? "," : "", STR_ARG(m->key));
+}
+
+static void add_key(struct arena *a, struct json *set, struct str key)
+{
+    struct json *member = key.n ? json_new(a, JSON_NULL) : NULL;
+    if (!member)
+        return;
+    member->key = key;
+    json_append_member(set, member);
+}
+
 /* ---- services ---- */
+
+void printers_write_ingress(struct printers_row *row, struct buf *b, const struct json *o)
+{
+    struct json set = {.type = JSON_OBJECT};
+    for (const struct json *i = json_first(json_path(o, "status.loadBalancer.ingress")); i; i = i->next)
+        add_key(row->arena, &set, json_path_str(i, json_path_str(i, "ip").n ? "ip" : "hostname"));
+    write_sorted_keys(b, &set);
+}
 
 static void put_service_address(struct printers_row *row, const struct json *o)
 {
@@ -39,12 +65,7 @@ static void put_service_address(struct printers_row *row, const struct json *o)
         return;
     }
     if (cstr_eq(type, "LoadBalancer"))
-        for (const struct json *i = json_first(json_path(o, "status.loadBalancer.ingress")); i;
-             i = i->next) {
-            const char *ip = json_cstr(json_get(i, "ip"));
-            buf_printf(&b, "%s%s", buf_len(&b) ? "," : "",
-                       *ip ? ip : json_cstr(json_get(i, "hostname")));
-        }
+        printers_write_ingress(row, &b, o);
     for (const struct json *e = json_first(external); e; e = e->next)
         buf_printf(&b, "%s%s", buf_len(&b) ? "," : "", json_cstr(e));
     printers_put_buf(row, &b, cstr_eq(type, "LoadBalancer") ? "<pending>" : "<none>");
@@ -95,7 +116,7 @@ static void endpoints_cells(struct printers_row *row, const struct json *o)
         } while (port);
     }
     printers_put_name(row, o);
-    put_listed(row, &b, count, "<none>");
+    put_listed(row, &b, count, json_count(json_get(o, "subsets")) ? "" : "<none>");
     printers_put_created(row, o);
 }
 
@@ -130,6 +151,7 @@ static void endpoint_slice_cells(struct printers_row *row, const struct json *o)
 static void put_roles(struct printers_row *row, const struct json *node)
 {
     static const struct str prefix = STR("node-role.kubernetes.io/");
+    struct json roles = {.type = JSON_OBJECT};
     CLEANUP_BUF struct buf b;
     buf_init(&b, TEXT_MOST);
     for (const struct json *l = json_first(json_path(node, "metadata.labels")); l; l = l->next) {
@@ -138,9 +160,9 @@ static void put_roles(struct printers_row *row, const struct json *node)
             role = str_make(l->key.p + prefix.n, l->key.n - prefix.n);
         else if (str_is(l->key, "kubernetes.io/role"))
             role = json_str(l);
-        if (role.n)
-            buf_printf(&b, "%s" STR_FMT, buf_len(&b) ? "," : "", STR_ARG(role));
+        add_key(row->arena, &roles, role);
     }
+    write_sorted_keys(&b, &roles);
     printers_put_buf(row, &b, "<none>");
 }
 
@@ -216,7 +238,9 @@ static void put_quota(struct printers_row *row, const struct json *o, bool limit
     CLEANUP_JSON_INDEX struct json_index usage = json_index_of(json_path(o, "status.used"));
     CLEANUP_BUF struct buf b;
     buf_init(&b, TEXT_MOST);
-    for (const struct json *h = json_first(json_path(o, "status.hard")); h; h = h->next) {
+    struct json *hard = json_clone(row->arena, json_path(o, "status.hard"));
+    json_sort(hard);
+    for (const struct json *h = json_first(hard); h; h = h->next) {
         const struct json *used = json_index_get(&usage, h->key);
         if (str_starts(h->key, STR("limits.")) != limits)
             continue;
@@ -300,7 +324,7 @@ static void event_cells(struct printers_row *row, const struct json *o)
     struct str message = str_trim(json_str(either(o, "message", "note")));
     json_append(row->arena, row->cells, json_new_str(row->arena, message));
     printers_put_since(row, first, "<unknown>");
-    printers_put_int(row, count ? count : 1);
+    printers_put_int(row, count || !json_absent(series) ? count : 1);
     printers_put_name(row, o);
 }
 

@@ -42,6 +42,8 @@ void printers_putf(struct printers_row *row, const char *fmt, ...) PRINTF_LIKE(2
 void printers_put_name(struct printers_row *row, const struct json *object);
 void printers_put_created(struct printers_row *row, const struct json *object); /* its age */
 void printers_put_since(struct printers_row *row, const struct json *time, const char *when_absent);
+/* The distinct addresses or host names of status.loadBalancer, sorted, with commas. */
+void printers_write_ingress(struct printers_row *row, struct buf *b, const struct json *o);
 void printers_put_labels(struct printers_row *row,
                          const struct json *map); /* "a=b,c=d" or <none> */
 /* A LabelSelector as text, or when_empty. */

@@ -51,7 +51,7 @@ static void claim_cells(struct printers_row *row, const struct json *o)
     printers_put_name(row, o);
     put_phase(row, o);
     printers_put(row, volume);
-    printers_put(row, *volume ? json_path_cstr(o, "status.capacity.storage") : "");
+    printers_put_or(row, *volume ? json_path_cstr(o, "status.capacity.storage") : "", *volume ? "0" : "");
     printers_put_access_modes(row, *volume ? json_path(o, "status.accessModes") : NULL);
     put_path(row, o, "spec.storageClassName");
     printers_put_or(row, json_path_cstr(o, "spec.volumeAttributesClassName"), "<unset>");
@@ -132,12 +132,7 @@ static void ingress_cells(struct printers_row *row, const struct json *o)
     }
     if (hosts > 3)
         buf_printf(&h, " + %zu more...", hosts - 3);
-    for (const struct json *i = json_first(json_path(o, "status.loadBalancer.ingress")); i;
-         i = i->next) {
-        const char *ip = json_cstr(json_get(i, "ip"));
-        buf_printf(&a, "%s%s", buf_len(&a) ? "," : "",
-                   *ip ? ip : json_cstr(json_get(i, "hostname")));
-    }
+    printers_write_ingress(row, &a, o);
     printers_put_name(row, o);
     printers_put_or(row, json_path_cstr(o, "spec.ingressClassName"), "<none>");
     printers_put_buf(row, &h, "*");
@@ -393,6 +388,8 @@ static void admission_binding_cells(struct printers_row *row, const struct json 
     put_path(row, o, "spec.policyName");
     if (json_absent(json_path(o, "spec.paramRef")))
         printers_put(row, "<unset>");
+    else if (!json_absent(json_path(o, "spec.paramRef.selector")))
+        printers_put_selector(row, json_path(o, "spec.paramRef.selector"), "<all>");
     else
         printers_putf(row, "%s/%s", *namespace ? namespace : "*",
                       json_path_cstr(o, "spec.paramRef.name"));
@@ -454,7 +451,8 @@ static void resource_claim_cells(struct printers_row *row, const struct json *o)
     bool reserved = json_count(json_path(o, "status.reservedFor"));
     bool deleting = !json_absent(json_path(o, "metadata.deletionTimestamp"));
     printers_put_name(row, o);
-    printers_putf(row, "%s%s%s", deleting ? "deleted," : "", allocated ? "allocated" : "pending",
+    printers_putf(row, "%s%s%s", deleting ? "deleted" : "",
+                  allocated ? (deleting ? ",allocated" : "allocated") : deleting ? "" : "pending",
                   reserved ? ",reserved" : "");
     printers_put_created(row, o);
 }

@@ -26,6 +26,8 @@ static void binding_cells(struct printers_row *row, const struct json *o)
     put_path(row, o, "spec.policyName");
     if (json_absent(json_path(o, "spec.paramRef")))
         printers_put(row, "<unset>");
+    else if (!json_absent(json_path(o, "spec.paramRef.selector")))
+        printers_put_selector(row, json_path(o, "spec.paramRef.selector"), "<all>");
     else
         printers_putf(row, "%s/%s", *namespace ? namespace : "*",
                       json_path_cstr(o, "spec.paramRef.name"));

@@ -1,4 +1,5 @@
 /* Pods and the controllers of pods. */
+#include <ctype.h>
 #include <stdio.h>
 
 #include "base/str_buffer.h"
@@ -274,15 +275,28 @@ static void scale_cells(struct printers_row *row, const struct json *o)
     printers_put_created(row, o);
 }
 
-static void revision_cells(struct printers_row *row, const struct json *o)
+/* "daemonset.apps/web" */
+static void put_controller(struct printers_row *row, const struct json *o)
 {
-    const struct json *owner = json_at(json_path(o, "metadata.ownerReferences"), 0);
-    printers_put_name(row, o);
-    if (owner)
-        printers_putf(row, "%s/%s", json_cstr(json_get(owner, "kind")),
-                      json_cstr(json_get(owner, "name")));
+    const struct json *owner = json_first(json_path(o, "metadata.ownerReferences"));
+    while (owner && !json_path_bool(owner, "controller", false))
+        owner = owner->next;
+    const struct str version = json_path_str(owner, "apiVersion");
+    const ptrdiff_t slash = str_find_byte(version, '/');
+    char *kind = arena_printf(row->arena, "%s%s%.*s", json_path_cstr(owner, "kind"), slash > 0 ? "." : "",
+                              slash > 0 ? (int)slash : 0, version.p);
+    for (char *c = kind; c && *c; c++)
+        *c = (char)tolower((unsigned char)*c);
+    if (owner && kind)
+        printers_putf(row, "%s/%s", kind, json_path_cstr(owner, "name"));
     else
         printers_put(row, "<none>");
+}
+
+static void revision_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    put_controller(row, o);
     printers_put_int(row, json_i64(json_get(o, "revision"), 0));
     printers_put_created(row, o);
 }

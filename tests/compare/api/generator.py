@@ -38,7 +38,7 @@ class Generator:
         query = self.options(limit=(0.3, 500), resourceVersion=(0.5, "@first", VERSION))
         if "resourceVersion" in query:
             query["resourceVersionMatch"] = "Exact" if query["resourceVersion"] == "@first" else self.pick(["Exact", "NotOlderThan"])
-        return Step("list", version, query={**self.selection(), **query}, accept=self.pick(["application/json", TABLE, PARTIAL]))
+        return Step("list", version, query={**self.selection(), **query}, accept=self.pick(["application/json", TABLE, TABLE, TABLE, PARTIAL]))
 
     def watch(self):
         start = self.pick([{"resourceVersion": "@first"}] * 4 + [

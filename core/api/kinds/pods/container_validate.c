@@ -146,7 +146,8 @@ void container_lifecycle_validate(struct field_errors *e, const struct field *f,
         if (json_absent(hook))
             continue;
         handler_validate(e, at, hook);
-        sleep_validate(e, at, json_get(hook, "sleep"), grace);
+        if (json_count(hook) == 1)
+            sleep_validate(e, at, json_get(hook, "sleep"), grace);
     }
     probe_validate(e, FIELD(f, "livenessProbe"), json_get(c, "livenessProbe"), false);
     probe_validate(e, FIELD(f, "readinessProbe"), json_get(c, "readinessProbe"), true);
