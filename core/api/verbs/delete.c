@@ -287,12 +287,14 @@ static void finish_collection(struct api_request *r, struct collection *c, struc
 static void answer(struct write *w, struct str stored, int64_t revision)
 {
     struct api_request *r = w->r;
+    /* Where upstream updates the object before it removes it, it responds with that update. */
+    const bool shows_change = (w->kind->flags & KIND_GRACEFUL) ||
+                              (r->dry_run && json_count(json_path(w->old, "metadata.finalizers")));
     if (eviction_is(r))
         eviction_answer(r);
-    else if (w->removes && !(w->kind->flags & KIND_RETURN_DELETED))
+    else if (w->removes && !shows_change && !(w->kind->flags & KIND_RETURN_DELETED))
         reply_success(r, w->resource, w->name, json_path_cstr(w->old, "metadata.uid"));
-    else if (w->removes && (w->kind->flags & KIND_GRACEFUL) &&
-             object_encode(w->a, w->resource, w->object, &w->stored) == 0) /* with its deletionTimestamp */
+    else if (w->removes && shows_change && object_encode(w->a, w->resource, w->object, &w->stored) == 0)
         reply_stored(r, 200, w->resource, buf_str(&w->stored), revision);
     else
         reply_stored(r, 200, w->resource, stored, revision);

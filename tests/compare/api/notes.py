@@ -9,10 +9,15 @@ def has_empty(kind, value, schema):
     return (not value and "properties" not in schema) or any(has_empty(kind, v, kind.child(schema, k)) for k, v in members)
 
 
+def has_nameless(references):
+    return isinstance(references, list) and not all(isinstance(r, dict) and r.get("name") for r in references)
+
+
 def of_difference(generator, difference):
     """Such as " [empty]"."""
     kind, (*_, upstream, keelson) = generator.kind, difference
     facts = {"empty": not kind.custom and has_empty(kind, generator.wanted, kind.schema),
+             "nameless": kind.name == "ServiceAccount" and has_nameless(generator.wanted.get("secrets")),
              # Placeholders for node ports rise in the order in which they appear.
              "reused": difference.where.endswith(".nodePort") and type(upstream) is type(keelson) is int and keelson < upstream}
     return "".join(f" [{fact}]" for fact, holds in facts.items() if holds)

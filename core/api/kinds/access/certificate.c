@@ -54,7 +54,10 @@ static void keep_decisions(struct write *w)
     for (const struct json *c = json_first(json_get(status, "conditions")); c; c = c->next)
         if (!is_decision(c))
             json_append(w->a, all, json_clone(w->a, c));
-    json_set(w->a, status, "conditions", all);
+    if (json_count(all))
+        json_set(w->a, status, "conditions", all);
+    else
+        json_remove(status, "conditions");
 }
 
 static void prepare_update(struct write *w)
@@ -65,7 +68,11 @@ static void prepare_update(struct write *w)
         keep_decisions(w);
         certificate_withhold_revoked(w);
     }
+    CLEANUP_JSON_LIST_INDEX struct json_list_index before = json_list_index_of(json_path(w->old, "status.conditions"), "type");
     for (struct json *c = json_first(json_path(w->object, "status.conditions")); c; c = c->next) {
+        const struct json *was = json_list_index_get(&before, json_path_str(c, "type"));
+        if (json_equal(json_get(was, "status"), json_get(c, "status")) && json_path_str(was, "lastTransitionTime").n)
+            set_missing(w->a, c, "lastTransitionTime", json_path_cstr(was, "lastTransitionTime"));
         set_missing(w->a, c, "lastUpdateTime", w->now);
         set_missing(w->a, c, "lastTransitionTime", w->now);
     }
@@ -105,10 +112,12 @@ static void validate_signer(struct write *w, const struct field *f)
                           "the legacy signerName is not allowed via this API version");
 }
 
-static void validate_conditions(struct write *w)
+/* Returns whether there is no error. */
+static bool check_conditions(struct field_errors *e, const struct json *request)
 {
     const struct field *f = FIELD(FIELD(NULL, "status"), "conditions");
-    const struct json *list = json_path(w->object, "status.conditions");
+    const struct json *list = json_path(request, "status.conditions");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index types = json_list_index_of(list, "type");
     bool approved = false, denied = false;
     uint32_t i = 0;
     for (const struct json *c = json_first(list); c; c = c->next, i++) {
@@ -117,17 +126,20 @@ static void validate_conditions(struct write *w)
         static const char *const any[] = {"False", "True", "Unknown", NULL};
         bool final = is_decision(c) || str_is(type, "Failed");
         if (!type.n)
-            field_required(&w->errors, FIELD(FIELD_AT(f, i), "type"), "");
+            field_required(e, FIELD(FIELD_AT(f, i), "type"), "");
         if (final && !str_is(status, "True"))
-            field_unsupported(&w->errors, FIELD(FIELD_AT(f, i), "status"), status, only);
+            field_unsupported(e, FIELD(FIELD_AT(f, i), "status"), status, only);
         else if (!str_is(status, "True") && !str_is(status, "False") && !str_is(status, "Unknown"))
-            field_unsupported(&w->errors, FIELD(FIELD_AT(f, i), "status"), status, any);
+            field_unsupported(e, FIELD(FIELD_AT(f, i), "status"), status, any);
         approved = approved || str_is(type, "Approved");
         denied = denied || str_is(type, "Denied");
         if (approved && denied && is_decision(c))
-            field_invalid_str(&w->errors, FIELD(FIELD_AT(f, i), "type"), type,
+            field_invalid_str(e, FIELD(FIELD_AT(f, i), "type"), type,
                               "Approved and Denied conditions are mutually exclusive");
+        if (json_list_index_get(&types, type) != c)
+            field_duplicate(e, FIELD(FIELD_AT(f, i), "type"), type);
     }
+    return !e->count;
 }
 
 static void validate(struct write *w)
@@ -136,10 +148,8 @@ static void validate(struct write *w)
     CLEANUP_FREE struct csr_info *info = mem_zalloc(sizeof *info);
     struct err err = {0};
     const struct json *seconds = json_path(w->object, "spec.expirationSeconds");
-    if (!w->is_create) {
-        validate_conditions(w);
+    if (!w->is_create)
         return;
-    }
     struct str text = certificate_field_pem(w, "spec.request");
     if (str_find(text, STR("-----BEGIN CERTIFICATE REQUEST-----")) < 0)
         err_set(&err, E_INVALID, "PEM block type must be CERTIFICATE REQUEST");
@@ -168,6 +178,13 @@ static void validate_update(struct write *w)
         if (final && !json_list_index_get(&conditions, type) && why)
             field_forbidden(&w->errors, FIELD(status, "conditions"), why);
     }
+    /* An earlier release checked less. What it stored may stay, but a decision is always checked. */
+    if (cstr_eq(w->subresource, "approval") || check_conditions(&(struct field_errors){.arena = w->a}, w->old))
+        check_conditions(&w->errors, w->object);
+    const struct str pem = json_equal(now, was) ? STR("") : certificate_field_pem(w, "status.certificate");
+    if (pem.n && str_find(pem, STR("-----BEGIN CERTIFICATE-----")) < 0)
+        field_invalid_str(&w->errors, FIELD(status, "certificate"), STR("<certificate data>"),
+                          "must contain at least one CERTIFICATE PEM block");
     if (json_str(was).n && !json_equal(now, was))
         field_forbidden(&w->errors, FIELD(status, "certificate"),
                         json_str(now).n ? "updates may not modify existing certificate content"

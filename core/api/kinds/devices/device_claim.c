@@ -77,10 +77,10 @@ static void check_request(struct field_errors *e, const struct field *f, const s
         field_invalid(e, f, NULL,
                       "exactly one of `exactly` or `firstAvailable` is required, but multiple "
                       "fields are set");
-    else if (json_count(list))
+    if (json_count(list))
         device_set(e, FIELD(f, "firstAvailable"), list, ALTERNATIVES_MOST, "name", check_alternative,
                    NULL);
-    else
+    if (!json_absent(exact))
         check_exact(e, FIELD(f, "exactly"), exact);
 }
 
@@ -137,7 +137,7 @@ static void check_constraint(struct field_errors *e, const struct field *f, cons
     else if (!json_absent(distinct))
         device_qualified_validate(e, FIELD(f, "distinctAttribute"), json_str(distinct), true);
     else
-        field_required(e, FIELD(f, "matchAttribute"), NULL);
+        field_required(e, f, "either matchAttribute or distinctAttribute must be set");
 }
 
 static void check_config(struct field_errors *e, const struct field *f, const struct json *c,

@@ -10,11 +10,11 @@ static struct json *as_printed(struct arena *a, const struct json *cidrs)
     return to;
 }
 
-static bool two_families(const struct json *cidrs)
+static bool same_family(const struct json *cidrs)
 {
     struct net_prefix a, b;
     return net_prefix_parse(json_str(json_at(cidrs, 0)), &a) == 0 &&
-           net_prefix_parse(json_str(json_at(cidrs, 1)), &b) == 0 && a.addr.family != b.addr.family;
+           net_prefix_parse(json_str(json_at(cidrs, 1)), &b) == 0 && a.addr.family == b.addr.family;
 }
 
 static void check(struct write *w)
@@ -26,7 +26,7 @@ static void check(struct write *w)
         field_required(&w->errors, f, "at least one CIDR required");
     } else if (count > 2) {
         field_invalid(&w->errors, f, as_printed(w->a, cidrs), "may only hold up to 2 values");
-    } else if (count == 2 && !two_families(cidrs)) {
+    } else if (count == 2 && same_family(cidrs)) {
         field_invalid(&w->errors, f, as_printed(w->a, cidrs),
                       "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and "
                       "2001:db8::/96");

@@ -61,7 +61,7 @@ static const struct invalid_case claims[] = {
     {CLAIM(GOOD,"constraints":[{"requests":["x","a/b/c"]},{"matchAttribute":"1a"}],"config":[{"requests":["r"]}]),
      "Invalid spec.devices.constraints[0].requests[0]: Invalid value: \"x\": " REFERENCE "\n"
      "Invalid spec.devices.constraints[0].requests[1]: Invalid value: \"a/b/c\": " REFERENCE "\n"
-     "Required spec.devices.constraints[0].matchAttribute: Required value\n"
+     "Required spec.devices.constraints[0]: Required value: either matchAttribute or distinctAttribute must be set\n"
      "Invalid spec.devices.constraints[1].matchAttribute: Invalid value: \"1a\": " IDENTIFIER "\n"
      "Invalid spec.devices.constraints[1].matchAttribute: Invalid value: \"1a\": a fully qualified name must be a domain "
      "and a name separated by a slash\n"
