@@ -1,7 +1,12 @@
 /* What differs between two states of an object, as sets of places. */
 #include "schema/apply/apply_int.h"
 
-static int compare(struct arena *a, struct apply_node n, const struct json *old,
+struct comparison {
+    struct arena *arena;
+    bool skips_new_nulls;
+};
+
+static int compare(const struct comparison *c, struct apply_node n, const struct json *old,
                    const struct json *now, struct apply_difference *out);
 
 bool apply_same(const struct apply_difference *d)
@@ -19,7 +24,7 @@ static int hang(struct arena *a, struct str element, struct apply_difference *be
     return rc ? rc : fieldset_add(a, &out->added, &below->added);
 }
 
-static int compare_member(struct arena *a, struct apply_node n, const struct json *old,
+static int compare_member(const struct comparison *c, struct apply_node n, const struct json *old,
                           const struct json *now, struct apply_difference *out)
 {
     struct apply_difference below = {.removed = {.member = false}};
@@ -27,31 +32,31 @@ static int compare_member(struct arena *a, struct apply_node n, const struct jso
     struct str key = old ? old->key : now->key;
     bool named;
     apply_field(n, key, &inner, &named);
-    int rc = compare(a, inner, old, now, &below);
+    int rc = compare(c, inner, old, now, &below);
     if (rc || apply_same(&below))
         return rc;
-    struct str element = fieldset_name(a, key);
-    return element.p ? hang(a, element, &below, out) : -E_NOMEM;
+    struct str element = fieldset_name(c->arena, key);
+    return element.p ? hang(c->arena, element, &below, out) : -E_NOMEM;
 }
 
-static int compare_members(struct arena *a, struct apply_node n, const struct json *old,
+static int compare_members(const struct comparison *c, struct apply_node n, const struct json *old,
                            const struct json *now, struct apply_difference *out)
 {
     struct apply_index before, after;
     int rc = 0;
     uint32_t common = 0;
-    apply_index_members(a, old, &before);
-    apply_index_members(a, now, &after);
+    apply_index_members(c->arena, old, &before);
+    apply_index_members(c->arena, now, &after);
     for (const struct json *m = json_first(after.count ? now : NULL); m && rc == 0; m = m->next) {
         const struct json *was = apply_index_member(&before, m->key);
         common += was != NULL;
-        rc = compare_member(a, n, was, m, out);
+        rc = compare_member(c, n, was, m, out);
     }
     if (common == before.count || rc)
         return rc;
     for (const struct json *m = json_first(old); m && rc == 0; m = m->next)
         if (!apply_index_member(&after, m->key))
-            rc = compare_member(a, n, m, NULL, out);
+            rc = compare_member(c, n, m, NULL, out);
     return rc;
 }
 
@@ -72,7 +77,7 @@ static bool same_values(const struct apply_item *x, const struct apply_index *xs
 }
 
 /* One identity that the old list (b) has, or the new one (n), or both; duplicates are one place. */
-static int compare_identity(struct arena *a, struct apply_node inner, const struct apply_item *b,
+static int compare_identity(const struct comparison *c, struct apply_node inner, const struct apply_item *b,
                             const struct apply_index *before, const struct apply_item *n,
                             const struct apply_index *after, struct apply_difference *out)
 {
@@ -80,20 +85,20 @@ static int compare_identity(struct arena *a, struct apply_node inner, const stru
     uint32_t had = b ? b->same : 0, has = n ? n->same : 0;
     int rc = 0;
     if (had <= 1 && has <= 1) {
-        rc = compare(a, inner, b ? b->value : NULL, n ? n->value : NULL, &below);
+        rc = compare(c, inner, b ? b->value : NULL, n ? n->value : NULL, &below);
     } else if (had > 1 && has > 1) {
         below.modified.member = !same_values(b, before, n, after);
     } else if (had > 1) {
-        rc = n ? compare(a, inner, NULL, n->value, &below) : 0;
+        rc = n ? compare(c, inner, NULL, n->value, &below) : 0;
         below.removed.member = true;
     } else {
-        rc = b ? compare(a, inner, b->value, NULL, &below) : 0;
+        rc = b ? compare(c, inner, b->value, NULL, &below) : 0;
         below.added.member = true;
     }
-    return rc ? rc : hang(a, b ? b->id : n->id, &below, out);
+    return rc ? rc : hang(c->arena, b ? b->id : n->id, &below, out);
 }
 
-static int compare_elements(struct arena *a, struct apply_node n, const struct json *old,
+static int compare_elements(const struct comparison *c, struct apply_node n, const struct json *old,
                             const struct json *now, struct apply_difference *out)
 {
     struct apply_node inner = apply_element(n);
@@ -101,19 +106,19 @@ static int compare_elements(struct arena *a, struct apply_node n, const struct j
     /* Most lists do not change, and telling elements apart costs more than comparing them. */
     if (old && now && json_equal(old, now))
         return 0;
-    int rc = apply_index_list(a, n, old, &before, NULL);
-    rc = rc ? rc : apply_index_list(a, n, now, &after, NULL);
+    int rc = apply_index_list(c->arena, n, old, &before, NULL);
+    rc = rc ? rc : apply_index_list(c->arena, n, now, &after, NULL);
     for (uint32_t i = 0; rc == 0 && i < after.count; i++) {
         const struct apply_item *item = &after.items[i];
         if (item->same == 1 || apply_index_find(&after, item->id) == item)
-            rc = compare_identity(a, inner, apply_index_find(&before, item->id), &before, item,
+            rc = compare_identity(c, inner, apply_index_find(&before, item->id), &before, item,
                                   &after, out);
     }
     for (uint32_t i = 0; rc == 0 && i < before.count; i++) {
         const struct apply_item *item = &before.items[i];
         if (!apply_index_find(&after, item->id) &&
             (item->same == 1 || apply_index_find(&before, item->id) == item))
-            rc = compare_identity(a, inner, item, &before, NULL, &after, out);
+            rc = compare_identity(c, inner, item, &before, NULL, &after, out);
     }
     return rc;
 }
@@ -137,7 +142,7 @@ static bool is_leaf(enum apply_shape s, const struct json *old, const struct jso
     return json_count(old) == 0 && json_count(now) == 0;
 }
 
-static int compare(struct arena *a, struct apply_node n, const struct json *old,
+static int compare(const struct comparison *c, struct apply_node n, const struct json *old,
                    const struct json *now, struct apply_difference *out)
 {
     enum apply_shape was = apply_shape_of(n, old), is = apply_shape_of(n, now);
@@ -145,17 +150,18 @@ static int compare(struct arena *a, struct apply_node n, const struct json *old,
     int rc = 0;
     if (old && now && was != is && old->type != JSON_NULL && now->type != JSON_NULL) {
         /* Without a schema a value may turn into one of another shape. */
-        rc = compare(a, n, old, NULL, out);
+        rc = compare(c, n, old, NULL, out);
         out->removed.member = false;
-        rc = rc ? rc : compare(a, n, NULL, now, out);
+        rc = rc ? rc : compare(c, n, NULL, now, out);
         out->added.member = false;
         out->modified.member = true;
     } else if (is_leaf(shape, old, now)) {
-        compare_leaf(old, now, out);
+        if (old || now->type != JSON_NULL || !c->skips_new_nulls)
+            compare_leaf(old, now, out);
     } else {
         rc = shape == APPLY_LIST_SET || shape == APPLY_LIST_KEYED
-                 ? compare_elements(a, n, old, now, out)
-                 : compare_members(a, n, old, now, out);
+                 ? compare_elements(c, n, old, now, out)
+                 : compare_members(c, n, old, now, out);
         if (!old)
             out->added.member = true;
         else if (!now)
@@ -167,16 +173,28 @@ static int compare(struct arena *a, struct apply_node n, const struct json *old,
     return rc;
 }
 
-int apply_compare(struct arena *a, struct apply_node n, const struct json *old,
-                  const struct json *now, struct apply_difference *ret)
+static int compare_roots(const struct comparison *c, struct apply_node n, const struct json *old,
+                         const struct json *now, struct apply_difference *ret)
 {
     struct apply_difference d = {.removed = {.member = false}};
     struct json nothing = {.type = JSON_OBJECT};
-    int rc = compare(a, n, old ? old : &nothing, now ? now : &nothing, &d);
+    int rc = compare(c, n, old ? old : &nothing, now ? now : &nothing, &d);
     d.removed.member = d.modified.member = d.added.member = false;
-    if (a->failed)
+    if (c->arena->failed)
         rc = -E_NOMEM;
     if (rc == 0)
         *ret = d;
     return rc;
+}
+
+int apply_compare(struct arena *a, struct apply_node n, const struct json *old,
+                  const struct json *now, struct apply_difference *ret)
+{
+    return compare_roots(&(struct comparison){a, false}, n, old, now, ret);
+}
+
+int apply_compare_applied(struct arena *a, struct apply_node n, const struct json *old,
+                          const struct json *now, struct apply_difference *ret)
+{
+    return compare_roots(&(struct comparison){a, true}, n, old, now, ret);
 }

@@ -33,6 +33,10 @@ int apply_index_list(struct arena *a, struct apply_node n, const struct json *li
 /* The first item with this id, or NULL. */
 const struct apply_item *apply_index_find(const struct apply_index *x, struct str id);
 
+/* As apply_compare, but a null where there was nothing is no change, and so no conflict. */
+int apply_compare_applied(struct arena *a, struct apply_node n, const struct json *old,
+                          const struct json *now, struct apply_difference *ret) MUST_CHECK;
+
 /* Puts a node behind the last one of an object or list, without looking for its key. */
 void apply_link(struct json *parent, struct json *child, struct str key);
 

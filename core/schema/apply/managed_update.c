@@ -1,5 +1,6 @@
 /* What an update does to the entries: its manager gets what it changed, the others lose it. */
 #include "codec/json_lazy.h"
+#include "schema/apply/apply_int.h"
 #include "schema/apply/managed_int.h"
 
 /* Names, and what the server itself keeps in metadata, belong to nobody. */
@@ -60,7 +61,7 @@ static int compute(struct managed_changes *x, struct str version, struct managed
     struct apply_node type = c->type;
     const struct json *old = x->old, *now = x->now;
     int rc = str_eq(version, c->version) ? 0 : convert_both(x, version, &type, &old, &now);
-    rc = rc ? rc : apply_compare(c->arena, type, old, now, &change->d);
+    rc = rc ? rc : (x->applied ? apply_compare_applied : apply_compare)(c->arena, type, old, now, &change->d);
     rc = rc ? rc : without_ignored(c, &change->d.removed);
     rc = rc ? rc : without_ignored(c, &change->d.modified);
     rc = rc ? rc : without_ignored(c, &change->d.added);

@@ -1,5 +1,8 @@
 """Facts about a request for a built-in kind, which accepted.tsv needs to tell known differences from new ones."""
 
+import json
+import re
+
 
 def has_empty(kind, value, schema):
     """Whether it holds an empty list or map, as opposed to an empty struct."""
@@ -18,6 +21,8 @@ def of_difference(generator, difference):
     kind, (*_, upstream, keelson) = generator.kind, difference
     facts = {"empty": not kind.custom and has_empty(kind, generator.wanted, kind.schema),
              "nameless": kind.name == "ServiceAccount" and has_nameless(generator.wanted.get("secrets")),
+             "null there": not kind.custom and any(re.search(rf"[.:]{re.escape(key)}\b", difference.sides())
+                                                   for key in re.findall(r'"([^"]+)": null', json.dumps(generator.wanted))),
              # Placeholders for node ports rise in the order in which they appear.
              "reused": difference.where.endswith(".nodePort") and type(upstream) is type(keelson) is int and keelson < upstream}
     return "".join(f" [{fact}]" for fact, holds in facts.items() if holds)

@@ -465,8 +465,8 @@ static int merge_repeatedly(int members, int repeats)
         json_set_i64(&arena, json_first(list), arena_printf(&arena, "member-%050d", i), i);
     for (int i = 0; i < repeats; i++)
         json_append(&arena, list, parse_yaml("{name: a, z: 0}"));
-    return schema_strategic_merge(&arena, schema_type_of_kind(STR(""), STR("v1"), STR("Pod")), parse_yaml("{}"), patch,
-                                  &merged, &err);
+    return schema_strategic_merge(&arena, schema_type_of_kind(STR(""), STR("v1"), STR("Pod")),
+                                  parse_yaml("{spec: {containers: []}}"), patch, &merged, &err);
 }
 
 static void merging_into_one_large_element_repeatedly_is_refused(void **state)

@@ -44,7 +44,7 @@ static const struct invalid_case stateful_created[] = {
      "or equal to 0\n"
      "Invalid spec.updateStrategy.rollingUpdate.maxUnavailable: Invalid value: \"0%\": cannot be 0"},
     {W("updateStrategy" : {"type" : "OnDelete", "rollingUpdate" : {"partition" : 1}}),
-     "Invalid spec.updateStrategy.rollingUpdate: Invalid value: {\"partition\":1}: only allowed for "
+     "Invalid spec.updateStrategy.rollingUpdate: Invalid value: {\"partition\":1,\"maxUnavailable\":1}: only allowed for "
      "updateStrategy 'RollingUpdate'"},
     {NULL, NULL},
 };

@@ -13,6 +13,7 @@ static const struct invalid_case nodes[] = {
      "NotSupported metadata.taints[2].effect: Unsupported value: \"Later\": supported values: "
      "\"NoSchedule\", \"PreferNoSchedule\", \"NoExecute\"\n"
      "Invalid status.capacity.cpu: Invalid value: \"-1\": must be greater than or equal to 0\n"
+     "Invalid status.allocatable.cpu: Invalid value: \"-1\": must be greater than or equal to 0\n"
      "Invalid spec.podCIDRs[1]: Invalid value: \"10.2.0.0/33\": must be a valid "
      "CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)\n"
      "Invalid spec.podCIDRs: Invalid value: [\"10.1.0.0/24\",\"10.2.0.0/33\"]: may specify no more "
