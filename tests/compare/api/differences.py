@@ -67,6 +67,8 @@ def between(step, a, b):
         x, y = causes(a.body), causes(b.body)
         for field in sorted({*x} ^ {*y}):
             yield Difference("conflicts" if a.status == 409 else "causes", f"{a.status} {'-' if field in x else '+'}{field}", x, y)
+    elif len(owners(a.stored)) < len((a.stored or {}).get("metadata", {}).get("managedFields", [])):
+        yield Difference("owners", "a manager has two entries", owners(a.stored), owners(b.stored))
     else:
         for aspect, x, y in (("object", content(a.stored), content(b.stored)), ("owners", owners(a.stored), owners(b.stored)), ("wrote", a.wrote, b.wrote),
                              ("events" if step.verb == "watch" else "response", content(a.body), content(b.body))):

@@ -19,10 +19,13 @@ def has_nameless(references):
 def of_difference(generator, difference):
     """Such as " [empty]"."""
     kind, (*_, upstream, keelson) = generator.kind, difference
-    facts = {"empty": not kind.custom and has_empty(kind, generator.wanted, kind.schema),
+    if kind.custom:
+        return ""
+    sent = json.dumps(generator.wanted)
+    facts = {"overflows": str(2 ** 31) in sent, "sends qosClass": "qosClass" in sent,
+             "empty": has_empty(kind, generator.wanted, kind.schema),
              "nameless": kind.name == "ServiceAccount" and has_nameless(generator.wanted.get("secrets")),
-             "null there": not kind.custom and any(re.search(rf"[.:]{re.escape(key)}\b", difference.sides())
-                                                   for key in re.findall(r'"([^"]+)": null', json.dumps(generator.wanted))),
+             "null there": any(re.search(rf"[.:]{re.escape(key)}\b", difference.sides()) for key in re.findall(r'"([^"]+)": null', sent)),
              # Placeholders for node ports rise in the order in which they appear.
              "reused": difference.where.endswith(".nodePort") and type(upstream) is type(keelson) is int and keelson < upstream}
     return "".join(f" [{fact}]" for fact, holds in facts.items() if holds)

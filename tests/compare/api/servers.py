@@ -46,7 +46,12 @@ class Server:
             local.connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.tls, timeout=DEADLINE)
         local.expiry = 0
         local.connection.request(method, path, body, {**self.headers, "Content-Type": "application/" + content, "Accept": accept})
-        response = local.connection.getresponse()
+        try:
+            response = local.connection.getresponse()
+        except http.client.RemoteDisconnected:
+            if self.name == "keelson":
+                raise
+            return Response(500, b"the handler has panicked", [])
         result = Response(response.status, response.read(), response.headers.get_all("Warning", []))
         local.expiry = time.monotonic() + IDLE_SECONDS
         return result

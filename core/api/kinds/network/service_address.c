@@ -89,7 +89,7 @@ static bool check_ips(struct field_errors *e, const struct field *f, const struc
         good = false;
     }
     for (const struct json *m = first; m; m = m->next, i++) {
-        if (m == first && none)
+        if (none && str_is(json_str(m), "None"))
             continue;
         good &= ip_validate(e, FIELD_AT(f, i), json_str(m), NULL);
         six += str_find_byte(json_str(m), ':') >= 0;

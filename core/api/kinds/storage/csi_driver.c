@@ -26,6 +26,7 @@ static void set_defaults(struct write *w)
 static void prepare_update(struct write *w)
 {
     static const char *const parts[] = {"tokenRequests", "requiresRepublish", "seLinuxMount",
+                                        "podInfoOnMount", "fsGroupPolicy", "storageCapacity",
                                         "nodeAllocatableUpdatePeriodSeconds",
                                         "serviceAccountTokenInSecrets"};
     const struct json *now = json_get(w->object, "spec"), *before = json_get(w->old, "spec");

@@ -3,6 +3,7 @@
 
 #include "api/kinds/pods/pod_rules.h"
 #include "api/kinds/unique.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 static void default_claims(struct arena *a, struct json *claims)
@@ -84,19 +85,26 @@ static void check_template(struct field_errors *e, const struct field *f, const 
     struct json *pod = json_object_at(e->arena, template, "spec");
     json_remove(pod, "hostname");
     json_remove(pod, "subdomain");
+    struct json *volumes = json_array_at(e->arena, pod, "volumes"), added = {.type = JSON_ARRAY};
     struct unique names CLEANUP_UNIQUE = {0};
-    for (const struct json *v = json_first(json_get(pod, "volumes")); v; v = v->next)
-        unique_add(e->arena, &names, json_path_str(v, "name"));
+    CLEANUP_JSON_LIST_INDEX struct json_list_index own = json_list_index_of(volumes, "name");
     for (const struct json *c = json_first(json_get(spec, "volumeClaimTemplates")); c;
          c = c->next) {
         struct str name = json_path_str(c, "metadata.name");
-        struct json *volumes = json_array_at(e->arena, pod, "volumes");
         if (!name.n || !unique_add(e->arena, &names, name))
-            continue; /* the claim's takes the place of the pod's own */
-        struct json *v = json_append(e->arena, volumes, json_new(e->arena, JSON_OBJECT));
+            continue;
+        struct json *v = json_new(e->arena, JSON_OBJECT), *replaced = (struct json *)json_list_index_get(&own, name);
         json_set_str(e->arena, v, "name", name);
         json_set_str(e->arena, json_object_at(e->arena, v, "persistentVolumeClaim"), "claimName",
                      name);
+        if (v && replaced) /* the claim's takes the place of the pod's own */
+            replaced->list = v->list;
+        else
+            json_append(e->arena, &added, v);
+    }
+    for (struct json *v = json_first(&added), *next; v; v = next) {
+        next = v->next;
+        json_append(e->arena, volumes, v);
     }
     template_validate(e, FIELD(f, "template"), template);
 }
@@ -104,8 +112,11 @@ static void check_template(struct field_errors *e, const struct field *f, const 
 static void check_claims(struct field_errors *e, const struct field *f, const struct json *claims)
 {
     int64_t i = 0;
-    for (const struct json *c = json_first(claims); c; c = c->next, i++)
+    for (const struct json *c = json_first(claims); c; c = c->next, i++) {
+        if (!json_path_str(c, "metadata.name").n)
+            field_required(e, FIELD(FIELD_AT(f, i), "metadata.name"), NULL);
         claim_spec_validate(e, FIELD(FIELD_AT(f, i), "spec"), json_get(c, "spec"));
+    }
 }
 
 static void validate(struct write *w)
