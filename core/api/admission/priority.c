@@ -1,6 +1,6 @@
 /* Priority: the number behind a pod's priorityClassName, or that of the default class, or 0. */
-#include "api/kinds/kinds.h"
-#include "api/kinds/old_workloads.h"
+#include "api/object.h"
+#include "api/old_workloads.h"
 #include "api/server.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -51,7 +51,7 @@ int admit_priority(struct write *w)
     struct json *spec = json_get(w->object, "spec");
     bool pod = cstr_eq(schema_resource_plural(w->resource), "pods") &&
                !schema_resource_group(w->resource)[0];
-    if (w->kind == &kind_priority_class)
+    if (cstr_eq(schema_resource_group(w->resource), "scheduling.k8s.io"))
         return admit_class(w);
     if (!pod || !spec)
         return 0;

@@ -1,7 +1,7 @@
 /* See node_selector_values.h. */
 #include "api/kinds/node_selector_values.h"
 
-#include "api/kinds/old_workloads.h"
+#include "api/old_workloads.h"
 #include "codec/names.h"
 
 typedef void report_fn(struct write *w, const struct field *f, struct str value);

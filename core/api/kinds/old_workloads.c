@@ -1,5 +1,5 @@
-/* See old_workloads.h. */
-#include "api/kinds/old_workloads.h"
+/* See api/old_workloads.h. */
+#include "api/old_workloads.h"
 
 #include "api/object.h"
 #include "api/server.h"

@@ -2,7 +2,7 @@
 #include "api/pod_resources.h"
 
 #include "api/kinds/node_selector_values.h"
-#include "api/kinds/old_workloads.h"
+#include "api/old_workloads.h"
 #include "codec/json_index.h"
 #include "quota/quota.h"
 

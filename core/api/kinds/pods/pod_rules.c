@@ -2,8 +2,8 @@
 #include "api/kinds/pods/pod_rules.h"
 
 #include "api/kinds/node_selector_values.h"
-#include "api/kinds/old_workloads.h"
 #include "api/kinds/pods/pod_rules_int.h"
+#include "api/old_workloads.h"
 #include "api/pod_resources.h"
 
 static const struct pod_rule {

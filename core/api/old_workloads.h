@@ -1,7 +1,7 @@
 /* Workloads from earlier releases, whose templates may break rules that are newer. What is
  * created for them is exempt from those rules, so that they can still replace their pods. */
-#ifndef API_KINDS_OLD_WORKLOADS_H
-#define API_KINDS_OLD_WORKLOADS_H
+#ifndef API_OLD_WORKLOADS_H
+#define API_OLD_WORKLOADS_H
 
 #include "api/write.h"
 
