@@ -60,7 +60,10 @@ bool regex_unicode_class(struct str name, struct regex_named_class *ret)
                    script = categories ? 0 : unicode_script_named(name);
     if (!categories && !script)
         return unicode_name_is(name, "ASCII") && regex_posix_class(STR("ascii"), ret);
-    *ret = (struct regex_named_class){.categories = categories, .script = script};
+    *ret = (struct regex_named_class){.categories = categories,
+                                      .script = script,
+                                      .never_folded =
+                                          categories == unicode_categories_named(STR("LC"))};
     return true;
 }
 
@@ -150,7 +153,8 @@ static bool part_has(const struct regex_class *set, const struct regex_named_cla
     do {
         if (named ? in_named(named, other) : in_ranges(set, other))
             return true;
-    } while (set->fold && (other = unicode_next_case(other)) != c);
+    } while (set->fold && !(named && named->never_folded) &&
+             (other = unicode_next_case(other)) != c);
     return false;
 }
 

@@ -13,6 +13,7 @@ struct regex_named_class {   /* one of ascii, categories and script is set */
     const struct str *ascii; /* the first and last byte of each range */
     uint32_t categories, script;
     bool negated;
+    bool never_folded; /* as \p{LC} in Go */
     const struct regex_named_class *next;
 };
 

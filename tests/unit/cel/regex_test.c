@@ -94,6 +94,7 @@ static void the_leftmost_and_preferred_match_is_found(void **state)
         {"(?i)\u0101[j-l]\\p{Lu}[[:upper:]]", "\u0100\u212aab", "0:\u0100\u212aab"},
         {"(?i)\\W", "k\u212a", "-"},
         {"a(?i)+\\Q\\E?", "aaA", "0:aa"},
+        {"(?i)\\p{LC}", "\u0345", "-"},
         {"a{01}", "a{01}", "0:a{01}"},
         {"(|a)*", "aa", "0:"},
         {"(|a)+", "aa", "0:"},
