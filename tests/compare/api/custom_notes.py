@@ -32,4 +32,7 @@ def notes(kind, step, upstream):
         found.update(of_value({k: v for k, v in step.body.items() if k not in FRAME}, kind.schema))
     if upstream.stored and not upstream.stored["metadata"].get("managedFields"):
         found.add("no managedFields")
+    if step.verb == "watch" and upstream.status == 200 and (step.query.get("resourceVersion") == "0" or "sendInitialEvents" in step.query) and any(
+            event["type"] in ("MODIFIED", "DELETED") for event in upstream.body):
+        found.add("stale cache")
     return "".join(f" [{note}]" for note in sorted(found))
