@@ -4,9 +4,10 @@ import json
 import os
 import sys
 from pathlib import Path
+from typing import Any
 
 
-def files():
+def files() -> list[Path]:
     """Of the directory $CRD_CATALOG."""
     directory = os.environ.get("CRD_CATALOG")
     if not directory:
@@ -15,7 +16,7 @@ def files():
     return sorted(Path(directory).glob("*/**/*.json")) or sys.exit(f"CRD_CATALOG: {directory} has no GROUP/KIND_VERSION.json")
 
 
-def unconverted(node):
+def unconverted(node: dict[str, Any]) -> Any:
     """Also shortens descriptions, which are most of the text."""
     if node.get("additionalProperties") is False and "properties" in node:
         del node["additionalProperties"]
@@ -24,5 +25,5 @@ def unconverted(node):
     return {"x-kubernetes-int-or-string": True} if node == {"oneOf": [{"type": "string"}, {"type": "integer"}]} else node
 
 
-def read(path):
+def read(path: Path) -> Any:
     return json.loads(path.read_bytes(), object_hook=unconverted)

@@ -1,6 +1,7 @@
 """Random structural schemas. `example` lists values for a field, most of them valid."""
 
 import random
+from typing import Any
 
 UUID = "123e4567-e89b-42d3-a456-426614174000"
 FORMATS = {
@@ -14,8 +15,8 @@ FORMATS = {
     "ssn": ["000-12 3456"], "uri": ["https://u@a.test:1/a%20?b#c", "/a", "a:b", "a://[::1]/"], "uuid": [UUID, UUID.replace("-", "", 2).upper()],
     "uuid3": [UUID.replace("-42d", "-32d")], "uuid4": [UUID], "uuid5": [UUID.replace("-42d", "-52d")], "unknown": ["a"]}
 NAMES = ["a", "b", "name", "kind", "x-y"]
-PRESERVE = {"x-kubernetes-preserve-unknown-fields": True}
-LIMITS = {
+PRESERVE: dict[str, Any] = {"x-kubernetes-preserve-unknown-fields": True}
+LIMITS: dict[str, list[Any]] = {
     "string": [{"maxLength": 1}, {"minLength": 1}, {"pattern": r"^\p{Ll}"}, {"pattern": "(?i)[AB]"}, {"enum": ["a", "b"]}],
     "integer": [{"maximum": 3}, {"minimum": 0, "exclusiveMinimum": True}, {"multipleOf": 2}, {"enum": [1, 2]}],
     "number": [{"maximum": 3, "exclusiveMaximum": True}, {"minimum": 1}],
@@ -27,7 +28,7 @@ DEFAULTS = {"string": "a", "integer": 1, "number": 1.5, "boolean": False, "array
 EMBEDDED = [{"apiVersion": "v1", "kind": "A"}, {"apiVersion": "a/v1", "kind": "A", "metadata": {"name": "a", "labels": {"a": "b"}}, "a": {"b": 1}}]
 
 
-def definition(kind, schema, **version):
+def definition(kind: str, schema: Any, **version: Any) -> Any:
     plural = kind.lower() + "s"
     return {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": plural + ".example.test"},
             "spec": {"group": "example.test", "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
@@ -37,17 +38,17 @@ def definition(kind, schema, **version):
 class Schemas(random.Random):
     """invalid: the share of nodes that get a keyword which may not fit them."""
 
-    def __init__(self, seed, invalid=0.0):
+    def __init__(self, seed: float, invalid: float = 0.0) -> None:
         super().__init__(seed)
         self.invalid = invalid
 
-    def chance(self, p):
+    def chance(self, p: float) -> bool:
         return self.random() < p
 
-    def struct(self, depth, correlated):
+    def struct(self, depth: int, correlated: bool) -> Any:
         return {"type": "object", "properties": {name: self.node(depth - 1, correlated) for name in NAMES[:2] + self.sample(NAMES[2:], self.randrange(3))}}
 
-    def array(self, depth, correlated):
+    def array(self, depth: int, correlated: bool) -> Any:
         list_type = self.choice(["atomic", "set", "map", "map"])
         schema = {"type": "array", "maxItems": 8, "x-kubernetes-list-type": list_type}
         if list_type != "map":
@@ -56,15 +57,16 @@ class Schemas(random.Random):
         items["properties"].update(name={"type": "string"}, port={"type": "integer", "default": 1})
         return {**schema, "items": {**items, "required": ["name"]}, "x-kubernetes-list-map-keys": self.choice([["name"], ["name", "port"]])}
 
-    def special(self):
+    def special(self) -> Any:
         name = self.choice([name for name in FORMATS if not name.startswith("k8s-")])  # 1.34 ignores those
-        return dict(self.choice([
+        schemas: list[Any] = [
             {"type": "string", "format": name, "example": FORMATS[name]}, {"type": "object"}, {"type": "object", **PRESERVE},
             {**PRESERVE, "example": [1, "a", {"a": {"b": 1}}, [{"a": 1}]]}, {"x-kubernetes-int-or-string": True},
             {"type": "number", "multipleOf": 0.1, "example": [0.3, 0.7, 0.25]},
-            {"type": "object", "x-kubernetes-embedded-resource": True, **PRESERVE, "example": EMBEDDED}]))
+            {"type": "object", "x-kubernetes-embedded-resource": True, **PRESERVE, "example": EMBEDDED}]
+        return self.choice(schemas)
 
-    def shape(self, depth, correlated):
+    def shape(self, depth: int, correlated: bool) -> Any:
         if depth <= 0 or self.chance(0.3):
             return {"type": self.choice(["string", "string", "integer", "number", "boolean"])}
         if self.chance(0.35):
@@ -73,19 +75,19 @@ class Schemas(random.Random):
             "type": "object", "maxProperties": 8, "additionalProperties": self.node(depth - 1, correlated)}
         return {**schema, **self.choice([{}, {}, {}, PRESERVE, {"x-kubernetes-map-type": "atomic"}])}
 
-    def limit(self, schema):
+    def limit(self, schema: Any) -> Any:
         if "properties" in schema and self.chance(0.5):
             return {"properties": {(name := self.choice("ab")): self.limit(schema["properties"][name])}}
         return self.choice(LIMITS.get(schema.get("type"), [{}]))
 
-    def rule(self, schema, correlated):
-        rule = {"rule": self.choice(RULES[schema["type"]])}
+    def rule(self, schema: Any, correlated: bool) -> Any:
+        rule: Any = {"rule": self.choice(RULES[schema["type"]])}
         if correlated and self.chance(0.4):
             rule = self.choice([{"rule": "self == oldSelf"}, {"rule": "oldSelf.orValue(self) == self", "optionalOldSelf": True}])
         path = {"fieldPath": self.choice([".a", "['b']"])} if schema["type"] == "object" else {}
         return {**rule, **self.choice([{}, path, {"reason": "FieldValueForbidden", "messageExpression": "'no'"}])}
 
-    def node(self, depth, correlated):
+    def node(self, depth: int, correlated: bool) -> Any:
         if self.chance(0.2):
             return self.special()
         schema = self.shape(depth, correlated)
@@ -104,5 +106,5 @@ class Schemas(random.Random):
             schema.update([self.choice(list(self.node(1, True).items()))])
         return schema
 
-    def root(self):
+    def root(self) -> Any:
         return {"type": "object", "properties": {"spec": self.struct(3, True), "status": self.struct(2, True)}}

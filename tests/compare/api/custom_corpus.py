@@ -5,6 +5,7 @@ import os
 import random
 import sys
 from pathlib import Path
+from typing import Any, Iterator
 
 import crd_catalog
 import kinds
@@ -15,7 +16,7 @@ GENERATED, REAL, MAX_REAL_BYTES = 40, 20, 100000
 SEEDS_PER_CORPUS = 10 ** 6  # so that one case can be repeated
 
 
-def custom(upstream, seed):
+def custom(upstream: Any, seed: int) -> Iterator[Any]:
     """Only CRDs that upstream accepts; the part `schemas` compares that."""
     chooser = random.Random(seed // SEEDS_PER_CORPUS)
     real = [path for path in crd_catalog.files() if path.stat().st_size < MAX_REAL_BYTES]
@@ -30,7 +31,7 @@ def custom(upstream, seed):
             yield from ({"apiVersion": "example.test/v1", "kind": name, "spec": objects.value(spec, "spec")} for _ in range(12))
 
 
-def gateway():
+def gateway() -> Iterator[Any]:
     """The standard CRDs of the checkout $GATEWAY_API, with its valid and invalid examples."""
     directory = os.environ.get("GATEWAY_API")
     if not directory:
@@ -43,5 +44,5 @@ def gateway():
             yield o
 
 
-def objects(upstream, groups, seed):
+def objects(upstream: Any, groups: list[str], seed: int) -> list[Any]:
     return [*(custom(upstream, seed) if "custom" in groups else []), *(gateway() if "gateway" in groups else [])]

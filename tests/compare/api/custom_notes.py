@@ -1,6 +1,7 @@
 """Facts about a request for a custom object, which accepted.tsv needs to tell known differences from new ones."""
 
 import re
+from typing import Any, Iterator
 
 IN_UPSTREAMS_ERROR = {"null": r'must be of type [\w,]+: "null"', "null in enum": "Unsupported value: null",
                       "fractional factor": "factor MultipleOf", "empty bytes": 'must be of type byte: ""',
@@ -8,7 +9,7 @@ IN_UPSTREAMS_ERROR = {"null": r'must be of type [\w,]+: "null"', "null in enum":
 FRAME = ("apiVersion", "kind", "metadata")
 
 
-def of_value(value, schema, preserved=False):
+def of_value(value: Any, schema: Any, preserved: bool = False) -> Iterator[str]:
     preserved = preserved or schema.get("x-kubernetes-preserve-unknown-fields")
     if schema.get("x-kubernetes-embedded-resource") and isinstance(value, dict):
         value = {k: v for k, v in value.items() if k not in FRAME}
@@ -23,7 +24,7 @@ def of_value(value, schema, preserved=False):
             yield "pruned field"
 
 
-def notes(kind, step, upstream):
+def notes(kind: Any, step: Any, upstream: Any) -> str:
     """Such as " [null] [pruned field]"."""
     if not kind.custom:
         return ""

@@ -9,6 +9,7 @@ import random
 import signal
 import sys
 from pathlib import Path
+from typing import Any
 
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent), str(HERE.parent / "api"), str(HERE.parents[1] / "lib")]
@@ -26,12 +27,12 @@ TEXTS = "/apis/example.test/v1/namespaces/default/texts"
 SHRUNK = 5
 
 
-def refusal(server, schema):
+def refusal(server: servers.Server, schema: Any) -> str:
     response = server.send("POST", kinds.CRDS + "?dryRun=All", json.dumps(definition("Sample", schema)))
     return "" if response.status == 201 else json.loads(response.body)["message"].split(" is invalid: ")[-1]
 
 
-def compare_schema(pair, report, name, schema):
+def compare_schema(pair: Any, report: Report, name: int | str, schema: Any) -> None:
     upstream, keelson = (refusal(server, schema) for server in pair)
     if upstream and keelson and isinstance(name, str):
         print(f"# both refuse {name}: ...{upstream[-150:]}")
@@ -39,15 +40,15 @@ def compare_schema(pair, report, name, schema):
         return
     accepting, refusing = pair if keelson else pair[::-1]
     if report.difference(name, f"only {refusing.name} refuses: {(upstream or keelson)[:600]}") and report.unexplained <= SHRUNK:
-        print("   ", brief(shrink_json(schema, lambda part: refusal(refusing, part) and not refusal(accepting, part), ["type"]), 2000))
+        print("   ", brief(shrink_json(schema, lambda part: bool(refusal(refusing, part)) and not refusal(accepting, part), ["type"]), 2000))
 
 
-def damaged(chooser, text):
+def damaged(chooser: random.Random, text: str) -> str:
     at = chooser.randint(0, len(text))
     return text[:at] + chooser.choice(["", chooser.choice(text), chooser.choice("09aXé.:-/ %")]) + text[at + chooser.choice([0, 1, 1, 99]):]
 
 
-def compare_formats(pair, report, seed):
+def compare_formats(pair: Any, report: Report, seed: int) -> None:
     chooser = random.Random(seed)
     texts = {name: damaged(chooser, chooser.choice(valid)) for name, valid in FORMATS.items()}
     body = json.dumps({"apiVersion": "example.test/v1", "kind": "Text", "metadata": {"name": "a"}, **texts})
@@ -56,7 +57,7 @@ def compare_formats(pair, report, seed):
         report.difference(seed, f"only {pair[name in keelson].name} refuses the {name} {texts[name]!r}")
 
 
-def main():
+def main() -> None:
     parser = argument_parser(__doc__, 1000)
     parser.add_argument("--all", action="store_true", help="send kube-apiserver the real schemas that Keelson accepts, too")
     args, report = parser.parse_args(), Report("schemas", "schemas")
