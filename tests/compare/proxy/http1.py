@@ -16,8 +16,9 @@ def framing_headers(m: Message) -> Fields:
     if m.body is None:
         return connection
     length, coding = (b"Content-Length", b"%d" % len(m.body)), b"Transfer-Encoding"
-    forms = {b"": [length], b"close": [], b"repeated-length": [length, length], b"zero-padded-length": [(length[0], b"000" + length[1])],
-             b"length-and-chunked": [length, (coding, b"chunked")], b"identity": [length, (coding, b"identity")]}
+    forms: dict[bytes, Fields] = {
+        b"": [length], b"close": [], b"repeated-length": [length, length], b"zero-padded-length": [(length[0], b"000" + length[1])],
+        b"length-and-chunked": [length, (coding, b"chunked")], b"identity": [length, (coding, b"identity")]}
     return connection + forms.get(m.framing, [(coding, m.framing)])
 
 

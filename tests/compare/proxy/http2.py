@@ -107,7 +107,8 @@ class Connection:
             else:
                 self.read_frame()
         elif kind == SETTINGS and not flags & ACK:
-            self.initial_window = dict(struct.iter_unpack(">HI", payload)).get(INITIAL_WINDOW_SIZE, self.initial_window)
+            settings = {key: value for key, value in struct.iter_unpack(">HI", payload)}
+            self.initial_window = settings.get(INITIAL_WINDOW_SIZE, self.initial_window)
             self.send_frame(SETTINGS, ACK, 0)
         elif kind == PING and not flags & ACK:
             self.send_frame(PING, ACK, 0, payload)

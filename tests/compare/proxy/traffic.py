@@ -5,6 +5,7 @@ import itertools
 import socket
 import ssl
 import threading
+import time
 from dataclasses import dataclass, field
 from typing import Callable
 from urllib.parse import unquote_to_bytes
@@ -28,6 +29,13 @@ class Exchange:
     id: bytes
     requests: list[Received] = field(default_factory=list)
     responses: list[Received] = field(default_factory=list)
+    half_closed: threading.Event = field(default_factory=threading.Event)
+
+    def record(self, request: Received) -> None:
+        self.requests.append(request)
+        if self.case.flow == b"half-close" and self.case.client != b"h2":  # the response must not overtake it
+            self.half_closed.wait(TIMEOUT_SECONDS)
+            time.sleep(0.2)
 
     def request_headers(self) -> Fields:
         return [(b"X-Case", self.id)] + [(b"Expect", b"100-continue")] * (self.case.flow == b"expect")
@@ -55,6 +63,7 @@ def request_http1(s: socket.socket, x: Exchange) -> None:
                 c.send((head + body) * (1 + pipelined), m.split)
             if case.flow == b"half-close":
                 socket.socket.shutdown(s, socket.SHUT_WR)
+                x.half_closed.set()
         response = c.read_response(case.method == b"HEAD")
         if response.get(b":status") == b"101":
             c.send(TUNNEL_DATA)
@@ -83,7 +92,7 @@ def respond_http1(c: http1.Connection, request: Received, x: Exchange) -> bool:
         if request.get(b"expect"):
             c.send(b"HTTP/1.1 100 Continue\r\n\r\n")
         c.read_body(request)
-    x.requests.append(request)
+    x.record(request)
     interim = b"".join(http1.encode_head(m, b"HTTP/%s %d Wait" % (m.version, status), []) for status in case.interim)
     start_line, headers = b"HTTP/%s %s" % (m.version, case.status_line % case.status), [(b"X-Case", x.id), *m.headers]
     if case.status == 101:
@@ -153,7 +162,7 @@ class Traffic:
         while True:
             stream, request = c.read_request()
             if x := self.exchanges.get(request.get(b"x-case")):
-                x.requests.append(request)
+                x.record(request)
                 for status in x.case.interim:
                     c.send_fields(stream, [(b":status", b"%d" % status)], False)
                 c.send_message(stream, x.case.response, [(b":status", b"%d" % x.case.status), (b"x-case", x.id)], x.case.bodiless)
