@@ -3,14 +3,14 @@
 #include "api/kinds/kinds.h"
 #include "codec/names.h"
 
-/* Only what is created or updated can be changed. */
+/* A DELETE has no object that could be changed. */
 static void check_operations(struct field_errors *e, const struct field *f, const struct json *match)
 {
-    static const char *const operations[] = {"CREATE", "UPDATE", NULL};
+    static const char *const operations[] = {"*", "CONNECT", "CREATE", "UPDATE", NULL};
     const struct field *at = FIELD(FIELD(f, "resourceRules"), "operations");
     for (const struct json *r = json_first(json_get(match, "resourceRules")); r; r = r->next)
         for (const struct json *o = json_first(json_get(r, "operations")); o; o = o->next)
-            if (!str_is(json_str(o), operations[0]) && !str_is(json_str(o), operations[1]))
+            if (str_is(json_str(o), "DELETE"))
                 field_unsupported(e, at, json_str(o), operations);
 }
 

@@ -18,7 +18,19 @@ enum { DISRUPTED_MOST = 2000, RETRY_S = 10 };
 
 static void evict_admitted(struct write *w)
 {
-    rest_delete(w->r);
+    struct api_request *r = w->r;
+    struct buf body CLEANUP_BUF;
+    buf_init(&body, LIMIT_BODY_BYTES);
+    const struct json *options = json_get(w->view, "deleteOptions");
+    if (options)
+        json_write(&body, options);
+    r->body = options ? arena_str(&r->arena, buf_str(&body)) : STR("");
+    r->content_type = STR("application/json");
+    if (body.failed || (options && !r->body.p)) {
+        fail_memory(r);
+        return;
+    }
+    rest_delete(r);
 }
 
 static void admit_eviction(struct api_request *r)
@@ -29,26 +41,15 @@ static void admit_eviction(struct api_request *r)
     w->view = r->state;
     w->again = admit_eviction;
     if (hooks_ask(w, "CREATE", evict_admitted) == 0)
-        rest_delete(r);
+        evict_admitted(w);
 }
 
 void eviction_handle(struct api_request *r)
 {
     struct json *eviction;
-    struct buf body CLEANUP_BUF;
-    buf_init(&body, LIMIT_BODY_BYTES);
     if (body_read(r, &r->arena, r->resource, &eviction) != 0 ||
         body_check_names(r, eviction, "Eviction") != 0)
         return;
-    const struct json *options = json_get(eviction, "deleteOptions");
-    if (options)
-        json_write(&body, options);
-    r->body = options ? arena_str(&r->arena, buf_str(&body)) : STR("");
-    r->content_type = STR("application/json");
-    if (body.failed || (options && !r->body.p)) {
-        fail_memory(r);
-        return;
-    }
     r->kind = kind_find(resource_main(r->resource));
     r->state = eviction; /* until rest_delete */
     admit_eviction(r);

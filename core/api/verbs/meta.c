@@ -95,7 +95,8 @@ int meta_prepare_update(struct write *w)
                                        "creationTimestamp",
                                        "deletionTimestamp",
                                        "deletionGracePeriodSeconds",
-                                       "generation"};
+                                       "generation",
+                                       "resourceVersion"};
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     const struct json *old = json_get(w->old, "metadata");
     if (json_absent(json_get(old, "deletionTimestamp"))) /* only a DELETE begins that */

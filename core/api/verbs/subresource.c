@@ -115,6 +115,7 @@ static void bind(struct api_request *r)
         w->object = json_clone_nodes(w->a, w->old);
         set_condition(w, "PodScheduled", "True");
         json_remove(json_get(w->object, "status"), "nominatedNodeName");
+        json_set_str(w->a, json_get(binding, "metadata"), "namespace", w->ns);
         w->view = binding;
         take_binding(w);
         w->take_view = take_binding;

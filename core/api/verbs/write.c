@@ -197,7 +197,7 @@ static void take_sizes(struct write *w, struct json *spec, const struct json *fr
 /* In place, as the rest of a custom resource may be large. */
 static void restrict_to_custom_status(struct write *w)
 {
-    struct json *status = json_get(w->object, "status"), *meta = json_get(w->object, "metadata");
+    struct json *status = json_get(w->object, "status");
     struct json *old = json_new(w->a, JSON_OBJECT); /* without its status; it shares the rest */
     for (const struct json *m = json_first(w->old); m && old; m = m->next) {
         struct json *member = str_is(m->key, "status") ? NULL : arena_alloc(w->a, sizeof *member);
@@ -209,7 +209,6 @@ static void restrict_to_custom_status(struct write *w)
     json_remove(w->object, "metadata");
     json_assign(w->a, w->object, old);
     json_set(w->a, w->object, "status", json_absent(status) ? NULL : status);
-    take(w, json_get(w->object, "metadata"), meta, "resourceVersion");
 }
 
 /* A node may write its pods' status, so that changes less. */
@@ -243,7 +242,6 @@ static void restrict_to_subresource(struct write *w)
         take_sizes(w, spec, json_get(from, "spec"), "initContainers");
     }
     take_metadata(w, meta, json_get(from, "metadata"));
-    take(w, meta, json_get(from, "metadata"), "resourceVersion");
     w->object = whole;
 }
 
@@ -358,7 +356,6 @@ static int track(struct write *w, struct json *sent)
 static int set_defaults(struct write *w)
 {
     const struct schema_type *type = schema_resource_type(w->resource);
-    owners_deduplicate(w);
     if (keeps_text(w))
         return 0;
     meta_prepare_admission(w);
@@ -375,6 +372,8 @@ static int set_defaults(struct write *w)
 static int prepare(struct write *w)
 {
     struct json *sent = managed_detach(w->object);
+    if (!cstr_eq(w->r->url.verb, "patch")) /* as upstream, a patch owns the duplicates that it sends */
+        owners_deduplicate(w);
     int rc = set_defaults(w);
     rc = rc ? rc : track(w, sent);
     return rc ? rc : admit(w);
@@ -405,6 +404,7 @@ static int restrict_create(struct write *w)
 static int restrict_object(struct write *w)
 {
     struct json *managed = managed_detach(w->object);
+    owners_deduplicate(w);
     const int rc = w->is_create ? restrict_create(w) : restrict_update(w);
     if (rc == 0)
         managed_attach(w->object, managed);

@@ -48,7 +48,9 @@ static int in_version(struct apply *p, struct str from, struct str to, const str
         return p->c->convert(p->c->ctx, from, to, object, type, ret);
     }
     *ret = copy_root(p, object);
-    return *ret ? 0 : -E_NOMEM;
+    if (!*ret)
+        return -E_NOMEM;
+    return str_eq(to, p->c->version) ? 0 : p->c->convert(p->c->ctx, from, to, NULL, type, NULL);
 }
 
 static int places_with_parents(struct apply *p, struct apply_node type, const struct json *object,

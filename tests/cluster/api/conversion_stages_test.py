@@ -118,6 +118,12 @@ def ownership(c):
     same(owned(send(c, "PATCH", path("v2", "contested?fieldManager=edit"), {"spec": {"slots": 2}})), {"git": ["f:cohort"], "edit": ["f:slots"]})
 
 
+def ownership_of_restructured_fields(c):
+    for manager in "stays", "moves":
+        apply(c, "v3", "nested", manager, capacity={"slots": 2})
+    same(apply(c, "v1", "nested", "moves", note="a")["spec"], {"size": 2, "note": "a"})
+
+
 def ownership_without_the_webhook(c):
     apply(c, "v1", "down", size=1, note="a")
     with converting(lambda _: "out of order"):
@@ -185,7 +191,7 @@ def policies(c):
 
     def policy(version, parameter, **spec):
         return {"spec": {"paramKind": {"apiVersion": f"{GROUP}/{parameter}", "kind": "Queue"},
-                         "matchConstraints": {"resourceRules": [{**rules(version)[0], "operations": ["CREATE"]}]}, **spec}}
+                         "matchConstraints": {"resourceRules": rules(version)}, **spec}}
     append = {"patchType": "ApplyConfiguration", "applyConfiguration": {
         "expression": "Object{spec: Object.spec{order: object.spec.order + string(params.spec.capacity.slots)}}"}}
     with configured(c, mutatingadmissionpolicies=policy("v2", "v3", reinvocationPolicy="Never", mutations=[append, append]),
@@ -260,6 +266,7 @@ run(Control("--disable", "controllers,scheduler"), (
     ("the control plane starts", Control.start),
     ("a CRD with three versions", lambda c: send(c, "POST", CRDS, operator.definition())),
     ("ownership follows renamed fields in apply and update", ownership),
+    ("a manager that changes its version leaves shared fields", ownership_of_restructured_fields),
     ("updates of the stored version survive a failing webhook", ownership_without_the_webhook),
     ("scale, deletion and the last finalizer in another version", subresources_and_deletion),
     ("the webhook's labels are returned, selected and validated", labels_of_the_webhook),

@@ -21,6 +21,7 @@ class Recorder(queues.Operator):
 
     def __init__(self):
         super().__init__()
+        self.server.socket.listen(256)
         self.reviews = {}
 
     def admission(self, path, request):
@@ -99,7 +100,7 @@ def play(recorder, servers, generator, length, accepted):
             diverged = any(d.aspect in DIVERGED for d in found)
             if expected.status < 300 and not diverged:
                 found += [Difference("review", *d) for d in differences.unequal(*reviews)]
-            findings += sorted((Finding(d, d.line(kind.label, step), [*history, (step, expected)]) for d in found), key=lambda f: bool(accepted(f.line)))[:1]
+            findings += sorted((Finding(d, d.line(kind.label, step), [*history, (step, expected)]) for d in found), key=lambda f: bool(accepted(f.line)))[:1 if diverged else None]
             if diverged:
                 break
             if expected.status < 300:

@@ -156,7 +156,7 @@ static void with_param(void *ctx, const struct json *param)
 {
     struct mutating *m = ctx;
     struct err err = {0};
-    if (m->rc < 0 || !m->q->object)
+    if (m->rc < 0)
         return;
     int rc = m->p->conditions.count ? conditions_hold(m, param, &err) : 1;
     for (size_t i = 0; rc == 1 && m->rc == 0 && i < m->p->mutation_count; i++) {
@@ -248,6 +248,8 @@ int policies_mutate(const struct hook_index *x, struct hook_request *q, struct p
     size_t first = 0;
     m.input.object = round->input;
     round->changed = false;
+    if (!q->object) /* "*" does not match a DELETE */
+        round->next.policy = x->mutating_policy_count;
     if (!round->of)
         for (size_t i = 0; i < x->mutating_policy_count; i++)
             round->count += x->mutating_policies[i].binding_count;

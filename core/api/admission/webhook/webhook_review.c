@@ -19,6 +19,8 @@ struct str review_write(struct arena *a, const struct webhook *h, const struct h
     json_set_cstr(a, request, "uid", uid);
     for (const struct json *m = json_first(rest); m; m = m->next)
         json_set_key(a, request, m->key, json_clone(a, m));
+    if (!json_get(request, "options"))
+        json_set(a, request, "options", json_new(a, JSON_NULL));
     const struct json null = {.type = JSON_NULL};
     struct json roots[] = {object ? *object : null, old ? *old : null}; /* they share their members */
     json_set(a, request, "object", &roots[0]);
