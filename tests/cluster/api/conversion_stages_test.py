@@ -17,6 +17,7 @@ from waiting import DEADLINE, until
 
 REGISTRY = "/apis/admissionregistration.k8s.io/v1/"
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+MINE = [{"name": "mine", "expression": "request.userInfo.username == 'kubernetes-admin'"}]
 APPLY = "apply-patch+yaml"
 
 
@@ -166,6 +167,7 @@ def defaults_of_the_stored_version(c):
             version["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"][field]["default"] = version["name"]
         send(c, "PATCH", f"{CRDS}/{crd['metadata']['name']}", crd)
         same(send(c, "GET", path("v1", "old", kind))["spec"], {"note": "v2"})
+        same(apply(c, "v1", "new", kind=kind, size=1)["spec"]["size"], 1)
 
 
 def admission_webhooks(c):
@@ -183,6 +185,30 @@ def admission_webhooks(c):
             expect("out of order" in send(c, "DELETE", path("v2", "admitted"), status=500)["message"], "the cause")
         send(c, "DELETE", path("v1", "admitted"))
         same(operator.reviews["three"]["oldObject"]["spec"]["capacity"], {"slots": 2})
+
+
+def reviews(c):
+    pods, maps = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/configmaps"
+    send(c, "POST", "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("early", rules("*", "*"), matchConditions=MINE)]},
+                    validatingwebhookconfigurations={"webhooks": [operator.webhook("late", rules("*", "*"), matchConditions=MINE)]}):
+        operator.patches = {"early": {"/metadata/name": "p"}}
+        made = send(c, "POST", pods, {"metadata": {"generateName": "a-", "uid": "mine"}, "spec": {"containers": [{"name": "a", "image": "a"}]}})
+        same((sorted(reviewed("early")), made["metadata"]["name"]), (["generateName", "managedFields", "namespace"], "p"))
+        same(reviewed("late")["uid"], made["metadata"]["uid"])
+        send(c, "POST", pods + "/p/binding", {"metadata": {"name": "p"}, "target": {"name": "none"}})
+        same(reviewed("early")["namespace"], "default")
+        operator.patches = {"early": {"/deleteOptions": {"gracePeriodSeconds": 77}}}
+        send(c, "POST", pods + "/p/eviction", {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}})
+        same((reviewed("early")["namespace"], send(c, "GET", pods + "/p")["metadata"]["deletionGracePeriodSeconds"]), ("default", 77))
+        operator.patches = {"early": {"/metadata/managedFields": [{"operation": "Neither"}]}}
+        made = send(c, "POST", maps + "?fieldManager=a", {"metadata": {"name": "m"}, "data": {"a": ""}})
+        same(list(owned(send(c, "PUT", maps + "/m?fieldManager=b", {"metadata": {"name": "m"}, "data": {"a": "", "b": ""}}))), ["a", "b"])
+        same(reviewed("late")["resourceVersion"], made["metadata"]["resourceVersion"])
+
+
+def reviewed(webhook):
+    return operator.reviews[webhook]["object"]["metadata"]
 
 
 def policies(c):
@@ -272,6 +298,7 @@ run(Control("--disable", "controllers,scheduler"), (
     ("the webhook's labels are returned, selected and validated", labels_of_the_webhook),
     ("a read has the defaults of the stored version", defaults_of_the_stored_version),
     ("admission webhooks see and patch their own versions", admission_webhooks),
+    ("mutating webhooks see an object as it was sent, validating ones as it is stored", reviews),
     ("policies see their versions of objects and parameters", policies),
     ("a read does not chase a busy object", busy_object),
     ("a conflict or a cancellation at each conversion", interruptions),

@@ -64,7 +64,8 @@ static bool find_atomic(struct apply_node n, const struct json *value, struct bu
 static int lay_over(struct mutating *m, struct arena *a, struct json *object, struct json *config, struct json **ret,
                     struct err *err)
 {
-    struct apply_node n = crd_apply_node(a, schema_resource_main(m->as));
+    const struct schema_type *type = schema_resource_type(m->as); /* a subresource may have its own */
+    struct apply_node n = type ? apply_node_of_type(type) : crd_apply_node(a, m->as);
     const char *problems = NULL;
     struct buf path CLEANUP_BUF;
     buf_init(&path, 4096);
