@@ -48,6 +48,8 @@ struct write {
      * that comes into object. NULL: the object itself. */
     struct json *view, *old_view;
     void (*take_view)(struct write *w);
+    /* Completes the views before mutating or validating admission, if there is any. nonzero: answered. */
+    int (*show_view)(struct write *w, bool mutating);
     const char *operation;             /* of hooks_ask */
     void (*asked)(struct write *w);
     /* Of the same command, behind the object's own. */
@@ -164,6 +166,8 @@ int fail_option(struct api_request *r, const char *field, const char *reason, co
 int manager_track(struct write *w, const struct json *sent);
 /* Server-side apply: w->object from w->old (NULL: there is none) and config, of the main kind. */
 int manager_apply(struct write *w, const struct json *config);
+/* A show_view for an object that is posted to a subresource: its namespace and its managedFields. */
+int manager_show_posted(struct write *w, bool mutating);
 /* Is there nothing to write? */
 bool manager_unchanged(struct write *w);
 

@@ -304,6 +304,8 @@ static struct json *options_json(const struct hook_request *q)
     if (mode.n && !is_delete)
         json_set_str(a, o, "fieldValidation", mode);
     json_add_missing(a, o, is_delete ? q->w->r->delete_options : NULL);
+    if (is_delete && is_resource(q, "", "namespaces")) /* upstream's registry adds it */
+        json_set_path(a, o, "preconditions.uid", json_new_str(a, json_path_str(q->old, "metadata.uid")));
     return o;
 }
 

@@ -63,14 +63,26 @@ static void rename_members(struct json *object, bool to_stored)
 
 int convert_to_stored(struct arena *a, const struct schema_resource *res, struct json *object)
 {
-    if (is_new_event(res))
+    if (is_new_event(res)) { /* only the core group has these when they are empty */
         rename_members(object, true);
+        json_set_str(a, object, "reportingComponent", json_path_str(object, "reportingComponent"));
+        json_set_str(a, object, "reportingInstance", json_path_str(object, "reportingInstance"));
+    }
     return is_old_autoscaler(res) ? autoscaler_to_v2(a, object) : 0;
+}
+
+static void remove_if_empty(struct json *object, const char *name)
+{
+    if (!json_path_str(object, name).n)
+        json_remove(object, name);
 }
 
 int convert_from_stored(struct arena *a, const struct schema_resource *res, struct json *object)
 {
-    if (is_new_event(res))
+    if (is_new_event(res)) {
         rename_members(object, false);
+        remove_if_empty(object, "reportingController");
+        remove_if_empty(object, "reportingInstance");
+    }
     return is_old_autoscaler(res) ? autoscaler_to_v1(a, object) : 0;
 }

@@ -10,10 +10,9 @@ static const struct kind_field fields[] = {{SELECTABLE("status.phase")}, {.selec
 static void set_label(struct write *w)
 {
     struct json *meta = json_object_at(w->a, w->object, "metadata");
-    struct json *labels = json_object_at(w->a, meta, "labels");
     struct str name = w->name.n ? w->name : json_path_str(meta, "name");
     if (name.n)
-        json_set_str(w->a, labels, "kubernetes.io/metadata.name", name);
+        json_set_str(w->a, json_object_at(w->a, meta, "labels"), "kubernetes.io/metadata.name", name);
 }
 
 static void set_defaults(struct write *w)

@@ -38,7 +38,12 @@ static void admit_eviction(struct api_request *r)
     struct write *w = write_new(r, resource_main(r->resource), r->url.ns, r->url.name);
     if (!w)
         return;
-    w->view = r->state;
+    w->view = json_clone(w->a, r->state);
+    if (!w->view) {
+        fail_memory(r);
+        return;
+    }
+    w->show_view = manager_show_posted;
     w->again = admit_eviction;
     if (hooks_ask(w, "CREATE", evict_admitted) == 0)
         evict_admitted(w);

@@ -187,6 +187,23 @@ int manager_track(struct write *w, const struct json *sent)
     return conversion_wait(w->r, rc, w->again);
 }
 
+int manager_show_posted(struct write *w, bool mutating)
+{
+    const struct schema_resource *res = w->r->resource;
+    struct json *meta = json_object_at(w->a, w->view, "metadata");
+    struct managed_context c;
+    json_set_str(w->a, meta, "namespace", w->ns);
+    if (!mutating && json_get(meta, "managedFields"))
+        return 0;
+    int rc = context(w, &c);
+    c = (struct managed_context){
+        .arena = w->a, .subresource = c.subresource, .manager = c.manager, .now = c.now,
+        .type = apply_node_of_type(schema_resource_type(res)),
+        .version = str_of(group_version(w->a, schema_resource_kind_group(res), schema_resource_kind_version(res)))};
+    rc = rc ? rc : managed_update(&c, NULL, w->view, NULL);
+    return rc ? fail_code(w->r, rc, NULL) : 0;
+}
+
 static int fail_conflicts(struct write *w, const struct managed_result *result)
 {
     struct arena *a = &w->r->arena;

@@ -115,8 +115,8 @@ static void bind(struct api_request *r)
         w->object = json_clone_nodes(w->a, w->old);
         set_condition(w, "PodScheduled", "True");
         json_remove(json_get(w->object, "status"), "nominatedNodeName");
-        json_set_str(w->a, json_get(binding, "metadata"), "namespace", w->ns);
         w->view = binding;
+        w->show_view = manager_show_posted;
         take_binding(w);
         w->take_view = take_binding;
         w->on_done = answer_created;

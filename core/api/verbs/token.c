@@ -182,6 +182,28 @@ static void sign(struct write *w, const struct json *claims, int64_t seconds)
     fail_code(r, rc, "the token could not be signed");
 }
 
+static void set_metadata(struct write *w)
+{
+    struct json *meta = json_object_at(w->a, w->view, "metadata");
+    json_set_str(w->a, meta, "name", w->name);
+    json_set_str(w->a, meta, "namespace", w->ns);
+    json_set_str(w->a, meta, "uid", json_path_str(w->old, "metadata.uid"));
+    json_set_cstr(w->a, meta, "creationTimestamp", w->now);
+}
+
+static int show_request(struct write *w, bool mutating)
+{
+    struct json *spec = json_object_at(w->a, w->view, "spec");
+    json_set_i64(w->a, spec, "expirationSeconds", json_path_i64(spec, "expirationSeconds", EXPIRE_DEFAULT_S));
+    const int rc = manager_show_posted(w, mutating);
+    if (rc != 0 || mutating)
+        return rc;
+    set_metadata(w);
+    if (!json_count(json_get(spec, "audiences")))
+        json_set(w->a, spec, "audiences", json_clone(w->a, w->api->issuer->audiences));
+    return 0;
+}
+
 static void token_admitted(struct write *w)
 {
     w->object = w->view;
@@ -208,11 +230,7 @@ static void token_admitted(struct write *w)
              reference(w->a, w->name, json_path_str(w->old, "metadata.uid")));
     if (bind_object(w, json_get(spec, "boundObjectRef"), k8s) != 0)
         return;
-    struct json *meta = json_object_at(w->a, w->object, "metadata");
-    json_set_str(w->a, meta, "name", w->name);
-    json_set_str(w->a, meta, "namespace", w->ns);
-    json_set_str(w->a, meta, "uid", json_path_str(w->old, "metadata.uid"));
-    json_set_cstr(w->a, meta, "creationTimestamp", w->now);
+    set_metadata(w);
     sign(w, make_claims(w, audiences, seconds, k8s), seconds);
 }
 
@@ -252,6 +270,7 @@ void token_request(struct api_request *r)
     if (admit_node_restriction(w) != 0 || check_uid(w) != 0)
         return;
     w->view = w->object;
+    w->show_view = show_request;
     if (hooks_ask(w, "CREATE", token_admitted) == 0)
         token_admitted(w);
 }

@@ -189,7 +189,7 @@ def admission_webhooks(c):
 
 def reviews(c):
     pods, maps = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/configmaps"
-    send(c, "POST", "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
+    until(lambda: c.api.get("serviceaccount", "default"))
     with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("early", rules("*", "*"), matchConditions=MINE)]},
                     validatingwebhookconfigurations={"webhooks": [operator.webhook("late", rules("*", "*"), matchConditions=MINE)]}):
         operator.patches = {"early": {"/metadata/name": "p"}}
@@ -197,7 +197,16 @@ def reviews(c):
         same((sorted(reviewed("early")), made["metadata"]["name"]), (["generateName", "managedFields", "namespace"], "p"))
         same(reviewed("late")["uid"], made["metadata"]["uid"])
         send(c, "POST", pods + "/p/binding", {"metadata": {"name": "p"}, "target": {"name": "none"}})
-        same(reviewed("early")["namespace"], "default")
+        same((reviewed("early")["namespace"], reviewed("late")["managedFields"][0]["subresource"]), ("default", "binding"))
+        operator.patches = {}
+        token = send(c, "POST", "/api/v1/namespaces/default/serviceaccounts/default/token", {"spec": {}})
+        same((operator.reviews["early"]["object"]["spec"]["expirationSeconds"], reviewed("late")["uid"]), (3600, token["metadata"]["uid"]))
+        made = send(c, "POST", "/api/v1/namespaces", {"metadata": {"generateName": "n-"}})
+        same(reviewed("early").get("labels"), None)
+        send(c, "DELETE", "/api/v1/namespaces/" + made["metadata"]["name"])
+        same(operator.reviews["late"]["options"]["preconditions"], {"uid": made["metadata"]["uid"]})
+        send(c, "POST", "/api/v1/namespaces/default/events", {"metadata": {"name": "e"}})
+        same(send(c, "GET", "/apis/events.k8s.io/v1/namespaces/default/events/e").get("reportingController"), None)
         operator.patches = {"early": {"/deleteOptions": {"gracePeriodSeconds": 77}}}
         send(c, "POST", pods + "/p/eviction", {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}})
         same((reviewed("early")["namespace"], send(c, "GET", pods + "/p")["metadata"]["deletionGracePeriodSeconds"]), ("default", 77))

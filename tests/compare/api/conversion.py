@@ -23,7 +23,6 @@ def install(servers, operator):
             assert response.status == 201, response
     families = [[custom_kind(servers[0], crd, f"{queues.GROUP}/{v}") for v in queues.VERSIONS] for crd in crds]
     for kind in (kind for family in families for kind in family):
-        kind.label = "converted:" + kind.name
         kind.samples.append(queues.convert({**SAMPLE, "kind": kind.name}, kind.versions[0]))
     return families
 
@@ -39,4 +38,6 @@ class ConvertingGenerator(Generator):
         self.kind = self.objects.kind = self.pick(self.family)
         self.versions, self.sample = self.kind.versions, self.kind.samples[0]
         self.applied = {key: queues.convert(body, self.versions[0]) for key, body in self.applied.items()}
-        return super().step(stored and queues.convert(stored, self.versions[0]))
+        step = super().step(stored and queues.convert(stored, self.versions[0]))
+        # Upstream cannot apply to the scale of a custom resource (differences.md).
+        return self.step(stored) if (step.verb, step.subresource) == ("apply", "scale") else step

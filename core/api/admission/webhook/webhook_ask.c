@@ -32,8 +32,6 @@ int hooks_ask(struct write *w, const char *operation, void (*go_on)(struct write
     static const struct hook_ops ops = {NULL, mutated};
     w->operation = operation;
     w->asked = go_on;
-    if (w->ns.n)
-        json_set_str(w->a, json_get(w->view, "metadata"), "namespace", w->ns);
     struct hook_request q = request(w);
     int rc = hooks_mutate(&q, &ops);
     return rc ? rc : hooks_validate(&q, &validate_ops);

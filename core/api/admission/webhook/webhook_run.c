@@ -457,7 +457,7 @@ static int run_new(const struct hook_request *q, const struct hook_ops *ops,
     loop_task_init(&run->resume, on_turn, q->w->r);
     q->w->hooks = run;
     *ret = run;
-    return 0;
+    return q->w->show_view ? q->w->show_view(q->w, mutating) : 0;
 }
 
 /* The index, or NULL when there is nothing to do; nonzero: answered. */
