@@ -129,6 +129,12 @@ static int convert(void *ctx, struct str from, struct str to, const struct json 
     return w->a->failed ? -E_NOMEM : rc;
 }
 
+static const char *replicas_at(void *ctx, struct str version)
+{
+    const struct schema_resource *res = resource_at(ctx, version);
+    return res ? scale_replicas_path(res) : "";
+}
+
 static int context(struct write *w, struct managed_context *ret)
 {
     const char *subresource = schema_resource_subresource(w->r->resource);
@@ -145,7 +151,8 @@ static int context(struct write *w, struct managed_context *ret)
                                     .ignored = ignored_fields(w, subresource),
                                     .ctx = w,
                                     .built_in = schema_resource_type(w->resource),
-                                    .replicas = cstr_eq(subresource, "scale") ? scale_replicas_path(w) : NULL,
+                                    .replicas = cstr_eq(subresource, "scale") ? scale_replicas_path(w->resource) : NULL,
+                                    .replicas_at = replicas_at,
                                     .memo = memo ? &w->api->managed_memo : NULL};
     return w->a->failed ? -E_NOMEM : 0;
 }
@@ -198,9 +205,18 @@ int manager_show_posted(struct write *w, bool mutating)
     int rc = context(w, &c);
     c = (struct managed_context){
         .arena = w->a, .subresource = c.subresource, .manager = c.manager, .now = c.now,
-        .type = apply_node_of_type(schema_resource_type(res)),
+        .type = apply_node_of_type(schema_resource_type(res)), .built_in = schema_resource_type(res),
         .version = str_of(group_version(w->a, schema_resource_kind_group(res), schema_resource_kind_version(res)))};
     rc = rc ? rc : managed_update(&c, NULL, w->view, NULL);
+    return rc ? fail_code(w->r, rc, NULL) : 0;
+}
+
+int manager_show_scale(struct write *w)
+{
+    struct managed_context c;
+    int rc = context(w, &c);
+    rc = rc ? rc : managed_show_scale(&c, w->old, w->old_view);
+    rc = rc ? rc : managed_show_scale(&c, w->object, w->view);
     return rc ? fail_code(w->r, rc, NULL) : 0;
 }
 

@@ -4,7 +4,9 @@
 
 #include "api/write.h"
 
-/* The dotted path of the field that a Scale's spec.replicas stands for. */
-const char *scale_replicas_path(struct write *w);
+/* The dotted path of the field that a Scale's spec.replicas stands for; "" without a Scale. */
+const char *scale_replicas_path(const struct schema_resource *res);
+/* manager.c: adds managedFields to both views. nonzero: answered. */
+int manager_show_scale(struct write *w);
 
 #endif

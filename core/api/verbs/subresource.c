@@ -128,18 +128,18 @@ static void bind(struct api_request *r)
 /* ---- scale ---- */
 
 /* Where a resource keeps what its Scale shows; path without its first dot. */
-static const char *scale_path(struct write *w, const char *name, const char *otherwise)
+static const char *scale_path(const struct schema_resource *res, const char *name, const char *otherwise)
 {
-    const struct crd_version *v = crd_of(w->resource);
+    const struct crd_version *v = crd_of(res);
     if (!v)
         return otherwise;
     const char *path = json_path_cstr(json_get(v->subresources, "scale"), name);
     return path + (path[0] == '.');
 }
 
-const char *scale_replicas_path(struct write *w)
+const char *scale_replicas_path(const struct schema_resource *res)
 {
-    return scale_path(w, "specReplicasPath", "spec.replicas");
+    return scale_path(res, "specReplicasPath", "spec.replicas");
 }
 
 static struct json *scale_of(struct write *w, const struct json *o, int64_t revision)
@@ -154,14 +154,14 @@ static struct json *scale_of(struct write *w, const struct json *o, int64_t revi
     if (revision > 0)
         json_set_cstr(a, meta, "resourceVersion", arena_printf(a, "%lld", (long long)revision));
     json_set(a, s, "metadata", meta);
-    const int64_t replicas = json_path_i64(o, scale_replicas_path(w), 0);
+    const int64_t replicas = json_path_i64(o, scale_replicas_path(w->resource), 0);
     struct json *spec = json_object_at(a, s, "spec");
     if (replicas)
         json_set_i64(a, spec, "replicas", replicas);
-    json_set_path(a, s, "status.replicas", json_new_i64(a, json_path_i64(o, scale_path(w, "statusReplicasPath", "status.replicas"),
+    json_set_path(a, s, "status.replicas", json_new_i64(a, json_path_i64(o, scale_path(w->resource, "statusReplicasPath", "status.replicas"),
                                          0)));
     if (crd_of(w->resource)) {
-        const char *path = scale_path(w, "labelSelectorPath", "");
+        const char *path = scale_path(w->resource, "labelSelectorPath", "");
         struct str text = path[0] ? json_path_str(o, path) : STR("");
         if (text.n)
             json_set_path(a, s, "status.selector", json_new_str(a, text));
@@ -214,7 +214,7 @@ static int scale_apply(struct write *w, const struct json *config)
 {
     struct json *whole = json_new(w->a, JSON_OBJECT);
     const struct json *replicas = json_path(config, "spec.replicas");
-    const char *path = scale_replicas_path(w);
+    const char *path = scale_replicas_path(w->resource);
     json_set_str(w->a, whole, "apiVersion", json_str(json_get(w->old, "apiVersion")));
     json_set_str(w->a, whole, "kind", json_str(json_get(w->old, "kind")));
     json_set_path(w->a, whole, "metadata.name", json_new_str(w->a, w->name));
@@ -229,8 +229,23 @@ static int scale_apply(struct write *w, const struct json *config)
 static void take_scale(struct write *w)
 {
     const struct json *replicas = json_path(w->view, "spec.replicas");
-    json_set_path(w->a, w->object, scale_replicas_path(w),
+    json_set_path(w->a, w->object, scale_replicas_path(w->resource),
                   json_new_i64(w->a, json_i64(replicas, 0)));
+}
+
+/* Mutating admission sees the Scale that was sent, and validating admission that of the result. */
+static int show_scale(struct write *w, bool mutating)
+{
+    if (!mutating || w->applied) {
+        const struct json *result = scale_of(w, w->object, w->current->mod_revision);
+        if (!result)
+            return fail_memory(w->r);
+        *w->view = *result;
+    }
+    json_remove(json_get(w->old_view, "metadata"), "managedFields");
+    if (w->ns.n)
+        json_set_str(w->a, json_get(w->view, "metadata"), "namespace", w->ns);
+    return mutating ? manager_show_scale(w) : 0;
 }
 
 static void scale(struct api_request *r)
@@ -273,16 +288,17 @@ static void scale(struct api_request *r)
             return;
     } else {
         w->object = json_clone(w->a, w->old);
-        json_set_path(w->a, w->object, scale_replicas_path(w),
+        json_set_path(w->a, w->object, scale_replicas_path(w->resource),
                       json_new_i64(w->a, replicas));
     }
     w->old_view = scale_of(w, w->old, w->current->mod_revision);
-    w->view = scale_of(w, w->object, w->current->mod_revision);
+    w->view = applying ? json_new(w->a, JSON_OBJECT) : wanted;
     if (!w->old_view || !w->view) {
         fail_memory(r);
         return;
     }
     w->take_view = take_scale;
+    w->show_view = show_scale;
     w->on_done = scale_answer;
     w->again = scale;
     write_decide(w);

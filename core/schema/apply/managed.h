@@ -31,6 +31,7 @@ struct managed_context {
     void *ctx;
     const struct schema_type *built_in; /* or NULL. Nobody owns what its empty object has. */
     const char *replicas;               /* of a write through a Scale: the path of that field */
+    const char *(*replicas_at)(void *ctx, struct str version); /* the same in any version, or "" */
     struct managed_memo *memo; /* or NULL; the result is the same */
 };
 
@@ -73,6 +74,9 @@ void managed_attach(struct json *object, struct json *list);
 
 /* -E_SYNTAX: not a list of valid entries; -E_NOMEM. Accepts NULL. */
 int managed_check(struct arena *a, const struct json *list, struct err *err) MUST_CHECK;
+
+/* Gives a Scale an entry for each manager of its object's replicas. -E_NOMEM. */
+int managed_show_scale(const struct managed_context *c, const struct json *object, struct json *scale) MUST_CHECK;
 
 /* Are they the same but for the times in them? */
 bool managed_same_but_times(const struct json *x, const struct json *y);

@@ -77,16 +77,37 @@ static int empty_object(const struct managed_context *c, const struct json **ret
     return 0;
 }
 
+static bool owns_replicas(const struct managed_context *c, const struct managed_entry *e)
+{
+    const struct fieldset *s = &e->places;
+    for (struct str path = str_of(c->replicas_at(c->ctx, e->version)), name; s && str_split(&path, '.', &name);)
+        s = fieldset_child(s, fieldset_name(c->arena, name));
+    return s && s->member;
+}
+
 bool managed_owns_replicas(const struct managed_context *c, const struct managed *m)
 {
-    for (uint32_t i = 0; i < m->count; i++) {
-        const struct fieldset *s = &m->entries[i].places;
-        for (struct str path = str_of(c->replicas), name; s && str_split(&path, '.', &name);)
-            s = fieldset_child(s, fieldset_name(c->arena, name));
-        if (s && s->member)
+    for (uint32_t i = 0; i < m->count; i++)
+        if (owns_replicas(c, &m->entries[i]))
             return true;
-    }
     return false;
+}
+
+int managed_show_scale(const struct managed_context *c, const struct json *object, struct json *scale)
+{
+    static const struct fieldset of_spec[] = {FIELDSET_MEMBER("replicas")};
+    static const struct fieldset of_scale[] = {{FIELDSET_FIELD("spec"), FIELDSET_CHILDREN(of_spec)}};
+    struct managed m;
+    const int rc = managed_read(c->arena, json_path(object, "metadata." MANAGED_FIELDS), &m, NULL);
+    if (rc)
+        return rc == -E_NOMEM ? rc : 0;
+    for (uint32_t i = 0; i < m.count; i++) {
+        struct managed_entry *e = &m.entries[i];
+        e->places = owns_replicas(c, e) ? (struct fieldset){FIELDSET_CHILDREN(of_scale)} : (struct fieldset){.member = false};
+        e->version = STR("autoscaling/v1");
+        e->kept = NULL;
+    }
+    return managed_write(&m, scale);
 }
 
 int managed_changes_at(struct managed_changes *x, struct str version,

@@ -138,7 +138,12 @@ def ownership_without_the_webhook(c):
 def subresources_and_deletion(c):
     apply(c, "v1", "life", size=3)
     same(send(c, "GET", path("v3", "life/scale"))["spec"], {"replicas": 3})
-    same(send(c, "PATCH", path("v1", "life/scale"), {"spec": {"replicas": 4}})["spec"], {"replicas": 4})
+    operator.patches = {"early": {"/spec/replicas": 4, "/metadata/labels": {"a": "b"}}}
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("early", rules("v2"))]},
+                    validatingwebhookconfigurations={"webhooks": [operator.webhook("late", rules("v2"))]}):
+        same(send(c, "PATCH", path("v3", "life/scale?fieldManager=scaler"), {"spec": {"replicas": 9}})["spec"], {"replicas": 4})
+    same((owned(operator.reviews["early"]["oldObject"]), reviewed("late").get("labels")), ({"git": ["f:replicas"]}, None))
+    same(owned(send(c, "GET", path("v1", "life"))), {"scaler": ["f:capacity"]})
     send(c, "PATCH", path("v1", "life"), {"metadata": {"finalizers": ["a.test/a"]}})
     same(send(c, "DELETE", path("v1", "life?dryRun=All"))["spec"], {"size": 4})
     same([o["spec"] for o in send(c, "DELETE", path("v1") + "?fieldSelector=metadata.name=life")["items"]], [{"size": 4}])

@@ -6,7 +6,6 @@ import json
 import differences
 import queues
 from differences import Difference
-from scenario import DIVERGED, Finding
 from session import NAME, NAMESPACES, Resource, Session, Step, new_name
 from waiting import until
 
@@ -44,6 +43,9 @@ class Recorder(queues.Operator):
             for key in (key for key in ("object", "oldObject") if review[key]):
                 review[key] = {**differences.content(review[key]), "owners": differences.owners(review[key])}
         return session.parse(json.dumps(reviews, separators=(",", ":")).encode())
+
+    def compare(self, upstream, keelson):
+        return [Difference("review", *d) for d in differences.unequal(self.take(upstream), self.take(keelson))]
 
 
 def configuration(server, recorder):
@@ -85,28 +87,6 @@ def installed(servers, recorder, families):
                 stack.callback(server.send, "DELETE", f"{REGISTRY}{path}/compare")
             until(lambda: all(in_force(server, recorder, family[0]) for family in families), what=f"admission in {server.name}")
         yield
-
-
-def play(recorder, servers, generator, length, accepted):
-    """As scenario.play, without the watch."""
-    kind, name, history, findings, requests = generator.kind, new_name(), [], [], 0
-    with Session(servers[0], kind.resource, name) as upstream, Session(servers[1], kind.resource, name) as keelson:
-        while requests < length:
-            step = generator.step(upstream.stored)
-            requests += 1
-            expected = upstream.send(step)
-            found = list(differences.between(step, expected, keelson.send(step)))
-            reviews = recorder.take(upstream), recorder.take(keelson)
-            diverged = any(d.aspect in DIVERGED for d in found)
-            if expected.status < 300 and not diverged:
-                found += [Difference("review", *d) for d in differences.unequal(*reviews)]
-            findings += sorted((Finding(d, d.line(kind.label, step), [*history, (step, expected)]) for d in found), key=lambda f: bool(accepted(f.line)))[:1 if diverged else None]
-            if diverged:
-                break
-            if expected.status < 300:
-                generator.accepted(step)
-                history.append((step, expected))
-    return requests, findings
 
 
 NAMED = {"metadata": {"name": NAME}}

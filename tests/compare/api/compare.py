@@ -86,7 +86,7 @@ def compare_with_webhooks(pair, args, report, loaded):
         return
     with admission.installed(pair, recorder, families):
         generators = ((s, Generator(s, loaded, args.odd) if s % 4 and loaded else conversion.ConvertingGenerator(s, families, args.odd)) for s in seeds)
-        compare_scenarios(pair, args, report, generators, functools.partial(admission.play, recorder))
+        compare_scenarios(pair, args, report, generators, functools.partial(scenario.play, compare_reviews=recorder.compare))
         for lines in admission.other_requests(pair, recorder):
             report.count()
             for line in lines:

@@ -36,4 +36,6 @@ def notes(kind: Any, step: Any, upstream: Any) -> str:
     if step.verb == "watch" and upstream.status == 200 and (step.query.get("resourceVersion") == "0" or "sendInitialEvents" in step.query) and any(
             event["type"] in ("MODIFIED", "DELETED") for event in upstream.body):
         found.add("stale cache")
+    if step.version.startswith("queues.test/"):
+        found.add("in " + step.version.partition("/")[2])
     return "".join(f" [{note}]" for note in sorted(found))

@@ -19,7 +19,7 @@ class Finding(NamedTuple):
     history: list  # of (step, upstream's result): those that succeeded, and last the one that differs
 
 
-def play(servers, generator, length, accepted):
+def play(servers, generator, length, accepted, compare_reviews=lambda *sessions: []):
     """The number of requests, and at most one finding for each. Ends with a watch, unless the objects diverge."""
     kind, name, history, findings, requests = generator.kind, new_name(), [], [], 0
     with Session(servers[0], kind.resource, name) as upstream, Session(servers[1], kind.resource, name) as keelson:
@@ -27,8 +27,9 @@ def play(servers, generator, length, accepted):
             step = generator.step(upstream.stored) if requests < length else generator.watch()
             requests += 1
             expected = upstream.send(step)
-            found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(kind, step, expected), [*history, (step, expected)])
-                     for d in differences.between(step, expected, keelson.send(step))]
+            in_results, in_reviews = list(differences.between(step, expected, keelson.send(step))), compare_reviews(upstream, keelson)
+            found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(generator.kind, step, expected), [*history, (step, expected)])
+                     for d in in_results + (in_reviews if expected.status < 300 else [])]
             found = [f._replace(line=f.line + notes.of_difference(generator, f.difference)) for f in found]
             others = [f for f in found if NEWER_FIELD not in (accepted(f.line) or "")]
             # Later aspects follow from the first.
