@@ -62,7 +62,8 @@ class Registry:
                            "rootfs": {"type": "layers", "diff_ids": [registries.digest_of(t) for t in tars]}})
         manifest = json.dumps({"schemaVersion": 2, "mediaType": MANIFEST, "config": self.blob(repository, "config.v1+json", text.encode()),
                                "layers": [self.blob(repository, "layer.v1.tar+gzip", gzip.compress(t, level, mtime=0)) for t in tars]})
-        self.files[f"/v2/{repository}/manifests/{tag}"] = manifest.encode()
+        for reference in tag, registries.digest_of(manifest.encode()):
+            self.files[f"/v2/{repository}/manifests/{reference}"] = manifest.encode()
         return f"{self.host}/{repository}:{tag}"
 
     def layer_paths(self, repository: str, tag: str = "latest") -> list[str]:

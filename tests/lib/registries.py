@@ -95,6 +95,8 @@ class Server:
                 except OSError:
                     self.close_connection = True
 
+            do_HEAD = do_GET
+
             def do_POST(self):
                 self.form = self.rfile.read(int(self.headers["Content-Length"])).decode()
                 self.do_GET()
@@ -104,7 +106,7 @@ class Server:
                 for name, value in {"Content-Length": str(len(body)), **headers}.items():
                     self.send_header(name, value)
                 self.end_headers()
-                self.wfile.write(body)
+                self.wfile.write(b"" if self.command == "HEAD" else body)
                 return True
 
             def log_message(self, *_):

@@ -42,12 +42,12 @@ SYSTEMCTL = """#!/bin/sh
 [ "$1" = restart ] || exit 0
 kubelet --bootstrap-kubeconfig /etc/kubernetes/bootstrap-kubelet.conf --kubeconfig /etc/kubernetes/kubelet.conf \\
     --config /var/lib/kubelet/config.yaml --cgroup-driver cgroupfs --cgroups-per-qos=false --enforce-node-allocatable= \\
-    --oom-score-adj 0 --eviction-hard= --image-gc-high-threshold 100 --volume-plugin-dir /run/flex </dev/null >>kubelet.log 2>&1 &
+    --oom-score-adj 0 --eviction-hard= --image-gc-high-threshold 100 --registry-qps 0 \\
+    --feature-gates ContainerRestartRules=true --volume-plugin-dir /run/flex </dev/null >>kubelet.log 2>&1 &
 """
 CONTAINERD = """version = 2
 disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.snapshotter.v1.aufs"]
 [plugins."io.containerd.grpc.v1.cri"]
-sandbox_image = "images.test/web-v1:latest"
 disable_cgroup = true
 disable_apparmor = true
 restrict_oom_score_adj = true
@@ -65,7 +65,7 @@ def find_programs() -> None:
 class Worker:
     """Its processes end with Hosts.down()."""
 
-    def __init__(self, h: hosts.Hosts) -> None:
+    def __init__(self, h: hosts.Hosts, containerd_settings: str = 'sandbox_image = "images.test/web-v1:latest"') -> None:
         self.h, self.dir = h, pathlib.Path(h.dir, NAME)
         (self.dir / "bin").mkdir(parents=True)
         for name, text in ("systemctl", SYSTEMCTL), ("modprobe", "#!/bin/sh\n"):
@@ -80,7 +80,7 @@ class Worker:
             until((self.dir / "booted").exists)
         self.pid = subprocess.check_output(["pgrep", "-P", str(self.process.pid)], text=True).strip()
         self.run(f"ip link set lo up; ip addr add {ADDRESS}/24 dev eth0; ip link set eth0 up; ip route add default via {hosts.NETWORK}.1")
-        (self.dir / "containerd.toml").write_text(CONTAINERD)
+        (self.dir / "containerd.toml").write_text(CONTAINERD + containerd_settings)
         self.start("containerd --config containerd.toml")
         until(lambda: self.run("ctr version"))
         for name in host_node.IMAGES:
@@ -105,6 +105,15 @@ class Worker:
 
     def start(self, command: str) -> None:
         self.run(f"{command} </dev/null >{command.split()[0]}.log 2>&1 &")
+
+    def join(self) -> None:
+        """Joins the cluster of node1, and waits until it is Ready."""
+        h, first = self.h, self.h.host("node1")
+        h.admit(h.token)
+        self.run(f"kubeadm join {first.api} --token {h.token} --discovery-token-ca-cert-hash {h.ca_hash()} --ignore-preflight-errors all")
+        own = until(lambda: h.api().get("node", NAME)["spec"].get("podCIDR"))
+        self.start_network(own, {h.api().get("node", first.name)["spec"]["podCIDR"]: first.address})
+        h.api().wait_condition("node", NAME)
 
     def start_network(self, own_cidr: str, routes: dict[str, str]) -> None:
         """routes: node addresses by pod CIDR."""

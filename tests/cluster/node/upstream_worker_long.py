@@ -18,14 +18,8 @@ workers: list[Worker] = []
 
 def joins(h: hosts.Hosts) -> None:
     boot(h)
-    h.admit(h.token)
-    worker = Worker(h)
-    workers.append(worker)
-    worker.run(f"kubeadm join {h.host('node1').api} --token {h.token} --discovery-token-ca-cert-hash {h.ca_hash()} "
-               "--ignore-preflight-errors all")
-    own = until(lambda: get(h, "node", NAME)["spec"].get("podCIDR"))
-    worker.start_network(own, {get(h, "node", "node1")["spec"]["podCIDR"]: h.host("node1").address})
-    h.api().wait_condition("node", NAME)
+    workers.append(Worker(h))
+    workers[0].join()
 
 
 def services_and_dns(h: hosts.Hosts) -> None:

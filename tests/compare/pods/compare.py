@@ -1,0 +1,117 @@
+#!/usr/bin/env python3
+"""Runs each generated pod on a Keelson node and on upstream's kubelet with containerd, and compares their status, logs,
+hooks and signals, and what their processes see. Odd seeds vary the lifecycle, and even ones the environment."""
+
+import json
+import os
+import signal
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path[1:1] = [str(Path(__file__).resolve().parents[2] / name) for name in ("compare", "lib")]
+import hosts  # noqa: E402
+import observe  # noqa: E402
+from api_client import ApiError  # noqa: E402
+from bed import CONFIG, NODES, POLL_SECONDS, Bed  # noqa: E402
+from cases import Case, generate  # noqa: E402
+from report import Report, argument_parser, peer  # noqa: E402
+from shrink import shrink_json  # noqa: E402
+from twin import Twin  # noqa: E402
+
+STABLE_SECONDS = 2
+
+
+def differences(stage: str, ours: observe.Facts, theirs: observe.Facts) -> list[str]:
+    found = []
+    for key in sorted(ours.keys() | theirs.keys()):
+        if ours.get(key) != theirs.get(key):
+            start = max(0, len(os.path.commonprefix([ours.get(key, ""), theirs.get(key, "")])) - 80)
+            a, b = (repr(facts[key][start:start + 240]) if key in facts else "none" for facts in (ours, theirs))
+            found.append(f"after {stage}, {key}: Keelson {a}, upstream {b}")
+    return found
+
+
+class Comparison:
+    def __init__(self, bed: Bed, report: Report, patience: float) -> None:
+        self.bed, self.report, self.patience = bed, report, patience
+
+    def unexplained(self, found: list[str]) -> list[str]:
+        return [difference for difference in found if not self.report.reason(difference)]
+
+    def settle(self, stage: str, twins: list[Twin]) -> list[str]:
+        """Waits until both pods rest in the same state, or until neither changes any more."""
+        seen: list[list[observe.Facts]] = []
+        changed, deadline = time.monotonic(), time.monotonic() + 5 * self.patience
+        while True:
+            time.sleep(POLL_SECONDS)
+            pods = [(twin, self.bed.status(twin.name)) for twin in twins]
+            states, now = [observe.state(*pod) for pod in pods], time.monotonic()
+            if [states] != seen:
+                seen, changed = [states], now
+            found = differences(stage, *states)
+            found += [f"after {stage}, the pod on {twin.node}: does not settle" for twin, status in pods
+                      if observe.is_in_transition(twin, status)]
+            if now >= min(deadline, changed + (self.patience if self.unexplained(found) else STABLE_SECONDS)):
+                return found
+
+    def run(self, case: Case) -> list[str]:
+        found = []
+        with Twin(self.bed, case, NODES[0]) as ours, Twin(self.bed, case, NODES[1]) as theirs:
+            for stage in filter(None, ["create", case.get("changeImage") and "changeImage", case.get("end")]):
+                if stage != "create":
+                    ours.act(stage)
+                    theirs.act(stage)
+                found += (unsettled := self.settle(stage, [ours, theirs]))
+                if self.unexplained(unsettled) or any(observe.UNKNOWN_USER in d for d in unsettled):
+                    break
+                if stage == "create":
+                    found += differences(stage, observe.view(ours), observe.view(theirs))
+                if stage != "delete":
+                    found += differences(stage, observe.logs(ours), observe.logs(theirs))
+                if self.bed.status(ours.name)["phase"] != "Running":
+                    break
+        return found
+
+    def check(self, seed: int) -> list[str]:
+        found = [difference for difference in self.run(generate(seed)) if self.report.difference(seed, difference)]
+        self.report.count()
+        return found
+
+    def shrink(self, seed: int, difference: str) -> None:
+        def differs(case: Case) -> bool:
+            try:
+                self.bed.api.create(Twin(self.bed, case, NODES[0]).manifest(), dryRun="All")
+            except ApiError:
+                return False
+            return any(d.split(": ")[0] == difference.split(": ")[0] for d in self.unexplained(self.run(case)))
+        print(f"pods, seed {seed}: reduced to {json.dumps(shrink_json(generate(seed), differs))}", flush=True)
+
+
+def main() -> None:
+    parser = argument_parser(__doc__, 1000)
+    parser.add_argument("--jobs", type=int, default=30, help="pods at once on each node; by default 30")
+    parser.add_argument("--patience", type=float, default=100,
+                        help="seconds without a change until a difference counts; by default 100, above the kubelet's sync period")
+    parser.add_argument("--shrink", type=int, default=3, help="cases to reduce, which takes minutes; by default 3")
+    options = parser.parse_args()
+    for program in "kubeadm", "kubelet", "kube-proxy", "containerd", "runc":
+        peer(program, "it with `image/prerequisites kubeadm`")
+    if os.geteuid():
+        sys.exit("the comparison of pods needs root")
+    hosts.enter_namespace()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    report, h, pool = Report("pods", "pods"), hosts.Hosts(1, config=CONFIG), ThreadPoolExecutor(options.jobs)
+    try:
+        comparison, seeds = Comparison(Bed(h), report, options.patience), range(options.seed, options.seed + options.count)
+        failed = [(seed, found[0]) for seed, found in zip(seeds, pool.map(comparison.check, seeds)) if found]
+        list(pool.map(lambda failure: comparison.shrink(*failure), failed[:options.shrink]))
+    finally:
+        pool.shutdown(wait=False, cancel_futures=True)
+        h.down()
+    report.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,121 @@
+"""What is compared of a pod, as text by key, without what depends on time or on the node."""
+
+import re
+from typing import Any, Iterator
+
+import pod_exec
+from api_client import ApiError, Object
+from cases import LONG_GRACE
+from twin import HOOKS, Twin
+
+Facts = dict[str, str]
+# Only their presence is compared.
+VARYING = {"containerID", "imageID", "startedAt", "finishedAt", "startTime", "lastTransitionTime"}
+# With these reasons, the message is in the words of the kubelet or the runtime.
+OWN_WORDING = {"StartError", "CreateContainerError", "CreateContainerConfigError"}
+UNKNOWN_USER = "reason for an unknown user"
+SIGNALS = "TERM", "USR1", "HUP"
+
+
+def flatten(path: str, value: Any) -> Iterator[tuple[str, str]]:
+    if isinstance(value, list):
+        value = {item.get("type") or item.get("mountPath") or item.get("name") or i: item for i, item in enumerate(value)} if all(
+            isinstance(item, dict) for item in value) else str(value)
+    if isinstance(value, dict):
+        for key, member in value.items():
+            varies = key in VARYING or key == "message" and value.get("reason") in OWN_WORDING
+            yield from flatten(f"{path}.{key}", "set" if varies and member else member)
+    elif value is not None:
+        yield path, str(value)
+
+
+def anonymize(twin: Twin, facts: Facts) -> Facts:
+    names = re.compile(rf"{twin.name}|\b{twin.node}\b|api-access-\w+|\b10\.(244|92)\.\d+\.\d+|[0-9a-f]{{8}}-[-0-9a-f]{{27}}")
+    return {names.sub("*", key): names.sub("*", text) for key, text in facts.items()}
+
+
+def container_statuses(status: Object) -> list[Object]:
+    return [*status.get("initContainerStatuses", []), *status.get("containerStatuses", [])]
+
+
+def is_in_transition(twin: Twin, status: Object) -> bool:
+    """Both pods may pass through the same state, which must not be taken for the outcome."""
+    if status.get("phase") in ("Succeeded", "Failed"):
+        return False
+    journal, containers = twin.journal(), container_statuses(status)
+    if not containers or (twin.directory / "ending").exists():
+        return True
+    for c in containers:
+        name, case = c["name"], twin.containers[c["name"]]
+        if "waiting" in c["state"]:
+            if c["state"]["waiting"].get("reason") not in OWN_WORDING:
+                return True
+        elif "running" in c["state"]:
+            events = [line.split()[1] for line in journal if line.startswith(name) and not line.endswith(HOOKS)]
+            failure = case["app"].get("FAILURE")
+            will_fail = failure in case["handlers"] and (failure, case["handlers"][failure]) != ("postStart", "http")
+            if events[-1:] != ["start"] or events.count("start") != c["restartCount"] + 1 or not c["started"] or (
+                    will_fail and not c["restartCount"]):
+                return True
+    return False
+
+
+def order(twin: Twin, journal: list[str]) -> Iterator[tuple[str, str]]:
+    """Each container's events, and the parts of the order between containers that Kubernetes promises."""
+    if twin.grace != LONG_GRACE:  # on a busy machine, the hook races with the end of the grace period
+        journal = [line for line in journal if "preStop" not in line]
+    for name in twin.containers:
+        yield f"events of {name}", " ".join(line.split()[1] for line in journal if line.startswith(name))
+        if f"{name} start" in journal:
+            before = journal[:journal.index(f"{name} start")]
+            yield f"exits before the start of {name}", str([before.count(f"{init} exit") for init in twin.of_kind("init")])
+    if twin.grace == LONG_GRACE and f"pod {twin.case.get('end')}" in journal:
+        ending = [line.split() for line in journal[journal.index(f"pod {twin.case['end']}"):]]
+        for i, (name, event) in enumerate(ending):
+            if name in twin.of_kind("sidecar") and event in SIGNALS:
+                yield f"exits before the signal of {name}", str(sorted(other for other, what in ending[:i] if what == "exit"))
+
+
+def state(twin: Twin, status: Object) -> Facts:
+    for state in (state for c in container_statuses(status) for state in c["state"].values()):
+        if re.search("unable to find user|no users found", state.get("message", "")):
+            return {UNKNOWN_USER: state["reason"]}  # all else follows from this
+    return anonymize(twin, dict([*flatten("status", status), *order(twin, twin.journal())]))
+
+
+def logs(twin: Twin) -> Facts:
+    facts = {}
+    for name, c in twin.containers.items():
+        try:
+            text = twin.bed.api.logs(twin.name, container=name, **c.get("logs", {}))
+        except ApiError as e:
+            text = f"{e.status} {e.message}"
+        # limitBytes may cut a timestamp.
+        facts[f"log of {name}"] = re.sub(r"\d{4}-[-\dT:.]*Z?", lambda time: re.sub(r"\d", "0", time[0]), text)
+    return anonymize(twin, facts)
+
+
+def context(container: Object, key: str) -> str:
+    """What accepted.tsv needs to tell an intended difference from a similar one."""
+    if key in ("Gid", "Groups", "groups of exec") and ":" in container["image"].get("User", ""):
+        return " with a group in USER"
+    return "".join(f" ({kind})" for mount in container.get("mounts", []) for kind in mount.get("volume", {})
+                   if key == f"stat {mount['mountPath'].rstrip('/')}")
+
+
+def view(twin: Twin) -> Facts:
+    facts: Facts = {}
+    for path in twin.directory.glob("*.view"):
+        for line in path.read_text().splitlines():
+            key, _, value = line.partition("=")
+            if key == "/etc/hosts" and twin.case.get("spec", {}).get("hostNetwork"):
+                key, value = f"/etc/hosts with hostNetwork, {value}", "present"
+            facts[key] = f"{facts[key]}\n{value}" if key in facts else value
+        if twin.containers[path.stem].get("exec"):
+            try:
+                output = pod_exec.run(twin.bed.api, twin.name, "/bin/sh", "-c", "id -G; id -u; echo $HOME $PWD $A $TERM; umask")
+                facts["groups of exec"], facts["exec"] = output.split("\n", 1)
+            except RuntimeError as e:
+                facts["exec"] = str(e)
+        facts = {key + context(twin.containers[path.stem], key): value for key, value in facts.items()}
+    return anonymize(twin, facts)
