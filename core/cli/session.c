@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/backoff.h"
+#include "client/foreign_node.h"
 #include "port/crypto.h"
 #include "port/workstation.h"
 #include "wire/http/http_proxy.h"
@@ -292,8 +293,17 @@ int session_get_nodes(struct session *s, const struct json **ret_nodes, struct e
     const int rc = session_get(s, "/api/v1/nodes", &list, err);
     if (rc < 0)
         return rc;
-    if (!json_count(json_get(list, "items")))
-        return err_set(err, E_NOT_FOUND, "the cluster has no nodes");
-    *ret_nodes = json_get(list, "items");
+    struct json *nodes = json_new(s->arena, JSON_ARRAY);
+    for (const struct json *n = json_first(json_get(list, "items")); n; n = n->next)
+        if (node_is_foreign(n))
+            terminal_line(stderr, "keelson: skipping node %s, which does not run Keelson",
+                          json_path_cstr(n, "metadata.name"));
+        else
+            json_append(s->arena, nodes, json_clone(s->arena, n));
+    if (s->arena->failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (!json_count(nodes))
+        return err_set(err, E_NOT_FOUND, "the cluster has no nodes that run Keelson");
+    *ret_nodes = nodes;
     return 0;
 }

@@ -88,7 +88,8 @@ int session_get(struct session *s, const char *path, struct json **ret_json,
 int session_each(struct session *s, const char *path, bool paged,
                  void (*visit)(void *ctx, const struct json *item), void *ctx,
                  struct err *err) MUST_CHECK;
-/* The array of all Nodes. -E_NOT_FOUND: there are none. */
+/* The array of the Nodes that run Keelson; others are named on stderr.
+ * -E_NOT_FOUND: there are none. */
 int session_get_nodes(struct session *s, const struct json **ret_nodes, struct err *err) MUST_CHECK;
 /* PREFIX, the percent-encoded name, SUFFIX; NULL if memory ran out. */
 const char *session_path(struct session *s, const char *prefix, const char *name,

@@ -357,12 +357,13 @@ static void op_container_start(void *self, const char *id, runtime_done_fn *done
     call_id(self, RUNTIME_CONTAINER_START, RT_ID, id, done, ctx);
 }
 
-static void op_container_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx)
+static void op_container_kill(void *self, const char *id, int signal, uint8_t stop_reason, runtime_done_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
     struct call *c = begin(l, CALL_DONE, ctx);
     runtime_put_cstr(&l->body, RT_ID, id);
     field_put_u64(&l->body, RT_SIGNAL, (uint64_t)signal);
+    field_put_u64(&l->body, RT_STOP_REASON, stop_reason);
     call_done(l, c, RUNTIME_CONTAINER_KILL, done, ctx);
 }
 

@@ -435,6 +435,7 @@ void runtime_put_exit(struct buf *out, const struct runtime_exit *e)
     field_put_u64(out, RT_CODE, (uint64_t)(int64_t)e->code);
     field_put_u64(out, RT_SIGNAL, (uint64_t)e->signal);
     field_put_u64(out, RT_FLAGS, (e->oom ? EXIT_OOM : 0) | (e->earlier_sandbox ? EXIT_EARLIER_SANDBOX : 0));
+    field_put_u64(out, RT_STOP_REASON, e->stop_reason);
     field_put_u64(out, RT_STARTED, (uint64_t)e->started_ns);
     field_put_u64(out, RT_FINISHED, (uint64_t)e->finished_ns);
 }
@@ -445,6 +446,7 @@ void runtime_get_exit(const struct imsg_in *m, struct runtime_exit *ret_exit)
                                       .signal = (int)runtime_get_u64(m, RT_SIGNAL, 0),
                                       .oom = runtime_get_u64(m, RT_FLAGS, 0) & EXIT_OOM,
                                       .earlier_sandbox = runtime_get_u64(m, RT_FLAGS, 0) & EXIT_EARLIER_SANDBOX,
+                                      .stop_reason = (uint8_t)runtime_get_u64(m, RT_STOP_REASON, 0),
                                       .started_ns = (int64_t)runtime_get_u64(m, RT_STARTED, 0),
                                       .finished_ns = (int64_t)runtime_get_u64(m, RT_FINISHED, 0)};
 }

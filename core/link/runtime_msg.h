@@ -45,6 +45,7 @@ enum runtime_msg_tag {
     RT_STATE, RT_CODE, RT_SIGNAL, RT_STARTED, RT_FINISHED, RT_SERVICE, RT_BACKEND, RT_FREE, RT_DNS,
     RT_PORT, RT_COLUMNS, RT_ROWS, RT_PATH, RT_TYPE, RT_STREAMS, RT_USAGE,
     RT_PODS, RT_CLUSTER, RT_ROUTE, RT_VIA, RT_INSIDE, RT_SOURCE, RT_PARTIAL, RT_ENTRY, RT_OWNER, RT_INDEX,
+    RT_STOP_REASON,
     RT_BULK = 255, /* the fields are in the descriptor that comes along; u64: how many bytes */
 };
 

@@ -278,7 +278,8 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_POD_REMOVE: o->pod_remove(self, text, done, c); break;
     case RUNTIME_CONTAINER_START: o->container_start(self, text, done, c); break;
     case RUNTIME_CONTAINER_KILL:
-        o->container_kill(self, text, (int)runtime_get_u64(m, RT_SIGNAL, 0), done, c);
+        o->container_kill(self, text, (int)runtime_get_u64(m, RT_SIGNAL, 0),
+                          (uint8_t)runtime_get_u64(m, RT_STOP_REASON, 0), done, c);
         break;
     case RUNTIME_CONTAINER_REMOVE: o->container_remove(self, text, done, c); break;
     case RUNTIME_DIAL: o->dial(self, text, (uint16_t)runtime_get_u64(m, RT_PORT, 0), streams_done, c); break;

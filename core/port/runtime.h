@@ -153,6 +153,7 @@ struct runtime_exit {
     int signal;     /* 0: exited */
     bool oom;
     bool earlier_sandbox; /* only from `state`: the pod has been created again since it ran */
+    uint8_t stop_reason;  /* only from `state`, also while it runs: see container_kill */
     int64_t started_ns, finished_ns; /* real time */
 };
 
@@ -275,8 +276,9 @@ struct runtime_ops {
     void (*container_create)(void *self, const struct runtime_container *c, runtime_done_fn *done, void *ctx);
     /* The message of a success is the LinuxContainerUser as JSON, or "" if that is unknown. */
     void (*container_start)(void *self, const char *id, runtime_done_fn *done, void *ctx);
-    /* With a pod's uid all of it is killed, whatever the signal, and pod_died follows. */
-    void (*container_kill)(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
+    /* With a pod's uid all of it is killed, whatever the signal, and pod_died follows.
+     * A stop_reason other than 0 is first stored with the container. Signal 0 does only that. */
+    void (*container_kill)(void *self, const char *id, int signal, uint8_t stop_reason, runtime_done_fn *done, void *ctx);
     void (*container_remove)(void *self, const char *id, runtime_done_fn *done, void *ctx);
     /* id may be a pod's uid, for its cgroup, or "/", "/burstable", "/besteffort" for those above the pods.
      * -E_BUSY: a lower memory limit than what is in use. */

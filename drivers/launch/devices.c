@@ -82,9 +82,11 @@ static int standard_devices(const struct launch *l, struct stat *ret_dev, struct
         {"/dev/null", 'c', 1, 3, 0666, 0, 0},    {"/dev/zero", 'c', 1, 5, 0666, 0, 0},
         {"/dev/full", 'c', 1, 7, 0666, 0, 0},    {"/dev/random", 'c', 1, 8, 0666, 0, 0},
         {"/dev/urandom", 'c', 1, 9, 0666, 0, 0}, {"/dev/tty", 'c', 5, 0, 0666, 0, 0}};
-    static const char *const links[][2] = {
-        {"/proc/self/fd", "fd"},       {"/proc/self/fd/0", "stdin"}, {"/proc/self/fd/1", "stdout"},
-        {"/proc/self/fd/2", "stderr"}, {"pts/ptmx", "ptmx"},         {"/proc/kcore", "core"}};
+    static const char *const links[][2] = {{"/proc/self/fd", "fd"},
+                                           {"/proc/self/fd/0", "stdin"},
+                                           {"/proc/self/fd/1", "stdout"},
+                                           {"/proc/self/fd/2", "stderr"},
+                                           {"pts/ptmx", "ptmx"}};
     int dev, rc = path_open_plain(l->root_fd, "/dev", O_PATH | O_DIRECTORY, false, &dev);
     if (rc == -E_NOT_FOUND)
         rc = path_make_dirs(l->root_fd, "/dev", 0755, 0, 0, &dev);
@@ -95,6 +97,9 @@ static int standard_devices(const struct launch *l, struct stat *ret_dev, struct
     for (size_t i = 0; rc == 0 && i < sizeof links / sizeof links[0]; i++)
         if (symlinkat(links[i][0], dev, links[i][1]) < 0 && errno != EEXIST)
             rc = err_set_errno(err, "/dev/%s", links[i][1]);
+    if (rc == 0 && access("/proc/kcore", F_OK) == 0 && symlinkat("/proc/kcore", dev, "core") < 0 &&
+        errno != EEXIST)
+        rc = err_set_errno(err, "/dev/core");
     close(dev);
     return rc;
 }

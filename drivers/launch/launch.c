@@ -198,12 +198,12 @@ static void default_signals(void)
 }
 
 /* HOME as login would set it, unless the container says otherwise. */
-static int add_home(struct launch *l, const struct users_identity *who)
+static int add_home(struct launch *l, const char *directory)
 {
     const struct plan *p = l->plan;
     if (variable(p->env, "HOME"))
         return 0;
-    char *home = arena_printf(l->a, "HOME=%s", who->home);
+    char *home = arena_printf(l->a, "HOME=%s", directory);
     char **env = arena_zalloc(l->a, (p->env_count + 2) * sizeof *env);
     if (!home || !env)
         return -E_NOMEM;
@@ -262,7 +262,7 @@ static int enter(struct launch *l, struct err *err)
     return launch_enter(l, err);
 }
 
-int launch_report_user(const struct launch *l, const struct users_identity *who, struct err *err)
+static int report_user(const struct launch *l, const struct users_identity *who, struct err *err)
 {
     struct buf text CLEANUP_BUF;
     buf_init(&text, REPORT_USER_BYTES);
@@ -275,26 +275,34 @@ int launch_report_user(const struct launch *l, const struct users_identity *who,
     return launch_report_send_bytes(l->report, buf_str(&text), -1) < 0 ? err_set_errno(err, "report the user") : 0;
 }
 
+int launch_find_user(struct launch *l, int root_fd, struct err *err)
+{
+    const struct plan *p = l->plan;
+    const int rc = users_find(l->a, root_fd, p->user, p->uid, p->gid, p->groups, p->group_count,
+                              !(p->flags & PLAN_OWN_GROUPS), &l->user, err);
+    if (p->flags & PLAN_STANDALONE) {
+        l->user.groups = p->groups;
+        l->user.group_count = p->group_count;
+    }
+    return rc < 0 || p->flags & (PLAN_STANDALONE | PLAN_EXEC) ? rc : report_user(l, &l->user, err);
+}
+
 static int become_user(struct launch *l, struct err *err)
 {
     const struct plan *p = l->plan;
-    struct users_identity who;
+    const char *home = NULL;
     int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    int rc = users_find(l->a, root, p->user, p->uid, p->gid, p->groups, p->group_count, !(p->flags & PLAN_OWN_GROUPS),
-                        &who, err);
-    if (p->flags & PLAN_STANDALONE) {
-        who.groups = p->groups;
-        who.group_count = p->group_count;
-    }
-    if (rc == 0 && !(p->flags & (PLAN_STANDALONE | PLAN_EXEC)))
-        rc = launch_report_user(l, &who, err);
+    int rc = p->flags & (PLAN_STANDALONE | PLAN_EXEC) ? launch_find_user(l, root, err) : 0;
+    const struct users_identity who = l->user;
+    if (rc == 0)
+        rc = users_home(l->a, root, who.uid, &home, err);
     if (rc == 0 && p->flags & PLAN_TERMINAL)
         rc = launch_terminal(l, who.uid, err);
     if (rc < 0 || (rc = set_apparmor(l, err)) < 0)
         return rc;
     if (give_streams(who.uid) < 0)
         return err_set_errno(err, "owner of the standard streams");
-    if (close_rest(l) < 0 || add_home(l, &who) < 0)
+    if (close_rest(l) < 0 || add_home(l, home) < 0)
         return err_set_errno(err, "close descriptors");
     umask(p->umask);
     /* A directory may be open to root and not to the user, or (on NFS) the other way round. */

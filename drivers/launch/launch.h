@@ -6,6 +6,7 @@
 #define DRIVERS_LAUNCH_LAUNCH_H
 
 #include "drivers/launch/plan.h"
+#include "drivers/launch/users.h"
 
 struct launch {
     struct plan *plan;
@@ -19,11 +20,12 @@ struct launch {
     int gate, gate_report; /* PLAN_GATED: a byte from the first begins the program; the second is `report` then */
     /* The launch's own. */
     int apparmor_fd, outer_pid;
+    struct users_identity user;
 };
 
 void launch_child(struct launch *l) __attribute__((noreturn));
-struct users_identity;
-int launch_report_user(const struct launch *l, const struct users_identity *who, struct err *err) MUST_CHECK;
+/* Sets l->user by the files below root_fd. For the first process of a pod's container, also reports it. */
+int launch_find_user(struct launch *l, int root_fd, struct err *err) MUST_CHECK;
 
 /* ---- enter.c ---- */
 int launch_enter(struct launch *l, struct err *err) MUST_CHECK;

@@ -120,7 +120,7 @@ int users_find(struct arena *a, int root_fd, const char *text, int64_t uid, int6
     int rc = read_file(a, root_fd, "/etc/passwd", &passwd, err);
     if (rc < 0 || (rc = read_file(a, root_fd, "/etc/group", &groups, err)) < 0)
         return rc;
-    struct users_identity who = {.home = "/"};
+    struct users_identity who = {0};
     ptrdiff_t colon = str_find_byte(user, ':');
     uint32_t id;
     if (colon >= 0) {
@@ -153,10 +153,20 @@ int users_find(struct arena *a, int root_fd, const char *text, int64_t uid, int6
         add_group(&who, extra[i]);
     if (who.group_count > GROUPS)
         return err_set(err, E_LIMIT, "the user is in more than %d groups", GROUPS);
-    if (account.found && account.home.n)
-        who.home = arena_strndup(a, account.home.p, account.home.n);
-    if (!who.home)
-        return err_set(err, E_NOMEM, "out of memory");
     *ret_who = who;
+    return 0;
+}
+
+int users_home(struct arena *a, int root_fd, uint32_t uid, const char **ret_home, struct err *err)
+{
+    struct str passwd;
+    const int rc = read_file(a, root_fd, "/etc/passwd", &passwd, err);
+    if (rc < 0)
+        return rc;
+    const struct str found = find_account(passwd, STR(""), uid).home;
+    const char *home = found.n ? arena_strndup(a, found.p, found.n) : "/";
+    if (!home)
+        return err_set(err, E_NOMEM, "out of memory");
+    *ret_home = home;
     return 0;
 }

@@ -8,7 +8,6 @@ struct users_identity {
     uint32_t uid, gid;
     uint32_t *groups;
     size_t group_count;
-    const char *home; /* "/" when unknown */
 };
 
 /*
@@ -19,5 +18,8 @@ struct users_identity {
 int users_find(struct arena *a, int root_fd, const char *text, int64_t uid, int64_t gid,
                const uint32_t *extra, size_t extra_count, bool memberships,
                struct users_identity *ret_who, struct err *err) MUST_CHECK;
+/* "/" when unknown. */
+int users_home(struct arena *a, int root_fd, uint32_t uid, const char **ret_home,
+               struct err *err) MUST_CHECK;
 
 #endif

@@ -24,7 +24,8 @@ static void put_device(struct buf *plan, const struct container_device *d)
 static int filter(int cgroup_fd, const struct container_spec *s, struct err *err)
 {
     enum { ANY = CONTAINER_ANY_ACCESS };
-    /* Making any node; null, zero, full, random, urandom, tty, ptmx and the terminals. */
+    /* Making any node; null, zero, full, random, urandom, tty, ptmx, tun and the terminals: as in
+     * runc. Creating an interface through tun needs CAP_NET_ADMIN. */
     static const struct container_device_rule standard[] = {{true, 'a', -1, -1, CONTAINER_MKNOD},
                                                             {true, 'c', 1, 3, ANY},
                                                             {true, 'c', 1, 5, ANY},
@@ -33,6 +34,7 @@ static int filter(int cgroup_fd, const struct container_spec *s, struct err *err
                                                             {true, 'c', 1, 9, ANY},
                                                             {true, 'c', 5, 0, ANY},
                                                             {true, 'c', 5, 2, ANY},
+                                                            {true, 'c', 10, 200, ANY},
                                                             {true, 'c', 136, -1, ANY}};
     size_t n = 0,
            room = s->device_count + s->device_rule_count + sizeof standard / sizeof standard[0];

@@ -157,7 +157,9 @@ static int adjust(const struct preparation *p, const struct container_mount *m,
     /* Where the source's propagation is kept, it is kept for those who ask. */
     bool asks = o->propagation || p->propagation || p->flags & PLAN_SHARED_ROOT;
     unsigned clear = o->top.clear & ~(p->keep_read_only ? (unsigned)MOUNT_READ_ONLY : 0);
-    if (mount_set(fd, o->top.set, clear, MOUNT_KEEP, p->recursive_options) < 0 ||
+    unsigned top_only = prepare_has_option(m, "nonrecursive") ? o->top.set & MOUNT_READ_ONLY : 0;
+    if (mount_set(fd, o->top.set & ~top_only, clear, MOUNT_KEEP, p->recursive_options) < 0 ||
+        mount_set(fd, top_only, 0, MOUNT_KEEP, false) < 0 ||
         mount_set(fd, o->tree.set, o->tree.clear, asks ? p->propagation : MOUNT_PRIVATE, true) <
             0 ||
         mount_set(fd, 0, 0, o->propagation, o->propagates == TREE) < 0)

@@ -31,10 +31,11 @@ struct preparation {
     int cgroup_fd; /* gets the device rules; -1: all devices are open */
     mount_resolver_fn *resolve;
     void *resolve_ctx;
-    int users_fd;           /* the container's user namespace, or -1 */
-    bool map_all;           /* every bind mount is id-mapped, without an option */
-    bool recursive_options; /* "ro" and the like hold for the mounts below a source too */
-    bool keep_read_only;    /* "rw" does not make a read-only source writable */
+    int users_fd; /* the container's user namespace, or -1 */
+    bool map_all; /* every bind mount is id-mapped, without an option */
+    /* "ro" and the like hold for the mounts below a source too; "nonrecursive" exempts "ro". */
+    bool recursive_options;
+    bool keep_read_only;                /* "rw" does not make a read-only source writable */
     enum mount_propagation propagation; /* of bind mounts, before their own option */
     int *mount_fds;                     /* gets the detached mounts; the owner closes them */
     unsigned mount_fd_count, mount_fd_room;

@@ -79,7 +79,9 @@ void container_exited(struct task *c, const struct runtime_exit *exit)
     char path[ENGINE_PATH_BYTES];
     ASSERT(c->state != RUNTIME_EXITED);
     c->state = RUNTIME_EXITED;
+    const uint8_t stop_reason = c->exit.stop_reason;
     c->exit = *exit;
+    c->exit.stop_reason = stop_reason;
     c->exit.oom = exit->signal == SIGKILL && out_of_memory(c);
     container_cgroup_path(c, path);
     /* Processes that were not of its PID namespace (exec in a shared one) end with it. */
@@ -225,6 +227,8 @@ static void started(void *ctx, struct shim_msg *m)
         log_links_add(r->e->log_links, c);
     }
     char *user CLEANUP_FREE = rc == 0 && field_get(m->fields, SHIM_F_TEXT, &text) ? mem_strndup(text.p, text.n) : NULL;
+    if (c && user)
+        record_user_write(c, text);
     if (r->done && user)
         r->done(r->ctx, &(struct runtime_result){0, user});
     else if (r->done)
@@ -321,7 +325,7 @@ static void plain_answer(void *ctx, struct shim_msg *m)
     mem_free(r);
 }
 
-void containers_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx)
+void containers_kill(void *self, const char *id, int signal, uint8_t stop_reason, runtime_done_fn *done, void *ctx)
 {
     struct engine *e = self;
     struct task *c = engine_container(e, id);
@@ -336,7 +340,11 @@ void containers_kill(void *self, const char *id, int signal, runtime_done_fn *do
         engine_done(done, ctx, p->alive ? cgroup_kill(e->cgroup, path) : 0, NULL);
         return;
     }
-    if (!c || c->state != RUNTIME_RUNNING || !c->pod->link)
+    if (c && stop_reason)
+        record_stop_reason_write(c, stop_reason);
+    if (!signal)
+        engine_done(done, ctx, 0, NULL);
+    else if (!c || c->state != RUNTIME_RUNNING || !c->pod->link)
         rc = err_set(&err, E_NOT_FOUND, "container %s is not running", id);
     else if (!(r = reply_new(e, ctx)))
         rc = -E_NOMEM;

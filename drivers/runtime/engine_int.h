@@ -130,6 +130,11 @@ int record_exit_read(const struct task *c, struct runtime_exit *ret_exit, bool *
 /* Before a pod is created again: marks its containers as those of an earlier sandbox. */
 void record_earlier_sandbox(struct sandbox *p);
 bool record_is_earlier_sandbox(const struct task *c);
+void record_stop_reason_write(struct task *c, uint8_t reason); /* also sets it in c->exit */
+uint8_t record_stop_reason_read(const struct task *c);         /* 0: none */
+/* The LinuxContainerUser that it started with. Reading replaces the IDs of *user; false: there is no record. */
+void record_user_write(const struct task *c, struct str json);
+bool record_user_read(const struct task *c, struct arena *a, struct container_user *user);
 int record_dir(int parent, const char *path, mode_t mode, int *ret_fd, struct err *err) MUST_CHECK;
 void record_boot_id(char ret_id[40]);
 
@@ -173,7 +178,7 @@ void engine_report_host(const struct engine *e);
 /* ---- containers.c ---- */
 void containers_create(void *self, const struct runtime_container *c, runtime_done_fn *done, void *ctx);
 void containers_start(void *self, const char *id, runtime_done_fn *done, void *ctx);
-void containers_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx);
+void containers_kill(void *self, const char *id, int signal, uint8_t stop_reason, runtime_done_fn *done, void *ctx);
 void containers_remove(void *self, const char *id, runtime_done_fn *done, void *ctx);
 void containers_update(void *self, const char *id, struct str json, runtime_done_fn *done, void *ctx);
 /* Makes the cgroup if it is missing, and gives it the OCI's linux.resources. */

@@ -279,6 +279,8 @@ int prepare_exec(struct task *c, const struct runtime_exec *x, struct prepared *
     buf_init(&w.plan, PREPARE_PLAN_BYTES);
     ret_p->fds[ret_p->count++] = open("/dev/null", O_RDONLY | O_CLOEXEC);
     w.flags = PLAN_EXEC | (x->in ? PLAN_STDIN : 0) | (x->out ? PLAN_STDOUT : 0) | (x->error ? PLAN_STDERR : 0);
+    if (record_user_read(c, &a, &s.user)) /* /etc/passwd may have been changed or covered since */
+        w.flags |= PLAN_OWN_GROUPS;
     s.terminal = x->tty;
     s.args = x->args;
     s.oom_score_adj = s.oom_score_adj < -1000 ? 0 : s.oom_score_adj;

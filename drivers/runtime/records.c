@@ -254,3 +254,47 @@ bool record_is_earlier_sandbox(const struct task *c)
     struct stat st;
     return fstatat(c->dir, EARLIER_SANDBOX_FILE, &st, AT_SYMLINK_NOFOLLOW) == 0;
 }
+
+#define STOP_REASON_FILE "stop-reason"
+
+void record_stop_reason_write(struct task *c, uint8_t reason)
+{
+    struct err err = {0};
+    if (reason != c->exit.stop_reason && record_write(c->dir, STOP_REASON_FILE, str_make(&reason, 1), &err) < 0)
+        log_warn("container %s of pod %s: %s", c->id, c->pod->uid, err.text);
+    c->exit.stop_reason = reason;
+}
+
+uint8_t record_stop_reason_read(const struct task *c)
+{
+    struct buf in CLEANUP_BUF;
+    buf_init(&in, ENGINE_RECORD_BYTES);
+    return record_read(c->dir, STOP_REASON_FILE, &in, NULL) == 0 && buf_len(&in) == 1 ? (uint8_t)buf_str(&in).p[0] : 0;
+}
+
+#define USER_FILE "user.json"
+
+void record_user_write(const struct task *c, struct str json)
+{
+    struct err err = {0};
+    if (record_write(c->dir, USER_FILE, json, &err) < 0)
+        log_warn("container %s of pod %s: %s", c->id, c->pod->uid, err.text);
+}
+
+bool record_user_read(const struct task *c, struct arena *a, struct container_user *user)
+{
+    struct json *j;
+    if (read_json(c->dir, USER_FILE, a, &j, NULL) < 0)
+        return false;
+    const struct json *list = json_get(j, "supplementalGroups");
+    uint32_t *groups = arena_alloc(a, (json_count(list) + 1) * sizeof *groups);
+    if (!groups)
+        return false;
+    user->uid = json_path_i64(j, "uid", user->uid);
+    user->gid = json_path_i64(j, "gid", user->gid);
+    user->groups = groups;
+    user->group_count = 0;
+    for (const struct json *g = json_first(list); g; g = g->next)
+        groups[user->group_count++] = (uint32_t)json_i64(g, user->gid);
+    return true;
+}

@@ -67,6 +67,7 @@ static void recover_exit(struct task *c)
                                         .finished_ns = loop_realtime_ns(c->pod->e->loop)};
     }
     c->exit.earlier_sandbox = earlier;
+    c->exit.stop_reason = record_stop_reason_read(c);
 }
 
 static int take_container(void *ctx, const char *id)

@@ -133,13 +133,12 @@ static void default_variable(struct arena *a, struct json *process, const char *
     json_append(a, env, json_new_cstr(a, arena_printf(a, "%s%s", prefix, value)));
 }
 
-static int resolve_user(const struct launch *l, struct json *process, struct err *err)
+static int resolve_user(struct launch *l, struct json *process, struct err *err)
 {
-    const struct plan *p = l->plan;
-    struct users_identity who;
-    const int rc = users_find(l->a, l->root_fd, p->user, p->uid, p->gid, p->groups, p->group_count,
-                              !(p->flags & PLAN_OWN_GROUPS), &who, err);
-    if (rc < 0)
+    const char *home = NULL;
+    int rc = launch_find_user(l, l->root_fd, err);
+    const struct users_identity who = l->user;
+    if (rc < 0 || (rc = users_home(l->a, l->root_fd, who.uid, &home, err)) < 0)
         return rc;
     struct json *user = json_set(l->a, process, "user", json_new(l->a, JSON_OBJECT));
     json_set_i64(l->a, user, "uid", who.uid);
@@ -147,8 +146,8 @@ static int resolve_user(const struct launch *l, struct json *process, struct err
     for (size_t i = 0; i < who.group_count; i++)
         json_append(l->a, json_array_at(l->a, user, "additionalGids"),
                     json_new_i64(l->a, who.groups[i]));
-    default_variable(l->a, process, "HOME=", who.home);
-    return launch_report_user(l, &who, err);
+    default_variable(l->a, process, "HOME=", home);
+    return 0;
 }
 
 /* The shim, PID 1, holds them. A runtime may not take an omitted one for the caller's. */

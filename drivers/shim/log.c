@@ -77,6 +77,10 @@ static void put_time(struct buf *out)
 
 static void put_entry(struct log_stream *s, char kind, const char *p, size_t n, struct buf *out)
 {
+    if (s->terminal && kind == 'F' && n)
+        n -= p[n - 1] == '\r';
+    else if (s->terminal && kind == 'F' && s->n)
+        s->n -= s->line[s->n - 1] == '\r';
     put_time(out);
     buf_printf(out, " %s %c ", s->name, kind);
     buf_append(out, s->line, s->n);
@@ -148,7 +152,7 @@ static void replay_entry(const struct log_stream *s, struct str entry, struct bu
         return;
     buf_append(out, entry.p + TEXT_OFFSET, entry.n - TEXT_OFFSET);
     if (entry.p[TAG_OFFSET] == 'F')
-        buf_putc(out, '\n');
+        buf_puts(out, s->terminal ? "\r\n" : "\n");
 }
 
 void log_stream_replay(const struct log_stream *s, int reader_fd, struct buf *out)

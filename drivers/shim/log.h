@@ -24,6 +24,7 @@ struct log_stream { /* one of the two outputs */
     struct log *log;
     char *line; /* LOG_LINE_BYTES of a line without end so far */
     size_t n;
+    bool terminal; /* its lines end in CR LF, and the CR is not logged */
 };
 
 /* Takes dir_fd. -E_*. */

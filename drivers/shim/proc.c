@@ -200,6 +200,7 @@ int proc_start(struct shim *s, struct shim_msg *m, struct err *err)
     rc = log_open(&p->log, log_dir, name, field_get_u64(m->fields, SHIM_F_LOG_LIMIT, LIMIT_LOG_FILE_BYTES));
     if (rc == 0)
         rc = log_stream_init(&p->streams[0], "stdout", &p->log);
+    p->streams[0].terminal = plan.flags & PLAN_TERMINAL;
     if (rc == 0)
         rc = log_stream_init(&p->streams[1], "stderr", &p->log);
     if (rc < 0)

@@ -204,8 +204,10 @@ static int replace(int volume, const char *old, const struct runtime_volume *v, 
     stamp(name, sizeof name);
     if ((rc = make_dir(volume, name, 0755, &dir, err)) < 0)
         return rc;
-    if ((rc = write_all(dir, v, progress, err)) == 0 && give_group(dir, v->fs_group, 0755) < 0)
+    if (give_group(dir, v->fs_group, 0755) < 0) /* first, so that subdirectories inherit setgid */
         rc = err_set_errno(err, "volume %s", v->name);
+    else
+        rc = write_all(dir, v, progress, err);
     close(dir);
     unlinkat(volume, "..data_tmp", 0);
     if (rc == 0 && (symlinkat(name, volume, "..data_tmp") < 0 || renameat(volume, "..data_tmp", volume, "..data") < 0))

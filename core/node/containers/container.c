@@ -1,7 +1,7 @@
 /*
  * The state machine of a container.
  *
- *   IDLE -> PULLING -> CREATING -> [POST_START] -> RUNNING -> [PRE_STOP] -> STOPPING
+ *   IDLE -> PULLING -> CREATING -> [POST_START] -> RUNNING --> PRE_STOP --> STOPPING
  *    ^ ^        |          |            |             |            |           |
  *    | +- PULL_FAILED  CREATE_FAILED    +------ the process ends --+-----------+
  *    |    (back-off)   (again later)                   |
@@ -13,14 +13,12 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
-#include "codec/seconds.h"
 #include "node/containers/container.h"
 #include "node/containers/env_file.h"
 #include "node/containers/lifecycle.h"
 #include "node/context.h"
 #include "node/metrics/op_metrics.h"
 #include "node/pod.h"
-#include "node/probes/action.h"
 #include "node/probes/probes.h"
 #include "node/resources/allocation.h"
 #include "node/status/events.h"
@@ -32,10 +30,6 @@
 enum {
     CRASH_FIRST_MS = 10 * 1000,
     CRASH_FORGET_MS = 600 * 1000,
-    KILL_AGAIN_MS = 5 * 1000,
-    KILLS_BEFORE_EVENT = 2,
-    KILLS_PER_EVENT = 12,
-    LEAST_GRACE_MS = 2 * 1000, /* after a preStop hook that took all of it, as upstream */
     EXIT_LOST = 137,
 };
 
@@ -54,7 +48,7 @@ static const unsigned entered[CONTAINER_STATES] = {
     [CONTAINER_POST_START] = FROM(CREATING),
     [CONTAINER_RUNNING] = FROM_ANY,
     [CONTAINER_PRE_STOP] = FROM(POST_START) | FROM(RUNNING),
-    [CONTAINER_STOPPING] = FROM(POST_START) | FROM(RUNNING) | FROM(PRE_STOP) | FROM(STOPPING),
+    [CONTAINER_STOPPING] = FROM(PRE_STOP),
     [CONTAINER_REAPING] = FROM_ANY,
     [CONTAINER_EXITED] = FROM_ANY,
     [CONTAINER_BACKOFF] = FROM(EXITED),
@@ -74,6 +68,7 @@ struct container *pod_container_new(struct pod *p, const char *name, enum contai
         return NULL;
     *c = (struct container){.pod = p, .kind = kind, .name = mem_strdup(name)};
     loop_timer_init(&c->timer, on_timer, c);
+    stop_init(c);
     c->waiting_reason = p->init_count ? "PodInitializing" : "ContainerCreating";
     if (c->name && probes_new(c) == 0 && allocation_container_new(c) == 0)
         return c;
@@ -92,8 +87,8 @@ void pod_container_free(struct container *c)
 {
     loop_timer_cancel(c->pod->node->loop, &c->timer);
     probes_free(c);
-    action_cancel(c->hook);
-    c->hook = NULL;
+    loop_timer_cancel(c->pod->node->loop, &c->stop.timer);
+    lifecycle_cancel(c);
     container_instance_clear(&c->now);
     container_instance_clear(&c->last);
     mem_free(c->name);
@@ -146,8 +141,7 @@ void container_wait_for(struct container *c, enum container_state state, int64_t
 
 void container_begin(struct container *c)
 {
-    c->never_ran = c->replaced = false;
-    c->kills_ignored = 0;
+    c->never_ran = false;
     probes_reset(c);
     container_enter(c, CONTAINER_PULLING);
     container_pull(c);
@@ -165,7 +159,7 @@ void container_restart(struct container *c)
     struct node *n = c->pod->node;
     int64_t now_ns = loop_realtime_ns(n->loop);
     ASSERT(c->state == CONTAINER_EXITED);
-    if (c->replaced || c->now.finished_ns - c->now.started_ns >= CRASH_FORGET_MS * 1000000LL)
+    if (stop_outcome(c) == STOP_AND_RESTART || c->now.finished_ns - c->now.started_ns >= CRASH_FORGET_MS * 1000000LL)
         c->crash_delay_ms = 0;
     const int64_t max_ms =
         1000 * json_path_i64(n->o.settings, "pods.max_container_restart_period_seconds", CONTAINER_MAX_BACKOFF_S);
@@ -190,80 +184,6 @@ void container_restart(struct container *c)
     container_wait_for(c, CONTAINER_BACKOFF, left_ms);
 }
 
-/* ---- stopping ---- */
-
-static void killed(void *ctx, const struct runtime_result *r)
-{
-    struct pod *p = ctx;
-    if (r->rc < 0 && r->rc != -E_NOT_FOUND)
-        log_warn("pod %s/%s: signalling a container: %s", p->namespace, p->name, r->message);
-    pod_unref(p);
-}
-
-static void send_signal(struct container *c, const char *id, int signal)
-{
-    struct runtime *rt = c->pod->node->runtime;
-    pod_ref(c->pod);
-    rt->ops->container_kill(rt->self, id, signal, killed, c->pod);
-}
-
-void container_signal_stop(struct container *c, int64_t grace_ms)
-{
-    struct node *n = c->pod->node;
-    container_enter(c, CONTAINER_STOPPING);
-    c->kill_sent = grace_ms <= 0;
-    if (grace_ms <= 0) {
-        send_signal(c, c->now.id, SIGKILL);
-        grace_ms = KILL_AGAIN_MS;
-    } else {
-        send_signal(c, c->now.id, c->stop_signal ? c->stop_signal : SIGTERM);
-    }
-    c->kill_at_ms = loop_now_ms(n->loop) + grace_ms;
-    loop_timer_set(n->loop, &c->timer, grace_ms);
-    pod_wake(c->pod);
-}
-
-static void stop_sooner(struct container *c, int64_t grace_ms)
-{
-    struct node *n = c->pod->node;
-    int64_t at = loop_now_ms(n->loop) + grace_ms;
-    if (at >= c->kill_at_ms || (c->state == CONTAINER_STOPPING && c->kill_sent))
-        return;
-    c->kill_at_ms = at;
-    loop_timer_set(n->loop, &c->timer, grace_ms);
-}
-
-void container_stop(struct container *c, int64_t grace_ms, const char *why)
-{
-    if (c->state == CONTAINER_PRE_STOP || c->state == CONTAINER_STOPPING) {
-        stop_sooner(c, grace_ms);
-        return;
-    }
-    if (!container_running(c))
-        return;
-    events_pod(c->pod, c, "Normal", "Killing", "%s%sStopping container %s", why ? why : "",
-               why ? ", " : "", c->name);
-    probes_hold(c);
-    action_cancel(c->hook);
-    c->hook = NULL;
-    c->kill_at_ms = loop_now_ms(c->pod->node->loop) + grace_ms;
-    if (grace_ms > 0 && lifecycle_pre_stop(c)) {
-        container_enter(c, CONTAINER_PRE_STOP);
-        loop_timer_set(c->pod->node->loop, &c->timer, grace_ms);
-        return;
-    }
-    container_signal_stop(c, grace_ms);
-}
-
-void container_replace(const struct step *s, struct container *c, const char *why)
-{
-    if (!container_running(c))
-        return;
-    c->replaced = true;
-    container_stop(c, 1000 * seconds_clamp(json_path_i64(s->spec, "terminationGracePeriodSeconds", 30)),
-                   arena_printf(s->a, "Container %s %s", c->name, why));
-}
-
 static void on_timer(void *ctx)
 {
     struct container *c = ctx;
@@ -278,17 +198,6 @@ static void on_timer(void *ctx)
     case CONTAINER_BACKOFF:
         container_enter(c, CONTAINER_IDLE);
         pod_wake(c->pod);
-        break;
-    case CONTAINER_PRE_STOP: /* the hook took all of the grace */
-        action_cancel(c->hook);
-        c->hook = NULL;
-        container_signal_stop(c, LEAST_GRACE_MS);
-        break;
-    case CONTAINER_STOPPING:
-        if (c->kill_sent && ++c->kills_ignored % KILLS_PER_EVENT == KILLS_BEFORE_EVENT)
-            events_pod(c->pod, c, "Warning", "FailedKillPod",
-                       "Container %s does not exit after SIGKILL; it may wait for a volume that does not respond", c->name);
-        container_signal_stop(c, 0);
         break;
     default:
         break;
@@ -317,8 +226,8 @@ static void record_exit(struct container *c, const struct runtime_exit *e)
     struct instance *i = &c->now;
     loop_timer_cancel(c->pod->node->loop, &c->timer);
     probes_stop(c);
-    action_cancel(c->hook);
-    c->hook = NULL;
+    loop_timer_cancel(c->pod->node->loop, &c->stop.timer);
+    lifecycle_cancel(c);
     i->exited = true;
     i->exit_code = e->code;
     i->signal = e->signal;
@@ -392,7 +301,7 @@ void container_adopt(struct container *c, const char *id, uint32_t attempt, cons
     bool older = c->now.id[0] && (attempt < c->now.attempt || (attempt == c->now.attempt && !cstr_eq(c->now.id, id)));
     bool known = cstr_eq(c->now.id, id) && c->state != CONTAINER_IDLE && c->state != CONTAINER_EXITED;
     if (state == RUNTIME_RUNNING && (older || (known && c->now.exited)))
-        send_signal(c, id, SIGKILL); /* its start seemed to fail, when only the answer was lost */
+        stop_stray_run(c, id); /* its start seemed to fail, when only the answer was lost */
     if (older)
         return; /* kept for its log */
     if (known) {
@@ -405,6 +314,8 @@ void container_adopt(struct container *c, const char *id, uint32_t attempt, cons
     take_instance(c, id, attempt);
     node_text_set(&c->image_id, image_id);
     c->now.earlier_sandbox = e && e->earlier_sandbox;
+    if (e && e->stop_reason && e->stop_reason < STOP_REASONS)
+        c->now.stop_reason = e->stop_reason;
     if (c->kind == CONTAINER_MAIN && !c->now.earlier_sandbox)
         c->pod->initialized = true;
     if (e && !c->now.started_ns) /* a time that has been reported stays */

@@ -3,6 +3,7 @@
 #define NODE_CONTAINERS_CONTAINER_H
 
 #include "codec/json_list_index.h"
+#include "node/containers/stop.h"
 #include "node/types.h"
 
 /* What clients of the CRI have been told of a run or a sandbox (cri/events.c). */
@@ -18,7 +19,7 @@ enum container_state {
     CONTAINER_CREATE_FAILED,
     CONTAINER_POST_START, /* runs; its postStart hook does too */
     CONTAINER_RUNNING,
-    CONTAINER_PRE_STOP, /* runs; its preStop hook does too */
+    CONTAINER_PRE_STOP, /* runs; waits for its preStop hook, or for other containers to exit */
     CONTAINER_STOPPING, /* got its stop signal; SIGKILL when the grace is over */
     CONTAINER_REAPING,  /* ended; its termination message is being read */
     CONTAINER_EXITED,
@@ -38,6 +39,7 @@ struct instance {               /* one run of a container */
     char *user;           /* LinuxContainerUser as JSON, or NULL */
     bool log_read;        /* a current kubectl prints the log before it attaches */
     enum cri_stage stage;
+    enum stop_reason stop_reason;
 };
 
 struct container {
@@ -54,11 +56,9 @@ struct container {
     char *image_config;          /* JSON; only while creating */
     struct env_files *env_files; /* only while creating */
     bool never_ran;              /* starting failed: exit code 128 */
-    bool replaced;               /* stopped to be started again, whatever its restart policy says */
     int stop_signal;
-    int64_t kill_at_ms; /* end of the grace; in PULL_FAILED: time of the next try */
-    unsigned kills_ignored;
-    bool kill_sent;        /* SIGKILL: nothing is sooner than that */
+    struct container_stop stop;
+    int64_t pull_at_ms;    /* in PULL_FAILED: the time of the next try */
     int64_t pull_delay_ms; /* next back-off of the image */
     int64_t crash_delay_ms;
     struct loop_timer timer;
@@ -90,11 +90,6 @@ struct container *pod_container_new(struct pod *p, const char *name,
 void pod_container_free(struct container *c);
 /* From IDLE: looks for the image, makes and starts. */
 void container_begin(struct container *c);
-/* Stops it if it runs, within grace_ms; again with less: sooner. why: for the Killing event, or
- * NULL. */
-void container_stop(struct container *c, int64_t grace_ms, const char *why);
-/* If it runs: stops it within the pod's grace period, to be started again at once. */
-void container_replace(const struct step *s, struct container *c, const char *why);
 void container_enter(struct container *c, enum container_state state); /* asserts that it may */
 void container_ended(struct container *c, const struct runtime_exit *e);
 void container_lost(struct container *c); /* its sandbox died */
@@ -112,7 +107,6 @@ bool container_waiting(const struct container *c); /* between two runs, or befor
 void container_wait_reason(struct container *c, const char *reason, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
 void container_wait_for(struct container *c, enum container_state state, int64_t delay_ms);
-void container_signal_stop(struct container *c, int64_t grace_ms);
 void container_now_running(struct container *c);
 void container_instance_clear(struct instance *i);
 

@@ -39,14 +39,14 @@ static bool restarts(const struct step *s, const struct container *c)
 {
     const struct json *own = step_container(s, c);
     const char *policy = json_path_cstr(own, "restartPolicy");
-    if (c->kind == CONTAINER_SIDECAR || c->replaced || rule_action(s, c)[0])
+    if (c->kind == CONTAINER_SIDECAR || stop_outcome(c) == STOP_AND_RESTART || rule_action(s, c)[0])
         return true;
     if (!policy[0])
         policy = json_path_cstr(s->spec, "restartPolicy");
     if (cstr_eq(policy, "Never"))
         return false;
     if (c->kind == CONTAINER_INIT || cstr_eq(policy, "OnFailure"))
-        return failed(c);
+        return failed(c) || stop_outcome(c) == STOP_AS_FAILURE;
     return true;
 }
 
@@ -61,7 +61,7 @@ static void follow_image(struct step *s, struct container *c)
         container_enter(c, CONTAINER_IDLE);
     } else if (c->kind != CONTAINER_INIT && container_running(c)) {
         status_gather(s->pod); /* as upstream, which stops and starts it between two reports */
-        container_replace(s, c, "definition changed, will be restarted");
+        stop_container(c, STOP_IMAGE_CHANGED);
     }
 }
 
@@ -74,6 +74,7 @@ static bool is_starting(const struct container *c)
 /* Begins or restarts; true while it runs, is under way or will be. */
 static bool keep_up(struct step *s, struct container *c, bool has_to_wait)
 {
+    stop_resume(c);
     follow_image(s, c);
     if (c->state == CONTAINER_EXITED) {
         if (!restarts(s, c))
@@ -89,7 +90,8 @@ enum init { INIT_UNDER_WAY, INIT_COMPLETE, INIT_FAILED };
 
 static bool init_succeeded(const struct container *c)
 {
-    return c->kind == CONTAINER_INIT && c->state == CONTAINER_EXITED && !failed(c);
+    return c->kind == CONTAINER_INIT && c->state == CONTAINER_EXITED && !failed(c) &&
+           stop_outcome(c) == STOP_BY_EXIT_CODE;
 }
 
 static void run_again(struct container *c)
@@ -136,7 +138,8 @@ static void begin_ephemeral(struct pod *p)
 
 static bool restarts_all(const struct step *s, const struct container *c)
 {
-    return c->state == CONTAINER_EXITED && !c->replaced && cstr_eq(rule_action(s, c), "RestartAllContainers");
+    return c->state == CONTAINER_EXITED && stop_outcome(c) != STOP_AND_RESTART &&
+           cstr_eq(rule_action(s, c), "RestartAllContainers");
 }
 
 /* KEP-5532: all are killed, and the pod begins again in the same sandbox. True until none runs. */
@@ -148,8 +151,7 @@ static bool restart_all(struct step *s)
         p->restarting |= restarts_all(s, p->containers[i]);
     for (size_t i = 0; p->restarting && i < p->main_end; i++) {
         struct container *c = p->containers[i];
-        c->replaced |= container_alive(c);
-        container_stop(c, 0, "Restarting all containers");
+        stop_container_within(c, STOP_RESTART_ALL, 0, false);
         busy |= container_alive(c) || c->state == CONTAINER_PULLING;
     }
     if (!p->restarting || busy)
@@ -193,29 +195,18 @@ bool containers_work(struct step *s)
     return any;
 }
 
-static bool stop_kind(struct pod *p, bool sidecars, int64_t grace_ms)
-{
-    for (size_t i = p->container_count; i-- > 0;) {
-        struct container *c = p->containers[i];
-        if ((c->kind == CONTAINER_SIDECAR) != sidecars || !container_alive(c))
-            continue;
-        container_stop(c, grace_ms, NULL);
-        if (sidecars)
-            return true; /* the next when this one is gone */
-    }
-    for (size_t i = 0; i < p->container_count; i++)
-        if ((p->containers[i]->kind == CONTAINER_SIDECAR) == sidecars && container_alive(p->containers[i]))
-            return true;
-    return false;
-}
-
 bool containers_stop(struct step *s, int64_t grace_ms)
 {
     struct pod *p = s->pod;
-    for (size_t i = 0; i < p->container_count; i++)
-        if (container_waiting(p->containers[i]))
-            loop_timer_cancel(p->node->loop, &p->containers[i]->timer);
-    return stop_kind(p, false, grace_ms) || stop_kind(p, true, grace_ms);
+    bool later_alive = false;
+    for (size_t i = p->container_count; i-- > 0;) {
+        struct container *c = p->containers[i];
+        if (container_waiting(c))
+            loop_timer_cancel(p->node->loop, &c->timer);
+        stop_container_within(c, STOP_POD, grace_ms, c->kind == CONTAINER_SIDECAR && later_alive);
+        later_alive |= c->kind != CONTAINER_EPHEMERAL && container_alive(c);
+    }
+    return pod_any_running(p);
 }
 
 bool containers_any_to_run(struct step *s)

@@ -61,14 +61,14 @@ static void fail(struct container *c, const char *reason, const char *text)
 {
     int64_t delay = c->pull_delay_ms ? c->pull_delay_ms : PULL_FIRST_MS;
     c->pull_delay_ms = delay * 2 < PULL_LONGEST_MS ? delay * 2 : PULL_LONGEST_MS;
-    c->kill_at_ms = loop_now_ms(c->pod->node->loop) + delay; /* the time of the next try */
+    c->pull_at_ms = loop_now_ms(c->pod->node->loop) + delay;
     container_wait_reason(c, reason, "%s", text);
     container_wait_for(c, CONTAINER_PULL_FAILED, SHOW_ERROR_MS);
 }
 
 bool container_pull_backoff(struct container *c)
 {
-    int64_t left = c->kill_at_ms - loop_now_ms(c->pod->node->loop);
+    int64_t left = c->pull_at_ms - loop_now_ms(c->pod->node->loop);
     if (left <= 0)
         return false;
     if (cstr_eq(c->waiting_reason, "ErrImagePull")) {
@@ -126,7 +126,7 @@ static void pulled(void *ctx, const struct runtime_result *r, const struct runti
 static void wait_for_secrets(struct container *c)
 {
     container_wait_for(c, CONTAINER_PULL_FAILED, SECRETS_WAIT_MS);
-    c->kill_at_ms = 0;
+    c->pull_at_ms = 0;
 }
 
 static void begin_pull(struct pull *u)

@@ -8,7 +8,7 @@
 #include "node/probes/action.h"
 #include "node/status/events.h"
 
-enum { POST_START_MS = 24 * 3600 * 1000, LEAST_GRACE_MS = 2 * 1000 };
+enum { POST_START_MS = 24 * 3600 * 1000 };
 
 static bool begin(struct container *c, const char *hook, int64_t timeout_ms, action_done_fn *done)
 {
@@ -34,7 +34,7 @@ static void post_start_done(void *ctx, enum action_result result, const char *me
         return;
     }
     events_pod(c->pod, c, "Warning", "FailedPostStartHook", "PostStartHook failed: %s", message);
-    container_stop(c, pod_grace_ms(c->pod), "FailedPostStartHook");
+    stop_container(c, STOP_POST_START_HOOK);
 }
 
 bool lifecycle_post_start(struct container *c)
@@ -45,16 +45,21 @@ bool lifecycle_post_start(struct container *c)
 static void pre_stop_done(void *ctx, enum action_result result, const char *message)
 {
     struct container *c = ctx;
-    int64_t left = c->kill_at_ms - loop_now_ms(c->pod->node->loop);
     c->hook = NULL;
     if (c->state != CONTAINER_PRE_STOP)
         return;
     if (result != ACTION_SUCCESS)
         events_pod(c->pod, c, "Warning", "FailedPreStopHook", "PreStopHook failed: %s", message);
-    container_signal_stop(c, left > LEAST_GRACE_MS ? left : LEAST_GRACE_MS);
+    stop_hook_done(c);
 }
 
-bool lifecycle_pre_stop(struct container *c)
+void lifecycle_pre_stop(struct container *c)
 {
-    return begin(c, "preStop", POST_START_MS, pre_stop_done);
+    begin(c, "preStop", POST_START_MS, pre_stop_done);
+}
+
+void lifecycle_cancel(struct container *c)
+{
+    action_cancel(c->hook);
+    c->hook = NULL;
 }

@@ -2,6 +2,7 @@
 #include "node/containers/container.h"
 #include "node/containers/env.h"
 #include "node/containers/spec.h"
+#include "node/sandbox.h"
 #include "node/volumes/volumes.h"
 
 #include <limits.h>
@@ -154,6 +155,10 @@ static int put_volume(struct step *s, const struct json *mount, const struct env
     for (unsigned i = 0; options && i < VOLUME_RESTRICTIONS; i++)
         if (info.restrictions >> i & 1)
             options = arena_printf(s->a, "%s,%s", options, volume_restrictions[i]);
+    const char *external = NULL;
+    if (options && read_only && str_is(json_path_str(mount, "recursiveReadOnly"), "Disabled") &&
+        sandbox_find_runtime(s, &external, NULL) == 0 && !external)
+        options = arena_printf(s->a, "%s,nonrecursive", options);
     put_mount(list, volumes_clean_path(s->a, json_path_cstr(mount, "mountPath")), "bind", source, options);
     return 0;
 }
@@ -209,6 +214,12 @@ static void put_image_volumes(struct step *s, const struct json *image, struct m
     }
 }
 
+/* These are read-only if the root is, as with containerd. */
+static bool follows_root(const struct fixed *f)
+{
+    return cstr_eq(f->source, "pod:hostname") || cstr_eq(f->source, "pod:resolv.conf");
+}
+
 int mounts_build(struct step *s, const struct container *c, const struct json *container, const struct json *image,
                  const struct env *env, struct json *ret_array, struct err *err)
 {
@@ -224,9 +235,11 @@ int mounts_build(struct step *s, const struct container *c, const struct json *c
         s->a->failed |= map_set(&list.user_paths, str_of(path), m, NULL) < 0;
     }
     put_kernels(s, &list, container, ret_array);
+    const bool read_only = json_path_bool(container, "securityContext.readOnlyRootFilesystem", false);
     for (size_t i = 0; i < PODS; i++)
         if (!mounted_by_user(&list, pods[i].destination, false))
-            put_mount(&list, pods[i].destination, pods[i].type, pods[i].source, pods[i].options);
+            put_mount(&list, pods[i].destination, pods[i].type, pods[i].source,
+                      read_only && follows_root(&pods[i]) ? "rbind,rprivate,ro" : pods[i].options);
     put_image_volumes(s, image, &list);
     for (struct json *m = json_first(volumes); m; m = m->next) {
         int rc = put_volume(s, m, env, &list, err);

@@ -15,7 +15,7 @@
 #include "node/sandbox.h"
 #include "node/status/events.h"
 
-static const char default_path[] = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+static const char default_path[] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /* ---- process ---- */
 
@@ -38,7 +38,7 @@ static int put_args(struct arena *a, const struct json *container, const struct 
     struct json *out = json_array_at(a, process, "args");
     if (json_count(command))
         append_expanded(a, out, command, env);
-    else
+    else if (json_count(entry) != 1 || json_str(json_first(entry)).n) /* [""] resets it */
         append_expanded(a, out, entry, NULL);
     if (json_count(args))
         append_expanded(a, out, args, env);
@@ -49,33 +49,27 @@ static int put_args(struct arena *a, const struct json *container, const struct 
     return json_count(out) ? 0 : err_set(err, E_INVALID, "no command specified: neither the container nor its image has one");
 }
 
-static bool names_variable(const struct json *entry, struct str name)
-{
-    struct str text = json_str(entry);
-    return text.n > name.n && text.p[name.n] == '=' && memcmp(text.p, name.p, name.n) == 0;
-}
-
-static void put_env(struct arena *a, const struct json *image, const struct env *env,
+/* The defaults, then the image's, then the container's: the last value of a name wins. */
+static void put_env(struct arena *a, const struct json *image, const struct env *own,
                     const char *hostname, bool tty, struct json *process)
 {
     struct json *out = json_array_at(a, process, "env");
-    bool path = false;
-    struct str value;
+    struct env all = {0};
+    env_set(a, &all, STR("PATH"), str_of(default_path));
+    if (tty)
+        env_set(a, &all, STR("TERM"), STR("xterm"));
+    env_set(a, &all, STR("HOSTNAME"), str_of(hostname));
     for (struct json *j = json_first(json_path(image, "config.Env")); j; j = j->next) {
-        struct str rest = json_str(j), name;
-        if (!str_split(&rest, '=', &name) || !rest.p || !env_get(env, name, &value))
-            json_append(a, out, json_new_str(a, json_str(j)));
-        path |= names_variable(j, STR("PATH"));
+        struct str value = json_str(j), name;
+        if (str_split(&value, '=', &name) && name.n && value.p)
+            env_set(a, &all, name, value);
     }
-    if (!path && !env_get(env, STR("PATH"), &value))
-        json_append(a, out, json_new_cstr(a, default_path));
-    if (!env_get(env, STR("HOSTNAME"), &value))
-        json_append(a, out, json_new_cstr(a, arena_printf(a, "HOSTNAME=%s", hostname)));
-    if (tty && !env_get(env, STR("TERM"), &value))
-        json_append(a, out, json_new_cstr(a, "TERM=xterm"));
-    for (size_t i = 0; i < env->count; i++) {
-        struct env_pair *p = &env->pairs[i];
-        json_append(a, out, json_new_cstr(a, arena_printf(a, STR_FMT "=" STR_FMT, STR_ARG(p->name), STR_ARG(p->value))));
+    for (size_t i = 0; i < own->count; i++)
+        env_set(a, &all, own->pairs[i].name, own->pairs[i].value);
+    for (size_t i = 0; i < all.count; i++) {
+        const struct env_pair *p = &all.pairs[i];
+        if (p->value.n || !str_is(p->name, "HOME")) /* the runtime sets the user's */
+            json_append(a, out, json_new_cstr(a, arena_printf(a, STR_FMT "=" STR_FMT, STR_ARG(p->name), STR_ARG(p->value))));
     }
 }
 

@@ -13,7 +13,9 @@
 #include "node/pod.h"
 #include "node/server/logs.h"
 
-enum { MESSAGE_BYTES = 4096, TAIL_BYTES = 2048, TAIL_LINES = 80, LOG_READ_BYTES = 16 * 1024 };
+enum { MESSAGE_BYTES = 4096, TAIL_BYTES = 2048, TAIL_LINES = 80, LOG_READ_BYTES = 24 * 1024 /* with one whole entry */ };
+
+enum { POD_MESSAGE_BYTES = 12 * 1024 }; /* its containers get equal shares */
 
 struct reading {
     struct container *container;
@@ -53,6 +55,12 @@ static size_t read_tail(int fd, char *p, size_t size)
     return n;
 }
 
+static void set_message(struct container *c, char *text)
+{
+    text[strnlen(text, POD_MESSAGE_BYTES / c->pod->container_count)] = 0;
+    node_text_set(&c->now.message, text);
+}
+
 static void log_opened(void *ctx, const struct runtime_result *res, const struct runtime_streams *s)
 {
     struct reading *r = ctx;
@@ -63,7 +71,7 @@ static void log_opened(void *ctx, const struct runtime_result *res, const struct
         close(s->out);
         logs_tail_text(str_make(raw, n), TAIL_LINES, text, sizeof text);
         if (text[0] && cstr_eq(c->now.id, r->id))
-            node_text_set(&c->now.message, text);
+            set_message(c, text);
     }
     finish(r);
 }
@@ -76,12 +84,12 @@ static void message_opened(void *ctx, const struct runtime_result *res, const st
     char text[MESSAGE_BYTES + 1];
     ssize_t n = 0;
     if (res->rc == 0 && s->out >= 0) {
-        n = pread(s->out, text, MESSAGE_BYTES, 0);
+        n = (ssize_t)read_tail(s->out, text, MESSAGE_BYTES);
         close(s->out);
     }
     if (n > 0 && cstr_eq(c->now.id, r->id) && !c->never_ran) {
         text[n] = 0;
-        node_text_set(&c->now.message, text);
+        set_message(c, text);
     }
     if (n <= 0 && r->log_too) {
         struct arena a CLEANUP_ARENA = {0};

@@ -38,7 +38,7 @@ static bool has_stopped(struct cri_call *c, const struct cri_object *k, int64_t 
 {
     if (k->run != &k->of->now || k->run->exited || !container_alive(k->of))
         return true;
-    container_stop(k->of, grace_ms, NULL);
+    stop_container_within(k->of, STOP_CRI, grace_ms, false);
     cri_await(c, k->pod, again);
     return false;
 }
@@ -78,7 +78,7 @@ static bool sandbox_has_stopped(struct cri_call *c, const struct cri_object *o,
     struct runtime *rt = c->node->runtime;
     if (!cri_running(o))
         return true;
-    rt->ops->container_kill(rt->self, o->pod->uid, SIGKILL, killed, NULL);
+    rt->ops->container_kill(rt->self, o->pod->uid, SIGKILL, 0, killed, NULL);
     cri_await(c, o->pod, again);
     return false;
 }

@@ -2,8 +2,6 @@
 #include "node/probes/probes.h"
 
 #include "base/limits.h"
-#include "base/str_buffer.h"
-#include "codec/seconds.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/pod.h"
@@ -159,18 +157,7 @@ static void started(struct container *c, const struct json *container)
     update_ready(c);
 }
 
-static void unhealthy(struct probe *p, const struct json *spec, const struct json *pod_spec)
-{
-    struct container *c = p->container;
-    char why[128];
-    int64_t grace_s = json_path_i64(spec, "terminationGracePeriodSeconds",
-                                    json_path_i64(pod_spec, "terminationGracePeriodSeconds", 30));
-    str_shorten_format(why, sizeof why, "Container %s failed %s probe", c->name,
-             p->kind == PROBE_LIVENESS ? "liveness" : "startup");
-    container_stop(c, seconds_clamp(grace_s) * 1000, why);
-}
-
-static void verdict(struct probe *p, bool ok, const struct json *container, const struct json *pod_spec)
+static void verdict(struct probe *p, bool ok, const struct json *container)
 {
     struct container *c = p->container;
     const struct json *spec = json_get(container, fields[p->kind]);
@@ -186,7 +173,7 @@ static void verdict(struct probe *p, bool ok, const struct json *container, cons
             update_ready(c);
     } else if (!ok) {
         p->in_a_row = 0;
-        unhealthy(p, spec, pod_spec);
+        stop_container(c, p->kind == PROBE_LIVENESS ? STOP_LIVENESS_PROBE : STOP_STARTUP_PROBE);
     } else if (p->kind == PROBE_STARTUP) {
         stop_one(p);
         started(c, container);
@@ -218,7 +205,7 @@ static void probed(void *ctx, enum action_result result, const char *message)
     const struct json *spec = json_get(pod_tree(c->pod, &a), "spec");
     const struct json *container = container_spec(spec, c);
     if (container)
-        verdict(p, ok, container, spec);
+        verdict(p, ok, container);
 }
 
 static void on_timer(void *ctx)

@@ -162,7 +162,7 @@ static void resize_container(struct step *s, struct container_specs *given, stru
         node_text_set(&c->allocation->resources, wanted_text(s, c));
         pod_wake(s->pod);
     } else if (needs_restart(s, given, c)) {
-        container_replace(s, c, "resize requires restart");
+        stop_container(c, STOP_RESIZE);
     } else if (container_running(c)) {
         update(s->pod, c, node_json_text(s->a, limits_of_container(s->a, c, s->spec)),
                &c->allocation->resources, wanted_text(s, c));

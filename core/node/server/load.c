@@ -64,7 +64,7 @@ static void end_pull_backoffs(struct node *n)
         for (size_t i = 0; i < p->container_count; i++) {
             struct container *c = p->containers[i];
             if (c->state == CONTAINER_PULL_FAILED && loop_timer_armed(&c->timer)) {
-                c->kill_at_ms = 0;
+                c->pull_at_ms = 0;
                 loop_timer_set(n->loop, &c->timer, 0);
             }
         }

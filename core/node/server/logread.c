@@ -29,6 +29,7 @@ struct logread {
     struct buf input; /* an unfinished line */
     int64_t given_bytes;
     bool paused, asking, freed, last_round;
+    bool in_line; /* the last entry was partial */
     unsigned looks;
     int next_fd; /* the file that took this one's place, or -1 */
     struct loop_timer timer;
@@ -106,11 +107,12 @@ static void put_line(struct logread *r, struct str line, struct buf *out)
         return; /* half a line after a power cut */
     if (r->o.since_us && time_parse(l.time, &us, NULL) == 0 && us < r->o.since_us)
         return;
-    if (r->o.timestamps) {
+    if (r->o.timestamps && !r->in_line) {
         buf_append_str(out, l.time);
         buf_putc(out, ' ');
     }
     buf_append_str(out, l.text);
+    r->in_line = l.partial;
     if (!l.partial)
         buf_putc(out, '\n');
 }

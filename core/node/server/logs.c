@@ -29,16 +29,14 @@ void logs_tail_text(struct str raw, unsigned lines, char *dst, size_t size)
     struct logs_line l;
     if (end && raw.p[end - 1] == '\n')
         end--;
-    while (end > 0 && lines > 0) {
+    while (end > 0 && lines > 0 && at > 0) {
         size_t start = line_start(raw, end);
         if (logs_parse(str_make(raw.p + start, end - start), &l) == 0) {
-            size_t room = l.partial ? 0 : 1;
-            if (l.text.n + room > at)
-                break;
-            if (room)
+            if (!l.partial)
                 dst[--at] = '\n';
-            at -= l.text.n;
-            memcpy(dst + at, l.text.p, l.text.n);
+            const size_t n = l.text.n < at ? l.text.n : at;
+            at -= n;
+            memcpy(dst + at, l.text.p + l.text.n - n, n);
             lines -= !l.partial;
         }
         end = start ? start - 1 : 0;

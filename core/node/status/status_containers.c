@@ -99,7 +99,8 @@ static struct json *build_one(struct step *s, const struct container *c, bool en
     struct arena *a = s->a;
     struct json *o = json_new(a, JSON_OBJECT), *state, *last;
     const struct json *spec = step_container(s, c);
-    bool waiting = container_waiting(c) || c->state == CONTAINER_CREATING;
+    const bool terminated = c->state == CONTAINER_EXITED || (ended && c->now.exited); /* also during a back-off */
+    const bool waiting = !terminated && (container_waiting(c) || c->state == CONTAINER_CREATING);
     json_set_bool(a, o, "started", probes_started(c));
     json_set_bool(a, o, "ready", probes_ready(c) && c->kind != CONTAINER_EPHEMERAL);
     json_set_cstr(a, o, "name", c->name);
@@ -114,6 +115,8 @@ static struct json *build_one(struct step *s, const struct container *c, bool en
     /* Clients take this for a sign that the container exists. A pending resize is recalled from it. */
     if (shown->id[0] || resize_status(s->pod).state != RESIZE_NONE)
         put_resources(a, o, resize_container_resources(c));
+    if (resize_status(s->pod).state >= RESIZE_IN_PROGRESS && json_path(spec, "resources.requests")) /* admitted */
+        json_set(a, o, "allocatedResources", json_clone(a, json_path(spec, "resources.requests")));
     put_mounts(a, o, spec);
     if (c->stop_signal && c->stop_signal != SIGTERM)
         json_set_cstr(a, o, "stopSignal", container_signal_name(a, c->stop_signal));
@@ -132,7 +135,7 @@ static struct json *build_one(struct step *s, const struct container *c, bool en
             put_terminated(a, last, &c->last);
         return o;
     }
-    if (c->state == CONTAINER_EXITED)
+    if (terminated)
         put_terminated(a, state, &c->now);
     else
         json_set_path(a, state, "running.startedAt", json_new_cstr(a, time_text(a, c->now.started_ns)));

@@ -13,6 +13,8 @@
 #include "node/status/cloud.h"
 #include "node/status/status_int.h"
 
+enum { GATES_MESSAGE_BYTES = 4096 };
+
 const char *status_condition_name(enum status_condition c)
 {
     static const char *const names[CONDITIONS] = {
@@ -58,7 +60,7 @@ const char *status_phase(struct step *s)
         return "Pending";
     if (running || stopped == 0)
         return running ? "Running" : "Pending";
-    if (containers_any_to_run(s))
+    if (containers_any_to_run(s) || pod_any_running(p)) /* sidecars stop first */
         return "Running";
     return succeeded == stopped ? "Succeeded" : "Failed";
 }
@@ -147,16 +149,20 @@ static struct verdict ready(struct step *s, struct verdict containers)
         return containers;
     CLEANUP_JSON_LIST_INDEX struct json_list_index conditions =
         json_list_index_of(json_path(s->tree, "status.conditions"), "type");
-    for (struct json *g = json_first(json_get(s->spec, "readinessGates")); g; g = g->next) {
-        const char *type = json_path_cstr(g, "conditionType");
-        if (cstr_eq(json_path_cstr(json_list_index_get(&conditions, str_of(type)), "status"),
-                    "True"))
-            continue;
-        const char *message = arena_printf(
-            s->a, "corresponding condition of pod readiness gate \"%s\" does not exist or is not \"True\".", type);
-        return (struct verdict){false, "ReadinessGatesNotReady", message ? message : ""};
+    struct buf text CLEANUP_BUF = {.max_bytes = LIMIT_BODY_BYTES};
+    for (struct json *g = json_first(json_get(s->spec, "readinessGates")); g && buf_len(&text) < GATES_MESSAGE_BYTES; g = g->next) {
+        const char *type = json_path_cstr(g, "conditionType"), *comma = buf_len(&text) ? ", " : "";
+        const struct json *condition = json_list_index_get(&conditions, str_of(type));
+        const char *value = json_path_cstr(condition, "status");
+        if (!condition)
+            buf_printf(&text, "%scorresponding condition of pod readiness gate \"%s\" does not exist.", comma, type);
+        else if (!cstr_eq(value, "True"))
+            buf_printf(&text, "%sthe status of pod readiness gate \"%s\" is not \"True\", but %.63s", comma, type, value);
     }
-    return containers;
+    if (!buf_len(&text) && !text.failed)
+        return containers;
+    const char *message = arena_strdup(s->a, buf_cstr(&text));
+    return (struct verdict){false, "ReadinessGatesNotReady", message ? message : ""};
 }
 
 static const struct json *shown_condition(struct step *s, enum status_condition which)

@@ -139,12 +139,13 @@ static void container_create(void *self, const struct runtime_container *c, runt
     later(r, ctx)->done = done;
 }
 
-static void container_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx)
+static void container_kill(void *self, const char *id, int signal, uint8_t stop_reason,
+                           runtime_done_fn *done, void *ctx)
 {
     struct answer *a = later(self, ctx);
-    (void)signal;
+    (void)stop_reason;
     a->done = done;
-    a->killed = mem_strdup(id);
+    a->killed = signal ? mem_strdup(id) : NULL;
 }
 
 static void image_get(void *self, const char *image, runtime_image_fn *done, void *ctx)

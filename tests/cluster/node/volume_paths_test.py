@@ -211,9 +211,11 @@ def cleanup(h: hosts.Hosts) -> None:
     on_node(h, f"mount --make-rshared /; mkdir {data}/sub; mount -t tmpfs sub {data}/sub; echo kept >{data}/sub/file")
     apply(h, pod("binder", "sleep 10000", ({"emptyDir": {}}, {"mountPropagation": "Bidirectional"}),
                  host(data, mountPropagation="Bidirectional"),
-                 (host(data)[0], {"readOnly": True, "recursiveReadOnly": "Enabled"}), container=PRIVILEGED))
+                 *((host(data)[0], {"readOnly": True, "recursiveReadOnly": mode}) for mode in ("Enabled", "Disabled", None)),
+                 container=PRIVILEGED))
     wait_ready(h, "binder")
     same(inside(h, "binder", "cd /2/sub; cat file; touch file 2>&1 || true"), "kept\ntouch: file: Read-only file system\n")
+    same(inside(h, "binder", "for d in /3 /3/sub /4 /4/sub; do touch $d/file; echo $?; done").split(), ["1", "0", "1", "1"])
     own = uid(h, "binder")
     inside(h, "binder", "mkdir -p '/0/deep/a b'; mount --rbind /1 '/0/deep/a b'")
     expect(any(m.endswith("/deep/a\\040b/sub") for m in mount_points(h)), "the pod's mount has not reached the node")

@@ -4,12 +4,14 @@ import glob
 import json
 import os
 import signal
+import subprocess
 import sys
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
 import incidents  # noqa: E402
+import layers  # noqa: E402
 from control import expect  # noqa: E402
 from pods import (Object, apply, boot, get, helper, inside, kubectl, pod, same, thing, until, wait_event,  # noqa: E402
                   wait_ready, wait_status)
@@ -59,6 +61,30 @@ def group_of_volumes(h: hosts.Hosts) -> None:
                      nodeName="", restartPolicy="Never", securityContext={"fsGroup": 7, "fsGroupChangePolicy": policy}))
         wait_status(h, name, "Succeeded")
         same(h.api().logs(name).strip(), group)
+
+
+def as_with_containerd(h: hosts.Hosts) -> None:
+    files = layers.tar({"etc/passwd": b"web:x:7:8::/:\n", "etc/group": b"more:x:9:web\n"})
+    image = layers.Registry(hosts.NETWORK + ".1").add("web", [layers.busybox(), files], User="web")
+    identity = "echo $(busybox id -u) $(busybox id -G)"
+    apply(h, pod("covered", identity + "; busybox sleep 10000", EMPTY, {
+        "image": image, "imagePullPolicy": "IfNotPresent", "tty": True, "volumeMounts": [{"name": "v", "mountPath": "/etc"}]}),
+        pod("vpn", container={"securityContext": {"readOnlyRootFilesystem": True}}, securityContext={"fsGroup": 5},
+            volume={"downwardAPI": {"items": [{"path": "d/name", "fieldRef": {"fieldPath": "metadata.name"}}]}}),
+        pod("gated", readinessGates=[{"conditionType": "a"}, {"conditionType": "b"}]))
+    wait_ready(h, "covered", "vpn")
+    same([until(lambda: h.api().logs("covered")), inside(h, "covered", identity)], ["7 8 9\n"] * 2)
+    same(inside(h, "vpn", "for f in hosts hostname resolv.conf; do touch /etc/$f; echo $?; done").split(), ["0", "1", "1"])
+    same(inside(h, "vpn", "mknod /dev/tun c 10 200 && true </dev/tun || exit; [ ! -L /dev/core ] || ls -L /dev/core >/dev/null"), "")
+    same(inside(h, "vpn", "stat -c %a:%g /v/d/"), "2755:5\n")
+    wait_status(h, "gated", "does not exist., corresponding")
+
+
+def other_kubelets(h: hosts.Hosts) -> None:
+    h.api().create(thing("Node", "other", status={"nodeInfo": {"containerRuntimeVersion": "containerd://2.1.0"}}))
+    done = subprocess.run([h.binary, "image", "load", "--kubeconfig", h.kubeconfig("node1"), f"{h.dir}/busybox.tar"],
+                          capture_output=True, text=True, check=False)
+    expect(done.returncode == 0 and "node2: " in done.stdout and "skipping node other" in done.stderr, str(done))
 
 
 def old_containers(h: hosts.Hosts) -> None:
@@ -156,7 +182,7 @@ def unknown_fields(h: hosts.Hosts) -> None:
 
 if __name__ == "__main__":
     hosts.enter_namespace()
-    sys.exit(hosts.run(hosts.Hosts(2, control=1, config="pods: {unsafe_sysctls: [net.core.*]}\n"), [
+    sys.exit(hosts.run(hosts.Hosts(2, control=1, config="pods: {unsafe_sysctls: [net.core.*]}\nregistries: [{host: '*', plain_http: true}]\n"), [
         ("a control plane and a worker", boot),
         ("each host namespace alone", host_namespaces),
         ("a container's own restart policy and rules, and the restart of all", restart_rules),
@@ -167,4 +193,6 @@ if __name__ == "__main__":
         ("what cannot run says why in its status", rejections),
         ("or in an event", warnings),
         ("fields of features that are not served are named", unknown_fields),
+        ("users, terminals, read-only files and tun are as with containerd", as_with_containerd),
+        ("image load skips nodes with another kubelet", other_kubelets),
     ]))

@@ -144,7 +144,7 @@ static void output_that_is_lost_with_the_shim_is_reported(void **state)
 {
     struct fixture *f = *state;
     exit_with_unread_output(f, false);
-    f->rt.ops->container_kill(f->rt.self, TEST_UID, SIGKILL, fixture_done, f);
+    f->rt.ops->container_kill(f->rt.self, TEST_UID, SIGKILL, 0, fixture_done, f);
     fixture_wait(f, &f->exec_ended);
     assert_int_not_equal(f->exec_exit.code, 0);
 }

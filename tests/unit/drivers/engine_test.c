@@ -76,7 +76,7 @@ static void a_signal_ends_a_container(void **state)
     assert_int_equal(fixture_create(f, 'c', "\"args\":[\"sleep\",\"100\"],\"cwd\":\"/\"", "", "", false), 0);
     assert_int_equal(fixture_start(f, 'c'), 0);
     f->answered = false;
-    f->rt.ops->container_kill(f->rt.self, fixture_id('c'), SIGKILL, fixture_done, f);
+    f->rt.ops->container_kill(f->rt.self, fixture_id('c'), SIGKILL, 0, fixture_done, f);
     fixture_wait(f, &f->answered);
     assert_int_equal(f->rc, 0);
     fixture_wait(f, &f->exited);
@@ -234,7 +234,7 @@ static void a_new_engine_goes_on_with_running_containers(void **state)
     assert_string_equal(f->exited_id, fixture_id('f'));
     assert_int_equal(f->exit.code, 5);
     f->answered = f->exited = false;
-    f->rt.ops->container_kill(f->rt.self, fixture_id('a'), SIGKILL, fixture_done, f);
+    f->rt.ops->container_kill(f->rt.self, fixture_id('a'), SIGKILL, 0, fixture_done, f);
     fixture_wait(f, &f->answered);
     fixture_wait(f, &f->exited);
     fixture_restart(f);
@@ -316,11 +316,12 @@ static void only_an_exit_that_nobody_asked_for_is_recovered_as_success(void **st
     for (int i = 0; i < TEST_DEADLINE_MS / 10 && !log[0]; i++, usleep(10000))
         fixture_log(f, 'c', log, sizeof log);
     f->answered = f->exited = false;
-    f->rt.ops->container_kill(f->rt.self, fixture_id('c'), SIGTERM, fixture_done, f);
+    f->rt.ops->container_kill(f->rt.self, fixture_id('c'), SIGTERM, 3, fixture_done, f);
     fixture_wait(f, &f->answered);
     fixture_wait(f, &f->exited);
     assert_int_equal(f->exit.code, 0);
     assert_int_equal(recovered_exit_code(f, 'c'), 137);
+    assert_int_equal(f->state_exit.stop_reason, 3);
 
     assert_int_equal(fixture_run(f, 'd', "true", NULL, 0), 0);
     snprintf(path, sizeof path, "%s/pods/" TEST_UID "/containers/%s/exit", f->data, fixture_id('d'));

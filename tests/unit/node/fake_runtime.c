@@ -110,7 +110,8 @@ static void state(void *self, const struct runtime_state_fns *fns, runtime_done_
         if (!p->removed)
             fns->pod(ctx, p->uid, p->namespace, p->name, p->addrs, p->stopped ? 0 : p->addr_count, !p->stopped);
     LIST_EACH (c, &rt->containers, link) {
-        struct runtime_exit e = {.code = c->code, .earlier_sandbox = c->earlier_sandbox, .started_ns = 1, .finished_ns = 2};
+        struct runtime_exit e = {.code = c->code, .earlier_sandbox = c->earlier_sandbox, .stop_reason = c->stop_reason,
+                                 .started_ns = 1, .finished_ns = 2};
         if (!c->removed)
             fns->container(ctx, c->pod_uid, c->id, c->name, c->attempt, c->image_id,
                            c->running ? RUNTIME_RUNNING : c->exited ? RUNTIME_EXITED : RUNTIME_CREATED,
@@ -218,12 +219,16 @@ static void end(struct fake_runtime *rt, struct fake_container *c, int code, int
     rt->events->container_exited(rt->events_ctx, c->pod_uid, c->id, &e);
 }
 
-static void container_kill(void *self, const char *id, int signal, runtime_done_fn *done, void *ctx)
+static void container_kill(void *self, const char *id, int signal, uint8_t stop_reason, runtime_done_fn *done, void *ctx)
 {
     struct fake_runtime *rt = of(self);
     struct fake_container *c = by_id(rt, id);
-    note(rt, "container_kill %s %d", c ? c->name : "(unknown)", signal);
+    if (c && stop_reason)
+        c->stop_reason = stop_reason;
     done_later(rt, done, ctx, NULL);
+    if (!signal)
+        return;
+    note(rt, "container_kill %s %d", c ? c->name : "(unknown)", signal);
     if (c && !rt->ignore_kill && (signal == SIGKILL || !rt->ignore_term))
         end(rt, c, 128 + signal, signal);
     if (!c)

@@ -51,6 +51,7 @@ struct fake_container {
     uint32_t attempt;
     bool running, exited, removed, earlier_sandbox;
     int code;
+    uint8_t stop_reason;
 };
 struct fake_pod {
     struct list link;

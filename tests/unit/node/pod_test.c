@@ -228,7 +228,7 @@ static void a_shorter_grace_overtakes_the_first(void **state)
     api_delete_pod(&w, "p1", 30);
     world_run(&w, 1000);
     api_delete_pod(&w, "p1", 0);
-    world_run(&w, 1000);
+    world_run(&w, 1500);
     assert_null(api_get(&w, "pods", "default", "p1"));
 }
 

@@ -138,9 +138,20 @@ static void oom_scores_count_the_pods_request_and_protect_sidecars(void **state)
     assert_int_equal(qos_oom_score_adj(spec, sidecar, 1000), 900);
 }
 
+static void resources_are_allocated_before_they_are_applied(void **state)
+{
+    (void)state;
+    run("p", "", SMALL);
+    w.rt.update_error = "busy";
+    change("p", "100m", "200m");
+    assert_string_equal(STATUS("p", "containerStatuses.0.allocatedResources.cpu"), "200m");
+    assert_string_equal(STATUS("p", "containerStatuses.0.resources.requests.cpu"), "100m");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(resources_are_allocated_before_they_are_applied),
         T(an_inherited_limit_follows_the_resize_policy),
         T(the_pods_memory_grows_before_its_containers),
         T(deferred_resizes_go_by_priority_then_class_then_age),

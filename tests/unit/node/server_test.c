@@ -163,6 +163,8 @@ static void logs_can_be_cut(void **state)
     assert_true(has(answer, "last words"));
     answer = ask("GET", "/containerLogs/default/p1/app?tailLines=0", "");
     assert_false(has(answer, "last words"));
+    w.rt.log_text = "2026-01-01T00:00:00Z stdout P long \n2026-01-01T00:00:01Z stdout F line\n";
+    assert_true(has(ask("GET", "/containerLogs/default/p1/app?timestamps=true", ""), "00Z long line\n"));
 }
 
 static void followed_logs_end_with_the_container(void **state)

@@ -592,6 +592,8 @@ static void log_lines_are_read_and_their_end_kept(void **state)
     assert_string_equal(text, "two\nthree\n");
     logs_tail_text(STR("t stdout F one\nt stdout P half\nt stdout P last"), 2, text, sizeof text);
     assert_string_equal(text, "one\nhalflast");
+    logs_tail_text(STR("t stdout F a long line\n"), 2, text, 6);
+    assert_string_equal(text, "line\n");
 }
 
 static void stop_signals_come_from_pod_or_image(void **state)
@@ -603,9 +605,20 @@ static void stop_signals_come_from_pod_or_image(void **state)
     assert_int_equal(spec_stop_signal(parse("{\"config\":{\"StopSignal\":\"SIGRTMIN+3\"}}"), parse("{}")), 37);
 }
 
+static void the_image_overrides_defaults_and_the_last_value_wins(void **state)
+{
+    (void)state;
+    w.rt.image_config = "{\"config\":{\"Entrypoint\":[\"\"],\"Cmd\":[\"run\"],"
+                        "\"Env\":[\"PATH=/a\",\"HOSTNAME=::\",\"TERM=vt100\",\"PATH=/b\",\"HOME=\",\"BARE\"]}}";
+    const struct json *s = spec_of("", "\"tty\":true");
+    assert_string_equal(text_of(json_path(s, "process.args")), "[\"run\"]");
+    assert_string_equal(text_of(json_path(s, "process.env")), "[\"PATH=/b\",\"TERM=vt100\",\"HOSTNAME=::\"]");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(the_image_overrides_defaults_and_the_last_value_wins),
         T(the_image_gives_what_the_pod_does_not_say),
         T(command_and_args_replace_those_of_the_image),
         T(args_alone_keep_the_entry_point),

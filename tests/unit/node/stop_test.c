@@ -1,0 +1,166 @@
+/* The sequence that stops a container, and what its reason means for the next run. */
+#include "resources_fixture.h"
+
+#define ON_FAILURE "'restartPolicy':'OnFailure',"
+#define HOOK(name) ",'lifecycle':{'" name "':{'exec':{'command':['/hook']}}}"
+#define CHECK      "{'exec':{'command':['/check']},'failureThreshold':1}"
+#define SIDECARS                                                               \
+    "'initContainers':[{'name':'first','image':'i','restartPolicy':'Always'}," \
+    "{'name':'second','image':'i','restartPolicy':'Always'" HOOK("preStop") "}],"
+
+/* Its containers exit only when the test says so, or by SIGKILL. Its hooks and probes fail. */
+static void start(const char *name, const char *pod, const char *container)
+{
+    static const char format[] = "%s'containers':[{'name':'%s','image':'i'%s}]";
+    w.rt.ignore_term = true;
+    w.rt.exec_code = 1;
+    api_put_pod(&w, name, quoted(arena_printf(&a, format, pod, name, container)));
+    world_run(&w, 1000);
+}
+
+static unsigned signals(const char *name, int signal)
+{
+    return rt_count(&w, arena_printf(&a, "container_kill %s %d", name, signal));
+}
+
+static void the_reason_decides_about_a_restart_after_a_clean_exit(void **state)
+{
+    static const struct {
+        const char *pod, *container, *phase;
+    } rows[] = {
+        {ON_FAILURE, ",'livenessProbe':" CHECK, "Running"},
+        {ON_FAILURE, ",'startupProbe':" CHECK, "Running"},
+        {ON_FAILURE, ",'restartPolicy':'Never','livenessProbe':" CHECK, "Succeeded"},
+        {ON_FAILURE, HOOK("postStart"), "Succeeded"},
+    };
+    enum { NO_RESTART, BEFORE_THE_EXIT, AFTER_THE_EXIT, MOMENTS }; /* of the kubelet */
+    (void)state;
+    for (size_t i = 0; i < MOMENTS * (sizeof rows / sizeof rows[0]); i++) {
+        const char *name = arena_printf(&a, "p%zu", i);
+        start(name, rows[i / MOMENTS].pod, rows[i / MOMENTS].container);
+        assert_int_equal(signals(name, 15), 1);
+        w.rt.exec_code = 0;
+        if (i % MOMENTS == BEFORE_THE_EXIT) {
+            world_restart_node(&w);
+            world_run(&w, 3000);
+            assert_int_equal(signals(name, 15), 2);
+        }
+        struct fake_container *c = rt_container(&w, name);
+        if (i % MOMENTS == AFTER_THE_EXIT) {
+            c->running = false;
+            c->exited = true;
+            world_restart_node(&w);
+        } else {
+            rt_exit(&w, name, 0);
+        }
+        world_run(&w, 3000);
+        assert_string_equal(STATUS(name, "phase"), rows[i / MOMENTS].phase);
+        if (rt_container(&w, name)->running) /* the reason does not pass to the next run */
+            rt_exit(&w, name, 0);
+        world_run(&w, 3000);
+        assert_string_equal(STATUS(name, "phase"), "Succeeded");
+    }
+}
+
+static void the_reason_is_stored_before_the_hook_runs(void **state)
+{
+    (void)state;
+    start("p", "", ",'lifecycle':{'preStop':{'sleep':{'seconds':9}}},'livenessProbe':" CHECK);
+    assert_int_equal(signals("p", 15), 0);
+    assert_int_not_equal(rt_container(&w, "p")->stop_reason, 0);
+}
+
+static void sidecars_get_their_hook_at_once_and_their_signal_in_turn(void **state)
+{
+    (void)state;
+    start("p", SIDECARS, "");
+    api_delete_pod(&w, "p", 10);
+    world_run(&w, 1000);
+    assert_int_equal(rt_count(&w, "exec /hook"), 1);
+    assert_int_equal(signals("second", 15), 0);
+    rt_exit(&w, "p", 0);
+    world_run(&w, 8500);
+    assert_int_equal(signals("second", 15), 1);
+    assert_int_equal(signals("first", 15), 0);
+    world_run(&w, 2000);
+    assert_int_equal(signals("second", 9), 1);
+    assert_int_equal(signals("first", 15), 1);
+    assert_int_equal(signals("first", 9), 0);
+    world_run(&w, 1000);
+    assert_int_equal(signals("first", 9), 1);
+}
+
+static void without_a_grace_period_there_are_still_a_hook_and_a_signal(void **state)
+{
+    (void)state;
+    start("p", "", HOOK("preStop"));
+    api_delete_pod(&w, "p", 0);
+    world_run(&w, 1900);
+    assert_int_equal(rt_count(&w, "exec /hook"), 1);
+    assert_int_equal(signals("p", 15), 1);
+    assert_int_equal(signals("p", 9), 0);
+    world_run(&w, 500);
+    assert_int_equal(signals("p", 9), 1);
+}
+
+static void a_failed_post_start_hook_leaves_the_pods_grace_period(void **state)
+{
+    (void)state;
+    w.rt.keep_execs = true;
+    start("p", "", HOOK("postStart"));
+    change("p", "PeriodSeconds\":30", "PeriodSeconds\":90");
+    w.rt.keep_execs = false;
+    rt_exec_exit(&w, 1);
+    world_run(&w, 85 * 1000);
+    assert_int_equal(signals("p", 9), 0);
+    world_run(&w, 6000);
+    assert_int_equal(signals("p", 9), 1);
+}
+
+static void a_pod_runs_until_its_sidecars_have_stopped(void **state)
+{
+    (void)state;
+    start("p", ON_FAILURE SIDECARS, "");
+    rt_exit(&w, "p", 0);
+    world_run(&w, 29 * 1000);
+    assert_string_equal(STATUS("p", "phase"), "Running");
+    world_run(&w, 5000);
+    assert_string_equal(STATUS("p", "phase"), "Succeeded");
+}
+
+static void a_pod_that_ends_during_a_back_off_shows_the_last_exit(void **state)
+{
+    (void)state;
+    start("p", "'activeDeadlineSeconds':6,", "");
+    rt_exit(&w, "p", 1);
+    world_run(&w, 1000);
+    rt_exit(&w, "p", 2);
+    world_run(&w, 7000);
+    assert_string_equal(STATUS("p", "containerStatuses.0.state.terminated.exitCode"), "2");
+}
+
+static void a_long_termination_message_is_read_from_its_end_and_cut_to_its_share(void **state)
+{
+    (void)state;
+    start("p", ON_FAILURE SIDECARS, "},{'name':'fourth','image':'i'");
+    w.rt.termination = arena_printf(&a, "lost%-4096s", "kept");
+    rt_exit(&w, "p", 0);
+    world_run(&w, 1000);
+    assert_string_equal(STATUS("p", "containerStatuses.0.state.terminated.message"),
+                        arena_printf(&a, "%-3072s", "kept"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        T(the_reason_decides_about_a_restart_after_a_clean_exit),
+        T(the_reason_is_stored_before_the_hook_runs),
+        T(sidecars_get_their_hook_at_once_and_their_signal_in_turn),
+        T(without_a_grace_period_there_are_still_a_hook_and_a_signal),
+        T(a_failed_post_start_hook_leaves_the_pods_grace_period),
+        T(a_pod_runs_until_its_sidecars_have_stopped),
+        T(a_pod_that_ends_during_a_back_off_shows_the_last_exit),
+        T(a_long_termination_message_is_read_from_its_end_and_cut_to_its_share),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
