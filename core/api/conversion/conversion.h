@@ -17,7 +17,7 @@
 #ifndef API_CONVERSION_CONVERSION_H
 #define API_CONVERSION_CONVERSION_H
 
-#include "api/admission/webhook/webhook.h"
+#include "api/webhook_call.h"
 #include "api/crd/crd.h"
 
 enum {
@@ -74,7 +74,7 @@ void conversion_prune(struct arena *a, const struct crd_version *v, struct json 
 struct conversion_hook {
     struct conversions *owner; /* NULL: the API server is gone */
     struct list link;          /* of the owner's; its dead ones until the loop has freed them */
-    struct webhook hook;
+    struct webhook_client hook;
 };
 
 /* ---- conversion_review.c ---- */

@@ -86,8 +86,7 @@ static struct conversion_hook *hook_of(struct conversions *c, struct crd *crd)
     if (!h)
         return NULL;
     h->owner = c;
-    h->hook = (struct webhook){
-        .name = crd->name, .spec = crd->webhook, .timeout_s = CONVERSION_TIMEOUT_S};
+    h->hook = (struct webhook_client){.spec = crd->webhook, .timeout_s = CONVERSION_TIMEOUT_S};
     list_push_back(&c->hooks, &h->link);
     crd->hook = h;
     crd->drop_hook = drop_hook;

@@ -20,9 +20,9 @@ static void changed(void *ctx, const struct store_event *e)
 static void index_free(struct hook_index *x)
 {
     for (size_t i = 0; i < x->mutating_count; i++)
-        webhook_close(&x->mutating[i]);
+        webhook_close(&x->mutating[i].client);
     for (size_t i = 0; i < x->validating_count; i++)
-        webhook_close(&x->validating[i]);
+        webhook_close(&x->validating[i].client);
     arena_done(&x->arena);
     mem_free(x);
 }
@@ -90,9 +90,9 @@ static int read_webhook(struct arena *a, const struct json *spec, struct webhook
         .ignores_failure = cstr_eq(json_path_cstr(spec, "failurePolicy"), "Ignore"),
         .reinvoked = cstr_eq(json_path_cstr(spec, "reinvocationPolicy"), "IfNeeded"),
         .dry_run = cstr_eq(effects, "None") || cstr_eq(effects, "NoneOnDryRun"),
-        .timeout_s = (int)json_path_i64(spec, "timeoutSeconds", WEBHOOK_TIMEOUT_S)};
-    if (h->timeout_s < 1 || h->timeout_s > 30)
-        h->timeout_s = WEBHOOK_TIMEOUT_S;
+        .client = {.spec = spec, .timeout_s = (int)json_path_i64(spec, "timeoutSeconds", WEBHOOK_TIMEOUT_S)}};
+    if (h->client.timeout_s < 1 || h->client.timeout_s > 30)
+        h->client.timeout_s = WEBHOOK_TIMEOUT_S;
     for (const struct json *v = json_first(json_get(spec, "admissionReviewVersions"));
          v && !h->review_version; v = v->next)
         h->review_version = str_is(json_str(v), "v1")        ? "v1"

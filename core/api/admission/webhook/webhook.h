@@ -6,7 +6,6 @@
  *   webhook.c        which there are, read again when one of the objects changed
  *   webhook_run.c    a write through its webhooks: one after the other, then all at once
  *   webhook_review.c AdmissionReview, questions and answers
- *   webhook_call.c   one call over HTTPS
  *   webhook_ask.c    evictions, tokens, CONNECT
  *   policy.c         validating policies and their bindings; policy_mutate.c: mutating ones
  *   match.c, match_scope.c   what concerns whom; what expressions see
@@ -16,7 +15,7 @@
 
 #include "api/admission/match.h"
 #include "api/request.h"
-#include "wire/http/url_client.h"
+#include "api/webhook_call.h"
 
 enum {
     WEBHOOK_TIMEOUT_S = 10,
@@ -29,8 +28,7 @@ struct webhook {
     struct match_conditions conditions;
     const char *review_version; /* "v1", "v1beta1"; NULL: none that we speak */
     bool ignores_failure, reinvoked, dry_run;
-    int timeout_s;
-    struct url_tls *tls; /* for its caBundle; created by the first call */
+    struct webhook_client client;
 };
 
 struct policy;
@@ -95,17 +93,6 @@ struct str review_write(struct arena *a, const struct webhook *h, const struct h
 /* -E_INVALID: not an answer to that; err says why. Warnings go to the request. */
 int review_read(const struct webhook *h, struct write *w, struct str body, bool mutating,
                 const char *uid, struct hook_verdict *ret, struct err *err) MUST_CHECK;
-
-/* ---- webhook_call.c ---- */
-struct webhook_call;
-/* rc 0: a 2xx answer, else message says what went wrong as upstream does. */
-typedef void webhook_done_fn(void *ctx, int rc, struct str body, const char *message);
-/* done comes once, unless the call is freed. Nonzero: it does not; err says why. */
-/* -E_TOO_MANY: `holder` is over its share of calls. */
-int webhook_call_new(struct api *api, const char *holder, struct webhook *h, struct str body, webhook_done_fn *done,
-                     void *ctx, struct webhook_call **ret, struct err *err) MUST_CHECK;
-void webhook_call_free(struct webhook_call *c);
-void webhook_close(struct webhook *h);
 
 /* ---- policy.c, policy_mutate.c ---- */
 int policies_read(struct api *api, struct hook_index *x) MUST_CHECK;

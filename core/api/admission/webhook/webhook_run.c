@@ -246,7 +246,7 @@ static int start(struct hook_call *c, struct failure *f)
     if (auth_reviews_pending(run->q.w->r)) /* the write will start again */
         return 0;
     c->began_us = api_now_us(run->q.w->api);
-    rc = webhook_call_new(run->q.w->api, run->q.w->r->holder.text, c->hook, body, on_answer, c, &c->call, &err);
+    rc = webhook_call_new(run->q.w->api, run->q.w->r->holder.text, &c->hook->client, body, on_answer, c, &c->call, &err);
     if (rc == 0) {
         run->waiting++;
         return 1;

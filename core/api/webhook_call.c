@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/admission/webhook/webhook.h"
 #include "api/endpoint.h"
 #include "api/object.h"
 #include "api/server.h"
+#include "api/webhook_call.h"
 #include "base/str_buffer.h"
 
 enum { SHOWN_URL_BYTES = 600, SHOWN_BODY_BYTES = 400, MAX_RETRIES = 10 /* as client-go */ };
@@ -50,7 +50,7 @@ static int find_service(struct api *api, struct arena *a, const struct json *to,
 }
 
 /* Without a caBundle, the default roots apply. */
-static int make_tls(struct api *api, struct arena *a, struct webhook *h, struct err *err)
+static int make_tls(struct api *api, struct arena *a, struct webhook_client *h, struct err *err)
 {
     const struct str text = json_path_str(h->spec, "clientConfig.caBundle");
     size_t n = 0;
@@ -66,7 +66,7 @@ static int make_tls(struct api *api, struct arena *a, struct webhook *h, struct 
     return rc < 0 ? err_wrap(err, rc, "unable to load root certificates") : 0;
 }
 
-void webhook_close(struct webhook *h)
+void webhook_close(struct webhook_client *h)
 {
     url_tls_free(h->tls);
     h->tls = NULL;
@@ -136,7 +136,7 @@ static void merge_slashes(char *url)
     *to = '\0';
 }
 
-static int begin(struct webhook_call *c, struct arena *a, struct webhook *h, struct str body,
+static int begin(struct webhook_call *c, struct arena *a, struct webhook_client *h, struct str body,
                  struct err *err)
 {
     const struct http_header headers[] = {{STR("Accept"), STR("application/json, */*")},
@@ -167,7 +167,7 @@ static int begin(struct webhook_call *c, struct arena *a, struct webhook *h, str
     return url_request_start(c->api->http, &o, &c->request, err);
 }
 
-int webhook_call_new(struct api *api, const char *holder, struct webhook *h, struct str body,
+int webhook_call_new(struct api *api, const char *holder, struct webhook_client *h, struct str body,
                      webhook_done_fn *done, void *ctx, struct webhook_call **ret, struct err *err)
 {
     struct arena a CLEANUP_ARENA = {0};
