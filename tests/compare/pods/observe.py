@@ -83,6 +83,10 @@ def state(twin: Twin, status: Object) -> Facts:
     return anonymize(twin, dict([*flatten("status", status), *order(twin, twin.journal())]))
 
 
+def zero_digits(match: re.Match[str]) -> str:
+    return re.sub(r"\d", "0", match[0])
+
+
 def logs(twin: Twin) -> Facts:
     facts = {}
     for name, c in twin.containers.items():
@@ -91,7 +95,7 @@ def logs(twin: Twin) -> Facts:
         except ApiError as e:
             text = f"{e.status} {e.message}"
         # limitBytes may cut a timestamp.
-        facts[f"log of {name}"] = re.sub(r"\d{4}-[-\dT:.]*Z?", lambda time: re.sub(r"\d", "0", time[0]), text)
+        facts[f"log of {name}"] = re.sub(r"\d{4}-[-\dT:.]*Z?", zero_digits, text)
     return anonymize(twin, facts)
 
 

@@ -62,14 +62,15 @@ class Twin:
         if self.grace == LONG_GRACE and name in self.of_kind(""):  # the hook of a sidecar must not wait for this container
             variables |= {"AWAIT": f"{s} preStop" for s in self.of_kind("sidecar")
                           if self.containers[s]["handlers"].get("preStop") in ("http", "exec")}
-        spec = {"name": name, "image": self.bed.image({"Cmd": ["app"], **c["image"]}), **c["spec"],
-                "env": [*({"name": k, "value": str(v)} for k, v in variables.items()), *c["spec"].get("env", [])],
-                "volumeMounts": [{"name": "out", "mountPath": "/out"}]}
+        spec: Object = {
+            "name": name, "image": self.bed.image({"Cmd": ["app"], **c["image"]}), **c["spec"],
+            "env": [*({"name": k, "value": str(v)} for k, v in variables.items()), *c["spec"].get("env", [])],
+            "volumeMounts": [{"name": "out", "mountPath": "/out"}]}
         if name in self.of_kind("sidecar"):
             spec["restartPolicy"] = "Always"
         for handler, kind in c["handlers"].items():
             (spec.setdefault("lifecycle", {}) if handler in HOOKS else spec)[handler] = self._handler(name, handler, kind)
-        for mount in map(dict, c.get("mounts", [])):
+        for mount in (dict(m) for m in c.get("mounts", [])):
             volumes.append({"name": f"v{len(volumes)}", **mount.pop("volume", {})})
             spec["volumeMounts"].append({"name": volumes[-1]["name"], **mount})
         return spec
