@@ -421,6 +421,8 @@ static void dispatch_current(struct api_request *r)
 {
     static const char *const health[] = {"/healthz", "/livez", "/readyz"};
     const bool aggregated = aggregate_requested(r);
+    if (aggregated && r->url.name.n && cstr_eq(r->url.verb, "watch") && url_flag(&r->url, "watch"))
+        r->url.verb = "get"; /* other servers ignore that parameter for a single object */
     if (!accept_parse(r, r->kind != NULL) && !aggregated && !component_requested(r)) {
         r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
         fail_status(

@@ -173,7 +173,7 @@ bool aggregate_requested(struct api_request *r)
     if (!path_of(&r->url, &group, &version))
         return false;
     const struct aggregate *g = aggregate_serving(r->api, group, version);
-    if (str_starts(r->url.path, STR("/openapi/")))
+    if (str_starts(r->url.path, STR("/openapi/v3/")))
         return g && g->openapi.has_v3;
     return str_is(group, METRICS_GROUP) && str_is(version, "v1beta1") ? !stays_here(r, g) : g != NULL;
 }

@@ -68,7 +68,7 @@ def send(c: Control, token: str, wanted: int, path: str, body: object = None, me
 
 
 def start(c: Control) -> None:
-    def webhook(name: str, version: str, policy: str, **more: object) -> object:
+    def webhook(name: str, version: str, policy: str, **more: Any) -> object:
         return {"type": "Webhook", "name": name, "webhook": {
             "timeout": "30s", "subjectAccessReviewVersion": version, "failurePolicy": policy,
             "connectionInfo": {"type": "KubeConfigFile", "kubeConfigFile": "/" + name}, **more}}
@@ -215,7 +215,7 @@ def policies(c: Control) -> None:
     for status, method, path, body in ((201, "POST", "secrets?dryRun=All", thing("Secret", "s")), (200, "DELETE", "secrets", None),
                                        (404, "POST", "pods/absent/eviction", thing("Eviction", "absent", "policy/v1")),
                                        (404, "POST", "pods/absent/exec?command=a&stdout=1", None),
-                                       (201, "POST", "serviceaccounts/default/token", {"spec": {}})):
+                                       (201, "POST", "serviceaccounts/default/token", {"spec": {"expirationSeconds": 600}})):
         grant(otherwise=ALLOW)
         send(c, "ann", 422, DEFAULT + path, body, method)
         hooks.decide["/first"] = lambda spec: DENY if spec["resourceAttributes"]["verb"] == "be-banned" else ALLOW

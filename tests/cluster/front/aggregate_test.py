@@ -356,6 +356,7 @@ def transparent(c: Control) -> None:
     got = wardle.console_headers
     expect((got["Upgrade"], got["Sec-WebSocket-Protocol"]) == ("websocket", "vnc"), got)
     expect(upgrade(c, CONSOLE, "Impersonate-User: joe\r\n").startswith(b"HTTP/1.1 403"), "an upgrade is authorized")
+    expect(b"cannot get" in c.request("GET", FLUNDERS + "/a?watch=1", Impersonate_User="joe")[2], "the verb that the server sees")
     for rest in "/../../../b", "/%2e%2e%2fb":
         expect(c.request("GET", CONSOLE + rest)[0] == 400, rest)
 
