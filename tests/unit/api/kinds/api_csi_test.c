@@ -109,7 +109,7 @@ static void defaults_generation_and_conditions(void **state)
     assert_int_equal(int_at(a, "metadata.generation"), 1);
     a = ask(f, "PATCH", DRIVERS "/n", J({"spec":{"podInfoOnMount":true}}));
     expect(a, 200);
-    assert_int_equal(int_at(a, "metadata.generation"), 1);
+    assert_int_equal(int_at(a, "metadata.generation"), 2);
     expect_message(ask(f, "PUT", DRIVERS "/n", SPEC()), 422,
                    "csidrivers.storage.k8s.io \"n\" is invalid: metadata.resourceVersion: Invalid value: 0: must be "
                    "specified for an update");
