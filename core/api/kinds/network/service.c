@@ -91,6 +91,8 @@ static void prepare_create(struct write *w)
 {
     json_set_path(w->a, w->object, "status.loadBalancer", json_new(w->a, JSON_OBJECT));
     service_address_settle(w);
+    if (service_external(w->object))
+        json_remove(json_get(w->object, "spec"), "internalTrafficPolicy");
 }
 
 /* ---- updates ---- */
@@ -175,6 +177,10 @@ static void prepare_update(struct write *w)
         drop_node_ports(w->a, spec, old);
     }
     drop_of_type(spec, old);
+    if (service_external(w->object))
+        json_remove(spec, "internalTrafficPolicy");
+    if (w->subresource[0]) /* ipMode depends on the stored type, not on the one that was sent */
+        set_defaults(w);
     if (str_is(json_path_str(old, "type"), "LoadBalancer") && !str_is(json_path_str(spec, "type"), "LoadBalancer"))
         json_set_path(w->a, w->object, "status.loadBalancer", json_new(w->a, JSON_OBJECT));
     if (service_health_checked(old) && service_health_checked(spec))

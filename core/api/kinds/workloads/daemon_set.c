@@ -17,10 +17,9 @@ static void set_defaults(struct write *w)
     set_missing_i64(a, spec, "revisionHistoryLimit", 10);
     struct json *strategy = json_object_at(a, spec, "updateStrategy");
     set_missing(a, strategy, "type", "RollingUpdate");
-    if (!str_is(json_path_str(strategy, "type"), "RollingUpdate"))
-        return;
-    struct json *rolling = json_object_at(a, strategy, "rollingUpdate");
-    set_missing_i64(a, rolling, "maxUnavailable", 1);
+    const bool rolls = str_is(json_path_str(strategy, "type"), "RollingUpdate");
+    struct json *rolling = rolls ? json_object_at(a, strategy, "rollingUpdate") : json_get(strategy, "rollingUpdate");
+    set_missing_i64(a, rolling, "maxUnavailable", rolls ? 1 : 0);
     set_missing_i64(a, rolling, "maxSurge", 0);
 }
 
