@@ -38,4 +38,7 @@ def notes(kind: Any, step: Any, upstream: Any) -> str:
         found.add("stale cache")
     if step.version.startswith("queues.test/"):
         found.add("in " + step.version.partition("/")[2])
+        if step.subresource == "scale" and upstream.stored and upstream.status == 200 and upstream.body["spec"] and not any(
+                (e["manager"], e.get("subresource")) == (step.query["fieldManager"], "scale") for e in upstream.stored["metadata"].get("managedFields", [])):
+            found.add("same replicas")
     return "".join(f" [{note}]" for note in sorted(found))
