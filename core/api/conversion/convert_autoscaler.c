@@ -264,6 +264,8 @@ int autoscaler_to_v2(struct arena *a, struct json *object)
 {
     spec_to_v2(a, object);
     status_to_v2(a, object);
+    if (!json_path_i64(object, "status.currentReplicas", 0)) /* only v1 shows a zero */
+        json_remove(json_get(object, "status"), "currentReplicas");
     drop_notes(object);
     return a->failed ? -E_NOMEM : 0;
 }
@@ -293,6 +295,7 @@ int autoscaler_to_v1(struct arena *a, struct json *object)
         if (is_cpu_utilization(m, "resource.current.averageUtilization"))
             json_set_i64(a, status, "currentCPUUtilizationPercentage",
                          json_path_i64(m, "resource.current.averageUtilization", 0));
+    json_set_i64(a, status, "currentReplicas", json_path_i64(status, "currentReplicas", 0));
     json_remove(spec, "metrics");
     json_remove(spec, "behavior");
     json_remove(status, "currentMetrics");

@@ -200,6 +200,8 @@ int manager_show_posted(struct write *w, bool mutating)
     struct json *meta = json_object_at(w->a, w->view, "metadata");
     struct managed_context c;
     json_set_str(w->a, meta, "namespace", w->ns);
+    if (w->show_view == manager_show_posted) /* what mutations add has no manager */
+        w->show_view = NULL;
     if (!mutating && json_get(meta, "managedFields"))
         return 0;
     int rc = context(w, &c);

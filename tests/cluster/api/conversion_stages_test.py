@@ -215,6 +215,11 @@ def reviews(c):
         operator.patches = {"early": {"/deleteOptions": {"gracePeriodSeconds": 77}}}
         send(c, "POST", pods + "/p/eviction", {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}})
         same((reviewed("early")["namespace"], send(c, "GET", pods + "/p")["metadata"]["deletionGracePeriodSeconds"]), ("default", 77))
+        same(reviewed("late").get("managedFields"), None)
+        scalers = "/apis/autoscaling/%s/namespaces/default/horizontalpodautoscalers"
+        send(c, "POST", scalers % "v2", {"metadata": {"name": "h"}, "spec": {
+            "maxReplicas": 1, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "a"}}})
+        same(send(c, "GET", scalers % "v1" + "/h")["status"].get("currentReplicas"), 0)
         operator.patches = {"early": {"/metadata/managedFields": [{"operation": "Neither"}]}}
         made = send(c, "POST", maps + "?fieldManager=a", {"metadata": {"name": "m"}, "data": {"a": ""}})
         same(list(owned(send(c, "PUT", maps + "/m?fieldManager=b", {"metadata": {"name": "m"}, "data": {"a": "", "b": ""}}))), ["a", "b"])
