@@ -10,8 +10,9 @@ import itertools
 import os
 import random
 import re
+import subprocess
 import sys
-from collections import Counter
+import tempfile
 from pathlib import Path
 from typing import Callable
 
@@ -54,7 +55,6 @@ class Test:
     def __init__(self, node: host_node.HostNode, suspects: bool, progress: Progress) -> None:
         self.suspects, self.progress = suspects, progress
         self.workload, self.scenes, schema = Workload(node), all_scenes(node.api) | node_scenes(), Schema(node.api)
-        self.tally: Counter[str] = Counter()
         self.fields: dict[str, list[Field]] = {}
         seen: set[str] = set()
         for name, scene in self.scenes.items():
@@ -62,8 +62,8 @@ class Test:
             found = [f for key, item in scene.objects.items() for f in schema.fields(key, item, set() if whole else seen)]
             self.fields[name] = [f for f in found if re.search(scene.only, str(f))] + scene.extra
 
-    def sweep(self, name: str, fields: list[Field], only: str | None) -> None:
-        singly = only in (None, "singly")
+    def sweep(self, name: str, fields: list[Field], only: str) -> None:
+        singly = only == "singly"
         sweep = Sweep(self.workload, self.scenes[name], self.suspects)
 
         def screen(batch: list[Field]) -> None:
@@ -72,8 +72,8 @@ class Test:
                 expect(not (found := incidents.take()), found)
                 return not any(faulty <= set(batch) for faulty in sweep.faulty)
             self.progress.run(" ".join([name, *map(str, batch)]), passes)
-        growing = sweep.classify(fields)
-        unlisted = [name for name in sweep.invalid if not re.fullmatch("|".join(lines("not_grown.txt")), name)]
+        growing = sweep.classify(fields, check_refusals=only != "pairs")
+        unlisted = [name for name in sweep.invalid if only != "pairs" and not re.fullmatch("|".join(lines("not_grown.txt")), name)]
         for invalid in unlisted:
             print(f"# INVALID {invalid}: {sweep.invalid[invalid]}")
         for field in growing if singly else ():
@@ -82,10 +82,10 @@ class Test:
             screen([field])
         for batch in sweep.batches(growing, only != "batches") if only != "singly" else ():
             screen(batch)
-        if sweep.scene.each_pair and only in (None, "pairs"):
+        if sweep.scene.each_pair and only == "pairs":
             for pair in itertools.product((f for f in growing if f in sweep.scene.extra), (f for f in growing if re.fullmatch(sweep.scene.each_pair, f.path))):
                 screen(list(pair))
-        self.tally += sweep.tally
+        print(f"# {name}, {only}:", ", ".join(f"{n} {what}" for what, n in sweep.tally.items() if n))
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
         expect(not unlisted, f"add valid values to values.py, or list in not_grown.txt: {' '.join(unlisted)}")
 
@@ -98,18 +98,39 @@ class Test:
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
 
 
+def run_workers(count: int) -> int:
+    """Each has its own node, so that one works while another waits for a timer."""
+    with tempfile.TemporaryDirectory() as claims:
+        workers = [subprocess.Popen([sys.executable, *sys.argv, "--jobs=1", "--claims", claims]) for _ in range(count)]
+        return int(any([worker.wait() for worker in workers]))
+
+
+def claim(directory: Path | None, step: int) -> bool:
+    """False if another worker has the step."""
+    try:
+        if directory:
+            (directory / str(step)).mkdir()
+    except FileExistsError:
+        return False
+    return True
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scenes", nargs="?", help="a regular expression for the scenes to sweep, such as 'Service|kubelet' or '.*'")
     parser.add_argument("--fields", default="", help="a regular expression that selects fields")
-    parser.add_argument("--only", choices=("singly", "pairs", "batches"), help="batches: each field once, together with its neighbors")
+    parser.add_argument("--only", choices=("singly", "pairs", "batches"), help="batches: each field once, together with others")
     parser.add_argument("--no-strings", action="store_true")
     parser.add_argument("--suspects", action="store_true", help="faster: report what grows too fast at the small size, unconfirmed")
     parser.add_argument("--case", action="append", help="a line as in regressions.txt")
     parser.add_argument("--long-cases", action="store_true", help="run regressions_long.txt first")
     parser.add_argument("--progress", type=Path, default=os.devnull, help="a file that records what passes; what it lists is skipped")
     parser.add_argument("--seed", type=int, default=1, help="of the sample")
+    parser.add_argument("--jobs", type=int, default=1, help="the number of nodes that share the work")
+    parser.add_argument("--claims", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.jobs > 1:
+        return run_workers(options.jobs)
     host_node.enter_namespace()
     node = host_node.HostNode()
     config = Path(node.data, "keelson.yaml")
@@ -121,18 +142,19 @@ def main() -> int:
         cases = (options.case or []) + (lines("regressions_long.txt") if options.long_cases else [])
         is_default = not (options.scenes or cases)
         steps = {line: functools.partial(test.case, line) for line in (lines("regressions.txt") if is_default else cases)}
-        for name, fields in test.fields.items():
+        for name, fields in sorted(test.fields.items(), key=lambda scene: -len(scene[1]) * test.scenes[scene[0]].idle_seconds ** 0.5):  # the longest first
             chosen = [f for f in fields if re.search(options.fields, str(f)) and not (options.no_strings and f.is_string)]
             if chosen and re.fullmatch(options.scenes or "", name):
-                steps[f"{name}: {len(chosen)} fields, {options.only or 'singly and in pairs'}"] = functools.partial(test.sweep, name, chosen, options.only)
+                for mode in [options.only] if options.only else ["singly", "pairs"]:
+                    steps[f"{name}: {len(chosen)} fields, {mode}"] = functools.partial(test.sweep, name, chosen, mode)
         if is_default:
             chance = random.Random(options.seed)
             for name in chance.sample(sorted(test.fields), SAMPLED_SCENES):
                 chosen = chance.sample(test.fields[name], min(SAMPLED_FIELDS, len(test.fields[name])))
                 steps[f"a sample of {name}"] = functools.partial(test.sweep, name, chosen, "batches")
-        results = [test.progress.run(name, functools.partial(attempt, name, step)) for name, step in steps.items()]
-        print("#", ", ".join(f"{n} {what}" for what, n in test.tally.items()))
-        return int(not (results and all(results)))
+        results = [test.progress.run(name, functools.partial(attempt, name, step))
+                   for i, (name, step) in enumerate(steps.items()) if claim(options.claims, i)]
+        return int(not (steps and all(results)))
     except Exception:
         print(Path(node.log.name).read_text()[-2000:])
         raise

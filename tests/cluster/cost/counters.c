@@ -4,7 +4,6 @@
  * A step is a basic block, or 32 bytes that are copied or cleared. Every PERIOD steps, the call
  * stack goes into a ring. Threads may lose a few steps to each other, but never a sample.
  */
-#include <malloc.h>
 #include <stdint.h>
 #include <stdlib.h>
 
@@ -21,7 +20,7 @@ void *on_memcpy(void *to, const void *from, size_t n) __asm__("__wrap_memcpy");
 void *real_memcpy(void *to, const void *from, size_t n) __asm__("__real_memcpy");
 void *on_memset(void *to, int byte, size_t n) __asm__("__wrap_memset");
 void *real_memset(void *to, int byte, size_t n) __asm__("__real_memset");
-/* core/base/mem.c is compiled to call these. */
+/* core/base/mem.c is compiled to call these. It passes no NULL. */
 void *counted_malloc(size_t size);
 void *counted_calloc(size_t count, size_t size);
 void *counted_realloc(void *p, size_t size);
@@ -79,33 +78,78 @@ void *on_memset(void *to, int byte, size_t n)
     return real_memset(to, byte, n);
 }
 
-static void *count_bytes(void *p, size_t replaced)
+/* Freed blocks are reused by size class: musl would map and unmap most of them each time. */
+enum { CLASSES = 23, MIN_CLASS = 5, CACHED_BYTES = 32 << 20 /* per class and thread */ };
+
+struct block {
+    struct block *next;
+    size_t size;
+};
+
+static _Thread_local struct {
+    struct block *first;
+    size_t count;
+} cached[CLASSES];
+
+static int class_of(size_t size)
 {
-    if (p)
-        cost_counters.live_bytes += (int64_t)malloc_usable_size(p) - (int64_t)replaced;
-    if (cost_counters.live_bytes > cost_counters.peak_bytes)
-        cost_counters.peak_bytes = cost_counters.live_bytes;
-    return p;
+    return 64 - __builtin_clzl((size + sizeof(struct block) - 1) | 1 << (MIN_CLASS - 1));
+}
+
+static void *count_bytes(struct block *b, size_t size, size_t replaced)
+{
+    if (!b)
+        return NULL;
+    b->size = size;
+    const int64_t live = cost_counters.live_bytes += (int64_t)size - (int64_t)replaced;
+    if (live > cost_counters.peak_bytes)
+        cost_counters.peak_bytes = live;
+    return b + 1;
 }
 
 void *counted_malloc(size_t size)
 {
-    return count_bytes(malloc(size), 0);
+    const int class = class_of(size);
+    if (class >= CLASSES || !cached[class].first)
+        return count_bytes(malloc((size_t)1 << class), size, 0);
+    struct block *b = cached[class].first;
+    cached[class].first = b->next;
+    cached[class].count--;
+    return count_bytes(b, size, 0);
 }
 
 void *counted_calloc(size_t count, size_t size)
 {
-    return count_bytes(calloc(count, size), 0);
+    void *p = counted_malloc(count * size);
+    return p ? real_memset(p, 0, count * size) : NULL;
 }
 
 void *counted_realloc(void *p, size_t size)
 {
-    const size_t replaced = malloc_usable_size(p);
-    return count_bytes(realloc(p, size), replaced);
+    struct block *b = (struct block *)p - 1;
+    const size_t old = b->size;
+    if (class_of(size) == class_of(old))
+        return count_bytes(b, size, old);
+    cost_counters.live_bytes -= (int64_t)old; /* only one of the two counts toward the peak */
+    void *moved = counted_malloc(size);
+    cost_counters.live_bytes += (int64_t)old;
+    if (moved) {
+        real_memcpy(moved, p, old < size ? old : size);
+        counted_free(p);
+    }
+    return moved;
 }
 
 void counted_free(void *p)
 {
-    cost_counters.live_bytes -= (int64_t)malloc_usable_size(p);
-    free(p);
+    struct block *b = (struct block *)p - 1;
+    const int class = class_of(b->size);
+    cost_counters.live_bytes -= (int64_t)b->size;
+    if (class >= CLASSES || cached[class].count << class >= CACHED_BYTES) {
+        free(b);
+        return;
+    }
+    b->next = cached[class].first;
+    cached[class].first = b;
+    cached[class].count++;
 }

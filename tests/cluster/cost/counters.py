@@ -1,6 +1,5 @@
 """Reads the counters (counters.c) of a node's processes from their memory."""
 
-import glob
 import os
 import struct
 import subprocess
@@ -48,7 +47,11 @@ class Process:
 
     def sleeps(self) -> bool:
         try:
-            return all(Path(p).read_text().rpartition(") ")[2][0] == "S" for p in glob.glob(f"/proc/{self.pid}/task/*/stat"))
+            for thread in os.listdir(f"/proc/{self.pid}/task"):
+                with open(f"/proc/{self.pid}/task/{thread}/stat", "rb", 0) as file:
+                    if b") S " not in file.read(64):
+                        return False
+            return True
         except OSError:  # a thread has just exited
             return False
 
@@ -66,8 +69,9 @@ class Counters:
         while time.monotonic() < deadline:
             before = sum(p.head()[0] for p in everyone)
             time.sleep(seconds)
-            if all(p.sleeps() for p in everyone) and sum(p.head()[0] for p in everyone) - before < 20 + 200 * seconds:
+            if sum(p.head()[0] for p in everyone) - before < 20 + 200 * seconds and all(p.sleeps() for p in everyone):
                 return
+            seconds = max(seconds, min(2 * seconds, 0.03))
         raise TimeoutError("the node does not become idle")
 
     def describe(self, stack: Stack) -> str:

@@ -19,9 +19,14 @@ class Field:
     grow: Grow  # adds an element for each number
     is_string: bool = False
     limit: int = 1 << 30  # a size that is valid, if the API bounds it
+    choices: dict[str, str] = dataclasses.field(default_factory=dict)  # by the path of an object, the one of its alternatives that this needs
 
     def __str__(self) -> str:
         return f"{self.target}:{self.path}"
+
+    def excludes(self, other: "Field") -> bool:
+        return self.target == other.target and any(other.choices.get(path, key) != key and values.exclude_each_other(key, other.choices[path])
+                                                   for path, key in self.choices.items())
 
     def mistakes(self) -> list["Field"]:
         """The same with equal elements, and with invalid ones."""
@@ -31,9 +36,14 @@ class Field:
 
 def fill(template: Any, numbers: Sequence[int]) -> list[Any]:
     """A copy for each number, with the placeholders of values.py replaced. A negative number gives invalid names."""
-    text = json.dumps(template).replace('"<n>"', "<n>").replace("{", "{{").replace("}", "}}")
+    return list(json.loads(filled(json.dumps(template), tuple(numbers))))
+
+
+@functools.lru_cache(2000)
+def filled(template: str, numbers: tuple[int, ...]) -> str:
+    text = template.replace('"<n>"', "<n>").replace("{", "{{").replace("}", "}}")
     text = text.replace("<i>", "{0:05}{5}").replace("<n>", "{1}").replace("<ip>", "10.128.{2}.{3}").replace("<previous>", "{4:05}")
-    return list(json.loads("[" + ",".join(text.format(i, 10000 + i, i // 125, i % 125 * 2 + 2, abs(i - 1), "!" * (i < 0)) for i in numbers) + "]"))
+    return "[" + ",".join(text.format(i, 10000 + i, i // 125, i % 125 * 2 + 2, abs(i - 1), "!" * (i < 0)) for i in numbers) + "]"
 
 
 def put(parent: Object, key: str, template: Any, numbers: Sequence[int]) -> None:
@@ -80,7 +90,7 @@ def grow_at(steps: list[Step], key: str, template: Any, item: Object, numbers: S
         else:
             found.update({} if found else initial)
             at = found
-        if any(re.fullmatch(names, following) for names in values.ALTERNATIVES):
+        if values.is_alternative(following):
             for other in [k for k in at if k != following and values.exclude_each_other(k, following)]:
                 del at[other]
         if step.key in values.DISCRIMINATORS and following != values.DISCRIMINATORS[step.key] and "apiGroup" not in at:
@@ -131,11 +141,13 @@ class Schema:
                 if identity in seen and not re.search(values.IN_EVERY_KIND, path):
                     continue
                 seen.add(identity)
+                keys = path.split(".")
+                choices = {".".join(keys[:i]): keys[i] for i, step in enumerate(steps, 1) if not step.union and values.is_alternative(keys[i])}
                 if is_string:
                     text = values.lookup(values.TEXTS, f"{owner}.{key}") or values.LETTERS
-                    yield Field(target, path, functools.partial(grow_at, steps, key, text), True)
+                    yield Field(target, path, functools.partial(grow_at, steps, key, text), True, choices=choices)
                 elif "properties" not in schema and isinstance(example, (list, dict)):
-                    yield Field(target, path, functools.partial(grow_at, steps, key, example or {"n<i>": "v"}))
+                    yield Field(target, path, functools.partial(grow_at, steps, key, example or {"n<i>": "v"}), choices=choices)
                 name, schema = self.resolve(schema["items"], key) if "items" in schema else (name, schema)
                 if "properties" in schema and sum(s.key == key for s in steps) < 3:
                     shared = name in values.SHARED_TYPES

@@ -5,14 +5,16 @@ the linear work of the others hides nothing. If a call grows too fast, the batch
 Those fail if the same happens at CONFIRM elements, where it outweighs all background work."""
 
 import dataclasses
+import functools
 import itertools
 import re
 from collections import Counter
 from typing import Iterator
 
+from batches import Batches
 from fields import Field
 from scenes import Scene
-from workload import ALL_STEPS, PEAK_BYTES, Cost, Site, Workload
+from workload import ALL_STEPS, PEAK_BYTES, Cost, Site, Workload, build, encode
 
 SCREEN, CONFIRM = 400, 3000
 CONFIRM_BOUNDED = 990  # for what is refused at CONFIRM
@@ -26,7 +28,6 @@ MAX_MEMORY = 400  # for each byte of input, however it grows
 STORED_SIZE, MIN_STORED_BYTES = 200, 1 << 17
 # Some work waits for a timer. A slow, large run includes it, so a verdict needs a small run that waits for it too.
 TIMER_SECONDS = 1.1
-GROUP_LISTS, GROUP_STRINGS = 8, 24
 # Pairs of fields whose result has an entry for each pair of their elements.
 PRODUCTS: list[tuple[str, str]] = [
     ("StatefulSet:spec.volumeClaimTemplates", "StatefulSet:selected-labels"),  # each claim gets the selector's labels
@@ -119,9 +120,9 @@ class Sweep:
 
     def screen(self, fields: list[Field], create_only: bool = False) -> str:
         """Adds to the faults. Returns the API's reason if it refuses the objects."""
-        if not create_only:
-            self.check_stored(fields)
         sites, cost = self.excessive(fields, SCREEN, create_only, verdict=True)
+        if not (create_only or cost.refusal):
+            self.check_stored(fields)
         if self.suspects:
             if new := {site: n for site, n in sites.items() if not any(site in known for _, known in self.judged)}:
                 self.judged.append((set(fields), set(new)))
@@ -139,15 +140,16 @@ class Sweep:
             self.judged.append((set(causes), {site, *own, *neighbors}))
         return cost.refusal
 
-    def classify(self, fields: list[Field]) -> list[Field]:
-        """The fields that can grow, each with its limit. For the others, this checks the cost of the refusal."""
+    def classify(self, fields: list[Field], check_refusals: bool) -> list[Field]:
+        """The fields that can grow, each with its limit."""
         growing = []
         for field in fields:
             if not self.workload.refusal(self.scene, [field], SCREEN):
                 self.tally["grown"] += 1
                 growing.append(field)
                 continue
-            self.screen([field], create_only=True)
+            if check_refusals:
+                self.screen([field], create_only=True)
             if field.is_string:
                 self.tally["strings refused when long"] += 1
             elif refusal := self.workload.refusal(self.scene, [field], 1):
@@ -160,27 +162,18 @@ class Sweep:
         return growing
 
     def batches(self, fields: list[Field], all_pairs: bool) -> Iterator[list[Field]]:
-        """Valid batches that cover the fields, or all their pairs. What does not fit one batch leads the next."""
-        lists, strings = [f for f in fields if not f.is_string], [f for f in fields if f.is_string]
-        groups = [part[i:i + n] for part, n in ((lists, GROUP_LISTS), (strings, GROUP_STRINGS)) for i in range(0, len(part), n)]
-        covered: set[frozenset[Field]] = set()
-        joined = itertools.combinations(groups, 2) if all_pairs else zip(groups[::2], groups[1::2] + [[]])
-        for wanted in [a + b for a, b in joined] or groups:
-            waiting = wanted
-            while waiting := [f for f in waiting if {f} not in self.faulty]:
-                batch = self.extend(waiting[:1], waiting[1:] + [f for f in wanted if all_pairs and f not in waiting])
-                waiting = [f for f in waiting if f not in batch]
-                pairs = {frozenset(pair) for pair in itertools.combinations(batch, 2)}
-                if not pairs <= covered or len(batch) == 1:
-                    covered |= pairs
-                    yield batch
-        self.tally["pairs"] += len(covered)
-        self.tally["pairs that shared no valid batch"] += len(fields) * (len(fields) - 1) // 2 - len(covered)
-
-    def extend(self, batch: list[Field], more: list[Field]) -> list[Field]:
-        both = batch + more
-        if not (any(known <= set(both) for known in self.faulty) or any(is_product(a, b) for a in more for b in both)
-                or self.workload.refusal(self.scene, both, 2) or self.workload.refusal(self.scene, both, SCREEN)):
-            return both
-        half = len(more) // 2
-        return self.extend(self.extend(batch, more[:half]), more[half:]) if half else batch
+        """Valid batches that cover the fields, or all their pairs. Known faults are kept out of them."""
+        empty = len(encode(build(self.scene, [], SCREEN)))
+        batches = Batches({f: max(len(encode(build(self.scene, [f], SCREEN))) - empty, 1000) for f in fields if {f} not in self.faulty},
+                          [lambda batch: any(known <= set(batch) for known in self.faulty),
+                           *(functools.partial(self.workload.refusal, self.scene, size=size) for size in (2, SCREEN))])
+        products = [pair for pair in itertools.combinations(batches.sizes, 2) if is_product(*pair)]
+        for pair in products:
+            batches.separate(*pair)
+        for batch in batches.of_pairs() if all_pairs else batches.of_fields():
+            self.tally["batches"] += 1
+            yield batch
+        self.tally["pairs"] += batches.covered_pairs
+        if all_pairs:
+            self.tally["exempt pairs"] += len(products)
+            self.tally["pairs that are invalid together"] += len(fields) * (len(fields) - 1) // 2 - batches.covered_pairs - len(products)

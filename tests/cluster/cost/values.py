@@ -2,6 +2,7 @@
 
 In a template, <i> is the element's number, <previous> the one before, <ip> an address of its own and "<n>" an integer."""
 
+import functools
 import re
 from typing import Any, NamedTuple
 
@@ -20,6 +21,12 @@ def lookup(table: Object, name: str) -> Any:
     return next((value for pattern, value in table.items() if re.fullmatch(pattern, name)), None)
 
 
+@functools.cache
+def is_alternative(key: str) -> bool:
+    return any(re.fullmatch(names, key) for names in ALTERNATIVES)
+
+
+@functools.cache
 def exclude_each_other(a: str, b: str) -> bool:
     return any(re.fullmatch(names, a) and re.fullmatch(names, b) for names in ALTERNATIVES)
 

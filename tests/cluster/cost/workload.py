@@ -26,6 +26,10 @@ class Cost:
     stacks: dict[str, dict[Stack, int]]
 
 
+def encode(value: object) -> str:
+    return json.dumps(value, separators=(",", ":"), check_circular=False)
+
+
 def build(scene: Scene, fields: Sequence[Field], size: int, divisor: int = 1, changed: bool = False) -> list[Object]:
     """changed: half of the elements are new, and the order is reversed."""
     objects = json.loads(json.dumps(scene.objects))
@@ -49,10 +53,13 @@ class Workload:
 
     def send(self, method: str, path: str, body: object = None, media_type: str = "json", user: str = "") -> str:
         """The reason, if it is refused."""
-        data = body if body is None or isinstance(body, (str, bytes)) else json.dumps(body, separators=(",", ":"))
+        data = body if body is None or isinstance(body, (str, bytes)) else encode(body)
         status, _, reply = self.api.request(method, path, data, 5 * DEADLINE, Content_Type=f"application/{media_type}",
                                             **({"Impersonate_User": user} if user else {}))
-        return "" if status < 300 else f"{status} " + re.sub(r"(.)\1{20,}", r"\1...", reply[:100000].decode(errors="replace").partition('"message":')[2].partition(',"reason"')[0])[:300]
+        if status < 300:
+            return ""
+        message = reply[:20000].decode(errors="replace").partition('"message":')[2].partition(',"reason"')[0]
+        return f"{status} " + re.sub("a{20,}", "a...", message)[:300]
 
     @staticmethod
     def is_stored(item: Object) -> bool:
@@ -73,15 +80,15 @@ class Workload:
 
     def change(self, item: Object, changed: Object) -> None:
         """Many fields are immutable, so these may be refused."""
-        path = self.path(item)
+        path, text = self.path(item), encode(changed)
         self.api.request("GET", path, Accept=TABLE)
         self.send("PUT", path + "?dryRun=All", self.api.request("GET", path, Accept=f"application/{PROTOBUF}")[2], PROTOBUF)
         self.send("PATCH", path + "?fieldManager=other&force=true", item, "apply-patch+yaml")
         self.send("PATCH", path + "?fieldManager=third&dryRun=All", "# YAML\n" + json.dumps(changed), "apply-patch+yaml")
-        self.send("PATCH", path + "?fieldManager=other&force=true&dryRun=All", changed, "apply-patch+yaml")
-        self.send("PATCH", path + "?dryRun=All", changed, "strategic-merge-patch+json")
-        self.send("PUT", path + "?dryRun=All", changed, user=USER if item["kind"] in ("Role", "RoleBinding") else "")
-        self.send("PATCH", path, changed, MERGE)
+        self.send("PATCH", path + "?fieldManager=other&force=true&dryRun=All", text, "apply-patch+yaml")
+        self.send("PATCH", path + "?dryRun=All", text, "strategic-merge-patch+json")
+        self.send("PUT", path + "?dryRun=All", text, user=USER if item["kind"] in ("Role", "RoleBinding") else "")
+        self.send("PATCH", path, text, MERGE)
         self.write_subresources(changed)
 
     def delete(self, objects: list[Object]) -> None:
@@ -89,11 +96,12 @@ class Workload:
             path = self.path(item)
             if "finalizers" in item["metadata"]:
                 self.send("PATCH", path, [{"op": "remove", "path": "/metadata/finalizers"}], "json-patch+json")
-            self.send("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})
+            if self.send("DELETE", path, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"}).startswith("404"):
+                return True
             if item["kind"] == "Namespace":
                 self.send("PUT", path + "/finalize", {"metadata": {"name": item["metadata"]["name"]}})
-            if item["kind"] != "CustomResourceDefinition":
-                self.send("PATCH", path, {"metadata": {"finalizers": None}}, MERGE)
+            if item["kind"] != "CustomResourceDefinition" and self.send("PATCH", path, {"metadata": {"finalizers": None}}, MERGE).startswith("404"):
+                return True
             return self.send("GET", path).startswith("404")
         for item in filter(self.is_stored, reversed(objects)):
             until(lambda: gone(item), what=f"the deletion of the {item['kind']}")
@@ -120,12 +128,12 @@ class Workload:
         added = self.stored_bytes() - before
         self.delete(objects)
         self.counters.wait_idle(scene.idle_seconds)
-        return len(json.dumps(objects, separators=(",", ":"))), added
+        return len(encode(objects)), added
 
     def measure(self, scene: Scene, fields: Sequence[Field], size: int, divisor: int = 1, create_only: bool = False) -> Cost:
         objects, processes = build(scene, fields, size, divisor), self.counters.processes
         self.counters.wait_idle(0.002)
-        cost = Cost(len(json.dumps(objects, separators=(",", ":"))), "", Counter(), {})
+        cost = Cost(len(encode(objects)), "", Counter(), {})
         for process in processes.values():
             process.reset()
         try:
