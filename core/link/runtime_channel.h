@@ -9,7 +9,7 @@
 #include "base/buf.h"
 #include "link/role_link.h"
 
-enum { RUNTIME_BODY_MAX = 24 * 1024 * 1024 };
+enum { RUNTIME_BODY_MAX = 40 * 1024 * 1024 };
 
 struct runtime_channel {
     struct loop *loop;

@@ -1,6 +1,8 @@
 /* See runtime_msg.h. */
 #include "link/runtime_msg.h"
 
+#include "base/map.h"
+
 enum { ADDR_BYTES = 24 };
 enum { POD_HOST_NETWORK = 1, POD_HOST_PID = 2, POD_HOST_IPC = 4, POD_OWN_USERS = 8 };
 enum { CONTAINER_READ_ONLY = 1, CONTAINER_TTY = 2, CONTAINER_STDIN = 4, CONTAINER_STDIN_ONCE = 8 };
@@ -502,10 +504,35 @@ static int get_optional_prefix(const struct imsg_in *m, uint8_t tag, struct net_
     return imsg_get(m, tag, &b) ? runtime_get_prefix(b, ret) : 0;
 }
 
-/* A service: its address, protocol, flags and affinity in one field. */
+/* A service is one field: its address, protocol, flags, a bit for each list that stays and for each that an
+ * earlier service has brought, its affinity and its IDs. The items of its other lists follow it. */
+enum { SERVICE_STAYS_AT = ADDR_BYTES + 2, SERVICE_REPEATS_AT, SERVICE_IDS_AT = ADDR_BYTES + 12 };
+enum { SERVICE_BYTES = SERVICE_IDS_AT + 4 * RULES_LISTS };
+
+/* Former services have their own version of a list. */
+static uint64_t list_key(const struct rules_service *s, enum rules_list which, bool former)
+{
+    return (uint64_t)s->list_ids[which] << 2 | (which == RULES_SOURCES ? 2 : 0) | former;
+}
+
+static void put_lists_head(struct buf *out, unsigned char *p, const struct rules_service *s, bool former, struct map *sent)
+{
+    p[SERVICE_STAYS_AT] = p[SERVICE_REPEATS_AT] = 0;
+    for (enum rules_list which = 0; which < RULES_LISTS; which++) {
+        const uint64_t key = list_key(s, which, former);
+        void *repeated = NULL;
+        if (rules_items(s, which).count)
+            out->failed |= map_set(sent, str_make(&key, sizeof key), sent, &repeated) < 0;
+        p[SERVICE_STAYS_AT] |= (unsigned char)(s->list_stays[which] << which);
+        p[SERVICE_REPEATS_AT] |= (unsigned char)((repeated != NULL) << which);
+        put_le(p + SERVICE_IDS_AT + 4 * which, s->list_ids[which], 4);
+    }
+}
+
 void runtime_put_rules(struct buf *out, const struct rules_table *t)
 {
-    unsigned char p[ADDR_BYTES + 8];
+    unsigned char p[SERVICE_BYTES];
+    struct map sent = {0};
     for (int six = 0; six < 2; six++) {
         runtime_put_prefix(out, RT_PODS, &t->pods[six]);
         runtime_put_prefix(out, RT_CLUSTER, &t->cluster[six]);
@@ -524,21 +551,23 @@ void runtime_put_rules(struct buf *out, const struct rules_table *t)
                                             (s->cluster_address ? SERVICE_CLUSTER : 0) |
                                             (s->ipvs ? SERVICE_IPVS : 0) | (s->silent ? SERVICE_SILENT : 0) |
                                             (s->local ? SERVICE_LOCAL : 0) | (s->host_port ? SERVICE_HOST_PORT : 0));
-        put_le(p + ADDR_BYTES + 2, 0, 2);
+        put_lists_head(out, p, s, i < t->former_count, &sent);
         put_le(p + ADDR_BYTES + 4, s->affinity_s, 4);
+        put_le(p + ADDR_BYTES + 8, s->affinity_id, 4);
         runtime_put(out, RT_SERVICE, str_make(p, sizeof p));
-        for (size_t k = 0; k < s->backend_count; k++)
+        for (size_t k = 0; k < s->backend_count && !(p[SERVICE_REPEATS_AT] & 1 << RULES_BACKENDS); k++)
             runtime_put_addr(out, RT_BACKEND, &s->backends[k]);
-        for (size_t k = 0; k < s->inside_count; k++)
+        for (size_t k = 0; k < s->inside_count && !(p[SERVICE_REPEATS_AT] & 1 << RULES_INSIDE); k++)
             runtime_put_addr(out, RT_INSIDE, &s->inside[k]);
-        for (size_t k = 0; k < s->source_count; k++)
+        for (size_t k = 0; k < s->source_count && !(p[SERVICE_REPEATS_AT] & 1 << RULES_SOURCES); k++)
             runtime_put_prefix(out, RT_SOURCE, &s->sources[k]);
     }
+    map_done(&sent, NULL);
 }
 
 static int get_service(struct str b, struct rules_service *s)
 {
-    if (b.n != ADDR_BYTES + 8 || runtime_get_addr(b, &s->vip) < 0)
+    if (b.n != SERVICE_BYTES || runtime_get_addr(b, &s->vip) < 0)
         return -E_SYNTAX;
     s->protocol = (enum rules_protocol)(unsigned char)b.p[ADDR_BYTES];
     s->node_port = b.p[ADDR_BYTES + 1] & SERVICE_NODE_PORT;
@@ -549,6 +578,11 @@ static int get_service(struct str b, struct rules_service *s)
     s->ipvs = b.p[ADDR_BYTES + 1] & SERVICE_IPVS;
     s->silent = b.p[ADDR_BYTES + 1] & SERVICE_SILENT;
     s->affinity_s = (uint32_t)get_le(b.p + ADDR_BYTES + 4, 4);
+    s->affinity_id = (uint32_t)get_le(b.p + ADDR_BYTES + 8, 4);
+    for (enum rules_list which = 0; which < RULES_LISTS; which++) {
+        s->list_stays[which] = b.p[SERVICE_STAYS_AT] & 1 << which;
+        s->list_ids[which] = (uint32_t)get_le(b.p + SERVICE_IDS_AT + 4 * which, 4);
+    }
     return s->protocol == RULES_TCP || s->protocol == RULES_UDP || s->protocol == RULES_SCTP ? 0 : -E_SYNTAX;
 }
 
@@ -571,6 +605,25 @@ static int get_part(uint8_t tag, struct str b, struct rules_service *s, struct r
     return rc;
 }
 
+/* repeats: the bits at SERVICE_REPEATS_AT. first: by list_key, the service that brought the list. */
+static int share_lists(struct rules_service *s, uint8_t repeats, bool former, struct map *first)
+{
+    for (enum rules_list which = 0; which < RULES_LISTS; which++) {
+        const uint64_t key = list_key(s, which, former);
+        if (!(repeats & 1 << which)) {
+            if (rules_items(s, which).count && map_set(first, str_make(&key, sizeof key), s, NULL) < 0)
+                return -E_NOMEM;
+            continue;
+        }
+        const struct rules_service *from = map_get(first, str_make(&key, sizeof key));
+        if (!from)
+            return -E_SYNTAX;
+        const bool of_backends = from->backend_count && from->list_ids[RULES_BACKENDS] == s->list_ids[which];
+        rules_items_set(s, which, rules_items(from, which == RULES_SOURCES ? which : of_backends ? RULES_BACKENDS : RULES_INSIDE));
+    }
+    return 0;
+}
+
 int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_table *ret_table)
 {
     struct rules_table t = {.service_count = 0};
@@ -578,6 +631,8 @@ int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_tab
     struct rules_lists l = {arena_zalloc(a, (count(m, RT_BACKEND) + 1) * sizeof *l.backends),
                             arena_zalloc(a, (count(m, RT_INSIDE) + 1) * sizeof *l.inside),
                             arena_zalloc(a, (count(m, RT_SOURCE) + 1) * sizeof *l.sources)};
+    uint8_t *repeats = arena_zalloc(a, count(m, RT_SERVICE) + 1);
+    struct map first = {0};
     struct imsg_cursor at = {0};
     uint8_t tag;
     struct str b;
@@ -593,7 +648,8 @@ int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_tab
             rc = runtime_get_addr(b, &t.dns);
         } else if (tag == RT_SERVICE) {
             struct rules_service *s = &services[t.service_count++];
-            rc = get_service(b, s);
+            if ((rc = get_service(b, s)) == 0)
+                repeats[s - services] = (uint8_t)b.p[SERVICE_REPEATS_AT];
             s->backends = l.backends;
             s->inside = l.inside;
             s->sources = l.sources;
@@ -603,6 +659,9 @@ int runtime_get_rules(struct arena *a, const struct imsg_in *m, struct rules_tab
     }
     t.partial = imsg_get(m, RT_PARTIAL, &b);
     t.former_count = t.partial ? field_u64(b) : 0;
+    for (size_t i = 0; i < t.service_count && rc == 0; i++)
+        rc = share_lists(&services[i], repeats[i], i < t.former_count, &first);
+    map_done(&first, NULL);
     if (rc < 0 || t.former_count > t.service_count)
         return rc < 0 ? rc : -E_SYNTAX;
     t.former = services;

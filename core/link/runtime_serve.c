@@ -8,7 +8,7 @@
 #include "link/runtime_msg.h"
 #include "port/check_socket.h"
 
-enum { ARENA_BYTES = 32 * 1024 * 1024 };
+enum { ARENA_BYTES = 64 * 1024 * 1024 };
 
 struct runtime_serve {
     struct loop *loop;

@@ -16,6 +16,8 @@ static inline enum rules_protocol rules_protocol_of(const char *name)
     return cstr_eq(name, "UDP") ? RULES_UDP : cstr_eq(name, "SCTP") ? RULES_SCTP : RULES_TCP;
 }
 
+enum rules_list { RULES_BACKENDS, RULES_INSIDE, RULES_SOURCES, RULES_LISTS };
+
 struct rules_service {
     enum rules_protocol protocol;
     struct net_addr vip;      /* cluster, external or load-balancer address and port */
@@ -35,7 +37,34 @@ struct rules_service {
     size_t inside_count;
     const struct net_prefix *sources; /* clients outside of them are dropped; none: everybody may */
     size_t source_count;
+    /* Lists with the same ID are sent and stored once. Their rules must agree in the address family, and for
+     * backends in the use of affinity and IPVS. If a list changes under its ID, all of its rules change with it. */
+    uint32_t list_ids[RULES_LISTS];
+    bool list_stays[RULES_LISTS]; /* of a former rule: the list remains in use, unchanged */
+    uint32_t affinity_id;         /* rules with the same one share their clients, also across tables */
 };
+
+struct rules_items {
+    const void *at;
+    size_t count;
+};
+
+static inline struct rules_items rules_items(const struct rules_service *s, enum rules_list which)
+{
+    return which == RULES_BACKENDS ? (struct rules_items){s->backends, s->backend_count}
+           : which == RULES_INSIDE ? (struct rules_items){s->inside, s->inside_count}
+                                   : (struct rules_items){s->sources, s->source_count};
+}
+
+static inline void rules_items_set(struct rules_service *s, enum rules_list which, struct rules_items items)
+{
+    if (which == RULES_BACKENDS)
+        s->backends = items.at, s->backend_count = items.count;
+    else if (which == RULES_INSIDE)
+        s->inside = items.at, s->inside_count = items.count;
+    else
+        s->sources = items.at, s->source_count = items.count;
+}
 
 static inline uint8_t rules_family(const struct rules_service *s)
 {

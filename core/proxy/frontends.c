@@ -1,21 +1,31 @@
 /* See frontends.h. */
 #include "proxy/frontends.h"
 
-#include <stdlib.h>
+#include "proxy/shared_list.h"
 
 enum { KEY_BYTES = 20, TAKEN_BYTES = 64 * 1024 * 1024 };
+
+struct lists {
+    struct shared_list *at[RULES_LISTS]; /* NULL: empty */
+};
+
+struct rule {
+    struct rules_service service;
+    struct lists lists;
+};
 
 struct target {
     uint8_t key[KEY_BYTES];
     struct list frontends, changed;
-    struct rules_service *given; /* NULL: the kernel has none */
+    bool in_kernel;
+    struct rule given; /* all zero unless in_kernel */
 };
 
 struct candidate {
     struct list link; /* in its target */
     struct target *target;
     const struct owner *owner;
-    struct rules_service *rule;
+    struct rule rule;
 };
 
 struct owner {
@@ -26,51 +36,48 @@ struct owner {
 
 /* ---- rules as values ---- */
 
-static void *place(char **at, const void *from, size_t bytes)
+/* After -E_NOMEM, the rule has only some of its lists. */
+static int rule_init(struct rule *r, const struct rules_service *s, struct map *copies)
 {
-    void *to = bytes ? memcpy(*at, from, bytes) : NULL;
-    *at += bytes;
-    return to;
+    r->service = *s;
+    for (enum rules_list which = 0; which < RULES_LISTS; which++) {
+        if (!rules_items(s, which).count)
+            continue;
+        struct shared_list *l = r->lists.at[which] = shared_list_of(copies, s, which);
+        if (!l)
+            return -E_NOMEM;
+        l->candidates++;
+        rules_items_set(&r->service, which, (struct rules_items){l->items, l->count});
+    }
+    return 0;
 }
 
-/* With its lists in one piece: of the arena, or without one for mem_free. */
-static struct rules_service *rule_copy(const struct rules_service *s, struct arena *a)
+static void lists_unref(const struct lists *lists)
 {
-    const size_t backends = s->backend_count * sizeof *s->backends;
-    const size_t inside = s->inside_count * sizeof *s->inside;
-    const size_t sources = s->source_count * sizeof *s->sources;
-    const size_t bytes = sizeof *s + backends + inside + sources;
-    char *at = a ? arena_alloc(a, bytes) : mem_alloc(bytes);
-    if (!at)
-        return NULL;
-    struct rules_service *copy = place(&at, s, sizeof *s);
-    copy->backends = place(&at, s->backends, backends);
-    copy->inside = place(&at, s->inside, inside);
-    copy->sources = place(&at, s->sources, sources);
-    return copy;
+    for (enum rules_list which = 0; which < RULES_LISTS; which++)
+        shared_list_unref(lists->at[which]);
 }
 
-static bool same_backends(const struct net_addr *a, const struct net_addr *b, size_t count)
+static void rule_done(struct rule *r)
 {
-    for (size_t i = 0; i < count; i++)
-        if (!net_addr_same_ip(&a[i], &b[i]) || a[i].port != b[i].port)
+    for (enum rules_list which = 0; which < RULES_LISTS; which++)
+        if (r->lists.at[which])
+            r->lists.at[which]->candidates--;
+    lists_unref(&r->lists);
+}
+
+static bool same_rule(const struct rule *now, const struct rule *before)
+{
+    const struct rules_service *a = &now->service, *b = &before->service;
+    for (enum rules_list which = 0; which < RULES_LISTS; which++)
+        if (a->list_ids[which] != b->list_ids[which] ||
+            (now->lists.at[which] != before->lists.at[which] &&
+             !before->lists.at[which]->same_items))
             return false;
-    return true;
-}
-
-static bool same_rule(const struct rules_service *a, const struct rules_service *b)
-{
-    if (a->affinity_s != b->affinity_s || a->masquerade != b->masquerade || a->local != b->local ||
-        a->cluster_address != b->cluster_address || a->ipvs != b->ipvs || a->silent != b->silent ||
-        a->backend_count != b->backend_count || a->inside_count != b->inside_count ||
-        a->source_count != b->source_count || a->host_port != b->host_port)
-        return false;
-    for (size_t i = 0; i < a->source_count; i++)
-        if (a->sources[i].bits != b->sources[i].bits ||
-            !net_addr_same_ip(&a->sources[i].addr, &b->sources[i].addr))
-            return false;
-    return same_backends(a->backends, b->backends, a->backend_count) &&
-           same_backends(a->inside, b->inside, a->inside_count);
+    return a->affinity_s == b->affinity_s && a->affinity_id == b->affinity_id &&
+           a->masquerade == b->masquerade && a->local == b->local &&
+           a->cluster_address == b->cluster_address && a->ipvs == b->ipvs &&
+           a->silent == b->silent && a->host_port == b->host_port;
 }
 
 int frontends_compare_backends(const void *a, const void *b)
@@ -78,43 +85,6 @@ int frontends_compare_backends(const void *a, const void *b)
     const struct net_addr *x = a, *y = b;
     int order = memcmp(x->ip, y->ip, sizeof x->ip);
     return order ? order : x->port - y->port;
-}
-
-/* The list, in which those that the kernel has keep their places. */
-static const struct net_addr *keep_places(struct arena *a, const struct net_addr *sorted,
-                                          size_t count, const struct net_addr *given,
-                                          size_t given_count)
-{
-    if (!count || !given_count)
-        return sorted;
-    struct net_addr *places = arena_zalloc(a, count * sizeof *places);
-    bool *placed = arena_zalloc(a, count);
-    if (!places || !placed)
-        return sorted;
-    for (size_t i = 0; i < count && i < given_count; i++) {
-        const struct net_addr *found =
-            bsearch(&given[i], sorted, count, sizeof *sorted, frontends_compare_backends);
-        if (found) {
-            places[i] = *found;
-            placed[found - sorted] = true;
-        }
-    }
-    for (size_t i = 0, next = 0; i < count; i++) {
-        if (places[i].family)
-            continue;
-        while (placed[next])
-            next++;
-        places[i] = sorted[next++];
-    }
-    return places;
-}
-
-static struct rules_service arranged(struct arena *a, struct rules_service s,
-                                     const struct rules_service *given)
-{
-    s.backends = keep_places(a, s.backends, s.backend_count, given->backends, given->backend_count);
-    s.inside = keep_places(a, s.inside, s.inside_count, given->inside, given->inside_count);
-    return s;
 }
 
 /* ---- claiming ---- */
@@ -149,7 +119,7 @@ static struct target *target_of(struct frontends *c, const struct rules_service 
 static void target_free(void *value)
 {
     struct target *t = value;
-    mem_free(t->given);
+    lists_unref(&t->given.lists);
     mem_free(t);
 }
 
@@ -160,11 +130,28 @@ static void owner_free(void *value)
         return;
     for (size_t i = 0; i < o->count; i++) {
         list_remove(&o->frontends[i].link);
-        mem_free(o->frontends[i].rule);
+        rule_done(&o->frontends[i].rule);
     }
     mem_free(o->name);
     mem_free(o->rank);
     mem_free(o);
+}
+
+static int add_candidate(struct frontends *c, struct owner *o, const struct rules_service *s,
+                         struct map *copies)
+{
+    struct candidate *candidate = &o->frontends[o->count];
+    if (!(candidate->target = target_of(c, s)))
+        return -E_NOMEM;
+    touch(c, candidate->target);
+    if (rule_init(&candidate->rule, s, copies) < 0) {
+        rule_done(&candidate->rule);
+        return -E_NOMEM;
+    }
+    candidate->owner = o;
+    list_push_back(&candidate->target->frontends, &candidate->link);
+    o->count++;
+    return 0;
 }
 
 int frontends_set(struct frontends *c, struct str owner, const char *rank,
@@ -182,27 +169,22 @@ int frontends_set(struct frontends *c, struct str owner, const char *rank,
         owner_free(o);
         return -E_NOMEM;
     }
-    for (; o->count < count; o->count++) {
-        struct candidate *candidate = &o->frontends[o->count];
-        if (!(candidate->target = target_of(c, &rules[o->count])))
-            return -E_NOMEM;
-        touch(c, candidate->target);
-        if (!(candidate->rule = rule_copy(&rules[o->count], NULL)))
-            return -E_NOMEM;
-        candidate->owner = o;
-        list_push_back(&candidate->target->frontends, &candidate->link);
-    }
-    return 0;
+    struct map copies = {0};
+    int rc = 0;
+    for (size_t i = 0; i < count && rc == 0; i++)
+        rc = add_candidate(c, o, &rules[i], &copies);
+    map_done(&copies, NULL);
+    return rc;
 }
 
 /* ---- what the kernel gets ---- */
 
 static bool outranks(const struct candidate *a, const struct candidate *b)
 {
-    if (a->rule->cluster_address != b->rule->cluster_address)
-        return a->rule->cluster_address;
-    if (a->rule->host_port != b->rule->host_port)
-        return b->rule->host_port;
+    if (a->rule.service.cluster_address != b->rule.service.cluster_address)
+        return a->rule.service.cluster_address;
+    if (a->rule.service.host_port != b->rule.service.host_port)
+        return b->rule.service.host_port;
     return strcmp(a->owner->rank, b->owner->rank) < 0;
 }
 
@@ -215,62 +197,119 @@ static const struct candidate *winner(struct target *t)
     return best;
 }
 
+/* The rule that the kernel had, whose references pass to the caller. */
+static struct rule withdraw(struct target *t)
+{
+    const struct rule before = t->given;
+    for (enum rules_list which = 0; which < RULES_LISTS; which++)
+        if (before.lists.at[which])
+            before.lists.at[which]->given--;
+    t->given = (struct rule){0};
+    t->in_kernel = false;
+    return before;
+}
+
+static void give(struct frontends *c, struct target *t, const struct rule *now,
+                 const struct lists *before, struct arena *a)
+{
+    t->given = *now;
+    t->in_kernel = true;
+    for (enum rules_list which = 0; which < RULES_LISTS; which++) {
+        struct shared_list *l = now->lists.at[which], *old = before->at[which];
+        if (!l)
+            continue;
+        if (!l->id && old && !old->candidates && !old->succeeded)
+            shared_list_succeed(l, old, a);
+        else if (!l->id)
+            l->id = ++c->last_list_id;
+        l->refs++;
+        l->given++;
+        t->given.service.list_ids[which] = l->id;
+    }
+}
+
+/* Also renumbers the lists, so that IDs never run out. */
 static void forget_given(struct frontends *c)
 {
     struct map_iter it;
     struct str key;
     void *value;
+    c->last_list_id = 0;
     map_iter_init(&c->targets, &it);
     while (map_iter_next(&c->targets, &it, &key, &value)) {
         struct target *t = value;
-        mem_free(t->given);
-        t->given = NULL;
+        const struct candidate *candidate;
+        const struct rule before = withdraw(t);
+        lists_unref(&before.lists);
         touch(c, t);
+        LIST_EACH (candidate, &t->frontends, link)
+            for (enum rules_list which = 0; which < RULES_LISTS; which++)
+                if (candidate->rule.lists.at[which])
+                    candidate->rule.lists.at[which]->id = ++c->last_list_id;
     }
+}
+
+/* Once all rules are given. The items of a list that is about to be freed move into the arena. */
+static void finish_former(struct rules_service *s, const struct lists *lists, struct arena *a)
+{
+    for (enum rules_list which = 0; which < RULES_LISTS; which++) {
+        struct shared_list *l = lists->at[which];
+        s->list_stays[which] = l && (l->given || l->same_items);
+        if (!l || l->candidates)
+            continue;
+        void *copy = l->copy ? NULL : arena_alloc(a, l->bytes);
+        if (copy)
+            l->copy = memcpy(copy, l->items, l->bytes);
+        rules_items_set(s, which, (struct rules_items){l->copy, l->count});
+    }
+    lists_unref(lists);
 }
 
 int frontends_take(struct frontends *c, struct arena *a, struct rules_table *t)
 {
     struct target *target, *next;
-    size_t max = 1;
+    size_t max_come = 1, max_go = 1;
     buf_done(&c->taken);
     buf_init(&c->taken, TAKEN_BYTES);
+    t->partial &= c->last_list_id < UINT32_MAX / 2;
     if (!t->partial)
         forget_given(c);
-    LIST_EACH (target, &c->changed, changed)
-        max++;
-    struct rules_service *come = arena_alloc(a, 2 * max * sizeof *come);
-    if (!come)
+    LIST_EACH (target, &c->changed, changed) {
+        max_come += !list_empty(&target->frontends);
+        max_go += target->in_kernel;
+    }
+    struct rules_service *come = arena_alloc(a, max_come * sizeof *come);
+    struct rules_service *go = arena_alloc(a, max_go * sizeof *go);
+    struct lists *former_lists = arena_alloc(a, max_go * sizeof *former_lists);
+    if (!come || !go || !former_lists)
         return -E_NOMEM;
-    struct rules_service *go = come + max;
     t->services = come;
     t->former = go;
     LIST_EACH_SAFE (target, next, &c->changed, changed) {
         const struct candidate *best = winner(target);
-        const struct rules_service *now = best ? best->rule : NULL, *before = target->given;
+        const bool was_in_kernel = target->in_kernel;
+        const struct rule before = withdraw(target);
         list_remove(&target->changed);
-        struct rules_service moved;
-        if (now && before) {
-            moved = arranged(a, *now, before);
-            now = &moved;
-            if (same_rule(now, before))
-                continue;
-        }
-        if (before && !(before = rule_copy(before, a)))
-            return -E_NOMEM;
-        if (before)
-            go[t->former_count++] = *before;
-        if (!now) {
-            target_free(map_remove(&c->targets, str_make(target->key, KEY_BYTES)));
+        if (best)
+            give(c, target, &best->rule, &before.lists, a);
+        if (best && was_in_kernel && same_rule(&target->given, &before)) {
+            lists_unref(&before.lists);
             continue;
         }
-        mem_free(target->given);
-        if (!(target->given = rule_copy(now, NULL)))
-            return -E_NOMEM;
-        come[t->service_count++] = *target->given;
-        buf_append(&c->taken, (const void *)&target, sizeof(void *));
+        if (was_in_kernel) {
+            former_lists[t->former_count] = before.lists;
+            go[t->former_count++] = before.service;
+        }
+        if (best) {
+            come[t->service_count++] = target->given.service;
+            buf_append(&c->taken, (const void *)&target, sizeof(void *));
+        } else {
+            target_free(map_remove(&c->targets, str_make(target->key, KEY_BYTES)));
+        }
     }
-    return c->taken.failed ? -E_NOMEM : 0;
+    for (size_t i = 0; i < t->former_count; i++)
+        finish_former(&go[i], &former_lists[i], a);
+    return c->taken.failed || a->failed ? -E_NOMEM : 0;
 }
 
 const struct rules_service *frontends_taken(const struct frontends *c, size_t index,
@@ -282,13 +321,12 @@ const struct rules_service *frontends_taken(const struct frontends *c, size_t in
     if (!best)
         return NULL;
     *ret_owner = best->owner->name;
-    return targets[index]->given;
+    return &targets[index]->given.service;
 }
 
 void frontends_init(struct frontends *c)
 {
-    map_init(&c->owners);
-    map_init(&c->targets);
+    *c = (struct frontends){0};
     list_init(&c->changed);
     buf_init(&c->taken, TAKEN_BYTES);
 }

@@ -29,8 +29,8 @@ struct context {
     struct backend_index backends;
     struct buf vips; /* struct vip */
     struct map at_node_ports;
-    const struct net_prefix *sources;
-    size_t source_count;
+    struct rules_items sources[2]; /* IPv4, IPv6 */
+    struct map counted;            /* the addresses of the lists that count as entries */
 };
 
 void table_node_read(const struct json *node, struct table_node *ret_node)
@@ -104,11 +104,36 @@ static int read_sources(struct context *c)
     struct net_prefix *at = arena_alloc(c->in->arena, (json_count(list) + 1) * sizeof *at);
     if (!at || c->in->arena->failed)
         return -E_NOMEM;
-    c->sources = at;
-    for (struct json *j = json_first(list); j; j = j->next)
-        if (net_prefix_parse(str_trim(json_str(j)), at) == 0)
-            at++, c->source_count++;
+    for (int six = 0; six < 2; six++) {
+        c->sources[six].at = at;
+        for (struct json *j = json_first(list); j; j = j->next)
+            if (net_prefix_parse(str_trim(json_str(j)), at) == 0 && (at->addr.family == 6) == six)
+                at++, c->sources[six].count++;
+    }
     return 0;
+}
+
+/* The same for all addresses of a port, and after a restart. */
+static uint32_t affinity_id(const struct context *c)
+{
+    const uint64_t parts[] = {str_hash_stable(json_path_str(c->service, "metadata.namespace")),
+                              str_hash_stable(json_path_str(c->service, "metadata.name")),
+                              str_hash_stable(json_path_str(c->port, "name"))};
+    return (uint32_t)str_hash_stable(str_make(parts, sizeof parts));
+}
+
+static int count_entries(struct context *c, const struct rules_service *rule)
+{
+    c->in->entries += TABLE_RULE_ENTRIES;
+    for (enum rules_list which = 0; which < RULES_LISTS; which++) {
+        const struct rules_items items = rules_items(rule, which);
+        const bool shared = !rule->ipvs || which != RULES_BACKENDS;
+        void *counted = NULL;
+        if (items.count && shared && map_set(&c->counted, str_make(&items, sizeof items), c, &counted) < 0)
+            return -E_NOMEM;
+        c->in->entries += counted ? 0 : items.count;
+    }
+    return c->in->entries > TABLE_ENTRIES_MAX ? -E_LIMIT : 0;
 }
 
 static int add_rule(struct context *c, const struct net_addr *vip, bool node_port, enum reach reach)
@@ -126,21 +151,20 @@ static int add_rule(struct context *c, const struct net_addr *vip, bool node_por
         .ipvs = c->in->ipvs && !node_port,
         .local = reach != REACH_CLUSTER && local,
         .affinity_s = sticky ? (uint32_t)json_path_i64(spec, "sessionAffinityConfig.clientIP.timeoutSeconds", 10800) : 0,
+        .affinity_id = sticky ? affinity_id(c) : 0,
     };
     int rc = backends_of_port(&c->backends, c->port, vip->family, local, &b);
     if (rc == 0 && (rule.local || (local && !b.count)))
         rc = backends_of_port(&c->backends, c->port, vip->family, false, &inside);
-    rule.sources = c->sources;
-    rule.source_count = reach == REACH_BALANCER ? c->source_count : 0;
+    if (reach == REACH_BALANCER)
+        rules_items_set(&rule, RULES_SOURCES, c->sources[vip->family == 6]);
     rule.backends = b.at;
     rule.backend_count = b.count;
     rule.inside = inside.at;
     rule.inside_count = rule.local ? inside.count : 0;
     rule.silent = !b.count && inside.count;
-    c->in->entries +=
-        TABLE_RULE_ENTRIES + rule.backend_count + rule.inside_count + rule.source_count;
-    if (c->in->entries > TABLE_ENTRIES_MAX)
-        return -E_LIMIT;
+    if (rc == 0)
+        rc = count_entries(c, &rule);
     return rc < 0 ? rc : append(c->in, &rule);
 }
 
@@ -267,6 +291,7 @@ int table_add(struct table_input *in, const struct json *service, const struct j
         rc = add_ports(&c);
     backend_index_done(&c.backends);
     map_done(&c.at_node_ports, NULL);
+    map_done(&c.counted, NULL);
     buf_done(&c.vips);
     return rc;
 }

@@ -5,9 +5,9 @@
 #include "codec/json.h"
 #include "port/rules.h"
 
-/* A rule counts as TABLE_RULE_ENTRIES, and one more for each backend and source range. The maximum
- * is what one message to the runtime holds (RUNTIME_BODY_MAX). */
-enum { TABLE_RULE_ENTRIES = 3, TABLE_ENTRIES_MAX = 830000 };
+/* A rule counts as TABLE_RULE_ENTRIES, and each backend and source range as one, once for the rules
+ * that share it. IPVS shares none. The maximum fits one message to the runtime (RUNTIME_BODY_MAX). */
+enum { TABLE_RULE_ENTRIES = 3, TABLE_ENTRIES_MAX = 1300000 };
 
 struct table_node { /* what rules depend on of this node's Node */
     char zone[64];

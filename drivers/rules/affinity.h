@@ -10,6 +10,7 @@
 #define AFFINITY_MAP "clients"
 
 /* The map for a table that is replaced, with what the kernel knows now. */
-int affinity_put(struct nft *n, const struct family *f, struct err *err) MUST_CHECK;
+int affinity_put(struct nft *n, const struct family *f, const struct rules_table *t,
+                 struct err *err) MUST_CHECK;
 
 #endif

@@ -10,28 +10,70 @@
 struct flow_scan {
     const struct family *f;
     const struct rules_table *t;
-    struct map now, before; /* keys of targets, and of each with each of its backends */
-    struct map own;         /* addresses of this node */
+    struct map now, before; /* target -> struct rules_service */
+    struct map backends;    /* the IDs of the current lists, and each with each of its backends */
+    struct map
+        losses;     /* by a former list's ID and the current ones: NULL, or it has lost a backend */
+    struct map own; /* addresses of this node */
     struct conntrack_filter filter;
     bool needed, failed;
 };
 
 struct key {
-    uint8_t bytes[2 * MATCH_TARGET_BYTES];
+    uint8_t bytes[MATCH_TARGET_BYTES + sizeof(uint32_t)];
 };
 
 static struct str key_of(const struct flow_scan *v, struct key *k, const struct net_addr *to,
-                         bool node_port, const struct net_addr *backend)
+                         bool node_port)
 {
-    size_t size = match_target_key(v->f, v->filter.protocol, to, node_port, k->bytes);
-    if (backend)
-        size += match_target_key(v->f, v->filter.protocol, backend, false, k->bytes + size);
-    return str_make(k->bytes, size);
+    return str_make(k->bytes, match_target_key(v->f, v->filter.protocol, to, node_port, k->bytes));
 }
 
-static const struct net_addr *backend_at(const struct rules_service *s, size_t i)
+static struct str backend_key(const struct flow_scan *v, struct key *k, uint32_t list_id,
+                              const struct net_addr *backend)
 {
-    return i < s->backend_count ? &s->backends[i] : &s->inside[i - s->backend_count];
+    const size_t size = key_of(v, k, backend, false).n;
+    memcpy(k->bytes + size, &list_id, sizeof list_id);
+    return str_make(k->bytes, size + sizeof list_id);
+}
+
+static bool has_backend(const struct flow_scan *v, const struct rules_service *s,
+                        const struct net_addr *backend)
+{
+    struct key k;
+    return map_has(&v->backends, backend_key(v, &k, s->list_ids[RULES_BACKENDS], backend)) ||
+           map_has(&v->backends, backend_key(v, &k, s->list_ids[RULES_INSIDE], backend));
+}
+
+static void note_backends(struct flow_scan *v, const struct rules_service *s, enum rules_list which)
+{
+    const struct net_addr *at = rules_items(s, which).at;
+    const uint32_t id = s->list_ids[which];
+    void *known = NULL;
+    struct key k;
+    v->failed |= map_set(&v->backends, str_make(&id, sizeof id), v, &known) < 0;
+    for (size_t i = 0; i < rules_items(s, which).count && !known; i++)
+        v->failed |= map_set(&v->backends, backend_key(v, &k, id, &at[i]), v, NULL) < 0;
+}
+
+/* now: the rule that has the former one's target, or NULL. */
+static bool loses_backend(struct flow_scan *v, const struct rules_service *former,
+                          enum rules_list which, const struct rules_service *now)
+{
+    const struct net_addr *at = rules_items(former, which).at;
+    const size_t count = rules_items(former, which).count;
+    if (!now || !count)
+        return count;
+    const uint32_t ids[] = {former->list_ids[which], now->list_ids[RULES_BACKENDS],
+                            now->list_ids[RULES_INSIDE]};
+    const struct str key = str_make(ids, sizeof ids);
+    if (map_has(&v->losses, key))
+        return map_get(&v->losses, key);
+    bool lost = false;
+    for (size_t i = 0; i < count && !lost; i++)
+        lost = !has_backend(v, now, &at[i]);
+    v->failed |= map_set(&v->losses, key, lost ? v : NULL, NULL) < 0;
+    return lost;
 }
 
 /* Widens the filter to the flows of this service. */
@@ -57,12 +99,12 @@ static void note(struct flow_scan *v, struct map *to, const struct rules_service
     struct key k;
     if (!concerns(v, s))
         return;
-    v->failed |= map_set(to, key_of(v, &k, &s->vip, s->node_port, NULL), v, NULL) < 0;
-    for (size_t i = 0; i < s->backend_count + s->inside_count; i++) {
-        const struct str key = key_of(v, &k, &s->vip, s->node_port, backend_at(s, i));
+    const struct str target = key_of(v, &k, &s->vip, s->node_port);
+    v->failed |= map_set(to, target, (void *)(uintptr_t)s, NULL) < 0;
+    for (enum rules_list which = RULES_BACKENDS; which <= RULES_INSIDE; which++) {
         if (to == &v->now)
-            v->failed |= map_set(to, key, v, NULL) < 0;
-        else if (s->protocol == RULES_UDP && !map_has(&v->now, key))
+            note_backends(v, s, which);
+        else if (s->protocol == RULES_UDP && loses_backend(v, s, which, map_get(&v->now, target)))
             look_at(v, s);
     }
 }
@@ -77,7 +119,7 @@ static void note_changes(struct flow_scan *v)
         note(v, &v->before, &t->former[i]);
     for (size_t i = 0; i < t->service_count; i++) {
         const struct rules_service *s = &t->services[i];
-        if (concerns(v, s) && !map_has(&v->before, key_of(v, &k, &s->vip, s->node_port, NULL)))
+        if (concerns(v, s) && !map_has(&v->before, key_of(v, &k, &s->vip, s->node_port)))
             look_at(v, s);
     }
 }
@@ -112,9 +154,10 @@ static bool is_stale(void *ctx, const struct conntrack_flow *flow)
     if (flow->protocol != v->filter.protocol || (led && flow->protocol != RULES_UDP))
         return false;
     for (int node_port = 0; node_port <= (int)own; node_port++) {
-        const struct str target = key_of(v, &k, &flow->to, node_port, NULL);
-        if (map_has(&v->now, target))
-            return !map_has(&v->now, key_of(v, &k, &flow->to, node_port, &flow->answers_from));
+        const struct str target = key_of(v, &k, &flow->to, node_port);
+        const struct rules_service *now = map_get(&v->now, target);
+        if (now)
+            return !has_backend(v, now, &flow->answers_from);
         if (map_has(&v->before, target))
             return led;
     }
@@ -140,6 +183,8 @@ static int flush(const struct family *f, enum rules_protocol protocol, const str
         rc = conntrack_forget(&v.filter, is_stale, &v, err);
     map_done(&v.now, NULL);
     map_done(&v.before, NULL);
+    map_done(&v.backends, NULL);
+    map_done(&v.losses, NULL);
     map_done(&v.own, NULL);
     return rc;
 }

@@ -144,14 +144,11 @@ static int remove_unwanted(struct round *r)
     return rc;
 }
 
-/* The key is a target and the number of a backend. */
+/* The key is a target for which nftables has chosen the backends so far. */
 static int take_over(void *ctx, const struct nft_element *e)
 {
     struct round *r = ctx;
-    const struct rules_service *s =
-        e->key.n > sizeof(uint32_t)
-            ? map_remove(&r->wanted, str_make(e->key.p, e->key.n - sizeof(uint32_t)))
-            : NULL;
+    const struct rules_service *s = map_remove(&r->wanted, e->key);
     struct err why = {0};
     const int rc = s ? apply_service(&r->ipvs, r->f, s, r->t->scheduler, &why) : 0;
     /* ipvs_services_apply meets any other failure again, and reports it. */
@@ -175,7 +172,7 @@ int ipvs_services_prepare(const char *table, const struct family *f, const struc
     if (rc == 0)
         rc = remove_unwanted(&r);
     if (rc == 0 && !t->partial)
-        rc = nft_element_each(f->number, table, lb_chains_backends[0], take_over, &r, err);
+        rc = nft_element_each(f->number, table, lb_chains_lists[0], take_over, &r, err);
     return round_end(&r, rc);
 }
 

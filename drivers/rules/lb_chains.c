@@ -4,16 +4,17 @@
 #include <stdio.h>
 
 #include "drivers/rules/affinity.h"
+#include "drivers/rules/loopback.h"
 
 /* A number: four flags, eight bits for a size, and the seconds of affinity. */
 enum { NODE_PORT = 1, MASQUERADE = 2, MASQUERADE_FOREIGN = 4, INSIDE = 8 };
 enum { SIZE_SHIFT = 4, SIZE_MASK = 0xff, AFFINITY_SHIFT = 12, AFFINITY_MAX_S = 0xfffff };
 enum { SIZE_REFUSE = 0, SIZE_EXACT = 16, SIZE_VIRTUAL = 0xfe, SIZE_DROP = 0xff };
 enum { DRAWS = 4 };
-enum { REG_TAG = 10, REG_BACKEND = 11, REG_SAVED = 15 };
+/* A backend of IPv6 reaches into REG_SAVED, so it is loaded last. */
+enum { REG_CLIENT = REG_KEY + 1, REG_LIST = 9, REG_TAG = 10, REG_BACKEND = 11, REG_SAVED = 15 };
 
-const char *const lb_chains_backends[2] = {"backends", "inside-backends"};
-const char *const lb_chains_tags[2] = {"tags", "inside-tags"};
+const char *const lb_chains_lists[2] = {"lists", "inside-lists"};
 
 struct lb_chain {
     struct nft *n;
@@ -21,18 +22,18 @@ struct lb_chain {
     char chain[NFT_NAME_BYTES];
     bool node_port, inside;
     uint32_t affinity_s;
-    int behind_target; /* register */
 };
 
 void lb_chains_put_maps(struct nft *n, const struct family *f)
 {
-    const uint32_t key = match_target_type(f) << TYPE_BITS | TYPE_MARK;
+    const uint32_t key = TYPE_MARK << TYPE_BITS | TYPE_MARK;
     const uint32_t backend = f->type << TYPE_BITS | TYPE_SERVICE;
     nft_set(n, "picks", TYPE_MARK, 4, 0, -1);
-    for (int inside = 0; inside < 2; inside++) {
-        nft_set(n, lb_chains_backends[inside], key, f->n + 12, backend, (int)f->n + 4);
-        nft_set(n, lb_chains_tags[inside], key, f->n + 12, TYPE_MARK, 4);
-    }
+    nft_set(n, "backends", key, 8, backend, (int)f->n + 4);
+    nft_set(n, "tags", key, 8, TYPE_MARK, 4);
+    nft_set(n, "affinity", match_target_type(f), f->n + 8, TYPE_MARK, 4);
+    for (int inside = 0; inside < 2; inside++)
+        nft_set(n, lb_chains_lists[inside], match_target_type(f), f->n + 8, TYPE_MARK, 4);
 }
 
 /* There are eight sizes for each doubling, so that a growing service leaves few LB chains behind.
@@ -62,49 +63,39 @@ uint32_t lb_chains_number(const struct rules_service *s, bool inside)
 
 /* By way of the packet's mark, since `nft list` aborts on a value that comes straight from a map.
  */
-static void copy_register(struct nft *n, int from, int to)
+static void load_mapped(struct nft *n, const char *map, int key, int reg)
 {
+    nft_lookup(n, map, key, reg);
     nft_load_mark(n, REG_SAVED);
-    nft_set_mark(n, from);
-    nft_load_mark(n, to);
+    nft_set_mark(n, reg);
+    nft_load_mark(n, reg);
     nft_set_mark(n, REG_SAVED);
 }
 
-void lb_chains_go(struct nft *n)
+void lb_chains_load_id(struct nft *n, const struct family *f, const char *map, bool node_port,
+                       int reg)
 {
-    copy_register(n, REG_KEY, REG_KEY);
-    nft_lookup(n, "picks", REG_KEY, NFT_VERDICT);
+    match_target_load(n, f, node_port);
+    load_mapped(n, map, REG_KEY, reg);
 }
 
+/* Loads the list, and with affinity the client's key. */
 static void begin_rule(const struct lb_chain *p)
 {
     nft_rule(p->n, p->chain);
-    match_target_load(p->n, p->f, p->node_port);
-}
-
-static void load_client(const struct lb_chain *p)
-{
-    nft_load_network(p->n, p->behind_target, p->f->source, p->f->n);
-}
-
-static void load_tag(const struct lb_chain *p, const char *map)
-{
-    nft_lookup(p->n, map, REG_KEY, REG_TAG);
-    copy_register(p->n, REG_TAG, REG_TAG);
-}
-
-/* Ends a rule that has loaded a key of `backends`, or with affinity of the map `tags`. */
-static void lead(const struct lb_chain *p, const char *tags, bool remember)
-{
+    lb_chains_load_id(p->n, p->f, lb_chains_lists[p->inside], p->node_port, REG_LIST);
     if (p->affinity_s) {
-        load_tag(p, tags);
-        copy_register(p->n, REG_TAG, p->behind_target);
+        lb_chains_load_id(p->n, p->f, "affinity", p->node_port, REG_KEY);
+        nft_load_network(p->n, REG_CLIENT, p->f->source, p->f->n);
     }
-    nft_lookup(p->n, lb_chains_backends[p->inside], REG_KEY, REG_BACKEND);
-    if (remember) {
-        load_client(p);
+}
+
+/* Ends a rule that has loaded a key of `backends`. */
+static void lead(const struct lb_chain *p, bool remember)
+{
+    nft_lookup(p->n, "backends", REG_LIST, REG_BACKEND);
+    if (remember)
         nft_remember(p->n, AFFINITY_MAP, REG_KEY, REG_TAG, p->affinity_s * (uint64_t)1000);
-    }
     nft_dnat(p->n, REG_BACKEND, REG_BACKEND + (int)p->f->n / 4);
     nft_rule_end(p->n);
 }
@@ -113,11 +104,10 @@ static void lead(const struct lb_chain *p, const char *tags, bool remember)
 static void put_recall(const struct lb_chain *p)
 {
     begin_rule(p);
-    load_client(p);
-    lead(p, AFFINITY_MAP, true);
+    load_mapped(p->n, AFFINITY_MAP, REG_KEY, REG_TAG);
+    lead(p, true);
     begin_rule(p);
-    load_client(p);
-    load_tag(p, AFFINITY_MAP);
+    load_mapped(p->n, AFFINITY_MAP, REG_KEY, REG_TAG);
     nft_forget(p->n, AFFINITY_MAP, REG_KEY, REG_TAG);
     nft_rule_end(p->n);
 }
@@ -125,14 +115,18 @@ static void put_recall(const struct lb_chain *p)
 static void put_draw(const struct lb_chain *p, uint32_t below)
 {
     begin_rule(p);
-    nft_random(p->n, p->behind_target, below);
-    lead(p, lb_chains_tags[p->inside], p->affinity_s);
+    nft_random(p->n, REG_TAG, below);
+    if (p->affinity_s)
+        load_mapped(p->n, "tags", REG_LIST, REG_TAG);
+    lead(p, p->affinity_s);
 }
 
 /* A draw misses less than one time in nine. The last one is among those that are surely there. */
 static void put_choice(const struct lb_chain *p, uint32_t size)
 {
     const uint32_t min = backends_of_size(size - 1) + 1;
+    if (p->node_port && p->f->number == 4)
+        match_all_jump(p->n, p->chain, LOOPBACK_CHAIN);
     if (p->affinity_s)
         put_recall(p);
     for (int i = 0; i < DRAWS && size > SIZE_EXACT; i++)
@@ -140,9 +134,9 @@ static void put_choice(const struct lb_chain *p, uint32_t size)
     put_draw(p, min);
     if (p->affinity_s) { /* for whom `clients` has no place */
         begin_rule(p);
-        load_client(p);
-        nft_hash(p->n, p->behind_target, p->behind_target, p->f->n, min);
-        lead(p, lb_chains_tags[p->inside], false);
+        nft_hash(p->n, REG_TAG, REG_CLIENT, p->f->n, min);
+        load_mapped(p->n, "tags", REG_LIST, REG_TAG);
+        lead(p, false);
     }
     match_all_drop(p->n, p->chain); /* a commit came between two look-ups: the client asks again */
 }
@@ -167,8 +161,7 @@ void lb_chains_put(struct nft *n, const struct family *f, uint32_t number,
                          .f = f,
                          .node_port = number & NODE_PORT,
                          .inside = number & INSIDE,
-                         .affinity_s = number >> AFFINITY_SHIFT,
-                         .behind_target = REG_KEY + (int)f->n / 4 + 2};
+                         .affinity_s = number >> AFFINITY_SHIFT};
     snprintf(p.chain, sizeof p.chain, "pick-%x", number);
     if (!rebuild && nft_chain_exists(f->number, n->table, p.chain))
         return;

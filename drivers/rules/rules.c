@@ -9,12 +9,14 @@
  */
 #include "drivers/rules/rules.h"
 
+#include "base/map.h"
 #include "drivers/netif/netif.h"
 #include "drivers/rules/affinity.h"
 #include "drivers/rules/conntrack.h"
 #include "drivers/rules/dns_port.h"
 #include "drivers/rules/ingress_tag.h"
 #include "drivers/rules/lb_chains.h"
+#include "drivers/rules/loopback.h"
 #include "drivers/rules/services.h"
 #include "drivers/rules/tables.h"
 #include "drivers/rules/tunnel_filter.h"
@@ -150,9 +152,12 @@ static bool needed(const struct family *f, const struct rules_table *t)
     return any;
 }
 
-static bool one_family(const struct rules_service *s, const struct net_addr *at, size_t count)
+static bool one_family(const struct rules_service *s, const struct net_addr *at, size_t count, struct map *checked)
 {
-    for (size_t k = 0; k < count; k++)
+    const uintptr_t key[] = {(uintptr_t)at, count, rules_family(s)};
+    void *known = NULL;
+    (void)!map_set(checked, str_make(key, sizeof key), checked, &known); /* or else it is checked again */
+    for (size_t k = 0; k < count && !known; k++)
         if (at[k].family != rules_family(s))
             return false;
     return true;
@@ -160,12 +165,15 @@ static bool one_family(const struct rules_service *s, const struct net_addr *at,
 
 static int check(const struct rules_table *t, struct err *err)
 {
-    for (size_t i = 0; i < t->service_count; i++) {
+    struct map checked = {0};
+    int rc = 0;
+    for (size_t i = 0; i < t->service_count && rc == 0; i++) {
         const struct rules_service *s = &t->services[i];
-        if (!one_family(s, s->backends, s->backend_count) || !one_family(s, s->inside, s->inside_count))
-            return err_set(err, E_INVALID, "service %zu: backends of another address family", i);
+        if (!one_family(s, s->backends, s->backend_count, &checked) || !one_family(s, s->inside, s->inside_count, &checked))
+            rc = err_set(err, E_INVALID, "service %zu: backends of another address family", i);
     }
-    return 0;
+    map_done(&checked, NULL);
+    return rc;
 }
 
 static int put_frame(struct nft *n, const struct family *f, const struct rules_table *t, struct err *err)
@@ -182,7 +190,9 @@ static int put_frame(struct nft *n, const struct family *f, const struct rules_t
             put_tunnel_guard(n, f, pods, "filter-output", NFT_HOOK_OUTPUT);
     }
     put_postrouting(n, f, t);
-    return affinity_put(n, f, err);
+    if (f->number == 4)
+        loopback_put(n);
+    return affinity_put(n, f, t, err);
 }
 
 struct update {

@@ -3,8 +3,8 @@
  * commit, and all jumps for each new rule. The first packet of a connection passes
  *
  *   services     target -> LB chain (lb_chains.h); one look-up, if it does not matter who asks.
- * Otherwise: restricted   targets with source ranges: dropped unless (target, network, bits) is in
- * `sources` inside       target -> LB chain, for this node and its pods under a local policy
+ *   restricted   target -> list of ranges: dropped unless `sources` has (list, network, bits)
+ *   inside       target -> LB chain, for this node and its pods under a local policy
  *   outside      target -> LB chain
  *
  * and then the same as a node port, which is a target with the address zero. Last, and like
@@ -23,15 +23,16 @@ struct batch {
     const struct net_prefix *pods, *cluster;
     bool rebuild, has_ranges;
     struct map lb_chains; /* numbers of those that are known to be there */
+    struct map visited;   /* the lists that this pass has put */
+    struct map staying;   /* those that the kernel keeps as they are */
 };
 
 /* ---- the frame ---- */
 
 static void end_with_lookup(struct nft *n, const struct family *f, const char *map, bool node_port)
 {
-    match_target_load(n, f, node_port);
-    nft_lookup(n, map, REG_KEY, REG_KEY);
-    lb_chains_go(n);
+    lb_chains_load_id(n, f, map, node_port, REG_KEY);
+    nft_lookup(n, "picks", REG_KEY, NFT_VERDICT);
     nft_rule_end(n);
 }
 
@@ -90,15 +91,14 @@ void services_put_frame(struct nft *n, const struct family *f, const struct net_
 /* A look-up for each length of a prefix. A set of intervals would be copied at each change. */
 static void put_ranges(struct nft *n, const struct family *f)
 {
-    const uint32_t target = match_target_type(f);
-    const int network = REG_KEY + (int)f->n / 4 + 2, length = network + (int)f->n / 4;
-    nft_set(n, "restricted", target, f->n + 8, 0, 0);
-    nft_set(n, "sources", (target << TYPE_BITS | f->type) << TYPE_BITS | TYPE_MARK, 2 * f->n + 12,
-            0, 0);
+    const int network = REG_KEY + 1, length = network + (int)f->n / 4;
+    nft_set(n, "restricted", match_target_type(f), f->n + 8, TYPE_MARK, 4);
+    nft_set(n, "sources", (TYPE_MARK << TYPE_BITS | f->type) << TYPE_BITS | TYPE_MARK, f->n + 8, 0,
+            0);
     nft_chain(n, "ranges");
     for (uint32_t bits = 0; bits <= 8 * f->n; bits++) {
         nft_rule(n, "ranges");
-        match_target_load(n, f, false);
+        lb_chains_load_id(n, f, "restricted", false, REG_KEY);
         match_network_load(n, f, network, f->source, bits);
         nft_constant(n, length, &bits, sizeof bits);
         nft_lookup(n, "sources", REG_KEY, NFT_MEMBER);
@@ -107,45 +107,65 @@ static void put_ranges(struct nft *n, const struct family *f)
     }
     match_all_drop(n, "ranges");
     nft_rule(n, "restrict");
-    match_target_load(n, f, false);
-    nft_lookup(n, "restricted", REG_KEY, NFT_MEMBER);
+    lb_chains_load_id(n, f, "restricted", false, REG_KEY);
     nft_jump(n, "ranges");
     nft_rule_end(n);
 }
 
 /* ---- elements ---- */
 
-/* The key is the service's target and `more`. */
-static bool put(struct batch *b, const char *set, const struct rules_service *s, struct str more,
-                struct str data)
+static struct str bytes_of(const uint32_t *number)
 {
-    uint8_t key[ELEMENT_BYTES];
-    const size_t size = match_target_key(b->f, s->protocol, &s->vip, s->node_port, key);
-    memcpy(key + size, more.p, more.n);
-    return elements_put(&b->elements, set, str_make(key, size + more.n), data);
+    return str_make(number, sizeof *number);
 }
 
-/* False: it has none. As upstream, ranges of the other family restrict nobody of this one. */
-static bool put_sources(struct batch *b, const struct rules_service *s)
+static bool put_target(struct batch *b, const char *set, const struct rules_service *s,
+                       struct str data)
 {
-    bool any = false;
+    uint8_t key[MATCH_TARGET_BYTES];
+    const size_t size = match_target_key(b->f, s->protocol, &s->vip, s->node_port, key);
+    return elements_put(&b->elements, set, str_make(key, size), data);
+}
+
+/* True for the first rule of this pass that has the list, unless that stays as it is. */
+static bool visit(struct batch *b, const struct rules_service *s, enum rules_list which)
+{
+    const struct str id = bytes_of(&s->list_ids[which]);
+    void *known = NULL;
+    if (!rules_items(s, which).count)
+        return false;
+    b->n->out.failed |=
+        map_set(s->list_stays[which] && !b->rebuild ? &b->staying : &b->visited, id, b, &known) < 0;
+    return !known && !map_has(&b->staying, id);
+}
+
+/* As upstream, ranges of the other family restrict nobody of this one. */
+static bool is_restricted(const struct rules_service *s)
+{
+    for (size_t i = 0; i < s->source_count; i++)
+        if (s->sources[i].addr.family == rules_family(s))
+            return true;
+    return false;
+}
+
+static void put_sources(struct batch *b, const struct rules_service *s)
+{
+    if (!is_restricted(s))
+        return;
+    if (!b->has_ranges && (b->rebuild || !nft_chain_exists(b->f->number, b->n->table, "ranges")))
+        put_ranges(b->n, b->f);
+    b->has_ranges = true;
+    put_target(b, "restricted", s, bytes_of(&s->list_ids[RULES_SOURCES]));
+    if (!visit(b, s, RULES_SOURCES))
+        return;
     for (size_t i = 0; i < s->source_count; i++) {
         const struct net_addr network = net_prefix_base(&s->sources[i]);
-        const uint32_t bits = s->sources[i].bits;
-        uint8_t range[sizeof network.ip + sizeof bits];
-        if (network.family != b->f->number)
-            continue;
-        if (!b->has_ranges &&
-            (b->rebuild || !nft_chain_exists(b->f->number, b->n->table, "ranges")))
-            put_ranges(b->n, b->f);
-        any = b->has_ranges = true;
-        memcpy(range, network.ip, b->f->n);
-        memcpy(range + b->f->n, &bits, sizeof bits);
-        put(b, "sources", s, str_make(range, b->f->n + sizeof bits), STR(""));
+        uint32_t key[2 + sizeof network.ip / 4] = {s->list_ids[RULES_SOURCES]};
+        memcpy(key + 1, network.ip, b->f->n);
+        key[1 + b->f->n / 4] = s->sources[i].bits;
+        if (network.family == b->f->number)
+            elements_put(&b->elements, "sources", str_make(key, b->f->n + 8), STR(""));
     }
-    if (any)
-        put(b, "restricted", s, STR(""), STR(""));
-    return any;
 }
 
 /* Only a pod of this node can be led back to itself here. Those are few, so none is removed. */
@@ -171,20 +191,29 @@ static uint32_t take_tag(struct batch *b, struct map *taken, struct str backend)
     return tag;
 }
 
-static void put_backends(struct batch *b, const struct rules_service *s, bool inside)
+static bool uses_ipvs(const struct rules_service *s, enum rules_list which)
 {
-    const struct net_addr *at = inside ? s->inside : s->backends;
+    return s->ipvs && which == RULES_BACKENDS;
+}
+
+/* Into the map `backends`, or into `tags`. */
+static void put_list(struct batch *b, const struct rules_service *s, enum rules_list which,
+                     bool of_tags)
+{
+    const struct net_addr *at = rules_items(s, which).at;
     struct map tags = {0};
-    for (uint32_t i = 0; i < (inside ? s->inside_count : s->backend_count); i++) {
+    for (uint32_t i = 0; i < rules_items(s, which).count; i++) {
         uint8_t bytes[sizeof at->ip + 4] = {0};
         memcpy(bytes, at[i].ip, b->f->n);
         bytes[b->f->n] = (uint8_t)(at[i].port >> 8);
         bytes[b->f->n + 1] = (uint8_t)at[i].port;
         const struct str backend = str_make(bytes, b->f->n + 4);
         const uint32_t tag = s->affinity_s ? take_tag(b, &tags, backend) : i;
-        if (s->affinity_s)
-            put(b, lb_chains_tags[inside], s, str_make(&i, sizeof i), str_make(&tag, sizeof tag));
-        if (put(b, lb_chains_backends[inside], s, str_make(&tag, sizeof tag), backend))
+        const uint32_t key[] = {s->list_ids[which], of_tags ? i : tag};
+        if (of_tags)
+            elements_put(&b->elements, "tags", str_make(key, sizeof key), bytes_of(&tag));
+        else if (uses_ipvs(s, which) ||
+                 elements_put(&b->elements, "backends", str_make(key, sizeof key), backend))
             put_hairpin(b, &at[i]);
     }
     map_done(&tags, NULL);
@@ -194,30 +223,66 @@ static void put_lb_chain(struct batch *b, const char *map, const struct rules_se
                          bool inside)
 {
     const uint32_t number = lb_chains_number(s, inside);
-    const struct str lb_chain = str_make(&number, sizeof number);
-    if (!put(b, map, s, STR(""), lb_chain) || map_has(&b->lb_chains, lb_chain))
+    const struct str lb_chain = bytes_of(&number);
+    if (!put_target(b, map, s, lb_chain) || map_has(&b->lb_chains, lb_chain))
         return;
     b->n->out.failed |= map_set(&b->lb_chains, lb_chain, b, NULL) < 0;
     lb_chains_put(b->n, b->f, number, b->cluster, b->rebuild);
 }
 
-static void put_service(struct batch *b, const struct rules_service *s)
+static void put_backends(struct batch *b, const struct rules_service *s)
 {
-    if (rules_family(s) != b->f->number)
-        return;
-    const bool by_source = put_sources(b, s) || s->local;
+    for (enum rules_list which = RULES_BACKENDS; which <= RULES_INSIDE; which++) {
+        if (!visit(b, s, which))
+            continue;
+        put_list(b, s, which, false);
+        if (s->affinity_s && !uses_ipvs(s, which))
+            put_list(b, s, which, true);
+    }
+}
+
+static void put_outside(struct batch *b, const struct rules_service *s)
+{
+    const bool by_source = is_restricted(s) || s->local;
     put_lb_chain(b, s->host_port ? "host-ports" : by_source ? "outside" : "services", s, false);
-    if (s->local) {
+}
+
+static void put_inside(struct batch *b, const struct rules_service *s)
+{
+    if (s->local)
         put_lb_chain(b, "inside", s, true);
-        put_backends(b, s, true);
-    }
-    if (!s->ipvs) {
-        put_backends(b, s, false);
-        return;
-    }
-    put(b, VIRTUAL_SET, s, STR(""), STR(""));
-    for (size_t i = 0; i < s->backend_count; i++)
-        put_hairpin(b, &s->backends[i]);
+}
+
+static void put_list_id(struct batch *b, const struct rules_service *s)
+{
+    if (s->ipvs)
+        put_target(b, VIRTUAL_SET, s, STR(""));
+    else if (s->backend_count)
+        put_target(b, lb_chains_lists[false], s, bytes_of(&s->list_ids[RULES_BACKENDS]));
+}
+
+static void put_inside_list_id(struct batch *b, const struct rules_service *s)
+{
+    if (s->inside_count)
+        put_target(b, lb_chains_lists[true], s, bytes_of(&s->list_ids[RULES_INSIDE]));
+}
+
+static void put_affinity_id(struct batch *b, const struct rules_service *s)
+{
+    if (s->affinity_s)
+        put_target(b, "affinity", s, bytes_of(&s->affinity_id));
+}
+
+typedef void put_fn(struct batch *b, const struct rules_service *s);
+
+static void put_each(struct batch *b, put_fn *put, const struct rules_service *services,
+                     size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (rules_family(&services[i]) == b->f->number)
+            put(b, &services[i]);
+    map_done(&b->visited, NULL);
+    map_init(&b->visited);
 }
 
 uint64_t services_shape(const struct rules_service *s)
@@ -228,17 +293,21 @@ uint64_t services_shape(const struct rules_service *s)
 
 void services_put(struct nft *n, const struct family *f, const struct rules_table *t, bool rebuild)
 {
-    struct batch b = {.elements = {.n = n, .former = true},
-                      .n = n,
+    /* Map by map, since consecutive elements of one map share a message. */
+    static put_fn *const passes[] = {put_sources,        put_outside,     put_inside,  put_list_id,
+                                     put_inside_list_id, put_affinity_id, put_backends};
+    struct batch b = {.n = n,
                       .f = f,
                       .pods = &t->pods[f->number == 6],
                       .cluster = &t->cluster[f->number == 6],
                       .rebuild = rebuild};
-    for (size_t i = 0; i < t->former_count; i++)
-        put_service(&b, &t->former[i]);
-    b.elements.former = false;
-    for (size_t i = 0; i < t->service_count; i++)
-        put_service(&b, &t->services[i]);
-    elements_finish(&b.elements);
+    for (size_t i = 0; i < sizeof passes / sizeof passes[0]; i++) {
+        b.elements = (struct elements){.n = n, .former = true};
+        put_each(&b, passes[i], t->former, t->former_count);
+        b.elements.former = false;
+        put_each(&b, passes[i], t->services, t->service_count);
+        elements_finish(&b.elements);
+    }
+    map_done(&b.staying, NULL);
     map_done(&b.lb_chains, NULL);
 }

@@ -13,7 +13,7 @@
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft_int.h"
 
-enum { BATCH_BYTES = 64 * 1024 * 1024, ELEMENTS_BYTES = 32 * 1024, MEMORY_ELEMENTS = 65536 };
+enum { BATCH_BYTES = 160 * 1024 * 1024, ELEMENTS_BYTES = 32 * 1024, MEMORY_ELEMENTS = 65536 };
 enum { WATCHED_BATCH_BYTES = 32 * 1024 };
 
 uint8_t nft_protocol_family(const struct nft *n)

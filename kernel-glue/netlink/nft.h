@@ -95,6 +95,10 @@ void nft_snat(struct nft *n, int address); /* from a random port */
 /* Holds for packets of a connection that was answered, and for errors about one. Overwrites reg. */
 void nft_established(struct nft *n, int reg);
 void nft_translated(struct nft *n, int reg); /* likewise, if its connection has had DNAT */
+void nft_fully_translated(struct nft *n, int reg, bool reply); /* and SNAT too, and it goes in this direction */
+/* The address that began the packet's connection, before or after SNAT. */
+void nft_load_ipv4_client(struct nft *n, int reg, bool translated);
+void nft_set_ipv4_address(struct nft *n, int reg, uint32_t offset); /* corrects the checksums */
 void nft_untrack(struct nft *n); /* in a chain that comes before connection tracking */
 void nft_between(struct nft *n, int reg, const void *first, const void *last, size_t len);
 void nft_compare(struct nft *n, int reg, bool equal, const void *p, size_t len);

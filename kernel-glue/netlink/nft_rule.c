@@ -175,6 +175,42 @@ void nft_translated(struct nft *n, int reg)
     match_conntrack_bits(n, reg, NFT_CT_STATUS, IPS_DST_NAT);
 }
 
+void nft_fully_translated(struct nft *n, int reg, bool reply)
+{
+    const uint8_t direction = reply;
+    match_conntrack_bits(n, reg, NFT_CT_STATUS, IPS_SRC_NAT);
+    nft_translated(n, reg);
+    struct expression e = expression(n, "ct");
+    netlink_put_be32(&n->out, NFTA_CT_KEY, NFT_CT_DIRECTION);
+    netlink_put_be32(&n->out, NFTA_CT_DREG, register_of(reg));
+    expression_end(n, e);
+    nft_compare(n, reg, true, &direction, sizeof direction);
+}
+
+void nft_load_ipv4_client(struct nft *n, int reg, bool translated)
+{
+    const uint8_t reply_direction = translated;
+    struct expression e = expression(n, "ct");
+    netlink_put_be32(&n->out, NFTA_CT_KEY, translated ? NFT_CT_DST_IP : NFT_CT_SRC_IP);
+    netlink_put(&n->out, NFTA_CT_DIRECTION, &reply_direction, sizeof reply_direction);
+    netlink_put_be32(&n->out, NFTA_CT_DREG, register_of(reg));
+    expression_end(n, e);
+}
+
+void nft_set_ipv4_address(struct nft *n, int reg, uint32_t offset)
+{
+    enum { ADDRESS_BYTES = 4, CHECKSUM_AT = 10 };
+    struct expression e = expression(n, "payload");
+    netlink_put_be32(&n->out, NFTA_PAYLOAD_SREG, register_of(reg));
+    netlink_put_be32(&n->out, NFTA_PAYLOAD_BASE, NFT_PAYLOAD_NETWORK_HEADER);
+    netlink_put_be32(&n->out, NFTA_PAYLOAD_OFFSET, offset);
+    netlink_put_be32(&n->out, NFTA_PAYLOAD_LEN, ADDRESS_BYTES);
+    netlink_put_be32(&n->out, NFTA_PAYLOAD_CSUM_TYPE, NFT_PAYLOAD_CSUM_INET);
+    netlink_put_be32(&n->out, NFTA_PAYLOAD_CSUM_OFFSET, CHECKSUM_AT);
+    netlink_put_be32(&n->out, NFTA_PAYLOAD_CSUM_FLAGS, NFT_PAYLOAD_L4CSUM_PSEUDOHDR);
+    expression_end(n, e);
+}
+
 void nft_load_address_type(struct nft *n, int reg, bool source)
 {
     struct expression e = expression(n, "fib");

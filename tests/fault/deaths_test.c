@@ -21,6 +21,7 @@
 #include "drivers/rules/rules.h"
 #include "tests/fault/two_nodes.h"
 #include "tests/lib/needs.h"
+#include "tests/lib/rule_ids.h"
 #include "tests/lib/waiting.h"
 
 enum { OTHER_PORT = PORT + 1, CLOSED_PORT, PORTS = 3, DIED = 9, RESEND_MS = 250 };
@@ -77,7 +78,7 @@ static int services(int state, struct err *err)
     t.former = all[0];
     t.former_count = t.partial ? COUNT : 0;
     str_copy(t.scheduler, sizeof t.scheduler, str_of(state & ON ? "rr" : ""));
-    return rules_apply(&t, NULL, err);
+    return rules_apply(with_rule_ids(&t), NULL, err);
 }
 
 static size_t list_policies(bool other, struct policy_entry *to)

@@ -34,7 +34,6 @@ PRODUCTS: list[tuple[str, str]] = [
     ("Endpoints:subsets.(notReadyA|a)ddresses", "Endpoints:subsets.ports"),  # /metrics/state has a sample for each
     ("LimitRange:spec.limits.(default.*|max|min)", "Pod:(spec.containers|container-resources)"),  # each container gets each default
     ("Service:(spec.externalIPs|status.loadBalancer.ingress)", "Service:spec.ports"),  # a rule entry for each, up to a documented limit
-    ("Service:spec.loadBalancerSourceRanges", "Service:(spec.ports|status.loadBalancer.ingress)"),  # likewise
     ("Gateway:spec.addresses", "Gateway:spec.infrastructure.(labels|annotations)"),  # a Service for each of up to 16 addresses
     ("(ConfigMap|Secret):data", "Pod:spec.containers.envFrom"),  # a variable for each key and prefix
     ("Role:rules.*", "Role:rules.*"),  # each combination is compared with the writer's permissions, up to a documented limit

@@ -19,6 +19,7 @@
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
 #include "tests/lib/needs.h"
+#include "tests/lib/rule_ids.h"
 #include "tests/lib/waiting.h"
 
 enum { MANY = 3000, PORT = 8080, KILLED = 9 };
@@ -125,7 +126,7 @@ static size_t apply(const struct rules_service *services, size_t count,
                                   .former_count = former != NULL};
     struct err err = {0};
     netlink_bytes = 0;
-    if (rules_apply(&t, NULL, &err) < 0)
+    if (rules_apply(with_rule_ids(&t), NULL, &err) < 0)
         fail_msg("%s", err.text);
     return netlink_bytes;
 }
@@ -269,6 +270,47 @@ static void only_the_clients_of_a_backend_that_goes_are_moved(void **state)
         assert_int_equal(backend_for(i, &others), got[i]);
 }
 
+static void the_addresses_of_a_port_share_their_backends_and_clients(void **state)
+{
+    enum { COUNT = 20 };
+    struct rules_service all[COUNT];
+    (void)state;
+    for (int i = 0; i < COUNT; i++) {
+        all[i] = service(i, MANY);
+        all[i].affinity_s = 600;
+        all[i].affinity_id = all[i].list_ids[RULES_BACKENDS] = 1;
+    }
+    const size_t of_one = apply(all, 1, NULL);
+    assert_in_range(apply(all, COUNT, NULL), 1, of_one * 11 / 10);
+    const int backend = backend_for(0, all);
+    all[0].list_stays[RULES_BACKENDS] = true;
+    apply(NULL, 0, all);
+    for (int i = 1; i < COUNT; i++)
+        assert_int_equal(backend_for(0, &all[i]), backend);
+}
+
+static void clients_of_an_earlier_release_keep_their_backends(void **state)
+{
+    const char *ip = family == 6 ? "ip6" : "ip";
+    struct rules_service s = service(0, MANY);
+    const struct net_addr client = addr(CLIENTS, 0, 0);
+    char command[1024], vip[NET_ADDR_TEXT], from[NET_ADDR_TEXT];
+    (void)state;
+    s.affinity_s = 600;
+    apply(&s, 1, NULL);
+    const int backend = backend_for(0, &s);
+    snprintf(command, sizeof command,
+             "tag=$(nft list map %s keelson clients | grep -o ': 0x[0-9a-f]*') && "
+             "nft flush ruleset && nft \"table %s keelson { map clients { "
+             "type ipv%d_addr . inet_proto . inet_service . ipv%d_addr : mark; flags timeout; "
+             "elements = { %s . udp . 1 . %s timeout 10m $tag }; }; }\"",
+             ip, ip, family, family, net_addr_format(&s.vip, false, vip),
+             net_addr_format(&client, false, from));
+    assert_int_equal(system(command), 0);
+    apply(&s, 1, NULL);
+    assert_int_equal(backend_for(0, &s), backend);
+}
+
 static void source_ranges_of_any_length_may_overlap(void **state)
 {
     const unsigned all = family == 6 ? 128 : 32;
@@ -330,6 +372,8 @@ int main(void)
         T(a_change_costs_the_same_among_many_policies_and_peers),
         T(each_of_many_backends_gets_its_share),
         T(only_the_clients_of_a_backend_that_goes_are_moved),
+        T(the_addresses_of_a_port_share_their_backends_and_clients),
+        T(clients_of_an_earlier_release_keep_their_backends),
         T(source_ranges_of_any_length_may_overlap),
         T(after_a_death_at_any_step_services_and_policies_hold_and_converge),
     };

@@ -16,6 +16,7 @@
 #include "kernel-glue/netlink/ipvs.h"
 #include "port/rules.h"
 #include "tests/lib/needs.h"
+#include "tests/lib/rule_ids.h"
 #include "tests/lib/waiting.h"
 
 enum { SLOTS = 4 };
@@ -244,7 +245,7 @@ static void write_rules(const struct rules_service *former, const struct rules_s
                                   .former_count = former != NULL,
                                   .services = services,
                                   .service_count = count};
-    f.rt.ops->rules_apply(f.rt.self, &t, on_rejected, fixture_done, &f);
+    f.rt.ops->rules_apply(f.rt.self, with_rule_ids(&t), on_rejected, fixture_done, &f);
     finish_call();
 }
 

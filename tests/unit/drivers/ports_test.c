@@ -21,6 +21,7 @@
 #include "drivers/rules/rules.h"
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"
+#include "tests/lib/rule_ids.h"
 
 #define NODE "192.0.2.1"
 #define OUTSIDE "192.0.2.2"
@@ -135,7 +136,7 @@ static void apply(const struct rules_service *services, size_t count)
                             .cluster = {prefix("10.244.0.0/16")}};
     struct err err = {0};
     enter(node);
-    if (rules_apply(&t, NULL, &err) < 0)
+    if (rules_apply(with_rule_ids(&t), NULL, &err) < 0)
         fail_msg("%s", err.text);
 }
 
@@ -201,6 +202,32 @@ static void a_port_of_the_node_is_reached_from_everywhere(void **state)
     apply(NULL, 0);
     assert_tcp(outside, NODE, 80, "");
     assert_false(udp(node, NODE, 80, false));
+}
+
+static void a_node_port_at_loopback_reaches_another_machine(void **state)
+{
+    const struct net_addr to = addr(OUTSIDE, PORT);
+    const struct sockaddr_in any = at("0.0.0.0", PORT);
+    const struct rules_service open[] = {
+        {.protocol = RULES_TCP, .vip = {.port = 94}, .node_port = true, .backends = &to, .backend_count = 1, .affinity_s = 9},
+        {.protocol = RULES_UDP, .vip = {.port = 94}, .node_port = true, .backends = &to, .backend_count = 1, .masquerade = true}};
+    const int in_pod[] = {server[0], server[1]}, fd = open_socket(node, SOCK_DGRAM);
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        server[i] = open_socket(outside, i ? SOCK_DGRAM : SOCK_STREAM);
+        assert_int_equal(bind(server[i], (const struct sockaddr *)&any, sizeof any), 0);
+    }
+    assert_int_equal(listen(server[0], 8), 0);
+    apply(open, 2);
+    must("! grep -q 1 /proc/sys/net/ipv4/conf/all/route_localnet /proc/sys/net/ipv4/conf/eth0/route_localnet");
+    assert_tcp(node, "127.0.0.1", 94, NODE);
+    for (int i = 0; i < 2; i++)
+        assert_true(echo(fd, "127.0.0.1", 94, true));
+    for (int i = 0; i < 2; i++) {
+        close(server[i]);
+        server[i] = in_pod[i];
+    }
+    close(fd);
 }
 
 /* CVE-2019-9946 */
@@ -356,7 +383,7 @@ static void change(const struct rules_service *from, const struct rules_service 
     struct rules_table t = {to, to != NULL, {prefix("10.244.0.0/24")}, {prefix("10.244.0.0/16")}, {0}, true, from, from != NULL, ""};
     struct err err = {0};
     enter(node);
-    if (rules_apply(&t, NULL, &err) < 0)
+    if (rules_apply(with_rule_ids(&t), NULL, &err) < 0)
         fail_msg("%s", err.text);
 }
 
@@ -387,6 +414,7 @@ static void a_service_changes_from_any_form_to_any_other_and_its_neighbour_stays
     }
     enter(node);
     must("all=$(nft list table ip keelson) && ! echo \"$all\" | grep -v expires | grep -w 85"); /* nothing is left */
+    must("test $(nft list map ip keelson backends | grep -c " POD ") = 1");
     assert_int_equal(rules_begin(&range, &range, &err), 0); /* as when a role starts again */
     assert_tcp(outside, NODE, 86, OUTSIDE);
 }
@@ -431,10 +459,11 @@ static void a_service_that_the_kernel_rejects_blocks_no_other(void **state)
         all[i] = (struct rules_service){.protocol = RULES_TCP, .vip = addr("10.96.0.9", 100 + i), .backends = &to, .backend_count = 1};
     all[7].vip = all[3].vip;
     all[7].backends = &deaf;
+    all[7].affinity_id = all[7].list_ids[RULES_BACKENDS] = 7;
     apply(NULL, 0);
-    assert_true(rules_apply(&t, NULL, &(struct err){0}) < 0);
+    assert_true(rules_apply(with_rule_ids(&t), NULL, &(struct err){0}) < 0);
     rejected[0] = 0;
-    assert_int_equal(rules_apply(&t, &noted, &err), 0);
+    assert_int_equal(rules_apply(with_rule_ids(&t), &noted, &err), 0);
     assert_string_equal(rejected, " 7");
     for (uint16_t i = 0; i < 20; i++)
         if (i != 7)
@@ -513,6 +542,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_port_of_the_node_is_reached_from_everywhere),
+        cmocka_unit_test(a_node_port_at_loopback_reaches_another_machine),
         cmocka_unit_test(a_host_port_takes_neither_a_node_port_nor_another_address),
         cmocka_unit_test(a_port_of_one_address_is_not_on_the_others),
         cmocka_unit_test(what_listens_on_loopback_is_the_nodes_own),

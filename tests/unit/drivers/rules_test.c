@@ -11,6 +11,7 @@
 
 #include "tests/lib/needs.h"
 #include "tests/lib/waiting.h"
+#include "tests/lib/rule_ids.h"
 
 static int setup(void **state)
 {
@@ -55,7 +56,7 @@ static void apply(struct fixture *f, const struct rules_service *services, size_
     struct rules_table t = {.services = services, .service_count = count, .pods = {{addr("10.244.0.0", 0), 24}},
                             .cluster = {{addr("10.244.0.0", 0), 16}}};
     f->answered = false;
-    f->rt.ops->rules_apply(f->rt.self, &t, never_rejected, fixture_done, f);
+    f->rt.ops->rules_apply(f->rt.self, with_rule_ids(&t), never_rejected, fixture_done, f);
     fixture_wait(f, &f->answered);
     if (f->rc < 0)
         fail_msg("rules_apply: %s", f->message);

@@ -25,7 +25,7 @@ static uint16_t rejected_port;
 
 static void note(char sign, const struct rules_service *s, size_t count)
 {
-    if (count > 5000) {
+    if (count > 50) {
         buf_printf(&given, " %c%zu rules", sign, count);
         return;
     }
@@ -278,10 +278,7 @@ static void wide_service(const char *namespace, int network, int addresses, int 
                "s\",\"resourceVersion\":\"%d\"},\"spec\":{\"type\":\"LoadBalancer\",\"ports\":[",
                namespace, namespace, ++revision);
     for (int i = 0; i < ports; i++)
-        buf_printf(&text, "%s{\"port\":%d}", i ? "," : "", 1000 + i);
-    buf_puts(&text, "],\"loadBalancerSourceRanges\":[");
-    for (int i = 0; i < 7; i++)
-        buf_printf(&text, "%s\"192.0.2.%d/32\"", i ? "," : "", i);
+        buf_printf(&text, "%s{\"name\":\"p%d\",\"port\":%d}", i ? "," : "", i, 1000 + i);
     buf_puts(&text, "]},\"status\":{\"loadBalancer\":{\"ingress\":[");
     for (int i = 0; i < addresses; i++)
         buf_printf(&text, "%s{\"ip\":\"198.18.%d.%d\"}", i ? "," : "", network, i);
@@ -294,7 +291,7 @@ static void a_service_that_exceeds_the_table_is_left_out_and_blocks_no_other(voi
     (void)state;
     wide_service("huge", 1, 1, 1);
     assert_string_equal(settle(), " +1000>0");
-    wide_service("huge", 1, 200, 1000);
+    wide_service("huge", 1, 200, 2200);
     slice(10, 10, 2);
     const char *changes = settle();
     assert_non_null(strstr(changes, " !huge"));
@@ -304,16 +301,36 @@ static void a_service_that_exceeds_the_table_is_left_out_and_blocks_no_other(voi
     assert_string_equal(settle(), " +1000>0");
 }
 
+static void wide_slice(const char *namespace, int endpoints, int ports)
+{
+    struct buf text CLEANUP_BUF = {.max_bytes = 1 << 20};
+    buf_printf(
+        &text,
+        "{\"type\":\"MODIFIED\",\"object\":{\"metadata\":{\"namespace\":\"%s\",\"name\":\"e\","
+        "\"resourceVersion\":\"%d\",\"labels\":{\"kubernetes.io/service-name\":\"%s\"}},"
+        "\"ports\":[",
+        namespace, ++revision, namespace);
+    for (int i = 0; i < ports; i++)
+        buf_printf(&text, "%s{\"name\":\"p%d\",\"port\":1}", i ? "," : "", i);
+    buf_puts(&text, "],\"endpoints\":[");
+    for (int i = 0; i < endpoints; i++)
+        buf_printf(&text, "%s{\"addresses\":[\"10.244.%d.%d\"]}", i ? "," : "", i / 250, i % 250);
+    buf_puts(&text, "]}}\n");
+    script_data(script_find(&script, "GET", SLICES), buf_cstr(&text));
+}
+
 static void the_largest_namespace_yields_its_entries_until_there_is_room(void **state)
 {
     (void)state;
-    wide_service("large", 1, 77, 1000);
-    assert_string_equal(settle(), " +77000 rules");
-    wide_service("small", 2, 6, 1000);
-    assert_string_equal(settle(), " !large -77000 rules +6000 rules");
+    wide_slice("large", 1000, 1200);
+    wide_slice("small", 1000, 100);
+    wide_service("large", 1, 2, 1200); /* its addresses share the endpoints */
+    assert_string_equal(settle(), " +2400 rules");
+    wide_service("small", 2, 1, 100);
+    assert_string_equal(settle(), " !large -2400 rules +100 rules");
     assert_non_null(strstr(pool_report, "namespace large "));
     wide_service("small", 2, 0, 0);
-    assert_string_equal(settle(), " -6000 rules +77000 rules");
+    assert_string_equal(settle(), " -100 rules +2400 rules");
 }
 
 int main(void)
