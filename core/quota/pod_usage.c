@@ -189,9 +189,7 @@ void pod_spec_total(const struct json *spec, const char *part, struct amounts *r
     apply_pod_level(spec, part, ret);
 }
 
-/* The largest total of any stage, so that moving resources between containers costs nothing. A
- * resize that the node has refused does not count. */
-static void resizing_total(const struct json *pod, const char *part, struct amounts *ret)
+void pod_resizing_total(const struct json *pod, const char *part, struct amounts *ret)
 {
     const struct json *status = json_get(pod, "status");
     const bool reported = json_get(status, "containerStatuses") || json_get(status, "initContainerStatuses");
@@ -210,7 +208,7 @@ static void pod_amounts(const struct json *pod, const char *part, struct amounts
     const struct json *spec = json_get(pod, "spec");
     struct amounts overhead;
     bool limits = cstr_eq(part, "limits");
-    resizing_total(pod, part, ret);
+    pod_resizing_total(pod, part, ret);
     apply_pod_level(spec, part, ret);
     amounts_init(&overhead, ret->arena);
     amounts_read(&overhead, json_get(spec, "overhead"));

@@ -86,7 +86,10 @@ bool quota_in_scope(const struct json *spec, const struct quota_item *item);
 bool pod_level_supports(struct str name); /* may spec.resources have it? */
 /* The most that its containers have at one time. `ret` must be empty. */
 void pod_containers_total(const struct json *spec, const char *part, struct amounts *ret);
-/* The same, with pod-level resources in place of the containers' where there are any. */
+/* The largest of that at any stage of a resize, so that moving resources between containers costs
+ * nothing. A resize that the node has refused does not count. */
+void pod_resizing_total(const struct json *pod, const char *part, struct amounts *ret);
+/* As pod_containers_total, with pod-level resources instead where there are any. */
 void pod_spec_total(const struct json *spec, const char *part, struct amounts *ret);
 
 /* ---- within the folder ---- */

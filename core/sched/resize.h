@@ -1,6 +1,6 @@
 /*
- * In-place resize (KEP-1287): a running pod counts with the larger of what it requests and what its
- * status reports, and with the status alone if its node has refused the resize as infeasible.
+ * In-place resize (KEP-1287): a running pod counts with the larger total of its requests and what
+ * its status reports, and with the status alone if its node has refused the resize as infeasible.
  */
 #ifndef SCHED_RESIZE_H
 #define SCHED_RESIZE_H

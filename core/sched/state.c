@@ -21,6 +21,7 @@
 
 static void node_free(struct sched_node *n)
 {
+    json_index_done(&n->label_index);
     arena_done(&n->arena);
     mem_free(n->domains);
     mem_free(n->images);
@@ -171,6 +172,8 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
     arena_done(&n->arena);
     n->arena = arena;
     n->labels = labels;
+    json_index_done(&n->label_index);
+    n->label_index = json_index_of(labels);
     n->taints = taints;
     n->data_disks = data_disks;
     n->capacities = capacities;

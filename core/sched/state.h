@@ -7,6 +7,7 @@
 
 #include "base/map.h"
 #include "client/cache.h"
+#include "codec/json_index.h"
 #include "sched/class.h"
 
 /* How many pods of one class are on one node. */
@@ -70,6 +71,7 @@ struct sched_node {
     struct list pods, shares;
     struct arena arena;                 /* of labels, taints and extended resources */
     const struct json *labels;          /* NULL when none */
+    struct json_index label_index;      /* of those */
     const struct json *data_disks;      /* storage/data_disks.h; in the same arena */
     const struct json *capacities;      /* storage/volume_capacity.h; likewise */
     struct sched_image **images;

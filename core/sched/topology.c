@@ -63,7 +63,7 @@ static int topology_fill(struct sched_state *s, uint32_t at)
     struct sched_topology *t = &s->topologies[at];
     for (size_t i = 0; i < s->known_count; i++) {
         struct sched_node *n = s->known[i];
-        const struct json *value = json_get(n->labels, t->key);
+        const struct json *value = json_index_get(&n->label_index, str_of(t->key));
         n->domains[at] = value ? domain_enter(t, json_str(value)) : SCHED_NO_DOMAIN;
         if (value && n->domains[at] == SCHED_NO_DOMAIN)
             return -E_NOMEM;

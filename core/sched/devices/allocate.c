@@ -2,6 +2,7 @@
  * aborts it. See allocate.h. */
 #include "sched/devices/allocate.h"
 
+#include "base/limits.h"
 #include "cel/device.h"
 #include "codec/quantity.h"
 
@@ -65,6 +66,22 @@ static int selects(struct search *s, const struct device_request_option *option,
             return 0;
     }
     return large_enough(option, o);
+}
+
+struct device_count devices_of_class(struct inventory *v, const char *class,
+                                     const struct sched_node *node)
+{
+    struct arena a CLEANUP_ARENA = {.cap_bytes = LIMIT_RECONCILE_ARENA};
+    struct search s = {.inventory = v, .arena = &a};
+    struct device_request_option option = {.name = class};
+    struct device_count count = {0};
+    int rc = device_option_read(v, &a, class, &option, NULL);
+    for (struct candidate *o = inventory_candidates(v, &a, node); o && rc >= 0; o = o->next) {
+        rc = selects(&s, &option, o);
+        count.all += rc > 0;
+        count.used += rc > 0 && o->use != DEVICE_FREE;
+    }
+    return rc < 0 ? (struct device_count){0} : count;
 }
 
 static bool is_admin(const struct device_request *d)

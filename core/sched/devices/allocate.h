@@ -47,6 +47,9 @@ struct assignments {
     size_t count;
 };
 
+/* Sets the option's class, by its name, and compiles the selectors. */
+int device_option_read(const struct inventory *v, struct arena *a, const char *name,
+                       struct device_request_option *o, struct err *err) MUST_CHECK;
 /* Errors of both are reasons for the pod's event. */
 int device_requests_read(const struct inventory *v, struct arena *a, const struct pod_claim *claims,
                          struct device_request **ret_first, struct err *err) MUST_CHECK;
@@ -55,6 +58,13 @@ int device_requests_read(const struct inventory *v, struct arena *a, const struc
 int allocate(struct inventory *v, struct arena *a, struct device_request *device_requests,
              const struct sched_node *node, struct assignments *assignments,
              struct err *err) MUST_CHECK;
+/* How many devices of the class a node reaches, and how many of them are in use. None if a selector
+ * fails. */
+struct device_count {
+    int64_t all, used;
+};
+struct device_count devices_of_class(struct inventory *v, const char *class,
+                                     const struct sched_node *node);
 /* The claim's status.allocation; it shares nothing with the assignments. */
 struct json *allocation_new(struct arena *a, const struct pod_claim *claim,
                             const struct assignments *assignments, const char *node,

@@ -4,10 +4,9 @@
 #include "port/crypto.h"
 #include "sched/devices/allocate.h"
 
-static int read_option(const struct inventory *v, struct arena *a, struct device_request_option *o,
-                       struct err *err)
+int device_option_read(const struct inventory *v, struct arena *a, const char *name,
+                       struct device_request_option *o, struct err *err)
 {
-    const char *name = json_path_cstr(o->spec, "deviceClassName");
     const struct object *class = cache_get(v->classes, "", name);
     if (!class)
         return err_set(err, E_NOT_FOUND, "request %s: device class %s does not exist", o->name,
@@ -39,7 +38,8 @@ static int read_request(const struct inventory *v, struct arena *a, const struct
             .name = arena_printf(a, "%s/%s", d->name, json_path_cstr(sub, "name")), .spec = sub};
     int rc = a->failed ? err_set(err, E_NOMEM, "out of memory") : 0;
     for (size_t i = 0; i < d->option_count && rc == 0; i++)
-        rc = read_option(v, a, &d->options[i], err);
+        rc = device_option_read(v, a, json_path_cstr(d->options[i].spec, "deviceClassName"),
+                                &d->options[i], err);
     return rc;
 }
 

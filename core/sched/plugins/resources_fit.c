@@ -5,7 +5,7 @@
 #include <math.h>
 
 #include "base/str_buffer.h"
-#include "sched/devices/inventory.h"
+#include "sched/devices/allocate.h"
 #include "sched/extenders/call.h"
 #include "sched/plugins/plugins.h"
 
@@ -150,8 +150,8 @@ static int64_t strategy_score(const struct strategy *s, int64_t wanted, int64_t 
 }
 
 /* What would be taken of a resource with the pod there; what says nothing counts a little. */
-static int64_t amounts(const struct sched_class *c, const struct sched_node *n, enum resource which,
-                       struct str name, int64_t *ret_allocatable)
+static int64_t amounts(const struct strategy *s, const struct sched_class *c, const struct sched_node *n,
+                       enum resource which, struct str name, int64_t *ret_allocatable)
 {
     const struct resources *ask = &c->requests, *taken = &n->requested, *have = &n->allocatable;
     if (which == CPU) {
@@ -168,7 +168,12 @@ static int64_t amounts(const struct sched_class *c, const struct sched_node *n, 
     }
     int64_t asked = resources_extended(ask, name);
     *ret_allocatable = asked ? resources_extended(have, name) : 0; /* does not concern this pod */
-    return asked + resources_extended(taken, name);
+    const char *class = asked && !*ret_allocatable ? inventory_class_of(s->host->devices, name.p) : NULL;
+    if (!class)
+        return asked + resources_extended(taken, name);
+    const struct device_count devices = devices_of_class(s->host->devices, class, n);
+    *ret_allocatable = devices.all;
+    return asked + devices.used;
 }
 
 static int64_t score(struct sched_part *p, const struct sched_node *node)
@@ -177,7 +182,7 @@ static int64_t score(struct sched_part *p, const struct sched_node *node)
     int64_t sum = 0, weights = 0;
     for (size_t i = 0; i < s->count; i++) {
         int64_t allocatable;
-        int64_t wanted = amounts(p->cycle->pod.class, node, s->resources[i].which, s->resources[i].name, &allocatable);
+        int64_t wanted = amounts(s, p->cycle->pod.class, node, s->resources[i].which, s->resources[i].name, &allocatable);
         if (allocatable == 0)
             continue;
         int64_t one = strategy_score(s, wanted, allocatable);

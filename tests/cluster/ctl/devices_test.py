@@ -85,7 +85,9 @@ def clear(c: Control) -> None:
 def templates(c: Control) -> None:
     with open(os.path.join(c.data, "keelson.yaml"), "w") as f:
         json.dump({"scheduler": {"profiles": [{"schedulerName": "default-scheduler"}, {"schedulerName": "impatient", "pluginConfig": [
-            {"name": "DynamicResources", "args": {"bindingTimeout": "2s"}}]}]}}, f)
+            {"name": "DynamicResources", "args": {"bindingTimeout": "2s"}}]}, *({"schedulerName": strategy, "pluginConfig": [
+                {"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": strategy.title() + "Allocated", "resources": [{"name": EXPLICIT}]}}}]}
+                for strategy in ("most", "least"))]}}, f)
     os.chmod(f.name, 0o644)
     c.options = ["--config", f.name]
     c.start()
@@ -365,6 +367,15 @@ def extended_resources(c: Control) -> None:
     used(0)
 
 
+def extended_scores(c: Control) -> None:
+    for strategy, small, large in ("most", "n1", "n2"), ("most", "n2", "n1"), ("least", "n1", "n2"), ("least", "n2", "n1"):
+        only_pool(c, {"nodeName": small, "devices": [gpu("a", 0)]}, {"nodeName": large, "devices": [gpu(name, 0) for name in "bcde"]})
+        item = extended("scored", EXPLICIT, 1)
+        item["spec"]["schedulerName"] = strategy
+        create(c, item)
+        says(c, PODS + "/scored", f"'nodeName': '{small if strategy == 'most' else large}'")
+
+
 def back_to_a_device_plugin(c: Control) -> None:
     only_pool(c, {"devices": [gpu("far", 0, bindingConditions=["Attached"], bindingFailureConditions=["Broken"])]})
     create(c, extended("either", EXPLICIT, 1))
@@ -389,5 +400,6 @@ if __name__ == "__main__":
         ("a pod is nominated while it waits for binding conditions, and no longer once it is bound", binding_conditions),
         ("each part of a claim's status needs its own permission", status_authorization),
         ("an extended resource becomes a claim, and counts once against quotas", extended_resources),
+        ("NodeResourcesFit scores the devices behind it", extended_scores),
         ("a pod gives up that claim for a node with a device plugin", back_to_a_device_plugin),
     ])

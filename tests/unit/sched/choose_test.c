@@ -284,6 +284,13 @@ static void a_pod_holds_the_larger_size_while_it_is_resized(void **state)
         resized(w, sidecar, 9, 1, "{\"type\":\"PodResizePending\",\"reason\":\"Infeasible\"}");
         assert_non_null(world_choose(w, "", two, NULL));
     }
+#define CPUS(a, b) "[{\"name\":\"a\",\"resources\":{\"requests\":{\"cpu\":\"" a "\"}}}," \
+                    "{\"name\":\"b\",\"resources\":{\"requests\":{\"cpu\":\"" b "\"}}}]"
+    /* What moves between containers counts once. */
+    world_tell(w, world_json(w, "{\"metadata\":{\"uid\":\"r\"},\"spec\":{\"nodeName\":\"big\",\"containers\":%s},"
+        "\"status\":{\"containerStatuses\":%s}}", CPUS("1900m", "100m"), CPUS("100m", "1900m")), false);
+    assert_non_null(world_choose(w, "", two, NULL));
+    assert_null(world_choose(w, "", asks(w, "\"cpu\":\"2001m\""), NULL));
 }
 
 static void every_port_of_containers_and_sidecars_is_held(void **state)
