@@ -273,10 +273,12 @@ static void warn_closed(struct policies *w, struct object *policy, const char *r
     arena_init(&a, ROUND_BYTES);
     const struct json *tree = object_read(policy, &a);
     map_iter_init(&w->subjects, &it);
-    for (const struct subject *s; (s = next_subject(w, &it));)
+    for (const struct subject *s; (s = next_subject(w, &it));) {
+        struct arena scratch CLEANUP_ARENA = {.cap_bytes = ROUND_BYTES};
         if (cstr_eq(s->pod->namespace, policy->namespace) &&
-            policy_selects(&a, tree, pod_tree(s->pod, &a)))
+            policy_selects(&scratch, tree, pod_tree(s->pod, &scratch)))
             events_pod(s->pod, NULL, "Warning", "FailedNetworkPolicy", "%s", message);
+    }
 }
 
 /* As policy_table_add. The tree is freed at once, or large policies would fail the whole round. */
@@ -308,10 +310,8 @@ static void clear_table(struct round *r)
 {
     buf_clear(&r->in.entries);
     r->in.admits_proxies = r->overflows = false;
-    for (size_t i = 0; i < r->in.pod_count; i++) {
+    for (size_t i = 0; i < r->in.pod_count; i++)
         r->in.pods[i].isolated_by[0] = r->in.pods[i].isolated_by[1] = NULL;
-        r->in.pods[i].ports_known = false;
-    }
     members_unuse(&r->w->members);
 }
 
@@ -383,6 +383,20 @@ static void note_isolation(struct arena *a, struct subject *s, const struct poli
     node_text_set(&s->isolation, text);
 }
 
+/* The arena's limit grows by what a pod takes, or one namespace's pods could fail the round. */
+static struct policy_pod read_pod(struct round *r, const struct pod *p)
+{
+    struct arena a CLEANUP_ARENA = {.cap_bytes = ROUND_BYTES};
+    struct policy_pod pod = {
+        .namespace = p->namespace, .addrs = network_addrs(p).at, .addr_count = held_addrs(p)};
+    const size_t before = r->arena.used_bytes;
+    if (json_get(r->namespaces, p->namespace))
+        policy_pod_read(&pod, &r->arena, pod_tree(p, &a));
+    r->arena.cap_bytes += r->arena.used_bytes - before;
+    r->arena.failed |= a.failed;
+    return pod;
+}
+
 static bool make_table(struct round *r)
 {
     struct policies *w = r->w;
@@ -396,12 +410,7 @@ static bool make_table(struct round *r)
     for (map_iter_init(&w->subjects, &it); !r->arena.failed && (s = next_subject(w, &it));) {
         const struct pod *p = s->pod;
         cache_index_each(w->policies, "namespace", p->namespace, note_namespace, r);
-        const struct json *tree =
-            json_get(r->namespaces, p->namespace) ? pod_tree(p, &r->arena) : NULL;
-        r->in.pods[r->in.pod_count++] = (struct policy_pod){.namespace = p->namespace,
-                                                            .tree = tree,
-                                                            .addrs = network_addrs(p).at,
-                                                            .addr_count = held_addrs(p)};
+        r->in.pods[r->in.pod_count++] = read_pod(r, p);
     }
     w->refused = (struct holder_name){0};
     for (const struct json *j = json_first(r->namespaces); j && !r->overflows; j = j->next)

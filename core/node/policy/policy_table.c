@@ -167,12 +167,13 @@ static void add_peers(const struct context *c, const struct json *peers)
     buf_append_str(&c->in->entries, buf_str(&ranges));
 }
 
-static const struct named_ports *ports_of(struct arena *a, struct policy_pod *pod)
+void policy_pod_read(struct policy_pod *pod, struct arena *a, const struct json *tree)
 {
-    if (!pod->ports_known)
-        pod->ports = named_ports_of(a, pod->tree);
-    pod->ports_known = true;
-    return &pod->ports;
+    const struct json *labels = json_path(tree, "metadata.labels");
+    pod->labels = labels ? json_clone(a, labels) : NULL;
+    pod->ports = named_ports_of(a, tree);
+    for (size_t i = 0; i < pod->ports.count; i++)
+        pod->ports.at[i].name = arena_str(a, pod->ports.at[i].name);
 }
 
 /* An entry for each address of each selected pod; with a named port, of those that have it. */
@@ -182,7 +183,7 @@ static void add_selected(const struct context *c, struct policy_entry e, const s
         struct policy_pod *pod = &c->in->pods[i];
         for (size_t k = 0; c->selected[i] && k < pod->addr_count; k++) {
             e.first = pod->addrs[k];
-            e.first.port = port ? address_group_port(ports_of(c->in->arena, pod), port) : 0;
+            e.first.port = port ? address_group_port(&pod->ports, port) : 0;
             if (e.first.port || !port)
                 put(&c->in->entries, e);
         }
@@ -307,8 +308,8 @@ bool policy_table_add(struct policy_input *in, const struct json *policy)
                         .selected = selected,
                         .scratch = &scratch};
     for (size_t i = 0; selected && i < in->pod_count; i++) {
-        selected[i] = cstr_eq(in->pods[i].namespace, c.namespace) &&
-                      selector_matches(&s, json_path(in->pods[i].tree, "metadata.labels"));
+        selected[i] =
+            cstr_eq(in->pods[i].namespace, c.namespace) && selector_matches(&s, in->pods[i].labels);
         any |= selected[i] && in->pods[i].addr_count;
     }
     for (c.direction = POLICY_INGRESS; c.direction <= POLICY_EGRESS && any; c.direction++) {

@@ -11,11 +11,10 @@
 
 struct policy_pod { /* of this node */
     const char *namespace;
-    const struct json *tree;
+    const struct json *labels;
     const struct net_addr *addrs;
     size_t addr_count;
     const char *isolated_by[2]; /* a result, by direction: names and rules; NULL: by no policy */
-    bool ports_known;           /* they are read when the first policy needs them */
     struct named_ports ports;
 };
 
@@ -31,6 +30,8 @@ struct policy_input {
     bool admits_proxies; /* a result: it needs the nodes' addresses as group 0 (proxy_sources.h) */
 };
 
+/* Copies the labels and named ports into the arena, so that the tree can be freed. */
+void policy_pod_read(struct policy_pod *pod, struct arena *a, const struct json *tree);
 /* Of a pod in the policy's namespace. True also when memory has run out. */
 bool policy_selects(struct arena *a, const struct json *policy, const struct json *pod);
 /* Adds nothing for a policy that selects no pod with an address. The result is worthless once the

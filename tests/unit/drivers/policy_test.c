@@ -222,9 +222,9 @@ static void enforce(struct str text, bool whole)
     for (uint32_t i = 0; i < REF_PODS; i++) {
         const struct json *pod = json_at(json_get(world, "pods"), i);
         pods[i] = (struct policy_pod){.namespace = json_path_cstr(pod, "metadata.namespace"),
-                                      .tree = pod,
                                       .addrs = ends[i].addrs,
                                       .addr_count = 2};
+        policy_pod_read(&pods[i], in.arena, pod);
     }
     buf_init(&members, 1 << 24);
     groups = 0;

@@ -253,7 +253,6 @@ static void many_policies_do_not_fill_the_arena(void **state)
         STR("{\"metadata\":{\"namespace\":\"default\"},\"spec\":{\"podSelector\":{},"
             "\"policyTypes\":[\"Ingress\"],\"ingress\":[{\"ports\":[{\"port\":\"p7\"}]}]}}");
     struct policy_pod pod = {.namespace = "default",
-                             .tree = tree,
                              .addrs = &(struct net_addr){.family = 4, .ip = {10, 0, 0, 1}},
                              .addr_count = 1};
     struct policy_input in = {.arena = &a, .pods = &pod, .pod_count = 1, .entries.max_bytes = 4096};
@@ -265,6 +264,7 @@ static void many_policies_do_not_fill_the_arena(void **state)
         json_set_i64(&a, port, "containerPort", i);
         json_append(&a, json_array_at(&a, container, "ports"), port);
     }
+    policy_pod_read(&pod, &a, tree);
     assert_int_equal(json_parse(&a, text, NULL, &policy, NULL), 0);
     for (int i = 0; i < COUNT; i++) {
         buf_clear(&in.entries);
