@@ -10,7 +10,7 @@
 #include "codec/json_index.h"
 #include "ingress/ingress_int.h"
 
-enum { SHUN_MS = 2000 };
+enum { SHUN_MS = 2000, TREE_BYTES = 12 * FEED_TEXT_BYTES };
 enum { BYTES_PER_ENDPOINT = 320 }; /* with its key, and its entries in the map and in a port */
 
 struct service_port {
@@ -106,7 +106,7 @@ static int slices_parse(struct slices *all, const struct service *s)
     struct json *list;
     if (all->at)
         return 0;
-    arena_init(&all->arena, LIMIT_RECONCILE_ARENA);
+    arena_init(&all->arena, TREE_BYTES);
     const int rc = json_parse(&all->arena, s->text, &json_options_trusted, &list, NULL);
     if (rc < 0)
         return rc;

@@ -18,7 +18,7 @@
 #define BY_SERVICE "ingress-service"
 enum { PART_BYTES = 32 * 1024, QUEUED_BYTES = 256 * 1024, AGAIN_MS = 1000 };
 /* With one more slice, a Service's text still fits into a message and into the proxy's arena. */
-enum { SERVICE_BYTES = 2 * 1024 * 1024 };
+enum { SERVICE_BYTES = 16 * 1024 * 1024 };
 
 struct ingress_feed {
     struct role_env *env;

@@ -27,7 +27,7 @@ enum feed_message {
 };
 
 enum {
-    FEED_TEXT_BYTES = 8 * 1024 * 1024,
+    FEED_TEXT_BYTES = 18 * 1024 * 1024,
     FEED_ADDRESS_LISTS = 4,
     BACKLOG_BYTES = 64 * 1024, /* unsent on one side, from which on the other is not read */
     POOL_IDLE_MS = 60 * 1000,

@@ -6,11 +6,11 @@
 #include "node/volumes/sources.h"
 #include "node/volumes/volumes_int.h"
 
-enum { DEFAULT_MODE = 0644, POD_FILES_BYTES = LIMIT_RECONCILE_ARENA };
+enum { DEFAULT_MODE = 0644, POD_FILES_BYTES = LIMIT_RECONCILE_ARENA, VOLUME_BYTES = 24 * 1024 * 1024 };
 
 static int add(struct arena *a, struct file_list *l, const char *path, struct str content, int64_t mode)
 {
-    if ((l->from->bytes += content.n) > POD_FILES_BYTES)
+    if ((l->bytes += content.n) > VOLUME_BYTES)
         return -E_LIMIT;
     if (l->count == l->room) {
         size_t room = l->room ? l->room * 2 : 16;
@@ -94,6 +94,21 @@ static int add_all(struct step *s, const struct keyed *k, const struct json *dat
     return rc;
 }
 
+/* Of the files from `first` on. Those of one key have their content at the same address. */
+static size_t distinct_bytes(const struct file_list *l, size_t first)
+{
+    struct map seen = {0};
+    size_t bytes = 0;
+    for (size_t i = first; i < l->count; i++) {
+        const struct str content = l->files[i].content;
+        void *repeated = NULL;
+        (void)!map_set(&seen, str_make(&content, sizeof content), &seen, &repeated); /* or it counts again */
+        bytes += repeated ? 0 : content.n;
+    }
+    map_done(&seen, NULL);
+    return bytes;
+}
+
 static int add_keyed(struct step *s, const struct keyed *k, struct file_list *l, struct err *err)
 {
     struct source_data *source = NULL;
@@ -102,9 +117,11 @@ static int add_keyed(struct step *s, const struct keyed *k, struct file_list *l,
         return 0;
     if (rc < 0)
         return rc;
-    return json_count(k->items)
-               ? add_items(s, k, source, l, err)
-               : add_all(s, k, source->data.object, source->binary_data.object, l, err);
+    const size_t first = l->count;
+    rc = json_count(k->items) ? add_items(s, k, source, l, err)
+                              : add_all(s, k, source->data.object, source->binary_data.object, l, err);
+    l->from->bytes += distinct_bytes(l, first);
+    return rc;
 }
 
 /* ---- downward API ---- */
@@ -202,7 +219,7 @@ static int add_sources(struct step *s, struct volume *v, const struct json *proj
     size_t place = 0;
     int worst = 0;
     for (struct json *j = json_first(json_get(projected, "sources"));
-         j && l->from->bytes <= POD_FILES_BYTES && !s->a->failed; j = j->next) {
+         j && l->from->bytes <= POD_FILES_BYTES && l->bytes <= VOLUME_BYTES && !s->a->failed; j = j->next) {
         struct err one = {0};
         int rc = add_projected(s, v, place++, j, mode, l, &one);
         if (rc < 0 && (worst == 0 || worst == -E_AGAIN))
@@ -247,6 +264,8 @@ int files_collect(struct file_sources *from, struct volume *v, const struct json
         return err_set(err, E_LIMIT,
                        "the files of the pod's volumes exceed %d MiB together; mount fewer keys",
                        POD_FILES_BYTES >> 20);
+    if (l.bytes > VOLUME_BYTES)
+        return err_set(err, E_LIMIT, "the volume's files exceed %d MiB; split it", VOLUME_BYTES >> 20);
     if (rc == 0 && s->a->failed)
         rc = err_set(err, E_NOMEM, "out of memory");
     if (rc == 0)

@@ -25,14 +25,14 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source);
 struct file_sources { /* for all volumes of one sync; the caller ends with references_done */
     struct references references;
     int64_t user; /* security_one_user */
-    size_t bytes; /* of the files so far */
+    size_t bytes; /* of the keys of ConfigMaps and Secrets so far, once for each reference */
 };
 struct file_sources file_sources_of(struct step *s);
 
 struct file_list {
     struct file_sources *from;
     struct runtime_file *files; /* in the step's arena */
-    size_t count, room;
+    size_t count, room, bytes;
 };
 /* -E_AGAIN: something is still being fetched. */
 int files_collect(struct file_sources *from, struct volume *v, const struct json *source,

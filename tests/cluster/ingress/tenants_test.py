@@ -189,8 +189,8 @@ def filters_are_stored_once_for_all_matches(c: Bed) -> None:
 
 
 def a_service_beyond_the_limit_is_served_in_part(c: Bed) -> None:
-    ports = [{"name": "web", "port": c.backends["b"].port}, *({"name": f"p{n:062}", "port": 1} for n in range(8000))]
-    for n in range(5):
+    ports = [{"name": "web", "port": c.backends["b"].port}, *({"name": f"p{n:062}", "port": 1} for n in range(14000))]
+    for n in range(20):
         c.api.create({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4", "ports": ports,
                       "metadata": {"name": f"huge-{n}", "labels": {"kubernetes.io/service-name": "huge"}},
                       "endpoints": [{"addresses": [NODE]}]})
