@@ -13,6 +13,7 @@ import re
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 from typing import Callable
 
@@ -65,12 +66,16 @@ class Test:
     def sweep(self, name: str, fields: list[Field], only: str) -> None:
         singly = only == "singly"
         sweep = Sweep(self.workload, self.scenes[name], self.suspects)
+        problems: list[str] = []
+        started = time.monotonic()
 
         def screen(batch: list[Field]) -> None:
             def passes() -> bool:
                 sweep.screen(batch)
-                expect(not (found := incidents.take()), found)
-                return not any(faulty <= set(batch) for faulty in sweep.faulty)
+                if found := incidents.take():
+                    print(f"# INCIDENT {' + '.join(map(str, batch))}: {found[:500]}")
+                    problems.append(found)
+                return not found and not any(faulty <= set(batch) for faulty in sweep.faulty)
             self.progress.run(" ".join([name, *map(str, batch)]), passes)
         growing = sweep.classify(fields, check_refusals=only != "pairs")
         unlisted = [name for name in sweep.invalid if only != "pairs" and not re.fullmatch("|".join(lines("not_grown.txt")), name)]
@@ -78,15 +83,17 @@ class Test:
             print(f"# INVALID {invalid}: {sweep.invalid[invalid]}")
         for field in growing if singly else ():
             screen([field])
-        for field in (mistake for f in fields if singly and not f.is_string for mistake in f.mistakes()):
-            screen([field])
+        with incidents.allowed("the API rejected .* as invalid"):  # as upstream, it stores some mistakes and then refuses what follows from them
+            for field in (mistake for f in fields if singly and not f.is_string for mistake in f.mistakes()):
+                screen([field])
         for batch in sweep.batches(growing, only != "batches") if only != "singly" else ():
             screen(batch)
         if sweep.scene.each_pair and only == "pairs":
             for pair in itertools.product((f for f in growing if f in sweep.scene.extra), (f for f in growing if re.fullmatch(sweep.scene.each_pair, f.path))):
                 screen(list(pair))
-        print(f"# {name}, {only}:", ", ".join(f"{n} {what}" for what, n in sweep.tally.items() if n))
+        print(f"# {name}, {only}, {time.monotonic() - started:.0f} s:", ", ".join(f"{n} {what}" for what, n in sweep.tally.items() if n))
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
+        expect(not problems, "; ".join(problems))
         expect(not unlisted, f"add valid values to values.py, or list in not_grown.txt: {' '.join(unlisted)}")
 
     def case(self, line: str) -> None:

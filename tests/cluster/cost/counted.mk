@@ -4,14 +4,14 @@ COUNTED_DIRS := $(addprefix core/,api base cel client codec ctl devices dns ingr
 COUNTED_OBJECTS := $(patsubst %.c,$(BUILD)/counted/obj/%.o,$(filter $(COUNTED_DIRS:%=%/%),$(CORE) $(DRIVERS)))
 CFLAGS_counted := -Og -g1 -w -fPIE -fno-omit-frame-pointer -fsanitize-coverage=trace-pc
 $(foreach f,base codec,$(BUILD)/counted/obj/core/$(f)/%.o): CFLAGS_counted += -O1
-# As under ASan, every block comes from malloc and none is cached.
+# As under ASan, every block comes from counters.c, not from slabs.
 $(BUILD)/counted/obj/core/base/mem.o: CFLAGS_counted += -D__SANITIZE_ADDRESS__ \
     $(foreach f,malloc calloc realloc free,-D$(f)=counted_$(f))
 $(BUILD)/counted/obj/tests/%.o: CFLAGS_counted := -O2 -fPIE -fno-builtin -fno-omit-frame-pointer
 $(BUILD)/counted/obj/%.o: %.c $(LIBRARIES)
 	@echo "  CC      $(@:$(BUILD)/%=%)" && mkdir -p $(@D)
 	@$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLAGS_counted) $(DEPENDENCIES) -c $< -o $@
-$(BUILD)/counted/keelson: private LDFLAGS_$(ARCH) += -Wl,--wrap=memcpy,--wrap=memset
+$(BUILD)/counted/keelson: private LDFLAGS_$(ARCH) += -Wl,--wrap=memcpy,--wrap=memset,--wrap=store_stats
 $(BUILD)/counted/keelson: $(COUNTED_OBJECTS) $(BUILD)/counted/obj/tests/cluster/cost/counters.o $(BUILD)/obj/schema_tables.o \
     $(BUILD)/core_main.a $(filter-out $(COUNTED_DIRS:core/%=$(BUILD)/core_%.a),$(below_ship))
 	@echo "  LD      $@" && $(call LINK_ship,$^)

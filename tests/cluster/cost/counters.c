@@ -7,10 +7,13 @@
 #include <stdint.h>
 #include <stdlib.h>
 
+#include "store/store.h"
+
 enum { PERIOD = 4093, DEPTH = 8, RING = 1 << 18, STEP_BYTES = 32, STACK_BYTES = 8 << 20 };
 
 struct {
     _Atomic int64_t samples, live_bytes, peak_bytes;
+    uint64_t stored_bytes; /* at the last call of store_stats */
     uint32_t stacks[RING][DEPTH]; /* return addresses, as offsets into the program */
 } cost_counters;
 
@@ -20,6 +23,8 @@ void *on_memcpy(void *to, const void *from, size_t n) __asm__("__wrap_memcpy");
 void *real_memcpy(void *to, const void *from, size_t n) __asm__("__real_memcpy");
 void *on_memset(void *to, int byte, size_t n) __asm__("__wrap_memset");
 void *real_memset(void *to, int byte, size_t n) __asm__("__real_memset");
+void on_stats(const struct store *s, struct store_stats *ret_stats) __asm__("__wrap_store_stats");
+void real_stats(const struct store *s, struct store_stats *ret_stats) __asm__("__real_store_stats");
 /* core/base/mem.c is compiled to call these. It passes no NULL. */
 void *counted_malloc(size_t size);
 void *counted_calloc(size_t count, size_t size);
@@ -76,6 +81,12 @@ void *on_memset(void *to, int byte, size_t n)
 {
     count_steps(n / STEP_BYTES, __builtin_frame_address(0));
     return real_memset(to, byte, n);
+}
+
+void on_stats(const struct store *s, struct store_stats *ret_stats)
+{
+    real_stats(s, ret_stats);
+    cost_counters.stored_bytes = ret_stats->used_bytes;
 }
 
 /* Freed blocks are reused by size class: musl would map and unmap most of them each time. */

@@ -10,7 +10,7 @@ from pathlib import Path
 from waiting import DEADLINE
 
 PERIOD, RING = 4093, 1 << 18
-HEAD, STACK = struct.Struct("3q"), struct.Struct("8I")
+HEAD, STACK = struct.Struct("4q"), struct.Struct("8I")
 ROLES = ("control", "front", "node", "runtime", "dns", "ingress")
 Stack = tuple[int, ...]
 
@@ -31,11 +31,14 @@ class Process:
         return HEAD.unpack(data)
 
     def reset(self) -> None:
-        self.first_sample, self.first_bytes, _ = self.head()
+        self.first_sample, self.first_bytes, *_ = self.head()
         os.pwrite(self.memory, bytes(8), self.address + 16)
 
     def peak_bytes(self) -> int:
         return max(self.head()[2] - self.first_bytes, 0)
+
+    def stored_bytes(self) -> int:
+        return self.head()[3]
 
     def stacks(self) -> dict[Stack, int]:
         """Steps by call stack. If the ring has overflowed, its content stands for all."""

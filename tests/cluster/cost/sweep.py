@@ -7,6 +7,7 @@ Those fail if the same happens at CONFIRM elements, where it outweighs all backg
 import dataclasses
 import functools
 import itertools
+import math
 import re
 from collections import Counter
 from typing import Iterator
@@ -28,7 +29,8 @@ MAX_MEMORY = 400  # for each byte of input, however it grows
 STORED_SIZE, MIN_STORED_BYTES = 200, 1 << 17
 # Some work waits for a timer. A slow, large run includes it, so a verdict needs a small run that waits for it too.
 TIMER_SECONDS = 1.1
-# Pairs of fields whose result has an entry for each pair of their elements.
+# Pairs of fields whose result has an entry for each pair of their elements. They are judged by the size of that result.
+MAX_PRODUCT_MEMORY = 1000  # for each pair of elements
 PRODUCTS: list[tuple[str, str]] = [
     ("StatefulSet:spec.volumeClaimTemplates", "StatefulSet:selected-labels"),  # each claim gets the selector's labels
     ("Endpoints:subsets.(notReadyA|a)ddresses", "Endpoints:subsets.ports"),  # /metrics/state has a sample for each
@@ -70,7 +72,7 @@ class Sweep:
             total = site[0], ALL_STEPS
             if not small[site]:  # only large inputs reach this call, so its callers are judged instead
                 return False
-            return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 40) and n > large.counts[total] * (0.02 if size == SCREEN else 0.25)
+            return n > MAX_GROWTH * (small[site] + MIN_STEPS[size] // 40) and n > large.counts[total] * (0.005 if size == SCREEN else 0.25)
         if verdict and any(map(too_large, sites)):
             small |= self.workload.measure(self.slow_scene, fields, size, 10, create_only or bool(large.refusal)).counts
         return {site: small[site] for site in sites if too_large(site)}, large
@@ -117,8 +119,20 @@ class Sweep:
                 self.faulty.append(set(fields))
                 print(f"# FAULT {self.faults[-1]} ({sent:,} bytes)\n#   store: {large:,} bytes; for a tenth {small:,}")
 
+    def check_product(self, pair: list[Field]) -> None:
+        large, small = (self.workload.measure(self.slow_scene, pair, STORED_SIZE, divisor) for divisor in (1, 10))
+        entries = math.prod(min(f.limit, STORED_SIZE) for f in pair)
+        bounds = {(role, PEAK_BYTES): MAX_PRODUCT_MEMORY * entries + MAX_MEMORY * large.input_bytes + MIN_BYTES[SCREEN] for role in large.stacks}
+        bounds |= {(role, ALL_STEPS): 10 * MAX_GROWTH * small.counts[role, ALL_STEPS] + MIN_STEPS[CONFIRM] for role in large.stacks}
+        print(f"# {pair[0]} times {pair[1]}: {max(large.counts[role, PEAK_BYTES] for role in large.stacks):,} bytes for {entries:,} entries")
+        if sites := {site: small.counts[site] for site, bound in bounds.items() if large.counts[site] > bound}:
+            self.report(pair, sites, large)
+
     def screen(self, fields: list[Field], create_only: bool = False) -> str:
         """Adds to the faults. Returns the API's reason if it refuses the objects."""
+        if len(fields) == 2 and is_product(*fields):
+            self.check_product(fields)
+            return ""
         sites, cost = self.excessive(fields, SCREEN, create_only, verdict=True)
         if not (create_only or cost.refusal):
             self.check_stored(fields)
@@ -174,5 +188,6 @@ class Sweep:
             yield batch
         self.tally["pairs"] += batches.covered_pairs
         if all_pairs:
-            self.tally["exempt pairs"] += len(products)
+            yield from map(list, products)
+            self.tally["products"] += len(products)
             self.tally["pairs that are invalid together"] += len(fields) * (len(fields) - 1) // 2 - batches.covered_pairs - len(products)

@@ -3,7 +3,7 @@
 import dataclasses
 import json
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from typing import Sequence
 
 import host_node
@@ -117,7 +117,8 @@ class Workload:
         return max(refusals)
 
     def stored_bytes(self) -> int:
-        return int(float(re.findall(r"\nkeelson_store_used_bytes (\S+)", self.api.text("/metrics"))[0]))
+        self.api.text("/api/v1/componentstatuses")  # calls store_stats; /metrics would cost more than most measurements
+        return self.counters.processes["control"].stored_bytes()
 
     def measure_stored(self, scene: Scene, fields: Sequence[Field], size: int, divisor: int = 1) -> tuple[int, int]:
         """The bytes of the input, and those that it and the objects derived from it add to the store."""
@@ -152,7 +153,9 @@ class Workload:
         for role, process in processes.items():
             cost.counts[role, PEAK_BYTES] = process.peak_bytes()
             cost.stacks[role] = process.stacks()
+            by_address: dict[int, int] = defaultdict(int)
             for stack, steps in cost.stacks[role].items():
                 for address in {ALL_STEPS, *stack}:
-                    cost.counts[role, address] += steps
+                    by_address[address] += steps
+            cost.counts.update({(role, address): steps for address, steps in by_address.items()})
         return cost

@@ -228,7 +228,6 @@ static void a_policy_has_the_same_number_in_every_process(void **state)
     const struct str text = STR("{\"metadata\":{\"namespace\":\"default\",\"uid\":\"0123456789\"},"
                                 "\"spec\":{\"podSelector\":{},\"policyTypes\":[\"Egress\"]}}");
     struct policy_pod pod = {.namespace = "default",
-                             .tree = json_new(&a, JSON_OBJECT),
                              .addrs = &(struct net_addr){.family = 4, .ip = {10, 0, 0, 1}},
                              .addr_count = 1};
     struct policy_input in = {.arena = &a, .pods = &pod, .pod_count = 1, .entries.max_bytes = 4096};
