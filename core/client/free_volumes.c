@@ -28,15 +28,18 @@ static unsigned modes_of(const struct json *object)
     return bits;
 }
 
-static uint64_t hash_of(const struct json *object, enum place place, struct str key,
-                        struct str value)
+/* What a volume and its claim must agree in. */
+static uint64_t type_of(const struct json *object)
 {
     const uint64_t parts[] = {str_hash(storage_class_of(object)),
                               str_hash(json_path_str(object, "spec.volumeAttributesClassName")),
-                              str_is(json_path_str(object, "spec.volumeMode"), "Block"),
-                              place,
-                              str_hash(key),
-                              str_hash(value)};
+                              str_is(json_path_str(object, "spec.volumeMode"), "Block")};
+    return str_hash(str_make((const char *)parts, sizeof parts));
+}
+
+static uint64_t hash_of(uint64_t type, enum place place, struct str key, struct str value)
+{
+    const uint64_t parts[] = {type, place, str_hash(key), str_hash(value)};
     return str_hash(str_make((const char *)parts, sizeof parts));
 }
 
@@ -52,7 +55,9 @@ static const char *value_of(char to[VALUE_BYTES], uint64_t hash, unsigned modes,
 
 struct filing {
     const struct json *volume;
+    uint64_t type;
     unsigned modes;
+    int64_t size;
     void (*emit)(void *, const char *);
     void *arg;
 };
@@ -60,9 +65,8 @@ struct filing {
 static void file(const struct filing *f, enum place place, struct str key, struct str value)
 {
     char text[VALUE_BYTES];
-    f->emit(f->arg,
-            value_of(text, hash_of(f->volume, place, key, value), f->modes,
-                     storage_volume_size(f->volume), json_path_cstr(f->volume, "metadata.name")));
+    f->emit(f->arg, value_of(text, hash_of(f->type, place, key, value), f->modes, f->size,
+                             json_path_cstr(f->volume, "metadata.name")));
 }
 
 static void file_at_node(void *filing, struct str key, struct str value)
@@ -79,7 +83,8 @@ static void file_by_labels(const struct filing *f, enum place place)
 
 static void index_free(const struct json *volume, void (*emit)(void *, const char *), void *arg)
 {
-    struct filing f = {volume, modes_of(volume), emit, arg};
+    struct filing f = {volume, type_of(volume), modes_of(volume), storage_volume_size(volume), emit,
+                       arg};
     if (!storage_free(volume))
         return;
     file_by_labels(&f, ALL);
@@ -109,16 +114,22 @@ static struct json *check_candidate(const struct free_volumes_search *s, const c
     return json_clone(s->arena, volume);
 }
 
+struct demand {
+    uint64_t type;
+    unsigned modes;
+    int64_t size;
+};
+
 /* Of each set of access modes that will do, the first that is large enough and serves. */
-static const struct json *best_at(const struct free_volumes_search *s, enum place place,
-                                  struct str key, struct str value)
+static const struct json *best_at(const struct free_volumes_search *s, const struct demand *d,
+                                  enum place place, struct str key, struct str value)
 {
     char from[VALUE_BYTES];
     const struct json *best = NULL;
     const char *at;
-    uint64_t hash = hash_of(s->claim, place, key, value);
-    unsigned needed = modes_of(s->claim), modes = needed;
-    int64_t size = storage_claim_size(s->claim);
+    uint64_t hash = hash_of(d->type, place, key, value);
+    unsigned needed = d->modes, modes = needed;
+    int64_t size = d->size;
     value_of(from, hash, modes, size, "");
     while ((at = cache_index_from(s->volumes, INDEX, from)) && memcmp(at, from, HASH_DIGITS) == 0) {
         unsigned has = (unsigned)(at[HASH_DIGITS] - 'a');
@@ -137,14 +148,16 @@ static const struct json *best_at(const struct free_volumes_search *s, enum plac
 
 struct json *free_volumes_find(const struct free_volumes_search *s)
 {
+    const struct demand d = {type_of(s->claim), modes_of(s->claim), storage_claim_size(s->claim)};
     const struct json *label =
         labels_most_selective(json_path(s->claim, "spec.selector.matchLabels"));
     const struct json *best =
-        best_at(s, s->node ? ANYWHERE : ALL, label ? label->key : STR(""), json_str(label));
+        best_at(s, &d, s->node ? ANYWHERE : ALL, label ? label->key : STR(""), json_str(label));
     if (s->node)
-        best = storage_better(best, best_at(s, AT_NODE, STR(STORAGE_NODE_NAME), str_of(s->node)));
+        best =
+            storage_better(best, best_at(s, &d, AT_NODE, STR(STORAGE_NODE_NAME), str_of(s->node)));
     for (label = json_first(s->node_labels); label; label = label->next)
-        best = storage_better(best, best_at(s, AT_NODE, label->key, json_str(label)));
+        best = storage_better(best, best_at(s, &d, AT_NODE, label->key, json_str(label)));
     return (struct json *)best;
 }
 

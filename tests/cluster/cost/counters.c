@@ -13,7 +13,7 @@ enum { PERIOD = 4093, DEPTH = 8, RING = 1 << 18, STEP_BYTES = 32, STACK_BYTES = 
 
 struct {
     _Atomic int64_t samples, live_bytes, peak_bytes;
-    uint64_t stored_bytes; /* at the last call of store_stats */
+    uint64_t stored_bytes;        /* at the last call of store_stats */
     uint32_t stacks[RING][DEPTH]; /* return addresses, as offsets into the program */
 } cost_counters;
 

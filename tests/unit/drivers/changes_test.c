@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "drivers/rules/affinity.h"
 #include "drivers/rules/policy.h"
 #include "drivers/rules/rules.h"
 #include "tests/lib/needs.h"
@@ -289,24 +290,31 @@ static void the_addresses_of_a_port_share_their_backends_and_clients(void **stat
         assert_int_equal(backend_for(0, &all[i]), backend);
 }
 
+static int put_by_target(void *batch, const struct nft_element *e)
+{
+    const struct family *f = &match_families[family == 6];
+    const struct net_addr vip = service(0, 0).vip, client = addr(CLIENTS, 0, 0);
+    uint8_t key[2 * MATCH_TARGET_BYTES];
+    memcpy(key + match_target_key(f, RULES_UDP, &vip, false, key), client.ip, f->n);
+    nft_memory(batch, AFFINITY_MAP, 0, 2 * f->n + 8, TYPE_MARK);
+    nft_memory_put(batch, AFFINITY_MAP,
+                   &(struct nft_element){str_make(key, 2 * f->n + 8), e->data, e->left_ms});
+    return 0;
+}
+
 static void clients_of_an_earlier_release_keep_their_backends(void **state)
 {
-    const char *ip = family == 6 ? "ip6" : "ip";
     struct rules_service s = service(0, MANY);
-    const struct net_addr client = addr(CLIENTS, 0, 0);
-    char command[1024], vip[NET_ADDR_TEXT], from[NET_ADDR_TEXT];
+    struct nft n;
     (void)state;
     s.affinity_s = 600;
     apply(&s, 1, NULL);
     const int backend = backend_for(0, &s);
-    snprintf(command, sizeof command,
-             "tag=$(nft list map %s keelson clients | grep -o ': 0x[0-9a-f]*') && "
-             "nft flush ruleset && nft \"table %s keelson { map clients { "
-             "type ipv%d_addr . inet_proto . inet_service . ipv%d_addr : mark; flags timeout; "
-             "elements = { %s . udp . 1 . %s timeout 10m $tag }; }; }\"",
-             ip, ip, family, family, net_addr_format(&s.vip, false, vip),
-             net_addr_format(&client, false, from));
-    assert_int_equal(system(command), 0);
+    nft_begin(&n, family, "keelson");
+    nft_table_clear(&n, true);
+    assert_int_equal(nft_element_each(family, n.table, AFFINITY_MAP, put_by_target, &n, NULL), 0);
+    assert_int_equal(nft_commit(&n, NULL), 0);
+    nft_done(&n);
     apply(&s, 1, NULL);
     assert_int_equal(backend_for(0, &s), backend);
 }

@@ -25,7 +25,7 @@ static uint16_t rejected_port;
 
 static void note(char sign, const struct rules_service *s, size_t count)
 {
-    if (count > 50) {
+    if (count > 2000) {
         buf_printf(&given, " %c%zu rules", sign, count);
         return;
     }
@@ -326,11 +326,11 @@ static void the_largest_namespace_yields_its_entries_until_there_is_room(void **
     wide_slice("small", 1000, 100);
     wide_service("large", 1, 2, 1200); /* its addresses share the endpoints */
     assert_string_equal(settle(), " +2400 rules");
-    wide_service("small", 2, 1, 100);
-    assert_string_equal(settle(), " !large -2400 rules +100 rules");
+    wide_service("small", 2, 22, 100);
+    assert_string_equal(settle(), " !large -2400 rules +2200 rules");
     assert_non_null(strstr(pool_report, "namespace large "));
     wide_service("small", 2, 0, 0);
-    assert_string_equal(settle(), " -100 rules +2400 rules");
+    assert_string_equal(settle(), " -2200 rules +2400 rules");
 }
 
 int main(void)

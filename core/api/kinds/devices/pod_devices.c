@@ -96,12 +96,12 @@ static void check_devices(struct field_errors *e, const struct field *f, const s
 static void check_health(struct check *c, const struct field *f, const struct json *status)
 {
     struct str container = json_path_str(status, "name");
-    int64_t i = 0;
-    for (const struct json *r = json_first(json_get(status, "allocatedResourcesStatus")); r;
-         r = r->next, i++) {
+    const struct json *r = json_first(json_get(status, "allocatedResourcesStatus"));
+    const bool known = r && in_spec(c, container);
+    for (int64_t i = 0; r; r = r->next, i++) {
         const struct field *at = FIELD_AT(FIELD(f, "allocatedResourcesStatus"), i);
         struct str name = json_path_str(r, "name");
-        if (in_spec(c, container) && !in_spec(c, pair(c->errors->arena, container, name)))
+        if (known && !in_spec(c, pair(c->errors->arena, container, name)))
             field_invalid_str(
                 c->errors, FIELD(at, "name"), name,
                 str_starts(name, STR("claim:"))
