@@ -1,8 +1,12 @@
 /* See rules.h; the matching is that of k8s.io/component-helpers/auth/rbac/validation. */
 #include "api/auth/rules.h"
 
+#include "api/auth/rule_index.h"
+
 /* Of one check of coverage, which holds up all other requests. */
 enum { COMPARISONS_MAX = 50 * 1000 * 1000, MISSING_MAX = 16384 };
+/* The index is used for longer lists, and where it leaves less than one rule in so many. */
+enum { SCANNED_MAX = 32, SELECTIVITY = 8 };
 
 /* ---- reading ---- */
 
@@ -157,25 +161,18 @@ int rules_add(struct arena *a, struct rules *to, const struct rule *r)
 
 /* A wanted rule stands for all combinations of its lists. They are walked in this order, and each
  * value narrows the held rules that may still cover the combination. */
-enum level { VERB, GROUP, RESOURCE, NAME, URL, LEVELS };
-
 struct cover {
     struct arena *arena;
     const struct rule *wanted;
     struct rules *missing;
     const struct rule **candidates[LEVELS]; /* that cover the values chosen up to this level */
+    struct rule_index index;
+    const struct rule **selected; /* room for the rules of one value */
     struct strs chosen[LEVELS];
     size_t comparisons;
 };
 
-static const struct strs *list_of(const struct rule *r, enum level level)
-{
-    const struct strs *lists[] = {[VERB] = &r->verbs, [GROUP] = &r->groups, [RESOURCE] = &r->resources,
-                                  [NAME] = &r->names, [URL] = &r->urls};
-    return lists[level];
-}
-
-static bool list_covers(const struct strs *list, enum level level, struct str value)
+static bool list_covers(const struct strs *list, enum rule_level level, struct str value)
 {
     if (level == NAME)
         return strs_have(list, value);
@@ -190,6 +187,41 @@ static bool list_covers(const struct strs *list, enum level level, struct str va
                           str_make(value.p + slash + 1, value.n - (size_t)slash - 1));
 }
 
+static bool covers(struct cover *c, const struct rule *r, enum rule_level level, struct str value)
+{
+    const struct strs *list = rule_list(r, level);
+    const bool scans = level == URL || list->count <= SCANNED_MAX;
+    c->comparisons += 1 + (scans ? list->count : SCANNED_MAX);
+    return scans ? list_covers(list, level, value) : rule_index_has(&c->index, r, level, value);
+}
+
+/* Without some of the rules that cover none of the values. room: for as many as are held. */
+static struct rule_set narrow(struct cover *c, enum rule_level level, struct strs values, struct rule_set held,
+                              const struct rule **room)
+{
+    if (level == URL || !values.count || held.count <= SELECTIVITY)
+        return held;
+    const size_t cost = SELECTIVITY * (1 + rule_index_estimate(&c->index, level, values));
+    if (cost > held.count)
+        return held;
+    c->comparisons += cost;
+    return rule_index_select(&c->index, level, values, held, room);
+}
+
+/* The held rules that may concern the wanted one, by its most selective list. */
+static struct rule_set relevant(struct cover *c, const struct rule **room)
+{
+    enum rule_level best = VERB;
+    size_t min = SIZE_MAX;
+    for (enum rule_level level = VERB; level < URL && !c->wanted->urls.count; level++) {
+        const struct strs values = *rule_list(c->wanted, level);
+        const size_t count = values.count ? rule_index_estimate(&c->index, level, values) : SIZE_MAX;
+        if (count < min)
+            min = count, best = level;
+    }
+    return narrow(c, best, *rule_list(c->wanted, best), c->index.all, room);
+}
+
 static int add_missing(struct cover *c)
 {
     const struct strs *s = c->chosen;
@@ -198,10 +230,10 @@ static int add_missing(struct cover *c)
     return rules_add(c->arena, c->missing, &(struct rule){s[VERB], s[GROUP], s[RESOURCE], s[NAME], s[URL]});
 }
 
-static int cover_level(struct cover *c, enum level level, const struct rule **held, size_t count);
+static int cover_level(struct cover *c, enum rule_level level, const struct rule **held, size_t count);
 
 /* What is below the value that was chosen at `level`. */
-static int cover_below(struct cover *c, enum level level, size_t count)
+static int cover_below(struct cover *c, enum rule_level level, size_t count)
 {
     const struct rule **held = c->candidates[level];
     if (level == NAME || level == URL)
@@ -218,24 +250,23 @@ static int cover_below(struct cover *c, enum level level, size_t count)
     return c->wanted->names.count ? cover_level(c, NAME, held, count) : add_missing(c);
 }
 
-static int cover_level(struct cover *c, enum level level, const struct rule **held, size_t count)
+static int cover_level(struct cover *c, enum rule_level level, const struct rule **held, size_t count)
 {
-    const struct strs *values = list_of(c->wanted, level);
+    const struct strs *values = rule_list(c->wanted, level);
     size_t covering = 0; /* candidates of the previous value, if they covered all below it */
     int rc = 0;
     for (size_t v = 0; v < values->count && rc == 0; v++) {
         const size_t missing = c->missing->count;
         bool same = true;
         size_t left = 0;
-        for (size_t i = 0; i < count; i++) {
-            const struct strs *list = list_of(held[i], level);
-            c->comparisons += 1 + list->count;
-            if (!list_covers(list, level, values->at[v]))
-                continue;
-            same = same && (left >= covering || c->candidates[level][left] == held[i]);
-            c->candidates[level][left++] = held[i];
-        }
         c->chosen[level] = (struct strs){&values->at[v], 1};
+        const struct rule_set some = narrow(c, level, c->chosen[level], (struct rule_set){held, count}, c->selected);
+        for (size_t i = 0; i < some.count; i++) {
+            if (!covers(c, some.at[i], level, values->at[v]))
+                continue;
+            same = same && (left >= covering || c->candidates[level][left] == some.at[i]);
+            c->candidates[level][left++] = some.at[i];
+        }
         if (++c->comparisons > COMPARISONS_MAX)
             rc = -E_LIMIT;
         else if (!covering || left < covering || !same)
@@ -250,18 +281,21 @@ int rules_cover(struct arena *a, const struct rules *have, const struct rules *w
                 struct rules *missing)
 {
     struct cover c = {.arena = a, .missing = missing};
-    const struct rule **all = arena_alloc(a, ((LEVELS + 1) * have->count + 1) * sizeof *all);
-    int rc = 0;
-    if (!all)
+    const struct rule **room = arena_alloc(a, ((LEVELS + 2) * have->count + 1) * sizeof *room);
+    if (!room)
         return -E_NOMEM;
-    for (size_t i = 0; i < have->count; i++)
-        all[i] = &have->at[i];
+    struct arena scratch CLEANUP_ARENA = {.cap_bytes = SIZE_MAX / 2}; /* in proportion to the stored roles */
+    rule_index_init(&c.index, &scratch, have);
+    int rc = scratch.failed ? -E_NOMEM : 0;
+    c.selected = room + have->count;
     for (size_t level = 0; level < LEVELS; level++)
-        c.candidates[level] = all + (level + 1) * have->count;
+        c.candidates[level] = room + (level + 2) * have->count;
     for (size_t i = 0; i < wanted->count && rc == 0; i++) {
         c.wanted = &wanted->at[i];
-        rc = cover_level(&c, VERB, all, have->count);
+        const struct rule_set held = relevant(&c, room);
+        rc = cover_level(&c, VERB, held.at, held.count);
     }
+    rule_index_done(&c.index);
     return rc < 0 ? rc : missing->count == 0;
 }
 
