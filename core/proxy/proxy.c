@@ -25,6 +25,8 @@
 
 enum {
     APART_MS = 50,
+    MANY_SLICES = 200,
+    GATHER_MS = 1000,
     RETRY_MS = 1000,
     MAX_RETRY_MS = 30 * 1000,
     MESSAGE_BYTES = 768,
@@ -38,13 +40,15 @@ struct proxy {
     struct cache_listener *service_listener, *slice_listener, *self_listener;
     struct table_node node;
     const char *scheduler; /* of IPVS; NULL: it is not used */
-    struct loop_timer timer, retry;
+    struct loop_timer timer, retry, gather;
     int64_t retry_ms;
     struct map rejected; /* owners with a rule that the kernel has rejected since the last whole table */
     struct net_prefix ranges[2]; /* IPv4, IPv6; family 0: not known */
     struct frontends frontends;    /* owners: "ns/service", and HOST_PORTS */
     struct map stale;        /* "ns/service": to be read again */
     bool all_stale;          /* also those that are not in `stale` */
+    struct map large;        /* those with more than MANY_SLICES */
+    struct map gathered;     /* those of them that become stale when `gather` fires */
     struct capacity capacity;
     struct balancers balancers;
     struct node_balancers *node_balancers;
@@ -139,15 +143,38 @@ static void service_changed(void *ctx, struct object *old, struct object *new)
     schedule(ctx);
 }
 
+/* A round reads all slices of a Service, so changes to many of them are gathered for longer. */
+static void mark_slices(void *ctx, const char *key)
+{
+    struct proxy *p = ctx;
+    if (!map_has(&p->large, str_of(key)) || map_set(&p->gathered, str_of(key), p, NULL) < 0)
+        mark_stale(p, key);
+    else if (!loop_timer_armed(&p->gather))
+        loop_timer_set(p->o.client->loop, &p->gather, GATHER_MS);
+}
+
+static void on_gathered(void *ctx)
+{
+    struct proxy *p = ctx;
+    struct map_iter it;
+    struct str key;
+    void *value;
+    for (map_iter_init(&p->gathered, &it); map_iter_next(&p->gathered, &it, &key, &value);)
+        p->all_stale |= map_set(&p->stale, key, p, NULL) < 0;
+    map_done(&p->gathered, NULL);
+    map_init(&p->gathered);
+    schedule(p);
+}
+
 static void slice_changed(void *ctx, struct object *old, struct object *new)
 {
     struct proxy *p = ctx;
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, TABLE_BYTES);
     if (old)
-        index_service(object_read(old, &a), mark_stale, p);
+        index_service(object_read(old, &a), mark_slices, p);
     if (new)
-        index_service(object_read(new, &a), mark_stale, p);
+        index_service(object_read(new, &a), mark_slices, p);
     p->all_stale |= a.failed;
     proxy_metrics_changed(&p->metrics, PROXY_ENDPOINTS_CHANGE);
     schedule(p);
@@ -257,6 +284,8 @@ static int read_service(struct proxy *p, struct str owner)
     cache_index_each(p->slices, "service", key, take_slice, &slices);
     const struct json *const *trees = (const struct json *const *)slices.trees.data;
     const size_t count = buf_len(&slices.trees) / sizeof(void *);
+    if (count <= MANY_SLICES || map_set(&p->large, owner, p, NULL) < 0)
+        map_remove(&p->large, owner);
     const struct json *balanced = disable_has(p->o.disabled, PART_LOAD_BALANCERS) ? NULL : service;
     int rc = a.failed || slices.trees.failed ? -E_NOMEM : node_balancers_set(p->node_balancers, owner, balanced, &in);
     if (rc == 0)
@@ -466,6 +495,7 @@ int proxy_new(const struct proxy_options *o, struct proxy **ret_proxy)
     proxy_health_init(&p->health, &p->o);
     loop_timer_init(&p->timer, apply, p);
     loop_timer_init(&p->retry, on_retry, p);
+    loop_timer_init(&p->gather, on_gathered, p);
     p->retry_ms = RETRY_MS;
     int rc = node_balancers_new(&p->o, read_again, p, &p->node_balancers);
     if (rc == 0 && (has_service_rules(o) || !disable_has(o->disabled, PART_INGRESS)))
@@ -498,6 +528,9 @@ void proxy_free(struct proxy *p)
     loop_timer_cancel(p->o.client->loop, &p->timer);
     loop_timer_cancel(p->o.client->loop, &p->retry);
     map_done(&p->rejected, NULL);
+    loop_timer_cancel(p->o.client->loop, &p->gather);
+    map_done(&p->large, NULL);
+    map_done(&p->gathered, NULL);
     if (p->service_listener)
         cache_unlisten(p->service_listener);
     if (p->self_listener)

@@ -171,6 +171,7 @@ static int node_learn(struct sched_state *s, struct sched_node *n, const struct 
         sched_topology_node(s, n, labels);
     arena_done(&n->arena);
     n->arena = arena;
+    n->version = ++s->last_id;
     n->labels = labels;
     json_index_done(&n->label_index);
     n->label_index = json_index_of(labels);

@@ -79,6 +79,7 @@ struct sched_node {
     uint32_t *domains; /* by topology: the number of the label's value, or SCHED_NO_DOMAIN */
     size_t index;      /* in sched_state.known */
     uint32_t id;       /* never 0 */
+    uint64_t version;  /* of its labels and taints; never 0, nor that of another node */
     uint64_t changed;  /* the generation of its last change */
     struct list changed_link;
     struct selector_index_entry *places; /* on sched_state.hosts */

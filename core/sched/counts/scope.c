@@ -7,13 +7,20 @@
 
 enum { UNUSED_KEPT = 16 };
 
+struct verdict {
+    uint64_t node_version;
+    bool eligible;
+};
+
 struct sched_scope_rule {
     uint32_t refs;
     struct arena arena;
     struct str key;
     const struct json *spec;
     struct tolerations tolerations;
-    struct map scopes; /* by topology; a scope whose counts have failed is replaced here */
+    struct map scopes;        /* by topology; a scope whose counts have failed is replaced here */
+    struct verdict *verdicts; /* by the node's index; only for several scopes */
+    size_t verdict_count;
 };
 
 struct sched_scope_rule *sched_scope_rule_get(struct sched_state *s, const struct json *spec)
@@ -46,20 +53,45 @@ void sched_scope_rule_unref(struct sched_state *s, struct sched_scope_rule *rule
         return;
     map_remove(&s->scope_rules, rule->key);
     map_done(&rule->scopes, NULL);
+    mem_free(rule->verdicts);
     tolerations_done(&rule->tolerations);
     arena_done(&rule->arena);
     mem_free(rule);
 }
 
-bool sched_scope_has(const struct sched_scope *scope, const struct sched_node *node)
+static bool is_eligible(struct sched_scope_rule *rule, const struct sched_node *node)
 {
-    struct sched_scope_rule *rule = scope->rule;
     CLEANUP_JSON_INDEX struct json_index labels = json_index_of(node->labels);
     for (const struct json *key = json_first(json_get(rule->spec, "labels")); key; key = key->next)
         if (!json_index_get(&labels, json_str(key)))
             return false;
     return sched_selects_node(rule->spec, node) &&
            !(rule->tolerations.list && sched_untolerated(&rule->tolerations, node));
+}
+
+/* NULL: out of memory. */
+static struct verdict *verdict_at(struct sched_scope_rule *rule, size_t index)
+{
+    if (index >= rule->verdict_count) {
+        const size_t count = 2 * index + 1;
+        struct verdict *more = mem_realloc(rule->verdicts, count * sizeof *more);
+        if (!more)
+            return NULL;
+        memset(more + rule->verdict_count, 0, (count - rule->verdict_count) * sizeof *more);
+        rule->verdicts = more;
+        rule->verdict_count = count;
+    }
+    return &rule->verdicts[index];
+}
+
+bool sched_scope_has(const struct sched_scope *scope, const struct sched_node *node)
+{
+    struct sched_scope_rule *rule = scope->rule;
+    struct verdict *v =
+        node->known && rule->scopes.count > 1 ? verdict_at(rule, node->index) : NULL;
+    if (v && v->node_version != node->version)
+        *v = (struct verdict){node->version, is_eligible(rule, node)};
+    return v ? v->eligible : is_eligible(rule, node);
 }
 
 static void count(struct sched_scope *scope, const struct sched_node *node, int by)
@@ -71,15 +103,8 @@ static void count(struct sched_scope *scope, const struct sched_node *node, int 
 void sched_scopes_node(struct sched_state *s, const struct sched_node *node, int by)
 {
     struct sched_scope *scope;
-    const struct sched_scope_rule *rule = NULL; /* shared by the scopes of one pod */
-    bool has = false;
-    LIST_EACH (scope, &s->scopes, link) {
-        if (scope->rule != rule)
-            has = sched_scope_has(scope, node);
-        rule = scope->rule;
-        if (has)
-            sched_domain_counts_add(&scope->nodes, node->domains[scope->topology], by);
-    }
+    LIST_EACH (scope, &s->scopes, link)
+        count(scope, node, by);
 }
 
 void sched_scopes_trim(struct sched_state *s, size_t kept)

@@ -6,7 +6,6 @@ Without arguments, it runs the cases in regressions.txt and a sample of all fiel
 
 import argparse
 import functools
-import itertools
 import os
 import random
 import re
@@ -64,7 +63,7 @@ class Test:
             self.fields[name] = [f for f in found if re.search(scene.only, str(f))] + scene.extra
 
     def sweep(self, name: str, fields: list[Field], only: str) -> None:
-        singly = only == "singly"
+        singly, check_refusals = only == "singly", only in ("singly", "batches")
         sweep = Sweep(self.workload, self.scenes[name], self.suspects)
         problems: list[str] = []
         started = time.monotonic()
@@ -77,8 +76,8 @@ class Test:
                     problems.append(found)
                 return not found and not any(faulty <= set(batch) for faulty in sweep.faulty)
             self.progress.run(" ".join([name, *map(str, batch)]), passes)
-        growing = sweep.classify(fields, check_refusals=only != "pairs")
-        unlisted = [name for name in sweep.invalid if only != "pairs" and not re.fullmatch("|".join(lines("not_grown.txt")), name)]
+        growing = sweep.classify(fields, check_refusals)
+        unlisted = [name for name in sweep.invalid if check_refusals and not re.fullmatch("|".join(lines("not_grown.txt")), name)]
         for invalid in unlisted:
             print(f"# INVALID {invalid}: {sweep.invalid[invalid]}")
         for field in growing if singly else ():
@@ -86,11 +85,8 @@ class Test:
         with incidents.allowed("the API rejected .* as invalid"):  # as upstream, it stores some mistakes and then refuses what follows from them
             for field in (mistake for f in fields if singly and not f.is_string for mistake in f.mistakes()):
                 screen([field])
-        for batch in sweep.batches(growing, only != "batches") if only != "singly" else ():
+        for batch in () if singly else sweep.isolated_pairs(growing) if only == "isolated" else sweep.batches(growing, only == "pairs"):
             screen(batch)
-        if sweep.scene.each_pair and only == "pairs":
-            for pair in itertools.product((f for f in growing if f in sweep.scene.extra), (f for f in growing if re.fullmatch(sweep.scene.each_pair, f.path))):
-                screen(list(pair))
         print(f"# {name}, {only}, {time.monotonic() - started:.0f} s:", ", ".join(f"{n} {what}" for what, n in sweep.tally.items() if n))
         expect(not sweep.faults, f"cost grows too fast with {'; '.join(sweep.faults)}")
         expect(not problems, "; ".join(problems))
@@ -126,7 +122,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scenes", nargs="?", help="a regular expression for the scenes to sweep, such as 'Service|kubelet' or '.*'")
     parser.add_argument("--fields", default="", help="a regular expression that selects fields")
-    parser.add_argument("--only", choices=("singly", "pairs", "batches"), help="batches: each field once, together with others")
+    parser.add_argument("--only", choices=("singly", "pairs", "isolated", "batches"),
+                        help="isolated: some pairs outside of batches; batches: each field once, together with others")
     parser.add_argument("--no-strings", action="store_true")
     parser.add_argument("--suspects", action="store_true", help="faster: report what grows too fast at the small size, unconfirmed")
     parser.add_argument("--case", action="append", help="a line as in regressions.txt")
@@ -152,8 +149,9 @@ def main() -> int:
         for name, fields in sorted(test.fields.items(), key=lambda scene: -len(scene[1]) * test.scenes[scene[0]].idle_seconds ** 0.5):  # the longest first
             chosen = [f for f in fields if re.search(options.fields, str(f)) and not (options.no_strings and f.is_string)]
             if chosen and re.fullmatch(options.scenes or "", name):
-                for mode in [options.only] if options.only else ["singly", "pairs"]:
-                    steps[f"{name}: {len(chosen)} fields, {mode}"] = functools.partial(test.sweep, name, chosen, mode)
+                for mode in [options.only] if options.only else ["singly", "pairs", "isolated"]:
+                    if mode != "isolated" or test.scenes[name].each_pair or len(test.scenes[name].objects) > 1:
+                        steps[f"{name}: {len(chosen)} fields, {mode}"] = functools.partial(test.sweep, name, chosen, mode)
         if is_default:
             chance = random.Random(options.seed)
             for name in chance.sample(sorted(test.fields), SAMPLED_SCENES):

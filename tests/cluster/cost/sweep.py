@@ -30,7 +30,7 @@ STORED_SIZE, MIN_STORED_BYTES = 200, 1 << 17
 # Some work waits for a timer. A slow, large run includes it, so a verdict needs a small run that waits for it too.
 TIMER_SECONDS = 1.1
 # Pairs of fields whose result has an entry for each pair of their elements. They are judged by the size of that result.
-MAX_PRODUCT_MEMORY = 1000  # for each pair of elements
+MAX_PRODUCT_MEMORY = 1500  # for each pair of elements, while a change holds both the old and the new result
 PRODUCTS: list[tuple[str, str]] = [
     ("StatefulSet:spec.volumeClaimTemplates", "StatefulSet:selected-labels"),  # each claim gets the selector's labels
     ("Endpoints:subsets.(notReadyA|a)ddresses", "Endpoints:subsets.ports"),  # /metrics/state has a sample for each
@@ -94,6 +94,8 @@ class Sweep:
             sites, cost = self.excessive(fields, CONFIRM_BOUNDED, verdict=True)
         if sites:
             self.report(fields, sites, cost)
+        else:
+            print(f"# not confirmed: {' + '.join(map(str, fields))}")
 
     def report(self, fields: list[Field], sites: dict[Site, int], cost: Cost) -> None:
         self.faults.append(" + ".join(map(str, fields)))
@@ -144,6 +146,7 @@ class Sweep:
         for site in sorted(sites, key=lambda s: -cost.counts[s]):
             if any(site in known and causes <= set(fields) for causes, known in self.judged):
                 continue
+            self.tally["suspects"] += 1
             causes = self.reduce(fields, site, cost.counts[site])
             own, own_cost = (sites, cost) if causes == fields else self.excessive(causes, SCREEN)
             if own and not any(set(causes) == known for known, _ in self.judged) and not any(known <= set(causes) for known in self.faulty):
@@ -173,6 +176,15 @@ class Sweep:
                 limit = next((n for n in (99, 63, 31, 15, 7) if not self.workload.refusal(self.scene, [field], n)), 1)
                 growing += [dataclasses.replace(field, limit=limit)] * (limit > 1)
         return growing
+
+    def isolated_pairs(self, fields: list[Field]) -> Iterator[list[Field]]:
+        """In a batch, a third field can end the work early, as when it makes a pod unschedulable. So these pairs also grow
+        alone: the lists of different objects, and those that the scene names."""
+        for a, b in itertools.combinations(fields, 2):
+            named = b in self.scene.extra and re.fullmatch(self.scene.each_pair, a.path)
+            if named or (a.target != b.target and not (a.is_string or b.is_string or is_product(a, b))):
+                self.tally["pairs"] += 1
+                yield [a, b]
 
     def batches(self, fields: list[Field], all_pairs: bool) -> Iterator[list[Field]]:
         """Valid batches that cover the fields, or all their pairs. Known faults are kept out of them."""

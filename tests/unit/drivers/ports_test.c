@@ -8,7 +8,11 @@
 #include <cmocka.h>
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <linux/ethtool.h>
+#include <linux/sockios.h>
+#include <net/if.h>
 #include <sched.h>
+#include <sys/ioctl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -204,17 +208,17 @@ static void a_port_of_the_node_is_reached_from_everywhere(void **state)
     assert_false(udp(node, NODE, 80, false));
 }
 
-static void a_node_port_at_loopback_reaches_another_machine(void **state)
+static void reach_from_loopback(int space, const char *ip)
 {
-    const struct net_addr to = addr(OUTSIDE, PORT);
+    const struct net_addr to = addr(ip, PORT);
     const struct sockaddr_in any = at("0.0.0.0", PORT);
     const struct rules_service open[] = {
         {.protocol = RULES_TCP, .vip = {.port = 94}, .node_port = true, .backends = &to, .backend_count = 1, .affinity_s = 9},
         {.protocol = RULES_UDP, .vip = {.port = 94}, .node_port = true, .backends = &to, .backend_count = 1, .masquerade = true}};
     const int in_pod[] = {server[0], server[1]}, fd = open_socket(node, SOCK_DGRAM);
-    (void)state;
     for (int i = 0; i < 2; i++) {
-        server[i] = open_socket(outside, i ? SOCK_DGRAM : SOCK_STREAM);
+        server[i] = open_socket(space, i ? SOCK_DGRAM : SOCK_STREAM);
+        setsockopt(server[i], SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
         assert_int_equal(bind(server[i], (const struct sockaddr *)&any, sizeof any), 0);
     }
     assert_int_equal(listen(server[0], 8), 0);
@@ -228,6 +232,28 @@ static void a_node_port_at_loopback_reaches_another_machine(void **state)
         server[i] = in_pod[i];
     }
     close(fd);
+}
+
+/* Otherwise a veth link neither computes nor verifies checksums. */
+static void disable_checksum_offload(int space)
+{
+    const int fd = open_socket(space, SOCK_DGRAM);
+    for (int rx = 0; rx < 2; rx++) {
+        struct ethtool_value off = {.cmd = rx ? ETHTOOL_SRXCSUM : ETHTOOL_STXCSUM};
+        struct ifreq request = {.ifr_name = "eth0", .ifr_data = (void *)&off};
+        assert_int_equal(ioctl(fd, SIOCETHTOOL, &request), 0);
+    }
+    close(fd);
+}
+
+static void a_node_port_at_loopback_reaches_any_machine(void **state)
+{
+    (void)state;
+    reach_from_loopback(outside, OUTSIDE);
+    reach_from_loopback(node, NODE);
+    disable_checksum_offload(node);
+    disable_checksum_offload(outside);
+    reach_from_loopback(outside, OUTSIDE);
 }
 
 /* CVE-2019-9946 */
@@ -542,7 +568,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_port_of_the_node_is_reached_from_everywhere),
-        cmocka_unit_test(a_node_port_at_loopback_reaches_another_machine),
+        cmocka_unit_test(a_node_port_at_loopback_reaches_any_machine),
         cmocka_unit_test(a_host_port_takes_neither_a_node_port_nor_another_address),
         cmocka_unit_test(a_port_of_one_address_is_not_on_the_others),
         cmocka_unit_test(what_listens_on_loopback_is_the_nodes_own),

@@ -174,6 +174,19 @@ static void a_change_costs_the_same_among_two_thousand_services(void **state)
     assert_in_range(cost_of_a_change(), 1, alone);
 }
 
+static void changes_of_many_slices_are_gathered_and_delay_no_other_service(void **state)
+{
+    (void)state;
+    service("ADDED", 11, 81);
+    for (int i = 100; i < 400; i++)
+        slice(i, 11, 3);
+    assert_string_equal(settle(), " +81>3");
+    slice(100, 11, 4);
+    slice(10, 10, 2);
+    assert_string_equal(settle(), " -80>1 +80>2");
+    assert_string_equal(settle(), " -81>3 +81>3");
+}
+
 static void the_oldest_service_has_a_port_and_no_host_port_takes_it(void **state)
 {
     const struct rules_host_port port = {
@@ -337,6 +350,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_change_costs_the_same_among_two_thousand_services),
+        T(changes_of_many_slices_are_gathered_and_delay_no_other_service),
         T(the_oldest_service_has_a_port_and_no_host_port_takes_it),
         T(after_a_refusal_or_a_restart_the_whole_table_is_given),
         T(a_rejected_rule_is_reported_blocks_no_other_and_is_retried),
