@@ -200,6 +200,6 @@ class Sweep:
             yield batch
         self.tally["pairs"] += batches.covered_pairs
         if all_pairs:
-            yield from map(list, products)
+            yield from ([a, b] for a, b in products)
             self.tally["products"] += len(products)
             self.tally["pairs that are invalid together"] += len(fields) * (len(fields) - 1) // 2 - batches.covered_pairs - len(products)
