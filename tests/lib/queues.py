@@ -3,6 +3,7 @@
 import base64
 import copy
 import json
+from typing import Any
 
 from backend import Backend
 
@@ -11,13 +12,13 @@ INTEGER, STRING = {"type": "integer"}, {"type": "string"}
 VERSIONS = "v1", "v2", "v3"
 
 
-def struct(**fields):
+def struct(**fields: Any) -> dict[str, Any]:
     return {"type": "object", "properties": fields}
 
 
 FLAVORS = {"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"],
            "items": {**struct(name=STRING, quota=INTEGER), "required": ["name"]}}
-FIELDS = [  # a schema, and its path in each version
+FIELDS: list[tuple[Any, ...]] = [  # a schema, and its path in each version
     (INTEGER, "spec.size", "spec.slots", "spec.capacity.slots"),
     (STRING, "spec.cohort", "spec.cohortName", "spec.sharing.cohort"),
     (STRING, "spec.policy.order", "spec.order", "spec.sharing.order"),
@@ -29,11 +30,11 @@ FIELDS = [  # a schema, and its path in each version
 ]
 
 
-def paths(version):
+def paths(version: str) -> list[str]:
     return [row[1 + VERSIONS.index(version.rpartition("/")[2])] for row in FIELDS]
 
 
-def schema(version):
+def schema(version: str) -> dict[str, Any]:
     root = struct()
     for row, path in zip(FIELDS, paths(version)):
         node, (*parents, last) = root, path.split(".")
@@ -43,7 +44,7 @@ def schema(version):
     return root
 
 
-def convert(o, to):
+def convert(o: Any, to: str) -> dict[str, Any]:
     if o["apiVersion"] == to or not o["apiVersion"].startswith(GROUP):
         return o
     result = {"apiVersion": to, "kind": o["kind"], "metadata": o.get("metadata", {}), **{k: {} for k in ("spec", "status") if k in o}}
@@ -63,10 +64,10 @@ class Operator(Backend):
 
     address = "127.0.0.1"
 
-    def client(self, path):
+    def client(self, path: str) -> dict[str, Any]:
         return {"url": f"https://127.0.0.1:{self.port}/{path}", "caBundle": self.bundle()}
 
-    def definition(self, kind="Queue", storage="v2", versions=VERSIONS):
+    def definition(self, kind: str = "Queue", storage: str = "v2", versions: Any = VERSIONS) -> dict[str, Any]:
         plural = kind.lower() + "s"
         return {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": f"{plural}.{GROUP}"}, "spec": {
             "group": GROUP, "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
@@ -74,18 +75,18 @@ class Operator(Backend):
             "versions": [{"name": v, "served": True, "storage": v == storage, "schema": {"openAPIV3Schema": schema(v)}, "subresources": {
                 "status": {}, "scale": {"specReplicasPath": "." + paths(v)[0], "statusReplicasPath": "." + paths(v)[-2]}}} for v in versions]}}
 
-    def webhook(self, path, rules, **more):
+    def webhook(self, path: str, rules: Any, **more: Any) -> dict[str, Any]:
         return {"name": f"{path.rpartition('/')[2]}.{GROUP}", "clientConfig": self.client(path), "rules": rules, "sideEffects": "None",
                 "admissionReviewVersions": ["v1"], "timeoutSeconds": 30, **more}
 
-    def conversion(self, request):
+    def conversion(self, request: dict[str, Any]) -> dict[str, Any]:
         return {"result": {"status": "Success"}, "convertedObjects": [convert(o, request["desiredAPIVersion"]) for o in request["objects"]]}
 
-    def admission(self, path, request):
+    def admission(self, path: str, request: dict[str, Any]) -> Any:
         """The operations of a JSON patch, if any."""
         raise NotImplementedError
 
-    def serve(self, h, path, review):
+    def serve(self, h: Any, path: str, review: dict[str, Any]) -> None:
         request = review["request"]
         if path == "/convert":
             response = self.conversion(request)
@@ -96,5 +97,5 @@ class Operator(Backend):
         self.answer(h, 200, {"apiVersion": review["apiVersion"], "kind": review["kind"], "response": {"uid": request["uid"], **response}})
 
 
-def rules(version, group=GROUP, resource="*/*"):
+def rules(version: str, group: str = GROUP, resource: str = "*/*") -> list[Any]:
     return [{"apiGroups": [group], "apiVersions": [version], "resources": [resource], "operations": ["*"]}]

@@ -9,6 +9,7 @@ import os
 import re
 import sys
 import threading
+from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 from control import Control, expect, run
@@ -22,11 +23,14 @@ APPLY = "apply-patch+yaml"
 
 
 class ScriptedOperator(Operator):
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
-        self.reviews, self.patches, self.during, self.labels = {}, {}, lambda request: None, {}
+        self.reviews: dict[str, Any] = {}
+        self.patches: dict[str, Any] = {}
+        self.labels: dict[str, str] = {}
+        self.during: Any = lambda request: None
 
-    def conversion(self, request):
+    def conversion(self, request: dict[str, Any]) -> dict[str, Any]:
         self.seen.append(request)
         if failure := self.during(request):
             return {"result": {"status": "Failed", "message": failure}}
@@ -35,7 +39,7 @@ class ScriptedOperator(Operator):
             o["metadata"]["labels"] = self.labels
         return response
 
-    def admission(self, path, request):
+    def admission(self, path: str, request: dict[str, Any]) -> Any:
         self.reviews[path] = request
         return request["object"] and [{"op": "add", "path": at, "value": value} for at, value in self.patches.get(path, {}).items()]
 
@@ -44,7 +48,7 @@ operator = ScriptedOperator()
 
 
 @contextlib.contextmanager
-def converting(during):
+def converting(during: Any) -> Any:
     operator.during = during
     operator.seen.clear()
     try:
@@ -54,11 +58,11 @@ def converting(during):
 
 
 @contextlib.contextmanager
-def held(number=1):
+def held(number: int = 1) -> Any:
     """The webhook delays that call until the end of the block. Yields a function that waits for the call."""
     reached, released = threading.Event(), threading.Event()
 
-    def during(_):
+    def during(_: Any) -> Any:
         if len(operator.seen) == number:
             reached.set()
             released.wait(DEADLINE)
@@ -70,7 +74,7 @@ def held(number=1):
 
 
 @contextlib.contextmanager
-def configured(c, **objects):
+def configured(c: Control, **objects: Any) -> Any:
     with contextlib.ExitStack() as stack:
         for plural, body in objects.items():
             send(c, "POST", REGISTRY + plural, {"metadata": {"name": "it"}, **body})
@@ -78,38 +82,38 @@ def configured(c, **objects):
         yield
 
 
-def path(version, name="", kind="Queue"):
+def path(version: str, name: str = "", kind: str = "Queue") -> str:
     return f"/apis/{GROUP}/{version}/namespaces/default/{kind.lower()}s/{name}".rstrip("/")
 
 
-def send(c, method, where, body=None, status=None, content=None):
+def send(c: Control, method: str, where: str, body: Any = None, status: Any = None, content: Any = None) -> Any:
     content = content or ("merge-patch+json" if method == "PATCH" else "json")
     got, _, out = c.request(method, where, body and json.dumps(body), content_type="application/" + content)
     expect(got == status if status else got < 300, f"{method} {where}: {got} {out[:600]}")
     return json.loads(out)
 
 
-def in_background(*arguments, **more):
+def in_background(*arguments: Any, **more: Any) -> Any:
     return concurrent.futures.ThreadPoolExecutor(1).submit(*arguments, **more)
 
 
-def manifest(version, name, kind="Queue", **spec):
+def manifest(version: str, name: str, kind: str = "Queue", **spec: Any) -> dict[str, Any]:
     return {"apiVersion": f"{GROUP}/{version}", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def apply(c, version, name, manager="git", status=None, kind="Queue", **spec):
+def apply(c: Control, version: str, name: str, manager: str = "git", status: Any = None, kind: str = "Queue", **spec: Any) -> Any:
     return send(c, "PATCH", f"{path(version, name, kind)}?fieldManager={manager}", manifest(version, name, kind, **spec), status, APPLY)
 
 
-def same(actual, expected):
+def same(actual: Any, expected: Any) -> Any:
     expect(actual == expected, f"{actual}, expected {expected}")
 
 
-def owned(o):
+def owned(o: dict[str, Any]) -> Any:
     return {e["manager"]: sorted(e["fieldsV1"].get("f:spec", {})) for e in o["metadata"].get("managedFields", [])}
 
 
-def ownership(c):
+def ownership(c: Control) -> None:
     for name in "dropped", "shared", "contested":
         apply(c, "v1", name, size=1, cohort="a")
     same(apply(c, "v3", "dropped", capacity={"slots": 1})["spec"], {"capacity": {"slots": 1}})
@@ -119,13 +123,13 @@ def ownership(c):
     same(owned(send(c, "PATCH", path("v2", "contested?fieldManager=edit"), {"spec": {"slots": 2}})), {"git": ["f:cohort"], "edit": ["f:slots"]})
 
 
-def ownership_of_restructured_fields(c):
+def ownership_of_restructured_fields(c: Control) -> None:
     for manager in "stays", "moves":
         apply(c, "v3", "nested", manager, capacity={"slots": 2})
     same(apply(c, "v1", "nested", "moves", note="a")["spec"], {"size": 2, "note": "a"})
 
 
-def ownership_without_the_webhook(c):
+def ownership_without_the_webhook(c: Control) -> None:
     apply(c, "v1", "down", size=1, note="a")
     with converting(lambda _: "out of order"):
         for finalizers in ["a.test/a"], None:
@@ -135,7 +139,7 @@ def ownership_without_the_webhook(c):
         expect("out of order" in apply(c, "v2", "down", "other", 500, slots=2)["message"], "an apply needs it")
 
 
-def subresources_and_deletion(c):
+def subresources_and_deletion(c: Control) -> None:
     apply(c, "v1", "life", size=3)
     same(send(c, "GET", path("v3", "life/scale"))["spec"], {"replicas": 3})
     operator.patches = {"early": {"/spec/replicas": 4, "/metadata/labels": {"a": "b"}}}
@@ -151,7 +155,7 @@ def subresources_and_deletion(c):
     send(c, "GET", path("v2", "life"), status=404)
 
 
-def labels_of_the_webhook(c):
+def labels_of_the_webhook(c: Control) -> None:
     try:
         operator.labels = {"by": "webhook"}
         same(apply(c, "v1", "labelled", size=1)["metadata"].get("labels"), operator.labels)
@@ -162,7 +166,7 @@ def labels_of_the_webhook(c):
         operator.labels = {}
 
 
-def defaults_of_the_stored_version(c):
+def defaults_of_the_stored_version(c: Control) -> None:
     for kind, change in ("Lane", {}), ("Track", {"conversion": None}):
         crd = operator.definition(kind)
         crd["spec"].update(change)
@@ -175,7 +179,7 @@ def defaults_of_the_stored_version(c):
         same(apply(c, "v1", "new", kind=kind, size=1)["spec"]["size"], 1)
 
 
-def admission_webhooks(c):
+def admission_webhooks(c: Control) -> None:
     operator.patches = {"two": {"/spec/cohortName": "a"}, "three": {"/spec/sharing/order": "b"}}
     condition = [{"name": "large", "expression": "object != null && object.spec.slots > 1"}]
     with configured(c, mutatingwebhookconfigurations={"webhooks": [
@@ -192,7 +196,7 @@ def admission_webhooks(c):
         same(operator.reviews["three"]["oldObject"]["spec"]["capacity"], {"slots": 2})
 
 
-def reviews(c):
+def reviews(c: Control) -> None:
     pods, maps = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/configmaps"
     until(lambda: c.api.get("serviceaccount", "default"))
     with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("early", rules("*", "*"), matchConditions=MINE)]},
@@ -226,15 +230,15 @@ def reviews(c):
         same(reviewed("late")["resourceVersion"], made["metadata"]["resourceVersion"])
 
 
-def reviewed(webhook):
+def reviewed(webhook: str) -> Any:
     return operator.reviews[webhook]["object"]["metadata"]
 
 
-def policies(c):
+def policies(c: Control) -> None:
     apply(c, "v2", "limit", slots=5)
     binding = {"policyName": "it", "paramRef": {"name": "limit", "parameterNotFoundAction": "Deny"}}
 
-    def policy(version, parameter, **spec):
+    def policy(version: str, parameter: str, **spec: Any) -> dict[str, Any]:
         return {"spec": {"paramKind": {"apiVersion": f"{GROUP}/{parameter}", "kind": "Queue"},
                          "matchConstraints": {"resourceRules": rules(version)}, **spec}}
     append = {"patchType": "ApplyConfiguration", "applyConfiguration": {
@@ -250,8 +254,8 @@ def policies(c):
                 expect("out of order" in apply(c, "v2", "unchecked", status=422, slots=1, order="x")["message"], name)
 
 
-def busy_object(c):
-    def change(_):
+def busy_object(c: Control) -> None:
+    def change(_: Any) -> Any:
         expect(len(operator.seen) == 1, "the read has started again")
         send(c, "PATCH", path("v2", "busy"), {"spec": {"slots": 2}})
     for name, note in ("busy", ""), ("busy/scale", ""), ("busy", "x" * 200_000):
@@ -260,9 +264,9 @@ def busy_object(c):
             expect(1 in send(c, "GET", path("v1", name))["spec"].values(), name)
 
 
-def interruptions(c):
+def interruptions(c: Control) -> None:
     """At each call of an apply that needs many: its client leaves, and then another write gets in first."""
-    def prepare(name):
+    def prepare(name: str) -> Any:
         apply(c, "v1", name, size=1, cohort="a")
         operator.seen.clear()
         return name
@@ -287,11 +291,11 @@ def interruptions(c):
             same(send(c, "GET", path("v2", left))["spec"], {"slots": 1, "cohortName": "a"})
 
 
-def writes_in_progress(c):
-    return int(re.search(r'^apiserver_current_inflight_requests\{request_kind="mutating"\} (\d+)', c.api.text("/metrics"), re.M)[1])
+def writes_in_progress(c: Control) -> int:
+    return int(re.findall(r'^apiserver_current_inflight_requests\{request_kind="mutating"\} (\d+)', c.api.text("/metrics"), re.M)[0])
 
 
-def changed_definition(c):
+def changed_definition(c: Control) -> None:
     send(c, "POST", CRDS, operator.definition("Row"))
     for method, body in ("PATCH", operator.definition("Row", "v3")), ("DELETE", None):
         with held() as reach:
@@ -301,7 +305,7 @@ def changed_definition(c):
         expect("changed during the request" in write.result()["message"], write.result())
 
 
-def timeout(c):
+def timeout(c: Control) -> None:
     with held():
         apply(c, "v1", "slow", "git&timeout=100ms", 504, size=1)
     send(c, "GET", path("v2", "slow"), status=404)

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+from typing import Any
 
 import differences
 import queues
@@ -18,12 +19,12 @@ HAS_SPEC = [{"name": "spec", "expression": "object != null && object.kind != 'Sc
 class Recorder(queues.Operator):
     """Keeps only each webhook's last review of an object, because kube-apiserver repeats a write if its cache was stale."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
         self.server.socket.listen(256)
-        self.reviews = {}
+        self.reviews: dict[tuple[str, str], dict[str, Any]] = {}
 
-    def admission(self, path, request):
+    def admission(self, path: str, request: dict[str, Any]) -> Any:
         server, webhook = path.split("/")
         metadata = (request["object"] or request["oldObject"] or {}).get("metadata", {})
         name = metadata.get("generateName") or request.get("name") or metadata.get("name")
@@ -36,7 +37,7 @@ class Recorder(queues.Operator):
             return [{"op": "add", "path": "/spec/cohortName", "value": "webhook"}]
         return None
 
-    def take(self, session):
+    def take(self, session: Session) -> Any:
         reviews = self.reviews.pop((session.server.name, session.name), {})
         for review in reviews.values():
             del review["uid"], review["userInfo"]
@@ -44,15 +45,15 @@ class Recorder(queues.Operator):
                 review[key] = {**differences.content(review[key]), "owners": differences.owners(review[key])}
         return session.parse(json.dumps(reviews, separators=(",", ":")).encode())
 
-    def compare(self, upstream, keelson):
+    def compare(self, upstream: Session, keelson: Session) -> list[Difference]:
         return [Difference("review", *d) for d in differences.unequal(self.take(upstream), self.take(keelson))]
 
 
-def configuration(server, recorder):
-    def webhook(name, rules, **more):
+def configuration(server: Any, recorder: Recorder) -> dict[str, Any]:
+    def webhook(name: str, rules: Any, **more: Any) -> dict[str, Any]:
         return recorder.webhook(f"{server.name}/{name}", rules, **more)
 
-    def policy(version, **spec):
+    def policy(version: str, **spec: Any) -> dict[str, Any]:
         return {"spec": {"matchConstraints": {"resourceRules": [{**queues.rules(version, resource="*")[0], "operations": ["CREATE", "UPDATE"]}]},
                          "matchConditions": HAS_SPEC, **spec}}
 
@@ -69,7 +70,7 @@ def configuration(server, recorder):
         mutating + "/mutatingadmissionpolicybindings": {"spec": {"policyName": "compare"}}}
 
 
-def in_force(server, recorder, kind):
+def in_force(server: Any, recorder: Recorder, kind: Any) -> bool:
     session = Session(server, kind.resource)
     result = session.request(Step("create", kind.versions[0], query={"dryRun": "All"}, body={**kind.samples[0], "spec": {}}))
     assert result.warnings and b":7" in result.body and {"first", "validate"} <= recorder.take(session).keys(), result
@@ -77,7 +78,7 @@ def in_force(server, recorder, kind):
 
 
 @contextlib.contextmanager
-def installed(servers, recorder, families):
+def installed(servers: Any, recorder: Recorder, families: Any) -> Any:
     """Needs the CRDs of conversion.install."""
     with contextlib.ExitStack() as stack:
         for server in servers:
@@ -89,9 +90,9 @@ def installed(servers, recorder, families):
         yield
 
 
-NAMED = {"metadata": {"name": NAME}}
+NAMED: dict[str, Any] = {"metadata": {"name": NAME}}
 POD = {"metadata": {"generateName": NAME, "uid": "mine", "generation": 5}, "spec": {"containers": [{"name": "a", "image": "a"}]}, "status": {"phase": "Failed"}}
-OTHER_REQUESTS = {  # that no scenario has: by resource, the method, the rest of the path and the body
+OTHER_REQUESTS: dict[str, list[tuple[str, str, Any]]] = {  # that no scenario has: by resource, the method, the rest of the path and the body
     "pods": [("POST", "?fieldValidation=Strict", POD),
              ("GET", f"/{NAME}/exec?command=a&command=b&stdout=true&container=a", None), ("POST", f"/{NAME}/attach?stdin=1", None),
              ("GET", f"/{NAME}/portforward?ports=80", None), ("GET", f"/{NAME}/proxy/a/b", None),
@@ -106,7 +107,7 @@ OTHER_REQUESTS = {  # that no scenario has: by resource, the method, the rest of
 }
 
 
-def other_requests(servers, recorder):
+def other_requests(servers: Any, recorder: Recorder) -> Any:
     """For each of them, the lines that describe its differences."""
     for plural, requests in OTHER_REQUESTS.items():
         resource, name = Resource("v1", plural, "" if plural == "namespaces" else NAMESPACES[0]), new_name()

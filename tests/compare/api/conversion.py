@@ -1,6 +1,7 @@
 """Scenarios for custom resources whose versions a webhook converts. Each request picks a version."""
 
 import json
+from typing import Any
 
 import queues
 from generator import Generator
@@ -11,7 +12,7 @@ SAMPLE = {"apiVersion": queues.GROUP + "/v1", "metadata": {"name": NAME}, "spec"
     "size": 2, "cohort": "a", "policy": {"order": "b"}, "flavors": [{"name": "a", "quota": 1}, {"name": "b"}], "tags": {"a": "a"}}}
 
 
-def install(servers, operator):
+def install(servers: Any, operator: queues.Operator) -> Any:
     """For each of some new CRDs, a Kind per version."""
     crds = [operator.definition("Queue", "v2"), operator.definition("Lane", "v1"), operator.definition("Track", "v3")]
     for version in crds[2]["spec"]["versions"]:  # each has a default that the others lack
@@ -28,13 +29,15 @@ def install(servers, operator):
 
 
 class ConvertingGenerator(Generator):
-    def __init__(self, seed, families, odd):
+    applied: dict[Any, Any]
+
+    def __init__(self, seed: int, families: Any, odd: float) -> None:
         family = families[seed % len(families)]
         super().__init__(seed, family, odd)
         # With managers of three versions, upstream's apply depends on the order of a Go map.
         self.family = self.random.sample(family, 2)
 
-    def step(self, stored):
+    def step(self, stored: Any) -> Any:
         self.kind = self.objects.kind = self.pick(self.family)
         self.versions, self.sample = self.kind.versions, self.kind.samples[0]
         self.applied = {key: queues.convert(body, self.versions[0]) for key, body in self.applied.items()}
