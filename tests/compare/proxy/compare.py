@@ -52,7 +52,9 @@ def differences(traffic: Traffic, choices: Choices) -> dict[str, str] | None:
         return None
     if case.interim:  # after a 1xx, nginx 1.22 relays the final response without reading it
         parsed = traffic.play(Case([choice for choice in choices if choice[0] != "interim"]), peers.NGINX_PORTS)
-        nginx |= {aspect: parsed.get(aspect) for aspect in ("response headers", "response trailers")}
+        if parsed["result"] != "passed":
+            return None
+        nginx |= {aspect: parsed[aspect] for aspect in ("response headers", "response trailers")}
     return {aspect: f"{ours!r:.100}, not {nginx[aspect]!r:.100}"
             for aspect, ours in traffic.play(case, KEELSON_PORTS).items() if ours != nginx[aspect] == traefik[aspect]}
 
