@@ -4,6 +4,7 @@
  * a schema calls sets or keyed compare without order (apiserver/pkg/cel/common).
  */
 #include "cel/cel_int.h"
+#include "codec/json_index.h"
 
 bool cel_is_number(const struct cel_value *v)
 {
@@ -199,6 +200,29 @@ static int equal_unordered(struct cel_run *run, const struct cel_value *a,
     return 0;
 }
 
+/* Expressions cannot read the fields that an object's type lacks, but they count for equality. */
+static int equal_undeclared(struct cel_run *run, const struct cel_value *a, const struct cel_value *b,
+                            bool *ret, struct err *err)
+{
+    CLEANUP_JSON_INDEX struct json_index others = json_index_of(b->json);
+    int rc = 0;
+    *ret = true;
+    for (const struct json *m = json_first(a->json); m && *ret && rc == 0; m = m->next) {
+        struct cel_value v, w;
+        size_t i = 0;
+        while (i < a->type->field_count && !str_eq(a->type->fields[i].name, m->key))
+            i++;
+        if (i < a->type->field_count)
+            continue;
+        const struct json *other = json_index_get(&others, m->key);
+        *ret = other != NULL;
+        if (other && (rc = cel_from_json(run, m, NULL, &v, err)) == 0 &&
+            (rc = cel_from_json(run, other, NULL, &w, err)) == 0)
+            rc = cel_equal(run, &v, &w, ret, err);
+    }
+    return rc;
+}
+
 static int equal_maps(struct cel_run *run, const struct cel_value *a, const struct cel_value *b,
                       bool *ret, struct err *err)
 {
@@ -229,6 +253,8 @@ static int equal_maps(struct cel_run *run, const struct cel_value *a, const stru
     }
     if (equal && rc < 0)
         return rc;
+    if (equal && a->json && b->json && a->type && a->type->kind == CEL_T_OBJECT)
+        return equal_undeclared(run, a, b, ret, err);
     *ret = equal;
     return 0;
 }

@@ -5,16 +5,6 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-struct category_name {
-    const char *name;
-    uint32_t categories;
-};
-
-struct fold_run {
-    uint32_t first, last;
-    int32_t delta; /* to the next case; 0: the run consists of pairs */
-};
-
 #include "cel/regex/unicode_tables.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
