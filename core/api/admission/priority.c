@@ -91,7 +91,7 @@ int admit_priority(struct write *w)
     if (own && str_is(policy, "Never") && !str_eq(json_str(own), policy) &&
         !json_equal(own, json_path(write_source_template(w), "spec.preemptionPolicy")))
         return fail_forbidden(w->r, w->resource, w->name, "its PriorityClass never preempts: remove spec.preemptionPolicy");
-    if (json_absent(own))
+    if (json_absent(own) || str_is(policy, "Never")) /* a workload gets its pods, but they do not preempt */
         json_set_str(w->a, spec, "preemptionPolicy",
                      policy.n ? policy : STR("PreemptLowerPriority"));
     return w->a->failed ? fail_memory(w->r) : 0;

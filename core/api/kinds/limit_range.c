@@ -4,6 +4,7 @@
 #include "codec/json_index.h"
 #include "codec/names.h"
 #include "codec/quantity.h"
+#include "quota/quota.h"
 
 static void fill(struct arena *a, struct json *item, const char *part, const char *from)
 {
@@ -119,11 +120,37 @@ static void check_ratio_bounds(struct field_errors *e, const struct field *f, co
             field_invalid(e, FIELD_KEY(FIELD(f, "maxLimitRequestRatio"), q->key), q, "must not be greater than max/min");
 }
 
-static bool stored_ratios_are_bounded(struct write *w)
+static void check_name(struct field_errors *e, const struct field *f, struct str name, bool of_containers)
+{
+    field_check_name(e, f, name, names_qualified);
+    if (str_find_byte(name, '/') >= 0)
+        return;
+    if (!quota_name_resource(name))
+        field_invalid_str(e, f, name, "must be a standard resource type or fully qualified");
+    else if (of_containers && !str_is(name, "cpu") && !str_is(name, "memory") && !str_is(name, "ephemeral-storage") &&
+             !str_starts(name, STR("hugepages-")))
+        field_invalid_str(e, f, name, "must be a standard resource for containers");
+}
+
+/* The rules that an object of an earlier release may break. */
+static void check_newer_rules(struct field_errors *e, const struct field *f, const struct json *item)
+{
+    const struct str type = json_path_str(item, "type");
+    const bool pod = str_is(type, "Pod");
+    for (const struct json *part = json_first(item); part; part = part->next) {
+        if (!json_is(part, JSON_OBJECT) || (pod && str_starts(part->key, STR("default"))))
+            continue;
+        for (const struct json *q = json_first(part); q; q = q->next)
+            check_name(e, FIELD_KEY(FIELD(f, part->key.p), q->key), q->key, pod || str_is(type, "Container"));
+    }
+    check_ratio_bounds(e, f, item);
+}
+
+static bool stored_follows_newer_rules(struct write *w)
 {
     struct field_errors found = {.arena = w->a};
     for (const struct json *l = json_first(json_path(w->old, "spec.limits")); l; l = l->next)
-        check_ratio_bounds(&found, NULL, l);
+        check_newer_rules(&found, NULL, l);
     return !found.count;
 }
 
@@ -143,7 +170,7 @@ static void validate(struct write *w)
 {
     const struct field *f = FIELD(FIELD(NULL, "spec"), "limits");
     CLEANUP_JSON_INDEX struct json_index seen = json_index_of(json_new(w->a, JSON_OBJECT));
-    const bool bounded = stored_ratios_are_bounded(w);
+    const bool strict = stored_follows_newer_rules(w);
     int64_t i = 0;
     for (const struct json *l = json_first(json_path(w->object, "spec.limits")); l;
          l = l->next, i++) {
@@ -153,8 +180,8 @@ static void validate(struct write *w)
             field_duplicate(&w->errors, FIELD(FIELD_AT(f, i), "type"), type);
         json_index_set(&seen, w->a, type, json_new(w->a, JSON_NULL));
         check_item(&w->errors, FIELD_AT(f, i), l);
-        if (bounded)
-            check_ratio_bounds(&w->errors, FIELD_AT(f, i), l);
+        if (strict)
+            check_newer_rules(&w->errors, FIELD_AT(f, i), l);
     }
 }
 

@@ -58,6 +58,8 @@ def main():
     with servers.upstream() if "--upstream" in sys.argv else servers.keelson() as server:
         for case in Path(__file__).with_name("upstream_cases.txt").read_text().split("\n\n")[1:]:
             title, *rows = case.splitlines()
+            if "--upstream" in sys.argv and title.endswith("(accepted)"):
+                continue
             passed &= attempt(title.replace(":", ",", 1), replay, server, title.split(":")[0], rows)
     sys.exit(not passed)
 

@@ -30,7 +30,7 @@ def play(servers, generator, length, accepted, compare_reviews=lambda *sessions:
             in_results, in_reviews = list(differences.between(step, expected, keelson.send(step))), compare_reviews(upstream, keelson)
             found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(generator.kind, step, expected), [*history, (step, expected)])
                      for d in in_results + (in_reviews if expected.status < 300 else [])]
-            found = [f._replace(line=f.line + notes.of_difference(generator, f.difference)) for f in found]
+            found = [f._replace(line=f.line + notes.of_difference(generator, f.difference, f.history)) for f in found]
             others = [f for f in found if NEWER_FIELD not in (accepted(f.line) or "")]
             # Later aspects follow from the first.
             findings += sorted((f for f in others if f.difference.aspect == others[0].difference.aspect),

@@ -112,12 +112,19 @@ static void validate_signer(struct write *w, const struct field *f)
                           "the legacy signerName is not allowed via this API version");
 }
 
-/* Returns whether there is no error. */
-static bool check_conditions(struct field_errors *e, const struct json *request)
+static bool same_state(const struct json *a, const struct json *b)
+{
+    return str_eq(json_path_str(a, "type"), json_path_str(b, "type")) &&
+           str_eq(json_path_str(a, "status"), json_path_str(b, "status"));
+}
+
+/* Returns whether there is no error. Of the leading conditions that `old` has too, only decisions are checked. */
+static bool check_conditions(struct field_errors *e, const struct json *request, const struct json *old)
 {
     const struct field *f = FIELD(FIELD(NULL, "status"), "conditions");
     const struct json *list = json_path(request, "status.conditions");
     CLEANUP_JSON_LIST_INDEX struct json_list_index types = json_list_index_of(list, "type");
+    const struct json *stored = json_first(json_path(old, "status.conditions"));
     bool approved = false, denied = false;
     uint32_t i = 0;
     for (const struct json *c = json_first(list); c; c = c->next, i++) {
@@ -125,6 +132,10 @@ static bool check_conditions(struct field_errors *e, const struct json *request)
         static const char *const only[] = {"True", NULL};
         static const char *const any[] = {"False", "True", "Unknown", NULL};
         bool final = is_decision(c) || str_is(type, "Failed");
+        const bool kept = stored && same_state(c, stored);
+        stored = kept ? stored->next : NULL;
+        if (kept && !is_decision(c))
+            continue;
         if (!type.n)
             field_required(e, FIELD(FIELD_AT(f, i), "type"), "");
         if (final && !str_is(status, "True"))
@@ -136,7 +147,7 @@ static bool check_conditions(struct field_errors *e, const struct json *request)
         if (approved && denied && is_decision(c))
             field_invalid_str(e, FIELD(FIELD_AT(f, i), "type"), type,
                               "Approved and Denied conditions are mutually exclusive");
-        if (json_list_index_get(&types, type) != c)
+        if (!kept && json_list_index_get(&types, type) != c)
             field_duplicate(e, FIELD(FIELD_AT(f, i), "type"), type);
     }
     return !e->count;
@@ -179,8 +190,8 @@ static void validate_update(struct write *w)
             field_forbidden(&w->errors, FIELD(status, "conditions"), why);
     }
     /* An earlier release checked less. What it stored may stay, but a decision is always checked. */
-    if (cstr_eq(w->subresource, "approval") || check_conditions(&(struct field_errors){.arena = w->a}, w->old))
-        check_conditions(&w->errors, w->object);
+    if (cstr_eq(w->subresource, "approval") || check_conditions(&(struct field_errors){.arena = w->a}, w->old, NULL))
+        check_conditions(&w->errors, w->object, w->old);
     const struct str pem = json_equal(now, was) ? STR("") : certificate_field_pem(w, "status.certificate");
     if (pem.n && str_find(pem, STR("-----BEGIN CERTIFICATE-----")) < 0)
         field_invalid_str(&w->errors, FIELD(status, "certificate"), STR("<certificate data>"),

@@ -162,10 +162,11 @@ void device_claim_validate(struct field_errors *e, const struct field *f, const 
 
 void device_admin_validate(struct write *w, const struct json *requests)
 {
-    const struct field *f = FIELD(FIELD(FIELD(NULL, "spec"), "devices"), "requests");
+    const bool allocated = cstr_eq(w->subresource, "status"); /* then the list has the requests' results */
+    const struct field *f = FIELD(NULL, allocated ? "status.allocation.devices.results" : "spec.devices.requests");
     uint32_t i = 0;
     for (const struct json *r = json_first(requests); r; r = r->next, i++) {
-        if (!json_path_bool(r, "exactly.adminAccess", false))
+        if (!json_path_bool(r, allocated ? "adminAccess" : "exactly.adminAccess", false))
             continue;
         const struct json *ns = object_load(w->api, w->a, "", "namespaces", STR(""), w->ns, NULL);
         if (!str_is(json_str(json_get(json_path(ns, "metadata.labels"),

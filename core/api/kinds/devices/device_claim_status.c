@@ -199,6 +199,8 @@ void device_claim_status_validate(struct write *w)
                       *allocation = json_get(status, "allocation"),
                       *old = json_path(w->old, "status.allocation");
     claim_status_authorize(w);
+    if (json_absent(old))
+        device_admin_validate(w, json_path(allocation, "devices.results"));
     check_reserved(w, FIELD(f, "reservedFor"), status);
     if (!json_absent(old) && !json_absent(allocation))
         field_check_immutable(&w->errors, FIELD(f, "allocation"), allocation, old);

@@ -163,7 +163,9 @@ void service_ip_check(struct write *w)
     /* Of one that is there already its address is, too: that it exists says more. */
     if (service_external(w->object) || service_headless(w->object) || (w->is_create && store_get(w->api->store, w->key)))
         return;
-    for (const struct json *j = json_first(list); j && !w->errors.count; j = j->next) {
+    /* An update can only add an address: a changed one is rejected as immutable. */
+    const uint32_t kept = json_count(json_path(w->old, "spec.clusterIPs"));
+    for (const struct json *j = json_at(list, kept); j && !w->errors.count; j = j->next) {
         const char *ip = json_cstr(j);
         struct net_addr addr;
         if (has(&held, ip_key(w, json_str(j))))

@@ -109,9 +109,12 @@ static void check_topologies(struct write *w)
     const struct field *f = FIELD(NULL, "allowedTopologies");
     const struct json *list = json_get(w->object, "allowedTopologies");
     struct unique seen CLEANUP_UNIQUE = {0};
+    const bool stored = json_equal(list, json_get(w->old, "allowedTopologies"));
     uint32_t i = 0;
     for (const struct json *t = json_first(list); t; t = t->next, i++) {
         check_term(w, FIELD_AT(f, i), t);
+        if (!stored && !json_count(json_get(t, "matchLabelExpressions")))
+            field_required(&w->errors, FIELD(FIELD_AT(f, i), "matchLabelExpressions"), NULL);
         if (!unique_add(w->a, &seen, canonical(w->a, t)))
             field_duplicate(&w->errors, FIELD(FIELD_AT(f, i), "matchLabelExpressions"), STR(""));
     }

@@ -13,7 +13,9 @@ static void set_defaults(struct write *w)
     struct arena *a = w->a;
     struct json *spec = json_object_at(a, w->object, "spec");
     template_default(a, spec, json_get(w->old, "spec"));
-    set_missing(a, json_object_at(a, json_object_at(a, w->object, "metadata"), "annotations"), generation, "0");
+    struct json *annotations = json_object_at(a, json_object_at(a, w->object, "metadata"), "annotations");
+    if (json_absent(json_get(annotations, generation)))
+        json_set_cstr(a, annotations, generation, "0");
     set_missing_i64(a, spec, "revisionHistoryLimit", 10);
     struct json *strategy = json_object_at(a, spec, "updateStrategy");
     set_missing(a, strategy, "type", "RollingUpdate");
@@ -41,7 +43,7 @@ static uint64_t check_generation(struct write *w)
 {
     const struct json *given = json_get(json_path(w->object, "metadata.annotations"), generation);
     uint64_t n = 0;
-    if (json_str(given).n && str_to_u64(json_str(given), &n) < 0)
+    if (!json_absent(given) && str_to_u64(json_str(given), &n) < 0)
         field_invalid(&w->errors, FIELD_KEY(FIELD(FIELD(NULL, "metadata"), "annotations"), str_of(generation)), given,
                       "must be a non-negative integer");
     return n;

@@ -186,7 +186,7 @@ static void check_indexes(const struct change *c)
         if (i == 0 && !indexed && s.n)
             refuse(c, names[i],
                    "cannot set non-empty completedIndexes when non-indexed completion mode");
-        if (i == 1 && json_absent(json_get(spec, "backoffLimitPerIndex")) && s.n)
+        if (i == 1 && json_absent(json_get(spec, "backoffLimitPerIndex")) && !json_absent(json_get(c->now, names[i])))
             refuse(c, names[i],
                    "cannot set non-null failedIndexes when backoffLimitPerIndex is null");
         if (indexed &&

@@ -32,18 +32,21 @@ static void stored(void *done, const struct store_result *result)
     *(bool *)done = true;
 }
 
+static void store_text(struct fixture *f, const char *key, const char *text)
+{
+    const struct store_op put = {.key = str_of(key), .value = str_of(text)};
+    bool done = false;
+    assert_int_equal(store_txn(f->node.store, NULL, 0, &put, 1, stored, &done), 0);
+    while (!done)
+        fixture_turn(f, 1);
+}
+
 static void store_deployment(struct fixture *f, const char *name, const char *spec)
 {
     const char *text = quoted(arena_printf(
         &f->arena, "{'metadata':{'name':'%s','namespace':'default','uid':'u'}," WORKLOAD "}", name,
         spec));
-    const struct store_op put = {
-        .key = str_of(arena_printf(&f->arena, "/apps/deployments/default/%s", name)),
-        .value = str_of(text)};
-    bool done = false;
-    assert_int_equal(store_txn(f->node.store, NULL, 0, &put, 1, stored, &done), 0);
-    while (!done)
-        fixture_turn(f, 1);
+    store_text(f, arena_printf(&f->arena, "/apps/deployments/default/%s", name), text);
 }
 
 static void confirm_upgrade(struct fixture *f)
@@ -145,7 +148,7 @@ static void a_stored_template_gets_no_added_default(void **state)
     assert_null(strstr(buf_cstr(&a->body), "optional"));
 }
 
-static void only_a_workload_may_preempt_against_its_class(void **state)
+static void no_pod_preempts_against_its_class(void **state)
 {
 #define PREEMPTING CONTAINERS ",'priorityClassName':'c','preemptionPolicy':'PreemptLowerPriority'"
     char class[] = "{'metadata':{'name':'c'},'preemptionPolicy':'Never'}";
@@ -153,8 +156,38 @@ static void only_a_workload_may_preempt_against_its_class(void **state)
     struct fixture *f = *state;
     expect(ask(f, "POST", "/apis/scheduling.k8s.io/v1/priorityclasses", quoted(class)), 201);
     store_deployment(f, "old", PREEMPTING);
-    expect(roll_out(f, "old", PREEMPTING), 201);
+    struct answer *a = roll_out(f, "old", PREEMPTING);
+    expect(a, 201);
+    assert_string_equal(at(a, "spec.preemptionPolicy"), "Never");
     expect(ask(f, "POST", PODS, quoted(pod)), 403);
+}
+
+static void a_request_with_repeated_conditions_can_be_approved(void **state)
+{
+#define REPEATED "'status':{'conditions':[{'type':'a','status':'True'},{'type':'a','status':'b'}"
+    static const char path[] = "/apis/certificates.k8s.io/v1/certificatesigningrequests/r/approval";
+    char old[] =
+        "{'metadata':{'name':'r','uid':'u'},'spec':{'signerName':'a.test/a'}," REPEATED "]}}";
+    char third[] = "{" REPEATED ",{'type':'a','status':'True'}]}}";
+    char approved[] = "{" REPEATED ",{'type':'Approved','status':'True'}]}}";
+    struct fixture *f = *state;
+    store_text(f, "/certificates.k8s.io/certificatesigningrequests/r", quoted(old));
+    expect(ask(f, "PATCH", path, quoted(third)), 422);
+    expect(ask(f, "PATCH", path, quoted(approved)), 200);
+}
+
+static void an_empty_topology_and_an_unknown_limit_may_stay(void **state)
+{
+    static const char label[] = "{\"metadata\":{\"labels\":{\"a\":\"b\"}}}";
+    char class[] = "{'metadata':{'name':'c','uid':'u'},'provisioner':'p','allowedTopologies':[{}],"
+                   "'reclaimPolicy':'Delete','volumeBindingMode':'Immediate'}";
+    char range[] = "{'metadata':{'name':'r','namespace':'default','uid':'u'},"
+                   "'spec':{'limits':[{'type':'Pod','max':{'a':'1'}}]}}";
+    struct fixture *f = *state;
+    store_text(f, "/storage.k8s.io/storageclasses/c", quoted(class));
+    store_text(f, "/core/limitranges/default/r", quoted(range));
+    expect(ask(f, "PATCH", "/apis/storage.k8s.io/v1/storageclasses/c", label), 200);
+    expect(ask(f, "PATCH", "/api/v1/namespaces/default/limitranges/r", label), 200);
 }
 
 int main(void)
@@ -166,7 +199,9 @@ int main(void)
         WITH(pods_of_an_old_workload_keep_their_qos_class),
         WITH(a_resize_gives_an_old_pod_no_defaults),
         WITH(a_stored_template_gets_no_added_default),
-        WITH(only_a_workload_may_preempt_against_its_class),
+        WITH(no_pod_preempts_against_its_class),
+        WITH(a_request_with_repeated_conditions_can_be_approved),
+        WITH(an_empty_topology_and_an_unknown_limit_may_stay),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
