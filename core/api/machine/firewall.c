@@ -1,7 +1,7 @@
 /* See firewall.h. */
 #include "api/machine/firewall.h"
 
-#include "api/auth/auth.h"
+#include "api/auth/administrator.h"
 #include "api/machine/machine.h"
 #include "api/machine/node_configuration.h"
 #include "api/server.h"
@@ -189,26 +189,11 @@ bool firewall_is_confirmed(struct api *api, const struct json *layers)
 
 /* ---- confirmation ---- */
 
-static bool is_administrator(struct write *w)
-{
-    const struct auth_ask everything = {.user = &w->r->user,
-                                        .verb = "*",
-                                        .is_resource = true,
-                                        .group = "*",
-                                        .version = "*",
-                                        .resource = "*",
-                                        .subresource = "",
-                                        .ns = "",
-                                        .name = "",
-                                        .path = ""};
-    return auth_allows(w->r, &everything, NULL);
-}
-
 static int check_client(struct write *w)
 {
     char source[NET_ADDR_TEXT];
     const char *why;
-    if (!is_administrator(w))
+    if (!auth_is_administrator(w->r))
         why = "only a user with the rights of cluster-admin can confirm a firewall";
     else if (comes_from_cluster(w))
         why = "a firewall cannot be confirmed from a node or a pod, which it always admits: use "

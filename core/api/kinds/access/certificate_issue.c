@@ -1,6 +1,7 @@
 /* See certificate_issue.h. */
 #include "api/kinds/access/certificate_issue.h"
 
+#include "api/auth/administrator.h"
 #include "api/auth/auth.h"
 #include "api/auth/node_names.h"
 #include "api/auth/revocations.h"
@@ -107,18 +108,8 @@ void certificate_withhold_revoked(struct write *w)
 
 int certificate_check_admin_approval(struct write *w)
 {
-    const struct auth_ask everything = {.user = &w->r->user,
-                                        .verb = "*",
-                                        .is_resource = true,
-                                        .group = "*",
-                                        .version = "*",
-                                        .resource = "*",
-                                        .subresource = "",
-                                        .ns = "",
-                                        .name = "",
-                                        .path = ""};
     if (!has_client_signer(w) || !condition_find(w->object, "Approved") ||
-        condition_find(w->old, "Approved") || auth_allows(w->r, &everything, NULL))
+        condition_find(w->old, "Approved") || auth_is_administrator(w->r))
         return 0;
     const struct csr_info *info = read_request(w);
     if (!info)
