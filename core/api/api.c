@@ -374,6 +374,20 @@ static void dispatch_resource(struct api_request *r)
         large_write_schedule(r, dispatch_verb);
 }
 
+/* Aggregated servers ignore ?watch for a single object, so only its path makes such a request a
+ * watch. An unknown resource may become aggregated while the request waits. nonzero: answered. */
+static int correct_aggregated_verb(struct api_request *r)
+{
+    struct url without_query;
+    struct err err = {0};
+    if (!r->url.name.n || !cstr_eq(r->url.verb, "watch") || (r->kind && !aggregate_requested(r)))
+        return 0;
+    if (url_parse(&r->arena, "GET", r->url.path, &without_query, &err) < 0)
+        return fail_memory(r);
+    r->url.verb = without_query.verb;
+    return 0;
+}
+
 /* Streams last as long as they like. nonzero: answered. */
 static int check_timeout(struct api_request *r)
 {
@@ -421,8 +435,6 @@ static void dispatch_current(struct api_request *r)
 {
     static const char *const health[] = {"/healthz", "/livez", "/readyz"};
     const bool aggregated = aggregate_requested(r);
-    if (aggregated && r->url.name.n && cstr_eq(r->url.verb, "watch") && url_flag(&r->url, "watch"))
-        r->url.verb = "get"; /* other servers ignore that parameter for a single object */
     if (!accept_parse(r, r->kind != NULL) && !aggregated && !component_requested(r)) {
         r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
         fail_status(
@@ -629,7 +641,7 @@ static void dispatch(struct api_request *r, const struct api_peer *peer)
     set_connection(r, peer);
     if (r->url.is_resource && !r->url.extra_segments)
         find_resource(r);
-    if (check_timeout(r) == 0)
+    if (correct_aggregated_verb(r) == 0 && check_timeout(r) == 0)
         authenticate(r, peer);
 }
 

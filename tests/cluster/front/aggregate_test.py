@@ -357,6 +357,10 @@ def transparent(c: Control) -> None:
     expect((got["Upgrade"], got["Sec-WebSocket-Protocol"]) == ("websocket", "vnc"), got)
     expect(upgrade(c, CONSOLE, "Impersonate-User: joe\r\n").startswith(b"HTTP/1.1 403"), "an upgrade is authorized")
     expect(b"cannot get" in c.request("GET", FLUNDERS + "/a?watch=1", Impersonate_User="joe")[2], "the verb that the server sees")
+    for segment in "watch", "%77atch":
+        path = FLUNDERS.replace("/namespaces/", f"/{segment}/namespaces/") + "/a?watch=1"
+        expect(b"cannot watch" in c.request("GET", path, Impersonate_User="joe")[2], path)
+    expect(b"invalid timeout" in c.request("GET", FLUNDERS + "/a?watch=1&timeout=x")[2], "it has a deadline, like any get")
     for rest in "/../../../b", "/%2e%2e%2fb":
         expect(c.request("GET", CONSOLE + rest)[0] == 400, rest)
 
