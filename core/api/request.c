@@ -211,7 +211,7 @@ int request_txn(struct api_request *r, const struct store_compare *compares, siz
                  ? -E_AGAIN /* fail_status restarts the write */
                  : txn(r->api->store, compares, compare_count, ops, op_count, on_store_done, r);
     if (rc == 0) {
-        auth_reviews_release(r); /* MAX_REVIEWS applies to each object of a collection */
+        auth_reviews_release(r); /* MAX_REVIEWS applies to each transaction */
         return 0;
     }
     r->in_store = false;

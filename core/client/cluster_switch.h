@@ -11,11 +11,10 @@
 #define SWITCH_NAMESPACE           "kube-system"
 #define SWITCH_CLASSLESS_INGRESS   "keelson.dev/classless-ingress"
 #define SWITCH_NODE_LOAD_BALANCERS "keelson.dev/node-load-balancers"
-/* For messages; name and value are string literals. */ /* `always`: the default of
-                                                           api.owner_change_requires_delete is
-                                                           false. */
+/* `always`: the default of api.owner_change_requires_delete is false. */
 #define SWITCH_OWNER_CHANGES "keelson.dev/owner-changes-without-delete"
 
+/* For messages; name and value are string literals. */
 #define SWITCH_COMMAND(name, value) \
     "kubectl annotate --overwrite namespace " SWITCH_NAMESPACE " " name "=" value
 

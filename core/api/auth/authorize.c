@@ -9,6 +9,7 @@
 #include "api/auth/webhook/access_review.h"
 #include "api/auth/webhook/review.h"
 #include "api/local.h"
+#include "api/metrics/usage.h"
 #include "api/problems.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -53,10 +54,13 @@ static bool is_essential(const struct api_request *r, const struct user *u)
     for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++)
         if (user_in(u, groups[i]))
             return true;
+    /* Metrics servers check the autoscaler's forwarded requests with an access review. */
+    if (u != &r->user && r->resource && reviews_owns(r->resource) && cstr_eq(u->name, USAGE_SAMPLER))
+        return true;
     if (u != &r->user || r->as)
         return identity_is_api_server(u->name);
     return auth_path_open(r) || auth_path_bootstraps(r) || cstr_eq(r->certificate.user, "system:coredns") ||
-           cstr_eq(r->certificate.user, "system:serviceaccount:kube-system:horizontal-pod-autoscaler");
+           cstr_eq(r->certificate.user, USAGE_SAMPLER);
 }
 
 enum secret_access auth_secret_access(struct api_request *r, const struct auth_ask *ask)

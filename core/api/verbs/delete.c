@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "api/admission/webhook/webhook.h"
+#include "api/auth/webhook/review.h"
 #include "api/local.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -317,6 +318,7 @@ static void advance(struct api_request *r)
     c->count++;
     c->found = false;
     r->attempts = 0;
+    auth_reviews_release(r); /* MAX_REVIEWS applies to each object */
 }
 
 static void on_stored(struct api_request *r, const struct store_result *result)

@@ -4,6 +4,7 @@
 import base64
 import http.client
 import json
+import socket
 import ssl
 import sys
 import threading
@@ -76,6 +77,7 @@ def start(c: Control) -> None:
     identity = {f"client-{key}-data": base64.b64encode(Path(hooks.path(file)).read_bytes()).decode()
                 for key, file in (("certificate", "server.crt"), ("key", "server.key"))}
     listener: Any = hooks.server.socket
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     listener.context.load_verify_locations(hooks.path("ca.crt"))
     listener.context.verify_mode = ssl.CERT_REQUIRED
     kubeconfigs = {path: {
@@ -110,6 +112,7 @@ def tokens(c: Control) -> None:
     grant(otherwise=ALLOW)
     for token, status in (("ann/dev", 200), ("stranger", 401), ("elsewhere", 401), ("/nameless", 401), (c.api.token("default"), 200)) * 2:
         send(c, token, status, MAPS)
+    expect("status.user.username" in c.api.text("/problems"), "a response without a name is not reported")
     calls = hooks.calls("/token")
     expect(len(calls) == 4 and calls[0]["apiVersion"] == "authentication.k8s.io/v1beta1" and calls[0]["spec"]["audiences"], calls)
     expect(review("bob/dev")["user"] == {"username": "bob", "uid": "7", "groups": ["dev", "system:authenticated"], "extra": {"team": ["red"]}}, "bob")
@@ -172,6 +175,11 @@ def reviews(c: Control) -> None:
         grant(otherwise=decision)
         status = c.api.call("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": spec})["status"]
         expect(status == decision and hooks.calls("/first")[-1]["spec"] == spec, (status, hooks.seen))
+    for group, resource, verb, allowed in ("metrics.k8s.io", "pods", "list", True), ("", "secrets", "delete", False):
+        status = c.api.call("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": {
+            "user": "system:serviceaccount:kube-system:horizontal-pod-autoscaler",
+            "resourceAttributes": {"verb": verb, "group": group, "resource": resource}}})["status"]
+        expect(status["allowed"] == allowed, status)
     grant("list nodes")
     forbidden = json.loads(send(c, "ann/all", 200, "/health-report"))["forbidden"]
     expect("nodes" not in forbidden and "nodemachines" in forbidden, forbidden)
@@ -205,6 +213,8 @@ def inner_checks(c: Control) -> None:
 
 def policies(c: Control) -> None:
     """No provisional decision lets a request pass, or leaves a warning."""
+    for i in range(130):  # with two policies, above the limit of 256 reviews, which is for each object
+        c.api.call("POST", "/api/v1/namespaces/new/secrets", thing("Secret", f"s{i}"))
     for name in "one", "two":
         c.api.create(thing("Secret", name))
     for verb, action, negation in ("be-banned", "Deny", "!"), ("be-trusted", "Warn", ""):
@@ -221,6 +231,7 @@ def policies(c: Control) -> None:
         hooks.decide["/first"] = lambda spec: DENY if spec["resourceAttributes"]["verb"] == "be-banned" else ALLOW
         expect("be-trusted" not in send(c, "ann", status, DEFAULT + path, body, method), path)
     expect(not c.api.list("secrets"), "the collection was not deleted")
+    send(c, "ann", 200, "/api/v1/namespaces/new/secrets?dryRun=All", method="DELETE")
 
 
 run(Control(), (

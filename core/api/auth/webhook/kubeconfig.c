@@ -27,6 +27,16 @@ static const struct json *find_entry(const struct json *tree, const char *list, 
     return entry;
 }
 
+static const char *remedy_for(struct str key)
+{
+    if (str_is(key, "certificate-authority") || str_is(key, "client-certificate") ||
+        str_is(key, "client-key"))
+        return "`kubectl config view --flatten` embeds files";
+    if (str_is(key, "tokenFile") || str_is(key, "exec") || str_is(key, "auth-provider"))
+        return "use 'token' or a client certificate";
+    return "that key is misspelled or not supported";
+}
+
 static int check_keys(const struct json *object, const char *const *known, struct err *err)
 {
     if (!json_absent(object) && !json_is(object, JSON_OBJECT))
@@ -36,10 +46,8 @@ static int check_keys(const struct json *object, const char *const *known, struc
         while (*key && !str_is(m->key, *key))
             key++;
         if (!*key)
-            return err_set(
-                err, E_INVALID,
-                "a kubeconfig without '%s': `kubectl config view --flatten` embeds files",
-                m->key.p);
+            return err_set(err, E_INVALID, "a kubeconfig without '%s': %s", m->key.p,
+                           remedy_for(m->key));
         if (json_is(m, JSON_INT) || json_is(m, JSON_DOUBLE))
             return err_set(err, E_INVALID, "quotes around the value of '%s'", m->key.p);
     }
@@ -68,8 +76,9 @@ int webhook_kubeconfig_read(struct arena *a, const struct json *tree,
         find_entry(tree, "contexts", json_path_str(tree, "current-context"));
     const struct json *cluster = json_get(
         find_entry(tree, "clusters", json_path_str(context, "context.cluster")), "cluster");
-    const struct json *user =
-        json_get(find_entry(tree, "users", json_path_str(context, "context.user")), "user");
+    const struct str user_name = json_path_str(context, "context.user");
+    const struct json *user_entry = find_entry(tree, "users", user_name);
+    const struct json *user = json_get(user_entry, "user");
     const struct str server_name = json_path_str(cluster, "tls-server-name");
     struct webhook_kubeconfig k = {.url = json_path_str(cluster, "server"),
                                    .server_name = server_name.n ? server_name.p : NULL,
@@ -85,6 +94,10 @@ int webhook_kubeconfig_read(struct arena *a, const struct json *tree,
     rc = rc ? rc : decode_pem(a, user, "client-key-data", &k.tls.key_pem, err);
     if (rc < 0 || a->failed)
         return rc < 0 ? rc : err_set(err, E_NOMEM, "out of memory");
+    if (!json_is(tree, JSON_OBJECT))
+        return err_set(err, E_INVALID, "the kubeconfig as a mapping, not as text or a path");
+    if (user_name.n && !user_entry && json_count(json_get(tree, "users")))
+        return err_set(err, E_INVALID, "the context's user '%s' in 'users'", user_name.p);
     if (http_url_parse(k.url, &url, &ignored) < 0)
         return err_set(
             err, E_INVALID,

@@ -4,6 +4,7 @@
 #include "api/auth/auth.h"
 #include "api/auth/issuer.h"
 #include "api/auth/webhook/review.h"
+#include "api/problems.h"
 #include "api/server.h"
 
 static bool is_text(const struct json *j)
@@ -70,8 +71,13 @@ int token_review_verify(struct auth_webhook *h, struct api_request *r, const str
     const char *error = json_path_cstr(status, "error");
     if (!json_path_bool(status, "authenticated", false))
         return err_set(err, E_UNAUTHORIZED, "%s", error[0] ? error : "invalid bearer token");
-    if (!is_valid(status))
+    if (!is_valid(status)) {
+        api_problem_set(r->api, h->name, API_WARNING,
+                        "%s accepted a token without status.user.username, or with invalid groups, "
+                        "extra or audiences; correct its response",
+                        h->name);
         return err_set(err, E_UNAUTHORIZED, "%s returned an invalid user or audience", h->name);
+    }
     if ((rc = match_audiences(r->api, q, audiences, json_get(status, "audiences"), err)) < 0)
         return rc;
     struct json *extra = json_path(status, "user.extra");
