@@ -44,6 +44,7 @@ spec:
       - name: many
         image: IMAGE
         command: [sh, -c, "sleep 100000"]
+        lifecycle: {stopSignal: SIGKILL}
 """
 
 

@@ -41,7 +41,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: 0
       containers:
-      - {name: web, image: REGISTRY/web:v1, readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1}}
+      - {name: web, image: REGISTRY/web:v1, lifecycle: {stopSignal: SIGKILL}, readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 1}}
 """
 
 

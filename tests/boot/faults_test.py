@@ -65,6 +65,8 @@ class Faults:
         self.acknowledged = []
 
     def pod(self, name, command, restart="Never", limits="{}", grace=2, more=""):
+        if "trap " not in command:  # or it would outlast remove() and disturb the next step
+            more = "    lifecycle: {stopSignal: SIGKILL}\n" + more
         text = POD.format(name=name, command=json.dumps(command), restart=restart, limits=limits, grace=grace, more=more)
         self.node.apply_pod(name, text.replace("IMAGE", self.image))
 

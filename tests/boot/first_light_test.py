@@ -76,7 +76,7 @@ spec:
       containers:
       - name: db
         image: REGISTRY/web:v1
-        command: [sh, -c, "echo started >> /data/log; sync; sleep 100000"]
+        command: [sh, -c, "echo started >> /data/log; sync; trap exit TERM; sleep 100000 & wait"]
         volumeMounts: [{name: data, mountPath: /data}]
   volumeClaimTemplates:
   - metadata: {name: data}
@@ -100,7 +100,7 @@ spec:
   containers:
   - name: client
     image: REGISTRY/web:v1
-    command: [sh, -c, "sleep 100000"]
+    command: [sh, -c, "trap exit TERM; sleep 100000 & wait"]
 """
 
 

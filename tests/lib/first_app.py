@@ -57,7 +57,8 @@ def pod_spec(mounts: tuple[Object, ...] = (), **spec: Any) -> Object:
     command = ["httpd", "-f", "-p", "8088", "-h", "/data"] if mounts else ["sleep", "100000"]
     return {"terminationGracePeriodSeconds": 0, "securityContext": {"runAsUser": 1000, "runAsGroup": 1000, "fsGroup": 1000},
             "containers": [{"name": "app", "image": IMAGE, "imagePullPolicy": "Never", "command": [BUSYBOX, *command],
-                            "env": [{"name": "PATH", "value": "/usr/bin"}], "volumeMounts": mounts}], **spec}
+                            "env": [{"name": "PATH", "value": "/usr/bin"}], "volumeMounts": mounts,
+                            "lifecycle": {"stopSignal": "SIGKILL"}}], **spec}
 
 
 def call_api(api: Api, pod: str, host: str = "kubernetes.default", port: int = 443, namespace: str = "default",

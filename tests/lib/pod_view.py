@@ -10,7 +10,7 @@ import signal
 import hosts
 import incidents
 from control import expect
-from pods import Object, apply, get, inside, label, pod, thing, until, wait_ready
+from pods import Object, apply, get, inside, label, pod, shell, thing, until, wait_ready
 from waiting import retry
 
 VOLUMES: list[Object] = [
@@ -47,8 +47,7 @@ def start(h: hosts.Hosts, nested: bool = True) -> None:
         "ports": [{"containerPort": 80, "hostPort": 8080}], "resources": {"requests": {"cpu": "50m", "memory": "16Mi"}, "limits": {"memory": "64Mi"}}},
         securityContext={"fsGroup": 999, "sysctls": [{"name": "net.ipv4.ip_local_port_range", "value": "20000 30000"}]})
     watched["spec"]["volumes"] = [*VOLUMES, {"name": "host", "hostPath": {"path": f"{h.dir}/host", "type": "DirectoryOrCreate"}}]
-    watched["spec"]["initContainers"] = [{**pod("", "echo init >>/v/calls")["spec"]["containers"][0], "name": "init",
-                                          "volumeMounts": [{"name": "scratch", "mountPath": "/v"}]}]
+    watched["spec"]["initContainers"] = [shell("init", "echo init >>/v/calls", volumeMounts=[{"name": "scratch", "mountPath": "/v"}])]
     apply(h, thing("ConfigMap", "watched", data={"a": "1", "b": "2"}), thing("Secret", "watched", stringData={"key": "3"}),
           thing("Service", "watched", spec={"selector": {"app": "watched"}, "ports": [{"port": 80}]}),
           thing("PersistentVolumeClaim", "data", spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}}),

@@ -12,6 +12,8 @@ from waiting import until
 
 Object = dict[str, Any]
 Cluster = hosts.Hosts | Control | Api
+# For a container: PID 1 ignores SIGTERM unless it has a handler, and even a grace period of 0 leaves it two seconds.
+STOP_AT_ONCE: Object = {"lifecycle": {"stopSignal": "SIGKILL"}}
 # For pod(): it sees the node's processes and links, and its files below /host.
 INSPECTOR: Object = {
     "volume": {"hostPath": {"path": "/"}}, "hostNetwork": True, "hostPID": True, "priorityClassName": "system-node-critical",
@@ -53,10 +55,20 @@ def annotate(h: Cluster, resource: str, name: str, annotations: Object) -> None:
     client(h).patch(resource, name, {"metadata": {"annotations": annotations}})
 
 
+def stop_settings(script: str, spec: Object) -> Object:
+    """For a container that has no use for SIGTERM: it sets no trap, and its pod asks for no grace period."""
+    return {} if "trap " in script or spec.get("terminationGracePeriodSeconds") else STOP_AT_ONCE
+
+
+def shell(name: str, script: str = "sleep 10000", **more: Any) -> Object:
+    """A container, which may also be an init container."""
+    return {"name": name, "image": "busybox:latest", "imagePullPolicy": "Never", "command": ["sh", "-c", script], **more}
+
+
 def pod(name: str, script: str = "sleep 10000", volume: Object | None = None,
         container: Object | None = None, **spec: Any) -> Object:
     """On the worker, unless nodeName says otherwise. The volume lies at /v."""
-    one = {"name": "c", "image": "busybox:latest", "imagePullPolicy": "Never", "command": ["sh", "-c", script],
+    one = {**shell("c", script), **stop_settings(script, spec),
            "volumeMounts": [{"name": "v", "mountPath": "/v"}] if volume else [], **(container or {})}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}},
             "spec": {"nodeName": "node2", "terminationGracePeriodSeconds": 0, "containers": [one],
@@ -90,7 +102,7 @@ def wait_status(h: Cluster, name: str, text: str) -> Object:
 
 def helper(name: str, script: str, **more: Any) -> Object:
     """Another container for a pod that has a volume."""
-    return {**pod("", script, {"emptyDir": {}})["spec"]["containers"][0], "name": name, **more}
+    return {**shell(name, script), "volumeMounts": [{"name": "v", "mountPath": "/v"}], **more}
 
 
 def thing(kind: str, name: str, version: str = "v1", **fields: Any) -> Object:

@@ -13,7 +13,7 @@ from typing import Any, Callable
 import host_node
 import hosts
 import incidents
-from pods import inside
+from pods import inside, stop_settings
 from waiting import until
 
 FAR = "10.93.0"
@@ -157,7 +157,7 @@ def says(look: Callable[[], str], part: str) -> None:
 def pod(name: str, node: str, script: str = SERVER, container: Object | None = None,
         annotations: Object | None = None, **spec: object) -> Object:
     one = {"name": "c", "image": IMAGE, "imagePullPolicy": "Never", "command": ["sh", "-c", script],
-           "ports": [{"name": "web", "containerPort": 8080}], **(container or {})}
+           "ports": [{"name": "web", "containerPort": 8080}], **stop_settings(script, spec), **(container or {})}
     return {"apiVersion": "v1", "kind": "Pod",
             "metadata": {"name": name, "labels": {"app": name}, "annotations": annotations or {}},
             "spec": {"nodeName": node, "terminationGracePeriodSeconds": 0, "automountServiceAccountToken": False,

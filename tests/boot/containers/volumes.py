@@ -4,14 +4,14 @@ import json
 import mischief
 from control import expect
 from guest import Guest
-from pods import Object, same, thing, until
+from pods import Object, same, shell, thing, until
 
 EMPTY: Object = {"emptyDir": {}}
 CANARY = "/state/canary"
 
 
 def container(g: Guest, name: str, script: str, **mount: str) -> Object:
-    return {**g.pod("", script)["spec"]["containers"][0], "name": name,
+    return {**shell(name, script), "image": g.image, "imagePullPolicy": "IfNotPresent",
             "volumeMounts": [{"name": "v", "mountPath": "/v", **mount}, {"name": "tools", "mountPath": "/tools"}]}
 
 

@@ -50,7 +50,8 @@ def ingress(name: str) -> Object:
     return thing("networking.k8s.io/v1", "Ingress", name, spec={"ingressClassName": "keelson", "rules": [rule]})
 
 
-CONTAINER: Object = {"name": "c", "image": "busybox:latest", "imagePullPolicy": "Never", "command": ["sh", "-c", "sleep 100000"]}
+CONTAINER: Object = {"name": "c", "image": "busybox:latest", "imagePullPolicy": "Never",
+                     "command": ["sh", "-c", "trap exit TERM; sleep 100000 & wait"]}
 POD: Object = {"containers": [CONTAINER], "volumes": [{"name": "v"}], "terminationGracePeriodSeconds": 0}
 PENDING: Object = {**POD, "containers": [{**CONTAINER, "resources": {"requests": {"cpu": "4000"}}}]}
 PORTS = [{"name": "http", "port": 80}]

@@ -27,7 +27,7 @@ def mount(name: str, path: str, **more: object) -> Object:
     return {"name": name, "mountPath": path, **more}
 
 
-def container(name: str, *mounts: Object, script: str = "sleep 1000") -> Object:
+def container(name: str, *mounts: Object, script: str = "trap exit TERM; sleep 1000 & wait") -> Object:
     return {"name": name, "image": "busybox:latest", "imagePullPolicy": "Never", "command": ["sh", "-c", script], "volumeMounts": mounts}
 
 

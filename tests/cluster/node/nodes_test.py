@@ -103,7 +103,7 @@ spec:
 apiVersion: v1
 kind: Pod
 metadata: {name: client}
-spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: "busybox:latest", imagePullPolicy: Never, command: [sleep, "1000"]}]}
+spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: "busybox:latest", imagePullPolicy: Never, command: [sh, -c, "trap exit TERM; sleep 1000 & wait"]}]}
 ---
 apiVersion: v1
 kind: Service

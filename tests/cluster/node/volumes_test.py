@@ -189,6 +189,7 @@ spec:
         image: busybox:latest
         imagePullPolicy: Never
         command: [sh, -c, 'hostname >> /data/log && touch /scratch/x && sleep 1000']
+        lifecycle: {stopSignal: SIGKILL}
         volumeMounts: [{name: data, mountPath: /data}, {name: scratch, mountPath: /scratch}]
       volumes:
       - name: scratch

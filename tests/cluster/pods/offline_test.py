@@ -13,7 +13,7 @@ import hosts  # noqa: E402
 import layers  # noqa: E402
 import pages  # noqa: E402
 from control import expect  # noqa: E402
-from pods import apply, get, pod, same, thing, until, wait_event, wait_ready, wait_status  # noqa: E402
+from pods import apply, get, helper, pod, same, thing, until, wait_event, wait_ready, wait_status  # noqa: E402
 from site_lan import CLAIM, Site, becomes, run  # noqa: E402
 
 OPTION = next(b.text for b in pages.blocks("docs/workloads/offline-restart.md") if b.language == "yaml")
@@ -55,7 +55,7 @@ def deploy(h: Site) -> None:
     del web["spec"]["nodeName"]
     web["spec"]["volumes"] += [{"name": "config", "configMap": {"name": "c"}}, {"name": "secret", "secret": {"secretName": "s"}}]
     web["spec"]["containers"][0]["volumeMounts"] += [{"name": name, "mountPath": f"/{name}"} for name in ("config", "secret")]
-    web["spec"]["initContainers"] = [{**pod("", "echo init >>/v/log", {"emptyDir": {}})["spec"]["containers"][0], "name": "init"}]
+    web["spec"]["initContainers"] = [helper("init", "echo init >>/v/log")]
     doomed = pod("doomed", "exec sleep 77777", {"secret": {"secretName": "doomed"}})
     apply(h, thing("ConfigMap", "c", data={"k": "config\n"}), thing("Secret", "s", data={"k": SECRET}), CLAIM,
           thing("Secret", "doomed", stringData={"only-for-doomed": "x"}), doomed, web,

@@ -133,7 +133,7 @@ def the_logs_of_a_workload_are_interleaved_and_follow_a_rollback(shop: Shop, pag
     def roll_out(command: str) -> None:
         shop.patch("deployment/talk", spec={"template": {"spec": {"containers": [{**container, "command": ["sh", "-c", command]}]}}})
 
-    container = {"name": "talk", "image": "demo/web:1"}
+    container = {"name": "talk", "image": "demo/web:1", "lifecycle": {"stopSignal": "SIGKILL"}}
     shop.create("apps/v1", "Deployment", "talk", {"annotations": {"kubernetes.io/change-cause": "good"}}, spec={
         "replicas": 2, "selector": {"matchLabels": {"app": "talk"}}, "strategy": {"type": "Recreate"},
         "template": {"metadata": {"labels": {"app": "talk"}}, "spec": {"terminationGracePeriodSeconds": 0, "containers": [container]}}})
