@@ -29,6 +29,9 @@ def differences(stage: str, ours: observe.Facts, theirs: observe.Facts) -> list[
         if ours.get(key) != theirs.get(key):
             start = max(0, len(os.path.commonprefix([ours.get(key, ""), theirs.get(key, "")])) - 80)
             a, b = (repr(facts[key][start:start + 240]) if key in facts else "none" for facts in (ours, theirs))
+            container, last_state, _ = key.partition(".lastState.")
+            if last_state and not any(other.startswith(container + last_state) for other in theirs):
+                b = "has no lastState"
             found.append(f"after {stage}, {key}: Keelson {a}, upstream {b}")
     return found
 

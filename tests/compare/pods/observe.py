@@ -5,6 +5,7 @@ from typing import Any, Iterator
 
 import pod_exec
 from api_client import ApiError, Object
+from bed import NODES
 from cases import LONG_GRACE
 from twin import HOOKS, Twin
 
@@ -14,6 +15,7 @@ VARYING = {"containerID", "imageID", "startedAt", "finishedAt", "startTime", "la
 # With these reasons, the message is in the words of the kubelet or the runtime.
 OWN_WORDING = {"StartError", "CreateContainerError", "CreateContainerConfigError"}
 UNKNOWN_USER = "reason for an unknown user"
+GROUP_KEYS = {"Gid", "Groups", "groups of exec"}
 SIGNALS = "TERM", "USR1", "HUP"
 
 
@@ -63,6 +65,8 @@ def is_in_transition(twin: Twin, status: Object) -> bool:
 def order(twin: Twin, journal: list[str]) -> Iterator[tuple[str, str]]:
     """Each container's events, and the parts of the order between containers that Kubernetes promises."""
     if twin.grace != LONG_GRACE:  # on a busy machine, the hook races with the end of the grace period
+        if twin.grace >= 2:
+            yield "preStop hooks", str(sorted({line for line in journal if "preStop" in line}))
         journal = [line for line in journal if "preStop" not in line]
     for name in twin.containers:
         yield f"events of {name}", " ".join(line.split()[1] for line in journal if line.startswith(name))
@@ -101,10 +105,27 @@ def logs(twin: Twin) -> Facts:
 
 def context(container: Object, key: str) -> str:
     """What accepted.tsv needs to tell an intended difference from a similar one."""
-    if key in ("Gid", "Groups", "groups of exec") and ":" in container["image"].get("User", ""):
-        return " with a group in USER"
     return "".join(f" ({kind})" for mount in container.get("mounts", []) for kind in mount.get("volume", {})
                    if key == f"stat {mount['mountPath'].rstrip('/')}")
+
+
+def check_reported_user(twin: Twin, facts: Facts) -> str:
+    """containerd 1 reports no user, so the status is compared with the process."""
+    user = twin.bed.status(twin.name)["containerStatuses"][0].get("user", {}).get("linux", {})
+    reported = [{user.get("uid")}, {user.get("gid")}, set(user.get("supplementalGroups", []))]
+    actual = [set(map(int, facts.get(key, "").split())) for key in ("Uid", "Gid", "Groups")]
+    return "correct" if reported == actual or not user and twin.node != NODES[0] else f"{reported} for {actual}"
+
+
+def apply_image_group(twin: Twin, container: Object, facts: Facts) -> None:
+    """Makes the group in the image's USER the primary one in upstream's facts, as differences.md describes."""
+    group = container["image"].get("User", "").partition(":")[2].replace("extra", "2000")
+    security = {**twin.case.get("spec", {}).get("securityContext", {}), **container["spec"].get("securityContext", {})}
+    if twin.node == NODES[0] or not group or "Gid" not in facts or security.keys() & {"runAsUser", "runAsGroup"}:
+        return
+    primary = facts["Gid"].split()[0]
+    for key in facts.keys() & GROUP_KEYS:
+        facts[key] = re.sub(rf"\b{primary}\b", group, facts[key])
 
 
 def view(twin: Twin) -> Facts:
@@ -121,5 +142,8 @@ def view(twin: Twin) -> Facts:
                 facts["groups of exec"], facts["exec"] = output.split("\n", 1)
             except RuntimeError as e:
                 facts["exec"] = str(e)
+        facts["user in the status"] = check_reported_user(twin, facts)
+        apply_image_group(twin, twin.containers[path.stem], facts)
+        facts |= {key: " ".join(sorted(set(facts[key].split()))) for key in facts.keys() & GROUP_KEYS}
         facts = {key + context(twin.containers[path.stem], key): value for key, value in facts.items()}
     return anonymize(twin, facts)
