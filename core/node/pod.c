@@ -255,7 +255,7 @@ static bool leave_former_cidr(struct step *s)
     for (size_t i = 0; i < p->container_count; i++) {
         struct container *c = p->containers[i];
         probes_stop(c);
-        if (container_waiting(c) && c->state != CONTAINER_PULLING && c->state != CONTAINER_CREATING)
+        if (c->state == CONTAINER_PULL_FAILED || c->state == CONTAINER_CREATE_FAILED || c->state == CONTAINER_BACKOFF)
             container_enter(c, CONTAINER_IDLE); /* its back-off was cancelled */
     }
     if (running || sandbox_is_busy(p))

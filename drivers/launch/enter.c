@@ -82,8 +82,8 @@ static int make_container(struct launch *l, struct err *err)
         rc = become_root(p, err);
     if (rc == 0)
         rc = launch_namespace_settings(p, err);
-    if (rc == 0 && !(p->flags & PLAN_STANDALONE)) /* before a volume covers the image's /etc */
-        rc = launch_find_user(l, l->root_fd, err);
+    if (rc == 0 && !(p->flags & PLAN_STANDALONE))
+        rc = launch_find_image_user(l, err);
     if (rc == 0)
         rc = launch_root_fill(l, err);
     if (rc == 0)

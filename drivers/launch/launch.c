@@ -275,11 +275,24 @@ static int report_user(const struct launch *l, const struct users_identity *who,
     return launch_report_send_bytes(l->report, buf_str(&text), -1) < 0 ? err_set_errno(err, "report the user") : 0;
 }
 
+static int look_up_user(struct launch *l, int root_fd, struct err *err)
+{
+    const struct plan *p = l->plan;
+    return users_find(l->a, root_fd, p->user, p->uid, p->gid, p->groups, p->group_count,
+                      !(p->flags & PLAN_OWN_GROUPS), &l->user, err);
+}
+
+int launch_find_image_user(struct launch *l, struct err *err)
+{
+    struct err cause = {0};
+    const int rc = look_up_user(l, l->root_fd, &cause);
+    return rc == 0 || rc == -E_NOT_FOUND ? 0 : err_set(err, -rc, "%s", cause.text);
+}
+
 int launch_find_user(struct launch *l, int root_fd, struct err *err)
 {
     const struct plan *p = l->plan;
-    const int rc = users_find(l->a, root_fd, p->user, p->uid, p->gid, p->groups, p->group_count,
-                              !(p->flags & PLAN_OWN_GROUPS), &l->user, err);
+    const int rc = l->user.in_passwd ? 0 : look_up_user(l, root_fd, err);
     if (p->flags & PLAN_STANDALONE) {
         l->user.groups = p->groups;
         l->user.group_count = p->group_count;
@@ -292,7 +305,7 @@ static int become_user(struct launch *l, struct err *err)
     const struct plan *p = l->plan;
     const char *home = NULL;
     int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    int rc = p->flags & (PLAN_STANDALONE | PLAN_EXEC) ? launch_find_user(l, root, err) : 0;
+    int rc = launch_find_user(l, root, err);
     const struct users_identity who = l->user;
     if (rc == 0)
         rc = users_home(l->a, root, who.uid, &home, err);

@@ -24,7 +24,10 @@ struct launch {
 };
 
 void launch_child(struct launch *l) __attribute__((noreturn));
-/* Sets l->user by the files below root_fd. For the first process of a pod's container, also reports it. */
+/* Before volumes cover the image's /etc: sets l->user if the image knows the user. */
+int launch_find_image_user(struct launch *l, struct err *err) MUST_CHECK;
+/* Sets l->user by the files below root_fd, unless the image knew the user. For the first process
+ * of a pod's container, also reports it. */
 int launch_find_user(struct launch *l, int root_fd, struct err *err) MUST_CHECK;
 
 /* ---- enter.c ---- */

@@ -136,6 +136,7 @@ int users_find(struct arena *a, int root_fd, const char *text, int64_t uid, int6
     if (uid < 0 && !account.found)
         return err_set(err, E_NOT_FOUND, "unable to find user " STR_FMT ": no matching entries in passwd file",
                        STR_ARG(user));
+    who.in_passwd = account.found;
     who.uid = uid >= 0 ? (uint32_t)uid : account.uid;
     who.gid = gid >= 0 ? (uint32_t)gid : account.found ? account.gid : 0;
     if (gid < 0 && group.n) {

@@ -8,6 +8,7 @@ struct users_identity {
     uint32_t uid, gid;
     uint32_t *groups;
     size_t group_count;
+    bool in_passwd;
 };
 
 /*

@@ -34,18 +34,20 @@ static const char *rule_action(const struct step *s, const struct container *c)
     return "";
 }
 
+static bool has_policy(const struct step *s, const struct container *c, const char *policy)
+{
+    const char *own = json_path_cstr(step_container(s, c), "restartPolicy");
+    return cstr_eq(own[0] ? own : json_path_cstr(s->spec, "restartPolicy"), policy);
+}
+
 /* A container's own rules come first, then its own policy, then the pod's (KEP-5307). */
 static bool restarts(const struct step *s, const struct container *c)
 {
-    const struct json *own = step_container(s, c);
-    const char *policy = json_path_cstr(own, "restartPolicy");
     if (c->kind == CONTAINER_SIDECAR || stop_outcome(c) == STOP_AND_RESTART || rule_action(s, c)[0])
         return true;
-    if (!policy[0])
-        policy = json_path_cstr(s->spec, "restartPolicy");
-    if (cstr_eq(policy, "Never"))
+    if (has_policy(s, c, "Never"))
         return false;
-    if (c->kind == CONTAINER_INIT || cstr_eq(policy, "OnFailure"))
+    if (c->kind == CONTAINER_INIT || has_policy(s, c, "OnFailure"))
         return failed(c) || stop_outcome(c) == STOP_AS_FAILURE;
     return true;
 }
@@ -221,8 +223,12 @@ bool containers_any_to_run(struct step *s)
 bool containers_all_succeeded(struct step *s)
 {
     struct pod *p = s->pod;
-    for (size_t i = p->init_count; i < p->main_end; i++)
-        if (!p->containers[i]->now.exited || failed(p->containers[i]))
+    for (size_t i = p->init_count; i < p->main_end; i++) {
+        const struct container *c = p->containers[i];
+        const bool failed_probe =
+            c->now.stop_reason == STOP_LIVENESS_PROBE || c->now.stop_reason == STOP_STARTUP_PROBE;
+        if (!c->now.exited || failed(c) || (failed_probe && has_policy(s, c, "OnFailure")))
             return false;
+    }
     return true;
 }

@@ -214,12 +214,6 @@ static void put_image_volumes(struct step *s, const struct json *image, struct m
     }
 }
 
-/* These are read-only if the root is, as with containerd. */
-static bool follows_root(const struct fixed *f)
-{
-    return cstr_eq(f->source, "pod:hostname") || cstr_eq(f->source, "pod:resolv.conf");
-}
-
 int mounts_build(struct step *s, const struct container *c, const struct json *container, const struct json *image,
                  const struct env *env, struct json *ret_array, struct err *err)
 {
@@ -235,11 +229,9 @@ int mounts_build(struct step *s, const struct container *c, const struct json *c
         s->a->failed |= map_set(&list.user_paths, str_of(path), m, NULL) < 0;
     }
     put_kernels(s, &list, container, ret_array);
-    const bool read_only = json_path_bool(container, "securityContext.readOnlyRootFilesystem", false);
     for (size_t i = 0; i < PODS; i++)
         if (!mounted_by_user(&list, pods[i].destination, false))
-            put_mount(&list, pods[i].destination, pods[i].type, pods[i].source,
-                      read_only && follows_root(&pods[i]) ? "rbind,rprivate,ro" : pods[i].options);
+            put_mount(&list, pods[i].destination, pods[i].type, pods[i].source, pods[i].options);
     put_image_volumes(s, image, &list);
     for (struct json *m = json_first(volumes); m; m = m->next) {
         int rc = put_volume(s, m, env, &list, err);

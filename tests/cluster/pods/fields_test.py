@@ -46,7 +46,7 @@ def restart_rules(h: hosts.Hosts) -> None:
     apply(h, pod("rule", first + "; exit 3", EMPTY, rule("Restart", 42)),
           pod("own", first, EMPTY, {"restartPolicy": "OnFailure"}, restartPolicy="Never"),
           pod("all", first + "; cat /v/story", EMPTY, rule("RestartAllContainers", 42), restartPolicy="Never",
-              initContainers=[helper("side", "sleep 10000", restartPolicy="Always"), helper("init", "echo init >>/v/story")]))
+              initContainers=[helper("side", "trap exit TERM; sleep 10000 & wait", restartPolicy="Always"), helper("init", "echo init >>/v/story")]))
     for name, phase in (("rule", "Failed"), ("own", "Succeeded"), ("all", "Succeeded")):
         status = wait_status(h, name, f'"phase": "{phase}"')
         same({c["restartCount"] for c in status["containerStatuses"] + status.get("initContainerStatuses", [])}, {1})
@@ -74,10 +74,21 @@ def as_with_containerd(h: hosts.Hosts) -> None:
         pod("gated", readinessGates=[{"conditionType": "a"}, {"conditionType": "b"}]))
     wait_ready(h, "covered", "vpn")
     same([until(lambda: h.api().logs("covered")), inside(h, "covered", identity)], ["7 8 9\n"] * 2)
-    same(inside(h, "vpn", "for f in hosts hostname resolv.conf; do touch /etc/$f; echo $?; done").split(), ["0", "1", "1"])
+    same(inside(h, "vpn", "for f in hosts hostname resolv.conf; do touch /etc/$f; echo $?; done").split(), ["0", "0", "0"])
     same(inside(h, "vpn", "mknod /dev/tun c 10 200 && true </dev/tun || exit; [ ! -L /dev/core ] || ls -L /dev/core >/dev/null"), "")
     same(inside(h, "vpn", "stat -c %a:%g /v/d/"), "2755:5\n")
     wait_status(h, "gated", "does not exist., corresponding")
+
+
+def mounted_users(h: hosts.Hosts) -> None:
+    container = {"image": layers.Registry(hosts.NETWORK + ".1").add("app", [layers.busybox()], User="app"),
+                 "imagePullPolicy": "IfNotPresent", "volumeMounts": [{"name": "v", "mountPath": "/etc/passwd", "subPath": "passwd"}]}
+    apply(h, thing("ConfigMap", "users", data={"passwd": "app:x:7:8::/:\n"}))
+    for name, context in ("by-name", {}), ("by-number", {"runAsUser": 7}):
+        apply(h, pod(name, "echo $(busybox id -u) $(busybox id -G)", {"configMap": {"name": "users"}}, container,
+                     securityContext=context, restartPolicy="Never"))
+        wait_status(h, name, "terminated")
+        same(h.api().logs(name), "7 8\n")
 
 
 def other_kubelets(h: hosts.Hosts) -> None:
@@ -193,6 +204,7 @@ if __name__ == "__main__":
         ("what cannot run says why in its status", rejections),
         ("or in an event", warnings),
         ("fields of features that are not served are named", unknown_fields),
-        ("users, terminals, read-only files and tun are as with containerd", as_with_containerd),
+        ("users, terminals and tun are as with containerd; the pod's files in /etc stay writable", as_with_containerd),
+        ("a user that the image lacks may be in a mounted /etc/passwd", mounted_users),
         ("image load skips nodes with another kubelet", other_kubelets),
     ]))

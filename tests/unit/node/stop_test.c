@@ -62,6 +62,45 @@ static void the_reason_decides_about_a_restart_after_a_clean_exit(void **state)
     }
 }
 
+static bool was_reported(const char *phase)
+{
+    struct fake_request *r;
+    const char *text = arena_printf(&a, "\"phase\":\"%s\"", phase);
+    LIST_EACH (r, &w.api.requests, link)
+        if (r->body && strstr(r->body, text))
+            return true;
+    return false;
+}
+
+static void a_pod_that_is_deleted_after_a_failed_probe_does_not_succeed(void **state)
+{
+    (void)state;
+    start("hung", ON_FAILURE, ",'livenessProbe':" CHECK);
+    start("well", ON_FAILURE, "");
+    for (int i = 0; i < 2; i++) {
+        const char *name = i ? "well" : "hung";
+        api_delete_pod(&w, name, 30);
+        world_run(&w, 1000);
+        rt_exit(&w, name, 0);
+        world_run(&w, 3000);
+        assert_int_equal(was_reported("Succeeded"), i == 1);
+        assert_true(was_reported("Failed"));
+    }
+}
+
+static void an_init_container_that_ends_for_a_new_sandbox_runs_again(void **state)
+{
+    (void)state;
+    start("p", "'restartPolicy':'Never','initContainers':[{'name':'init','image':'i'}],", "");
+    api_give_range(&w, "10.244.9.0/24");
+    world_run(&w, 3000);
+    assert_int_equal(signals("init", 15), 1);
+    rt_exit(&w, "init", 0);
+    world_run(&w, 15 * 1000);
+    assert_string_equal(STATUS("p", "phase"), "Pending");
+    assert_true(rt_container(&w, "init")->running);
+}
+
 static void the_reason_is_stored_before_the_hook_runs(void **state)
 {
     (void)state;
@@ -154,6 +193,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(the_reason_decides_about_a_restart_after_a_clean_exit),
+        T(a_pod_that_is_deleted_after_a_failed_probe_does_not_succeed),
+        T(an_init_container_that_ends_for_a_new_sandbox_runs_again),
         T(the_reason_is_stored_before_the_hook_runs),
         T(sidecars_get_their_hook_at_once_and_their_signal_in_turn),
         T(without_a_grace_period_there_are_still_a_hook_and_a_signal),
