@@ -3,15 +3,20 @@
 #include "api/admission/pod_resize.h"
 #include "api/write.h"
 
-/* An update is checked by admit_result, without the parts that its resource ignores. */
-static int admit_node_create(struct write *w)
+/* An update is checked here as if it changed nothing, so that webhooks never see a node's write to
+ * another's object. admit_result checks its changes, without the parts that its resource ignores. */
+static int admit_node_access(struct write *w)
 {
-    return w->is_create ? admit_node_restriction(w) : 0;
+    struct json *object = w->object;
+    w->object = w->is_create ? object : w->old;
+    const int rc = admit_node_restriction(w);
+    w->object = object;
+    return rc;
 }
 
 /* As upstream's: what changes the object comes before what only judges it. */
 static int (*const steps[])(struct write *w) = {
-    admit_namespace,       admit_node_create,      admit_node_taint, admit_limit_ranger,
+    admit_namespace,       admit_node_access,      admit_node_taint, admit_limit_ranger,
     admit_service_account, admit_priority,         admit_tolerations, admit_topology_labels,
     /* of storage and networking */
     admit_default_storage_class, admit_storage_object_in_use_protection,

@@ -53,6 +53,9 @@ struct conversion_state { /* api_request->conversion */
     struct list link;  /* of that call's waiters */
     void (*resume)(struct api_request *r);
     const char *failure; /* of a held entry */
+    bool wait_is_optional;
+    const char *optional_failure;
+    struct loop_timer optional_timeout;
 };
 
 static void close_dropped(void *ctx)
@@ -186,6 +189,28 @@ static void entry_complete(struct entry *e, const struct json *object, const cha
     list_remove(&e->link);
 }
 
+static void end_wait(struct conversion_state *s)
+{
+    struct api_request *r = s->request;
+    void (*resume)(struct api_request *) = s->resume;
+    loop_timer_cancel(r->api->loop, &s->optional_timeout);
+    list_remove(&s->link);
+    s->call = NULL;
+    s->resume = NULL;
+    request_enter(r);
+    if (resume && !r->ended)
+        resume(r);
+    request_leave(r);
+}
+
+static void on_optional_timeout(void *ctx)
+{
+    struct conversion_state *s = ctx;
+    s->optional_failure =
+        "the conversion webhook did not respond within half of the request's timeout";
+    end_wait(s);
+}
+
 static void call_complete(void *ctx, const struct json *objects, const char *message)
 {
     struct call *call = ctx;
@@ -197,15 +222,9 @@ static void call_complete(void *ctx, const struct json *objects, const char *mes
     }
     while (!list_empty(&call->waiters)) {
         struct conversion_state *s = LIST_FIRST(&call->waiters, struct conversion_state, link);
-        struct api_request *r = s->request;
-        void (*resume)(struct api_request *) = s->resume;
-        list_remove(&s->link);
-        s->call = NULL;
-        s->resume = NULL;
-        request_enter(r);
-        if (resume && !r->ended)
-            resume(r);
-        request_leave(r);
+        if (!objects && s->wait_is_optional) /* its object may have changed meanwhile */
+            conversion_skip_optional(s->request, message);
+        end_wait(s);
     }
     call_free(call);
 }
@@ -288,6 +307,7 @@ static struct conversion_state *state_of(struct api_request *r)
     if (s) {
         s->request = r;
         list_init(&s->link);
+        loop_timer_init(&s->optional_timeout, on_optional_timeout, s);
     }
     r->conversion = s;
     return s;
@@ -299,6 +319,7 @@ void conversion_release(struct api_request *r)
     if (!s)
         return;
     r->conversion = NULL;
+    loop_timer_cancel(r->api->loop, &s->optional_timeout);
     list_remove(&s->link);
     map_done(&s->held, entry_unref);
     store_value_unref(s->subject);
@@ -314,10 +335,12 @@ int conversion_cache_set_subject(struct api_request *r, struct store_value *v)
 {
     if (conversion_cache_subject(r) == v)
         return 0;
+    const char *optional_failure = conversion_optional_failure(r);
     conversion_release(r);
     struct conversion_state *s = state_of(r);
     if (!s)
         return -E_NOMEM;
+    s->optional_failure = optional_failure;
     s->subject = store_value_ref(v);
     return 0;
 }
@@ -402,7 +425,8 @@ size_t conversion_held_bytes(const struct api_request *r)
     return bytes;
 }
 
-int conversion_wait(struct api_request *r, int rc, void (*resume)(struct api_request *r))
+static int begin_wait(struct api_request *r, int rc, bool optional,
+                      void (*resume)(struct api_request *r))
 {
     struct conversion_state *s = r->conversion;
     if (rc == -E_UNAVAILABLE)
@@ -415,8 +439,34 @@ int conversion_wait(struct api_request *r, int rc, void (*resume)(struct api_req
                            "the request needs more than %d MiB of converted %s: store them in the "
                            "version that is used, or remove field managers of other versions",
                            CONVERSION_HELD_BYTES >> 20, s->call->to->crd->name);
-    if (s->call->objects && call_start(s->call, r) == -E_TOO_MANY && !r->head_sent)
+    if (s->call->objects && call_start(s->call, r) == -E_TOO_MANY && !r->head_sent && !optional)
         return api_pool_refuse(r, API_POOL_WEBHOOK_CALLS);
+    if (optional && r->timeout_ms > 0)
+        loop_timer_set(r->api->loop, &s->optional_timeout, r->timeout_ms / 2);
+    s->wait_is_optional = optional;
     s->resume = resume;
     return REQUEST_WAITS;
+}
+
+int conversion_wait(struct api_request *r, int rc, void (*resume)(struct api_request *r))
+{
+    return begin_wait(r, rc, false, resume);
+}
+
+int conversion_wait_optional(struct api_request *r, int rc, void (*resume)(struct api_request *r))
+{
+    return begin_wait(r, rc, true, resume);
+}
+
+void conversion_skip_optional(struct api_request *r, const char *reason)
+{
+    if (r->conversion->optional_failure)
+        return;
+    const char *copy = arena_printf(&r->arena, "%s", reason);
+    r->conversion->optional_failure = copy ? copy : err_text(-E_NOMEM);
+}
+
+const char *conversion_optional_failure(const struct api_request *r)
+{
+    return r->conversion ? r->conversion->optional_failure : NULL;
 }

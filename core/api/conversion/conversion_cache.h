@@ -29,4 +29,13 @@ struct str conversion_cache_peek(const struct conversion_input *input);
 struct store_value *conversion_cache_subject(const struct api_request *r);
 int conversion_cache_set_subject(struct api_request *r, struct store_value *v) MUST_CHECK;
 
+/* conversion_wait for a result that the request can do without. A full pool of calls counts as a
+ * failure of the webhook. After half of its timeout, the request resumes and skips such
+ * conversions. */
+int conversion_wait_optional(struct api_request *r, int rc, void (*resume)(struct api_request *r));
+/* After a failed conversion. The first reason is copied, and holds for the rest of the request. */
+void conversion_skip_optional(struct api_request *r, const char *reason);
+/* That reason, or NULL. */
+const char *conversion_optional_failure(const struct api_request *r);
+
 #endif

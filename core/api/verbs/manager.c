@@ -1,6 +1,6 @@
 /* Field managers: who a write is by, what its resource leaves alone, and managedFields around it.
  */
-#include "api/conversion/conversion.h"
+#include "api/conversion/conversion_cache.h"
 #include "api/crd/crd.h"
 #include "api/kinds/kinds.h"
 #include "api/server.h"
@@ -93,6 +93,22 @@ static struct fieldset ignored_fields(struct write *w, const char *subresource)
     return (struct fieldset){.member = false};
 }
 
+/* A custom resource can have any top-level fields, and a write of its status ignores all the others. */
+static int ignore_custom_fields(struct write *w, const struct json *object, struct managed_context *c)
+{
+    struct fieldset fields = {.member = false};
+    if (!crd_of(w->resource) || !str_is(c->subresource, "status"))
+        return 0;
+    int rc = fieldset_reserve(w->a, &fields, json_count(object));
+    for (const struct json *m = json_first(object); m && rc == 0; m = m->next)
+        if (!str_is(m->key, "status"))
+            rc = fieldset_add(w->a, &fields, &(struct fieldset){.element = fieldset_name(w->a, m->key), .member = true});
+    if (rc || w->a->failed)
+        return -E_NOMEM;
+    fieldset_sort(&fields);
+    return fieldset_union(w->a, &c->ignored, &fields, &c->ignored);
+}
+
 /* ---- other versions of the same kind ---- */
 
 static const struct schema_resource *resource_at(const struct write *w, struct str version)
@@ -121,10 +137,14 @@ static int convert(void *ctx, struct str from, struct str to, const struct json 
     const struct schema_resource *source = resource_at(w, from), *target = resource_at(w, to);
     if (!source || !target)
         return -E_NOT_FOUND;
-    int rc = object ? conversion_object(w->r, w->a, source, target, object, ret_object) : 0;
-    if (rc == -E_UNAVAILABLE && !patch_is_apply(w->r))
+    int rc = !object                             ? 0
+             : conversion_optional_failure(w->r) ? -E_UNAVAILABLE
+                                                 : conversion_object(w->r, w->a, source, target, object, ret_object);
+    if (rc == -E_UNAVAILABLE && !patch_is_apply(w->r)) {
+        conversion_skip_optional(w->r, conversion_error(w->r, rc));
         request_warn(w->r, "the field managers of " STR_FMT " may keep fields that this request changes: %s",
-                     STR_ARG(to), conversion_error(w->r, rc));
+                     STR_ARG(to), conversion_optional_failure(w->r));
+    }
     *ret_type = crd_apply_node(w->a, target);
     return w->a->failed ? -E_NOMEM : rc;
 }
@@ -154,7 +174,7 @@ static int context(struct write *w, struct managed_context *ret)
                                     .replicas = cstr_eq(subresource, "scale") ? scale_replicas_path(w->resource) : NULL,
                                     .replicas_at = replicas_at,
                                     .memo = memo ? &w->api->managed_memo : NULL};
-    return w->a->failed ? -E_NOMEM : 0;
+    return w->a->failed ? -E_NOMEM : ignore_custom_fields(w, w->old, ret);
 }
 
 /* ---- around a write ---- */
@@ -187,11 +207,12 @@ int manager_track(struct write *w, const struct json *sent)
     if (rc)
         return rc;
     rc = context(w, &c);
+    rc = rc ? rc : ignore_custom_fields(w, w->object, &c);
     rc = rc ? rc : managed_update(&c, w->old, w->object, sent);
     /* What could not be read back is not kept: such an object goes on untracked. */
     if (rc == 0 && json_check_limits(w->object, NULL) != 0)
         managed_attach(w->object, NULL);
-    return conversion_wait(w->r, rc, w->again);
+    return conversion_wait_optional(w->r, rc, w->again);
 }
 
 int manager_show_posted(struct write *w, bool mutating)
@@ -258,6 +279,7 @@ int manager_apply(struct write *w, const struct json *config)
     struct managed_result result;
     struct err err = {0};
     int rc = context(w, &c);
+    rc = rc ? rc : ignore_custom_fields(w, config, &c);
     if (rc)
         return fail_code(w->r, rc, NULL);
     rc = managed_apply(&c, w->old, config, url_flag(&w->r->url, "force"), &result, &err);

@@ -305,6 +305,64 @@ def changed_definition(c: Control) -> None:
         expect("changed during the request" in write.result()["message"], write.result())
 
 
+def mutation_in_a_narrower_version(c: Control) -> None:
+    crd = operator.definition("Belt")
+    del crd["spec"]["conversion"]
+    send(c, "POST", CRDS, crd)
+    operator.patches = {"one": {"/spec/note": "a", "/spec/unknown": "a"}}
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("one", rules("v1"))]}):
+        same(apply(c, "v2", "wide", kind="Belt", slots=1)["spec"], {"slots": 1, "note": "a"})
+
+
+def status_and_other_fields(c: Control) -> None:
+    crd = operator.definition("Bin", versions=["v2"])
+    crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["x-kubernetes-preserve-unknown-fields"] = True
+    send(c, "POST", CRDS, crd)
+    where, bare = path("v2", "b", "Bin"), manifest("v2", "b", "Bin", slots=1)
+    for method, content in ("PUT", None), ("PATCH", None), ("PATCH", APPLY):
+        more = {} if method == "PUT" else {"data": "b", "rules": "b"}
+        made = send(c, "PATCH", where + "?fieldManager=git", {**bare, "data": "a"}, content=APPLY)
+        del made["data"], made["metadata"]["managedFields"]
+        made = send(c, method, where + "/status?fieldManager=operator", {**made, **more, "status": {"phase": "a"}}, content=content)
+        same({key for e in made["metadata"]["managedFields"] if e["manager"] == "operator" for key in e["fieldsV1"]}, {"f:status"})
+        same(apply(c, "v2", "b", kind="Bin", slots=1).get("data"), None)
+
+
+def recovery(c: Control) -> None:
+    where = path("v1", "stuck", "Line")
+    send(c, "POST", CRDS, operator.definition("Line", "v1"))
+    apply(c, "v1", "stuck", kind="Line", size=1)
+    send(c, "PATCH", where, {"metadata": {"finalizers": ["a.test/a"]}})
+    with converting(lambda _: "gone"):
+        for storage, status in ("v2", 500), ("v1", 200):
+            send(c, "PATCH", f"{CRDS}/lines.{GROUP}", operator.definition("Line", storage))
+            send(c, "GET", where)
+            send(c, "PATCH", where, {"metadata": {"finalizers": None}}, status)
+            send(c, "DELETE", where, status=status)
+        send(c, "GET", where, status=404)
+
+
+def one_failed_call(c: Control) -> None:
+    def change_and_fail(_: Any) -> str:
+        send(c, "PATCH", path("v2", "once"), {"metadata": {"finalizers": ["a.test/a"]}})
+        return "out of order"
+    apply(c, "v1", "once", size=1)
+    apply(c, "v3", "once", "other", note="a")
+    with converting(change_and_fail):
+        send(c, "PATCH", path("v2", "once"), {"spec": {"order": "a"}})
+        same(len(operator.seen), 1)
+
+
+def node_restriction(c: Control) -> None:
+    hook = operator.webhook("node", rules("v1", "", "nodes"), matchConditions=[{"name": "a", "expression": "request.userInfo.username == 'system:node:a'"}])
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [hook]}):
+        for name, expected in ("b", (403, False)), ("a", (200, True)):
+            send(c, "POST", "/api/v1/nodes", {"metadata": {"name": name}})
+            status, _, _ = c.request("PATCH", "/api/v1/nodes/" + name, '{"metadata":{"labels":{"a":"b"}}}', content_type="application/merge-patch+json",
+                                     impersonate_user="system:node:a", impersonate_group="system:nodes")
+            same((status, "node" in operator.reviews), expected)
+
+
 def timeout(c: Control) -> None:
     with held():
         apply(c, "v1", "slow", "git&timeout=100ms", 504, size=1)
@@ -326,5 +384,10 @@ run(Control("--disable", "controllers,scheduler"), (
     ("a read does not chase a busy object", busy_object),
     ("a conflict or a cancellation at each conversion", interruptions),
     ("a write does not outlive its CRD or storage version", changed_definition),
+    ("a mutation keeps the fields that its version lacks", mutation_in_a_narrower_version),
+    ("a write of the status leaves the managers of all other fields", status_and_other_fields),
+    ("an object of a former storage version can be deleted without the webhook", recovery),
+    ("an update makes no further call for field managers after a failure", one_failed_call),
+    ("a node's update of another Node reaches no webhook", node_restriction),
     ("a request that times out stores nothing", timeout),
 ))
