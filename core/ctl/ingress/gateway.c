@@ -142,14 +142,18 @@ static struct verdict check_protocol(const struct job *j, const struct json *gat
 static struct verdict check_conflict(struct job *j, const struct json *gateway,
                                      const struct json *listener)
 {
+    const struct str protocol = json_path_str(listener, "protocol");
+    const struct str hostname = json_path_str(listener, "hostname");
     JSON_EACH (other, json_path(gateway, "spec.listeners")) {
+        const bool same_host = str_eq(json_str(json_get(other, "hostname")), hostname);
+        if (!same_host && str_eq(json_str(json_get(other, "protocol")), protocol))
+            continue;
         if (other == listener || listener_is_udp(other) != listener_is_udp(listener) ||
             json_path_i64(other, "port", 0) != json_path_i64(listener, "port", 0) ||
             check_protocol(j, gateway, other).reason)
             continue;
         const bool differs = protocol_group(other) != protocol_group(listener);
-        if (differs ||
-            str_eq(json_path_str(other, "hostname"), json_path_str(listener, "hostname")))
+        if (differs || same_host)
             return (struct verdict){differs ? "ProtocolConflict" : "HostnameConflict",
                                     job_text(j, "The listener cannot share its port with %s",
                                              json_path_cstr(other, "name"))};

@@ -112,7 +112,8 @@ void dedicated_port(struct job *j, struct json *port)
     JSON_EACH (listener, json_path(j->object, "spec.listeners")) {
         if (json_path_i64(listener, "port", 0) != public || listener_is_udp(listener) != udp)
             continue;
-        if (json_get(listener_kinds(j, j->object, listener), routing_kind_name(KIND_TCP_ROUTE)))
+        if (str_is(json_path_str(listener, "protocol"), "TCP") &&
+            json_get(listener_kinds(j, j->object, listener), routing_kind_name(KIND_TCP_ROUTE)))
             json_set_bool(j->a, port, "tcp", true);
         struct json *entry = job_append(j, port, "listeners");
         json_set_str(j->a, entry, "host", json_path_str(listener, "hostname"));
