@@ -15,7 +15,8 @@
 #include "wire/url.h"
 
 enum { EXCHANGE_BYTES = 2 * 1024 * 1024, CLIENT_LEFT = 499, LAST_WRITES_MS = 100 };
-enum { INTERIM_BYTES = 256 }; /* counted for each 1xx beside its headers */
+enum { MIN_PAUSE_MS = 60 * 1000 }; /* allowed to a client even if the backend gets less */
+enum { INTERIM_BYTES = 256 };      /* counted for each 1xx beside its headers */
 
 static void proceed(struct exchange *x);
 
@@ -112,7 +113,7 @@ static int64_t silence_limit_ms(const struct exchange *x)
     if (!x->sent)
         return r->connect_ms;
     if (x->responding && x->request)
-        return x->held && r->idle_ms < PAUSED_CLIENT_MS ? PAUSED_CLIENT_MS : r->idle_ms;
+        return x->held && r->idle_ms < MIN_PAUSE_MS ? MIN_PAUSE_MS : r->idle_ms;
     return x->complete || x->responding ? r->read_ms : r->send_ms;
 }
 
@@ -254,7 +255,10 @@ void exchange_drained(void *exchange)
 void exchange_interim(void *exchange, const struct http_head *head)
 {
     struct exchange *x = exchange;
-    if (!x->request || head->status <= 100 || x->interim_bytes > LIMIT_HEADER_BYTES)
+    if (!x->request || head->status <= 100)
+        return;
+    moved(x);
+    if (x->interim_bytes > LIMIT_HEADER_BYTES)
         return;
     const struct fields headers = forward_response(x, head);
     x->interim_bytes += INTERIM_BYTES + head->header_count * sizeof *headers.at;
@@ -262,7 +266,6 @@ void exchange_interim(void *exchange, const struct http_head *head)
         x->interim_bytes += headers.at[i].name.n + headers.at[i].value.n;
     buffer_limit_account(x->ingress, x->interim_bytes);
     http_reply_interim(x->request, head->status, headers.at, headers.count);
-    moved(x);
 }
 
 void exchange_head(struct exchange *x, const struct http_head *head, bool whole)

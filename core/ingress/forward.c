@@ -75,7 +75,8 @@ static struct fields fields_new(struct arena *a, size_t count, const struct json
 {
     if (modifier)
         count += json_count(json_get(modifier, "set")) + json_count(json_get(modifier, "add"));
-    return (struct fields){arena_alloc(a, (count + OWN_HEADERS) * sizeof(struct http_header)), 0};
+    struct http_header *at = arena_alloc(a, (count + OWN_HEADERS) * sizeof *at);
+    return (struct fields){.at = at};
 }
 
 static void add(struct fields *f, struct str name, struct str value)
@@ -86,11 +87,21 @@ static void add(struct fields *f, struct str name, struct str value)
 
 struct str fields_get(struct arena *a, const struct http_header *at, size_t count, struct str name)
 {
-    struct str all = STR("");
-    for (size_t i = 0; i < count; i++)
-        if (is_alike(at[i].name, name))
-            all = all.n ? JOIN(a, all, STR(", "), at[i].value) : at[i].value;
-    return all;
+    struct buf rest CLEANUP_BUF = {0};
+    struct str first = STR("");
+    buf_init(&rest, a->cap_bytes);
+    for (size_t i = 0; i < count; i++) {
+        if (!is_alike(at[i].name, name))
+            continue;
+        if (first.n) {
+            buf_puts(&rest, ", ");
+            buf_append_str(&rest, at[i].value);
+        } else {
+            first = at[i].value;
+        }
+    }
+    a->failed |= rest.failed;
+    return buf_len(&rest) ? JOIN(a, first, buf_str(&rest)) : first;
 }
 
 void fields_remove(struct fields *f, struct str name)
@@ -126,12 +137,18 @@ static void modify(struct arena *a, struct fields *f, const struct json *modifie
 
 static void append(struct arena *a, struct fields *f, struct str name, struct str value)
 {
-    struct http_header *at = value.n ? arena_alloc(a, (f->count + 1) * sizeof *at) : NULL;
-    if (!at)
+    if (!value.n)
         return;
-    for (size_t i = 0; i < f->count; i++)
-        at[i] = f->at[i];
-    f->at = at;
+    if (f->count >= f->capacity) {
+        const size_t capacity = 2 * f->count + 1;
+        struct http_header *at = arena_alloc(a, capacity * sizeof *at);
+        if (!at)
+            return;
+        for (size_t i = 0; i < f->count; i++)
+            at[i] = f->at[i];
+        f->at = at;
+        f->capacity = capacity;
+    }
     add(f, name, arena_str(a, value));
 }
 

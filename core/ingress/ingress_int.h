@@ -217,6 +217,7 @@ void backend_tls_failed(struct ingress *g, const struct backend *b, int rc, cons
 struct fields {
     struct http_header *at;
     size_t count;
+    size_t capacity; /* 0 until a field is appended */
 };
 
 struct exchange {

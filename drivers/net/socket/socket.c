@@ -13,15 +13,20 @@
 #include "kernel-glue/abi/sendmmsg.h"
 #include "port/sockets.h"
 
+static void enable_keepalive(int fd, int idle_s, int interval_s, int probes)
+{
+    set_option(fd, SOL_SOCKET, SO_KEEPALIVE);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+}
+
 /* A peer that vanished without a word is noticed in half a minute, also by who only listens. */
 static void notice_silence(int fd)
 {
-    static const struct {
-        int option, value;
-    } options[] = {{TCP_KEEPIDLE, 15}, {TCP_KEEPINTVL, 5}, {TCP_KEEPCNT, 3}, {TCP_USER_TIMEOUT, 30 * 1000}};
-    set_option(fd, SOL_SOCKET, SO_KEEPALIVE);
-    for (size_t i = 0; i < sizeof options / sizeof options[0]; i++)
-        setsockopt(fd, IPPROTO_TCP, options[i].option, &options[i].value, sizeof options[i].value);
+    const int timeout_ms = 30 * 1000;
+    enable_keepalive(fd, 15, 5, 3);
+    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
 }
 
 int sockets_listen_marked(const struct net_addr *at, int backlog, unsigned mark, int *ret_fd)
@@ -57,6 +62,7 @@ static int net_accept(void *ctx, int fd, int *ret_fd, struct net_addr *ret_peer)
     if (got < 0) /* a connection that died in the queue is no error of the listener */
         return errno == ECONNABORTED || errno == EINTR ? -E_AGAIN : -err_from_errno(errno);
     set_option(got, IPPROTO_TCP, TCP_NODELAY);
+    enable_keepalive(got, 60, 15, 4); /* TCP_USER_TIMEOUT would end paused downloads */
     from_kernel(&k, ret_peer);
     *ret_fd = got;
     return 0;

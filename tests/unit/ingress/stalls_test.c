@@ -229,7 +229,8 @@ static void responses_paused_downloads_and_quiet_streams_have_their_own_timeouts
         {",\"readMs\":20000", GET, "", false, BACKEND_SOCKET, 20},
         {",\"readMs\":20000", GET, OK "\r\nevent", false, CLIENT, 20},
         {",\"readMs\":20000", WEBSOCKET, false, CLIENT, 20},
-        {",\"readMs\":20000", GET, OK "\r\n", true, CLIENT, HOUR_S},
+        {",\"readMs\":20000", GET, OK "\r\n", true, CLIENT, 60},
+        {",\"readMs\":90000", GET, OK "\r\n", true, CLIENT, 90},
         {",\"readMs\":7200000", GET, OK "\r\n", true, CLIENT, 2 * HOUR_S},
         {",\"readMs\":20000,\"idleMs\":90000", WEBSOCKET, false, CLIENT, 90},
         {",\"totalMs\":30000", GET, OK "\r\n", true, CLIENT, 30},
@@ -257,6 +258,37 @@ static void responses_paused_downloads_and_quiet_streams_have_their_own_timeouts
     }
 }
 
+static void every_interim_response_counts_as_progress(void **state)
+{
+    struct ingress g;
+    (void)state;
+    world_begin(&g);
+    step(&g, ' ', CLIENT, STR("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx"));
+    for (int i = 0; i < 500; i++) {
+        step(&g, ' ', BACKEND_SOCKET, STR("HTTP/1.1 102 Processing\r\n\r\n"));
+        pass_seconds(&g, 30);
+        assert_int_equal(g.exchanges, 1);
+    }
+    pass_seconds(&g, 31);
+    assert_int_equal(g.exchanges, 0);
+    world_end(&g);
+}
+
+static void repeated_headers_take_linear_memory(void **state)
+{
+    struct exchange x = {0};
+    (void)state;
+    arena_init(&x.arena, 512 * 1024);
+    for (int i = 0; i < 1000; i++)
+        forward_to_backend(&x, STR("x-a"), i ? STR("later") : STR("first"));
+    assert_int_equal(x.headers.count, 1000);
+    const struct str all = fields_get(&x.arena, x.headers.at, x.headers.count, STR("x-a"));
+    assert_false(x.arena.failed);
+    assert_int_equal(all.n, 1000 * 7 - 2);
+    assert_true(str_starts(all, STR("first, later, later")));
+    arena_done(&x.arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +303,8 @@ int main(void)
         cmocka_unit_test(a_client_has_a_minute_to_begin_and_one_for_its_headers),
         cmocka_unit_test(a_client_may_read_from_a_tunnel_slowly),
         cmocka_unit_test(responses_paused_downloads_and_quiet_streams_have_their_own_timeouts),
+        cmocka_unit_test(every_interim_response_counts_as_progress),
+        cmocka_unit_test(repeated_headers_take_linear_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
