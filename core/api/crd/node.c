@@ -12,6 +12,7 @@ enum { DEPTH = 60 };
 struct builder {
     struct arena *arena;
     struct crd_node *only_type[CRD_INT_OR_STRING + 1]; /* most nodes: one of each type is enough */
+    const struct crd_format *formats;
 };
 
 static struct crd_node *build(struct builder *b, const struct json *schema, unsigned depth);
@@ -127,7 +128,7 @@ static struct crd_node *build(struct builder *b, const struct json *schema, unsi
     if (json_get(schema, "enum"))
         n->allowed = list_index_new_set(b->arena, json_get(schema, "enum"));
     if (type == CRD_STRING || type == CRD_INT_OR_STRING || type == CRD_ANY)
-        n->format = crd_format_find(json_path_str(schema, "format"));
+        n->format = crd_format_compile(b->arena, &b->formats, json_path_str(schema, "format"));
     /* An invalid one was refused when the definition was written. */
     if (pattern.n && !b->arena->failed && regex_compile(b->arena, pattern, &n->pattern, NULL) == -E_NOMEM)
         b->arena->failed = true;

@@ -27,7 +27,7 @@ static bool is_known_format(struct str type, struct str format)
         return str_is(format, "int32") || str_is(format, "int64");
     if (str_is(type, "number"))
         return str_is(format, "float") || str_is(format, "double");
-    return (!type.n || str_is(type, "string")) && crd_format_find(format);
+    return (!type.n || str_is(type, "string")) && crd_format_is_known(format);
 }
 
 static void check_keyword(struct warnings *x, const struct json *schema, const struct json *m)

@@ -1,18 +1,21 @@
 /* See validate.h. */
 #include "api/crd/validate.h"
 
+#include "api/crd/error_set.h"
 #include "api/crd/extensions.h"
+#include "api/crd/format.h"
 #include "api/crd/rules.h"
 #include "api/crd/scale.h"
 #include "api/crd/schema_cache.h"
 #include "api/server.h"
 
-static bool has_error(const struct field_errors *e, const struct field_error *wanted)
+static bool is_format_error(const struct field_error *f)
 {
-    for (const struct field_error *f = e->first; f; f = f->next)
-        if (cstr_eq(f->field, wanted->field) && cstr_eq(f->message, wanted->message))
-            return true;
-    return false;
+    static const char marker[] = " in body must be of type ";
+    const char *at = strstr(f->message, marker);
+    struct str rest = str_of(at ? at + sizeof marker - 1 : ""), name;
+    return str_split(&rest, ':', &name) &&
+           (crd_format_is_known(name) || str_is(name, "int32") || str_is(name, "float"));
 }
 
 static bool is_status(const struct write *w)
@@ -32,21 +35,34 @@ static void warn(struct write *w, const struct field_error *f)
 
 /* A status repeats names of the spec, which may be the invalid ones. */
 static void add_new_errors(struct write *w, const struct field_errors *found,
-                           const struct field_errors *stored)
+                           struct error_set stored)
 {
     unsigned unlisted = found->count;
     for (const struct field_error *f = found->first; f; f = f->next, unlisted--)
-        if (has_error(stored, f) ||
-            (stored->count && is_status(w) && !cstr_eq(f->reason, "FieldValueTypeInvalid")))
+        if (error_set_take(&stored, f) ||
+            (stored.count && is_status(w) && updates_built_in(w) && !cstr_eq(f->reason, "FieldValueTypeInvalid")))
             warn(w, f);
         else
             field_add(&w->errors, FIELD(NULL, f->field), f->reason, f->message);
     w->errors.count += unlisted;
 }
 
+/* Leaves out unchanged values, as the check of the new object does: their errors excuse no others. */
+static struct error_set stored_value_errors(struct write *w, const struct crd_node *root)
+{
+    struct field_errors all = {.arena = w->a}, formats = {.arena = w->a};
+    crd_validate(&all, root, NULL, w->old, updates_built_in(w) && is_status(w) ? NULL : w->object);
+    if (updates_built_in(w))
+        return error_set_of(&all);
+    for (const struct field_error *f = all.first; f; f = f->next)
+        if (is_format_error(f))
+            field_add(&formats, FIELD(NULL, f->field), f->reason, f->message);
+    return error_set_of(&formats);
+}
+
 static void validate_values(struct write *w, const struct crd_node *root)
 {
-    struct field_errors found = {.arena = w->a}, stored = {.arena = w->a};
+    struct field_errors found = {.arena = w->a};
     const struct crd_node *status = crd_node_property(root, STR("status"));
     if (!is_status(w))
         crd_validate(&found, root, NULL, w->object, w->old);
@@ -55,9 +71,8 @@ static void validate_values(struct write *w, const struct crd_node *root)
                      json_get(w->old, "status"));
     for (struct field_error *f = found.first; f && is_status(w); f = f->next)
         f->field = cstr_eq(f->field, "<nil>") ? "status" : f->field;
-    if (found.count && updates_built_in(w))
-        crd_validate(&stored, root, NULL, w->old, NULL);
-    add_new_errors(w, &found, &stored);
+    if (found.count)
+        add_new_errors(w, &found, stored_value_errors(w, root));
 }
 
 static void validate_embedded(struct write *w, const struct crd_node *root)
@@ -66,7 +81,7 @@ static void validate_embedded(struct write *w, const struct crd_node *root)
     crd_validate_embedded(&found, root, NULL, w->object);
     if (found.count)
         crd_validate_embedded(&stored, root, NULL, w->old);
-    add_new_errors(w, &found, &stored);
+    add_new_errors(w, &found, error_set_of(&stored));
 }
 
 /* As upstream, only if the stored object has no duplicates at all. */
@@ -77,7 +92,7 @@ static void validate_lists(struct write *w, const struct crd_node *root)
     if (found.count)
         crd_validate_lists(&stored, root, NULL, w->old);
     if (!stored.count)
-        add_new_errors(w, &found, &stored);
+        add_new_errors(w, &found, error_set_of(&stored));
 }
 
 /* Rules may count on types, required fields and bounds. */
@@ -107,9 +122,12 @@ static void validate_rules(struct write *w, const struct crd_node *root)
     crd_rules_run(&found, &unchanged, &w->api->zones, root, NULL, w->object, w->old);
     if (found.count && updates_built_in(w))
         crd_rules_run(&stored, &stored, &w->api->zones, root, NULL, w->old, NULL);
-    add_new_errors(w, &found, &stored);
-    for (const struct field_error *f = unchanged.first; f; f = f->next)
+    struct error_set excused = error_set_of(&stored);
+    for (const struct field_error *f = unchanged.first; f; f = f->next) {
+        error_set_take(&excused, f);
         warn(w, f);
+    }
+    add_new_errors(w, &found, excused);
 }
 
 void crd_validate_write(struct write *w)

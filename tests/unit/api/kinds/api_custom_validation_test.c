@@ -1,5 +1,6 @@
 /* What schemas and Gateway API's built-in CRDs accept. JSON is written with ` for ". */
 #include "../api_fixture.h"
+#include "api/crd/format.h"
 #include "api/crd/schema_check.h"
 #include "schema/gateway_api.h"
 
@@ -14,6 +15,8 @@
 #define ANYTHING         "{" PRESERVE "}"
 #define EMBEDDED         TYPE(object, PRESERVE ",`x-kubernetes-embedded-resource`:true")
 #define SET              TYPE(array, "`x-kubernetes-list-type`:`set`,`items`:" TEXT)
+#define SSN TYPE(string, "`format`:`ssn`")
+#define LIST(items) TYPE(array, "`items`:" items)
 #define EACH(row, table) \
     for (typeof(&(table)[0]) row = (table); row < (table) + sizeof(table) / sizeof *(table); row++)
 #define FORMAT(f, ...) arena_printf(&(f)->arena, __VA_ARGS__)
@@ -101,6 +104,13 @@ static void values_are_validated_as_upstream_does(void **state)
         {EMBEDDED, NULL, "{`apiVersion`:`a/b/c`,`kind`:`A b`,`metadata`:{`name`:`a/b`}}",
          "spec.apiVersion spec.kind spec.metadata.name "},
         {EMBEDDED, "{`apiVersion`:`v1`,`kind`:`A b`}", "{`apiVersion`:`v2`,`kind`:`A b`}", ""},
+        {LIST(SSN), "[`y`,`x`,`x`]", "[`000-12-3456`,`x`,`y`,`x`]", ""},
+        {LIST(SSN), "[`x`]", "[`w`,`x`,`x`,`y`]", "spec[0] spec[2] spec[3] "},
+        {LIST(TYPE(number, "`format`:`float`")), "[1e39]", "[1,1e39]", ""},
+        {LIST(TYPE(string, "`minLength`:2")), "[`x`]", "[`x`,`xx`]", "spec[0] "},
+        {LIST(TYPE(object, "`required`:[`a`]," FIELDS("`a`:" TEXT ",`b`:" SSN))
+              ",`x-kubernetes-list-type`:`map`,`x-kubernetes-list-map-keys`:[`a`]"),
+         "[{`a`:`1`,`b`:`x`}]", "[{`a`:`1`,`b`:`x`},{`a`:`2`,`b`:`x`}]", "spec[1].b "},
         /* clang-format on */
     };
     EACH (c, cases)
@@ -140,6 +150,10 @@ static void each_format_is_checked(void **state)
         {"byte", "", "a"},
         {"cidr", "010.0.0.0/8", "10.0.0.0/33"},
         {"creditcard", "4111-1111-1111-1111", "4111111111111112"},
+        {"creditcard", "4222222222222", "0000000000000"},
+        {"creditcard", "30569309025904", "04222222222222"},
+        {"creditcard", "378282246310005", "030569309025904"},
+        {"isbn", "0000000000000", "00000000000"},
         {"date-time", "2020-01-01t00:00:00,5z", "2020-01-01T24:00:00Z"},
         {"duration", "3 days", "3 years"},
         {"email", "A B <a@a.test>", "a..b@a.test"},
@@ -162,6 +176,20 @@ static void each_format_is_checked(void **state)
         expect_errors(f, try_value(f, schema, NULL, FORMAT(f, "[`%s`,`%s`]", c->valid, c->invalid)),
                       "spec[1] ", schema);
     }
+}
+
+static void formats_compile_once_and_match_in_bounded_steps(void **state)
+{
+    struct fixture *f = *state;
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = 1 << 20};
+    const struct crd_format *cache = NULL;
+    const struct crd_format *email = crd_format_compile(&f->arena, &cache, STR("email"));
+    assert_ptr_not_equal(crd_format_compile(&f->arena, &cache, STR("uuid")), email);
+    assert_ptr_equal(crd_format_compile(&f->arena, &cache, STR("email")), email);
+    assert_true(crd_format_fits(&scratch, email, str_of(FORMAT(f, "%4000s", "a@a.test"))));
+    assert_false(crd_format_fits(&scratch, email, str_of(FORMAT(f, "%100000s", "a@a.test"))));
+    assert_false(scratch.failed);
+    assert_int_equal(scratch.used_bytes, 0);
 }
 
 static void doubtful_schemas_get_a_warning_once(void **state)
@@ -257,6 +285,11 @@ static void a_route_that_an_earlier_release_stored_stays_updatable(void **state)
                  "{\"status\":{\"parents\":[{\"controllerName\":\"a/b\","
                  "\"parentRef\":{\"name\":\"a\",\"sectionName\":\"Web\"}}]}}"),
            200);
+    const char *rule = "{\"name\":\"A\",\"backendRefs\":[{\"name\":\"a\"}]}";
+    expect(merge(f, path, FORMAT(f, "{\"spec\":{\"rules\":[{},%s]}}", rule)), 200);
+    expect(merge(f, path, FORMAT(f, "{\"spec\":{\"rules\":[%s]}}", rule)), 200);
+    expect_errors(f, merge(f, path, FORMAT(f, "{\"spec\":{\"rules\":[%s,%s]}}", rule, rule)),
+                  "spec.rules[1].name spec.rules[1].backendRefs[0] ", "a copied error");
     expect_errors(f, merge(f, path, "{\"spec\":{\"rules\":[{\"name\":\"B\"}]}}"),
                   "spec.rules[0].name ", "a new error");
 }
@@ -269,6 +302,7 @@ int main(void)
         TEST(values_are_validated_as_upstream_does),
         TEST(unchanged_lists_may_stay_invalid),
         TEST(each_format_is_checked),
+        TEST(formats_compile_once_and_match_in_bounded_steps),
         TEST(doubtful_schemas_get_a_warning_once),
         TEST(mistyped_gateway_objects_are_refused),
         TEST(built_in_rules_compile),
