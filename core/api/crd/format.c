@@ -29,9 +29,10 @@
 #define MAILBOX  "[ \t]*(" ADDRESS "|" PHRASE "*< *" ADDRESS ">)(" COMMENT ")*"
 
 #define DATE_TIME "(?i)^.{10}t([01]\\d|2[0-3])(:[0-5]\\d){2}(.\\d+)?(z|[-+]\\d\\d:\\d\\d)(t|$)"
-#define HOSTNAME WHOLE(HOST_CHAR "-?" HOST_CHAR "*|(" HOST_CHAR "(-*" HOST_CHAR ")*\\.)+\\pL{2,}")
-#define ISBN WHOLE("[-\\s]*(\\d[-\\s]*){9}(X[-\\s]*|(\\d[-\\s]*){1,4})")
-#define CARD WHOLE("4.{12}|3(0[0-5]|[68].).{11}|(3[47]..|1800|2131).{11}|((35|4.|5[1-5]|65)..|6011).{12}")
+#define HOSTNAME  WHOLE(HOST_CHAR "-?" HOST_CHAR "*|(" HOST_CHAR "(-*" HOST_CHAR ")*\\.)+\\pL{2,}")
+#define ISBN      WHOLE("[-\\s]*(\\d[-\\s]*){9}(X[-\\s]*|(\\d[-\\s]*){1,4})")
+#define CARD \
+    WHOLE("4.{12}|3(0[0-5]|[68].).{11}|(3[47]..|1800|2131).{11}|((35|4.|5[1-5]|65)..|6011).{12}")
 
 enum { MATCH_STEPS = 1000 * 1000 }; /* enough for an email address of several kilobytes */
 
@@ -86,8 +87,7 @@ static bool is_time(const struct checker *c, struct str s)
 {
     int64_t us;
     return time_parse(s, &us, NULL) == 0 ||
-           (s.n > 10 && is_date(c, str_make(s.p, 10)) &&
-            matches(c, s));
+           (s.n > 10 && is_date(c, str_make(s.p, 10)) && matches(c, s));
 }
 
 static bool is_duration(const struct checker *c, struct str s)
@@ -143,8 +143,7 @@ static bool is_hostname(const struct checker *c, struct str s)
     while (str_split(&rest, '.', &label))
         if (label.n > 63 || s.n > 255)
             return false;
-    return !names_dns1123_subdomain(s) ||
-           matches(c, s);
+    return !names_dns1123_subdomain(s) || matches(c, s);
 }
 
 static bool is_isbn10(const struct checker *c, struct str s)
@@ -233,7 +232,8 @@ bool crd_format_is_known(struct str name)
     return find(name) != NULL;
 }
 
-const struct crd_format *crd_format_compile(struct arena *a, const struct crd_format **cache, struct str name)
+const struct crd_format *crd_format_compile(struct arena *a, const struct crd_format **cache,
+                                            struct str name)
 {
     const struct definition *d = find(name);
     for (const struct crd_format *f = *cache; f; f = f->next)

@@ -39,15 +39,16 @@ static void add_new_errors(struct write *w, const struct field_errors *found,
 {
     unsigned unlisted = found->count;
     for (const struct field_error *f = found->first; f; f = f->next, unlisted--)
-        if (error_set_take(&stored, f) ||
-            (stored.count && is_status(w) && updates_built_in(w) && !cstr_eq(f->reason, "FieldValueTypeInvalid")))
+        if (error_set_take(&stored, f) || (stored.count && is_status(w) && updates_built_in(w) &&
+                                           !cstr_eq(f->reason, "FieldValueTypeInvalid")))
             warn(w, f);
         else
             field_add(&w->errors, FIELD(NULL, f->field), f->reason, f->message);
     w->errors.count += unlisted;
 }
 
-/* Leaves out unchanged values, as the check of the new object does: their errors excuse no others. */
+/* Leaves out unchanged values, as the check of the new object does: their errors excuse no others.
+ */
 static struct error_set stored_value_errors(struct write *w, const struct crd_node *root)
 {
     struct field_errors all = {.arena = w->a}, formats = {.arena = w->a};

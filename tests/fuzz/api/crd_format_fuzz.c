@@ -9,7 +9,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CLEANUP_ARENA struct arena a = {.cap_bytes = 32 << 20};
     struct str text = str_make(data, size), name;
     const struct crd_format *cache = NULL;
-    const struct crd_format *format = str_split(&text, '\n', &name) ? crd_format_compile(&a, &cache, name) : NULL;
+    const struct crd_format *format =
+        str_split(&text, '\n', &name) ? crd_format_compile(&a, &cache, name) : NULL;
     if (format && text.p)
         crd_format_fits(&a, format, text);
     ASSERT(!a.failed);

@@ -15,8 +15,8 @@
 #define ANYTHING         "{" PRESERVE "}"
 #define EMBEDDED         TYPE(object, PRESERVE ",`x-kubernetes-embedded-resource`:true")
 #define SET              TYPE(array, "`x-kubernetes-list-type`:`set`,`items`:" TEXT)
-#define SSN TYPE(string, "`format`:`ssn`")
-#define LIST(items) TYPE(array, "`items`:" items)
+#define SSN              TYPE(string, "`format`:`ssn`")
+#define LIST(items)      TYPE(array, "`items`:" items)
 #define EACH(row, table) \
     for (typeof(&(table)[0]) row = (table); row < (table) + sizeof(table) / sizeof *(table); row++)
 #define FORMAT(f, ...) arena_printf(&(f)->arena, __VA_ARGS__)
