@@ -52,7 +52,8 @@ def of_errors(difference: Any, upstream: Any, keelson: Any, pruned: list[str]) -
         # The server that lacks the error may have skipped its rules because of an explained one.
         skipped = "rules were not checked" in (upstream if where[0] == "+" else keelson).body["message"]
         both = all("rules were not checked" in x.body["message"] for x in (upstream, keelson))
-        return every if skipped and not both else by_field.get(where[1:], set())
+        undecoded = every & {"embedded"}  # upstream then validates nothing
+        return every if skipped and not both else by_field.get(where[1:], set()) | undecoded
     return every | explanations("", "", pruned)
 
 
