@@ -70,22 +70,30 @@ static void index_attachment(const struct json *attachment, void (*emit)(void *,
         emit(arg, NULL);
 }
 
-static void index_node(const struct json *node, void (*emit)(void *, const char *), void *arg)
+/* With its own arena, because a Node's lists have no limit. */
+static void emit_value(void (*emit)(void *, const char *), void *arg, int kind, const char *first,
+                       const char *second)
 {
     struct arena a CLEANUP_ARENA;
     arena_init(&a, LIMIT_REQUEST_ARENA);
+    const char *value = index_value(&a, kind, first, second);
+    emit(arg, a.failed ? NULL : value);
+}
+
+static void index_node(const struct json *node, void (*emit)(void *, const char *), void *arg)
+{
     const char *name = json_path_cstr(node, "metadata.name");
     if (json_get(json_path(node, "metadata.annotations"), ATTACHMENT_MANAGED_NODE))
-        emit(arg, index_value(&a, NODE_MANAGED, name, ""));
+        emit_value(emit, arg, NODE_MANAGED, name, "");
     if (attachment_node_ready(node))
-        emit(arg, index_value(&a, NODE_READY, name, ""));
+        emit_value(emit, arg, NODE_READY, name, "");
     if (attachment_node_out_of_service(node))
-        emit(arg, index_value(&a, NODE_OUT_OF_SERVICE, name, ""));
+        emit_value(emit, arg, NODE_OUT_OF_SERVICE, name, "");
     const struct json *e;
     for (e = json_first(json_path(node, "status.volumesAttached")); e; e = e->next)
-        emit(arg, index_value(&a, NODE_LISTS, name, json_path_cstr(e, "name")));
+        emit_value(emit, arg, NODE_LISTS, name, json_path_cstr(e, "name"));
     for (e = json_first(json_path(node, "status.volumesInUse")); e; e = e->next)
-        emit(arg, index_value(&a, NODE_USES, name, json_cstr(e)));
+        emit_value(emit, arg, NODE_USES, name, json_cstr(e));
 }
 
 /* It has ended, or is being deleted and none of its containers may still run. */

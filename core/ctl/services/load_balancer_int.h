@@ -106,6 +106,9 @@ bool pool_addresses_excluded(const struct net_addr *a);
 /* ---- pool_shares.c ---- */
 /* Whether the Service's namespace may take one more address of the pool with these ranges. */
 bool pool_shares_allow(struct balancer_job *j, const struct json *ranges, uint8_t family);
+/* Whether a namespace may take all free addresses of the pool that it requests. */
+bool pool_shares_cover_requests(struct balancer_job *j, const char *namespace,
+                                const struct json *ranges, uint8_t family);
 
 /* ---- node_addresses.c ---- */
 int node_addresses_start(struct balancers *u) MUST_CHECK;

@@ -22,6 +22,8 @@ struct choice { /* of one family's address */
     const char *conflict;       /* with whom and why, for `only` */
     const char *withheld;       /* a sentence on the first address that is not for Services */
     const char *over_share;     /* a pool that withheld an address from this namespace */
+    const char *requester;      /* another namespace, for whose request an address was skipped */
+    const char *overruled;      /* a namespace that requests more than its share */
     struct json *tried;         /* addresses of Services with the same sharing key */
     const char *pool, *address; /* found so far */
 };
@@ -100,9 +102,14 @@ static bool is_claimed(struct choice *c, const char *text)
     char token[LB_TOKEN_BYTES];
     cache_index_each(services, LB_INDEX, balancer_token(LB_HOLDS, str_of(text), token), note_holder,
                      &h);
-    if (!*c->only && !h.other)
+    if (!*c->only && !h.other) {
         cache_index_each(services, LB_INDEX, balancer_token(LB_REQUESTS, str_of(text), token),
                          note_holder, &h);
+        if (h.other && c->overruled && cstr_eq(h.other->namespace, c->overruled))
+            return false;
+        if (h.other && !cstr_eq(h.other->namespace, h.own->namespace))
+            c->requester = h.other->namespace;
+    }
     if (!h.other || h.own_too)
         return false;
     if (*c->only)
@@ -196,6 +203,16 @@ static bool take_of_range(struct choice *c, struct address_range r)
     return take_first(c, &low, LOW_ADDRESSES) || take_next(c, r);
 }
 
+static bool take_of_ranges(struct choice *c, const struct json *ranges)
+{
+    struct address_range r;
+    for (const struct json *e = json_first(ranges); e; e = e->next)
+        if (address_range_parse(json_str(e), &r) == 0 && r.first.family == c->family &&
+            take_of_range(c, r))
+            return true;
+    return false;
+}
+
 /* Keeping or sharing an address takes no more of a pool. */
 static bool takes_more(const struct choice *c)
 {
@@ -208,21 +225,24 @@ static bool try_pool(void *ctx, struct object *o)
 {
     struct choice *c = ctx;
     const char *wanted = c->job->request.pool;
-    struct address_range r;
     if ((c->pool && strcmp(c->pool, o->name) < 0) || (*wanted && !cstr_eq(wanted, o->name)))
         return true;
     const struct json *spec = json_get(object_json(o, c->job->a), "spec");
     if (json_path_bool(spec, "onRequest", false) && !*wanted && !c->named)
         return true;
-    const struct json *ranges = json_get(spec, "addresses"), *e = json_first(ranges);
+    const struct json *ranges = json_get(spec, "addresses");
     const char *former = c->address;
-    while (e && (address_range_parse(json_str(e), &r) < 0 || r.first.family != c->family ||
-                 !take_of_range(c, r)))
-        e = e->next;
-    if (e && takes_more(c) && !pool_shares_allow(c->job, ranges, c->family)) {
+    c->requester = c->overruled = NULL;
+    bool found = take_of_ranges(c, ranges);
+    if (!found && c->requester &&
+        !pool_shares_cover_requests(c->job, c->requester, ranges, c->family)) {
+        c->overruled = c->requester;
+        found = take_of_ranges(c, ranges);
+    }
+    if (found && takes_more(c) && !pool_shares_allow(c->job, ranges, c->family)) {
         c->over_share = o->name;
         c->address = former;
-    } else if (e) {
+    } else if (found) {
         c->pool = o->name;
     }
     return true;

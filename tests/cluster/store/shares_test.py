@@ -65,14 +65,15 @@ def too_many_load_balancers(api: Api) -> None:
         return sum("ingress" in s["status"]["loadBalancer"] for s in api.list("services", namespace))
     spec = {"type": "LoadBalancer", "ports": [{"port": 80}]}
     create(api, "machine.keelson.dev/v1alpha1", "AddressPool", "", "lan", spec={"addresses": ["192.0.2.1-192.0.2.20"]})
-    for n in range(21):
-        create(api, "v1", "Service", "a", f"web{n}", spec=spec)
-    until(lambda: (served("a"), str(api.list("services", "a")).count("Namespace a has used up its share")), lambda n: n == (19, 2))
+    for n in range(1, 21):
+        create(api, "v1", "Service", "a", f"web{n}", spec={**spec, "loadBalancerIP": f"192.0.2.{n}"})
+    until(lambda: (served("a"), str(api.list("services", "a")).count("Namespace a has used up its share")), lambda n: n == (19, 1))
     until(lambda: "namespace a asked for more than its share of load balancer" in str(api.call("GET", "/health-report")["notes"]))
     create(api, "v1", "Service", "b", "web", spec=spec)
     until(lambda: served("b"), what="the last address")
+    create(api, "v1", "Service", "a", "more", spec=spec)
     api.patch("addresspool", "lan", {"spec": {"addresses": ["192.0.2.1-192.0.2.24"]}})
-    until(lambda: served("a") == 21, what="addresses from the larger pool")
+    until(lambda: served("a") == 20, what="addresses from the larger pool")
 
 
 def the_built_in_store_is_shared() -> None:
