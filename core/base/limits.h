@@ -15,7 +15,7 @@ enum {
     LIMIT_WATCH_QUEUE_BYTES = 4 * 1024 * 1024, /* unsent events of one watcher; then dropped */
     LIMIT_LIST_CHUNK = 500,                   /* objects a client library asks for at once */
     LIMIT_IMSG_BYTES = 64 * 1024,             /* one message between roles */
-    LIMIT_IMSG_FDS = 8,
+    LIMIT_IMSG_FDS = 12,
     LIMIT_CONNECTIONS = 4096, /* of one front */
     LIMIT_PODS_PER_NODE = 110,
     LIMIT_LOG_FILE_BYTES = 10 * 1024 * 1024, /* of one container; rotated */
