@@ -12,7 +12,7 @@ HINTS = [(r"(?i)cidr|ranges$", ["192.0.2.0/24", "2001:db8::/64"]), (r"^ip$|IPs?$
 FORMATS = {"date-time": ["2020-01-01T00:00:00Z", "2020-02-02T02:00:00+01:00"], "byte": ["eA==", "eXo="], "duration": ["1s", "5m"],
            "int-or-string": [1, 80, "a", "50%"]}
 TEXTS = ["a", "b", "c", "Ab", "a.test", "a.test/a", "/a", "1", "10s", "50%", "1Gi", "192.0.2.1", "https://a.test/"]
-ODD = [None, None, None, "", "", 0, -1, 2 ** 31, 1.0, 1.5, True, "1", "é <&>", "x" * 300, [], {}]
+ODD: list = [None, None, None, "", "", 0, -1, 2 ** 31, 1.0, 1.5, True, "1", "é <&>", "x" * 300, [], {}]
 NEVER = {"nodePort", "healthCheckNodePort", "clusterIP", "clusterIPs", "globalDefault"}  # they would affect concurrent scenarios
 
 
