@@ -3,6 +3,7 @@
 #include "codec/json_index.h"
 #include "node/containers/downward.h"
 #include "node/containers/spec.h"
+#include "node/qos.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volumes_int.h"
 
@@ -10,7 +11,8 @@ enum { DEFAULT_MODE = 0644, POD_FILES_BYTES = LIMIT_RECONCILE_ARENA, VOLUME_BYTE
 
 static int add(struct arena *a, struct file_list *l, const char *path, struct str content, int64_t mode)
 {
-    if ((l->bytes += content.n) > VOLUME_BYTES)
+    l->bytes += content.n;
+    if ((l->from->bytes += content.n) > l->from->max_bytes || l->bytes > VOLUME_BYTES)
         return -E_LIMIT;
     if (l->count == l->room) {
         size_t room = l->room ? l->room * 2 : 16;
@@ -94,21 +96,6 @@ static int add_all(struct step *s, const struct keyed *k, const struct json *dat
     return rc;
 }
 
-/* Of the files from `first` on. Those of one key have their content at the same address. */
-static size_t distinct_bytes(const struct file_list *l, size_t first)
-{
-    struct map seen = {0};
-    size_t bytes = 0;
-    for (size_t i = first; i < l->count; i++) {
-        const struct str content = l->files[i].content;
-        void *repeated = NULL;
-        (void)!map_set(&seen, str_make(&content, sizeof content), &seen, &repeated); /* or it counts again */
-        bytes += repeated ? 0 : content.n;
-    }
-    map_done(&seen, NULL);
-    return bytes;
-}
-
 static int add_keyed(struct step *s, const struct keyed *k, struct file_list *l, struct err *err)
 {
     struct source_data *source = NULL;
@@ -117,11 +104,9 @@ static int add_keyed(struct step *s, const struct keyed *k, struct file_list *l,
         return 0;
     if (rc < 0)
         return rc;
-    const size_t first = l->count;
-    rc = json_count(k->items) ? add_items(s, k, source, l, err)
-                              : add_all(s, k, source->data.object, source->binary_data.object, l, err);
-    l->from->bytes += distinct_bytes(l, first);
-    return rc;
+    return json_count(k->items)
+               ? add_items(s, k, source, l, err)
+               : add_all(s, k, source->data.object, source->binary_data.object, l, err);
 }
 
 /* ---- downward API ---- */
@@ -219,7 +204,7 @@ static int add_sources(struct step *s, struct volume *v, const struct json *proj
     size_t place = 0;
     int worst = 0;
     for (struct json *j = json_first(json_get(projected, "sources"));
-         j && l->from->bytes <= POD_FILES_BYTES && l->bytes <= VOLUME_BYTES && !s->a->failed; j = j->next) {
+         j && l->from->bytes <= l->from->max_bytes && l->bytes <= VOLUME_BYTES && !s->a->failed; j = j->next) {
         struct err one = {0};
         int rc = add_projected(s, v, place++, j, mode, l, &one);
         if (rc < 0 && (worst == 0 || worst == -E_AGAIN))
@@ -237,6 +222,7 @@ bool volumes_is_files(const struct json *volume)
 struct file_sources file_sources_of(struct step *s)
 {
     return (struct file_sources){.references = references_of(s),
+                                 .max_bytes = POD_FILES_BYTES + (size_t)qos_pod_request(s->spec, "memory", false),
                                  .user = security_one_user(s->spec)};
 }
 
@@ -260,10 +246,10 @@ int files_collect(struct file_sources *from, struct volume *v, const struct json
     } else {
         rc = add_sources(s, v, json_get(volume, "projected"), &l, err);
     }
-    if (from->bytes > POD_FILES_BYTES)
+    if (from->bytes > from->max_bytes)
         return err_set(err, E_LIMIT,
-                       "the files of the pod's volumes exceed %d MiB together; mount fewer keys",
-                       POD_FILES_BYTES >> 20);
+                       "the files of the pod's volumes exceed %zu MiB together; mount fewer keys, or request more memory",
+                       from->max_bytes >> 20);
     if (l.bytes > VOLUME_BYTES)
         return err_set(err, E_LIMIT, "the volume's files exceed %d MiB; split it", VOLUME_BYTES >> 20);
     if (rc == 0 && s->a->failed)

@@ -24,8 +24,8 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source);
 /* ---- files.c: what configMap, secret, downwardAPI and projected volumes hold ---- */
 struct file_sources { /* for all volumes of one sync; the caller ends with references_done */
     struct references references;
-    int64_t user; /* security_one_user */
-    size_t bytes; /* of the keys of ConfigMaps and Secrets so far, once for each reference */
+    int64_t user;            /* security_one_user */
+    size_t bytes, max_bytes; /* of the files so far, which take memory */
 };
 struct file_sources file_sources_of(struct step *s);
 

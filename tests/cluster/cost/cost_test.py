@@ -9,6 +9,7 @@ import functools
 import os
 import random
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -105,6 +106,11 @@ def run_workers(count: int) -> int:
     """Each has its own node, so that one works while another waits for a timer."""
     with tempfile.TemporaryDirectory() as claims:
         workers = [subprocess.Popen([sys.executable, *sys.argv, "--jobs=1", "--claims", claims]) for _ in range(count)]
+
+        def interrupt(*_: object) -> None:
+            for worker in workers:
+                worker.send_signal(signal.SIGINT)
+        signal.signal(signal.SIGTERM, interrupt)
         return int(any([worker.wait() for worker in workers]))
 
 

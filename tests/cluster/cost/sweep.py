@@ -121,7 +121,7 @@ class Sweep:
                 self.faulty.append(set(fields))
                 print(f"# FAULT {self.faults[-1]} ({sent:,} bytes)\n#   store: {large:,} bytes; for a tenth {small:,}")
 
-    def check_product(self, pair: list[Field]) -> None:
+    def check_product(self, pair: list[Field]) -> str:
         large, small = (self.workload.measure(self.slow_scene, pair, STORED_SIZE, divisor) for divisor in (1, 10))
         entries = math.prod(min(f.limit, STORED_SIZE) for f in pair)
         bounds = {(role, PEAK_BYTES): MAX_PRODUCT_MEMORY * entries + MAX_MEMORY * large.input_bytes + MIN_BYTES[SCREEN] for role in large.stacks}
@@ -129,12 +129,13 @@ class Sweep:
         print(f"# {pair[0]} times {pair[1]}: {max(large.counts[role, PEAK_BYTES] for role in large.stacks):,} bytes for {entries:,} entries")
         if sites := {site: small.counts[site] for site, bound in bounds.items() if large.counts[site] > bound}:
             self.report(pair, sites, large)
+        self.tally["refused products"] += bool(large.refusal)
+        return large.refusal
 
     def screen(self, fields: list[Field], create_only: bool = False) -> str:
         """Adds to the faults. Returns the API's reason if it refuses the objects."""
         if len(fields) == 2 and is_product(*fields):
-            self.check_product(fields)
-            return ""
+            return self.check_product(fields)
         sites, cost = self.excessive(fields, SCREEN, create_only, verdict=True)
         if not (create_only or cost.refusal):
             self.check_stored(fields)
@@ -148,6 +149,8 @@ class Sweep:
                 continue
             self.tally["suspects"] += 1
             causes = self.reduce(fields, site, cost.counts[site])
+            if causes != fields and not (create_only or cost.refusal):
+                self.check_stored(causes)  # the bytes of a whole batch can hide theirs
             own, own_cost = (sites, cost) if causes == fields else self.excessive(causes, SCREEN)
             if own and not any(set(causes) == known for known, _ in self.judged) and not any(known <= set(causes) for known in self.faulty):
                 obvious = any(s[1] == ALL_STEPS and own_cost.counts[s] > MIN_STEPS[CONFIRM_BOUNDED] * 5 for s in own)

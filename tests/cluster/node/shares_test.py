@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import hosts  # noqa: E402
 from control import expect  # noqa: E402
 from name_servers import Scripted, answer, query  # noqa: E402
-from pods import apply, boot, get, pod, same, thing, wait_status  # noqa: E402
+from pods import apply, boot, get, pod, same, thing, wait_event, wait_ready, wait_status  # noqa: E402
 from waiting import DEADLINE, retry, until  # noqa: E402
 
 UPSTREAM, DNS, LOOPBACK_API = f"{hosts.NETWORK}.1", ("10.96.0.10", 53), ("127.0.0.1", 7445)
@@ -110,6 +110,20 @@ def deep_files(h: hosts.Hosts) -> None:
     until(lambda: not os.path.exists(f"{h.host('node1').data}/pods/{uid}"))
 
 
+def repeated_files(h: hosts.Hosts) -> None:
+    items = [{"key": "k", "path": str(n)} for n in range(17)]
+    spec = {"nodeName": "node1", "volumes": [{"name": v, "configMap": {"name": "large", "items": items}} for v in "abcd"]}
+    mounts = {"volumeMounts": [{"name": v, "mountPath": f"/{v}"} for v in "abcd"]}
+    h.api().create(thing("ConfigMap", "large", data={"k": "x" * 1_000_000}))
+    for name, memory in (("small", "0"), ("large", "8Mi")):
+        one = pod(name, container={**mounts, "resources": {"requests": {"memory": memory}}})
+        one["spec"].update(spec)
+        apply(h, one)
+    wait_event(h, "small", "exceed 64 MiB together")
+    wait_ready(h, "large")
+    h.api().delete("pod", "small", "large")
+
+
 if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(hosts.Hosts(1, config=CONFIG), [
@@ -119,5 +133,6 @@ if __name__ == "__main__":
         ("idle DNS connections close no other pod's", dns_connections),
         ("leaked connections do not close the API on loopback", loopback_connections),
         ("files 2,100 levels deep count against sizeLimit, and are removed", deep_files),
+        ("volume files beyond 64 MiB need a memory request", repeated_files),
         ("repeated queries for one name fail no other pod's lookups", lambda h: others_resolve(h, "silent.test", "pending DNS queries")),
     ]))
