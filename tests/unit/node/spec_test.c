@@ -266,12 +266,13 @@ static void too_many_bytes_of_files_are_reported(void **state)
     assert_true(api_has_event(&w, "FailedMount", "exceed 64 MiB"));
 }
 
-static void a_key_counts_once_for_all_its_paths_in_a_volume(void **state)
+static void a_memory_request_makes_room_for_more_files(void **state)
 {
     struct buf text CLEANUP_BUF = {.max_bytes = 1 << 20};
     (void)state;
     run_pod_with_many_volumes("K");
-    buf_puts(&text, "\"containers\":[{\"name\":\"second\",\"image\":\"i\"}],\"volumes\":[");
+    buf_puts(&text, "\"containers\":[{\"name\":\"second\",\"image\":\"i\",\"resources\":{\"requests\":{\"memory\":\"8Mi\"}}}],"
+                    "\"volumes\":[");
     for (int i = 0; i < 4; i++) {
         buf_printf(&text, "%s{\"name\":\"w%d\",\"configMap\":{\"name\":\"cm\",\"items\":[", i ? "," : "", i);
         for (int k = 0; k < 17; k++)
@@ -650,7 +651,7 @@ int main(void)
         T(many_variables_come_from_one_large_config_map),
         T(many_volumes_come_from_one_large_config_map),
         T(too_many_bytes_of_files_are_reported),
-        T(a_key_counts_once_for_all_its_paths_in_a_volume),
+        T(a_memory_request_makes_room_for_more_files),
         T(variables_that_double_each_other_are_reported),
         T(an_env_file_has_the_first_values_before_an_error),
         T(a_missing_config_map_is_waited_for),
