@@ -10,7 +10,7 @@
 #include "drivers/shim/shim.h"
 #include "kernel-glue/abi/process.h"
 
-enum { PLAN_BYTES = 4 * 1024 * 1024, PLAN_ARENA = 16 * 1024 * 1024, START_FDS = 5 };
+enum { PLAN_BYTES = 4 * 1024 * 1024, PLAN_ARENA = 32 * 1024 * 1024, START_FDS = 5 };
 
 int64_t shim_now_ns(void)
 {

@@ -8,6 +8,7 @@
 #include "node/volumes/volumes_int.h"
 
 enum { DEFAULT_MODE = 0644, POD_FILES_BYTES = LIMIT_RECONCILE_ARENA, VOLUME_BYTES = 24 * 1024 * 1024 };
+enum { REQUESTED_BYTES = 256 * 1024 * 1024 }; /* the kubelet hashes all files in one iteration of its loop */
 
 static int add(struct arena *a, struct file_list *l, const char *path, struct str content, int64_t mode)
 {
@@ -221,8 +222,9 @@ bool volumes_is_files(const struct json *volume)
 
 struct file_sources file_sources_of(struct step *s)
 {
+    const size_t request = (size_t)qos_pod_request(s->spec, "memory", false);
     return (struct file_sources){.references = references_of(s),
-                                 .max_bytes = POD_FILES_BYTES + (size_t)qos_pod_request(s->spec, "memory", false),
+                                 .max_bytes = POD_FILES_BYTES + (request < REQUESTED_BYTES ? request : REQUESTED_BYTES),
                                  .user = security_one_user(s->spec)};
 }
 
@@ -233,7 +235,7 @@ int files_collect(struct file_sources *from, struct volume *v, const struct json
     struct step *s = from->references.step;
     struct file_list l = {.from = from};
     int rc = 0;
-    if (from->bytes > POD_FILES_BYTES) {
+    if (from->bytes > from->max_bytes) {
         rc = -E_LIMIT;
     } else if ((source = json_get(volume, "configMap"))) {
         struct keyed k = keyed_of(source, SOURCE_CONFIG_MAP, "name", DEFAULT_MODE);
@@ -248,8 +250,9 @@ int files_collect(struct file_sources *from, struct volume *v, const struct json
     }
     if (from->bytes > from->max_bytes)
         return err_set(err, E_LIMIT,
-                       "the files of the pod's volumes exceed %zu MiB together; mount fewer keys, or request more memory",
-                       from->max_bytes >> 20);
+                       "the files of the pod's volumes exceed %zu MiB together; mount fewer keys%s",
+                       from->max_bytes >> 20,
+                       from->max_bytes < POD_FILES_BYTES + REQUESTED_BYTES ? ", or request more memory" : "");
     if (l.bytes > VOLUME_BYTES)
         return err_set(err, E_LIMIT, "the volume's files exceed %d MiB; split it", VOLUME_BYTES >> 20);
     if (rc == 0 && s->a->failed)

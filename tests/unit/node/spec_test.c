@@ -271,9 +271,9 @@ static void a_memory_request_makes_room_for_more_files(void **state)
     struct buf text CLEANUP_BUF = {.max_bytes = 1 << 20};
     (void)state;
     run_pod_with_many_volumes("K");
-    buf_puts(&text, "\"containers\":[{\"name\":\"second\",\"image\":\"i\",\"resources\":{\"requests\":{\"memory\":\"8Mi\"}}}],"
+    buf_puts(&text, "\"containers\":[{\"name\":\"second\",\"image\":\"i\",\"resources\":{\"requests\":{\"memory\":\"32Mi\"}}}],"
                     "\"volumes\":[");
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 5; i++) {
         buf_printf(&text, "%s{\"name\":\"w%d\",\"configMap\":{\"name\":\"cm\",\"items\":[", i ? "," : "", i);
         for (int k = 0; k < 17; k++)
             buf_printf(&text, "%s{\"key\":\"big\",\"path\":\"f%d\"}", k ? "," : "", k);
