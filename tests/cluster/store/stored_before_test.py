@@ -81,6 +81,8 @@ def every_object_is_as_it_was(c):
     for path, was in ANSWERS.items():
         status, _, body = c.request("GET", path)
         expect(status == 200, f"{path}: {status} {body[:300]}")
+        if was.get("apiVersion") == "events.k8s.io/v1":  # unlike the core group, it omits these when they are empty
+            was = {**was, **{k: was.get(k) or None for k in ("reportingController", "reportingInstance")}}
         expect(not missing(was, json.loads(body)), f"{path}{missing(was, json.loads(body))}")
 
 
