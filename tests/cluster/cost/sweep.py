@@ -25,6 +25,7 @@ MAX_GROWTH = 30
 MIN_STEPS = {SCREEN: 600_000, CONFIRM_BOUNDED: 20_000_000, CONFIRM: 30_000_000}
 MIN_BYTES = {SCREEN: 1 << 20, CONFIRM_BOUNDED: 8 << 20, CONFIRM: 8 << 20}
 MAX_MEMORY = 400  # for each byte of input, however it grows
+MAX_MEMORY_OF_STORED = 30  # or for each stored byte: defaults, managedFields and a status can make an object 25 times larger
 # Small enough that a product of two lists still fits an object, and so is stored.
 STORED_SIZE, MIN_STORED_BYTES = 200, 1 << 17
 # Some work waits for a timer. A slow, large run includes it, so a verdict needs a small run that waits for it too.
@@ -65,10 +66,16 @@ class Sweep:
             return {}, large
         small = self.workload.measure(self.scene, fields, size, 10, create_only or bool(large.refusal)).counts
 
+        @functools.cache
+        def stored_bytes() -> int:
+            return 0 if create_only or large.refusal else self.workload.measure_stored(self.slow_scene, fields, size)[1]
+
         def too_large(site: Site) -> bool:
             n = large.counts[site]
             if site[1] == PEAK_BYTES:
-                return n > MAX_MEMORY * large.input_bytes + MIN_BYTES[size] or n > MAX_GROWTH * max(small[site], large.input_bytes)
+                excess = n - MIN_BYTES[size]
+                return n > MAX_GROWTH * max(small[site], large.input_bytes) or (
+                    excess > MAX_MEMORY * large.input_bytes and excess > MAX_MEMORY_OF_STORED * stored_bytes())
             total = site[0], ALL_STEPS
             if not small[site]:  # only large inputs reach this call, so its callers are judged instead
                 return False
