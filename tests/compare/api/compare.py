@@ -45,9 +45,12 @@ def arguments():
     parser.add_argument("--only", default="", metavar="PATTERN", help="skip the cases of other kinds")
     parser.add_argument("--steps", type=int, default=14, help="requests in a case, without the watch")
     parser.add_argument("--odd", type=float, default=0.15, help="the share of edits that are null, empty, duplicated, unknown or mistyped")
-    parser.add_argument("--shrink", type=int, default=3, metavar="N", help="reduce the first N differences; by default 3")
+    parser.add_argument("--shrink", type=int, metavar="N", help="reduce the first N differences; by default only with --count 1")
     parser.add_argument("--out", type=argparse.FileType("w"), help="JSON Lines: each difference, with requests and upstream's results")
-    return parser.parse_args()
+    args = parser.parse_args()
+    if args.shrink is None:
+        args.shrink = args.steps if args.count == 1 else 0
+    return args
 
 
 def compare_scenarios(pair, args, report, generators, player):

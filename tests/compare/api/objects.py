@@ -4,7 +4,7 @@ import json
 import re
 
 from kinds import METADATA, QUANTITY
-from session import clone
+from session import CLUSTER_IPS, NODE_PORTS, clone
 
 HINTS = [(r"(?i)cidr|ranges$", ["192.0.2.0/24", "2001:db8::/64"]), (r"^ip$|IPs?$|^addresses$|^nameservers$", ["192.0.2.1", "192.0.2.2"]),
          (r"(?i)path$", ["/a", "/b", "a"]), (r"^status$", ["True", "False"]), (r"^operator$", ["In", "Exists"]),
@@ -13,7 +13,9 @@ FORMATS = {"date-time": ["2020-01-01T00:00:00Z", "2020-02-02T02:00:00+01:00"], "
            "int-or-string": [1, 80, "a", "50%"]}
 TEXTS = ["a", "b", "c", "Ab", "a.test", "a.test/a", "/a", "1", "10s", "50%", "1Gi", "192.0.2.1", "https://a.test/"]
 ODD: list = [None, None, None, "", "", 0, -1, 2 ** 31, 1.0, 1.5, True, "1", "é <&>", "x" * 300, [], {}]
-NEVER = {"nodePort", "healthCheckNodePort", "clusterIP", "clusterIPs", "globalDefault"}  # they would affect concurrent scenarios
+NEVER = {"globalDefault"}  # it would affect concurrent scenarios
+SERVICE_CHOICES = {**dict.fromkeys(("nodePort", "healthCheckNodePort"), NODE_PORTS * 3 + [0, 80]),
+                   **dict.fromkeys(("clusterIP", "clusterIPs"), CLUSTER_IPS * 2 + ["None", "192.0.2.1"])}
 
 
 def fits(pattern, text):
@@ -40,6 +42,8 @@ class Objects:
     def value(self, schema, key, depth=0):
         if isinstance(schema.get("example"), list) and schema["example"] and schema.get("type") != "array":
             return clone(self.pick(schema["example"]))
+        if self.kind.label == "Service" and key in SERVICE_CHOICES and schema.get("type") != "array":
+            return self.pick(SERVICE_CHOICES[key])
         form = "int-or-string" if schema.get("x-kubernetes-int-or-string") else schema.get("format")
         if "enum" in schema or form in FORMATS:
             return self.pick(schema.get("enum") or FORMATS[form])

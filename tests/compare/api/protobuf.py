@@ -28,7 +28,7 @@ def adapt(data, own):
 
 def exchange(upstream, keelson, subresource):
     """For two sessions whose objects are equal: the step that names each check, and its differences."""
-    if any(len(real) != 36 for real in upstream.placeholders if real != upstream.name):
+    if upstream.offset != keelson.offset or any(len(real) != 36 for real in upstream.placeholders if real != upstream.name):
         return  # each server has chosen other addresses, ports or volume names
 
     def update(session, data):

@@ -1,10 +1,10 @@
 """Disposable API servers without controllers, and a client for them."""
 
 import contextlib
-import http.client
 import json
 import os
 import secrets
+import socket
 import ssl
 import subprocess
 import sys
@@ -34,6 +34,25 @@ class Response(NamedTuple):
     warnings: list
 
 
+def read_response(stream):
+    """None if the connection was closed instead. Several times cheaper than http.client."""
+    if not (first := stream.readline()):
+        return None
+    headers = []
+    while line := stream.readline().rstrip():
+        name, _, value = line.decode().partition(": ")
+        headers.append((name.lower(), value))
+    named = dict(headers)
+    chunks = [stream.read(int(named.get("content-length", 0)))]
+    if "transfer-encoding" in named:
+        while size := int(stream.readline(), 16):
+            chunks.append(stream.read(size + 2)[:-2])
+        stream.readline()
+    if named.get("connection") == "close":
+        stream.close()
+    return Response(int(first.split()[1]), b"".join(chunks), [value for name, value in headers if name == "warning"])
+
+
 class Server:
     """The administrator's client, with a connection per thread."""
 
@@ -42,17 +61,18 @@ class Server:
 
     def send(self, method, path, body=None, content="json", accept="application/json"):
         local = self.local
-        if time.monotonic() > getattr(local, "expiry", 0):
-            local.connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.tls, timeout=DEADLINE)
+        if time.monotonic() > getattr(local, "expiry", 0) or local.stream.closed:
+            local.socket = self.tls.wrap_socket(socket.create_connection(("127.0.0.1", self.port), DEADLINE), server_hostname="127.0.0.1")
+            local.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            local.stream = local.socket.makefile("rb", 65536)
         local.expiry = 0
-        local.connection.request(method, path, body, {**self.headers, "Content-Type": "application/" + content, "Accept": accept})
-        try:
-            response = local.connection.getresponse()
-        except http.client.RemoteDisconnected:
+        data = body.encode() if isinstance(body, str) else body or b""
+        headers = {**self.headers, "Host": "127.0.0.1", "Content-Type": "application/" + content, "Accept": accept, "Content-Length": len(data)}
+        local.socket.sendall("\r\n".join([f"{method} {path} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items()), "", ""]).encode() + data)
+        if not (result := read_response(local.stream)):
             if self.name == "keelson":
-                raise
+                raise ConnectionError(f"no response to {method} {path}")
             return Response(500, b"the handler has panicked", [])
-        result = Response(response.status, response.read(), response.headers.get_all("Warning", []))
         local.expiry = time.monotonic() + IDLE_SECONDS
         return result
 
@@ -77,7 +97,7 @@ class Server:
 def peer(directory, program, *arguments):
     with open(f"{directory}/{program}.log", "w") as log, subprocess.Popen(
             [report.peer(program, program), *arguments], cwd=directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-            env=dict(os.environ, GOGC="400", GOMAXPROCS="1")) as process:
+            env=dict(os.environ, GOGC="600", GOMAXPROCS="1")) as process:
         try:
             yield process
         finally:
@@ -97,7 +117,7 @@ def upstream(*flags):
             --listen-peer-urls {members} --initial-advertise-peer-urls {members} --initial-cluster default={members}"""
         api = f"""kube-apiserver --etcd-servers {store} --etcd-compaction-interval 0 --secure-port {port} --bind-address 127.0.0.1
             --advertise-address 127.0.0.1 --endpoint-reconciler-type none --tls-cert-file tls.crt --tls-private-key-file tls.key
-            --token-auth-file tokens.csv --authorization-mode AlwaysAllow --enable-priority-and-fairness=false --allow-privileged
+            --token-auth-file tokens.csv --authorization-mode AlwaysAllow --enable-priority-and-fairness=false --allow-privileged --profiling=false
             --service-account-key-file tls.key --service-account-signing-key-file tls.key
             --service-account-issuer https://kubernetes.default.svc --service-cluster-ip-range 10.96.0.0/12
             --runtime-config certificates.k8s.io/v1alpha1=true,certificates.k8s.io/v1beta1=true,admissionregistration.k8s.io/v1beta1=true
@@ -113,7 +133,7 @@ def keelson(*flags):
     try:
         plane.launch()
         yield Server("keelson", plane.port, until(plane.tls)).prepare(plane.process, plane.log.name)
-    except (OSError, http.client.HTTPException):
+    except OSError:
         print(Path(plane.log.name).read_text()[-4000:], file=sys.stderr)
         raise
     finally:

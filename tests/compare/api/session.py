@@ -1,5 +1,6 @@
 """Requests for one object on one server, with placeholders for the values that each server chooses for itself."""
 
+import collections
 import json
 import re
 import secrets
@@ -13,6 +14,13 @@ NAMESPACES = "generated", "generated-limits"  # quotas and LimitRanges get their
 PATCHES = {"apply": "apply-patch+yaml", "merge": "merge-patch+json", "json": "json-patch+json", "strategic": "strategic-merge-patch+json"}
 METHODS = {"create": "POST", "update": "PUT", "delete": "DELETE", **dict.fromkeys(PATCHES, "PATCH")}
 RECENT = re.compile(rf"{time.gmtime().tm_year}-\d\d-\d\dT[\d:.]+Z")
+# What cases choose. Each session moves them to its own part of the ranges that servers allocate last.
+NODE_PORTS, CLUSTER_IPS = [30000, 30001, 30002], ["10.96.0.100", "10.96.0.101"]
+FREE_OFFSETS: dict = collections.defaultdict(lambda: collections.deque(range(0, 84, len(NODE_PORTS))))  # by server
+
+
+def shift_choices(text, offset):
+    return re.sub(r'(:(?=300(?:[0-7]\d|8[0-3])[,}])|"10\.96\.0\.(?=1\d\d"))(\d+)', lambda m: f"{m[1]}{int(m[2]) + offset}", text)
 
 
 def clone(value):
@@ -60,6 +68,7 @@ class Session:
         self.server, self.resource, self.name = server, resource, name or new_name()
         self.path = f"{resource.path()}/{self.name}"
         self.placeholders, self.stored, self.version, self.first_version = {self.name: NAME}, None, "", ""
+        self.offset = FREE_OFFSETS[server].popleft() if resource.plural == "services" else None
 
     def __enter__(self):
         return self
@@ -68,16 +77,20 @@ class Session:
         if self.stored and not error:
             if b'"finalizers"' in self.server.send("DELETE", self.path + "?gracePeriodSeconds=0&propagationPolicy=Background").body:
                 self.server.send("PATCH", self.path, '{"metadata":{"finalizers":null}}', PATCHES["merge"])
+        if self.offset is not None:
+            FREE_OFFSETS[self.server].append(self.offset)
 
     def mask(self, text):
         known = self.placeholders
         for uid in re.findall(r'"uid":"([0-9a-f-]{36})"', text):
             known[uid] = UID
         if self.resource.plural == "services":
-            for address in re.findall(r'"clusterIP":("10\.[\d.]+")', text):
-                known[address] = '"10.96.0.9"'
-            for port in re.findall(r'"n(odePort":3\d{4})', text) + re.findall(r'N(odePort":3\d{4})', text):
-                known.setdefault(port, f'odePort":{70000 + sum(real.startswith("ode") for real in known)}')
+            text = shift_choices(text, -self.offset)
+            for address in set(re.findall(r'"clusterIP":"(10\.[\d.]+)"', text)) - {*CLUSTER_IPS}:
+                known[f'"{address}"'] = '"10.96.0.9"'
+            for port in re.findall(r'"nodePort":(3\d{4})', text) + re.findall(r'NodePort":(3\d{4})', text):
+                if int(port) not in NODE_PORTS:
+                    known.setdefault(f'odePort":{port}', f'odePort":{70000 + sum(real.startswith("ode") for real in known)}')
             text = re.sub(r":3\d{4}/(TCP|UDP|SCTP)", r":PORT/\1", text)  # in a table
         if self.resource.plural == "certificatesigningrequests":  # only one of the clients has a certificate
             text = re.sub(r',"extra":{"authentication.kubernetes.io/credential-id":[^}]*}', "", text)
@@ -88,6 +101,7 @@ class Session:
         return RECENT.sub(NOW, re.sub(r'"resourceVersion":"\d+"', f'"resourceVersion":"{VERSION}"', text))
 
     def unmask(self, text):
+        text = shift_choices(text, self.offset) if self.offset else text
         for real, placeholder in reversed(self.placeholders.items()):
             text = text.replace(placeholder, real)
         return text.replace(VERSION, self.version).replace("@first", self.first_version)

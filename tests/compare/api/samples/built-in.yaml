@@ -14,6 +14,7 @@
 - {apiVersion: v1, kind: Service, spec: {selector: {app: a}, ports: &ports [{name: a, port: 80}, {name: b, port: 53, protocol: UDP}]}}
 - {apiVersion: v1, kind: Service, spec: {type: LoadBalancer, externalTrafficPolicy: Local, ports: *ports}}
 - {apiVersion: v1, kind: Service, spec: {clusterIP: None, ports: [{name: a, port: 53}, {name: b, port: 53, protocol: UDP}]}}
+- {apiVersion: v1, kind: Service, spec: {type: NodePort, clusterIP: 10.96.0.100, ports: [{name: a, port: 80, nodePort: 30000}, {name: b, port: 53}]}}
 - {apiVersion: v1, kind: Endpoints, subsets: [{addresses: [{ip: 192.0.2.1}], ports: *ports}]}
 - {apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, addressType: IPv4, endpoints: [{addresses: [192.0.2.1]}], ports: *ports}
 - {apiVersion: v1, kind: ConfigMap, data: {a: x}}
