@@ -54,7 +54,7 @@ UNIT_LIB := $(filter-out $(UNIT),$(call find_c,tests/unit)) # helpers beside the
 WHOLE := $(call find_c,tests/golden tests/fault,-name '*_test.c')
 FUZZ := $(call find_c,tests/fuzz,-name '*_fuzz.c')
 BENCH := $(call find_c,tests/bench,-name '*_bench.c')
-SIM := $(filter-out tests/sim/exhaustive.c,$(wildcard tests/sim/*.c)) tests/unit/store/sim_disk.c
+SIM := $(wildcard tests/sim/store/*.c) $(patsubst %,tests/sim/%.c,world/streams peer_tls partition) tests/unit/store/sim_disk.c
 find_scripts = $(sort $(shell find $(wildcard $(1)) /dev/null -type f \
     \( -name '*_$(2)' -o -name '*_$(2).sh' -o -name '*_$(2).py' \)))
 SCRIPTS = $(call find_scripts,$(1:%=tests/%),test)
@@ -117,7 +117,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-cluster check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -371,10 +371,10 @@ $(BUILD)/libfuzzer/sanitizers_test: $(BUILD)/libfuzzer/obj/tests/fault/sanitizer
 RUN := BUILD=$(BUILD) tests/lib/run
 UNIT_PROGS := $(call prog,$(UNIT))
 TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
-SANITIZED_SIMULATORS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/cluster_sim.c tests/sim/exhaustive.c)
+SANITIZED_SIMULATORS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,cluster_sim planes_sim boot_sim exhaustive) $(BUILD)/aging_sim
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim boot_sim exhaustive) $(BUILD)/aging_sim
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
@@ -425,7 +425,7 @@ test-long:
 check-oom: $(filter %_oom_test,$(UNIT_PROGS))
 	@$(RUN) -j $(JOBS) $^
 # Whole replicas in one process; optimised for many seeds, with the sanitizers among the tests.
-$(eval $(call program,tests/sim/cluster_sim.c,$(call obj,$(filter-out tests/sim/cluster_sim.c,$(SIM))) \
+$(eval $(call program,tests/sim/store/store_sim.c,$(call obj,$(filter-out tests/sim/store/store_sim.c,$(SIM))) \
     $(below_asan)))
 # Simulators share the objects of the binary. tests/sim/mutants repeats their commands.
 link_simulator = mkdir -p $(@D) && echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLAGS_ship)' >$@.compile && \
@@ -433,12 +433,12 @@ link_simulator = mkdir -p $(@D) && echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLA
 $(eval $(call archive,ship,obj/crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 $(eval $(call archive,ship,obj/tls,$(TLS_DRIVERS)))
 SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_wire core_raft core_loop core_port core_codec core_base obj/crypto)
-$(BUILD)/sim/cluster_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
+$(BUILD)/sim/store_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
 	@$(link_simulator)
-check-sim: $(BUILD)/sim/cluster_sim
+check-sim: $(BUILD)/sim/store_sim
 	@SEED=$(SEED) TRACE=$(TRACE) $<
 # Whole control planes, with what the role control asks of others answered by the simulation.
-PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,streams peer_tls partition) \
+PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,world/streams peer_tls partition) \
     tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c \
     kernel-glue/abi/path_walk.c kernel-glue/abi/process_usage.c
 PLANES_CORE := $(patsubst %,core_%,$(filter-out ingress node proxy dns lease oci,$(FOLDERS)))
@@ -450,8 +450,21 @@ $(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
 $(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 check-planes: $(BUILD)/sim/planes_sim
 	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) UPGRADE=$(UPGRADE) TRACE=$(TRACE) $<
+# Simulated machines (tests/sim/world). They execute sim/keelson, which has a fake runtime.
+objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
+GUEST := $(BUILD)/obj/tests/sim/world/guest.o
+WORLD := $(filter-out $(GUEST),$(call objects_in,world))
+$(patsubst %,$(BUILD)/sim/%,cluster_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
+$(BUILD)/sim/keelson: $(GUEST) $(call objects_in,runtime) $(BUILD)/core_main.a $(below_ship)
+	@$(link_simulator)
+$(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster runtime/host) $(below_ship) | $(BUILD)/sim/keelson
+	@$(link_simulator)
+check-cluster: $(BUILD)/sim/cluster_sim
+	@$< seed=$(SEED) seeds=$(SEEDS) trace=$(TRACE) $(CASE)
+$(BUILD)/sim/world_test: $(WORLD) $(call objects_in,world/test runtime/host) $(below_ship) | $(BUILD)/sim/keelson
+	@$(link_simulator)
 # Whole nodes for 25 years.
-AGING := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/aging/*.c) tests/sim/streams.c)
+AGING := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/aging/*.c) tests/sim/world/streams.c)
 $(BUILD)/aging_sim: $(AGING) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
 check-aging: $(BUILD)/aging_sim
@@ -467,7 +480,7 @@ $(BUILD)/sim/exhaustive: $(BUILD)/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 	@$(link_simulator)
 check-exhaustive: $(BUILD)/sim/exhaustive
 	@BUILD=$(BUILD) tests/sim/exhaustive_long.sh
-soak: $(BUILD)/sim/cluster_sim $(BUILD)/sim/planes_sim
+soak: $(BUILD)/sim/store_sim $(BUILD)/sim/planes_sim
 	@for s in $^ "$(BUILD)/sim/planes_sim upgrade=1"; do $$s seed=$$(date +%s)000 seeds=$(or $(SEEDS),1000) || exit 1; done
 check-mutants: $(SIMULATORS)
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)

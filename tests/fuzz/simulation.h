@@ -5,7 +5,7 @@
 
 #include "base/prng.h"
 #include "loop/loop.h"
-#include "tests/sim/streams.h"
+#include "tests/sim/world/streams.h"
 
 struct simulation {
     struct loop *loop;

@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 
-#include "../streams.h"
+#include "../world/streams.h"
 #include "base/prng.h"
 #include "client/https.h"
 #include "link/role_env.h"

@@ -7,7 +7,7 @@
 #ifndef TESTS_SIM_PLANES_PLANES_H
 #define TESTS_SIM_PLANES_PLANES_H
 
-#include "../streams.h"
+#include "../world/streams.h"
 #include "api/local.h"
 #include "base/list.h"
 #include "base/map.h"

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "tests/sim/history.c" /* the program around it is the simulator */
+#include "tests/sim/store/history.c" /* the program around it is the simulator */
 
 /* Key 1 is written at revision 2, swapped at 3 and deleted at 4. */
 static struct log *events(void)

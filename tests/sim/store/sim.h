@@ -1,4 +1,4 @@
-/* One simulated cluster, shared by the files of the simulator; see cluster_sim.c. */
+/* One simulated cluster, shared by the files of the simulator; see store_sim.c. */
 #ifndef TESTS_SIM_SIM_H
 #define TESTS_SIM_SIM_H
 
@@ -6,7 +6,7 @@
 #include "history.h"
 #include "store/peers/peers.h"
 #include "store/store_int.h" /* for the report of a failure */
-#include "streams.h"
+#include "../world/streams.h"
 #include "tests/unit/store/sim_disk.h"
 
 enum { NODES_MAX = 7, CLIENTS = 10, NONE = -1, PEERS_PORT = 2380, LARGE_VALUE_BYTES = 256 * 1024 };
@@ -172,6 +172,6 @@ enum slowdown {
 enum { PAUSES_TIMEOUT_MS = 3000 };
 void slow_down(struct sim *s, enum slowdown slowdown);
 
-void advance(struct sim *s); /* to the next event (cluster_sim.c) */
+void advance(struct sim *s); /* to the next event (store_sim.c) */
 
 #endif

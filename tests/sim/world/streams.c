@@ -34,7 +34,7 @@ struct end {
     int64_t ready_ns; /* connected, acceptable or refused from then on */
     int64_t reset_ns;
     unsigned events;
-    void *tag;
+    void *tag, *owner;
 };
 
 struct host {
@@ -53,6 +53,7 @@ struct streams {
     struct host hosts[STREAMS_HOSTS];
     struct end *fds[FDS];
     bool cut[STREAMS_HOSTS][STREAMS_HOSTS], lossy;
+    void (*notify)(int host, void *owner, int64_t at_ns);
 };
 
 /* ---- time ---- */
@@ -67,6 +68,8 @@ static int64_t arrival(struct streams *s, int from, int to)
 {
     if (s->cut[from][to] || s->hosts[to].off)
         return NEVER;
+    if (from == to)
+        return *s->now_ns + GRID;
     bool again = s->lossy && prng_below(&s->prng, 40) == 0;
     return *s->now_ns + s->delay_ns + draw(s, again ? 1500 * MS : s->lossy ? 60 * MS : 2 * MS);
 }
@@ -75,6 +78,13 @@ static void wake(struct streams *s, int host, int64_t at_ns)
 {
     if (at_ns < s->hosts[host].due_ns)
         s->hosts[host].due_ns = at_ns;
+}
+
+static void wake_end(struct streams *s, const struct end *e, int64_t at_ns)
+{
+    wake(s, e->host, at_ns);
+    if (s->notify)
+        s->notify(e->host, e->owner, at_ns);
 }
 
 /* ---- ends ---- */
@@ -128,14 +138,14 @@ static void push(struct streams *s, struct end *e, const char *p, size_t n)
         e->first = g;
     e->last = g;
     e->held += n;
-    wake(s, e->host, g->due_ns);
+    wake_end(s, e, g->due_ns);
 }
 
 static void reset(struct streams *s, struct end *e, int64_t at_ns)
 {
     if (at_ns < e->reset_ns)
         e->reset_ns = at_ns;
-    wake(s, e->host, e->reset_ns);
+    wake_end(s, e, e->reset_ns);
 }
 
 /* ---- the port ---- */
@@ -198,7 +208,7 @@ static int net_connect(void *ctx, const struct net_addr *to, int *ret_fd)
         o->ready_ns = there_ns;
         o->other = e;
         e->other = o;
-        wake(s, target, there_ns);
+        wake_end(s, listener, there_ns);
     }
     *ret_fd = e->fd;
     return 0;
@@ -241,6 +251,8 @@ static ssize_t net_read(void *ctx, int fd, void *p, size_t n)
     if (s->cut[h->number][e->other_host]) {
         e->unconfirmed += n;
     } else {
+        if (e->other && e->held >= e->window)
+            wake_end(s, e->other, *s->now_ns + GRID);
         e->held -= n;
         wake(s, e->other_host, *s->now_ns + GRID);
     }
@@ -398,6 +410,20 @@ int streams_ready(struct streams *s, int host, struct poll_event *ret_events, in
     }
     h->due_ns = count ? *s->now_ns : next_ns;
     return count;
+}
+
+void streams_on_change(struct streams *s, void (*notify)(int host, void *owner, int64_t at_ns))
+{
+    s->notify = notify;
+}
+
+unsigned streams_events(struct streams *s, int host, int fd, void *owner, int64_t *next_ns)
+{
+    struct end *e = end_of(&s->hosts[host], fd);
+    e->owner = owner;
+    if (e->state == OPEN && !e->other && !e->first && e->reset_ns == NEVER) /* the reset was lost */
+        e->reset_ns = *s->now_ns + KEEPALIVE;
+    return events_of(s, e, next_ns);
 }
 
 int64_t streams_due(const struct streams *s, int host)

@@ -31,6 +31,13 @@ int streams_ready(struct streams *s, int host, struct poll_event *ret_events, in
 /* Nothing becomes ready before; INT64_MAX: nothing will by itself. */
 int64_t streams_due(const struct streams *s, int host);
 
+/* ---- or, for a simulated kernel, by descriptor ---- */
+/* `notify` is told when a descriptor may become ready, other than by a fault. owner: as last passed
+ * to streams_events, or NULL. */
+void streams_on_change(struct streams *s, void (*notify)(int host, void *owner, int64_t at_ns));
+/* What holds now. *next_ns is lowered to when that may change by itself. */
+unsigned streams_events(struct streams *s, int host, int fd, void *owner, int64_t *next_ns);
+
 /* ---- what goes wrong ---- */
 void streams_cut(struct streams *s, int from, int to, bool cut);
 void streams_delay(struct streams *s, int64_t one_way_ns); /* added between any two hosts */

@@ -6,7 +6,7 @@
  * One seed in four has the replicas' real links (store/peers/peers.h) between them, over a simulated network
  * of byte streams; the others have plain messages that arrive in order or not at all.
  *
- *   cluster_sim [seed=N] [seeds=N] [nodes=N] [seconds=N] [storm=0-6] [links=0/1] [trace=1]
+ *   store_sim [seed=N] [seeds=N] [nodes=N] [seconds=N] [storm=0-6] [links=0/1] [trace=1]
  *               [outage=N] [slowdown=N]
  * Without arguments it is a test: some fixed seeds; SEED and TRACE in the environment replay one.
  */

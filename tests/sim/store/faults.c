@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "partition.h"
+#include "../partition.h"
 #include "store/disk/journal_int.h"
 
 /* ---- faults ---- */

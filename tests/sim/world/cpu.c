@@ -1,0 +1,131 @@
+/*
+ * What depends on amd64: switching stacks, and entering the simulated kernel. A seccomp filter
+ * turns every system call that a simulated process's code makes into SIGSYS, so none reaches Linux.
+ */
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sys/auxv.h>
+#include <sys/prctl.h>
+#include <ucontext.h>
+
+#include "kernel.h"
+
+/* The canary is in thread-local storage, which these functions switch. */
+#define SWITCHES_TLS __attribute__((no_stack_protector))
+
+enum { SAVED_REGISTERS = 6, SET_FS = 0x1002, HAS_FSGSBASE = 2, FAULT_STACK_BYTES = 256 * 1024 };
+
+static struct {
+    void *own_tls;
+    bool has_fsgsbase;
+    const greg_t *trapped;
+} cpu;
+
+__asm__(".pushsection .text\n"
+        ".globl cpu_switch\n"
+        "cpu_switch:\n"
+        "push %rbp; push %rbx; push %r12; push %r13; push %r14; push %r15\n"
+        "mov %rsp, (%rdi)\n"
+        "mov %rsi, %rsp\n"
+        "pop %r15; pop %r14; pop %r13; pop %r12; pop %rbx; pop %rbp\n"
+        "ret\n"
+        ".popsection");
+
+void *cpu_frame(void *stack_top, void (*entry)(void))
+{
+    void **sp = (void **)((uintptr_t)stack_top & ~(uintptr_t)15) - 2;
+    *sp = entry;
+    return sp - SAVED_REGISTERS;
+}
+
+SWITCHES_TLS static void set_tls(void *tls)
+{
+    long number = SYS_arch_prctl;
+    if (cpu.has_fsgsbase)
+        __asm__ volatile("wrfsbase %0" : : "r"(tls) : "memory");
+    else
+        __asm__ volatile("syscall" : "+a"(number) : "D"(SET_FS), "S"(tls) : "rcx", "r11", "memory");
+}
+
+/* musl's clone keeps the thread's function in r9, and nothing else in a register. */
+SWITCHES_TLS static _Noreturn void jump(void *sp, void *pc, void *r9)
+{
+    set_tls(kernel.current->tls);
+    __asm__ volatile("mov %0, %%rsp; mov %2, %%r9; jmp *%1" : : "D"(sp), "S"(pc), "d"(r9), "a"(0));
+    __builtin_unreachable();
+}
+
+void cpu_enter(void *sp, void *pc)
+{
+    jump(sp, pc, NULL);
+}
+
+static void start_clone(void *stack_top)
+{
+    void **top = stack_top;
+    jump(top, top[-1], top[-2]);
+}
+
+void cpu_clone(struct thread *child, void *stack_top)
+{
+    greg_t *top = stack_top;
+    top[-1] = cpu.trapped[REG_RIP];
+    top[-2] = cpu.trapped[REG_R9];
+    thread_prepare(child, top - 2, start_clone, top);
+}
+
+SWITCHES_TLS long cpu_system_call(long number, const long arguments[6])
+{
+    set_tls(cpu.own_tls);
+    const long result = system_call(number, (const union argument *)arguments);
+    set_tls(kernel.current->tls);
+    return result;
+}
+
+SWITCHES_TLS static void trapped(int signal, siginfo_t *info, void *context)
+{
+    greg_t *r = ((ucontext_t *)context)->uc_mcontext.gregs;
+    const long arguments[] = {r[REG_RDI], r[REG_RSI], r[REG_RDX], r[REG_R10], r[REG_R8], r[REG_R9]};
+    (void)signal;
+    cpu.trapped = r;
+    r[REG_RAX] = cpu_system_call(info->si_syscall, arguments);
+}
+
+SWITCHES_TLS static void faulted(int signal, siginfo_t *info, void *context)
+{
+    const greg_t *r = ((ucontext_t *)context)->uc_mcontext.gregs;
+    if (signal == SIGSEGV && space_handle_fault(info->si_addr))
+        return;
+    set_tls(cpu.own_tls);
+    space_crash(strsignal(signal), (void *)r[REG_RIP], (void *)r[REG_RSP]);
+}
+
+static void install_handlers(void)
+{
+    static const int faults[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE};
+    const stack_t stack = {.ss_sp = kernel_alloc(FAULT_STACK_BYTES), .ss_size = FAULT_STACK_BYTES};
+    const struct sigaction trap = {.sa_sigaction = trapped, .sa_flags = SA_SIGINFO | SA_NODEFER},
+                           fault = {.sa_sigaction = faulted, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+    sigaltstack(&stack, NULL);
+    sigaction(SIGSYS, &trap, NULL);
+    for (size_t i = 0; i < sizeof faults / sizeof *faults; i++)
+        sigaction(faults[i], &fault, NULL);
+}
+
+void cpu_init(void)
+{
+    struct sock_filter steps[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, instruction_pointer) + 4),
+        BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, SPACES_START >> 32, 0, 2),
+        BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, SPACES_END >> 32, 1, 0),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    const struct sock_fprog filter = {sizeof steps / sizeof *steps, steps};
+    cpu.own_tls = __builtin_thread_pointer();
+    cpu.has_fsgsbase = getauxval(AT_HWCAP2) & HAS_FSGSBASE;
+    install_handlers();
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ||
+        prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter, 0, 0) < 0)
+        sim_fail("the simulator needs seccomp filters: %s", strerror(errno));
+}

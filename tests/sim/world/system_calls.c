@@ -1,0 +1,96 @@
+/* Dispatches system calls. One without a model fails the run. */
+#include "guest.h"
+#include "kernel-glue/abi/syscall_table.h"
+#include "kernel.h"
+
+/* Each call takes some time, so that a process cannot stop the clock by polling it. */
+enum { CALLS = SYS_WORLD_CALL + 1, CALL_NS = 500 };
+
+static long (*handlers[CALLS])(const union argument *a);
+
+/* Confinement, priorities and CPU time are not simulated. */
+static const int without_effect[] = {
+    SYS_brk,
+    SYS_capget,
+    SYS_capset,
+    SYS_seccomp,
+    SYS_setgroups,
+    SYS_setresgid,
+    SYS_setsid,
+    SYS_setpgid,
+    SYS_personality,
+    SYS_setpriority,
+    SYS_ioprio_set,
+    SYS_sched_setattr,
+    SYS_setitimer,
+    SYS_timer_create,
+    SYS_timer_settime,
+    SYS_sigaltstack,
+    SYS_mprotect,
+    SYS_mlock,
+    SYS_set_robust_list,
+    SYS_fadvise64,
+    SYS_sync_file_range,
+    SYS_membarrier,
+};
+
+/* Their callers do without them. */
+static const int absent[] = {SYS_landlock_create_ruleset, SYS_mremap};
+
+static long succeed(const union argument *a)
+{
+    (void)a;
+    return 0;
+}
+
+static long refuse(const union argument *a)
+{
+    (void)a;
+    return -ENOSYS;
+}
+
+static long call_scenario(const union argument *a)
+{
+    if (!kernel.options.call)
+        unsupported("world_call", a[0].i);
+    return kernel.options.call(caller()->machine->number, a[0].i, a[1].p);
+}
+
+void system_calls_init(void)
+{
+    static const struct system_call *const tables[] = {
+        descriptor_calls, poll_calls,   channel_calls, socket_calls, file_calls,   path_calls,
+        process_calls,    thread_calls, signal_calls,  memory_calls, machine_calls};
+    for (size_t i = 0; i < sizeof tables / sizeof *tables; i++)
+        for (const struct system_call *c = tables[i]; c->run; c++)
+            handlers[c->number] = c->run;
+    for (size_t i = 0; i < sizeof without_effect / sizeof *without_effect; i++)
+        handlers[without_effect[i]] = succeed;
+    for (size_t i = 0; i < sizeof absent / sizeof *absent; i++)
+        handlers[absent[i]] = refuse;
+    handlers[SYS_WORLD_CALL] = call_scenario;
+}
+
+void unsupported(const char *what, long value)
+{
+    space_crash(sim_text("%s: tests/sim/world has no model of %s %ld",
+                         syscall_name((int)kernel.current->call), what, value),
+                NULL, __builtin_frame_address(0));
+}
+
+long system_call(long number, const union argument *a)
+{
+    kernel.current->call = number;
+    if (number < 0 || number >= CALLS || !handlers[number])
+        unsupported("system call", number);
+    sim.now_ns += CALL_NS;
+    const long result = handlers[number](a);
+    /* The scenario may return an address of the simulator, which differs between runs. */
+    const long record[] = {sim.now_ns, number, number == SYS_WORLD_CALL ? 0 : result};
+    sim_digest(record, sizeof record);
+    if (sim.trace > 1 && number != SYS_clock_gettime)
+        sim_trace("%s %s[%d] %s(%#lx, %#lx, %#lx) = %ld", caller()->machine->host_name,
+                  caller()->name, kernel.current->id, syscall_name((int)number), a[0].n, a[1].n,
+                  a[2].n, result);
+    return result;
+}

@@ -1,0 +1,69 @@
+/*
+ * A file system in memory that forgets like a real one. Syncing a file makes only its content
+ * durable. Syncing a directory commits all changes of names, as a journal does. A power cut keeps a
+ * prefix of the other changes of names, and keeps, loses or tears each other write.
+ */
+#ifndef TESTS_SIM_WORLD_VOLUME_H
+#define TESTS_SIM_WORLD_VOLUME_H
+
+#include <sys/stat.h>
+
+#include "base/list.h"
+#include "base/prng.h"
+#include "base/str.h"
+
+/* Zeros follow `filled` up to `size`: most of what is allocated is never written. */
+struct sparse_bytes {
+    char *data;
+    size_t size, filled, capacity;
+};
+
+struct inode {
+    struct list link;
+    struct volume *volume;
+    uint64_t number;
+    mode_t mode;
+    uid_t uid;
+    gid_t gid;
+    int64_t modified_ns;
+    unsigned names, opens, journaled; /* it is freed when all are zero */
+    struct sparse_bytes now, durable;
+    struct list unsynced;
+    struct inode *parent; /* of a directory */
+    struct dir_entry {
+        char *name;
+        struct inode *inode;
+    } *entries;
+    size_t entry_count;
+};
+
+struct volume {
+    struct inode *root;
+    struct list inodes, journal;
+    uint64_t last_number, uncommitted;
+    bool in_memory; /* it keeps no durable state */
+};
+
+void volume_init(struct volume *v, bool in_memory);
+void volume_done(struct volume *v);
+uint64_t volume_used_bytes(const struct volume *v);
+void volume_sync(struct volume *v);
+void volume_power_cut(struct volume *v, struct prng *prng); /* NULL: all that can be is lost */
+
+struct inode *inode_new(struct volume *v, mode_t mode); /* name it or open it */
+struct inode *inode_open(struct inode *inode);
+void inode_close(struct inode *inode);
+size_t inode_read(const struct inode *file, uint64_t at, void *p, size_t n);
+char *inode_bytes(struct inode *file); /* all of `now`, terminated; valid until it changes */
+void inode_write(struct inode *file, uint64_t at, const void *p, size_t n);
+void inode_resize(struct inode *file, uint64_t size);
+void inode_sync(struct inode *inode);
+/* As in Linux, the pages count as clean afterwards, so no later sync writes them. */
+void inode_fail_sync(struct inode *file, struct prng *prng);
+
+struct inode *inode_find(const struct inode *dir, struct str name);       /* or NULL */
+void inode_link(struct inode *dir, struct str name, struct inode *inode); /* NULL: removes it */
+void inode_rename(struct inode *dir, struct str name, struct inode *to_dir, struct str to_name,
+                  bool exchange);
+
+#endif

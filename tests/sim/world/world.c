@@ -1,0 +1,202 @@
+/* Machines as a scenario sees them: their files and faults. See world.h. */
+#include <stdio.h>
+
+#include "kernel.h"
+
+enum { FIRST_PID = 100 };
+
+struct kernel kernel;
+
+void *kernel_alloc(size_t size)
+{
+    void *p = calloc(1, size);
+    if (!p)
+        sim_fail("the simulator is out of memory");
+    return p;
+}
+
+int64_t kernel_jitter(int64_t max_ns)
+{
+    return (int64_t)(prng_next(&sim.entropy) % (uint64_t)max_ns);
+}
+
+const char *world_beside(const char *self, const char *name)
+{
+    const char *slash = strrchr(self, '/');
+    return sim_text("%.*s%s", slash ? (int)(slash + 1 - self) : 0, self, name);
+}
+
+/* ---- files ---- */
+
+static struct str last_name(const char *path)
+{
+    return str_of(strrchr(path, '/') + 1);
+}
+
+static struct inode *parent_of(int machine, const char *path, bool create)
+{
+    struct inode *dir = kernel.machines[machine].disk.root;
+    struct str rest = str_make(path, (size_t)(last_name(path).p - path)), name;
+    while (dir && str_split(&rest, '/', &name)) {
+        if (name.n && create && !inode_find(dir, name))
+            inode_link(dir, name, inode_new(dir->volume, S_IFDIR | 0755));
+        dir = name.n ? inode_find(dir, name) : dir;
+    }
+    return dir;
+}
+
+static struct inode *find(int machine, const char *path)
+{
+    struct inode *dir = parent_of(machine, path, false);
+    return dir && last_name(path).n ? inode_find(dir, last_name(path)) : dir;
+}
+
+struct str world_read(int machine, const char *path)
+{
+    struct inode *file = find(machine, path);
+    if (!file || !S_ISREG(file->mode))
+        return (struct str){0};
+    return arena_str(&sim.arena, str_make(inode_bytes(file), file->now.size));
+}
+
+void world_write(int machine, const char *path, struct str content)
+{
+    struct inode *dir = parent_of(machine, path, true),
+                 *file = inode_new(dir->volume, S_IFREG | 0600);
+    file->modified_ns = world_realtime_ns(machine);
+    inode_write(file, 0, content.p, content.n);
+    inode_link(dir, last_name(path), file);
+    inode_sync(file);
+    inode_sync(dir);
+}
+
+void world_remove(int machine, const char *path)
+{
+    struct inode *dir = parent_of(machine, path, false);
+    if (!dir)
+        return;
+    inode_link(dir, last_name(path), NULL);
+    inode_sync(dir);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+const char *const *world_list(int machine, const char *path)
+{
+    const struct inode *dir = find(machine, path);
+    const size_t count = dir ? dir->entry_count : 0;
+    const char **names = arena_zalloc(&sim.arena, (count + 1) * sizeof *names);
+    for (size_t i = 0; i < count; i++)
+        names[i] = sim_text("%s", dir->entries[i].name);
+    qsort(names, count, sizeof *names, compare_names);
+    return names;
+}
+
+/* ---- faults ---- */
+
+void world_power(int machine, bool on)
+{
+    struct machine *m = &kernel.machines[machine];
+    if (m->on == on)
+        return;
+    m->on = on;
+    m->stalled = false;
+    streams_power(kernel.streams, machine, on);
+    if (on) {
+        machine_boot(m);
+        return;
+    }
+    for (int pid; (pid = world_find(machine, NULL));)
+        world_signal(pid, SIGKILL);
+    disk_write_back(m);
+    volume_power_cut(&m->disk, &sim.entropy);
+}
+
+bool world_powered(int machine)
+{
+    return kernel.machines[machine].on;
+}
+
+void world_stall(int machine, bool stalled)
+{
+    kernel.machines[machine].stalled = stalled;
+}
+
+void world_cut(int from, int to, bool cut)
+{
+    int64_t *since_ns = &kernel.machines[from].cut_since_ns[to];
+    if (from == to || cut == (*since_ns != NEVER))
+        return;
+    *since_ns = cut ? sim.now_ns : NEVER;
+    streams_cut(kernel.streams, from, to, cut);
+    threads_wake(NULL);
+}
+
+void world_lossy(bool lossy)
+{
+    streams_lossy(kernel.streams, lossy);
+}
+
+void world_disk_full(int machine, bool full)
+{
+    struct machine *m = &kernel.machines[machine];
+    m->capacity_bytes = full ? volume_used_bytes(&m->disk) : DISK_BYTES;
+}
+
+void world_disk_delay(int machine, int64_t sync_ns)
+{
+    kernel.machines[machine].sync_ns = sync_ns;
+}
+
+void world_clock_error(int machine, int64_t error_ns)
+{
+    kernel.machines[machine].clock_error_ns = error_ns;
+}
+
+int64_t world_realtime_ns(int machine)
+{
+    return START_S * SECOND + sim.now_ns + kernel.machines[machine].clock_error_ns;
+}
+
+void world_host_name(int machine, const char *name)
+{
+    snprintf(kernel.machines[machine].host_name, NAME_BYTES, "%s", name);
+}
+
+void world_skip(int64_t ns)
+{
+    sim.now_ns += ns;
+}
+
+/* ---- start ---- */
+
+static void install_machine(int number, const struct program *program)
+{
+    static const char *const directories[] = {"/tmp/", "/var/lib/", "/etc/"};
+    struct machine *m = &kernel.machines[number];
+    *m = (struct machine){.number = number, .program = program, .capacity_bytes = DISK_BYTES};
+    for (int i = 0; i < WORLD_MACHINES; i++)
+        m->cut_since_ns[i] = NEVER;
+    volume_init(&m->disk, false);
+    volume_init(&m->memory, true);
+    for (size_t i = 0; i < sizeof directories / sizeof *directories; i++)
+        parent_of(number, directories[i], true);
+    world_host_name(number, sim_text("node%d", number + 1));
+    world_power(number, true);
+}
+
+void world_init(const struct world_options *o)
+{
+    const struct program *program = program_open(o->program);
+    kernel = (struct kernel){.options = *o, .last_id = FIRST_PID};
+    list_init(&kernel.processes);
+    cpu_init();
+    system_calls_init();
+    scheduler_init();
+    sockets_init();
+    for (int i = 0; i < WORLD_MACHINES; i++)
+        install_machine(i, program);
+}

@@ -1,0 +1,89 @@
+/*
+ * Simulated Linux machines that run unmodified static programs, all in one process and thread.
+ * docs/internals/simulator.md has the design.
+ *
+ * Scenario code runs in tasks, of which main() is the first. Time passes and processes run only
+ * while every task waits in a function that is marked "blocks". fork() takes a snapshot of it all.
+ * Results are in sim.arena. Nothing here returns an error that a scenario cannot expect: it calls
+ * sim_fail.
+ */
+#ifndef TESTS_SIM_WORLD_WORLD_H
+#define TESTS_SIM_WORLD_WORLD_H
+
+#include "simulation.h"
+
+/* A machine is a number. Machine i has the address 10.0.0.(i+1) on eth0 and the host name
+ * node(i+1). It starts with its power on, no process, and empty /tmp, /var/lib and /etc. The
+ * requests of api.h come from WORKSTATION. */
+enum { WORLD_MACHINES = 7, WORKSTATION = WORLD_MACHINES - 1 };
+
+#define ARGV(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+/* The callbacks are optional, and must neither block nor end a process. */
+struct world_options {
+    const char *program; /* the real path of the static PIE that all processes execute */
+    long (*call)(int machine, int operation, void *argument); /* serves world_call of guest.h */
+    void (*log)(int machine, const char *line); /* output of world_start's processes */
+    /* Not called at a power cut. A process that crashes fails the run instead. */
+    void (*exited)(int machine, const char *name, int status);
+};
+
+void world_init(const struct world_options *o);               /* after sim_seed */
+const char *world_beside(const char *self, const char *name); /* a path beside argv[0] */
+
+/* ---- tasks ---- */
+
+struct task;
+struct task *task_start(void (*fn)(void *ctx), void *ctx);
+bool task_finished(const struct task *t);
+void task_join(struct task *t); /* blocks; frees it */
+void task_sleep(int64_t ns);    /* blocks */
+/* Blocks until `why_not` returns NULL; fails with its last result after `seconds`. */
+void task_await(int seconds, const char *(*why_not)(void *ctx), void *ctx);
+
+/* ---- processes ---- */
+
+/* A status is the exit code, or 128 plus the signal. Process IDs are unique in the world. */
+enum { STATUS_KILLED = 128 + 9 };
+
+/* Starts the program as root, and returns its ID. Nothing restarts it. */
+int world_start(int machine, const char *const *argv);
+bool world_running(int pid);
+/* The oldest process whose argv[0] is `name`, such as "keelson: control"; 0: none. */
+int world_find(int machine, const char *name);
+void world_signal(int pid, int signal); /* also SIGKILL, SIGSTOP and SIGCONT; ignores a dead one */
+
+struct command_result {
+    int status; /* STATUS_KILLED also after the time limit, or without power */
+    const char *out, *err;
+};
+/* Blocks. input: its standard input, or NULL. */
+struct command_result world_run(int machine, const char *const *argv, const char *input,
+                                int seconds);
+/* Later world_start and world_run there execute this real file, such as another release. */
+void world_install(int machine, const char *program);
+
+/* ---- files: by absolute path, durable at once, also without power or space ---- */
+
+struct str world_read(int machine, const char *path); /* terminated; {NULL, 0}: there is none */
+void world_write(int machine, const char *path, struct str content); /* creates its directories */
+void world_remove(int machine, const char *path);                    /* with all below it */
+const char *const *world_list(int machine, const char *path);        /* sorted names, then NULL */
+
+/* ---- faults ---- */
+
+/* Off: processes vanish, peers are not told, and what was not synced is kept, lost or torn. */
+void world_power(int machine, bool on);
+bool world_powered(int machine);
+void world_stall(int machine, bool stalled);  /* none of its processes runs */
+void world_cut(int from, int to, bool cut);   /* one direction */
+void world_lossy(bool lossy);                 /* packets between machines are often late */
+void world_disk_full(int machine, bool full); /* another program takes all that is free now */
+void world_disk_delay(int machine, int64_t sync_ns);   /* added to each sync */
+void world_clock_error(int machine, int64_t error_ns); /* of its date; survives a power cut */
+int64_t world_realtime_ns(int machine);
+void world_host_name(int machine, const char *name);
+/* All clocks jump, as if the machines had been suspended: each timer that is due fires once. */
+void world_skip(int64_t ns);
+
+#endif
