@@ -1,6 +1,7 @@
 /* What a process learns about its machine: clocks, random numbers, hardware and /proc. */
 #include <stdio.h>
 #include <sys/sysinfo.h>
+#include <sys/timex.h>
 #include <sys/utsname.h>
 #include <time.h>
 
@@ -68,6 +69,16 @@ static long sys_clock_gettime(const union argument *a)
     return 0;
 }
 
+/* The machine believes that its clock is synchronized. */
+static long sys_adjtimex(const union argument *a)
+{
+    struct timex *t = a[0].p;
+    if (t->modes)
+        unsupported("the modes", t->modes);
+    *t = (struct timex){0};
+    return TIME_OK;
+}
+
 static long sys_getrandom(const union argument *a)
 {
     prng_fill(&sim.entropy, a[0].p, a[1].size);
@@ -100,6 +111,7 @@ static long sys_sched_getaffinity(const union argument *a)
 
 const struct system_call machine_calls[] = {
     {SYS_clock_gettime, sys_clock_gettime},
+    {SYS_adjtimex, sys_adjtimex},
     {SYS_getrandom, sys_getrandom},
     {SYS_uname, sys_uname},
     {SYS_sysinfo, sys_sysinfo},
