@@ -1,5 +1,6 @@
 """Everything that a running pod can see of its node, for comparing it before and after a restart."""
 
+import collections
 import difflib
 import json
 import os
@@ -78,13 +79,33 @@ def of_pod(h: hosts.Hosts) -> list[str]:
             *sorted(f"{f.relative_to(cgroups)} {f.read_text()}" for name in CGROUP_FILES for f in cgroups.rglob(name))]
 
 
+def with_backends(table: str) -> str:
+    """Replaces the ID of each list of backends, which depends on the order of a map, with its content."""
+    backends = collections.defaultdict(list)
+    element = r"0x(\w{8}) \. 0x\w{8} : (\S+ \. \d+)"
+    for list_id, backend in re.findall(element, table):
+        backends[list_id].append(backend)
+
+    def resolve(found: re.Match[str]) -> str:
+        # Some versions of nft print a map's values in the other byte order than its keys.
+        content = backends[found[1]] or backends[bytes.fromhex(found[1])[::-1].hex()]
+        expect(content, f"the list {found[0]} has no backends")
+        return " ".join(sorted(content))
+
+    return re.sub(r"map (inside-)?lists \{[^}]*", lambda lists: re.sub(r"0x(\w{8})", resolve, lists[0]),
+                  re.sub(element, "", table))
+
+
 def of_node(h: hosts.Hosts) -> list[str]:
     """Of nftables, the lines with addresses: unused chains stay only until the table is next replaced.
     The address of the path checks, .254, is gone for a moment when the runtime restarts."""
     def lines(command: str) -> list[str]:
         return sorted(h.inside("node1", *command.split()).stdout.splitlines())
+    tables = h.inside("node1", "nft", "--stateless", "list", "ruleset").stdout.split("\ntable ")
+    rules = sorted(line.strip("\t ,}").removeprefix("elements = { ")
+                   for table in tables for line in with_backends(table).splitlines())
     return [*lines("ip route"), *lines("ip rule"), *lines("ip -o -4 addr"),
-            *(line for line in lines("nft --stateless list ruleset") if re.search(r"\d+\.\d+\.\d+\.(?!254)\d+", line))]
+            *(line for line in rules if re.search(r"\d+\.\d+\.\d+\.(?!254)\d+", line))]
 
 
 def same_view(before: list[str], after: list[str]) -> None:
