@@ -144,7 +144,9 @@ struct json *limits_of_pod(struct arena *a, const struct pod *p, const struct js
     bool exclusive = false;
     for (size_t i = 0; i < p->main_end; i++)
         exclusive |= topology_is_exclusive(p->containers[i]);
-    put_cpu(&w, qos_pod_request(spec, "cpu", true), qos_pod_limit(spec, "cpu", true), exclusive);
+    const bool best_effort = p->allocation->qos == QOS_BEST_EFFORT; /* whatever its overhead */
+    put_cpu(&w, best_effort ? 0 : qos_pod_request(spec, "cpu", true),
+            qos_pod_limit(spec, "cpu", true), exclusive);
     put_number(&w, "memory.limit", qos_pod_limit(spec, "memory", false));
     put_number(&w, "pids.limit", p->node->o.pod_processes);
     if (may_swap(p, spec) || qos_pod_limit(spec, "memory", false) > 0)

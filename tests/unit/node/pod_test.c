@@ -352,6 +352,14 @@ static void a_pod_s_own_resources_bound_it(void **state)
     assert_string_equal(STATUS("p2", "reason"), "OutOfcpu");
 }
 
+static void overhead_gives_a_best_effort_pod_no_cpu_shares(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "p1", "\"overhead\":{\"cpu\":\"250m\"},\"containers\":[{\"name\":\"app\",\"image\":\"i\"}]");
+    world_run(&w, 1000);
+    assert_int_equal(rt_count(&w, "pod_limits {\"cpu\":{\"shares\":2}"), 1);
+}
+
 static void another_image_replaces_the_container(void **state)
 {
     (void)state;
@@ -706,6 +714,7 @@ int main(void)
         T(on_failure_restarts_only_failures),
         T(a_container_s_own_policy_and_rules_come_before_the_pod_s),
         T(a_pod_s_own_resources_bound_it),
+        T(overhead_gives_a_best_effort_pod_no_cpu_shares),
         T(another_image_replaces_the_container),
         T(more_pods_may_end_than_there_are_addresses),
         T(a_directory_is_no_device),
