@@ -318,7 +318,8 @@ static struct sched_node *best_of(struct sched_cycle *c, struct sched_node *cons
         struct sched_part *p = &c->parts[i];
         p->scores = p->plugin->score && p->weight &&
                     (!p->plugin->pre_score || p->plugin->pre_score(p, nodes, count) != SCHED_SKIP);
-        if (p->scores && p->plugin->local && !p->plugin->normalise)
+        /* The devices behind an extended resource can be shared by nodes, so its score is not local. */
+        if (p->scores && p->plugin->local && !p->plugin->normalise && !c->pod.class->requests.extended_count)
             local[local_count++] = p;
         else if (p->scores)
             add_scores(p, nodes, count, scores, totals);
