@@ -3,6 +3,7 @@
 #include "base/str_buffer.h"
 #include "config/config_capacity.h"
 #include "config/config_cluster.h"
+#include "config/config_format.h"
 #include "config/config_layers.h"
 #include "config/config_manifests.h"
 #include "config/config_mtu.h"
@@ -98,6 +99,15 @@ static int check(struct arena *a, const struct json *config, bool cluster_wide,
         return err_set(&fault->problem, E_FORBIDDEN,
                        "must be the same on all nodes; set it in a NodeConfiguration that has "
                        "neither nodeSelector nor nodeName");
+    }
+    const struct config_format_need need = config_format_needed(config);
+    traits.format = need.format;
+    if (need.format) {
+        config_fault_locate(fault, config, need.value);
+        err_set(&fault->problem, E_FORBIDDEN,
+                "nodes may still run or roll back to a release that refuses %s; finish the upgrade "
+                "first",
+                need.what);
     }
     *ret_traits = traits;
     return 0;

@@ -16,6 +16,7 @@ struct configuration_fault {
 struct configuration_traits {
     bool has_secrets;
     bool addressing; /* it can make a node unreachable */
+    uint32_t format; /* the stored format that it needs; if not 0, the fault says why */
 };
 
 /* Layers are arrays of {name, config}, in ascending precedence. */

@@ -116,6 +116,14 @@ def no_command_flag_or_key_is_removed(_: str) -> None:
     expect(not (removed := released - interface()), sorted(removed))
 
 
+def new_keys_wait_for_the_stored_format(_):
+    released = {line for path in RELEASES.iterdir() for line in path.read_text().splitlines()}
+    listed = re.findall(r'\{"(\S+)", .format = \d+\}', Path(TOP, "core/config/config_format.c").read_text())
+    missing = [line for line in interface() - released
+               if line.startswith("key ") and not any(f"{line}.".startswith(f"key {path}.") for path in listed)]
+    expect(not missing, f"add to core/config/config_format.c: {missing}")
+
+
 if __name__ == "__main__":
     if sys.argv[1:2] == ["--write"]:
         (RELEASES / f"{sys.argv[2]}.txt").write_text("".join(f"{line}\n" for line in sorted(interface())))
@@ -124,4 +132,4 @@ if __name__ == "__main__":
         os.chmod(directory, 0o755)
         sys.exit(steps.run([run_flags_configure_a_control_plane, the_other_flags_reach_their_readers,
                             config_new_flags_shape_its_files, former_keys_are_listed_and_never_read,
-                            no_command_flag_or_key_is_removed], directory))
+                            no_command_flag_or_key_is_removed, new_keys_wait_for_the_stored_format], directory))

@@ -1,6 +1,7 @@
 /* The order of admission; each may change the object or answer the request. */
 #include "api/admission/pod_references.h"
 #include "api/admission/pod_resize.h"
+#include "api/admission/release_skew.h"
 #include "api/write.h"
 
 /* An update is checked here as if it changed nothing, so that webhooks never see a node's write to
@@ -36,6 +37,7 @@ int admit_result(struct write *w)
     int rc = w->is_create ? 0 : admit_node_restriction(w);
     rc = rc ? rc : admit_pod_security(w);
     rc = rc ? rc : admit_external_ips(w);
+    rc = rc ? rc : admit_release_skew(w);
     return rc ? rc : admit_owner_references(w);
 }
 

@@ -8,9 +8,6 @@
 #include "api/status.h"
 #include "codec/condition.h"
 #include "health/paths.h"
-#include "store/format.h"
-
-enum { FORMAT_WITH_FIREWALL = 4 };
 
 /* ---- searching the store ---- */
 
@@ -128,11 +125,7 @@ void firewall_check_configuration(struct write *w)
     const char *name;
     if (json_absent(firewall) || json_equal(firewall, json_path(w->old, path)))
         return;
-    if (store_format(w->api->store) < FORMAT_WITH_FIREWALL)
-        field_forbidden(&w->errors, FIELD(NULL, path),
-                        "nodes may still roll back to release 0.3.0, which has no firewall; finish "
-                        "the upgrade first");
-    else if ((name = find(w->api, w->a, MACHINE_GROUP, "members", member_is_unlisted, nodes)))
+    if ((name = find(w->api, w->a, MACHINE_GROUP, "members", member_is_unlisted, nodes)))
         field_forbidden(
             &w->errors, FIELD(FIELD(NULL, path), "nodes"),
             arena_printf(

@@ -6,6 +6,7 @@
 #include "api/machine/machine.h"
 #include "api/server.h"
 #include "codec/names.h"
+#include "store/format.h"
 
 enum { TRIAL_DEFAULT_S = 120, TRIAL_MIN_S = 10, TRIAL_MAX_S = 3600 };
 
@@ -92,7 +93,7 @@ static void check_config(struct write *w, const struct field *f, const struct js
                                                 node_configuration_is_cluster_wide(w->object),
                                                 &w->api->cluster, &traits, &fault);
     const struct field *at = fault.field[0] ? FIELD(f, fault.field) : f;
-    if (rc == -E_FORBIDDEN)
+    if (rc == -E_FORBIDDEN || (rc == 0 && traits.format > store_format(w->api->store)))
         field_forbidden(&w->errors, at, arena_strdup(w->a, fault.problem.text));
     else if (rc < 0)
         field_add(&w->errors, at, "FieldValueInvalid",

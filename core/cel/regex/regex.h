@@ -28,6 +28,9 @@ int regex_compile_groups(struct arena *a, struct str pattern, struct regex **ret
  * counts above REGEX_REPEAT, an unknown [:name:], (?-:x), and {n} or (?i)* with nothing to repeat. */
 const char *regex_nonportable(const struct regex *r);
 
+/* Whether the expression has a class such as \pL or \P{Greek}, which release 0.3.0 cannot compile. */
+bool regex_has_unicode_class(struct str pattern);
+
 struct regex_match {
     bool found;
     size_t start, end; /* bytes */

@@ -49,7 +49,7 @@ static bool is_old(const struct json *node)
            release_version_compare(&running, &last) <= 0;
 }
 
-bool nodes_read_packed_sets(struct job *j)
+bool nodes_are_upgraded(struct job *j)
 {
     job_depend(j, OLD_NODES);
     return nodes_addresses(j) && !j->routing->old_nodes;

@@ -178,7 +178,7 @@ struct json *claims_at_policy(struct job *j); /* Gateways, as NAMESPACE/NAME in 
 /* ---- nodes.c ---- */
 struct routing_node {
     bool labelled;
-    bool old;                                 /* its release cannot read packed sets */
+    bool old;                                 /* its release is 0.3.0 or earlier */
     char address[NET_ADDR_TEXT];              /* "": it is not ready */
     struct net_addr internal[2], external[2]; /* IPv4, IPv6; family 0: none */
     struct net_prefix pods[2];
@@ -188,7 +188,7 @@ struct routing_node {
 /* All nodes, ending in NULL. Those serve that are labelled as the first is. NULL: the job waits. */
 const struct routing_node *const *nodes_all(struct job *j);
 void nodes_changed(struct routing *r, const char *name, const struct json *node);
-bool nodes_read_packed_sets(struct job *j);
+bool nodes_are_upgraded(struct job *j); /* none is old */
 void nodes_job(struct job *j);
 const struct json *nodes_addresses(struct job *j);
 

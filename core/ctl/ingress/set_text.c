@@ -69,7 +69,7 @@ static bool may_pack(struct job *j)
         plan_requeue(j->plan, FORMAT_CHECK_MS);
         return false;
     }
-    return nodes_read_packed_sets(j);
+    return nodes_are_upgraded(j);
 }
 
 struct str job_set_text(struct job *j, size_t max_bytes)

@@ -172,8 +172,11 @@ def settings_are_stored_once_for_all_paths(c: Bed) -> None:
     c.api.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}, "status": {"nodeInfo": {"osImage": "Keelson 0.3.0"}}})
     becomes(copies, 20)
     same(served(), [403, 401, "b"])
+    c.ingress("letters", r"ImplementationSpecific /\pL+ a", nginx={"use-regex": "true"})
+    c.told("letters", "has no Unicode classes")
     c.api.delete("node", "old")
     becomes(copies, 1)
+    becomes(lambda: who("letters", "/abc"), "a")
 
 
 def filters_are_stored_once_for_all_matches(c: Bed) -> None:

@@ -213,6 +213,23 @@ def the_stored_backup_is_given_out(c: HostNode) -> None:
     expect(fetch(c, "stored/content") == Path(c.data, "sealed.backup").read_bytes(), "it has other bytes")
 
 
+def refuses_what_the_last_release_mishandles(c):
+    def post(path, spec, name="new"):
+        status, _, body = c.request("POST", f"/apis/{path}", json.dumps({"metadata": {"name": name}, "spec": spec}), Content_Type="application/json")
+        return status, body.decode()
+
+    status, body = post("machine.keelson.dev/v1alpha1/nodeconfigurations", {"config": {"firewall": {"nodes": ["0.0.0.0/0"]}}})
+    expect(status == 422 and "spec.config.firewall" in body and "finish the upgrade" in body, body)
+    expect(post("machine.keelson.dev/v1alpha1/nodemachines", {})[0] == 201, "no NodeMachine")
+    for refused, field in ((True, {"pattern": r"^\pL+$"}), (False, {"pattern": r"^\\pL+$"}),
+                           (True, {"x-kubernetes-validations": [{"rule": r"self.matches('\\p{Greek}')"}]})):
+        schema = {"type": "object", "properties": {"word": {"type": "string", "maxLength": 9, **field}}}
+        status, body = post("apiextensions.k8s.io/v1/customresourcedefinitions?dryRun=All", {
+            "group": "skew.example", "scope": "Cluster", "names": {"plural": "words", "kind": "Word"},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}]}, "words.skew.example")
+        expect(status == 403 and "finish the upgrade" in body if refused else status == 201, body)
+
+
 def backups_are_compressed_only_once_no_member_can_roll_back(c: Node) -> None:
     """A control plane without a node reports no version, so its format does not rise by itself."""
     restored = Control(*c.options[:2], "--restore", os.path.join(c.data, "plain.backup"))
@@ -222,10 +239,7 @@ def backups_are_compressed_only_once_no_member_can_roll_back(c: Node) -> None:
         status, _, body = restored.request("POST", BACKUPS, json.dumps({"metadata": {"name": "new"}, "spec": {"encryptAtRest": True}}),
                                            Content_Type="application/json")
         expect(status == 422 and b"confirmed on this release" in body, body)
-        firewall = {"metadata": {"name": "new"}, "spec": {"config": {"firewall": {"nodes": ["0.0.0.0/0"]}}}}
-        status, _, body = restored.request("POST", "/apis/machine.keelson.dev/v1alpha1/nodeconfigurations", json.dumps(firewall),
-                                           Content_Type="application/json")
-        expect(status == 422 and b"which has no firewall" in body, body)
+        refuses_what_the_last_release_mishandles(restored)
     finally:
         restored.discard()
     until(lambda: Backup(fetch(c, "now/content?plain=true")).compressed)

@@ -311,6 +311,26 @@ static void ipv6_pods_need_an_mtu_of_1280(void **state)
     resolve("{network: {mtu: 1279}, pods: {ipv6_range: 'fd00:244::/56'}}", "[]", ""); /* it boots */
 }
 
+static void new_values_need_a_format(void **state)
+{
+    static const char *const cases[][2] = {
+        {"{disable: [dns], dns: {rewrites: [{from: a.b, to: c.d}]}}", ""},
+        {"disable: [dns, forced-detach]", "disable[1]"},
+        {"dns: {rewrites: [{from: a.b, to: c.d}, {from: e.f, to: G.h}]}", "dns.rewrites[1].to"},
+        {"api: {owner_change_requires_delete: false}", "api.owner_change_requires_delete"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct configuration_traits traits;
+        struct configuration_fault fault = {0};
+        assert_int_equal(config_rules.check(&arena, yaml(cases[i][0]), true, &cluster_net_default,
+                                            &traits, &fault),
+                         0);
+        assert_int_equal(traits.format, cases[i][1][0] ? 4 : 0);
+        assert_string_equal(fault.field, cases[i][1]);
+    }
+}
+
 static int free_arena(void **state)
 {
     (void)state;
@@ -321,6 +341,7 @@ static int free_arena(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(new_values_need_a_format),
         cmocka_unit_test(every_key_says_what_its_change_takes),
         cmocka_unit_test(a_changed_secret_restarts_the_roles_that_get_it),
         cmocka_unit_test(keys_that_must_be_the_same_are_cluster_wide),

@@ -1,0 +1,68 @@
+/* See release_skew.h. That release ignores a pattern with a Unicode class, and fails every
+ * evaluation of a CEL expression that has one. */
+#include "api/admission/release_skew.h"
+
+#include "api/object.h"
+#include "api/server.h"
+#include "api/status.h"
+#include "cel/regex/regex.h"
+#include "store/format.h"
+
+enum { UNICODE_CLASSES_FORMAT = 4 };
+
+/* In a CEL string that is not raw, each backslash is doubled. */
+static bool expression_has_class(struct str text)
+{
+    if (str_find(text, STR("matches")) < 0 && str_find(text, STR("find")) < 0)
+        return false;
+    for (size_t i = 0; i + 2 < text.n; i++)
+        if (regex_has_unicode_class(str_make(text.p + i, 3)))
+            return true;
+    return false;
+}
+
+static const struct json *find_class(const struct json *j)
+{
+    const struct json *found = NULL;
+    for (const struct json *m = json_first(j); m && !found; m = m->next)
+        if (!json_is(m, JSON_STRING))
+            found = find_class(m);
+        else if (str_is(m->key, "pattern"))
+            found = regex_has_unicode_class(m->string) ? m : NULL;
+        else if (str_is(m->key, "rule") || str_is(m->key, "expression") ||
+                 str_ends(m->key, STR("Expression")))
+            found = expression_has_class(m->string) ? m : NULL;
+    return found;
+}
+
+/* Without nodes, nothing reports a version, so the format never rises. */
+static bool has_machines(struct write *w)
+{
+    struct store_snapshot *snapshot;
+    const struct str from =
+        object_key_of(w->a, "machine.keelson.dev", "nodemachines", STR(""), STR(""));
+    const char *to = from.p ? arena_printf(w->a, STR_FMT "~", STR_ARG(from)) : NULL;
+    if (!to || store_snapshot_take(w->api->store, &snapshot) < 0)
+        return true;
+    const bool any = store_snapshot_count(snapshot, from, str_of(to)) > 0;
+    store_snapshot_release(snapshot);
+    return any;
+}
+
+int admit_release_skew(struct write *w)
+{
+    const char *group = schema_resource_group(w->resource);
+    if ((!cstr_eq(group, "apiextensions.k8s.io") && !cstr_eq(group, "resource.k8s.io") &&
+         !cstr_eq(group, "admissionregistration.k8s.io")) ||
+        store_format(w->api->store) >= UNICODE_CLASSES_FORMAT)
+        return 0;
+    const struct json *found = find_class(w->object);
+    if (!found || find_class(w->old) || !has_machines(w))
+        return 0;
+    const char *why =
+        arena_printf(w->a,
+                     "the " STR_FMT " '%.200s' has a Unicode class, and nodes may "
+                     "still run release 0.3.0, which has none; finish the upgrade first",
+                     STR_ARG(found->key), json_cstr(found));
+    return why ? fail_forbidden(w->r, w->resource, w->name, why) : fail_memory(w->r);
+}
