@@ -47,6 +47,7 @@ CORE := $(filter-out core/schema/gen/%,$(call find_c,core))
 FOLDERS := $(sort $(foreach f,$(CORE),$(word 2,$(subst /, ,$(f)))))
 DRIVERS := $(call find_c,drivers,-not -path 'drivers/shim/*')
 TLS_DRIVERS := $(filter-out drivers/tls/bearssl/%,$(filter drivers/tls/%,$(DRIVERS)))
+FD_DRIVERS := $(patsubst %,drivers/file/%.c,fd message_socket device_node)
 SHIM := $(call find_c,drivers/shim) $(call find_c,drivers/launch) drivers/runtime/shim_msg.c
 GLUE := $(call find_c,kernel-glue)
 UNIT := $(call find_c,tests/unit,-name '*_test.c')
@@ -327,10 +328,13 @@ ifneq ($(and $(ARCH_DIR),$(filter test% check% soak% unit asan fuzz bench compar
 $(error tests start from the amd64 build: leave out ARCH, and run make test-long ONLY="arm64 mixed_arch")
 endif
 # A unit test sees only the archives of core that its folder may use, so a broken neighbour does not break it.
-# Cryptography has no fake: all get the real driver. The folders of WITH_DRIVERS are tested on real files and sockets.
+# Cryptography and open descriptors have no fake: all get the real drivers.
+# The folders of WITH_DRIVERS are tested on real files and sockets.
 WITH_DRIVERS := address backup bgp cli config front image ingress install keys logs machine main rescue
 folder_of = $(word 3,$(subst /, ,$(1)))
-drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto $(if $(filter crash ctl sched wire,$(1)),tls))
+drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto fd $(if $(filter crash ctl sched wire,$(1)),tls))
+$(eval $(call archive,asan,fd,$(FD_DRIVERS)))
+$(eval $(call archive,ship,obj/fd,$(FD_DRIVERS)))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
     $(patsubst %,$(BUILD)/asan/core_%.a,$(filter $(allowed_$(call folder_of,$(1))),$(FOLDERS))) \
     $(patsubst %,$(BUILD)/asan/%.a,$(call drivers_of,$(call folder_of,$(1)))),$(below_asan))
@@ -432,7 +436,7 @@ link_simulator = mkdir -p $(@D) && echo '$(CC_ship) $(CPPFLAGS) $(CFLAGS) $(CFLA
     echo '$(call LINK_ship,$^)' >$@.link && $(call LINK_ship,$^)
 $(eval $(call archive,ship,obj/crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 $(eval $(call archive,ship,obj/tls,$(TLS_DRIVERS)))
-SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_wire core_raft core_loop core_port core_codec core_base obj/crypto)
+SIM_BELOW := $(patsubst %,$(BUILD)/%.a,core_store core_wire core_raft core_loop core_port core_codec core_base obj/crypto obj/fd)
 $(BUILD)/sim/store_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
 	@$(link_simulator)
 check-sim: $(BUILD)/sim/store_sim

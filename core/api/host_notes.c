@@ -1,8 +1,7 @@
 /* See host_notes.h. */
 #include "api/host_notes.h"
 
-#include <unistd.h>
-
+#include "port/fd.h"
 #include "port/file.h"
 #include "port/host_feature.h"
 #include "port/zone_dir.h"
@@ -25,7 +24,7 @@ static void check(void *ctx)
     int fd;
     const int rc = file_open_authorities(&fd);
     if (rc == 0)
-        close(fd);
+        fd_close(fd);
     report(h->api, HOST_CA_BUNDLE, rc == -E_NOT_FOUND);
     report(h->api, HOST_TIME_ZONES, !zone_dir_is_installed());
     loop_timer_set(h->loop, &h->timer, PERIOD_MS);

@@ -5,11 +5,8 @@
  */
 #include "backup/backup_dir.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "backup/sealed_backups.h"
 #include "base/log.h"
@@ -17,6 +14,7 @@
 #include "base/str_buffer.h"
 #include "base/thread.h"
 #include "codec/time.h"
+#include "port/fd.h"
 
 static const char unfinished[] = "unfinished", ending[] = ".backup";
 
@@ -293,8 +291,7 @@ static void *thread_main(void *arg)
         perform(&d->job);
         pthread_mutex_lock(&d->lock);
         d->finished = true;
-        ssize_t n = write(d->fds[1], &byte, 1);
-        (void)n; /* the pipe is empty: there is one job at a time */
+        fd_write(d->fds[1], &byte, 1); /* the pipe is empty: there is one job at a time */
     }
     pthread_mutex_unlock(&d->lock);
     return NULL;
@@ -322,7 +319,7 @@ static void on_done(void *ctx, unsigned events)
     struct backup_dir *d = ctx;
     char byte;
     (void)events;
-    if (read(d->fds[0], &byte, 1) != 1 || !job_finished(d))
+    if (fd_read(d->fds[0], &byte, 1) != 1 || !job_finished(d))
         return;
     job_end(d);
     struct job *j = &d->job;
@@ -403,7 +400,7 @@ int backup_dir_open(struct loop *loop, struct disk disk, struct backup_dir **ret
     pthread_mutex_init(&d->lock, NULL);
     pthread_cond_init(&d->wake, NULL);
     loop_fd_init(&d->fd, on_done, d);
-    int rc = pipe2(d->fds, O_CLOEXEC | O_NONBLOCK) < 0 ? -err_from_errno(errno) : 0;
+    int rc = fd_pipe(FD_READER_NONBLOCKING | FD_WRITER_NONBLOCKING, d->fds);
     if (rc == 0)
         rc = loop_fd_add(loop, &d->fd, d->fds[0], POLL_IN);
     if (rc == 0) {
@@ -446,8 +443,7 @@ void backup_dir_free(struct backup_dir *d)
     backup_dir_stop(d);
     loop_fd_remove(d->loop, &d->fd);
     for (int i = 0; i < 2; i++)
-        if (d->fds[i] >= 0)
-            close(d->fds[i]);
+        fd_close(d->fds[i]);
     d->disk.ops->done(d->disk.ctx);
     pthread_cond_destroy(&d->wake);
     pthread_mutex_destroy(&d->lock);

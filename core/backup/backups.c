@@ -7,8 +7,6 @@
 #include "backup/backups.h"
 
 #include <stdio.h>
-#include <sys/statvfs.h>
-#include <unistd.h>
 
 #include "api/local.h"
 #include "api/problems.h"
@@ -25,6 +23,7 @@
 #include "codec/time.h"
 #include "codec/cron.h"
 #include "port/disk_dir.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "port/zone_dir.h"
 #include "store/backup/in_place.h"
@@ -549,7 +548,6 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
 {
     struct backups *b = mem_zalloc(sizeof *b);
     struct disk disk;
-    struct statvfs fs;
     int fd;
     if (!b)
         return err_set(err, E_NOMEM, "out of memory");
@@ -559,9 +557,9 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
     loop_timer_init(&b->begin, begin, b);
     int rc = file_make_dir(dir_fd, "backups", 0700, (uid_t)-1, &fd, err);
     if (rc == 0) {
-        b->disk_bytes = fstatvfs(fd, &fs) == 0 ? (uint64_t)fs.f_blocks * fs.f_frsize : 0;
+        b->disk_bytes = fd_file_system_bytes(fd);
         rc = disk_dir_open(fd, &disk);
-        close(fd);
+        fd_close(fd);
         if (rc == 0)
             rc = sealed_backups_open(disk, &disk);
         rc = rc < 0 ? err_set(err, -rc, "directory of backups: %s", err_text(rc))

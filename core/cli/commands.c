@@ -8,7 +8,13 @@ static int keys_main(int argc, char **argv)
 {
     if (argc > 0)
         return args_error("unexpected argument '%s'", argv[0]);
-    config_print_keys(stdout);
+    CLEANUP_BUF struct buf text;
+    buf_init(&text, CONFIG_FILE_MOST);
+    config_describe_keys(&text);
+    const char *all = buf_cstr(&text);
+    if (text.failed)
+        return args_error("out of memory");
+    printf("%s", all);
     return 0;
 }
 

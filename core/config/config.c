@@ -1,12 +1,10 @@
 /* Defaults, and what a configuration means for the roles. See config.h. */
 #include "config/config.h"
 
-#include <stdio.h>
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "config/config_keys.h"
+#include "port/machine_size.h"
 
 #define QUOTA_DEFAULT_MIN (64 * 1024 * 1024u)
 #define QUOTA_DEFAULT_MAX (8ull * 1024 * 1024 * 1024)
@@ -25,17 +23,15 @@ void config_virtual_endpoint(struct role_start *s)
         STR_MUST_FORMAT(s->endpoint, sizeof s->endpoint, "%s", net_addr_format(&at, true, text));
 }
 
-static unsigned config_fronts(const struct config *c)
+static unsigned config_fronts(const struct config *c, unsigned cpus)
 {
-    long cpus = sysconf(_SC_NPROCESSORS_ONLN);
-    unsigned n = c->fronts ? (unsigned)c->fronts : cpus > 2 ? (unsigned)cpus / 2 : 1;
+    unsigned n = c->fronts ? (unsigned)c->fronts : cpus > 2 ? cpus / 2 : 1;
     return n < ROLE_FRONTS ? n : ROLE_FRONTS;
 }
 
-static uint64_t config_quota(const struct config *c)
+static uint64_t config_quota(const struct config *c, uint64_t memory_bytes)
 {
-    long pages = sysconf(_SC_PHYS_PAGES), page = sysconf(_SC_PAGESIZE);
-    uint64_t part = pages > 0 && page > 0 ? (uint64_t)pages * (uint64_t)page / 8 : 0;
+    const uint64_t part = memory_bytes / 8;
     if (part && c->quota_bytes / 8 > part)
         log_warn("store.quota exceeds this machine's memory: set it to at most a third of that");
     if (c->quota_bytes)
@@ -47,13 +43,14 @@ static uint64_t config_quota(const struct config *c)
 
 void config_apply(const struct config *c, struct role_start *start)
 {
+    const struct machine_size size = machine_size_read();
     if (c->name[0])
         STR_MUST_COPY(start->node_name, sizeof start->node_name, str_of(c->name));
     STR_MUST_COPY(start->endpoint, sizeof start->endpoint, str_of(c->endpoint));
     STR_MUST_COPY(start->settings, sizeof start->settings, str_of(c->settings));
-    start->fronts = config_fronts(c);
+    start->fronts = config_fronts(c, size.cpus);
     start->web_console = c->web_console;
-    start->store_quota_bytes = config_quota(c);
+    start->store_quota_bytes = config_quota(c, size.memory_bytes);
     start->network = c->network;
     start->join = c->join;
     if (!start->cluster_known)
@@ -100,20 +97,20 @@ static void former_path(const struct config_key *k, struct buf *out)
     }
 }
 
-void config_print_keys(FILE *out)
+void config_describe_keys(struct buf *out)
 {
     for (const struct config_key *k = config_keys; k->path; k++) {
         if (!k->description)
             continue;
-        fprintf(out, "%s\n    %s\n", k->path, k->description);
+        buf_printf(out, "%s\n    %s\n", k->path, k->description);
         if (k->preset)
-            fprintf(out, "    default: `%s`\n", k->preset);
+            buf_printf(out, "    default: `%s`\n", k->preset);
         else if (k->default_text)
-            fprintf(out, "    default: %s\n", k->default_text);
+            buf_printf(out, "    default: %s\n", k->default_text);
         CLEANUP_BUF struct buf former;
         buf_init(&former, CONFIG_FILE_MOST);
         former_path(k, &former);
         if (!str_is(buf_str(&former), k->path))
-            fprintf(out, "    formerly: `" STR_FMT "`\n", STR_ARG(buf_str(&former)));
+            buf_printf(out, "    formerly: `" STR_FMT "`\n", STR_ARG(buf_str(&former)));
     }
 }

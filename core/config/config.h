@@ -15,6 +15,11 @@ enum { CONFIG_FILE_MOST = 768 * 1024, CONFIG_CA = 16384, CONFIG_OUTBOUND = 65536
 enum { CONFIG_INSTALL = 1024, CONFIG_IMPORTED = 1024, CONFIG_AUDIT_WEBHOOK = 32768 };
 enum { CONFIG_NODE_IP = 128, CONFIG_AUTH_WEBHOOKS = 32768 };
 
+/* The sections of the settings for which the supervisor starts a child, if they are present. */
+struct config_sections {
+    bool kernel, firewall;
+};
+
 /* What the supervisor needs itself, and what it passes to the roles unparsed. */
 struct config {
     char name[START_NAME]; /* or "" */
@@ -38,6 +43,7 @@ struct config {
     char datastore[CONFIG_DATASTORE];   /* store.etcd as compact JSON, or "" */
     uint64_t quota_bytes;               /* 0: by this machine's memory */
     char settings[START_SETTINGS];      /* see role_start */
+    struct config_sections sections;
 
     char audit_webhook[CONFIG_AUDIT_WEBHOOK]; /* compact JSON, or "" */
     char auth_webhooks[CONFIG_AUTH_WEBHOOKS]; /* likewise */
@@ -56,8 +62,8 @@ void config_apply(const struct config *c, struct role_start *start);
 int config_settings(struct arena *a, const char *text, const struct json **ret_settings,
                     struct err *err) MUST_CHECK;
 int config_add_presets(struct arena *a, struct json *root, struct err *err) MUST_CHECK;
-/* Prints every key with its description, default and former name. */
-void config_print_keys(FILE *out);
+/* Appends every key with its description, default and former name. */
+void config_describe_keys(struct buf *out);
 struct yaml_marks;
 /* yaml_parse for every reader of keelson.yaml: where a key takes text, a plain scalar keeps its
  * spelling, as in `passphrase: 001234567890`. Validates nothing. */

@@ -8,6 +8,8 @@ enum {
     TAG_KEPT = TAG_STEP_FIRST, /* one for each row that has a member and is no secret, in the
                                   table's order */
     TAG_SECRET,                /* one byte, the enum role_socket of the next descriptor */
+    TAG_HAS_KERNEL,
+    TAG_HAS_FIREWALL,
 };
 
 /* The first row from k on whose member is in the message; the table's end when there is none. */
@@ -39,6 +41,10 @@ void config_put(struct imsg_out *m, const struct config *c)
         }
     }
     imsg_put_cstr(m, TAG_SETTINGS, c->settings);
+    if (c->sections.kernel)
+        imsg_put(m, TAG_HAS_KERNEL, STR(""));
+    if (c->sections.firewall)
+        imsg_put(m, TAG_HAS_FIREWALL, STR(""));
     start_join_put(m, &c->join);
     start_cluster_put(m, &c->cluster);
     config_network_put(m, &c->network);
@@ -73,6 +79,8 @@ int config_get(const struct imsg_in *m, struct config *c)
         !start_join_get(m, &c->join) || config_network_get(m, &c->network) < 0 ||
         !start_cluster_get(m, &c->cluster))
         return -E_SYNTAX;
+    c->sections.kernel = imsg_get(m, TAG_HAS_KERNEL, &bytes);
+    c->sections.firewall = imsg_get(m, TAG_HAS_FIREWALL, &bytes);
     while (imsg_next(m, &at, &tag, &bytes)) {
         if (tag != TAG_KEPT)
             continue;

@@ -1,13 +1,9 @@
 /* See config_sources.h. The file in memory is a sequence of base/field.h. */
 #include "config/config_sources.h"
 
-#include <limits.h>
-#include <stdlib.h>
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "base/field.h"
 #include "config/config_disable.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 enum {
@@ -43,7 +39,6 @@ int config_sources_of_host(const char *path, const struct config_flag *flags, in
 {
     CLEANUP_ARENA struct arena a;
     CLEANUP_BUF struct buf text;
-    char absolute[PATH_MAX];
     arena_init(&a, CONFIG_SOURCES_MAX_BYTES);
     buf_init(&text, CONFIG_SOURCES_MAX_BYTES);
     struct json *tree = json_new(&a, JSON_OBJECT);
@@ -60,8 +55,7 @@ int config_sources_of_host(const char *path, const struct config_flag *flags, in
     json_write(&text, tree);
     if (a.failed || text.failed)
         return err_set(err, E_NOMEM, "out of memory");
-    const struct config_sources s = {.path = str_of(path ? realpath(path, absolute) : NULL),
-                                     .flags = buf_str(&text)};
+    const struct config_sources s = {.path = str_of(path), .flags = buf_str(&text)};
     return config_sources_write(&s, ret_fd, err);
 }
 
@@ -74,15 +68,11 @@ static struct str get(struct str fields, uint8_t tag)
 int config_sources_read(struct arena *a, int fd, struct config_sources *ret_sources,
                         struct err *err)
 {
-    struct stat st;
-    if (fstat(fd, &st) < 0)
-        return err_set_errno(err, "the running configuration");
-    size_t size = (size_t)st.st_size;
-    char *bytes = size <= CONFIG_SOURCES_MAX_BYTES ? arena_alloc(a, size + 1) : NULL;
-    if (!bytes)
-        return err_set(err, E_NOMEM, "out of memory");
-    struct str fields = str_make(bytes, size);
-    if (pread(fd, bytes, size, 0) != (ssize_t)size || !field_all_whole(fields))
+    struct str fields;
+    const int rc = fd_read_all(fd, CONFIG_SOURCES_MAX_BYTES, a, &fields, err);
+    if (rc < 0)
+        return err_wrap(err, rc, "the running configuration");
+    if (!field_all_whole(fields))
         return err_set(err, E_IO, "cannot read the running configuration");
     *ret_sources = (struct config_sources){
         .path = get(fields, FIELD_PATH),

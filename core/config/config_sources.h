@@ -53,6 +53,7 @@ struct config_flag {
     const char *key;   /* NULL ends the list */
     const char *value; /* NULL: not given */
 };
+/* path: the absolute one of keelson.yaml, or NULL. */
 int config_sources_of_host(const char *path, const struct config_flag *flags, int *ret_fd,
                            struct err *err) MUST_CHECK;
 /* Reads one into the arena without moving its offset. An empty file has no sources. */

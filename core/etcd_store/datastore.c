@@ -2,13 +2,13 @@
 #include "etcd_store/datastore.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "codec/json.h"
 #include "link/start_msg.h"
 #include "etcd_store/mirror.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "wire/http/http_url.h"
 
@@ -149,7 +149,7 @@ int datastore_open(const struct datastore_options *d, struct store_options *o, s
 {
     struct settings *s = mem_zalloc(sizeof *s);
     int rc = s ? read_settings(d->settings_fd, s, err) : err_set(err, E_NOMEM, "out of memory");
-    close(d->settings_fd);
+    fd_close(d->settings_fd);
     if (rc == 0)
         rc = open_mirror(d, s->json, d->dir_fd, o, err);
     if (s) {

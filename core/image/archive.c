@@ -1,12 +1,11 @@
 /* See archive.h. */
 #include "image/archive.h"
 
-#include <unistd.h>
-
 #include "base/arch.h"
 #include "base/str_buffer.h"
 #include "codec/json.h"
 #include "image/image_role.h"
+#include "port/fd.h"
 #include "port/image_confine.h"
 #include "pull/digest.h"
 
@@ -29,8 +28,8 @@ static int read_document(struct archive *a, const char *path, struct buf *out, s
     if (rc < 0)
         return err_set(err, -rc, "the archive has no %s", path);
     buf_clear(out);
-    rc = image_role_read(fd, out, err);
-    close(fd);
+    rc = fd_read_to_buf(fd, out, err);
+    fd_close(fd);
     return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
 }
 
@@ -168,8 +167,8 @@ static int64_t file_size(const struct archive *a, const char *path)
     int fd;
     if (image_file_open(a->dir_fd, path, &fd) < 0)
         return 0;
-    const off_t size = lseek(fd, 0, SEEK_END);
-    close(fd);
+    const int64_t size = fd_size(fd);
+    fd_close(fd);
     return size < 0 ? 0 : size;
 }
 

@@ -1,10 +1,10 @@
 /* The short-lived roles as children of `runtime`. See images_int.h. */
 #include <sys/types.h>
-#include <unistd.h>
 
 #include "base/exit_log.h"
 #include "base/log.h"
 #include "image/images_int.h"
+#include "port/fd.h"
 #include "port/image_confine.h"
 
 static void close_sock(struct image_child *c)
@@ -14,7 +14,7 @@ static void close_sock(struct image_child *c)
     int fd = c->sock.fd;
     loop_fd_remove(c->images->o.loop, &c->sock);
     c->sock.fd = -1;
-    close(fd);
+    fd_close(fd);
 }
 
 /* It lasts until its process is reaped and its socket is read to the end, or not wanted any more. */
@@ -60,7 +60,7 @@ static void on_exit_ready(void *ctx, unsigned events)
     loop_fd_remove(c->images->o.loop, &c->exit);
     loop_timer_cancel(c->images->o.loop, &c->timer);
     c->exit.fd = -1;
-    close(fd);
+    fd_close(fd);
     free_when_over(c);
 }
 
@@ -100,7 +100,7 @@ int image_child_start(struct images *im, const char *role, void (*message)(void 
     else
         rc = loop_fd_add(im->o.loop, &c->sock, sock, POLL_IN);
     if (rc < 0) {
-        close(sock);
+        fd_close(sock);
         image_child_free(c);
         return err_set(err, -rc, "cannot watch the %s process: %s", role, err_text(rc));
     }
@@ -140,7 +140,7 @@ void image_child_free(struct image_child *c)
         if (image_role_kill(fd) == 0)
             image_role_reap(fd, &c->status, &c->signal);
         loop_fd_remove(c->images->o.loop, &c->exit);
-        close(fd);
+        fd_close(fd);
     }
     list_remove(&c->link);
     mem_free(c);

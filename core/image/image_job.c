@@ -8,13 +8,12 @@
  *
  * Whatever fails, no partial layer stays. What was downloaded does, if another try may succeed.
  */
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "base/str_list.h"
 #include "image/image_msg.h"
 #include "image/images_int.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "port/image_confine.h"
 
@@ -27,10 +26,8 @@ void image_job_free(struct image_job *j)
 {
     share_release(&j->claim);
     image_plan_free(j->plan);
-    if (j->archive_fd >= 0)
-        close(j->archive_fd);
-    if (j->scratch_fd >= 0)
-        close(j->scratch_fd);
+    fd_close(j->archive_fd);
+    fd_close(j->scratch_fd);
     mem_free(j->name);
     mem_free(j->neighbors);
     str_list_free(j->records);
@@ -197,13 +194,12 @@ static void archive_layer(struct image_job *j, struct imsg_in *m)
 {
     int fd = imsg_take_fd(m);
     if (!j->plan || j->archive_fd < 0 || fd < 0 || j->handed >= j->plan->layer_count) {
-        if (fd >= 0)
-            close(fd);
+        fd_close(fd);
         image_job_finish(j, -E_SYNTAX, "a layer that does not belong to the image");
         return;
     }
     if (j->plan->states[j->handed] == LAYER_KEPT) {
-        close(fd);
+        fd_close(fd);
     } else {
         j->plan->layer_fds[j->handed] = fd;
         j->plan->states[j->handed] = LAYER_FETCHED;
@@ -275,7 +271,7 @@ int image_job_start_pull(struct image_worker *w, struct err *err)
     if (rc == 0) {
         imsg_put_fd(&m, settings_fd);
         rc = image_child_send(w->child, &m, err);
-        close(settings_fd);
+        fd_close(settings_fd);
     }
     mem_wipe(buffer, m.n);
     return rc;

@@ -7,10 +7,9 @@
  * Of several jobs that want a layer one claims it. Each claims from its lowest layer up and stops
  * at another's, so it can finish what it has claimed: no two wait for each other.
  */
-#include <unistd.h>
-
 #include "image/image_msg.h"
 #include "image/images_int.h"
+#include "port/fd.h"
 
 /* For less, a second process with its own connection and login is slower than waiting. */
 enum { WORTH_A_FETCHER_BYTES = 256 * 1024, MESSAGE_BYTES = 1024 };
@@ -137,9 +136,9 @@ static int start_unpack(struct image_job *j, size_t i, struct err *err)
         rc = image_child_start(j->images, "unpack", unpack_message, unpack_gone, w, &w->child, err);
         if (rc == 0)
             rc = image_child_send(w->child, &m, err);
-        close(list_fd);
+        fd_close(list_fd);
     }
-    close(dir_fd);
+    fd_close(dir_fd);
     return rc;
 }
 
@@ -159,7 +158,7 @@ static int keep(struct image_job *j, size_t i, struct err *err)
     if (rc < 0)
         return rc;
     p->states[i] = LAYER_KEPT;
-    close(p->layer_fds[i]);
+    fd_close(p->layer_fds[i]);
     p->layer_fds[i] = -1;
     wake_held_up(j->images);
     if (j->neighbors)
@@ -194,7 +193,7 @@ void image_layers_abort(struct image_job *j, bool to_resume)
         if (p->states[i] == LAYER_UNPACKING || p->states[i] == LAYER_UNPACKED)
             image_store_layer_abort(j->images->store, p->diff_ids[i]);
         if (p->layer_fds[i] >= 0 &&
-            !(to_resume && lseek(p->layer_fds[i], 0, SEEK_END) >= WORTH_A_FETCHER_BYTES))
+            !(to_resume && fd_size(p->layer_fds[i]) >= WORTH_A_FETCHER_BYTES))
             image_store_blob_remove(j->images->store, p->diff_ids[i]);
     }
 }

@@ -1,12 +1,10 @@
 /* IMAGE_FOUND as a plan. What a role says is checked like any stranger's word. */
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "base/field.h"
 #include "base/str_list.h"
 #include "image/image_msg.h"
 #include "image/images_int.h"
 #include "port/crypto.h"
+#include "port/fd.h"
 #include "port/hash/sha512.h"
 
 void image_plan_free(struct image_plan *p)
@@ -15,8 +13,7 @@ void image_plan_free(struct image_plan *p)
         return;
     str_list_free(p->names);
     for (size_t i = 0; i < LIMIT_IMAGE_LAYERS; i++)
-        if (p->layer_fds[i] >= 0)
-            close(p->layer_fds[i]);
+        fd_close(p->layer_fds[i]);
     str_list_free(p->repo_digests);
     mem_free(p->config);
     mem_free(p);
@@ -56,16 +53,16 @@ static int take_field(struct image_plan *p, uint8_t tag, struct str bytes)
 /* The configuration must be what the image's id says. */
 static int take_config(struct image_plan *p, int fd)
 {
-    struct stat st;
+    const int64_t size = fd < 0 ? 0 : fd_size(fd);
     uint8_t digest[SHA256_BYTES];
     char hex[SHA256_HEX];
-    if (fd < 0 || fstat(fd, &st) < 0 || st.st_size <= 0 || st.st_size > IMAGES_CONFIG_BYTES)
+    if (size <= 0 || size > IMAGES_CONFIG_BYTES)
         return -E_SYNTAX;
-    p->config_bytes = (size_t)st.st_size;
+    p->config_bytes = (size_t)size;
     p->config = mem_alloc(p->config_bytes + 1);
     if (!p->config)
         return -E_NOMEM;
-    if (pread(fd, p->config, p->config_bytes, 0) != st.st_size)
+    if (fd_read_at(fd, 0, p->config, p->config_bytes) != size)
         return -E_SYNTAX;
     p->config[p->config_bytes] = 0;
     sha256_of(str_make(p->config, p->config_bytes), digest);
@@ -95,8 +92,7 @@ int image_plan_take(struct imsg_in *m, struct image_plan **ret_plan, struct err 
     if (rc == 0) {
         int fd = imsg_take_fd(m);
         rc = take_config(p, fd);
-        if (fd >= 0)
-            close(fd);
+        fd_close(fd);
     }
     if (rc < 0) {
         image_plan_free(p);

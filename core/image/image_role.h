@@ -11,10 +11,6 @@ enum { IMAGE_ROLE_SOCKET = 3 };
 int image_role_receive(unsigned char *buffer, struct imsg_in *ret_m, struct err *err) MUST_CHECK;
 int image_role_send(const struct imsg_out *m, struct err *err) MUST_CHECK;
 void image_role_fail(const struct err *err); /* IMAGE_FAILED */
-/* Text in a descriptor that can be passed on. */
-int image_role_memory(struct str text, int *ret_fd, struct err *err) MUST_CHECK;
-/* All of a descriptor. -E_TOO_LARGE past the buffer's cap. */
-int image_role_read(int fd, struct buf *out, struct err *err) MUST_CHECK;
 
 /* Puts the bytes of a valid digest: as text, those of the deepest image would not fit a message. */
 void image_role_put_digest(struct imsg_out *m, uint8_t tag, const char *digest);

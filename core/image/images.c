@@ -1,14 +1,13 @@
 /* See images.h. */
 #include "image/images.h"
 
-#include <unistd.h>
-
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "base/str_list.h"
 #include "image/image_msg.h"
 #include "image/images_int.h"
+#include "port/fd.h"
 #include "pull/reference.h"
 
 enum { RESUME_MS = 60 * 60 * 1000 };
@@ -193,7 +192,7 @@ void images_load(struct images *im, int fd, runtime_image_fn *done, void *ctx)
         j->archive_fd = fd;
         return;
     }
-    close(fd);
+    fd_close(fd);
     refuse(done, ctx, -E_NOMEM, "out of memory");
 }
 
@@ -322,7 +321,7 @@ static void sweep(void *ctx)
         return;
     if (strcmp(last, im->sweeping) == 0) {
         log_warn("layer %s cannot be removed", last);
-        close(fd);
+        fd_close(fd);
         return;
     }
     imsg_begin(&m, buffer, sizeof buffer, UNPACK_CLEAR, 0);
@@ -335,7 +334,7 @@ static void sweep(void *ctx)
         image_child_end(im->sweeper);
         im->sweeper = NULL;
     }
-    close(fd);
+    fd_close(fd);
 }
 
 void images_sweep(struct images *im)

@@ -5,8 +5,6 @@
  * Changes are queued by name and sent as the link accepts them, so a slow reader costs no memory.
  * After an allocation failure, everything is resent a little later.
  */
-#include <unistd.h>
-
 #include "base/str_buffer.h"
 #include "client/controller.h"
 #include "codec/json_index.h"
@@ -14,6 +12,7 @@
 #include "link/disable.h"
 #include "link/role_exit.h"
 #include "port/endpoint_address.h"
+#include "port/fd.h"
 
 #define BY_SERVICE "ingress-service"
 enum { PART_BYTES = 32 * 1024, QUEUED_BYTES = 256 * 1024, AGAIN_MS = 1000 };
@@ -376,7 +375,7 @@ static void linked(void *ctx, int fd)
     struct ingress_feed *f = ctx;
     unlinked(f, 0);
     if (role_link_new(f->env->loop, fd, &handlers, f, &f->link) < 0) {
-        close(fd);
+        fd_close(fd);
         role_exit_fail(f->env, "out of memory for the connection to the ingress process");
     }
     resend_all(f);

@@ -1,11 +1,10 @@
 /* Startup, configuration updates and shutdown of the proxy. See ingress.h. It keeps serving its
  * last configuration while `node` or the API is unavailable. */
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "ingress/ingress_int.h"
 #include "link/role_exit.h"
+#include "port/fd.h"
 
 enum { DRAIN_MS = 4000 }; /* the supervisor waits five seconds */
 
@@ -94,7 +93,7 @@ static void linked(void *ctx, int fd)
         ((struct route_set *)s)->stale = true;
     endpoints_mark(g);
     if (role_link_new(g->loop, fd, &handlers, g, &g->link) < 0) {
-        close(fd);
+        fd_close(fd);
         role_exit_fail(g->env, "out of memory for the connection to the node process");
     }
 }

@@ -1,11 +1,10 @@
 /* The access log (one JSON line per request) and the Prometheus metrics. Counters live in the route
  * sets, so they disappear with their object. */
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/metrics.h"
 #include "codec/time.h"
 #include "ingress/ingress_int.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 #define LOG_FILE "access.log"
@@ -22,10 +21,10 @@ static void flush(void *ctx)
     if (!text.n)
         return;
     bool lost = (l->fd < 0 && file_open_append(l->dir_fd, LOG_FILE, 0600, &l->fd, NULL) < 0) ||
-                write(l->fd, text.p, text.n) != (ssize_t)text.n;
-    if (!lost && lseek(l->fd, 0, SEEK_CUR) > LIMIT_LOG_FILE_BYTES) {
+                fd_write_all(l->fd, text, NULL) < 0;
+    if (!lost && fd_size(l->fd) > LIMIT_LOG_FILE_BYTES) {
         lost = file_rename(l->dir_fd, LOG_FILE, LOG_FILE ".1") < 0;
-        close(l->fd);
+        fd_close(l->fd);
         l->fd = -1;
     }
     if (lost && !l->failing)
@@ -45,8 +44,8 @@ void telemetry_done(struct ingress *g)
 {
     flush(&g->log);
     loop_timer_cancel(g->loop, &g->log.flush);
-    close(g->log.fd);
-    close(g->log.dir_fd);
+    fd_close(g->log.fd);
+    fd_close(g->log.dir_fd);
 }
 
 static void put_text(struct buf *b, const char *name, struct str text)

@@ -1,9 +1,6 @@
 /* See api_client.h. */
 #include "join/api_client.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "base/log.h"
 #include "client/cache.h"
 #include "join/api_search.h"
@@ -13,6 +10,7 @@
 #include "join/name_claim.h"
 #include "join/reverse_tunnel.h"
 #include "link/role_exit.h"
+#include "port/fd.h"
 #include "port/tls.h"
 
 #define SLICES "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
@@ -373,9 +371,9 @@ int api_client_new(struct role_env *env, enum keys_profile profile, const char *
     loop_task_init(&c->learning, slices_synced, c);
     c->learns_cluster = profile == KEYS_NODE_CLIENT && !env->start.with_control;
     bool claims = profile == KEYS_NODE_CLIENT && env->start.join.role != JOIN_NONE;
-    c->claim_dir_fd = claims ? fcntl(env->sockets[ROLE_SOCKET_DIR], F_DUPFD_CLOEXEC, 0) : -1;
-    int rc = claims && c->claim_dir_fd < 0 ? err_set_errno(err, "the node's directory")
-                                           : identity_open(env, &c->identity, err);
+    c->claim_dir_fd = -1;
+    int rc = claims ? fd_duplicate(env->sockets[ROLE_SOCKET_DIR], &c->claim_dir_fd) : 0;
+    rc = rc < 0 ? err_set(err, -rc, "the node's directory: %s", err_text(rc)) : identity_open(env, &c->identity, err);
     if (rc == 0 && (rc = identity_ask(&c->identity, profile, identified, c)) < 0)
         rc = err_set(err, -rc, "%s", err_text(rc));
     if (rc < 0) {
@@ -395,8 +393,7 @@ void api_client_free(struct api_client *c)
     api_search_free(c->search);
     cluster_learner_done(&c->learner);
     name_claim_free(c->claim);
-    if (c->claim_dir_fd >= 0)
-        close(c->claim_dir_fd);
+    fd_close(c->claim_dir_fd);
     if (c->listener)
         cache_unlisten(c->listener);
     reverse_tunnel_free(c->reverse_tunnel);

@@ -126,7 +126,7 @@ static void issued(void *ctx, int rc, struct str pem, const char *message)
         fail(d, message);
         return;
     }
-    rc = join_pair_set(&d->pair, str_of(d->node_digest), pem, d->key, &err);
+    rc = join_pair_set(&d->pair, str_of(d->node_digest), pem, d->key, now_s(d), &err);
     d->key = NULL;
     if (rc < 0) {
         fail(d, err.text);

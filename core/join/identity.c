@@ -1,12 +1,11 @@
 /* See identity.h. Here: which implementation it is, and the one of `keys`. */
 #include "join/identity.h"
 
-#include <unistd.h>
-
 #include "join/identity_share.h"
 #include "join/join.h"
 #include "join/join_files.h"
 #include "join/find.h"
+#include "port/fd.h"
 
 struct by_keys {
     struct role_env *env;
@@ -45,8 +44,7 @@ static void keys_close(void *self)
 {
     struct by_keys *k = self;
     keys_client_free(k->keys);
-    if (k->dir_fd >= 0)
-        close(k->dir_fd);
+    fd_close(k->dir_fd);
     mem_free(k);
 }
 

@@ -1,10 +1,9 @@
 /* See identity_share.h. One message goes over the link: who the node is, and where the API is. */
 #include "join/identity_share.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "port/fd.h"
 
 enum { SHARE_IDENTITY = 1, TAG_CERT = 1, TAG_KEY, TAG_CA, TAG_SERVER, PEM_MOST = 64 * 1024 };
 
@@ -52,8 +51,7 @@ static void give(struct identity_giver *g)
 static void taker_linked(void *ctx, int fd)
 {
     struct identity_giver *g = ctx;
-    if (g->fd >= 0)
-        close(g->fd);
+    fd_close(g->fd);
     g->fd = fd;
     give(g);
 }
@@ -67,8 +65,7 @@ void identity_giver_init(struct identity_giver *g, struct role_env *env)
 void identity_giver_done(struct identity_giver *g)
 {
     role_env_on_link(g->env, ROLE_DNS, NULL, NULL);
-    if (g->fd >= 0)
-        close(g->fd);
+    fd_close(g->fd);
     g->fd = -1;
 }
 
@@ -135,7 +132,7 @@ static void drop_link(struct taker *t)
     if (t->fd < 0)
         return;
     loop_fd_remove(t->env->loop, &t->watch);
-    close(t->fd);
+    fd_close(t->fd);
     t->fd = -1;
 }
 
@@ -163,7 +160,7 @@ static void linked(void *ctx, int fd)
     struct taker *t = ctx;
     drop_link(t);
     if (loop_fd_add(t->env->loop, &t->watch, fd, POLL_IN) < 0)
-        close(fd);
+        fd_close(fd);
     else
         t->fd = fd;
 }

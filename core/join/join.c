@@ -16,14 +16,13 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <time.h>
-#include <unistd.h>
 
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "join/join_info.h"
 #include "join/join_int.h"
 #include "keys/clock_floor.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 enum { RETRY_FIRST_MS = 2000, RETRY_LONGEST_MS = 60 * 1000, DAY_S = 24 * 3600 };
@@ -39,14 +38,19 @@ static const char client_file[] = "client.pem", serving_file[] = "serving.pem";
 
 /* ---- what there is ---- */
 
-bool join_pair_expired(const struct join_pair *p)
+int64_t join_now_s(const struct join *j)
 {
-    return p->until_s <= (int64_t)time(NULL);
+    return loop_realtime_ns(j->env->loop) / 1000000000;
 }
 
-static bool usable(const struct join_pair *p)
+bool join_pair_expired(const struct join *j, const struct join_pair *p)
 {
-    return join_pair_there(p) && !join_pair_expired(p);
+    return p->until_s <= join_now_s(j);
+}
+
+static bool usable(const struct join *j, const struct join_pair *p)
+{
+    return join_pair_there(p) && !join_pair_expired(j, p);
 }
 
 /* When it is to be renewed: with 10 to 30 of 100 parts of its life left, so that nodes which joined
@@ -55,7 +59,7 @@ static bool usable(const struct join_pair *p)
 static int64_t due_s(const struct join *j, const struct join_pair *p)
 {
     int64_t life_s = p->until_s - p->from_s, from_s = p->obtained_s < p->from_s ? p->obtained_s : p->from_s;
-    if (p->obtained_s > (int64_t)time(NULL) + DAY_S)
+    if (p->obtained_s > join_now_s(j) + DAY_S)
         return 0;
     return from_s + life_s - life_s * j->share / 100;
 }
@@ -63,7 +67,7 @@ static int64_t due_s(const struct join *j, const struct join_pair *p)
 static bool is_due(const struct join *j, const struct join_pair *p)
 {
     return loop_now_ms(j->env->loop) >= j->held_until_ms &&
-           (due_s(j, p) <= (int64_t)time(NULL) || (j->signer_id && p->issuer_id != j->signer_id));
+           (due_s(j, p) <= join_now_s(j) || (j->signer_id && p->issuer_id != j->signer_id));
 }
 
 /* A new certificate is due at once if its CA is about to expire, or has just been replaced. */
@@ -125,7 +129,7 @@ static void tell(struct join *j)
     struct keys_identity id = {buf_str(&j->client.cert_pem), buf_str(&j->client.key_pem), buf_str(&j->ca_pem)};
     if (!join_pair_there(&j->client) || !j->server_count)
         return;
-    if (usable(&j->client))
+    if (usable(j, &j->client))
         dns_identity_set(j->dns, &id, j->servers, j->server_count);
     tell_one(j, KEYS_NODE_CLIENT, &j->client);
     tell_one(j, KEYS_KUBELET_SERVING, &j->serving);
@@ -305,9 +309,9 @@ static void plan(void *ctx)
         join_fetch_trust(j);
     else if (is_due(j, &j->client))
         join_request_client(j, JOIN_AS_NODE);
-    else if (usable(&j->client) && j->signer_id && !j->client_accepted) /* the API has responded */
+    else if (usable(j, &j->client) && j->signer_id && !j->client_accepted) /* the API has responded */
         join_check_client(j);
-    else if (usable(&j->client) && serving_wanted(j))
+    else if (usable(j, &j->client) && serving_wanted(j))
         join_request_serving(j);
     else
         rest(j);
@@ -358,7 +362,7 @@ static void addresses_changed(void *self)
 {
     struct join *j = self;
     j->node_ips_only_until_ms = 0;
-    if (usable(&j->client) && !j->request)
+    if (usable(j, &j->client) && !j->request)
         join_next(j);
 }
 
@@ -381,8 +385,7 @@ static void close_join(void *self)
     join_pair_done(&j->serving);
     join_pair_done(&j->fresh);
     buf_done(&j->ca_pem);
-    if (j->dir_fd >= 0)
-        close(j->dir_fd);
+    fd_close(j->dir_fd);
     mem_wipe(j->token, sizeof j->token);
     mem_free(j);
 }
@@ -397,7 +400,7 @@ static int read_token(struct join *j, struct err *err)
     if (fd < 0)
         return 0;
     rc = file_read_fd(fd, text, sizeof text, &n, err);
-    close(fd);
+    fd_close(fd);
     if (rc == 0 && !str_copy(j->token, sizeof j->token, str_make(text, n)))
         rc = err_set(err, E_INVALID, "the token is too long");
     mem_wipe(text, sizeof text);

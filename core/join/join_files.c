@@ -1,8 +1,6 @@
 /* See join_files.h. A pair is one file, so that certificate and key change together. */
 #include "join/join_files.h"
 
-#include <time.h>
-
 #include "base/log.h"
 #include "join/identity_share.h"
 #include "port/file.h"
@@ -45,18 +43,19 @@ static int fill(struct join_pair *p, struct str names, struct str cert_pem, stru
     p->issuer_id = info.issuer_id;
     p->from_s = info.not_before_s;
     p->until_s = info.not_after_s;
-    p->obtained_s = (int64_t)time(NULL);
     buf_append_str(&p->names, names);
     buf_append_str(&p->cert_pem, cert_pem);
     rc = crypto_key_private_pem(p->key, &p->key_pem);
     return rc < 0 || p->names.failed || p->cert_pem.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 
-int join_pair_set(struct join_pair *p, struct str names, struct str cert_pem, struct crypto_key *key, struct err *err)
+int join_pair_set(struct join_pair *p, struct str names, struct str cert_pem, struct crypto_key *key,
+                  int64_t obtained_s, struct err *err)
 {
     struct join_pair fresh;
     join_pair_init(&fresh);
     fresh.key = key;
+    fresh.obtained_s = obtained_s;
     int rc = fill(&fresh, names, cert_pem, err);
     if (rc < 0) {
         join_pair_done(&fresh);
@@ -69,7 +68,7 @@ int join_pair_set(struct join_pair *p, struct str names, struct str cert_pem, st
 
 /* ---- files ---- */
 
-static int parse_pair(struct str text, struct join_pair *p, struct err *err)
+static int parse_pair(struct str text, int64_t obtained_s, struct join_pair *p, struct err *err)
 {
     struct str rest = text, names = STR("");
     struct crypto_key *key;
@@ -81,7 +80,7 @@ static int parse_pair(struct str text, struct join_pair *p, struct err *err)
     if (end < 0)
         return err_set(err, E_SYNTAX, "it holds no private key");
     int rc = crypto_key_parse(str_make(rest.p + end, rest.n - (size_t)end), &key, err);
-    return rc < 0 ? rc : join_pair_set(p, names, str_make(rest.p, (size_t)end), key, err);
+    return rc < 0 ? rc : join_pair_set(p, names, str_make(rest.p, (size_t)end), key, obtained_s, err);
 }
 
 void join_files_read_pair(int dir_fd, const char *file, struct join_pair *p)
@@ -93,12 +92,10 @@ void join_files_read_pair(int dir_fd, const char *file, struct join_pair *p)
         return;
     int rc = secret_file_read(dir_fd, file, text, JOIN_PEM_MOST, &n, &err);
     if (rc == 0)
-        rc = parse_pair(str_make(text, n), p, &err);
+        rc = parse_pair(str_make(text, n), file_time(dir_fd, file), p, &err);
     mem_wipe(text, JOIN_PEM_MOST);
     if (rc < 0)
         log_warn("this node's %s is invalid: %s", file, err.text);
-    else
-        p->obtained_s = file_time(dir_fd, file);
 }
 
 int join_files_write_pair(int dir_fd, const char *file, const struct join_pair *p, struct err *err)

@@ -35,7 +35,7 @@ void join_pair_done(struct join_pair *p);
 bool join_pair_there(const struct join_pair *p);
 /* Takes key over, also on failure. -E_INVALID when the certificate is not of that key. */
 int join_pair_set(struct join_pair *p, struct str names, struct str cert_pem, struct crypto_key *key,
-                  struct err *err) MUST_CHECK;
+                  int64_t obtained_s, struct err *err) MUST_CHECK;
 
 /* What is malformed is told in the log and taken for absent. */
 void join_files_read_pair(int dir_fd, const char *file, struct join_pair *p);

@@ -67,7 +67,8 @@ int join_connect(struct join *j, enum join_as as, const struct join_pair *pair, 
 void join_serving_names(const struct join *j, char text[JOIN_NAMES]);
 size_t join_serving_addrs(const struct join *j, struct net_addr ret_addrs[MACHINE_MAX_ADDRS]);
 void join_tell_again(struct join *j); /* a certificate or the trust bundle has changed */
-bool join_pair_expired(const struct join_pair *p);
+int64_t join_now_s(const struct join *j);
+bool join_pair_expired(const struct join *j, const struct join_pair *p);
 void join_next(struct join *j);
 void join_found_cluster(struct join *j);
 void join_again(struct join *j, const char *fmt, ...) PRINTF_LIKE(2, 3);

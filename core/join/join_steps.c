@@ -53,7 +53,7 @@ void join_find_cluster(struct join *j)
 
 static bool renews_expired(const struct join *j)
 {
-    return !j->by_token && join_pair_there(&j->client) && join_pair_expired(&j->client);
+    return !j->by_token && join_pair_there(&j->client) && join_pair_expired(j, &j->client);
 }
 
 static void say_expired(struct join *j, const char *remedy, const char *name)
@@ -142,7 +142,7 @@ static void client_granted(void *ctx, int rc, struct str pem, const char *messag
             buf_clear(&j->ca_pem);
         }
         join_again(j, "certificate of the node%s: %s", renews_expired(j) ? ", which has expired" : "", message);
-    } else if (join_pair_set(&j->fresh, STR(""), pem, j->key, &err) < 0) {
+    } else if (join_pair_set(&j->fresh, STR(""), pem, j->key, join_now_s(j), &err) < 0) {
         j->key = NULL;
         failed(j, "certificate of the node", &err);
     } else {
@@ -210,7 +210,7 @@ static void serving_granted(void *ctx, int rc, struct str pem, const char *messa
         join_again(j, "certificate of the kubelet's port: %s", message);
         return;
     }
-    rc = join_pair_set(&j->serving, str_of(j->names), pem, j->key, &err);
+    rc = join_pair_set(&j->serving, str_of(j->names), pem, j->key, join_now_s(j), &err);
     j->key = NULL;
     if (rc < 0)
         failed(j, "certificate of the kubelet's port", &err);

@@ -1,10 +1,9 @@
 /* See disk_key.h. */
 #include "keys/disk_key.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "keys/disk_passphrase.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 static const char *const copies[] = {DISK_KEY_DIR "/sealed", DISK_KEY_DIR "/copy"};
@@ -83,8 +82,9 @@ static int make_directory(int data_fd, struct err *err)
     if (rc < 0)
         return rc;
     file_reserve_spare(fd, (uid_t)-1);
-    close(fd);
-    return fsync(data_fd) < 0 ? err_set_errno(err, DISK_KEY_DIR ": sync") : 0;
+    fd_close(fd);
+    rc = fd_sync(data_fd, err);
+    return rc < 0 ? err_wrap(err, rc, DISK_KEY_DIR) : 0;
 }
 
 /* What is stored has been through the TPM, so that it is known to come back. */

@@ -2,10 +2,10 @@
 #include "keys/keys_backup.h"
 
 #include <string.h>
-#include <unistd.h>
 
 #include "link/start_msg.h"
 #include "keys/key_bundle.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 enum { STACK_BYTES = 256 * 1024 };
@@ -27,7 +27,7 @@ int keys_backup_open(struct keys_backup *b, int fd, struct err *err)
         return 0;
     char *room = buf_reserve(&b->passphrase, CONFIG_PASSPHRASE);
     int rc = room ? file_read_fd(fd, room, CONFIG_PASSPHRASE, &n, err) : err_set(err, E_NOMEM, "out of memory");
-    close(fd);
+    fd_close(fd);
     if (rc < 0)
         return err_wrap(err, rc, "the passphrase of backups");
     buf_commit(&b->passphrase, n);

@@ -1,12 +1,11 @@
 /* See keys_client.h. What was asked stays in a list until answered; a new link gets all of it. */
 #include "keys/keys_client.h"
 
-#include <unistd.h>
-
 #include "base/assert.h"
 #include "base/log.h"
 #include "keys/hand_over.h"
 #include "keys/keys_backup.h"
+#include "port/fd.h"
 
 enum { PEM_MOST = 64 * 1024, SIGN_WAITING = 256, INFO_ID = 1, IDENTITY_ID = 16, SIGN_ID = 1024 };
 
@@ -235,7 +234,7 @@ static void readable(void *ctx, unsigned events)
             return;
         if (rc < 0) { /* keys has ended; the next link comes with its successor */
             loop_fd_remove(k->env->loop, &k->watch);
-            close(k->fd);
+            fd_close(k->fd);
             k->fd = -1;
             return;
         }
@@ -276,11 +275,11 @@ static void linked(void *ctx, int fd)
     struct sign *s;
     if (k->fd >= 0) {
         loop_fd_remove(k->env->loop, &k->watch);
-        close(k->fd);
+        fd_close(k->fd);
         k->fd = -1;
     }
     if (loop_fd_add(k->env->loop, &k->watch, fd, POLL_IN) < 0) {
-        close(fd);
+        fd_close(fd);
         return;
     }
     k->fd = fd;
@@ -321,7 +320,7 @@ void keys_client_free(struct keys_client *k)
     role_env_on_link(k->env, ROLE_KEYS, NULL, NULL);
     if (k->fd >= 0) {
         loop_fd_remove(k->env->loop, &k->watch);
-        close(k->fd);
+        fd_close(k->fd);
     }
     LIST_EACH_SAFE(s, next, &k->signs, link) {
         list_remove(&s->link);

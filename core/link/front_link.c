@@ -11,8 +11,6 @@
  */
 #include "link/front_link.h"
 
-#include <sys/socket.h>
-
 #include "base/arena.h"
 #include "base/field.h"
 #include "base/log.h"
@@ -21,6 +19,7 @@
 #include "codec/json.h"
 #include "link/imsg_tail.h"
 #include "port/crypto.h"
+#include "port/message_socket.h"
 #include "wire/client_pool.h"
 
 /* Bodies of requests that nobody has looked at yet, all clients together: who they are from is
@@ -633,7 +632,7 @@ int front_link_new(struct loop *l, int fd, const struct front_link_handlers *han
         return rc;
     }
     /* With less, which net.core.wmem_max may impose, wide streams only wait more often. */
-    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){FRONT_WIDE_WINDOW_BYTES}, sizeof(int));
+    message_socket_set_send_buffer(fd, FRONT_WIDE_WINDOW_BYTES);
     *ret_link = k;
     return 0;
 }

@@ -1,14 +1,11 @@
 /* Messages between roles. See imsg.h. Nothing here allocates. */
 #include "link/imsg.h"
 
-#include <errno.h>
-#include <sys/socket.h>
-#include <sys/uio.h>
-#include <unistd.h>
-
 #include "base/field.h"
 #include "link/imsg_tail.h"
 #include "link/imsg_lossy.h"
+#include "port/fd.h"
+#include "port/message_socket.h"
 
 enum { VERSION = 1, HEADER = 8 };
 
@@ -116,13 +113,8 @@ void imsg_close_fds(struct imsg_in *m)
 {
     int fd;
     while ((fd = imsg_take_fd(m)) >= 0)
-        close(fd);
+        fd_close(fd);
 }
-
-union control {
-    struct cmsghdr head;
-    char space[CMSG_SPACE(sizeof(int) * LIMIT_IMSG_FDS)];
-};
 
 int imsg_send(int sock, const struct imsg_out *m)
 {
@@ -131,72 +123,25 @@ int imsg_send(int sock, const struct imsg_out *m)
 
 int imsg_send_with_tail(int sock, const struct imsg_out *m, struct str tail)
 {
-    union control control;
-    struct iovec iov[] = {{m->p, m->n}, {(char *)tail.p, tail.n}};
-    struct msghdr h = {.msg_iov = iov, .msg_iovlen = tail.n ? 2 : 1};
     if (m->failed)
         return -E_TOO_LARGE;
-    if (m->fd_count) {
-        memset(&control, 0, sizeof control);
-        h.msg_control = control.space;
-        h.msg_controllen = CMSG_SPACE(sizeof(int) * m->fd_count);
-        struct cmsghdr *c = CMSG_FIRSTHDR(&h);
-        c->cmsg_level = SOL_SOCKET;
-        c->cmsg_type = SCM_RIGHTS;
-        c->cmsg_len = CMSG_LEN(sizeof(int) * m->fd_count);
-        memcpy(CMSG_DATA(c), m->fds, sizeof(int) * m->fd_count);
-    }
-    ssize_t n;
-    do
-        n = sendmsg(sock, &h, MSG_NOSIGNAL);
-    while (n < 0 && errno == EINTR);
-    return n < 0 ? -err_from_errno(errno) : 0;
-}
-
-static void take_fds(struct msghdr *h, struct imsg_in *m)
-{
-    for (struct cmsghdr *c = CMSG_FIRSTHDR(h); c; c = CMSG_NXTHDR(h, c)) {
-        if (c->cmsg_level != SOL_SOCKET || c->cmsg_type != SCM_RIGHTS)
-            continue;
-        size_t count = (c->cmsg_len - CMSG_LEN(0)) / sizeof(int);
-        for (size_t i = 0; i < count; i++) {
-            int fd;
-            memcpy(&fd, CMSG_DATA(c) + i * sizeof fd, sizeof fd);
-            if (m->fd_count < LIMIT_IMSG_FDS)
-                m->fds[m->fd_count++] = fd;
-            else
-                close(fd);
-        }
-    }
+    return message_socket_send(sock, str_make(m->p, m->n), tail, m->fds, m->fd_count);
 }
 
 static int receive(int sock, void *buffer, size_t size, bool lossy, struct imsg_in *ret_m)
 {
-    union control control;
-    struct iovec iov = {buffer, size};
-    struct msghdr h = {.msg_iov = &iov,
-                       .msg_iovlen = 1,
-                       .msg_control = control.space,
-                       .msg_controllen = sizeof control.space};
     struct imsg_in m = {0};
-    ssize_t n;
-
-    /* If the peer left a message unread, Linux reports ECONNRESET once, ahead of what it sent. */
-    do
-        n = recvmsg(sock, &h, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
-    while (n < 0 && (errno == EINTR || errno == ECONNRESET));
-    if (n < 0)
-        return -err_from_errno(errno);
-    if (n == 0)
-        return -E_CLOSED;
-    take_fds(&h, &m);
-    if (lossy && h.msg_flags & MSG_CTRUNC) {
+    struct received_message got;
+    int rc = message_socket_receive(sock, buffer, size, m.fds, &got);
+    if (rc < 0)
+        return rc;
+    m.fd_count = got.fd_count;
+    if (got.fds_truncated) {
         imsg_close_fds(&m);
         m.fd_count = 0;
-        h.msg_flags &= ~MSG_CTRUNC;
     }
-    int rc =
-        h.msg_flags & (MSG_TRUNC | MSG_CTRUNC) ? -E_TOO_LARGE : imsg_parse(&m, buffer, (size_t)n);
+    rc = got.truncated || (got.fds_truncated && !lossy) ? -E_TOO_LARGE
+                                                        : imsg_parse(&m, buffer, got.size_bytes);
     if (rc < 0) {
         imsg_close_fds(&m);
         return rc;

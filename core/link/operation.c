@@ -1,28 +1,19 @@
 /* The caller's side of privileged operations. See operation.h. */
 #include "link/operation.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
+#include "port/fd.h"
 #include "port/file.h"
 
 enum { ARENA_MAX_BYTES = 32 * OPERATION_JSON_MAX_BYTES };
 
 int operation_read_json(struct arena *a, int fd, struct json **ret_root, struct err *err)
 {
-    struct stat st;
-    size_t n;
-    if (fstat(fd, &st) < 0)
-        return err_set_errno(err, "operation data");
-    if (!S_ISREG(st.st_mode) || st.st_size > OPERATION_JSON_MAX_BYTES)
+    struct str text;
+    const int rc = fd_read_all(fd, OPERATION_JSON_MAX_BYTES, a, &text, err);
+    if (rc == -E_BAD_REQUEST || rc == -E_TOO_LARGE)
         return err_set(err, E_TOO_LARGE, "operation data must be a file of at most %d bytes",
                        OPERATION_JSON_MAX_BYTES);
-    size_t size = (size_t)st.st_size + 2;
-    char *text = arena_alloc(a, size);
-    if (!text)
-        return err_set(err, E_NOMEM, "operation data: out of memory");
-    int rc = file_read_fd(fd, text, size, &n, err);
-    return rc < 0 ? rc : json_parse(a, str_make(text, n), NULL, ret_root, err);
+    return rc < 0 ? err_wrap(err, rc, "operation data") : json_parse(a, text, NULL, ret_root, err);
 }
 
 int operation_write_json(const struct json *root, int *ret_fd, struct err *err)
@@ -67,7 +58,7 @@ static int request(void *self, enum machine_operation operation, const struct js
     if (fd >= 0)
         imsg_put_fd(&m, fd);
     rc = imsg_send(c->env->control_fd, &m);
-    close(arguments_fd);
+    fd_close(arguments_fd);
     if (rc == 0)
         *p = (struct operation_pending){.id = c->last_id, .done = done, .ctx = ctx};
     return rc;
@@ -98,8 +89,7 @@ static int read_response(struct arena *a, struct imsg_in *m, struct json **ret_b
         return err_set(err, (int)code, "%.*s", (int)text.n, text.p);
     int fd = imsg_take_fd(m);
     int rc = operation_read_json(a, fd, ret_body, err);
-    if (fd >= 0)
-        close(fd);
+    fd_close(fd);
     return rc;
 }
 

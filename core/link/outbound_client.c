@@ -1,17 +1,15 @@
 /* See outbound_client.h. */
 #include "link/outbound_client.h"
 
-#include <errno.h>
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "codec/json_format.h"
 #include "link/cluster_net.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "wire/http/http_proxy.h"
 
-enum { READ_BYTES = 16 * 1024, ARENA_BYTES = 8 * OUTBOUND_SETTINGS_BYTES };
+enum { ARENA_BYTES = 8 * OUTBOUND_SETTINGS_BYTES };
 enum file { HOSTS, RESOLV_CONF, ROOTS, FILES };
 
 static const char *const file_names[FILES] = {"/etc/hosts", "/etc/resolv.conf", "the CA bundle"};
@@ -25,21 +23,6 @@ struct outbound_client {
     int fds[FILES]; /* or -E_* */
     bool warned[FILES];
 };
-
-/* With pread, since other processes share the descriptor's offset. */
-static int read_all(int fd, struct buf *out)
-{
-    char bytes[READ_BYTES];
-    for (off_t at = 0;;) {
-        ssize_t n = pread(fd, bytes, sizeof bytes, at);
-        if (n <= 0)
-            return n < 0 ? -err_from_errno(errno) : 0;
-        buf_append(out, bytes, (size_t)n);
-        if (out->failed)
-            return -E_TOO_LARGE;
-        at += n;
-    }
-}
 
 /* ---- settings ---- */
 
@@ -100,7 +83,7 @@ static int read_socket(const struct role_env *env, enum role_socket which, struc
     if (env->sockets[which] < 0)
         return 0;
     buf_init(&text, OUTBOUND_SETTINGS_BYTES);
-    int rc = read_all(env->sockets[which], &text);
+    int rc = fd_read_to_buf(env->sockets[which], &text, NULL);
     rc = rc < 0 ? err_set(err, -rc, "%s", err_text(rc))
                 : json_parse(a, buf_str(&text), NULL, ret_json, err);
     return rc < 0 ? err_wrap(err, rc, "the proxy settings") : 0;
@@ -182,9 +165,9 @@ static int read_file(struct outbound_client *c, enum file which, struct buf *out
         c->warned[which] = true;
         return 0;
     }
-    int rc = read_all(fd, out);
+    int rc = fd_read_to_buf(fd, out, NULL);
     if (!c->child)
-        close(fd);
+        fd_close(fd);
     return rc < 0 ? err_set(err, -rc, "cannot read %s: %s", file_names[which], err_text(rc)) : 1;
 }
 
@@ -317,8 +300,7 @@ void outbound_client_free(struct outbound_client *c)
         return;
     url_client_free(c->urls);
     for (enum file f = 0; f < FILES; f++)
-        if (c->fds[f] >= 0)
-            close(c->fds[f]);
+        fd_close(c->fds[f]);
     mem_free(c);
 }
 

@@ -3,14 +3,13 @@
 #include "base/str_buffer.h"
 #include "link/role_env.h"
 
-#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/log.h"
 #include "base/mem.h"
 #include "link/outbound_client.h"
+#include "port/fd.h"
 
 static void take_link(struct role_env *env, struct imsg_in *m)
 {
@@ -19,11 +18,10 @@ static void take_link(struct role_env *env, struct imsg_in *m)
     if (fd < 0)
         return;
     if (!imsg_get_u64(m, TAG_PEER, &peer) || peer >= ROLE__COUNT) {
-        close(fd);
+        fd_close(fd);
         return;
     }
-    if (env->links[peer].fd >= 0)
-        close(env->links[peer].fd);
+    fd_close(env->links[peer].fd);
     env->links[peer].fd = fd;
     loop_defer(env->loop, &env->deliver);
 }
@@ -35,7 +33,7 @@ static void take_socket(struct role_env *env, struct imsg_in *m)
     if (fd < 0)
         return;
     if (!imsg_get_u64(m, TAG_SOCKET, &which) || which >= ROLE_SOCKET__COUNT || env->sockets[which] >= 0)
-        close(fd);
+        fd_close(fd);
     else
         env->sockets[which] = fd;
 }
@@ -134,9 +132,8 @@ static void readable(void *ctx, unsigned events)
 static int wait_for_start(struct role_env *env, struct err *err)
 {
     for (;;) {
-        struct pollfd p = {.fd = env->control_fd, .events = POLLIN};
         struct imsg_in m;
-        if (poll(&p, 1, 30000) <= 0)
+        if (fd_wait_readable(env->control_fd, 30000) < 0)
             return err_set(err, E_TIMEOUT, "timed out waiting for the supervisor");
         int rc = imsg_recv(env->control_fd, env->buffer, LIMIT_IMSG_BYTES, &m);
         if (rc == -E_AGAIN)
@@ -177,11 +174,9 @@ void role_env_close(struct role_env *env)
 {
     outbound_client_free(env->outbound);
     for (int i = 0; i < ROLE__COUNT; i++)
-        if (env->links[i].fd >= 0)
-            close(env->links[i].fd);
+        fd_close(env->links[i].fd);
     for (int i = 0; i < ROLE_SOCKET__COUNT; i++)
-        if (env->sockets[i] >= 0)
-            close(env->sockets[i]);
+        fd_close(env->sockets[i]);
     if (env->loop) {
         loop_fd_remove(env->loop, &env->control);
         loop_task_cancel(&env->deliver);

@@ -5,12 +5,11 @@
  */
 #include "link/role_link.h"
 
-#include <unistd.h>
-
 #include "base/assert.h"
 #include "base/field.h"
 #include "link/imsg_tail.h"
 #include "link/imsg_lossy.h"
+#include "port/fd.h"
 
 enum { QUEUE_MAX = 64 * 1024 * 1024, MESSAGES_A_TURN = 64, SMALL_BATCH = 4096 };
 /* After this much the turn ends, so that what the handlers have written leaves before more piles up. */
@@ -47,8 +46,7 @@ void role_link_free(struct role_link *k)
     loop_fd_remove(k->loop, &k->fd);
     loop_task_cancel(&k->broken);
     loop_task_cancel(&k->send);
-    if (fd >= 0)
-        close(fd);
+    fd_close(fd);
     buf_done(&k->queue);
     if (!k->inside)
         destroy(k);

@@ -1,12 +1,10 @@
 /* See runtime_channel.h. */
 #include "link/runtime_channel.h"
 
-#include <fcntl.h>
-#include <sys/mman.h>
-#include <unistd.h>
-
 #include "base/field.h"
 #include "link/runtime_msg.h"
+#include "port/fd.h"
+#include "port/file.h"
 
 enum { INLINE_MAX = LIMIT_IMSG_BYTES - 64, HEADER = 8 };
 
@@ -24,7 +22,7 @@ static void free_parked(struct parked *p)
 {
     list_remove(&p->link);
     for (unsigned i = 0; i < p->fd_count; i++)
-        close(p->fds[i]);
+        fd_close(p->fds[i]);
     mem_free(p->body);
     mem_free(p);
 }
@@ -37,18 +35,14 @@ static int load_bulk(struct runtime_channel *c, struct imsg_in *m, uint64_t size
     int fd = imsg_take_fd(m);
     int rc = fd >= 0 && size <= RUNTIME_BODY_MAX ? 0 : -E_SYNTAX;
     buf_clear(&c->bulk);
-    for (size_t at = 0; rc == 0 && at < size;) {
-        char *p = buf_reserve(&c->bulk, size - at);
-        ssize_t n = p ? pread(fd, p, size - at, (off_t)at) : 0;
-        if (n <= 0)
+    if (rc == 0 && size) {
+        char *p = buf_reserve(&c->bulk, size);
+        if (p && fd_read_at(fd, 0, p, size) == (ssize_t)size)
+            buf_commit(&c->bulk, size);
+        else
             rc = p ? -E_SYNTAX : -E_NOMEM;
-        else {
-            buf_commit(&c->bulk, (size_t)n);
-            at += (size_t)n;
-        }
     }
-    if (fd >= 0)
-        close(fd);
+    fd_close(fd);
     m->fields = buf_str(&c->bulk);
     return rc;
 }
@@ -93,17 +87,11 @@ static int send_now(struct runtime_channel *c, uint16_t type, uint32_t id, struc
                     unsigned fd_count)
 {
     struct imsg_out m;
-    int memory = -1, rc = 0;
+    int memory = -1, rc;
     imsg_begin(&m, c->buffer, LIMIT_IMSG_BYTES, type, id);
     if (body.n > INLINE_MAX) {
-        memory = memfd_create("message", MFD_CLOEXEC);
-        for (size_t at = 0; memory >= 0 && at < body.n && rc == 0;) {
-            ssize_t n = write(memory, body.p + at, body.n - at);
-            rc = n <= 0 ? -E_NO_SPACE : 0;
-            at += n > 0 ? (size_t)n : 0;
-        }
-        if (memory < 0)
-            return -E_LIMIT;
+        if ((rc = file_memory("message", body, &memory, NULL)) < 0)
+            return rc;
         imsg_put_u64(&m, RT_BULK, body.n);
         imsg_put_fd(&m, memory);
     } else if (body.n) { /* the body is laid out as the fields of a message are */
@@ -112,10 +100,8 @@ static int send_now(struct runtime_channel *c, uint16_t type, uint32_t id, struc
     }
     for (unsigned i = 0; i < fd_count; i++)
         imsg_put_fd(&m, fds[i]);
-    if (rc == 0)
-        rc = role_link_send(c->link, &m);
-    if (memory >= 0)
-        close(memory);
+    rc = role_link_send(c->link, &m);
+    fd_close(memory);
     return rc;
 }
 
@@ -128,10 +114,9 @@ static int park(struct runtime_channel *c, uint16_t type, uint32_t id, struct st
     list_push_back(&c->waiting, &p->link);
     p->body = mem_dup(body.n ? body.p : "", body.n ? body.n : 1);
     for (unsigned i = 0; p->body && i < n; i++) {
-        int fd = fcntl(fds[i], F_DUPFD_CLOEXEC, 0);
-        if (fd < 0)
+        if (fd_duplicate(fds[i], &p->fds[i]) < 0)
             break;
-        p->fds[p->fd_count++] = fd;
+        p->fd_count++;
     }
     if (p->body && p->fd_count == n)
         return 0;

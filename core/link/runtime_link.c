@@ -1,11 +1,10 @@
 /* See runtime_link.h. */
 #include "link/runtime_link.h"
 
-#include <unistd.h>
-
 #include "link/runtime_channel.h"
 #include "link/runtime_msg.h"
 #include "port/check_socket.h"
+#include "port/fd.h"
 
 enum { ARENA_BYTES = 32 * 1024 * 1024 };
 enum call_kind { CALL_DONE, CALL_STREAMS, CALL_IMAGE, CALL_USAGE, CALL_ROOM, CALL_DISK_SPACE };
@@ -563,7 +562,7 @@ static void op_image_load(void *self, int fd, runtime_image_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
     call_image(l, begin(l, CALL_IMAGE, ctx), RUNTIME_IMAGE_LOAD, fd, done, ctx);
-    close(fd);
+    fd_close(fd);
 }
 
 static void op_usage(void *self, const char *id, runtime_usage_fn *done, void *ctx)

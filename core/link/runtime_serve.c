@@ -1,12 +1,11 @@
 /* See runtime_serve.h. */
 #include "link/runtime_serve.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "link/runtime_channel.h"
 #include "link/runtime_msg.h"
 #include "port/check_socket.h"
+#include "port/fd.h"
 
 enum { ARENA_BYTES = 64 * 1024 * 1024 };
 
@@ -91,7 +90,7 @@ static void streams_done(void *ctx, const struct runtime_result *r, const struct
     } else if (s && s->session)
         c->s->rt.ops->session_close(c->s->rt.self, s->session);
     while (n)
-        close(fds[--n]);
+        fd_close(fds[--n]);
     end_call(c);
 }
 

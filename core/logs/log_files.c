@@ -1,13 +1,9 @@
 /* See log_files.h. */
 #include "logs/log_files.h"
 
-#include <dirent.h>
-#include <errno.h>
-#include <stdio.h>
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "base/str_buffer.h"
+#include "port/disk_dir.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 #define CURRENT "console"
@@ -55,44 +51,47 @@ static int64_t number_of(const char *name, struct str *ret_suffix)
     return number;
 }
 
-static DIR *open_listing(const struct log_files *f)
+struct listing {
+    int dir_fd;
+    int64_t latest;
+};
+
+/* A directory that cannot be read counts as empty. */
+static void list_files(struct listing *l, int (*visit)(void *listing, const char *name))
 {
-    int fd;
-    if (file_open_dir(f->dir_fd, ".", &fd, NULL) < 0)
-        return NULL;
-    DIR *dir = fdopendir(fd);
-    if (!dir)
-        close(fd);
-    return dir;
+    struct disk dir;
+    if (disk_dir_open(l->dir_fd, &dir) < 0)
+        return;
+    dir.ops->list(dir.ctx, visit, l);
+    dir.ops->done(dir.ctx);
+}
+
+static int note_latest(void *listing, const char *name)
+{
+    struct listing *l = listing;
+    struct str suffix = STR("");
+    const int64_t number = number_of(name, &suffix);
+    if (number > l->latest && str_is(suffix, suffixes[NEWER]))
+        l->latest = number;
+    return 0;
 }
 
 /* 0: there is no earlier boot. */
 static int64_t latest_number(const struct log_files *f)
 {
-    DIR *dir = open_listing(f);
-    int64_t latest = 0;
-    for (struct dirent *entry; dir && (entry = readdir(dir));) {
-        struct str suffix;
-        int64_t number = number_of(entry->d_name, &suffix);
-        if (number > latest && str_is(suffix, suffixes[NEWER]))
-            latest = number;
-    }
-    if (dir)
-        closedir(dir);
-    return latest;
+    struct listing l = {.dir_fd = f->dir_fd};
+    list_files(&l, note_latest);
+    return l.latest;
 }
 
-static void remove_oldest(const struct log_files *f, int64_t latest)
+static int remove_if_old(void *listing, const char *name)
 {
-    DIR *dir = open_listing(f);
-    for (struct dirent *entry; dir && (entry = readdir(dir));) {
-        struct str suffix;
-        int64_t number = number_of(entry->d_name, &suffix);
-        if (number && number <= latest - LOG_EARLIER_BOOTS_MAX)
-            (void)!file_remove(f->dir_fd, entry->d_name); /* the next boot tries again */
-    }
-    if (dir)
-        closedir(dir);
+    const struct listing *l = listing;
+    struct str suffix;
+    const int64_t number = number_of(name, &suffix);
+    if (number && number <= l->latest - LOG_EARLIER_BOOTS_MAX)
+        (void)!file_remove(l->dir_fd, name); /* the next boot tries again */
+    return 0;
 }
 
 static bool is_of_earlier_boot(const struct log_files *f, int file)
@@ -101,8 +100,8 @@ static bool is_of_earlier_boot(const struct log_files *f, int file)
     int fd;
     if (file_open(f->dir_fd, name_of(0, file).text, &fd, NULL) < 0)
         return false;
-    ssize_t n = pread(fd, found, sizeof found, 0);
-    close(fd);
+    ssize_t n = fd_read_at(fd, 0, found, sizeof found);
+    fd_close(fd);
     return n > 0 && !str_starts(str_make(found, (size_t)n), header_of(f, expected));
 }
 
@@ -118,13 +117,13 @@ static int move_aside(const struct log_files *f, struct err *err)
     int fd, rc = file_open_append(f->dir_fd, name_of(0, NEWER).text, 0600, &fd, err);
     if (rc < 0)
         return rc;
-    close(fd);
+    fd_close(fd);
     for (int file = OLDER; file <= NEWER; file++) {
         rc = file_rename(f->dir_fd, name_of(0, file).text, name_of(number, file).text);
         if (rc < 0 && rc != -E_NOT_FOUND)
             return err_set(err, -rc, "rename %s: %s", name_of(0, file).text, err_text(rc));
     }
-    remove_oldest(f, number);
+    list_files(&(struct listing){f->dir_fd, number}, remove_if_old);
     return 0;
 }
 
@@ -133,7 +132,7 @@ static int open_current(struct log_files *f, struct err *err)
     int rc = file_open_append(f->dir_fd, name_of(0, NEWER).text, 0600, &f->fd, err);
     if (rc < 0)
         return rc;
-    off_t end = lseek(f->fd, 0, SEEK_END);
+    const int64_t end = fd_size(f->fd);
     f->size_bytes = end > 0 ? (size_t)end : 0;
     return 0;
 }
@@ -146,8 +145,7 @@ void log_files_init(struct log_files *f, int dir_fd, struct str boot_id)
 
 void log_files_done(struct log_files *f)
 {
-    if (f->fd >= 0)
-        close(f->fd);
+    fd_close(f->fd);
     f->fd = -1;
 }
 
@@ -173,16 +171,13 @@ int log_files_open(struct log_files *f, int64_t *ret_sequence, struct err *err)
 
 static int write_whole(struct log_files *f, struct str text, struct err *err)
 {
-    ssize_t n = write(f->fd, text.p, text.n);
-    if (n == (ssize_t)text.n) {
+    const int rc = fd_write_all(f->fd, text, err);
+    if (rc == 0) {
         f->size_bytes += text.n;
         return 0;
     }
-    if (n >= 0)
-        errno = ENOSPC;
-    int rc = err_set_errno(err, "write %s", name_of(0, NEWER).text);
-    (void)!ftruncate(f->fd, (off_t)f->size_bytes);
-    return rc;
+    (void)!fd_truncate(f->fd, (int64_t)f->size_bytes);
+    return err_wrap(err, rc, "%s", name_of(0, NEWER).text);
 }
 
 int log_files_append(struct log_files *f, struct str lines, struct err *err)
@@ -203,9 +198,8 @@ int log_files_append(struct log_files *f, struct str lines, struct err *err)
 
 int log_files_sync(struct log_files *f, struct err *err)
 {
-    if (f->fd < 0 || fdatasync(f->fd) == 0)
-        return 0;
-    return err_set_errno(err, "sync %s", name_of(0, NEWER).text);
+    const int rc = f->fd < 0 ? 0 : fd_sync(f->fd, err);
+    return rc < 0 ? err_wrap(err, rc, "%s", name_of(0, NEWER).text) : 0;
 }
 
 int log_files_add_panic(struct log_files *f, struct str text, int64_t time_s, struct err *err)
@@ -234,17 +228,17 @@ unsigned log_files_earlier_boots(const struct log_files *f)
 int log_file_read_tail(int fd, size_t max_bytes, struct arena *a, struct str *ret_text,
                        struct err *err)
 {
-    struct stat st;
-    if (fstat(fd, &st) < 0)
-        return err_set_errno(err, "stat");
-    size_t size = (size_t)st.st_size < max_bytes ? (size_t)st.st_size : max_bytes;
-    off_t from = st.st_size - (off_t)size;
+    const int64_t end = fd_size(fd);
+    if (end < 0)
+        return err_set(err, (int)-end, "stat: %s", err_text((int)end));
+    size_t size = (size_t)end < max_bytes ? (size_t)end : max_bytes;
+    off_t from = end - (off_t)size;
     char *bytes = arena_alloc(a, size + 1);
     if (!bytes)
         return err_set(err, E_NOMEM, "out of memory");
-    ssize_t n = pread(fd, bytes, size, from);
+    ssize_t n = fd_read_at(fd, from, bytes, size);
     if (n < 0)
-        return err_set_errno(err, "read");
+        return err_set(err, (int)-n, "read: %s", err_text((int)n));
     while (n > 0 && bytes[n - 1] != '\n')
         n--;
     struct str text = str_make(bytes, (size_t)n);
@@ -265,7 +259,7 @@ static int read_part(const struct log_files *f, int64_t number, int file, struct
     if (rc < 0)
         return rc;
     rc = log_file_read_tail(fd, LOG_FILE_MAX_BYTES, a, &part->text, err);
-    close(fd);
+    fd_close(fd);
     if (rc < 0)
         return err_wrap(err, rc, "%s", name.text);
     part->format = file == PANIC ? LOG_FORMAT_PSTORE : LOG_FORMAT_STORED;

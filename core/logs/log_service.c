@@ -1,10 +1,8 @@
 /* See log_service.h. */
 #include "logs/log_service.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "logs/log_query.h"
+#include "port/fd.h"
 #include "wire/http/http_status.h"
 
 #define LOGS "/logs"
@@ -37,8 +35,7 @@ enum log_route log_service_route(struct str path)
 static void response_free(struct log_response *r)
 {
     list_remove(&r->link);
-    if (r->fd >= 0)
-        close(r->fd);
+    fd_close(r->fd);
     arena_done(&r->arena);
     mem_free(r);
 }
@@ -63,7 +60,7 @@ static void send_more(struct log_response *r)
     while (r->sent_bytes < r->size_bytes) {
         if (http_reply_unsent(r->http) > CONN_LOW)
             return;
-        ssize_t n = pread(r->fd, piece, sizeof piece, r->sent_bytes);
+        ssize_t n = fd_read_at(r->fd, r->sent_bytes, piece, sizeof piece);
         if (n <= 0) {
             http_reply_abort(r->http);
             finish(r);
@@ -79,7 +76,6 @@ static void send_more(struct log_response *r)
 static void operation_done(void *ctx, const struct operation_result *result)
 {
     struct log_response *r = ctx;
-    struct stat st;
     r->fd = result->fd;
     r->state = SENDING;
     loop_defer(r->service->loop, &r->service->dispatch);
@@ -87,13 +83,12 @@ static void operation_done(void *ctx, const struct operation_result *result)
         response_free(r);
     } else if (result->rc < 0) {
         fail(r, result->rc, result->message);
-    } else if (fstat(r->fd, &st) < 0) {
+    } else if ((r->size_bytes = fd_size(r->fd)) < 0) {
         fail(r, -E_INTERNAL, "the operation returned no file");
     } else {
         const struct http_header headers[] = {{STR("content-type"), str_of(r->content_type)},
                                               {STR("x-content-type-options"), STR("nosniff")}};
-        r->size_bytes = st.st_size;
-        http_reply(r->http, 200, headers, sizeof headers / sizeof headers[0], st.st_size);
+        http_reply(r->http, 200, headers, sizeof headers / sizeof headers[0], r->size_bytes);
         send_more(r);
     }
 }

@@ -1,6 +1,7 @@
 /* See host.h. */
 #include "main/host.h"
 
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -377,7 +378,9 @@ static void begin(struct host *h)
                                         {"join.ca_hash", h->ca_hash}, {"restore", h->restore},
                                         {"store.etcd_listen", h->etcd_flag}, {"disable", h->disable}, {0}};
     struct config c;
-    if (config_sources_of_host(h->config, flags, &h->sup.configuration.running_fd, &err) < 0 ||
+    char absolute[PATH_MAX];
+    const char *path = h->config ? realpath(h->config, absolute) : NULL;
+    if (config_sources_of_host(path, flags, &h->sup.configuration.running_fd, &err) < 0 ||
         config_sources_default(h->sup.configuration.running_fd, &c, &err) < 0) {
         fail(h, err.text);
         h->status = err.code == E_INVALID ? 2 : 1;

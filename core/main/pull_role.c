@@ -13,6 +13,8 @@
 #include "image/image_role.h"
 #include "link/outbound_client.h"
 #include "link/role_rights.h"
+#include "port/fd.h"
+#include "port/file.h"
 #include "port/image_confine.h"
 #include "pull/digest.h"
 #include "pull/pull.h"
@@ -100,7 +102,7 @@ static int open_client(struct pull_role *r, int settings_fd, struct err *err)
     int rc = poll_epoll_open(&poll);
     if (rc < 0 || (rc = loop_new(poll, &r->io.loop)) < 0)
         return err_set(err, -rc, "cannot create an event loop: %s", err_text(rc));
-    rc = image_role_read(settings_fd, &settings, err);
+    rc = fd_read_to_buf(settings_fd, &settings, err);
     if (rc == 0)
         rc = outbound_client_of_child(r->io.loop, net_socket(), buf_str(&settings), &r->outbound, err);
     if (rc == 0)
@@ -185,7 +187,7 @@ static int tell_found(struct pull_role *r, struct err *err)
     struct imsg_out m;
     uint64_t size = 0;
     int fd;
-    int rc = image_role_memory(i->config, &fd, err);
+    int rc = file_memory("image", i->config, &fd, err);
     if (rc < 0)
         return rc;
     imsg_begin(&m, r->buffer, sizeof r->buffer, IMAGE_FOUND, 0);

@@ -10,6 +10,7 @@
 #include "image/archive.h"
 #include "image/image_role.h"
 #include "link/role_rights.h"
+#include "port/file.h"
 #include "port/image_confine.h"
 
 struct unpack_role {
@@ -67,7 +68,7 @@ static int tell_image(void *ctx, const struct archive_image *i, struct err *err)
     struct imsg_out m;
     uint64_t size = i->config.n;
     int fd;
-    int rc = image_role_memory(i->config, &fd, err);
+    int rc = file_memory("image", i->config, &fd, err);
     if (rc < 0)
         return rc;
     imsg_begin(&m, r->buffer, sizeof r->buffer, IMAGE_FOUND, 0);

@@ -1,8 +1,6 @@
 /* See requests.h. */
 #include "rescue/requests.h"
 
-#include <unistd.h>
-
 #include "base/identities.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
@@ -11,6 +9,7 @@
 #include "codec/utf8.h"
 #include "config/config.h"
 #include "port/credentials.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 #include "wire/http/http_status.h"
@@ -235,7 +234,7 @@ static void restore(struct request *q)
         json_set_str(&q->arena, arguments, names[i], url_query_get(&query, names[i]));
     q->quiet = !str_is(url_query_get(&query, "step"), "commit");
     operate(q, OPERATION_RESTORE, arguments, fd, restored);
-    close(fd);
+    fd_close(fd);
 }
 
 static int find_route(const char *method, struct str path, const struct route **ret_route,

@@ -6,11 +6,10 @@
  */
 #include "rescue/rescue.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "link/operation.h"
 #include "port/credentials.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "rescue/identity.h"
 #include "rescue/requests.h"
@@ -54,7 +53,7 @@ static int generate_key(struct rescue *r, struct err *err)
         rc = crypto_key_private_pem(r->key, &pem);
     if (rc == 0 && (rc = file_memory("rescue-key", buf_str(&pem), &fd, err)) == 0) {
         tell_supervisor(r, NULL, fd);
-        close(fd);
+        fd_close(fd);
     }
     if (pem.data)
         mem_wipe(pem.data, pem.cap);
@@ -70,7 +69,7 @@ static int obtain_key(struct rescue *r, struct err *err)
     if (fd < 0)
         return generate_key(r, err);
     int rc = file_read_fd(fd, pem, sizeof pem, &n, err);
-    close(fd);
+    fd_close(fd);
     if (rc == 0)
         rc = crypto_key_parse(str_make(pem, n), &r->key, err);
     mem_wipe(pem, sizeof pem);

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
+#include "port/fd.h"
 
 #define SPARE ".spare"
 enum { SPARE_BYTES = 64 * 1024 };
@@ -104,19 +105,6 @@ int file_read(int at_fd, const char *path, char *buffer, size_t size, size_t *re
     return rc < 0 ? err_wrap(err, rc, "%s", path) : 0;
 }
 
-static int write_all(int fd, struct str s)
-{
-    while (s.n) {
-        ssize_t n = write(fd, s.p, s.n);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0)
-            return -1;
-        s = str_make(s.p + n, s.n - (size_t)n);
-    }
-    return 0;
-}
-
 static int open_parent(int at_fd, const char *path, int flags)
 {
     char dir[PATH_MAX];
@@ -158,7 +146,7 @@ static int write_temporary(int at_fd, const char *temporary, struct str content,
     if (fd < 0)
         return err_set_errno(err, "%s: create", temporary);
     int rc = 0;
-    if (write_all(fd, content) < 0 || fsync(fd) < 0)
+    if (fd_write_all(fd, content, NULL) < 0 || fsync(fd) < 0)
         rc = err_set_errno(err, "%s: write", temporary);
     close(fd);
     return rc;
@@ -174,7 +162,7 @@ static int overwrite(int fd)
     if (!S_ISREG(st.st_mode) || st.st_nlink > 1)
         return 0;
     for (off_t left = st.st_size; left > 0; left -= (off_t)sizeof zeros)
-        if (write_all(fd, str_make(zeros, left < (off_t)sizeof zeros ? (size_t)left : sizeof zeros)) < 0)
+        if (fd_write_all(fd, str_make(zeros, left < (off_t)sizeof zeros ? (size_t)left : sizeof zeros), NULL) < 0)
             return -1;
     return fsync(fd);
 }
@@ -222,7 +210,7 @@ static bool replace_through_spare(int at_fd, const char *temporary, const char *
     int fd = file_erase(at_fd, temporary, NULL) < 0 || sync_parent(at_fd, path) < 0 ? -1 : open_to_overwrite(at_fd, spare);
     if (fd < 0)
         return false;
-    bool written = fchmod(fd, mode) == 0 && write_all(fd, content) == 0 && ftruncate(fd, (off_t)content.n) == 0 &&
+    bool written = fchmod(fd, mode) == 0 && fd_write_all(fd, content, NULL) == 0 && ftruncate(fd, (off_t)content.n) == 0 &&
                    fsync(fd) == 0;
     close(fd);
     bool replaced = written && (path_exchange(at_fd, spare, path) == 0 || renameat(at_fd, spare, at_fd, path) == 0);
@@ -252,7 +240,7 @@ int file_write_unsynced(int at_fd, const char *path, struct str content, mode_t 
         return err_set(err, E_TOO_LARGE, "path is too long");
     unlinkat(at_fd, temporary, 0); /* of a killed process that had this ID */
     CLEANUP_FD int fd = create_new(at_fd, temporary, mode);
-    if (fd >= 0 && write_all(fd, content) == 0 && renameat(at_fd, temporary, at_fd, path) == 0)
+    if (fd >= 0 && fd_write_all(fd, content, NULL) == 0 && renameat(at_fd, temporary, at_fd, path) == 0)
         return 0;
     const int rc = err_set_errno(err, "write %s", path);
     unlinkat(at_fd, temporary, 0);
@@ -312,7 +300,7 @@ int file_put(const char *path, const char *text, struct err *err)
     int fd = open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return err_set_errno(err, "%s: open", path);
-    int rc = write_all(fd, str_of(text)) < 0 ? err_set_errno(err, "%s: write '%s'", path, text) : 0;
+    int rc = fd_write_all(fd, str_of(text), NULL) < 0 ? err_set_errno(err, "%s: write '%s'", path, text) : 0;
     close(fd);
     return rc;
 }
@@ -354,7 +342,7 @@ int file_memory(const char *name, struct str content, int *ret_fd, struct err *e
     int fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (fd < 0)
         return err_set_errno(err, "memory for %s", name);
-    if (write_all(fd, content) < 0 || lseek(fd, 0, SEEK_SET) < 0) {
+    if (fd_write_all(fd, content, NULL) < 0 || lseek(fd, 0, SEEK_SET) < 0) {
         int rc = err_set_errno(err, "write %s to memory", name);
         close(fd);
         return rc;

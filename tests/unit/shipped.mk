@@ -14,7 +14,7 @@ SHIPPED_OBJECTS := $(call shipped_obj,$(UNIT) $(UNIT_LIB)) $(SHIPPED_SUPPORT)
 $(SHIPPED_OBJECTS): CFLAGS_ship := -O0 $(CMOCKA_FLAGS)
 $(SHIPPED_OBJECTS): | $(CMOCKA)/cmocka.o
 shipped_archives = $(patsubst $(BUILD)/asan/%,$(BUILD)/%,\
-    $(subst /crypto.a,/obj/crypto.a,$(subst /tls.a,/obj/tls.a,$(call archives_of,$(1)))))
+    $(subst /crypto.a,/obj/crypto.a,$(subst /tls.a,/obj/tls.a,$(subst /fd.a,/obj/fd.a,$(call archives_of,$(1))))))
 
 # muldefs: a test may replace one function of an object of libc.a.
 define shipped_program

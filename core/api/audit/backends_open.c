@@ -1,6 +1,4 @@
 /* See backends.h. Apart from backends.c, so that an API server links without file drivers. */
-#include <unistd.h>
-
 #include "api/audit/audit.h"
 #include "api/audit/backends.h"
 #include "api/audit/policy_keys.h"
@@ -8,6 +6,7 @@
 #include "api/problems.h"
 #include "api/server.h"
 #include "port/disk_dir.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 static const struct metric_spec
@@ -88,6 +87,6 @@ int audit_open(struct api *api, const struct json *settings, int dir_fd, int web
     if (!policy)
         api_problem_set(api, "audit-webhook", API_WARNING,
                         "api.audit_webhook has no events to send; set api.audit_policy");
-    close(webhook_fd);
+    fd_close(webhook_fd);
     return rc;
 }

@@ -1,14 +1,13 @@
 /* See page_requests.h. */
 #include "install/page/page_requests.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
 #include "config/config.h"
 #include "front/ui_files.h"
 #include "keys/secret_buf.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "wire/http/http_status.h"
 #include "wire/url.h"
@@ -43,8 +42,7 @@ struct route {
 
 static void replace_fd(int *fd, int new_fd)
 {
-    if (*fd >= 0)
-        close(*fd);
+    fd_close(*fd);
     *fd = new_fd;
 }
 
@@ -187,7 +185,7 @@ static int keep_backup(struct page_request *q, struct err *err)
 static int read_backup(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
 {
     const struct page_server *s = ctx;
-    const ssize_t got = pread(s->backup_fd, p, n, (off_t)at);
+    const ssize_t got = fd_read_at(s->backup_fd, (int64_t)at, p, n);
     if (got < 0)
         return -E_IO;
     *ret_n = (size_t)got;
@@ -248,7 +246,7 @@ static int install(struct page_request *q, struct err *err)
     if (s->plan.purpose == PAGE_RESTORE)
         imsg_put_fd(&m, s->backup_fd);
     rc = imsg_send(s->env->control_fd, &m);
-    close(fd);
+    fd_close(fd);
     if (rc < 0)
         return err_set(err, -rc, "cannot start the installation: %s", err_text(rc));
     log_client(q, "installation requested");
@@ -378,7 +376,7 @@ static int append_body(struct page_request *q, struct str bytes, struct err *err
         return rc;
     if (q->backup_fd < 0)
         buf_append_str(&q->body, bytes);
-    else if (write(q->backup_fd, bytes.p, bytes.n) != (ssize_t)bytes.n)
+    else if (fd_write_all(q->backup_fd, bytes, NULL) < 0)
         return err_set(err, E_NO_SPACE, "the backup does not fit into this machine's memory");
     return q->body.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }

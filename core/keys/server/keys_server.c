@@ -1,10 +1,9 @@
 /* See keys_server.h. This file holds the links and dispatches their requests. */
 #include "keys/server/keys_server_int.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "keys/clock_floor.h"
+#include "port/fd.h"
 
 enum { REQUESTS_PER_EVENT = 16 };
 
@@ -55,7 +54,7 @@ static void unlink_peer(struct keys_link *l)
     if (l->fd < 0)
         return;
     loop_fd_remove(k->env->loop, &l->watch);
-    close(l->fd);
+    fd_close(l->fd);
     l->fd = -1;
     l->info_id = 0;
     keys_backups_unlink(l);
@@ -97,7 +96,7 @@ static void linked(void *ctx, int fd)
     struct keys_link *l = ctx;
     unlink_peer(l);
     if (loop_fd_add(l->server->env->loop, &l->watch, fd, POLL_IN) < 0)
-        close(fd);
+        fd_close(fd);
     else
         l->fd = fd;
 }
@@ -192,6 +191,6 @@ void keys_server_free(struct keys_server *k)
     wrap_keys_done(&k->wraps);
     buf_done(&k->recovery_pem);
     crypto_key_free(k->join_key);
-    close(k->dir_fd);
+    fd_close(k->dir_fd);
     mem_free(k);
 }

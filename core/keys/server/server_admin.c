@@ -1,10 +1,9 @@
 /* Reports the CA's fingerprint and the admin kubeconfig to the supervisor. */
 #include "keys/server/keys_server_int.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 /* Where the administrator reaches the API: "" while the machine has no address yet. */
@@ -60,8 +59,7 @@ void keys_admin_report(struct keys_server *k)
             mem_wipe(text.data, text.cap);
     }
     role_env_send(k->env, &m);
-    if (fd >= 0)
-        close(fd);
+    fd_close(fd);
 }
 
 void keys_admin_on_message(void *ctx, struct imsg_in *m)

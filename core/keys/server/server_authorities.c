@@ -2,13 +2,12 @@
  */
 #include "keys/server/keys_server_int.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "keys/ca_set.h"
 #include "keys/hand_over.h"
 #include "keys/secret_buf.h"
 #include "link/role_exit.h"
+#include "port/fd.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 
@@ -74,8 +73,7 @@ static int open_ca(struct keys_server *k, struct err *err)
         if (rc == 0)
             rc = save_ca(k, &cluster_ca, &k->ca, err);
     }
-    if (fd >= 0)
-        close(fd);
+    fd_close(fd);
     return rc;
 }
 
@@ -96,8 +94,7 @@ int keys_authorities_open(struct keys_server *k, struct err *err)
 {
     if (file_exists(k->dir_fd, CA_SET_FILE)) {
         int fd = role_env_socket(k->env, ROLE_SOCKET_CA); /* only a new cluster starts from it */
-        if (fd >= 0)
-            close(fd);
+        fd_close(fd);
         return keys_rotation_load(k, err);
     }
     int rc = open_ca(k, err);

@@ -5,10 +5,9 @@
  */
 #include "keys/server/keys_server_int.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "port/credentials.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 static int certify(struct keys_server *k, int fd, struct buf *out, struct err *err)
@@ -40,7 +39,7 @@ void keys_recovery_handle(struct keys_server *k, struct imsg_in *m)
         return;
     buf_init(&certificate, KEYS_FILE_MAX);
     const int rc = certify(k, fd, &certificate, &err);
-    close(fd);
+    fd_close(fd);
     if (rc < 0) {
         buf_done(&certificate);
         err_wrap(&err, rc, RECOVERY_FILE " is refused");

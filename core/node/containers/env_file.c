@@ -1,13 +1,12 @@
 /* See env_file.h. */
 #include "node/containers/env_file.h"
 
-#include <unistd.h>
-
 #include "base/limits.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/plugins/plugins.h"
 #include "node/pod.h"
+#include "port/fd.h"
 
 enum { FILE_BYTES = 1 << 20 };
 
@@ -137,19 +136,14 @@ static void one_less(struct container *c)
 
 static void read_text(struct env_file *f, int fd)
 {
-    off_t size = lseek(fd, 0, SEEK_END);
-    char *text = size >= 0 && size <= FILE_BYTES
-                     ? arena_alloc(&f->container->env_files->arena, (size_t)size + 1)
-                     : NULL;
-    ssize_t n = text ? pread(fd, text, (size_t)size, 0) : 0;
-    if (!text)
+    struct arena *a = &f->container->env_files->arena;
+    struct str text;
+    const int rc = fd_read_all(fd, FILE_BYTES, a, &text, &f->failure);
+    if (rc == 0)
+        (void)!env_file_parse(a, text, &f->values, &f->failure);
+    else if (rc == -E_TOO_LARGE)
         err_set(&f->failure, E_TOO_LARGE, "more than 1 MiB");
-    else if (n < 0)
-        err_set_errno(&f->failure, "reading");
-    else
-        (void)!env_file_parse(&f->container->env_files->arena, str_make(text, (size_t)n),
-                              &f->values, &f->failure);
-    close(fd);
+    fd_close(fd);
 }
 
 static void file_opened(void *ctx, const struct runtime_result *r, const struct runtime_streams *s)

@@ -4,7 +4,6 @@
  * upstream). Also where logs are kept.
  */
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
@@ -12,6 +11,7 @@
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/server/logs.h"
+#include "port/fd.h"
 
 enum { MESSAGE_BYTES = 4096, TAIL_BYTES = 2048, TAIL_LINES = 80, LOG_READ_BYTES = 24 * 1024 /* with one whole entry */ };
 
@@ -43,16 +43,9 @@ static void finish(struct reading *r)
 /* Last bytes of a file, whole UTF-8 or not; only what fits. */
 static size_t read_tail(int fd, char *p, size_t size)
 {
-    off_t end = lseek(fd, 0, SEEK_END);
-    off_t at = end > (off_t)size ? end - (off_t)size : 0;
-    size_t n = 0;
-    while (end > 0 && n < size) {
-        ssize_t got = pread(fd, p + n, size - n, at + (off_t)n);
-        if (got <= 0)
-            break;
-        n += (size_t)got;
-    }
-    return n;
+    const int64_t end = fd_seek_end(fd), at = end > (int64_t)size ? end - (int64_t)size : 0;
+    const ssize_t n = end > 0 ? fd_read_at(fd, at, p, size) : 0;
+    return n > 0 ? (size_t)n : 0;
 }
 
 static void set_message(struct container *c, char *text)
@@ -68,7 +61,7 @@ static void log_opened(void *ctx, const struct runtime_result *res, const struct
     if (res->rc == 0 && s->out >= 0) {
         char raw[LOG_READ_BYTES], text[TAIL_BYTES + 1];
         size_t n = read_tail(s->out, raw, sizeof raw);
-        close(s->out);
+        fd_close(s->out);
         logs_tail_text(str_make(raw, n), TAIL_LINES, text, sizeof text);
         if (text[0] && cstr_eq(c->now.id, r->id))
             set_message(c, text);
@@ -85,7 +78,7 @@ static void message_opened(void *ctx, const struct runtime_result *res, const st
     ssize_t n = 0;
     if (res->rc == 0 && s->out >= 0) {
         n = (ssize_t)read_tail(s->out, text, MESSAGE_BYTES);
-        close(s->out);
+        fd_close(s->out);
     }
     if (n > 0 && cstr_eq(c->now.id, r->id) && !c->never_ran) {
         text[n] = 0;

@@ -1,11 +1,9 @@
 /* See layer_server.h. Each layer is sent on a connection of its own, which is then closed. */
 #include "node/images/layer_server.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "base/str_buffer.h"
 #include "node/context.h"
+#include "port/fd.h"
 #include "pull/reference.h"
 
 enum {
@@ -35,8 +33,7 @@ struct layer_server {
 static void close_layer(struct transfer *l)
 {
     loop_timer_cancel(l->node->loop, &l->next);
-    if (l->fd >= 0)
-        close(l->fd);
+    fd_close(l->fd);
     l->fd = -1;
 }
 
@@ -56,7 +53,7 @@ static void send_more(void *ctx)
     char piece[PIECE_BYTES];
     if (l->fd < 0 || conn_unsent(l->conn) >= CONN_HIGH)
         return;
-    ssize_t n = read(l->fd, piece, sizeof piece);
+    ssize_t n = fd_read(l->fd, piece, sizeof piece);
     conn_progress_deadline(l->conn, STALL_MS, CONN_SENDING);
     if (n > 0 && conn_write(l->conn, str_make(piece, (size_t)n)) == 0) {
         loop_timer_set(l->node->loop, &l->next, 0);
@@ -69,14 +66,14 @@ static void send_more(void *ctx)
 static void opened(void *ctx, const struct runtime_result *r, const struct runtime_streams *s)
 {
     struct transfer *l = ctx;
-    struct stat st = {0};
     char head[128];
     l->opening = false;
     l->fd = r->rc == 0 ? s->out : -1;
-    bool there = l->fd >= 0 && fstat(l->fd, &st) == 0;
+    const int64_t size = l->fd >= 0 ? fd_size(l->fd) : -E_NOT_FOUND;
+    const bool there = size >= 0;
     STR_MUST_FORMAT(head, sizeof head,
                     "HTTP/1.1 %s\r\nConnection: close\r\nContent-Length: %lld\r\n\r\n",
-                    there ? "200 OK" : "404 Not Found", (long long)st.st_size);
+                    there ? "200 OK" : "404 Not Found", there ? (long long)size : 0);
     if (!l->conn || conn_write(l->conn, str_of(head)) < 0)
         on_closed(l, 0, "");
     else if (there)

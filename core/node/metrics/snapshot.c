@@ -1,9 +1,6 @@
 /* See snapshot.h. Pods are looked up after the last response, so none needs a reference. */
 #include "node/metrics/snapshot.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "base/limits.h"
 #include "node/containers/container.h"
 #include "node/context.h"
@@ -11,6 +8,7 @@
 #include "node/pod.h"
 #include "node/pods.h"
 #include "node/volumes/volumes.h"
+#include "port/fd.h"
 #include "storage/storage.h"
 
 enum { SHORTEST_S = 10 };
@@ -125,13 +123,10 @@ static void one_less(struct taking *t)
 
 static int read_document(struct taking *t, int fd)
 {
-    struct stat st = {0};
-    char *text = fstat(fd, &st) == 0 ? arena_alloc(&t->s.a, (size_t)st.st_size + 1) : NULL;
-    bool whole = text && pread(fd, text, (size_t)st.st_size, 0) == st.st_size;
-    close(fd);
-    return whole ? json_parse(&t->s.a, str_make(text, (size_t)st.st_size), &json_options_trusted,
-                              &t->document, NULL)
-                 : -E_IO;
+    struct str text;
+    const int rc = fd_read_all(fd, SIZE_MAX, &t->s.a, &text, NULL);
+    fd_close(fd);
+    return rc < 0 ? rc : json_parse(&t->s.a, text, &json_options_trusted, &t->document, NULL);
 }
 
 static void counted(void *ctx, const struct runtime_result *r,

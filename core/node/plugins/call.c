@@ -1,9 +1,8 @@
 /* One gRPC call to a plugin. Calls are rare, so each connects again: no connection can be stale. */
-#include <unistd.h>
-
 #include "base/backoff.h"
 #include "node/context.h"
 #include "node/plugins/plugins_int.h"
+#include "port/fd.h"
 #include "wire/http/grpc_client.h"
 
 /* A plugin may make itself known a moment before it listens. */
@@ -94,7 +93,7 @@ static int send_on(struct plugin_call *c, int fd)
     struct grpc_client_call *call;
     int rc = grpc_client_adopt(&o, fd, &c->client);
     if (rc < 0) {
-        close(fd);
+        fd_close(fd);
         return rc;
     }
     if (c->r.timeout_s)
@@ -108,7 +107,7 @@ static void connected(void *ctx, const struct runtime_result *r, const struct ru
     c->connecting = false;
     if (c->over) {
         if (r->rc == 0)
-            close(s->out);
+            fd_close(s->out);
         call_free(c);
     } else if (r->rc == 0) {
         int rc = send_on(c, s->out);

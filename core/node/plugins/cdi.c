@@ -1,13 +1,11 @@
 /* See cdi.h. */
 #include "node/plugins/cdi.h"
 
-#include <sys/stat.h>
-#include <sys/sysmacros.h>
-
 #include "base/field.h"
 #include "codec/yaml/yaml.h"
 #include "node/plugins/plugins_int.h"
 #include "node/volumes/volumes.h"
+#include "port/device_node.h"
 
 static struct json *add_object(struct arena *a, struct json *to, const char *list)
 {
@@ -200,29 +198,23 @@ static int put_device(struct arena *a, const struct json *edit, struct json *roo
                *type = json_path_cstr(edit, "type");
     const char *access = json_path_cstr(edit, "permissions");
     struct json *section = json_object_at(a, root, "linux");
-    struct stat st = {.st_mode = 0666,
-                      .st_uid = (uid_t)json_path_i64(edit, "hostUid", 0),
-                      .st_gid = (gid_t)json_path_i64(edit, "hostGid", 0)};
-    int64_t high = json_path_i64(edit, "major", 0), low = json_path_i64(edit, "minor", 0);
-    if (!type[0] || (!high && type[0] != 'p')) {
-        host = host[0] ? host : path;
-        if (stat(host, &st) < 0)
-            return err_set_errno(err, "%s", host);
-        type = S_ISCHR(st.st_mode)    ? "c"
-               : S_ISBLK(st.st_mode)  ? "b"
-               : S_ISFIFO(st.st_mode) ? "p"
-                                      : NULL;
-        if (!type)
-            return err_set(err, E_INVALID, "%s is not a device node", host);
-        high = major(st.st_rdev);
-        low = minor(st.st_rdev);
+    struct device_node node = {.type = type,
+                               .major = json_path_i64(edit, "major", 0),
+                               .minor = json_path_i64(edit, "minor", 0),
+                               .mode = 0666,
+                               .uid = (uint32_t)json_path_i64(edit, "hostUid", 0),
+                               .gid = (uint32_t)json_path_i64(edit, "hostGid", 0)};
+    if (!type[0] || (!node.major && type[0] != 'p')) {
+        const int rc = device_node_read(host[0] ? host : path, &node, err);
+        if (rc < 0)
+            return rc;
     }
     remove_where(json_get(section, "devices"), "path", str_of(path));
     struct json *d = add_object(a, section, "devices");
-    json_set_cstr(a, d, "type", type);
-    json_set_i64(a, d, "major", high);
-    json_set_i64(a, d, "minor", low);
-    if (type[0] != 'p') {
+    json_set_cstr(a, d, "type", node.type);
+    json_set_i64(a, d, "major", node.major);
+    json_set_i64(a, d, "minor", node.minor);
+    if (node.type[0] != 'p') {
         struct json *rule =
             json_append(a, json_array_at(a, json_object_at(a, section, "resources"), "devices"),
                         json_clone(a, d));
@@ -230,11 +222,11 @@ static int put_device(struct arena *a, const struct json *edit, struct json *roo
         json_set_cstr(a, rule, "access", access[0] ? access : "rwm");
     }
     json_set_cstr(a, d, "path", path);
-    json_set_i64(a, d, "fileMode", json_path_i64(edit, "fileMode", st.st_mode) & 0777);
+    json_set_i64(a, d, "fileMode", json_path_i64(edit, "fileMode", node.mode) & 0777);
     int64_t uid = json_path_i64(root, "process.user.uid", 0),
             gid = json_path_i64(root, "process.user.gid", 0);
-    json_set_i64(a, d, "uid", json_path_i64(edit, "uid", uid > 0 ? uid : st.st_uid));
-    json_set_i64(a, d, "gid", json_path_i64(edit, "gid", gid > 0 ? gid : st.st_gid));
+    json_set_i64(a, d, "uid", json_path_i64(edit, "uid", uid > 0 ? uid : node.uid));
+    json_set_i64(a, d, "gid", json_path_i64(edit, "gid", gid > 0 ? gid : node.gid));
     return 0;
 }
 

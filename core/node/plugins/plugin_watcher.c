@@ -6,8 +6,6 @@
  * Of several instances of a DRA driver, as during its update, the newest is asked. When the last
  * has been gone for a while, the driver's ResourceSlices of this node are deleted.
  */
-#include <unistd.h>
-
 #include "base/field.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
@@ -16,6 +14,7 @@
 #include "node/csi/csi.h"
 #include "node/plugins/dra_health.h"
 #include "node/plugins/plugins_int.h"
+#include "port/fd.h"
 
 enum { RESPONSE_S = 10, WIPE_AFTER_MS = 30 * 1000, IDENTITY_BYTES = 80 };
 
@@ -304,7 +303,7 @@ void plugin_watcher_changed(void *plugins, unsigned events)
     struct runtime *rt = pl->node->runtime;
     char changes[16384];
     if (events)
-        (void)!read(pl->watch.fd, changes, sizeof changes);
+        fd_read(pl->watch.fd, changes, sizeof changes);
     rt->ops->plugin_open(rt->self, RUNTIME_PLUGINS_LIST, "", STR(""), listed, pl);
 }
 
@@ -332,8 +331,7 @@ void plugin_watcher_clear(struct plugins *pl)
 {
     int fd = pl->watch.fd;
     loop_fd_remove(pl->node->loop, &pl->watch);
-    if (fd >= 0)
-        close(fd);
+    fd_close(fd);
     map_done(&pl->plugin_watcher, mem_free);
     map_done(&pl->departed, departure_free);
 }

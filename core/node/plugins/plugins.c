@@ -1,7 +1,4 @@
 /* The plugin manager: the kubelet's sockets, and preparing and releasing a pod's devices. */
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "base/log.h"
 #include "node/context.h"
 #include "node/cri/cri.h"
@@ -11,6 +8,7 @@
 #include "node/pod.h"
 #include "node/pods.h"
 #include "node/sandbox.h"
+#include "port/fd.h"
 
 bool plugins_list_has(const struct json *strings, struct str wanted)
 {
@@ -23,16 +21,11 @@ bool plugins_list_has(const struct json *strings, struct str wanted)
 int plugins_read_file(struct arena *a, const struct runtime_result *r,
                       const struct runtime_streams *s, struct str *ret_content, struct err *err)
 {
-    struct stat st;
     if (r->rc < 0)
         return err_set(err, -r->rc, "%s", r->message);
-    char *p = fstat(s->out, &st) == 0 ? arena_alloc(a, (size_t)st.st_size + 1) : NULL;
-    bool whole = p && pread(s->out, p, (size_t)st.st_size, 0) == st.st_size;
-    close(s->out);
-    if (!whole)
-        return err_set(err, E_TOO_LARGE, "the response is too large");
-    *ret_content = str_make(p, (size_t)st.st_size);
-    return 0;
+    const int rc = fd_read_all(s->out, SIZE_MAX, a, ret_content, err);
+    fd_close(s->out);
+    return rc == -E_NOMEM ? err_set(err, E_TOO_LARGE, "the response is too large") : rc;
 }
 
 /* ---- pods ---- */
@@ -163,7 +156,7 @@ static void socket_opened(void *ctx, const struct runtime_result *r,
     struct plugin_socket *s = ctx;
     int rc = r->rc;
     if (rc == 0 && (rc = serve(s, streams->out)) < 0)
-        close(streams->out);
+        fd_close(streams->out);
     if (rc < 0 && !s->logged)
         log_warn("a socket for plugins: %s", r->rc < 0 ? r->message : err_text(rc));
     s->logged = rc < 0;

@@ -1,10 +1,7 @@
 /* See action.h. */
 #include "node/probes/action_int.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
@@ -12,6 +9,7 @@
 #include "node/containers/env.h"
 #include "node/context.h"
 #include "node/pod.h"
+#include "port/fd.h"
 
 enum { OUTPUT_BYTES = 10 * 1024, MESSAGE_BYTES = 1024, REFUSAL_BYTES = 512 };
 
@@ -63,8 +61,7 @@ static void action_free(struct action *a)
     loop_timer_cancel(n->loop, &a->timer);
     for (int i = 0; i < 2; i++) {
         loop_fd_remove(n->loop, &a->outlets[i].watch);
-        if (a->outlets[i].fd >= 0)
-            close(a->outlets[i].fd);
+        fd_close(a->outlets[i].fd);
     }
     if (a->session)
         n->runtime->ops->session_close(n->runtime->self, a->session);
@@ -124,9 +121,9 @@ static bool read_output(struct outlet *o)
     struct buf *output = &o->action->output;
     char chunk[4096];
     for (int turns = 0; turns < 16; turns++) {
-        ssize_t n = read(o->fd, chunk, sizeof chunk);
+        ssize_t n = fd_read(o->fd, chunk, sizeof chunk);
         if (n < 0)
-            return errno == EAGAIN || errno == EINTR;
+            return n == -E_AGAIN;
         if (n == 0)
             return false;
         size_t room = OUTPUT_BYTES - buf_len(output);
@@ -186,8 +183,7 @@ static void exec_begun(void *ctx, const struct runtime_result *r, const struct r
     pod_unref(a->pod);
     a->pod = NULL;
     if (r->rc == 0) {
-        if (s->in >= 0)
-            close(s->in);
+        fd_close(s->in);
         a->outlets[0].fd = s->out;
         a->outlets[1].fd = s->error;
         a->session = s->session;
@@ -202,10 +198,10 @@ static void exec_begun(void *ctx, const struct runtime_result *r, const struct r
     }
     for (int i = 0; i < 2; i++) {
         struct outlet *o = &a->outlets[i];
-        if (o->fd < 0 || (fcntl(o->fd, F_SETFL, O_NONBLOCK) == 0 &&
+        if (o->fd < 0 || (fd_set_nonblocking(o->fd) == 0 &&
                           loop_fd_add(a->node->loop, &o->watch, o->fd, POLL_IN) == 0))
             continue;
-        close(o->fd);
+        fd_close(o->fd);
         o->fd = -1; /* its output is lost, its exit code is not */
     }
 }

@@ -1,9 +1,7 @@
 /* See body_pipe.h. */
 #include "node/server/body_pipe.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
+#include "port/fd.h"
 
 enum { WAITING_MAX_BYTES = 4 * 1024 * 1024, READ_BYTES = 64 * 1024 };
 
@@ -11,13 +9,13 @@ static void push(struct body_pipe *p)
 {
     while (body_pipe_is_open(p) && buf_len(&p->waiting)) {
         const struct str bytes = buf_str(&p->waiting);
-        const ssize_t n = write(p->end.fd, bytes.p, bytes.n);
+        const ssize_t n = fd_write(p->end.fd, bytes.p, bytes.n);
         if (n > 0) {
             buf_consume(&p->waiting, (size_t)n);
-        } else if (errno == EAGAIN) {
+        } else if (n == -E_AGAIN) {
             loop_fd_set(p->loop, &p->end, POLL_OUT);
             return;
-        } else if (errno != EINTR) {
+        } else {
             body_pipe_close(p);
         }
     }
@@ -31,8 +29,8 @@ static void push(struct body_pipe *p)
 static void pull(struct body_pipe *p)
 {
     char bytes[READ_BYTES];
-    const ssize_t n = read(p->end.fd, bytes, sizeof bytes);
-    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+    const ssize_t n = fd_read(p->end.fd, bytes, sizeof bytes);
+    if (n == -E_AGAIN)
         return;
     if (n <= 0) {
         body_pipe_close(p);
@@ -72,7 +70,7 @@ void body_pipe_close(struct body_pipe *p)
     if (fd < 0)
         return;
     loop_fd_remove(p->loop, &p->end);
-    close(fd);
+    fd_close(fd);
     buf_done(&p->waiting);
 }
 
@@ -80,13 +78,13 @@ static int open_pipe(struct body_pipe *p, struct http_request *http, int *ret_fd
 {
     const int ours = p->output ? 0 : 1;
     int ends[2];
-    if (pipe2(ends, O_CLOEXEC) < 0)
-        return -err_from_errno(errno);
-    fcntl(ends[ours], F_SETFL, O_NONBLOCK);
-    const int rc = loop_fd_add(p->loop, &p->end, ends[ours], p->output ? POLL_IN : 0);
+    int rc = fd_pipe(p->output ? FD_READER_NONBLOCKING : FD_WRITER_NONBLOCKING, ends);
+    if (rc < 0)
+        return rc;
+    rc = loop_fd_add(p->loop, &p->end, ends[ours], p->output ? POLL_IN : 0);
     if (rc < 0) {
-        close(ends[0]);
-        close(ends[1]);
+        fd_close(ends[0]);
+        fd_close(ends[1]);
         return rc;
     }
     p->http = http;

@@ -4,12 +4,10 @@
  */
 #include "node/server/logread.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include "codec/time.h"
 #include "node/context.h"
 #include "node/server/logs.h"
+#include "port/fd.h"
 
 enum {
     CHUNK_BYTES = 16 * 1024,
@@ -37,10 +35,8 @@ struct logread {
 
 static void dispose(struct logread *r)
 {
-    if (r->fd >= 0)
-        close(r->fd);
-    if (r->next_fd >= 0)
-        close(r->next_fd);
+    fd_close(r->fd);
+    fd_close(r->next_fd);
     buf_done(&r->input);
     mem_free(r->path);
     mem_free(r);
@@ -69,7 +65,7 @@ static off_t tail_start(int fd, off_t end, int64_t lines)
     while (at > 0) {
         size_t n = at < CHUNK_BYTES ? (size_t)at : CHUNK_BYTES;
         at -= (off_t)n;
-        if (pread(fd, block, n, at) != (ssize_t)n)
+        if (fd_read_at(fd, at, block, n) != (ssize_t)n)
             return 0;
         for (size_t i = n; i-- > 0;)
             if (block[i] == '\n' && ++seen == lines)
@@ -139,21 +135,19 @@ static bool take_lines(struct logread *r)
 static void reopened(void *ctx, const struct runtime_result *res, const struct runtime_streams *s)
 {
     struct logread *r = ctx;
-    struct stat old, new;
     r->asking = false;
     if (r->freed) {
         if (res->rc == 0 && s->out >= 0)
-            close(s->out);
+            fd_close(s->out);
         dispose(r);
         return;
     }
     if (res->rc == 0 && s->out >= 0) {
-        lseek(s->out, 0, SEEK_END); /* see logread_new */
-        bool other = fstat(r->fd, &old) == 0 && fstat(s->out, &new) == 0 && old.st_ino != new.st_ino;
-        if (other && r->next_fd < 0)
+        fd_seek_end(s->out); /* see logread_new */
+        if (fd_files_differ(r->fd, s->out) && r->next_fd < 0)
             r->next_fd = s->out;
         else
-            close(s->out);
+            fd_close(s->out);
     }
 }
 
@@ -170,7 +164,7 @@ static void look_again(struct logread *r)
 static void at_end(struct logread *r)
 {
     if (r->next_fd >= 0) {
-        close(r->fd);
+        fd_close(r->fd);
         r->fd = r->next_fd;
         r->next_fd = -1;
         r->at = 0;
@@ -192,7 +186,7 @@ static void on_timer(void *ctx)
     if (r->paused)
         return;
     size_t most = r->o.follow || r->end - r->at > CHUNK_BYTES ? CHUNK_BYTES : (size_t)(r->end - r->at);
-    ssize_t n = p ? pread(r->fd, p, most, r->at) : -1;
+    ssize_t n = p ? fd_read_at(r->fd, r->at, p, most) : -1;
     if (n <= 0) {
         at_end(r);
         return;
@@ -236,7 +230,7 @@ int logread_new(struct node *n, int fd, const char *path, const struct logread_o
     buf_init(&r->input, LINE_BYTES + CHUNK_BYTES);
     loop_timer_init(&r->timer, on_timer, r);
     /* The runtime shares this file offset, and replays the log from it to the first attach. */
-    r->end = lseek(fd, 0, SEEK_END);
+    r->end = fd_seek_end(fd);
     if (o->tail_lines >= 0)
         r->at = tail_start(fd, r->end, o->tail_lines);
     loop_timer_set(n->loop, &r->timer, 0);

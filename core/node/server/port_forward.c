@@ -4,16 +4,12 @@
  * inside the pod's network namespace and copies; what goes wrong is said on the error stream.
  * Over numbered streams the ports are those of the request, and each is dialled once, at the start.
  */
-#include <errno.h>
-#include <fcntl.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
 #include "base/str_buffer.h"
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/server/server_int.h"
 #include "node/server/streams_int.h"
+#include "port/fd.h"
 
 enum { CHUNK_BYTES = 16 * 1024, TO_POD_BYTES = 4 * 1024 * 1024, TO_POD_ENOUGH = 256 * 1024 };
 /* At once in one session: as many as its streams. */
@@ -38,8 +34,7 @@ static void dispose(struct forward *f)
 {
     list_remove(&f->link);
     loop_fd_remove(f->node->loop, &f->watch);
-    if (f->fd >= 0)
-        close(f->fd);
+    fd_close(f->fd);
     buf_done(&f->to_pod);
     buf_done(&f->to_client);
     pod_unref(f->pod);
@@ -133,12 +128,11 @@ static void set_watch(struct forward *f)
 
 static void write_to_pod(struct forward *f)
 {
+    const struct net net = f->node->o.net;
     while (f->fd >= 0 && buf_len(&f->to_pod)) {
         struct str all = buf_str(&f->to_pod);
-        ssize_t n = send(f->fd, all.p, all.n, MSG_NOSIGNAL);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0 && errno == EAGAIN)
+        ssize_t n = net.ops->write(net.ctx, f->fd, all.p, all.n);
+        if (n == -E_AGAIN)
             break;
         size_t done = n > 0 ? (size_t)n : all.n; /* nobody reads: dropped */
         buf_consume(&f->to_pod, done);
@@ -146,7 +140,7 @@ static void write_to_pod(struct forward *f)
             spdy_consumed(f->stream->spdy, f->data_id, done);
     }
     if (f->client_ended && buf_len(&f->to_pod) == 0 && f->fd >= 0)
-        (void)shutdown(f->fd, SHUT_WR);
+        (void)net.ops->shutdown_write(net.ctx, f->fd);
     pause_or_resume(f->stream);
 }
 
@@ -159,9 +153,10 @@ static void push_to_client(struct forward *f)
 
 static void read_from_pod(struct forward *f)
 {
+    const struct net net = f->node->o.net;
     char chunk[CHUNK_BYTES];
-    ssize_t n = read(f->fd, chunk, sizeof chunk);
-    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+    ssize_t n = net.ops->read(net.ctx, f->fd, chunk, sizeof chunk);
+    if (n == -E_AGAIN)
         return;
     if (n <= 0) {
         f->pod_ended = true;
@@ -200,9 +195,8 @@ static void dialled(void *ctx, const struct runtime_result *r, const struct runt
     if (r->rc == 0) {
         fd = st->out >= 0 ? st->out : st->in;
         if (st->in >= 0 && st->in != fd)
-            close(st->in);
-        if (st->error >= 0)
-            close(st->error);
+            fd_close(st->in);
+        fd_close(st->error);
     }
     f->fd = fd;
     if (!f->stream) {
@@ -213,7 +207,7 @@ static void dialled(void *ctx, const struct runtime_result *r, const struct runt
         fail(f, r->rc < 0 ? r->message : "no connection");
         return;
     }
-    if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0 || loop_fd_add(f->node->loop, &f->watch, fd, POLL_IN) < 0) {
+    if (fd_set_nonblocking(fd) < 0 || loop_fd_add(f->node->loop, &f->watch, fd, POLL_IN) < 0) {
         fail(f, "out of memory");
         return;
     }

@@ -5,11 +5,10 @@
  */
 #include "port/repair.h"
 
-#include <unistd.h>
-
 #include "base/log.h"
 #include "node/context.h"
 #include "node/server/repair_int.h"
+#include "port/fd.h"
 
 enum { ARENA_MAX_BYTES = 1024 * 1024, FIRST_MAX_BYTES = 8 * 1024 * 1024 };
 
@@ -124,8 +123,7 @@ void repair_request(struct repair *r, enum machine_operation operation, int fd,
     const int rc = r->arena.failed || r->first.failed
                        ? -E_NOMEM
                        : o->request(o->self, operation, r->arguments, fd, done, r);
-    if (fd >= 0)
-        close(fd);
+    fd_close(fd);
     if (rc < 0)
         done(r, &(struct operation_result){.rc = rc,
                                            .message = rc == -E_BUSY ? "the node is busy: try again"

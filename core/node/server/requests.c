@@ -1,12 +1,11 @@
 /* Logs, exec, attach and port-forward behind their HTTP requests. See server_int.h. */
-#include <unistd.h>
-
 #include "base/limits.h"
 #include "node/containers/container.h"
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/sandbox.h"
 #include "node/server/server_int.h"
+#include "port/fd.h"
 #include "wire/http/websocket.h"
 
 enum { UPGRADE_OUT_BYTES = 8 * 1024 * 1024 };
@@ -88,8 +87,7 @@ static void log_opened(void *ctx, const struct runtime_result *r, const struct r
     int fd = r->rc == 0 ? s->out : -1;
     q->busy = false;
     if (!q->http) {
-        if (fd >= 0)
-            close(fd);
+        fd_close(fd);
         request_free(q);
         return;
     }
@@ -101,7 +99,7 @@ static void log_opened(void *ctx, const struct runtime_result *r, const struct r
     struct logread_options o = log_options(q);
     const char *path = container_log_path(&q->arena, q->container, q->attempt);
     if (!path || logread_new(q->server->node, fd, path, &o, &handlers, q, &q->logread) < 0) {
-        close(fd);
+        fd_close(fd);
         request_fail(q, 500, "out of memory");
         return;
     }

@@ -4,14 +4,10 @@
  */
 #include "node/server/session.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
-#include <unistd.h>
-
 #include "base/limits.h"
 #include "base/str_buffer.h"
 #include "node/context.h"
+#include "port/fd.h"
 
 enum { CHUNK_BYTES = 16 * 1024, INPUT_BYTES = 2 * 1024 * 1024, INPUT_ENOUGH = 64 * 1024, QUIET_MS = 250, ANSWER_MS = 2000 };
 /* A shim of an earlier release silently closes an attach pipe that is full. Such a pipe holds more than this, and
@@ -46,8 +42,7 @@ struct session {
 static void pipe_close(struct pipe *p)
 {
     loop_fd_remove(p->session->node->loop, &p->watch);
-    if (p->fd >= 0)
-        close(p->fd);
+    fd_close(p->fd);
     p->fd = -1;
 }
 
@@ -148,8 +143,8 @@ static void check_over(struct session *s)
 static void on_quiet(void *ctx)
 {
     struct session *s = ctx;
-    struct pollfd unread[] = {{s->out.fd, POLLIN, 0}, {s->error.fd, POLLIN, 0}};
-    if (s->paused || poll(unread, 2, 0) > 0) { /* a slow turn of the loop is no silence */
+    const bool unread = fd_wait_readable(s->out.fd, 0) == 0 || fd_wait_readable(s->error.fd, 0) == 0;
+    if (s->paused || unread) { /* a slow turn of the loop is no silence */
         loop_timer_set(s->node->loop, &s->timer, QUIET_MS);
         return;
     }
@@ -183,8 +178,8 @@ static void on_output(void *ctx, unsigned events)
     struct pipe *p = ctx;
     struct session *s = p->session;
     char chunk[CHUNK_BYTES];
-    ssize_t n = read(p->fd, chunk, sizeof chunk);
-    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+    ssize_t n = fd_read(p->fd, chunk, sizeof chunk);
+    if (n == -E_AGAIN)
         return;
     if (n <= 0) { /* a pty's master says EIO when the last process is gone */
         if (!s->exec && p->bytes_after_close > LOSSY_BACKLOG_BYTES)
@@ -226,10 +221,8 @@ static void flush_input(struct session *s)
     struct pipe *p = &s->in;
     while (p->fd >= 0 && buf_len(&s->input)) {
         struct str all = buf_str(&s->input);
-        ssize_t n = write(p->fd, all.p, all.n);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n < 0 && errno == EAGAIN)
+        ssize_t n = fd_write(p->fd, all.p, all.n);
+        if (n == -E_AGAIN)
             break;
         if (n <= 0) { /* nobody reads it any more */
             pipe_close(p);
@@ -308,7 +301,7 @@ static void pipe_begin(struct pipe *p, int fd, unsigned events)
     if (fd < 0)
         return;
     p->fd = fd;
-    if (fcntl(fd, F_SETFL, O_NONBLOCK) < 0 || loop_fd_add(p->session->node->loop, &p->watch, fd, events) < 0) {
+    if (fd_set_nonblocking(fd) < 0 || loop_fd_add(p->session->node->loop, &p->watch, fd, events) < 0) {
         pipe_close(p);
         p->session->failure = "the kubelet cannot poll the streams of the process: it is out of memory";
     }
@@ -318,8 +311,7 @@ static void close_all(const struct runtime_streams *st)
 {
     const int fds[] = {st->in, st->out, st->error};
     for (int i = 0; i < 3; i++)
-        if (fds[i] >= 0)
-            close(fds[i]);
+        fd_close(fds[i]);
 }
 
 static void begun(void *ctx, const struct runtime_result *r, const struct runtime_streams *st)

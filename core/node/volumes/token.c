@@ -1,6 +1,4 @@
 /* Service-account tokens of projected volumes. See volumes.h. */
-#include <unistd.h>
-
 #include "base/limits.h"
 #include "base/log.h"
 #include "client/token_annotation.h"
@@ -9,6 +7,7 @@
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/volumes/volumes_int.h"
+#include "port/fd.h"
 
 enum {
     DEFAULT_SECONDS = 3600,
@@ -271,7 +270,7 @@ static bool adopt(struct token *t, int fd)
     struct jwt jwt;
     arena_init(&a, LIMIT_REQUEST_ARENA);
     char *text = arena_zalloc(&a, TOKEN_FILE_BYTES);
-    if (!text || pread(fd, text, TOKEN_FILE_BYTES - 1, 0) <= 0 || jwt_parse(&a, str_of(text), &jwt, NULL) < 0)
+    if (!text || fd_read_at(fd, 0, text, TOKEN_FILE_BYTES - 1) <= 0 || jwt_parse(&a, str_of(text), &jwt, NULL) < 0)
         return false;
     int64_t now_s = loop_realtime_ns(p->node->loop) / 1000000000;
     int64_t issued_s = json_path_i64(jwt.payload, "iat", 0), expires_s = json_path_i64(jwt.payload, "exp", 0);
@@ -297,7 +296,7 @@ static void file_opened(void *ctx, const struct runtime_result *r, const struct 
     else
         ask(t);
     if (r->rc == 0)
-        close(s->out);
+        fd_close(s->out);
     pod_unref(p);
 }
 

@@ -1,12 +1,9 @@
 /* The disk thread. See worker.h. */
 #include "store/disk/worker.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "base/assert.h"
 #include "base/thread.h"
+#include "port/fd.h"
 #include "store/disk/journal_int.h"
 
 enum { STACK_BYTES = 256 * 1024 };
@@ -53,8 +50,7 @@ static void tell(struct worker *w)
     if (w->fds[1] >= 0) {
         char byte = 0;
         /* A full pipe is readable, which is all that matters. */
-        ssize_t n = write(w->fds[1], &byte, 1);
-        (void)n;
+        fd_write(w->fds[1], &byte, 1);
     }
 }
 
@@ -203,16 +199,17 @@ int worker_begin(struct worker *w, struct disk *d, bool synchronous)
     w->synchronous = synchronous;
     w->reserve_due = w->reserve != NULL;
     w->fds[0] = w->fds[1] = -1;
-    if (!synchronous && pipe2(w->fds, O_CLOEXEC | O_NONBLOCK))
-        return -err_from_errno(errno);
+    int rc = synchronous ? 0 : fd_pipe(FD_READER_NONBLOCKING | FD_WRITER_NONBLOCKING, w->fds);
+    if (rc < 0)
+        return rc;
     pthread_mutex_init(&w->lock, NULL);
     pthread_cond_init(&w->wake, NULL);
-    int rc = synchronous ? 0 : thread_start(STACK_BYTES, thread_main, w, &w->thread);
+    rc = synchronous ? 0 : thread_start(STACK_BYTES, thread_main, w, &w->thread);
     if (rc) {
         pthread_mutex_destroy(&w->lock);
         pthread_cond_destroy(&w->wake);
-        close(w->fds[0]);
-        close(w->fds[1]);
+        fd_close(w->fds[0]);
+        fd_close(w->fds[1]);
         return rc;
     }
     w->started = true;
@@ -228,8 +225,8 @@ void worker_stop(struct worker *w)
         pthread_mutex_unlock(&w->lock);
         if (!w->synchronous) {
             pthread_join(w->thread, NULL);
-            close(w->fds[0]);
-            close(w->fds[1]);
+            fd_close(w->fds[0]);
+            fd_close(w->fds[1]);
         }
         pthread_mutex_destroy(&w->lock);
         pthread_cond_destroy(&w->wake);
@@ -310,7 +307,7 @@ bool worker_collect(struct worker *w, struct worker_report *ret_report)
 {
     char drain[64];
     if (w->fds[0] >= 0)
-        while (read(w->fds[0], drain, sizeof(drain)) == (ssize_t)sizeof(drain))
+        while (fd_read(w->fds[0], drain, sizeof(drain)) == (ssize_t)sizeof(drain))
             ;
     pthread_mutex_lock(&w->lock);
     *ret_report = w->report;

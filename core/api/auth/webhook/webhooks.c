@@ -1,11 +1,10 @@
 /* See webhooks.h. The defaults are upstream's. */
 #include "api/auth/webhook/webhooks.h"
 
-#include <unistd.h>
-
 #include "api/auth/webhook/access_review.h"
 #include "api/server.h"
 #include "codec/time.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 enum {
@@ -131,7 +130,7 @@ int auth_webhooks_open(struct api *api, int fd, struct err *err)
         return 0;
     struct auth_webhooks *all = mem_zalloc(sizeof *all);
     const int rc = all ? read_settings(all, fd, err) : err_set(err, E_NOMEM, "out of memory");
-    close(fd);
+    fd_close(fd);
     if (rc < 0) {
         auth_webhooks_free(all);
         return err_wrap(err, rc, "api.auth_webhooks");
