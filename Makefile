@@ -136,10 +136,10 @@ $(LIBRARIES):
 
 # ---- generated sources; the version header is rewritten only when it changes ----
 VERSION := $(shell image/version)
-VERSION_LINE := \#define KEELSON_VERSION "$(VERSION)"
+VERSION_LINES := \#define KEELSON_VERSION "$(VERSION)"\n\#define KEELSON_RELEASE "$(firstword $(subst -, ,$(VERSION)))"
 ifneq ($(MAKECMDGOALS),clean)
 $(shell mkdir -p $(BUILD)/gen; f=$(BUILD)/gen/keelson_version.h; \
-    echo '$(VERSION_LINE)' | cmp -s - $$f || echo '$(VERSION_LINE)' >$$f)
+    printf '$(VERSION_LINES)\n' | cmp -s - $$f || printf '$(VERSION_LINES)\n' >$$f)
 # Sets allowed_FOLDER, the folders that FOLDER may use.
 include $(BUILD)/gen/layers.mk
 endif
@@ -459,6 +459,7 @@ objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
 GUEST := $(BUILD)/obj/tests/sim/world/guest.o
 WORLD := $(filter-out $(GUEST),$(call objects_in,world))
 $(patsubst %,$(BUILD)/sim/%,cluster_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
+$(BUILD)/sim/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition
 $(BUILD)/sim/keelson: $(GUEST) $(call objects_in,runtime) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
 $(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster runtime/host) $(below_ship) | $(BUILD)/sim/keelson

@@ -1,17 +1,44 @@
-/* See guest.h. It also takes the place of musl's most frequent system calls, to save their trap. */
+/* See guest.h. This also replaces what would differ between two runs of a seed, and musl's most
+ * frequent system calls, which then need no trap. */
 #include "guest.h"
 
+#include <bearssl.h>
+#include <stdbool.h>
 #include <sys/auxv.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
+#include <sys/random.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <time.h>
+
+#include "base/version.h"
+#include "keelson_version.h"
 
 long __syscall_ret(unsigned long result);
 long __syscall_cp(long number, long a, long b, long c, long d, long e, long f);
 int __clock_gettime(clockid_t clock, struct timespec *ret_time);
 void *__mmap(void *at, size_t size, int protection, int flags, int fd, off_t offset);
 int __munmap(void *at, size_t size);
+
+/* Without the commit, so that a seed keeps its meaning while the code is the same. */
+const char keelson_version[VERSION_TEXT_BYTES] = KEELSON_RELEASE;
+
+static int seed_bearssl(const br_prng_class **generator)
+{
+    char seed[32];
+    const bool seeded = getrandom(seed, sizeof seed, 0) == sizeof seed;
+    (*generator)->update(generator, seed, sizeof seed);
+    return seeded;
+}
+
+/* The real one prefers RDRAND. */
+br_prng_seeder br_prng_seeder_system(const char **ret_name)
+{
+    if (ret_name)
+        *ret_name = "getrandom";
+    return seed_bearssl;
+}
 
 /* Every call that may block goes through this one. */
 long __syscall_cp(long number, long a, long b, long c, long d, long e, long f)
@@ -41,6 +68,16 @@ void *__mmap(void *at, size_t size, int protection, int flags, int fd, off_t off
 int __munmap(void *at, size_t size)
 {
     return (int)__syscall_ret(__syscall_cp(SYS_munmap, (long)at, (long)size, 0, 0, 0, 0));
+}
+
+int epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event)
+{
+    return (int)__syscall_ret(__syscall_cp(SYS_epoll_ctl, epoll, operation, fd, (long)event, 0, 0));
+}
+
+int setsockopt(int fd, int level, int name, const void *value, socklen_t size)
+{
+    return (int)__syscall_ret(__syscall_cp(SYS_setsockopt, fd, level, name, (long)value, size, 0));
 }
 
 extern typeof(clock_gettime) clock_gettime __attribute__((alias("__clock_gettime")));
