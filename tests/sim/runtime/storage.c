@@ -1,0 +1,171 @@
+/* Volumes, images and usage of the fake runtime; see fake.h. */
+#include <limits.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "base/str_buffer.h"
+#include "port/disk_space.h"
+#include "port/file.h"
+#include "port/volume_dir.h"
+#include "tests/sim/runtime/fake.h"
+
+static const struct runtime_result success = {0, ""};
+
+static struct runtime_room measure(const struct fake_runtime *r)
+{
+    struct statvfs fs;
+    const int rc = statvfs(r->data_dir, &fs);
+    ASSERT(rc == 0);
+    return (struct runtime_room){.size_bytes = (int64_t)(fs.f_blocks * fs.f_frsize),
+                                 .free_bytes = (int64_t)(fs.f_bfree * fs.f_frsize),
+                                 .available_bytes = (int64_t)(fs.f_bavail * fs.f_frsize),
+                                 .inodes = (int64_t)fs.f_files,
+                                 .inodes_free = (int64_t)fs.f_ffree};
+}
+
+bool fake_disk_is_full(const struct fake_runtime *r)
+{
+    return measure(r).free_bytes == 0;
+}
+
+static int open_local_volume(const struct fake_runtime *r, const struct runtime_volume *v)
+{
+    char path[PATH_MAX];
+    if (file_exists(FILE_HERE, v->path))
+        return 0;
+    if (!v->make || fake_disk_is_full(r))
+        return v->make ? -E_NO_SPACE : -E_NOT_FOUND;
+    STR_MUST_FORMAT(path, sizeof path, "%s/created", v->path);
+    fake_call(TABLE_WRITE_FILE, (struct table_request){.path = path, .content = STR("")});
+    return 0;
+}
+
+static int write_files(const struct runtime_volume *v)
+{
+    char path[PATH_MAX];
+    if (!fake_pod_find(v->pod_uid))
+        return -E_NOT_FOUND;
+    for (size_t i = 0; i < v->file_count; i++) {
+        const struct runtime_file *f = &v->files[i];
+        STR_MUST_FORMAT(path, sizeof path, POD_FILES "/%s/%s/%s", v->pod_uid, v->name, f->path);
+        fake_call(TABLE_WRITE_FILE, (struct table_request){.path = path, .content = f->content});
+    }
+    return 0;
+}
+
+static void volume_set(void *self, const struct runtime_volume *v, runtime_done_fn *done, void *ctx)
+{
+    fake_respond(done, ctx,
+                 v->kind == RUNTIME_VOLUME_PATH ? open_local_volume(self, v) : write_files(v));
+}
+
+static void volume_remove(void *self, const char *name, runtime_done_fn *done, void *ctx)
+{
+    const struct fake_runtime *r = self;
+    char path[PATH_MAX];
+    STR_MUST_FORMAT(path, sizeof path, "%s/volumes/%s", r->data_dir, name);
+    fake_call(TABLE_REMOVE_TREE, (struct table_request){.path = path});
+    fake_respond(done, ctx, 0);
+}
+
+static void volume_open(void *self, const char *name, runtime_streams_fn *done, void *ctx)
+{
+    char path[PATH_MAX];
+    struct err err = {0};
+    int fd;
+    (void)self;
+    STR_MUST_FORMAT(path, sizeof path, POD_FILES "/%s", name);
+    const int rc = file_open(FILE_HERE, path, &fd, &err);
+    if (rc == 0)
+        fake_respond_fd(done, ctx, fd);
+    else
+        done(ctx, &(struct runtime_result){rc, err.text}, NULL);
+}
+
+static void volume_room(void *self, const char *path, runtime_room_fn *done, void *ctx)
+{
+    const struct runtime_room room = measure(self);
+    (void)path;
+    done(ctx, &success, &room);
+}
+
+/* There are no CSI or NFS volumes. */
+static void volume_dir(void *self, const struct volume_dir_call *call, runtime_streams_fn *done,
+                       void *ctx)
+{
+    const int fd = call->action == VOLUME_DIR_LIST ? fake_file(STR("")) : -1;
+    (void)self;
+    done(ctx, &(struct runtime_result){0, RUNTIME_KUBELET_DIR},
+         &(struct runtime_streams){.in = -1, .out = fd, .error = -1});
+}
+
+static void disk_space(void *self, const struct disk_space_request *request,
+                       runtime_disk_space_fn *done, void *ctx)
+{
+    (void)request;
+    done(ctx, &success,
+         &(struct disk_space){.available_bytes = measure(self).available_bytes, .host = {-1, -1}});
+}
+
+static void usage(void *self, const char *of, runtime_usage_fn *done, void *ctx)
+{
+    (void)self, (void)of;
+    done(ctx, &success, &(struct runtime_usage){0});
+}
+
+static void counters(void *self, bool disks, runtime_streams_fn *done, void *ctx)
+{
+    (void)self, (void)disks;
+    fake_respond_fd(done, ctx, fake_file(STR("{\"groups\":[],\"pods\":{}}")));
+}
+
+static void image_get(void *self, const char *name, runtime_image_fn *done, void *ctx)
+{
+    const struct runtime_image image = {
+        .id = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef",
+        .repo_digest = "",
+        .names = (const char *const[]){name, NULL},
+        .config_json = STR("{\"config\":{\"Entrypoint\":[\"/program\"]}}")};
+    (void)self;
+    done(ctx, &success, &image);
+}
+
+static void image_pull(void *self, const struct runtime_pull *p, runtime_image_fn *done, void *ctx)
+{
+    image_get(self, p->image, done, ctx);
+}
+
+static void image_load(void *self, int fd, runtime_image_fn *done, void *ctx)
+{
+    close(fd);
+    image_get(self, NULL, done, ctx);
+}
+
+static void image_list(void *self, runtime_image_fn *each, runtime_done_fn *done, void *ctx)
+{
+    (void)self, (void)each;
+    fake_respond(done, ctx, 0);
+}
+
+static void image_remove(void *self, const char *id, runtime_done_fn *done, void *ctx)
+{
+    (void)self, (void)id;
+    fake_respond(done, ctx, 0);
+}
+
+void fake_storage_init(struct fake_runtime *r)
+{
+    r->ops.volume_set = volume_set;
+    r->ops.volume_remove = volume_remove;
+    r->ops.volume_open = volume_open;
+    r->ops.volume_room = volume_room;
+    r->ops.volume_dir = volume_dir;
+    r->ops.disk_space = disk_space;
+    r->ops.usage = usage;
+    r->ops.counters = counters;
+    r->ops.image_get = image_get;
+    r->ops.image_pull = image_pull;
+    r->ops.image_load = image_load;
+    r->ops.image_list = image_list;
+    r->ops.image_remove = image_remove;
+}

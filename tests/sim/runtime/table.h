@@ -1,0 +1,60 @@
+/*
+ * The pods and containers of one simulated machine. The simulator holds the table, so they outlive
+ * the role `runtime`, as they do in their shims. The role changes it directly, except for what
+ * needs the simulator: see enum table_call.
+ */
+#ifndef TESTS_SIM_RUNTIME_TABLE_H
+#define TESTS_SIM_RUNTIME_TABLE_H
+
+#include "port/runtime.h"
+
+enum { TABLE_PODS = 96, TABLE_CONTAINERS = 256, TABLE_TEXT = 128 };
+
+/* Has the files of configMap, secret, projected and downwardAPI volumes, as UID/VOLUME/PATH. */
+#define POD_FILES "/run/pods"
+
+struct fake_pod {
+    char uid[TABLE_TEXT]; /* "": unused */
+    char namespace[TABLE_TEXT], name[TABLE_TEXT];
+    char volume[TABLE_TEXT]; /* the directory of its local volume, or "" */
+    struct net_addr addrs[RUNTIME_MAX_ADDRS];
+    size_t addr_count;
+    bool alive;
+};
+
+/* What a container does. Its arguments set these, as in ["ready=5000", "stop=2000"]. */
+struct fake_program {
+    int64_t ready_ms; /* an exec probe fails for so long after its start */
+    int64_t exit_ms;  /* it succeeds after so long; 0: it keeps running */
+    int64_t stop_ms;  /* it exits so long after SIGTERM */
+};
+
+struct fake_container {
+    struct fake_pod *pod; /* NULL: unused */
+    char id[TABLE_TEXT], name[TABLE_TEXT], image[TABLE_TEXT];
+    uint32_t attempt;
+    struct fake_program program;
+    enum runtime_container_state state;
+    struct runtime_exit exit;
+    int64_t ready_ns, exit_ns; /* in simulated time */
+    bool stopping;             /* it has received a signal */
+    bool unreported;           /* it has exited, and the role has sent no event yet */
+};
+
+struct pod_table {
+    int64_t now_ns; /* of the last call */
+    struct fake_pod pods[TABLE_PODS];
+    struct fake_container containers[TABLE_CONTAINERS];
+};
+
+struct table_request {
+    struct fake_container *container;
+    int signal;
+    const char *path;
+    struct str content;
+};
+
+/* Operations of world_call, with a struct table_request. Each returns the current table. */
+enum table_call { TABLE_GET, TABLE_START, TABLE_SIGNAL, TABLE_WRITE_FILE, TABLE_REMOVE_TREE };
+
+#endif
