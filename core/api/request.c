@@ -15,6 +15,7 @@
 #include "api/verbs/write_release.h"
 #include "api/write.h"
 #include "base/str_buffer.h"
+#include "store/backup/in_place.h"
 
 enum { WARNINGS_BYTES = 16 * 1024 }; /* of one response; upstream's limit is 4,096 characters */
 enum {
@@ -205,8 +206,12 @@ int request_txn(struct api_request *r, const struct store_compare *compares, siz
     r->on_stored = on_stored;
     r->in_store = true;
     typeof(store_txn) *txn = r->needs_leader ? store_txn_as_leader : store_txn;
+    bool frozen = false;
+    for (size_t i = 0; i < op_count; i++)
+        frozen |= in_place_is_frozen(r->api->store, ops[i].key);
     /* Parts of a tree that could not be read looked empty to whatever decided on this command. */
     int rc = r->work.failed ? -E_NOMEM
+             : frozen       ? -E_BUSY
              : auth_reviews_pending(r)
                  ? -E_AGAIN /* fail_status restarts the write */
                  : txn(r->api->store, compares, compare_count, ops, op_count, on_store_done, r);
@@ -217,7 +222,7 @@ int request_txn(struct api_request *r, const struct store_compare *compares, siz
     r->in_store = false;
     for (size_t i = 0; i < op_count; i++)
         api_attached_free(ops[i].attached);
-    return fail_store(r, rc);
+    return frozen ? fail_code(r, rc, "a backup is being restored: try again") : fail_store(r, rc);
 }
 
 /* What has begun to be answered goes on, as fast as its client reads, but takes no seats from

@@ -16,7 +16,7 @@
 
 #define SET_ASIDE_FILE "restore-required"
 
-enum { RESPONSE_MS = 300, IDLE_MS = 10 * 60 * 1000, NAME_BYTES = 96 };
+enum { RESPONSE_MS = 300, FROZEN_IDLE_MS = 10 * 1000, IDLE_MS = 10 * 60 * 1000, NAME_BYTES = 96 };
 
 static void stop(void *ctx)
 {
@@ -54,11 +54,24 @@ static void discarded(void *ctx, const struct store_result *result)
 {
     (void)ctx;
     if (result->rc == 0)
-        log_info("discarded a restore in place that was not continued");
+        log_info("cleaned up after a restore in place that was not continued");
     else if (result->rc != -E_CONFLICT && result->rc != -E_CLOSED)
         log_warn("cannot discard an abandoned restore: %s", err_text(result->rc));
 }
 
+static bool is_frozen(const struct restoring *r)
+{
+    return store_get(r->store, STR(IN_PLACE_FREEZE_KEY));
+}
+
+static void area_changed(void *ctx, const struct store_event *e)
+{
+    struct restoring *r = ctx;
+    (void)e;
+    loop_timer_set(r->env->loop, &r->idle, is_frozen(r) ? FROZEN_IDLE_MS : IDLE_MS);
+}
+
+/* After an interrupted commit it first lets writes continue, and keeps what is staged. */
 static void idle(void *ctx)
 {
     struct restoring *r = ctx;
@@ -68,18 +81,12 @@ static void idle(void *ctx)
     const struct store_compare unchanged = {.kind = STORE_COMPARE_MOD_REVISION,
                                             .key = STR(IN_PLACE_ATTEMPT_KEY),
                                             .revision = v->mod_revision};
-    const struct store_op discard = in_place_discard();
-    const int rc = store_txn(r->store, &unchanged, 1, &discard, 1, discarded, NULL);
+    const struct store_op unfreeze = {.is_delete = true, .key = STR(IN_PLACE_FREEZE_KEY)};
+    const struct store_op op = is_frozen(r) ? unfreeze : in_place_discard();
+    const int rc = store_txn(r->store, &unchanged, 1, &op, 1, discarded, NULL);
     if (rc < 0)
         discarded(NULL, &(struct store_result){.rc = rc});
-    loop_timer_set(r->env->loop, &r->idle, IDLE_MS);
-}
-
-static void attempt_changed(void *ctx, const struct store_event *e)
-{
-    struct restoring *r = ctx;
-    (void)e;
-    loop_timer_set(r->env->loop, &r->idle, IDLE_MS);
+    area_changed(r, NULL);
 }
 
 int restoring_serve(struct restoring *r, struct store *store)
@@ -88,9 +95,9 @@ int restoring_serve(struct restoring *r, struct store *store)
     r->store = store;
     replace_on_reopen(store, replaced, r);
     if (store_get(store, STR(IN_PLACE_ATTEMPT_KEY)))
-        attempt_changed(r, NULL);
-    return store_watch_new(store, STR(IN_PLACE_ATTEMPT_KEY), store_revision(store), attempt_changed,
-                           r, &watch);
+        area_changed(r, NULL);
+    return store_watch_new(store, STR(REPLACE_AREA), store_revision(store), area_changed, r,
+                           &watch);
 }
 
 /* ---- a corrupt store ---- */
@@ -176,8 +183,8 @@ static int apply(struct restoring *r, const struct in_place_ops *ops, struct err
 
 static int stage(struct restoring *r, struct in_place_ops *ops, struct err *err)
 {
-    in_place_begin(json_path_str(r->order, "name"), ops);
-    int rc = apply(r, ops, err);
+    in_place_begin(&r->arena, json_path_str(r->order, "name"), ops);
+    int rc = r->arena.failed ? err_set(err, E_NOMEM, "out of memory") : apply(r, ops, err);
     for (int64_t i = 0; rc == 0 && i < json_path_i64(r->order, "batches", 0); i++) {
         CLEANUP_ARENA struct arena a;
         struct str batch;
@@ -193,6 +200,7 @@ static int merge(struct restoring *r, struct in_place_ops *ops, struct err *err)
 {
     struct in_place_merge m = {.now_s = r->now_s, .report_arena = &r->arena};
     m.volumes = json_set(&r->arena, r->order, "volumes", json_new(&r->arena, JSON_ARRAY));
+    m.objects = json_set(&r->arena, r->order, "objects", json_new(&r->arena, JSON_ARRAY));
     int rc = store_snapshot_take(r->store, &m.snapshot);
     if (rc < 0)
         return err_set(err, -rc, "%s", err_text(rc));
@@ -204,7 +212,7 @@ static int merge(struct restoring *r, struct in_place_ops *ops, struct err *err)
         if (more)
             rc = apply(r, ops, err);
     }
-    store_snapshot_release(m.snapshot);
+    in_place_merge_done(&m);
     return rc;
 }
 

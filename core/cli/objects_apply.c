@@ -292,6 +292,28 @@ static bool is_bound_claim(const struct step *t)
            json_path_str(t->wanted, "spec.volumeName").n;
 }
 
+/* A StatefulSet with whenScaled: Delete would erase the volumes of pods that it has no room for. */
+static int check_scale_down(struct step *t, struct err *err)
+{
+    const struct json *spec = json_get(t->wanted, "spec");
+    struct json *pods;
+    if (!json_count(json_get(spec, "volumeClaimTemplates")) ||
+        !str_is(json_path_str(spec, "persistentVolumeClaimRetentionPolicy.whenScaled"), "Delete"))
+        return 0;
+    const char *path = path_of(t, map_get(&t->run->plan->types.by_name, STR("pods")), "v1", NULL,
+                               "?labelSelector=statefulset.kubernetes.io/pod-name");
+    const int rc = send_request(t->run, "GET", path, NULL, &pods, err);
+    if (rc < 0)
+        return err_wrap(err, rc, "its pods");
+    for (const struct json *pod = json_first(json_get(pods, "items")); pod; pod = pod->next)
+        if (restore_set_removes_pod(t->wanted, pod))
+            return err_set(err, E_INVALID,
+                           "it would scale down and erase the volumes of pod %s: remove that pod "
+                           "first, by scaling down yourself",
+                           json_path_cstr(pod, "metadata.name"));
+    return 0;
+}
+
 /* ---- one object ---- */
 
 /* The server cannot validate an object against what a dry run has not really created. */
@@ -309,7 +331,7 @@ static int write_object(struct step *t, enum outcome outcome, struct err *err)
     struct json *meta = json_get(t->wanted, "metadata"), *live = NULL, *status;
     struct owners owners;
     int rc = follow_owners(t, &owners, err);
-    if (rc < 0)
+    if (rc < 0 || (rc = check_scale_down(t, err)) < 0)
         return rc;
     json_remove(meta, "ownerReferences");
     if (json_count(owners.references))
@@ -361,6 +383,8 @@ static int reconcile_existing(struct step *t, const struct json *live, struct er
         add_note(t, overwrite ? "never replaced" : NULL);
     } else if (restore_object_differs(a, e->type, t->wanted, live)) {
         if (overwrite || restore_object_is_placeholder(e->type, t->stored, live)) {
+            if (e->rule.rank == RESTORE_RANK_WORKLOAD)
+                add_note(t, restore_workload_effect(t->wanted, live));
             restore_object_replace(a, e->type, t->wanted, live);
             return write_object(t, REPLACED, err);
         }

@@ -132,20 +132,32 @@ static const char *describe(struct str outcome)
         {"Undeleted", "was about to be deleted; kept, with the policy Retain"},
         {"Claimed", "bound since the backup; kept for that claim, with the policy Retain"},
         {"Rebound", "bound to this claim again, and may hold another's data; set to Retain"},
+        {"Retained", "its claim may be deleted; set to Retain"},
+        {"Stops", "stops"},
+        {"Restarts", "has another template or volume in the backup; its pods are replaced"},
+        {"ScalesDown", "has fewer replicas in the backup; some pods stop"},
+        {"RunsAgain", "had not finished in the backup; runs again"},
+        {"MayRunAgain", "deleted since the backup; may repeat its last run"},
+        {"NameInUse", "not restored, because a current pod has its name; use `keelson objects "
+                      "restore` once that is gone"},
+        {"NewToken", "deleted since the backup, which revoked its token; gets a new one"},
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         if (str_is(outcome, texts[i][0]))
             return texts[i][1];
-    return "its claim may be deleted; set to Retain";
+    return outcome.p;
 }
 
-static void print_volumes(const struct json *reply)
+static void print_report(const struct json *reply)
 {
     for (const struct json *v = json_first(json_get(reply, "volumes")); v; v = v->next) {
         const char *claim = json_path_cstr(v, "claim");
         terminal_line(stdout, "volume %s (%s): %s", json_path_cstr(v, "name"),
                       claim[0] ? claim : "no claim", describe(json_path_str(v, "outcome")));
     }
+    for (const struct json *o = json_first(json_get(reply, "objects")); o; o = o->next)
+        terminal_line(stdout, "%s %s: %s", json_path_cstr(o, "kind"), json_path_cstr(o, "name"),
+                      describe(json_path_str(o, "outcome")));
 }
 
 static int has_kept_state(struct session *s, void *ctx, struct err *err)
@@ -202,14 +214,14 @@ static int prepare(struct in_place *x, struct err *err)
     if (rc < 0)
         return rc;
     progress_clear(&x->session.progress);
-    print_volumes(x->reply);
+    print_report(x->reply);
     if (x->dry_run) {
         terminal_line(stdout, "The backup can be restored; nothing was changed.");
         return 0;
     }
     rc = terminal_confirm(x->yes, NULL, err,
-                          "The backup will replace the objects of the running cluster. Pods that "
-                          "it does not have will stop.");
+                          "The backup will replace the objects of the running cluster. Workloads "
+                          "that it does not have will stop.");
     return rc < 0 ? rc : session_wait(&x->session, RESTORE_MS, has_kept_state, x, err);
 }
 
@@ -224,13 +236,17 @@ static int commit(struct in_place *x, struct err *err)
         return rc;
     x->staging = false;
     progress_clear(&x->session.progress);
-    if (x->rescue || !json_equal(json_get(x->result, "volumes"), json_get(x->reply, "volumes")))
-        print_volumes(x->result);
+    if (x->rescue || !json_equal(json_get(x->result, "volumes"), json_get(x->reply, "volumes")) ||
+        !json_equal(json_get(x->result, "objects"), json_get(x->reply, "objects")))
+        print_report(x->result);
     terminal_line(stdout, "Restored.");
     if (locked_out)
         terminal_line(stdout, "The restored state does not give you the access that you had.");
-    if (x->rescue && !json_path_bool(x->result, "undo", false))
+    if (x->rescue && !json_path_bool(x->result, "undo", false)) {
+        terminal_line(stdout, "The former store was lost, so credentials that were revoked after "
+                              "the backup work again: repeat those revocations.");
         return 0;
+    }
     const char *file = x->backup.passphrase_file ? x->backup.passphrase_file : x->backup.config;
     const char *flag = x->backup.passphrase_file ? " --passphrase-file " : " --config ";
     terminal_line(stdout, "To undo it: keelson restore --in-place --from %s%s%s", x->name,

@@ -43,7 +43,7 @@
 #include "node/status/status.h"
 #include "node/volumes/volumes.h"
 
-enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, DEFAULT_GRACE_MS = 30 * 1000 };
+enum { RETRY_FIRST_MS = 500, RETRY_LONGEST_MS = 30 * 1000, DEFAULT_GRACE_MS = 30 * 1000, KILL_WAIT_MS = 10 * 1000 };
 
 struct pod_worker {
     unsigned refs;
@@ -205,6 +205,24 @@ void pod_retry_later(struct pod *p)
     p->worker->retry_ms = p->worker->retry_ms * 2 < RETRY_LONGEST_MS ? p->worker->retry_ms * 2 : RETRY_LONGEST_MS;
 }
 
+/* Whether an earlier pod of that name is still stopping here although its object is gone, as after the loss of the
+ * store. One that survives SIGKILL is not waited for. */
+static bool has_predecessor(const struct pod *p)
+{
+    struct map_iter it;
+    struct str key;
+    void *value;
+    map_iter_init(&p->node->pods, &it);
+    while (map_iter_next(&p->node->pods, &it, &key, &value)) {
+        const struct pod *other = value;
+        if (other->api_gone && cstr_eq(other->name, p->name) && cstr_eq(other->namespace, p->namespace) &&
+            (other->object ? pod_any_running(other) : other->state < POD_DELETING) &&
+            (!other->worker->stop_at_ms || loop_now_ms(p->node->loop) < pod_kill_at_ms(other) + KILL_WAIT_MS))
+            return true;
+    }
+    return false;
+}
+
 static void work_admitting(struct step *s)
 {
     struct pod *p = s->pod;
@@ -221,6 +239,10 @@ static void work_admitting(struct step *s)
     }
     if (shutdown_defers_pod(p))
         return;
+    if (p->source == POD_SOURCE_API && has_predecessor(p)) {
+        pod_wake_after(p, RETRY_FIRST_MS);
+        return;
+    }
     if (!cache_synced(p->node->services) && p->source != POD_SOURCE_STATIC) {
         pod_wake_after(p, RETRY_FIRST_MS); /* containers get the services' variables */
         return;

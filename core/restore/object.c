@@ -55,12 +55,18 @@ static const char *prepare_job(struct arena *a, struct json *job)
     return "suspended, because it may have finished after the backup";
 }
 
+void restore_secret_remove_token(struct json *secret)
+{
+    json_remove(json_path(secret, "metadata.annotations"), "kubernetes.io/service-account.uid");
+    json_remove(secret, "immutable");
+    REMOVE(json_get(secret, "data"), "token", "ca.crt");
+}
+
 static const char *prepare_secret(struct json *secret)
 {
     if (!str_is(json_path_str(secret, "type"), "kubernetes.io/service-account-token"))
         return NULL;
-    json_remove(json_path(secret, "metadata.annotations"), "kubernetes.io/service-account.uid");
-    REMOVE(json_get(secret, "data"), "token", "ca.crt");
+    restore_secret_remove_token(secret);
     return "it gets a new token";
 }
 
@@ -164,6 +170,27 @@ void restore_object_replace(struct arena *a, const struct restore_type *type, st
         copy_member(a, json_get(wanted, "metadata"), json_get(live, "metadata"), kept[i]);
     if (cstr_eq(type->name, "services"))
         keep_addresses(a, wanted, live);
+}
+
+const char *restore_workload_effect(const struct json *wanted, const struct json *live)
+{
+    if (json_path_i64(wanted, "spec.replicas", 1) < json_path_i64(live, "spec.replicas", 1))
+        return "it has fewer replicas, so pods stop";
+    return json_equal(json_path(wanted, "spec.template"), json_path(live, "spec.template"))
+               ? NULL
+               : "it has another template, so its pods are replaced";
+}
+
+bool restore_set_removes_pod(const struct json *set, const struct json *pod)
+{
+    const struct str prefix = json_path_str(set, "metadata.name");
+    const struct str name = json_path_str(pod, "metadata.name");
+    const uint64_t first = (uint64_t)json_path_i64(set, "spec.ordinals.start", 0);
+    uint64_t ordinal;
+    if (!str_starts(name, prefix) || name.p[prefix.n] != '-' ||
+        str_to_u64(str_of(name.p + prefix.n + 1), &ordinal) < 0)
+        return false;
+    return ordinal < first || ordinal - first >= (uint64_t)json_path_i64(set, "spec.replicas", 1);
 }
 
 /* ---- addresses and ports that were given to another Service ---- */

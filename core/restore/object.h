@@ -10,6 +10,8 @@
 /* The field manager of a restore's first write. The object is incomplete while it has an entry of
  * that name, which is how a second run finds what an interrupted one left. */
 #define RESTORE_MANAGER "keelson-restore"
+/* The start of the names of the ClusterTrustBundles with the cluster's CA. */
+#define RESTORE_SERVING_BUNDLES "kubernetes.io:kube-apiserver-serving:"
 
 /* Data comes before anything that runs, even before its own owners: a controller that missed a
  * Secret or a claim would generate a new password, or an empty volume. */
@@ -61,5 +63,16 @@ bool restore_object_is_incomplete(const struct json *live);
  * of the references in `owners` that it lacks. */
 struct json *restore_object_completion(struct arena *a, const struct json *stored,
                                        const struct json *live, const struct json *owners);
+
+/* Whether the pod is named like one of the StatefulSet's, but is outside its ordinals. */
+bool restore_set_removes_pod(const struct json *set, const struct json *pod);
+/* What replacing a live workload does to its pods; NULL: nothing. */
+const char *restore_workload_effect(const struct json *wanted, const struct json *live);
+
+/* A restore in place has these rules too. */
+bool restore_config_map_has_ca(struct str namespace, struct str name);
+bool restore_endpoints_are_generated(const struct json *o); /* also of an EndpointSlice */
+bool restore_job_has_finished(const struct json *job);
+void restore_secret_remove_token(struct json *secret); /* its controller then issues another */
 
 #endif

@@ -79,20 +79,36 @@ static struct str label(const struct json *object, const char *name)
     return json_str(json_get(json_path(object, "metadata.labels"), name));
 }
 
+bool restore_config_map_has_ca(struct str namespace, struct str name)
+{
+    return str_is(name, "kube-root-ca.crt") ||
+           (str_is(namespace, "kube-public") && str_is(name, "cluster-info")) ||
+           (str_is(namespace, "kube-system") && str_is(name, "extension-apiserver-authentication"));
+}
+
+static bool is_of_api(const struct json *o)
+{
+    return str_is(json_path_str(o, "metadata.name"), "kubernetes") &&
+           str_is(json_path_str(o, "metadata.namespace"), "default");
+}
+
+bool restore_endpoints_are_generated(const struct json *o)
+{
+    const struct str manager = label(o, "endpointslice.kubernetes.io/managed-by");
+    return is_of_api(o) || label(o, "endpoints.kubernetes.io/managed-by").n ||
+           str_ends(manager, STR("-controller.k8s.io")) || str_ends(manager, STR(".keelson.dev"));
+}
+
 static bool is_generated(const char *type, const struct json *o)
 {
     const struct str name = json_path_str(o, "metadata.name");
-    const struct str manager = label(o, "endpointslice.kubernetes.io/managed-by");
-    const bool of_api =
-        str_is(name, "kubernetes") && str_is(json_path_str(o, "metadata.namespace"), "default");
     if (cstr_eq(type, "configmaps"))
-        return str_is(name, "kube-root-ca.crt");
-    if (cstr_eq(type, "endpoints"))
-        return of_api || label(o, "endpoints.kubernetes.io/managed-by").n;
-    if (cstr_eq(type, "endpointslices.discovery.k8s.io"))
-        return of_api || str_ends(manager, STR("-controller.k8s.io")) ||
-               str_ends(manager, STR(".keelson.dev"));
-    return of_api && cstr_eq(type, "services");
+        return restore_config_map_has_ca(json_path_str(o, "metadata.namespace"), name);
+    if (cstr_eq(type, "clustertrustbundles.certificates.k8s.io"))
+        return str_starts(name, STR(RESTORE_SERVING_BUNDLES));
+    if (cstr_eq(type, "endpoints") || cstr_eq(type, "endpointslices.discovery.k8s.io"))
+        return restore_endpoints_are_generated(o);
+    return cstr_eq(type, "services") && is_of_api(o);
 }
 
 static void judge_pod(struct restore_rule *rule, const struct json *pod)
@@ -107,15 +123,19 @@ static void judge_pod(struct restore_rule *rule, const struct json *pod)
     }
 }
 
+bool restore_job_has_finished(const struct json *job)
+{
+    return condition_is_true(job, "Complete") || condition_is_true(job, "Failed") ||
+           condition_is_true(job, "SuccessCriteriaMet") || condition_is_true(job, "FailureTarget");
+}
+
 static void judge_job(struct restore_rule *rule, const struct json *job)
 {
-    static const char *const ends[] = {"Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"};
     rule->never_replaced = true;
-    if (controller_of(job))
+    if (restore_job_has_finished(job))
+        rule->skip = "it had finished, and would run again";
+    else if (controller_of(job))
         rule->skip = "its controller creates Jobs";
-    for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++)
-        if (condition_is_true(job, ends[i]))
-            rule->skip = "it had finished, and would run again";
 }
 
 static void judge_secret(struct restore_rule *rule, const struct json *secret)

@@ -20,7 +20,8 @@
 struct restore {
     struct in_place_merge merge;
     struct in_place_ops ops;
-    bool commits;
+    struct str attempt;
+    int64_t freeze_revision;         /* 0: it does not commit */
     int64_t revision, undo_revision; /* of the backup, and of the one that keeps the state */
     int64_t unsaved;                 /* objects that were written after the latter */
 };
@@ -28,17 +29,18 @@ struct restore {
 static void cancel(struct api_request *r)
 {
     struct restore *x = r->state;
-    store_snapshot_release(x->merge.snapshot);
-    x->merge.snapshot = NULL;
+    in_place_merge_done(&x->merge);
 }
 
 static void respond(struct api_request *r)
 {
     const struct restore *x = r->state;
     struct json *body = json_new(&r->arena, JSON_OBJECT);
-    if (x->merge.volumes)
+    if (x->merge.volumes) {
         json_set(&r->arena, body, "volumes", x->merge.volumes);
-    if (x->commits)
+        json_set(&r->arena, body, "objects", x->merge.objects);
+    }
+    if (x->freeze_revision)
         json_set_i64(&r->arena, body, "unsaved", x->unsaved);
     reply_tree(r, 200, body);
 }
@@ -46,9 +48,11 @@ static void respond(struct api_request *r)
 static bool failed(struct api_request *r, const struct store_result *result)
 {
     if (result->rc == -E_CONFLICT && result->failed_compare == 0)
-        fail_code(r, -E_GONE, "this restore was idle for ten minutes, or another one has begun");
+        fail_code(r, -E_GONE,
+                  "this restore was idle for ten minutes, another one has begun, or it began at a "
+                  "node of another release: start again");
     else if (result->rc == -E_CONFLICT)
-        fail_code(r, -E_CONFLICT, "a PersistentVolume changed during the commit: try again");
+        fail_code(r, -E_CONFLICT, "objects changed during the commit: try again");
     else if (result->rc < 0)
         fail_store(r, result->rc);
     return result->rc < 0;
@@ -60,11 +64,19 @@ static void stored(struct api_request *r, const struct store_result *result)
         respond(r);
 }
 
-static struct store_compare owns_area(const struct api_request *r)
+static struct store_compare owns_area(const struct restore *x)
 {
     return (struct store_compare){.kind = STORE_COMPARE_VALUE,
                                   .key = STR(IN_PLACE_ATTEMPT_KEY),
-                                  .revision = store_hash(r->url.name)};
+                                  .revision = store_hash(x->attempt)};
+}
+
+/* A commit that the client has repeated elsewhere must not mix its results with the newer ones. */
+static struct store_compare owns_merge(const struct restore *x)
+{
+    return (struct store_compare){.kind = STORE_COMPARE_MOD_REVISION,
+                                  .key = STR(IN_PLACE_FREEZE_KEY),
+                                  .revision = x->freeze_revision};
 }
 
 /* It writes the attempt's key again, which shows that the client is alive. */
@@ -72,9 +84,9 @@ static void submit(struct api_request *r,
                    void (*done)(struct api_request *r, const struct store_result *result))
 {
     struct restore *x = r->state;
-    const struct store_compare compare = owns_area(r);
-    x->ops.at[x->ops.count++] = (struct store_op){.key = compare.key, .value = r->url.name};
-    request_txn(r, &compare, 1, x->ops.at, x->ops.count, done);
+    const struct store_compare compares[] = {owns_area(x), owns_merge(x)};
+    x->ops.at[x->ops.count++] = (struct store_op){.key = compares[0].key, .value = x->attempt};
+    request_txn(r, compares, x->freeze_revision ? 2 : 1, x->ops.at, x->ops.count, done);
 }
 
 static void begin(struct api_request *r)
@@ -82,7 +94,7 @@ static void begin(struct api_request *r)
     struct restore *x = r->state;
     struct err err = {0};
     const int rc = in_place_check(r->api->store, &r->work, url_param(&r->url, "cluster"), &err);
-    in_place_begin(r->url.name, &x->ops);
+    in_place_begin(&r->work, r->url.name, &x->ops);
     if (rc < 0)
         fail_code(r, rc, err.text);
     else
@@ -117,12 +129,8 @@ static void replace(struct api_request *r)
     struct restore *x = r->state;
     struct store_snapshot *now;
     const struct store_op op = in_place_commit(&r->work, x->revision);
-    const struct store_compare compares[] = {
-        owns_area(r),
-        {.kind = STORE_COMPARE_RANGE,
-         .key = STR(IN_PLACE_VOLUMES),
-         .end = STR(IN_PLACE_VOLUMES_END),
-         .revision = store_snapshot_revision(x->merge.snapshot)}};
+    struct store_compare compares[2 + IN_PLACE_RESOURCES_MAX] = {owns_area(x), owns_merge(x)};
+    const size_t count = 2 + in_place_unchanged(&x->merge, &r->work, compares + 2);
     if (store_snapshot_take(r->api->store, &now) < 0) {
         fail_memory(r);
         return;
@@ -133,7 +141,7 @@ static void replace(struct api_request *r)
     buf_init(&user, LIMIT_HEADER_BYTES);
     json_write_string(&user, str_of(r->user.name));
     log_warn("restore in place requested by user %s", buf_cstr(&user));
-    request_txn(r, compares, 2, &op, 1, stored);
+    request_txn(r, compares, count, &op, 1, stored);
 }
 
 static void merge_next(struct api_request *r, const struct store_result *result)
@@ -145,13 +153,13 @@ static void merge_next(struct api_request *r, const struct store_result *result)
     arena_done(&r->work);
     arena_init(&r->work, LIMIT_REQUEST_ARENA);
     const int rc = in_place_merge(&x->merge, &r->work, &x->ops, &err);
-    if (!x->commits)
+    if (!x->freeze_revision)
         x->ops.count = 0;
     if (rc < 0)
         fail_code(r, rc, err.text);
     else if (rc > 0)
         submit(r, merge_next);
-    else if (x->commits)
+    else if (x->freeze_revision)
         replace(r);
     else
         respond(r);
@@ -162,6 +170,7 @@ static void plan(struct api_request *r)
     struct restore *x = r->state;
     x->merge.now_s = api_now_us(r->api) / 1000000;
     x->merge.report_arena = &r->arena;
+    x->merge.objects = json_new(&r->arena, JSON_ARRAY);
     x->merge.volumes = json_new(&r->arena, JSON_ARRAY);
     if (store_snapshot_take(r->api->store, &x->merge.snapshot) < 0)
         fail_memory(r);
@@ -169,12 +178,27 @@ static void plan(struct api_request *r)
         merge_next(r, &(struct store_result){0});
 }
 
+static void frozen(struct api_request *r, const struct store_result *result)
+{
+    struct restore *x = r->state;
+    x->freeze_revision = result->revision;
+    if (!failed(r, result))
+        plan(r);
+}
+
+static void freeze(struct api_request *r)
+{
+    struct restore *x = r->state;
+    x->ops.at[x->ops.count++] =
+        (struct store_op){.key = STR(IN_PLACE_FREEZE_KEY), .value = x->attempt};
+    submit(r, frozen);
+}
+
 static void commit(struct api_request *r)
 {
     struct restore *x = r->state;
     const struct json *undo =
         object_load(r->api, &r->work, MACHINE_GROUP, "backups", STR(""), r->url.name, NULL);
-    x->commits = true;
     x->undo_revision = json_path_i64(undo, "status.revision", 0);
     if (str_to_i64(url_param(&r->url, "revision"), &x->revision) < 0 || x->revision < 1 ||
         x->revision > INT64_MAX / 4)
@@ -183,29 +207,30 @@ static void commit(struct api_request *r)
         fail_bad_request(r, "the Backup " STR_FMT " must first have a file of the current state",
                          STR_ARG(r->url.name));
     else
-        plan(r);
+        freeze(r);
 }
 
 static void abandon(struct api_request *r)
 {
-    const struct store_compare compare = owns_area(r);
+    const struct store_compare compare = owns_area(r->state);
     const struct store_op op = in_place_discard();
     request_txn(r, &compare, 1, &op, 1, stored);
 }
 
-static bool names_request(const struct api_request *r, const char *key)
+static bool has_value(const struct api_request *r, const char *key, struct str value)
 {
     const struct store_value *v = store_get(r->api->store, str_of(key));
-    return v && str_eq(store_value_bytes(v), r->url.name);
+    return v && str_eq(store_value_bytes(v), value);
 }
 
 static void status(struct api_request *r)
 {
+    const struct restore *x = r->state;
     struct json *body = json_new(&r->arena, JSON_OBJECT);
     json_set_cstr(&r->arena, body, "phase",
-                  names_request(r, IN_PLACE_DONE_KEY)      ? "Restored"
-                  : names_request(r, IN_PLACE_ATTEMPT_KEY) ? "Staging"
-                                                           : "Unknown");
+                  has_value(r, IN_PLACE_DONE_KEY, r->url.name)     ? "Restored"
+                  : has_value(r, IN_PLACE_ATTEMPT_KEY, x->attempt) ? "Staging"
+                                                                   : "Unknown");
     reply_tree(r, 200, body);
 }
 
@@ -227,7 +252,8 @@ void backup_restore(struct api_request *r)
         fail_bad_request(r, "dryRun does not apply: use the steps plan and abort");
         return;
     }
-    if (!(r->state = arena_zalloc(&r->arena, sizeof(struct restore)))) {
+    struct restore *x = r->state = arena_zalloc(&r->arena, sizeof *x);
+    if (!x || !(x->attempt = in_place_attempt(&r->arena, r->url.name)).p) {
         fail_memory(r);
         return;
     }

@@ -298,10 +298,24 @@ static void claim_changed(void *unit, struct object *old, struct object *new)
         cache_index_each(((struct workload *)unit)->pods, "claim", key, look_again, unit);
 }
 
+/* A pod of a former set of that name blocks the creation of its successor until it is gone. */
+static void pod_changed(void *unit, struct object *old, struct object *new)
+{
+    struct workload *w = unit;
+    char name[LABELS_VALUE];
+    workload_pod_changed(w, old, new);
+    const char *dash = new ? NULL : strrchr(old->name, '-');
+    if (!dash || !str_copy(name, sizeof name, str_make(old->name, (size_t)(dash - old->name))))
+        return;
+    const struct object *set = cache_get(w->owners, old->namespace, name);
+    if (set)
+        controller_enqueue_object(w->unit.controller, set);
+}
+
 int statefulset_start(struct ctl *c)
 {
     struct workload *w;
-    int rc = workload_new(c, sizeof(struct stateful), "statefulset", &kind, reconcile, NULL, &w);
+    int rc = workload_new(c, sizeof(struct stateful), "statefulset", &kind, reconcile, pod_changed, &w);
     if (rc < 0)
         return rc;
     struct stateful *s = (struct stateful *)w;

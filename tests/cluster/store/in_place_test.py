@@ -2,10 +2,13 @@
 """Restore in place on three control plane nodes with local volumes, and then through the rescue port of the last one.
 Needs root."""
 
+import base64
+import contextlib
 import json
 import re
 import struct
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
@@ -15,7 +18,7 @@ import pages  # noqa: E402
 import pods  # noqa: E402
 from control import Control, expect  # noqa: E402
 from pods import Object, inside, pod, same, thing  # noqa: E402
-from waiting import retry, until  # noqa: E402
+from waiting import NOT_YET, retry, until  # noqa: E402
 
 PAGE = "docs/operate/backup-restore.md"
 CONFIG = "backup: {passphrase: a passphrase for tests}\n"
@@ -30,7 +33,7 @@ class Site(hosts.Hosts):
         self.shell = pages.Shell(self.dir)
         (self.shell.dir / "keelson.yaml").write_text(CONFIG)
         self.shell.env["ADDRESS"] = self.host("node1").address
-        self.undo = self.later_volume = ""
+        self.undo = self.later_volume = self.revoked_token = ""
 
     def log_in(self, name: str = "node1") -> None:
         kubeconfig = Path(self.dir, "kubeconfig")
@@ -94,6 +97,39 @@ def damage_snapshots(store: Path) -> None:
             f.write(b"damage")
 
 
+def web_pods(h: Site) -> list[str]:
+    return [p["metadata"]["uid"] for p in h.api().list("pods", labelSelector="app=web")
+            if p["status"]["phase"] == "Running" and "deletionTimestamp" not in p["metadata"]]
+
+
+def create_web(h: Site) -> None:
+    h.api().apply(thing("Deployment", "web", "apps/v1", spec={"selector": {"matchLabels": {"app": "web"}}, "template": {
+        "metadata": {"labels": {"app": "web"}}, "spec": pod("web", SLEEP, nodeName="node1")["spec"]}}))
+    until(lambda: web_pods(h))
+
+
+def token_of(h: Site, name: str) -> str:
+    return base64.b64decode(retry(lambda: h.api().get("secret", name)["data"]["token"])).decode()
+
+
+def restore_while_pods_start(h: Site) -> str:
+    """They are on node3, which is off, so none can finish terminating."""
+    created = set()
+    h.api().apply(thing("Namespace", "late"))
+    with ThreadPoolExecutor(1) as pool:
+        command = pool.submit(h.shell.run, PAGE, "Restore in place")
+        for i in range(200):
+            with contextlib.suppress(*NOT_YET):
+                h.api().call("POST", "/api/v1/namespaces/late/pods", {"metadata": {"name": f"p{i}"}, "spec": pod("p", SLEEP, nodeName="node3")["spec"]})
+                created.add(f"p{i}")
+            if wait([command], timeout=0.03).done:
+                break
+    same(created - {p["metadata"]["name"] for p in retry(lambda: h.api().list("pods", "late"))}, set())
+    for name in created:
+        retry(lambda: h.api().request("DELETE", f"/api/v1/namespaces/late/pods/{name}?gracePeriodSeconds=0"))  # noqa: B023
+    return str(command.result())
+
+
 def a_cluster_is_backed_up_and_changed(h: Site) -> None:
     pods.boot(h)
     h.log_in()
@@ -106,9 +142,18 @@ def a_cluster_is_backed_up_and_changed(h: Site) -> None:
     write(h, "doomed", "doomed")
     api.delete("pvc", "doomed", wait=False)  # its pod holds it
     h.admit("oldold.0123456789abcdef")
+    create_web(h)
+    secret = thing("Secret", "ci", type="kubernetes.io/service-account-token")
+    secret["metadata"]["annotations"] = {"kubernetes.io/service-account.name": "default"}
+    api.apply(secret)
+    h.revoked_token = token_of(h, "ci")
     set_mark(h, "backup")
     h.keelson("backup cluster.backup")
 
+    api.delete("secret", "ci")
+    api.delete("deployment", "web")
+    until(lambda: not web_pods(h))
+    create_web(h)
     set_mark(h, "later")
     write(h, "db-0", "after")
     api.delete("statefulset", "db")
@@ -170,7 +215,10 @@ def the_cluster_goes_back_while_a_member_is_off(h: Site) -> None:
     h.kill("node3")
     before = retry(lambda: revision(h))
     uid = h.api().get("pod", "doomed")["metadata"]["uid"]
-    output = h.shell.run(PAGE, "Restore in place")
+    web = web_pods(h)
+    output = restore_while_pods_start(h)
+    has(output.split("nothing was changed")[0], "Pod default/later: stops")
+    expect("default/web" not in output, output)
     has(output, f"volume {h.later_volume} (default/later): not in the backup")
     has(output, "(default/doomed): its claim may be deleted")
     same(output.count("Restored."), 1)
@@ -188,11 +236,13 @@ def the_cluster_goes_back_while_a_member_is_off(h: Site) -> None:
     running = h.api().get("pod", "doomed")
     same((running["metadata"]["uid"], running["status"]["containerStatuses"][0]["restartCount"]), (uid, 0))
     until(lambda: h.api().find("pod", "later") is None)
+    same(web_pods(h), web)
 
 
 def machines_and_credentials_stay(h: Site) -> None:
     same(len(h.api().list("members")), 3)
     h.api().get("certificaterevocation", "mallory")
+    expect(token_of(h, "ci") != h.revoked_token, "the token of a deleted Secret is back")
     same(h.api().find("secret", "bootstrap-token-oldold", "kube-system"), None)
 
 
@@ -209,6 +259,7 @@ def the_member_that_was_off_follows(h: Site) -> None:
 
 
 def no_volume_is_deleted(h: Site) -> None:
+    until(lambda: h.api().find("ns", "late") is None)
     doomed = volume_of(h, "doomed")
     h.api().delete("pod", "doomed")
     for name in (doomed, h.later_volume):
@@ -261,7 +312,9 @@ def a_corrupt_store_is_restored(h: Site) -> None:
     with incidents.allowed("control ended with status 1: .*snap-"):
         h.start("node1", wait=False)
         until(lambda: "control ended with status 1" in h.log("node1"))
-        expect("To undo" not in h.shell.run(PAGE, "Without the API"), "there is no state to go back to")
+        output = h.shell.run(PAGE, "Without the API")
+    expect("To undo" not in output, "there is no state to go back to")
+    has(output, "repeat those revocations")
     same(mark(h), "backup")
     expect(revision(h) > before, "a revision went back")
     same(int(h.api().get("configmap", "mark")["metadata"]["resourceVersion"]) % 1_000_000, 1)  # the time, and nothing added

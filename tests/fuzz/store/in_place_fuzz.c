@@ -8,9 +8,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void restore(struct store *s, struct arena *a, struct str batch)
 {
     static struct in_place_ops ops;
-    struct in_place_merge m = {.report_arena = a, .volumes = json_new(a, JSON_ARRAY)};
+    struct in_place_merge m = {
+        .report_arena = a, .volumes = json_new(a, JSON_ARRAY), .objects = json_new(a, JSON_ARRAY)};
     struct err err = {0};
-    const struct store_op required = {.key = STR(REPLACE_STAGED "/core/namespaces/kube-system"),
+    const struct store_op required = {.key = STR(REPLACE_AREA "u/core/namespaces/kube-system"),
                                       .value = STR("{}")};
     ASSERT(replace_apply_offline(s, &required, 1) == 0);
     if (in_place_stage(s, a, batch, &ops, &err) < 0 ||
@@ -19,7 +20,7 @@ static void restore(struct store *s, struct arena *a, struct str batch)
     int rc = store_snapshot_take(s, &m.snapshot);
     while (rc == 0 && (rc = in_place_merge(&m, a, &ops, &err)) > 0)
         rc = replace_apply_offline(s, ops.at, ops.count);
-    store_snapshot_release(m.snapshot);
+    in_place_merge_done(&m);
     const struct store_op commit = in_place_commit(a, 1);
     if (rc == 0 && !a->failed && replace_apply_offline(s, &commit, 1) == 0)
         ASSERT(replace_area_bytes(s) == 0);

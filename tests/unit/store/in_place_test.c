@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "in_place_cases.h"
 #include "sim_node.h"
 #include "store/backup/in_place.h"
 
@@ -35,7 +36,8 @@ struct fixture {
     struct sim_disk *disk;
     struct arena arena;
     struct in_place_ops ops;
-    struct json *volumes;
+    struct json *volumes, *objects;
+    const char *late_pod; /* written between the merge and the commit */
     bool offline, reopen;
     uint64_t live;
 };
@@ -100,7 +102,7 @@ static int stage(struct fixture *f, const char *key, const char *value)
 
 static int begin(struct fixture *f)
 {
-    in_place_begin(STR("attempt"), &f->ops);
+    in_place_begin(&f->arena, STR("attempt"), &f->ops);
     const int rc = give(f);
     return rc < 0 ? rc : stage(f, KUBE_SYSTEM, NAMESPACE);
 }
@@ -109,13 +111,18 @@ static int commit(struct fixture *f)
 {
     struct in_place_merge m = {.report_arena = &f->arena,
                                .volumes = f->volumes = json_new(&f->arena, JSON_ARRAY)};
+    struct store_compare compares[IN_PLACE_RESOURCES_MAX];
+    m.objects = f->objects = json_new(&f->arena, JSON_ARRAY);
     int rc = store_snapshot_take(f->node.store, &m.snapshot);
     while (rc == 0 && (rc = in_place_merge(&m, &f->arena, &f->ops, NULL)) > 0)
         rc = give(f);
-    store_snapshot_release(m.snapshot);
+    const size_t count = in_place_unchanged(&m, &f->arena, compares);
+    in_place_merge_done(&m);
+    if (f->late_pod)
+        assert_int_equal(node_put(&f->node, f->late_pod, POD("late", "")), 0);
     f->ops.count = 1;
     f->ops.at[0] = in_place_commit(&f->arena, BACKUP_REVISION);
-    return rc < 0 ? rc : give(f);
+    return rc < 0 ? rc : f->offline ? give(f) : node_txn(&f->node, compares, count, f->ops.at, 1);
 }
 
 static int restore(struct fixture *f, const char *const *pairs)
@@ -231,7 +238,7 @@ static void a_commit_needs_a_staged_backup(void **state)
     (void)state;
     start(&f, 1);
     put_all(&f, PAIRS("/a/b/c", "now"));
-    in_place_begin(STR("attempt"), &f.ops);
+    in_place_begin(&f.arena, STR("attempt"), &f.ops);
     assert_int_equal(give(&f), 0);
     assert_int_equal(commit(&f), -E_BAD_REQUEST);
     assert_true(has(&f, "/a/b/c", "now"));
@@ -251,6 +258,87 @@ static void a_newer_pod_terminates_before_its_name_is_free(void **state)
                 has(&f, "/core/pods/kube-system/db", "deletionTimestamp") &&
                 has(&f, "/core/pods/kube-system/bare", "bare"));
     finish(&f);
+}
+
+static void a_pod_that_starts_during_the_commit_is_not_dropped(void **state)
+{
+    const char *late = "/core/pods/kube-system/late", *gone = "/core/pods/kube-system/gone";
+    struct fixture f;
+    (void)state;
+    start(&f, 1);
+    put_all(&f, PAIRS(gone, POD("gone", "")));
+    f.late_pod = late;
+    assert_int_equal(restore(&f, PAIRS("/a/b/c", "then")), -E_CONFLICT);
+    assert_false(in_place_is_frozen(f.node.store, str_of(late)));
+    const struct store_op ops[] = {{.is_delete = true, .key = str_of(gone)},
+                                   {.key = STR(IN_PLACE_FREEZE_KEY), .value = STR("x")}};
+    assert_int_equal(node_txn(&f.node, NULL, 0, ops, 2), 0);
+    assert_true(in_place_is_frozen(f.node.store, str_of(late)));
+    assert_false(in_place_is_frozen(f.node.store, STR("/coordination.k8s.io/leases/a/b")));
+    f.late_pod = NULL;
+    assert_int_equal(commit(&f), 0);
+    assert_true(has(&f, late, "deletionTimestamp") && lacks(&f, gone));
+    assert_false(in_place_is_frozen(f.node.store, str_of(late)));
+    finish(&f);
+}
+
+/* Adds the name and the namespace of the key. */
+static const char *object_text(struct fixture *f, const char *key, const char *text)
+{
+    struct json *o;
+    char *json = arena_printf(&f->arena, "{%s}", text);
+    for (char *quote; (quote = strchr(json, '\''));)
+        *quote = '"';
+    assert_int_equal(json_parse(&f->arena, str_of(json), NULL, &o, NULL), 0);
+    struct str first, rest = str_of(key + store_key_resource(str_of(key)).n);
+    str_split(&rest, '/', &first);
+    json_set_path(&f->arena, o, "metadata.name", json_new_str(&f->arena, rest.p ? rest : first));
+    if (rest.p)
+        json_set_path(&f->arena, o, "metadata.namespace", json_new_str(&f->arena, first));
+    CLEANUP_BUF struct buf out;
+    buf_init(&out, QUOTA_BYTES);
+    json_write(&out, o);
+    return arena_str(&f->arena, buf_str(&out)).p;
+}
+
+static void check_object(struct fixture *f, const char *name, const struct merge_object *o)
+{
+    bool right = lacks(f, o->key) == !o->result;
+    for (struct str word, rest = str_of(o->result);
+         right && rest.n && str_split(&rest, ' ', &word);) {
+        const char *text = arena_str(&f->arena, word).p;
+        right = text[0] == '!' ? !has(f, o->key, text + 1) : has(f, o->key, text);
+    }
+    if (!right)
+        fail_msg("%s: %s is not: %s", name, o->key, o->result ? o->result : "absent");
+}
+
+static void objects_are_merged_and_reported(void **state)
+{
+    struct fixture f;
+    (void)state;
+    for (const struct merge_case *c = merge_cases; c->name; c++) {
+        start(&f, 1);
+        put_all(&f, PAIRS("/core/namespaces/n", "{}"));
+        assert_int_equal(begin(&f), 0);
+        assert_int_equal(stage(&f, "/core/namespaces/n", "{}"), 0);
+        for (const struct merge_object *o = c->objects; o->key; o++) {
+            if (o->backup)
+                assert_int_equal(stage(&f, o->key, object_text(&f, o->key, o->backup)), 0);
+            if (o->current)
+                assert_int_equal(node_put(&f.node, o->key, object_text(&f, o->key, o->current)), 0);
+        }
+        assert_int_equal(commit(&f), 0);
+        for (const struct merge_object *o = c->objects; o->key; o++)
+            check_object(&f, c->name, o);
+        const char *report = "";
+        for (const struct json *line = json_first(f.objects); line; line = line->next)
+            report = arena_printf(&f.arena, "%s%s %s %s;", report, json_path_cstr(line, "kind"),
+                                  json_path_cstr(line, "name"), json_path_cstr(line, "outcome"));
+        if (!cstr_eq(report, c->report))
+            fail_msg("%s: the report is '%s'", c->name, report);
+        finish(&f);
+    }
 }
 
 static void a_full_store_takes_a_full_backup_and_no_more(void **state)
@@ -352,6 +440,8 @@ int main(void)
         cmocka_unit_test(bound_volumes_are_retained_and_reported),
         cmocka_unit_test(a_commit_needs_a_staged_backup),
         cmocka_unit_test(a_newer_pod_terminates_before_its_name_is_free),
+        cmocka_unit_test(a_pod_that_starts_during_the_commit_is_not_dropped),
+        cmocka_unit_test(objects_are_merged_and_reported),
         cmocka_unit_test(a_full_store_takes_a_full_backup_and_no_more),
         cmocka_unit_test(the_format_and_the_cluster_are_checked),
         cmocka_unit_test(a_power_cut_leaves_the_old_or_the_new_state),

@@ -12,6 +12,7 @@ const RESTORE_MS = 20 * MINUTE_MS;
 
 export interface Report {
   volumes?: { name: string; claim?: string; outcome: string }[];
+  objects?: { kind: string; name: string; outcome: string }[];
   /** Objects that changed after the replaced state was saved. */
   unsaved?: number;
   /** The restored state does not give the user the access that they had. */
@@ -76,7 +77,7 @@ export class Restore {
       if (++values === BATCH_VALUES || bytes >= BATCH_BYTES) await flush();
     }
     await flush();
-    return this.repeat("Comparing the volumes", STEP_MS, () => this.send("plan"));
+    return this.repeat("Comparing the objects", STEP_MS, () => this.send("plan"));
   }
 
   private async hasSavedState(): Promise<boolean> {

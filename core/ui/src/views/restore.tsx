@@ -1,4 +1,4 @@
-// Restores a backup in place: check it, review the volumes, confirm.
+// Restores a backup in place: check it, review its effects, confirm.
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -20,6 +20,14 @@ const OUTCOMES: Record<string, string> = {
   Undeleted: "Was about to be deleted. Kept, with the policy Retain.",
   Claimed: "Bound since the backup. Kept for that claim, with the policy Retain.",
   Rebound: "Bound to this claim again, and may hold another's data. Set to Retain.",
+  Retained: "Its claim may be deleted. Set to Retain.",
+  Stops: "Stops.",
+  Restarts: "Has another template or volume in the backup. Its pods are replaced.",
+  ScalesDown: "Has fewer replicas in the backup. Some pods stop.",
+  RunsAgain: "Had not finished in the backup. Runs again.",
+  MayRunAgain: "Deleted since the backup. May repeat its last run.",
+  NameInUse: "Not restored, because a current pod has its name. Restore again once that is gone.",
+  NewToken: "Deleted since the backup, which revoked its token. Gets a new one.",
 };
 
 function Summary({ restore: { file }, report }: { restore: Restore; report: Report }): VNode {
@@ -27,16 +35,19 @@ function Summary({ restore: { file }, report }: { restore: Restore; report: Repo
     <>
       <Facts facts={{ Taken: formatTime(file.time), By: file.program, Objects: file.count }} />
       <Table
-        noun="affected volumes"
-        rows={report.volumes ?? []}
+        noun="affected objects"
+        rows={[
+          ...(report.objects ?? []),
+          ...(report.volumes ?? []).map(({ name, claim, outcome }) => ({
+            kind: "PersistentVolume",
+            name: claim ? `${name} (${claim})` : name,
+            outcome,
+          })),
+        ]}
         columns={[
-          { title: "Volume", style: "text", value: ({ name }) => name },
-          { title: "Claim", value: ({ claim }) => claim },
-          {
-            title: "Effect",
-            style: "text",
-            value: ({ outcome }) => OUTCOMES[outcome] ?? "Its claim may be deleted. Set to Retain.",
-          },
+          { title: "Name", style: "text", value: ({ name }) => name },
+          { title: "Kind", value: ({ kind }) => kind },
+          { title: "Effect", style: "text", value: ({ outcome }) => OUTCOMES[outcome] ?? outcome },
         ]}
       />
     </>
@@ -106,14 +117,14 @@ export default function RestorePage(): VNode {
           {state ? (
             <>
               <Notice severity="warning">
-                The backup replaces the objects of the running cluster, including its RBAC rules. Pods that it
-                does not have stop. The current state is saved first.
+                The backup replaces the objects of the running cluster, including its RBAC rules. Workloads
+                that it does not have stop. The current state is saved first.
               </Notice>
               <TextField key="confirm" label="Type restore to confirm" value={typed} onChange={setTyped} />
             </>
           ) : (
             <>
-              <p>The check shows which volumes a restore would affect, and changes nothing.</p>
+              <p>The check shows which workloads and volumes a restore would affect, and changes nothing.</p>
               {!name && <FileField label="Backup file" required onChange={setUploads} />}
               <TextField
                 label="Passphrase, if it is encrypted"
