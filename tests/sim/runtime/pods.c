@@ -10,9 +10,8 @@
 
 enum { CRASH_POLL_MS = 1000, PROBE_MS = 100, DEFAULT_STOP_MS = 200 };
 
-#define EACH_CONTAINER(c)                                                                       \
-    for (struct fake_container *c = table()->containers, *end = c + TABLE_CONTAINERS; c < end; \
-         c++)
+#define EACH_CONTAINER(c) \
+    for (struct fake_container *c = table()->containers, *end = c + TABLE_CONTAINERS; c < end; c++)
 
 static struct pod_table *table(void)
 {

@@ -1,0 +1,20 @@
+/*
+ * The procedures of docs/operate/backup-restore.md and restore-objects.md.
+ *
+ * Invariant: a backup has the state of the time at which it was taken, and each member serves the
+ * same bytes for it for ever.
+ */
+#ifndef TESTS_SIM_CLUSTER_BACKUPS_H
+#define TESTS_SIM_CLUSTER_BACKUPS_H
+
+void backups_download(void); /* a new backup, to the workstation */
+void backups_create(void);   /* a Backup object */
+void backups_restore(void);  /* any earlier backup, in place */
+void backups_restore_and_undo(void);
+void backups_restore_objects(void);
+
+/* A member's disk is wiped, and may have had the only copy of a recent Backup. */
+void backups_lose_holder(void);
+const char *backups_converged(void);
+
+#endif

@@ -1,0 +1,20 @@
+/*
+ * The procedures of docs/install/nodes.md, and of disaster-recovery.md, address-changes.md and
+ * upgrade.md in docs/operate. Each draws a machine on which no other operation works. The members
+ * are changed by one procedure at a time, as the manual requires.
+ */
+#ifndef TESTS_SIM_CLUSTER_NODES_H
+#define TESTS_SIM_CLUSTER_NODES_H
+
+#include <stdbool.h>
+
+void nodes_add(bool control);
+void nodes_join(void); /* in either role */
+void nodes_remove(void);
+void nodes_replace(void); /* a control plane node that has failed for good */
+void nodes_recover_quorum(void);
+void nodes_rename(void);
+void nodes_drain(void);
+void nodes_upgrade(void);
+
+#endif

@@ -1,0 +1,171 @@
+/* See volumes.h. */
+#include "tests/sim/cluster/volumes.h"
+
+#include "base/assert.h"
+#include "base/map.h"
+#include "storage/storage.h"
+#include "tests/sim/cluster/machines.h"
+#include "tests/sim/cluster/workloads.h"
+
+enum { MAX_VOLUMES = 256 };
+
+struct volume {
+    int machine;
+    const char *directory, *name;
+    const char *namespace, *pod;
+    const char *rows;
+    bool deletable, given_up;
+};
+
+static struct volume ledger[MAX_VOLUMES];
+static size_t count;
+static struct map deletable_pods; /* by name */
+static struct map wiped;          /* the names of volumes and Nodes on wiped disks */
+
+#define EACH(v) for (struct volume *v = ledger; v < ledger + count; v++)
+
+static void set_member(struct map *set, const char *name, bool member)
+{
+    const int rc = map_set(set, str_of(name), member ? set : NULL, NULL);
+    ASSERT(rc == 0);
+}
+
+static const char *rows_path(const struct volume *v)
+{
+    return sim_text("%s/rows", v->directory);
+}
+
+static void check_rows(const struct volume *v)
+{
+    if (!str_is(world_read(v->machine, rows_path(v)), v->rows))
+        sim_fail("the volume %s of %s/%s has lost its rows", v->name, v->namespace, v->pod);
+}
+
+/* Only `default/db` has its claims in every backup, and is never scaled. */
+static void check_first_volume(const struct fake_pod *p)
+{
+    if (!cstr_eq(p->namespace, "default") || !str_starts(str_of(p->name), STR("db-")))
+        return;
+    EACH (v)
+        if (cstr_eq(v->namespace, p->namespace) && cstr_eq(v->pod, p->name)) {
+            if (!v->given_up)
+                sim_fail("%s starts on an empty volume, but its data is in %s", p->name, v->name);
+            return;
+        }
+}
+
+static struct volume *find_or_add(int machine, const struct fake_pod *p)
+{
+    EACH (v)
+        if (v->machine == machine && !v->given_up && cstr_eq(v->directory, p->volume))
+            return v;
+    check_first_volume(p);
+    ASSERT(count < MAX_VOLUMES);
+    const char *directory = sim_text("%s", p->volume);
+    ledger[count] = (struct volume){.machine = machine,
+                                    .directory = directory,
+                                    .name = strrchr(directory, '/') + 1,
+                                    .namespace = sim_text("%s", p->namespace),
+                                    .pod = sim_text("%s", p->name),
+                                    .rows = ""};
+    set_member(&wiped, ledger[count].name, false);
+    return &ledger[count++];
+}
+
+void volumes_write_row(int machine, const struct fake_container *c)
+{
+    if (!c->pod->volume[0])
+        return;
+    struct volume *v = find_or_add(machine, c->pod);
+    if (!cstr_eq(v->namespace, c->pod->namespace) || !cstr_eq(v->pod, c->pod->name))
+        sim_fail("%s/%s writes to the volume of %s/%s", c->pod->namespace, c->pod->name,
+                 v->namespace, v->pod);
+    check_rows(v);
+    v->deletable |= map_get(&deletable_pods, str_of(v->pod)) != NULL;
+    v->rows = sim_text("%s%s\n", v->rows, c->id);
+    world_write(machine, rows_path(v), str_of(v->rows));
+}
+
+static bool is_in_use(const struct volume *v)
+{
+    for (const struct fake_container *c = NULL; (c = containers_next(v->machine, c));)
+        if (cstr_eq(c->pod->volume, v->directory))
+            return true;
+    return false;
+}
+
+void volumes_check_removal(int machine, const char *directory)
+{
+    set_member(&wiped, strrchr(directory, '/') + 1, true);
+    EACH (v) {
+        if (v->machine != machine || v->given_up || !cstr_eq(v->directory, directory))
+            continue;
+        if (!v->deletable || is_in_use(v))
+            sim_fail("the volume %s of %s/%s is erased%s", v->name, v->namespace, v->pod,
+                     is_in_use(v) ? " while it is in use" : "");
+        v->given_up = true;
+    }
+}
+
+void volumes_give_up(int machine)
+{
+    for (const char *const *name = world_list(machine, DATA_DIR "/volumes"); *name; name++)
+        set_member(&wiped, *name, true);
+    set_member(&wiped, machines[machine].name, true);
+    EACH (v)
+        v->given_up |= v->machine == machine;
+}
+
+void volumes_allow_deletion(const char *pod, bool allowed)
+{
+    set_member(&deletable_pods, pod, allowed);
+    EACH (v)
+        if (cstr_eq(v->pod, pod) && (allowed || is_in_use(v)))
+            v->deletable = allowed;
+}
+
+static bool is_given_up(const struct json *volume)
+{
+    const struct str node =
+        json_str(json_get(json_path(volume, "metadata.labels"), STORAGE_LOCAL_NODE));
+    bool node_removed = map_get(&wiped, node);
+    EACH_MACHINE (m)
+        node_removed &= !str_is(node, m->name) || !(m->joined || m->busy);
+    return node_removed || map_get(&wiped, str_of(name_of(volume)));
+}
+
+static const char *delete_claim(const struct json *claim)
+{
+    const char *base = sim_text("/api/v1/namespaces/%s", namespace_of(claim));
+    const char *path = sim_text("%s/persistentvolumeclaims/%s", base, name_of(claim));
+    return owner_delete_object(path, claim)
+               ?: owner_delete(
+                      sim_text("%s/pods/%s", base, name_of(claim) + strlen(CLAIM_TEMPLATE "-")));
+}
+
+const char *volumes_start_empty(void)
+{
+    const struct json *claims = NULL, *volumes;
+    const char *reason = owner_list("/api/v1/persistentvolumes", &volumes)
+                             ?: owner_list("/api/v1/persistentvolumeclaims", &claims);
+    JSON_EACH (claim, claims)
+        JSON_EACH (volume, volumes)
+            if (cstr_eq(json_path_cstr(claim, "spec.volumeName"), name_of(volume)) &&
+                is_given_up(volume))
+                reason = delete_claim(claim)
+                             ?: sim_text("the claim %s is being deleted", name_of(claim));
+    return reason;
+}
+
+const char *volumes_converged(void)
+{
+    const char *reason = NULL;
+    const struct json *object;
+    EACH (v)
+        if (!v->given_up) {
+            check_rows(v);
+            reason =
+                reason ?: owner_get(sim_text("/api/v1/persistentvolumes/%s", v->name), &object);
+        }
+    return reason;
+}
