@@ -250,6 +250,13 @@ static int check_subschemas(struct check *c, const struct where *w, struct json 
     return 0;
 }
 
+/* It decodes any JSON value. The kinds that have one require an object. */
+static bool is_raw_extension(const struct schema_field *f)
+{
+    const struct schema_type *t = schema_field_type(f);
+    return t && f->map_type != SCHEMA_MAP_GRANULAR && cstr_eq(schema_type_short_name(t), "RawExtension");
+}
+
 /* A value that is neither null nor inside a container any more. */
 static int check_value(struct check *c, const struct where *w, struct json *j)
 {
@@ -283,7 +290,7 @@ static int check_value(struct check *c, const struct where *w, struct json *j)
                (j->type == JSON_INT && j->i64 >= INT32_MIN && j->i64 <= INT32_MAX);
         break;
     case SCHEMA_OBJECT:
-        good = j->type == JSON_OBJECT;
+        good = j->type == JSON_OBJECT || is_raw_extension(w->field);
         break;
     case SCHEMA_ANY:
         return protobuf_choice_of(w->field) == CHOICE_NONE ? 0 : check_subschemas(c, w, j);

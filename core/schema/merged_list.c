@@ -2,7 +2,7 @@
 #include "schema/merged_list.h"
 
 struct merged_element {
-    struct json *value; /* NULL: removed, or named */
+    struct json *value; /* NULL: removed, or already written */
     uint32_t group, next_in_group;
 };
 
@@ -10,6 +10,7 @@ struct merged_group {
     const struct json *identity;
     uint32_t first, last;
     uint32_t original; /* its first element in the list as it was */
+    bool named;
 };
 
 /* Values that json_equal finds equal have the same hash. */
@@ -95,24 +96,21 @@ void merged_list_append(struct merged_list *l, struct json *element)
 
 void merged_list_name(struct merged_list *l, const struct json *like)
 {
-    l->order[l->order_count++] = group_of(l, like, true);
+    const uint32_t group = group_of(l, like, true);
+    if (!group || l->groups[group].named)
+        return;
+    l->groups[group].named = true;
+    l->order[l->order_count++] = group;
 }
 
-/* Links the named elements in their order, and keeps only their groups in `order`. */
-static struct json *take_named(struct merged_list *l)
+static void take(struct merged_list *l, uint32_t at, enum merged_repeats repeats, struct json *to)
 {
-    struct json named = {.type = JSON_ARRAY};
-    for (uint32_t i = 0; i < l->order_count; i++) {
-        struct merged_group *g = &l->groups[l->order[i]];
-        struct merged_element *e = &l->elements[g->first];
-        if (!e->value)
-            continue;
-        l->order[named.list.count] = l->order[i];
-        json_append(l->arena, &named, e->value);
-        e->value = NULL;
-        g->first = e->next_in_group;
+    for (const uint32_t first = at; at;
+         at = repeats == MERGED_IN_PLACE ? 0 : l->elements[at].next_in_group) {
+        if (at == first || repeats == MERGED_ADJACENT)
+            json_append(l->arena, to, l->elements[at].value);
+        l->elements[at].value = NULL;
     }
-    return named.list.first;
 }
 
 static bool stood_before(const struct merged_list *l, uint32_t group, uint32_t other)
@@ -120,22 +118,18 @@ static bool stood_before(const struct merged_list *l, uint32_t group, uint32_t o
     return l->groups[group].original && l->groups[group].original < l->groups[other].original;
 }
 
-void merged_list_finish(struct merged_list *l)
+void merged_list_finish(struct merged_list *l, enum merged_repeats repeats)
 {
-    struct json all = {.type = JSON_ARRAY}, *named = take_named(l);
-    const struct merged_element *other = l->elements + 1, *end = other + l->element_count;
-    const uint32_t *named_group = l->order;
-    while (named || other < end) {
-        if (other < end && !other->value) {
+    struct json all = {.type = JSON_ARRAY};
+    for (uint32_t other = 1, i = 0; other <= l->element_count || i < l->order_count;) {
+        const struct merged_element *e = other <= l->element_count ? &l->elements[other] : NULL;
+        const uint32_t named = i < l->order_count ? l->order[i] : 0;
+        if (e && (!e->value || l->groups[e->group].named))
             other++;
-        } else if (!named || (other < end && stood_before(l, other->group, *named_group))) {
-            json_append(l->arena, &all, other++->value);
-        } else {
-            struct json *next = named->next;
-            json_append(l->arena, &all, named);
-            named = next;
-            named_group++;
-        }
+        else if (e && (!named || (l->groups[named].first && stood_before(l, e->group, named))))
+            take(l, other++, repeats, &all);
+        else
+            take(l, l->groups[l->order[i++]].first, repeats, &all);
     }
     l->list->list = all.list;
 }

@@ -26,11 +26,12 @@ int merged_list_init(struct merged_list *l, struct arena *a, struct json *list, 
 struct json *merged_list_find(struct merged_list *l, const struct json *like);
 void merged_list_remove(struct merged_list *l, const struct json *like); /* all of them */
 void merged_list_append(struct merged_list *l, struct json *element);
-/* Gives the next place in the final order to an element with this identity, if there will be one.
- */
+/* Gives the next place in the final order to the elements with this identity, if they have none. */
 void merged_list_name(struct merged_list *l, const struct json *like);
+/* What becomes of elements with the same identity. */
+enum merged_repeats { MERGED_IN_PLACE, MERGED_ADJACENT, MERGED_FIRST_ONLY };
 /* Writes the list: the named elements in that order, and each other one before the first named
  * element that stood behind it originally. */
-void merged_list_finish(struct merged_list *l);
+void merged_list_finish(struct merged_list *l, enum merged_repeats repeats);
 
 #endif

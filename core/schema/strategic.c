@@ -132,7 +132,7 @@ static int merge_list(struct merger *m, const struct schema_field *f, struct jso
         return rc;
     if (replace) {
         list->list = patch->list;
-        return 0;
+        return merge_list(m, f, list, NULL, order);
     }
     for (struct json *e = shift(patch); e && rc == 0; e = rc ? NULL : shift(patch)) {
         if (*key)
@@ -141,7 +141,7 @@ static int merge_list(struct merger *m, const struct schema_field *f, struct jso
             merged_list_append(&merged, e);
     }
     if (rc == 0)
-        merged_list_finish(&merged);
+        merged_list_finish(&merged, !order ? MERGED_IN_PLACE : patch && !*key ? MERGED_FIRST_ONLY : MERGED_ADJACENT);
     return rc;
 }
 
@@ -203,7 +203,7 @@ static int apply_deletions(struct merger *m, struct json_index *members,
         return fail_memory(m);
     for (const struct json *v = json_first(directive); v; v = v->next)
         merged_list_remove(&rest, v);
-    merged_list_finish(&rest);
+    merged_list_finish(&rest, MERGED_IN_PLACE);
     return 0;
 }
 

@@ -76,21 +76,14 @@ static void check_resources(struct field_errors *e, const struct json *status)
 static void check_ranges(struct field_errors *e, const struct json *ranges)
 {
     const struct field *f = FIELD(FIELD(NULL, "spec"), "podCIDRs");
-    unsigned four = 0, six = 0;
+    const unsigned before = e->count;
+    unsigned six = 0;
     int64_t i = 0;
-    CLEANUP_LIST_INDEX struct list_index index = list_index_of(ranges, NULL);
     for (const struct json *r = json_first(ranges); r; r = r->next, i++) {
-        struct str s = json_str(r);
-        cidr_validate_any(e, FIELD_AT(f, i), s, NULL);
-        if (str_find_byte(s, ':') >= 0)
-            six++;
-        else
-            four++;
-        const struct json *o = list_index_find(&index, r);
-        if (o != r)
-            field_duplicate(e, FIELD_AT(f, i), s);
+        cidr_validate_any(e, FIELD_AT(f, i), json_str(r), NULL);
+        six += str_find_byte(json_str(r), ':') >= 0;
     }
-    if (four > 1 || six > 1)
+    if (i > 1 && (i > 2 || six != 1 || e->count > before))
         field_invalid(e, f, ranges, "may specify no more than one CIDR for each IP family");
 }
 

@@ -9,6 +9,7 @@
 #include "base/str_buffer.h"
 #include "codec/json_index.h"
 #include "codec/json_lazy.h"
+#include "codec/selector_text.h"
 
 /* ---- binding: the scheduler's word ---- */
 
@@ -174,7 +175,7 @@ static struct json *scale_of(struct write *w, const struct json *o, int64_t revi
     bool plain = cstr_eq(schema_resource_plural(w->resource), "replicationcontrollers");
     if ((plain ? selector_from_map(a, sel, &selector)
                : selector_from_object(a, sel, &selector, NULL)) == 0) {
-        selector_write(&text, &selector);
+        selector_text_write(&text, &selector, json_count(plain ? sel : json_get(sel, "matchLabels")));
         a->failed |= text.failed;
         json_set_path(a, s, "status.selector", json_new_str(a, buf_str(&text)));
     }

@@ -11,6 +11,7 @@
 #include "api/auth/auth.h"
 #include "api/conversion/conversion.h"
 #include "api/kinds/added_defaults.h"
+#include "api/kinds/tolerated.h"
 #include "api/kinds/unique.h"
 #include "api/redaction.h"
 #include "api/reply.h"
@@ -505,13 +506,13 @@ static int validate(struct write *w)
     bool meta_last = w->is_create && (w->kind->flags & KIND_META_LAST);
     if (!meta_last)
         meta_validate(w);
+    if (!w->is_create)
+        meta_validate_update(w);
     if (w->kind->validate && !cstr_eq(w->subresource, "status"))
         w->kind->validate(w);
-    if (!w->is_create) {
-        meta_validate_update(w);
-        if (w->kind->validate_update)
-            w->kind->validate_update(w);
-    }
+    if (!w->is_create && w->kind->validate_update)
+        w->kind->validate_update(w);
+    tolerated_check(w);
     if (meta_last && !w->errors.count)
         meta_validate(w);
     if (w->errors.count) {

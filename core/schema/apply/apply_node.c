@@ -81,6 +81,8 @@ static enum apply_shape value_shape(const struct schema_field *f)
         return APPLY_ANY;
     case SCHEMA_INT_OR_STRING:
     case SCHEMA_QUANTITY:
+    case SCHEMA_TIME:
+    case SCHEMA_MICRO_TIME:
         return APPLY_SCALAR;
     case SCHEMA_INT32:
     case SCHEMA_INT64:

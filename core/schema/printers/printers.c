@@ -5,6 +5,7 @@
 #include "codec/condition.h"
 #include "codec/selector.h"
 #include "base/str_buffer.h"
+#include "codec/selector_text.h"
 #include "codec/time.h"
 #include "schema/printers/printers_int.h"
 #include "schema/runtime.h"
@@ -127,7 +128,7 @@ void printers_put_selector(struct printers_row *row, const struct json *selector
         printers_put(row, "<invalid>");
         return;
     }
-    selector_write(&b, &s);
+    selector_text_write(&b, &s, json_count(json_get(selector, "matchLabels")));
     printers_put_buf(row, &b, when_empty);
 }
 

@@ -109,14 +109,6 @@ static void attributes_class_cells(struct printers_row *row, const struct json *
     printers_put_created(row, o);
 }
 
-static void capacity_cells(struct printers_row *row, const struct json *o)
-{
-    printers_put_name(row, o);
-    printers_put(row, json_cstr(json_get(o, "storageClassName")));
-    printers_put_or(row, json_cstr(json_get(o, "capacity")), "<unset>");
-    printers_put_created(row, o);
-}
-
 /* ---- networking ---- */
 
 static void ingress_cells(struct printers_row *row, const struct json *o)
@@ -614,7 +606,7 @@ const struct printers_kind printers_others[] = {
      "Name|?AttachRequired|?PodInfoOnMount|?StorageCapacity|TokenRequests|?RequiresRepublish|Modes|Age",
      csi_driver_cells},
     {STORAGE, "csinodes", "Name|#Drivers|Age", csi_node_cells},
-    {STORAGE, "csistoragecapacities", "Name|StorageClassName|Capacity|Age", capacity_cells},
+    {STORAGE, "csistoragecapacities", "Name|@Created At", created_at_cells},
     {STORAGE, "volumeattributesclasses", "Name|DriverName|Age", attributes_class_cells},
     {NETWORKING, "ingresses", "Name|Class|Hosts|Address|Ports|Age", ingress_cells},
     {NETWORKING, "ingressclasses", "Name|Controller|Parameters|Age", ingress_class_cells},

@@ -66,7 +66,7 @@ def compare_scenarios(pair, args, report, generators, player):
             for finding in (f for f in findings if report.difference(seed, f.line)):
                 if args.out:
                     print(json.dumps({"seed": seed, "line": finding.line, "resource": kind.resource, "history": finding.history}), file=args.out, flush=True)
-                for s in scenario.shrink(pair, kind.resource, finding) if report.unexplained <= args.shrink and finding.difference.aspect != "review" else []:
+                for s in scenario.shrink(pair, kind, finding) if report.unexplained <= args.shrink and finding.difference.aspect != "review" else []:
                     print(f"    {s.verb}/{s.subresource} {s.version} {urllib.parse.urlencode(s.query)} {differences.brief(s.body, 2000)}")
     finally:
         pool.shutdown(cancel_futures=True)

@@ -27,10 +27,11 @@ def play(servers, generator, length, accepted, compare_reviews=lambda *sessions:
             step = generator.step(upstream.stored) if requests < length else generator.watch()
             requests += 1
             expected, actual = upstream.send(step), keelson.send(step)
-            in_results, in_reviews = list(differences.between(step, expected, actual)), compare_reviews(upstream, keelson)
+            in_results = notes.by_cause(kind, list(differences.between(step, expected, actual)), expected, actual)
+            in_reviews = compare_reviews(upstream, keelson)
             found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(generator.kind, step, d, expected, actual), [*history, (step, expected)])
                      for d in in_results + (in_reviews if expected.status < 300 else [])]
-            found = [f._replace(line=f.line + notes.of_difference(generator, f.difference, f.history)) for f in found]
+            found = [f._replace(line=f.line + notes.of_difference(generator, f.difference, f.history, actual)) for f in found]
             others = [f for f in found if NEWER_FIELD not in (accepted(f.line) or "")]
             # Later aspects follow from the first.
             findings += sorted((f for f in others if f.difference.aspect == others[0].difference.aspect),
@@ -53,14 +54,14 @@ def results(server, resource, steps):
         return [session.send(step) for step in steps]
 
 
-def shrink(servers, resource, finding):
+def shrink(servers, kind, finding):
     """Drops steps and fields while the last step still differs in the same way."""
     def signature(d):
         return d.aspect, d.where, d.aspect in ("refused", "accepted", "code", "causes") and differences.brief(d[2:], 70)
 
     def differs(steps):
-        last = (results(server, resource, steps)[-1] for server in servers)
-        return signature(finding.difference) in map(signature, differences.between(steps[-1], *last))
+        last = [results(server, kind.resource, steps)[-1] for server in servers]
+        return signature(finding.difference) in map(signature, notes.by_cause(kind, list(differences.between(steps[-1], *last)), *last))
 
     *steps, last = (step for step, _ in finding.history)
     if last.verb not in (*METHODS, "list"):

@@ -25,6 +25,7 @@ GATES = """ClusterTrustBundle ClusterTrustBundleProjection ContainerRestartRules
 DRADeviceTaints DRAExtendedResource DRAPartitionableDevices DeploymentReplicaSetTerminatingReplicas EnvFiles HPAConfigurableTolerance
 HPAScaleToZero HostnameOverride ImageVolume MaxUnavailableStatefulSet MutableCSINodeAllocatableCount PodCertificateRequest
 MutatingAdmissionPolicy RelaxedServiceNameValidation ResourceHealthStatus StrictIPCIDRValidation""".split()
+GATES.append("ContainerStopSignals")  # on only in Keelson
 IDLE_SECONDS = 30  # after which a server may have closed a connection
 
 
@@ -90,6 +91,9 @@ class Server:
         for path, name in [("", name) for name in NAMESPACES] + [(f"/{NAMESPACES[0]}/serviceaccounts", "default")]:
             response = self.send("POST", "/api/v1/namespaces" + path, json.dumps({"metadata": {"name": name}}))
             assert response.status == 201, response
+        node = {"status": {"capacity": {"cpu": "1T", "memory": "1T"}}}  # a resize is checked against it
+        for name in "abc":
+            assert self.send("POST", "/api/v1/nodes", json.dumps({**node, "metadata": {"name": name}})).status == 201
         return self
 
 

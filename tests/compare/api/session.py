@@ -106,6 +106,11 @@ class Session:
             text = text.replace(placeholder, real)
         return text.replace(VERSION, self.version).replace("@first", self.first_version)
 
+    def mask_unallocated(self, text, step):
+        """In a dry run, upstream counts up from the last node port instead of allocating one."""
+        named = re.findall(r"\d+", self.unmask(json.dumps([step.body, self.stored], separators=(",", ":"))))
+        return re.sub(r'(?<=odePort":)\d+', lambda m: m[0] if m[0] in named else "79999", text)
+
     def parse(self, data):
         text = self.mask(data.decode())
         return json.loads(text) if text.startswith("{") else {"message": text}
@@ -120,6 +125,8 @@ class Session:
 
     def send(self, step):
         status, data, warnings = self.request(step)
+        if self.offset is not None and "dryRun" in step.query and status < 300:
+            data = self.mask_unallocated(data.decode(), step).encode()
         body = [self.parse(line) for line in data.splitlines()] if step.verb == "watch" and status == 200 else self.parse(data)
         before = self.version
         if step.verb in METHODS and status < 300:

@@ -9,6 +9,7 @@
 struct check {
     struct field_errors *errors;
     const struct json *pod;
+    const char *lists[2]; /* the paths of the containers that a status can name; NULL if unused */
     /* "CONTAINER" and "CONTAINER RESOURCE" of the spec; filled on first use */
     struct unique names;
 };
@@ -35,10 +36,8 @@ static void add_names(struct check *c, const char *path)
 
 static bool in_spec(struct check *c, struct str name)
 {
-    if (!c->names.map.count) {
-        add_names(c, "spec.initContainers");
-        add_names(c, "spec.containers");
-    }
+    for (size_t i = 0, filled = c->names.map.count; !filled && i < 2 && c->lists[i]; i++)
+        add_names(c, c->lists[i]);
     return map_has(&c->names.map, name);
 }
 
@@ -118,13 +117,15 @@ static void check_pod(struct field_errors *e, const struct json *pod)
     const struct json *status = json_get(pod, "status"),
                       *claim = json_get(status, "extendedResourceClaimStatus");
     const struct field *f = FIELD(NULL, "status");
-    struct check c = {.errors = e, .pod = pod};
+    struct check c = {.errors = e, .pod = pod, .lists = {"spec.containers", "spec.initContainers"}};
     if (!json_absent(claim))
         check_extended_claim(&c, FIELD(f, "extendedResourceClaimStatus"), claim);
     for (size_t k = 0; k < sizeof lists / sizeof lists[0]; k++) {
+        struct check own = {.errors = e, .pod = pod, .lists = {c.lists[k]}};
         int64_t i = 0;
         for (const struct json *s = json_first(json_get(status, lists[k])); s; s = s->next, i++)
-            check_health(&c, FIELD_AT(FIELD(f, lists[k]), i), s);
+            check_health(&own, FIELD_AT(FIELD(f, lists[k]), i), s);
+        unique_done(&own.names);
     }
     unique_done(&c.names);
 }

@@ -42,10 +42,9 @@ void common_ip_validate(struct field_errors *e, const struct field *f, struct st
             field_invalid_str(e, f, ip, special[i].text);
 }
 
-static void check_protocol(struct field_errors *e, const struct field *f, const struct json *port)
+static void check_app_protocol(struct field_errors *e, const struct field *f, const struct json *port)
 {
     const struct json *app = json_get(port, "appProtocol");
-    field_check_enum(e, FIELD(f, "protocol"), json_get(port, "protocol"), protocols);
     if (!json_absent(app))
         field_check_name(e, FIELD(f, "appProtocol"), json_str(app), names_qualified);
 }
@@ -88,7 +87,8 @@ static void check_port(struct field_errors *e, const struct field *f, const stru
         field_check_name(e, FIELD(f, "name"), name, names_dns1123_label);
     if (names_port_number(number))
         field_invalid_int(e, FIELD(f, "port"), number, names_port_number(number));
-    check_protocol(e, f, port);
+    field_check_enum(e, FIELD(f, "protocol"), json_get(port, "protocol"), protocols);
+    check_app_protocol(e, f, port);
 }
 
 static void validate_endpoints(struct write *w)
@@ -211,10 +211,8 @@ static void check_slice_ports(struct field_errors *e, const struct field *f, con
         const struct json *o = json_list_index_get(&index, name);
         if (o != p)
             field_duplicate(e, FIELD(at, "name"), name);
-        if (json_str(json_get(p, "protocol")).n)
-            check_protocol(e, at, p);
-        else
-            field_check_choice(e, FIELD(at, "protocol"), json_get(p, "protocol"), protocols);
+        field_check_choice(e, FIELD(at, "protocol"), json_get(p, "protocol"), protocols);
+        check_app_protocol(e, at, p);
     }
 }
 

@@ -153,13 +153,15 @@ static void keep_node_ports(struct arena *a, const struct json *spec, const stru
     map_done(&used, NULL);
 }
 
-/* Those that the update adds stay, for validation to reject. */
+/* If the update adds one, all stay, for validation to reject. */
 static void drop_node_ports(struct arena *a, const struct json *spec, const struct json *old)
 {
     struct map before = index_node_ports(a, old, node_port_key);
-    for (struct json *p = json_first(json_get(spec, "ports")); p && before.count; p = p->next)
-        if (map_has(&before, node_port_key(a, p)))
-            json_remove(p, "nodePort");
+    bool adds = false;
+    for (const struct json *p = json_first(json_get(spec, "ports")); p; p = p->next)
+        adds |= json_path_i64(p, "nodePort", 0) && !map_has(&before, node_port_key(a, p));
+    for (struct json *p = json_first(json_get(spec, "ports")); p && !adds; p = p->next)
+        json_remove(p, "nodePort");
     map_done(&before, NULL);
 }
 
@@ -211,16 +213,18 @@ static void check_immutable(struct write *w)
             field_invalid(&w->errors, FIELD_AT(FIELD(f, "clusterIPs"), i), ips, "may not change once set");
 }
 
-/* Addresses are reserved before anything else is looked at: what is wrong with them is told alone. */
+/* Upstream allocates before it validates, so errors of addresses and node ports are reported alone. */
 static void validate(struct write *w)
 {
     struct field_errors others = w->errors;
     w->errors = (struct field_errors){.arena = w->a};
-    service_address_validate(&w->errors, w->object);
+    service_address_validate(&w->errors, w->object, w->old);
     if (!w->errors.count)
         service_address_complete(w);
     if (!w->errors.count)
         service_ip_check(w);
+    if (!w->errors.count)
+        service_node_port_check(w);
     if (w->errors.count)
         return;
     w->errors = others;

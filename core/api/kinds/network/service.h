@@ -17,7 +17,7 @@ bool service_health_checked(const struct json *spec);
  * in line with each other; complete fills the rest in when they are valid. */
 void service_address_keep(struct write *w);
 void service_address_settle(struct write *w);
-void service_address_validate(struct field_errors *e, const struct json *service);
+void service_address_validate(struct field_errors *e, const struct json *service, const struct json *old);
 void service_address_complete(struct write *w);
 
 /* service_validate.c: all but the addresses. */
@@ -26,6 +26,8 @@ void service_warn(struct write *w);
 
 /* Are the addresses that the service names in the range, and free? */
 void service_ip_check(struct write *w);
+/* The same for its node ports. Reports only the first error, as upstream does. */
+void service_node_port_check(struct write *w);
 /* Chooses what the service needs and adds the reservations to the write; 0, or answered. */
 int service_allocate(struct write *w);
 /* Of an IPAddress: it cannot be created for a cluster IP that is in use. 0, or answered. */

@@ -27,26 +27,35 @@ static void keep_policy(struct arena *a, struct json *spec, const struct json *o
     }
 }
 
+static bool same_field(const struct json *spec, const struct json *old, const char *name)
+{
+    return same(json_get(spec, name), json_get(old, name));
+}
+
+static void keep_field(struct arena *a, struct json *spec, const struct json *old, const char *name)
+{
+    if (!json_get(spec, name) && json_get(old, name))
+        json_set(a, spec, name, json_clone(a, json_get(old, name)));
+}
+
 void service_address_keep(struct write *w)
 {
     struct json *spec = json_get(w->object, "spec");
     const struct json *old = json_get(w->old, "spec");
-    bool was = !service_external(w->old), is = !service_external(w->object);
-    bool list_same = same(json_get(spec, "clusterIPs"), json_get(old, "clusterIPs"));
-    for (size_t i = 0; i < 4 && was && !is; i++)
-        if (same(json_get(spec, fields[i]), json_get(old, fields[i])))
-            json_remove(spec, fields[i]); /* nobody said that it should stay */
-    if (!was || !is)
+    const bool external = service_external(w->object);
+    if (service_external(w->old))
         return;
-    /* Who changes only clusterIP means the list, too. */
-    if (list_same && !same(json_get(spec, "clusterIP"), json_get(old, "clusterIP")))
+    if (!external)
+        keep_field(w->a, spec, old, "clusterIP");
+    if (same_field(spec, old, "clusterIP"))
+        keep_field(w->a, spec, old, "clusterIPs");
+    else if (same_field(spec, old, "clusterIPs")) /* it follows a changed clusterIP */
         json_remove(spec, "clusterIPs");
-    if ((!json_path_str(spec, "clusterIP").n || same(json_get(spec, "clusterIP"), json_get(old, "clusterIP"))) &&
-        !json_count(json_get(spec, "clusterIPs")))
-        for (size_t i = 0; i < 2; i++)
-            if (json_get(old, fields[i]))
-                json_set(w->a, spec, fields[i], json_clone(w->a, json_get(old, fields[i])));
-    keep_policy(w->a, spec, old);
+    if (!external)
+        keep_policy(w->a, spec, old);
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0] && external; i++)
+        if (same_field(spec, old, fields[i]))
+            json_remove(spec, fields[i]);
 }
 
 void service_address_settle(struct write *w)
@@ -79,19 +88,21 @@ static void check_match(struct field_errors *e, const struct field *f, const str
     }
 }
 
-static bool check_ips(struct field_errors *e, const struct field *f, const struct json *ips)
+static bool check_ips(struct field_errors *e, const struct field *f, const struct json *ips, bool was_headless)
 {
     const struct json *first = json_first(ips);
-    bool none = str_is(json_str(first), "None"), good = true;
+    bool good = true;
     int64_t i = 0, six = 0;
-    if (none && json_count(ips) > 1) {
+    if (str_is(json_str(first), "None") && json_count(ips) > 1) {
         field_invalid(e, f, ips, "'None' must be the first and only value");
         good = false;
     }
     for (const struct json *m = first; m; m = m->next, i++) {
-        if (none && str_is(json_str(m), "None"))
-            continue;
-        good &= ip_validate(e, FIELD_AT(f, i), json_str(m), NULL);
+        const bool none = str_is(json_str(m), "None");
+        if (none && m != first && was_headless) /* upstream does not validate a stored value by itself */
+            field_invalid(e, f, ips, "'None' must be the first and only value");
+        else if (!none || m != first)
+            good &= ip_validate(e, FIELD_AT(f, i), json_str(m), NULL);
         six += str_find_byte(json_str(m), ':') >= 0;
     }
     if (i > 2)
@@ -101,7 +112,7 @@ static bool check_ips(struct field_errors *e, const struct field *f, const struc
     return good;
 }
 
-void service_address_validate(struct field_errors *e, const struct json *service)
+void service_address_validate(struct field_errors *e, const struct json *service, const struct json *old)
 {
     static const char *const families[] = {"IPv4", "IPv6", NULL};
     static const char *const policies[] = {"PreferDualStack", "RequireDualStack", "SingleStack", NULL};
@@ -124,7 +135,7 @@ void service_address_validate(struct field_errors *e, const struct json *service
             field_duplicate(e, FIELD_AT(FIELD(f, "ipFamilies"), i), json_str(m));
     }
     field_check_choice(e, FIELD(f, "ipFamilyPolicy"), json_get(spec, "ipFamilyPolicy"), policies);
-    if (check_ips(e, at, ips) && !service_headless(service))
+    if (check_ips(e, at, ips, service_headless(old)) && !str_is(json_str(json_first(ips)), "None"))
         check_match(e, at, ips, list);
 }
 

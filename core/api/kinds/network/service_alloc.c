@@ -208,6 +208,42 @@ static const char *port_refused(struct write *w, struct str protocol, int64_t nu
     return text ? text : "provided port is not in the valid range";
 }
 
+/* The store key of the healthCheckNodePort that an update keeps. Empty if a stored port shares it. */
+static struct str exclusive_check_port(struct write *w)
+{
+    const int64_t number = json_path_i64(w->old, "spec.healthCheckNodePort", 0);
+    for (const struct json *p = json_first(json_path(w->old, "spec.ports")); p; p = p->next)
+        if (json_path_i64(p, "nodePort", 0) == number)
+            return STR("");
+    return service_health_checked(json_get(w->object, "spec")) ? port_key(w, STR("TCP"), number) : STR("");
+}
+
+void service_node_port_check(struct write *w)
+{
+    const struct str type = json_path_str(w->object, "spec.type");
+    if ((!str_is(type, "NodePort") && !str_is(type, "LoadBalancer")) || (w->is_create && !is_free(w, w->key)))
+        return;
+    const struct str check = exclusive_check_port(w);
+    struct reservations held;
+    struct map seen = {0};
+    int64_t i = 0;
+    held_by(w, w->old, &held);
+    for (struct json *p = json_first(json_path(w->object, "spec.ports")); p && !w->errors.count; p = p->next, i++) {
+        const int64_t number = json_path_i64(p, "nodePort", 0);
+        if (!number)
+            continue;
+        const struct str protocol = json_path_str(p, "protocol"), key = port_key(w, protocol, number);
+        const struct json *other = service_ports_add(&seen, w->a, key, p);
+        const char *refused = has(&held, key) ? NULL : port_refused(w, protocol, number);
+        if (!refused && ((!has(&held, key) && !is_free(w, key)) || str_eq(key, check) ||
+                         (other && w->is_create && !json_equal(json_get(other, "port"), json_get(p, "port")))))
+            refused = "provided port is already allocated";
+        if (refused)
+            field_invalid_int(&w->errors, FIELD(FIELD_AT(FIELD(NULL, "spec.ports"), i), "nodePort"), number, refused);
+    }
+    map_done(&seen, NULL);
+}
+
 /* The ports of the Service that is being written. */
 struct own_ports {
     struct map by_node_port; /* store key -> the port that has it */
@@ -295,7 +331,9 @@ static void take_check_port(struct write *w, const struct own_ports *own, const 
     struct json *spec = json_get(w->object, "spec");
     const struct field *f = FIELD(FIELD(NULL, "spec"), "healthCheckNodePort");
     int64_t number = json_path_i64(spec, "healthCheckNodePort", 0);
-    if (!service_health_checked(spec) || (number && has(held, port_key(w, STR("TCP"), number))))
+    const struct str key = port_key(w, STR("TCP"), number);
+    const bool kept = number == json_path_i64(w->old, "spec.healthCheckNodePort", 0);
+    if (!service_health_checked(spec) || (has(held, key) && (kept || !map_has(&own->by_node_port, key))))
         return;
     if (!number) {
         number = free_node_port(w, own, NULL, STR("TCP"), 0);
@@ -309,32 +347,20 @@ static void take_check_port(struct write *w, const struct own_ports *own, const 
     }
 }
 
-static void take_ports(struct write *w, struct own_ports *own, const struct reservations *held)
+static void choose_ports(struct write *w, struct own_ports *own)
 {
-    const struct json *ports = json_path(w->object, "spec.ports");
     int64_t i = 0, previous = 0;
-    for (struct json *p = json_first(ports); p; p = p->next, i++) {
-        const struct field *f = FIELD_AT(FIELD(FIELD(NULL, "spec"), "ports"), i);
-        int64_t number = json_path_i64(p, "nodePort", 0);
-        if (!number && service_has_node_ports(w->object)) {
-            previous = free_node_port(w, own, p, json_path_str(p, "protocol"), previous);
-            json_set_i64(w->a, p, "nodePort", previous);
-            note_node_port(w, own, p);
-            if (previous)
-                continue;
-            field_invalid_int(&w->errors, FIELD(f, "nodePort"), 0,
+    for (struct json *p = json_first(json_path(w->object, "spec.ports")); p; p = p->next, i++) {
+        if (json_path_i64(p, "nodePort", 0))
+            continue;
+        previous = free_node_port(w, own, p, json_path_str(p, "protocol"), previous);
+        json_set_i64(w->a, p, "nodePort", previous);
+        note_node_port(w, own, p);
+        if (!previous) {
+            field_invalid_int(&w->errors, FIELD(FIELD_AT(FIELD(NULL, "spec.ports"), i), "nodePort"), 0,
                               "failed to allocate a nodePort: range is full");
             return;
         }
-        struct str key = port_key(w, json_path_str(p, "protocol"), number);
-        if (!number || has(held, key))
-            continue;
-        const char *refused = port_refused(w, json_path_str(p, "protocol"), number);
-        if (refused)
-            field_invalid_int(&w->errors, FIELD(f, "nodePort"), number, refused);
-        else if (!node_port_free(w, own, p, json_path_str(p, "protocol"), number))
-            field_invalid_int(&w->errors, FIELD(f, "nodePort"), number,
-                              "provided port is already allocated");
     }
 }
 
@@ -372,7 +398,8 @@ int service_allocate(struct write *w)
     hold_ranges(w, &held);
     struct own_ports own = {0};
     index_ports(w, &own);
-    take_ports(w, &own, &held);
+    if (service_has_node_ports(w->object))
+        choose_ports(w, &own);
     take_check_port(w, &own, &held);
     map_done(&own.by_node_port, NULL);
     map_done(&own.by_number, NULL);

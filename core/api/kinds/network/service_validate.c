@@ -49,7 +49,8 @@ static const struct json *port_key(struct arena *a, const struct json *p)
     return key;
 }
 
-static void check_ports(struct field_errors *e, const struct field *f, const struct json *spec)
+/* shares: ports with the same number will get the same node port. */
+static void check_ports(struct field_errors *e, const struct field *f, const struct json *spec, bool shares)
 {
     const struct json *ports = json_get(spec, "ports");
     struct map names = {0}, node_ports = {0}, numbers = {0};
@@ -66,8 +67,11 @@ static void check_ports(struct field_errors *e, const struct field *f, const str
             field_forbidden(e, FIELD(at, "nodePort"), "may not be used when `type` is 'ClusterIP'");
         if (node_port && service_ports_add(&node_ports, a, service_ports_key(a, p, "nodePort"), p))
             field_duplicate_json(e, FIELD(at, "nodePort"), json_get(p, "nodePort"));
-        if (service_ports_add(&numbers, a, service_ports_key(a, p, "port"), p))
+        const struct json *first = service_ports_add(&numbers, a, service_ports_key(a, p, "port"), p);
+        if (first)
             field_duplicate_json(e, at, port_key(a, p));
+        if (first && shares && (!node_port || !json_get(first, "nodePort")))
+            field_add(e, FIELD(at, "nodePort"), "FieldValueDuplicate", "Duplicate value");
     }
     map_done(&names, NULL);
     map_done(&node_ports, NULL);
@@ -225,7 +229,7 @@ void service_validate(struct field_errors *e, const struct json *service, const 
         field_invalid_str(e, FIELD_AT(FIELD(f, "clusterIPs"), 0), STR("None"),
                           arena_printf(e->arena, "may not be set to 'None' for %s services",
                                        json_path_cstr(spec, "type")));
-    check_ports(e, FIELD(f, "ports"), spec);
+    check_ports(e, FIELD(f, "ports"), spec, !old && service_has_node_ports(service));
     field_check_labels(e, FIELD(f, "selector"), json_get(spec, "selector"));
     check_affinity(e, f, spec);
     for (const struct json *m = json_first(json_get(spec, "externalIPs")); m; m = m->next, i++) {

@@ -38,7 +38,7 @@ void container_check_restart_rules(struct pod_check *p, const struct container_a
     const struct field *f = FIELD(c->field, "restartPolicyRules");
     const struct json *rules = json_get(c->json, "restartPolicyRules");
     int64_t i = 0;
-    if (!json_count(rules))
+    if (!json_count(rules) || (c->kind == CONTAINER_INIT && !json_get(c->json, "restartPolicy")))
         return;
     if (c->kind == CONTAINER_EPHEMERAL) {
         field_forbidden(p->errors, f, "cannot be set for an Ephemeral Container");
@@ -117,6 +117,11 @@ void container_check_claims(struct pod_check *p, const struct container_at *c)
         if (!pod_check_find(p, &p->claims, lists, name))
             report_unknown_claim(p, f, name);
     }
+}
+
+void pod_check_claims(struct pod_check *p)
+{
+    container_check_claims(p, &(struct container_at){.field = p->spec_field, .json = p->spec});
 }
 
 static const char *no_parent_rule(struct str path)

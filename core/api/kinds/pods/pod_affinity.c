@@ -109,8 +109,10 @@ static void check_label_keys(struct field_errors *e, const struct field *f, cons
     int64_t i = 0;
     if (!json_count(keys))
         return;
-    if (json_absent(selector))
+    if (json_absent(selector)) {
         field_forbidden(e, f, "must not be specified when labelSelector is not set");
+        return;
+    }
     CLEANUP_JSON_INDEX struct json_index counts = json_index_of(json_new(e->arena, JSON_OBJECT));
     if (spread)
         count_selected_keys(e->arena, &counts, selector);

@@ -18,7 +18,7 @@ static const struct pod_rule {
     {.pod = pod_check_image_volumes},
     {.pod = pod_check_ephemeral_sources},
     {.pod = pod_check_ephemeral_volumes},
-    {.container = container_check_claims},
+    {.pod = pod_check_claims, .container = container_check_claims},
     {.container = container_check_resize_policy},
     {.container = container_check_restart_rules},
     {.container = container_check_init_ports},

@@ -39,6 +39,7 @@ extern const char *const pod_container_lists[CONTAINER_KINDS + 1];
 void container_check_restart_rules(struct pod_check *p, const struct container_at *c);
 void container_check_resize_policy(struct pod_check *p, const struct container_at *c);
 void container_check_claims(struct pod_check *p, const struct container_at *c);
+void pod_check_claims(struct pod_check *p);
 void container_check_env_files(struct pod_check *p, const struct container_at *c);
 void container_check_user_namespace(struct pod_check *p, const struct container_at *c);
 void container_check_init_ports(struct pod_check *p, const struct container_at *c);

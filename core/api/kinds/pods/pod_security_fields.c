@@ -58,7 +58,7 @@ void app_armor_validate(struct field_errors *e, const struct field *f, const str
             field_too_long(e, at, APP_ARMOR_NAME);
         return;
     }
-    if (!json_absent(name))
+    if (!json_absent(name) && (str_is(type, "RuntimeDefault") || str_is(type, "Unconfined")))
         field_invalid(e, at, name, "can only be set when AppArmor type is Localhost");
     if (!type.n)
         field_required(e, FIELD(f, "type"), "type is required when appArmorProfile is set");
@@ -153,12 +153,13 @@ static void check_proc_mounts(struct field_errors *e, const struct field *f, con
 static void check_host_users(struct field_errors *e, const struct field *f, const struct json *spec)
 {
     static const char *const shared[] = {"hostNetwork", "hostPID", "hostIPC"};
+    static const char *const reported[] = {"hostNetwork", "HostPID", "HostIPC"}; /* as upstream spells them */
     static const char *const lists[] = {"containers", "initContainers", "ephemeralContainers"};
     for (size_t i = 0; i < 3 && json_path_bool(spec, "hostUsers", true); i++)
         check_proc_mounts(e, FIELD(f, lists[i]), json_get(spec, lists[i]));
     for (size_t i = 0; i < 3 && !json_path_bool(spec, "hostUsers", true); i++)
         if (json_path_bool(spec, shared[i], false))
-            field_forbidden(e, FIELD(f, shared[i]), "when `hostUsers` is false");
+            field_forbidden(e, FIELD(f, reported[i]), "when `hostUsers` is false");
 }
 
 void pod_security_validate(struct field_errors *e, const struct field *spec_field,

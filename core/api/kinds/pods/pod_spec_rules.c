@@ -31,6 +31,12 @@ void pod_check_runtime_class(struct pod_check *p)
                          names_dns1123_subdomain);
 }
 
+/* A second source is forbidden, and its fields are not validated. */
+static bool has_only_source(const struct json *volume, const char *source)
+{
+    return json_get(volume, source) && json_count(volume) - (json_get(volume, "name") != NULL) == 1;
+}
+
 /* KEP-4639 */
 void pod_check_image_volumes(struct pod_check *p)
 {
@@ -39,7 +45,7 @@ void pod_check_image_volumes(struct pod_check *p)
     if (p->form == POD_FORM_TEMPLATE)
         return;
     for (const struct json *v = json_first(json_get(p->spec, "volumes")); v; v = v->next, i++)
-        if (!json_absent(json_get(v, "image")) && !json_path_str(v, "image.reference").n)
+        if (has_only_source(v, "image") && !json_path_str(v, "image.reference").n)
             field_required(p->errors, FIELD(FIELD(FIELD_AT(f, i), "image"), "reference"), NULL);
 }
 
@@ -71,7 +77,8 @@ void pod_check_ephemeral_sources(struct pod_check *p)
 {
     int64_t i = 0;
     for (const struct json *v = json_first(json_get(p->spec, "volumes")); v; v = v->next, i++)
-        check_source_groups(p->errors, FIELD_AT(FIELD(p->spec_field, "volumes"), i), v);
+        if (has_only_source(v, "ephemeral"))
+            check_source_groups(p->errors, FIELD_AT(FIELD(p->spec_field, "volumes"), i), v);
 }
 
 /* The PersistentVolumeClaim of an ephemeral volume is named POD-VOLUME. */
@@ -88,7 +95,7 @@ void pod_check_ephemeral_volumes(struct pod_check *p)
             field_invalid_str(e, FIELD(FIELD(f, "persistentVolumeClaim"), "claimName"), used,
                               "must not reference a PVC that gets created for an ephemeral volume");
         const struct str name = json_path_str(v, "name");
-        if (json_absent(json_get(v, "ephemeral")) || !name.n)
+        if (!has_only_source(v, "ephemeral") || !name.n)
             continue;
         const char *own =
             arena_printf(e->arena, STR_FMT "-" STR_FMT, STR_ARG(p->name), STR_ARG(name));

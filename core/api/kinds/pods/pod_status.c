@@ -108,21 +108,17 @@ static void check_containers(struct field_errors *e, const char *list, const str
 static void check_addresses(struct field_errors *e, const char *name, const struct json *list, const struct json *was)
 {
     const struct field *f = FIELD(&status, name);
-    unsigned four = 0, six = 0;
+    unsigned six = 0;
+    bool valid = true;
     int64_t i = 0;
-    CLEANUP_JSON_LIST_INDEX struct json_list_index index = json_list_index_of(list, "ip");
     for (const struct json *a = json_first(list); a; a = a->next, i++) {
         struct str ip = json_path_str(a, "ip");
+        const unsigned before = e->count;
         ip_validate(e, FIELD_AT(f, i), ip, json_get(was, name));
-        if (str_find_byte(ip, ':') >= 0)
-            six++;
-        else
-            four++;
-        const struct json *o = json_list_index_get(&index, ip);
-        if (o != a)
-            field_duplicate_json(e, FIELD_AT(f, i), a);
+        valid &= e->count == before || !names_ip(ip);
+        six += str_find_byte(ip, ':') >= 0;
     }
-    if (four > 1 || six > 1)
+    if (i > 1 && (i > 2 || six != 1 || !valid))
         field_invalid(e, f, list, "may specify no more than one IP for each IP family");
 }
 

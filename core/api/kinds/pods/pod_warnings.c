@@ -183,8 +183,7 @@ void template_warn(struct write *w, const struct field *f, const struct json *te
 {
     const struct json *spec = json_get(template, "spec");
     const struct field *at = FIELD(f, "spec");
-    if (!w->is_create && write_spec_same(w) &&
-        json_equal(json_get(w->object, "template"), json_get(w->old, "template")))
+    if (!w->is_create && json_equal(json_path(w->object, "metadata.generation"), json_path(w->old, "metadata.generation")))
         return;
     warn_place(w, at, spec);
     warn_annotations(w, f, template);

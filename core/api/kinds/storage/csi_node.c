@@ -2,6 +2,7 @@
 #include "api/kinds/kinds.h"
 #include "api/kinds/storage/volume_source.h"
 #include "api/kinds/unique.h"
+#include "codec/json_list_index.h"
 #include "codec/names.h"
 
 enum { NODE_ID_MOST = 256 };
@@ -56,20 +57,13 @@ static void validate_update(struct write *w)
 {
     const struct json *now = json_path(w->object, "spec.drivers"),
                       *before = json_path(w->old, "spec.drivers");
-    struct map names;
-    int rc = 0;
-    map_init(&names);
-    for (const struct json *n = json_first(now); n && rc == 0; n = n->next)
-        rc = map_set(&names, json_path_str(n, "name"), (void *)n, NULL);
-    for (const struct json *o = json_first(before); o && rc == 0; o = o->next) {
-        const struct json *n = map_get(&names, json_path_str(o, "name"));
-        if (n)
+    CLEANUP_JSON_LIST_INDEX struct json_list_index stored = json_list_index_of(before, "name");
+    for (const struct json *n = json_first(now); n; n = n->next) {
+        const struct json *o = json_list_index_get(&stored, json_path_str(n, "name"));
+        if (o)
             field_check_immutable(&w->errors, FIELD(FIELD(NULL, "spec"), "drivers"),
                                   as_printed(w->a, n), as_printed(w->a, o));
     }
-    map_done(&names, NULL);
-    if (rc < 0)
-        field_forbidden(&w->errors, FIELD(FIELD(NULL, "spec"), "drivers"), "out of memory");
 }
 
 const struct kind kind_csi_node = {

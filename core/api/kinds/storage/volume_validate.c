@@ -269,6 +269,12 @@ static void check_source(struct field_errors *e, const struct field *f, const ch
     }
 }
 
+/* As upstream spells a second source. */
+static const char *reported_name(const char *kind)
+{
+    return cstr_eq(kind, "cephfs") ? "cephFS" : cstr_eq(kind, "downwardAPI") ? "downwarAPI" : kind;
+}
+
 static void check_volume(struct field_errors *e, const struct field *f, const struct json *volume)
 {
     static const struct str kinds[] = {
@@ -286,7 +292,7 @@ static void check_volume(struct field_errors *e, const struct field *f, const st
         if (json_absent(source))
             continue;
         if (any)
-            field_forbidden(e, FIELD(f, cstr_eq(kind, "cephfs") ? "cephFS" : kind),
+            field_forbidden(e, FIELD(f, reported_name(kind)),
                             "may not specify more than 1 volume type");
         else
             check_source(e, FIELD(f, kind), kind, source);

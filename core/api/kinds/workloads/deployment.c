@@ -52,7 +52,8 @@ static void validate(struct write *w)
                       *deadline = json_get(spec, "progressDeadlineSeconds");
     name_warn(w, "Pod names and hostnames");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    if (selector_valid(w->a, json_get(spec, "selector")))
+        pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     field_check_not_negative(e, FIELD(f, "replicas"), json_get(spec, "replicas"));
     replica_template_validate(e, f, spec);
     validate_strategy(e, FIELD(f, "strategy"), json_get(spec, "strategy"));

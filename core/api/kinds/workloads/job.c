@@ -108,7 +108,7 @@ static void check_indexed(struct field_errors *e, const struct field *f, const s
         field_required(e, FIELD(f, "completions"), "when completion mode is Indexed");
     check_at_most(e, FIELD(f, "parallelism"), parallelism, INDEXED_MOST,
                   " when completion mode is Indexed");
-    if (!json_absent(completions) && json_i64(failed, 0) > json_i64(completions, 0))
+    if (!json_absent(completions) && !json_absent(failed) && json_i64(failed, 0) > json_i64(completions, 0))
         field_invalid(e, FIELD(f, "maxFailedIndexes"), failed,
                       "must be less than or equal to completions");
     check_at_most(e, FIELD(f, "maxFailedIndexes"), failed, INDEXED_MOST, "");
@@ -206,7 +206,7 @@ static void check_generated(struct write *w)
             field_invalid(e, at, labels,
                           arena_printf(e->arena, "must be '" STR_FMT "'", STR_ARG(value)));
     }
-    if (selector_from_object(e->arena, selector, &s, NULL) == 0 && !selector_matches(&s, expected))
+    if (selector_valid(e->arena, selector) && selector_from_object(e->arena, selector, &s, NULL) == 0 && !selector_matches(&s, expected))
         field_invalid(e, FIELD(FIELD(NULL, "spec"), "selector"), selector,
                       "`selector` not auto-generated");
 }

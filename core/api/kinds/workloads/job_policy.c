@@ -178,7 +178,7 @@ static void check_success_rule(struct field_errors *e, const struct field *f,
         field_invalid(e, FIELD(f, "succeededIndexes"), indexes,
                       arena_printf(e->arena, "error parsing succeededIndexes: %s", why.text));
     field_check_not_negative(e, FIELD(f, "succeededCount"), count);
-    if (wanted > completions)
+    if (!json_absent(count) && wanted > completions)
         field_invalid(e, FIELD(f, "succeededCount"), count,
                       arena_printf(e->arena,
                                    "must be less than or equal to %lld (the number of specified "

@@ -119,6 +119,21 @@ static void check_conditions(const struct change *c)
         refuse_conditions(c, "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions");
 }
 
+static bool has_fixed_start(const struct write *w)
+{
+    const struct json *now = json_get(w->object, "status"), *was = json_get(w->old, "status");
+    const bool resumes = holds(was, "Suspended") && !holds(now, "Suspended");
+    return !json_absent(json_get(was, "startTime")) && !resumes && !json_path_bool(w->object, "spec.suspend", false);
+}
+
+void job_start_time_validate(struct field_errors *e, const struct write *w)
+{
+    static const char path[] = "status.startTime";
+    const struct json *start = json_path(w->object, path);
+    if (!json_absent(start) && !json_equal(start, json_path(w->old, path)) && has_fixed_start(w))
+        field_invalid(e, FIELD(NULL, path), start, "startTime cannot be updated for unsuspended job");
+}
+
 static void check_times(const struct change *c)
 {
     const struct json *start = json_get(c->now, "startTime"),
@@ -137,15 +152,11 @@ static void check_times(const struct change *c)
         refuse(c, "completionTime", "must be equal to or after `startTime`");
     if (!json_absent(json_get(c->was, "completionTime")) && changed(c, "completionTime"))
         refuse(c, "completionTime", "field is immutable");
-    bool resumes = holds(c->was, "Suspended") && !holds(c->now, "Suspended");
-    if (json_absent(json_get(c->was, "startTime")) || !changed(c, "startTime") || resumes ||
-        json_path_bool(c->w->object, "spec.suspend", false))
-        return;
-    if (json_absent(start))
+    if (json_absent(start) && has_fixed_start(c->w))
         field_required(c->e, FIELD(c->f, "startTime"),
                        "startTime cannot be removed for unsuspended job");
-    else if (json_path(c->w->object, "spec.managedBy")) /* clients older than that field do it */
-        refuse(c, "startTime", "startTime cannot be updated for unsuspended job");
+    if (json_path(c->w->object, "spec.managedBy")) /* see tolerated.h for the others */
+        job_start_time_validate(c->e, c->w);
 }
 
 static void check_counters(const struct change *c)
@@ -167,7 +178,7 @@ static void check_counters(const struct change *c)
             refuse_conditions(c, arena_printf(c->e->arena,
                                               "cannot disable the terminal %s=True condition",
                                               terminal[i]));
-    if ((changed(c, "ready") || changed(c, "active")) &&
+    if ((changed(c, "ready") || changed(c, "active")) && json_get(c->now, "ready") &&
         json_path_i64(c->now, "ready", 0) > json_path_i64(c->now, "active", 0))
         refuse(c, "ready", "cannot set more ready pods than active");
 }

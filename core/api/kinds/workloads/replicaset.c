@@ -41,7 +41,8 @@ static void validate(struct write *w)
     const struct json *spec = json_get(w->object, "spec");
     name_warn(w, "Pod names and hostnames");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    if (selector_valid(w->a, json_get(spec, "selector")))
+        pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     numbers_validate(&w->errors, f, spec,
                      (const char *const[]){"replicas", "minReadySeconds", NULL});
     replica_template_validate(&w->errors, f, spec);

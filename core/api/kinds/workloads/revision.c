@@ -7,6 +7,8 @@ static void validate_revision(struct write *w)
 {
     if (json_absent(json_get(w->object, "data")))
         field_required(&w->errors, FIELD(NULL, "data"), "data is mandatory");
+    else if (!json_is(json_get(w->object, "data"), JSON_OBJECT))
+        field_required(&w->errors, FIELD(NULL, "data"), "data must be a valid JSON object");
     field_check_not_negative(&w->errors, FIELD(NULL, "revision"), json_get(w->object, "revision"));
 }
 

@@ -127,7 +127,8 @@ static void validate(struct write *w)
     struct str policy = json_path_str(spec, "podManagementPolicy"),
                service = json_path_str(spec, "serviceName");
     template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
-    pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
+    if (selector_valid(w->a, json_get(spec, "selector")))
+        pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     if (!policy.n)
         field_required(e, FIELD(f, "podManagementPolicy"), NULL);
     else if (!str_is(policy, "OrderedReady") && !str_is(policy, "Parallel"))
