@@ -94,7 +94,7 @@ static void validate(struct write *w)
         request_warn(w->r, "spec.externalID: this field is deprecated and has no effect");
     check_taints(&w->errors, json_get(spec, "taints"));
     check_resources(&w->errors, json_get(w->object, "status"));
-    if (!json_count(json_path(w->old, "spec.podCIDRs")))
+    if (!json_equal(json_get(spec, "podCIDRs"), json_path(w->old, "spec.podCIDRs")))
         check_ranges(&w->errors, json_get(spec, "podCIDRs"));
 }
 

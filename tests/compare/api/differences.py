@@ -67,7 +67,7 @@ def between(step, a, b):
         x, y = causes(a.body), causes(b.body)
         for field in sorted({*x} ^ {*y}):
             yield Difference("conflicts" if a.status == 409 else "causes", f"{a.status} {'-' if field in x else '+'}{field}", x, y)
-    elif step.verb == "delete" and "dryRun" in (step.body or {}) and a.body.get("kind") != "Status" and not a.body.get("metadata"):
+    elif step.verb == "delete" and "dryRun" in (step.body or {}) and a.body.get("kind") != "Status" and "name" not in a.body.get("metadata", {}):
         yield Difference("response", "the object is empty", a.body, b.body)
     elif len(owners(a.stored)) < len((a.stored or {}).get("metadata", {}).get("managedFields", [])):
         yield Difference("owners", "a manager has two entries", owners(a.stored), owners(b.stored))

@@ -2,7 +2,7 @@
 
 import re
 
-from differences import causes, content, unequal
+from differences import causes, content, owners, unequal
 
 
 def messages(result, field):
@@ -19,12 +19,16 @@ def by_cause(kind, found, upstream, keelson):
         first._replace(where=f"{codes} +{f}", upstream="", keelson=messages(keelson, f)) for f in sorted(ours - theirs)] or found
 
 
-def has_nameless(items, *path):
-    def name(item):
-        for key in *path, "name":
-            item = isinstance(item, dict) and item.get(key)
-        return item
-    return isinstance(items, list) and not all(map(name, items))
+def has_nameless_claim(spec):
+    return not all(((claim or {}).get("metadata") or {}).get("name") for claim in spec.get("volumeClaimTemplates") or [])
+
+
+def lacks_key(kind, value, schema):
+    """Whether an element of a list lacks a field that identifies it."""
+    if isinstance(value, list) and any(not (e or {}).get(key) for key in schema.get("x-kubernetes-list-map-keys", [])[:1] for e in value):
+        return True
+    members = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else []
+    return any(lacks_key(kind, v, kind.child(schema, k)) for k, v in members)
 
 
 def shares_node_port(ports):
@@ -115,7 +119,8 @@ def of_difference(generator, difference, history, keelson):
              "same quantity": difference.aspect == "owners" and before and all(
                  "1536Mi" in values_at(before, field) == values_at(wanted, field) for field in fields),
              "no requests": ".spec.resources.requests" in empty,
-             "nameless": has_nameless(wanted.get("secrets")) or has_nameless(spec.get("volumeClaimTemplates"), "metadata"),
+             "nameless": difference.aspect == "causes" and "patch" not in causes(upstream.body) and has_nameless_claim(spec),
+             "erased": difference.aspect == "owners" and not owners(upstream.stored) and lacks_key(kind, wanted, kind.schema),
              "moved": difference.aspect == "causes" and moved(difference, upstream, keelson),
              "warned": any(f'"{cause_of(difference)}: ' in w and "Kubernetes rejects" in w for w in keelson.warnings),
              "new template": difference.aspect == "warnings" and before and before.get("spec", {}).get("template") != upstream.body.get("spec", {}).get("template"),

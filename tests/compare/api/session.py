@@ -98,7 +98,7 @@ class Session:
             known[volume] = "kube-api-access-token"
         for real, placeholder in known.items():
             text = text.replace(real, placeholder)
-        return RECENT.sub(NOW, re.sub(r'"resourceVersion":"\d+"', f'"resourceVersion":"{VERSION}"', text))
+        return RECENT.sub(NOW, re.sub(r'"resourceVersion":"\d\d+"', f'"resourceVersion":"{VERSION}"', text))
 
     def unmask(self, text):
         text = shift_choices(text, self.offset) if self.offset else text

@@ -192,6 +192,14 @@ static void check_reserved(struct write *w, const struct field *f, const struct 
                         "`deletionTimestamp` are set");
 }
 
+static bool has_admin_access(const struct json *allocation)
+{
+    const struct json *r = json_first(json_path(allocation, "devices.results"));
+    while (r && !json_path_bool(r, "adminAccess", false))
+        r = r->next;
+    return r != NULL;
+}
+
 void device_claim_status_validate(struct write *w)
 {
     const struct field *f = FIELD(NULL, "status");
@@ -199,7 +207,7 @@ void device_claim_status_validate(struct write *w)
                       *allocation = json_get(status, "allocation"),
                       *old = json_path(w->old, "status.allocation");
     claim_status_authorize(w);
-    if (json_absent(old))
+    if (!has_admin_access(old))
         device_admin_validate(w, json_path(allocation, "devices.results"));
     check_reserved(w, FIELD(f, "reservedFor"), status);
     if (!json_absent(old) && !json_absent(allocation))

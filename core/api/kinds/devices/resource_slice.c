@@ -126,8 +126,9 @@ static void validate(struct write *w)
     for (const struct json *d = json_first(devices); d; d = d->next, i++) {
         marked = marked || json_count(json_get(d, "taints")) ||
                  json_count(json_get(d, "consumesCounters"));
-        node_selector_values_validate(w, FIELD(FIELD_AT(FIELD(f, "devices"), i), "nodeSelector"),
-                                      json_get(d, "nodeSelector"));
+        if (json_path_bool(spec, "perDeviceNodeSelection", false))
+            node_selector_values_validate(w, FIELD(FIELD_AT(FIELD(f, "devices"), i), "nodeSelector"),
+                                          json_get(d, "nodeSelector"));
     }
     device_set(e, FIELD(f, "devices"), devices, marked ? DEVICES_MARKED_MOST : DEVICES_MOST, "name",
                check_device, w);
