@@ -92,6 +92,8 @@ int admit_priority(struct write *w)
     if (own && str_is(policy, "Never") && !str_eq(json_str(own), policy) &&
         !json_equal(own, json_path(write_source_template(w), "spec.preemptionPolicy")))
         return fail_forbidden(w->r, w->resource, w->name, "its PriorityClass never preempts: remove spec.preemptionPolicy");
+    if (own && !str_is(json_str(own), "Never") && !str_is(json_str(own), "PreemptLowerPriority"))
+        return fail_forbidden(w->r, w->resource, w->name, "spec.preemptionPolicy is not that of its PriorityClass: remove it");
     if (str_is(json_str(own), "Never") && !str_is(policy, "Never") && !api_local_sent(w->r))
         request_warn(w->r, "spec.preemptionPolicy: must be that of the PriorityClass (Kubernetes rejects this)");
     if (json_absent(own) || str_is(policy, "Never")) /* a workload gets its pods, but they do not preempt */

@@ -118,6 +118,13 @@ def of_difference(generator, difference, history, keelson):
              "same spec": after and before and all(path.startswith(".metadata") for path, _, _ in unequal(before, after)),
              "same quantity": difference.aspect == "owners" and before and all(
                  "1536Mi" in values_at(before, field) == values_at(wanted, field) for field in fields),
+             "same JSON": before and (top := cause_of(difference)) in ("data", "spec") and
+                          (keelson.body if keelson.status < 300 else {**before, **wanted}).get(top) == before.get(top),
+             "stale cache": step.verb == "watch" and step.query["resourceVersion"] == "0" and upstream.status == 200 and
+                            any(event["type"] in ("MODIFIED", "DELETED") for event in upstream.body),
+             "pod-level": "pods with pod-level resources cannot be resized" in error,
+             "suspended resize": kind.name == "Job" and before and before["spec"]["suspend"] and any(
+                 ".resources." in leaf[0] for one, other in ((wanted, before), (before, wanted)) for leaf in leaves(one) if leaf not in leaves(other)),
              "no requests": ".spec.resources.requests" in empty,
              "nameless": difference.aspect == "causes" and "patch" not in causes(upstream.body) and has_nameless_claim(spec),
              "erased": difference.aspect == "owners" and not owners(upstream.stored) and lacks_key(kind, wanted, kind.schema),

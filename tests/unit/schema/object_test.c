@@ -447,12 +447,12 @@ static void all_labels_of_a_cell_are_shown(void **state)
 }
 
 /* A pod may have two variables of one name. */
-static void elements_with_one_merge_key_stay_apart(void **state)
+static void elements_with_one_merge_key_are_all_kept(void **state)
 {
     static const char pod[] = "{spec: {containers: [{name: a, image: x}, {name: b}, {name: a, image: z}]}}";
     (void)state;
     expect_merged("Pod", pod, "{spec: {containers: [{name: c}, {name: a, image: w}]}}",
-                  "{spec: {containers: [{name: c}, {name: a, image: w}, {name: b}, {name: a, image: z}]}}");
+                  "{spec: {containers: [{name: c}, {name: a, image: w}, {name: a, image: z}, {name: b}]}}");
     expect_merged("Pod", pod, "{spec: {containers: [{name: a, $patch: delete}, {name: a, image: w}]}}",
                   "{spec: {containers: [{name: a, image: w}, {name: b}]}}");
 }
@@ -496,7 +496,7 @@ int main(void)
         T(common_kinds_have_upstreams_columns),
         T(every_resource_has_a_cell_for_each_column),
         T(all_labels_of_a_cell_are_shown),
-        T(elements_with_one_merge_key_stay_apart),
+        T(elements_with_one_merge_key_are_all_kept),
         T(merging_into_one_large_element_repeatedly_is_refused),
         T(autoscalers_show_every_type_of_metric),
         T(ages_are_human),

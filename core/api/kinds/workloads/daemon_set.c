@@ -99,7 +99,8 @@ static void validate(struct write *w)
     struct field_errors *e = &w->errors;
     const struct field *f = FIELD(NULL, "spec");
     const struct json *spec = json_get(w->object, "spec"), *selector = json_get(spec, "selector");
-    template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
+    if (generation_of(w->object) != generation_of(w->old))
+        template_warn(w, FIELD(f, "template"), json_get(spec, "template"));
     pod_rules_validate(w, FIELD(f, "template"), json_get(spec, "template"));
     if (!json_absent(selector))
         field_check_label_selector(e, FIELD(f, "selector"), selector);
