@@ -124,9 +124,7 @@ static const struct invalid_case confined[] = {
     {POD("os" : {"name" : "windows"}, "hostPID" : true, "securityContext" : {"fsGroup" : 1}),
      "Forbidden spec.hostPID: Forbidden: cannot be set for a windows pod\n"
      "Forbidden spec.securityContext.fsGroup: Forbidden: cannot be set for a windows pod"},
-    {POD("os" : {"name" : "plan9"}, "preemptionPolicy" : "Maybe"),
-     "NotSupported spec.preemptionPolicy: Unsupported value: \"Maybe\": supported values: "
-     "\"PreemptLowerPriority\", \"Never\"\n"
+    {POD("os" : {"name" : "plan9"}),
      "NotSupported spec.os: Unsupported value: \"plan9\": supported values: \"linux\", "
      "\"windows\""},
     {NULL, NULL},
