@@ -465,7 +465,7 @@ static int add_kept(struct check *c, const struct schema_type *type, struct json
         struct json *j = json_new(c->arena, JSON_NULL);
         if (!j || !json_set_key(c->arena, object, name, j))
             return fail_memory(c);
-        if (plain)
+        if (plain && f->shape != SCHEMA_BYTES)
             zero_value(j, f->shape);
         struct frame inner = {.up = frame, .key = name, .index = -1};
         int rc = plain && f->shape == SCHEMA_STRUCT

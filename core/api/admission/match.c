@@ -2,8 +2,7 @@
 #include "api/admission/match.h"
 
 #include "api/conversion/conversion.h"
-#include "api/crd/node.h"
-#include "api/crd/schema_cache.h"
+#include "api/crd/stages.h"
 #include "codec/json_index.h"
 #include "codec/json_lazy.h"
 #include "schema/json_assign.h"
@@ -215,11 +214,8 @@ int match_convert_back(struct hook_request *q)
     if (!q->changed_as)
         return 0;
     CLEANUP_ARENA struct arena a = {.cap_bytes = q->w->a->cap_bytes};
-    const struct crd_version *custom = crd_of(q->resource);
     struct json *object;
     const int rc = conversion_object(q->w->r, &a, q->changed_as, q->resource, q->object, &object);
-    if (rc == 0 && custom && custom->storage) /* otherwise the storage version may have those fields */
-        conversion_prune(&a, custom, object);
     return rc ? rc : a.failed ? -E_NOMEM : assign_object(q, q->resource, object);
 }
 
@@ -239,34 +235,21 @@ int match_convert(struct hook_request *q, struct arena *a, const struct schema_r
     return rc ? rc : second;
 }
 
-/* Does not prune: with the strategy None, the object still has the fields of the request's version. */
-static int decode_other_version(struct arena *a, const struct crd_version *v, struct json *made, struct err *err)
-{
-    const struct schema_type *type = schema_type_find(STR("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"));
-    const struct crd_node *root = schema_cache_get(v, a);
-    struct json *meta = json_get(made, "metadata");
-    const int rc = json_absent(meta) ? 0 : schema_check(a, type, meta, SCHEMA_IGNORE, NULL, err);
-    if (rc == 0 && root)
-        crd_default(a, root, made);
-    return rc;
-}
-
 int match_change(struct hook_request *q, struct arena *a, const struct schema_resource *as,
                  const struct json *shown, struct json *made, struct err *err)
 {
     const struct schema_type *type = schema_resource_type(as);
-    const struct crd_version *other = same_kind(as, q->resource) ? NULL : crd_of(as);
-    int rc = other  ? decode_other_version(a, other, made, err)
-             : type ? schema_check(a, type, made, SCHEMA_IGNORE, NULL, err)
-                    : crd_check(a, as, made, SCHEMA_IGNORE, NULL, err);
-    if (rc == 0 && !other)
-        rc = type ? schema_default(a, type, made) : crd_of(as) ? crd_from_stored(a, as, made) : 0;
+    int rc = type         ? schema_check(a, type, made, SCHEMA_IGNORE, NULL, err)
+             : crd_of(as) ? crd_default_mutated(a, crd_of(as), made, err)
+                          : 0;
+    if (rc == 0 && type)
+        rc = schema_default(a, type, made);
     if (rc < 0 || a->failed)
         return rc < 0 ? rc : -E_NOMEM;
-    if (json_equal(shown, made))
-        return 0;
-    rc = assign_object(q, as, made);
-    return rc < 0 ? rc : 1;
+    const bool changed = !json_equal(shown, made);
+    /* As upstream, the result is converted back even if it has not changed. */
+    rc = changed || !same_kind(as, q->resource) ? assign_object(q, as, made) : 0;
+    return rc < 0 ? rc : changed;
 }
 
 /* ---- AdmissionRequest ---- */

@@ -46,8 +46,8 @@ int match_resources(const struct hook_request *q, const struct json *match, cons
  * mutations of one version need no conversion between them. Errors as for conversion_object. */
 int match_convert(struct hook_request *q, struct arena *a, const struct schema_resource *as,
                   struct json **ret_object, struct json **ret_old) MUST_CHECK;
-/* Takes what a mutation made of `shown`, a result of match_convert, in a temporary arena. Unknown fields
- * go and defaults come. A write holds one copy however many mutations there are.
+/* Takes what a mutation made of `shown`, a result of match_convert, in a temporary arena. It is defaulted,
+ * and pruned unless it is a custom object. A write holds one copy however many mutations there are.
  * 1: q->object has changed; 0; or an error. */
 int match_change(struct hook_request *q, struct arena *a, const struct schema_resource *as,
                  const struct json *shown, struct json *made, struct err *err) MUST_CHECK;

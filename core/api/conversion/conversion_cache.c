@@ -425,6 +425,15 @@ size_t conversion_held_bytes(const struct api_request *r)
     return bytes;
 }
 
+/* Until half of the request's timeout has passed. Its timer starts with its first wait. */
+static int64_t time_to_half_ms(const struct api_request *r)
+{
+    const int64_t left_ms = loop_timer_armed(&r->deadline)
+                                ? (r->deadline.due_ns - loop_now_ns(r->api->loop)) / 1000000
+                                : r->timeout_ms;
+    return left_ms > r->timeout_ms / 2 ? left_ms - r->timeout_ms / 2 : 0;
+}
+
 static int begin_wait(struct api_request *r, int rc, bool optional,
                       void (*resume)(struct api_request *r))
 {
@@ -442,7 +451,7 @@ static int begin_wait(struct api_request *r, int rc, bool optional,
     if (s->call->objects && call_start(s->call, r) == -E_TOO_MANY && !r->head_sent && !optional)
         return api_pool_refuse(r, API_POOL_WEBHOOK_CALLS);
     if (optional && r->timeout_ms > 0)
-        loop_timer_set(r->api->loop, &s->optional_timeout, r->timeout_ms / 2);
+        loop_timer_set(r->api->loop, &s->optional_timeout, time_to_half_ms(r));
     s->wait_is_optional = optional;
     s->resume = resume;
     return REQUEST_WAITS;

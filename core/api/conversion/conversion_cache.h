@@ -30,8 +30,8 @@ struct store_value *conversion_cache_subject(const struct api_request *r);
 int conversion_cache_set_subject(struct api_request *r, struct store_value *v) MUST_CHECK;
 
 /* conversion_wait for a result that the request can do without. A full pool of calls counts as a
- * failure of the webhook. After half of its timeout, the request resumes and skips such
- * conversions. */
+ * failure of the webhook. Once half of its timeout has passed, in however many waits, the request
+ * resumes and skips such conversions. */
 int conversion_wait_optional(struct api_request *r, int rc, void (*resume)(struct api_request *r));
 /* After a failed conversion. The first reason is copied, and holds for the rest of the request. */
 void conversion_skip_optional(struct api_request *r, const char *reason);

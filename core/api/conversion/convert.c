@@ -67,6 +67,8 @@ int convert_to_stored(struct arena *a, const struct schema_resource *res, struct
         rename_members(object, true);
         json_set_str(a, object, "reportingComponent", json_path_str(object, "reportingComponent"));
         json_set_str(a, object, "reportingInstance", json_path_str(object, "reportingInstance"));
+        if (!json_path_i64(object, "series.count", 0))
+            json_remove(json_get(object, "series"), "count");
     }
     return is_old_autoscaler(res) ? autoscaler_to_v2(a, object) : 0;
 }
@@ -83,6 +85,8 @@ int convert_from_stored(struct arena *a, const struct schema_resource *res, stru
         rename_members(object, false);
         remove_if_empty(object, "reportingController");
         remove_if_empty(object, "reportingInstance");
+        if (json_is(json_get(object, "series"), JSON_OBJECT))
+            json_set_i64(a, json_get(object, "series"), "count", json_path_i64(object, "series.count", 0));
     }
     return is_old_autoscaler(res) ? autoscaler_to_v1(a, object) : 0;
 }

@@ -1,6 +1,7 @@
 /* See convert_autoscaler.h. */
 #include "api/conversion/convert_autoscaler.h"
 
+#include "schema/json_sort.h"
 #include "schema/schema.h"
 
 #define PREFIX "autoscaling.alpha.kubernetes.io/"
@@ -45,6 +46,15 @@ static const char *spell(struct arena *a, const char *name, const char *star)
     return text ? text : "";
 }
 
+/* The quantities that v1 writes as "0" if they are not set. */
+static bool is_required(const struct member *m, const char *star)
+{
+    const bool current = cstr_eq(star, "current"), external = cstr_eq(m->type, "external");
+    if (cstr_eq(m->v1, "*Value"))
+        return current || !external;
+    return cstr_eq(m->v1, "*AverageValue") && (current ? !external : cstr_eq(m->type, "pods"));
+}
+
 static struct json *metric_to_v1(struct arena *a, const struct json *m, const char *star)
 {
     struct json *out = json_new(a, JSON_OBJECT);
@@ -55,9 +65,8 @@ static struct json *metric_to_v1(struct arena *a, const struct json *m, const ch
         if (!json_absent(value))
             json_set(a, json_object_at(a, out, members[i].type), spell(a, members[i].v1, star),
                      json_clone(a, value));
-        else if (source && cstr_eq(star, "current") && cstr_eq(members[i].v1, "*AverageValue") &&
-                 !cstr_eq(members[i].type, "external")) /* v1 requires it */
-            json_set_cstr(a, json_object_at(a, out, members[i].type), "currentAverageValue", "0");
+        else if (source && is_required(&members[i], star))
+            json_set_cstr(a, json_object_at(a, out, members[i].type), spell(a, members[i].v1, star), "0");
     }
     return out;
 }
@@ -87,7 +96,8 @@ static struct json *metric_to_v2(struct arena *a, const struct json *m, const ch
     for (size_t i = 0; i < MEMBERS; i++) {
         const struct json *value =
             json_get(json_get(m, members[i].type), spell(a, members[i].v1, star));
-        if (!json_absent(value))
+        const bool unset = cstr_eq(star, "target") && is_required(&members[i], star) && str_is(json_str(value), "0");
+        if (!json_absent(value) && !unset)
             json_set_path(a, json_object_at(a, out, members[i].type), spell(a, members[i].v2, star),
                           json_clone(a, value));
     }
@@ -141,11 +151,48 @@ void autoscaler_default_metrics(struct arena *a, struct json *spec)
 
 /* ---- annotations ---- */
 
-static void write_note(struct arena *a, struct json *object, const char *name,
-                       const struct json *value)
+/* Puts the members of structs in upstream's order, so that the text does not depend on the client. */
+static void order_members(struct arena *a, struct json *j)
+{
+    static const char order[] =
+        "type status lastTransitionTime reason message observedGeneration object pods resource containerResource "
+        "external kind name apiVersion target metricName metricSelector targetValue currentValue "
+        "targetAverageUtilization currentAverageUtilization targetAverageValue currentAverageValue selector "
+        "averageValue container matchLabels matchExpressions key operator values ScaleUp ScaleDown "
+        "StabilizationWindowSeconds SelectPolicy Policies Tolerance Type Value PeriodSeconds";
+    for (struct json *m = json_first(j); m; m = m->next)
+        if (str_is(m->key, "matchLabels"))
+            json_sort(m);
+        else
+            order_members(a, m);
+    for (struct str rest = str_of(order), name; json_is(j, JSON_OBJECT) && str_split(&rest, ' ', &name);) {
+        struct json *member = json_get_str(j, name);
+        if (member && json_remove_key(j, name))
+            json_set_key(a, j, name, member);
+    }
+}
+
+static void add_nulls(struct arena *a, struct json *object, const char *names)
+{
+    for (struct str rest = str_of(names), name; str_split(&rest, ' ', &name);)
+        if (!json_get_str(object, name))
+            json_set_key(a, object, name, json_new(a, JSON_NULL));
+}
+
+static struct json *behavior_to_v1(struct arena *a, const struct json *behavior)
+{
+    struct json *out = spell_keys(a, behavior, true);
+    for (struct json *rules = json_first(out); rules; rules = rules->next)
+        add_nulls(a, rules, "StabilizationWindowSeconds SelectPolicy Policies Tolerance");
+    add_nulls(a, out, "ScaleUp ScaleDown");
+    return out;
+}
+
+static void write_note(struct arena *a, struct json *object, const char *name, struct json *value)
 {
     struct buf text CLEANUP_BUF;
     buf_init(&text, 1 << 20);
+    order_members(a, value);
     json_write(&text, value);
     struct json *meta = json_object_at(a, object, "metadata");
     if (!text.failed)
@@ -276,13 +323,13 @@ int autoscaler_to_v1(struct arena *a, struct json *object)
     const struct json *metrics = json_get(spec, "metrics"), *m;
     const struct json *current = json_get(status, "currentMetrics");
     drop_notes(object);
-    const struct json *others = each_metric(a, metrics, true, "target");
+    struct json *others = each_metric(a, metrics, true, "target");
     if (json_count(others))
         write_note(a, object, metrics_note, others);
     if (json_count(current))
         write_note(a, object, current_note, each_metric(a, current, true, "current"));
     if (!json_absent(json_get(spec, "behavior")))
-        write_note(a, object, behavior_note, spell_keys(a, json_get(spec, "behavior"), true));
+        write_note(a, object, behavior_note, behavior_to_v1(a, json_get(spec, "behavior")));
     if (json_count(json_get(status, "conditions")))
         write_note(a, object, conditions_note, json_get(status, "conditions"));
     for (m = json_first(metrics); m; m = m->next)

@@ -43,9 +43,13 @@ static void check_unique(struct field_errors *e, const struct crd_node *n, const
     CLEANUP_LIST_INDEX struct list_index elements = list_index_of(list, n->list_keys);
     struct map reported = {0};
     int64_t i = 0;
-    for (const struct json *m = json_first(list); m && n->list_keys; m = m->next)
-        if (m->type != JSON_OBJECT && m->type != JSON_NULL)
-            return; /* its type is reported */
+    for (const struct json *m = json_first(list); m && n->list_keys; m = m->next, i++)
+        if (m->type != JSON_OBJECT && m->type != JSON_NULL) {
+            field_invalid(e, FIELD_AT(path, i), m,
+                          "must be an object for an array of list-type map");
+            return;
+        }
+    i = 0;
     for (const struct json *m = json_first(list); m; m = m->next, i++) {
         const struct json *first = list_index_find(&elements, m);
         const struct str address = str_make(&first, sizeof(void *));
@@ -98,7 +102,8 @@ static void check_type_field(struct field_errors *e, const struct field *f,
         field_check_name(e, f, value->string, problem);
 }
 
-static void check_metadata(struct field_errors *e, const struct field *f, const struct json *meta)
+static bool check_metadata_type(struct field_errors *e, const struct field *f,
+                                const struct json *meta)
 {
     CLEANUP_ARENA struct arena scratch = {.cap_bytes = LIMIT_REQUEST_ARENA};
     const struct schema_type *type =
@@ -109,8 +114,15 @@ static void check_metadata(struct field_errors *e, const struct field *f, const 
     if (!copy || schema_check(&scratch, type, copy, SCHEMA_IGNORE, &ignored, &err) < 0) {
         e->arena->failed |= scratch.failed;
         field_invalid(e, f, meta, err.text);
-        return;
+        return false;
     }
+    return true;
+}
+
+static void check_metadata(struct field_errors *e, const struct field *f, const struct json *meta)
+{
+    if (!check_metadata_type(e, f, meta))
+        return;
     const struct str name = json_path_str(meta, "name"),
                      prefix = json_path_str(meta, "generateName"),
                      namespace = json_path_str(meta, "namespace");
@@ -138,4 +150,20 @@ void crd_validate_embedded(struct field_errors *e, const struct crd_node *n,
     }
     if (n->has_embedded)
         each_child(e, n, path, value, crd_validate_embedded);
+}
+
+void crd_validate_embedded_types(struct field_errors *e, const struct crd_node *n,
+                                 const struct field *path, const struct json *value)
+{
+    const bool is_resource = n->embedded && !n->root && json_is(value, JSON_OBJECT);
+    for (const struct json *m = is_resource ? json_first(value) : NULL; m; m = m->next) {
+        if (m->type == JSON_NULL && crd_node_property(n, m->key))
+            continue; /* it is removed or defaulted */
+        if (str_is(m->key, "metadata") && m->type != JSON_NULL)
+            check_metadata_type(e, FIELD(path, "metadata"), m);
+        else if ((str_is(m->key, "apiVersion") || str_is(m->key, "kind")) && m->type != JSON_STRING)
+            field_invalid(e, FIELD(path, m->key.p), m, "must be a string");
+    }
+    if (n->has_embedded)
+        each_child(e, n, path, value, crd_validate_embedded_types);
 }

@@ -10,5 +10,8 @@ void crd_validate_lists(struct field_errors *e, const struct crd_node *n, const 
 /* Embedded resources have a valid apiVersion, kind and metadata. */
 void crd_validate_embedded(struct field_errors *e, const struct crd_node *n,
                            const struct field *path, const struct json *value);
+/* Only their types, which upstream checks while it decodes a request. */
+void crd_validate_embedded_types(struct field_errors *e, const struct crd_node *n,
+                                 const struct field *path, const struct json *value);
 
 #endif

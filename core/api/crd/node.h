@@ -63,6 +63,7 @@ void crd_prune(struct arena *a, const struct crd_node *n, struct json *object,
                struct schema_problems *problems);
 /* Defaults where nothing is, or a null that may not be; without a default such a null goes. */
 void crd_default(struct arena *a, const struct crd_node *n, struct json *object);
+void crd_fill_defaults(struct arena *a, const struct crd_node *n, struct json *object); /* only the former */
 void crd_drop_nulls(const struct crd_node *n, struct json *object); /* only the latter */
 
 /* ---- value.c: object against the schema, metadata but for its name aside ---- */

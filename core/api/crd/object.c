@@ -9,6 +9,7 @@
 #include "api/crd/apply_schema.h"
 #include "api/status.h"
 #include "codec/json_index.h"
+#include "codec/json_lazy.h"
 #include "codec/names.h"
 
 static const struct crd_version *version_of(const struct write *w)
@@ -77,13 +78,6 @@ struct apply_node crd_apply_node(struct arena *a, const struct schema_resource *
 
 /* ---- the kind ---- */
 
-static void set_defaults(struct write *w)
-{
-    const struct crd_node *root = schema_cache_get(version_of(w), w->a);
-    if (root)
-        crd_default(w->a, root, w->object);
-}
-
 static void prepare_create(struct write *w)
 {
     if (version_of(w)->status)
@@ -114,16 +108,49 @@ static bool same_content(const struct write *w)
 
 static void prepare_update(struct write *w)
 {
-    if (!cstr_eq(w->subresource, "status") && !same_content(w))
+    if (!cstr_eq(w->subresource, "status"))
         json_set_i64(w->a, json_get(w->object, "metadata"), "generation",
-                     json_path_i64(w->old, "metadata.generation", 0) + 1);
+                     json_path_i64(w->old, "metadata.generation", 0) + !same_content(w));
 }
 
-/* Of updates through the subresource too, which validate does not see. */
-static void validate_update(struct write *w)
+/* False if that changes nothing. */
+static bool prune_and_default(struct write *w)
 {
-    if (cstr_eq(w->subresource, "status"))
-        crd_validate_write(w);
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = w->a->cap_bytes};
+    const struct json *before = json_clone_nodes(&scratch, w->object);
+    w->a->failed |= crd_from_stored(w->a, w->resource, w->object) < 0 || scratch.failed;
+    if (w->is_create)
+        prepare_create(w);
+    return !w->a->failed && !json_equal(before, w->object);
+}
+
+/* Release 0.3.0 pruned and defaulted every object before it validated it. If that makes an invalid
+ * one valid, its errors are only warnings. */
+static void validate(struct write *w)
+{
+    const bool has_other_errors = w->errors.count > 0;
+    crd_validate_write(w);
+    if (has_other_errors || !w->errors.count || !prune_and_default(w))
+        return;
+    const struct field_errors unpruned = w->errors;
+    w->errors = (struct field_errors){.arena = w->a};
+    crd_validate_write(w);
+    if (w->errors.count) {
+        w->errors = unpruned;
+        return;
+    }
+    for (const struct field_error *f = unpruned.first; f; f = f->next)
+        if (!strstr(f->message, "rules were not checked"))
+            request_warn(w->r, "%s: %s (accepted after removing nulls and unknown fields; Kubernetes rejects it)",
+                         f->field, f->message);
+    if (!w->is_create)
+        prepare_update(w);
+}
+
+static void validate_create(struct write *w)
+{
+    if (w->is_create)
+        validate(w);
 }
 
 static int commit(struct write *w)
@@ -154,11 +181,10 @@ void crd_kind_init(struct crd_version *v, struct arena *a)
         .group = v->names.group,
         .resource = v->names.plural,
         .flags = KIND_GENERATION | KIND_CONDITIONAL | (v->status ? KIND_STATUS | KIND_STATUS_ONLY : 0),
-        .set_defaults = set_defaults,
         .prepare_create = prepare_create,
         .prepare_update = prepare_update,
-        .validate = crd_validate_write,
-        .validate_update = validate_update,
+        .validate = validate_create,
+        .validate_update = validate,
         .commit = commit,
         .form = (uint64_t)v->crd->revision * LIMIT_JSON_NODES + v->crd->version_count,
     };

@@ -108,6 +108,10 @@ void crd_prune(struct arena *a, const struct crd_node *n, struct json *object,
 static void drop_nulls(const struct crd_node *n, struct json *value, unsigned depth)
 {
     struct json *next;
+    if (n->embedded && json_is(json_get(value, "apiVersion"), JSON_NULL))
+        json_remove(value, "apiVersion");
+    if (n->embedded && json_is(json_get(value, "kind"), JSON_NULL))
+        json_remove(value, "kind");
     if (depth > DEPTH || is_leaf(n))
         return;
     CLEANUP_JSON_INDEX struct json_index members = json_index_of(value);
@@ -178,6 +182,11 @@ static void fill(struct arena *a, const struct crd_node *n, struct json *value, 
     else if (json_is(value, JSON_ARRAY) && n->items)
         for (struct json *m = json_first(value); m; m = m->next)
             fill_part(a, n->items, m, depth);
+}
+
+void crd_fill_defaults(struct arena *a, const struct crd_node *n, struct json *object)
+{
+    fill(a, n, object, 0);
 }
 
 void crd_default(struct arena *a, const struct crd_node *n, struct json *object)

@@ -21,6 +21,7 @@
 #include "codec/time.h"
 
 struct delete_options {
+    struct json *shown; /* to admission */
     int64_t grace_seconds;  /* -1: the kind's default */
     struct str propagation; /* "", Orphan, Background, Foreground */
     struct str uid, revision; /* empty: any */
@@ -122,7 +123,7 @@ static int read_options(struct api_request *r, struct delete_options *ret)
                            "Invalid value: true: not supported: delete without it, or repair a corrupt store");
     int64_t grace = json_path_i64(options, "gracePeriodSeconds", INT64_MIN);
     *o = (struct delete_options){.grace_seconds = grace == INT64_MIN ? -1 : grace < 0 ? 1 : grace};
-    r->delete_options = options;
+    r->delete_options = o->shown = options;
     o->uid = json_path_str(options, "preconditions.uid");
     o->revision = json_path_str(options, "preconditions.resourceVersion");
     rc = read_propagation(r, o, options);
@@ -165,13 +166,13 @@ static void set_finalizer(struct write *w, struct json *meta, const char *name, 
     if (wanted && !list_has(list, name)) {
         json_append(w->a, json_array_at(w->a, meta, "finalizers"), json_new_cstr(w->a, name));
     } else if (!wanted && list) {
-        uint32_t i = 0;
-        for (struct json *m = json_first(list); m; m = m->next, i++)
-            if (str_is(json_str(m), name)) {
-                json_remove_at(list, i);
-                break;
-            }
-        if (!json_count(list))
+        struct json *rest = json_new(w->a, JSON_ARRAY);
+        for (const struct json *m = json_first(list); m; m = m->next)
+            if (!str_is(json_str(m), name))
+                json_append(w->a, rest, json_clone(w->a, m));
+        if (json_count(rest))
+            json_set(w->a, meta, "finalizers", rest);
+        else
             json_remove(meta, "finalizers");
     }
 }
@@ -426,6 +427,19 @@ static void mutated(struct write *w, struct json *object)
         judged(w, object);
 }
 
+/* As upstream, admission sees the grace period that a pod will get. */
+static void show_grace(struct write *w, const struct delete_options *o)
+{
+    const int64_t grace = json_absent(json_path(w->old, "metadata.deletionTimestamp")) ? grace_of(w, o) : o->grace_seconds;
+    struct json *shown = json_get(o->shown, "gracePeriodSeconds");
+    if (grace < 0)
+        json_remove(o->shown, "gracePeriodSeconds");
+    else if (shown) /* in place: a collection can have many pods */
+        shown->i64 = grace;
+    else
+        json_set_i64(&w->r->arena, o->shown, "gracePeriodSeconds", grace);
+}
+
 /* 0: no webhook is asked. An eviction was put to them as what it is. */
 static int ask_hooks(struct write *w)
 {
@@ -433,7 +447,9 @@ static int ask_hooks(struct write *w)
     struct hook_request q = hook_request(w);
     if (!cstr_eq(w->r->url.verb, "delete") && !cstr_eq(w->r->url.verb, "deletecollection"))
         return 0;
-    int rc = hooks_mutate(&q, &ops);
+    if (w->kind->flags & KIND_GRACEFUL)
+        show_grace(w, &((struct delete_state *)w->r->state)->options);
+    int rc = w->r->arena.failed ? fail_memory(w->r) : hooks_mutate(&q, &ops);
     return rc ? rc : hooks_validate(&q, &judged_ops);
 }
 

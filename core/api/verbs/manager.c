@@ -215,9 +215,18 @@ int manager_track(struct write *w, const struct json *sent)
     return conversion_wait_optional(w->r, rc, w->again);
 }
 
-int manager_show_posted(struct write *w, bool mutating)
+/* For the kind that the subresource takes, such as a Binding or a Scale. */
+static struct managed_context view_context(struct write *w, const struct managed_context *c)
 {
     const struct schema_resource *res = w->r->resource;
+    return (struct managed_context){
+        .arena = w->a, .subresource = c->subresource, .manager = c->manager, .now = c->now,
+        .type = apply_node_of_type(schema_resource_type(res)), .built_in = schema_resource_type(res),
+        .version = str_of(group_version(w->a, schema_resource_kind_group(res), schema_resource_kind_version(res)))};
+}
+
+int manager_show_posted(struct write *w, bool mutating)
+{
     struct json *meta = json_object_at(w->a, w->view, "metadata");
     struct managed_context c;
     json_set_str(w->a, meta, "namespace", w->ns);
@@ -226,21 +235,26 @@ int manager_show_posted(struct write *w, bool mutating)
     if (!mutating && json_get(meta, "managedFields"))
         return 0;
     int rc = context(w, &c);
-    c = (struct managed_context){
-        .arena = w->a, .subresource = c.subresource, .manager = c.manager, .now = c.now,
-        .type = apply_node_of_type(schema_resource_type(res)), .built_in = schema_resource_type(res),
-        .version = str_of(group_version(w->a, schema_resource_kind_group(res), schema_resource_kind_version(res)))};
+    c = view_context(w, &c);
     rc = rc ? rc : managed_update(&c, NULL, w->view, NULL);
     return rc ? fail_code(w->r, rc, NULL) : 0;
 }
 
-int manager_show_scale(struct write *w)
+int manager_show_scale(struct write *w, const struct json *config)
 {
     struct managed_context c;
+    struct managed_result result = {0};
     int rc = context(w, &c);
     rc = rc ? rc : managed_show_scale(&c, w->old, w->old_view);
-    rc = rc ? rc : managed_show_scale(&c, w->object, w->view);
-    return rc ? fail_code(w->r, rc, NULL) : 0;
+    c = view_context(w, &c);
+    if (rc == 0 && config)
+        rc = managed_apply(&c, w->old_view, config, true, &result, NULL);
+    else if (rc == 0)
+        rc = managed_update(&c, w->old_view, w->view, NULL);
+    if (result.object)
+        managed_attach(w->view, managed_detach(result.object));
+    /* Only the replicas of a configuration are applied, so its other fields may be invalid. */
+    return rc && rc != -E_INVALID ? fail_code(w->r, rc, NULL) : 0;
 }
 
 static int fail_conflicts(struct write *w, const struct managed_result *result)
@@ -301,19 +315,27 @@ int manager_apply(struct write *w, const struct json *config)
 }
 
 /* Members in another order and other times in managedFields are no change. */
+static bool same_object(struct json *old, struct json *object)
+{
+    struct json *before = managed_detach(old), *now = managed_detach(object);
+    const bool same = json_equal(object, old) && managed_same_but_times(before, now);
+    managed_attach(old, before);
+    managed_attach(object, now);
+    return same;
+}
+
 bool manager_unchanged(struct write *w)
 {
-    struct json *meta = json_get(w->object, "metadata"), *before, *now;
-    const char *revision = json_path_cstr(w->old, "metadata.resourceVersion");
-    bool same;
+    CLEANUP_ARENA struct arena scratch = {.cap_bytes = w->a->cap_bytes};
+    struct json *old, *object;
     if (w->is_create || !w->old || w->op_count || w->removes)
         return false;
-    json_set_cstr(w->a, meta, "resourceVersion", revision);
-    before = managed_detach(w->old);
-    now = managed_detach(w->object);
-    same = json_equal(w->object, w->old) && managed_same_but_times(before, now);
-    managed_attach(w->old, before);
-    managed_attach(w->object, now);
+    if (buf_len(&w->stored)) /* it is encoded already */
+        return json_parse_lazily(&scratch, w->current_text, &old) == 0 &&
+               json_parse_lazily(&scratch, buf_str(&w->stored), &object) == 0 && same_object(old, object) &&
+               !scratch.failed;
+    json_set_cstr(w->a, json_get(w->object, "metadata"), "resourceVersion",
+                  json_path_cstr(w->old, "metadata.resourceVersion"));
     /* Any write moves a custom object to today's storage version: migrations rely on it. */
-    return same && conversion_is_current(w->resource, w->current_text);
+    return same_object(w->old, w->object) && conversion_is_current(w->resource, w->current_text);
 }

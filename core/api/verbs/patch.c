@@ -101,8 +101,7 @@ int patch_settle(struct api_request *r, struct arena *a, const struct schema_res
     const struct schema_type *type = schema_resource_type(res);
     struct schema_problems problems = {0};
     struct err err = {0};
-    int rc = type ? schema_check(a, type, object, SCHEMA_IGNORE, &problems, &err)
-                  : crd_check(a, res, object, SCHEMA_IGNORE, NULL, &err);
+    int rc = type ? schema_check(a, type, object, SCHEMA_IGNORE, &problems, &err) : 0;
     if (rc == -E_NOMEM)
         return fail_memory(r);
     body_warn_retired(r, &problems);

@@ -237,6 +237,7 @@ static void take_scale(struct write *w)
 /* Mutating admission sees the Scale that was sent, and validating admission that of the result. */
 static int show_scale(struct write *w, bool mutating)
 {
+    const struct json sent = *w->view;
     if (!mutating || w->applied) {
         const struct json *result = scale_of(w, w->object, w->current->mod_revision);
         if (!result)
@@ -246,7 +247,7 @@ static int show_scale(struct write *w, bool mutating)
     json_remove(json_get(w->old_view, "metadata"), "managedFields");
     if (w->ns.n)
         json_set_str(w->a, json_get(w->view, "metadata"), "namespace", w->ns);
-    return mutating ? manager_show_scale(w) : 0;
+    return mutating ? manager_show_scale(w, w->applied ? &sent : NULL) : 0;
 }
 
 static void scale(struct api_request *r)
@@ -293,8 +294,8 @@ static void scale(struct api_request *r)
                       json_new_i64(w->a, replicas));
     }
     w->old_view = scale_of(w, w->old, w->current->mod_revision);
-    w->view = applying ? json_new(w->a, JSON_OBJECT) : wanted;
-    if (!w->old_view || !w->view) {
+    w->view = wanted;
+    if (!w->old_view) {
         fail_memory(r);
         return;
     }

@@ -10,6 +10,7 @@
 #include "api/audit/audit.h"
 #include "api/auth/auth.h"
 #include "api/conversion/conversion.h"
+#include "api/crd/stages.h"
 #include "api/kinds/added_defaults.h"
 #include "api/kinds/tolerated.h"
 #include "api/kinds/unique.h"
@@ -209,7 +210,7 @@ static void restrict_to_custom_status(struct write *w)
         return;
     json_remove(w->object, "metadata");
     json_assign(w->a, w->object, old);
-    json_set(w->a, w->object, "status", json_absent(status) ? NULL : status);
+    json_set(w->a, w->object, "status", status);
 }
 
 /* A node may write its pods' status, so that changes less. */
@@ -375,7 +376,8 @@ static int prepare(struct write *w)
     struct json *sent = managed_detach(w->object);
     if (!cstr_eq(w->r->url.verb, "patch")) /* as upstream, a patch owns the duplicates that it sends */
         owners_deduplicate(w);
-    int rc = set_defaults(w);
+    int rc = crd_of(w->resource) ? crd_prepare_write(w) : 0;
+    rc = rc ? rc : set_defaults(w);
     rc = rc ? rc : track(w, sent);
     return rc ? rc : admit(w);
 }
@@ -469,12 +471,12 @@ static int settle_made(struct write *w, struct json **object)
     return rc;
 }
 
-static void decide_made(struct write *w);
+static void decide_made(struct write *w, bool is_mutated);
 
 static void mutated(struct write *w, struct json *object)
 {
     if (take_made(w, object) == 0)
-        decide_made(w);
+        decide_made(w, true);
 }
 
 /* Behind all that may change the object: what its kind keeps of it. */
@@ -528,6 +530,13 @@ static int validate(struct write *w)
     return w->errors.count ? fail_invalid(w) : 0;
 }
 
+/* Then only the webhook's result shows whether the stored object changes. */
+static bool is_stored_by_webhook(const struct write *w)
+{
+    const struct crd_version *v = crd_of(w->resource);
+    return v && v->crd->webhook && !v->storage;
+}
+
 static void keep(struct api_request *r)
 {
     struct write *w = r->write;
@@ -535,7 +544,9 @@ static void keep(struct api_request *r)
         return;
     w->own_compares = w->compare_count;
     w->own_ops = w->op_count;
-    if (!r->dry_run)
+    if (is_stored_by_webhook(w) && manager_unchanged(w))
+        w->on_done(w, w->current_text, w->current->mod_revision);
+    else if (!r->dry_run)
         charge(w);
     else if (admit_resource_quota(w) == 0)
         w->on_done(w, buf_str(&w->stored), w->current ? w->current->mod_revision : w->wanted_revision);
@@ -551,21 +562,32 @@ static void finish(struct write *w, struct json *object)
     w->removes = !w->is_create && last_hold_gone(w);
     if (w->removes && w->kind->deleted)
         w->kind->deleted(w);
-    if (manager_unchanged(w))
+    if (!is_stored_by_webhook(w) && manager_unchanged(w))
         w->on_done(w, w->current_text, w->current->mod_revision);
     else
         keep(w->r);
 }
 
-static void decide_made(struct write *w)
+static void prune_and_finish(struct write *w, struct json *object)
 {
-    static const struct hook_ops ops = {NULL, finish};
+    if (w->is_create || !last_hold_gone(w))
+        crd_prune_for_storage(w->a, crd_of(w->resource), w->object);
+    if (w->a->failed)
+        fail_memory(w->r);
+    else
+        finish(w, object);
+}
+
+static void decide_made(struct write *w, bool is_mutated)
+{
+    static const struct hook_ops pruned = {NULL, finish}, unpruned = {NULL, prune_and_finish};
+    const struct hook_ops *ops = crd_of(w->resource) && (w->applied || is_mutated) ? &unpruned : &pruned;
     if (restrict_object(w) != 0 || admit_result(w) != 0 || prepare_kind(w) != 0 || validate(w) != 0 ||
         admit_validated(w) != 0)
         return;
     struct hook_request q = hook_request(w);
-    if (hooks_validate(&q, &ops) == 0)
-        finish(w, NULL);
+    if (hooks_validate(&q, ops) == 0)
+        ops->go_on(w, NULL);
 }
 
 void write_decide(struct write *w)
@@ -575,14 +597,17 @@ void write_decide(struct write *w)
         return;
     struct hook_request q = hook_request(w);
     if (hooks_mutate(&q, &ops) == 0)
-        decide_made(w);
+        decide_made(w, false);
 }
 
 /* ---- the verbs ---- */
 
 static void answer(struct write *w, struct str stored, int64_t revision)
 {
-    reply_stored(w->r, w->status, w->r->resource, stored, revision);
+    if (w->removes && crd_of(w->resource) && w->r->accept.form == FORM_OBJECT)
+        crd_reply_removed(w, stored, revision);
+    else
+        reply_stored(w->r, w->status, w->r->resource, stored, revision);
 }
 
 int body_check_names(struct api_request *r, const struct json *sent, const char *kind)

@@ -64,7 +64,7 @@ int write_encode(struct write *w, void (*resume)(struct api_request *r))
         return rc;
     /* A scale is not pruned, a new object loses the default of its status, and what comes from an
      * object of another version has no defaults. */
-    if (custom->storage && w->r->resource != custom->scale &&
+    if (custom->storage && !w->removes && w->r->resource != custom->scale &&
         (w->is_create ? !custom->status : conversion_is_current(w->resource, w->current_text)))
         schema_cache_note_conforming(custom, buf_str(&w->stored));
     return check_definition(w, custom->crd);

@@ -320,11 +320,8 @@ static int before_first_apply(struct apply *p)
     struct managed_changes changes = {.c = c, .now = p->live};
     if (!json_count(p->live) || (c->replicas ? managed_owns_replicas(c, &p->m) : p->m.count > 0))
         return 0;
-    if (c->replicas) {
-        struct json *old = json_clone_nodes(p->arena, p->live);
-        json_set_path(p->arena, old, c->replicas, json_new_i64(p->arena, 0));
-        changes.old = old;
-    }
+    if (c->replicas)
+        return managed_track_scale(c, &p->m, NULL, p->live, STR("before-first-apply"));
     return managed_track(c, &p->m, &changes, STR("before-first-apply"));
 }
 

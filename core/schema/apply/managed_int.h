@@ -68,5 +68,8 @@ bool managed_owns_replicas(const struct managed_context *c, const struct managed
 /* An update of entries that are read already. */
 int managed_track(const struct managed_context *c, struct managed *m, struct managed_changes *x,
                   struct str manager) MUST_CHECK;
+/* The same through a Scale, which concerns only the replicas. old may be NULL. */
+int managed_track_scale(const struct managed_context *c, struct managed *m, const struct json *old,
+                        const struct json *now, struct str manager) MUST_CHECK;
 
 #endif

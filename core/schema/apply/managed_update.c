@@ -77,39 +77,6 @@ static int empty_object(const struct managed_context *c, const struct json **ret
     return 0;
 }
 
-static bool owns_replicas(const struct managed_context *c, const struct managed_entry *e)
-{
-    const struct fieldset *s = &e->places;
-    for (struct str path = str_of(c->replicas_at(c->ctx, e->version)), name; s && str_split(&path, '.', &name);)
-        s = fieldset_child(s, fieldset_name(c->arena, name));
-    return s && s->member;
-}
-
-bool managed_owns_replicas(const struct managed_context *c, const struct managed *m)
-{
-    for (uint32_t i = 0; i < m->count; i++)
-        if (owns_replicas(c, &m->entries[i]))
-            return true;
-    return false;
-}
-
-int managed_show_scale(const struct managed_context *c, const struct json *object, struct json *scale)
-{
-    static const struct fieldset of_spec[] = {FIELDSET_MEMBER("replicas")};
-    static const struct fieldset of_scale[] = {{FIELDSET_FIELD("spec"), FIELDSET_CHILDREN(of_spec)}};
-    struct managed m;
-    const int rc = managed_read(c->arena, json_path(object, "metadata." MANAGED_FIELDS), &m, NULL);
-    if (rc)
-        return rc == -E_NOMEM ? rc : 0;
-    for (uint32_t i = 0; i < m.count; i++) {
-        struct managed_entry *e = &m.entries[i];
-        e->places = owns_replicas(c, e) ? (struct fieldset){FIELDSET_CHILDREN(of_scale)} : (struct fieldset){.member = false};
-        e->version = STR("autoscaling/v1");
-        e->kept = NULL;
-    }
-    return managed_write(&m, scale);
-}
-
 int managed_changes_at(struct managed_changes *x, struct str version,
                        const struct managed_change **ret)
 {
@@ -156,8 +123,6 @@ static int gain(const struct managed_context *c, struct managed *m, struct manag
 {
     const struct managed_change *change;
     struct fieldset own;
-    if (c->replicas && !json_path_i64(x->now, c->replicas, 0))
-        return 0; /* a Scale omits a zero */
     int rc = managed_changes_at(x, c->version, &change);
     rc = rc ? rc : managed_strip(m->arena, &change->set, &own);
     if (rc || fieldset_empty(&own))
@@ -377,7 +342,7 @@ static int update(const struct managed_context *c, const struct json *live, stru
     /* Mostly nothing is sent, or what was read before. */
     bool same_list =
         live_list && (!json_count(sent) || c->subresource.n || json_equal(sent, live_list));
-    if (same_list && apply_same(&change->d) && !is_reset(sent)) {
+    if (same_list && !c->replicas && apply_same(&change->d) && !is_reset(sent)) {
         managed_attach(object, json_clone(c->arena, live_list));
         return c->arena->failed ? -E_NOMEM : 0;
     }
@@ -391,8 +356,10 @@ static int update(const struct managed_context *c, const struct json *live, stru
     if (rc || (live && !m.count))
         return rc;
     rc = managed_reconcile(&m, c);
-    if (rc == 0 && (!c->replicas || managed_owns_replicas(c, &m)))
+    if (rc == 0 && !c->replicas)
         rc = managed_track(c, &m, &changes, c->manager);
+    else if (rc == 0 && managed_owns_replicas(c, &m))
+        rc = managed_track_scale(c, &m, live, object, manager_of(c));
     return rc ? rc : write_copies(&m, object);
 }
 

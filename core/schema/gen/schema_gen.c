@@ -455,6 +455,7 @@ static bool is_kept(const struct gen_field *f)
     case SCHEMA_MICRO_TIME:
         return true;
     case SCHEMA_STRING:
+    case SCHEMA_BYTES:
     case SCHEMA_INT32:
     case SCHEMA_INT64:
     case SCHEMA_BOOL:

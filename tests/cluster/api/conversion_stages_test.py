@@ -9,6 +9,7 @@ import os
 import re
 import sys
 import threading
+import time
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
@@ -312,6 +313,10 @@ def mutation_in_a_narrower_version(c: Control) -> None:
     operator.patches = {"one": {"/spec/note": "a", "/spec/unknown": "a"}}
     with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("one", rules("v1"))]}):
         same(apply(c, "v2", "wide", kind="Belt", slots=1)["spec"], {"slots": 1, "note": "a"})
+    operator.patches = {"two": {"/spec/slots": 2}}
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("two", rules("v2"))]}):
+        same(apply(c, "v1", "narrow", kind="Belt", size=1)["spec"], {"size": 1})
+    same(send(c, "GET", path("v2", "narrow", "Belt"))["spec"], {"slots": 2})
 
 
 def status_and_other_fields(c: Control) -> None:
@@ -353,6 +358,113 @@ def one_failed_call(c: Control) -> None:
         same(len(operator.seen), 1)
 
 
+def many_slow_calls(c: Control) -> None:
+    """Each call is in time, but makes another necessary. Only a common deadline ends that before the request's own."""
+    def change(_: Any) -> None:
+        send(c, "PATCH", path("v2", "endless"), {"metadata": {"finalizers": [f"a.test/{len(operator.seen)}"]}})
+        time.sleep(1)
+    apply(c, "v1", "endless", size=1)
+    with converting(change):
+        expect("half of the request's timeout" in warnings(c, "PATCH", path("v2", "endless?timeout=20s"), {"spec": {"order": "a"}}), "a warning")
+
+
+def warnings(c: Control, method: str, where: str, body: Any, content: str = "merge-patch+json") -> str:
+    status, headers, out = c.request(method, where, json.dumps(body), content_type="application/" + content)
+    expect(status < 300, f"{status} {out}")
+    return str(headers)
+
+
+def define_with(c: Control, kind: str, **fields: Any) -> None:
+    """The spec and status of the storage version get more fields."""
+    crd = operator.definition(kind)
+    for part in crd["spec"]["versions"][1]["schema"]["openAPIV3Schema"]["properties"].values():
+        part["properties"].update(fields)
+    send(c, "POST", CRDS, crd)
+
+
+def pruning_comes_last(c: Control) -> None:
+    define_with(c, "Tray", opaque={"type": "object", "maxProperties": 1})
+    where = path("v2", "t?fieldManager=git", "Tray")
+    operator.patches = {"early": {"/spec/unknown": 1}}
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("early", rules("v2"))]},
+                    validatingwebhookconfigurations={"webhooks": [operator.webhook("late", rules("v2"))]}):
+        same(apply(c, "v2", "t", kind="Tray", opaque={"a": 1})["spec"], {"opaque": {}})
+    same(operator.reviews["late"]["object"]["spec"], {"opaque": {"a": 1}, "unknown": 1})
+    same(apply(c, "v2", "t", kind="Tray", opaque={"a": 1})["metadata"]["generation"], 2)
+    for field, value in ("note", None), ("opaque", {"a": 1, "b": 1}):
+        body = {**manifest("v2", "t", "Tray"), "spec": {"opaque": {}, field: value}}
+        expect(re.search(f"spec.{field}: .*Kubernetes rejects it", warnings(c, "PATCH", where, body, APPLY)), field)
+    same(causes(apply(c, "v2", "t", status=422, kind="Tray", note=None, slots=-1)), [".spec.slots", "spec.note"])
+    send(c, "PATCH", f"{CRDS}/trays.{GROUP}", [{"op": "add", "value": True, "path":
+         "/spec/versions/1/schema/openAPIV3Schema/properties/spec/properties/opaque/x-kubernetes-preserve-unknown-fields"}], content="json-patch+json")
+    stored = send(c, "GET", where)
+    same((stored["spec"], stored["metadata"]["generation"]), ({"opaque": {}}, 2))
+
+
+def causes(status: Any) -> list[str]:
+    return sorted(cause["field"] for cause in status["details"]["causes"])
+
+
+def mistyped_fields(c: Control) -> None:
+    define_with(c, "Box", inner={"type": "object", "x-kubernetes-embedded-resource": True, "x-kubernetes-preserve-unknown-fields": True})
+    part, box = {"inner": {"apiVersion": "v1", "kind": 1}}, manifest("v2", "b", "Box")
+    expect("spec.inner.kind" in send(c, "POST", path("v2", "", "Box"), {**box, "spec": part}, 400)["message"], "the path")
+    expect("status.inner.kind" in warnings(c, "POST", path("v2", "", "Box"), {**box, "status": part}, "json"), "it is ignored")
+    same(causes(send(c, "PATCH", path("v2", "b/status", "Box"), {"status": part}, 422)), ["patch"])
+    same(causes(send(c, "PATCH", path("v3", "b", "Box"), {"spec": {"capacity": "1"}}, 422)), [".spec.capacity.slots", "spec.capacity"])
+    expect("list-type map" in send(c, "PATCH", path("v3", "b", "Box"), {"spec": {"flavors": [1]}}, 422)["message"], "the element")
+
+
+def round_trips(c: Control) -> None:
+    """The webhook drops empty objects."""
+    apply(c, "v2", "round", slots=1, resources={})
+    versions = {send(c, "PATCH", path("v3", "round"), {"spec": {}})["metadata"]["resourceVersion"] for _ in range(2)}
+    same((send(c, "GET", path("v2", "round"))["spec"], len(versions)), ({"slots": 1}, 1))
+    operator.patches = {"one": {"/spec/size": 1}}
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("one", rules("v1"))]}):
+        same(apply(c, "v2", "round", slots=1, resources={})["spec"], {"slots": 1})
+
+
+def scale_in_another_version(c: Control) -> None:
+    send(c, "POST", path("v2", "", "Lane") + "?fieldManager=first", manifest("v2", "s", "Lane", slots=1))
+    send(c, "PATCH", path("v2", "s/status", "Lane"), {"status": {"admitted": 1}})
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("scale", rules("v1"))]}):
+        send(c, "PUT", path("v1", "s/scale?fieldManager=second", "Lane"), {"metadata": {"name": "s"}, "spec": {"replicas": 1}})
+    same({e["manager"]: list(e["fieldsV1"]) for e in reviewed("scale")["managedFields"]}, {"first": ["f:spec"], "second": ["f:status"]})
+    stored = send(c, "GET", path("v2", "s", "Lane"))
+    same(stored["spec"], {"slots": 1, "note": "v2"})
+    same([(e["manager"], e["fieldsV1"]) for e in stored["metadata"]["managedFields"] if e["apiVersion"].endswith("v1")],
+         [("first", {"f:spec": {"f:size": {}}})])
+
+
+def last_finalizer(c: Control) -> None:
+    define_with(c, "Cup", opaque={"type": "object"})
+    where = path("v2", "c?fieldManager=git", "Cup")
+    send(c, "PATCH", where, {**manifest("v2", "c", "Cup"), "metadata": {"name": "c", "finalizers": ["a.test/a"]}}, content=APPLY)
+    send(c, "PATCH", where, {"metadata": {"finalizers": ["a.test/a", "orphan", "orphan"]}})
+    same(send(c, "DELETE", where, {"propagationPolicy": "Background"})["metadata"]["finalizers"], ["a.test/a"])
+    same(apply(c, "v2", "c", kind="Cup", opaque={"a": 1})["spec"], {"opaque": {"a": 1}})
+    send(c, "GET", where, status=404)
+
+
+def built_in_kinds(c: Control) -> None:
+    core, scalers = "/api/v1/namespaces/default/", "/apis/autoscaling/%s/namespaces/default/horizontalpodautoscalers/h"
+    send(c, "POST", core + "pods", {"metadata": {"name": "graceful"}, "spec": {"nodeName": "none", "containers": [{"name": "a", "image": "a"}]}})
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("all", rules("*", "*"), matchConditions=MINE)]}):
+        send(c, "DELETE", core + "pods/graceful")
+        same(operator.reviews["all"]["options"].get("gracePeriodSeconds"), 30)
+        send(c, "POST", "/apis/certificates.k8s.io/v1/certificatesigningrequests", {"metadata": {"name": "a"}}, 422)
+        same(operator.reviews["all"]["object"]["spec"]["request"], None)
+    send(c, "PATCH", core + "events/e", {"series": {}})
+    same(send(c, "GET", "/apis/events.k8s.io/v1/namespaces/default/events/e")["series"].get("count"), 0)
+    metrics = [{"type": "Object", "object": {
+        "describedObject": {"name": "a", "kind": "A"}, "metric": {"name": "m"}, "target": {"type": "AverageValue", "averageValue": "1"}}}]
+    send(c, "PATCH", scalers % "v2", {"spec": {"metrics": metrics}})
+    same(list(send(c, "PATCH", scalers % "v1", {"spec": {"maxReplicas": 2}})["metadata"]["annotations"].values()),
+         ['[{"type":"Object","object":{"target":{"kind":"A","name":"a"},"metricName":"m","targetValue":"0","averageValue":"1"}}]'])
+    same(send(c, "GET", scalers % "v2")["spec"]["metrics"], metrics)
+
+
 def node_restriction(c: Control) -> None:
     hook = operator.webhook("node", rules("v1", "", "nodes"), matchConditions=[{"name": "a", "expression": "request.userInfo.username == 'system:node:a'"}])
     with configured(c, mutatingwebhookconfigurations={"webhooks": [hook]}):
@@ -389,5 +501,12 @@ run(Control("--disable", "controllers,scheduler"), (
     ("an object of a former storage version can be deleted without the webhook", recovery),
     ("an update makes no further call for field managers after a failure", one_failed_call),
     ("a node's update of another Node reaches no webhook", node_restriction),
+    ("an applied or mutated object is pruned after validation", pruning_comes_last),
+    ("mistyped fields get upstream's errors", mistyped_fields),
+    ("a write or mutation that changes nothing is converted", round_trips),
+    ("a write to scale adds no defaults, and has upstream's managers", scale_in_another_version),
+    ("duplicate finalizers go together, and a removed object is not pruned", last_finalizer),
+    ("reviews and other versions of built-in kinds have upstream's fields", built_in_kinds),
     ("a request that times out stores nothing", timeout),
+    ("calls for field managers share one deadline", many_slow_calls),
 ))

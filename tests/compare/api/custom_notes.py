@@ -1,77 +1,94 @@
 """Facts about a request for a custom object, which accepted.tsv needs to tell known differences from new ones."""
 
 import re
-from typing import Any, Iterator
+from typing import Any
 
-IN_UPSTREAMS_ERROR = {"null": r'must be of type [\w,]+: "null"', "null in enum": "Unsupported value: null",
-                      "fractional factor": "factor MultipleOf", "empty bytes": 'must be of type byte: ""',
-                      "embedded": r"\.(apiVersion|kind|metadata): Invalid value: .*(must be a string|cannot unmarshal)"}
-FRAME = ("apiVersion", "kind", "metadata")
+VALIDATOR_FAULTS = r'Unsupported value: null|factor MultipleOf|must be of type byte: ""'
+EMBEDDED = r"((?:spec|status)\S*\.(?:apiVersion|kind|metadata)): (?:Invalid|Required) value"
+TYPES: dict[str, Any] = {"object": [dict], "array": [list], "string": [str], "boolean": [bool], "integer": [int, float], "number": [int, float]}
+SKIPPED = "rules were not checked"
 
 
-def pruned_paths(value: Any, schema: Any, path: str = "", preserved: bool = False) -> Iterator[str]:
-    preserved = preserved or schema.get("x-kubernetes-preserve-unknown-fields")
-    if schema.get("x-kubernetes-embedded-resource") and isinstance(value, dict):
-        value = {k: v for k, v in value.items() if k not in FRAME}
+def mistyped(value: Any, schema: Any) -> bool:
+    """Whether upstream's field manager cannot read it."""
+    if value is None or not isinstance(schema, dict):
+        return False
+    if type(value) not in TYPES.get(schema.get("type", ""), [type(value)]):
+        return True
     if isinstance(value, list):
-        for item in value:
-            yield from pruned_paths(item, schema.get("items", {}), path, preserved)
-    for key, member in value.items() if isinstance(value, dict) else ():
-        child = schema.get("properties", {}).get(key, schema.get("additionalProperties"))
-        if isinstance(child, dict):
-            yield from pruned_paths(member, child, f"{path}{key}.")
-        elif not preserved:
-            yield f"{path}{key}."
+        keys, is_set = schema.get("x-kubernetes-list-map-keys"), schema.get("x-kubernetes-list-type") == "set"
+        return any(mistyped(e, schema.get("items")) or (is_set and e is None) or (keys and all((e or {}).get(k) is None for k in keys)) for e in value)
+    return isinstance(value, dict) and any(mistyped(v, schema.get("properties", {}).get(k, schema.get("additionalProperties"))) for k, v in value.items())
+
+
+def has_duplicates(value: Any) -> bool:
+    """In a list of strings, or of objects with a uid or name."""
+    if not isinstance(value, list):
+        return isinstance(value, dict) and any(map(has_duplicates, value.values()))
+    keys = {str(e.get("uid", e.get("name", id(e))) if isinstance(e, dict) else e) for e in value}
+    return len(keys) < len(value) or any(map(has_duplicates, value))
 
 
 def errors(result: Any) -> list[tuple[str, str]]:
-    """The field and text of each. Those without a field count only if there are no others."""
-    if result.status < 400:
-        return []
-    causes = (result.body.get("details") or {}).get("causes", [])
-    return [(c["field"], f"{c['field']}: {c.get('message')}") for c in causes
-            if c.get("field", "<nil>") != "<nil>"] or [("", result.body["message"])]
+    """The field and text of each."""
+    causes = (result.body.get("details") or {}).get("causes", []) if result.status >= 400 else []
+    return [(c.get("field", "<nil>"), c.get("message", "")) for c in causes if SKIPPED not in c.get("message", "")]
 
 
-def explanations(field: str, upstream_text: str, pruned: list[str]) -> set[str]:
-    found = {note for note, pattern in IN_UPSTREAMS_ERROR.items() if re.search(pattern, upstream_text)}
-    parent = re.sub(r"\[\d+]|]", "", field).replace("[", ".") + "." if field else ""
-    return found | {"pruned field" for path in pruned if path.startswith(parent)}
+def owner_errors(result: Any) -> set[str]:
+    return {re.sub(r"\[\d+]", "", field) for field, _ in errors(result) if field.startswith("metadata.ownerReferences")}
 
 
-def of_errors(difference: Any, upstream: Any, keelson: Any, pruned: list[str]) -> set[str]:
-    """Nothing, unless each field that differs is explained."""
-    by_field: dict[str, set[str]] = {}
-    for field, text in errors(upstream) + [(field, "") for field, _ in errors(keelson)]:
-        by_field.setdefault(field, set()).update(explanations(field, text, pruned))
-    every = {note for found in by_field.values() for note in found}
-    if difference.aspect in ("accepted", "refused"):
-        return every if all(by_field.values()) else set()
-    if difference.aspect == "causes":
-        where = difference.where.partition(" ")[2]
-        # The server that lacks the error may have skipped its rules because of an explained one.
-        skipped = "rules were not checked" in (upstream if where[0] == "+" else keelson).body["message"]
-        both = all("rules were not checked" in x.body["message"] for x in (upstream, keelson))
-        undecoded = every & {"embedded"}  # upstream then validates nothing
-        return every if skipped and not both else by_field.get(where[1:], set()) | undecoded
-    return every | explanations("", "", pruned)
+def paths(path: str, value: Any) -> set[str]:
+    return {p for k, v in value.items() for p in paths(f"{path}.{k}", v)} if value and isinstance(value, dict) else {path}
 
 
-def notes(kind: Any, step: Any, difference: Any, upstream: Any, keelson: Any) -> str:
-    """Such as " [null] [pruned field]"."""
+def concerned_fields(difference: Any, refused: set[str]) -> set[str]:
+    """Those of upstream's conflicts, or those whose managers differ."""
+    if difference.aspect in ("owners", "review"):
+        side = difference.keelson if isinstance(difference.keelson, dict) else difference.upstream
+        return {"." + path.partition(".f:")[2].replace(".f:", ".") for path in paths(difference.where, side)}
+    return {difference.where.partition(" -")[2]} if difference.aspect == "conflicts" else refused
+
+
+def warned_fields(result: Any, text: str) -> set[str]:
+    return {warning.partition('"')[2].partition(": ")[0] for warning in result.warnings if text in warning}
+
+
+def validator_errs(difference: Any, upstream: Any, keelson: Any) -> bool:
+    wrong = {field for field, text in errors(upstream) if re.search(VALIDATOR_FAULTS, text)}
+    if not wrong or difference.aspect == "accepted":
+        return bool(wrong) and {field for field, _ in errors(upstream)} <= {"<nil>", *wrong, *warned_fields(keelson, "")}
+    where = difference.where.partition(" ")[2]
+    if where.startswith("+"):  # from a rule that upstream skipped
+        return SKIPPED in upstream.body["message"] and SKIPPED not in keelson.body["message"]
+    return where[1:] in wrong
+
+
+def notes(generator: Any, step: Any, difference: Any, upstream: Any, keelson: Any, before: Any) -> str:
+    """Such as " [valid when pruned] [in v2]"."""
+    kind = generator.kind
     if not kind.custom:
         return ""
-    applied = step.body if step.verb == "apply" and upstream.status != 500 else {}
-    pruned = list(pruned_paths({k: v for k, v in applied.items() if k not in FRAME}, kind.schema))
-    found = of_errors(difference, upstream, keelson, pruned)
-    if upstream.stored and not upstream.stored["metadata"].get("managedFields"):
-        found.add("no managedFields")
-    if step.verb == "watch" and upstream.status == 200 and (step.query.get("resourceVersion") == "0" or "sendInitialEvents" in step.query) and any(
-            event["type"] in ("MODIFIED", "DELETED") for event in upstream.body):
-        found.add("stale cache")
-    if step.version.startswith("queues.test/"):
-        found.add("in " + step.version.partition("/")[2])
-        if step.subresource == "scale" and upstream.stored and upstream.status == 200 and upstream.body["spec"] and not any(
-                (e["manager"], e.get("subresource")) == (step.query["fieldManager"], "scale") for e in upstream.stored["metadata"].get("managedFields", [])):
-            found.add("same replicas")
-    return "".join(f" [{note}]" for note in sorted(found))
+    refused = {field for field, _ in errors(upstream)}
+    embedded = set(re.findall(EMBEDDED, upstream.body["message"])) if upstream.status >= 400 else set()
+    several = step.version.startswith("queues.test/") or len(kind.versions) > 1
+    concerned = concerned_fields(difference, refused)
+    facts = {
+        "valid when pruned": refused and refused == warned_fields(keelson, "Kubernetes rejects it"),
+        "validator errs": validator_errs(difference, upstream, keelson),
+        "embedded warning": embedded and embedded <= warned_fields(keelson, "") and refused <= {"patch", *warned_fields(keelson, "")},
+        "untracked": upstream.status < 300 and step.verb in ("create", "update", "merge", "json") and not upstream.body["metadata"].get("managedFields")
+        and (mistyped(generator.wanted, kind.schema) or (several and has_duplicates([generator.wanted, before]))),
+        "null metadata": step.verb == "apply" and concerned and concerned <= {
+            f".metadata.{k}" for k, v in step.body["metadata"].items() if v is None and k not in (before or {}).get("metadata", {})},
+        "whole float": before and difference.where.endswith(".metadata.generation") and re.search(r"\d\.0[,}\]]", str(step.body))
+        and all(before.get(k) == upstream.body.get(k) for k in {*before, *upstream.body} - {"metadata", "apiVersion"}),
+        "owner index": upstream.status == keelson.status == 422 and owner_errors(upstream) == owner_errors(keelson) != set(),
+        "only " + " and ".join(sorted({field.split(".")[1] for field in concerned if field.startswith(".")})):
+        "status" in kind.subresources and concerned and all(re.match(r"\.\w", field) for field in concerned),
+        "stale cache": step.verb == "watch" and upstream.status == keelson.status == 200
+        and (step.query.get("resourceVersion") == "0" or "sendInitialEvents" in step.query)
+        and [any(event["type"] in ("MODIFIED", "DELETED") for event in x.body) for x in (upstream, keelson)] == [True, False],
+        "in " + step.version.partition("/")[2]: several}
+    return "".join(f" [{note}]" for note, holds in facts.items() if holds)

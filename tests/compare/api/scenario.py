@@ -26,10 +26,10 @@ def play(servers, generator, length, accepted, compare_reviews=lambda *sessions:
         while requests < length + bool(upstream.first_version):
             step = generator.step(upstream.stored) if requests < length else generator.watch()
             requests += 1
-            expected, actual = upstream.send(step), keelson.send(step)
+            before, expected, actual = upstream.stored, upstream.send(step), keelson.send(step)
             in_results = notes.by_cause(kind, list(differences.between(step, expected, actual)), expected, actual)
             in_reviews = compare_reviews(upstream, keelson)
-            found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(generator.kind, step, d, expected, actual), [*history, (step, expected)])
+            found = [Finding(d, d.line(kind.label, step) + custom_notes.notes(generator, step, d, expected, actual, before), [*history, (step, expected)])
                      for d in in_results + (in_reviews if expected.status < 300 else [])]
             found = [f._replace(line=f.line + notes.of_difference(generator, f.difference, f.history, actual)) for f in found]
             others = [f for f in found if NEWER_FIELD not in (accepted(f.line) or "")]

@@ -494,7 +494,7 @@ int hooks_mutate(const struct hook_request *q, const struct hook_ops *ops)
         return rc;
     if ((rc = mutate(run)) != 0)
         return rc;
-    if (run->changed) { /* by policies, which wait for nobody */
+    if (run->changed || run->q.owns_object) { /* by policies, which wait for nobody */
         finish(run);
         return REQUEST_WAITS;
     }

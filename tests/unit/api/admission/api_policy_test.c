@@ -78,7 +78,7 @@ static void autoscalers_are_one_in_two_versions(void **state)
         note(a, "autoscaling.alpha.kubernetes.io/metrics"),
         "[{\"type\":\"Pods\",\"pods\":{\"metricName\":\"q\",\"targetAverageValue\":\"5\"}}]");
     assert_non_null(strstr(note(a, "autoscaling.alpha.kubernetes.io/behavior"),
-                           "\"ScaleUp\":{\"SelectPolicy\":\"Min\""));
+                           "{\"ScaleUp\":{\"StabilizationWindowSeconds\":0,\"SelectPolicy\":\"Min\""));
     /* A write through v1 keeps what v1 cannot say. */
     expect(ask(f, "PATCH", V1 "/h", J({"spec" : {"targetCPUUtilizationPercentage" : 70}})), 200);
     a = ask(f, "GET", V2 "/h", NULL);
