@@ -46,13 +46,15 @@ int access_check_address(const struct route *r, const struct net_addr *client)
 }
 
 /* Some backends take "delete" for DELETE, which may have a route or an auth rule of its own. */
-int access_check_method(const char *method)
+int access_check_method(struct exchange *x)
 {
     static const char *const standard[] = {"GET",   "POST",    "HEAD",  "PUT",    "DELETE",
                                            "PATCH", "OPTIONS", "TRACE", "CONNECT"};
     for (size_t i = 0; i < sizeof standard / sizeof standard[0]; i++)
-        if (str_eq_nocase(str_of(method), str_of(standard[i])))
-            return cstr_eq(method, standard[i]) ? 0 : 400;
+        if (str_eq_nocase(str_of(x->method), str_of(standard[i])))
+            return cstr_eq(x->method, standard[i])
+                       ? 0
+                       : exchange_bad_request(x, "a standard method must be in upper case");
     return 0;
 }
 
@@ -71,18 +73,23 @@ static bool bypasses_route(const struct exchange *x, struct route_query *q, stru
 int access_check_path(struct exchange *x, struct route_query *q)
 {
     const struct str raw = str_make(x->target.p, strcspn(x->target.p, "?"));
+    const char *ambiguous = "a backend could read the path as that of another route";
     struct str loose;
-    if (target_loose(&x->arena, x->path, &loose) < 0 ||
-        (loose.p != x->path.p && bypasses_route(x, q, loose)))
-        return 400;
+    if (target_loose(&x->arena, x->path, &loose) < 0)
+        return exchange_bad_request(x,
+                                    "the path has a dot segment next to a semicolon or backslash");
+    if (loose.p != x->path.p && bypasses_route(x, q, loose))
+        return exchange_bad_request(x, ambiguous);
     if (raw.p[1] == '/' || raw.p[1] == '\\') {
         const char *rest = memchr(loose.p + 1, '/', loose.n - 1);
         if (bypasses_route(x, q,
                            rest ? str_make(rest, (size_t)(loose.p + loose.n - rest)) : STR("/")))
-            return 400;
+            return exchange_bad_request(x, ambiguous);
     }
     const char *slash = raw.n == x->path.n ? NULL : strcasestr(raw.p, "%2f");
-    return slash && slash < raw.p + raw.n && bypasses_route(x, q, raw) ? 400 : 0;
+    return slash && slash < raw.p + raw.n && bypasses_route(x, q, raw)
+               ? exchange_bad_request(x, ambiguous)
+               : 0;
 }
 
 static bool may_hash(const struct exchange *x, const char *hash)

@@ -295,14 +295,26 @@ static bool is_available(const struct endpoint *e, const struct endpoint *failed
     return e != failed && e->failed_until_ms <= loop_now_ms(e->ingress->loop);
 }
 
-static struct endpoint *choose(struct service_port *p, struct str id, const struct endpoint *failed)
+static bool is_excluded(const struct endpoint *e, const struct endpoint_exclusion *excluded)
+{
+    while (excluded && !cstr_eq(excluded->id, e->id))
+        excluded = excluded->next;
+    return excluded != NULL;
+}
+
+static struct endpoint *choose(struct service_port *p, struct str id, const struct endpoint *failed,
+                               const struct endpoint_exclusion *excluded)
 {
     for (size_t i = 0; id.n && i < p->count; i++)
-        if (str_is(id, p->endpoints[i]->id) && is_available(p->endpoints[i], failed))
+        if (str_is(id, p->endpoints[i]->id) && is_available(p->endpoints[i], failed) &&
+            !is_excluded(p->endpoints[i], excluded))
             return p->endpoints[i];
-    for (size_t i = 0; i < p->count && !is_available(p->endpoints[p->turn % p->count], failed); i++)
-        p->turn++;
-    return p->endpoints[p->turn++ % p->count];
+    for (size_t i = 0; i < 2 * p->count; i++) { /* the second round accepts failed ones */
+        struct endpoint *e = p->endpoints[p->turn++ % p->count];
+        if (!is_excluded(e, excluded) && (i >= p->count || is_available(e, failed)))
+            return e;
+    }
+    return NULL;
 }
 
 /* A DNS name counts against the namespace of the first route that uses it. */
@@ -327,7 +339,8 @@ static void load_for_route(struct ingress *g, struct route *r, const struct back
 }
 
 struct endpoint *endpoint_pick(struct ingress *g, struct route *r, const struct backend *b,
-                               struct str id, const struct endpoint *failed)
+                               struct str id, const struct endpoint *failed,
+                               const struct endpoint_exclusion *excluded)
 {
     struct service *s = map_get(&g->services, b->service);
     struct service_port *p = s ? map_get(&s->ports, b->port) : NULL;
@@ -337,8 +350,9 @@ struct endpoint *endpoint_pick(struct ingress *g, struct route *r, const struct 
     }
     if (!p || !p->count || !p->endpoints)
         return NULL;
-    struct endpoint *e = choose(p, id, failed);
-    e->refs++;
+    struct endpoint *e = choose(p, id, failed, excluded);
+    if (e)
+        e->refs++;
     return e;
 }
 

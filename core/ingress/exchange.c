@@ -8,7 +8,8 @@
  *
  * External authentication (external_auth.c) precedes the first attempt. A failed attempt is retried
  * at another endpoint if nothing was sent or the method is idempotent (RFC 9110, section 9.2.2),
- * and the whole body so far is still buffered.
+ * and the whole body so far is still buffered. An endpoint that got the request and then timed out
+ * or responded never gets it again.
  */
 #include "ingress/ingress_int.h"
 #include "ingress/target.h"
@@ -27,7 +28,7 @@ static void drop_attempt(struct exchange *x)
     x->upstream = NULL;
     x->call = NULL;
     x->backend_conn = NULL;
-    x->sent = x->reused = false;
+    x->sent = x->reused = x->has_input = false;
 }
 
 static void exchange_free(struct exchange *x)
@@ -61,6 +62,8 @@ static void conclude(struct exchange *q)
 {
     struct exchange *x = q->parent;
     x->status = q->responding ? q->status : 500;
+    if (!q->responding && q->reason)
+        x->reason = arena_printf(&x->arena, "external authentication: %s", q->reason);
     x->external_auth = NULL;
     exchange_free(q);
     proceed(x);
@@ -152,13 +155,16 @@ static bool queues_advanced(struct exchange *x)
            advanced;
 }
 
-static void attempt(struct exchange *x, const struct endpoint *failed)
+/* status: of the response if there is no endpoint to try. */
+static void attempt(struct exchange *x, const struct endpoint *failed, int status)
 {
-    struct endpoint *e = endpoint_pick(x->ingress, x->route, x->backend, x->sticky, failed);
+    struct endpoint *e =
+        endpoint_pick(x->ingress, x->route, x->backend, x->sticky, failed, x->excluded);
     if (!e) {
-        answer(x, 503);
+        answer(x, status);
         return;
     }
+    x->reason = NULL;
     endpoint_unref(x->endpoint);
     x->endpoint = e;
     x->attempts++;
@@ -166,7 +172,7 @@ static void attempt(struct exchange *x, const struct endpoint *failed)
     x->upstream = x->backend->http2 && !x->upgrade ? &upstream_http2 : &upstream_http1;
     int rc = x->upstream->start(x);
     if (rc < 0)
-        exchange_ended(x, rc);
+        exchange_ended(x, rc, NULL);
     else if (!x->sent)
         moved(x);
 }
@@ -180,7 +186,17 @@ static bool is_idempotent(const char *method)
     return false;
 }
 
-void exchange_ended(struct exchange *x, int rc)
+static void exclude_endpoint(struct exchange *x)
+{
+    struct endpoint_exclusion *e = arena_alloc(&x->arena, sizeof *e);
+    if (!e)
+        return;
+    e->next = x->excluded;
+    memcpy(e->id, x->endpoint->id, sizeof e->id);
+    x->excluded = e;
+}
+
+void exchange_ended(struct exchange *x, int rc, const char *message)
 {
     if (rc == 0 && x->mirror.to) {
         mirror_end(x);
@@ -195,19 +211,24 @@ void exchange_ended(struct exchange *x, int rc)
         finish(x);
         return;
     }
+    const int status = rc == -E_TIMEOUT ? 504 : 502;
+    const bool received = x->sent && (x->has_input || rc == -E_SYNTAX || rc == -E_TIMEOUT);
     /* That a kept connection was closed meanwhile says nothing of the endpoint. */
-    const bool stale = x->reused && rc != -E_TIMEOUT && x->attempts == 1;
+    const bool stale = x->reused && !received && x->attempts == 1;
     const bool harmless = !x->sent || is_idempotent(x->method);
     if (!x->sent && !x->reused && rc != -E_BAD_REQUEST && rc != -E_TOO_LARGE)
         endpoint_mark_failed(x->endpoint);
+    if (received)
+        exclude_endpoint(x);
+    x->reason = arena_strdup(&x->arena, message && *message ? message : err_text(rc));
     x->failures += !stale;
     drop_attempt(x);
-    if (harmless && !x->spent && x->failures < x->route->tries &&
+    if (harmless && !x->spent && !x->arena.failed && x->failures < x->route->tries &&
         (stale || min_deadline(x, 1, x->began_ms, x->route->retry_ms) > 0) &&
         min_deadline(x, 1, x->began_ms, x->route->total_ms) > 0)
-        attempt(x, stale ? NULL : x->endpoint);
+        attempt(x, stale ? NULL : x->endpoint, status);
     else
-        answer(x, rc == -E_TIMEOUT ? 504 : 502);
+        answer(x, status);
 }
 
 static void on_timer(void *ctx)
@@ -216,7 +237,10 @@ static void on_timer(void *ctx)
     if (queues_advanced(x))
         x->moved_ms = loop_now_ms(x->ingress->loop);
     if (!set_timer(x))
-        exchange_ended(x, -E_TIMEOUT);
+        exchange_ended(x, -E_TIMEOUT,
+                       x->held   ? "timed out waiting for the client"
+                       : x->sent ? "timed out"
+                                 : "timed out connecting");
 }
 
 static void spend(struct exchange *x)
@@ -334,14 +358,25 @@ static bool too_large(const struct exchange *x, int64_t bytes)
     return x->route->body_bytes > 0 && bytes > x->route->body_bytes;
 }
 
+int exchange_bad_request(struct exchange *x, const char *reason)
+{
+    x->reason = reason;
+    x->own_body = str_of(arena_printf(&x->arena, "400 Bad Request: %s\n", reason));
+    return 400;
+}
+
 /* This and `decide` return 0 for a request that goes on, else the status of our own response. */
 static int find_route(struct exchange *x, const struct http_head *head)
 {
     struct str raw;
     url_split(x->target, &raw, &x->query);
-    if (target_host(&x->arena, x->authority, &x->host) < 0 ||
-        target_path(&x->arena, raw, &x->path, &x->dots) < 0)
-        return 400;
+    if (target_host(&x->arena, x->authority, &x->host) < 0)
+        return exchange_bad_request(x, "the host is not a valid ASCII name or IP address");
+    const int rc = target_path(&x->arena, raw, &x->path, &x->dots);
+    if (rc == -E_INVALID)
+        return exchange_bad_request(x, "the path leads above the root");
+    if (rc < 0)
+        return exchange_bad_request(x, "the path has an invalid %-escape, %00, # or no leading /");
     int status = isolation_check_host(x);
     if (status)
         return status;
@@ -355,7 +390,9 @@ static int find_route(struct exchange *x, const struct http_head *head)
                             .arena = &x->arena};
     struct route *r = route_table_find(&x->ingress->table, &q);
     if (q.failed || !r)
-        return q.failed ? 400 : 404;
+        return q.failed ? exchange_bad_request(
+                              x, "matching the request against the routes exceeds a limit")
+                        : 404;
     x->route = r;
     r->set->refs++;
     if ((status = isolation_check_route(x)) || (status = access_check_path(x, &q)))
@@ -420,7 +457,7 @@ static int decide(struct exchange *x, const struct http_head *head)
     /* Each side gets its own framing, so another coding would reach the backend unannounced. */
     const struct str coding = x->has_body ? http_header_get(head, "transfer-encoding") : STR("");
     int status = coding.n && !str_eq_nocase(coding, STR("chunked")) ? 501 : find_route(x, head);
-    if (status || (status = access_check_method(x->method)) ||
+    if (status || (status = access_check_method(x)) ||
         (status = access_check_address(x->route, &x->client)) || (status = forward_to_https(x)) ||
         (x->route->limits && (status = check_limits(x))) ||
         (x->route->cors && (status = cors_decide(x, head))) ||
@@ -441,7 +478,7 @@ static int decide(struct exchange *x, const struct http_head *head)
     forward_request(x, head);
     isolation_forward_certificate(x);
     if (x->route->target.n && has_dot_segments(x))
-        return 400;
+        return exchange_bad_request(x, "the rewritten path is invalid or has a dot segment");
     return x->route->external_auth && !add_external_auth(x, head) ? 500 : 0;
 }
 
@@ -458,7 +495,7 @@ struct exchange *exchange_fork(const struct exchange *x)
 
 void exchange_start(struct exchange *x)
 {
-    attempt(x, NULL);
+    attempt(x, NULL, 503);
 }
 
 bool exchange_write(struct exchange *x, struct str bytes, bool last)
@@ -489,7 +526,7 @@ static void proceed(struct exchange *x)
     if (x->arena.failed || x->status)
         answer(x, x->arena.failed ? 503 : x->status);
     else
-        attempt(x->external_auth ? x->external_auth : x, NULL);
+        attempt(x->external_auth ? x->external_auth : x, NULL, 503);
 }
 
 static void on_begin(void *ctx, struct http_request *r, const struct http_head *head)
@@ -574,6 +611,25 @@ static void on_aborted(void *ctx, struct http_request *r)
     if (!x->responding)
         x->status = CLIENT_LEFT;
     finish(x);
+}
+
+void exchange_refused(void *server_ctx, const struct http_refusal *refusal)
+{
+    const struct listener *l = ((const struct layer *)server_ctx)->listener;
+    struct exchange *begun = refusal->request_ctx;
+    if (l->metrics)
+        return;
+    if (begun) {
+        begun->reason = arena_strdup(&begun->arena, refusal->reason);
+        return;
+    }
+    struct exchange x = {.ingress = l->ingress,
+                         .listener = l,
+                         .began_ms = loop_now_ms(l->ingress->loop),
+                         .status = refusal->status,
+                         .reason = refusal->reason};
+    net_addr_format(refusal->peer, false, x.client_text);
+    telemetry_record(&x);
 }
 
 static void on_drained(void *ctx, struct http_request *r)

@@ -10,6 +10,7 @@
 #include "link/role_link.h"
 #include "port/udp_relay.h"
 #include "wire/http/http_pools.h"
+#include "wire/http/http_refusals.h"
 #include "wire/http/http_server.h"
 #include "wire/pool_notes.h"
 #include "wire/pool_slot.h"
@@ -190,6 +191,11 @@ struct endpoint {
     char key[];       /* text, a space, host */
 };
 
+struct endpoint_exclusion {
+    const struct endpoint_exclusion *next;
+    char id[ENDPOINT_ID];
+};
+
 int endpoints_put(struct ingress *g, struct str service, struct str text) MUST_CHECK;
 /* What a name stands for now; text as in FEED_SERVICE. */
 int endpoints_found(struct ingress *g, struct str name, struct str text) MUST_CHECK;
@@ -198,10 +204,11 @@ void endpoints_done(struct ingress *g);
 void endpoints_mark(struct ingress *g);
 void endpoints_sweep(struct ingress *g); /* drops the Services that were not put since the mark */
 /* The endpoint with that id; else the next in round-robin order, avoiding `failed` and recently
- * failed ones if possible. Returns a new reference, or NULL if there is none, or the Service is
- * over its namespace's share. */
+ * failed ones if possible, and never an excluded one. Returns a new reference, or NULL if there is
+ * none, or the Service is over its namespace's share. */
 struct endpoint *endpoint_pick(struct ingress *g, struct route *r, const struct backend *b,
-                               struct str id, const struct endpoint *failed);
+                               struct str id, const struct endpoint *failed,
+                               const struct endpoint_exclusion *excluded);
 void endpoint_mark_failed(struct endpoint *e); /* a connection attempt failed */
 void endpoint_unref(struct endpoint *e);       /* accepts NULL */
 
@@ -255,6 +262,7 @@ struct exchange {
     struct fields headers;
     struct buf kept; /* its body from the start, unless `spent` */
     bool spent;
+    const struct endpoint_exclusion *excluded; /* they got it, and timed out or responded */
 
     /* the attempt in progress */
     struct endpoint *endpoint;
@@ -262,6 +270,7 @@ struct exchange {
     void *call;                      /* the upstream's own, as is `opening` */
     struct conn *opening;
     bool sent, reused;
+    bool has_input; /* the backend has begun a response, valid or not */
     int attempts, failures;
     int64_t attempt_began_ms;
     int64_t connected_ms; /* of an HTTP/1 attempt's connection */
@@ -273,6 +282,7 @@ struct exchange {
 
     /* the response */
     int status;
+    const char *reason; /* why it was refused, or its last attempt failed; may be NULL */
     struct fields own_headers;
     struct str own_body; /* of one that is made here */
     bool responding, held;
@@ -281,6 +291,9 @@ struct exchange {
 };
 
 extern const struct http_server_handlers exchange_handlers; /* their context: a struct layer */
+http_refusal_fn exchange_refused;
+/* Returns 400. The reason is kept, and goes to the client and the access log. */
+int exchange_bad_request(struct exchange *x, const char *reason);
 
 /* A protocol towards backends. It tells what happens by the functions below, from the loop; only
  * exchange_sent may be called within `start`. */
@@ -305,7 +318,7 @@ void exchange_body(void *exchange, struct str bytes);
 void exchange_trailers(struct exchange *x, const struct http_head *trailers);
 /* After these two the attempt is dropped. */
 void exchange_upgraded(struct exchange *x, const struct http_head *head, struct conn *backend);
-void exchange_ended(struct exchange *x, int rc);
+void exchange_ended(struct exchange *x, int rc, const char *message); /* which may be NULL */
 
 /* For mirrors: an exchange of x's route without a client, or NULL. Its owner fills in the request.
  */
@@ -326,7 +339,7 @@ void mirror_end(struct exchange *copy);
 void access_identify_client(struct exchange *x, const struct http_head *head);
 /* 0, or the status with which it is refused. */
 int access_check_address(const struct route *r, const struct net_addr *client);
-int access_check_method(const char *method);
+int access_check_method(struct exchange *x);
 int access_check_path(struct exchange *x, struct route_query *q); /* q: what found its route */
 int access_check_password(struct exchange *x, const struct http_head *head);
 

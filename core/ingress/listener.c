@@ -118,6 +118,8 @@ static struct listener *listener_new(struct ingress *g, uint16_t port)
         l->layers[i].tls = i == ROUTE_HTTPS;
         o.ctx = &l->layers[i];
         failed |= http_server_new(&o, &l->layers[i].server) < 0;
+        if (l->layers[i].server)
+            http_server_observe_refusals(l->layers[i].server, exchange_refused);
     }
     if (failed)
         listener_free(l);

@@ -81,7 +81,7 @@ int target_path(struct arena *a, struct str raw, struct str *ret_path, bool *ret
     while (str_split(&rest, '/', &segment)) {
         if (str_eq(segment, STR(".."))) {
             if (--n == 0)
-                return -E_SYNTAX;
+                return -E_INVALID;
             while (path[n - 1] != '/')
                 n--;
             dots = true;

@@ -13,7 +13,7 @@ struct str target_copy(struct arena *a, struct str target);
 /* Of "Host.:80" that is "host". -E_SYNTAX, -E_NOMEM. */
 int target_host(struct arena *a, struct str authority, struct str *ret_host) MUST_CHECK;
 /* Decoded, with slashes merged and "." and ".." resolved; *ret_dots: it had such a segment.
- * -E_SYNTAX: no path, a bad escape, a NUL, or above the root. -E_NOMEM. */
+ * -E_SYNTAX: no path, a bad escape, or a NUL. -E_INVALID: above the root. -E_NOMEM. */
 int target_path(struct arena *a, struct str raw, struct str *ret_path, bool *ret_dots) MUST_CHECK;
 /* Such a path as servlet containers and Windows read it: a backslash is a slash, and a segment ends
  * at a semicolon. Where that changes nothing it is `path` itself. -E_SYNTAX: it then has "." or

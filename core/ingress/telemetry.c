@@ -82,6 +82,8 @@ static void log_request(const struct exchange *x, int64_t ms)
     put_text(b, ",\"route\":", str_of(x->route ? x->route->set->label : ""));
     put_text(b, ",\"endpoint\":", str_of(x->endpoint ? x->endpoint->text : ""));
     put_number(b, ",\"attempts\":", x->attempts);
+    if (x->reason)
+        put_text(b, ",\"reason\":", str_of(x->reason));
     buf_puts(b, "}\n");
     if (buf_len(b) >= FLUSH_BYTES)
         flush(l);

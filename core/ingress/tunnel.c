@@ -130,7 +130,7 @@ static void dial(struct tunnel *t)
         struct endpoint *failed = t->dialling;
         if (failed)
             endpoint_mark_failed(failed);
-        t->dialling = endpoint_pick(t->ingress, t->route, t->to, STR(""), failed);
+        t->dialling = endpoint_pick(t->ingress, t->route, t->to, STR(""), failed, NULL);
         endpoint_unref(failed);
         if (t->dialling &&
             backend_connect(t->dialling, t->to->verify && conn_tls(t->client.conn) ? t->to : &plain,

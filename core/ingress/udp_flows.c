@@ -202,7 +202,7 @@ static void connect_endpoint(struct flow *f)
 {
     struct ingress *g = ingress_of(f);
     int fd = -1;
-    if (!f->backend || !(f->endpoint = endpoint_pick(g, f->route, f->backend, STR(""), NULL)))
+    if (!f->backend || !(f->endpoint = endpoint_pick(g, f->route, f->backend, STR(""), NULL, NULL)))
         return;
     int rc = udp_relay_connect(&f->endpoint->addr, &fd);
     if (rc == 0 && (rc = loop_fd_add(g->loop, &f->fd, fd, POLL_IN)) < 0)

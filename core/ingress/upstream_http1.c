@@ -77,7 +77,7 @@ static void on_head(void *ctx, const struct http_head *head)
     else if (head->upgrade && x->upgrade && x->complete && http_upgrade_protocol(head).n)
         exchange_upgraded(x, head, http_call_upgrade(x->call, NULL, NULL));
     else
-        exchange_ended(x, -E_SYNTAX);
+        exchange_ended(x, -E_SYNTAX, "unexpected 101 response");
 }
 
 /* A backend that leaves a body unread takes it for the next request, whose answer another client
@@ -91,10 +91,10 @@ static bool may_be_unread(const struct exchange *x)
 static void on_end(void *ctx, int rc, const char *message)
 {
     struct exchange *x = ctx;
-    (void)message;
+    x->has_input = http_call_has_input(x->call);
     if (rc == 0 && !may_be_unread(x))
         keep(x, http_call_take_conn(x->call));
-    exchange_ended(x, rc);
+    exchange_ended(x, rc, message);
 }
 
 static int send_head(struct exchange *x)
@@ -132,14 +132,14 @@ static void on_opened(void *ctx)
 {
     int rc = send_head(ctx);
     if (rc < 0)
-        exchange_ended(ctx, rc);
+        exchange_ended(ctx, rc, NULL);
 }
 
 static void on_refused(void *ctx, int rc, const char *message)
 {
     struct exchange *x = ctx;
     backend_tls_failed(x->ingress, x->backend, rc, message);
-    exchange_ended(x, rc < 0 ? rc : -E_CLOSED);
+    exchange_ended(x, rc < 0 ? rc : -E_CLOSED, message);
 }
 
 static struct idle *idle_find(const struct exchange *x)

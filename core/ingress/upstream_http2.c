@@ -41,7 +41,7 @@ static void flush_soon(struct session *s)
     loop_defer(s->endpoint->ingress->loop, &s->flush);
 }
 
-static void stream_end(struct stream *t, int rc, bool refused)
+static void stream_end(struct stream *t, int rc, const char *message, bool refused)
 {
     struct exchange *x = t->exchange;
     t->session->count--;
@@ -52,7 +52,7 @@ static void stream_end(struct stream *t, int rc, bool refused)
         return;
     x->call = NULL;
     x->sent &= !refused;
-    exchange_ended(x, rc);
+    exchange_ended(x, rc, message);
 }
 
 static void session_end(void *ctx, int rc, const char *message)
@@ -63,7 +63,8 @@ static void session_end(void *ctx, int rc, const char *message)
         backend_tls_failed(s->endpoint->ingress, first->exchange->backend, rc, message);
     list_remove(&s->link);
     while (!list_empty(&s->streams))
-        stream_end(LIST_FIRST(&s->streams, struct stream, link), rc < 0 ? rc : -E_CLOSED, false);
+        stream_end(LIST_FIRST(&s->streams, struct stream, link), rc < 0 ? rc : -E_CLOSED, message,
+                   false);
     loop_task_cancel(&s->flush);
     nghttp2_session_del(s->h2);
     conn_free(s->conn);
@@ -112,7 +113,9 @@ static struct exchange *exchange_of(nghttp2_session *h2, int32_t id)
 static int on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, void *user)
 {
     struct session *s = user;
-    (void)h2, (void)frame;
+    struct exchange *x = exchange_of(h2, frame->hd.stream_id);
+    if (x)
+        x->has_input = true;
     arena_clear(&s->text);
     buf_clear(&s->fields);
     s->head.status = 0;
@@ -160,7 +163,7 @@ static void end_header_block(struct session *s, struct exchange *x, bool last)
     s->head.headers = (const void *)s->fields.data;
     s->head.header_count = buf_len(&s->fields) / sizeof *s->head.headers;
     if (x->responding ? s->head.status || !last : !s->head.status) {
-        exchange_ended(x, -E_SYNTAX);
+        exchange_ended(x, -E_SYNTAX, "misplaced HTTP/2 header block");
     } else if (x->responding) {
         exchange_trailers(x, &s->head);
     } else if (s->head.status < 200) {
@@ -182,7 +185,7 @@ static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *user)
         end_header_block(user, x, last);
     if (last && (x = exchange_of(h2, frame->hd.stream_id))) {
         ((struct stream *)x->call)->answered = true;
-        exchange_ended(x, x->responding ? 0 : -E_SYNTAX);
+        exchange_ended(x, x->responding ? 0 : -E_SYNTAX, "the stream ended without a response");
     }
     return 0;
 }
@@ -197,7 +200,7 @@ static int on_chunk(nghttp2_session *h2, uint8_t flags, int32_t id, const uint8_
         return 0;
     struct stream *t = x->call;
     if (!x->responding || (t->left >= 0 && (int64_t)n > t->left)) {
-        exchange_ended(x, -E_SYNTAX);
+        exchange_ended(x, -E_SYNTAX, "HTTP/2 data outside of the response body");
         return 0;
     }
     t->left -= t->left < 0 ? 0 : (int64_t)n;
@@ -214,7 +217,8 @@ static int on_close(nghttp2_session *h2, int32_t id, uint32_t code, void *user)
     struct stream *t = nghttp2_session_get_stream_user_data(h2, id);
     (void)user;
     if (t)
-        stream_end(t, -E_CLOSED, code == NGHTTP2_REFUSED_STREAM);
+        stream_end(t, -E_CLOSED, "the HTTP/2 stream was reset, or had an invalid header",
+                   code == NGHTTP2_REFUSED_STREAM);
     return 0;
 }
 
@@ -241,7 +245,7 @@ static void on_data(void *ctx, struct str bytes)
 {
     struct session *s = ctx;
     if (nghttp2_session_mem_recv2(s->h2, (const uint8_t *)bytes.p, bytes.n) < 0)
-        session_end(s, -E_SYNTAX, NULL);
+        session_end(s, -E_SYNTAX, "malformed HTTP/2 frame");
     else
         flush_soon(s);
 }

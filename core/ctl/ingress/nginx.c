@@ -195,11 +195,28 @@ static bool is_so_already(const char *name, struct str value)
     return !value.n;
 }
 
+/* NULL unless the key has the prefix of class settings, or is a known name without a prefix. */
+static const char *why_misplaced(const struct nginx_reader *r, struct str key)
+{
+    const bool ours = str_starts(key, STR(INGRESS_ANNOTATION));
+    const char *name = key.p + (ours ? strlen(INGRESS_ANNOTATION) : 0);
+    if (strchr(name, '/'))
+        return NULL;
+    JSON_EACH (known, r->taken)
+        if (str_is(json_str(known), name))
+            return job_text(r->job, "must be written as " NGINX_PREFIX "%s", name);
+    return ours ? "has the prefix for an IngressClass, while an Ingress takes " NGINX_PREFIX : NULL;
+}
+
 static void refuse_unread(struct nginx_reader *r)
 {
     JSON_EACH (other, r->unread) {
         r->name = other->key.p;
-        if (str_starts(other->key, STR(NGINX_PREFIX))) {
+        const char *why = why_misplaced(r, other->key);
+        r->misplaced = why != NULL;
+        if (why) {
+            nginx_refuse(r, why);
+        } else if (str_starts(other->key, STR(NGINX_PREFIX))) {
             if (!is_so_already(r->name + strlen(NGINX_PREFIX), str_trim(json_str(other))))
                 nginx_refuse(r, "is not supported");
         } else if (json_str(other).n && /* a chart may have both the old prefix and the new */
@@ -215,6 +232,7 @@ struct nginx nginx_read(struct job *j)
                              .out = {.route = json_new(j->a, JSON_OBJECT),
                                      .backend = json_new(j->a, JSON_OBJECT),
                                      .closed_locations = json_new(j->a, JSON_ARRAY)},
+                             .taken = json_new(j->a, JSON_ARRAY),
                              .unread =
                                  json_clone(j->a, json_path(j->object, "metadata.annotations"))};
     r.out.plain = !nginx_take_bool(&r, "ssl-redirect", true);

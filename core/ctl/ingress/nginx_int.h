@@ -9,6 +9,8 @@ struct nginx_reader {
     struct job *job;
     struct nginx out;
     struct json *unread;
+    struct json *taken;   /* an array of names, whether the Ingress has them or not */
+    bool misplaced;       /* `name` is meant for this controller, but lacks the right prefix */
     const char *name;     /* of the last that was taken, with its prefix */
     bool needs_version_2; /* an older proxy would ignore a restriction */
 };

@@ -7,6 +7,7 @@ struct str nginx_take(struct nginx_reader *r, const char *name)
 {
     r->name = job_text(r->job, NGINX_PREFIX "%s", name);
     json_remove(r->unread, r->name);
+    json_append(r->job->a, r->taken, json_new_cstr(r->job->a, name));
     const struct str value = str_trim(annotation_of(r->job->object, r->name));
     if (str_find_byte(value, 0) < 0)
         return str_of(job_text(r->job, STR_FMT, STR_ARG(value)));
@@ -72,7 +73,7 @@ void nginx_refuse(struct nginx_reader *r, const char *why)
         report(r, why, "this Ingress gets no requests: use weights in an HTTPRoute");
         break;
     default:
-        if (!found.locations && is_controller_annotation(str_of(r->name)))
+        if (!found.locations && (r->misplaced || is_controller_annotation(str_of(r->name))))
             report(r, why, "it is ignored");
     }
 }

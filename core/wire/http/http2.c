@@ -237,6 +237,7 @@ static void begin(struct http2 *h, int32_t id, bool has_body)
         put_field(&head, headers, STR("cookie"), buf_str(&h->cookies), &method);
     if (h->cookies.failed || h->too_large ||
         head.header_count > http_server_max_headers(r->server)) {
+        http_request_report_refusal(r, 431, "the headers are too large");
         r->active = true;
         http_reply_whole(r, 431, "text/plain", STR("the headers are too large\n"));
         return;

@@ -26,6 +26,7 @@ struct http_call {
     bool reading, freed, ended;
     bool answered, complete; /* a final head has come; its body too */
     bool keep_alive, upgraded;
+    bool has_input;
 };
 
 static void destroy(struct http_call *h)
@@ -44,6 +45,11 @@ void http_call_free(struct http_call *h)
     loop_timer_cancel(h->loop, &h->timer);
     if (!h->reading)
         destroy(h);
+}
+
+bool http_call_has_input(const struct http_call *h)
+{
+    return h->has_input;
 }
 
 static void end(struct http_call *h, int rc, const char *message)
@@ -127,7 +133,7 @@ static void leave(struct http_call *h)
 static void on_data(void *ctx, struct str bytes)
 {
     struct http_call *h = ctx;
-    h->reading = true;
+    h->reading = h->has_input = true;
     read_answer(h, bytes);
     leave(h);
 }

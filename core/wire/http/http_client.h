@@ -51,5 +51,7 @@ struct conn *http_call_take_conn(struct http_call *h);
 struct conn *http_call_upgrade(struct http_call *h, const struct conn_handlers *handlers,
                                void *ctx);
 void http_call_free(struct http_call *h); /* closes the connection unless it was taken */
+/* Whether the server has sent any byte, valid or not. */
+bool http_call_has_input(const struct http_call *h);
 
 #endif

@@ -13,6 +13,7 @@
 #include "base/str_buffer.h"
 #include "wire/http/http2.h"
 #include "wire/http/http_pools.h"
+#include "wire/http/http_refusals.h"
 #include "wire/http/http_upgrade.h"
 
 enum {
@@ -34,6 +35,7 @@ struct http_server {
     uint32_t streams;
     struct http_body_limit body_limit;
     const struct http_server_handlers *handlers;
+    http_refusal_fn *refused; /* may be NULL */
     void *ctx;
     struct loop_fd listener;
     struct loop_timer retry;
@@ -124,6 +126,18 @@ static const struct http1_handlers parser_handlers = {on_head, on_body, on_end};
 
 /* ---- the connection's events ---- */
 
+void http_server_observe_refusals(struct http_server *s, http_refusal_fn *observer)
+{
+    s->refused = observer;
+}
+
+void http_request_report_refusal(struct http_request *r, int status, const char *reason)
+{
+    const struct http_refusal refusal = {&r->peer, status, reason, r->active ? r->ctx : NULL};
+    if (r->server->refused)
+        r->server->refused(r->server->ctx, &refusal);
+}
+
 static void refuse(struct http_request *r, int rc, const char *why)
 {
     char text[640];
@@ -133,6 +147,8 @@ static void refuse(struct http_request *r, int rc, const char *why)
                     "HTTP/1.1 %d %s\r\nContent-Type: text/plain\r\nContent-Length: %zu\r\nConnection: "
                     "close\r\n\r\n%s",
                     status, http_status_text(status), n, why);
+    if (r->active || r->in_head) /* otherwise it already has its response */
+        http_request_report_refusal(r, status, why);
     if (r->active) { /* in the middle of a body: the answer belongs to the application */
         drop(r);
         return;

@@ -47,6 +47,7 @@ struct http_body_limit http_server_body_limit(const struct http_server *s);
 struct str http_server_date(struct http_server *s);
 /* Its answer is complete (or given up): next request, or the end of the connection. */
 void http_request_over(struct http_request *r, bool give_up);
+void http_request_report_refusal(struct http_request *r, int status, const char *reason);
 void http_request_detach(struct http_request *r);
 struct loop *http_server_loop(const struct http_server *s);
 const struct http_server_handlers *http_server_handlers(const struct http_server *s,

@@ -281,17 +281,19 @@ class Late(http.server.BaseHTTPRequestHandler):
 
 def retries_and_connecting_have_limits(c: Bed) -> None:
     rude, late = c.serve("rude"), c.serve("silent")
-    late.RequestHandlerClass = Late
+    second = c.serve("silent2")
+    late.RequestHandlerClass = second.RequestHandlerClass = Late
+    c.service("silents", late.port, second.port)
     c.ingress("tries", "Prefix / rude", nginx={"proxy-next-upstream-tries": "2"})
     c.ingress("once", "Prefix / rude", nginx={"proxy-next-upstream": "off"})
-    c.ingress("brief", "Prefix / silent", nginx={"proxy-read-timeout": "1", "proxy-next-upstream-timeout": "1"})
+    c.ingress("brief", "Prefix / silents", nginx={"proxy-read-timeout": "1", "proxy-next-upstream-timeout": "1"})
     with socket.create_server((NODE, 0)) as mute:  # never completes a TLS handshake
         c.service("mute", mute.getsockname()[1])
         c.ingress("connect", "Prefix / mute", nginx={"backend-protocol": "HTTPS", "proxy-connect-timeout": "1", "proxy-next-upstream-tries": "1"})
         becomes(lambda: [who(host, f"/{host}") for host in ("tries", "once")], [502, 502])
         becomes(lambda: (who("connect"), who("brief")), (504, 504))
     same((who("tries", "/2"), who("once", "/1"), who("brief", "/1")), (502, 502, 504))
-    same((rude.asked.count("GET /2"), rude.asked.count("GET /1"), late.asked.count("/1")), (2, 1, 1))
+    same((rude.asked.count("GET /2"), rude.asked.count("GET /1"), (late.asked + second.asked).count("/1")), (2, 1, 1))
     sets = [json.loads(base64.b64decode(s["data"]["routes"])) for s in c.call("GET", "Secret", "keelson-ingress/")["items"]]
     same([s["routes"][0]["connectMs"] for s in sets if s["source"]["name"] == "connect"], [1000])
 

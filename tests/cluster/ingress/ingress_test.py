@@ -226,6 +226,9 @@ def source_ranges(c: Bed) -> None:
 
 def what_does_not_work_is_named_and_a_guard_closes_its_route(c: Bed) -> None:
     c.ingress("odd", nginx={"server-snippet": "x", "proxy-body-size": "big"})
+    c.ingress("prefix", notes={"ingress.keelson.dev/proxy-read-timeout": "5", "proxy-send-timeout": "5", "ingress.keelson.dev/http-port": "81"})
+    c.told("prefix", "http-port has the prefix for an IngressClass",
+           *(f"must be written as nginx.ingress.kubernetes.io/proxy-{word}-timeout, so it is ignored" for word in ("read", "send")))
     c.ingress("closed", nginx={"auth-tls-secret": "ca"})
     c.ingress("traefik", "Prefix / a", "ImplementationSpecific /* a", notes={"traefik.ingress.kubernetes.io/router.middlewares": "login"})
     c.told("traefik", "middlewares belongs to another ingress controller, so requests get 503", "/* is matched literally")

@@ -282,6 +282,78 @@ static void a_response_arrives_although_the_backend_has_refused_the_body(void **
     end();
 }
 
+static void an_endpoint_that_timed_out_or_responded_gets_no_retry(void **state)
+{
+    static const struct {
+        char step;
+        const char *response, *status;
+        size_t requests; /* to two endpoints */
+    } rows[] = {
+        {'t', "", "1.1 504", 2},           {' ', OK "Content-Length: 1\r\n" CHUNKED, "1.1 502", 2},
+        {'e', "HTTP/1.1 2", "1.1 502", 2}, {'e', "HTTP/1.1 102\r\n\r\n", "1.1 502", 2},
+        {'e', "", "1.1 502", 3},
+    };
+    (void)state;
+    for (size_t i = 0; i < COUNT(rows); i++) {
+        begin();
+        step(&g, ' ', CLIENT, STR("GET /" HOST "\r\n"));
+        for (size_t n = 0; n < rows[i].requests; n++) {
+            assert_int_equal(g.exchanges, 1);
+            step(&g, rows[i].step, SERVER + !world.sockets[SERVER].open, str_of(rows[i].response));
+        }
+        assert_int_equal(occurrences(CLIENT, rows[i].status), 1);
+        end();
+    }
+}
+
+static void the_only_endpoint_gets_a_retry_if_its_connection_was_stale(void **state)
+{
+    const struct str one = STR("[{\"ports\":{\"\":1},\"addresses\":[[\"10.0.0.1\"]]}]");
+    (void)state;
+    for (const char *what = "et "; *what; what++) {
+        begin();
+        assert_int_equal(endpoints_put(&g, STR("s"), one), 0);
+        step(&g, ' ', CLIENT, STR("GET /" HOST "\r\nGET /second" HOST "\r\n"));
+        step(&g, ' ', SERVER, STR(OK CHUNKED LAST));
+        assert_int_equal(occurrences(SERVER, "/second"), 1);
+        step(&g, *what, SERVER, *what == ' ' ? STR("malformed\r\n") : STR(""));
+        assert_int_equal(g.exchanges, *what == 'e');
+        end();
+    }
+}
+
+static void refusals_have_a_reason(void **state)
+{
+    static const struct {
+        const char *request, *response, *status, *reason;
+    } rows[] = {
+        {"get /" HOST "\r\n", NULL, ":400,", "upper case"},
+        {"GET /b/..;/c" HOST "\r\n", NULL, ":400,", "dot segment"},
+        {"GET / HTTP/1.1\r\nHost: \xc3\xa9\r\n\r\n", NULL, ":400,", "ASCII"},
+        {"GET /100%" HOST "\r\n", NULL, ":400,", "escape"},
+        {"GET /../x" HOST "\r\n", NULL, ":400,", "above the root"},
+        {"GET /a b" HOST "\r\n", NULL, ":400,", "malformed"},
+        {"GET /" HOST "A:\r\n b\r\n\r\n", NULL, ":400,", "malformed"},
+        {"PUT /" HOST "Content-Length: 1\r\n" CHUNKED, NULL, ":400,", "malformed"},
+        {UPLOAD "1 1\r\n", NULL, ":499,", "malformed"},
+        {"POST /" HOST "\r\n", OK "Content-Length: 1\r\n" CHUNKED, ":502,", "malformed"},
+    };
+    (void)state;
+    for (size_t i = 0; i < COUNT(rows); i++) {
+        begin();
+        LIST_OF(g.listeners.next, struct listener, link)->log = true;
+        step(&g, ' ', CLIENT, str_of(rows[i].request));
+        if (rows[i].response)
+            step(&g, ' ', SERVER, str_of(rows[i].response));
+        const char *log = buf_cstr(&g.log.lines);
+        if (!strstr(log, rows[i].status) || !strstr(log, rows[i].reason) || strstr(log, "\n{"))
+            fail_msg("row %zu logged %s", i, log);
+        assert_int_equal(occurrences(CLIENT, rows[i].reason), cstr_eq(rows[i].status, ":400,"));
+        buf_done(&g.log.lines);
+        end();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -295,6 +367,9 @@ int main(void)
         cmocka_unit_test(interim_responses_are_bounded_and_need_http_1_1),
         cmocka_unit_test(each_chunk_of_a_long_body_may_have_an_extension),
         cmocka_unit_test(a_response_arrives_although_the_backend_has_refused_the_body),
+        cmocka_unit_test(an_endpoint_that_timed_out_or_responded_gets_no_retry),
+        cmocka_unit_test(the_only_endpoint_gets_a_retry_if_its_connection_was_stale),
+        cmocka_unit_test(refusals_have_a_reason),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -246,7 +246,7 @@ static int served_ports(const char *service, int count)
     for (int i = 1; i <= count; i++) {
         STR_MUST_FORMAT(port, sizeof port, "%d", i);
         const struct backend b = {.service = str_of(service), .port = str_of(port)};
-        struct endpoint *e = endpoint_pick(&g, set->routes, &b, STR(""), NULL);
+        struct endpoint *e = endpoint_pick(&g, set->routes, &b, STR(""), NULL, NULL);
         served += e != NULL;
         endpoint_unref(e);
     }

@@ -44,6 +44,7 @@ static void the_body_of_an_interim_answer_holds_nothing_up(void **state)
     static const char body[65536];
     step(&g, ' ', BACKEND_SOCKET, str_make(body, sizeof body));
     step(&g, ' ', BACKEND_SOCKET, STR("HTTP/1.1 199 X\r\nContent-Length: 1\r\n\r\nx"));
+    assert_true(configure(&g));        /* adds an endpoint */
     world.now_ns += 61LL * 1000000000; /* the next attempt is connecting as the client reads */
     step(&g, 'f', CLIENT, STR(""));
     assert_int_equal(g.exchanges, 1);
