@@ -42,6 +42,18 @@ void aggregate_report(struct aggregate *g, enum aggregate_document document, con
         api_problem_clear(g->owner->api, key);
 }
 
+void aggregate_report_unavailable(struct aggregate *g, const char *reason)
+{
+    char key[AGGREGATE_TEXT];
+    str_shorten_format(key, sizeof key, "APIService %s", g->name);
+    if (reason)
+        api_problem_set(g->owner->api, key, API_WARNING,
+                        "%s is unavailable (%s)%s; see kubectl describe apiservice, and repair its server or delete it",
+                        key, reason, g->built_in ? "" : ", which keeps deleted namespaces Terminating");
+    else
+        api_problem_clear(g->owner->api, key);
+}
+
 static void destroy(struct aggregate *g)
 {
     url_request_cancel(g->probe);
@@ -58,6 +70,7 @@ static void retire(struct aggregate *g)
 {
     for (enum aggregate_document d = 0; d < AGGREGATE_DOCUMENTS; d++)
         aggregate_report(g, d, NULL);
+    aggregate_report_unavailable(g, NULL);
     map_remove(&g->owner->by_name, str_of(g->name));
     list_remove(&g->link);
     destroy(g);

@@ -86,6 +86,8 @@ struct api *aggregate_api(const struct aggregate *g);
 enum aggregate_document { AGGREGATE_DISCOVERY, AGGREGATE_OPENAPI_V2, AGGREGATE_OPENAPI_V3, AGGREGATE_DOCUMENTS };
 /* A warning that the document cannot be read; failure NULL ends it. */
 void aggregate_report(struct aggregate *g, enum aggregate_document document, const char *failure);
+/* The same for a server that is unavailable, with the reason of its condition. */
+void aggregate_report_unavailable(struct aggregate *g, const char *reason);
 
 /* ---- outbound.c ---- */
 /* As url_request_start. `request` has a target, but no URL, headers, address or TLS. */

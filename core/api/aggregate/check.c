@@ -77,6 +77,7 @@ static void conclude(struct aggregate *g, bool available, const char *reason, co
     g->next_ms = loop_now_ms(aggregate_api(g)->loop) + (available ? FINE_MS : AGAIN_MS);
     str_shorten_format(g->reason, sizeof g->reason, "%s", reason);
     str_shorten_format(g->message, sizeof g->message, "%s", message);
+    aggregate_report_unavailable(g, available ? NULL : reason);
     openapi_fetch_due(g);
     write_condition(g);
 }

@@ -185,7 +185,7 @@ void aggregate_forward(struct api_request *r)
     if (!g)
         fail_no_route(r);
     else if (!g->available)
-        fail_status(r, 503, "ServiceUnavailable", NULL, "service unavailable");
+        fail_status(r, 503, "ServiceUnavailable", NULL, "service unavailable: see kubectl describe apiservice %s", g->name);
     else if (aggregate_upgrade_of(r).n)
         hand_over_upgrade(r, g);
     else if (api_pool_take_stream(r, API_POOL_AGGREGATED) == 0)

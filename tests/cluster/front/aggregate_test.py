@@ -422,10 +422,17 @@ def metrics(c: Control) -> None:
     expect("PodMetrics" in c.api.text(METRICS), "ours again")
 
 
+def unavailable_in_health(c):
+    report = c.api.call("GET", "/health-report")
+    return [part for part in ("problems", "notes") if f"APIService v1.{GROUP} is unavailable" in str(report[part])]
+
+
 def gone(c):
     wardle.refuses = 503
     condition(c, "False", "FailedDiscoveryCheck")
     expect("ServiceUnavailable" in c.k("get", "--raw", FLUNDERS, check=False), "said so")
+    expect(f"apiservice v1.{GROUP}" in c.k("get", "--raw", FLUNDERS, check=False), "the error names it")
+    until(lambda: unavailable_in_health(c), lambda found: found == ["notes"])
     text = c.api.text("/metrics")
     for line in (f'aggregator_unavailable_apiservice{{name="v1.{GROUP}"}} 1', 'aggregator_unavailable_apiservice{name="v1.apps"} 0',
                  f'aggregator_unavailable_apiservice_total{{name="v1.{GROUP}",reason="FailedDiscoveryCheck"}} '):
@@ -434,6 +441,7 @@ def gone(c):
     c.api.create(thing("Namespace", "elsewhere"))
     wardle.refuses = None
     condition(c, "True", "Passed")
+    until(lambda: not unavailable_in_health(c), bool)
     c.k("get", "flunders")
     c.api.delete("apiservice", f"v1.{GROUP}")
     expect("NotFound" in c.k("get", "--raw", APIS, check=False), "nobody's any more")
@@ -450,6 +458,9 @@ def not_trusted(c):
     a = condition(c, "False", "FailedDiscoveryCheck")
     expect(f"https://hook.default.svc:443/apis/{GROUP}/v1" in a["message"] and "certificate" in a["message"], a)
     expect(len(wardle.asked) == before, "no request reached it")
+    until(lambda: unavailable_in_health(c), bool)
+    c.api.delete("apiservice", f"v1.{GROUP}")
+    until(lambda: not unavailable_in_health(c), bool)
 
 
 run(Control(), (
