@@ -532,10 +532,10 @@ $(BUILD)/regexp_matcher: $(BUILD)/obj/tests/compare/regexp/matcher.o $(patsubst 
 	@$(call LINK_ship,$^)
 compare:
 	@$(call check_number,SEED); $(call check_number,COUNT)
+	@tests/compare/run --check $(PARTS)
 	@image/prerequisites test-system && image/prerequisites kubeadm && image/prerequisites compare
 	+@$(call build,all $(BUILD)/regexp_matcher)
-	@PATH="$$PATH:$(CURDIR)/build/tools:$(CURDIR)/build/tools/kubernetes/bin" BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson \
-	    tests/compare/run $(PARTS)
+	@BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson tests/compare/run $(PARTS)
 
 # ---- odds and ends ----
 format:

@@ -1,6 +1,7 @@
 """The options, counts and verdict of one comparison, and the list of accepted differences."""
 
 import argparse
+import os
 import random
 import re
 import shutil
@@ -11,6 +12,8 @@ from pathlib import Path
 from typing import NoReturn
 
 ACCEPTED = Path(__file__).with_name("accepted.tsv")
+TOOLS = Path(__file__).resolve().parents[2] / "build/tools"
+os.environ["PATH"] += f":{TOOLS}:{TOOLS}/kubernetes/bin"  # peers also start each other
 
 
 def argument_parser(description: str | None, count: int) -> argparse.ArgumentParser:
@@ -22,7 +25,7 @@ def argument_parser(description: str | None, count: int) -> argparse.ArgumentPar
 
 
 def peer(program: str, package: str) -> str:
-    return shutil.which(program) or sys.exit(f"{program} is not on the PATH: install {package}")
+    return shutil.which(program) or sys.exit(f"{program} is neither on the PATH nor in build/tools: install {package}")
 
 
 def accepted_differences(part: str) -> list[tuple[re.Pattern[str], str]]:

@@ -48,15 +48,21 @@ def arguments():
     parser.add_argument("--shrink", type=int, metavar="N", help="reduce the first N differences; by default only with --count 1")
     parser.add_argument("--out", type=argparse.FileType("w"), help="JSON Lines: each difference, with requests and upstream's results")
     args = parser.parse_args()
+    args.seen = set()  # the names that --only was tried on
     if args.shrink is None:
         args.shrink = args.steps if args.count == 1 else 0
     return args
 
 
+def selected(args, name):
+    args.seen.add(name)
+    return re.search(args.only, name)
+
+
 def compare_scenarios(pair, args, report, generators, player):
     def play(case):
         seed, generator = case
-        length = args.steps if re.search(args.only, generator.kind.name) else 0
+        length = args.steps if selected(args, generator.kind.name) else 0
         return seed, generator.kind, *player(pair, generator, length, report.reason)
 
     pool = concurrent.futures.ThreadPoolExecutor(THREADS)
@@ -73,7 +79,7 @@ def compare_scenarios(pair, args, report, generators, player):
 
 
 def compare_paging(pair, args, report):
-    for seed in range(args.seed, args.seed + args.count, 40) if "built-in" in args.kinds and re.search(args.only, "paging") else []:
+    for seed in range(args.seed, args.seed + args.count, 40) if "built-in" in args.kinds and selected(args, "paging") else []:
         requests, difference = paging.compare(pair, seed)
         report.count(requests)
         if difference:
@@ -109,6 +115,8 @@ def main():
             compare_paging(pair, args, report)
         if args.suites != ["scenarios"]:
             compare_with_webhooks(pair, args, report, loaded)
+    if args.only and not any(re.search(args.only, name) for name in args.seen):
+        sys.exit(f"--only {args.only} matched no case: correct it or raise --count. The cases were of {', '.join(sorted(args.seen))}")
     report.finish()
 
 

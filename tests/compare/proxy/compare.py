@@ -75,11 +75,12 @@ def main() -> None:
     host_node.enter_namespace()
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         del os.environ[name]
-    report = Report("proxy", f"of {options.count} cases from seed {options.seed} pass both peers")
+    report = Report("proxy", f"cases compared from seed {options.seed}")
     with contextlib.ExitStack() as stack:
         traffic = start(stack)
         with ThreadPoolExecutor(THREADS) as pool:
             list(pool.map(lambda seed: compare(traffic, report, seed), range(options.seed, options.seed + options.count)))
+    print(f"{options.count - report.compared:8} skipped: nginx or Traefik does not pass them")
     report.finish()
 
 
