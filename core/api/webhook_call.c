@@ -81,12 +81,14 @@ void webhook_call_free(struct webhook_call *c)
     mem_free(c);
 }
 
-/* A status other than 2xx, as upstream's client words it. */
-static void describe(const struct url_result *result, char *text, size_t size)
+/* A status other than 2xx, as upstream's client words it. A 404 also names the URL, since the
+ * path is its likely cause. */
+static void describe(const struct url_result *result, const char *url, char *text, size_t size)
 {
     const int n = (int)(result->body.n < SHOWN_BODY_BYTES ? result->body.n : SHOWN_BODY_BYTES);
     if (result->status == 404)
-        snprintf(text, size, "the server could not find the requested resource");
+        str_shorten_format(text, size,
+                           "the server could not find the requested resource (Post \"%s\")", url);
     else if (result->status == 401)
         snprintf(text, size, "the server has asked for the client to provide credentials");
     else if (result->status == 400)
@@ -114,7 +116,7 @@ static void on_end(void *ctx, const struct url_result *result)
         return;
     }
     if (result->rc == 0)
-        describe(result, text, sizeof text);
+        describe(result, c->url, text, sizeof text);
     else if (result->deadline_exceeded)
         str_shorten_format(text, sizeof text, "Post \"%s\": context deadline exceeded: %s", c->url,
                            result->message);

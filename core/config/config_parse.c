@@ -136,6 +136,8 @@ static const char *expectation(const struct config_key *k, char words[WORDS_BYTE
 static int unknown(struct reading *r, const struct config_key *object, const struct json *member)
 {
     char words[KEY_LIST_BYTES] = "";
+    if (str_find_byte(member->key, '.') >= 0)
+        return wrong(r, member, "a key without dots: nest it, as in `a: {b: VALUE}` for a.b");
     for (const struct config_key *row = config_keys; row->path; row++) {
         const char *name = member_name(object, row);
         if (name && !str_append(words, sizeof words, "%s %s", words[0] ? "," : "one of", name))

@@ -1,5 +1,6 @@
 /* securityContext: users, capabilities, seccomp, masked paths. See spec.h. */
 #include "node/containers/spec.h"
+#include "node/status/events.h"
 
 /* What containerd and Docker give a container; upstream leaves the set to the runtime. */
 static const char *const default_capabilities[] = {
@@ -134,6 +135,28 @@ static bool by_default(const char *capability)
         if (cstr_eq(default_capabilities[i], capability))
             return true;
     return false;
+}
+
+static bool is_capability(struct str name)
+{
+    for (const char *const *known = all_capabilities; *known; known++)
+        if (str_eq_nocase(name, str_of(*known)) || str_eq_nocase(name, str_of(*known + strlen("CAP_"))))
+            return true;
+    return str_eq_nocase(name, STR("ALL"));
+}
+
+void security_report_unknown_capabilities(struct step *s, const struct container *c, const struct json *container)
+{
+    static const char *const lists[] = {"securityContext.capabilities.add", "securityContext.capabilities.drop"};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        const struct json *name = json_first(json_path(container, lists[i]));
+        while (name && is_capability(json_str(name)))
+            name = name->next;
+        if (name)
+            events_pod(s->pod, c, "Warning", "UnknownCapability",
+                       "%s: ignoring unknown capability %s; use a name from capabilities(7), such as NET_ADMIN",
+                       lists[i], json_cstr(name));
+    }
 }
 
 void security_capabilities(struct arena *a, const struct json *container, struct json *process)

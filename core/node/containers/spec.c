@@ -191,6 +191,7 @@ int spec_build(struct step *s, struct container *c, const struct json *image, st
     int rc = check_selinux(s, c, container, err);
     if (rc < 0 || (rc = env_build(s, container, &env, err)) < 0)
         return rc;
+    security_report_unknown_capabilities(s, c, container);
     struct json *root = json_new(a, JSON_OBJECT);
     json_set_cstr(a, root, "ociVersion", "1.2.0");
     rc = put_process(s, container, image, &env, root, err);

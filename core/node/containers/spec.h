@@ -34,6 +34,8 @@ int spec_signal_number(struct str name);
 int security_user(struct step *s, const struct json *container, const struct json *image,
                   struct json *process, struct err *err) MUST_CHECK;
 int security_apparmor(struct step *s, const struct json *container, struct json *process, struct err *err) MUST_CHECK;
+/* A Warning event for the first name in `add`, and in `drop`, that is not a capability. */
+void security_report_unknown_capabilities(struct step *s, const struct container *c, const struct json *container);
 void security_capabilities(struct arena *a, const struct json *container, struct json *process);
 const char *security_seccomp(struct arena *a, const struct json *spec, const struct json *container);
 bool security_privileged(const struct json *container);

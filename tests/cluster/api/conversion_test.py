@@ -54,8 +54,8 @@ class Converter(Backend):
         elif mood == "no review":
             self.answer(h, 200, b"[]")
             return
-        elif mood == "error":
-            self.answer(h, 500, b"oh no")
+        elif mood in ("error", "no path"):
+            self.answer(h, 500 if mood == "error" else 404, b"oh no")
             return
         self.answer(h, 200, {"apiVersion": review["apiVersion"], "kind": "ConversionReview", "response": response})
 
@@ -259,7 +259,7 @@ def lies(c):
                       ("renames", "must have the same name: kept != another"), ("other uid", "expected response.uid="),
                       ("other version", "invalid groupVersion (expected stable.example.com/v1, received stable.example.com/v7)"),
                       ("error", 'failed: an error on the server ("oh no") has prevented the request from succeeding'),
-                      ("no review", "failed: ")):
+                      ("no path", 'could not find the requested resource (Post "https://'), ("no review", "failed: ")):
         backend.mood = mood
         for where in (path("v1", "kept"), path("v1")):
             got = ask(c, "GET", where, status=500)

@@ -318,6 +318,8 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"pods: {image_gc: {high_percent: 70, low_percent: 80}}\n", "line 1", "less than high_threshold_percent"},
         {"pods: {external_runtimes: {runsc: {path: runsc}}}\n", "line 1", "an absolute path"},
         {"pods: {external_runtimes: {Run_sc: {path: /a}}}\n", "line 1", "names of handlers"},
+        {"api.owner_change_requires_delete: true\n", "line 1", "nest it"},
+        {"pods: {reserved.cpus: 1}\n", "line 1", "nest it"},
         {"pods: {reserved: {cpus: 3-1}}\n", "line 1", "a list of CPUs"},
         {"pods:\n  static:\n  - {metadata: {name: a}, spec: {containers: [{name: c}]}}\n", "line 3", "containers[0].image"},
         {"pods: {static: [{metadata: {name: a}, spec: {container: []}}]}\n", "line 1", "unknown field \"spec.container\""},

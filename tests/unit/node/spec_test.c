@@ -138,6 +138,15 @@ static void security_settings_are_carried_over(void **state)
     assert_true(json_path_bool(s, "process.noNewPrivileges", false));
     assert_string_equal(text_of(json_path(s, "process.capabilities.effective")), "[\"CAP_NET_ADMIN\"]");
     assert_string_equal(json_cstr(json_get(json_get(s, "annotations"), "dev.keelson.seccomp")), "Unconfined");
+    assert_false(api_has_event(&w, "UnknownCapability", ""));
+}
+
+static void unknown_capabilities_are_reported(void **state)
+{
+    (void)state;
+    spec_of("", "\"securityContext\":{\"capabilities\":{\"add\":[\"cap_kill\",\"NETADMIN\"],\"drop\":[\"all\",\"RAW\"]}}");
+    assert_true(api_has_event(&w, "UnknownCapability", "add: ignoring unknown capability NETADMIN"));
+    assert_true(api_has_event(&w, "UnknownCapability", "drop: ignoring unknown capability RAW"));
 }
 
 static void privileged_containers_get_everything(void **state)
@@ -644,6 +653,7 @@ int main(void)
         T(args_alone_keep_the_entry_point),
         T(security_settings_are_carried_over),
         T(privileged_containers_get_everything),
+        T(unknown_capabilities_are_reported),
         T(run_as_non_root_refuses_an_image_with_a_user_by_name),
         T(resources_become_cgroup_limits),
         T(environment_from_fields_and_resources),
