@@ -59,19 +59,19 @@ static const char *kind_rule(struct str kind)
     return names_dns1035_label(str_of(lower));
 }
 
-static void check_if_set(struct field_errors *e, const struct json *object, const char *path,
-                         const char *(*rule)(struct str))
+static void check_if_set(struct field_errors *e, const struct field *f, const struct json *object,
+                         const char *path, const char *(*rule)(struct str))
 {
     if (json_path_str(object, path).n)
-        field_check_name(e, FIELD(NULL, path), json_path_str(object, path), rule);
+        field_check_name(e, FIELD(f, path), json_path_str(object, path), rule);
 }
 
 static void check_policy(struct field_errors *e, struct write *w)
 {
     const struct json *v = json_first(json_path(w->object, "spec.variables"));
     check_match(e, w->object, "spec.matchConstraints");
-    check_if_set(e, w->object, "spec.paramKind.apiVersion", api_version_rule);
-    check_if_set(e, w->object, "spec.paramKind.kind", kind_rule);
+    check_if_set(e, NULL, w->object, "spec.paramKind.apiVersion", api_version_rule);
+    check_if_set(e, NULL, w->object, "spec.paramKind.kind", kind_rule);
     for (int64_t i = 0; v; v = v->next, i++)
         field_check_name(e, FIELD(FIELD_AT(FIELD(NULL, "spec.variables"), i), "name"),
                          json_path_str(v, "name"), identifier_rule);
@@ -80,7 +80,7 @@ static void check_policy(struct field_errors *e, struct write *w)
 static void check_binding(struct field_errors *e, struct write *w)
 {
     check_match(e, w->object, "spec.matchResources");
-    check_if_set(e, w->object, "spec.paramRef.name", names_path_segment);
+    check_if_set(e, NULL, w->object, "spec.paramRef.name", names_path_segment);
 }
 
 static void check_pod_status(struct field_errors *e, struct write *w)
@@ -108,6 +108,17 @@ static void check_node(struct field_errors *e, struct write *w)
                       "must be greater than zero");
 }
 
+static void check_claim_templates(struct field_errors *e, struct write *w)
+{
+    static const char list[] = "spec.volumeClaimTemplates";
+    const struct json *claim = w->is_create ? json_first(json_path(w->object, list)) : NULL;
+    for (int64_t i = 0; claim; claim = claim->next, i++) {
+        const struct field *f = FIELD_AT(FIELD(NULL, list), i);
+        check_if_set(e, f, claim, "spec.dataSource.apiGroup", names_dns1123_subdomain);
+        check_if_set(e, f, claim, "spec.dataSourceRef.apiGroup", names_dns1123_subdomain);
+    }
+}
+
 static const struct {
     const struct kind *kind;
     const char *subresource;
@@ -118,6 +129,7 @@ static const struct {
     {&kind_admission_binding, "", check_binding},
     {&kind_mutating_binding, "", check_binding},
     {&kind_node, "", check_node},
+    {&kind_stateful_set, "", check_claim_templates},
     {&kind_pod, "status", check_pod_status},
     {&kind_job, "status", check_job_status},
 

@@ -125,6 +125,7 @@ def of_difference(generator, difference, history, keelson):
              "pod-level": "pods with pod-level resources cannot be resized" in error,
              "suspended resize": kind.name == "Job" and before and before["spec"]["suspend"] and any(
                  ".resources." in leaf[0] for one, other in ((wanted, before), (before, wanted)) for leaf in leaves(one) if leaf not in leaves(other)),
+             "ExternalName": kind.name == "Service" and before and before["spec"]["type"] == "ExternalName",
              "no requests": ".spec.resources.requests" in empty,
              "nameless": difference.aspect == "causes" and "patch" not in causes(upstream.body) and has_nameless_claim(spec),
              "erased": difference.aspect == "owners" and not owners(upstream.stored) and lacks_key(kind, wanted, kind.schema),

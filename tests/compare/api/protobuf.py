@@ -2,7 +2,6 @@
 
 The object is read from each server and sent back in a dry run, whose JSON response shows what was decoded."""
 
-import differences
 from session import Result, Step
 from wire_format import decode, encode
 
@@ -27,7 +26,7 @@ def adapt(data, own):
 
 
 def exchange(upstream, keelson, subresource):
-    """For two sessions whose objects are equal: the step that names each check, and its differences."""
+    """For two sessions whose objects are equal: the step that names each check, upstream's result and the one to compare with it."""
     if upstream.offset != keelson.offset or any(len(real) != 36 for real in upstream.placeholders if real != upstream.name):
         return  # each server has chosen other addresses, ports or volume names
 
@@ -40,4 +39,4 @@ def exchange(upstream, keelson, subresource):
     expected = update(upstream, theirs)
     for verb, result in ("encode", update(upstream, adapt(ours, theirs))), ("decode", update(keelson, adapt(theirs, ours))):
         step = Step(verb, upstream.resource.version, subresource)
-        yield step, expected, differences.between(step, expected, result)
+        yield step, expected, result

@@ -43,9 +43,11 @@ def play(servers, generator, length, accepted, compare_reviews=lambda *sessions:
                 history.append((step, expected))
         else:
             if upstream.stored and not kind.custom and generator.chance(0.3):
-                for step, expected, found in protobuf.exchange(upstream, keelson, generator.pick(["", *{"status"} & {*kind.subresources}])):
+                for step, expected, actual in protobuf.exchange(upstream, keelson, generator.pick(["", *{"status"} & {*kind.subresources}])):
                     requests += 1
-                    findings += [Finding(d, d.line(kind.label, step), [*history, (step, expected)]) for d in found][:1]
+                    steps = [*history, (step, expected)]
+                    findings += [Finding(d, d.line(kind.label, step) + notes.of_difference(generator, d, steps, actual), steps)
+                                 for d in notes.by_cause(kind, list(differences.between(step, expected, actual)), expected, actual)]
     return requests, findings
 
 

@@ -145,7 +145,7 @@ static void keep_node_ports(struct arena *a, const struct json *spec, const stru
 {
     struct map before = index_node_ports(a, old, key), used = index_node_ports(a, spec, node_port_key);
     for (struct json *p = json_first(json_get(spec, "ports")); p; p = p->next) {
-        const struct json *was = json_path_i64(p, "nodePort", 0) ? NULL : map_get(&before, key(a, p));
+        const struct json *was = json_path_i64(p, "nodePort", 0) ? NULL : map_remove(&before, key(a, p));
         if (was && !map_has(&used, node_port_key(a, was)))
             json_set_i64(a, p, "nodePort", json_path_i64(was, "nodePort", 0));
     }

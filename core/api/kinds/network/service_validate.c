@@ -85,7 +85,8 @@ static void check_affinity(struct field_errors *e, const struct field *f, const 
     static const char *const affinities[] = {"ClientIP", "None", NULL};
     const struct json *seconds = json_path(spec, "sessionAffinityConfig.clientIP.timeoutSeconds");
     field_check_enum(e, FIELD(f, "sessionAffinity"), json_get(spec, "sessionAffinity"), affinities);
-    if (!json_absent(seconds) && (json_i64(seconds, 0) <= 0 || json_i64(seconds, 0) > AFFINITY_MOST))
+    if (str_is(json_path_str(spec, "sessionAffinity"), "ClientIP") &&
+        (json_i64(seconds, 0) <= 0 || json_i64(seconds, 0) > AFFINITY_MOST))
         field_invalid(e,
                       FIELD(FIELD(FIELD(f, "sessionAffinityConfig"), "clientIP"), "timeoutSeconds"),
                       seconds, "must be greater than 0 and less than 86400");
