@@ -110,6 +110,8 @@ static int merge_element(struct merger *m, const struct schema_type *type, struc
     int rc = merge_map(m, type, on, element, &merged);
     if (rc)
         return rc;
+    if (!there && !json_get(merged, key) && !json_set(m->arena, merged, key, json_new(m->arena, JSON_NULL)))
+        return fail_memory(m); /* a null key still gives it its place in the order */
     if (!there) /* elements with a directive are gone by now, so merged is `on` */
         merged_list_append(list, merged);
     return 0;

@@ -126,6 +126,8 @@ def of_difference(generator, difference, history, keelson):
              "suspended resize": kind.name == "Job" and before and before["spec"]["suspend"] and any(
                  ".resources." in leaf[0] for one, other in ((wanted, before), (before, wanted)) for leaf in leaves(one) if leaf not in leaves(other)),
              "ExternalName": kind.name == "Service" and before and before["spec"]["type"] == "ExternalName",
+             "reordered": difference.where == ".metadata.finalizers[]" and
+                          sorted(upstream.body["metadata"].get("finalizers", [])) == sorted(keelson.body["metadata"].get("finalizers", [])),
              "no requests": ".spec.resources.requests" in empty,
              "nameless": difference.aspect == "causes" and "patch" not in causes(upstream.body) and has_nameless_claim(spec),
              "erased": difference.aspect == "owners" and not owners(upstream.stored) and lacks_key(kind, wanted, kind.schema),

@@ -85,19 +85,27 @@ static struct str canonical(struct arena *a, const struct json *term)
     struct buf text CLEANUP_BUF;
     size_t n = 0, most = 0;
     buf_init(&text, LIMIT_OBJECT_BYTES);
-    for (x = json_first(list); x; x = x->next)
+    struct map last = {0}; /* of a repeated key, only the last expression counts */
+    for (x = json_first(list); x; x = x->next) {
         most += 1 + json_count(json_get(x, "values"));
+        a->failed |= map_set(&last, json_path_str(x, "key"), (void *)x, NULL) < 0;
+    }
     struct str *pairs = arena_alloc(a, most * sizeof *pairs + 1);
     for (x = json_first(list); x && pairs; x = x->next) {
+        if (map_get(&last, json_path_str(x, "key")) != x)
+            continue;
         pairs[n++] = json_path_str(x, "key");
         for (v = json_first(json_get(x, "values")); v; v = v->next) {
             const char *pair = arena_printf(a, "%s=%s", json_path_cstr(x, "key"), json_cstr(v));
             pairs[n++] = str_of(pair ? pair : "");
         }
     }
+    map_done(&last, NULL);
     if (pairs)
         qsort(pairs, n, sizeof *pairs, by_text);
     for (size_t i = 0; pairs && i < n; i++) {
+        if (i && str_eq(pairs[i], pairs[i - 1]))
+            continue;
         buf_append_str(&text, pairs[i]);
         buf_putc(&text, '\n');
     }

@@ -144,7 +144,7 @@ static void validate(struct write *w)
         (const char *const[]){"replicas", "minReadySeconds", "revisionHistoryLimit", NULL});
     field_check_not_negative(e, FIELD(FIELD(f, "ordinals"), "start"),
                              json_path(spec, "ordinals.start"));
-    if (service.n && (w->is_create || !str_eq(service, json_path_str(w->old, "spec.serviceName"))))
+    if (service.n && w->is_create)
         field_check_name(e, FIELD(f, "serviceName"), service, names_dns1123_label);
     selector_validate(e, FIELD(f, "selector"), json_get(spec, "selector"),
                       "empty selector is invalid for statefulset");
