@@ -99,6 +99,8 @@ int fd_write_all(int fd, struct str bytes, struct err *err)
 {
     while (bytes.n) {
         const ssize_t n = fd_write(fd, bytes.p, bytes.n);
+        if (n < 0 && errno == EFBIG)
+            return err_set(err, E_NO_SPACE, "write: the file has reached its size limit");
         if (n < 0)
             return err_set_errno(err, "write");
         bytes = str_make(bytes.p + n, bytes.n - (size_t)n);
