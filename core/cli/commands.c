@@ -2,6 +2,7 @@
 #include "cli/commands.h"
 
 #include "cli/args.h"
+#include "cli/terminal.h"
 #include "config/config.h"
 
 static int keys_main(int argc, char **argv)
@@ -11,11 +12,9 @@ static int keys_main(int argc, char **argv)
     CLEANUP_BUF struct buf text;
     buf_init(&text, CONFIG_FILE_MOST);
     config_describe_keys(&text);
-    const char *all = buf_cstr(&text);
-    if (text.failed)
-        return args_error("out of memory");
-    printf("%s", all);
-    return 0;
+    struct err err = {0};
+    printf("%s", buf_cstr(&text));
+    return terminal_exit_status(text.failed ? err_set(&err, E_NOMEM, "out of memory") : 0, &err);
 }
 
 /* The lines of help stay as they are printed. */

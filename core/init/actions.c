@@ -72,7 +72,7 @@ static void apply_config(struct init *i)
     if (supervisor_configuration_bind_etcd(s, &c.etcd_listen, &err) < 0)
         log_err("%s", err.text);
     s->configuration.has_imports = c.imported[0];
-    config_apply(&c, &s->start);
+    supervisor_configuration_set(s, &c);
     if (c.join.role == JOIN_WORKER) {
         supervisor_limit(s, ROLE_ON_WORKER | ROLE_ON_APPLIANCE);
         s->start.with_control = false;
@@ -93,7 +93,7 @@ static void apply_salvaged(struct init *i)
             supervisor_give_socket(&i->sup, which, fd);
         else
             close(fd);
-    config_apply(&c, &i->sup.start);
+    supervisor_configuration_set(&i->sup, &c);
 }
 
 /* Only the NTP servers of DHCP: keelson.yaml may forbid the public default. */
@@ -102,7 +102,7 @@ static void apply_installer(struct init *i)
     struct config c;
     config_default(&c);
     STR_MUST_COPY(c.settings, sizeof c.settings, STR("{\"network\":{\"ntp\":[]}}"));
-    config_apply(&c, &i->sup.start);
+    supervisor_configuration_set(&i->sup, &c);
 }
 
 static void set_name(struct init *i, const char *name)

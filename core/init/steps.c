@@ -182,8 +182,7 @@ static void child_done(void *ctx, int rc, const char *message, struct imsg_in *m
 static bool is_needed(const struct init *i, enum boot_step step)
 {
     if (step == STEP_ARGUMENTS)
-        return supervisor_configuration_has_kernel(&i->sup) ||
-               kernel_arguments_are_used(INIT_STATE_DIR);
+        return i->sup.configuration.sections.kernel || kernel_arguments_are_used(INIT_STATE_DIR);
     return step != STEP_KERNEL || i->has_kernel_settings;
 }
 
@@ -206,7 +205,7 @@ void init_run_step(struct init *i, const struct boot_action *action)
         child.arguments.settings = i->sup.start.settings;
     if (step->id == STEP_KERNEL) {
         i->kernel_outdated = false;
-        i->has_kernel_settings |= supervisor_configuration_has_kernel(&i->sup);
+        i->has_kernel_settings |= i->sup.configuration.sections.kernel;
     }
     const bool needed = is_needed(i, step->id);
     const int rc = needed ? supervisor_setup(&i->sup, &child) : 0;

@@ -55,6 +55,7 @@ const char *role_state_text(enum role_state state)
 static void changed(struct supervisor *s)
 {
     supervisor_report_changed(s);
+    supervisor_configuration_node_changed(s);
     if (s->o.changed)
         s->o.changed(s->o.ctx);
 }

@@ -9,14 +9,15 @@
 #include "init/supervisor_int.h"
 #include "port/file.h"
 
-enum {
-    POLL_MS = 500,
-    SETTLE_MS = 5000,   /* that a restarted process must have lived */
-    EXITS_MAX = 5,      /* failures of one process */
-    RESPONSE_MS = 2000, /* for the caller of a replacement to respond to its client */
-    REVERT_MAX_MS = 30000,
-    KERNEL = 1U << ROLE_SETUP, /* among the roles that a change restarts */
-};
+/* result: the child's message that has caused the event, or NULL. Returns the refusal of a request,
+ * or the failure of the action. */
+static int dispatch(struct supervisor *s, struct configuration_event event, struct imsg_in *result,
+                    struct err *err);
+
+static void post(struct supervisor *s, struct configuration_event event)
+{
+    dispatch(s, event, NULL, NULL);
+}
 
 static void replace_fd(int *fd, int new_fd)
 {
@@ -69,17 +70,10 @@ int supervisor_configuration_bind_etcd(struct supervisor *s, const struct net_ad
     return 0;
 }
 
-bool supervisor_configuration_has_kernel(const struct supervisor *s)
+void supervisor_configuration_set(struct supervisor *s, const struct config *config)
 {
-    return strstr(s->start.settings, "\"kernel\":{") != NULL;
-}
-
-void supervisor_configuration_kernel_done(struct supervisor *s, const char *failure)
-{
-    struct supervisor_configuration *c = &s->configuration;
-    if (c->kernel_pending)
-        str_shorten(c->kernel_failure, sizeof c->kernel_failure, str_of(failure));
-    c->kernel_pending = false;
+    config_apply(config, &s->start);
+    s->configuration.sections = config->sections;
 }
 
 /* Makes a child's result the running configuration, and restarts *roles, to which it may add.
@@ -100,14 +94,12 @@ static int apply(struct supervisor *s, struct imsg_in *result, bool trial, uint3
         if (k->secret && !config_key_is_fixed(k))
             replace_fd(&s->sockets[k->secret], -1);
     supervisor_configuration_take(s, result);
-    config_apply(&config, &s->start);
+    supervisor_configuration_set(s, &config);
     s->start.join = join;
     supervisor_cluster_rebind(s);
-    s->configuration.kernel_pending = trial && s->start.appliance && (*roles & KERNEL);
-    s->configuration.kernel_failure[0] = 0;
     if (s->o.reconfigured)
         *roles |= s->o.reconfigured(s->o.ctx);
-    supervisor_restart(s, *roles & ~(uint32_t)KERNEL);
+    supervisor_restart(s, *roles & ~(uint32_t)CONFIGURATION_KERNEL);
     supervisor_addresses_select(s, config.node_ip);
     return 0;
 }
@@ -118,7 +110,7 @@ static uint32_t restarts_of(const struct imsg_in *result)
     return imsg_get_u64(result, TAG_CONFIG_RESTARTS, &roles) ? (uint32_t)roles : 0;
 }
 
-/* ---- at boot ---- */
+/* ---- actions ---- */
 
 static void stored_read(void *ctx, int rc, const char *message, struct imsg_in *result)
 {
@@ -126,7 +118,7 @@ static void stored_read(void *ctx, int rc, const char *message, struct imsg_in *
     struct err err = {0};
     struct str problem;
     uint32_t roles = rc == 0 ? restarts_of(result) : 0;
-    s->configuration.busy = false;
+    post(s, (struct configuration_event){.type = CONFIGURATION_EVENT_LOADED});
     if (rc < 0 && s->configuration.has_imports) { /* without them it could found a new cluster */
         err_set(&err, -rc,
                 "cannot read the secrets that were imported from keelson.yaml: %.250s. The node "
@@ -147,180 +139,156 @@ static void stored_read(void *ctx, int rc, const char *message, struct imsg_in *
     s->configuration.loaded(s, rc < 0 ? err.text : NULL);
 }
 
-bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn *loaded)
+static int load_stored(struct supervisor *s, struct imsg_in *result, struct err *err)
 {
-    char path[START_PATH + sizeof CONFIG_STORED_FILE + 1];
-    struct err err = {0};
     struct setup_step step = {
         .id = STEP_STORED_CONFIG,
         .arguments = {.directory = s->start.data_dir, .has_imports = s->configuration.has_imports},
         .done = stored_read,
         .ctx = s};
+    (void)result, (void)err;
+    int rc = copy_sources(s->configuration.running_fd, &step.fd, NULL);
+    if (rc < 0 || (rc = supervisor_setup(s, &step)) < 0)
+        stored_read(s, rc, err_text(rc), NULL);
+    return 0;
+}
+
+static int apply_on_trial(struct supervisor *s, struct imsg_in *result, struct err *err)
+{
+    struct supervisor_configuration *c = &s->configuration;
+    uint32_t roles = c->trial.roles;
+    int rc = copy_sources(c->running_fd, &c->previous_fd, err);
+    if (rc == 0 && (rc = apply(s, result, true, &roles, err)) < 0)
+        replace_fd(&c->previous_fd, -1);
+    post(s, (struct configuration_event){
+                .type = CONFIGURATION_EVENT_APPLIED, .failed = rc < 0, .roles = roles});
+    return rc;
+}
+
+static int commit(struct supervisor *s, struct imsg_in *result, struct err *err)
+{
+    (void)err;
+    supervisor_configuration_take(s, result);
+    replace_fd(&s->configuration.previous_fd, -1);
+    return 0;
+}
+
+static void previous_read(void *ctx, int rc, const char *message, struct imsg_in *result)
+{
+    struct supervisor *s = ctx;
+    struct err err = {0};
+    uint32_t roles = s->configuration.trial.roles;
+    rc = rc < 0 ? err_set(&err, -rc, "%s", message) : apply(s, result, false, &roles, &err);
+    if (rc == 0)
+        replace_fd(&s->configuration.previous_fd, -1);
+    post(s, (struct configuration_event){
+                .type = CONFIGURATION_EVENT_REVERTED, .failed = rc < 0, .text = str_of(err.text)});
+}
+
+static int revert(struct supervisor *s, struct imsg_in *result, struct err *err)
+{
+    struct supervisor_configuration *c = &s->configuration;
+    struct setup_step step = {.id = STEP_REVERT_CONFIG,
+                              .arguments.reason = c->trial.reason,
+                              .done = previous_read,
+                              .ctx = s};
+    (void)result, (void)err;
+    int rc = copy_sources(c->previous_fd, &step.fd, NULL);
+    if (rc < 0 || (rc = supervisor_setup(s, &step)) < 0)
+        previous_read(s, rc, err_text(rc), NULL);
+    return 0;
+}
+
+static int restart(struct supervisor *s, struct imsg_in *result, struct err *err)
+{
+    (void)result, (void)err;
+    s->o.restart(s->o.ctx);
+    return 0;
+}
+
+static int (*const actions[])(struct supervisor *s, struct imsg_in *result, struct err *err) = {
+    [CONFIGURATION_ACTION_LOAD] = load_stored, [CONFIGURATION_ACTION_APPLY] = apply_on_trial,
+    [CONFIGURATION_ACTION_COMMIT] = commit,    [CONFIGURATION_ACTION_REVERT] = revert,
+    [CONFIGURATION_ACTION_RESTART] = restart,
+};
+_Static_assert(sizeof actions / sizeof actions[0] == CONFIGURATION_ACTION__COUNT,
+               "a row for each action");
+
+/* ---- events ---- */
+
+static void describe_node(const struct supervisor *s, struct configuration_node *ret_node)
+{
+    const struct supervised *lease = &s->roles[ROLE_LEASE];
+    *ret_node = (struct configuration_node){
+        .firewall_failure = s->firewall.failure,
+        .lease_problem = lease->pid && lease->status_is_own ? lease->status : "",
+        .node_ip_unmatched = s->configuration.node_ip[0] && !s->start.net.addr_count,
+        .appliance = s->start.appliance,
+        .stopping = s->stopping};
+    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
+        const struct supervised *r = &s->roles[id];
+        ret_node->processes[id] = (struct configuration_process){
+            .state = r->state == ROLE_ABSENT    ? CONFIGURATION_PROCESS_ABSENT
+                     : r->state == ROLE_RUNNING ? CONFIGURATION_PROCESS_RUNNING
+                     : r->state == ROLE_WAITING ? CONFIGURATION_PROCESS_EXITED
+                                                : CONFIGURATION_PROCESS_NOT_READY,
+            .outdated = r->outdated,
+            .started_ms = r->started_ms,
+            .failures = r->restarts,
+            .state_text = role_state_text(r->state),
+            .status = r->status};
+    }
+}
+
+static int dispatch(struct supervisor *s, struct configuration_event event, struct imsg_in *result,
+                    struct err *err)
+{
+    struct supervisor_configuration *c = &s->configuration;
+    struct configuration_node node;
+    struct configuration_output out;
+    describe_node(s, &node);
+    event.node = &node;
+    event.now_ms = loop_now_ms(s->o.loop);
+    configuration_trial_step(&c->trial, &event, &out);
+    /* Before the action, whose own events set later deadlines. */
+    if (out.deadline_ms == CONFIGURATION_NEVER)
+        loop_timer_cancel(s->o.loop, &c->deadline);
+    else
+        loop_timer_set(s->o.loop, &c->deadline, out.deadline_ms - event.now_ms);
+    if (out.log[0])
+        log_write(out.log_level, "%s", out.log);
+    const int rc = out.action ? actions[out.action](s, result, err) : 0;
+    return out.refusal.code ? err_set(err, out.refusal.code, "%s", out.refusal.text) : rc;
+}
+
+static void update(void *ctx)
+{
+    post(ctx, (struct configuration_event){.type = CONFIGURATION_EVENT_UPDATE});
+}
+
+/* Deferred, because the caller may be in the middle of changing several processes. */
+void supervisor_configuration_node_changed(struct supervisor *s)
+{
+    if (s->configuration.trial.phase == CONFIGURATION_TRIAL)
+        loop_defer(s->o.loop, &s->configuration.update);
+}
+
+void supervisor_configuration_kernel_done(struct supervisor *s, const char *failure)
+{
+    post(s, (struct configuration_event){.type = CONFIGURATION_EVENT_KERNEL_DONE,
+                                         .text = str_of(failure)});
+}
+
+bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn *loaded)
+{
+    char path[START_PATH + sizeof CONFIG_STORED_FILE + 1];
     STR_MUST_FORMAT(path, sizeof path, "%s/" CONFIG_STORED_FILE, s->start.data_dir);
     if (!s->configuration.has_imports && !file_exists(FILE_HERE, path))
         return false;
     s->configuration.loaded = loaded;
-    s->configuration.busy = true;
-    int rc = copy_sources(s->configuration.running_fd, &step.fd, &err);
-    if (rc < 0 || (rc = supervisor_setup(s, &step)) < 0)
-        stored_read(s, rc, err_text(rc), NULL);
+    post(s, (struct configuration_event){.type = CONFIGURATION_EVENT_LOAD});
     return true;
 }
-
-/* ---- the trial ---- */
-
-/* -E_AGAIN with the reason while a process that matters is not running steadily. */
-static int check_processes(const struct supervisor *s, struct err *err)
-{
-    const struct supervisor_configuration *c = &s->configuration;
-    if (c->kernel_pending)
-        return err_set(err, E_AGAIN, "the kernel's settings are being applied");
-    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
-        const struct supervised *r = &s->roles[id];
-        if (!(c->watched >> id & 1) || r->state == ROLE_ABSENT)
-            continue;
-        if (r->state != ROLE_RUNNING || r->outdated)
-            return err_set(err, E_AGAIN, "the process %s is %s%s%s", role_get(id)->name,
-                           r->outdated ? "stopping" : role_state_text(r->state),
-                           r->status[0] ? ": " : "", r->status);
-    }
-    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
-        const struct supervised *r = &s->roles[id];
-        if ((c->watched >> id & 1) && r->pid && r->started_ms >= c->started_ms &&
-            loop_now_ms(s->o.loop) - r->started_ms < SETTLE_MS)
-            return err_set(err, E_AGAIN, "the process %s has only just started",
-                           role_get(id)->name);
-    }
-    return 0;
-}
-
-/* Sets the reason if the trial has failed. */
-static bool trial_has_failed(struct supervisor *s)
-{
-    struct supervisor_configuration *c = &s->configuration;
-    struct err err = {0};
-    const char *failure = c->kernel_failure[0] ? c->kernel_failure : s->firewall.failure;
-    if (failure[0]) {
-        str_shorten(c->reason, sizeof c->reason, str_of(failure));
-        return true;
-    }
-    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
-        const struct supervised *r = &s->roles[id];
-        if (!(c->watched >> id & 1) || r->restarts - c->exits_before[id] < EXITS_MAX ||
-            r->state != ROLE_WAITING)
-            continue;
-        str_shorten_format(c->reason, sizeof c->reason, "the process %s keeps exiting: %s",
-                           role_get(id)->name, r->status);
-        return true;
-    }
-    if (loop_now_ms(s->o.loop) - c->started_ms < c->trial_ms)
-        return false;
-    /* Other processes wait for an address, and only this one knows why there is none. */
-    const struct supervised *lease = &s->roles[ROLE_LEASE];
-    const char *why = "the node was cut off from the API or its clients, or was not Ready";
-    if (lease->pid && lease->status_is_own && lease->status[0]) {
-        str_shorten_format(err.text, sizeof err.text, "the node had no address: %s", lease->status);
-        why = err.text;
-    } else if (c->node_ip[0] && !s->start.net.addr_count) {
-        why = "no address of the host matches network.node_ip";
-    } else if (check_processes(s, &err) < 0) {
-        why = err.text;
-    } else if (c->failure[0]) {
-        why = c->failure;
-    }
-    str_shorten_format(c->reason, sizeof c->reason, "not confirmed within %lld s: %.250s",
-                       (long long)c->trial_ms / 1000, why);
-    return true;
-}
-
-static void end_trial(struct supervisor *s)
-{
-    s->configuration.state = CONFIGURATION_CONFIRMED;
-    replace_fd(&s->configuration.previous_fd, -1);
-    loop_timer_cancel(s->o.loop, &s->configuration.timer);
-}
-
-static void reverted(void *ctx, int rc, const char *message, struct imsg_in *result)
-{
-    struct supervisor *s = ctx;
-    struct err err = {0};
-    s->configuration.busy = false;
-    if (rc == 0 && apply(s, result, false, &s->configuration.restarted, &err) == 0)
-        end_trial(s);
-    else
-        log_err("cannot revert the configuration; trying again: %s", rc < 0 ? message : err.text);
-}
-
-static void revert(struct supervisor *s)
-{
-    struct supervisor_configuration *c = &s->configuration;
-    struct setup_step step = {
-        .id = STEP_REVERT_CONFIG, .arguments.reason = c->reason, .done = reverted, .ctx = s};
-    c->busy = copy_sources(c->previous_fd, &step.fd, NULL) == 0 && supervisor_setup(s, &step) == 0;
-}
-
-/* A confirmation that is being written decides, so this waits for it. */
-static void judge_trial(struct supervisor *s)
-{
-    struct supervisor_configuration *c = &s->configuration;
-    if (c->busy || c->state != CONFIGURATION_TRIAL || !trial_has_failed(s))
-        return;
-    log_warn("reverting the configuration: %s", c->reason);
-    c->state = CONFIGURATION_REVERTING;
-    c->failed_ms = loop_now_ms(s->o.loop);
-}
-
-static void poll_trial(void *ctx)
-{
-    struct supervisor *s = ctx;
-    struct supervisor_configuration *c = &s->configuration;
-    if (s->stopping)
-        return;
-    loop_timer_set(s->o.loop, &c->timer, POLL_MS);
-    judge_trial(s);
-    if (c->state != CONFIGURATION_REVERTING || c->busy)
-        return;
-    if (s->start.appliance && (c->restarted & KERNEL) &&
-        loop_now_ms(s->o.loop) - c->failed_ms > REVERT_MAX_MS) {
-        log_err("the kernel's settings prevent their own revert: restarting");
-        loop_timer_cancel(s->o.loop, &c->timer);
-        s->o.restart(s->o.ctx);
-        return;
-    }
-    revert(s);
-}
-
-static int start_trial(struct supervisor *s, struct imsg_in *result, struct err *err)
-{
-    struct supervisor_configuration *c = &s->configuration;
-    uint32_t running = 0;
-    uint64_t trial_s;
-    if (!imsg_get_u64(result, TAG_CONFIG_TRIAL_S, &trial_s))
-        return err_set(err, E_INTERNAL, "the configuration: malformed result");
-    if (!trial_s)
-        return 0;
-    for (enum role_id id = 1; id < ROLE__COUNT; id++) {
-        enum role_state state = s->roles[id].state;
-        running |= (uint32_t)(state == ROLE_RUNNING || state == ROLE_ABSENT) << id;
-        c->exits_before[id] = s->roles[id].restarts;
-    }
-    c->restarted = restarts_of(result);
-    c->failure[0] = 0;
-    c->started_ms = loop_now_ms(s->o.loop);
-    int rc = copy_sources(c->running_fd, &c->previous_fd, err);
-    if (rc < 0 || (rc = apply(s, result, true, &c->restarted, err)) < 0) {
-        end_trial(s);
-        return rc;
-    }
-    log_info("a new configuration is on trial for up to %llu s", (unsigned long long)trial_s);
-    c->watched = running | c->restarted; /* an unrelated failure must not block every change */
-    c->trial_ms = (int64_t)trial_s * 1000;
-    c->state = CONFIGURATION_TRIAL;
-    loop_timer_set(s->o.loop, &c->timer, POLL_MS);
-    return 0;
-}
-
-/* ---- operations ---- */
 
 static bool concerns_configuration(enum machine_operation operation)
 {
@@ -331,65 +299,49 @@ static bool concerns_configuration(enum machine_operation operation)
 int supervisor_configuration_begin(struct supervisor *s, enum machine_operation operation,
                                    int *input_fd, struct err *err)
 {
-    struct supervisor_configuration *c = &s->configuration;
-    int rc = 0;
+    const struct configuration_event event = {.type = CONFIGURATION_EVENT_REQUEST,
+                                              .operation = operation};
     if (!concerns_configuration(operation))
         return 0;
     replace_fd(input_fd, -1);
-    judge_trial(s);
-    if (c->busy || c->state == CONFIGURATION_REVERTING ||
-        (operation == OPERATION_CONFIGURATION_TRY && c->state != CONFIGURATION_CONFIRMED))
-        return err_set(err, E_BUSY, "the configuration is being changed; try again");
-    if (operation == OPERATION_CONFIGURATION_CHECK || operation == OPERATION_CONFIGURATION_CONFIRM)
-        rc = c->state == CONFIGURATION_TRIAL
-                 ? check_processes(s, err)
-                 : err_set(err, E_CONFLICT, "no configuration is on trial");
-    if (rc == 0)
-        rc = copy_sources(c->running_fd, input_fd, err);
-    c->busy = rc == 0;
-    return rc;
+    const int rc = copy_sources(s->configuration.running_fd, input_fd, err);
+    return rc < 0 ? rc : dispatch(s, event, NULL, err);
 }
 
 int supervisor_configuration_end(struct supervisor *s, enum machine_operation operation, int rc,
                                  struct imsg_in *result, struct err *err)
 {
-    struct str failure;
+    struct configuration_event event = {.type = CONFIGURATION_EVENT_RESULT};
+    struct str problem;
+    uint64_t trial_s = 0;
     if (!concerns_configuration(operation))
         return rc;
-    s->configuration.busy = false;
-    if (rc == 0 && operation == OPERATION_CONFIGURATION_CHECK &&
-        imsg_get(result, TAG_CONFIG_PROBLEM, &failure))
-        str_shorten(s->configuration.failure, sizeof s->configuration.failure, failure);
-    if (rc == 0 && operation == OPERATION_CONFIGURATION_TRY)
-        return start_trial(s, result, err);
-    if (rc == 0 && operation == OPERATION_CONFIGURATION_CONFIRM) {
-        supervisor_configuration_take(s, result);
-        end_trial(s);
+    if (rc == 0 && operation == OPERATION_CONFIGURATION_TRY &&
+        (!imsg_get_u64(result, TAG_CONFIG_TRIAL_S, &trial_s) || trial_s > INT32_MAX))
+        rc = err_set(err, E_INTERNAL, "the configuration: malformed result");
+    if (rc < 0) {
+        event.failed = true;
+        post(s, event);
+        return rc;
     }
-    if (rc == 0 && operation == OPERATION_CONFIGURATION_REPLACE && restarts_of(result)) {
-        s->configuration.busy = true; /* nothing may be stored over what was just validated */
-        loop_timer_set(s->o.loop, &s->configuration.restart, RESPONSE_MS);
-    }
-    return rc;
-}
-
-static void restart(void *ctx)
-{
-    struct supervisor *s = ctx;
-    log_info("the configuration was replaced: restarting");
-    s->o.restart(s->o.ctx);
+    event.roles = restarts_of(result);
+    event.trial_s = (int64_t)trial_s;
+    if (imsg_get(result, TAG_CONFIG_PROBLEM, &problem))
+        event.text = problem;
+    return dispatch(s, event, result, err);
 }
 
 void supervisor_configuration_init(struct supervisor *s)
 {
     s->configuration.running_fd = s->configuration.previous_fd = -1;
-    loop_timer_init(&s->configuration.timer, poll_trial, s);
-    loop_timer_init(&s->configuration.restart, restart, s);
+    loop_timer_init(&s->configuration.deadline, update, s);
+    loop_task_init(&s->configuration.update, update, s);
 }
 
 void supervisor_configuration_done(struct supervisor *s)
 {
-    end_trial(s);
-    loop_timer_cancel(s->o.loop, &s->configuration.restart);
+    loop_timer_cancel(s->o.loop, &s->configuration.deadline);
+    loop_task_cancel(&s->configuration.update);
+    replace_fd(&s->configuration.previous_fd, -1);
     replace_fd(&s->configuration.running_fd, -1);
 }

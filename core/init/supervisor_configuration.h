@@ -1,21 +1,16 @@
 /*
- * The supervisor's part of configuration through the API: it runs a new configuration on trial, and
- * goes back to the previous one unless the node confirms it in time.
- *
- *               try                  confirm
- *   CONFIRMED ------> TRIAL ------------------------> CONFIRMED
- *                       | time is up, or a process keeps exiting
- *                       `---------> REVERTING ------> CONFIRMED
+ * The supervisor's part of configuration through the API: it reports events to
+ * boot/configuration_trial.h, which decides, and executes its actions.
  *
  * A configuration on trial exists only in memory, so a reboot or a power cut drops it. Confirming
  * it replaces one file atomically. Children parse; the supervisor only holds their results.
  *
- * A change of `kernel:` restarts no process. PID 1 applies it, and a failure ends the trial. If the
- * change keeps even its revert from running, the machine restarts.
+ * A change of `kernel:` restarts no process. PID 1 applies it.
  */
 #ifndef INIT_SUPERVISOR_CONFIGURATION_H
 #define INIT_SUPERVISOR_CONFIGURATION_H
 
+#include "boot/configuration_trial.h"
 #include "config/config.h"
 #include "link/operation.h"
 
@@ -29,38 +24,30 @@ enum {
     TAG_CONFIG_PROBLEM, /* why the stored layers are not used, or the trial is not confirmed */
 };
 
-enum { CONFIGURATION_FAILURE_BYTES = 250 };
-
 /* problem: NULL, or why the node runs without its stored layers. */
 typedef void configuration_loaded_fn(void *ctx, const char *problem);
 
 struct supervisor_configuration {
-    enum { CONFIGURATION_CONFIRMED, CONFIGURATION_TRIAL, CONFIGURATION_REVERTING } state;
-    bool busy;                   /* a child is working on it */
-    int running_fd, previous_fd; /* sources; -1: none */
-    struct net_addr etcd_listen; /* of the socket that is bound */
+    struct configuration_trial trial;
+    struct config_sections sections; /* of the running settings */
+    int running_fd, previous_fd;     /* sources; -1: none */
+    struct net_addr etcd_listen;     /* of the socket that is bound */
     bool etcd_listen_is_flag;
     char node_ip[CONFIG_NODE_IP]; /* for a Linux host; on the appliance, `lease` selects */
     bool has_imports;             /* keelson.yaml is incomplete: see config/config_import.h */
-    struct loop_timer timer, restart;
-    int64_t started_ms, trial_ms, failed_ms;
-    uint32_t restarted, watched; /* roles */
-    uint64_t exits_before[ROLE__COUNT];
-    char failure[CONFIGURATION_FAILURE_BYTES]; /* of the node's last check; or "" */
-    char reason[320];                          /* for the revert */
-    bool kernel_pending;
-    char kernel_failure[CONFIGURATION_FAILURE_BYTES]; /* or "" */
+    struct loop_timer deadline;
+    struct loop_task update;
     configuration_loaded_fn *loaded;
 };
 
+/* Makes these the settings of processes that start from now on. */
+void supervisor_configuration_set(struct supervisor *s, const struct config *config);
 /* Takes the sources and the secrets out of the result of the step that read keelson.yaml. */
 void supervisor_configuration_take(struct supervisor *s, struct imsg_in *result);
 /* Binds store.etcd_listen, unless that is unchanged or does not apply. */
 int supervisor_configuration_bind_etcd(struct supervisor *s, const struct net_addr *at,
                                        struct err *err) MUST_CHECK;
 
-/* Whether the settings may have `kernel:`, which this process does not parse. */
-bool supervisor_configuration_has_kernel(const struct supervisor *s);
 /* The running configuration's `kernel:` has been applied. failure: NULL, or what could not be. */
 void supervisor_configuration_kernel_done(struct supervisor *s, const char *failure);
 
@@ -71,6 +58,8 @@ bool supervisor_configuration_load(struct supervisor *s, configuration_loaded_fn
 /* A new descriptor of the running sources. */
 int supervisor_configuration_sources(const struct supervisor *s, int *ret_fd,
                                      struct err *err) MUST_CHECK;
+/* The state of a process or of the firewall has changed. */
+void supervisor_configuration_node_changed(struct supervisor *s);
 void supervisor_configuration_init(struct supervisor *s);
 void supervisor_configuration_done(struct supervisor *s);
 /* These two ignore other operations. The first replaces *input_fd with the running sources. Once it

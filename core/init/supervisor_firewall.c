@@ -50,6 +50,7 @@ static void set_failure(struct supervisor *s, const char *failure)
     STR_MUST_COPY(s->firewall.failure, sizeof s->firewall.failure, str_of(failure));
     if (failure[0])
         log_err("%s", failure);
+    supervisor_configuration_node_changed(s);
     if (s->o.waiting && !s->state.problem[0])
         s->o.waiting(s->o.ctx, failure);
 }
@@ -107,8 +108,7 @@ bool supervisor_firewall_sync(struct supervisor *s)
     uint64_t wanted = 0;
     if (f->busy)
         return false;
-    /* This process does not parse the settings. After a false match, the child returns no rules. */
-    if (strstr(s->start.settings, "\"firewall\":{") ||
+    if (s->configuration.sections.firewall ||
         (manages_persistent_rules(s) && port_filter_has_persistent())) {
         describe_addresses(s, addresses);
         wanted =

@@ -68,7 +68,7 @@ static int admit(struct supervisor *s, enum role_id from, const struct operation
                        operation->name);
     if (s->stopping)
         return err_set(err, E_UNAVAILABLE, "%s: the node is shutting down", operation->name);
-    if (operation->irreversible && s->configuration.state != CONFIGURATION_CONFIRMED)
+    if (operation->irreversible && s->configuration.trial.phase != CONFIGURATION_CONFIRMED)
         return err_set(err, E_BUSY, "waiting until the configuration on trial is confirmed");
     for (int i = 0; i < OPERATIONS_RUNNING_MAX; i++) {
         const struct operation *other = operation_get(s->operations[i].operation);

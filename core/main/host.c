@@ -34,6 +34,7 @@ struct host {
     struct supervisor sup;
     struct loop *loop;
     struct role_start start;
+    struct config_sections sections; /* of its settings */
     struct net_addr etcd; /* family 0: none */
     struct net_addr rescue; /* likewise */
     char kubeconfig[START_PATH + 32];
@@ -220,7 +221,7 @@ static int give_proxy_env(struct host *h, struct err *err)
 
 static void warn_of_kernel_settings(const struct host *h)
 {
-    if (supervisor_configuration_has_kernel(&h->sup))
+    if (h->sup.configuration.sections.kernel)
         log_warn("kernel: is only for the appliance, and is ignored: use this host's sysctl.d, modprobe.d and ethtool");
 }
 
@@ -265,6 +266,7 @@ static void go(struct host *h)
     address_home_create(h->data_fd);
     machine_keep_name(h->data_fd, h->named, h->start.node_name);
     h->sup.start = h->start;
+    h->sup.configuration.sections = h->sections;
     h->sup.configuration.etcd_listen = h->etcd;
     h->sup.configuration.etcd_listen_is_flag = h->etcd_flag;
     warn_of_kernel_settings(h);
@@ -360,6 +362,7 @@ static void configured(void *ctx, int rc, const char *message, struct imsg_in *r
         return;
     }
     config_apply(&c, &h->start);
+    h->sections = c.sections;
     h->named = c.name[0];
     memcpy(h->sup.configuration.node_ip, c.node_ip, sizeof c.node_ip);
     if (!h->etcd.family)

@@ -68,7 +68,7 @@ void processes_observe_init(void)
     const struct init *i = table.init_memory;
     if (i && i->boot.states[REGION_POWER] > BOOT_POWER_ON)
         machine.shutdown_ms = machine.shutdown_ms ?: world.now_ms;
-    const bool on_trial = i && i->sup.configuration.state != CONFIGURATION_CONFIRMED;
+    const bool on_trial = i && i->sup.configuration.trial.phase != CONFIGURATION_CONFIRMED;
     machine.configuration_trial_ms = on_trial ? machine.configuration_trial_ms ?: world.now_ms : 0;
 }
 

@@ -531,9 +531,39 @@ static void domains_have_no_case(void **state)
     assert_int_equal(config_parse("", STR("dns: {forward: [{domain: Cluster.Local, servers: [192.0.2.1]}]}"), &c, NULL), -E_INVALID);
 }
 
+static void the_supervisor_learns_which_sections_are_present(void **state)
+{
+    static const struct {
+        const char *text;
+        bool kernel, firewall;
+    } rows[] = {
+        {"name: kernel", false, false},
+        {"kernel:\nfirewall:\n", false, false},
+        {"kernel: {}", true, false},
+        {"firewall: {nodes: [192.0.2.0/24]}", false, true},
+    };
+    static unsigned char buffer[LIMIT_IMSG_BYTES];
+    static struct config parsed, got;
+    struct imsg_out m;
+    struct imsg_in in;
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct err problem = {0};
+        if (config_parse("f", str_of(rows[i].text), &parsed, &problem) < 0)
+            fail_msg("%s", problem.text);
+        imsg_begin(&m, buffer, sizeof buffer, MSG_DONE, 0);
+        config_put(&m, &parsed);
+        assert_int_equal(imsg_parse(&in, m.p, m.n), 0);
+        assert_int_equal(config_get(&in, &got), 0);
+        assert_int_equal(got.sections.kernel, rows[i].kernel);
+        assert_int_equal(got.sections.firewall, rows[i].firewall);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_supervisor_learns_which_sections_are_present),
         cmocka_unit_test(the_table_is_a_tree_and_each_leaf_is_described),
         cmocka_unit_test(roles_see_no_secret),
         cmocka_unit_test(every_key_is_read),
