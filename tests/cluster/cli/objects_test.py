@@ -281,6 +281,22 @@ def a_volume_that_is_gone_is_not_replaced_unasked(c: Node) -> None:
     same(inside(c, "db-0", "ls /v", "scratch"), "")
 
 
+def overwriting_erases_no_volume(c: Node) -> None:
+    for policy in ("Retain", "Delete"):
+        c.api.patch("statefulset", "db", {"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": policy}}}, "scratch")
+        c.keelson(f"backup --plain {policy}.backup")
+    c.api.patch("statefulset", "db", {"spec": {"replicas": 2}}, "scratch")
+    until(lambda: c.api.find("pod", "db-1", "scratch"))
+    command = "objects restore -n scratch statefulset/db --overwrite --file "
+    has(c.keelson(command + "Retain.backup --dry-run"), "it has fewer replicas, so pods stop")
+    has(c.keelson(command + "Delete.backup", 1), "erase the volumes of pod db-1")
+    same(c.api.get("statefulset", "db", "scratch")["spec"]["replicas"], 2)
+
+
+def the_ca_is_not_overwritten(c: Node) -> None:
+    has(c.restore("-n kube-public configmap/cluster-info --overwrite", 1), "the cluster generates it")
+
+
 def memory_does_not_grow_with_the_backup(c: Node) -> None:
     """The backup has 23 MiB, and the shipped program maps 16 MiB for the smallest one. The sanitizers reserve far more."""
     c.api.apply(item("Namespace", "large", namespace=""),
@@ -301,4 +317,5 @@ if __name__ == "__main__":
         a_deployment_and_its_secret_come_back, existing_objects_are_replaced_only_on_request,
         the_callers_rights_apply_and_a_second_run_finishes, a_namespace_comes_back_with_its_retained_volume,
         a_killed_restore_is_finished_with_a_deleted_volume_and_a_newer_crd, a_claim_that_was_replaced_is_reported,
-        a_volume_that_is_gone_is_not_replaced_unasked, memory_does_not_grow_with_the_backup)])
+        a_volume_that_is_gone_is_not_replaced_unasked, overwriting_erases_no_volume, the_ca_is_not_overwritten,
+        memory_does_not_grow_with_the_backup)])

@@ -104,6 +104,24 @@ static void a_claim_is_made_before_its_pod_and_one_pod_at_a_time(void **state)
     assert_null(strstr(f.events, "web-1"));
 }
 
+static void a_pod_is_created_as_soon_as_its_name_is_free(void **state)
+{
+    const char *former = "{\"metadata\":{\"name\":\"web-0\",\"namespace\":\"ns\",\"uid\":\"p\",\"resourceVersion\":\"101\","
+                         "\"ownerReferences\":[{\"controller\":true,\"uid\":\"former\"}]}}";
+    (void)state;
+    begin("", "", revision("web-1", "now", 1), former);
+    for (int i = 0; i < 10; i++) { /* its back-off grows */
+        unit_pass(&f, i ? 20000 : 1);
+        status_written();
+        script_answer(unit_write(&f, "POST", PODS), 409, "{\"kind\":\"Status\",\"reason\":\"AlreadyExists\"}");
+        unit_pass(&f, 1);
+    }
+    unit_event(&f, "/api/v1/pods", "DELETED", former);
+    unit_pass(&f, 10);
+    status_written();
+    assert_non_null(unit_write(&f, "POST", PODS));
+}
+
 static void a_revision_cannot_move_pods_to_another_namespace(void **state)
 {
     char revisions[2048];
@@ -290,6 +308,7 @@ static void max_unavailable_pods_are_updated_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(a_pod_is_created_as_soon_as_its_name_is_free),
         T(max_unavailable_pods_are_updated_at_once),
         T(in_parallel_an_unavailable_old_pod_is_replaced_at_once),
         T(a_failed_orphan_that_has_a_needed_name_is_adopted),

@@ -62,6 +62,24 @@ static void the_reason_decides_about_a_restart_after_a_clean_exit(void **state)
     }
 }
 
+static void a_pod_waits_for_a_vanished_one_of_its_name(void **state)
+{
+    (void)state;
+    for (int stuck = 0; stuck < 2; stuck++) {
+        const char *name = stuck ? "stuck" : "db";
+        w.rt.ignore_kill = stuck;
+        start(name, "", "");
+        const struct fake_container *first = rt_container(&w, name);
+        api_put_pod(&w, name,
+                    quoted(arena_printf(&a, "'containers':[{'name':'%s','image':'i'}]", name)));
+        api_replace(&w, &a, "pods", "default", name, "uid-", "next-");
+        world_run(&w, stuck ? 35000 : 25000);
+        assert_true(first->running && rt_container(&w, name) == first);
+        world_run(&w, 8000);
+        assert_true(rt_container(&w, name) != first && rt_container(&w, name)->running);
+    }
+}
+
 static bool was_reported(const char *phase)
 {
     struct fake_request *r;
@@ -192,6 +210,7 @@ static void a_long_termination_message_is_read_from_its_end_and_cut_to_its_share
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        T(a_pod_waits_for_a_vanished_one_of_its_name),
         T(the_reason_decides_about_a_restart_after_a_clean_exit),
         T(a_pod_that_is_deleted_after_a_failed_probe_does_not_succeed),
         T(an_init_container_that_ends_for_a_new_sandbox_runs_again),
