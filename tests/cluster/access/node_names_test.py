@@ -207,6 +207,30 @@ def renamed_to_a_worker(c: Control) -> None:
     expect(c.api.find("member", "before") and not c.api.find("member", "after"), "the worker has got the Member")
 
 
+def renamed_after_deletion(c: Control) -> None:
+    def affinity(name: str) -> Object:
+        return {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [name]}]}]}}
+
+    def start(name: str, renewed: str = "2001-01-01T00:00:00.000000Z") -> None:
+        for item in node(name, "True"), lease(name, renewed, annotations={"machine.keelson.dev/disk-id": "4" * 32}):
+            c.api.create(item)
+
+    def located(*item: str) -> bool:
+        return "machine.keelson.dev/node-disk" in c.api.get(*item)["metadata"].get("annotations", {})
+    c.api.create(member("attic"))
+    c.api.create({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "rows"}, "spec": {
+        "capacity": {"storage": "1Mi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "/rows"}, "nodeAffinity": affinity("attic")}})
+    start("attic")
+    until(lambda: located("pv", "rows") and located("member", "attic"))
+    c.api.delete("lease", "attic", namespace="kube-node-lease")
+    c.api.delete("node", "attic")
+    start("cellar", "2201-01-01T00:00:00.000000Z")
+    until(lambda: c.api.get("pv", "rows")["spec"]["nodeAffinity"] == affinity("cellar") and not c.api.find("member", "attic"))
+    expect(located("pv", "rows") and located("member", "cellar"), "they would not follow again")
+    start("clone", "2201-01-01T00:00:00.000000Z")
+    until(lambda: not located("pv", "rows") and not located("member", "cellar"))
+
+
 def disk_of_a_member(c: Control) -> None:
     own, copied = ({"machine.keelson.dev/disk-id": digit * 32} for digit in "23")
     for item in member("original"), lease("original", annotations=copied):
@@ -233,5 +257,6 @@ with tempfile.NamedTemporaryFile("w") as config:
         ("a control plane node that is off keeps its addresses", addresses_of_the_api),
         ("a node takes neither a pod CIDR nor another node's hostname label", own_node),
         ("a rename moves no Member to a worker", renamed_to_a_worker),
+        ("a volume and a Member follow a rename after the old Node is deleted, but not a clone", renamed_after_deletion),
         ("a worker cannot report the disk of a control plane node", disk_of_a_member),
     ))
