@@ -3,7 +3,12 @@
 
 #include "base/log.h"
 #include "keys/clock_floor.h"
+#include "keys/secret_buf.h"
 #include "port/fd.h"
+#include "port/file.h"
+#include "port/secret_file.h"
+
+#define JOIN_KEY_FILE "join.key"
 
 enum { REQUESTS_PER_EVENT = 16 };
 
@@ -109,11 +114,32 @@ static void addresses_changed(void *ctx)
         keys_admin_report(k);
 }
 
+/* The node's Member names this key, so it must outlast a restart. */
+static int open_join_key(struct keys_server *k, struct err *err)
+{
+    CLEANUP_SECRET_BUF struct buf pem;
+    size_t n = 0;
+    buf_init(&pem, 2 * KEYS_FILE_MAX);
+    char *text = buf_reserve(&pem, KEYS_FILE_MAX);
+    if (!text)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (file_exists(k->dir_fd, JOIN_KEY_FILE)) {
+        const int rc = secret_file_read(k->dir_fd, JOIN_KEY_FILE, text, KEYS_FILE_MAX, &n, err);
+        return rc < 0 ? rc : crypto_key_parse(str_make(text, n), &k->join_key, err);
+    }
+    int rc = crypto_key_generate(&k->join_key, err);
+    if (rc == 0 && (rc = crypto_key_private_pem(k->join_key, &pem)) < 0)
+        return err_set(err, -rc, JOIN_KEY_FILE ": %s", err_text(rc));
+    return rc < 0 ? rc : secret_file_write(k->dir_fd, JOIN_KEY_FILE, buf_str(&pem), err);
+}
+
 static int open_keys(struct keys_server *k, struct err *err)
 {
     if (k->env->start.join.role == JOIN_CONTROL_PLANE && !keys_authorities_exist(k))
-        return crypto_key_generate(&k->join_key, err);
+        return open_join_key(k, err);
     int rc = keys_authorities_open(k, err);
+    if (rc == 0)
+        rc = secret_file_remove(k->dir_fd, JOIN_KEY_FILE, err);
     return rc < 0 ? rc : account_keys_open(&k->accounts, k->dir_fd, keys_now_s(k), err);
 }
 

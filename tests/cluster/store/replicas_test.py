@@ -10,6 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import cluster
 import steps
 from control import Control, expect
+from delays import held
 from full_cluster import SMALL, FullCluster
 from pods import thing
 from waiting import STABLE_LEADER, retry, until
@@ -158,7 +159,14 @@ def one_leaves_and_another_replaces_it(c):
     gone.kill_all()
     here.api.delete("member", gone.name)
     until(lambda: gone.name not in members(here), what="it is out")
-    new = c.join("d", via=here.name)
+    keys = c.all[leader(here)].roles()["keys"]
+    new = c.join("d", via=here.name, wait=False)
+    with held(keys):  # it is killed between its request for the cluster's keys and their arrival
+        new.launch()
+        until(lambda: "d" in members(here), what="its Member")
+        new.kill_all()
+    new.start()
+    expect(not os.path.exists(os.path.join(new.data, "keys", "join.key")), "it keeps the key that it joined with")
     until(lambda: role(here, "d") == "Voter", what="the new one votes")
     expect(get(new, "by-a-4") == "4", "it has the state")
     c.all.pop(gone.name).discard()
@@ -195,7 +203,7 @@ STEPS = [
     ("service account tokens of one are known to all", tokens_of_one_are_known_to_all),
     ("a wrong token joins nothing", a_wrong_token_joins_nothing),
     ("the leader dies and another takes over", the_leader_dies_and_another_takes_over),
-    ("one leaves, and another replaces it", one_leaves_and_another_replaces_it),
+    ("one leaves, and another replaces it despite a restart", one_leaves_and_another_replaces_it),
     ("a member moves to another address", a_member_moves_to_another_address),
     ("all stop, and all come back", all_stop_and_all_come_back),
 ]
