@@ -101,7 +101,7 @@ struct api_backups {
      * -E_NOT_FOUND: there is no passphrase. NULL: never one. */
     int (*seal)(void *ctx, void (*done)(void *arg, int rc, const struct backup_seal *seal), void *arg);
     void *ctx;
-    struct disk *disk; /* the files written on schedule; NULL: none here. Outlives the api */
+    const struct api_backup_files *files; /* machine/backups.h; NULL: none here. Outlives the api */
 };
 
 /* The other replicas of the store. */

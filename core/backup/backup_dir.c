@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "backup/sealed_backups.h"
+#include "base/arena.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
@@ -25,11 +26,17 @@ enum {
     STAMP = 16, /* 20261218T013000Z */
     OWNER_MAX = 63, /* a DNS label; the rest of a file name has room for an impossible date */
     DAY_S = 86400,
+    READ_BYTES = 64 * 1024,
+    TAIL_BYTES = SHA256_BYTES + 4, /* a backup ends with the digest of all before it, and a CRC */
 };
 
 struct job {
     const struct disk *disk;
-    bool removes;
+    enum { JOB_WRITE, JOB_APPEND, JOB_REMOVE, JOB_CHECK } kind;
+    int64_t now_ms;
+    struct backup_dir_piece piece;
+    struct backup_file *checked; /* a copy of the list; an empty name: that file is gone */
+    size_t checked_count;
     struct backup_file file;
     struct backup_writer writer;
     const char *temporary;
@@ -125,6 +132,26 @@ const struct backup_file *backup_dir_file(const struct backup_dir *d, struct str
     return NULL;
 }
 
+const struct backup_file **backup_dir_files(const struct backup_dir *d, struct str backup, struct arena *a, size_t *ret_count)
+{
+    const struct backup_file **files = arena_alloc(a, (d->count + 1) * sizeof(const struct backup_file *));
+    *ret_count = 0;
+    for (size_t i = 0; files && i < d->count; i++)
+        if (str_eq(backup_file_owner(d->files[i].name), backup))
+            files[(*ret_count)++] = &d->files[i];
+    return files;
+}
+
+bool backup_dir_suspect(struct backup_dir *d, const char *name)
+{
+    for (size_t i = 0; i < d->count; i++)
+        if (strcmp(d->files[i].name, name) == 0) {
+            d->files[i].verify_ms = 0;
+            return !d->files[i].damaged;
+        }
+    return false;
+}
+
 void backup_dir_owners(const struct backup_dir *d, void (*fn)(void *ctx, struct str backup), void *ctx)
 {
     for (size_t i = 0; i < d->count; i++)
@@ -187,6 +214,75 @@ static int found(void *ctx, const char *name)
 
 /* ---- the thread ---- */
 
+/* -E_CORRUPT: it does not match its own trailer. That needs no passphrase. */
+static int digest(struct source *s, struct backup_file *f)
+{
+    CLEANUP_FREE uint8_t *piece = mem_alloc(READ_BYTES);
+    uint8_t sum[SHA256_BYTES];
+    struct sha256 whole;
+    size_t n = 0;
+    if (!piece || f->size_bytes < TAIL_BYTES)
+        return piece ? -E_CORRUPT : -E_NOMEM;
+    const uint64_t end = f->size_bytes - TAIL_BYTES;
+    sha256_init(&whole);
+    for (uint64_t at = 0; at < end; at += n) {
+        const int rc = source_read(s, at, piece, end - at < READ_BYTES ? end - at : READ_BYTES, &n);
+        if (rc < 0 || !n)
+            return rc < 0 ? rc : -E_CORRUPT;
+        sha256_update(&whole, piece, n);
+    }
+    struct sha256 before_tail = whole;
+    sha256_final(&before_tail, sum);
+    const int rc = source_read(s, end, piece, TAIL_BYTES, &n);
+    if (rc < 0 || n != TAIL_BYTES || memcmp(piece, sum, sizeof sum) != 0)
+        return rc < 0 ? rc : -E_CORRUPT;
+    sha256_update(&whole, piece, n);
+    sha256_final(&whole, sum);
+    hex_encode(f->sha256, sum, sizeof sum);
+    return 0;
+}
+
+/* Updates *f from the disk, unless it has its size and was verified recently. */
+static int verify(struct job *j, const char *name, struct backup_file *f)
+{
+    struct source source = {.disk = j->disk, .stop = &j->stop};
+    const struct backup_source bytes = {source_read, &source, name};
+    const struct backup_visitor visitor = {.header = header_seen, .ctx = &source};
+    const uint64_t known_bytes = f->size_bytes;
+    struct err why = {0};
+    int rc = j->disk->ops->open(j->disk->ctx, name, false, &source.file);
+    if (rc < 0)
+        return rc;
+    rc = j->disk->ops->size(j->disk->ctx, source.file, &f->size_bytes);
+    if (f->size_bytes != known_bytes)
+        f->verify_ms = 0;
+    if (rc == 0 && f->verify_ms <= j->now_ms && (rc = backup_read(&bytes, STR(""), &visitor, NULL, &why)) == -E_EOF &&
+        (rc = digest(&source, f)) == 0) {
+        f->revision = source.revision;
+        f->encrypted = source.encrypted;
+        f->damaged = false;
+        f->verify_ms = j->now_ms + DAY_S * INT64_C(1000);
+    }
+    j->disk->ops->close(j->disk->ctx, source.file);
+    return rc;
+}
+
+static void check_file(struct job *j, struct backup_file *f)
+{
+    int rc = verify(j, f->name, f);
+    if (rc < 0) /* sealed_backups_migrate may have replaced it meanwhile */
+        rc = verify(j, f->name, f);
+    if (rc == 0 || j->stop)
+        return;
+    if (!f->damaged)
+        log_warn("this node's copy of %s is unusable: %s", f->name, err_text(rc));
+    f->damaged = true;
+    f->sha256[0] = 0;
+    f->verify_ms = rc == -E_CORRUPT ? j->now_ms + DAY_S * INT64_C(1000) : 0;
+    if (rc == -E_NOT_FOUND)
+        f->name[0] = 0;
+}
+
 /* Before each piece, since the size of a compressed backup is not known in advance. */
 static int room_check(struct job *j, size_t bytes)
 {
@@ -242,6 +338,36 @@ static int read_back(struct job *j)
                                        "node's disk and memory");
 }
 
+/* Gives the temporary file its name. One that has the name may be stored in another form (sealed_backups.h). */
+static int publish(struct job *j)
+{
+    const struct disk_ops *ops = j->disk->ops;
+    const char *expected = j->piece.expected.sha256;
+    int rc = verify(j, j->temporary, &j->file);
+    if (rc == -E_CORRUPT || (rc == 0 && expected[0] && !cstr_eq(expected, j->file.sha256)))
+        return err_set(&j->err, E_CORRUPT, "%s has a wrong digest, and was discarded: check the node's disk and memory",
+                       j->file.name);
+    if (rc == 0 && ((rc = ops->unlink(j->disk->ctx, j->file.name)) == 0 || rc == -E_NOT_FOUND))
+        rc = ops->rename(j->disk->ctx, j->temporary, j->file.name);
+    return rc < 0 ? rc : ops->sync_dir(j->disk->ctx);
+}
+
+static int append(struct job *j)
+{
+    const struct disk_ops *ops = j->disk->ops;
+    const struct backup_dir_piece *p = &j->piece;
+    struct disk_file *file;
+    int rc = room_check(j, p->at ? p->bytes.n : p->expected.size_bytes);
+    if (rc < 0 || (rc = ops->open(j->disk->ctx, j->temporary, true, &file)) < 0)
+        return rc;
+    if (!p->at)
+        rc = ops->truncate(j->disk->ctx, file, 0);
+    if (rc == 0 && p->bytes.n && (rc = ops->write(j->disk->ctx, file, p->at, p->bytes.p, p->bytes.n)) == 0)
+        rc = ops->sync(j->disk->ctx, file);
+    ops->close(j->disk->ctx, file);
+    return rc == 0 && p->last ? publish(j) : rc;
+}
+
 static int write_file(struct job *j)
 {
     const struct disk_ops *ops = j->disk->ops;
@@ -259,19 +385,18 @@ static int write_file(struct job *j)
     ops->close(j->disk->ctx, file);
     if (rc == 0)
         rc = read_back(j);
-    if (rc == 0)
-        rc = ops->rename(j->disk->ctx, j->temporary, j->file.name);
-    if (rc < 0)
-        ops->unlink(j->disk->ctx, j->temporary);
-    return rc < 0 ? rc : ops->sync_dir(j->disk->ctx);
+    return rc < 0 ? rc : publish(j);
 }
 
 static void perform(struct job *j)
 {
-    if (j->removes)
+    if (j->kind == JOB_CHECK)
+        for (size_t i = 0; i < j->checked_count; i++)
+            check_file(j, &j->checked[i]);
+    else if (j->kind == JOB_REMOVE)
         j->rc = j->disk->ops->unlink(j->disk->ctx, j->file.name);
-    else
-        j->rc = write_file(j);
+    else if ((j->rc = j->kind == JOB_WRITE ? write_file(j) : append(j)) < 0)
+        j->disk->ops->unlink(j->disk->ctx, j->temporary);
     if (j->rc < 0 && !j->err.code)
         err_set(&j->err, -j->rc, "%s: %s", j->file.name, err_text(j->rc));
 }
@@ -303,6 +428,7 @@ static void job_end(struct backup_dir *d)
 {
     d->runs = false;
     backup_writer_done(&d->job.writer);
+    mem_free(d->job.checked);
 }
 
 static bool job_finished(struct backup_dir *d)
@@ -314,6 +440,18 @@ static bool job_finished(struct backup_dir *d)
     return finished;
 }
 
+static void take_checked(struct backup_dir *d)
+{
+    d->count = 0;
+    for (size_t i = 0; i < d->job.checked_count; i++) {
+        struct backup_file *f = &d->job.checked[i];
+        if (!d->files[i].verify_ms) /* suspected meanwhile */
+            f->verify_ms = 0;
+        if (f->name[0])
+            d->files[d->count++] = *f;
+    }
+}
+
 static void on_done(void *ctx, unsigned events)
 {
     struct backup_dir *d = ctx;
@@ -321,13 +459,17 @@ static void on_done(void *ctx, unsigned events)
     (void)events;
     if (fd_read(d->fds[0], &byte, 1) != 1 || !job_finished(d))
         return;
-    job_end(d);
     struct job *j = &d->job;
-    if (j->removes && (j->rc == 0 || j->rc == -E_NOT_FOUND))
+    const bool added = j->rc == 0 && (j->kind == JOB_WRITE || j->piece.last);
+    if (j->kind == JOB_CHECK)
+        take_checked(d);
+    job_end(d);
+    if (added || (j->kind == JOB_REMOVE && (j->rc == 0 || j->rc == -E_NOT_FOUND)))
         files_drop(d, j->file.name);
-    else if (!j->removes && j->rc == 0 && (j->rc = files_add(d, &j->file)) < 0)
+    if (added && (j->rc = files_add(d, &j->file)) < 0)
         err_set(&j->err, -j->rc, "%s: %s", j->file.name, err_text(j->rc));
-    d->done(d->ctx, j->rc, &j->err);
+    const struct err err = j->err; /* done may begin the next job */
+    d->done(d->ctx, j->rc, &err);
 }
 
 static int job_begin(struct backup_dir *d, backup_dir_done *done, void *ctx)
@@ -337,6 +479,7 @@ static int job_begin(struct backup_dir *d, backup_dir_done *done, void *ctx)
         return rc;
     d->started = true;
     d->job.disk = &d->disk;
+    d->job.now_ms = loop_now_ms(d->loop);
     d->done = done;
     d->ctx = ctx;
     d->runs = true;
@@ -347,17 +490,51 @@ static int job_begin(struct backup_dir *d, backup_dir_done *done, void *ctx)
     return 0;
 }
 
+static int prepare_file(struct backup_dir *d, const struct backup_dir_order *order)
+{
+    if (d->runs || d->count >= BACKUP_DIR_FILES)
+        return d->runs ? -E_BUSY : -E_LIMIT;
+    d->job = (struct job){.temporary = order->encrypt_at_rest ? SEALED_BACKUPS_AT_REST : unfinished};
+    d->job.reserve_bytes = order->reserve_bytes > BACKUP_SPARE_BYTES ? order->reserve_bytes : BACKUP_SPARE_BYTES;
+    d->job.file.time_s = order->time_s;
+    backup_file_name(d->job.file.name, order->backup, order->time_s);
+    return 0;
+}
+
+int backup_dir_append(struct backup_dir *d, const struct backup_dir_order *order, const struct backup_dir_piece *piece,
+                      backup_dir_done *done, void *ctx)
+{
+    const int rc = prepare_file(d, order);
+    if (rc < 0)
+        return rc;
+    d->job.kind = JOB_APPEND;
+    d->job.piece = *piece;
+    return job_begin(d, done, ctx);
+}
+
+int backup_dir_check(struct backup_dir *d, backup_dir_done *done, void *ctx)
+{
+    if (d->runs || !d->count)
+        return d->runs ? -E_BUSY : -E_NOT_FOUND;
+    d->job = (struct job){.kind = JOB_CHECK, .checked = mem_alloc(d->count * sizeof *d->files), .checked_count = d->count};
+    if (!d->job.checked)
+        return -E_NOMEM;
+    memcpy(d->job.checked, d->files, d->count * sizeof *d->files);
+    const int rc = job_begin(d, done, ctx);
+    if (rc < 0)
+        job_end(d);
+    for (size_t i = 0; rc == 0 && i < d->count; i++)
+        d->files[i].verify_ms = INT64_MAX;
+    return rc;
+}
+
 int backup_dir_write(struct backup_dir *d, const struct backup_dir_order *order, struct backup_writer *writer,
                      backup_dir_done *done, void *ctx)
 {
-    int rc = d->runs ? -E_BUSY : d->count >= BACKUP_DIR_FILES ? -E_LIMIT : 0;
+    int rc = prepare_file(d, order);
     if (rc == 0) {
-        d->job = (struct job){.writer = *writer, .temporary = order->encrypt_at_rest ? SEALED_BACKUPS_AT_REST : unfinished};
-        d->job.reserve_bytes = order->reserve_bytes > BACKUP_SPARE_BYTES ? order->reserve_bytes : BACKUP_SPARE_BYTES;
-        d->job.file.time_s = order->time_s;
-        d->job.file.encrypted = writer->aead != NULL;
-        d->job.file.revision = store_snapshot_revision(writer->snapshot);
-        backup_file_name(d->job.file.name, order->backup, order->time_s);
+        d->job.kind = JOB_WRITE;
+        d->job.writer = *writer;
         rc = job_begin(d, done, ctx);
     }
     if (rc < 0)
@@ -371,7 +548,7 @@ int backup_dir_remove(struct backup_dir *d, const struct backup_file *file, back
 {
     if (d->runs)
         return -E_BUSY;
-    d->job = (struct job){.removes = true, .file = *file};
+    d->job = (struct job){.kind = JOB_REMOVE, .file = *file};
     return job_begin(d, done, ctx);
 }
 

@@ -1,84 +1,33 @@
-/*
- * See backups.h. One reconcile begins at most one thing (a file to write or to remove), and only when
- * nothing is under way; what ends brings all Backups here again.
- *
- *   due -> seal from keys (unless plain) -> snapshot -> file (backup_dir's thread) -> status
- */
-#include "backup/backups.h"
+/* See backups.h. This file has the life cycle and the jobs; reconcile.c decides. */
+#include "backup/backups_int.h"
 
 #include <stdio.h>
 
 #include "api/local.h"
-#include "api/problems.h"
-#include "backup/backup_dir.h"
 #include "backup/default_backup.h"
 #include "backup/sealed_backups.h"
 #include "backup/uploads.h"
-#include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
-#include "client/cache.h"
-#include "client/controller.h"
-#include "codec/time.h"
-#include "codec/cron.h"
 #include "port/disk_dir.h"
 #include "port/fd.h"
 #include "port/file.h"
-#include "port/zone_dir.h"
-#include "store/backup/in_place.h"
 
 #define DEFAULT_KEY "/default" /* of the reconcile that creates it; no Backup has that name */
 
-enum { AGAIN_S = 60, AGAIN_MAX_S = 900, READ_AGAIN_MS = 1000, SLEEP_MOST_S = 600, NAME = 64 };
-/* What a Backup with maxDiskPercent leaves free: half as much again as the default eviction threshold. */
-enum { RESERVE_PERCENT = 15, RESERVE_MAX_GIB = 3 };
+enum {
+    WRITE_RETRY_MS = 60 * 1000, /* an attempt may write much before it runs out of space */
+    WRITE_RETRY_MAX_MS = 900 * 1000,
+    COPY_RETRY_MS = 500,
+    COPY_RETRY_MAX_MS = 30 * 1000,
+    READ_AGAIN_MS = 1000,
+    CURRENT_MS = 1000,
+};
 
 /* A question to keys or the store, which may outlive who asked. */
 struct asked {
     struct backups *backups; /* NULL: gone */
-};
-
-/* A backup that could not be made, until one is. */
-struct trouble {
-    struct list link;
-    char backup[NAME];
-    int64_t again_s, delay_s;
-    bool told; /* as an Event */
-    bool foreseen; /* by obstacle(), and not by an attempt */
-    struct err why;
-};
-
-struct backups {
-    struct loop *loop;
-    struct backup_dir *dir;
-    struct backups_options o;
-    struct loop_timer begin;
-    struct client client;
-    struct cache *cache;
-    struct cache_listener *listener;
-    struct controller *controller;
-    struct uploads *uploads;
-    struct list troubles;
-    struct asked *asked; /* NULL: nothing is asked */
-    char writing[NAME];  /* the Backup whose file is being made, or "" */
-    struct backup_dir_order order; /* of that file */
-    bool loaded, has_passphrase, has_key;
-    uint64_t disk_bytes;
-    struct buf keys;     /* sealed, of that file */
-};
-
-/* What is to be decided on for one Backup. */
-struct wish {
-    const char *name;
-    const struct json *spec;
-    int64_t created_s, now_s;
-    bool never_due; /* a schedule such as February 30 */
-    bool missed;    /* it runs once, and this node has no file from before a restore in place */
-    int64_t due_s;  /* the last time a file is for; 0: there was none yet */
-    int64_t next_s; /* 0: there is none to come */
-    size_t files, ahead; /* ahead: those of them that were dated by a clock that was ahead */
-    const struct backup_file *newest;
 };
 
 /* ---- questions ---- */
@@ -114,13 +63,22 @@ static bool again_object(void *ctx, struct object *o)
 static void again_file(void *ctx, struct str backup)
 {
     struct backups *b = ctx;
-    char name[NAME];
+    char name[BACKUP_NAME_BYTES];
     if (str_copy(name, sizeof name, backup))
         controller_enqueue(b->controller, name);
 }
 
+static void check(void *ctx);
+
 static void again(struct backups *b)
 {
+    struct map_iter it;
+    struct str name;
+    void *state;
+    if (b->check_due)
+        check(b);
+    for (map_iter_init(&b->states, &it); map_iter_next(&b->states, &it, &name, &state);)
+        again_file(b, name);
     cache_each(b->cache, again_object, b);
     backup_dir_owners(b->dir, again_file, b);
     controller_enqueue(b->controller, DEFAULT_KEY);
@@ -132,103 +90,68 @@ void backups_look(struct backups *b)
         again(b);
 }
 
-/* ---- trouble ---- */
+/* ---- jobs ---- */
 
-static struct trouble *trouble_of(struct backups *b, const char *backup)
+bool backups_busy(const struct backups *b)
 {
-    struct trouble *t;
-    LIST_EACH(t, &b->troubles, link)
-        if (cstr_eq(t->backup, backup))
-            return t;
-    return NULL;
+    return b->job[0] || backup_dir_busy(b->dir);
 }
 
-/* The status is the leader's, so the others tell `keelson health` themselves. t NULL: there is no trouble. */
-static void report(struct backups *b, const char *backup, const struct trouble *t)
+static void job_begin(struct backups *b, const struct backup_dir_order *order)
 {
-    char key[NAME + 16];
-    if (!str_format(key, sizeof key, "backup %s", backup))
-        return;
-    if (t && !store_leading(b->o.store))
-        api_problem_set(b->o.api, key, API_WARNING, "it has no current copy of the Backup %s: %s", backup, t->why.text);
+    STR_MUST_COPY(b->job, sizeof b->job, order->backup);
+    b->order = *order;
+    b->order.backup = str_of(b->job);
+}
+
+static struct backup_state *job_state(const struct backups *b)
+{
+    return map_get(&b->states, str_of(b->job));
+}
+
+static void job_end(struct backups *b, struct backup_failure *f, const struct err *why, int64_t first_ms, int64_t max_ms)
+{
+    if (why->code && !cstr_eq(f->why.text, why->text))
+        log_warn("backup %s: %s", b->job, why->text);
+    if (why->code)
+        f->retry_ms = loop_now_ms(b->loop) + backoff_next(&f->backoff, first_ms, max_ms);
     else
-        api_problem_clear(b->o.api, key);
-}
-
-static void trouble_end(struct trouble *t)
-{
-    if (!t)
-        return;
-    list_remove(&t->link);
-    mem_free(t);
-}
-
-static void trouble_begin(struct backups *b, const char *backup, const struct err *why, bool foreseen)
-{
-    struct trouble *t = trouble_of(b, backup);
-    if (!t || !cstr_eq(t->why.text, why->text)) /* not at each try */
-        log_err("backup %s: %s", backup, why->text);
-    if (!t) {
-        if (!(t = mem_zalloc(sizeof *t)))
-            return;
-        STR_MUST_FORMAT(t->backup, sizeof t->backup, "%s", backup);
-        list_push_back(&b->troubles, &t->link);
-    }
-    t->told = t->told && cstr_eq(t->why.text, why->text);
-    t->why = *why;
-    t->foreseen = foreseen;
-    /* An attempt may write much before it runs out of space. */
-    t->delay_s = foreseen ? 0 : !t->delay_s ? AGAIN_S : 2 * t->delay_s < AGAIN_MAX_S ? 2 * t->delay_s : AGAIN_MAX_S;
-    t->again_s = loop_realtime_ns(b->loop) / 1000000000 + t->delay_s;
-}
-
-static bool is_encrypted_at_rest(const struct json *spec)
-{
-    return json_path_bool(spec, "encryptAtRest", false);
-}
-
-/* -E_UNAUTHORIZED: there is no passphrase. */
-static int obstacle(const struct backups *b, const struct wish *w, struct err *err)
-{
-    if (w->never_due)
-        return err_set(err, E_INVALID, "spec.schedule has no time within the next five years");
-    if (!w->next_s && (!w->due_s || (w->newest && w->newest->time_s >= w->due_s)))
-        return 0; /* it has nothing more to write */
-    if (is_encrypted_at_rest(w->spec))
-        return b->has_key ? 0 : err_set(err, E_NOT_FOUND, "the node cannot read or create keys/backup.key: see its log");
-    if (b->has_passphrase || json_path_bool(w->spec, "plain", false))
-        return 0;
-    return err_set(err, E_UNAUTHORIZED, "no passphrase to encrypt the backup with: set backup.passphrase in keelson.yaml, "
-                                        "or set spec.encryptAtRest or spec.plain for backups without the cluster's keys");
-}
-
-/* So that the owner does not learn of it only when the backup is due. */
-static void foresee_trouble(struct backups *b, const struct wish *w)
-{
-    struct trouble *t = trouble_of(b, w->name);
-    struct err why = {0};
-    if (obstacle(b, w, &why) < 0)
-        trouble_begin(b, w->name, &why, true);
-    else if (t && t->foreseen)
-        trouble_end(t);
-}
-
-/* ---- a file ---- */
-
-static void write_ended(struct backups *b, int rc, const struct err *err)
-{
-    if (rc < 0)
-        trouble_begin(b, b->writing, err, false);
-    else
-        trouble_end(trouble_of(b, b->writing));
-    b->writing[0] = 0;
-    buf_clear(&b->keys);
+        backoff_reset(&f->backoff);
+    f->why = *why;
+    b->job[0] = 0;
     again(b);
+}
+
+static void confirmed(void *arg, int rc)
+{
+    struct backups *b = answered(arg);
+    if (!b)
+        return;
+    if (rc == 0)
+        job_state(b)->current_until_ms = loop_now_ms(b->loop) + CURRENT_MS;
+    else
+        job_state(b)->write.retry_ms = loop_now_ms(b->loop) + READ_AGAIN_MS;
+    b->job[0] = 0;
+    again(b);
+}
+
+/* A member that is cut off would write an old state, or a file that exists already. */
+void backups_confirm(struct backups *b, const struct backup_dir_order *order)
+{
+    if (ask(b) < 0)
+        return;
+    job_begin(b, order);
+    const int rc = store_read(b->o.store, confirmed, b->asked);
+    if (rc < 0)
+        confirmed(b->asked, rc);
 }
 
 static void written(void *ctx, int rc, const struct err *err)
 {
-    write_ended(ctx, rc, err);
+    struct backups *b = ctx;
+    (void)rc;
+    buf_clear(&b->keys);
+    job_end(b, &job_state(b)->write, err, WRITE_RETRY_MS, WRITE_RETRY_MAX_MS);
 }
 
 static void write_file(struct backups *b, const struct backup_seal *seal)
@@ -247,7 +170,7 @@ static void write_file(struct backups *b, const struct backup_seal *seal)
         rc = backup_dir_write(b->dir, &b->order, &writer, written, b);
     if (rc < 0) {
         err_set(&err, -rc, "%s", err_text(rc));
-        write_ended(b, rc, &err);
+        written(b, rc, &err);
     }
 }
 
@@ -262,190 +185,69 @@ static void sealed(void *arg, int rc, const struct backup_seal *seal)
         return;
     }
     err_set(&err, -rc, "cannot get the backup encryption key: %s", err_text(rc));
-    write_ended(b, rc, &err);
+    written(b, rc, &err);
 }
 
-/* 0: no limit. */
-static uint64_t max_bytes(const struct backups *b, const struct wish *w)
+void backups_write(struct backups *b, const struct backup_dir_order *order, bool plain)
 {
-    return b->disk_bytes / 100 * (uint64_t)json_path_i64(w->spec, "maxDiskPercent", 0);
-}
-
-static uint64_t reserve_bytes(const struct backups *b, const struct wish *w)
-{
-    const uint64_t share = b->disk_bytes / 100 * RESERVE_PERCENT, max = (uint64_t)RESERVE_MAX_GIB << 30;
-    return !max_bytes(b, w) ? 0 : share < max ? share : max;
-}
-
-static int write_begin(struct backups *b, const struct wish *w)
-{
-    bool plain = json_bool(json_get(w->spec, "plain"), false) || (is_encrypted_at_rest(w->spec) && !b->has_passphrase);
-    int rc = plain ? 0 : ask(b);
-    if (rc < 0)
-        return rc;
-    STR_MUST_FORMAT(b->writing, sizeof b->writing, "%s", w->name);
-    b->order = (struct backup_dir_order){str_of(b->writing), w->due_s, reserve_bytes(b, w), is_encrypted_at_rest(w->spec)};
+    struct err err = {0};
+    int rc;
+    job_begin(b, order);
     if (plain)
         write_file(b, NULL);
+    else if (ask(b) < 0)
+        written(b, err_set(&err, E_NOMEM, "out of memory"), &err);
     else if ((rc = keys_client_backup(b->o.keys, sealed, b->asked)) < 0)
-        answered(b->asked)->writing[0] = 0;
-    return rc;
+        sealed(b->asked, rc, NULL);
 }
 
-static void removed(void *ctx, int rc, const struct err *err)
+static void copied(void *ctx, int rc, const struct err *err)
 {
+    struct backups *b = ctx;
+    backup_copy_free(b->copy);
+    b->copy = NULL;
+    job_end(b, &job_state(b)->copy, err, COPY_RETRY_MS, rc == -E_CORRUPT ? WRITE_RETRY_MAX_MS : COPY_RETRY_MAX_MS);
+}
+
+void backups_copy(struct backups *b, const struct backup_dir_order *order, const struct backup_entry *entry)
+{
+    struct err err = {0};
+    job_begin(b, order);
+    const struct backup_copy_options o = {b->o.api, b->dir, b->order, copied, b};
+    const int rc = backup_copy_start(&o, entry, &b->copy, &err);
     if (rc < 0)
+        copied(b, rc, &err);
+}
+
+/* After a failure, the next check brings the Backups back. */
+static void disk_job_done(void *ctx, int rc, const struct err *err)
+{
+    if (rc < 0 && rc != -E_NOT_FOUND)
         log_err("backups: %s", err->text);
     else
         again(ctx);
 }
 
-/* ---- decisions ---- */
-
-static void count_files(struct backups *b, struct wish *w)
+int backups_remove(struct backups *b, const struct backup_file *file)
 {
-    enum { CLOCK_SLACK_S = 24 * 3600 };
-    const int64_t latest_s = (w->now_s > w->created_s ? w->now_s : w->created_s) + CLOCK_SLACK_S;
-    for (const struct backup_file *f; (f = backup_dir_file(b->dir, str_of(w->name), w->created_s, false, w->files)); w->files++)
-        w->ahead += f->time_s > latest_s;
+    return backup_dir_remove(b->dir, file, disk_job_done, b);
 }
 
-/* Newest first. Files with a future date count as the oldest, or no backup would be due until that date. */
-static const struct backup_file *file_at(struct backups *b, const struct wish *w, size_t i)
+static void check(void *ctx)
 {
-    return i < w->files ? backup_dir_file(b->dir, str_of(w->name), w->created_s, false, (i + w->ahead) % w->files) : NULL;
+    struct backups *b = ctx;
+    loop_timer_set(b->loop, &b->check, BACKUPS_CHECK_MS);
+    b->check_due = backups_busy(b);
+    const int rc = b->check_due ? 0 : backup_dir_check(b->dir, disk_job_done, b);
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        log_err("cannot check the files of backups: %s", err_text(rc));
 }
 
-/* Then a file written now would have another state than those of the same name on other nodes. */
-static bool predates_restore(struct backups *b, struct arena *a, const char *name)
+static void recheck(void *ctx, const char *file)
 {
-    const struct str key = arena_join(a, (struct str[]){STR(IN_PLACE_BACKUPS), str_of(name)}, 2);
-    const struct store_value *restored = store_get(b->o.store, STR(IN_PLACE_DONE_KEY));
-    const struct store_value *backup = restored ? store_get(b->o.store, key) : NULL;
-    return restored && (!backup || backup->create_revision <= restored->mod_revision);
-}
-
-static struct wish wish_of(struct backups *b, struct arena *a, const char *name, const struct json *o, int64_t now_s)
-{
-    struct str schedule = json_path_str(o, "spec.schedule");
-    struct wish w = {.name = name, .spec = json_get(o, "spec"), .now_s = now_s};
-    struct cron cron;
-    int64_t last, next;
-    w.created_s = time_text_ms(json_path_str(o, "metadata.creationTimestamp"), 0) / 1000;
-    count_files(b, &w);
-    w.newest = w.ahead < w.files ? file_at(b, &w, 0) : NULL;
-    if (!schedule.n) {
-        w.missed = !w.files && predates_restore(b, a, name);
-        w.due_s = w.missed ? 0 : w.created_s;
-    } else if (cron_parse(schedule, &zone_dir, a, &cron, NULL) == 0) {
-        if (cron_last(&cron, w.created_s * 1000000, now_s * 1000000, NULL, &last) == 0)
-            w.due_s = last / 1000000;
-        if (cron_next(&cron, (w.due_s ? w.due_s : w.created_s) * 1000000, NULL, &next) == 0)
-            w.next_s = next / 1000000;
-        w.never_due = !w.due_s && !w.next_s;
-    }
-    if (json_bool(json_get(w.spec, "suspend"), false)) {
-        w.due_s = w.next_s = 0;
-        w.never_due = false;
-    }
-    return w;
-}
-
-/* The newest file stays in any case. */
-static bool exceeds_its_share(struct backups *b, const struct wish *w)
-{
-    const uint64_t max = max_bytes(b, w);
-    uint64_t bytes = 0;
-    for (size_t i = 0; max && i < w->files; i++)
-        bytes += file_at(b, w, i)->size_bytes;
-    return w->files > 1 && bytes > max;
-}
-
-/* What is to go: files of an object of this name before this one, and more than are to be kept. */
-static const struct backup_file *superfluous(struct backups *b, const struct wish *w)
-{
-    struct str name = str_of(w->name);
-    const struct backup_file *f = backup_dir_file(b->dir, name, w->created_s, true, 0);
-    int64_t keep = json_path_i64(w->spec, "keep", 1);
-    if (f || (w->files <= (size_t)(keep > 0 ? keep : 1) && !exceeds_its_share(b, w)))
-        return f;
-    return file_at(b, w, w->files - 1);
-}
-
-static bool is_due(struct backups *b, const struct wish *w)
-{
-    const struct trouble *t = trouble_of(b, w->name);
-    return w->due_s && (!w->newest || w->newest->time_s < w->due_s) && (!t || (!t->foreseen && t->again_s <= w->now_s));
-}
-
-static int act(struct backups *b, const struct wish *w)
-{
-    if (b->writing[0] || backup_dir_busy(b->dir))
-        return 0;
-    const struct backup_file *f = superfluous(b, w);
-    if (f)
-        return backup_dir_remove(b->dir, f, removed, b);
-    return is_due(b, w) ? write_begin(b, w) : 0;
-}
-
-/* ---- what is said ---- */
-
-static void put_time(struct arena *a, struct json *to, const char *name, int64_t time_s)
-{
-    char text[TIME_TEXT];
-    time_format(time_s * 1000000, text);
-    json_set_cstr(a, to, name, text);
-}
-
-static void put_files(struct backups *b, struct arena *a, const struct wish *w, struct json *status)
-{
-    const struct backup_file *f;
-    struct json *files = json_array_at(a, status, "files");
-    for (size_t i = 0; (f = file_at(b, w, i)); i++) {
-        struct json *one = json_append(a, files, json_new(a, JSON_OBJECT));
-        json_set_cstr(a, one, "name", f->name);
-        json_set_i64(a, one, "revision", f->revision);
-        json_set_i64(a, one, "sizeBytes", (int64_t)f->size_bytes);
-        put_time(a, one, "time", f->time_s);
-    }
-    if ((f = w->newest)) {
-        json_set_i64(a, status, "revision", f->revision);
-        json_set_i64(a, status, "sizeBytes", (int64_t)f->size_bytes);
-        put_time(a, status, "time", f->time_s);
-    }
-}
-
-static int tell(struct backups *b, struct plan *p, struct arena *a, struct json *o, const struct wish *w)
-{
-    struct trouble *t = trouble_of(b, w->name);
-    if (w->missed && json_path_i64(o, "status.revision", 0))
-        return 0; /* the status names a node that has the file */
-    struct json *status = json_new(a, JSON_OBJECT);
-    json_set_cstr(a, status, "phase",
-                  cstr_eq(b->writing, w->name) ? "Writing" : t || w->missed ? "Failed" : w->newest ? "Ready" : "Waiting");
-    json_set_cstr(a, status, "node", b->o.node_name);
-    if (w->missed)
-        json_set_cstr(a, status, "message", "a restore replaced the state before it was backed up: create a new Backup");
-    else if (t)
-        json_set_cstr(a, status, "message", t->why.text);
-    if (t && t->foreseen && t->why.code == E_UNAUTHORIZED)
-        json_set_cstr(a, status, "reason", "NoPassphrase");
-    if (w->next_s)
-        put_time(a, status, "nextTime", w->next_s);
-    put_files(b, a, w, status);
-    if (t && !t->told)
-        plan_event(p, o, "Warning", "BackupFailed", "backup-controller", t->why.text);
-    if (t)
-        t->told = true;
-    int rc = uploads_reconcile(b->uploads, p, o, w->newest, status);
-    const struct json *before = json_get(o, "status");
-    if (rc < 0 || (before && json_equal(before, status)))
-        return rc;
-    json_set(a, o, "status", status);
-    char *path = client_path(a, "machine.keelson.dev", "v1alpha1", NULL, "backups", w->name, "status");
-    if (path)
-        plan_update(p, path, o, b->cache);
-    return 0;
+    struct backups *b = ctx;
+    if (b->uploads && backup_dir_suspect(b->dir, file))
+        check(b);
 }
 
 static bool owes_default(struct backups *b)
@@ -456,35 +258,11 @@ static bool owes_default(struct backups *b)
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
 {
     struct backups *b = ctx;
-    struct object *object = cache_get(b->cache, "", key);
+    (void)a;
     (void)err;
     if (cstr_eq(key, DEFAULT_KEY))
         return owes_default(b) ? default_backup_reconcile(b->o.store, b->cache, p) : 0;
-    if (!object) { /* all of its files go */
-        const struct backup_file *f = backup_dir_file(b->dir, str_of(key), INT64_MAX, true, 0);
-        trouble_end(trouble_of(b, key));
-        report(b, key, NULL);
-        uploads_forget(b->uploads, key);
-        return f && !b->writing[0] && !backup_dir_busy(b->dir) ? backup_dir_remove(b->dir, f, removed, b) : 0;
-    }
-    struct json *o = object_json(object, a);
-    if (!o)
-        return -E_NOMEM;
-    struct wish w = wish_of(b, a, key, o, plan_now_s(p));
-    foresee_trouble(b, &w);
-    int rc = act(b, &w);
-    report(b, key, trouble_of(b, key));
-    if (rc < 0)
-        return rc;
-    if (!store_leading(b->o.store))
-        uploads_forget(b->uploads, key);
-    else if ((rc = tell(b, p, a, o, &w)) < 0)
-        return rc;
-    const struct trouble *t = trouble_of(b, key);
-    int64_t then_s = t && !t->foreseen && t->again_s > w.now_s && (!w.next_s || t->again_s < w.next_s) ? t->again_s : w.next_s;
-    if (then_s)
-        plan_requeue(p, 1000 * (then_s - w.now_s < SLEEP_MOST_S ? then_s - w.now_s : SLEEP_MOST_S));
-    return 0;
+    return backups_reconcile(b, key, p);
 }
 
 /* ---- beginning and end ---- */
@@ -499,6 +277,14 @@ static void changed(void *ctx, struct object *old, struct object *new)
 static void synced(void *ctx)
 {
     again(ctx);
+}
+
+static void certified(void *ctx, const struct keys_identity *id)
+{
+    struct backups *b = ctx;
+    b->files.cert_pem = id->cert_pem;
+    b->files.key_pem = id->key_pem;
+    b->files.ca_pem = id->ca_pem;
 }
 
 static int run(struct backups *b)
@@ -519,6 +305,8 @@ static int run(struct backups *b)
         rc = controller_await(b->controller, b->cache);
     if (rc == 0)
         rc = cache_listen(b->cache, &handlers, b, &b->listener);
+    if (rc == 0)
+        check(b);
     return rc;
 }
 
@@ -552,7 +340,8 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
     if (!b)
         return err_set(err, E_NOMEM, "out of memory");
     b->loop = loop;
-    list_init(&b->troubles);
+    map_init(&b->states);
+    loop_timer_init(&b->check, check, b);
     buf_init(&b->keys, BACKUP_KEYS_MOST);
     loop_timer_init(&b->begin, begin, b);
     int rc = file_make_dir(dir_fd, "backups", 0700, (uid_t)-1, &fd, err);
@@ -572,9 +361,12 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
     return rc;
 }
 
-struct disk *backups_disk(struct backups *b)
+const struct api_backup_files *backups_files(struct backups *b)
 {
-    return b ? backup_dir_disk(b->dir) : NULL;
+    b->files.disk = backup_dir_disk(b->dir);
+    b->files.recheck = recheck;
+    b->files.ctx = b;
+    return &b->files;
 }
 
 const struct backup_dir *backups_dir(const struct backups *b)
@@ -622,6 +414,9 @@ void backups_start(struct backups *b, const struct backups_options *o)
     if (!b)
         return;
     b->o = *o;
+    const int rc = keys_client_identity(o->keys, KEYS_BACKUP_CLIENT, certified, b);
+    if (rc < 0)
+        log_err("backups cannot be copied from other members: %s", err_text(rc));
     loop_timer_set(b->loop, &b->begin, 0);
 }
 
@@ -633,7 +428,10 @@ void backups_stop(struct backups *b)
     if (b->asked)
         b->asked->backups = NULL;
     b->asked = NULL;
+    loop_timer_cancel(b->loop, &b->check);
     backup_dir_stop(b->dir);
+    backup_copy_free(b->copy);
+    b->copy = NULL;
     uploads_free(b->uploads);
     b->uploads = NULL;
     controller_free(b->controller);
@@ -655,8 +453,7 @@ void backups_free(struct backups *b)
         return;
     backups_stop(b);
     backup_dir_free(b->dir);
-    while (!list_empty(&b->troubles))
-        trouble_end(LIST_FIRST(&b->troubles, struct trouble, link));
+    map_done(&b->states, mem_free);
     buf_done(&b->keys);
     mem_free(b);
 }

@@ -2,9 +2,8 @@
  * Writes the files that Backup objects (machine.keelson.dev) ask for: at the times of their schedule, or one
  * when the object is made; keeps the newest `keep`, and removes them with their object.
  *
- * Every control-plane node writes a copy of its own from its replica of the state, under the same name, so
- * that a node that is lost takes no backup with it and any API server gives out the files. The leader's are
- * told in the status, and uploaded if the Backup names a bucket (uploads.h).
+ * A file is written once, by the leader or, if that fails, by another member. The status records it (record.h),
+ * and the other members copy it (copy.h). The leader uploads it if the Backup names a bucket (uploads.h).
  */
 #ifndef BACKUP_BACKUPS_H
 #define BACKUP_BACKUPS_H
@@ -19,7 +18,7 @@ struct url_client;
 
 /* The files lie in a directory of their own below the one that dir_fd is. */
 int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, struct err *err) MUST_CHECK;
-struct disk *backups_disk(struct backups *b); /* for api_backups */
+const struct api_backup_files *backups_files(struct backups *b); /* for api_backups */
 const struct backup_dir *backups_dir(const struct backups *b);
 /* Whenever keys reports; first before backups_start, when it lists the files and blocks for a moment. */
 int backups_set_keys(struct backups *b, const struct keys_info *info, struct err *err) MUST_CHECK;

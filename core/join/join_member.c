@@ -2,7 +2,8 @@
  * See join_member.h.
  *
  *   keys: what is wanted? -> the cluster is found and believed (find.h)
- *     -> its CIDRs are this node's (cluster_learn.h) -> create the Member -> look at it until status.keys is there -> keys adopts -> done
+ *     -> its CIDRs are this node's (cluster_learn.h) -> create the Member -> look at it until status.keys is there -> keys adopts
+ * If the state does not follow within STATE_MS, the same is done without a key.
  * Any failure is told on the console and begins again after RETRY_MS.
  */
 #include "join/join_member.h"
@@ -21,7 +22,7 @@
 #include "keys/clock_floor.h"
 #include "port/file.h"
 
-enum { RETRY_MS = 2000, LOOK_MS = 500, MEMORY_MOST = 1024 * 1024, DER_MOST = 512, SEALED_MOST = 48 * 1024 };
+enum { RETRY_MS = 2000, STATE_MS = 15000, LOOK_MS = 500, MEMORY_MOST = 1024 * 1024, DER_MOST = 512, SEALED_MOST = 48 * 1024 };
 
 struct join_member {
     struct join_member_options o;
@@ -35,7 +36,7 @@ struct join_member {
     struct client client;
     bool has_client;
     struct client_call *call;
-    bool asks_keys; /* an answer of keys is under way: it finds us alive (keys_client_free ends it) */
+    bool has_keys, finished;
     struct buf public_der, ca_pem;
     char said[START_ENDPOINT + 300]; /* what was told last */
 };
@@ -129,8 +130,7 @@ static void adopted(void *arg, int rc, struct str nothing, struct str why)
     struct join_member *j = arg;
     char text[200];
     (void)nothing;
-    j->asks_keys = false;
-    if (rc == -E_CLOSED)
+    if (rc == -E_CLOSED || j->finished)
         return;
     if (rc < 0) {
         str_shorten(text, sizeof text, why.n < sizeof text ? why : str_make(why.p, sizeof text - 1));
@@ -140,7 +140,9 @@ static void adopted(void *arg, int rc, struct str nothing, struct str why)
     role_env_status(j->o.env, "%s", "");
     log_info("joined: receiving the state from the leader");
     hang_up(j);
-    j->o.done(j->o.ctx);
+    j->said[0] = 0;
+    j->has_keys = true;
+    wait(j, STATE_MS, begin);
 }
 
 static void adopt(struct join_member *j, struct str base64)
@@ -154,7 +156,6 @@ static void adopt(struct join_member *j, struct str base64)
     int rc = keys_client_adopt(j->o.keys, str_make(sealed, n), buf_str(&j->ca_pem), adopted, j);
     if (rc < 0)
         failed(j, err_text(rc));
-    j->asks_keys = rc == 0;
 }
 
 /* ---- the Member ---- */
@@ -168,7 +169,7 @@ static void looked(void *ctx, const struct client_reply *r)
 {
     struct join_member *j = ctx;
     struct json *member;
-    char id[17], text[300];
+    char id[17], text[300], key[2 * DER_MOST];
     CLEANUP_ARENA struct arena a;
     arena_init(&a, MEMORY_MOST);
     j->call = NULL;
@@ -183,6 +184,15 @@ static void looked(void *ctx, const struct client_reply *r)
                            "the name is taken by another member (%.16s): set another name, or `kubectl delete member %s` if it is gone",
                            json_path_cstr(member, "spec.id"), j->o.env->start.node_name);
         failed(j, text);
+    } else if (j->has_keys) {
+        str_shorten_format(text, sizeof text, "waits for the state from the leader, which must reach this node at %s%s",
+                           j->o.address, str_is(json_path_str(member, "spec.address"), j->o.address)
+                                             ? "" : ": set that as spec.address of its Member");
+        say(j, text);
+        wait(j, RETRY_MS, look);
+    } else if (!str_eq(json_path_str(member, "spec.key"),
+                       str_make(key, base64_encode(key, buf_str(&j->public_der).p, buf_len(&j->public_der))))) {
+        failed(j, "this node has lost the key that its Member names: delete that Member with kubectl");
     } else if (keys.n) {
         adopt(j, keys);
     } else {
@@ -279,11 +289,11 @@ static void wanted(void *arg, int rc, struct str der, struct str why)
                                   .found = found,
                                   .ctx = j};
     (void)why;
-    j->asks_keys = false;
-    if (rc == -E_CLOSED)
+    if (rc == -E_CLOSED || j->finished)
         return;
-    if (rc == 0 && !der.n) {
-        j->o.done(j->o.ctx);
+    if (rc == 0 && !der.n && !j->has_keys) {
+        j->has_keys = true;
+        wait(j, STATE_MS, begin);
         return;
     }
     buf_clear(&j->public_der);
@@ -297,7 +307,6 @@ static void begin(struct join_member *j)
     hang_up(j);
     j->server_count = 0;
     int rc = keys_client_wanted(j->o.keys, wanted, j);
-    j->asks_keys = rc == 0;
     if (rc < 0)
         wait(j, RETRY_MS, begin);
 }
@@ -314,6 +323,19 @@ int join_member_new(const struct join_member_options *o, struct join_member **re
     begin(j);
     *ret_join = j;
     return 0;
+}
+
+void join_member_finish(struct join_member *j)
+{
+    if (!j || j->finished)
+        return;
+    j->finished = true;
+    hang_up(j);
+    join_find_free(j->find);
+    j->find = NULL;
+    loop_timer_cancel(j->o.env->loop, &j->timer);
+    mem_wipe(j->token, sizeof j->token);
+    role_env_status(j->o.env, "%s", "");
 }
 
 bool join_member_is_ignored(const struct start_join *join, int dir_fd, struct str ca_pem, bool alone)

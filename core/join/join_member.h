@@ -17,13 +17,12 @@ struct join_member_options {
     uint64_t id;         /* of the replica */
     const char *address; /* where the other replicas reach it; kept */
     struct str token;    /* kept */
-    /* keys has the cluster's keys, once, from the loop. Until then it is tried again. */
-    void (*done)(void *ctx);
-    void *ctx;
 };
 
 int join_member_new(const struct join_member_options *o, struct join_member **ret_join) MUST_CHECK;
-/* After done (not from inside), or after keys_client_free; accepts NULL. */
+/* The replica has become a member. Until then, a Member that was lost is created again. Accepts NULL. */
+void join_member_finish(struct join_member *j);
+/* After keys_client_free; accepts NULL. */
 void join_member_free(struct join_member *j);
 
 #define JOIN_MEMBER_IGNORED                                                                       \

@@ -82,6 +82,7 @@ enum keys_profile {
     KEYS_PROXY_CLIENT,    /* client: front-proxy-client, whom other API servers believe; see proxy_ca.h */
     KEYS_SCALER_CLIENT,   /* client: the service account kube-system/horizontal-pod-autoscaler */
     KEYS_PEER,            /* both: a replica of the store; of the peer CA, which signs nothing else */
+    KEYS_BACKUP_CLIENT,   /* client: the service account kube-system/backup-controller */
     KEYS_PROFILE__COUNT
 };
 

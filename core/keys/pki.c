@@ -328,6 +328,10 @@ int pki_issue(const struct pki_ca *ca, enum keys_profile profile, const struct p
         p.common_name = "system:serviceaccount:kube-system:horizontal-pod-autoscaler";
         p.use = CERT_USE_CLIENT;
         break;
+    case KEYS_BACKUP_CLIENT:
+        p.common_name = "system:serviceaccount:kube-system:backup-controller";
+        p.use = CERT_USE_CLIENT;
+        break;
     case KEYS_PEER:
         snprintf(peer, sizeof peer, "%016llx.peers", (unsigned long long)subject->member);
         p.common_name = peer;

@@ -39,6 +39,18 @@ void own_address_for_peers(const struct role_env *env, char text[NET_ADDR_TEXT])
     net_addr_format(&at, true, text);
 }
 
+const char *own_address_for_members(const struct role_env *env, char text[NET_ADDR_TEXT])
+{
+    const struct role_start *s = &env->start;
+    struct net_addr at = s->listen;
+    if (own_address_is_wildcard(&at) && s->peers.family && !own_address_is_wildcard(&s->peers))
+        at = s->peers;
+    else if (own_address_is_wildcard(&at) && s->net.addr_count)
+        at = s->net.addrs[0];
+    at.port = s->listen.port;
+    return net_addr_format(&at, true, text);
+}
+
 struct own_api own_address_of_api(const struct role_env *env, const char *primary)
 {
     const struct net_addr *listen = &env->start.listen;

@@ -21,5 +21,7 @@ struct own_api {
     char endpoint[START_ENDPOINT]; /* for cluster-info; "": that address */
 };
 struct own_api own_address_of_api(const struct role_env *env, const char *primary);
+/* IP:PORT at which the other control plane nodes reach this API server. Returns text. */
+const char *own_address_for_members(const struct role_env *env, char text[NET_ADDR_TEXT]);
 
 #endif

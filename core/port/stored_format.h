@@ -14,7 +14,8 @@
  * containers' config.json in memory, and `boot_partition.imported` in keelson.yaml.
  * Format 3: compressed backups (store/backup/backup.h), and a Backup's `encryptAtRest` and
  * `maxDiskPercent`.
- * Format 4: the front proxy's own CA, and packed route sets (client/route_set.h).
+ * Format 4: the front proxy's own CA, packed route sets (client/route_set.h), and the digests and
+ * holders of backups (backup/record.h).
  */
 #ifndef PORT_STORED_FORMAT_H
 #define PORT_STORED_FORMAT_H

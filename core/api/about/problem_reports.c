@@ -8,6 +8,7 @@
 #include "api/server.h"
 #include "api/status.h"
 #include "base/str_buffer.h"
+#include "port/net.h"
 
 #define PREFIX     "!problems/"
 #define PREFIX_END "!problems0"
@@ -26,6 +27,7 @@ enum {
 struct problem_reports {
     struct api *api; /* NULL: freed while a write is in flight */
     char key[sizeof PREFIX + 20];
+    char address[NET_ADDR_TEXT];
     bool writing;
     int64_t written_ms;
     int64_t revision;               /* at which the stored report matched `state`; 0: unknown */
@@ -96,6 +98,9 @@ static void publish(struct problem_reports *p, const struct store_value *stored)
     p->revision = 0;
     if (p->state.count)
         json_set_i64(&a, report, "expires", api_now_us(api) / 1000000 + EXPIRY_S);
+    json_set_cstr(&a, report, "address", p->address);
+    if (!u.members)
+        json_set_i64(&a, report, "renewed", api_now_us(api) / 1000000);
     p->written_serving = p->serving;
     if (p->serving != MEMBER_MAY_SERVE)
         json_set_bool(&a, report, SERVING, p->serving == MEMBER_SERVES);
@@ -124,16 +129,17 @@ void problem_reports_tick(struct api *api)
                           now.changes != p->state.changes || p->serving != p->written_serving;
     if ((outdated && age_ms >= CHANGE_MS) ||
         (now.rewordings != p->state.rewordings && age_ms >= REWORD_MS) ||
-        (now.count && age_ms >= RENEW_MS))
+        ((now.count || !key_store_members(api->store)) && age_ms >= RENEW_MS))
         publish(p, stored);
 }
 
-int problem_reports_start(struct api *api)
+int problem_reports_start(struct api *api, const char *address)
 {
     struct problem_reports *p = mem_zalloc(sizeof *p);
     if (!p)
         return -E_NOMEM;
     p->api = api;
+    STR_MUST_COPY(p->address, sizeof p->address, str_of(address));
     p->written_ms = loop_now_ms(api->loop) - CHANGE_MS;
     STR_MUST_FORMAT(p->key, sizeof p->key, PREFIX "%llu", (unsigned long long)store_id(api->store));
     api->problem_reports = p;
@@ -168,11 +174,16 @@ static enum member_serving serving_of(const struct store_value *v)
     return json_path_bool(report, SERVING, false) ? MEMBER_SERVES : MEMBER_CANNOT_SERVE;
 }
 
-enum member_serving problem_reports_serving(struct api *api, uint64_t member)
+static const struct store_value *report_of(struct api *api, uint64_t member)
 {
     char key[sizeof api->problem_reports->key];
     STR_MUST_FORMAT(key, sizeof key, PREFIX "%llu", (unsigned long long)member);
-    return serving_of(store_get(api->store, str_of(key)));
+    return store_get(api->store, str_of(key));
+}
+
+enum member_serving problem_reports_serving(struct api *api, uint64_t member)
+{
+    return serving_of(report_of(api, member));
 }
 
 struct search {
@@ -206,6 +217,49 @@ static bool is_running(struct api *api, uint64_t id)
     return !members || (member && quorum_is_connected(api, member));
 }
 
+struct member_list {
+    struct api *api;
+    struct arena *a;
+    struct json *items;
+};
+
+static void add_member(struct member_list *l, uint64_t id, const struct store_value *v)
+{
+    struct json *report = NULL;
+    const bool own = id == store_id(l->api->store);
+    if (v && json_parse(l->a, store_value_bytes(v), NULL, &report, NULL) < 0)
+        report = NULL;
+    if (!own && !key_store_members(l->api->store) &&
+        json_path_i64(report, "renewed", 0) < api_now_us(l->api) / 1000000 - EXPIRY_S)
+        return;
+    struct json *m = json_append(l->a, l->items, json_new(l->a, JSON_OBJECT));
+    json_set_cstr(l->a, m, "name", own ? l->api->node_name : json_path_cstr(report, "member"));
+    json_set_cstr(l->a, m, "address", json_path_cstr(report, "address"));
+    json_set_bool(l->a, m, "running", own || is_running(l->api, id));
+    json_set_bool(l->a, m, "leader", id == store_leader(l->api->store));
+}
+
+static bool add_other_member(void *ctx, struct store_value *v)
+{
+    struct member_list *l = ctx;
+    if (member_of(v) != store_id(l->api->store))
+        add_member(l, member_of(v), v);
+    return true;
+}
+
+struct json *problem_reports_members(struct api *api, struct arena *a)
+{
+    const struct raft_members *members = key_store_members(api->store);
+    struct member_list l = {api, a, json_new(a, JSON_ARRAY)};
+    add_member(&l, store_id(api->store), NULL);
+    if (!members && each_report(api, add_other_member, &l) < 0)
+        return NULL;
+    for (uint32_t i = 0; members && i < members->count; i++)
+        if (members->at[i].id != store_id(api->store))
+            add_member(&l, members->at[i].id, report_of(api, members->at[i].id));
+    return a->failed ? NULL : l.items;
+}
+
 static bool add_report(void *ctx, struct store_value *v)
 {
     struct listing *l = ctx;
@@ -216,6 +270,8 @@ static bool add_report(void *ctx, struct store_value *v)
         json_parse(a, store_value_bytes(v), NULL, &report, NULL) == 0 &&
         json_path_i64(report, "expires", 0) > api_now_us(api) / 1000000) {
         json_remove(report, "expires");
+        json_remove(report, "address");
+        json_remove(report, "renewed");
         json_remove(report, SERVING);
         json_append(a, l->items, report);
     }

@@ -18,15 +18,22 @@
 
 struct api;
 struct api_request;
+struct arena;
 struct json;
 
-/* Until this call, a member's faults are visible only at its own API. -E_NOMEM. */
-int problem_reports_start(struct api *api) MUST_CHECK;
+/* Until this call, a member's faults are visible only at its own API. address: IP:PORT of that
+ * API; copied. -E_NOMEM. */
+int problem_reports_start(struct api *api, const char *address) MUST_CHECK;
 void problem_reports_tick(struct api *api);
 void problem_reports_free(struct api *api);
 void problem_reports_serve(struct api_request *r);
 /* What that responds with, in the request's arena. -E_NOMEM. */
 int problem_reports_list(struct api_request *r, struct json **ret_list) MUST_CHECK;
+
+/* The members, including this one, as [{"name", "address", "running", "leader"}]. The name is ""
+ * before a member's first report, and the address also on release 0.3.0. With an external etcd,
+ * they are those that have reported in the last 15 minutes. NULL: out of memory. */
+struct json *problem_reports_members(struct api *api, struct arena *a) MUST_CHECK;
 
 /* A report also says whether its member can serve at the virtual IP address. Release 0.3.0 and
  * members without such an address do not say. */

@@ -146,7 +146,7 @@ const struct default_role default_roles_controllers[] = {
          READ "|machine.keelson.dev|nodemachines\ndelete list watch|machine.keelson.dev|members\n"
               "delete list watch|core|nodes\n" EVENTS),
     ROLE("node-rename-controller",
-         "create delete|machine.keelson.dev|members\ndelete|core|nodes\n"
+         "create delete update|machine.keelson.dev|members\ndelete|core|nodes\n"
          "update|core|persistentvolumes\n" EVENTS),
     ROLE("configuration-controller",
          "patch|machine.keelson.dev|nodeconfigurations nodemachines\n"
@@ -157,9 +157,10 @@ const struct default_role default_roles_controllers[] = {
          "list patch watch|core|nodes\n"
          "create get patch update|core|endpoints\n"
          "create get patch update|discovery.k8s.io|endpointslices\n" EVENTS),
-    /* Ours: each control-plane node writes the files that Backup objects ask for. */
+    /* Ours: control plane nodes write and copy the files that Backup objects ask for. */
     ROLE("backup-controller",
          "create get list watch|machine.keelson.dev|backups\n"
+         "get|machine.keelson.dev|backups/content\n"
          "patch update|machine.keelson.dev|backups/status\n" EVENTS),
     ROLE("ca-rotation-controller",
          "create|machine.keelson.dev|keyrotations\nupdate|machine.keelson.dev|keyrotations/status\n"

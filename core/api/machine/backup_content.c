@@ -1,16 +1,15 @@
 /*
- * GET backups/NAME/content: the bytes of the newest file that was written for that Backup, or with
- * ?file=NAME of another that its status lists, from this node's copy. GET backups/now/content: of this moment, made while
- * it is sent from a snapshot, so that the cluster works on and nothing is written.
+ * GET backups/now/content: a backup of this moment, made while it is sent from a snapshot, so that the cluster works
+ * on and nothing is written. Other names are files: see backup_download.c.
  *
- *   now: store_read (what was acknowledged before is in it) -> seal from keys -> snapshot -> pieces
- *   file: open -> pieces
+ *   store_read (what was acknowledged before is in it) -> seal from keys -> snapshot -> pieces
  *
  * Without a passphrase to seal with, what holds every Secret is given only to who asks for that:
- * ?plain=true. A Backup's spec.plain has asked for it already.
+ * ?plain=true.
  */
 #include <stdio.h>
 
+#include "api/machine/backups.h"
 #include "api/machine/machine.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -23,7 +22,6 @@
 enum {
     OUT_MOST = 4 * 1024 * 1024, /* a piece with the largest value */
     UNSENT_BYTES = 512 * 1024,  /* of one caller: then it waits */
-    FILE_PIECE = 64 * 1024,
 };
 
 struct content {
@@ -31,9 +29,6 @@ struct content {
     bool waits;            /* for store or keys */
     bool writing;          /* writer is begun */
     struct backup_writer writer;
-    struct disk *disk;
-    struct disk_file *file;
-    uint64_t at;
     struct buf out, keys;
     struct loop_timer resume;
 };
@@ -42,8 +37,6 @@ static void content_free(struct content *c)
 {
     if (c->writing)
         backup_writer_done(&c->writer);
-    if (c->file)
-        c->disk->ops->close(c->disk->ctx, c->file);
     buf_done(&c->out);
     buf_done(&c->keys);
     mem_free(c);
@@ -81,51 +74,28 @@ static struct content *content_new(struct api_request *r)
 
 /* ---- the pieces ---- */
 
-/* 1 more, 0 the last, negative: it cannot be gone on with. */
-static int next_piece(struct content *c)
-{
-    size_t got = 0;
-    if (c->writing)
-        return backup_writer_next(&c->writer, &c->out);
-    char *p = buf_reserve(&c->out, FILE_PIECE);
-    if (!p)
-        return -E_NOMEM;
-    int rc = c->disk->ops->read(c->disk->ctx, c->file, c->at, p, FILE_PIECE, &got);
-    if (rc < 0)
-        return rc;
-    buf_commit(&c->out, got);
-    c->at += got;
-    return got == FILE_PIECE;
-}
-
 /* What is cut off has no trailer, so that nobody takes it for a backup; and the connection breaks. */
 static void pump(struct api_request *r)
 {
     struct content *c = r->state;
-    while (!r->ended) {
-        if (c->writing && store_snapshot_expired(c->writer.snapshot)) {
-            paced_abort(r, "too many objects changed during the download; use a faster connection");
-            return;
-        }
-        int rc = next_piece(c);
-        if (rc < 0) {
-            log_warn("backup aborted: %s", err_text(rc));
-            request_abort(r);
-            return;
-        }
-        int64_t waiting = r->ops->body(r->ctx, buf_str(&c->out));
-        buf_clear(&c->out);
-        if (waiting < 0) {
-            request_gone(r);
-        } else if (rc == 0) {
-            request_end(r);
-        } else if (waiting > UNSENT_BYTES) {
-            return;
-        } else if (c->writing) { /* compressed pieces may never fill the window */
-            loop_timer_set(r->api->loop, &c->resume, 0);
-            return;
-        }
+    if (store_snapshot_expired(c->writer.snapshot)) {
+        paced_abort(r, "too many objects changed during the download; use a faster connection");
+        return;
     }
+    int rc = backup_writer_next(&c->writer, &c->out);
+    if (rc < 0) {
+        log_warn("backup aborted: %s", err_text(rc));
+        request_abort(r);
+        return;
+    }
+    int64_t waiting = r->ops->body(r->ctx, buf_str(&c->out));
+    buf_clear(&c->out);
+    if (waiting < 0)
+        request_gone(r);
+    else if (rc == 0)
+        request_end(r);
+    else if (waiting <= UNSENT_BYTES) /* compressed pieces may never fill the window */
+        loop_timer_set(r->api->loop, &c->resume, 0);
 }
 
 static void send_pieces(struct api_request *r)
@@ -232,84 +202,12 @@ static void begin_now(struct content *c)
     request_leave(r);
 }
 
-/* ---- files ---- */
-
-static bool listed(const struct json *backup, struct str file)
-{
-    for (const struct json *f = json_first(json_path(backup, "status.files")); f; f = f->next)
-        if (str_eq(json_path_str(f, "name"), file))
-            return true;
-    return false;
-}
-
-static int read_file(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
-{
-    struct content *c = ctx;
-    return c->disk->ops->read(c->disk->ctx, c->file, at, p, n, ret_n);
-}
-
-static int stop_if_plain(void *ctx, const struct backup_info *info, struct err *err)
-{
-    (void)ctx;
-    (void)err;
-    return info->sealed ? 0 : -E_EOF;
-}
-
-/* Its owner has not chosen clear text, so the caller must. */
-static bool needs_consent(struct content *c, const struct json *backup)
-{
-    const struct backup_source source = {read_file, c, "to download"};
-    struct err err = {0};
-    return json_path_bool(backup, "spec.encryptAtRest", false) && !json_path_bool(backup, "spec.plain", false) &&
-           !url_flag(&c->r->url, "plain") &&
-           backup_read(&source, STR(""), &(struct backup_visitor){.header = stop_if_plain}, NULL, &err) != -E_UNAUTHORIZED;
-}
-
-/* The newest comes first. */
-static void begin_file(struct content *c)
-{
-    struct api_request *r = c->r;
-    const struct json *b = object_load(r->api, &r->work, MACHINE_GROUP, "backups", STR(""), r->url.name, NULL);
-    struct str file = url_param(&r->url, "file");
-    struct str node = json_path_str(b, "status.node");
-    if (!b) {
-        fail_not_found(r, resource_main(r->resource), r->url.name);
-        return;
-    }
-    if (!file.n)
-        file = json_path_str(json_first(json_path(b, "status.files")), "name");
-    if (!file.n && json_path_str(b, "status.message").n) {
-        fail_status(r, 404, "NotFound", NULL, "backup \"" STR_FMT "\" has no file: %s", STR_ARG(r->url.name),
-                    json_path_cstr(b, "status.message"));
-        return;
-    }
-    if (!file.n || !listed(b, file)) {
-        fail_status(r, 404, "NotFound", NULL, "backup \"" STR_FMT "\" has no such file (yet): see its status",
-                    STR_ARG(r->url.name));
-        return;
-    }
-    const char *name = arena_strndup(&r->arena, file.p, file.n);
-    c->disk = r->api->backups.disk;
-    int rc = !c->disk ? -E_NOT_FOUND : name ? c->disk->ops->open(c->disk->ctx, name, false, &c->file) : -E_NOMEM;
-    if (rc == -E_NOT_FOUND) /* this node was not there then, or not able to */
-        fail_status(r, 503, "ServiceUnavailable", NULL,
-                    "the file is not on this node but on node \"" STR_FMT "\": send the request to its API server", STR_ARG(node));
-    else if (rc < 0)
-        fail_code(r, rc, NULL);
-    else if (needs_consent(c, b))
-        fail_bad_request(r, "the file was written without backup.passphrase: request ?plain=true to get it with "
-                            "unencrypted Secrets");
-    else
-        send_pieces(r);
-}
-
 void backup_content(struct api_request *r)
 {
-    struct content *c = content_new(r);
-    if (!c)
-        fail_memory(r);
-    else if (str_is(r->url.name, "now"))
-        begin_now(c);
+    if (!str_is(r->url.name, "now"))
+        backup_download(r);
+    else if (content_new(r))
+        begin_now(r->state);
     else
-        begin_file(c);
+        fail_memory(r);
 }

@@ -94,7 +94,7 @@ struct control {
     struct loop_task lead_task;
     struct loop_timer format; /* while the node's stored format is older than this release's */
     struct loop_timer look; /* until there is a leader */
-    struct join_member *join; /* until keys has the cluster's keys; or NULL */
+    struct join_member *join; /* NULL: it was a member at its start */
     char token[JOIN_TOKEN];
     char peer_address[NET_ADDR_TEXT]; /* where the other replicas reach this one; "": nowhere */
     struct buf account_pem; /* this node's public keys of service accounts */
@@ -451,7 +451,7 @@ static void offer_recovery(struct control *c)
 static struct api_backups backups_of(struct control *c)
 {
     return (struct api_backups){
-        .seal = c->has_backup_passphrase ? keys_client_backup : NULL, .ctx = c->keys, .disk = backups_disk(c->backups)};
+        .seal = c->has_backup_passphrase ? keys_client_backup : NULL, .ctx = c->keys, .files = backups_files(c->backups)};
 }
 
 static void start_api(struct control *c)
@@ -462,6 +462,7 @@ static void start_api(struct control *c)
     if (c->restoring.order || !c->store || !(is_member(c) || store_removed(c->store)) || !cluster_record_settle(&c->cluster, c->env, c->store) ||
         c->api || !buf_len(&c->ca_pem))
         return;
+    char api_address[NET_ADDR_TEXT];
     const struct own_api own = own_address_of_api(c->env, c->address);
     struct api_options o = {
         .loop = c->env->loop,
@@ -512,7 +513,7 @@ static void start_api(struct control *c)
         err_set(&err, -rc, "usage history: %s", err_text(rc));
     if (rc == 0 && (rc = restoring_serve(&c->restoring, c->store)) < 0)
         err_set(&err, -rc, "restore in place: %s", err_text(rc));
-    if (rc == 0 && (rc = problem_reports_start(c->api)) < 0)
+    if (rc == 0 && (rc = problem_reports_start(c->api, own_address_for_members(c->env, api_address))) < 0)
         err_set(&err, -rc, "problem reports: %s", err_text(rc));
     if (rc == 0)
         rc = process_watch_new(c->env, c->api, c->store, c->mirror, &c->processes, &err);
@@ -591,6 +592,10 @@ static void look(void *ctx)
         give_up(c, err.code, err.text);
         return;
     }
+    if (is_member(c) || store_removed(c->store)) {
+        join_member_finish(c->join);
+        mem_wipe(c->token, sizeof c->token);
+    }
     advance(c);
     if (c->standby && c->cluster.settled && !c->ready && store_leader(c->store) && !store_leading(c->store))
         ready(c);
@@ -602,12 +607,6 @@ static void look(void *ctx)
 }
 
 /* ---- joining ---- */
-
-static void joined(void *ctx)
-{
-    struct control *c = ctx;
-    mem_wipe(c->token, sizeof c->token);
-}
 
 static int read_token(struct control *c, struct err *err)
 {
@@ -641,9 +640,7 @@ static int start_join(struct control *c, struct err *err)
                                     .id = store_id(c->store),
                                     .dir_fd = c->dir_fd,
                                     .address = c->peer_address,
-                                    .token = str_of(c->token),
-                                    .done = joined,
-                                    .ctx = c};
+                                    .token = str_of(c->token)};
     rc = join_member_new(&o, &c->join);
     return rc < 0 ? err_set(err, -rc, "joining: %s", err_text(rc)) : 0;
 }

@@ -11,12 +11,11 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import empty_image
-import replicas_test
 from backup import Backup
 from backup_test import PASSPHRASE, configured, fetch, restore_to_image, same_state, save
 from control import Control, expect, run
 from steps import Skip
-from waiting import DEADLINE, STABLE_LEADER, until
+from waiting import DEADLINE, until
 
 PATH = "/apis/machine.keelson.dev/v1alpha1/backups"
 
@@ -227,27 +226,6 @@ def the_files_go_with_their_object(c):
     expect(files(c, "once") and files(c, "later"), "others' files are gone too")
 
 
-def every_control_plane_node_has_a_copy(c):
-    nodes = replicas_test.Nodes(STABLE_LEADER)
-    try:
-        a = nodes.add("a")
-        a.start()
-        a.api.create(replicas_test.SECRET)
-        b = nodes.join("b")
-        until(lambda: replicas_test.role(a, "b") == "Voter", what="b votes")
-        create(b, "both")
-        name = ready(a, "both")["files"][0]["name"]
-        until(lambda: files(a) == files(b) == [name], what="both have it")
-        for n in (a, b):
-            expect(b"/core/secrets/kube-system/bootstrap-token-abcdef" in Backup(fetch(n, f"{PATH}/both/content")).values, f"{n.name}'s copy")
-        leader = replicas_test.leader(a)
-        expect(status(b, "both")["node"] == leader, f"the status is not of the leader, {leader}")
-    finally:
-        nodes.stop()
-        for n in nodes.all.values():
-            n.discard()
-
-
 if __name__ == "__main__":
     c = Control()
     c.start()
@@ -256,5 +234,4 @@ if __name__ == "__main__":
         on_schedule_the_newest_are_kept, a_restart_neither_loses_nor_repeats,
         a_file_with_a_future_date_does_not_stop_the_schedule,
         without_a_passphrase_it_says_what_to_do, a_schedule_that_cannot_work_says_so_before_it_is_due, the_files_go_with_their_object,
-        the_default_is_as_protected_as_the_store, the_default_stays_deleted, files_stay_within_their_share_of_a_small_disk,
-        every_control_plane_node_has_a_copy)])
+        the_default_is_as_protected_as_the_store, the_default_stays_deleted, files_stay_within_their_share_of_a_small_disk)])

@@ -132,6 +132,12 @@ def a_second_control_plane_sees_the_same(w):
     expect(w.leader() == "a", f"the first one leads: {w.leader()}")
 
 
+def both_hold_a_backup(w):
+    w.b.api.create(thing("Backup", "both", "machine.keelson.dev/v1alpha1", spec={"plain": True}))
+    until(lambda: w.b.api.get("backup", "both")["status"], lambda s: s["phase"] == "Ready" and len(s["files"][0]["holders"]) == 2)
+    w.b.api.delete("backup", "both")
+
+
 def health_at_one_shows_the_problems_of_the_other(w):
     def health():
         return subprocess.run([KEELSON, "health", "--kubeconfig", os.path.join(w.b.data, "admin.kubeconfig")], capture_output=True, text=True).stdout
@@ -229,6 +235,7 @@ def what_is_wrong_is_said(w):
 STEPS = [
     ("kubectl works on it, and etcdctl shows the keys", kubectl_works_and_etcdctl_shows_it),
     ("a second control plane sees the same, and one leads", a_second_control_plane_sees_the_same),
+    ("both hold a backup", both_hold_a_backup),
     ("health at one control plane shows the problems of the other", health_at_one_shows_the_problems_of_the_other),
     ("another leads when the leader dies or stops", another_leads_when_the_leader_dies),
     ("writes go on when etcd's leader dies, and none is lost", writes_go_on_without_one_member),

@@ -250,12 +250,11 @@ def the_member_that_was_off_follows(h: Site) -> None:
     h.start("node3")
     same(mark(h, "node3"), "backup")
     same(mark(h), "backup")
-    # Once it has written a later Backup, it has also looked at the earlier one.
     h.api().apply(thing("Backup", "newer", MACHINE, spec={"plain": True}))
     until(lambda: list(Path(h.host("node3").data, "store/backups").glob("newer-*.backup")))
-    status, _, text = h.api("node3").request("GET", f"/apis/{MACHINE}/backups/{h.undo}/content")
-    same(status, 503)
-    expect(re.search(rb"but on node ..node[12]", text), text.decode())
+    path = f"/apis/{MACHINE}/backups/{h.undo}/content?local=true"
+    copy = until(lambda: h.api("node3").request("GET", path), lambda response: response[0] == 200)[2]
+    until(lambda: h.api().request("GET", path)[2] == copy)
 
 
 def no_volume_is_deleted(h: Site) -> None:

@@ -325,6 +325,11 @@ bool join_member_is_ignored(const struct start_join *join, int dir_fd, struct st
     return false;
 }
 
+void join_member_finish(struct join_member *j)
+{
+    (void)j;
+}
+
 void join_member_free(struct join_member *j)
 {
     (void)j;
@@ -363,7 +368,7 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
     return 0;
 }
 
-struct disk *backups_disk(struct backups *b)
+const struct api_backup_files *backups_files(struct backups *b)
 {
     (void)b;
     return NULL;

@@ -63,13 +63,13 @@ static void reading_needs_a_role(void **state)
 static void only_changes_are_stored_even_above_the_quota(void **state)
 {
     struct fixture *f = *state;
-    assert_int_equal(problem_reports_start(f->api), 0);
+    assert_int_equal(problem_reports_start(f->api, "192.0.2.1:6443"), 0);
     api_problem_set(f->api, "k", API_PROBLEM, "before the restart");
     pass_seconds(f, 4);
     assert_true(stored_has(f, "before the restart"));
     f->node.options.quota_bytes = 1024;
     fixture_restart(f);
-    assert_int_equal(problem_reports_start(f->api), 0);
+    assert_int_equal(problem_reports_start(f->api, "192.0.2.1:6443"), 0);
     pass_seconds(f, 4);
     assert_false(stored_has(f, "before the restart"));
     const int64_t revision = store_revision(f->node.store);

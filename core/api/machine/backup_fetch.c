@@ -1,0 +1,161 @@
+/* See backup_fetch.h. */
+#include "api/machine/backup_fetch.h"
+
+#include "api/about/problem_reports.h"
+#include "api/machine/backups.h"
+#include "api/machine/machine.h"
+#include "api/server.h"
+#include "link/cluster_net.h"
+#include "wire/http/url_client.h"
+#include "wire/url.h"
+
+enum {
+    CONNECT_MS = 5000,
+    RESPONSE_MS = 10000,
+    VERIFIED_BYTES_PER_MS = 10000, /* a holder reads the whole file before it responds */
+};
+
+struct backup_fetch {
+    struct api *api;
+    const struct backup_fetch_handlers *handlers;
+    void *ctx;
+    struct arena arena;
+    const char *target;
+    int64_t response_ms;
+    struct json *members; /* those that are left to try; the first is being tried */
+    struct url_tls *tls;
+    struct url_request *request;
+    bool receiving;
+};
+
+static int request_next(struct backup_fetch *f, struct err *err);
+
+static void on_head(void *ctx, const struct http_head *head, const struct url_result *result)
+{
+    struct backup_fetch *f = ctx;
+    (void)head;
+    f->receiving = result->status == 200;
+}
+
+static void on_body(void *ctx, struct str bytes)
+{
+    struct backup_fetch *f = ctx;
+    if (f->receiving)
+        f->handlers->data(f->ctx, bytes);
+}
+
+static void on_end(void *ctx, const struct url_result *result)
+{
+    struct backup_fetch *f = ctx;
+    struct err err = {0};
+    int rc = 0;
+    f->request = NULL;
+    if (result->rc < 0 || !f->receiving)
+        rc = err_set(&err, E_UNAVAILABLE, "cannot download it from the API of node %s: %s",
+                     json_path_cstr(json_first(f->members), "name"), result->message);
+    json_remove_at(f->members, 0);
+    if (f->receiving || !json_count(f->members) || (rc = request_next(f, &err)) < 0)
+        f->handlers->end(f->ctx, rc, &err);
+}
+
+static int request_next(struct backup_fetch *f, struct err *err)
+{
+    const char *url =
+        arena_printf(&f->arena, "https://%s/", json_path_cstr(json_first(f->members), "address"));
+    if (!url)
+        return err_set(err, E_NOMEM, "out of memory");
+    const struct url_request_options o = {.url = str_of(url),
+                                          .target = f->target,
+                                          .tls = f->tls,
+                                          .server_name = CLUSTER_API_NAME,
+                                          .direct = true,
+                                          .connect_ms = CONNECT_MS,
+                                          .response_ms = f->response_ms,
+                                          .on_head = on_head,
+                                          .on_body = on_body,
+                                          .end = on_end,
+                                          .ctx = f};
+    return url_request_start(f->api->http, &o, &f->request, err);
+}
+
+/* Before stored format 4 no holders are recorded, so any member may be one. */
+static bool may_hold(const struct json *file, struct str member)
+{
+    for (const struct json *h = json_first(json_get(file, "holders")); h; h = h->next)
+        if (str_eq(json_str(h), member))
+            return true;
+    return !json_get(file, "sha256");
+}
+
+static void select_members(struct backup_fetch *f, const struct json *file)
+{
+    f->members = json_new(&f->arena, JSON_ARRAY);
+    for (const struct json *m = json_first(problem_reports_members(f->api, &f->arena)); m;
+         m = m->next) {
+        const struct str name = json_path_str(m, "name");
+        if (!str_is(name, f->api->node_name) && json_path_bool(m, "running", false) &&
+            json_path_str(m, "address").n && may_hold(file, name))
+            json_append(&f->arena, f->members, json_clone(&f->arena, m));
+    }
+}
+
+static int prepare(struct backup_fetch *f, struct str backup, const struct json *file,
+                   struct err *err)
+{
+    const struct api_backup_files *files = f->api->backups.files;
+    CLEANUP_BUF struct buf target;
+    buf_init(&target, LIMIT_HEADER_BYTES);
+    buf_printf(&target,
+               "/apis/" MACHINE_GROUP "/v1alpha1/backups/" STR_FMT
+               "/content?plain=true&local=true&file=",
+               STR_ARG(backup));
+    url_encode(&target, json_path_str(file, "name"));
+    f->target = arena_strdup(&f->arena, buf_cstr(&target));
+    const int64_t size_bytes = json_path_i64(file, "sizeBytes", 0);
+    f->response_ms = RESPONSE_MS + (size_bytes > 0 ? size_bytes / VERIFIED_BYTES_PER_MS : 0);
+    select_members(f, file);
+    if (target.failed || f->arena.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (!json_count(f->members))
+        return err_set(err, E_UNAVAILABLE,
+                       "no running control plane node of this release has the file: the Backup's "
+                       "status says which node to start, or to download it from");
+    if (!files || !files->cert_pem.n || !f->api->http)
+        return err_set(err, E_UNAVAILABLE, "this node has no certificate to download it with yet");
+    const struct url_tls_options tls = {
+        .ca_pem = files->ca_pem, .cert_chain_pem = files->cert_pem, .key_pem = files->key_pem};
+    return url_tls_new(f->api->http, &tls, &f->tls, err);
+}
+
+int backup_fetch_start(struct api *api, struct str backup, const struct json *file,
+                       const struct backup_fetch_handlers *h, void *ctx,
+                       struct backup_fetch **ret_fetch, struct err *err)
+{
+    struct backup_fetch *f = mem_alloc(sizeof *f);
+    if (!f)
+        return err_set(err, E_NOMEM, "out of memory");
+    *f = (struct backup_fetch){.api = api, .handlers = h, .ctx = ctx};
+    arena_init(&f->arena, LIMIT_REQUEST_ARENA);
+    int rc = prepare(f, backup, file, err);
+    if (rc < 0 || (rc = request_next(f, err)) < 0)
+        backup_fetch_free(f);
+    else
+        *ret_fetch = f;
+    return rc;
+}
+
+void backup_fetch_pause(struct backup_fetch *f, bool paused)
+{
+    if (f->request)
+        url_request_pause(f->request, paused);
+}
+
+void backup_fetch_free(struct backup_fetch *f)
+{
+    if (!f)
+        return;
+    url_request_cancel(f->request);
+    url_tls_free(f->tls);
+    arena_done(&f->arena);
+    mem_free(f);
+}
