@@ -205,6 +205,26 @@ static int check_time(struct check *c, const struct where *w, struct json *j, bo
     return str_is(j->string, text) ? 0 : become_string(c, j, text);
 }
 
+/* Go also decodes a list of numbers into bytes. */
+static int check_byte_list(struct check *c, const struct where *w, struct json *j)
+{
+    CLEANUP_FREE unsigned char *plain = mem_alloc(json_count(j) + 1);
+    char *text = arena_alloc(c->arena, base64_encoded_size(json_count(j)) + 1);
+    size_t n = 0;
+    if (!plain || !text)
+        return fail_memory(c);
+    for (const struct json *e = json_first(j); e; e = e->next) {
+        if (e->type != JSON_INT || e->i64 < 0 || e->i64 > UINT8_MAX)
+            return fail_type(c, w, j, false);
+        plain[n++] = (unsigned char)e->i64;
+    }
+    n = base64_encode(text, plain, n);
+    text[n] = '\0';
+    j->type = JSON_STRING;
+    j->string = str_make(text, n);
+    return 0;
+}
+
 /* Line breaks within base64 are allowed, as Go's decoder does, and taken out. */
 static int check_bytes(struct check *c, const struct where *w, struct json *j)
 {
@@ -267,7 +287,7 @@ static int check_value(struct check *c, const struct where *w, struct json *j)
             return fail_type(c, w, j, false);
         return check_struct(c, schema_field_type(w->field), j, w->frame);
     case SCHEMA_BYTES:
-        return check_bytes(c, w, j);
+        return j->type == JSON_ARRAY ? check_byte_list(c, w, j) : check_bytes(c, w, j);
     case SCHEMA_INT32:
     case SCHEMA_INT64:
         return check_integer(c, w, j, w->field->shape == SCHEMA_INT32);

@@ -14,8 +14,8 @@ FORMATS = {"date-time": ["2020-01-01T00:00:00Z", "2020-02-02T02:00:00+01:00"], "
 TEXTS = ["a", "b", "c", "Ab", "a.test", "a.test/a", "/a", "1", "10s", "50%", "1Gi", "192.0.2.1", "https://a.test/"]
 ODD: list = [None, None, None, "", "", 0, -1, 2 ** 31, 1.0, 1.5, True, "1", "é <&>", "x" * 300, [], {}]
 NEVER = {"globalDefault"}  # it would affect concurrent scenarios
-SERVICE_CHOICES = {**dict.fromkeys(("nodePort", "healthCheckNodePort"), NODE_PORTS * 3 + [0, 80]),
-                   **dict.fromkeys(("clusterIP", "clusterIPs"), CLUSTER_IPS * 2 + ["None", "192.0.2.1"])}
+PORTS, ADDRESSES = NODE_PORTS * 3 + [0, 80], CLUSTER_IPS * 2 + ["None", "192.0.2.1"]
+SERVICE_CHOICES = {"nodePort": PORTS, "healthCheckNodePort": PORTS, "clusterIP": ADDRESSES, "clusterIPs": ADDRESSES}
 
 
 def fits(pattern, text):

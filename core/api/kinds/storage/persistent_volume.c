@@ -179,9 +179,9 @@ static void check_attributes_class(struct write *w, const struct field *f, const
                       *was = json_path(w->old, "spec.volumeAttributesClassName");
     const struct field *at = FIELD(f, "volumeAttributesClassName");
     bool csi = !json_absent(json_get(spec, "csi"));
-    if (json_absent(is) && json_str(was).n && csi)
+    if (json_absent(is) && json_str(was).n && json_path(w->old, "spec.csi"))
         field_forbidden(&w->errors, at, "update from non-nil value to nil is forbidden");
-    if (json_absent(is) || json_equal(is, was))
+    if (json_absent(is) || (json_equal(is, was) && (csi || !json_path(w->old, "spec.csi"))))
         return;
     if (!json_str(is).n)
         field_required(&w->errors, at, "an empty string is disallowed");

@@ -2,6 +2,7 @@
 #include "api/kinds/workloads/job.h"
 
 #include "api/kinds/pods/pod_rules.h"
+#include "codec/json_lazy.h"
 #include "codec/names.h"
 
 enum {
@@ -21,7 +22,14 @@ static void take_labels(struct write *w)
     const struct json *labels = json_path(w->object, "spec.template.metadata.labels");
     struct json *meta = json_object_at(w->a, w->object, "metadata");
     if (json_count(labels) && !json_count(json_get(meta, "labels")))
-        json_set(w->a, meta, "labels", json_clone(w->a, labels));
+        json_set(w->a, meta, "labels", json_clone_nodes(w->a, labels));
+}
+
+/* Labels from take_labels share their strings with the template's, unlike those that a client sent. */
+static bool has_taken_labels(const struct json *job)
+{
+    const struct json *own = json_path(job, "metadata.labels"), *pods = json_path(job, "spec.template.metadata.labels");
+    return json_count(own) && json_equal(own, pods) && json_first(own)->key.p == json_first(pods)->key.p;
 }
 
 static void set_defaults(struct write *w)
@@ -42,8 +50,7 @@ static void set_defaults(struct write *w)
                 json_set_cstr(a, c, "status", "True");
     set_missing(a, spec, "podReplacementPolicy",
                 json_absent(json_get(spec, "podFailurePolicy")) ? "TerminatingOrFailed" : "Failed");
-    if (!w->is_create)
-        take_labels(w);
+    take_labels(w);
 }
 
 static const char *const own_labels[] = {"controller-uid", "job-name",
@@ -56,10 +63,10 @@ static void prepare_create(struct write *w)
     struct arena *a = w->a;
     struct json *spec = json_get(w->object, "spec");
     const char *uid = json_path_cstr(w->object, "metadata.uid");
-    if (json_path_bool(spec, "manualSelector", false)) {
-        take_labels(w);
+    if (json_path_bool(spec, "manualSelector", false))
         return;
-    }
+    if (has_taken_labels(w->object)) /* they include the generated ones */
+        json_remove(json_get(w->object, "metadata"), "labels");
     struct json *meta = json_object_at(a, json_object_at(a, spec, "template"), "metadata");
     struct json *labels = json_object_at(a, meta, "labels");
     for (size_t i = 0; i < 4; i++)
