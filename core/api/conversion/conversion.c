@@ -2,6 +2,7 @@
 #include "api/conversion/conversion_cache.h"
 #include "api/crd/node.h"
 #include "api/crd/schema_cache.h"
+#include "api/crd/stages.h"
 #include "api/status.h"
 #include "codec/json_lazy.h"
 
@@ -10,15 +11,6 @@ static void set_type(struct arena *a, struct json *object, const struct schema_r
     json_set_cstr(a, object, "kind", schema_resource_kind(res));
     json_set_cstr(a, object, "apiVersion",
                   group_version(a, schema_resource_group(res), schema_resource_version(res)));
-}
-
-void conversion_prune(struct arena *a, const struct crd_version *v, struct json *object)
-{
-    const struct crd_node *root = schema_cache_get(v, a);
-    if (!root || v->crd->preserves_unknown)
-        return;
-    crd_prune(a, root, object, NULL);
-    crd_drop_nulls(root, object);
 }
 
 /* ---- stored objects ---- */
@@ -63,7 +55,7 @@ int conversion_apply_schemas(struct arena *a, const struct crd_version *to, stru
     const struct crd_node *root = from && !to->crd->webhook ? schema_cache_get(from, a) : NULL;
     if (root)
         crd_default(a, root, object);
-    conversion_prune(a, to, object);
+    crd_prune_version(a, to, object);
     return a->failed ? -E_NOMEM : 0;
 }
 

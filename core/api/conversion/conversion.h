@@ -67,8 +67,6 @@ int conversion_find(const struct crd_version *to, struct str stored, struct str 
 /* For the tree of that result: it has the defaults of the stored version, and only the fields of `to`. */
 int conversion_apply_schemas(struct arena *a, const struct crd_version *to, struct str stored,
                              struct json *object) MUST_CHECK;
-/* Removes unknown fields, and nulls that the version does not allow. The arena may fail. */
-void conversion_prune(struct arena *a, const struct crd_version *v, struct json *object);
 
 /* ---- the webhook of a definition ---- */
 struct conversion_hook {

@@ -1,7 +1,6 @@
 /* See stages.h. */
 #include "api/crd/stages.h"
 
-#include "api/conversion/conversion.h"
 #include "api/crd/error_set.h"
 #include "api/crd/extensions.h"
 #include "api/crd/schema_cache.h"
@@ -86,6 +85,15 @@ int crd_default_mutated(struct arena *a, const struct crd_version *v, struct jso
     return a->failed ? -E_NOMEM : rc;
 }
 
+void crd_prune_version(struct arena *a, const struct crd_version *v, struct json *object)
+{
+    const struct crd_node *root = schema_cache_get(v, a);
+    if (!root || v->crd->preserves_unknown)
+        return;
+    crd_prune(a, root, object, NULL);
+    crd_drop_nulls(root, object);
+}
+
 /* Both are pruned copies of one value, so their lists have the same lengths. */
 static void add_missing(struct arena *a, struct json *to, const struct json *from)
 {
@@ -110,9 +118,9 @@ void crd_prune_for_storage(struct arena *a, const struct crd_version *v, struct 
     /* With the strategy None, the fields of both versions are stored. */
     CLEANUP_ARENA struct arena scratch = {.cap_bytes = a->cap_bytes};
     struct json *stored = v->crd->webhook ? NULL : json_clone_nodes(&scratch, object);
-    conversion_prune(a, v, object);
+    crd_prune_version(a, v, object);
     if (stored)
-        conversion_prune(&scratch, &v->crd->versions[v->crd->storage], stored);
+        crd_prune_version(&scratch, &v->crd->versions[v->crd->storage], stored);
     a->failed |= scratch.failed;
     if (stored && !a->failed)
         add_missing(a, object, stored);

@@ -17,6 +17,8 @@ int crd_prepare_write(struct write *w);
 /* 2 for a mutation in the version v. Errors as for schema_check, if its metadata is mistyped. */
 int crd_default_mutated(struct arena *a, const struct crd_version *v, struct json *object,
                         struct err *err) MUST_CHECK;
+/* Removes unknown fields, and nulls that the version does not allow. The arena may fail. */
+void crd_prune_version(struct arena *a, const struct crd_version *v, struct json *object);
 /* 4. The arena may fail. */
 void crd_prune_for_storage(struct arena *a, const struct crd_version *v, struct json *object);
 /* Responds to the write that removes an object's last finalizer, which skips 4. */

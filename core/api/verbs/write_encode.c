@@ -1,6 +1,7 @@
 /* The stored form of a write's object. See write.h. */
 #include "api/conversion/conversion.h"
 #include "api/crd/schema_cache.h"
+#include "api/crd/stages.h"
 #include "api/status.h"
 #include "api/write.h"
 
@@ -21,7 +22,7 @@ static int encode(struct write *w)
     int rc = conversion_object(w->r, &scratch, w->resource, to, w->object, &converted);
     if (rc < 0)
         return rc;
-    conversion_prune(&scratch, crd_of(to), converted);
+    crd_prune_version(&scratch, crd_of(to), converted);
     rc = scratch.failed ? -E_NOMEM : object_encode(&scratch, to, converted, &w->stored);
     return rc < 0 ? rc
                   : conversion_stored(w->r, w->resource, buf_str(&w->stored),
