@@ -378,7 +378,7 @@ TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
 SANITIZED_SIMULATORS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim boot_sim exhaustive) $(BUILD)/aging_sim
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim boot_sim aging_sim world_test exhaustive)
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
@@ -456,23 +456,21 @@ check-planes: $(BUILD)/sim/planes_sim
 	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) UPGRADE=$(UPGRADE) TRACE=$(TRACE) $<
 # Simulated machines (tests/sim/world). They execute sim/keelson, which has a fake runtime.
 objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
-GUEST := $(BUILD)/obj/tests/sim/world/guest.o
-WORLD := $(filter-out $(GUEST),$(call objects_in,world))
-$(patsubst %,$(BUILD)/sim/%,cluster_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
-$(BUILD)/sim/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition
-$(BUILD)/sim/keelson: $(GUEST) $(call objects_in,runtime) $(BUILD)/core_main.a $(below_ship)
+WORLD := $(call objects_in,world)
+$(patsubst %,$(BUILD)/sim/%,cluster_sim aging_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
+$(BUILD)/sim/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition \
+    $(sort $(shell grep -o '__wrap_[a-z0-9_]*' tests/sim/world/guest/curve.c | sed 's/__wrap_/-Wl,--wrap=/'))
+$(BUILD)/sim/keelson: $(call objects_in,world/guest runtime) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
 $(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster runtime/host) $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
 check-cluster: $(BUILD)/sim/cluster_sim
 	@$< seed=$(SEED) seeds=$(SEEDS) trace=$(TRACE) $(CASE)
-$(BUILD)/sim/world_test: $(WORLD) $(call objects_in,world/test runtime/host) $(below_ship) | $(BUILD)/sim/keelson
+$(BUILD)/sim/world_test: $(WORLD) $(call objects_in,world/test) $(below_ship)
 	@$(link_simulator)
-# Whole nodes for 25 years.
-AGING := $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/aging/*.c) tests/sim/world/streams.c)
-$(BUILD)/aging_sim: $(AGING) $(BUILD)/core_main.a $(below_ship)
+$(BUILD)/sim/aging_sim: $(WORLD) $(call objects_in,aging runtime/host) $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
-check-aging: $(BUILD)/aging_sim
+check-aging: $(BUILD)/sim/aging_sim
 	@$< seed=$(SEED) years=$(YEARS) trace=$(TRACE)
 # One machine from power-on. Its models come first, and hide the real definitions.
 $(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition,--wrap=supervisor_init

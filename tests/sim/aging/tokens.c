@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "aging.h"
+#include "base/base64.h"
 #include "client/token_annotation.h"
 #include "codec/jwt.h"
 
@@ -18,7 +19,7 @@ enum {
 
 static struct held {
     enum { UNUSED, REQUESTED, OF_SECRET, OF_POD } kind;
-    char token[TOKEN_BYTES], name[START_NAME]; /* name: of the signer, or of the Secret */
+    char token[TOKEN_BYTES], name[NAME_BYTES]; /* name: of the signer, or of the Secret */
     int64_t issued_s, expires_s;
     bool invalid;
 } held[HELD_MAX];
@@ -26,7 +27,7 @@ static struct held {
 static unsigned serial;
 static int64_t dated_ahead_until_s[HELD_MAX];
 static size_t clock_steps;
-static char annotation[START_NAME];
+static char annotation[NAME_BYTES];
 
 #define EACH_HELD(h) for (struct held *h = held; h < held + HELD_MAX; h++)
 
@@ -40,13 +41,13 @@ static void hold(int kind, const char *name, const char *token, int64_t seconds)
         snprintf(h->token, sizeof h->token, "%s", token);
         return;
     }
-    fail("the simulator holds too many tokens");
+    sim_fail("the simulator holds too many tokens");
 }
 
 static const char *issue(const struct machine *plane, int64_t seconds, const char *more)
 {
-    const char *body = text("{\"spec\":{\"audiences\":[],\"expirationSeconds\":%lld%s}}",
-                            (long long)seconds, more);
+    const char *body = sim_text("{\"spec\":{\"audiences\":[],\"expirationSeconds\":%lld%s}}",
+                                (long long)seconds, more);
     return json_path_cstr(admin_do(plane, "POST", NAMESPACE "/serviceaccounts/default/token", body),
                           "status.token");
 }
@@ -56,7 +57,7 @@ static const char *refusal(const struct machine *plane, const char *token)
 {
     const struct json *review =
         admin_do(plane, "POST", "/apis/authentication.k8s.io/v1/tokenreviews",
-                 text("{\"spec\":{\"token\":\"%s\"}}", token));
+                 sim_text("{\"spec\":{\"token\":\"%s\"}}", token));
     return json_path_bool(review, "status.authenticated", false)
                ? NULL
                : json_path_cstr(review, "status.error");
@@ -65,8 +66,8 @@ static const char *refusal(const struct machine *plane, const char *token)
 static struct str key_id(const char *token)
 {
     struct jwt t;
-    if (jwt_parse(&world.arena, str_of(token), &t, NULL) < 0)
-        fail("a token is malformed");
+    if (jwt_parse(&sim.arena, str_of(token), &t, NULL) < 0)
+        sim_fail("a token is malformed");
     return json_path_str(t.header, "kid");
 }
 
@@ -81,7 +82,7 @@ static bool is_published(const struct json *jwks, const char *token)
 void tokens_issue_long_lived(void)
 {
     const struct machine *plane = any_plane();
-    const int64_t seconds = (int64_t)(below(8) ? 1 + below(4) : 100) * YEAR_S;
+    const int64_t seconds = (int64_t)(sim_below(8) ? 1 + sim_below(4) : 100) * YEAR_S;
     hold(REQUESTED, plane->name, issue(plane, seconds, ""), seconds);
 }
 
@@ -90,9 +91,9 @@ void tokens_issue_long_lived(void)
 static const char *secret_token(const char *name)
 {
     const struct json *secret =
-        admin_do(any_plane(), "GET", text(NAMESPACE "/secrets/%s", name), "");
+        admin_do(any_plane(), "GET", sim_text(NAMESPACE "/secrets/%s", name), "");
     const struct str encoded = json_path_str(secret, "data.token");
-    char *token = arena_zalloc(&world.arena, encoded.n + 4);
+    char *token = arena_zalloc(&sim.arena, encoded.n + 4);
     size_t n;
     return token && base64_decode(token, &n, encoded) == 0 ? token : "";
 }
@@ -102,23 +103,23 @@ static const char *secret_has_trusted_token(void *name)
     const char *token = secret_token(name);
     if (token[0] && is_published(admin_do(any_plane(), "GET", "/openid/v1/jwks", ""), token))
         return refusal(any_plane(), token);
-    return text("the Secret %s has no token of a trusted key", (char *)name);
+    return sim_text("the Secret %s has no token of a trusted key", (char *)name);
 }
 
 static void copy_secret_token(const char *name)
 {
-    await(30, secret_has_trusted_token, (void *)name);
+    task_await(30, secret_has_trusted_token, (void *)name);
     hold(OF_SECRET, name, secret_token(name), 1000 * YEAR_S);
 }
 
 void tokens_issue_secret(void)
 {
-    const char *name = text("token%u", ++serial);
+    const char *name = sim_text("token%u", ++serial);
     admin_do(any_plane(), "POST", NAMESPACE "/secrets",
-             text("{\"metadata\":{\"name\":\"%s\",\"annotations\":{\"kubernetes.io/"
-                  "service-account.name\":\"default\"}},"
-                  "\"type\":\"kubernetes.io/service-account-token\"}",
-                  name));
+             sim_text("{\"metadata\":{\"name\":\"%s\",\"annotations\":{\"kubernetes.io/"
+                      "service-account.name\":\"default\"}},"
+                      "\"type\":\"kubernetes.io/service-account-token\"}",
+                      name));
     copy_secret_token(name);
 }
 
@@ -128,7 +129,7 @@ void tokens_delete_secret(void)
     EACH_HELD (h) {
         if (h->kind != OF_SECRET || h->invalid || cstr_eq(h->name, "token1"))
             continue;
-        admin_do(any_plane(), "DELETE", text(NAMESPACE "/secrets/%s", h->name), "");
+        admin_do(any_plane(), "DELETE", sim_text(NAMESPACE "/secrets/%s", h->name), "");
         h->invalid = true;
         return;
     }
@@ -138,7 +139,7 @@ void tokens_delete_secret(void)
 
 static const char *worker_annotation(void)
 {
-    const char *path = text("/api/v1/nodes/%s", world.machines[PLANES].name);
+    const char *path = sim_text("/api/v1/nodes/%s", machines[PLANES].name);
     return token_annotation_of(admin_do(any_plane(), "GET", path, "")).p;
 }
 
@@ -153,7 +154,8 @@ static void hold_pod_token(const struct machine *plane)
 {
     static const char pod[] = "{\"metadata\":{\"name\":\"pod\"},\"spec\":{\"schedulerName\":"
                               "\"none\",\"containers\":[{\"name\":\"c\",\"image\":\"i\"}]}}";
-    (void)request(admin_at(plane), "POST", NAMESPACE "/pods", pod);
+    if (admin_get(plane, NAMESPACE "/pods/pod").status == 404)
+        admin_do(plane, "POST", NAMESPACE "/pods", pod);
     snprintf(annotation, sizeof annotation, "%s", worker_annotation());
     hold(OF_POD, plane->name,
          issue(plane, 3607,
@@ -164,12 +166,12 @@ static void hold_pod_token(const struct machine *plane)
 /* A pod's token outlives its key's trust only by the grace period. */
 static void check_grace_period(void)
 {
-    await(30, kubelets_are_told, NULL);
+    task_await(30, kubelets_are_told, NULL);
     EACH_HELD (h) {
         if (h->kind == OF_POD && refusal(any_plane(), h->token))
-            fail("a pod's token is refused before the pod could load a new one");
+            sim_fail("a pod's token is refused before the pod could load a new one");
         if (h->kind == REQUESTED && h->invalid && !refusal(any_plane(), h->token))
-            fail("a token of a key that is no longer trusted is accepted");
+            sim_fail("a token of a key that is no longer trusted is accepted");
         h->invalid = h->invalid || h->kind == OF_POD;
     }
 }
@@ -187,7 +189,7 @@ void tokens_after_removal(const struct machine *plane)
     check_grace_period();
     EACH_HELD (h)
         if (h->kind == OF_SECRET && !h->invalid)
-            await(30, secret_has_trusted_token, h->name);
+            task_await(30, secret_has_trusted_token, h->name);
 }
 
 static const char *rotation_has_started(void *path)
@@ -207,19 +209,19 @@ static const char *secret_token_differs(void *ctx)
 void tokens_rotate(bool revoke)
 {
     const struct machine *plane = any_plane();
-    const char *name = text("rotation%u", ++serial), *before = issue(plane, HOUR_S, "");
+    const char *name = sim_text("rotation%u", ++serial), *before = issue(plane, HOUR_S, "");
     bool copied[HELD_MAX] = {false};
     if (revoke)
         hold_pod_token(plane);
     admin_do(plane, "POST", ROTATIONS,
-             text("{\"metadata\":{\"name\":\"%s\"},\"spec\":{\"keys\":[\"ServiceAccount\"],"
-                  "\"revokePrevious\":%s}}",
-                  name, revoke ? "true" : "false"));
-    await(30, rotation_has_started, (void *)text(ROTATIONS "/%s", name));
+             sim_text("{\"metadata\":{\"name\":\"%s\"},\"spec\":{\"keys\":[\"ServiceAccount\"],"
+                      "\"revokePrevious\":%s}}",
+                      name, revoke ? "true" : "false"));
+    task_await(30, rotation_has_started, (void *)sim_text(ROTATIONS "/%s", name));
     if (str_eq(key_id(before), key_id(issue(plane, HOUR_S, ""))))
-        fail("%s signs with its previous key after a rotation", plane->name);
+        sim_fail("%s signs with its previous key after a rotation", plane->name);
     if (!refusal(plane, before) == revoke)
-        fail("a rotation %s the previous key", revoke ? "does not revoke" : "revokes");
+        sim_fail("a rotation %s the previous key", revoke ? "does not revoke" : "revokes");
     if (!revoke)
         return;
     EACH_HELD (h) {
@@ -227,11 +229,11 @@ void tokens_rotate(bool revoke)
         h->invalid = h->invalid || h->kind != OF_POD;
     }
     check_grace_period();
-    run_for(SECOND);
+    task_sleep(SECOND);
     EACH_HELD (h)
         if (copied[h - held]) {
-            await(30, secret_token_differs, h);
-            copy_secret_token(text("%s", h->name));
+            task_await(30, secret_token_differs, h);
+            copy_secret_token(sim_text("%s", h->name));
         }
 }
 
@@ -239,22 +241,22 @@ void tokens_rotate(bool revoke)
 void tokens_check_at_lagging_member(void)
 {
     const struct machine *leader = NULL, *lagging = NULL;
-    const char *name = text("account%u", ++serial);
-    for (const struct machine *m = world.machines; m < world.machines + PLANES; m++)
-        *(store_leading(m->store) ? &leader : &lagging) = m;
+    const char *name = sim_text("account%u", ++serial);
+    for (const struct machine *m = machines; m < machines + PLANES; m++)
+        *(plane_leads(m) ? &leader : &lagging) = m;
     if (!leader)
         return;
-    streams_cut(world.streams, leader->host, lagging->host, true);
+    world_cut(leader->host, lagging->host, true);
     admin_do(leader, "POST", NAMESPACE "/serviceaccounts",
-             text("{\"metadata\":{\"name\":\"%s\"}}", name));
-    const char *token =
-        json_path_cstr(admin_do(leader, "POST", text(NAMESPACE "/serviceaccounts/%s/token", name),
-                                "{\"spec\":{\"audiences\":[]}}"),
-                       "status.token");
-    streams_cut(world.streams, leader->host, lagging->host, false); /* the delay is up to 1 s */
+             sim_text("{\"metadata\":{\"name\":\"%s\"}}", name));
+    const char *token = json_path_cstr(
+        admin_do(leader, "POST", sim_text(NAMESPACE "/serviceaccounts/%s/token", name),
+                 "{\"spec\":{\"audiences\":[]}}"),
+        "status.token");
+    world_cut(leader->host, lagging->host, false); /* the delay is up to 1 s */
     const int status = bearer_get(lagging, token, "/api");
     if (status != 200)
-        fail("%s, which lags, responds to a new token with %d", lagging->name, status);
+        sim_fail("%s, which lags, responds to a new token with %d", lagging->name, status);
 }
 
 /* ---- each round ---- */
@@ -267,11 +269,11 @@ void tokens_clock_was_ahead(int64_t by_s)
 static void check_fresh(const struct machine *signer)
 {
     const char *token = issue(signer, HOUR_S, ""), *why;
-    for (const struct machine *m = world.machines; m < world.machines + PLANES; m++)
+    for (const struct machine *m = machines; m < machines + PLANES; m++)
         if (m->on && (why = refusal(m, token)))
-            fail("%s refuses a fresh token of %s: %s", m->name, signer->name, why);
+            sim_fail("%s refuses a fresh token of %s: %s", m->name, signer->name, why);
     if (!is_published(admin_do(any_plane(), "GET", "/openid/v1/jwks", ""), token))
-        fail("the key of %s is not in the JWKS", signer->name);
+        sim_fail("the key of %s is not in the JWKS", signer->name);
 }
 
 static void check_held(const struct machine *plane, struct held *h)
@@ -281,9 +283,9 @@ static void check_held(const struct machine *plane, struct held *h)
         return;
     const char *why = refusal(plane, h->token);
     if (valid == (why != NULL))
-        fail("%s %s a token of %s that is %lld days old: %s", plane->name,
-             valid ? "refuses" : "accepts", h->name, (long long)((now_s() - h->issued_s) / DAY_S),
-             why ? why : "it must be invalid");
+        sim_fail("%s %s a token of %s that is %lld days old: %s", plane->name,
+                 valid ? "refuses" : "accepts", h->name,
+                 (long long)((now_s() - h->issued_s) / DAY_S), why ? why : "it must be invalid");
     if (!valid)
         h->kind = UNUSED;
 }
@@ -292,7 +294,7 @@ size_t tokens_check(void)
 {
     const struct machine *plane = any_plane();
     size_t allowed = ROUTINE_KEYS_MAX;
-    for (const struct machine *m = world.machines; m < world.machines + PLANES; m++)
+    for (const struct machine *m = machines; m < machines + PLANES; m++)
         if (m->on)
             check_fresh(m);
     EACH_HELD (h) {
@@ -305,6 +307,6 @@ size_t tokens_check(void)
     const size_t count =
         json_count(json_get(admin_do(plane, "GET", "/openid/v1/jwks", ""), "keys"));
     if (count > allowed)
-        fail("there are %zu service account keys, and only %zu can be needed", count, allowed);
+        sim_fail("there are %zu service account keys, and only %zu can be needed", count, allowed);
     return count;
 }

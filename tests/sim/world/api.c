@@ -1,7 +1,6 @@
 /* See api.h. One task runs the event loop of all clients. */
 #include "api.h"
 
-#include "cli/kubeconfig.h"
 #include "client/https.h"
 #include "kernel.h"
 
@@ -77,18 +76,35 @@ static struct loop *shared_loop(void)
     return loop;
 }
 
+void world_serve(uint16_t port, struct http_server_options options)
+{
+    struct http_server *server;
+    options.loop = shared_loop();
+    options.net = streams_net(kernel.streams, WORKSTATION);
+    options.listen_fd = streams_listen(kernel.streams, WORKSTATION, port);
+    if (http_server_new(&options, &server) < 0)
+        sim_fail("cannot serve port %u", port);
+}
+
 /* ---- clients ---- */
 
-static struct tls_context *tls_of(struct str kubeconfig, bool with_certificate)
+struct kubeconfig world_kubeconfig(struct str text)
 {
     struct json *merged = json_new(&sim.arena, JSON_OBJECT);
     struct kubeconfig k;
-    struct tls_context *tls;
     struct err err = {0};
     const char *paths[3];
-    if (kubeconfig_merge(&sim.arena, merged, "kubeconfig", kubeconfig, &err) < 0 ||
+    if (kubeconfig_merge(&sim.arena, merged, "kubeconfig", text, &err) < 0 ||
         kubeconfig_select(&sim.arena, merged, &(struct kubeconfig_flags){0}, &k, paths, &err) < 0)
         sim_fail("the scenario's kubeconfig: %s", err.text);
+    return k;
+}
+
+static struct tls_context *tls_of(struct str kubeconfig, bool with_certificate)
+{
+    const struct kubeconfig k = world_kubeconfig(kubeconfig);
+    struct tls_context *tls;
+    struct err err = {0};
     const struct tls_config config = {.library = TLS_OPENSSL,
                                       .trust_pem = k.ca_pem,
                                       .cert_chain_pem = with_certificate ? k.cert_pem : STR(""),

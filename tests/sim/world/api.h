@@ -2,7 +2,9 @@
 #ifndef TESTS_SIM_WORLD_API_H
 #define TESTS_SIM_WORLD_API_H
 
+#include "cli/kubeconfig.h"
 #include "client/client.h"
+#include "wire/http/http_server.h"
 #include "world.h"
 
 enum { API_PORT = 6443 };
@@ -30,5 +32,9 @@ struct response world_send(struct world_api *api, const struct client_request *r
  * `event` must not block, and its object is valid during the call. Returns the HTTP status. */
 int world_watch(struct world_api *api, const char *path, int seconds,
                 bool (*event)(void *ctx, const char *type, const struct json *object), void *ctx);
+
+struct kubeconfig world_kubeconfig(struct str text);
+/* Serves HTTP on WORKSTATION until the run ends, and sets the options' loop and socket. */
+void world_serve(uint16_t port, struct http_server_options options);
 
 #endif

@@ -129,7 +129,7 @@ static unsigned socket_events(struct file *f)
 
 static long check_connected(struct socket *s)
 {
-    if (s->state == CONNECTING)
+    if (s->state == CONNECTING || (s->state == CONNECTED && timeout_at(s) <= sim.now_ns))
         socket_events(&s->file);
     if (s->state == FAILED)
         return -s->error;

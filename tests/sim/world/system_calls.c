@@ -89,8 +89,8 @@ long system_call(long number, const union argument *a)
     const long record[] = {sim.now_ns, number, number == SYS_WORLD_CALL ? 0 : result};
     sim_digest(record, sizeof record);
     if (sim.trace > 1 && number != SYS_clock_gettime)
-        sim_trace("%s %s[%d] %s(%#lx, %#lx, %#lx) = %ld, digest %016lx", caller()->machine->host_name,
-                  caller()->name, kernel.current->id, syscall_name((int)number), a[0].n, a[1].n,
-                  a[2].n, record[2], sim.digest);
+        sim_trace("%s %s[%d] %s(%#lx, %#lx, %#lx) = %ld, digest %016lx",
+                  caller()->machine->host_name, caller()->name, kernel.current->id,
+                  syscall_name((int)number), a[0].n, a[1].n, a[2].n, record[2], sim.digest);
     return result;
 }

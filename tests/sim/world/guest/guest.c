@@ -1,6 +1,6 @@
 /* See guest.h. This also replaces what would differ between two runs of a seed, and musl's most
  * frequent system calls, which then need no trap. */
-#include "guest.h"
+#include "tests/sim/world/guest.h"
 
 #include <bearssl.h>
 #include <stdbool.h>
