@@ -55,7 +55,7 @@ UNIT_LIB := $(filter-out $(UNIT),$(call find_c,tests/unit)) # helpers beside the
 WHOLE := $(call find_c,tests/golden tests/fault,-name '*_test.c')
 FUZZ := $(call find_c,tests/fuzz,-name '*_fuzz.c')
 BENCH := $(call find_c,tests/bench,-name '*_bench.c')
-SIM := $(wildcard tests/sim/store/*.c) $(patsubst %,tests/sim/%.c,world/streams peer_tls partition) tests/unit/store/sim_disk.c
+SIM := $(wildcard tests/sim/store/*.c) $(patsubst %,tests/sim/%.c,world/simulation world/streams peer_tls partition) tests/unit/store/sim_disk.c
 find_scripts = $(sort $(shell find $(wildcard $(1)) /dev/null -type f \
     \( -name '*_$(2)' -o -name '*_$(2).sh' -o -name '*_$(2).py' \)))
 SCRIPTS = $(call find_scripts,$(1:%=tests/%),test)
@@ -442,7 +442,7 @@ $(BUILD)/sim/store_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
 check-sim: $(BUILD)/sim/store_sim
 	@SEED=$(SEED) TRACE=$(TRACE) $<
 # Whole control planes, with what the role control asks of others answered by the simulation.
-PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,world/streams peer_tls partition) \
+PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,world/simulation world/streams peer_tls partition) \
     tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c \
     kernel-glue/abi/path_walk.c kernel-glue/abi/process_usage.c
 PLANES_CORE := $(patsubst %,core_%,$(filter-out ingress node proxy dns lease oci,$(FOLDERS)))
@@ -474,7 +474,7 @@ check-aging: $(BUILD)/sim/aging_sim
 	@$< seed=$(SEED) years=$(YEARS) trace=$(TRACE)
 # One machine from power-on. Its models come first, and hide the real definitions.
 $(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition,--wrap=supervisor_init
-$(BUILD)/sim/boot_sim: $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard tests/sim/boot/*.c)) $(below_ship)
+$(BUILD)/sim/boot_sim: $(call objects_in,boot) $(BUILD)/obj/tests/sim/world/simulation.o $(below_ship)
 	@$(link_simulator)
 check-boot: $(BUILD)/sim/boot_sim
 	@$< case=$(CASE) quick=$(QUICK) seed=$(SEED) trace=$(TRACE)

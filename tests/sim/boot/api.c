@@ -67,7 +67,7 @@ static void store(struct str *object, struct json *root)
     trace("API: %s", root ? object->p : "deleted");
     LIST_EACH (watch, &api.watches, link) {
         loop_timer_set(api.client.loop, &watch->timer, LATENCY_MS);
-        api.process->wake_ms = world.now_ms;
+        api.process->wake_ms = now_ms();
     }
 }
 

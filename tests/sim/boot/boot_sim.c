@@ -40,7 +40,6 @@ static const unsigned faults_at[] = {
 };
 
 static struct {
-    bool tracing;
     int seed, point;
     enum fault fault;
     char place[200];
@@ -51,11 +50,11 @@ static struct {
         enum point kind;
         int boot;
     } points[POINTS_MAX];
-} sim;
+} plan;
 
 static void print_line(const char *fmt, va_list ap)
 {
-    printf("# %8.3f %-22s ", (double)world.now_ms / 1000, current ? current->name : "");
+    printf("# %8.3f %-22s ", (double)now_ms() / 1000, current ? current->name : "");
     vprintf(fmt, ap);
     putchar('\n');
 }
@@ -64,7 +63,7 @@ void trace(const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
-    if (sim.tracing)
+    if (sim.trace)
         print_line(fmt, ap);
     va_end(ap);
 }
@@ -73,7 +72,7 @@ void log_write(enum log_level level, const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
-    if (sim.tracing && level < LOG_DEBUG)
+    if (sim.trace && level < LOG_DEBUG)
         print_line(fmt, ap);
     va_end(ap);
 }
@@ -85,9 +84,9 @@ void fail(const char *fmt, ...)
     printf("not ok %s: ", scenario->name);
     vprintf(fmt, ap);
     va_end(ap);
-    printf("\n# make check-boot CASE=%s:%d:%s SEED=%d TRACE=1 # %s\n", scenario->name, sim.point,
-           fault_names[sim.fault], sim.seed, world.fault ? sim.place : "no fault");
-    longjmp(sim.power, FAILED);
+    printf("\n# make check-boot CASE=%s:%d:%s SEED=%d TRACE=1 # %s\n", scenario->name, plan.point,
+           fault_names[plan.fault], plan.seed, world.fault ? plan.place : "no fault");
+    longjmp(plan.power, FAILED);
 }
 
 void assert_failed(const char *file, int line, const char *expr)
@@ -99,13 +98,13 @@ void power_cycle(enum fault loss)
 {
     for (int i = 0; i < DISK_COUNT; i++)
         disk_power_cut(&world.disks[i], loss);
-    longjmp(sim.power, POWER_ON);
+    longjmp(plan.power, POWER_ON);
 }
 
 static bool inject(void)
 {
-    trace("FAULT: %s", fault_names[sim.fault]);
-    switch (world.fault = machine.fault = sim.fault) {
+    trace("FAULT: %s", fault_names[plan.fault]);
+    switch (world.fault = machine.fault = plan.fault) {
     case FAULT_FAILURE:
         errno = EIO;
         return true;
@@ -117,7 +116,7 @@ static bool inject(void)
     case FAULT_FREEZE:
         kernel_freeze();
     default:
-        power_cycle(sim.fault);
+        power_cycle(plan.fault);
     }
 }
 
@@ -131,11 +130,11 @@ bool fault_point(enum point kind, const char *verb, const char *object)
     }
     REQUIRE(++world.points < POINTS_MAX, "the scenario has too many fault points");
     trace("[%d] %s %s", world.points, verb, object);
-    sim.points[world.points].kind = kind;
-    sim.points[world.points].boot = world.boots - 1;
-    if (world.points != sim.point || !sim.fault)
+    plan.points[world.points].kind = kind;
+    plan.points[world.points].boot = world.boots - 1;
+    if (world.points != plan.point || !plan.fault)
         return false;
-    str_shorten_format(sim.place, sizeof sim.place, "%s: %s %s", current->name, verb, object);
+    str_shorten_format(plan.place, sizeof plan.place, "%s: %s %s", current->name, verb, object);
     /* An unreadable record or slot counts as empty, so that it cannot block an upgrade. */
     const bool misread = kind == POINT_READ && (cstr_eq(current->name, "release-status") ||
                                                 cstr_eq(current->name, "arguments"));
@@ -148,13 +147,14 @@ bool fault_point(enum point kind, const char *verb, const char *object)
 static void power_on(void)
 {
     REQUIRE(world.boots < BOOTS_MAX, "the machine restarts again and again");
-    if (!sim.fault) {
-        free(sim.power_ons[world.boots]);
-        sim.power_ons[world.boots] = world_save();
+    if (!plan.fault) {
+        free(plan.power_ons[world.boots]);
+        plan.power_ons[world.boots] = world_save();
     }
     current = NULL;
     memory_power_on();
-    machine = (struct machine){.booted_ms = world.now_ms += 5000};
+    sim.now_ns += 5 * SECOND;
+    machine = (struct machine){.booted_ms = now_ms()};
     if (!world.boots)
         image_flash(disk_booted());
     if (!world.has_begun && (scenario->flashed || world.stage == RUNNING)) {
@@ -174,21 +174,22 @@ static void power_on(void)
 /* Continues from `world`. */
 static bool run(int point, enum fault fault)
 {
-    sim.point = point;
-    sim.fault = fault;
-    if (setjmp(sim.power) == FAILED)
+    plan.point = point;
+    plan.fault = fault;
+    if (setjmp(plan.power) == FAILED)
         return false;
     if (world.stage != DONE)
         power_on();
     loader_boot(); /* checks the slots once more */
-    REQUIRE(world.fault == sim.fault, "the fault point was not reached");
+    REQUIRE(world.fault == plan.fault, "the fault point was not reached");
     return true;
 }
 
 static bool run_from_start(int point, enum fault fault)
 {
     world = (struct world){0};
-    prng_init(&world.prng, (uint64_t)sim.seed);
+    sim.now_ns = 0;
+    sim_seed((uint64_t)plan.seed);
     return run(point, fault);
 }
 
@@ -200,9 +201,9 @@ static bool sweep(void)
     const int points = world.points;
     for (int point = 1; point <= points && failures < FAILURES_SHOWN; point++)
         for (enum fault fault = 1; fault < FAULT_COUNT; fault++) {
-            if (!(faults_at[sim.points[point].kind] >> fault & 1))
+            if (!(faults_at[plan.points[point].kind] >> fault & 1))
                 continue;
-            world_restore(sim.power_ons[sim.points[point].boot]);
+            world_restore(plan.power_ons[plan.points[point].boot]);
             failures += !run(point, fault);
             cases++;
         }
@@ -266,15 +267,15 @@ int main(int argc, char **argv)
         if (value && cstr_eq(key, "case"))
             wanted = value;
         else if (value && cstr_eq(key, "seed"))
-            sim.seed = atoi(value);
+            plan.seed = atoi(value);
         else if (value && cstr_eq(key, "trace"))
-            sim.tracing = atoi(value);
+            sim.trace = atoi(value);
         else if (value && cstr_eq(key, "quick"))
             quick = atoi(value);
         else
             return printf("not ok %s: expected case=, seed=, trace= or quick=\n", key) != 0;
     }
-    printf("# seed %d\n", sim.seed);
+    printf("# seed %d\n", plan.seed);
     fflush(stdout); /* its first write makes an ioctl */
     images_init();
     if (!forbid_system_calls())

@@ -71,10 +71,9 @@ void disk_init(struct sim_disk *disk, uint64_t size_mib)
 /* Keeps the sectors before a random boundary, or those after it. */
 static struct extent tear(struct extent e)
 {
-    const uint64_t sector =
-        e.at / SECTOR_BYTES + prng_below(&world.prng, e.size / SECTOR_BYTES + 2);
+    const uint64_t sector = e.at / SECTOR_BYTES + sim_below(e.size / SECTOR_BYTES + 2);
     const uint64_t head = MIN(MAX(sector * SECTOR_BYTES, e.at) - e.at, e.size);
-    return prng_below(&world.prng, 2)
+    return sim_below(2)
                ? (struct extent){e.at, head, e.data}
                : (struct extent){e.at + head, e.size - head, e.data ? e.data + head : NULL};
 }
@@ -91,7 +90,7 @@ void disk_power_cut(struct sim_disk *disk, enum fault loss)
             append(disk, disk->extents[i]);
     flush(disk);
     if (disk->state.root)
-        volume_power_cut(&disk->state, loss);
+        fs_power_cut(&disk->state, loss);
 }
 
 struct sim_disk *disk_booted(void)
@@ -123,7 +122,11 @@ void disk_add_device(struct sim_disk *disk, unsigned partition, uint64_t offset)
     char path[32];
     STR_MUST_FORMAT(path, sizeof path, "%s%.0u", disk_path(disk), partition);
     struct inode *device = fs_create(machine.root, path, S_IFBLK);
-    device->content = str_of(mem_strdup(path));
-    device->disk = disk;
-    device->offset = offset;
+    inode_write(device, 0, path, strlen(path));
+    device->device = mem_dup(&(struct device){disk, offset}, sizeof(struct device));
+}
+
+struct device device_of(const struct inode *inode)
+{
+    return inode->device ? *(struct device *)inode->device : (struct device){0};
 }

@@ -45,8 +45,8 @@ int device_links_update(struct err *err)
 /* Patterns match nothing. */
 const char *const *sysfs_list(struct arena *a, const char *pattern)
 {
-    const struct inode *device = fs_find(machine.root, pattern);
-    const char *const paths[] = {device ? device->content.p : NULL, NULL};
+    struct inode *device = fs_find(machine.root, pattern);
+    const char *const paths[] = {device ? inode_bytes(device) : NULL, NULL};
     return memcpy(arena_alloc(a, sizeof paths), paths, sizeof paths);
 }
 
@@ -81,7 +81,7 @@ int state_fs_check(bool *ret_repaired, struct err *err)
 
 void unmount_state(const char *state_dir)
 {
-    volume_flush(&disk_booted()->state);
+    fs_flush(&disk_booted()->state);
     machine.state_released = true;
 }
 
@@ -124,7 +124,7 @@ int blank_check(const struct gpt_disk *disk, struct blank_samples samples, struc
 {
     uint8_t first[SECTOR_BYTES];
     const int rc = disk->read(disk->ctx, 0, first, sizeof first);
-    return rc < 0 ? rc : !fd_get(*(int *)disk->ctx)->inode->disk->count;
+    return rc < 0 ? rc : !device_of(fd_get(*(int *)disk->ctx)->inode).disk->count;
 }
 
 int fat_format(const struct fat_place *place, unsigned sector_bytes, const char *label,
@@ -142,7 +142,7 @@ int target_files_check_source(struct err *err)
 int target_files_write(struct raw_disk *disk, const char *path, const struct gpt *table,
                        const char *state_dir, struct str config, struct err *err)
 {
-    struct sim_disk *target = fd_get(disk->fd)->inode->disk;
+    struct sim_disk *target = device_of(fd_get(disk->fd)->inode).disk;
     struct gpt_partition partition;
     REQUIRE(target != disk_booted() && !world.clusters, "the installer overwrites a disk in use");
     REQUIRE(gpt_get(table, 1, &partition), "the installer has planned no ESP");
@@ -163,12 +163,13 @@ int boot_entry_select(unsigned number, const struct gpt_partition *esp, struct e
 /* A backup is the name of its cluster. */
 static int restore_file(const struct setup *s, const char *path, struct err *err)
 {
-    const struct inode *file = fd_get(s->fd)->inode;
+    struct inode *file = fd_get(s->fd)->inode;
+    const struct device device = device_of(file);
     char start[BACKUP_PARTITION_HEADER_BYTES + 64];
-    struct str backup = file->content;
+    struct str backup = inode_content(file);
     uint64_t size = 0;
-    if (file->disk) {
-        file->disk->io.read(file->disk, file->offset, start, sizeof start);
+    if (device.disk) {
+        device.disk->io.read(device.disk, device.offset, start, sizeof start);
         REQUIRE(backup_partition_parse(str_make(start, sizeof start), &size) && size <= 64,
                 "the partition that is restored holds no backup");
         backup = str_make(start + BACKUP_PARTITION_HEADER_BYTES, size);
@@ -188,6 +189,6 @@ int setup_restore_store(struct setup *s, struct err *err)
         return rc;
     if (file_remove(FILE_HERE, "/state/store/restoring") < 0)
         return err_set_errno(err, "finish the restore");
-    volume_flush(&disk_booted()->state);
+    fs_flush(&disk_booted()->state);
     return 0;
 }

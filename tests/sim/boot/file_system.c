@@ -1,102 +1,46 @@
-/*
- * Files and directories. Flushing a file makes only its content durable. Flushing a directory
- * commits all names of its volume, as a journal does. See storage.h.
- */
+/* Paths and kinds of power cuts, on the shared file system. See storage.h. */
+#include <stdlib.h>
 #include <sys/param.h>
 
-#include "base/mem.h"
 #include "tests/sim/boot/sim.h"
 
-static void *allocate(const struct volume *volume, size_t size_bytes)
+static void *world_realloc(void *p, size_t size_bytes)
 {
-    return volume && volume != &machine.esp ? world_alloc(size_bytes) : mem_zalloc(size_bytes);
+    size_t *block = world_alloc(sizeof *block + size_bytes);
+    *block++ = size_bytes;
+    return p ? memcpy(block, p, MIN(size_bytes, ((size_t *)p)[-1])) : block;
 }
 
-struct inode *inode_new(struct volume *volume, mode_t type)
-{
-    struct inode *inode = allocate(volume, sizeof *inode);
-    *inode = (struct inode){.type = type, .volume = volume, .content = STR(""), .durable = STR("")};
-    return inode;
-}
+/* In the memory that world_save copies. Nothing there is freed, so open files need no count. */
+#define realloc world_realloc
+#define free(p) (void)(p)
+#include "tests/sim/world/file_system.c"
 
-void volume_init(struct volume *volume)
+struct str inode_content(struct inode *file)
 {
-    *volume = (struct volume){.root = inode_new(volume, S_IFDIR)};
-}
-
-void inode_write(struct inode *file, size_t at, struct str data)
-{
-    const size_t size = MAX(file->content.n, at + data.n);
-    char *content = memcpy(allocate(file->volume, size + 1), file->content.p, file->content.n);
-    memcpy(content + at, data.p, data.n);
-    file->content = str_make(content, size);
+    return str_make(inode_bytes(file), file->now.size);
 }
 
 void inode_flush(struct inode *inode)
 {
-    inode->durable = inode->content;
-    if (inode->volume && inode->type == S_IFDIR)
-        inode->volume->committed = inode->volume->changes;
-    if (inode->volume == &machine.esp)
+    inode_sync(inode);
+    if (inode->fs == &machine.esp)
         esp_write_back();
 }
 
-static void settle(struct inode *inode, unsigned last_change, enum fault loss)
+void fs_power_cut(struct sim_fs *fs, enum fault loss)
 {
     if (loss == FAULT_NONE)
-        inode->durable = inode->content;
-    else if (loss == FAULT_TORN && inode->durable.p != inode->content.p)
-        inode->durable = str_make(inode->content.p, prng_below(&world.prng, inode->content.n + 1));
-    inode->content = inode->durable;
-    for (struct entry **link = &inode->entries, *e; (e = *link);) {
-        if (e->created > last_change || (e->removed && e->removed <= last_change)) {
-            *link = e->next;
-            continue;
-        }
-        e->removed = 0;
-        settle(e->inode, last_change, loss);
-        link = &e->next;
-    }
+        sim_fs_sync(fs);
+    else if (loss == FAULT_REORDERED)
+        inode_sync(fs->root);
+    sim_fs_power_cut(fs, loss == FAULT_TORN ? &sim.choices : NULL);
 }
 
-void volume_power_cut(struct volume *volume, enum fault loss)
+void fs_flush(struct sim_fs *fs)
 {
-    unsigned kept = loss == FAULT_POWER_CUT ? 0 : volume->changes - volume->committed;
-    if (loss == FAULT_TORN)
-        kept = (unsigned)prng_below(&world.prng, kept + 1);
-    volume->changes = volume->committed += kept;
-    settle(volume->root, volume->committed, loss);
-}
-
-void volume_flush(struct volume *volume)
-{
-    volume_power_cut(volume, FAULT_NONE);
-    inode_flush(volume->root);
-}
-
-static struct entry *find_entry(const struct inode *dir, struct str name)
-{
-    struct entry *e = dir->entries;
-    while (e && (e->removed || !str_is(name, e->name)))
-        e = e->next;
-    return e;
-}
-
-static void set_entry(struct inode *dir, struct str name, struct inode *inode, unsigned change)
-{
-    struct entry *e = find_entry(dir, name);
-    if (e)
-        e->removed = change;
-    if (!inode)
-        return;
-    e = allocate(dir->volume, sizeof *e + name.n + 1);
-    *e = (struct entry){dir->entries, memcpy(e + 1, name.p, name.n), inode, change, 0};
-    dir->entries = e;
-}
-
-static unsigned next_change(struct inode *dir)
-{
-    return dir->volume ? ++dir->volume->changes : 1;
+    sim_fs_sync(fs);
+    inode_flush(fs->root);
 }
 
 static struct inode *walk(struct inode *at, struct str path, bool create)
@@ -104,10 +48,9 @@ static struct inode *walk(struct inode *at, struct str path, bool create)
     for (struct str name; at && str_split(&path, '/', &name);) {
         if (!name.n || str_is(name, "."))
             continue;
-        if (create && !find_entry(at, name))
-            set_entry(at, name, inode_new(at->volume, S_IFDIR), next_change(at));
-        const struct entry *e = find_entry(at, name);
-        at = e ? e->inode : NULL;
+        if (create && !inode_find(at, name))
+            inode_link(at, name, inode_new(at->fs, S_IFDIR));
+        at = inode_find(at, name);
     }
     return at;
 }
@@ -137,7 +80,7 @@ bool fs_link(struct inode *dir, const char *path, struct inode *inode)
 {
     struct inode *parent = parent_of(dir, path, false);
     if (parent)
-        set_entry(parent, name_of(path), inode, next_change(parent));
+        inode_link(parent, name_of(path), inode);
     return parent;
 }
 
@@ -147,16 +90,14 @@ bool fs_rename(struct inode *dir, const char *from, const char *to, bool exchang
     struct inode *parent = parent_of(dir, to, false);
     if (!moved || !parent || (exchange && !replaced))
         return false;
-    const unsigned change = next_change(parent);
-    set_entry(parent_of(dir, from, false), name_of(from), exchange ? replaced : NULL, change);
-    set_entry(parent, name_of(to), moved, change);
+    inode_rename(parent_of(dir, from, false), name_of(from), parent, name_of(to), exchange);
     return true;
 }
 
 struct inode *fs_create(struct inode *dir, const char *path, mode_t type)
 {
     const struct inode *parent = parent_of(dir, path, false);
-    struct inode *inode = parent ? inode_new(parent->volume, type) : NULL;
+    struct inode *inode = parent ? inode_new(parent->fs, type) : NULL;
     fs_link(dir, path, inode);
     return inode;
 }
@@ -164,12 +105,12 @@ struct inode *fs_create(struct inode *dir, const char *path, mode_t type)
 void fs_put(struct inode *dir, const char *path, struct str content)
 {
     struct inode *file = fs_create(parent_of(dir, path, true), name_of(path).p, S_IFREG);
-    inode_write(file, 0, content);
-    file->durable = file->content;
+    inode_write(file, 0, content.p, content.n);
+    inode_sync(file);
 }
 
 struct str state_file(const char *path)
 {
-    const struct inode *file = fs_find(disk_booted()->state.root, path);
-    return file ? file->content : STR("");
+    struct inode *file = fs_find(disk_booted()->state.root, path);
+    return file ? inode_content(file) : STR("");
 }

@@ -126,9 +126,9 @@ void image_copy_files(struct sim_disk *disk, const struct fat_place *esp, struct
     MUST(fat_put(esp, "EFI/Linux/keelson-1-" OLD_VERSION ".efi", image_kernel(OLD_VERSION), START_S,
                  NULL));
     MUST(fat_put(esp, "keelson.yaml", config, START_S, NULL));
-    volume_init(&disk->state);
+    sim_fs_init(&disk->state, false);
     fs_put(disk->state.root, image_system_path(OLD_VERSION), image_system(OLD_VERSION));
-    volume_flush(&disk->state);
+    fs_flush(&disk->state);
 }
 
 /* The image is smaller than the disk, so its backup table is not at the end. */
@@ -164,7 +164,7 @@ void image_fill_slot_b(void)
     MUST(fat_put(&volume, "EFI/Linux/keelson-0-" OLDEST_VERSION ".efi",
                  image_kernel(OLDEST_VERSION), START_S, NULL));
     fs_put(disk->state.root, image_system_path(OLDEST_VERSION), image_system(OLDEST_VERSION));
-    volume_flush(&disk->state);
+    fs_flush(&disk->state);
 }
 
 void image_upload(void)
@@ -180,7 +180,8 @@ void image_upload(void)
 
 void image_unpack_root(void)
 {
-    struct inode *root = machine.root = inode_new(NULL, S_IFDIR);
+    sim_fs_init(&machine.memory, true);
+    struct inode *root = machine.root = machine.memory.root;
     fs_make_dirs(root, "/dev");
     fs_make_dirs(root, "/sys");
     fs_make_dirs(root, HOST_RUN_DIR);

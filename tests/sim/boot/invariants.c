@@ -20,7 +20,7 @@ static void check_shutdown_length(void)
     if (machine.fault)
         limit_ms = (int64_t)shutdown_limit_ms(DEFAULT_SHUTDOWN_MS) + STUCK_SHUTDOWN_MS +
                    (machine.frozen ? REBOOT_HANG_MS : 0);
-    REQUIRE(world.now_ms - machine.shutdown_ms <= limit_ms || (machine.frozen && !machine.on_trial),
+    REQUIRE(now_ms() - machine.shutdown_ms <= limit_ms || (machine.frozen && !machine.on_trial),
             "the shutdown has not ended after %lld s", (long long)limit_ms / 1000);
 }
 
@@ -28,7 +28,7 @@ static void check_configuration_trial_length(void)
 {
     const int64_t limit_ms =
         scenario->trial_s * 1000 + MARGIN_MS + (machine.fault == FAULT_HANG ? HANG_MS : 0);
-    REQUIRE(world.now_ms - machine.configuration_trial_ms <= limit_ms || machine.frozen ||
+    REQUIRE(now_ms() - machine.configuration_trial_ms <= limit_ms || machine.frozen ||
                 machine.dead_disk,
             "the configuration is still on trial after %lld s", (long long)limit_ms / 1000);
 }
@@ -42,7 +42,7 @@ static void check_trial_length(void)
     else if (machine.fault && machine.trial_read_ms - machine.booted_ms > limit_ms)
         limit_ms = machine.trial_read_ms - machine.booted_ms;
     limit_ms += MARGIN_MS + (machine.frozen ? HANG_MS : 0);
-    if (!machine.on_trial || world.now_ms - machine.booted_ms <= limit_ms)
+    if (!machine.on_trial || now_ms() - machine.booted_ms <= limit_ms)
         return;
     /* Where the firmware has not counted the boot, PID 1 needs its disk to learn of the trial. */
     const bool unknown =

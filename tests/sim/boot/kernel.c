@@ -29,7 +29,7 @@ void kernel_sleep_until(int64_t time_ms)
         if (machine.watchdogs[i].due_ms && machine.watchdogs[i].due_ms <= time_ms)
             time_ms = machine.watchdogs[expired = i].due_ms;
     processes_observe_init();
-    world.now_ms = time_ms;
+    sim.now_ns = time_ms * MS;
     check_deadlines();
     if (expired < 0)
         return;
@@ -43,14 +43,14 @@ void kernel_sleep_until(int64_t time_ms)
 void kernel_freeze(void)
 {
     machine.frozen = true;
-    kernel_sleep_until(world.now_ms + FROZEN_MS);
+    kernel_sleep_until(now_ms() + FROZEN_MS);
     trace("no watchdog is armed: the owner resets the machine");
     power_cycle(FAULT_POWER_CUT);
 }
 
 static void arm(enum watchdog_id id, int64_t timeout_ms)
 {
-    machine.watchdogs[id] = (struct watchdog){timeout_ms, world.now_ms + timeout_ms};
+    machine.watchdogs[id] = (struct watchdog){timeout_ms, now_ms() + timeout_ms};
 }
 
 void boot_guard_start(void)
@@ -106,7 +106,7 @@ static bool wait_for_child(const char *what, int patience_ms, struct power_watch
     const bool stuck = fault_point(POINT_PROCESS, "wait for", what) || machine.dead_disk;
     watchdog.feed(watchdog.ctx);
     for (int ms = 0; stuck && ms < patience_ms; ms += 1000) {
-        kernel_sleep_until(world.now_ms + 1000);
+        kernel_sleep_until(now_ms() + 1000);
         watchdog.feed(watchdog.ctx);
     }
     return !stuck;
@@ -193,14 +193,14 @@ int disks_watch_errors(const char *where, int *ret_fd, struct err *err)
 
 int disks_geometry(int fd, uint64_t *ret_bytes, unsigned *ret_sector_bytes)
 {
-    *ret_bytes = fd_get(fd)->inode->disk->io.sectors * SECTOR_BYTES;
+    *ret_bytes = device_of(fd_get(fd)->inode).disk->io.sectors * SECTOR_BYTES;
     *ret_sector_bytes = SECTOR_BYTES;
     return 0;
 }
 
 int disks_set_partition(int fd, unsigned number, uint64_t offset, uint64_t bytes, struct err *err)
 {
-    disk_add_device(fd_get(fd)->inode->disk, number, offset);
+    disk_add_device(device_of(fd_get(fd)->inode).disk, number, offset);
     return 0;
 }
 
@@ -214,7 +214,7 @@ int disks_mount(const char *device, const char *type, const char *where, bool re
     buf_init(&content, SCRATCH_BYTES);
     if (fault_point(POINT_READ, "mount", where))
         return err_set_errno(err, "mount %s", where);
-    volume_init(&machine.esp);
+    sim_fs_init(&machine.esp, false);
     MUST(fat_list(&esp, "", &names, NULL));
     for (struct str rest = buf_str(&names), line; str_split(&rest, '\n', &line) && line.n;) {
         const char *name = mem_strndup(line.p, line.n);
@@ -224,7 +224,7 @@ int disks_mount(const char *device, const char *type, const char *where, bool re
         else
             fs_make_dirs(machine.esp.root, name);
     }
-    machine.esp.committed = machine.esp.changes;
+    inode_sync(machine.esp.root);
     fs_link(machine.root, where, machine.esp.root);
     return 0;
 }
@@ -239,17 +239,22 @@ void esp_write_back(void)
 {
     const struct fat_place esp = disk_esp(disk_booted());
     MUST(fat_purge(&esp, is_removed, NULL, NULL));
-    for (const struct entry *e = machine.esp.root->entries; e; e = e->next)
-        if (!e->removed && e->inode->durable.n)
-            MUST(fat_put(&esp, e->name, e->inode->durable, START_S, NULL));
+    for (size_t i = 0; i < machine.esp.root->entry_count; i++) {
+        const struct dir_entry *e = &machine.esp.root->entries[i];
+        const struct sparse_bytes *b = &e->inode->durable;
+        if (b->size)
+            MUST(fat_put(&esp, e->name,
+                         str_make(memcpy(mem_zalloc(b->size), b->data, b->filled), b->size),
+                         START_S, NULL));
+    }
 }
 
 int disks_unmount(const char *where)
 {
     if (!fs_find(machine.root, where))
         return -E_NOT_FOUND;
-    if (machine.esp.committed != machine.esp.changes)
-        volume_flush(&machine.esp);
+    if (machine.esp.uncommitted)
+        fs_flush(&machine.esp);
     fs_link(machine.root, where, NULL);
     return 0;
 }

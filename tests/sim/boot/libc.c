@@ -18,7 +18,8 @@
 
 struct __dirstream {
     int fd;
-    const struct entry *next;
+    const struct dir_entry *entries; /* a copy */
+    size_t left;
     struct dirent result;
 };
 
@@ -57,12 +58,14 @@ static struct inode *base(int fd, const char *path)
 
 static bool fails(enum point kind, const char *verb, const struct open_file *f)
 {
-    return (f->inode->volume || f->inode->disk) && fault_point(kind, verb, f->name);
+    return (!f->inode->fs->in_memory || device_of(f->inode).disk) &&
+           fault_point(kind, verb, f->name);
 }
 
 static bool change_fails(const char *verb, int fd, const char *path)
 {
-    const bool on_disk = base(fd, path)->volume || str_starts(str_of(path), STR("/state/")) ||
+    const bool on_disk = !base(fd, path)->fs->in_memory ||
+                         str_starts(str_of(path), STR("/state/")) ||
                          str_starts(str_of(path), STR("/esp/"));
     return on_disk && fault_point(POINT_WRITE, verb, path);
 }
@@ -80,7 +83,7 @@ int openat(int fd, const char *path, int flags, ...)
     if (!inode)
         return error(ENOENT);
     if (flags & O_TRUNC)
-        inode->content = STR("");
+        inode_resize(inode, 0);
     return fd_new((struct open_file){.kind = FILE_INODE, .name = mem_strdup(path), .inode = inode});
 }
 
@@ -91,7 +94,8 @@ int open(const char *path, int flags, ...)
 
 int memfd_create(const char *name, unsigned flags)
 {
-    return fd_new((struct open_file){.kind = FILE_INODE, .inode = inode_new(NULL, S_IFREG)});
+    return fd_new(
+        (struct open_file){.kind = FILE_INODE, .inode = inode_new(&machine.memory, S_IFREG)});
 }
 
 int close(int fd)
@@ -116,16 +120,15 @@ int fcntl(int fd, int command, ...)
 ssize_t pread(int fd, void *p, size_t n, off_t at)
 {
     const struct open_file *f = fd_get(fd);
-    struct sim_disk *disk = f->inode->disk;
-    if (!disk && (size_t)at >= f->inode->content.n)
+    struct sim_disk *disk = device_of(f->inode).disk;
+    if (!disk && (size_t)at >= f->inode->now.size)
         return 0;
     if (fails(POINT_READ, "read", f))
         return -1;
     if (disk) {
-        disk->io.read(disk, f->inode->offset + (uint64_t)at, p, n);
+        disk->io.read(disk, device_of(f->inode).offset + (uint64_t)at, p, n);
     } else {
-        n = MIN(n, f->inode->content.n - (size_t)at);
-        memcpy(p, f->inode->content.p + at, n);
+        n = inode_read(f->inode, (uint64_t)at, p, n);
     }
     return (ssize_t)n;
 }
@@ -133,13 +136,13 @@ ssize_t pread(int fd, void *p, size_t n, off_t at)
 ssize_t pwrite(int fd, const void *p, size_t n, off_t at)
 {
     const struct open_file *f = fd_get(fd);
-    struct sim_disk *disk = f->inode->disk;
+    struct sim_disk *disk = device_of(f->inode).disk;
     if (fails(POINT_WRITE, "write", f))
         return -1;
     if (disk)
-        disk->io.write(disk, f->inode->offset + (uint64_t)at, p, n);
+        disk->io.write(disk, device_of(f->inode).offset + (uint64_t)at, p, n);
     else
-        inode_write(f->inode, (size_t)at, str_make(p, n));
+        inode_write(f->inode, (size_t)at, p, n);
     return (ssize_t)n;
 }
 
@@ -183,8 +186,7 @@ int ftruncate(int fd, off_t size)
     const struct open_file *f = fd_get(fd);
     if (fails(POINT_WRITE, "truncate", f))
         return -1;
-    inode_write(f->inode, (size_t)size, STR(""));
-    f->inode->content.n = (size_t)size;
+    inode_resize(f->inode, (uint64_t)size);
     return 0;
 }
 
@@ -194,7 +196,8 @@ int fsync(int fd)
     if (fails(POINT_FLUSH, "flush", f))
         return -1;
     inode_flush(f->inode);
-    return f->inode->disk ? f->inode->disk->io.sync(f->inode->disk) : 0;
+    return device_of(f->inode).disk ? device_of(f->inode).disk->io.sync(device_of(f->inode).disk)
+                                    : 0;
 }
 
 int fdatasync(int fd)
@@ -206,7 +209,7 @@ int syncfs(int fd)
 {
     if (fsync(fd) < 0)
         return -1;
-    volume_flush(fd_get(fd)->inode->volume);
+    fs_flush(fd_get(fd)->inode->fs);
     return 0;
 }
 
@@ -214,7 +217,7 @@ static int describe(const struct inode *inode, struct stat *st)
 {
     if (!inode)
         return error(ENOENT);
-    *st = (struct stat){.st_mode = inode->type, .st_size = (off_t)inode->content.n, .st_nlink = 1};
+    *st = (struct stat){.st_mode = inode->mode, .st_size = (off_t)inode->now.size, .st_nlink = 1};
     return 0;
 }
 
@@ -272,14 +275,17 @@ int symlinkat(const char *target, int fd, const char *path)
 
 char *realpath(const char *path, char *resolved)
 {
-    const struct inode *device = fs_find(machine.root, path);
+    struct inode *device = fs_find(machine.root, path);
     errno = ENOENT;
-    return device ? memcpy(resolved, device->content.p, device->content.n + 1) : NULL;
+    return device ? memcpy(resolved, inode_bytes(device), device->now.size + 1) : NULL;
 }
 
 DIR *fdopendir(int fd)
 {
-    return mem_dup(&(DIR){.fd = fd, .next = fd_get(fd)->inode->entries}, sizeof(DIR));
+    const struct inode *dir = fd_get(fd)->inode;
+    const DIR d = {fd, mem_dup(dir->entries, dir->entry_count * sizeof *dir->entries),
+                   .left = dir->entry_count};
+    return mem_dup(&d, sizeof d);
 }
 
 DIR *opendir(const char *path)
@@ -290,13 +296,10 @@ DIR *opendir(const char *path)
 
 struct dirent *readdir(DIR *dir)
 {
-    const struct entry *e = dir->next;
-    while (e && e->removed)
-        e = e->next;
-    if (!e)
+    if (!dir->left)
         return NULL;
-    dir->next = e->next;
-    dir->result.d_type = IFTODT(e->inode->type);
+    const struct dir_entry *e = &dir->entries[--dir->left];
+    dir->result.d_type = IFTODT(e->inode->mode);
     STR_MUST_COPY(dir->result.d_name, sizeof dir->result.d_name, str_of(e->name));
     return &dir->result;
 }

@@ -32,6 +32,7 @@ struct world *world_save(void)
 {
     struct world *saved = malloc(sizeof world + world.used_bytes);
     REQUIRE(saved, "out of memory");
+    world.saved = sim;
     *saved = world;
     memcpy(saved + 1, lasting, world.used_bytes);
     return saved;
@@ -40,6 +41,7 @@ struct world *world_save(void)
 void world_restore(const struct world *saved)
 {
     world = *saved;
+    sim = world.saved;
     memcpy(lasting, saved + 1, world.used_bytes);
 }
 

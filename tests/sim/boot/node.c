@@ -119,7 +119,7 @@ static void register_node(void *ctx)
     api_register_node(!has_defect(DEFECT_NOT_READY));
     if (has_defect(DEFECT_NOT_READY))
         return;
-    machine.ready_ms = world.now_ms;
+    machine.ready_ms = now_ms();
     machine.has_pods = true;
     role_tell(MSG_REACHED, 0);
 }

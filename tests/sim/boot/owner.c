@@ -25,7 +25,7 @@ static bool may_restart(void)
 
 static int64_t wait_for_outcome(void)
 {
-    const int64_t waited_ms = world.now_ms - machine.booted_ms;
+    const int64_t waited_ms = now_ms() - machine.booted_ms;
     machine.finished_ms = 0;
     if (waited_ms >= RESTART_MS && may_restart()) {
         trace("the owner resets the machine");
@@ -40,18 +40,18 @@ static int64_t wait_for_outcome(void)
 
 int64_t owner_turn(void)
 {
-    const bool settled = machine.ready_ms && world.now_ms >= machine.ready_ms + SETTLE_MS;
+    const bool settled = machine.ready_ms && now_ms() >= machine.ready_ms + SETTLE_MS;
     if (world.stage == RUNNING && scenario->request && !world.requests && settled) {
         world.counting = !scenario->from_trial;
         scenario->request();
     }
     if (machine.needs_restart || !(world.stage == PREPARING ? settled : scenario->finished()))
         return wait_for_outcome();
-    machine.finished_ms = machine.finished_ms ?: world.now_ms;
+    machine.finished_ms = machine.finished_ms ?: now_ms();
     const int64_t end_ms = machine.finished_ms + (world.stage != RUNNING ? SETTLE_MS
                                                   : world.fault          ? WATCH_MS
                                                                          : WATCH_LONG_MS);
-    if (world.now_ms < end_ms)
+    if (now_ms() < end_ms)
         return end_ms;
     if (world.stage != PREPARING) {
         scenario->check();

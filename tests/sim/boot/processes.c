@@ -67,9 +67,9 @@ void processes_observe_init(void)
 {
     const struct init *i = table.init_memory;
     if (i && i->boot.states[REGION_POWER] > BOOT_POWER_ON)
-        machine.shutdown_ms = machine.shutdown_ms ?: world.now_ms;
+        machine.shutdown_ms = machine.shutdown_ms ?: now_ms();
     const bool on_trial = i && i->sup.configuration.trial.phase != CONFIGURATION_CONFIRMED;
-    machine.configuration_trial_ms = on_trial ? machine.configuration_trial_ms ?: world.now_ms : 0;
+    machine.configuration_trial_ms = on_trial ? machine.configuration_trial_ms ?: now_ms() : 0;
 }
 
 void processes_signal_init(int number)
@@ -99,7 +99,7 @@ int spawn_self(const struct spawn *s, pid_t *ret_pid, struct err *err)
     if (p->role == ROLE_SETUP)
         p->name = p->argv[cstr_eq(p->argv[1], "operation") ? 2 : 1];
     p->fds[SPAWN_CONTROL_FD] = fd_get(s->control_fd);
-    p->wake_ms = world.now_ms + 1 + (int64_t)prng_below(&world.prng, START_MAX_MS);
+    p->wake_ms = now_ms() + 1 + (int64_t)sim_below(START_MAX_MS);
     if (scenario->slow_step && cstr_eq(p->name, scenario->slow_step))
         p->wake_ms += SLOW_MS;
     p->next = table.init.next;
@@ -244,7 +244,7 @@ static void run(struct process *p)
     }
     if (cstr_eq(current->name, "trial-begin") && current->state == EXITED &&
         machine.fault == earlier)
-        machine.trial_read_ms = world.now_ms;
+        machine.trial_read_ms = now_ms();
     current = &table.init;
 }
 
@@ -252,7 +252,7 @@ static int64_t due_ms(const struct process *p)
 {
     if (p->state != ALIVE)
         return NEVER;
-    return p->started && p->fds[SPAWN_CONTROL_FD]->messages ? world.now_ms : p->wake_ms;
+    return p->started && p->fds[SPAWN_CONTROL_FD]->messages ? now_ms() : p->wake_ms;
 }
 
 static struct process *first_due(void)
@@ -276,17 +276,17 @@ static int ready_events(struct poll_event *events, int max)
 
 static int wait_for_events(void *ctx, int timeout_ms, struct poll_event *ret_events, int max)
 {
-    const int64_t end_ms = timeout_ms < 0 ? NEVER : world.now_ms + timeout_ms;
+    const int64_t end_ms = timeout_ms < 0 ? NEVER : now_ms() + timeout_ms;
     current->wake_ms = end_ms;
     while (current == &table.init) {
         REQUIRE(++table.turns < TURNS_MAX, "the machine is never idle");
         const int64_t owner_ms = owner_turn();
         const int count = ready_events(ret_events, max);
-        if (count || world.now_ms >= end_ms)
+        if (count || now_ms() >= end_ms)
             return count;
         struct process *p = first_due();
         const int64_t process_ms = p ? due_ms(p) : NEVER;
-        if (process_ms <= world.now_ms)
+        if (process_ms <= now_ms())
             run(p);
         else
             kernel_sleep_until(MIN(MIN(end_ms, owner_ms), process_ms));
@@ -303,12 +303,12 @@ static int set_events(void *ctx, int fd, unsigned events, void *tag)
 
 static int64_t monotonic_ns(void *ctx)
 {
-    return (world.now_ms - machine.booted_ms + 1000) * 1000000;
+    return (now_ms() - machine.booted_ms + 1000) * 1000000;
 }
 
 static int64_t realtime_ns(void *ctx)
 {
-    return (START_S * INT64_C(1000) + world.now_ms) * 1000000;
+    return (START_S * INT64_C(1000) + now_ms()) * 1000000;
 }
 
 int poll_epoll_open(struct poll *ret_poll)
@@ -336,7 +336,7 @@ time_t time(time_t *ret)
 
 void crypto_random(void *p, size_t n)
 {
-    prng_fill(&world.prng, p, n);
+    prng_fill(&sim.choices, p, n);
 }
 
 /* For seeds that are drawn once for each process, and so must not depend on the case. */

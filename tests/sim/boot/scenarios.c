@@ -48,7 +48,7 @@ static void enlarge_disk(void)
 static void lose_store(void)
 {
     fs_link(disk_booted()->state.root, "store", NULL);
-    volume_flush(&disk_booted()->state);
+    fs_flush(&disk_booted()->state);
     damage_file_system();
 }
 

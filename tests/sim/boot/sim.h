@@ -8,7 +8,7 @@
  * and layout of a disk, and the machine agent with its release, power and configuration parts.
  *
  * Modelled, by definitions that the linker prefers to the real ones:
- *   disk.c, file_system.c, libc.c   a disk with a write cache; ext4 as a journal of names
+ *   disk.c, file_system.c, libc.c   a disk with a write cache; ext4 as in tests/sim/world
  *   processes.c                     processes, their sockets and the clock
  *   kernel.c, drivers.c             watchdogs, mounts, modules, the search for the disk, and the
  *                                   copying that the installer and a restore do
@@ -23,11 +23,11 @@
 #ifndef TESTS_SIM_BOOT_SIM_H
 #define TESTS_SIM_BOOT_SIM_H
 
-#include "base/prng.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
 #include "codec/json.h"
 #include "tests/sim/boot/storage.h"
+#include "tests/sim/world/simulation.h"
 
 #define OLDEST_VERSION   "8.0.0"
 #define OLD_VERSION      "9.0.0"
@@ -37,14 +37,13 @@
 #define GOOD_ARGUMENT    "iommu=pt"
 #define PANIC_ARGUMENT   "mem=1M"
 #define NO_PODS_ARGUMENT "module_blacklist=veth"
-#define NEVER            INT64_MAX
 
 /* On the state partition. Each holds the name of the cluster. */
 #define KEYS_FILE   "keys/ca.crt"
 #define STORE_FILE  "store/hard"
 #define VOLUME_FILE "volumes/data"
 
-enum { START_S = 1800000000, BAD_MAX_PODS = 13, GOOD_MAX_PODS = 50, SCRATCH_BYTES = 1 << 20 };
+enum { BAD_MAX_PODS = 13, GOOD_MAX_PODS = 50, SCRATCH_BYTES = 1 << 20 };
 
 enum fault {
     FAULT_NONE,
@@ -96,9 +95,8 @@ struct scenario {
 
 /* What survives a power cut. It points only into itself and to world_alloc's memory. */
 extern struct world {
-    int64_t now_ms;
+    struct simulation saved; /* the clock and the seed, at world_save */
     size_t used_bytes;
-    struct prng prng;
     enum { PREPARING, RUNNING, VERIFYING, DONE } stage;
     bool has_begun, counting;
     int points, boots, boots_at_request, requests, trials, argument_trials, power_offs, clusters;
@@ -128,13 +126,18 @@ extern struct machine {
         int64_t timeout_ms, due_ms; /* due_ms 0: not armed */
     } watchdogs[WATCHDOG_COUNT];
     struct inode *root;
-    struct volume esp;
+    struct sim_fs memory, esp;
 } machine;
 
 extern const struct scenario scenarios[], *scenario;
 extern bool quick; /* see boot_sim.c */
 /* The same object as keelson_version, for the loader to set. */
 extern char running_version[VERSION_TEXT_BYTES] __asm__("keelson_version");
+
+static inline int64_t now_ms(void)
+{
+    return sim.now_ns / MS;
+}
 
 /* boot_sim.c */
 void trace(const char *fmt, ...) PRINTF_LIKE(1, 2);
@@ -155,7 +158,7 @@ void memory_power_on(void); /* frees all of mem_alloc */
 
 /* disk.c, file_system.c */
 void disk_power_cut(struct sim_disk *disk, enum fault loss);
-void volume_power_cut(struct volume *volume, enum fault loss);
+void fs_power_cut(struct sim_fs *fs, enum fault loss);
 
 /* images.c */
 void images_init(void);

@@ -2,33 +2,16 @@
 #ifndef TESTS_SIM_BOOT_STORAGE_H
 #define TESTS_SIM_BOOT_STORAGE_H
 
-#include <sys/stat.h>
-
 #include "install/volume.h"
+#include "tests/sim/world/file_system.h"
 
 #define FIRMWARE_FILE "start4.elf" /* on the ESP of a flashed disk */
 
 enum { DISK_COUNT = 2, SECTOR_BYTES = 512, MIB = 1 << 20, EXTENTS_MAX = 1024 };
 
-/* Changes of names are numbered. A power cut keeps a prefix of those that are not committed. */
-struct volume {
-    struct inode *root;
-    unsigned changes, committed;
-};
-
-struct entry {
-    struct entry *next;
-    const char *name;
-    struct inode *inode;
-    unsigned created, removed; /* removed 0: it exists */
-};
-
-struct inode {
-    mode_t type;
-    struct volume *volume; /* NULL: in memory */
-    struct str content, durable;
-    struct entry *entries;
-    struct sim_disk *disk; /* of a device, whose content is its path */
+/* Of a device node, whose content is its path. */
+struct device {
+    struct sim_disk *disk; /* NULL: the inode is no device */
     uint64_t offset;       /* of a partition */
 };
 
@@ -40,7 +23,7 @@ struct sim_disk {
         const char *data; /* NULL: zeros */
     } extents[EXTENTS_MAX];
     size_t count, flushed;
-    struct volume state;
+    struct sim_fs state;
     bool state_has_errors;
 };
 
@@ -51,13 +34,12 @@ const char *disk_path(const struct sim_disk *disk);
 bool disk_partition(struct sim_disk *disk, const char *name, struct gpt_partition *ret_partition);
 struct fat_place disk_esp(struct sim_disk *disk);
 void disk_add_device(struct sim_disk *disk, unsigned partition, uint64_t offset);
+struct device device_of(const struct inode *inode);
 
 /* file_system.c. Paths are relative to `dir`, with or without a leading slash. */
-void volume_init(struct volume *volume);
-struct inode *inode_new(struct volume *volume, mode_t type);
-void inode_write(struct inode *file, size_t at, struct str data);
+struct str inode_content(struct inode *file);
 void inode_flush(struct inode *inode);
-void volume_flush(struct volume *volume);
+void fs_flush(struct sim_fs *fs);
 struct inode *fs_find(struct inode *dir, const char *path); /* NULL: there is none */
 /* One atomic change of up to two names. A NULL inode removes a name. False: no such directory. */
 bool fs_link(struct inode *dir, const char *path, struct inode *inode);

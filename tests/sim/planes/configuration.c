@@ -64,9 +64,9 @@ static bool is_connected(struct world *w, struct session *s)
     return !s->call && (s->plane || session_open(s, NULL, "configurator", masters));
 }
 
-bool configuration_on_trial(const struct upgrade_world *u, const struct machine *m)
+bool configuration_on_trial(const struct machine *m)
 {
-    return cstr_eq(m->configuration.phase, "Trial") && m->configuration.due_ns > u->world->now_ns;
+    return cstr_eq(m->configuration.phase, "Trial") && m->configuration.due_ns > sim.now_ns;
 }
 
 static void check_start(struct upgrade_world *u, const struct machine *m)
@@ -74,7 +74,7 @@ static void check_start(struct upgrade_world *u, const struct machine *m)
     struct world *w = u->world;
     const char *name = m->kubelet.name;
     for (const struct machine *o = u->machines; o < u->machines + u->machine_count; o++) {
-        if (o != m && configuration_on_trial(u, o))
+        if (o != m && configuration_on_trial(o))
             fail(w, "%s and %s are reconfigured at once", name, o->kubelet.name);
         if (o->phase == REBOOTING || o->phase == TRIAL)
             fail(w, "%s is reconfigured while %s is upgraded", name, o->kubelet.name);
@@ -82,7 +82,7 @@ static void check_start(struct upgrade_world *u, const struct machine *m)
             fail(w, "%s gets the change that has failed on %s", name, o->kubelet.name);
     }
     if (m->plane && u->outage && u->outage != m->plane && w->plane_count == 3 &&
-        w->now_ns - u->outage_ns > NOTICED_NS)
+        sim.now_ns - u->outage_ns > NOTICED_NS)
         fail(w, "%s is reconfigured while plane %d is down: no quorum", name, u->outage->number);
 }
 
@@ -110,7 +110,7 @@ static void start_trial(struct upgrade_world *u, struct machine *m, struct arena
     str_copy(c->next_sources, sizeof c->next_sources, buf_str(&text));
     c->fails = strstr(c->next_sources, "\"name\":\"bad\"");
     c->phase = "Trial";
-    c->due_ns = u->world->now_ns + (int64_t)below(u->world, 3 * SECOND);
+    c->due_ns = sim.now_ns + (int64_t)sim_below(3 * SECOND);
     trace(u->world, "%s: configuration on trial: %s", m->kubelet.name, c->next_sources);
     check_start(u, m);
 }
@@ -123,7 +123,7 @@ static void follow(struct upgrade_world *u, struct machine *m, const struct json
     struct str request = json_path_str(spec, "request");
     bool expired = json_path_bool(spec, "expired", false);
     if (cstr_eq(c->phase, "Trial")) {
-        if (configuration_on_trial(u, m))
+        if (configuration_on_trial(m))
             return;
         c->phase = c->fails ? "Reverted" : "Confirmed";
         c->has_failed |= c->fails;
@@ -199,7 +199,7 @@ static void operate(struct upgrade_world *u, struct store *s, struct arena *a)
     } else if (until[0] ? str_is(phase, until) : !o) {
         if (cstr_eq(until, "Applied"))
             check_all_run(u, name, generation);
-        if (chance(u->world, 20)) /* a rollout that has failed gets time to go on by mistake */
+        if (sim_chance(20)) /* a rollout that has failed gets time to go on by mistake */
             u->configuration_step++;
     } else if (str_is(phase, "Failed") && u->calm) {
         fail(u->world, "%s: %s", name, json_path_cstr(o, "status.message"));
@@ -207,7 +207,7 @@ static void operate(struct upgrade_world *u, struct store *s, struct arena *a)
         send_request(
             &u->configurator, "PATCH", path,
             arena_printf(a, "{'metadata':{'annotations':{'machine.keelson.dev/retry':'%lld'}}}",
-                         (long long)u->world->now_ns));
+                         (long long)sim.now_ns));
     }
 }
 
@@ -215,11 +215,11 @@ void configuration_act(struct upgrade_world *u, struct arena *a)
 {
     struct world *w = u->world;
     for (int i = 0; i < u->machine_count; i++)
-        if (chance(w, 4))
+        if (sim_chance(4))
             agent_act(u, &u->machines[i], a);
     struct plane *leader = leading(w);
     if (!leader || !u->started || u->configuration_step == STEPS ||
-        store_revision(leader->store) < u->configurator_revision || !chance(w, 4) ||
+        store_revision(leader->store) < u->configurator_revision || !sim_chance(4) ||
         !is_connected(w, &u->configurator))
         return;
     u->configurator_revision = store_revision(leader->store);

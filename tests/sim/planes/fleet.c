@@ -156,7 +156,7 @@ void fleet_act(struct world *w)
 {
     struct fleet *f = &w->fleet;
     bool hurry = !fleet_founded(w) || f->evictions;
-    f->due_ns = w->now_ns + MS * (hurry ? 50 : (int64_t)(100 + below(w, 3000)) * w->pace);
+    f->due_ns = sim.now_ns + MS * (hurry ? 50 : (int64_t)(100 + sim_below(3000)) * w->pace);
     session_check(&f->session);
     if (f->session.call || (w->quiet && fleet_founded(w)) || !connected(w, &f->session))
         return;
@@ -164,12 +164,12 @@ void fleet_act(struct world *w)
         perform(&f->session, &founding[f->step], 0, "");
     else if (f->evictions)
         perform(&f->session, &evict, --f->evictions, "");
-    else if (chance(w, 3))
+    else if (sim_chance(3))
         f->evictions = 3;
-    else if (chance(w, 4) || !was_whole(f))
-        perform(&f->session, &scale, below(w, 4), "");
+    else if (sim_chance(4) || !was_whole(f))
+        perform(&f->session, &scale, sim_below(4), "");
     else
-        perform(&f->session, &rolls[below(w, sizeof rolls / sizeof rolls[0])], ++f->version, "");
+        perform(&f->session, &rolls[sim_below(sizeof rolls / sizeof rolls[0])], ++f->version, "");
 }
 
 struct draw {
@@ -181,7 +181,7 @@ struct draw {
 static bool draw_one(void *ctx, struct object *o)
 {
     struct draw *d = ctx;
-    if (cstr_eq(o->namespace, "fleet") && chance(d->world, ++d->seen))
+    if (cstr_eq(o->namespace, "fleet") && sim_chance(++d->seen))
         d->name = o->name;
     return true;
 }
@@ -190,7 +190,7 @@ void fleet_scramble(struct world *w, size_t acts)
 {
     w->fleet.scrambled = true;
     for (size_t i = 0; i < acts; i++) {
-        const struct act *act = &mischief[below(w, sizeof mischief / sizeof mischief[0])];
+        const struct act *act = &mischief[sim_below(sizeof mischief / sizeof mischief[0])];
         int kind = strstr(act->path, "/pods")          ? SEEN_PODS
                    : strstr(act->path, "/replicasets") ? SEEN_SETS
                                                        : SEEN_SLICES;
@@ -199,7 +199,7 @@ void fleet_scramble(struct world *w, size_t acts)
         if (s->call || !connected(w, s))
             continue;
         cache_each(s->plane->observer.caches[kind], draw_one, &d);
-        perform(s, act, below(w, 4), d.name);
+        perform(s, act, sim_below(4), d.name);
     }
 }
 
@@ -218,16 +218,16 @@ void fleet_depose_leader(struct world *w)
         "{'gracePeriodSeconds':0}"};
     const struct plane *leader = leading(w);
     const uint64_t deletion = store_last_index(leader->store) + 1;
-    const int64_t end_ns = w->now_ns + 5 * SECOND;
+    const int64_t end_ns = sim.now_ns + 5 * SECOND;
     session_close(&w->fleet.session);
     if (!connected(w, &w->fleet.session))
         return;
     perform(&w->fleet.session, &delete_agent, 0, "");
-    while (!w->failure[0] && w->now_ns < end_ns && leading(w) == leader &&
+    while (!w->failure[0] && sim.now_ns < end_ns && leading(w) == leader &&
            store_last_index(leader->store) <= deletion)
-        run_to(w, w->now_ns + 1);
+        run_to(w, sim.now_ns + 1);
     isolate(leader, true);
-    run_to(w, w->now_ns + 1500 * MS);
+    run_to(w, sim.now_ns + 1500 * MS);
     isolate(leader, false);
 }
 
@@ -241,14 +241,14 @@ void fleet_delete_nodes(struct world *w)
         struct kubelet *k = &w->kubelets[i];
         session_close(&k->session);
         k->report_ns = 0;
-        k->due_ns = w->now_ns + (2 * WORKERS - 2 * k->cidr.addr.ip[2]) * SECOND;
+        k->due_ns = sim.now_ns + (2 * WORKERS - 2 * k->cidr.addr.ip[2]) * SECOND;
     }
     if (w->seed % 3 == 0) { /* one is offline until its pods have been deleted by force */
-        w->kubelets[below(w, WORKERS)].due_ns += 60 * SECOND;
+        w->kubelets[sim_below(WORKERS)].due_ns += 60 * SECOND;
         map_done(&w->running, mem_free);
     }
     perform(&w->fleet.session, &delete_nodes, 0, "");
-    run_to(w, w->now_ns + SECOND);
+    run_to(w, sim.now_ns + SECOND);
     if (w->seed % 2 && leading(w))
         plane_down(leading(w), false);
     for (int i = 0; i < WORKERS; i++)

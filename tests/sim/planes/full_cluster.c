@@ -74,7 +74,7 @@ bool full_connect(struct session *s)
     session_check(s);
     if (s->call)
         return false;
-    if (chance(s->world, 2))
+    if (sim_chance(2))
         session_close(s);
     return s->plane || session_open(s, NULL, "tenant", masters);
 }
@@ -140,7 +140,7 @@ static void send_probe(struct world *w)
     const unsigned missing = ALL_PROBES & ~f->rejected[f->prober.plane->number];
     if (!missing)
         return;
-    f->probe = f->ending ? (size_t)__builtin_ctz(missing) : below(w, PROBES);
+    f->probe = f->ending ? (size_t)__builtin_ctz(missing) : sim_below(PROBES);
     send_request(&f->prober, "POST", probes[f->probe].path, probes[f->probe].body);
 }
 
@@ -161,7 +161,7 @@ void full_begin(struct world *w)
 void full_act(struct world *w)
 {
     struct full_cluster *f = w->full;
-    w->full_due_ns = w->now_ns + 50 * MS;
+    w->full_due_ns = sim.now_ns + 50 * MS;
     if (f->step < f->step_limit) {
         take_step(f);
         return;
@@ -174,8 +174,8 @@ void full_act(struct world *w)
     }
     if (!f->ending) {
         const int pace = w->upgrade ? 8 : w->faults ? w->pace : 1;
-        w->full_due_ns += (int64_t)below(w, SECOND) * pace;
-        writer_act(&f->writers[below(w, LARGE_OBJECTS)]);
+        w->full_due_ns += (int64_t)sim_below(SECOND) * pace;
+        writer_act(&f->writers[sim_below(LARGE_OBJECTS)]);
     }
     for (int i = 0; i < INFORMERS; i++)
         informer_act(&f->informers[i]);
@@ -193,7 +193,7 @@ const char *full_check_installed(struct world *w)
 void full_stop_writing(struct world *w)
 {
     w->full->ending = true;
-    w->full_due_ns = w->now_ns;
+    w->full_due_ns = sim.now_ns;
 }
 
 void full_allow_defaults(struct world *w)

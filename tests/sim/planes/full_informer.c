@@ -186,8 +186,8 @@ static void list_or_watch(struct informer *informer)
                         SECRETS_API "?watch=1&allowWatchBookmarks=true&resourceVersion=%lld",
                         (long long)informer->revision);
     else
-        STR_MUST_FORMAT(path, sizeof path, SECRETS_API "?limit=%d&continue=%s",
-                        (int)below(s->world, 3), informer->next_page);
+        STR_MUST_FORMAT(path, sizeof path, SECRETS_API "?limit=%d&continue=%s", (int)sim_below(3),
+                        informer->next_page);
     if (!informer->synced && !informer->next_page[0])
         memset(informer->revisions, 0, sizeof informer->revisions);
     const struct client_request request = {.method = "GET",
@@ -198,15 +198,15 @@ static void list_or_watch(struct informer *informer)
     buf_init(&informer->received, FULL_BUFFER_BYTES);
     if (s->client.ops->send(s->client.self, &request, &handlers, informer, &informer->call))
         fail(s->world, "plane %d takes no request: GET %s", s->plane->number, path);
-    s->plane->wake_ns = s->world->now_ns;
+    s->plane->wake_ns = sim.now_ns;
 }
 
 void informer_act(struct informer *informer)
 {
     struct world *w = informer->session.world;
-    if (!w->full->ending && chance(w, 8)) {
+    if (!w->full->ending && sim_chance(8)) {
         session_close(&informer->session);
-        if (chance(w, 2))
+        if (sim_chance(2))
             relist(informer);
     } else if (!informer->call && full_connect(&informer->session)) {
         list_or_watch(informer);

@@ -120,7 +120,6 @@ static void apply(struct writer *writer, struct arena *a, const char *path)
 
 void writer_act(struct writer *writer)
 {
-    struct world *w = writer->session.world;
     const int n = writer->number;
     if (!full_connect(&writer->session))
         return;
@@ -128,11 +127,11 @@ void writer_act(struct writer *writer)
     arena_init(&a, FULL_BUFFER_BYTES);
     const char *path = n < SECRETS ? arena_printf(&a, SECRETS_API "/large%d", n)
                                    : arena_printf(&a, WIDGETS_API("%d") "/large%d", n - SECRETS, n);
-    if (!writer->revision || chance(w, 2)) {
+    if (!writer->revision || sim_chance(2)) {
         apply(writer, &a, path);
         return;
     }
-    writer->action = chance(w, 4) ? WRITER_DELETES : WRITER_READS;
+    writer->action = sim_chance(4) ? WRITER_DELETES : WRITER_READS;
     writer->sent = 0;
     session_call(&writer->session, writer->action == WRITER_READS ? "GET" : "DELETE", path, NULL,
                  "");

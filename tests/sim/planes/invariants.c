@@ -201,7 +201,7 @@ static void on_change(void *ctx, const struct store_event *e)
     struct change c = {.world = w, .store = p->store, .revision = e->revision};
     struct str key = store_value_key(e->value ? e->value : e->previous);
     arena_init(&c.arena, ARENA);
-    if (w->trace)
+    if (sim.trace)
         printf("          revision %lld: " STR_FMT "%s\n", (long long)e->revision, STR_ARG(key),
                !e->value      ? " goes"
                : !e->previous ? " comes"
@@ -215,7 +215,7 @@ static void on_change(void *ctx, const struct store_event *e)
         rules[i].check(&c);
     }
     if (!is_routine(&c, key, e)) {
-        w->written_ns = w->now_ns;
+        w->written_ns = sim.now_ns;
         str_copy(w->written, sizeof w->written, key);
     }
     arena_done(&c.arena);

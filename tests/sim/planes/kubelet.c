@@ -58,7 +58,7 @@ static void reported(void *ctx, const struct client_reply *r)
     k->registered = r->rc != -E_NOT_FOUND;
     const bool has_cidr = r->rc == 0 && json_parse(&a, r->body, NULL, &node, NULL) == 0 &&
                           net_prefix_parse(json_path_str(node, "spec.podCIDR"), &k->cidr) == 0;
-    k->report_ns = has_cidr ? k->world->now_ns + 30 * SECOND : 0;
+    k->report_ns = has_cidr ? sim.now_ns + 30 * SECOND : 0;
 }
 
 /* Who was silent for long is taken for lost until he says otherwise. */
@@ -77,7 +77,7 @@ static void report(struct kubelet *k)
 static void leased(void *ctx, const struct client_reply *r)
 {
     struct kubelet *k = ctx;
-    k->lease_ns = r->rc == 0 ? k->world->now_ns + 10 * SECOND : r->rc == -E_NOT_FOUND ? -1 : 0;
+    k->lease_ns = r->rc == 0 ? sim.now_ns + 10 * SECOND : r->rc == -E_NOT_FOUND ? -1 : 0;
 }
 
 /* lease_ns -1: it is not there yet. */
@@ -223,23 +223,22 @@ static bool connect_kubelet(struct kubelet *k)
         return false;
     if (cache_new(&k->session.client, "/api/v1/pods", field, NULL, &k->pods))
         abort();
-    k->session.plane->wake_ns = k->world->now_ns;
+    k->session.plane->wake_ns = sim.now_ns;
     return true;
 }
 
 void kubelet_act(struct kubelet *k)
 {
-    struct world *w = k->world;
     struct choice c = {0};
-    k->due_ns = w->now_ns + MS * (int64_t)(20 + below(w, 200));
+    k->due_ns = sim.now_ns + MS * (int64_t)(20 + sim_below(200));
     session_check(&k->session);
     if (k->session.call || (!k->session.plane && !connect_kubelet(k)))
         return;
     if (!k->registered) {
         register_node(k);
-    } else if (k->lease_ns <= w->now_ns) {
+    } else if (k->lease_ns <= sim.now_ns) {
         renew(k);
-    } else if (k->report_ns <= w->now_ns) {
+    } else if (k->report_ns <= sim.now_ns) {
         report(k);
     } else if (k->idle_revision != cache_revision(k->pods)) {
         cache_each(k->pods, choose, &c);

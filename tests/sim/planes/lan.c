@@ -35,9 +35,9 @@ static void next_round(void *ctx)
     struct world *w = c->plane->world;
     for (int i = 0; i < w->plane_count && w->moves; i++) {
         const struct plane *p = &w->planes[i];
-        if (p->control && chance(w, 2))
-            announce(c, p, &w->planes[below(w, (uint64_t)w->plane_count)]);
-        if (p->control && !(w->lossy && chance(w, 2)))
+        if (p->control && sim_chance(2))
+            announce(c, p, &w->planes[sim_below((uint64_t)w->plane_count)]);
+        if (p->control && !(w->lossy && sim_chance(2)))
             announce(c, p, p);
     }
     loop_timer_set(c->plane->loop, &c->timer, ROUND_MS);
@@ -74,10 +74,10 @@ static void move(struct plane *p, uint8_t octet)
 static void move_at_random(struct plane *p)
 {
     struct world *w = p->world;
-    const struct plane *some = &w->planes[below(w, (uint64_t)w->plane_count)];
+    const struct plane *some = &w->planes[sim_below((uint64_t)w->plane_count)];
     const uint8_t old = address_of(p, 0).ip[3];
     const uint8_t new =
-        chance(w, 2) ? address_of(some, 0).ip[3] : (uint8_t)(FIRST_OCTET + below(w, OCTETS));
+        sim_chance(2) ? address_of(some, 0).ip[3] : (uint8_t)(FIRST_OCTET + sim_below(OCTETS));
     for (int i = 0; i < w->plane_count; i++)
         if (i != p->number && address_of(&w->planes[i], 0).ip[3] == new)
             move(&w->planes[i], old);
@@ -86,8 +86,8 @@ static void move_at_random(struct plane *p)
 
 void lan_renumber(struct world *w)
 {
-    const bool all = chance(w, 2);
-    const int one = (int)below(w, (uint64_t)w->plane_count);
+    const bool all = sim_chance(2);
+    const int one = (int)sim_below((uint64_t)w->plane_count);
     for (int i = 0; i < w->plane_count; i++)
         if (all || i == one)
             move_at_random(&w->planes[i]);

@@ -35,13 +35,14 @@ static struct plane *plane_of(struct role_env *env)
 
 static int64_t clock_monotonic(void *ctx)
 {
-    return ((struct plane *)ctx)->world->now_ns;
+    (void)ctx;
+    return sim.now_ns;
 }
 
 static int64_t clock_realtime(void *ctx)
 {
     struct plane *p = ctx;
-    int64_t now = p->world->now_ns;
+    int64_t now = sim.now_ns;
     return EPOCH_S * SECOND + now + p->clock_off_ns + (now - p->clock_from_ns) / 1000 * p->clock_drift;
 }
 
@@ -55,7 +56,7 @@ static int poll_wait(void *ctx, int timeout_ms, struct poll_event *ret_events, i
 {
     struct plane *p = ctx;
     int count = streams_ready(p->world->streams, p->number, ret_events, max);
-    p->wake_ns = count ? p->world->now_ns : timeout_ms < 0 ? INT64_MAX : p->world->now_ns + timeout_ms * MS;
+    p->wake_ns = count ? sim.now_ns : timeout_ms < 0 ? INT64_MAX : sim.now_ns + timeout_ms * MS;
     return count;
 }
 
@@ -507,7 +508,7 @@ void plane_open(struct plane *p)
     const struct control_thresholds large = {standby_pods[(w->seed + (uint64_t)p->number) % 3],
                                              packing_bytes[(w->seed / 3 + (uint64_t)p->number) % 3]};
     int rc = control_new(&p->env, large, &p->control, &err);
-    p->wake_ns = w->now_ns;
+    p->wake_ns = sim.now_ns;
     trace(w, "plane %d: opens: %s", p->number, rc ? err.text : "");
     if (!rc)
         return;
@@ -517,7 +518,7 @@ void plane_open(struct plane *p)
     p->urls = NULL;
     loop_free(p->loop);
     p->loop = NULL;
-    p->up_at_ns = w->now_ns + 100 * MS;
+    p->up_at_ns = sim.now_ns + 100 * MS;
     if (!sim_disk_dead(p->disk) && !(rc == -E_IO && w->faults) && !(rc == -E_NO_SPACE && p->full))
         fail(w, "plane %d does not open: %s", p->number, err.text);
     faults_clear(p);
@@ -540,7 +541,7 @@ void plane_down(struct plane *p, bool power)
     if (power)
         sim_disk_crash(p->disk);
     sim_disk_revive(p->disk);
-    p->up_at_ns = w->now_ns + (int64_t)below(w, 5 * SECOND) * (w->faults ? w->pace : 1) + MS;
+    p->up_at_ns = sim.now_ns + (int64_t)sim_below(5 * SECOND) * (w->faults ? w->pace : 1) + MS;
     p->paused_to_ns = p->stalled_to_ns = 0;
 }
 
@@ -562,7 +563,7 @@ void plane_wipe(struct plane *p)
     trace(p->world, "plane %d: wiped", p->number);
     plane_down(p, true);
     sim_disk_free(p->disk);
-    p->disk = sim_disk_new(prng_next(&p->world->prng));
+    p->disk = sim_disk_new(prng_next(&sim.choices));
     p->joins = true;
     p->world->wiped++;
 }
@@ -571,12 +572,12 @@ void plane_wipe(struct plane *p)
 static void stopped(struct plane *p, const char *why)
 {
     /* A slow disk or a paused plane reports an injected error after the faults have ended. */
-    bool late = strstr(why, "input/output error") && p->world->now_ns < p->world->healed_ns + 10 * SECOND;
+    bool late = strstr(why, "input/output error") && sim.now_ns < p->world->healed_ns + 10 * SECOND;
     bool planned = sim_disk_dead(p->disk) || p->world->faults || late;
     trace(p->world, "plane %d: %s", p->number, why);
     if (!planned || strstr(why, "differs"))
         fail(p->world, "plane %d ends: %s", p->number, why);
-    plane_down(p, sim_disk_dead(p->disk) && chance(p->world, 2));
+    plane_down(p, sim_disk_dead(p->disk) && sim_chance(2));
 }
 
 void plane_turn(struct plane *p)
@@ -589,11 +590,11 @@ void plane_turn(struct plane *p)
     if (control_failure(p->control, &err))
         stopped(p, err.text);
     else if (sim_disk_dead(p->disk))
-        plane_down(p, chance(p->world, 2));
+        plane_down(p, sim_chance(2));
     else if (role_exit_is_planned(&p->env))
         plane_down(p, false);
     else if (p->slow_ns)
-        p->paused_to_ns = p->world->now_ns + (int64_t)below(p->world, (uint64_t)p->slow_ns);
+        p->paused_to_ns = sim.now_ns + (int64_t)sim_below((uint64_t)p->slow_ns);
 }
 
 struct plane *leading(struct world *w)

@@ -97,7 +97,7 @@ static void agent_act(struct upgrade_world *u, struct store *s, struct arena *a,
 
 static const struct machine *any_machine(struct upgrade_world *u)
 {
-    return &u->machines[below(u->world, (uint64_t)u->machine_count)];
+    return &u->machines[sim_below((uint64_t)u->machine_count)];
 }
 
 static void request_reset(struct upgrade_world *u, struct store *s, struct arena *a,
@@ -123,10 +123,10 @@ void resets_act(struct upgrade_world *u, struct arena *a)
         r->checked_revision = store_revision(leader->store);
         r->disruptions = check_disruptions(u, leader->store, a);
     }
-    if (chance(w, 2))
+    if (sim_chance(2))
         agent_act(u, leader->store, a, any_machine(u));
     /* More often while the lock is free, when the controllers contend for it too. */
-    if (r->count < RESETS_MAX && chance(w, r->disruptions ? 60 : 30)) {
+    if (r->count < RESETS_MAX && sim_chance(r->disruptions ? 60 : 30)) {
         request_reset(u, leader->store, a, &r->operators[0]);
         request_reset(u, leader->store, a, &r->operators[1]);
     }

@@ -7,11 +7,11 @@
 #ifndef TESTS_SIM_PLANES_PLANES_H
 #define TESTS_SIM_PLANES_PLANES_H
 
+#include "../world/simulation.h"
 #include "../world/streams.h"
 #include "api/local.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "base/prng.h"
 #include "client/cache.h"
 #include "main/control/control.h"
 #include "port/net_prefix.h"
@@ -19,8 +19,6 @@
 #include "tests/unit/store/sim_disk.h"
 
 enum { PLANES = 5, WORKERS = 3, USERS = 6, APPS = 2, PEERS_PORT = 2380, PATH = 256, JOB_COMPLETIONS = 3 };
-#define MS 1000000ll
-#define SECOND (1000 * MS)
 
 struct world;
 struct plane;
@@ -110,9 +108,7 @@ struct fleet { /* see fleet.c */
 struct world {
     uint64_t seed;
     int seconds, pace; /* of faults; by how much all that is drawn lies further apart */
-    struct prng prng;
-    int64_t now_ns;
-    bool trace, faults, lossy, quiet; /* quiet: users only look */
+    bool faults, lossy, quiet; /* quiet: users only look */
     char failure[512];
     struct streams *streams;
     int plane_count;
@@ -137,8 +133,6 @@ struct world {
 };
 
 /* ---- the seed, the story (planes_sim.c) ---- */
-uint64_t below(struct world *w, uint64_t bound);
-bool chance(struct world *w, uint64_t one_in);
 void trace(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void fail(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void run_to(struct world *w, int64_t until_ns); /* or to the first failure */

@@ -30,23 +30,13 @@ enum { SECONDS = 60, TEST_SECONDS = 30, REST_S = 900, IDLE_S = 60, LONE_ACTS = 6
 
 /* ---- the seed, the story ---- */
 
-uint64_t below(struct world *w, uint64_t bound)
-{
-    return prng_below(&w->prng, bound);
-}
-
-bool chance(struct world *w, uint64_t one_in)
-{
-    return below(w, one_in) == 0;
-}
-
 static void tell(struct world *w, const char *format, va_list args)
 {
     char text[600];
-    int n = snprintf(text, sizeof text, "%9.4f ", (double)w->now_ns / 1e9);
+    int n = snprintf(text, sizeof text, "%9.4f ", (double)sim.now_ns / 1e9);
     vsnprintf(text + n, sizeof text - (size_t)n, format, args);
     w->story = str_hash(str_of(text)) + w->story * 31;
-    if (w->trace)
+    if (sim.trace)
         printf("%s\n", text);
 }
 
@@ -140,7 +130,7 @@ static void admin_act(struct world *w)
 {
     static const char *const masters[] = {"system:masters", NULL};
     struct plane *leader = leading(w);
-    w->admin_due_ns = w->now_ns + ADMIN_MS * MS;
+    w->admin_due_ns = sim.now_ns + ADMIN_MS * MS;
     session_check(&w->admin);
     if (w->admin.call || !leader)
         return;
@@ -159,7 +149,7 @@ static void admin_act(struct world *w)
 static void part(struct world *w)
 {
     struct partition p;
-    partition_draw(&p, &w->prng, w->plane_count);
+    partition_draw(&p, &sim.choices, w->plane_count);
     trace(w, "partition of kind %d, sides %x", (int)p.kind, p.sides);
     w->cuts++;
     for (int i = 0; i < p.nodes; i++)
@@ -178,11 +168,11 @@ static void join(struct world *w)
 static void change_clock(struct plane *p)
 {
     struct world *w = p->world;
-    int64_t most = (chance(w, 4) ? 10 * 365 * 24ll : 1) * 3600 * 1000;
-    bool right = chance(w, 2);
-    p->clock_off_ns = right ? 0 : ((int64_t)below(w, (uint64_t)(2 * most)) - most) * MS;
-    p->clock_drift = right ? 0 : (int64_t)below(w, 101) - 50;
-    p->clock_from_ns = w->now_ns;
+    int64_t most = (sim_chance(4) ? 10 * 365 * 24ll : 1) * 3600 * 1000;
+    bool right = sim_chance(2);
+    p->clock_off_ns = right ? 0 : ((int64_t)sim_below((uint64_t)(2 * most)) - most) * MS;
+    p->clock_drift = right ? 0 : (int64_t)sim_below(101) - 50;
+    p->clock_from_ns = sim.now_ns;
     trace(w, "plane %d: clock off by %lld s", p->number, (long long)(p->clock_off_ns / SECOND));
 }
 
@@ -197,32 +187,32 @@ static bool settled(struct world *w)
 
 static void fault(struct world *w)
 {
-    struct plane *p = &w->planes[below(w, (uint64_t)w->plane_count)];
-    w->fault_due_ns = w->now_ns + (int64_t)below(w, 4 * SECOND) * w->pace;
-    if (chance(w, 16))
-        plane_stall(p, (int64_t)below(w, 6 * SECOND));
-    if (chance(w, 8))
-        plane_slow_disk(p, chance(w, 2) ? 0 : 3 * SECOND >> below(w, 6));
-    switch (below(w, w->upgrade || w->seed % 2 == 0 ? 15 : 17)) {
+    struct plane *p = &w->planes[sim_below((uint64_t)w->plane_count)];
+    w->fault_due_ns = sim.now_ns + (int64_t)sim_below(4 * SECOND) * w->pace;
+    if (sim_chance(16))
+        plane_stall(p, (int64_t)sim_below(6 * SECOND));
+    if (sim_chance(8))
+        plane_slow_disk(p, sim_chance(2) ? 0 : 3 * SECOND >> sim_below(6));
+    switch (sim_below(w->upgrade || w->seed % 2 == 0 ? 15 : 17)) {
     case 0:
     case 1:
-        plane_down(p, chance(w, 2));
+        plane_down(p, sim_chance(2));
         break;
     case 2:
         if (leading(w))
-            plane_down(leading(w), chance(w, 2));
+            plane_down(leading(w), sim_chance(2));
         break;
     case 3:
-        sim_disk_die_at(p->disk, 1 + below(w, 20));
+        sim_disk_die_at(p->disk, 1 + sim_below(20));
         break;
     case 4:
-        sim_disk_fail_sync(p->disk, 1 + below(w, 40));
+        sim_disk_fail_sync(p->disk, 1 + sim_below(40));
         break;
     case 5:
-        sim_disk_fail_write(p->disk, 1 + below(w, 40));
+        sim_disk_fail_write(p->disk, 1 + sim_below(40));
         break;
     case 6:
-        p->paused_to_ns = w->now_ns + (int64_t)below(w, chance(w, 4) ? 30 * SECOND : 6 * SECOND) * w->pace;
+        p->paused_to_ns = sim.now_ns + (int64_t)sim_below(sim_chance(4) ? 30 * SECOND : 6 * SECOND) * w->pace;
         trace(w, "plane %d: paused", p->number);
         break;
     case 7:
@@ -236,11 +226,11 @@ static void fault(struct world *w)
         change_clock(p);
         break;
     case 10:
-        p->slow_ns = p->slow_ns ? 0 : (int64_t)below(w, 50 * MS);
+        p->slow_ns = p->slow_ns ? 0 : (int64_t)sim_below(50 * MS);
         break;
     case 11: /* almost full, or room again */
         p->full = !p->full;
-        sim_disk_capacity(p->disk, p->full ? sim_disk_used(p->disk) + 1 + below(w, 2 << 20) : 0);
+        sim_disk_capacity(p->disk, p->full ? sim_disk_used(p->disk) + 1 + sim_below(2 << 20) : 0);
         trace(w, "plane %d: disk %s", p->number, p->full ? "almost full" : "has room again");
         break;
     case 12:
@@ -265,7 +255,7 @@ static void heal(struct world *w)
 {
     trace(w, "no faults from here on");
     w->faults = w->lossy = false;
-    w->healed_ns = w->now_ns;
+    w->healed_ns = sim.now_ns;
     w->quiet = true;
     streams_lossy(w->streams, false);
     join(w);
@@ -274,7 +264,7 @@ static void heal(struct world *w)
         p->paused_to_ns = p->stalled_to_ns = p->slow_ns = p->clock_off_ns = p->clock_drift = 0;
         p->full = false;
         plane_slow_disk(p, 0);
-        p->up_at_ns = least(p->up_at_ns, w->now_ns + 5 * SECOND);
+        p->up_at_ns = least(p->up_at_ns, sim.now_ns + 5 * SECOND);
         sim_disk_capacity(p->disk, 0);
         sim_disk_fail_sync(p->disk, 0);
         sim_disk_fail_write(p->disk, 0);
@@ -303,38 +293,38 @@ static void advance(struct world *w)
         at = least(at, w->users[i].due_ns);
     at = least(at, w->upgrade ? w->upgrade_due_ns : w->fleet.due_ns);
     at = w->full ? least(at, w->full_due_ns) : at;
-    w->now_ns = at > w->now_ns ? at : w->now_ns;
-    int first = (int)below(w, (uint64_t)w->plane_count);
+    sim.now_ns = at > sim.now_ns ? at : sim.now_ns;
+    int first = (int)sim_below((uint64_t)w->plane_count);
     for (int i = 0; i < w->plane_count && !w->failure[0]; i++) {
         struct plane *p = &w->planes[(first + i) % w->plane_count];
-        if (!p->control && p->up_at_ns <= w->now_ns)
+        if (!p->control && p->up_at_ns <= sim.now_ns)
             plane_open(p);
-        if (plane_keepalive_due(p) <= w->now_ns)
+        if (plane_keepalive_due(p) <= sim.now_ns)
             plane_keepalive(p);
-        for (int turns = 0; turns < 100 && p->control && plane_due(p) <= w->now_ns; turns++)
+        for (int turns = 0; turns < 100 && p->control && plane_due(p) <= sim.now_ns; turns++)
             plane_turn(p);
     }
     for (int i = 0; i < WORKERS; i++)
-        if (w->kubelets[i].due_ns <= w->now_ns)
+        if (w->kubelets[i].due_ns <= sim.now_ns)
             kubelet_act(&w->kubelets[i]);
     for (int i = 0; i < USERS; i++)
-        if (w->users[i].due_ns <= w->now_ns)
+        if (w->users[i].due_ns <= sim.now_ns)
             user_act(&w->users[i]);
-    if (w->fleet.due_ns <= w->now_ns)
+    if (w->fleet.due_ns <= sim.now_ns)
         fleet_act(w);
-    if (w->upgrade && w->upgrade_due_ns <= w->now_ns)
+    if (w->upgrade && w->upgrade_due_ns <= sim.now_ns)
         upgrade_act(w);
-    if (w->full && w->full_due_ns <= w->now_ns)
+    if (w->full && w->full_due_ns <= sim.now_ns)
         full_act(w);
-    if (w->admin_due_ns <= w->now_ns)
+    if (w->admin_due_ns <= sim.now_ns)
         admin_act(w);
-    if (w->faults && w->fault_due_ns <= w->now_ns)
+    if (w->faults && w->fault_due_ns <= sim.now_ns)
         fault(w);
 }
 
 void run_to(struct world *w, int64_t until_ns)
 {
-    while (!w->failure[0] && w->now_ns < until_ns)
+    while (!w->failure[0] && sim.now_ns < until_ns)
         advance(w);
 }
 
@@ -344,14 +334,15 @@ static void begin(struct world *w, uint64_t seed, int planes)
 {
     w->seed = seed;
     w->plane_count = planes;
-    prng_init(&w->prng, seed);
-    simulated_prng = &w->prng;
-    w->streams = streams_new(seed, &w->now_ns);
+    sim.now_ns = 0;
+    sim_seed(seed);
+    simulated_prng = &sim.choices;
+    w->streams = streams_new(seed, &sim.now_ns);
     w->admin.world = w;
     w->fleet.due_ns = INT64_MAX;
     for (int i = 0; i < planes; i++)
         w->planes[i] = (struct plane){
-            .world = w, .number = i, .joins = i > 0, .disk = sim_disk_new(prng_next(&w->prng))};
+            .world = w, .number = i, .joins = i > 0, .disk = sim_disk_new(prng_next(&sim.choices))};
     for (int i = 0; i < WORKERS; i++) {
         struct kubelet *k = &w->kubelets[i];
         *k = (struct kubelet){.world = w, .session.world = w};
@@ -380,7 +371,7 @@ static void await(struct world *w, const char *(*check)(struct world *w))
 {
     const char *why = "";
     for (int s = 0; s < REST_S && why && !w->failure[0]; s++) {
-        run_to(w, w->now_ns + SECOND);
+        run_to(w, sim.now_ns + SECOND);
         why = w->failure[0] ? NULL : check(w);
     }
     if (why)
@@ -402,9 +393,9 @@ static void finish_full(struct world *w)
 
 static void await_silence(struct world *w)
 {
-    int64_t end_ns = w->now_ns + REST_S * SECOND;
-    while (!w->failure[0] && w->now_ns < w->written_ns + IDLE_S * SECOND) {
-        run_to(w, w->now_ns + SECOND);
+    int64_t end_ns = sim.now_ns + REST_S * SECOND;
+    while (!w->failure[0] && sim.now_ns < w->written_ns + IDLE_S * SECOND) {
+        run_to(w, sim.now_ns + SECOND);
         if (w->written_ns > end_ns)
             fail(w, "no idle minute within %d s: %s is still written", REST_S, w->written);
     }
@@ -435,14 +426,14 @@ static void settle(struct world *w)
 static void play_workloads(struct world *w)
 {
     for (int i = 0; i < USERS; i++)
-        w->users[i].due_ns = w->now_ns;
-    w->fleet.due_ns = w->now_ns;
-    run_to(w, w->now_ns + 5 * SECOND);
+        w->users[i].due_ns = sim.now_ns;
+    w->fleet.due_ns = sim.now_ns;
+    run_to(w, sim.now_ns + 5 * SECOND);
     if (w->full)
         slow_down(w);
     w->faults = true;
-    w->fault_due_ns = w->now_ns;
-    run_to(w, w->now_ns + w->seconds * SECOND * w->pace);
+    w->fault_due_ns = sim.now_ns;
+    run_to(w, sim.now_ns + w->seconds * SECOND * w->pace);
     if (!w->failure[0])
         settle(w);
 }
@@ -451,11 +442,11 @@ static void play_upgrade(struct world *w)
 {
     bool calm = w->plane_count < 3 || w->seed % 2;
     upgrade_begin(w, calm);
-    while (!w->failure[0] && w->now_ns < 120 * SECOND && !upgrade_started(w))
-        run_to(w, w->now_ns + 100 * MS);
+    while (!w->failure[0] && sim.now_ns < 120 * SECOND && !upgrade_started(w))
+        run_to(w, sim.now_ns + 100 * MS);
     w->faults = !calm;
-    w->fault_due_ns = w->now_ns;
-    run_to(w, w->now_ns + (calm ? 0 : 4 * SECOND * w->seconds));
+    w->fault_due_ns = sim.now_ns;
+    run_to(w, sim.now_ns + (calm ? 0 : 4 * SECOND * w->seconds));
     if (!calm)
         heal(w);
     await_rest(w);
@@ -478,7 +469,7 @@ static void report(struct world *w, double real)
     }
     printf("seed %llu: %d planes, %.1f s, %.0f times real time, %llu done, %llu refused, %llu unknown, "
            "%zu pods, %llu losses checked, %llu events told, %llu crashes, %llu partitions, %llu wiped, %llu moved, story %016llx\n",
-           (unsigned long long)w->seed, w->plane_count, (double)w->now_ns / 1e9, (double)w->now_ns / 1e9 / real,
+           (unsigned long long)w->seed, w->plane_count, (double)sim.now_ns / 1e9, (double)sim.now_ns / 1e9 / real,
            (unsigned long long)done, (unsigned long long)refused, (unsigned long long)unknown, w->placed.count,
            (unsigned long long)w->fleet.losses,
            (unsigned long long)w->events, (unsigned long long)w->crashes, (unsigned long long)w->cuts,
@@ -487,7 +478,7 @@ static void report(struct world *w, double real)
         full_report(w);
     if (w->failure[0])
         printf("FAILED after %.3f s: %s\nreplay: make check-planes SEED=%llu SECONDS=%d PACE=%d%s%s TRACE=1\n",
-               (double)w->now_ns / 1e9, w->failure, (unsigned long long)w->seed, w->seconds, w->pace,
+               (double)sim.now_ns / 1e9, w->failure, (unsigned long long)w->seed, w->seconds, w->pace,
                w->upgrade ? " UPGRADE=1" : "", w->full ? " FULL=1" : "");
     fflush(stdout);
 }
@@ -502,15 +493,15 @@ static bool one_seed(uint64_t seed, const struct options *o, uint64_t *ret_story
     static const int upgrade_planes[] = {3, 3, 5, 3, 1, 3, 2};
     struct world *w = calloc(1, sizeof *w);
     double from = cpu_s();
-    w->trace = o->trace;
+    sim.trace = o->trace;
     w->seconds = o->seconds;
     w->pace = o->pace ? o->pace : seed % 4 == 0 && !o->upgrade ? 100 : 1;
     log_init("plane", 1, o->trace ? LOG_INFO : 0);
     begin(w, seed, o->planes ? o->planes : o->upgrade ? upgrade_planes[seed % 7] : seed % 3 == 2 ? 5 : 3);
     for (int i = 0; i < WORKERS && o->upgrade; i++)
         w->kubelets[i].due_ns = INT64_MAX; /* its machines have their own */
-    while (!w->failure[0] && w->now_ns < 60 * SECOND && !(formed(w) && w->admin_step == sizeof needed / sizeof needed[0]))
-        run_to(w, w->now_ns + 100 * MS);
+    while (!w->failure[0] && sim.now_ns < 60 * SECOND && !(formed(w) && w->admin_step == sizeof needed / sizeof needed[0]))
+        run_to(w, sim.now_ns + 100 * MS);
     if (!formed(w))
         fail(w, "no cluster within 60 s");
     if (o->full || seed % 5 == (o->upgrade ? 4 : 2)) {
@@ -526,15 +517,6 @@ static bool one_seed(uint64_t seed, const struct options *o, uint64_t *ret_story
     end(w);
     free(w);
     return ok;
-}
-
-static uint64_t argument(int argc, char **argv, const char *name, uint64_t otherwise)
-{
-    size_t n = strlen(name);
-    for (int i = 1; i < argc; i++)
-        if (strncmp(argv[i], name, n) == 0 && argv[i][n] == '=')
-            return strtoull(argv[i] + n + 1, NULL, 10);
-    return otherwise;
 }
 
 static int as_test(void)
@@ -566,13 +548,13 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (argc == 1)
         return as_test();
-    struct options o = {.planes = (int)argument(argc, argv, "planes", 0),
-                        .seconds = (int)argument(argc, argv, "seconds", SECONDS),
-                        .pace = (int)argument(argc, argv, "pace", 0),
-                        .upgrade = argument(argc, argv, "upgrade", 0),
-                        .full = argument(argc, argv, "full", 0),
-                        .trace = argument(argc, argv, "trace", 0)};
-    uint64_t first = argument(argc, argv, "seed", 1), count = argument(argc, argv, "seeds", 1), story;
+    struct options o = {.planes = (int)sim_option(argv, "planes", 0),
+                        .seconds = (int)sim_option(argv, "seconds", SECONDS),
+                        .pace = (int)sim_option(argv, "pace", 0),
+                        .upgrade = sim_option(argv, "upgrade", 0),
+                        .full = sim_option(argv, "full", 0),
+                        .trace = sim_option(argv, "trace", 0)};
+    uint64_t first = sim_option(argv, "seed", 1), count = sim_option(argv, "seeds", 1), story;
     for (uint64_t i = 0; i < count; i++)
         if (!one_seed(first + i, &o, &story))
             return 1;

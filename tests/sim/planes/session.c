@@ -7,10 +7,10 @@ enum { PATIENCE_S = 10 };
 
 static struct plane *any_serving(struct world *w)
 {
-    int first = (int)below(w, (uint64_t)w->plane_count);
+    int first = (int)sim_below((uint64_t)w->plane_count);
     for (int i = 0; i < w->plane_count; i++) {
         struct plane *p = &w->planes[(first + i) % w->plane_count];
-        if (p->api && p->paused_to_ns <= w->now_ns)
+        if (p->api && p->paused_to_ns <= sim.now_ns)
             return p;
     }
     return NULL;
@@ -58,14 +58,14 @@ static void answered(void *ctx, const struct client_reply *r)
 void session_call(struct session *s, const char *method, const char *path, const char *type, const char *body)
 {
     struct client_request r = {.method = method, .path = path, .content_type = type, .body = str_of(body)};
-    s->called_ns = s->world->now_ns;
+    s->called_ns = sim.now_ns;
     if (client_do(&s->client, &r, answered, s, &s->call))
         fail(s->world, "plane %d takes no request: %s %s", s->plane->number, method, path);
-    s->plane->wake_ns = s->world->now_ns;
+    s->plane->wake_ns = sim.now_ns;
 }
 
 void session_check(struct session *s)
 {
-    if (s->call && s->world->now_ns - s->called_ns > PATIENCE_S * SECOND)
+    if (s->call && sim.now_ns - s->called_ns > PATIENCE_S * SECOND)
         session_close(s);
 }

@@ -86,7 +86,7 @@ void machine_act(struct upgrade_world *u, struct machine *m);
 void resets_act(struct upgrade_world *u, struct arena *a);
 
 void configuration_act(struct upgrade_world *u, struct arena *a);
-bool configuration_on_trial(const struct upgrade_world *u, const struct machine *m);
+bool configuration_on_trial(const struct machine *m);
 const char *configuration_check_end(const struct upgrade_world *u); /* as upgrade_check_end */
 
 #endif

@@ -22,8 +22,8 @@ static void enter(struct upgrade_world *u, struct machine *m, enum release_phase
 {
     struct world *w = u->world;
     m->phase = phase;
-    m->phase_ns = w->now_ns;
-    m->due_ns = w->now_ns + (int64_t)below(w, (uint64_t)max_s * SECOND);
+    m->phase_ns = sim.now_ns;
+    m->due_ns = sim.now_ns + (int64_t)sim_below((uint64_t)max_s * SECOND);
     trace(w, "%s: %s %s", m->kubelet.name, phase_names[phase], m->target);
 }
 
@@ -42,7 +42,7 @@ static void check_order(struct upgrade_world *u, const struct machine *m)
     for (const struct machine *o = u->machines; o < u->machines + u->machine_count; o++) {
         bool same = cstr_eq(o->request, m->request);
         bool done = cstr_eq(o->version, m->target) && !is_switching(o);
-        if (configuration_on_trial(u, o))
+        if (configuration_on_trial(o))
             fail(w, "%s reboots while %s is reconfigured", name, o->kubelet.name);
         if (o == m)
             continue;
@@ -54,7 +54,7 @@ static void check_order(struct upgrade_world *u, const struct machine *m)
         if (!done && !w->fleet.node_lost && (!same || o->phase == STAGING))
             fail(w, "%s reboots before %s has staged the release", name, o->kubelet.name);
         if (same && (o->phase == REFUSED || o->phase == ROLLED_BACK) && u->calm &&
-            w->now_ns - o->phase_ns > NOTICED_NS)
+            sim.now_ns - o->phase_ns > NOTICED_NS)
             fail(w, "%s reboots after %s has failed", name, o->kubelet.name);
     }
     if (unavailable > u->max_unavailable)
@@ -65,7 +65,7 @@ static void check_quorum(struct upgrade_world *u, const struct machine *m)
 {
     struct world *w = u->world;
     if (m->plane && u->outage && u->outage != m->plane && w->plane_count == 3 &&
-        w->now_ns - u->outage_ns > NOTICED_NS)
+        sim.now_ns - u->outage_ns > NOTICED_NS)
         fail(w, "%s reboots while plane %d is down: no quorum", m->kubelet.name, u->outage->number);
 }
 
@@ -84,10 +84,9 @@ static void check_prepared(struct upgrade_world *u, const struct machine *m, str
             fail(u->world, "%s reboots with pod %s", name, json_path_cstr(p, "metadata.name"));
 }
 
-static void power_off(struct upgrade_world *u, struct machine *m)
+static void power_off(struct machine *m)
 {
-    struct world *w = u->world;
-    m->boot_ns = w->now_ns + SECOND + (int64_t)below(w, (chance(w, 12) ? 90 : 15) * SECOND);
+    m->boot_ns = sim.now_ns + SECOND + (int64_t)sim_below((sim_chance(12) ? 90 : 15) * SECOND);
     session_close(&m->agent);
     session_close(&m->kubelet.session);
     if (m->plane) {
@@ -115,7 +114,7 @@ static void follow(struct upgrade_world *u, struct machine *m, const struct json
                    struct arena *a)
 {
     struct str request = json_path_str(release, "request");
-    bool due = m->due_ns <= u->world->now_ns;
+    bool due = m->due_ns <= sim.now_ns;
     if (request.n && !str_is(request, m->request) && !is_switching(m)) {
         str_copy(m->request, TEXT, request);
         str_copy(m->target, TEXT, json_path_str(release, "version"));
@@ -131,7 +130,7 @@ static void follow(struct upgrade_world *u, struct machine *m, const struct json
     } else if (due &&
                (m->phase == REBOOTING || (m->phase == TRIAL && meets_fate(u, m, ROLLS_BACK)))) {
         m->rolls_back = m->phase == TRIAL;
-        power_off(u, m);
+        power_off(m);
     } else if (m->phase == TRIAL && due && (!m->plane || m->plane->api)) {
         enter(u, m, CONFIRMED, 1);
     }
@@ -188,7 +187,7 @@ static void agent_act(struct upgrade_world *u, struct machine *m)
 
 void machine_act(struct upgrade_world *u, struct machine *m)
 {
-    int64_t now_ns = u->world->now_ns;
+    int64_t now_ns = sim.now_ns;
     if (m->boot_ns > now_ns) {
         if (m->plane)
             m->plane->up_at_ns = m->boot_ns; /* healing starts every plane */
@@ -198,6 +197,6 @@ void machine_act(struct upgrade_world *u, struct machine *m)
         boot(u, m);
     if (m->kubelet.due_ns <= now_ns)
         kubelet_act(&m->kubelet);
-    if (chance(u->world, 4))
+    if (sim_chance(4))
         agent_act(u, m);
 }

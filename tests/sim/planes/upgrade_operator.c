@@ -150,7 +150,7 @@ static void create(struct upgrade_world *u, struct arena *a, const char *name, c
 static bool finish_backup(struct upgrade_world *u, struct store *s, struct arena *a)
 {
     for (const struct json *b = stored_objects(s, a, MACHINE_KEYS "backups/"); b; b = b->next)
-        if (!json_path(b, "status.phase") && chance(u->world, 20)) {
+        if (!json_path(b, "status.phase") && sim_chance(20)) {
             send_request(&u->operator, "PATCH",
                          arena_printf(a, MACHINE_API "backups/%s/status",
                                       json_path_cstr(b, "metadata.name")),
@@ -173,8 +173,8 @@ static void tend(struct upgrade_world *u, struct arena *a, const struct json *up
     if (!allowed && strstr(json_path_cstr(upgrade, "status.message"), "allowQuorumLoss") &&
         (w->plane_count == 2 || w->wiped)) {
         send_request(&u->operator, "PATCH", path, "{'spec':{'allowQuorumLoss':true}}");
-    } else if (u->pause_ns <= w->now_ns) {
-        u->pause_ns = w->now_ns + (int64_t)below(w, (paused ? 40 : 6) * SECOND);
+    } else if (u->pause_ns <= sim.now_ns) {
+        u->pause_ns = sim.now_ns + (int64_t)sim_below((paused ? 40 : 6) * SECOND);
         send_request(&u->operator, "PATCH", path,
                      paused ? "{'spec':{'paused':false}}" : "{'spec':{'paused':true}}");
     }
@@ -193,7 +193,7 @@ static void operate(struct upgrade_world *u, struct store *s, struct arena *a)
         create(u, a, "first", FIRST_VERSION);
     } else if (!second && json_path(first, "status.startTime")) {
         create(u, a, "second", second_version(u));
-    } else if (first && second && u->fate == IS_DELETED && u->reboots && chance(u->world, 200)) {
+    } else if (first && second && u->fate == IS_DELETED && u->reboots && sim_chance(200)) {
         u->deleted = true;
         send_request(&u->operator, "DELETE", UPGRADES "/first", "");
     } else if (!finish_backup(u, s, a) && (!first_ended || second)) {
@@ -205,13 +205,13 @@ static void operate(struct upgrade_world *u, struct store *s, struct arena *a)
 static void play_outage(struct upgrade_world *u)
 {
     struct world *w = u->world;
-    struct plane *p = &w->planes[below(w, (uint64_t)w->plane_count)];
+    struct plane *p = &w->planes[sim_below((uint64_t)w->plane_count)];
     if (!u->outage_ns && u->outage_end_ns && u->started && p != leading(w)) {
         u->outage = p;
-        u->outage_ns = w->now_ns;
-        u->outage_end_ns = w->now_ns + 60 * SECOND;
+        u->outage_ns = sim.now_ns;
+        u->outage_end_ns = sim.now_ns + 60 * SECOND;
     }
-    if (u->outage && u->outage_end_ns <= w->now_ns)
+    if (u->outage && u->outage_end_ns <= sim.now_ns)
         u->outage = NULL;
     if (u->outage) {
         plane_down(u->outage, false);
@@ -225,7 +225,7 @@ void upgrade_act(struct world *w)
     struct upgrade_world *u = w->upgrade;
     struct arena a CLEANUP_ARENA;
     arena_init(&a, ARENA);
-    w->upgrade_due_ns = w->now_ns + TICK_MS * MS;
+    w->upgrade_due_ns = sim.now_ns + TICK_MS * MS;
     for (int i = 0; i < u->machine_count; i++)
         machine_act(u, &u->machines[i]);
     play_outage(u);
@@ -290,12 +290,12 @@ void upgrade_begin(struct world *w, bool calm)
     struct upgrade_world *u = w->upgrade = calloc(1, sizeof *u);
     *u = (struct upgrade_world){.world = w,
                                 .machine_count = w->plane_count + WORKERS,
-                                .max_unavailable = 1 + (int)below(w, 2),
-                                .fate = (enum fate)below(w, FATES),
+                                .max_unavailable = 1 + (int)sim_below(2),
+                                .fate = (enum fate)sim_below(FATES),
                                 .calm = calm,
-                                .outage_end_ns = calm && w->plane_count > 2 && chance(w, 2),
+                                .outage_end_ns = calm && w->plane_count > 2 && sim_chance(2),
                                 .operator= {.world = w, .done = answered, .ctx = u} };
-    u->victim = &u->machines[below(w, (uint64_t)u->machine_count)];
+    u->victim = &u->machines[sim_below((uint64_t)u->machine_count)];
     for (int i = 0; i < u->machine_count; i++) {
         struct machine *m = &u->machines[i];
         bool worker = i >= w->plane_count;

@@ -20,7 +20,7 @@ static void doubt(struct sim_user *u)
     u->unknown++;
     if (u->does < DO_SERVICE && u->does != DO_READ) {
         u->sure = false;
-        u->doubt_ns = u->world->now_ns + DOUBT_S * SECOND;
+        u->doubt_ns = sim.now_ns + DOUBT_S * SECOND;
     }
 }
 
@@ -82,7 +82,7 @@ static void deployment_answered(struct sim_user *u, const struct client_reply *r
     if (u->does != DO_DELETE && ok)
         read_object(u, r->body);
     u->exists = u->does == DO_DELETE ? false : ok || there;
-    u->sure = u->sure || (u->does == DO_READ && u->doubt_ns <= u->world->now_ns);
+    u->sure = u->sure || (u->does == DO_READ && u->doubt_ns <= sim.now_ns);
 }
 
 static void answered(void *ctx, const struct client_reply *r)
@@ -129,7 +129,7 @@ static void deployment_do(struct sim_user *u)
     char collection[PATH], name[16], body[PATH];
     snprintf(collection, sizeof collection, "/apis/apps/v1/namespaces/shop%d/deployments", u->number % APPS);
     snprintf(name, sizeof name, "app%d", u->number);
-    u->asked = (int64_t)below(u->world, 5);
+    u->asked = (int64_t)sim_below(5);
     if (u->does == DO_CREATE) {
         create(u, collection);
     } else if (u->does == DO_SCALE) {
@@ -153,7 +153,7 @@ static void service_do(struct sim_user *u)
     snprintf(body, sizeof body,
              "{\"apiVersion\":\"v1\",\"kind\":\"Service\",\"metadata\":{\"name\":\"%s\"},\"spec\":{"
              "\"selector\":{\"app\":\"%s\"},\"ports\":[{\"port\":80}]}}", name, name);
-    bool away = chance(u->world, 4);
+    bool away = sim_chance(4);
     ask(u, away ? "DELETE" : "POST", collection, away ? name : "", away ? "" : body);
 }
 
@@ -161,7 +161,7 @@ static void config_do(struct sim_user *u)
 {
     static const char collection[] = "/api/v1/namespaces/counted/configmaps";
     char name[32], body[PATH];
-    snprintf(name, sizeof name, "config%d", (int)below(u->world, 16));
+    snprintf(name, sizeof name, "config%d", (int)sim_below(16));
     snprintf(body, sizeof body, "{\"apiVersion\":\"v1\",\"kind\":\"ConfigMap\",\"metadata\":{\"name\":\"%s\"}}", name);
     bool away = u->does == DO_UNCONFIG;
     ask(u, away ? "DELETE" : "POST", collection, away ? name : "", away ? "" : body);
@@ -171,10 +171,10 @@ static void config_do(struct sim_user *u)
 static void storage_do(struct sim_user *u)
 {
     char collection[PATH], name[16], body[512];
-    bool claim = u->does == DO_CLAIM, away = chance(u->world, 3);
+    bool claim = u->does == DO_CLAIM, away = sim_chance(3);
     snprintf(collection, sizeof collection, claim ? "/api/v1/namespaces/shop%d/persistentvolumeclaims" : "/api/v1/persistentvolumes",
              u->number % APPS);
-    snprintf(name, sizeof name, "data%d", (int)below(u->world, 6));
+    snprintf(name, sizeof name, "data%d", (int)sim_below(6));
     snprintf(body, sizeof body,
              claim ? "{\"metadata\":{\"name\":\"%s\"},\"spec\":{\"storageClassName\":\"\",\"accessModes\":[\"ReadWriteOnce\"],"
                      "\"resources\":{\"requests\":{\"storage\":\"1Gi\"}}}}"
@@ -186,7 +186,7 @@ static void storage_do(struct sim_user *u)
 static void job_do(struct sim_user *u)
 {
     char collection[PATH], name[64], body[1024];
-    bool away = chance(u->world, 3);
+    bool away = sim_chance(3);
     snprintf(collection, sizeof collection, "/apis/batch/v1/namespaces/shop%d/jobs", u->number % APPS);
     snprintf(name, sizeof name, "work%d%s", u->number, away ? "?propagationPolicy=Background" : "");
     snprintf(body, sizeof body,
@@ -198,37 +198,36 @@ static void job_do(struct sim_user *u)
 
 static int choose(struct sim_user *u)
 {
-    struct world *w = u->world;
-    if (!u->sure && u->doubt_ns <= w->now_ns)
+    if (!u->sure && u->doubt_ns <= sim.now_ns)
         return DO_READ;
     if (u->exists)
-        return DO_SCALE + (int)below(w, DO_COUNT - DO_SCALE);
-    return chance(w, 2) ? DO_CREATE : (int)below(w, DO_COUNT);
+        return DO_SCALE + (int)sim_below(DO_COUNT - DO_SCALE);
+    return sim_chance(2) ? DO_CREATE : (int)sim_below(DO_COUNT);
 }
 
 /* Now and then all of them want ConfigMaps at the same moment. */
-static bool rush(const struct world *w)
+static bool rush(void)
 {
-    return w->now_ns % (2 * SECOND) == 0;
+    return sim.now_ns % (2 * SECOND) == 0;
 }
 
 void user_act(struct sim_user *u)
 {
     struct world *w = u->world;
-    u->due_ns = w->now_ns + MS * (int64_t)(50 + below(w, 2000)) * (w->quiet ? 1 : w->pace);
-    if (u->due_ns / (2 * SECOND) != w->now_ns / (2 * SECOND))
+    u->due_ns = sim.now_ns + MS * (int64_t)(50 + sim_below(2000)) * (w->quiet ? 1 : w->pace);
+    if (u->due_ns / (2 * SECOND) != sim.now_ns / (2 * SECOND))
         u->due_ns = u->due_ns / (2 * SECOND) * 2 * SECOND;
     session_check(&u->session);
     if (u->session.call || (w->quiet && u->sure))
         return;
-    if (u->session.plane && chance(w, 8))
+    if (u->session.plane && sim_chance(8))
         session_close(&u->session);
     u->session.broken = broken;
     u->session.done = answered;
     u->session.ctx = u;
     if (!u->session.plane && !session_open(&u->session, NULL, "user", masters))
         return;
-    u->does = w->quiet ? DO_READ : rush(w) ? (chance(w, 3) ? DO_UNCONFIG : DO_CONFIG) : choose(u);
+    u->does = w->quiet ? DO_READ : rush() ? (sim_chance(3) ? DO_UNCONFIG : DO_CONFIG) : choose(u);
     if (u->does < DO_SERVICE)
         deployment_do(u);
     else if (u->does == DO_SERVICE)

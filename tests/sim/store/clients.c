@@ -11,7 +11,7 @@ static void client_rest(struct client *c)
     c->busy = false;
     /* When all is well again there is less to be found. */
     int64_t busy = c->sim->node_count / 2 * 10 * MS;
-    c->due_ns = draw_due(c->sim, c->sim->now_ns < c->sim->calm_ns ? busy : 200 * MS);
+    c->due_ns = draw_due(sim.now_ns < c->sim->calm_ns ? busy : 200 * MS);
 }
 
 static void client_record(struct client *c, enum history_outcome outcome, int64_t revision)
@@ -27,7 +27,7 @@ static void on_done(void *ctx, const struct store_result *r)
 {
     struct client *c = ctx;
     static const char *const names[] = {"put", "delete", "swap", "read"};
-    trace(c->sim, "client %d: %s of key %d value %llu at node %d: %d, revision %lld",
+    sim_trace("client %d: %s of key %d value %llu at node %d: %d, revision %lld",
           (int)(c - c->sim->clients), names[c->op.kind], c->op.key, (unsigned long long)c->op.value,
           c->node->number, r->rc, (long long)r->revision);
     if (r->rc == 0) {
@@ -61,7 +61,7 @@ static void on_ready(void *ctx, int rc)
     struct store_value *v = store_get(s, str_of(text));
     c->op.value = number_of(v);
     c->seen[c->op.key] = v ? v->mod_revision : 0;
-    trace(c->sim, "client %d: reads key %d at node %d: %llu, revision %lld",
+    sim_trace("client %d: reads key %d at node %d: %llu, revision %lld",
           (int)(c - c->sim->clients), c->op.key, c->node->number, (unsigned long long)c->op.value,
           (long long)store_revision(s));
     client_record(c, HISTORY_DONE, store_revision(s));
@@ -71,9 +71,9 @@ static void client_write(struct client *c)
 {
     static char value[LARGE_VALUE_BYTES];
     char text[8];
-    struct sim *s = c->sim;
+    struct cluster *s = c->sim;
     const bool large = s->large_values && c->op.kind != HISTORY_DELETE;
-    const size_t size = large ? sizeof(value) : 8 + below(s, 592);
+    const size_t size = large ? sizeof(value) : 8 + sim_below(592);
     s->large_values -= large;
     key_text(c->op.key, text);
     if (c->op.kind != HISTORY_DELETE)
@@ -93,16 +93,16 @@ static void client_write(struct client *c)
 
 void client_act(struct client *c)
 {
-    struct sim *s = c->sim;
-    c->node = s->clients_at ? s->clients_at : &s->nodes[below(s, (uint64_t)s->node_count)];
+    struct cluster *s = c->sim;
+    c->node = s->clients_at ? s->clients_at : &s->nodes[sim_below((uint64_t)s->node_count)];
     client_rest(c);
     struct node *n = c->node;
     /* Who was removed, or not yet added, refuses in time; that is tried, but rarely. */
-    if (!n->store || n->fatal || (store_members(n->store)->count == 0 && !chance(s, 20)))
+    if (!n->store || n->fatal || (store_members(n->store)->count == 0 && !sim_chance(20)))
         return;
     c->busy = true;
-    c->op = (struct history_op){.kind = (enum history_kind)below(s, 4),
-                                .key = (int)below(s, HISTORY_KEYS),
+    c->op = (struct history_op){.kind = (enum history_kind)sim_below(4),
+                                .key = (int)sim_below(HISTORY_KEYS),
                                 .begun_ns = stamp(s)};
     if (c->op.kind == HISTORY_READ) {
         if (store_read(n->store, on_ready, c))
@@ -110,19 +110,19 @@ void client_act(struct client *c)
     } else {
         client_write(c);
     }
-    n->wake_ns = s->now_ns;
+    n->wake_ns = sim.now_ns;
 }
 
 /* ---- the administrator: wants every node a voter ---- */
 
 static void on_changed(void *ctx, int rc)
 {
-    struct sim *s = ctx;
-    trace(s, "membership: %d", rc);
+    struct cluster *s = ctx;
+    sim_trace("membership: %d", rc);
     s->changing = false;
 }
 
-struct node *leader_of(struct sim *s)
+struct node *leader_of(struct cluster *s)
 {
     struct node *leader = NULL;
     for (int i = 0; i < s->node_count; i++) {
@@ -133,7 +133,7 @@ struct node *leader_of(struct sim *s)
     return leader;
 }
 
-static bool wanted_members(struct sim *s, struct node *leader, struct raft_members *m)
+static bool wanted_members(struct cluster *s, struct node *leader, struct raft_members *m)
 {
     for (uint32_t i = 0; i < m->count; i++) {
         struct node *n = node_of(s, m->at[i].id);
@@ -155,29 +155,29 @@ static bool wanted_members(struct sim *s, struct node *leader, struct raft_membe
         }
     }
     /* Nothing to do: make work. */
-    if (s->faults && suspects(s) == 0 && m->count > 2 && chance(s, 8)) {
-        m->at[below(s, m->count)] = m->at[m->count - 1];
+    if (s->faults && suspects(s) == 0 && m->count > 2 && sim_chance(8)) {
+        m->at[sim_below(m->count)] = m->at[m->count - 1];
         m->count--;
         return true;
     }
     return false;
 }
 
-void admin_act(struct sim *s)
+void admin_act(struct cluster *s)
 {
-    s->admin_due_ns = s->now_ns + (int64_t)below(s, 300 * MS);
+    s->admin_due_ns = sim.now_ns + (int64_t)sim_below(300 * MS);
     struct node *leader = leader_of(s);
     s->settled = s->settled || all_settled(s);
-    if (!leader || (s->changing && !(s->faults && chance(s, 3))))
+    if (!leader || (s->changing && !(s->faults && sim_chance(3))))
         return;
     struct raft_members m = *store_members(leader->store);
-    if (s->faults && chance(s, 6)) {
-        (void)!store_transfer(leader->store, m.at[below(s, m.count)].id);
+    if (s->faults && sim_chance(6)) {
+        (void)!store_transfer(leader->store, m.at[sim_below(m.count)].id);
     } else if (wanted_members(s, leader, &m)) {
         int rc = store_change_members(leader->store, &m, on_changed, s);
-        trace(s, "node %d: change to %u members: %d", leader->number, m.count, rc);
+        sim_trace("node %d: change to %u members: %d", leader->number, m.count, rc);
         s->changing = s->changing || rc == 0;
         s->settled = s->settled && rc != 0;
     }
-    leader->wake_ns = s->now_ns;
+    leader->wake_ns = sim.now_ns;
 }

@@ -8,24 +8,24 @@
 
 /* ---- faults ---- */
 
-void cut_all(struct sim *s, bool cut)
+void cut_all(struct cluster *s, bool cut)
 {
     for (int i = 0; i < s->node_count; i++)
         for (int k = 0; k < s->node_count; k++)
             net_cut(s, i, k, cut);
 }
 
-static void partition(struct sim *s)
+static void partition(struct cluster *s)
 {
     struct partition p;
-    partition_draw(&p, &s->prng, s->node_count);
-    trace(s, "partition of kind %d, sides %x", (int)p.kind, p.sides);
+    partition_draw(&p, &sim.choices, s->node_count);
+    sim_trace("partition of kind %d, sides %x", (int)p.kind, p.sides);
     for (int i = 0; i < p.nodes; i++)
         for (int k = 0; k < p.nodes; k++)
             net_cut(s, i, k, partition_cuts(&p, i, k));
 }
 
-bool all_well(struct sim *s)
+bool all_well(struct cluster *s)
 {
     struct node *leader = leader_of(s);
     if (!leader || (int)store_members(leader->store)->count != s->node_count)
@@ -39,7 +39,7 @@ bool all_well(struct sim *s)
     return true;
 }
 
-bool all_settled(struct sim *s)
+bool all_settled(struct cluster *s)
 {
     if (s->node_count < 3 || s->changing || !all_well(s))
         return false;
@@ -49,7 +49,7 @@ bool all_settled(struct sim *s)
     return true;
 }
 
-int suspects(const struct sim *s)
+int suspects(const struct cluster *s)
 {
     int count = 0;
     for (int i = 0; i < s->node_count; i++)
@@ -59,13 +59,13 @@ int suspects(const struct sim *s)
 
 /* A disk may go when all others have what it had and nobody's log holds another membership: one that
  * does not yet count might need just this disk to count, and nothing could ever be decided again. */
-static bool may_lose_one(struct sim *s)
+static bool may_lose_one(struct cluster *s)
 {
     return suspects(s) == 0 && all_settled(s);
 }
 
 /* A disk may be damaged while a majority's are sound and each of them knows that it has peers. */
-static bool may_damage(struct sim *s, const struct node *n)
+static bool may_damage(struct cluster *s, const struct node *n)
 {
     return s->settled && n->store && !n->suspect && n->store->others_saved &&
            suspects(s) + 1 <= (s->node_count - 1) / 2;
@@ -105,14 +105,14 @@ static bool is_unmarked_end(struct node *n, size_t file, size_t at, size_t count
 
 /* A bit changed; or a sector is what it was before its last write, or what belongs to another place:
  * writes that were lost, or went astray. */
-static void damage(struct sim *s, struct node *n, size_t file, size_t at)
+static void damage(struct cluster *s, struct node *n, size_t file, size_t at)
 {
     size_t size, from, count = at + SECTOR <= size_of(n, file) ? SECTOR : 1;
     char *bytes = sim_disk_file_bytes(n->disk, file, &size);
-    uint64_t kind = count == SECTOR ? below(s, 4) : 3;
+    uint64_t kind = count == SECTOR ? sim_below(4) : 3;
     at = kind < 2 ? at / SECTOR * SECTOR : at;
     count = kind < 2 ? SECTOR : 1;
-    from = below(s, size / SECTOR) * SECTOR;
+    from = sim_below(size / SECTOR) * SECTOR;
     if (is_unmarked_end(n, file, at, count))
         return;
     if (kind == 0)
@@ -120,34 +120,34 @@ static void damage(struct sim *s, struct node *n, size_t file, size_t at)
     else if (kind == 1)
         memmove(bytes + at, bytes + from, count);
     else
-        bytes[at] ^= (char)(1 << below(s, 8));
+        bytes[at] ^= (char)(1 << sim_below(8));
     n->flipped = n->suspect = true;
     s->flipped++;
-    trace(s, "node %d: %s of %s at %zu of %zu changed", n->number, kind < 2 ? "a sector" : "a bit",
+    sim_trace("node %d: %s of %s at %zu of %zu changed", n->number, kind < 2 ? "a sector" : "a bit",
           sim_disk_file_name(n->disk, file), at, size);
 }
 
 /* A disk changes while its machine is off. What was promised (term, vote) stands twice; the rest comes
  * back from the others. */
-static void flip(struct sim *s, struct node *n)
+static void flip(struct cluster *s, struct node *n)
 {
     node_down(n, true);
-    size_t count = sim_disk_file_count(n->disk), file = (size_t)below(s, count);
-    bool hard = chance(s, 4); /* most is promised there, in the fewest bytes */
+    size_t count = sim_disk_file_count(n->disk), file = (size_t)sim_below(count);
+    bool hard = sim_chance(4); /* most is promised there, in the fewest bytes */
     for (size_t i = 0; hard && i < count; i++)
         if (strcmp(sim_disk_file_name(n->disk, i), "hard") == 0)
             file = i;
     size_t size = size_of(n, file);
-    size_t from = !hard && size > SEGMENT_DATA_AT && chance(s, 2) ? SEGMENT_DATA_AT : 0;
+    size_t from = !hard && size > SEGMENT_DATA_AT && sim_chance(2) ? SEGMENT_DATA_AT : 0;
     if (size)
-        damage(s, n, file, from + (size_t)below(s, chance(s, 2) || size < from + 72 ? size - from : 72));
+        damage(s, n, file, from + (size_t)sim_below(sim_chance(2) || size < from + 72 ? size - from : 72));
 }
 
-void fault(struct sim *s)
+void fault(struct cluster *s)
 {
-    struct node *n = &s->nodes[below(s, (uint64_t)s->node_count)];
-    s->fault_due_ns = s->now_ns + (int64_t)below(s, (1500 * MS) >> s->storm);
-    switch (below(s, 19)) {
+    struct node *n = &s->nodes[sim_below((uint64_t)s->node_count)];
+    s->fault_due_ns = sim.now_ns + (int64_t)sim_below((1500 * MS) >> s->storm);
+    switch (sim_below(19)) {
     case 0:
     case 1:
         node_down(n, true);
@@ -157,30 +157,30 @@ void fault(struct sim *s)
         break;
     case 3:
     case 12:
-        sim_disk_die_at(n->disk, 1 + below(s, 20));
+        sim_disk_die_at(n->disk, 1 + sim_below(20));
         break;
     case 13: /* whoever leads */
         if (leader_of(s))
-            node_down(leader_of(s), chance(s, 2));
+            node_down(leader_of(s), sim_chance(2));
         break;
     case 4:
-        sim_disk_fail_sync(n->disk, 1 + below(s, 40));
+        sim_disk_fail_sync(n->disk, 1 + sim_below(40));
         break;
     case 5:
-        sim_disk_fail_write(n->disk, 1 + below(s, 40));
+        sim_disk_fail_write(n->disk, 1 + sim_below(40));
         break;
     case 6:
-        n->paused_to_ns = s->now_ns + (int64_t)below(s, 6 * SECOND);
-        trace(s, "node %d: paused", n->number);
+        n->paused_to_ns = sim.now_ns + (int64_t)sim_below(6 * SECOND);
+        sim_trace("node %d: paused", n->number);
         break;
     case 7:
-        n->slow_ns = n->slow_ns ? 0 : (int64_t)below(s, 200 * MS);
+        n->slow_ns = n->slow_ns ? 0 : (int64_t)sim_below(200 * MS);
         break;
     case 17:
-        node_stall(n, (int64_t)below(s, 6 * SECOND));
+        node_stall(n, (int64_t)sim_below(6 * SECOND));
         break;
     case 18:
-        sim_disk_latency(n->disk, &s->now_ns, chance(s, 2) ? 0 : SECOND >> below(s, 8));
+        sim_disk_latency(n->disk, &sim.now_ns, sim_chance(2) ? 0 : SECOND >> sim_below(8));
         break;
     case 8:
         s->lossy = !s->lossy;
@@ -195,14 +195,14 @@ void fault(struct sim *s)
         break;
     case 14: /* almost full, or room again */
         n->full = !n->full;
-        sim_disk_capacity(n->disk, n->full ? sim_disk_used(n->disk) + 1 + below(s, 64 * 1024) : 0);
-        trace(s, "node %d: disk %s", n->number, n->full ? "almost full" : "has room again");
+        sim_disk_capacity(n->disk, n->full ? sim_disk_used(n->disk) + 1 + sim_below(64 * 1024) : 0);
+        sim_trace("node %d: disk %s", n->number, n->full ? "almost full" : "has room again");
         break;
     case 11:
     case 15:
         while (may_damage(s, n)) {
             flip(s, n);
-            n = &s->nodes[below(s, (uint64_t)s->node_count)];
+            n = &s->nodes[sim_below((uint64_t)s->node_count)];
         }
         break;
     default:
@@ -211,9 +211,9 @@ void fault(struct sim *s)
     }
 }
 
-void heal(struct sim *s)
+void heal(struct cluster *s)
 {
-    trace(s, "no faults from here on");
+    sim_trace("no faults from here on");
     s->faults = s->lossy = false;
     cut_all(s, false);
     if (s->streams)
@@ -221,7 +221,7 @@ void heal(struct sim *s)
     for (int i = 0; i < s->node_count; i++) {
         struct node *n = &s->nodes[i];
         n->paused_to_ns = n->stalled_to_ns = n->slow_ns = 0;
-        sim_disk_latency(n->disk, &s->now_ns, 0);
+        sim_disk_latency(n->disk, &sim.now_ns, 0);
         n->full = false;
         sim_disk_capacity(n->disk, 0);
         sim_disk_fail_sync(n->disk, 0);

@@ -11,40 +11,18 @@
 
 #include "store/peers/peer_link.h"
 
-uint64_t below(struct sim *s, uint64_t bound)
+int64_t draw_due(int64_t within_ns)
 {
-    return prng_below(&s->prng, bound);
+    return sim.now_ns + GRID * (int64_t)(1 + sim_below((uint64_t)(within_ns / GRID)));
 }
 
-bool chance(struct sim *s, uint64_t one_in)
+int64_t stamp(struct cluster *s)
 {
-    return below(s, one_in) == 0;
-}
-
-int64_t draw_due(struct sim *s, int64_t within_ns)
-{
-    return s->now_ns + GRID * (int64_t)(1 + below(s, (uint64_t)(within_ns / GRID)));
-}
-
-int64_t stamp(struct sim *s)
-{
-    s->stamp_ns = s->now_ns > s->stamp_ns ? s->now_ns : s->stamp_ns + 1;
+    s->stamp_ns = sim.now_ns > s->stamp_ns ? sim.now_ns : s->stamp_ns + 1;
     return s->stamp_ns;
 }
 
-void trace(struct sim *s, const char *format, ...)
-{
-    if (!s->trace)
-        return;
-    va_list args;
-    va_start(args, format);
-    printf("%9.4f ", (double)s->now_ns / 1e9);
-    vprintf(format, args);
-    printf("\n");
-    va_end(args);
-}
-
-void fail(struct sim *s, const char *format, ...)
+void fail(struct cluster *s, const char *format, ...)
 {
     va_list args;
     if (s->failure[0])
@@ -52,15 +30,15 @@ void fail(struct sim *s, const char *format, ...)
     va_start(args, format);
     vsnprintf(s->failure, sizeof(s->failure), format, args);
     va_end(args);
-    trace(s, "FAILED: %s", s->failure);
+    sim_trace("FAILED: %s", s->failure);
 }
 
 /* ---- clock ---- */
 
 static int64_t clock_ns(void *ctx)
 {
-    struct node *n = ctx;
-    return n->sim->now_ns;
+    (void)ctx;
+    return sim.now_ns;
 }
 
 static int clock_set(void *ctx, int fd, unsigned events, void *tag)
@@ -73,7 +51,7 @@ static int clock_wait(void *ctx, int timeout_ms, struct poll_event *ret_events, 
 {
     struct node *n = ctx;
     int count = n->sim->streams ? streams_ready(n->sim->streams, n->number, ret_events, max) : 0;
-    n->wake_ns = count ? n->sim->now_ns : timeout_ms < 0 ? INT64_MAX : n->sim->now_ns + timeout_ms * MS;
+    n->wake_ns = count ? sim.now_ns : timeout_ms < 0 ? INT64_MAX : sim.now_ns + timeout_ms * MS;
     return count;
 }
 
@@ -86,7 +64,7 @@ const struct poll_ops sim_clock_ops = {clock_ns, clock_ns, clock_set, clock_wait
 
 /* ---- network ---- */
 
-struct node *node_of(struct sim *s, uint64_t id)
+struct node *node_of(struct cluster *s, uint64_t id)
 {
     for (int i = 0; i < s->node_count; i++)
         if (s->nodes[i].id == id)
@@ -97,12 +75,12 @@ struct node *node_of(struct sim *s, uint64_t id)
 static void net_send(void *ctx, uint64_t to, const struct str *parts, size_t count)
 {
     struct node *n = ctx;
-    struct sim *s = n->sim;
+    struct cluster *s = n->sim;
     struct node *target = node_of(s, to);
     if (!target || target == n)
         return;
     struct pipe *p = &s->pipes[n->number][target->number];
-    if (p->cut || (s->lossy && chance(s, 20)))
+    if (p->cut || (s->lossy && sim_chance(20)))
         return;
     size_t size = 0;
     for (size_t i = 0; i < count; i++)
@@ -116,8 +94,8 @@ static void net_send(void *ctx, uint64_t to, const struct str *parts, size_t cou
         memcpy(m->bytes + size, parts[i].p, parts[i].n);
         size += parts[i].n;
     }
-    int64_t delay = !s->lossy ? 2 * MS : chance(s, 40) ? 1500 * MS : 60 * MS;
-    m->due_ns = draw_due(s, delay);
+    int64_t delay = !s->lossy ? 2 * MS : sim_chance(40) ? 1500 * MS : 60 * MS;
+    m->due_ns = draw_due(delay);
     if (m->due_ns < p->last_due_ns)
         m->due_ns = p->last_due_ns;
     p->last_due_ns = m->due_ns;
@@ -134,7 +112,7 @@ static void net_send(void *ctx, uint64_t to, const struct str *parts, size_t cou
 static void net_members(void *ctx, const struct raft_members *members)
 {
     struct node *n = ctx;
-    trace(n->sim, "node %d: %u members", n->number, members->count);
+    sim_trace("node %d: %u members", n->number, members->count);
     n->told_members = *members;
 }
 
@@ -156,7 +134,7 @@ static void net_send_now(void *ctx, uint64_t to, struct str message)
 
 static const struct store_transport_ops net_ops = {net_send, net_members, NULL, net_send_now};
 
-void net_cut(struct sim *s, int from, int to, bool cut)
+void net_cut(struct cluster *s, int from, int to, bool cut)
 {
     s->pipes[from][to].cut = cut;
     if (cut)
@@ -182,16 +160,16 @@ void pipe_clear(struct pipe *p)
 }
 
 /* What it has sent may still arrive, or not; what was sent to it does not. */
-static void pipes_break(struct sim *s, int node)
+static void pipes_break(struct cluster *s, int node)
 {
     for (int i = 0; i < s->node_count; i++) {
         pipe_clear(&s->pipes[i][node]);
-        if (chance(s, 2))
+        if (sim_chance(2))
             pipe_clear(&s->pipes[node][i]);
         struct node *n = &s->nodes[i];
-        if (i != node && n->store && !n->peers && s->now_ns >= n->paused_to_ns && chance(s, 2)) {
+        if (i != node && n->store && !n->peers && sim.now_ns >= n->paused_to_ns && sim_chance(2)) {
             store_lost(n->store, s->nodes[node].id);
-            n->wake_ns = s->now_ns;
+            n->wake_ns = sim.now_ns;
         }
     }
 }
@@ -231,13 +209,13 @@ static void on_fatal(void *ctx, const char *message)
     struct node *n = ctx;
     n->fatal = true;
     snprintf(n->fatal_text, sizeof(n->fatal_text), "%s", message);
-    trace(n->sim, "node %d: %s", n->number, message);
+    sim_trace("node %d: %s", n->number, message);
 }
 
 static void on_leading(void *ctx, bool leading)
 {
     struct node *n = ctx;
-    trace(n->sim, "node %d: leads: %d", n->number, leading);
+    sim_trace("node %d: leads: %d", n->number, leading);
 }
 
 static void on_late_event(void *ctx, const struct store_event *e)
@@ -252,7 +230,7 @@ static void on_late_event(void *ctx, const struct store_event *e)
 /* A watch that begins in the past, in place of the one before it. */
 static void watch_late(struct node *n)
 {
-    struct sim *s = n->sim;
+    struct cluster *s = n->sim;
     if (!n->store || n->fresh || n->fatal)
         return;
     if (n->late)
@@ -260,11 +238,11 @@ static void watch_late(struct node *n)
     int64_t first = store_compacted(n->store), last = store_revision(n->store);
     first = first > 1 ? first : 1; /* revision 1 is the empty store */
     n->late = NULL;
-    n->late_told = first + (int64_t)below(s, (uint64_t)(last - first + 1));
+    n->late_told = first + (int64_t)sim_below((uint64_t)(last - first + 1));
     if (store_watch_new(n->store, STR(""), n->late_told, on_late_event, n, &n->late))
         fail(s, "node %d: no watch after %lld of [%lld, %lld]", n->number, (long long)n->late_told,
              (long long)first, (long long)last);
-    n->wake_ns = s->now_ns;
+    n->wake_ns = sim.now_ns;
 }
 
 static void watch_begin(struct node *n)
@@ -280,7 +258,7 @@ static void watch_begin(struct node *n)
 /* Its disk was damaged: its promises stand, and what it lost it knows to have lost. */
 static void check_damage(struct node *n)
 {
-    struct sim *s = n->sim;
+    struct cluster *s = n->sim;
     struct raft_hard now = n->store->worker.hard.hard;
     n->flipped = false;
     n->suspect = store_damaged(n->store);
@@ -297,7 +275,7 @@ static void check_damage(struct node *n)
 static void on_damaged(void *ctx, const char *message)
 {
     struct node *n = ctx;
-    trace(n->sim, "node %d: damaged: %s", n->number, message);
+    sim_trace("node %d: damaged: %s", n->number, message);
     if (!n->flipped && !n->suspect)
         fail(n->sim, "node %d takes a sound disk for a damaged one: %s", n->number, message);
 }
@@ -316,7 +294,7 @@ static void peers_begin(struct node *n, const char *address)
 
 void node_open(struct node *n)
 {
-    struct sim *s = n->sim;
+    struct cluster *s = n->sim;
     struct err err = {0};
     char address[NET_ADDR_TEXT];
     node_address(n->number, address);
@@ -336,7 +314,7 @@ void node_open(struct node *n)
         .quota_bytes = s->quota_bytes,
         /* Replicas pack all values, some or none, and differently after a restart. */
         .packing = {"/k/", (uint64_t)(n->number + n->opened) % 3 * 1000},
-        .seed = prng_next(&s->prng),
+        .seed = prng_next(&sim.choices),
         .transport = n->peers ? peers_transport(n->peers) : (struct store_transport){&net_ops, n},
         .address = address,
         .join = n->joins,
@@ -351,7 +329,7 @@ void node_open(struct node *n)
     if (rc) {
         n->store = NULL;
         peers_free(n->peers);
-        n->up_at_ns = s->now_ns + 100 * MS;
+        n->up_at_ns = sim.now_ns + 100 * MS;
         /* Faults planted before strike while it opens, too. */
         if (!sim_disk_dead(n->disk) && !(rc == -E_IO && s->faults) &&
             !(rc == -E_NO_SPACE && n->full))
@@ -371,11 +349,11 @@ void node_open(struct node *n)
         peers_begin(n, address);
     if (n->flipped)
         check_damage(n);
-    n->wake_ns = s->now_ns;
+    n->wake_ns = sim.now_ns;
     n->read_floor = 0;
-    if (s->faults && chance(s, 12)) /* the power goes again */
-        sim_disk_die_at(n->disk, 1 + below(s, 4));
-    trace(s, "node %d opens: id %llx, revision %lld", n->number, (unsigned long long)n->id,
+    if (s->faults && sim_chance(12)) /* the power goes again */
+        sim_disk_die_at(n->disk, 1 + sim_below(4));
+    sim_trace("node %d opens: id %llx, revision %lld", n->number, (unsigned long long)n->id,
           (long long)store_revision(n->store));
     /* A joining one has nothing to watch until it has been given the state. */
     n->watch = n->late = NULL;
@@ -387,10 +365,10 @@ void node_open(struct node *n)
 /* Power, or only the process: what was not synced is then still in the machine's cache. */
 void node_down(struct node *n, bool power)
 {
-    struct sim *s = n->sim;
+    struct cluster *s = n->sim;
     if (!n->store)
         return;
-    trace(s, "node %d: down%s", n->number, power ? ", power cut" : "");
+    sim_trace("node %d: down%s", n->number, power ? ", power cut" : "");
     s->crashes++;
     n->promised = n->store->worker.hard.hard;
     n->persisted = n->store->raft.persisted;
@@ -408,17 +386,17 @@ void node_down(struct node *n, bool power)
         sim_disk_crash(n->disk);
     sim_disk_revive(n->disk);
     pipes_break(s, n->number);
-    bool soon = !power && chance(s, 2);
-    n->up_at_ns = s->now_ns + (int64_t)below(s, soon ? 10 * MS : (3 * SECOND) >> s->storm) + MS;
+    bool soon = !power && sim_chance(2);
+    n->up_at_ns = sim.now_ns + (int64_t)sim_below(soon ? 10 * MS : (3 * SECOND) >> s->storm) + MS;
     n->paused_to_ns = n->stalled_to_ns = 0;
 }
 
 void node_wipe(struct node *n)
 {
-    trace(n->sim, "node %d: wiped", n->number);
+    sim_trace("node %d: wiped", n->number);
     node_down(n, true);
     sim_disk_free(n->disk);
-    n->disk = sim_disk_new(prng_next(&n->sim->prng));
+    n->disk = sim_disk_new(prng_next(&sim.choices));
     n->full = n->flipped = n->suspect = n->sim->settled = false;
     n->id = 0;
     n->joins = true;
@@ -428,9 +406,9 @@ void node_wipe(struct node *n)
 
 void node_stall(struct node *n, int64_t duration_ns)
 {
-    trace(n->sim, "node %d: a step of %lld ms", n->number, duration_ns / MS);
-    n->paused_to_ns = n->stalled_to_ns = n->sim->now_ns + duration_ns;
-    n->keepalive_ns = draw_due(n->sim, KEEPALIVE_PERIOD_MS * MS);
+    sim_trace("node %d: a step of %lld ms", n->number, duration_ns / MS);
+    n->paused_to_ns = n->stalled_to_ns = sim.now_ns + duration_ns;
+    n->keepalive_ns = draw_due(KEEPALIVE_PERIOD_MS * MS);
 }
 
 /* A new leader has the votes of a quorum. Voters that are down or in a later term may have given theirs. */
@@ -457,14 +435,14 @@ void node_turn(struct node *n)
     if (loop_turn(n->loop, -1))
         fail(n->sim, "node %d: its loop failed", n->number);
     if (n->fatal || sim_disk_dead(n->disk)) {
-        node_down(n, sim_disk_dead(n->disk) && chance(n->sim, 2)); /* or it was killed */
+        node_down(n, sim_disk_dead(n->disk) && sim_chance(2)); /* or it was killed */
         return;
     }
     check_elected(n);
     if (!n->peers)
         check_members_told(n);
     if (n->suspect && !store_damaged(n->store)) {
-        trace(n->sim, "node %d: is whole again", n->number);
+        sim_trace("node %d: is whole again", n->number);
         n->suspect = false;
     }
     if (n->fresh && store_revision(n->store) > 1) {
@@ -472,8 +450,8 @@ void node_turn(struct node *n)
         n->told_revision = store_revision(n->store);
         watch_begin(n);
     }
-    if (chance(n->sim, 200))
+    if (sim_chance(200))
         watch_late(n);
     if (n->slow_ns)
-        n->paused_to_ns = n->sim->now_ns + (int64_t)below(n->sim, (uint64_t)n->slow_ns);
+        n->paused_to_ns = sim.now_ns + (int64_t)sim_below((uint64_t)n->slow_ns);
 }

@@ -2,21 +2,19 @@
 #ifndef TESTS_SIM_SIM_H
 #define TESTS_SIM_SIM_H
 
-#include "base/prng.h"
 #include "history.h"
 #include "store/peers/peers.h"
 #include "store/store_int.h" /* for the report of a failure */
+#include "../world/simulation.h"
 #include "../world/streams.h"
 #include "tests/unit/store/sim_disk.h"
 
 enum { NODES_MAX = 7, CLIENTS = 10, NONE = -1, PEERS_PORT = 2380, LARGE_VALUE_BYTES = 256 * 1024 };
-#define MS 1000000ll
-#define SECOND (1000 * MS)
 /* Messages and clients come at multiples of this, so that a node's turn takes in several, as it does
  * where turns take time; who is first among those of one instant is drawn. */
 #define GRID (MS / 5)
 
-struct sim;
+struct cluster;
 
 struct message {
     struct message *next;
@@ -35,7 +33,7 @@ struct pipe {
 };
 
 struct node {
-    struct sim *sim;
+    struct cluster *sim;
     int number;
     struct sim_disk *disk;
     struct loop *loop;
@@ -61,7 +59,7 @@ struct node {
 };
 
 struct client {
-    struct sim *sim;
+    struct cluster *sim;
     struct node *node;
     int64_t due_ns;
     bool busy;
@@ -69,12 +67,11 @@ struct client {
     int64_t seen[HISTORY_KEYS]; /* modification revision last read */
 };
 
-struct sim {
+struct cluster {
     uint64_t seed;
-    struct prng prng;
-    int64_t now_ns, stamp_ns;
+    int64_t stamp_ns;
     int node_count;
-    bool faults, trace, lossy;
+    bool faults, lossy;
     int storm; /* faults follow one another the more quickly */
     struct node nodes[NODES_MAX];
     /* Between the replicas are either plain messages, which is quicker, or the real links, over a
@@ -97,20 +94,17 @@ struct sim {
 };
 
 /* ---- the seed, the story (nodes.c) ---- */
-uint64_t below(struct sim *s, uint64_t bound);
-bool chance(struct sim *s, uint64_t one_in);
-int64_t draw_due(struct sim *s, int64_t within_ns); /* a moment of the grid */
-int64_t stamp(struct sim *s); /* now, but later than any stamp before */
-void trace(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void fail(struct sim *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
+int64_t draw_due(int64_t within_ns); /* a moment of the grid */
+int64_t stamp(struct cluster *s); /* now, but later than any stamp before */
+void fail(struct cluster *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 extern const struct poll_ops sim_clock_ops; /* of a struct node */
 
 /* ---- replicas, their clocks, disks and network (nodes.c) ---- */
-struct node *node_of(struct sim *s, uint64_t id);
+struct node *node_of(struct cluster *s, uint64_t id);
 void node_address(int number, char ret_text[NET_ADDR_TEXT]);
 void pipe_clear(struct pipe *p);
-void net_cut(struct sim *s, int from, int to, bool cut);
+void net_cut(struct cluster *s, int from, int to, bool cut);
 void node_open(struct node *n);
 void node_down(struct node *n, bool power);
 void node_wipe(struct node *n);
@@ -121,16 +115,16 @@ uint64_t number_of(struct store_value *v);
 
 /* ---- clients and the administrator, who wants every node a voter (clients.c) ---- */
 void client_act(struct client *c);
-struct node *leader_of(struct sim *s);
-bool all_well(struct sim *s);
-bool all_settled(struct sim *s);
-int suspects(const struct sim *s);
-void admin_act(struct sim *s);
+struct node *leader_of(struct cluster *s);
+bool all_well(struct cluster *s);
+bool all_settled(struct cluster *s);
+int suspects(const struct cluster *s);
+void admin_act(struct cluster *s);
 
 /* ---- what goes wrong (faults.c) ---- */
-void cut_all(struct sim *s, bool cut);
-void fault(struct sim *s);
-void heal(struct sim *s);
+void cut_all(struct cluster *s, bool cut);
+void fault(struct cluster *s);
+void heal(struct cluster *s);
 
 /* ---- one failure among three healthy members, and a bound on its pause (failover.c) ---- */
 enum outage {
@@ -147,12 +141,12 @@ enum outage {
     FOLLOWER_DISK_STUCK,
     OUTAGES_END
 };
-void failover(struct sim *s, enum outage outage);
+void failover(struct cluster *s, enum outage outage);
 /* The leader is paused and replaced. It wakes to new requests and to responses from its own term.
  * Needs plain messages. */
-void delay_responses(struct sim *s);
+void delay_responses(struct cluster *s);
 /* Forwarded commands reach the leader after it has lost and regained leadership. Needs plain messages. */
-void delay_commands(struct sim *s);
+void delay_commands(struct cluster *s);
 
 /* ---- what slows a cluster down, but must cause no election and no error (slowdown.c) ---- */
 enum slowdown {
@@ -170,8 +164,8 @@ enum slowdown {
     SLOWDOWNS_END
 };
 enum { PAUSES_TIMEOUT_MS = 3000 };
-void slow_down(struct sim *s, enum slowdown slowdown);
+void slow_down(struct cluster *s, enum slowdown slowdown);
 
-void advance(struct sim *s); /* to the next event (store_sim.c) */
+void advance(struct cluster *s); /* to the next event (store_sim.c) */
 
 #endif

@@ -34,7 +34,7 @@ static int64_t awake(const struct node *n, int64_t at)
     return at < n->paused_to_ns ? n->paused_to_ns : at;
 }
 
-static int64_t next_ns(struct sim *s)
+static int64_t next_ns(struct cluster *s)
 {
     int64_t at = s->admin_due_ns;
     if (s->faults)
@@ -49,10 +49,10 @@ static int64_t next_ns(struct sim *s)
     for (int i = 0; i < CLIENTS; i++)
         if (!s->clients[i].busy)
             at = least(at, s->clients[i].due_ns);
-    return at > s->now_ns ? at : s->now_ns;
+    return at > sim.now_ns ? at : sim.now_ns;
 }
 
-static void deliver(struct sim *s, struct node *n)
+static void deliver(struct cluster *s, struct node *n)
 {
     int64_t next_ns = INT64_MAX;
     for (int k = 0; k < s->node_count; k++) {
@@ -60,8 +60,8 @@ static void deliver(struct sim *s, struct node *n)
         if (!p->first)
             continue;
         /* Some at a time, so that other things happen between them. */
-        uint64_t count = p->first->due_ns <= s->now_ns ? 1 + below(s, 8) : 0;
-        while (n->store && p->first && p->first->due_ns <= s->now_ns && count--) {
+        uint64_t count = p->first->due_ns <= sim.now_ns ? 1 + sim_below(8) : 0;
+        while (n->store && p->first && p->first->due_ns <= sim.now_ns && count--) {
             struct message *m = p->first;
             p->first = m->next;
             if (!p->first)
@@ -70,7 +70,7 @@ static void deliver(struct sim *s, struct node *n)
             if (rc)
                 fail(s, "node %d refuses a message of kind %d: %d", n->number, m->bytes[0], rc);
             free(m);
-            n->wake_ns = s->now_ns;
+            n->wake_ns = sim.now_ns;
         }
         if (p->first)
             next_ns = least(next_ns, p->first->due_ns);
@@ -78,39 +78,39 @@ static void deliver(struct sim *s, struct node *n)
     n->inbox_ns = next_ns;
 }
 
-static void nodes_act(struct sim *s)
+static void nodes_act(struct cluster *s)
 {
-    int first = (int)below(s, (uint64_t)s->node_count);
+    int first = (int)sim_below((uint64_t)s->node_count);
     for (int i = 0; i < s->node_count && !s->failure[0]; i++) {
         struct node *n = &s->nodes[(first + i) % s->node_count];
-        if (!n->store && n->up_at_ns <= s->now_ns)
+        if (!n->store && n->up_at_ns <= sim.now_ns)
             node_open(n);
-        if (n->store && n->keepalive_ns < n->stalled_to_ns && n->keepalive_ns <= s->now_ns) {
+        if (n->store && n->keepalive_ns < n->stalled_to_ns && n->keepalive_ns <= sim.now_ns) {
             keepalive_poll(&n->store->keepalive);
-            n->keepalive_ns = s->now_ns + KEEPALIVE_PERIOD_MS * MS;
+            n->keepalive_ns = sim.now_ns + KEEPALIVE_PERIOD_MS * MS;
         }
-        if (!n->store || n->paused_to_ns > s->now_ns)
+        if (!n->store || n->paused_to_ns > sim.now_ns)
             continue;
-        if (n->inbox_ns <= s->now_ns)
+        if (n->inbox_ns <= sim.now_ns)
             deliver(s, n);
-        if (s->streams && streams_due(s->streams, n->number) <= s->now_ns)
-            n->wake_ns = s->now_ns;
-        for (int turns = 0; n->store && n->wake_ns <= s->now_ns && n->paused_to_ns <= s->now_ns &&
+        if (s->streams && streams_due(s->streams, n->number) <= sim.now_ns)
+            n->wake_ns = sim.now_ns;
+        for (int turns = 0; n->store && n->wake_ns <= sim.now_ns && n->paused_to_ns <= sim.now_ns &&
                             turns < 100; turns++)
             node_turn(n);
     }
 }
 
-void advance(struct sim *s)
+void advance(struct cluster *s)
 {
-    s->now_ns = next_ns(s);
+    sim.now_ns = next_ns(s);
     nodes_act(s);
     for (int i = 0; i < CLIENTS; i++)
-        if (!s->clients[i].busy && s->clients[i].due_ns <= s->now_ns)
+        if (!s->clients[i].busy && s->clients[i].due_ns <= sim.now_ns)
             client_act(&s->clients[i]);
-    if (s->admin_due_ns <= s->now_ns)
+    if (s->admin_due_ns <= sim.now_ns)
         admin_act(s);
-    if (s->faults && s->fault_due_ns <= s->now_ns)
+    if (s->faults && s->fault_due_ns <= sim.now_ns)
         fault(s);
 }
 
@@ -127,7 +127,7 @@ static bool same_value(void *ctx, struct store_value *v)
            str_eq(store_value_text(o, &a), store_value_text(v, &a));
 }
 
-static bool at_rest(struct sim *s, struct node **ret_leader)
+static bool at_rest(struct cluster *s, struct node **ret_leader)
 {
     struct node *leader = leader_of(s);
     *ret_leader = leader;
@@ -142,9 +142,9 @@ static bool at_rest(struct sim *s, struct node **ret_leader)
     return true;
 }
 
-static void report(struct sim *s)
+static void report(struct cluster *s)
 {
-    for (int i = 0; s->trace && i < s->node_count; i++) {
+    for (int i = 0; sim.trace && i < s->node_count; i++) {
         const struct store *o = s->nodes[i].store;
         if (!o)
             continue;
@@ -164,7 +164,7 @@ static void report(struct sim *s)
     }
 }
 
-static void compare_states(struct sim *s, struct node *leader)
+static void compare_states(struct cluster *s, struct node *leader)
 {
     struct store_snapshot *snap;
     struct store_stats a, b;
@@ -192,20 +192,20 @@ static void compare_states(struct sim *s, struct node *leader)
     store_snapshot_release(snap);
 }
 
-static void settle(struct sim *s)
+static void settle(struct cluster *s)
 {
     struct node *leader;
-    int64_t until = s->now_ns + 60 * SECOND;
+    int64_t until = sim.now_ns + 60 * SECOND;
     heal(s);
-    s->calm_ns = s->now_ns + 4 * SECOND;
-    while (!s->failure[0] && s->now_ns < until) {
+    s->calm_ns = sim.now_ns + 4 * SECOND;
+    while (!s->failure[0] && sim.now_ns < until) {
         advance(s);
         /* Clients go on for a while, then fall silent, so that all can be equal. */
-        if (s->now_ns > until - 40 * SECOND)
+        if (sim.now_ns > until - 40 * SECOND)
             for (int i = 0; i < CLIENTS; i++)
                 if (!s->clients[i].busy)
                     s->clients[i].due_ns = INT64_MAX;
-        if (s->now_ns > until - 38 * SECOND && at_rest(s, &leader))
+        if (sim.now_ns > until - 38 * SECOND && at_rest(s, &leader))
             break;
     }
     if (s->failure[0])
@@ -220,17 +220,18 @@ static void settle(struct sim *s)
         fail(s, "%s", why);
 }
 
-static void sim_begin(struct sim *s, uint64_t seed, int nodes, bool links)
+static void sim_begin(struct cluster *s, uint64_t seed, int nodes, bool links)
 {
     s->seed = seed;
     s->node_count = nodes;
     s->history = history_new();
-    prng_init(&s->prng, seed);
-    s->streams = links ? streams_new(seed, &s->now_ns) : NULL;
+    sim.now_ns = 0;
+    sim_seed(seed);
+    s->streams = links ? streams_new(seed, &sim.now_ns) : NULL;
     for (int i = 0; i < nodes; i++) {
         struct node *n = &s->nodes[i];
         *n = (struct node){.sim = s, .number = i, .joins = i > 0, .told_revision = 1, .inbox_ns = INT64_MAX,
-                           .disk = sim_disk_new(prng_next(&s->prng))};
+                           .disk = sim_disk_new(prng_next(&sim.choices))};
         if (loop_new((struct poll){&sim_clock_ops, n}, &n->loop))
             abort();
     }
@@ -238,7 +239,7 @@ static void sim_begin(struct sim *s, uint64_t seed, int nodes, bool links)
         s->clients[i] = (struct client){.sim = s};
 }
 
-static void sim_end(struct sim *s)
+static void sim_end(struct cluster *s)
 {
     s->faults = false;
     for (int i = 0; i < s->node_count; i++) {
@@ -264,9 +265,9 @@ struct options {
 
 static bool one_seed(uint64_t seed, const struct options *o)
 {
-    struct sim *s = calloc(1, sizeof(*s));
+    struct cluster *s = calloc(1, sizeof(*s));
     bool links = o->links < 0 ? seed % 4 == 3 : o->links > 0;
-    s->trace = o->trace;
+    sim.trace = o->trace;
     log_init("replica", 1, o->trace ? LOG_INFO : 0);
     struct timespec from, to;
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &from); /* what else the machine does is no matter */
@@ -275,7 +276,7 @@ static bool one_seed(uint64_t seed, const struct options *o)
     s->quota_bytes = o->slowdown >= BURST ? 4 * QUEUE_MAX_BYTES : 0;
     sim_begin(s, seed, o->nodes ? o->nodes : (int[]){3, 3, 5, 3, 5, 7}[seed % 6], links);
     /* The cluster forms, then everything goes wrong. */
-    while (!s->failure[0] && s->now_ns < 20 * SECOND && !all_well(s))
+    while (!s->failure[0] && sim.now_ns < 20 * SECOND && !all_well(s))
         advance(s);
     if (!all_well(s))
         fail(s, "no cluster within 20 s");
@@ -289,10 +290,10 @@ static bool one_seed(uint64_t seed, const struct options *o)
     if (may_delay && seed % 12 == 9)
         delay_responses(s);
     s->faults = true;
-    s->storm = o->storm < 0 ? (int)below(s, 5) : o->storm;
-    s->fault_due_ns = s->now_ns;
-    int64_t until = s->now_ns + o->seconds * SECOND;
-    while (!s->failure[0] && s->now_ns < until)
+    s->storm = o->storm < 0 ? (int)sim_below(5) : o->storm;
+    s->fault_due_ns = sim.now_ns;
+    int64_t until = sim.now_ns + o->seconds * SECOND;
+    while (!s->failure[0] && sim.now_ns < until)
         advance(s);
     if (!s->failure[0])
         settle(s);
@@ -300,8 +301,8 @@ static bool one_seed(uint64_t seed, const struct options *o)
     double real = (double)(to.tv_sec - from.tv_sec) + (double)(to.tv_nsec - from.tv_nsec) / 1e9;
     printf("seed %llu: %d nodes%s, %.1f s, %.0f times real time, %zu done, %zu unknown, %llu messages, "
            "%llu crashes, %llu wiped, %llu flipped, %llu repaired\n",
-           (unsigned long long)seed, s->node_count, links ? " with links" : "", (double)s->now_ns / 1e9,
-           (double)s->now_ns / 1e9 / real, history_count(s->history, HISTORY_DONE),
+           (unsigned long long)seed, s->node_count, links ? " with links" : "", (double)sim.now_ns / 1e9,
+           (double)sim.now_ns / 1e9 / real, history_count(s->history, HISTORY_DONE),
            history_count(s->history, HISTORY_UNKNOWN), (unsigned long long)s->messages,
            (unsigned long long)s->crashes, (unsigned long long)s->wiped,
            (unsigned long long)s->flipped, (unsigned long long)s->repaired);
@@ -310,20 +311,11 @@ static bool one_seed(uint64_t seed, const struct options *o)
         report(s);
     if (!ok)
         printf("FAILED after %.3f s: %s\nreplay: make check-sim SEED=%llu%s\n",
-               (double)s->now_ns / 1e9, s->failure, (unsigned long long)seed, o->trace ? "" : " TRACE=1");
+               (double)sim.now_ns / 1e9, s->failure, (unsigned long long)seed, o->trace ? "" : " TRACE=1");
     fflush(stdout);
     sim_end(s);
     free(s);
     return ok;
-}
-
-static uint64_t argument(int argc, char **argv, const char *name, uint64_t otherwise)
-{
-    size_t n = strlen(name);
-    for (int i = 1; i < argc; i++)
-        if (strncmp(argv[i], name, n) == 0 && argv[i][n] == '=')
-            return strtoull(argv[i] + n + 1, NULL, 10);
-    return otherwise;
 }
 
 enum { TEST_SECONDS = 60, FIXED_SEEDS = 32 };
@@ -361,12 +353,12 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (argc == 1)
         return as_test();
-    struct options o = {.nodes = (int)argument(argc, argv, "nodes", 0),
-                        .seconds = (int)argument(argc, argv, "seconds", TEST_SECONDS),
-                        .storm = (int)argument(argc, argv, "storm", (uint64_t)-1),
-                        .links = (int)argument(argc, argv, "links", (uint64_t)-1),
-                        .outage = (enum outage)argument(argc, argv, "outage", 0),
-                        .slowdown = (enum slowdown)argument(argc, argv, "slowdown", 0),
-                        .trace = argument(argc, argv, "trace", 0)};
-    return !seeds(argument(argc, argv, "seed", 1), argument(argc, argv, "seeds", 1), &o);
+    struct options o = {.nodes = (int)sim_option(argv, "nodes", 0),
+                        .seconds = (int)sim_option(argv, "seconds", TEST_SECONDS),
+                        .storm = (int)sim_option(argv, "storm", (uint64_t)-1),
+                        .links = (int)sim_option(argv, "links", (uint64_t)-1),
+                        .outage = (enum outage)sim_option(argv, "outage", 0),
+                        .slowdown = (enum slowdown)sim_option(argv, "slowdown", 0),
+                        .trace = sim_option(argv, "trace", 0)};
+    return !seeds(sim_option(argv, "seed", 1), sim_option(argv, "seeds", 1), &o);
 }

@@ -16,10 +16,10 @@ struct open_inode {
     char listed[NAME_MAX + 1]; /* the last name that getdents has returned */
 };
 
-uint64_t disk_free_bytes(const struct machine *m, const struct volume *v)
+uint64_t disk_free_bytes(const struct machine *m, const struct sim_fs *fs)
 {
-    const uint64_t capacity = v->in_memory ? DISK_BYTES : m->capacity_bytes;
-    return capacity - MIN(capacity, volume_used_bytes(v));
+    const uint64_t capacity = fs->in_memory ? DISK_BYTES : m->capacity_bytes;
+    return capacity - MIN(capacity, sim_fs_used_bytes(fs));
 }
 
 void disk_write_back(struct machine *m)
@@ -27,8 +27,8 @@ void disk_write_back(struct machine *m)
     if (sim.now_ns < m->written_back_ns + WRITE_BACK_S * SECOND)
         return;
     m->written_back_ns = sim.now_ns;
-    volume_sync(&m->disk);
-    volume_sync(&m->memory);
+    sim_fs_sync(&m->disk);
+    sim_fs_sync(&m->memory);
 }
 
 /* Before a change that makes the file at least `size` long. */
@@ -36,7 +36,7 @@ static long prepare_change(struct inode *inode, uint64_t size)
 {
     struct machine *m = caller()->machine;
     disk_write_back(m);
-    if (size > inode->now.size && size - inode->now.size > disk_free_bytes(m, inode->volume))
+    if (size > inode->now.size && size - inode->now.size > disk_free_bytes(m, inode->fs))
         return -ENOSPC;
     inode->modified_ns = world_realtime_ns(m->number);
     return 0;
@@ -92,7 +92,7 @@ struct inode *descriptor_inode(int fd)
 void inode_describe(const struct inode *inode, struct stat *ret_status)
 {
     const struct timespec time = {inode->modified_ns / SECOND, inode->modified_ns % SECOND};
-    *ret_status = (struct stat){.st_dev = 1u + inode->volume->in_memory,
+    *ret_status = (struct stat){.st_dev = 1u + inode->fs->in_memory,
                                 .st_ino = inode->number,
                                 .st_mode = inode->mode,
                                 .st_nlink = inode->names,
@@ -105,10 +105,10 @@ void inode_describe(const struct inode *inode, struct stat *ret_status)
                                 .st_ctim = time};
 }
 
-void volume_describe(const struct volume *v, struct statfs *ret_status)
+void sim_fs_describe(const struct sim_fs *fs, struct statfs *ret_status)
 {
-    const uint64_t free_blocks = disk_free_bytes(caller()->machine, v) / PAGE_BYTES;
-    *ret_status = (struct statfs){.f_type = v->in_memory ? TMPFS_MAGIC : EXT4_SUPER_MAGIC,
+    const uint64_t free_blocks = disk_free_bytes(caller()->machine, fs) / PAGE_BYTES;
+    *ret_status = (struct statfs){.f_type = fs->in_memory ? TMPFS_MAGIC : EXT4_SUPER_MAGIC,
                                   .f_bsize = PAGE_BYTES,
                                   .f_frsize = PAGE_BYTES,
                                   .f_blocks = DISK_BYTES / PAGE_BYTES,
@@ -184,7 +184,7 @@ static long on_inode(const union argument *a)
     case SYS_getdents64:
         return list_next(f, a[1].p, (unsigned)a[2].i);
     case SYS_fstatfs:
-        volume_describe(inode->volume, a[1].p);
+        sim_fs_describe(inode->fs, a[1].p);
         return 0;
     case SYS_fchmod:
         inode->mode = (inode->mode & S_IFMT) | (mode_t)a[1].i;
@@ -206,7 +206,7 @@ static long sys_fsync(const union argument *a)
     if (!inode)
         return descriptor_get(a[0].i, NULL) ? -EINVAL : -EBADF;
     if (kernel.current->call == SYS_syncfs)
-        volume_sync(inode->volume);
+        sim_fs_sync(inode->fs);
     else
         inode_sync(inode);
     return 0;

@@ -14,8 +14,8 @@
 #include <sys/syscall.h>
 
 #include "base/buf.h"
+#include "file_system.h"
 #include "streams.h"
-#include "volume.h"
 #include "world.h"
 
 enum { THREADS_MAX = 256, FDS_MAX = 1024, PASSED_MAX = 32, NAME_BYTES = 65, PAGE_BYTES = 4096 };
@@ -44,7 +44,7 @@ struct machine {
     int64_t booted_ns, clock_error_ns, sync_ns, written_back_ns;
     int64_t cut_since_ns[WORLD_MACHINES]; /* to each other machine; NEVER: not cut */
     uint64_t capacity_bytes;
-    struct volume disk, memory;
+    struct sim_fs disk, memory;
 };
 
 struct process {
@@ -197,8 +197,8 @@ struct file *netlink_new(int flags);
 struct file *file_of_inode(struct inode *inode, int flags);
 struct inode *descriptor_inode(int fd); /* or NULL */
 void inode_describe(const struct inode *inode, struct stat *ret_status);
-void volume_describe(const struct volume *v, struct statfs *ret_status);
-uint64_t disk_free_bytes(const struct machine *m, const struct volume *v);
+void sim_fs_describe(const struct sim_fs *fs, struct statfs *ret_status);
+uint64_t disk_free_bytes(const struct machine *m, const struct sim_fs *fs);
 void disk_write_back(struct machine *m); /* what Linux would have written by now */
 
 /* machines.c */

@@ -58,7 +58,7 @@ static long find(const union argument *a, struct place *ret_place)
 
 static struct inode *create(const struct inode *dir, mode_t mode)
 {
-    struct inode *inode = inode_new(dir->volume, mode & ~caller()->umask);
+    struct inode *inode = inode_new(dir->fs, mode & ~caller()->umask);
     inode->uid = inode->gid = caller()->uid;
     inode->modified_ns = world_realtime_ns(caller()->machine->number);
     return inode;
@@ -107,7 +107,7 @@ static long sys_mkdirat(const union argument *a)
     const long rc = locate(a[0].i, a[1].text, false, &p);
     if (rc < 0 || p.inode)
         return rc < 0 ? rc : -EEXIST;
-    if (!disk_free_bytes(caller()->machine, p.dir->volume))
+    if (!disk_free_bytes(caller()->machine, p.dir->fs))
         return -ENOSPC;
     inode_link(p.dir, p.name, create(p.dir, S_IFDIR | (mode_t)a[2].i));
     return 0;
@@ -134,7 +134,7 @@ static long find_both(const union argument *a, struct place *ret_from, struct pl
     long rc = find(a, ret_from);
     if (rc < 0 || (rc = locate(a[2].i, a[3].text, false, ret_to)) < 0)
         return rc;
-    return !ret_to->dir ? -EBUSY : ret_from->inode->volume != ret_to->dir->volume ? -EXDEV : 0;
+    return !ret_to->dir ? -EBUSY : ret_from->inode->fs != ret_to->dir->fs ? -EXDEV : 0;
 }
 
 static long sys_renameat2(const union argument *a)
@@ -217,7 +217,7 @@ static long on_path(const union argument *a)
         p.inode->gid = a[3].i == -1 ? p.inode->gid : (gid_t)a[3].i;
         break;
     case SYS_statfs:
-        volume_describe(p.inode->volume, a[2].p);
+        sim_fs_describe(p.inode->fs, a[2].p);
         break;
     case SYS_statx:
         describe_extended(p.inode, a[4].p);

@@ -21,6 +21,11 @@ uint64_t sim_below(uint64_t bound)
     return prng_below(&sim.choices, bound);
 }
 
+bool sim_chance(uint64_t one_in)
+{
+    return sim_below(one_in) == 0;
+}
+
 static uint64_t mix(uint64_t digest, uint64_t word)
 {
     digest = (digest ^ word) * 0x9e3779b97f4a7c15;

@@ -13,11 +13,11 @@
 enum { SIM_REPLAY_BYTES = 512 };
 
 struct simulation {
-    int64_t now_ns;      /* since the start of the run */
-    struct prng choices; /* of the scenario, so that they do not depend on the code under test */
-    struct prng entropy; /* everything else: delays, torn writes, getrandom */
-    uint64_t digest;     /* of all input and output so far */
-    int trace;           /* 1: events and logs; 2: system calls too */
+    int64_t now_ns;                /* since the start of the run */
+    struct prng choices;           /* of the scenario */
+    struct prng entropy;           /* everything else: delays, torn writes, getrandom */
+    uint64_t digest;               /* of all input and output so far */
+    int trace;                     /* 1: events and logs; 2: system calls too */
     char replay[SIM_REPLAY_BYTES]; /* the command that sim_fail prints */
     struct arena arena;            /* holds results until the scenario clears it */
 };
@@ -27,6 +27,7 @@ extern struct simulation sim;
 /* Call it first, and again after fork() to continue a snapshot in another way. */
 void sim_seed(uint64_t seed);
 uint64_t sim_below(uint64_t bound); /* from `choices` */
+bool sim_chance(uint64_t one_in);
 void sim_digest(const void *p, size_t n);
 const char *sim_text(const char *format, ...) PRINTF_LIKE(1, 2); /* in the arena */
 void sim_trace(const char *format, ...) PRINTF_LIKE(1, 2);

@@ -39,7 +39,7 @@ static struct inode *parent_of(int machine, const char *path, bool create)
     struct str rest = str_make(path, (size_t)(last_name(path).p - path)), name;
     while (dir && str_split(&rest, '/', &name)) {
         if (name.n && create && !inode_find(dir, name))
-            inode_link(dir, name, inode_new(dir->volume, S_IFDIR | 0755));
+            inode_link(dir, name, inode_new(dir->fs, S_IFDIR | 0755));
         dir = name.n ? inode_find(dir, name) : dir;
     }
     return dir;
@@ -59,21 +59,24 @@ struct str world_read(int machine, const char *path)
     return arena_str(&sim.arena, str_make(inode_bytes(file), file->now.size));
 }
 
+/* Only a new name commits the journal, which makes other programs' names durable too. */
 void world_write(int machine, const char *path, struct str content)
 {
-    struct inode *dir = parent_of(machine, path, true),
-                 *file = inode_new(dir->volume, S_IFREG | 0600);
+    struct inode *dir = parent_of(machine, path, true), *file = inode_find(dir, last_name(path));
+    if (!file) {
+        inode_link(dir, last_name(path), file = inode_new(dir->fs, S_IFREG | 0600));
+        inode_sync(dir);
+    }
     file->modified_ns = world_realtime_ns(machine);
+    inode_resize(file, 0);
     inode_write(file, 0, content.p, content.n);
-    inode_link(dir, last_name(path), file);
     inode_sync(file);
-    inode_sync(dir);
 }
 
 void world_remove(int machine, const char *path)
 {
     struct inode *dir = parent_of(machine, path, false);
-    if (!dir)
+    if (!find(machine, path))
         return;
     inode_link(dir, last_name(path), NULL);
     inode_sync(dir);
@@ -112,7 +115,7 @@ void world_power(int machine, bool on)
     for (int pid; (pid = world_find(machine, NULL));)
         world_signal(pid, SIGKILL);
     disk_write_back(m);
-    volume_power_cut(&m->disk, &sim.entropy);
+    sim_fs_power_cut(&m->disk, &sim.entropy);
 }
 
 bool world_powered(int machine)
@@ -143,7 +146,7 @@ void world_lossy(bool lossy)
 void world_disk_full(int machine, bool full)
 {
     struct machine *m = &kernel.machines[machine];
-    m->capacity_bytes = full ? volume_used_bytes(&m->disk) : DISK_BYTES;
+    m->capacity_bytes = full ? sim_fs_used_bytes(&m->disk) : DISK_BYTES;
 }
 
 void world_disk_delay(int machine, int64_t sync_ns)
@@ -180,8 +183,8 @@ static void install_machine(int number, const struct program *program)
     *m = (struct machine){.number = number, .program = program, .capacity_bytes = DISK_BYTES};
     for (int i = 0; i < WORLD_MACHINES; i++)
         m->cut_since_ns[i] = NEVER;
-    volume_init(&m->disk, false);
-    volume_init(&m->memory, true);
+    sim_fs_init(&m->disk, false);
+    sim_fs_init(&m->memory, true);
     for (size_t i = 0; i < sizeof directories / sizeof *directories; i++)
         parent_of(number, directories[i], true);
     world_host_name(number, sim_text("node%d", number + 1));

@@ -1,222 +1,67 @@
 /* See sim_disk.h. Uses malloc directly: the store's memory faults must not hit its disk. */
 #include "sim_disk.h"
 
-#include <assert.h>
-#include <stdlib.h>
-#include <string.h>
+#include <pthread.h>
 
-enum { FILES_MAX = 768, NAME_MAX_BYTES = 64, SECTOR = 512 };
+#include "tests/sim/world/file_system.c" /* tests of several folders include this file */
 
-/* Behind `filled` are zeros up to `size`: most of what is allocated is never written. */
-struct image {
-    char *data;
-    size_t size, filled, capacity;
-};
-
-enum op_kind { OP_WRITE, OP_SIZE };
-
-struct op {
-    enum op_kind kind;
-    uint64_t at;
-    size_t n;
-    char *data; /* NULL: zeros */
-};
-
-struct inode {
-    struct image now, durable;
-    struct op *ops; /* since the last sync */
-    size_t op_count, op_capacity, open_count;
-};
-
-struct name {
-    char name[NAME_MAX_BYTES];
-    struct inode *inode;
-};
-
-struct table {
-    struct name names[FILES_MAX];
-    size_t count;
-};
-
-struct name_op {
-    char from[NAME_MAX_BYTES], to[NAME_MAX_BYTES]; /* to "": unlinked; from "": created */
-    struct inode *inode;
-};
+enum { SECTOR = 512 };
 
 struct disk_file {
     struct inode *inode;
 };
 
 struct sim_disk {
-    struct table now, durable;
-    struct name_op *name_ops;
-    size_t name_op_count;
-    struct inode *inodes[FILES_MAX * 16];
-    size_t inode_count;
+    struct sim_fs fs;
     struct prng prng;
-    struct inode *interrupted; /* its last operation is not in the cache */
+    struct {
+        struct inode *inode; /* NULL: none */
+        uint64_t at;
+        size_t n;
+        char *data;
+    } interrupted; /* the write that was under way when the machine stopped */
     uint64_t die_at, fail_write, fail_sync, misplace, lose, capacity, syncs;
     bool dead, allocate_off;
     const int64_t *now_ns;
     int64_t sync_ns, sync_start_ns;
     uint64_t unfinished_syncs;
     struct disk_stats stats;
+    pthread_mutex_t lock; /* some users have a disk thread */
 };
 
-static void image_size(struct image *m, size_t size)
+static struct sim_disk *sim_disk_lock(const void *ctx)
 {
-    m->size = size;
-    if (m->filled > size)
-        m->filled = size;
+    struct sim_disk *d = (struct sim_disk *)ctx;
+    pthread_mutex_lock(&d->lock);
+    return d;
 }
 
-static void image_fill(struct image *m, size_t to)
+static void sim_disk_unlock(struct sim_disk **d)
 {
-    if (to > m->capacity) {
-        size_t capacity = m->capacity ? m->capacity : 4096;
-        while (capacity < to)
-            capacity *= 2;
-        m->data = realloc(m->data, capacity);
-        assert(m->data);
-        m->capacity = capacity;
-    }
-    if (to <= m->filled)
-        return;
-    memset(m->data + m->filled, 0, to - m->filled);
-    m->filled = to;
+    pthread_mutex_unlock(&(*d)->lock);
 }
 
-static void image_write(struct image *m, uint64_t at, const char *p, size_t n)
-{
-    size_t end = at + n;
-    if (end > m->size)
-        m->size = end;
-    if (p) {
-        image_fill(m, at);
-        if (end > m->filled) {
-            image_fill(m, end > m->capacity ? end : m->filled);
-            m->filled = end;
-        }
-        memcpy(m->data + at, p, n);
-    } else if (at < m->filled) {
-        memset(m->data + at, 0, (end < m->filled ? end : m->filled) - at);
-    }
-}
-
-static void image_copy(struct image *m, const struct image *from)
-{
-    m->size = m->filled = 0;
-    if (from->filled)
-        image_write(m, 0, from->data, from->filled);
-    m->size = from->size;
-}
-
-static bool all_zero(const char *p, size_t n)
-{
-    return p[0] == 0 && memcmp(p, p + 1, n - 1) == 0;
-}
-
-static void op_run(struct image *m, const struct op *o)
-{
-    if (o->kind == OP_WRITE)
-        image_write(m, o->at, o->data, o->n);
-    else
-        image_size(m, o->at);
-}
-
-static void op_add(struct inode *f, enum op_kind kind, uint64_t at, const void *p, size_t n)
-{
-    if (f->op_count == f->op_capacity) {
-        f->op_capacity = f->op_capacity ? f->op_capacity * 2 : 16;
-        f->ops = realloc(f->ops, f->op_capacity * sizeof(struct op));
-        assert(f->ops);
-    }
-    struct op *o = &f->ops[f->op_count++];
-    *o = (struct op){.kind = kind, .at = at, .n = n};
-    if (n && !all_zero(p, n)) {
-        o->data = malloc(n);
-        assert(o->data);
-        memcpy(o->data, p, n);
-    }
-}
-
-static void ops_clear(struct inode *f)
-{
-    for (size_t i = 0; i < f->op_count; i++)
-        free(f->ops[i].data);
-    f->op_count = 0;
-}
+#define LOCKED_DISK(name, ctx) \
+    struct sim_disk *name __attribute__((cleanup(sim_disk_unlock))) = sim_disk_lock(ctx)
 
 struct sim_disk *sim_disk_new(uint64_t seed)
 {
     struct sim_disk *d = calloc(1, sizeof(*d));
+    pthread_mutexattr_t recursive;
     assert(d);
+    pthread_mutexattr_init(&recursive);
+    pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
+    pthread_mutex_init(&d->lock, &recursive);
+    sim_fs_init(&d->fs, false);
     prng_init(&d->prng, seed);
     return d;
 }
 
-static void inode_free(struct inode *f)
-{
-    ops_clear(f);
-    free(f->ops);
-    free(f->now.data);
-    free(f->durable.data);
-    free(f);
-}
-
 void sim_disk_free(struct sim_disk *d)
 {
-    for (size_t i = 0; i < d->inode_count; i++)
-        inode_free(d->inodes[i]);
-    free(d->name_ops);
+    sim_fs_done(&d->fs);
+    free(d->interrupted.data);
     free(d);
-}
-
-/* ---- names ---- */
-
-static struct name *table_find(struct table *t, const char *name)
-{
-    for (size_t i = 0; i < t->count; i++)
-        if (strcmp(t->names[i].name, name) == 0)
-            return &t->names[i];
-    return NULL;
-}
-
-static void table_set(struct table *t, const char *name, struct inode *inode)
-{
-    struct name *n = table_find(t, name);
-    if (!n) {
-        assert(t->count < FILES_MAX && strlen(name) < NAME_MAX_BYTES);
-        n = &t->names[t->count++];
-        strcpy(n->name, name);
-    }
-    n->inode = inode;
-}
-
-static void table_remove(struct table *t, const char *name)
-{
-    struct name *n = table_find(t, name);
-    if (n)
-        *n = t->names[--t->count];
-}
-
-static void name_op_run(struct table *t, const struct name_op *o)
-{
-    if (o->from[0])
-        table_remove(t, o->from);
-    if (o->to[0])
-        table_set(t, o->to, o->inode);
-}
-
-static void name_op_do(struct sim_disk *d, const char *from, const char *to, struct inode *inode)
-{
-    d->name_ops = realloc(d->name_ops, (d->name_op_count + 1) * sizeof(struct name_op));
-    assert(d->name_ops);
-    struct name_op *o = &d->name_ops[d->name_op_count++];
-    *o = (struct name_op){.inode = inode};
-    strcpy(o->from, from);
-    strcpy(o->to, to);
-    name_op_run(&d->now, o);
 }
 
 /* ---- faults ---- */
@@ -244,20 +89,19 @@ bool sim_disk_dead(const struct sim_disk *d)
     return d->dead;
 }
 
+static void end_interrupted(struct sim_disk *d, bool cached)
+{
+    if (cached)
+        inode_write(d->interrupted.inode, d->interrupted.at, d->interrupted.data, d->interrupted.n);
+    inode_close(d->interrupted.inode);
+    d->interrupted.inode = NULL;
+}
+
 void sim_disk_revive(struct sim_disk *d)
 {
-    struct inode *f = d->interrupted;
-    d->interrupted = NULL;
     d->dead = false;
-    if (!f)
-        return;
-    struct op *o = &f->ops[f->op_count - 1];
-    if (prng_below(&d->prng, 2)) {
-        op_run(&f->now, o);
-    } else {
-        free(o->data);
-        f->op_count--;
-    }
+    if (d->interrupted.inode)
+        end_interrupted(d, prng_below(&d->prng, 2));
 }
 
 void sim_disk_fail_write(struct sim_disk *d, uint64_t n)
@@ -300,153 +144,76 @@ uint64_t sim_disk_sync_count(const struct sim_disk *d)
     return d->syncs;
 }
 
-/* A write that was under way: each sector is there or not, mostly in order, sometimes not. */
-static void write_torn(struct sim_disk *d, struct image *m, const struct op *o)
-{
-    bool in_order = prng_below(&d->prng, 2);
-    uint64_t keep = prng_below(&d->prng, o->n / SECTOR + 2);
-    uint64_t sector = 0;
-    for (size_t at = 0; at < o->n; sector++) {
-        size_t n = SECTOR - (o->at + at) % SECTOR;
-        if (n > o->n - at)
-            n = o->n - at;
-        if (in_order ? sector < keep : prng_below(&d->prng, 2))
-            image_write(m, o->at + at, o->data ? o->data + at : NULL, n);
-        at += n;
-    }
-}
-
-/* What was not synced: each change of it is on the disk, in part, or not at all. */
-static void decide_fates(struct sim_disk *d, struct inode *f)
-{
-    for (size_t i = 0; i < f->op_count; i++) {
-        uint64_t fate = prng_below(&d->prng, 3);
-        if (fate == 0)
-            op_run(&f->durable, &f->ops[i]);
-        else if (fate == 1 && f->ops[i].kind == OP_WRITE)
-            write_torn(d, &f->durable, &f->ops[i]);
-    }
-    ops_clear(f);
-}
-
-static void inode_crash(struct sim_disk *d, struct inode *f)
-{
-    decide_fates(d, f);
-    image_copy(&f->now, &f->durable);
-}
-
-/* Those that have neither a name nor are open. */
-static void inodes_forget(struct sim_disk *d)
-{
-    size_t kept = 0;
-    for (size_t i = 0; i < d->inode_count; i++) {
-        struct inode *f = d->inodes[i];
-        bool named = f->open_count > 0;
-        for (size_t k = 0; k < d->now.count && !named; k++)
-            named = d->now.names[k].inode == f;
-        if (named)
-            d->inodes[kept++] = f;
-        else
-            inode_free(f);
-    }
-    d->inode_count = kept;
-}
-
 void sim_disk_crash(struct sim_disk *d)
 {
-    uint64_t keep = prng_below(&d->prng, d->name_op_count + 1);
-    for (uint64_t i = 0; i < keep; i++)
-        name_op_run(&d->durable, &d->name_ops[i]);
-    d->name_op_count = 0;
-    d->now = d->durable;
-    for (size_t i = 0; i < d->inode_count; i++)
-        inode_crash(d, d->inodes[i]);
+    if (d->interrupted.inode)
+        end_interrupted(d, true);
+    sim_fs_power_cut(&d->fs, &d->prng);
     d->dead = false;
-    d->interrupted = NULL;
     d->die_at = d->fail_write = d->fail_sync = d->misplace = d->lose = 0;
-    inodes_forget(d);
 }
 
 /* ---- the port ---- */
 
-static uint64_t used(const struct sim_disk *d)
+uint64_t sim_disk_used(const struct sim_disk *disk)
 {
-    uint64_t n = 0;
-    for (size_t i = 0; i < d->now.count; i++)
-        n += d->now.names[i].inode->now.size;
-    return n;
-}
-
-uint64_t sim_disk_used(const struct sim_disk *d)
-{
-    return used(d);
+    LOCKED_DISK(d, disk);
+    return sim_fs_used_bytes(&d->fs);
 }
 
 static bool full(const struct sim_disk *d, const struct disk_file *f, uint64_t size)
 {
     uint64_t now = f->inode->now.size;
-    return d->capacity && size > now && used(d) + size - now > d->capacity;
+    return d->capacity && size > now && sim_disk_used(d) + size - now > d->capacity;
 }
 
 static int sim_open(void *ctx, const char *name, bool create, struct disk_file **ret_file)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (d->dead)
         return -E_IO;
-    struct name *n = table_find(&d->now, name);
-    struct inode *inode = n ? n->inode : NULL;
+    struct inode *inode = inode_find(d->fs.root, str_of(name));
     if (!inode) {
         if (!create)
             return -E_NOT_FOUND;
         if (dies(d))
             return -E_IO;
-        inode = calloc(1, sizeof(*inode));
-        assert(inode && d->inode_count < FILES_MAX * 16);
-        d->inodes[d->inode_count++] = inode;
-        name_op_do(d, "", name, inode);
+        inode = inode_new(&d->fs, S_IFREG);
+        inode_link(d->fs.root, str_of(name), inode);
     }
     struct disk_file *f = malloc(sizeof(*f));
     assert(f);
-    f->inode = inode;
-    inode->open_count++;
+    f->inode = inode_open(inode);
     *ret_file = f;
     return 0;
 }
 
 static void sim_close(void *ctx, struct disk_file *f)
 {
-    (void)ctx;
-    f->inode->open_count--;
+    LOCKED_DISK(d, ctx);
+    inode_close(f->inode);
     free(f);
 }
 
 static int sim_read(void *ctx, struct disk_file *f, uint64_t at, void *p, size_t n, size_t *ret_n)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (d->dead)
         return -E_IO;
-    const struct image *m = &f->inode->now;
-    size_t left = at < m->size ? m->size - (size_t)at : 0;
-    if (n > left)
-        n = left;
-    size_t filled = at < m->filled ? m->filled - (size_t)at : 0;
-    if (filled > n)
-        filled = n;
-    if (filled)
-        memcpy(p, m->data + at, filled);
-    memset((char *)p + filled, 0, n - filled);
-    *ret_n = n;
+    *ret_n = inode_read(f->inode, at, p, n);
     return 0;
 }
 
 static int sim_write(void *ctx, struct disk_file *f, uint64_t at, const void *p, size_t n)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     bool was_dead = d->dead;
     if (dies(d)) {
         if (!was_dead) { /* under way when the power went, or the process */
-            op_add(f->inode, OP_WRITE, at, p, n);
-            d->interrupted = f->inode;
+            d->interrupted.inode = inode_open(f->inode);
+            d->interrupted.at = at;
+            d->interrupted.n = n;
+            d->interrupted.data = memcpy(sim_fs_realloc(d->interrupted.data, n + 1), p, n);
         }
         return -E_IO;
     }
@@ -458,8 +225,7 @@ static int sim_write(void *ctx, struct disk_file *f, uint64_t at, const void *p,
         return 0;
     if (nth(&d->misplace))
         at = at >= SECTOR ? at - SECTOR : at + SECTOR;
-    op_add(f->inode, OP_WRITE, at, p, n);
-    image_write(&f->inode->now, at, all_zero(p, n) ? NULL : p, n);
+    inode_write(f->inode, at, p, n);
     return 0;
 }
 
@@ -477,7 +243,7 @@ static void begin_sync(struct sim_disk *d)
 
 static void sim_stats(void *ctx, struct disk_stats *ret_stats)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (!d->now_ns) { /* a disk thread may be using it */
         *ret_stats = (struct disk_stats){0};
         return;
@@ -494,38 +260,31 @@ static void sim_stats(void *ctx, struct disk_stats *ret_stats)
 
 static int sim_sync(void *ctx, struct disk_file *f)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (dies(d))
         return -E_IO;
     d->syncs++;
     begin_sync(d);
     if (nth(&d->fail_sync)) {
-        /* As kernels do: the pages count as clean, so no later sync writes them. What is read until
-         * the power goes is what was written, or what is on the disk. */
-        decide_fates(d, f->inode);
-        if (prng_below(&d->prng, 2))
-            image_copy(&f->inode->now, &f->inode->durable);
+        inode_fail_sync(f->inode, &d->prng);
         return -E_IO;
     }
-    for (size_t i = 0; i < f->inode->op_count; i++)
-        op_run(&f->inode->durable, &f->inode->ops[i]);
-    ops_clear(f->inode);
+    inode_sync(f->inode);
     return 0;
 }
 
 static int sim_truncate(void *ctx, struct disk_file *f, uint64_t size)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (dies(d))
         return -E_IO;
-    op_add(f->inode, OP_SIZE, size, NULL, 0);
-    image_size(&f->inode->now, size);
+    inode_resize(f->inode, size);
     return 0;
 }
 
 static int sim_allocate(void *ctx, struct disk_file *f, uint64_t size)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (d->allocate_off)
         return -E_UNSUPPORTED;
     if (full(d, f, size))
@@ -542,46 +301,45 @@ static int sim_size(void *ctx, struct disk_file *f, uint64_t *ret_size)
 
 static int sim_rename(void *ctx, const char *from, const char *to)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (dies(d))
         return -E_IO;
-    struct name *n = table_find(&d->now, from);
-    if (!n)
+    if (!inode_find(d->fs.root, str_of(from)))
         return -E_NOT_FOUND;
-    name_op_do(d, from, to, n->inode);
+    inode_rename(d->fs.root, str_of(from), d->fs.root, str_of(to), false);
     return 0;
 }
 
 static int sim_unlink(void *ctx, const char *name)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (dies(d))
         return -E_IO;
-    if (!table_find(&d->now, name))
+    if (!inode_find(d->fs.root, str_of(name)))
         return -E_NOT_FOUND;
-    name_op_do(d, name, "", NULL);
+    inode_link(d->fs.root, str_of(name), NULL);
     return 0;
 }
 
 static int sim_sync_dir(void *ctx)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (dies(d))
         return -E_IO;
     begin_sync(d);
-    d->durable = d->now;
-    d->name_op_count = 0;
-    inodes_forget(d);
+    inode_sync(d->fs.root);
     return 0;
 }
 
 static int sim_list(void *ctx, int (*fn)(void *arg, const char *name), void *arg)
 {
-    struct sim_disk *d = ctx;
+    LOCKED_DISK(d, ctx);
     if (d->dead)
         return -E_IO;
-    for (size_t i = 0; i < d->now.count; i++) {
-        int rc = fn(arg, d->now.names[i].name);
+    for (size_t i = 0; i < d->fs.root->entry_count; i++) {
+        char *name = strdup(d->fs.root->entries[i].name); /* fn may remove it */
+        int rc = fn(arg, name);
+        free(name);
         if (rc)
             return rc;
     }
@@ -590,8 +348,8 @@ static int sim_list(void *ctx, int (*fn)(void *arg, const char *name), void *arg
 
 static int sim_free_bytes(void *ctx, uint64_t *ret_bytes)
 {
-    struct sim_disk *d = ctx;
-    uint64_t in_use = used(d);
+    LOCKED_DISK(d, ctx);
+    uint64_t in_use = sim_disk_used(d);
     *ret_bytes = !d->capacity ? UINT64_MAX : in_use < d->capacity ? d->capacity - in_use : 0;
     return 0;
 }
@@ -626,18 +384,17 @@ struct disk sim_disk_port(struct sim_disk *d)
 
 size_t sim_disk_file_count(const struct sim_disk *d)
 {
-    return d->now.count;
+    return d->fs.root->entry_count;
 }
 
 const char *sim_disk_file_name(const struct sim_disk *d, size_t i)
 {
-    return d->now.names[i].name;
+    return d->fs.root->entries[i].name;
 }
 
 char *sim_disk_file_bytes(struct sim_disk *d, size_t i, size_t *ret_size)
 {
-    struct image *m = &d->now.names[i].inode->now;
-    image_fill(m, m->size);
-    *ret_size = m->size;
-    return m->data;
+    struct inode *file = d->fs.root->entries[i].inode;
+    *ret_size = file->now.size;
+    return inode_bytes(file);
 }

@@ -3,8 +3,8 @@
  * durable. Syncing a directory commits all changes of names, as a journal does. A power cut keeps a
  * prefix of the other changes of names, and keeps, loses or tears each other write.
  */
-#ifndef TESTS_SIM_WORLD_VOLUME_H
-#define TESTS_SIM_WORLD_VOLUME_H
+#ifndef TESTS_SIM_WORLD_FILE_SYSTEM_H
+#define TESTS_SIM_WORLD_FILE_SYSTEM_H
 
 #include <sys/stat.h>
 
@@ -20,12 +20,13 @@ struct sparse_bytes {
 
 struct inode {
     struct list link;
-    struct volume *volume;
+    struct sim_fs *fs;
     uint64_t number;
     mode_t mode;
     uid_t uid;
     gid_t gid;
     int64_t modified_ns;
+    void *device;                     /* of a device node: its user's */
     unsigned names, opens, journaled; /* it is freed when all are zero */
     struct sparse_bytes now, durable;
     struct list unsynced;
@@ -37,20 +38,20 @@ struct inode {
     size_t entry_count;
 };
 
-struct volume {
+struct sim_fs {
     struct inode *root;
     struct list inodes, journal;
     uint64_t last_number, uncommitted;
     bool in_memory; /* it keeps no durable state */
 };
 
-void volume_init(struct volume *v, bool in_memory);
-void volume_done(struct volume *v);
-uint64_t volume_used_bytes(const struct volume *v);
-void volume_sync(struct volume *v);
-void volume_power_cut(struct volume *v, struct prng *prng); /* NULL: all that can be is lost */
+void sim_fs_init(struct sim_fs *fs, bool in_memory);
+void sim_fs_done(struct sim_fs *fs);
+uint64_t sim_fs_used_bytes(const struct sim_fs *fs);
+void sim_fs_sync(struct sim_fs *fs);
+void sim_fs_power_cut(struct sim_fs *fs, struct prng *prng); /* NULL: all that can be is lost */
 
-struct inode *inode_new(struct volume *v, mode_t mode); /* name it or open it */
+struct inode *inode_new(struct sim_fs *fs, mode_t mode); /* name it or open it */
 struct inode *inode_open(struct inode *inode);
 void inode_close(struct inode *inode);
 size_t inode_read(const struct inode *file, uint64_t at, void *p, size_t n);

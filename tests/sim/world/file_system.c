@@ -1,5 +1,5 @@
-/* See volume.h. It uses libc's allocator, so that injected memory faults do not reach it. */
-#include "volume.h"
+/* See file_system.h. It uses libc's allocator, so that injected memory faults do not reach it. */
+#include "file_system.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -18,10 +18,11 @@ struct journal_record {
     struct list link;
     uint64_t change; /* the two records of a rename share it */
     struct inode *dir, *before;
+    size_t position; /* of that entry */
     char name[];
 };
 
-static void *volume_realloc(void *p, size_t size)
+static void *sim_fs_realloc(void *p, size_t size)
 {
     p = realloc(p, size);
     assert(p);
@@ -40,7 +41,7 @@ static void sparse_fill(struct sparse_bytes *b, size_t to)
 {
     if (to >= b->capacity) {
         b->capacity = MAX(2 * b->capacity, to + 1);
-        b->data = volume_realloc(b->data, b->capacity);
+        b->data = sim_fs_realloc(b->data, b->capacity);
     }
     if (to > b->filled) {
         memset(b->data + b->filled, 0, to - b->filled);
@@ -62,9 +63,9 @@ static void sparse_write(struct sparse_bytes *b, uint64_t at, const char *p, siz
 
 static void inode_record(struct inode *file, uint64_t at, const void *p, size_t n)
 {
-    if (file->volume->in_memory)
+    if (file->fs->in_memory)
         return;
-    struct unsynced_write *w = volume_realloc(NULL, sizeof *w + (p ? n : 0));
+    struct unsynced_write *w = sim_fs_realloc(NULL, sizeof *w + (p ? n : 0));
     *w = (struct unsynced_write){.at = at, .n = n, .zeros = !p};
     if (p)
         memcpy(w->data, p, n);
@@ -162,12 +163,12 @@ void inode_fail_sync(struct inode *file, struct prng *prng)
 
 /* ---- lifetime ---- */
 
-struct inode *inode_new(struct volume *v, mode_t mode)
+struct inode *inode_new(struct sim_fs *fs, mode_t mode)
 {
-    struct inode *inode = volume_realloc(NULL, sizeof *inode);
-    *inode = (struct inode){.volume = v, .number = ++v->last_number, .mode = mode, .parent = inode};
+    struct inode *inode = sim_fs_realloc(NULL, sizeof *inode);
+    *inode = (struct inode){.fs = fs, .number = ++fs->last_number, .mode = mode, .parent = inode};
     list_init(&inode->unsynced);
-    list_push_back(&v->inodes, &inode->link);
+    list_push_back(&fs->inodes, &inode->link);
     return inode;
 }
 
@@ -225,9 +226,9 @@ static void dir_entry_set(struct inode *dir, struct str name, struct inode *inod
     struct dir_entry *e = dir_entry_find(dir, name);
     struct inode *before = e ? e->inode : NULL;
     if (!e) {
-        dir->entries = volume_realloc(dir->entries, (dir->entry_count + 1) * sizeof *e);
+        dir->entries = sim_fs_realloc(dir->entries, (dir->entry_count + 1) * sizeof *e);
         e = &dir->entries[dir->entry_count++];
-        e->name = memcpy(volume_realloc(NULL, name.n + 1), name.p, name.n);
+        e->name = memcpy(sim_fs_realloc(NULL, name.n + 1), name.p, name.n);
         e->name[name.n] = 0;
     }
     e->inode = inode;
@@ -244,37 +245,49 @@ static void dir_entry_set(struct inode *dir, struct str name, struct inode *inod
 
 static void journal_set(struct inode *dir, struct str name, struct inode *inode)
 {
-    struct volume *v = dir->volume;
-    struct journal_record *r = volume_realloc(NULL, sizeof *r + name.n + 1);
-    *r = (struct journal_record){.change = v->uncommitted, .dir = dir};
+    struct sim_fs *fs = dir->fs;
+    struct journal_record *r = sim_fs_realloc(NULL, sizeof *r + name.n + 1);
+    *r = (struct journal_record){.change = fs->uncommitted, .dir = dir};
     memcpy(r->name, name.p, name.n);
     r->name[name.n] = 0;
     dir->journaled++;
-    if ((r->before = inode_find(dir, name)))
+    if ((r->before = inode_find(dir, name))) {
         r->before->journaled++;
-    list_push_front(&v->journal, &r->link);
+        r->position = (size_t)(dir_entry_find(dir, name) - dir->entries);
+    }
+    list_push_front(&fs->journal, &r->link);
     dir_entry_set(dir, name, inode);
 }
 
+static void journal_undo(const struct journal_record *r)
+{
+    dir_entry_set(r->dir, str_of(r->name), r->before);
+    if (!r->before)
+        return;
+    struct dir_entry *e = dir_entry_find(r->dir, str_of(r->name)), restored = *e;
+    *e = r->dir->entries[r->position];
+    r->dir->entries[r->position] = restored;
+}
+
 /* Undoes the changes after the first `kept`. */
-static void journal_commit(struct volume *v, uint64_t kept)
+static void journal_commit(struct sim_fs *fs, uint64_t kept)
 {
     struct journal_record *r, *next;
-    LIST_EACH_SAFE (r, next, &v->journal, link) {
+    LIST_EACH_SAFE (r, next, &fs->journal, link) {
         if (r->change > kept)
-            dir_entry_set(r->dir, str_of(r->name), r->before);
+            journal_undo(r);
         if (r->before)
             inode_release(r->before, &r->before->journaled);
         inode_release(r->dir, &r->dir->journaled);
         free(r);
     }
-    list_init(&v->journal);
-    v->uncommitted = 0;
+    list_init(&fs->journal);
+    fs->uncommitted = 0;
 }
 
 void inode_link(struct inode *dir, struct str name, struct inode *inode)
 {
-    dir->volume->uncommitted++;
+    dir->fs->uncommitted++;
     journal_set(dir, name, inode);
 }
 
@@ -289,55 +302,55 @@ void inode_rename(struct inode *dir, struct str name, struct inode *to_dir, stru
 void inode_sync(struct inode *inode)
 {
     if (S_ISDIR(inode->mode))
-        journal_commit(inode->volume, UINT64_MAX);
+        journal_commit(inode->fs, UINT64_MAX);
     else
         inode_write_back(inode, NULL);
 }
 
-/* ---- volumes ---- */
+/* ---- the whole ---- */
 
-void volume_init(struct volume *v, bool in_memory)
+void sim_fs_init(struct sim_fs *fs, bool in_memory)
 {
-    *v = (struct volume){.in_memory = in_memory};
-    list_init(&v->inodes);
-    list_init(&v->journal);
-    v->root = inode_new(v, S_IFDIR | 0755);
-    v->root->names = 1;
+    *fs = (struct sim_fs){.in_memory = in_memory};
+    list_init(&fs->inodes);
+    list_init(&fs->journal);
+    fs->root = inode_new(fs, S_IFDIR | 0755);
+    fs->root->names = 1;
 }
 
-void volume_done(struct volume *v)
+void sim_fs_done(struct sim_fs *fs)
 {
     struct inode *inode, *next;
-    inode_sync(v->root);
-    LIST_EACH_SAFE (inode, next, &v->inodes, link)
+    inode_sync(fs->root);
+    LIST_EACH_SAFE (inode, next, &fs->inodes, link)
         inode_free(inode);
 }
 
-uint64_t volume_used_bytes(const struct volume *v)
+uint64_t sim_fs_used_bytes(const struct sim_fs *fs)
 {
     const struct inode *inode;
     uint64_t sum = 0;
-    LIST_EACH (inode, &v->inodes, link)
+    LIST_EACH (inode, &fs->inodes, link)
         sum += inode->names ? inode->now.size : 0;
     return sum;
 }
 
-void volume_sync(struct volume *v)
+void sim_fs_sync(struct sim_fs *fs)
 {
     struct inode *inode;
-    inode_sync(v->root);
-    LIST_EACH (inode, &v->inodes, link)
+    inode_sync(fs->root);
+    LIST_EACH (inode, &fs->inodes, link)
         inode_write_back(inode, NULL);
 }
 
-void volume_power_cut(struct volume *v, struct prng *prng)
+void sim_fs_power_cut(struct sim_fs *fs, struct prng *prng)
 {
     struct inode *inode;
-    const uint64_t kept = prng ? prng_below(prng, v->uncommitted + 1) : 0;
-    LIST_EACH (inode, &v->inodes, link) {
+    const uint64_t kept = prng ? prng_below(prng, fs->uncommitted + 1) : 0;
+    LIST_EACH (inode, &fs->inodes, link) {
         if (prng)
             inode_write_back(inode, prng);
         inode_drop_cache(inode);
     }
-    journal_commit(v, kept);
+    journal_commit(fs, kept);
 }
