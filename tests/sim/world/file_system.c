@@ -37,10 +37,11 @@ static void sparse_resize(struct sparse_bytes *b, size_t size)
     b->filled = MIN(b->filled, size);
 }
 
-static void sparse_fill(struct sparse_bytes *b, size_t to)
+/* Fills with zeros up to `to`, and makes room for n more bytes and a terminator. */
+static void sparse_fill(struct sparse_bytes *b, size_t to, size_t n)
 {
-    if (to >= b->capacity) {
-        b->capacity = MAX(2 * b->capacity, to + 1);
+    if (to + n >= b->capacity) {
+        b->capacity = MAX(2 * b->capacity, to + n + 1);
         b->data = sim_fs_realloc(b->data, b->capacity);
     }
     if (to > b->filled) {
@@ -54,7 +55,8 @@ static void sparse_write(struct sparse_bytes *b, uint64_t at, const char *p, siz
 {
     b->size = MAX(b->size, at + n);
     if (p) {
-        sparse_fill(b, at + n);
+        sparse_fill(b, at, n);
+        b->filled = MAX(b->filled, at + n);
         memcpy(b->data + at, p, n);
     } else if (at < b->filled) {
         memset(b->data + at, 0, MIN(n, b->filled - at));
@@ -132,7 +134,7 @@ size_t inode_read(const struct inode *file, uint64_t at, void *p, size_t n)
 
 char *inode_bytes(struct inode *file)
 {
-    sparse_fill(&file->now, file->now.size);
+    sparse_fill(&file->now, file->now.size, 0);
     file->now.data[file->now.size] = 0;
     return file->now.data;
 }
