@@ -120,7 +120,7 @@ def of_difference(generator, difference, history, keelson):
                  "1536Mi" in values_at(before, field) == values_at(wanted, field) for field in fields),
              "same JSON": before and (top := cause_of(difference)) in ("data", "spec") and
                           (keelson.body if keelson.status < 300 else {**before, **wanted}).get(top) == before.get(top),
-             "stale cache": step.verb == "watch" and step.query["resourceVersion"] == "0" and upstream.status == 200 and
+             "stale cache": step.verb == "watch" and (step.query["resourceVersion"] == "0" or "sendInitialEvents" in step.query) and upstream.status == 200 and
                             any(event["type"] in ("MODIFIED", "DELETED") for event in upstream.body),
              "pod-level": "pods with pod-level resources cannot be resized" in error,
              "suspended resize": kind.name == "Job" and before and before["spec"]["suspend"] and any(
@@ -128,6 +128,8 @@ def of_difference(generator, difference, history, keelson):
              "ExternalName": kind.name == "Service" and before and before["spec"]["type"] == "ExternalName",
              "reordered": difference.where == ".metadata.finalizers[]" and
                           sorted(upstream.body["metadata"].get("finalizers", [])) == sorted(keelson.body["metadata"].get("finalizers", [])),
+             "clusterIP alone": before and spec.get("clusterIP") not in (None, "", before.get("spec", {}).get("clusterIP")) and not spec.get("clusterIPs"),
+             "applied again": difference.aspect == "object" and not keelson.wrote and lacks_key(kind, wanted, kind.schema),
              "no requests": ".spec.resources.requests" in empty,
              "nameless": difference.aspect == "causes" and "patch" not in causes(upstream.body) and has_nameless_claim(spec),
              "erased": difference.aspect == "owners" and not owners(upstream.stored) and lacks_key(kind, wanted, kind.schema),
