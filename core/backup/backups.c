@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "api/about/problem_reports.h"
 #include "api/local.h"
 #include "backup/default_backup.h"
 #include "backup/sealed_backups.h"
@@ -365,6 +366,7 @@ const struct api_backup_files *backups_files(struct backups *b)
 {
     b->files.disk = backup_dir_disk(b->dir);
     b->files.recheck = recheck;
+    b->files.members = problem_reports_members;
     b->files.ctx = b;
     return &b->files;
 }

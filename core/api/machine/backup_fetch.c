@@ -1,7 +1,6 @@
 /* See backup_fetch.h. */
 #include "api/machine/backup_fetch.h"
 
-#include "api/about/problem_reports.h"
 #include "api/machine/backups.h"
 #include "api/machine/machine.h"
 #include "api/server.h"
@@ -89,9 +88,10 @@ static bool may_hold(const struct json *file, struct str member)
 
 static void select_members(struct backup_fetch *f, const struct json *file)
 {
+    const struct api_backup_files *files = f->api->backups.files;
+    const struct json *all = files ? files->members(f->api, &f->arena) : NULL;
     f->members = json_new(&f->arena, JSON_ARRAY);
-    for (const struct json *m = json_first(problem_reports_members(f->api, &f->arena)); m;
-         m = m->next) {
+    for (const struct json *m = json_first(all); m; m = m->next) {
         const struct str name = json_path_str(m, "name");
         if (!str_is(name, f->api->node_name) && json_path_bool(m, "running", false) &&
             json_path_str(m, "address").n && may_hold(file, name))

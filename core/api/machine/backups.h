@@ -9,7 +9,8 @@ struct api_backup_files {
     struct disk *disk;
     void (*recheck)(void *ctx, const char *file); /* a download found it missing or damaged */
     void *ctx;
-    struct str cert_pem, key_pem, ca_pem; /* empty at first */
+    struct json *(*members)(struct api *api, struct arena *a); /* see problem_reports_members */
+    struct str cert_pem, key_pem, ca_pem;                      /* empty at first */
 };
 
 /* Replaces api_options.backups, when the node gains or loses its passphrase. */
