@@ -59,6 +59,7 @@ struct backup_dir_order {
     int64_t time_s;
     uint64_t reserve_bytes; /* of the disk, that stay free; at least BACKUP_SPARE_BYTES do */
     bool encrypt_at_rest;   /* see sealed_backups.h */
+    bool no_clear_text;     /* so is a copy without a passphrase, which was written under an earlier spec */
 };
 /* Begins; nonzero: it did not, and done is not called: -E_BUSY: something is under way; -E_LIMIT. The
  * writer is one that has begun; it is taken over in any case. */

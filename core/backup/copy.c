@@ -2,6 +2,7 @@
 #include "backup/copy.h"
 
 #include "api/machine/backup_fetch.h"
+#include "backup/sealed_backups.h"
 #include "base/mem.h"
 
 enum { PIECE_BYTES = 1024 * 1024, BUFFER_BYTES = 4 * PIECE_BYTES };
@@ -41,6 +42,8 @@ static void advance(struct backup_copy *c)
     buf_clear(&c->received);
     c->piece.bytes = buf_str(&c->writing);
     c->piece.last = !c->fetch;
+    if (!c->piece.at && c->o.order.no_clear_text && !sealed_backups_has_passphrase(c->piece.bytes))
+        c->o.order.encrypt_at_rest = true;
     const int rc = backup_dir_append(c->o.dir, &c->o.order, &c->piece, written, c);
     struct err err = {0};
     if (rc < 0)

@@ -111,8 +111,8 @@ static void plan_once(struct pass *x, int64_t created_s)
         return;
     if (json_get(x->status, "revision"))
         err_set(&x->obstacle, E_GONE,
-                "no control plane node has an intact copy of its file any more: delete this "
-                "Backup, and create a new one");
+                "no control plane node has an intact copy of the recorded file: create a new "
+                "Backup. Deleting this one also deletes what store/backups still has of it");
     else if (!x->create_revision)
         err_set(&x->obstacle, E_GONE,
                 "a restore replaced the state before it was backed up: create a new Backup");
@@ -122,8 +122,8 @@ static void plan_once(struct pass *x, int64_t created_s)
         x->due_s = created_s;
 }
 
-/* A lost file is made up for under a new name. One with a future date does not count, or no backup
- * would be due until then. */
+/* A file that is lost or cannot be copied is made up for under a new name. One with a future date
+ * does not count, or no backup would be due until then. */
 static int64_t time_to_write(const struct pass *x, int64_t scheduled_s)
 {
     const int64_t now_s = plan_now_s(x->plan);
@@ -132,7 +132,7 @@ static int64_t time_to_write(const struct pass *x, int64_t scheduled_s)
         const struct backup_entry *e = &x->record.entries[i];
         if (e->file.time_s < scheduled_s || e->file.time_s > now_s + CLOCK_SLACK_S)
             continue;
-        if (!e->lost)
+        if (x->old_leader ? e->held != NULL : !e->lost)
             return 0;
         if (time_s <= e->file.time_s)
             time_s = now_s > e->file.time_s ? now_s : e->file.time_s + 1;
@@ -182,7 +182,7 @@ static struct backup_dir_order order_of(const struct pass *x, int64_t time_s)
     const uint64_t share = max_bytes(x) ? x->b->disk_bytes / 100 * RESERVE_PERCENT : 0;
     const uint64_t max = (uint64_t)RESERVE_MAX_GIB << 30;
     return (struct backup_dir_order){str_of(x->name), time_s, share < max ? share : max,
-                                     is_set(x, "encryptAtRest")};
+                                     is_set(x, "encryptAtRest"), !is_set(x, "plain")};
 }
 
 /* Each failure moves on to the next one, so that an unavailable file does not hold up the rest. */

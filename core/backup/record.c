@@ -145,10 +145,17 @@ static int newest_first(const void *left, const void *right, void *ctx)
     return strcmp(r->name, l->name);
 }
 
+/* It stays until the leader has made a newer one current. */
+static bool is_current(const struct merge *m, const struct backup_entry *e)
+{
+    return e->file.time_s * 1000 == time_text_ms(json_path_str(m->in->backup, "status.time"), -1);
+}
+
 /* Whether the entry stays in the record. */
 static bool apply_share(struct merge *m, struct backup_entry *e, uint64_t bytes)
 {
-    e->wanted = !m->record.newest || !m->in->max_bytes || bytes <= m->in->max_bytes;
+    e->wanted =
+        !m->record.newest || !m->in->max_bytes || bytes <= m->in->max_bytes || is_current(m, e);
     if (e->wanted || !e->held || !m->record.newest->held)
         return true;
     e->held = NULL;
@@ -164,8 +171,10 @@ static void retain(struct merge *m)
     int64_t kept = 0, lost = 0;
     uint64_t bytes = 0;
     r->count = 0;
-    for (size_t i = 0; i < count && (!kept || kept < keep); i++) {
+    for (size_t i = 0; i < count; i++) {
         struct backup_entry e = r->entries[i];
+        if (kept && kept >= keep && !is_current(m, &e))
+            continue;
         update_holders(m, &e, e.held != NULL);
         if (e.held && m->in->has_holders && !e.file.sha256[0])
             choose_digest(m, &e);
@@ -180,23 +189,27 @@ static void retain(struct merge *m)
     }
 }
 
-/* A member keeps its last file until it has another, and a wrong copy until that is replaced. */
+/* A member keeps an old file until it has one in its place, and likewise a wrong copy. */
 static int find_obsolete(struct merge *m)
 {
     struct backup_record *r = &m->record;
-    bool holds_any = false;
+    size_t wanted = 0, intact = 0;
     int rc = 0;
     map_done(&m->by_name, NULL);
     map_init(&m->by_name);
     for (size_t i = 0; i < r->count && rc == 0; i++) {
         struct backup_entry *e = &r->entries[i];
-        holds_any = holds_any || e->held;
+        wanted += e->wanted && !e->lost;
         if (e->wanted || e->held)
             rc = map_set(&m->by_name, str_of(e->file.name), e, NULL);
     }
-    for (size_t i = m->in->file_count; !r->obsolete && i > (holds_any ? 0 : 1); i--)
-        if (!map_get(&m->by_name, str_of(m->in->files[i - 1]->name)))
-            r->obsolete = m->in->files[i - 1];
+    for (size_t i = 0; i < m->in->file_count; i++)
+        intact += !m->in->files[i]->damaged;
+    for (size_t i = m->in->file_count; !r->obsolete && i > 0; i--) {
+        const struct backup_file *f = m->in->files[i - 1];
+        if (!map_get(&m->by_name, str_of(f->name)) && intact > (f->damaged ? 0 : wanted))
+            r->obsolete = f;
+    }
     return rc;
 }
 

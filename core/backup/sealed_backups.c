@@ -76,6 +76,14 @@ static void check_header(struct str start, bool *plain)
     (void)!backup_read(&source, STR(""), &visitor, NULL, &err);
 }
 
+bool sealed_backups_has_passphrase(struct str start)
+{
+    bool plain = true;
+    if (start.n)
+        check_header(start, &plain);
+    return !plain;
+}
+
 /* ---- chunks ---- */
 
 static int prepare_cipher(struct directory *d, struct file *f)
@@ -197,13 +205,10 @@ static int file_read(void *ctx, struct disk_file *file, uint64_t at, void *p, si
 /* What is not known to have a passphrase is encrypted. */
 static int begin_file(struct directory *d, struct file *f, struct str start)
 {
-    bool plain = true;
-    if (d->has_key)
-        check_header(start, &plain);
     crypto_aead_free(f->aead);
     f->aead = NULL;
     f->plain_bytes = 0;
-    f->encrypted = f->at_rest || (d->has_key && plain);
+    f->encrypted = f->at_rest || (d->has_key && !sealed_backups_has_passphrase(start));
     if (!f->encrypted)
         return 0;
     crypto_random(f->salt, SALT_BYTES);

@@ -30,6 +30,8 @@ void sealed_backups_set_key(const struct disk *disk, const uint8_t key[SHA256_BY
 /* Takes the process's key if it has one by now, and then encrypts and overwrites the backups that
  * are in clear text, in a thread that `done` waits for. Safe to repeat after a power cut. */
 void sealed_backups_migrate(const struct disk *disk);
+/* Whether these first bytes are those of a backup with a passphrase. */
+bool sealed_backups_has_passphrase(struct str start);
 /* Appends the names of the backups in clear text in `inner`, each followed by a NUL. */
 int sealed_backups_list_clear(const struct disk *inner, struct buf *out) MUST_CHECK;
 

@@ -165,6 +165,8 @@ static void add_backup(struct health_cluster *c, const struct json *b)
                           "the upload of the Backup %s has failed: %s", name_of(b),
                           json_path_cstr(b, "status.s3.message"));
     for (const struct json *f = json_first(json_path(b, "status.files")); f; f = f->next) {
+        if (json_get(f, "sha256") && !json_get(f, "holders"))
+            continue; /* it is lost */
         const int64_t time_ms = time_text_ms(json_path_str(f, "time"), 0);
         c->last_backup_ms = time_ms > c->last_backup_ms ? time_ms : c->last_backup_ms;
     }

@@ -577,7 +577,10 @@ static void backup_cells(struct printers_row *row, const struct json *o)
         printers_put(row, "");
     else
         printers_putf(row, "%.1fMi", (double)size / (1024 * 1024));
-    printers_put_int(row, json_count(json_path(o, "status.files")));
+    int64_t files = 0; /* that are not lost */
+    for (const struct json *f = json_first(json_path(o, "status.files")); f; f = f->next)
+        files += !json_get(f, "sha256") || json_get(f, "holders");
+    printers_put_int(row, files);
     printers_put_or(row, json_path_cstr(o, "status.s3.phase"), "<none>");
     printers_put_created(row, o);
     put_path(row, o, json_path(o, "status.message") ? "status.message" : "status.s3.message");

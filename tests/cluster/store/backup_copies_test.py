@@ -60,10 +60,13 @@ def members_have_the_same_bytes(c: Nodes) -> None:
 
 def a_new_member_copies_the_old_content(c: Nodes) -> None:
     c.all["a"].api.delete("configmap", *(f"fill-{n}" for n in range(6)))
+    c.all["a"].api.patch("backup", "at-rest", {"spec": {"encryptAtRest": False}})
     new = join(c, "c")
     for name in NAMES:
         holders_become(c, name, "abc")
         expect(served(new, name, "&local=true") == digests[name], name)
+    expect(copy_of(new, "at-rest").read_bytes().startswith(b"KEELSEA2"), "a later spec has exposed it")
+    new.api.patch("backup", "at-rest", {"spec": {"encryptAtRest": True}})
 
 
 def a_damaged_copy_is_not_served_and_is_replaced(c: Nodes) -> None:

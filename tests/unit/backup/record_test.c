@@ -11,7 +11,8 @@
 #include "base/limits.h"
 
 /* A file is TIME REVISION DIGEST HOLDERS, one character each. The digest "-" is none or damaged.
- * The Backup was created at time 1 and revision 2, and keeps two files. The store is at 8. */
+ * The Backup was created at time 1 and revision 2, and keeps two files. The store is at 8.
+ * The file of time 5 is the current one. */
 static const struct row {
     const char *what, *recorded, *local, *merged;
     char obsolete; /* its time */
@@ -27,7 +28,8 @@ static const struct row {
     ROW("so does a damaged one", "13xab", "13-", "13xb"),
     ROW("and removal from the cluster", "13xbz", "", "13xb"),
     ROW("the oldest goes", "34yab 23xab", "45z 34y 23x", "45za 34yab", '2'),
-    ROW("but not a member's last", "45zb 34yb", "23x", "45zb 34yb"),
+    ROW("but only for a copy", "45zb 34yb", "23x 12w", "45zb 34yb"),
+    ROW("and not while it is current", "64ya 53xa", "75z 64y 53x", "75za 64ya 53xa"),
     ROW("which returns if others are lost", "45z 34yb", "23x", "45z 34yb 23xa"),
     ROW("a wrong clock changes no order", "34ya 93xa", "93x 45z 34y", "45za 34ya", '9'),
     ROW("a revision of a lost store is old", "45za 34ya", "45z 34y 29x", "45za 34ya", '2'),
@@ -64,7 +66,8 @@ static struct json *parse(struct arena *a, const char *text)
 static struct json *backup_of(struct arena *a, const char *recorded)
 {
     struct json *backup = parse(a, "{\"metadata\":{\"name\":\"b\",\"creationTimestamp\":"
-                                   "\"1970-01-01T00:00:01Z\"},\"spec\":{\"keep\":2}}");
+                                   "\"1970-01-01T00:00:01Z\"},\"spec\":{\"keep\":2},"
+                                   "\"status\":{\"time\":\"1970-01-01T00:00:05Z\"}}");
     struct json *files = json_array_at(a, json_object_at(a, backup, "status"), "files");
     for (struct str rest = str_of(recorded), word; rest.n && str_split(&rest, ' ', &word);) {
         const struct backup_file *f = file_of(a, word);

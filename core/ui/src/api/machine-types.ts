@@ -53,7 +53,7 @@ export interface Upgrade extends KubeObject<UpgradeStatus> {
 
 interface BackupStatus extends Progress {
   nextTime: string;
-  files: { name: string; time: string; sizeBytes: number }[];
+  files: { name: string; time: string; sizeBytes: number; sha256?: string; holders?: string[] }[];
   s3: Progress;
 }
 

@@ -78,6 +78,7 @@ function BackupList(): VNode {
   const list = useWatch(backups);
   const files = list.items
     .flatMap((backup) => (backup.status?.files ?? []).map((file) => ({ ...file, backup })))
+    .filter((file) => !file.sha256 || file.holders)
     .sort((a, b) => b.time.localeCompare(a.time));
   return (
     <Page
