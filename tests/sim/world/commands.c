@@ -116,8 +116,3 @@ void world_signal(int pid, int signal)
     if (world_running(pid))
         signal_send(process_by_id(pid), signal);
 }
-
-void world_install(int machine, const char *program)
-{
-    kernel.machines[machine].program = program_open(program);
-}

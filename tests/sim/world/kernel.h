@@ -39,7 +39,6 @@ struct system_call { /* a table ends with a NULL `run` */
 struct machine {
     int number;
     char host_name[NAME_BYTES];
-    const struct program *program;
     bool on, stalled;
     int64_t booted_ns, clock_error_ns, sync_ns, written_back_ns;
     int64_t cut_since_ns[WORLD_MACHINES]; /* to each other machine; NEVER: not cut */
@@ -52,7 +51,6 @@ struct process {
     struct machine *machine;
     struct process *parent;
     struct space *space; /* NULL: it has ended */
-    const struct program *program;
     char name[NAME_BYTES];
     int pid, wait_status, parent_death_signal;
     bool stopped, forked; /* forked: it borrows its parent's space */
@@ -154,9 +152,9 @@ _Noreturn void unsupported(const char *what, long value); /* about the current c
 /* memory.c */
 #define SPACES_START (1ull << 40)
 #define SPACES_END   (9ull << 40)
-const struct program *program_open(const char *path);
+void program_open(const char *path);
 /* Loads the program, and prepares the thread to start it. */
-struct space *space_new(const struct program *program, const char *const *argv, struct thread *t);
+struct space *space_new(const char *const *argv, struct thread *t);
 void space_free(struct space *s);
 void space_lend(struct space *s, struct thread *child); /* runs it, and undoes all its writes */
 bool space_handle_fault(void *address);

@@ -26,16 +26,16 @@ enum {
     WRITABLE = PROT_READ | PROT_WRITE,
 };
 
-struct program {
+static struct program {
     const char *path;
     int fd;
     Elf64_Ehdr header;
     Elf64_Phdr segments[SEGMENTS_MAX];
-};
+} program;
 
 struct space {
-    const struct program *program; /* NULL: unused */
-    char *base, *data, *code;
+    char *base; /* NULL: unused */
+    char *data, *code;
     size_t data_bytes, code_bytes, shared_end, heap_end;
     void *unmapped[SIZE_CLASSES]; /* lists of blocks of 2^i bytes */
 };
@@ -51,9 +51,9 @@ static struct {
 
 /* ---- loading ---- */
 
-const struct program *program_open(const char *path)
+void program_open(const char *path)
 {
-    struct program *p = kernel_alloc(sizeof *p);
+    struct program *p = &program;
     p->path = strdup(path);
     p->fd = open(path, O_RDONLY | O_CLOEXEC);
     if (p->fd < 0)
@@ -62,7 +62,6 @@ const struct program *program_open(const char *path)
         p->header.e_phnum > SEGMENTS_MAX ||
         pread(p->fd, p->segments, sizeof p->segments, (off_t)p->header.e_phoff) < 0)
         sim_fail("%s is no static PIE", path);
-    return p;
 }
 
 static void map(void *at, size_t size, int protection, int fd, size_t offset)
@@ -81,14 +80,14 @@ static void load_segment(struct space *s, const Elf64_Phdr *h)
         s->data = at;
         s->data_bytes = roundup(skew + h->p_memsz, PAGE_BYTES);
         map(at, s->data_bytes, WRITABLE, -1, 0);
-        map(at, in_file, WRITABLE, s->program->fd, h->p_offset - skew);
+        map(at, in_file, WRITABLE, program.fd, h->p_offset - skew);
         memset(at + in_file, 0, roundup(in_file, PAGE_BYTES) - in_file);
     } else if (h->p_flags & PF_X) {
         s->code = at;
         s->code_bytes = in_file;
-        map(at, in_file, PROT_READ | PROT_EXEC, s->program->fd, h->p_offset - skew);
+        map(at, in_file, PROT_READ | PROT_EXEC, program.fd, h->p_offset - skew);
     } else {
-        map(at, in_file, PROT_READ, s->program->fd, h->p_offset - skew);
+        map(at, in_file, PROT_READ, program.fd, h->p_offset - skew);
     }
 }
 
@@ -98,8 +97,8 @@ static void *fill_stack(const struct space *s, const char *const *argv)
     enum { RANDOM_BYTES = 16 };
     char *random = s->base + SHARED_START - RANDOM_BYTES, *text = random;
     const uintptr_t auxiliary[][2] = {
-        {AT_PHDR, (uintptr_t)s->base + s->program->header.e_phoff},
-        {AT_PHNUM, s->program->header.e_phnum},
+        {AT_PHDR, (uintptr_t)s->base + program.header.e_phoff},
+        {AT_PHNUM, program.header.e_phnum},
         {AT_PHENT, sizeof(Elf64_Phdr)},
         {AT_PAGESZ, PAGE_BYTES},
         {AT_RANDOM, (uintptr_t)random},
@@ -124,22 +123,21 @@ static void *fill_stack(const struct space *s, const char *const *argv)
 
 static void start_program(void *sp)
 {
-    cpu_enter(sp, caller()->space->base + caller()->program->header.e_entry);
+    cpu_enter(sp, caller()->space->base + program.header.e_entry);
 }
 
-struct space *space_new(const struct program *program, const char *const *argv, struct thread *t)
+struct space *space_new(const char *const *argv, struct thread *t)
 {
     struct space *s = spaces;
-    while (s->program)
+    while (s->base)
         if (++s == spaces + SPACES)
             sim_fail("there are more than %d processes", SPACES);
-    *s = (struct space){.program = program,
-                        .base = (char *)SPACES_START + (size_t)(s - spaces) * SPACE_BYTES,
+    *s = (struct space){.base = (char *)SPACES_START + (size_t)(s - spaces) * SPACE_BYTES,
                         .shared_end = SHARED_START,
                         .heap_end = HEAP_START};
-    for (int i = 0; i < program->header.e_phnum; i++)
-        if (program->segments[i].p_type == PT_LOAD)
-            load_segment(s, &program->segments[i]);
+    for (int i = 0; i < program.header.e_phnum; i++)
+        if (program.segments[i].p_type == PT_LOAD)
+            load_segment(s, &program.segments[i]);
     map(s->base + STACK_START, SPACE_BYTES - STACK_START, WRITABLE, -1, 0);
     madvise(s->base + STACK_START, SPACE_BYTES - STACK_START, MADV_NOHUGEPAGE);
     void *sp = fill_stack(s, argv);
@@ -150,7 +148,7 @@ struct space *space_new(const struct program *program, const char *const *argv, 
 void space_free(struct space *s)
 {
     munmap(s->base, SPACE_BYTES);
-    s->program = NULL;
+    s->base = NULL;
 }
 
 /* ---- fork ---- */
@@ -203,7 +201,7 @@ void space_crash(const char *what, const void *pc, const void *sp)
     const struct space *s = p->space;
     const char *const *word = (const void *)MAX((const char *)sp, s->base + STACK_START);
     const char *at = pc;
-    printf("# call stack: addr2line -fipse %s", s->program->path);
+    printf("# call stack: addr2line -fipse %s", program.path);
     for (int i = 0, found = 0; i < LARGE_BYTES / 8 && found < FRAMES_MAX; at = word[i++] - 1)
         if (at >= s->code && at < s->code + s->code_bytes) {
             printf(" %tx", at - s->base);

@@ -11,7 +11,6 @@ struct process *process_new(struct machine *m)
 {
     struct process *p = kernel_alloc(sizeof *p);
     p->machine = m;
-    p->program = m->program;
     p->pid = ++kernel.last_id;
     p->umask = 022;
     list_push_back(&kernel.processes, &p->link);
@@ -32,7 +31,7 @@ void process_load(struct thread *t, const char *const *argv)
     struct process *p = t->process;
     snprintf(p->name, sizeof p->name, "%s", argv[0]);
     t->tls = NULL;
-    p->space = space_new(p->program, argv, t);
+    p->space = space_new(argv, t);
 }
 
 /* ---- exit ---- */
@@ -148,7 +147,6 @@ static long sys_fork(const union argument *a)
     p->parent = parent;
     p->forked = true;
     p->space = parent->space;
-    p->program = parent->program;
     p->uid = parent->uid;
     p->umask = parent->umask;
     p->ignored = parent->ignored;

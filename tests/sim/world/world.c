@@ -138,11 +138,6 @@ void world_cut(int from, int to, bool cut)
     threads_wake(NULL);
 }
 
-void world_lossy(bool lossy)
-{
-    streams_lossy(kernel.streams, lossy);
-}
-
 void world_disk_full(int machine, bool full)
 {
     struct machine *m = &kernel.machines[machine];
@@ -164,11 +159,6 @@ int64_t world_realtime_ns(int machine)
     return START_S * SECOND + sim.now_ns + kernel.machines[machine].clock_error_ns;
 }
 
-void world_host_name(int machine, const char *name)
-{
-    snprintf(kernel.machines[machine].host_name, NAME_BYTES, "%s", name);
-}
-
 void world_skip(int64_t ns)
 {
     sim.now_ns += ns;
@@ -176,24 +166,24 @@ void world_skip(int64_t ns)
 
 /* ---- start ---- */
 
-static void install_machine(int number, const struct program *program)
+static void install_machine(int number)
 {
     static const char *const directories[] = {"/tmp/", "/var/lib/", "/etc/"};
     struct machine *m = &kernel.machines[number];
-    *m = (struct machine){.number = number, .program = program, .capacity_bytes = DISK_BYTES};
+    *m = (struct machine){.number = number, .capacity_bytes = DISK_BYTES};
     for (int i = 0; i < WORLD_MACHINES; i++)
         m->cut_since_ns[i] = NEVER;
     sim_fs_init(&m->disk, false);
     sim_fs_init(&m->memory, true);
     for (size_t i = 0; i < sizeof directories / sizeof *directories; i++)
         parent_of(number, directories[i], true);
-    world_host_name(number, sim_text("node%d", number + 1));
+    snprintf(m->host_name, sizeof m->host_name, "node%d", number + 1);
     world_power(number, true);
 }
 
 void world_init(const struct world_options *o)
 {
-    const struct program *program = program_open(o->program);
+    program_open(o->program);
     kernel = (struct kernel){.options = *o, .last_id = FIRST_PID};
     list_init(&kernel.processes);
     cpu_init();
@@ -201,5 +191,5 @@ void world_init(const struct world_options *o)
     scheduler_init();
     sockets_init();
     for (int i = 0; i < WORLD_MACHINES; i++)
-        install_machine(i, program);
+        install_machine(i);
 }

@@ -49,7 +49,7 @@ enum { STATUS_KILLED = 128 + 9 };
 /* Starts the program as root, and returns its ID. Nothing restarts it. */
 int world_start(int machine, const char *const *argv);
 bool world_running(int pid);
-/* The oldest process whose argv[0] is `name`, such as "keelson: control"; 0: none. */
+/* The oldest process whose argv[0] is `name`, such as "keelson: control"; NULL: any. 0: none. */
 int world_find(int machine, const char *name);
 void world_signal(int pid, int signal); /* also SIGKILL, SIGSTOP and SIGCONT; ignores a dead one */
 
@@ -60,8 +60,6 @@ struct command_result {
 /* Blocks. input: its standard input, or NULL. */
 struct command_result world_run(int machine, const char *const *argv, const char *input,
                                 int seconds);
-/* Later world_start and world_run there execute this real file, such as another release. */
-void world_install(int machine, const char *program);
 
 /* ---- files: by absolute path, durable at once, also without power or space ---- */
 
@@ -77,12 +75,10 @@ void world_power(int machine, bool on);
 bool world_powered(int machine);
 void world_stall(int machine, bool stalled);  /* none of its processes runs */
 void world_cut(int from, int to, bool cut);   /* one direction */
-void world_lossy(bool lossy);                 /* packets between machines are often late */
 void world_disk_full(int machine, bool full); /* another program takes all that is free now */
 void world_disk_delay(int machine, int64_t sync_ns);   /* added to each sync */
 void world_clock_error(int machine, int64_t error_ns); /* of its date; survives a power cut */
 int64_t world_realtime_ns(int machine);
-void world_host_name(int machine, const char *name);
 /* All clocks jump, as if the machines had been suspended: each timer that is due fires once. */
 void world_skip(int64_t ns);
 
