@@ -372,17 +372,27 @@ static int lose_others(struct apply *p, struct managed_changes *x, const struct 
     return rc;
 }
 
+/* Pruning then also removes what a conversion loses, as upstream. */
+static bool has_other_versions(const struct apply *p)
+{
+    for (uint32_t i = 0; i < p->m.count; i++)
+        if (!str_eq(p->m.entries[i].version, p->c->version))
+            return true;
+    return false;
+}
+
 static int merge_and_prune(struct apply *p, struct json **ret_merged)
 {
     struct fieldset last, dropped;
     struct str last_at;
+    const bool converts = has_other_versions(p);
     struct json *merged = json_clone_nodes(p->arena, p->live);
     int rc = merged ? apply_merge(p->arena, p->c->type, merged, p->config, p->err) : -E_NOMEM;
     rc = rc ? rc : take_set(p, &last, &last_at);
     struct managed_entry *own =
         rc ? NULL : managed_find(&p->m, p->manager, true, p->c->version, p->c->subresource);
     rc = rc ? rc : fieldset_difference(p->arena, &last, &own->places, &dropped);
-    if (rc == 0 && (!fieldset_empty(&dropped) || !str_eq(last_at, p->c->version)))
+    if (rc == 0 && (!fieldset_empty(&dropped) || (converts && !fieldset_empty(&last))))
         rc = prune(p, &merged, &last, last_at);
     if (rc)
         return rc;

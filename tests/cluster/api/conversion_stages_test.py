@@ -392,7 +392,7 @@ def pruning_comes_last(c: Control) -> None:
     same(operator.reviews["late"]["object"]["spec"], {"opaque": {"a": 1}, "unknown": 1})
     same(apply(c, "v2", "t", kind="Tray", opaque={"a": 1})["metadata"]["generation"], 2)
     for field, value in ("note", None), ("opaque", {"a": 1, "b": 1}):
-        body = {**manifest("v2", "t", "Tray"), "spec": {"opaque": {}, field: value}}
+        body: Any = {**manifest("v2", "t", "Tray"), "spec": {"opaque": {}, field: value}}
         expect(re.search(f"spec.{field}: .*Kubernetes rejects it", warnings(c, "PATCH", where, body, APPLY)), field)
     same(causes(apply(c, "v2", "t", status=422, kind="Tray", note=None, slots=-1)), [".spec.slots", "spec.note"])
     send(c, "PATCH", f"{CRDS}/trays.{GROUP}", [{"op": "add", "value": True, "path":
@@ -423,6 +423,8 @@ def round_trips(c: Control) -> None:
     operator.patches = {"one": {"/spec/size": 1}}
     with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("one", rules("v1"))]}):
         same(apply(c, "v2", "round", slots=1, resources={})["spec"], {"slots": 1})
+    apply(c, "v1", "round", "other", size=1)
+    same(apply(c, "v2", "round", slots=1, resources={})["spec"], {"slots": 1})
 
 
 def scale_in_another_version(c: Control) -> None:

@@ -1,9 +1,9 @@
 """Facts about a request for a custom object, which accepted.tsv needs to tell known differences from new ones."""
 
 import re
-from typing import Any
+from typing import Any, Iterator
 
-VALIDATOR_FAULTS = r'Unsupported value: null|factor MultipleOf|must be of type byte: ""'
+VALIDATOR_FAULTS = r'Unsupported value: null|factor MultipleOf|must be of type byte: ""|invalid data, expected (XIntOrString|int, got float64)'
 EMBEDDED = r"((?:spec|status)\S*\.(?:apiVersion|kind|metadata)): (?:Invalid|Required) value"
 TYPES: dict[str, Any] = {"object": [dict], "array": [list], "string": [str], "boolean": [bool], "integer": [int, float], "number": [int, float]}
 SKIPPED = "rules were not checked"
@@ -55,8 +55,50 @@ def warned_fields(result: Any, text: str) -> set[str]:
     return {warning.partition('"')[2].partition(": ")[0] for warning in result.warnings if text in warning}
 
 
-def validator_errs(difference: Any, upstream: Any, keelson: Any) -> bool:
-    wrong = {field for field, text in errors(upstream) if re.search(VALIDATOR_FAULTS, text)}
+def nodes(value: Any, schema: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
+    """The path without indexes, the value and the schema of each. An unknown field has an empty schema."""
+    schema = schema if isinstance(schema, dict) else {}
+    yield path, value, schema
+    for item in value if isinstance(value, list) else []:
+        yield from nodes(item, schema.get("items"), path)
+    for k, v in value.items() if isinstance(value, dict) else []:
+        yield from nodes(v, schema.get("properties", {}).get(k, schema.get("additionalProperties")), f"{path}.{k}")
+
+
+def dotted(field: str) -> str:
+    return "." + re.sub(r"\[\d+]|]", "", field).replace("[", ".")
+
+
+def transition_rules(schema: Any, before: Any) -> Iterator[tuple[str, Any, list[Any]]]:
+    """The field of its error, the rule, and the nodes of its old value."""
+    for path, value, node in nodes(before, schema):
+        for rule in (r for r in node.get("x-kubernetes-validations", []) if "oldSelf" in r["rule"]):
+            yield path + re.sub(r"\['(.*)']", r".\1", rule.get("fieldPath", "")), rule, list(nodes(value, node, path))
+
+
+def unordered(value: Any) -> str:
+    if isinstance(value, dict):
+        return "{" + ",".join(sorted(f"{k}:{unordered(v)}" for k, v in value.items())) + "}"
+    return "[" + ",".join(sorted(map(unordered, value))) + "]" if isinstance(value, list) else repr(value)
+
+
+def unequal_to_itself(schema: Any, before: Any, keelson: Any) -> set[str]:
+    """Where rules fail upstream because an optional oldSelf loses its schema: unknown fields, nulls, formats and list types."""
+    kept = {(path, unordered(value)) for path, value, _ in nodes(keelson.body if keelson.status < 300 else before, schema)}
+    return {field for field, rule, old in transition_rules(schema, before) if rule.get("optionalOldSelf") and (old[0][0], unordered(old[0][1])) in kept
+            and any(v is None or "type" not in s or "format" in s or s.get("x-kubernetes-list-type") in ("set", "map") for _, v, s in old)}
+
+
+def replaces_unknown_field(schema: Any, before: Any, sent: Any) -> set[str]:
+    """Where upstream's == overlooks that, because the number of fields stays."""
+    new = [(path, value) for path, value, _ in nodes(sent, schema) if isinstance(value, dict)]
+    return {field for field, _, old in transition_rules(schema, before) for path, value, node in old for at, other in new
+            if at == path and isinstance(value, dict) and node.get("x-kubernetes-preserve-unknown-fields")
+            and len(value) == len(other) and {*other} - {*value, *node.get("properties", {})}}
+
+
+def explained_by(wrong: set[str], difference: Any, upstream: Any, keelson: Any) -> bool:
+    """Whether the difference follows from upstream's errors in those fields."""
     if not wrong or difference.aspect == "accepted":
         return bool(wrong) and {field for field, _ in errors(upstream)} <= {"<nil>", *wrong, *warned_fields(keelson, "")}
     where = difference.where.partition(" ")[2]
@@ -74,9 +116,24 @@ def notes(generator: Any, step: Any, difference: Any, upstream: Any, keelson: An
     embedded = set(re.findall(EMBEDDED, upstream.body["message"])) if upstream.status >= 400 else set()
     several = step.version.startswith("queues.test/") or len(kind.versions) > 1
     concerned = concerned_fields(difference, refused)
+    added = {dotted(field) if "Duplicate" in text else "" for field, text in errors(keelson) if field not in refused}
     facts = {
         "valid when pruned": refused and refused == warned_fields(keelson, "Kubernetes rejects it"),
-        "validator errs": validator_errs(difference, upstream, keelson),
+        "validator errs": explained_by({f for f, text in errors(upstream) if re.search(VALIDATOR_FAULTS, text)}, difference, upstream, keelson),
+        "optional oldSelf": explained_by({f for f, text in errors(upstream) if re.search("orValue|Forbidden: no", text)
+                                          and dotted(f) in unequal_to_itself(kind.schema, before, keelson)}, difference, upstream, keelson),
+        "duplicate keys": any(
+            field == dotted(difference.where.partition(" -")[2]) and rule.get("optionalOldSelf") and dotted(f).startswith(value[0][0])
+            for f, text in errors(keelson) if text.startswith("Duplicate value: {")
+            for field, rule, value in transition_rules(kind.schema, generator.wanted)),
+        "stored embedded": "status" in kind.subresources and not step.subresource and explained_by({f for f in refused if any(
+            node.get("x-kubernetes-embedded-resource") and re.match(re.escape(path) + r"\.(apiVersion|kind|metadata)", dotted(f))
+            for path, _, node in nodes(before, kind.schema) if path.startswith(".status"))}, difference, upstream, keelson),
+        "replaced field": added and {dotted(f) for f, _ in errors(keelson) if f not in refused}
+        <= replaces_unknown_field(kind.schema, before, generator.wanted),
+        "float duplicate": added and added <= {
+            path for path, value, _ in nodes(generator.wanted, kind.schema)
+            if isinstance(value, list) and any(a == b and str(a) != str(b) for a in value for b in value)},
         "embedded warning": embedded and embedded <= warned_fields(keelson, "") and refused <= {"patch", *warned_fields(keelson, "")},
         "untracked": upstream.status < 300 and step.verb in ("create", "update", "merge", "json") and not upstream.body["metadata"].get("managedFields")
         and (mistyped(generator.wanted, kind.schema) or (several and has_duplicates([generator.wanted, before]))),

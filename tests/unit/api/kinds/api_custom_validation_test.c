@@ -88,6 +88,8 @@ static void values_are_validated_as_upstream_does(void **state)
          "{`a`:`a`}", "{`a`:`b`}", "spec.a "},
         {TYPE(object, PRESERVE "," RULE("`self == oldSelf`")), "{`a`:[1]}", "{`a`:[2]}", "spec "},
         {TYPE(object, PRESERVE "," RULE("`self == oldSelf`")), "{`a`:[1]}", "{`a`:[1]}", ""},
+        {TYPE(object, PRESERVE "," RULE("`oldSelf.orValue(self) == self`,`optionalOldSelf`:true")), "{`a`:1}", "{`a`:1}", ""},
+        {TYPE(object, PRESERVE "," RULE("`self == oldSelf`")), "{`a`:1}", "{`b`:1}", "spec "},
         {"{`type`:`object`}", NULL, "{`labels`:{`a`:`b`}}", ""},
         {TYPE(object, PRESERVE "," FIELDS("`a`:" TYPE(object, A_AND_B))), NULL, "{`a`:{`c`:1}}", ""},
         {TYPE(array, PRESERVE ",`items`:" TYPE(object, "`required`:[`c`]")), NULL, "[{`c`:1}]", ""},
