@@ -96,7 +96,11 @@ static struct json *metric_to_v2(struct arena *a, const struct json *m, const ch
     for (size_t i = 0; i < MEMBERS; i++) {
         const struct json *value =
             json_get(json_get(m, members[i].type), spell(a, members[i].v1, star));
-        const bool unset = cstr_eq(star, "target") && is_required(&members[i], star) && str_is(json_str(value), "0");
+        const struct json *source = json_get(m, members[i].type);
+        const bool is_averaged = cstr_eq(members[i].v1, "*Value") &&
+                                 (json_get(source, "averageValue") || json_get(source, "currentAverageValue"));
+        const bool unset = (cstr_eq(star, "target") || is_averaged) && is_required(&members[i], star) &&
+                           str_is(json_str(value), "0");
         if (!json_absent(value) && !unset)
             json_set_path(a, json_object_at(a, out, members[i].type), spell(a, members[i].v2, star),
                           json_clone(a, value));

@@ -130,7 +130,8 @@ static void validate(struct write *w)
 {
     const bool has_other_errors = w->errors.count > 0;
     crd_validate_write(w);
-    if (has_other_errors || !w->errors.count || !prune_and_default(w))
+    if (has_other_errors || !w->errors.last || strstr(w->errors.last->message, "out of cost budget") ||
+        !prune_and_default(w))
         return;
     const struct field_errors unpruned = w->errors;
     w->errors = (struct field_errors){.arena = w->a};

@@ -222,7 +222,21 @@ static void mark(struct write *w, int64_t from_us, int64_t grace)
 static bool has_contents(const struct write *w)
 {
     return cstr_eq(schema_resource_plural(w->resource), "namespaces") &&
-           json_count(json_path(w->object, "spec.finalizers"));
+           json_count(json_path(w->old, "spec.finalizers"));
+}
+
+/* A period can only become shorter, counted from the first DELETE. */
+static bool shortens(const struct write *w, const struct delete_options *o)
+{
+    const int64_t grace = grace_of(w, o);
+    return grace < json_path_i64(w->old, "metadata.deletionGracePeriodSeconds", 0) && (o->grace_seconds >= 0 || grace == 0);
+}
+
+/* A pod or namespace is terminating, and this request cannot hasten that. */
+static bool is_pending(const struct write *w, const struct delete_options *o)
+{
+    return !json_absent(json_path(w->old, "metadata.deletionTimestamp")) &&
+           ((json_path_i64(w->old, "metadata.deletionGracePeriodSeconds", 0) > 0 && !shortens(w, o)) || has_contents(w));
 }
 
 /* Decides w->object and w->removes; false: nothing is to be changed. */
@@ -231,14 +245,12 @@ static bool decide(struct write *w, const struct delete_options *o)
     const struct json *meta = json_get(w->old, "metadata");
     const struct json *stamp = json_get(meta, "deletionTimestamp");
     const int64_t grace = grace_of(w, o), before = json_path_i64(meta, "deletionGracePeriodSeconds", 0);
-    /* A period can only become shorter, counted from the first DELETE. */
-    const bool shortens = grace < before && (o->grace_seconds >= 0 || grace == 0);
-    if (!json_absent(stamp) && ((before > 0 && !shortens) || has_contents(w)))
+    if (is_pending(w, o))
         return false;
     set_propagation(w, o);
     if (json_absent(stamp))
         mark(w, w->now_us, grace);
-    else if (shortens)
+    else if (shortens(w, o))
         mark(w, time_text_ms(json_str(stamp), 0) * 1000 - seconds_clamp(before) * 1000000, grace);
     w->removes = !json_path_i64(w->object, "metadata.deletionGracePeriodSeconds", 0) && !has_contents(w) &&
                  !json_count(json_path(w->object, "metadata.finalizers"));
@@ -447,8 +459,11 @@ static int ask_hooks(struct write *w)
     struct hook_request q = hook_request(w);
     if (!cstr_eq(w->r->url.verb, "delete") && !cstr_eq(w->r->url.verb, "deletecollection"))
         return 0;
+    const struct delete_state *d = w->r->state;
+    if (is_pending(w, &d->options)) /* as upstream: it changes nothing */
+        return 0;
     if (w->kind->flags & KIND_GRACEFUL)
-        show_grace(w, &((struct delete_state *)w->r->state)->options);
+        show_grace(w, &d->options);
     int rc = w->r->arena.failed ? fail_memory(w->r) : hooks_mutate(&q, &ops);
     return rc ? rc : hooks_validate(&q, &judged_ops);
 }

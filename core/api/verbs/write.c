@@ -572,6 +572,8 @@ static void prune_and_finish(struct write *w, struct json *object)
 {
     if (w->is_create || !last_hold_gone(w))
         crd_prune_for_storage(w->a, crd_of(w->resource), w->object);
+    if (w->is_create) /* removes the default of the status again */
+        w->kind->prepare_create(w);
     if (w->a->failed)
         fail_memory(w->r);
     else

@@ -399,6 +399,10 @@ def pruning_comes_last(c: Control) -> None:
          "/spec/versions/1/schema/openAPIV3Schema/properties/spec/properties/opaque/x-kubernetes-preserve-unknown-fields"}], content="json-patch+json")
     stored = send(c, "GET", where)
     same((stored["spec"], stored["metadata"]["generation"]), ({"opaque": {}}, 2))
+    for phase in "old", "new":  # the default of a status is not stored
+        send(c, "PATCH", f"{CRDS}/trays.{GROUP}", [{"op": "add", "value": {"phase": phase}, "path":
+             "/spec/versions/1/schema/openAPIV3Schema/properties/status/default"}], content="json-patch+json")
+        same(apply(c, "v2", "defaulted", kind="Tray", slots=1)["status"], {"phase": phase})
 
 
 def causes(status: Any) -> list[str]:
@@ -454,7 +458,10 @@ def built_in_kinds(c: Control) -> None:
     send(c, "POST", core + "pods", {"metadata": {"name": "graceful"}, "spec": {"nodeName": "none", "containers": [{"name": "a", "image": "a"}]}})
     with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("all", rules("*", "*"), matchConditions=MINE)]}):
         send(c, "DELETE", core + "pods/graceful")
-        same(operator.reviews["all"]["options"].get("gracePeriodSeconds"), 30)
+        same(operator.reviews.pop("all")["options"].get("gracePeriodSeconds"), 30)
+        for query, is_reviewed in ("", False), ("?gracePeriodSeconds=5", True):
+            send(c, "DELETE", core + "pods/graceful" + query)
+            same("all" in operator.reviews, is_reviewed)
         send(c, "POST", "/apis/certificates.k8s.io/v1/certificatesigningrequests", {"metadata": {"name": "a"}}, 422)
         same(operator.reviews["all"]["object"]["spec"]["request"], None)
     send(c, "PATCH", core + "events/e", {"series": {}})
@@ -465,6 +472,10 @@ def built_in_kinds(c: Control) -> None:
     same(list(send(c, "PATCH", scalers % "v1", {"spec": {"maxReplicas": 2}})["metadata"]["annotations"].values()),
          ['[{"type":"Object","object":{"target":{"kind":"A","name":"a"},"metricName":"m","targetValue":"0","averageValue":"1"}}]'])
     same(send(c, "GET", scalers % "v2")["spec"]["metrics"], metrics)
+    current = [{"type": "External", "external": {"metric": {"name": "m"}, "current": {"averageValue": "1"}}}]
+    send(c, "PATCH", scalers % "v2" + "/status", {"status": {"currentMetrics": current}})
+    send(c, "PATCH", scalers % "v1", {"spec": {"maxReplicas": 3}})
+    same(send(c, "GET", scalers % "v2")["status"]["currentMetrics"], current)
 
 
 def node_restriction(c: Control) -> None:

@@ -141,6 +141,7 @@ def notes(generator: Any, step: Any, difference: Any, upstream: Any, keelson: An
             f".metadata.{k}" for k, v in step.body["metadata"].items() if v is None and k not in (before or {}).get("metadata", {})},
         "whole float": before and difference.where.endswith(".metadata.generation") and re.search(r"\d\.0[,}\]]", str(step.body))
         and all(before.get(k) == upstream.body.get(k) for k in {*before, *upstream.body} - {"metadata", "apiVersion"}),
+        "terminating": step.verb == "delete" and "deletionTimestamp" in before["metadata"],
         "owner index": upstream.status == keelson.status == 422 and owner_errors(upstream) == owner_errors(keelson) != set(),
         "only " + " and ".join(sorted({field.split(".")[1] for field in concerned if field.startswith(".")})):
         "status" in kind.subresources and concerned and all(re.match(r"\.\w", field) for field in concerned),

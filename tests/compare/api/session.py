@@ -93,7 +93,7 @@ class Session:
                     known.setdefault(f'odePort":{port}', f'odePort":{70000 + sum(real.startswith("ode") for real in known)}')
             text = re.sub(r":3\d{4}/(TCP|UDP|SCTP)", r":PORT/\1", text)  # in a table
         if self.resource.plural == "certificatesigningrequests":  # only one of the clients has a certificate
-            text = re.sub(r',"extra":{"authentication.kubernetes.io/credential-id":[^}]*}', "", text)
+            text = re.sub(r'"authentication.kubernetes.io/credential-id":\[[^]]*],?', "", text).replace(',"extra":{}', "")
         for volume in re.findall(r"kube-api-access-\w{5}", text):
             known[volume] = "kube-api-access-token"
         for real, placeholder in known.items():
