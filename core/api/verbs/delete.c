@@ -302,7 +302,8 @@ static void answer(struct write *w, struct str stored, int64_t revision)
 {
     struct api_request *r = w->r;
     /* Where upstream updates the object before it removes it, it responds with that update. */
-    const bool shows_change = (w->kind->flags & KIND_GRACEFUL) ||
+    const bool shows_change = ((w->kind->flags & KIND_GRACEFUL) &&
+                               json_path_i64(w->old, "metadata.deletionGracePeriodSeconds", 1) > 0) ||
                               (r->dry_run && json_count(json_path(w->old, "metadata.finalizers")));
     if (eviction_is(r))
         eviction_answer(r);

@@ -25,10 +25,16 @@ def has_nameless_claim(spec):
 
 def lacks_key(kind, value, schema):
     """Whether an element of a list lacks a field that identifies it."""
-    if isinstance(value, list) and any(not (e or {}).get(key) for key in schema.get("x-kubernetes-list-map-keys", [])[:1] for e in value):
+    keys = schema.get("x-kubernetes-list-map-keys")
+    if keys and isinstance(value, list) and not all(isinstance(e, dict) and e.get(keys[0]) for e in value):
         return True
     members = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else []
     return any(lacks_key(kind, v, kind.child(schema, k)) for k, v in members)
+
+
+def overflows(kind, value, schema):
+    members = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else []
+    return (value == 2 ** 31 and schema.get("format") != "int64") or any(overflows(kind, v, kind.child(schema, k)) for k, v in members)
 
 
 def shares_node_port(ports):
@@ -103,12 +109,12 @@ def of_difference(generator, difference, history, keelson):
     fields, empty = fields_of(difference, upstream), empties(kind, wanted, kind.schema)
     spec, status = (wanted[k] if isinstance(wanted.get(k), dict) else {} for k in ("spec", "status"))
     error = upstream.body["message"] if upstream.status >= 300 else ""
-    facts = {"overflows": f"number {2 ** 31} " in str(keelson.body),
+    facts = {"overflows": f"number {2 ** 31} " in str(keelson.body) and overflows(kind, wanted, kind.schema),
              "template generation": "strconv.ParseInt" in error and "deprecated.daemonset.template.generation]" in str(keelson.body),
              "sidecar rules": cause_of(difference).rpartition("Rules[")[0] + "Rules: Forbidden" in error,
              "claims": step.subresource == "resize" and any(".resources.claims" in path for path, _ in leaves(wanted)),
              "port taken": error.endswith("provided port is already allocated"),
-             "two protocols": kind.name == "Service" and not before and upstream.status == 422 and shares_node_port(spec.get("ports") or []),
+             "two protocols": kind.name == "Service" and not before and error.endswith("already allocated") and shares_node_port(spec.get("ports") or []),
              "as sent": difference.where == ".status.qosClass" and difference.upstream == status.get("qosClass"),
              "dry run": "dryRun" in step.query,
              "empty": fields and all(field in empty for field in fields),
@@ -130,8 +136,12 @@ def of_difference(generator, difference, history, keelson):
                           sorted(upstream.body["metadata"].get("finalizers", [])) == sorted(keelson.body["metadata"].get("finalizers", [])),
              "clusterIP alone": before and spec.get("clusterIP") not in (None, "", before.get("spec", {}).get("clusterIP")) and not spec.get("clusterIPs"),
              "applied again": difference.aspect == "object" and not keelson.wrote and lacks_key(kind, wanted, kind.schema),
+             "sends ExternalName": spec.get("type") == "ExternalName",
+             "rules without policy": cause_of(difference).partition(".restartPolicy")[0] + ".restartPolicy: Required value" in str(keelson.body),
+             "default requests": values_at(wanted, ".spec.resources.limits") and not all(
+                 f".spec.resources.requests.{name}" in dict(leaves(wanted)) for name in ("cpu", "memory")),
              "no requests": ".spec.resources.requests" in empty,
-             "nameless": difference.aspect == "causes" and "patch" not in causes(upstream.body) and has_nameless_claim(spec),
+             "nameless": "claimName: Required" in error and has_nameless_claim(spec),
              "erased": difference.aspect == "owners" and not owners(upstream.stored) and lacks_key(kind, wanted, kind.schema),
              "moved": difference.aspect == "causes" and moved(difference, upstream, keelson),
              "warned": any(f'"{cause_of(difference)}: ' in w and "Kubernetes rejects" in w for w in keelson.warnings),

@@ -161,7 +161,8 @@ void service_ip_check(struct write *w)
     struct reservations held;
     held_by(w, w->old, &held);
     /* Of one that is there already its address is, too: that it exists says more. */
-    if (service_external(w->object) || service_headless(w->object) || (w->is_create && store_get(w->api->store, w->key)))
+    if (service_external(w->object) || service_headless(w->object) ||
+        (w->is_create && !w->generated_name && store_get(w->api->store, w->key)))
         return;
     /* An update can only add an address: a changed one is rejected as immutable. */
     const uint32_t kept = json_count(json_path(w->old, "spec.clusterIPs"));
@@ -218,11 +219,8 @@ static struct str exclusive_check_port(struct write *w)
     return service_health_checked(json_get(w->object, "spec")) ? port_key(w, STR("TCP"), number) : STR("");
 }
 
-void service_node_port_check(struct write *w)
+static void check_node_ports(struct write *w)
 {
-    const struct str type = json_path_str(w->object, "spec.type");
-    if ((!str_is(type, "NodePort") && !str_is(type, "LoadBalancer")) || (w->is_create && !is_free(w, w->key)))
-        return;
     const struct str check = exclusive_check_port(w);
     struct reservations held;
     struct map seen = {0};
@@ -242,6 +240,14 @@ void service_node_port_check(struct write *w)
             field_invalid_int(&w->errors, FIELD(FIELD_AT(FIELD(NULL, "spec.ports"), i), "nodePort"), number, refused);
     }
     map_done(&seen, NULL);
+}
+
+void service_node_port_check(struct write *w)
+{
+    const struct str type = json_path_str(w->object, "spec.type");
+    const bool exists = w->is_create && !w->generated_name && !is_free(w, w->key); /* it gets 409 */
+    if ((str_is(type, "NodePort") || str_is(type, "LoadBalancer")) && !exists)
+        check_node_ports(w);
 }
 
 /* The ports of the Service that is being written. */
@@ -393,6 +399,8 @@ int service_allocate(struct write *w)
     held_by(w, w->old, &held);
     if (!service_external(w->object) && !service_headless(w->object))
         choose_ips(w);
+    if (service_external(w->object)) /* it reserves none, but controllers treat its node ports as taken */
+        check_node_ports(w);
     if (!check_port_count(w))
         return 0;
     hold_ranges(w, &held);

@@ -38,7 +38,7 @@ void container_check_restart_rules(struct pod_check *p, const struct container_a
     const struct field *f = FIELD(c->field, "restartPolicyRules");
     const struct json *rules = json_get(c->json, "restartPolicyRules");
     int64_t i = 0;
-    if (!json_count(rules) || (c->kind == CONTAINER_INIT && !json_get(c->json, "restartPolicy")))
+    if (!json_count(rules))
         return;
     if (c->kind == CONTAINER_EPHEMERAL) {
         field_forbidden(p->errors, f, "cannot be set for an Ephemeral Container");

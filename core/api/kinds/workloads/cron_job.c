@@ -17,6 +17,7 @@ static void set_defaults(struct write *w)
     struct json *job = json_object_at(w->a, spec, "jobTemplate");
     json_object_at(w->a, job, "metadata");
     template_default(w->a, json_object_at(w->a, job, "spec"), json_path(w->old, "spec.jobTemplate.spec"));
+    job_failure_policy_default(w->a, json_get(job, "spec"));
 }
 
 static bool names_zone(struct str schedule)

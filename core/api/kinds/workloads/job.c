@@ -32,10 +32,18 @@ static bool has_taken_labels(const struct json *job)
     return json_count(own) && json_equal(own, pods) && json_first(own)->key.p == json_first(pods)->key.p;
 }
 
+void job_failure_policy_default(struct arena *a, struct json *spec)
+{
+    for (struct json *rule = json_first(json_path(spec, "podFailurePolicy.rules")); rule; rule = rule->next)
+        for (struct json *c = json_first(json_get(rule, "onPodConditions")); c; c = c->next)
+            if (!json_path_str(c, "status").n)
+                json_set_cstr(a, c, "status", "True");
+}
+
 static void set_defaults(struct write *w)
 {
     struct arena *a = w->a;
-    struct json *spec = json_object_at(a, w->object, "spec"), *rule;
+    struct json *spec = json_object_at(a, w->object, "spec");
     template_default(a, spec, json_get(w->old, "spec"));
     if (json_absent(json_get(spec, "completions")) && json_absent(json_get(spec, "parallelism")))
         json_set_i64(a, spec, "completions", 1);
@@ -44,10 +52,7 @@ static void set_defaults(struct write *w)
                     json_absent(json_get(spec, "backoffLimitPerIndex")) ? 6 : INT32_MAX);
     set_missing(a, spec, "completionMode", "NonIndexed");
     set_missing_bool(a, spec, "suspend", false);
-    for (rule = json_first(json_path(spec, "podFailurePolicy.rules")); rule; rule = rule->next)
-        for (struct json *c = json_first(json_get(rule, "onPodConditions")); c; c = c->next)
-            if (!json_path_str(c, "status").n)
-                json_set_cstr(a, c, "status", "True");
+    job_failure_policy_default(a, spec);
     set_missing(a, spec, "podReplacementPolicy",
                 json_absent(json_get(spec, "podFailurePolicy")) ? "TerminatingOrFailed" : "Failed");
     take_labels(w);
