@@ -299,7 +299,7 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     }
     const int64_t wait_s =
         ctl_time(json_path(s.tree, "metadata.deletionTimestamp")) + GRACE_S - plan_now_s(p);
-    if (wait_s > 0)
+    if (wait_s > 0 && wait_s <= 2 * GRACE_S) /* a later time is that of a wrong clock */
         plan_requeue(p, wait_s * 1000);
     else if (!graph_synced(s.unit->listener.graph))
         plan_requeue(p, SYNC_MS);

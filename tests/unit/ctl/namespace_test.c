@@ -56,6 +56,16 @@ static void its_contents_can_still_be_deleted_by_others_for_a_while(void **state
     expect_finalized();
 }
 
+static void a_deletion_by_a_clock_that_was_ahead_is_not_delayed(void **state)
+{
+    (void)state;
+    objects_change(&f, NAMESPACES, "MODIFIED",
+                   "{'metadata':{'name':'ns','deletionTimestamp':'2099-01-01T00:00:00Z'},"
+                   "'spec':{'finalizers':['kubernetes']}}");
+    objects_wait(&f, 6);
+    expect_finalized();
+}
+
 static void what_holds_it_stands_in_its_conditions(void **state)
 {
     (void)state;
@@ -175,6 +185,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(its_contents_can_still_be_deleted_by_others_for_a_while),
         T(what_holds_it_stands_in_its_conditions),
+        T(a_deletion_by_a_clock_that_was_ahead_is_not_delayed),
         T(every_finalizer_is_named),
         T(only_pods_hold_up_the_deletion_of_other_objects),
         T(a_custom_object_is_not_deleted_again_at_once_while_its_watch_lags),
