@@ -1,10 +1,11 @@
 /*
  * Plays rounds on copies of one simulated cluster; see docs/internals/simulator.md. Prints TAP.
  *
- *   cluster_sim [seed=1] [seeds=1] [trace=1] [program=FILE] [[EARLIER,]FIRST+SECOND+FAULT]
+ *   cluster_sim [seed=1] [seeds=1] [trace=1] [stop=1] [[EARLIER,]FIRST+SECOND+FAULT]
  *
  * Consecutive seeds go through every pair of operations with every fault; seeds=0 plays one such
- * cycle. A name replaces what the seed has drawn, unless it is `any`; `none` omits it.
+ * cycle. A name replaces what the seed has drawn, unless it is `any`; `none` omits it. stop=1
+ * ends the run at the first failure.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -95,7 +96,7 @@ static bool passes(const char *self, uint64_t seed, const struct round *r, int t
     if (child < 0 || waitpid(child, &status, 0) != child)
         sim_fail("cannot run a round in a child process");
     if (WIFSIGNALED(status))
-        printf("not ok the simulator died of signal %d\n# %s\n", WTERMSIG(status), sim.replay);
+        printf("not ok the simulator died of signal %d\nreplay: %s\n", WTERMSIG(status), sim.replay);
     return status == 0;
 }
 
@@ -122,22 +123,22 @@ int main(int argc, char **argv)
     const uint64_t first = sim_option(argv, "seed", 1);
     const uint64_t seeds = sim_option(argv, "seeds", 1) ?: cycle_length();
     const int trace = (int)sim_option(argv, "trace", 0);
-    const char *names = "", *program = NULL;
+    const char *names = "";
     struct map covered = {0};
     unsigned failed = 0;
     for (int i = 1; i < argc; i++)
         if (!strchr(argv[i], '='))
             names = argv[i];
-        else if (str_starts(str_of(argv[i]), STR("program=")))
-            program = strchr(argv[i], '=') + 1;
+        
     plan(0, names); /* rejects wrong names, and seeds the cluster's creation */
     sim.trace = first == 0 ? trace : 0;
     STR_MUST_FORMAT(sim.replay, sizeof sim.replay, "%s seed=0 trace=1", argv[0]);
-    round_create_cluster(program ?: world_beside(argv[0], "keelson"));
+    round_create_cluster( world_beside(argv[0], "keelson"));
     for (uint64_t seed = first; seed < first + seeds; seed++) {
         const struct round r = plan(seed, names);
         failed += !passes(argv[0], seed, &r, trace);
-        note_coverage(&covered, &r);
+        if (failed && sim_option(argv, "stop", 0)) return 1;
+note_coverage(&covered, &r);
     }
     printf("# %u of %llu rounds failed; they cover %zu of %llu pairs with a fault\n", failed,
            (unsigned long long)seeds, covered.count, (unsigned long long)cycle_length());
