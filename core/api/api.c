@@ -430,10 +430,15 @@ static void serve_cluster_net(struct api_request *r)
         reply_bytes(r, 200, "application/json", buf_str(&text));
 }
 
+static bool is_health_check(const struct api_request *r)
+{
+    const struct str path = r->url.path;
+    return str_starts(path, STR("/healthz")) || str_starts(path, STR("/livez")) || str_starts(path, STR("/readyz"));
+}
+
 /* Once it is its turn, and the store is as new as any answer so far. */
 static void dispatch_current(struct api_request *r)
 {
-    static const char *const health[] = {"/healthz", "/livez", "/readyz"};
     const bool aggregated = aggregate_requested(r);
     if (!accept_parse(r, r->kind != NULL) && !aggregated && !component_requested(r)) {
         r->accept = (struct accept){MEDIA_JSON, FORM_OBJECT, false, STR(""), STR("")};
@@ -474,11 +479,10 @@ static void dispatch_current(struct api_request *r)
             fail_no_route(r);
         return;
     }
-    for (size_t i = 0; i < 3; i++)
-        if (str_starts(r->url.path, str_of(health[i]))) {
-            health_handle(r);
-            return;
-        }
+    if (is_health_check(r)) {
+        health_handle(r);
+        return;
+    }
     if (audit_log_handle(r))
         return;
     if (str_is(r->url.path, TRUST_BUNDLE_PATH)) {
@@ -530,15 +534,22 @@ static void on_current(void *ctx, int rc)
     request_leave(r);
 }
 
+/* Whether the request could pass only because this member has restarted. */
+static bool awaits_replay(const struct api_request *r)
+{
+    return revocations_are_replaying(r->api) && !is_health_check(r) && !quorum_is_recovery(r);
+}
+
 static void on_caught_up(void *ctx, int rc)
 {
     struct api_request *r = ctx;
-    (void)rc; /* without a quorum, what this replica has must do */
     r->in_store = false;
     if (!r->on_caught_up)
         return;
     request_enter(r);
-    if (!r->ended)
+    if (!r->ended && rc < 0 && awaits_replay(r))
+        quorum_fail(r);
+    else if (!r->ended) /* without a quorum, what this replica has must do */
         r->on_caught_up(r);
     request_leave(r);
 }
@@ -558,12 +569,12 @@ int request_catch_up(struct api_request *r, void (*resume)(struct api_request *r
 
 /* What is read here was perhaps written by way of another replica: with several of them the store
  * must first be as new as anything acknowledged before this request. A client that names revision 0
- * takes what is there. */
+ * takes what is there, unless that is older than before a restart. */
 static void dispatch_admitted(struct api_request *r)
 {
     struct store *store = r->api->store;
-    if (!r->url.is_resource || str_is(url_param(&r->url, "resourceVersion"), "0") || quorum_is_recovery(r) ||
-        store_current(store)) {
+    if (!r->url.is_resource || (str_is(url_param(&r->url, "resourceVersion"), "0") && !awaits_replay(r)) ||
+        quorum_is_recovery(r) || store_current(store)) {
         dispatch_current(r);
         return;
     }
@@ -603,7 +614,10 @@ static void keep_peer(struct api_request *r, const struct api_peer *peer)
 
 static void authenticate(struct api_request *r, const struct api_peer *peer)
 {
-    int rc = auth_authenticate(r, peer, authenticate_again);
+    const bool by_token = peer->authorization && !peer->has_cert;
+    int rc = by_token && awaits_replay(r) ? request_catch_up(r, authenticate_again) : 0;
+    if (rc == 0)
+        rc = auth_authenticate(r, peer, authenticate_again);
     if (rc == REQUEST_WAITS) {
         keep_peer(r, peer);
         if (r->arena.failed)

@@ -19,5 +19,9 @@ bool replica_disk_stuck(struct store *s);
 /* It lacks committed entries that the leader's log has not begun to supply, so a snapshot may
  * follow or is arriving; or it must be opened again. */
 bool replica_is_behind(const struct store *s);
+/* The writes in the log that are not applied yet, in order. Some may never take effect. They are
+ * borrowed until the next turn. */
+void replica_each_unapplied(const struct store *s, void (*fn)(void *ctx, const struct store_op *op),
+                            void *ctx);
 
 #endif

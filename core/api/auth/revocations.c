@@ -4,6 +4,7 @@
 #include "api/auth/node_names.h"
 #include "api/server.h"
 #include "api/status.h"
+#include "store/replica_status.h"
 
 /* Listeners close connections. The delay lets the response reach a client that revokes itself. */
 enum { NOTIFY_DELAY_MS = 100 };
@@ -13,22 +14,60 @@ struct revocations {
     struct store_watch *watch, *members_watch;
     struct revocation_list list;
     struct buf text;
+    uint64_t first_log_end; /* the last index at the start of this process */
     bool stale, unannounced;
+    bool from_log; /* the list was built during the replay */
     struct loop_timer notify;
     struct list listeners;
 };
 
-static bool append_stored(void *ctx, struct store_value *v)
+static bool append_object(struct buf *text, struct str json)
 {
-    struct buf *text = ctx;
     CLEANUP_ARENA struct arena a = {0};
     struct json *object;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (json_parse(&a, store_value_bytes(v), NULL, &object, NULL) < 0)
+    if (json_parse(&a, json, NULL, &object, NULL) < 0)
         text->failed = true;
     else
         revocation_list_write(text, object);
     return !text->failed;
+}
+
+static bool append_stored(void *text, struct store_value *v)
+{
+    return append_object(text, store_value_bytes(v));
+}
+
+struct logged {
+    struct map values; /* the last one of each key, terminated */
+    bool failed;
+};
+
+static void note_logged(void *ctx, const struct store_op *op)
+{
+    struct logged *logged = ctx;
+    if (!str_starts(op->key, STR(REVOCATIONS_KEY)))
+        return;
+    mem_free(map_remove(&logged->values, op->key));
+    if (op->is_delete)
+        return;
+    char *value = mem_strndup(op->value.p, op->value.n);
+    if (!value || map_set(&logged->values, op->key, value, NULL) < 0) {
+        mem_free(value);
+        logged->failed = true;
+    }
+}
+
+static void append_logged(struct buf *text, const struct store *store)
+{
+    struct logged logged = {0};
+    struct map_iter it;
+    void *value;
+    replica_each_unapplied(store, note_logged, &logged);
+    for (map_iter_init(&logged.values, &it); map_iter_next(&logged.values, &it, NULL, &value);)
+        append_object(text, str_of(value));
+    text->failed |= logged.failed;
+    map_done(&logged.values, mem_free);
 }
 
 static struct str member_name(struct str key)
@@ -56,10 +95,19 @@ const struct revocation_list *revocations_current(struct api *api)
                          &all->text);
     store_snapshot_range(snap, STR(MEMBERS_KEY), STR(MEMBERS_KEY_END), append_member, &all->text);
     store_snapshot_release(snap);
+    all->from_log = revocations_are_replaying(api);
+    if (all->from_log)
+        append_logged(&all->text, api->store);
     if (api->node_name[0]) /* it has no Member with an external etcd, or on loopback */
         revocation_list_write_reserved(&all->text, str_of(api->node_name));
     all->stale = all->text.failed || revocation_list_load(&all->list, buf_str(&all->text)) < 0;
     return all->stale ? NULL : &all->list;
+}
+
+bool revocations_are_replaying(const struct api *api)
+{
+    const uint64_t applied = store_applied(api->store);
+    return applied < api->revocations->first_log_end && applied < store_last_index(api->store);
 }
 
 int revocations_check(struct api_request *r)
@@ -96,6 +144,8 @@ static void notify(void *ctx)
 void revocations_tick(struct api *api)
 {
     struct revocations *all = api->revocations;
+    if (all->from_log && !revocations_are_replaying(api))
+        all->stale = all->unannounced = true;
     if (all->unannounced && !loop_timer_armed(&all->notify))
         loop_timer_set(api->loop, &all->notify, NOTIFY_DELAY_MS);
 }
@@ -133,6 +183,7 @@ int revocations_new(struct api *api)
     if (!all)
         return -E_NOMEM;
     *all = (struct revocations){.api = api, .stale = true};
+    all->first_log_end = store_last_index(api->store);
     list_init(&all->listeners);
     loop_timer_init(&all->notify, notify, all);
     const int64_t revision = store_revision(api->store);
