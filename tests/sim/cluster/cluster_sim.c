@@ -18,6 +18,7 @@
 #include "tests/sim/cluster/owner.h"
 #include "tests/sim/cluster/round.h"
 
+enum { MAX_CPU_S = 300 }; /* of a round; it ends a process that spins */
 enum { STRIDE = 100003 }; /* a prime above the cycle's length, so that neighboring seeds differ */
 
 static uint64_t cycle_length(void)
@@ -76,6 +77,14 @@ static const char *label(const struct action *a)
     return a ? a->name : "none";
 }
 
+static double cpu_seconds(int who)
+{
+    struct rusage u;
+    getrusage(who, &u);
+    return (double)(u.ru_utime.tv_sec + u.ru_stime.tv_sec) +
+           (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e6;
+}
+
 static bool passes(const char *self, uint64_t seed, const struct round *r, int trace)
 {
     char title[SIM_REPLAY_BYTES];
@@ -88,15 +97,18 @@ static bool passes(const char *self, uint64_t seed, const struct round *r, int t
     if (child == 0) {
         const int64_t since_ns = sim.now_ns;
         sim.trace = trace;
+        setrlimit(RLIMIT_CPU, &(struct rlimit){MAX_CPU_S, MAX_CPU_S + 1});
         round_play(r);
-        printf("ok %s: %lld s, digest %016llx\n", title, (sim.now_ns - since_ns) / SECOND,
-               (unsigned long long)sim.digest);
+        printf("ok %s: %lld s, digest %016llx (%.1f CPU s)\n", title,
+               (sim.now_ns - since_ns) / SECOND, (unsigned long long)sim.digest,
+               cpu_seconds(RUSAGE_SELF));
         exit(0);
     }
     if (child < 0 || waitpid(child, &status, 0) != child)
         sim_fail("cannot run a round in a child process");
     if (WIFSIGNALED(status))
-        printf("not ok the simulator died of signal %d\nreplay: %s\n", WTERMSIG(status), sim.replay);
+        printf("not ok the simulator died of signal %d\nreplay: %s\n", WTERMSIG(status),
+               sim.replay);
     return status == 0;
 }
 
@@ -110,14 +122,6 @@ static void note_coverage(struct map *covered, const struct round *r)
         sim_fail("out of memory");
 }
 
-static double cpu_seconds(int who)
-{
-    struct rusage u;
-    getrusage(who, &u);
-    return (double)(u.ru_utime.tv_sec + u.ru_stime.tv_sec) +
-           (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e6;
-}
-
 int main(int argc, char **argv)
 {
     const uint64_t first = sim_option(argv, "seed", 1);
@@ -129,16 +133,17 @@ int main(int argc, char **argv)
     for (int i = 1; i < argc; i++)
         if (!strchr(argv[i], '='))
             names = argv[i];
-        
+
     plan(0, names); /* rejects wrong names, and seeds the cluster's creation */
     sim.trace = first == 0 ? trace : 0;
     STR_MUST_FORMAT(sim.replay, sizeof sim.replay, "%s seed=0 trace=1", argv[0]);
-    round_create_cluster( world_beside(argv[0], "keelson"));
+    round_create_cluster(world_beside(argv[0], "keelson"));
     for (uint64_t seed = first; seed < first + seeds; seed++) {
         const struct round r = plan(seed, names);
         failed += !passes(argv[0], seed, &r, trace);
-        if (failed && sim_option(argv, "stop", 0)) return 1;
-note_coverage(&covered, &r);
+        if (failed && sim_option(argv, "stop", 0))
+            return 1;
+        note_coverage(&covered, &r);
     }
     printf("# %u of %llu rounds failed; they cover %zu of %llu pairs with a fault\n", failed,
            (unsigned long long)seeds, covered.count, (unsigned long long)cycle_length());

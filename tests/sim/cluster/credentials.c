@@ -13,7 +13,7 @@
 #define BOOTSTRAP_TOKEN BOOTSTRAP_ID ".0123456789abcdef"
 #define CA_FIELD        "certificate-authority-data:"
 
-enum { MAX_REVOKED = 128, PEM_LINE = 64, CHECK_S = 10 };
+enum { MAX_REVOKED = 128, PEM_LINE = 64, CHECK_S = 60 };
 
 struct revoked {
     const char *what;
@@ -74,18 +74,30 @@ static const char *is_withdrawn(struct revoked *r, int server)
     return NULL;
 }
 
-void credentials_check_revoked(void)
+static void check_at(int server)
 {
-    const int server = owner_server();
     for (size_t i = 0; i < revoked_count; i++)
         is_withdrawn(&revoked[i], server);
 }
 
+void credentials_check_revoked(void)
+{
+    check_at(owner_server());
+}
+
+/* A member that has just started has its oldest state. */
 static void keep_checking(void *ctx)
 {
-    (void)ctx;
-    for (;; task_sleep(CHECK_S * SECOND))
-        credentials_check_revoked();
+    const struct machine *m = ctx;
+    int64_t due_ns = 0;
+    for (int checked = 0;; task_sleep(revoked_count ? 50 * MS : SECOND)) {
+        const int pid = world_find(m->id, "keelson: control");
+        if (!m->joined || !pid || (pid == checked && sim.now_ns < due_ns))
+            continue;
+        check_at(m->id);
+        checked = pid;
+        due_ns = sim.now_ns + CHECK_S * SECOND;
+    }
 }
 
 static const char *read_secret_token(const char **ret_token)
@@ -111,7 +123,8 @@ void credentials_create(void)
     UNTIL(owner_run("access issue bob --out " USER_KUBECONFIG));
     UNTIL(owner_run("token create " BOOTSTRAP_TOKEN));
     UNTIL(owner_failure("the bootstrap token", authenticate(0, NULL, BOOTSTRAP_TOKEN)));
-    task_start(keep_checking, NULL);
+    EACH_MACHINE (m)
+        task_start(keep_checking, m);
 }
 
 static const char *rotate(const char *name, const char *spec, const char *type, bool revokes)

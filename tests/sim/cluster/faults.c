@@ -71,14 +71,13 @@ static void last_a_while(void)
     sim_trace("fault: healed");
 }
 
-static int draw_process(struct machine *m)
+static int draw_process(const struct machine *m)
 {
     static const char *const roles[] = {"control", "control", "keys", "front", "node",
                                         "node",    "runtime", "dns",  "init"};
     const char *role = DRAW(roles);
     const int pid = world_find(m->id, sim_text("keelson: %s", role));
     sim_trace("fault: of the process %s", pid ? role : "init");
-    m->killed = true;
     return pid ?: m->service;
 }
 
@@ -86,6 +85,7 @@ void fault_kill(void)
 {
     for (uint64_t left = 1 + sim_below(3); left; left--) {
         struct machine *m = await_moment();
+        m->killed = true;
         world_signal(draw_process(m), SIGKILL);
         if (sim_below(4) == 0)
             pods_crash_one(m->id);
@@ -112,6 +112,7 @@ void fault_stall(void)
     enum { MACHINE, PROCESS, DISK, KINDS };
     struct machine *m = await_moment();
     const uint64_t kind = sim_below(KINDS);
+    m->killed = true; /* by the supervisor, if it takes a process to be stuck */
     if (kind == MACHINE) {
         world_stall(m->id, true);
         last_a_while();
