@@ -110,7 +110,7 @@ static void update_events(struct conn *c)
     if (c->state == CONNECTING)
         events = POLL_OUT;
     else if (c->state == HANDSHAKE)
-        events = POLL_IN | (out ? POLL_OUT : 0);
+        events = POLL_IN | (out && buf_len(tls_output(c->tls)) ? POLL_OUT : 0); /* c->out cannot go yet */
     else
         events = (c->paused || c->peer_ended || c->input_ended ? 0 : POLL_IN) | (out ? POLL_OUT : 0);
     loop_fd_set(c->loop, &c->fd, events);
