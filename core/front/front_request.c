@@ -126,13 +126,16 @@ static bool has_expired_node_cert(struct http_request *r, struct cert_info *cert
     return http_request_peer_expired_cert(r, cert) && cert->org_count == 1 && cstr_eq(cert->orgs[0], "system:nodes");
 }
 
-static void put_peer(struct imsg_out *m, struct http_request *r, int64_t now_s)
+static void put_peer(struct imsg_out *m, struct http_request *r, bool has_token, int64_t now_s)
 {
     struct cert_info cert;
     struct err err = {0};
     char addr[NET_ADDR_TEXT], print[SHA256_HEX];
     int rc = http_request_peer_cert(r, &cert, &err);
     bool expired_node = rc < 0 && has_expired_node_cert(r, &cert);
+    /* Only a handshake verifies the certificate, and the clock or the CAs may have changed since. */
+    if (expired_node ? cert.not_after_s > now_s : rc == -E_UNAUTHORIZED && !has_token)
+        http_request_reconnect(r);
     if (expired_node) {
         imsg_put_cstr(m, FRONT_TAG_GROUP, EXPIRED_NODES_GROUP);
         rc = 0;
@@ -178,7 +181,7 @@ static int send_request(struct front_call *c, const struct http_head *head)
         imsg_put(&m, FRONT_TAG_HEADER_NAME, name);
         imsg_put(&m, FRONT_TAG_HEADER_VALUE, str_is(name, "upgrade") ? http_upgrade_protocol(head) : head->headers[i].value);
     }
-    put_peer(&m, c->request, loop_realtime_ns(c->front->loop) / 1000000000);
+    put_peer(&m, c->request, http_header_get(head, "authorization").n > 0, loop_realtime_ns(c->front->loop) / 1000000000);
     front_pools_count_queued(c, m.n);
     return role_link_send(c->front->control, &m);
 }
