@@ -378,7 +378,7 @@ TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
 SANITIZED_SIMULATORS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim boot_sim aging_sim world_test exhaustive)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim cluster_sim boot_sim aging_sim world_test exhaustive)
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))

@@ -94,6 +94,24 @@ static const char *check_content(struct backup *b, int server)
     return NULL;
 }
 
+static const char *all_hold_copy(const struct backup *b)
+{
+    const struct json *object;
+    const char *reason = owner_get(path_of(b), &object);
+    const unsigned holders =
+        json_count(json_get(json_first(json_path(object, "status.files")), "holders"));
+    if (reason || holders != machines_count(true))
+        return reason ?: sim_text("the Backup %s has %u holders", b->name, holders);
+    EACH_MEMBER (m) {
+        bool found = false;
+        for (const char *const *f = world_list(m->id, DATA_DIR "/store/backups"); *f; f++)
+            found |= str_starts(str_of(*f), str_of(b->name));
+        if (!found)
+            return sim_text("%s is a holder of %s, but has no file", m->name, b->name);
+    }
+    return NULL;
+}
+
 const char *backups_converged(void)
 {
     const char *reason = NULL;
@@ -101,6 +119,8 @@ const char *backups_converged(void)
         EACH_MEMBER (m)
             if (b->name && !b->lost && !reason)
                 reason = check_content(b, m->id);
+        if (b->name && !b->lost)
+            reason = reason ?: all_hold_copy(b);
         b->replicated |= !reason;
     }
     return reason;

@@ -97,6 +97,8 @@ static bool passes(const char *self, uint64_t seed, const struct round *r, int t
     if (child == 0) {
         const int64_t since_ns = sim.now_ns;
         sim.trace = trace;
+        if (trace)
+            setvbuf(stdout, NULL, _IOLBF, 0);
         setrlimit(RLIMIT_CPU, &(struct rlimit){MAX_CPU_S, MAX_CPU_S + 1});
         round_play(r);
         printf("ok %s: %lld s, digest %016llx (%.1f CPU s)\n", title,

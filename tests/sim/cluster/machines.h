@@ -1,4 +1,5 @@
-/* The Linux hosts of the cluster, with their service manager, as the owner knows them. */
+/* The Linux hosts of the cluster, with their service manager, as the owner knows them. A process
+ * that fails without a fault to explain it fails the run. */
 #ifndef TESTS_SIM_CLUSTER_MACHINES_H
 #define TESTS_SIM_CLUSTER_MACHINES_H
 

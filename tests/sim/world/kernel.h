@@ -72,7 +72,8 @@ struct thread {
     int64_t next_ns;                /* see file_events */
     uint64_t blocked;               /* signals */
     int *futex, *clear_id;
-    long call; /* the number of the system call in progress */
+    long call;       /* the number of the system call in progress */
+    int idle_events; /* successive epoll events to which it has not reacted */
 };
 
 /* One read or write. */

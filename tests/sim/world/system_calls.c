@@ -78,6 +78,17 @@ void unsupported(const char *what, long value)
                 NULL, __builtin_frame_address(0));
 }
 
+static void check_progress(long number, long result)
+{
+    enum { MAX_IDLE_EVENTS = 100 * 1000 };
+    struct thread *t = kernel.current;
+    if (number != SYS_clock_gettime)
+        t->idle_events = number == SYS_epoll_pwait && result > 0 ? t->idle_events + 1 : 0;
+    if (t->idle_events > MAX_IDLE_EVENTS)
+        sim_fail("%s on %s spins on an event that it does not handle", caller()->name,
+                 caller()->machine->host_name);
+}
+
 long system_call(long number, const union argument *a)
 {
     kernel.current->call = number;
@@ -85,6 +96,7 @@ long system_call(long number, const union argument *a)
         unsupported("system call", number);
     sim.now_ns += CALL_NS;
     const long result = handlers[number](a);
+    check_progress(number, result);
     /* The scenario may return an address of the simulator, which differs between runs. */
     const long record[] = {sim.now_ns, number, number == SYS_WORLD_CALL ? 0 : result};
     sim_digest(record, sizeof record);
