@@ -608,7 +608,7 @@ static void on_aborted(void *ctx, struct http_request *r)
 {
     struct exchange *x = ctx;
     (void)r;
-    if (!x->responding)
+    if (!x->responding && !x->status)
         x->status = CLIENT_LEFT;
     finish(x);
 }
@@ -620,6 +620,8 @@ void exchange_refused(void *server_ctx, const struct http_refusal *refusal)
     if (l->metrics)
         return;
     if (begun) {
+        if (!begun->responding)
+            begun->status = refusal->status;
         begun->reason = arena_strdup(&begun->arena, refusal->reason);
         return;
     }

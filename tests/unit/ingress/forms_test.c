@@ -335,7 +335,7 @@ static void refusals_have_a_reason(void **state)
         {"GET /a b" HOST "\r\n", NULL, ":400,", "malformed"},
         {"GET /" HOST "A:\r\n b\r\n\r\n", NULL, ":400,", "malformed"},
         {"PUT /" HOST "Content-Length: 1\r\n" CHUNKED, NULL, ":400,", "malformed"},
-        {UPLOAD "1 1\r\n", NULL, ":499,", "malformed"},
+        {UPLOAD "1 1\r\n", NULL, ":400,", "malformed"},
         {"POST /" HOST "\r\n", OK "Content-Length: 1\r\n" CHUNKED, ":502,", "malformed"},
     };
     (void)state;
