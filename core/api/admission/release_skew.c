@@ -21,12 +21,21 @@ static bool expression_has_class(struct str text)
     return false;
 }
 
+/* Users' data, which nothing compiles. In `properties`, these are the names of fields. */
+static bool is_data(const struct json *parent, const struct json *member)
+{
+    return !str_is(parent->key, "properties") &&
+           (str_is(member->key, "metadata") || str_is(member->key, "opaque") ||
+            str_is(member->key, "default") || str_is(member->key, "example") ||
+            str_is(member->key, "enum"));
+}
+
 static const struct json *find_class(const struct json *j)
 {
     const struct json *found = NULL;
     for (const struct json *m = json_first(j); m && !found; m = m->next)
         if (!json_is(m, JSON_STRING))
-            found = find_class(m);
+            found = is_data(j, m) ? NULL : find_class(m);
         else if (str_is(m->key, "pattern"))
             found = regex_has_unicode_class(m->string) ? m : NULL;
         else if (str_is(m->key, "rule") || str_is(m->key, "expression") ||
@@ -49,15 +58,24 @@ static bool has_machines(struct write *w)
     return any;
 }
 
-int admit_release_skew(struct write *w)
+static const struct json *part_with_expressions(const struct write *w, const struct json *object)
 {
     const char *group = schema_resource_group(w->resource);
-    if ((!cstr_eq(group, "apiextensions.k8s.io") && !cstr_eq(group, "resource.k8s.io") &&
-         !cstr_eq(group, "admissionregistration.k8s.io")) ||
-        store_format(w->api->store) >= UNICODE_CLASSES_FORMAT)
+    if (cstr_eq(group, "machine.keelson.dev"))
+        return json_path(object, "spec.config.api.authentication");
+    const bool whole = cstr_eq(group, "apiextensions.k8s.io") ||
+                       cstr_eq(group, "resource.k8s.io") ||
+                       cstr_eq(group, "admissionregistration.k8s.io");
+    return whole ? object : NULL;
+}
+
+int admit_release_skew(struct write *w)
+{
+    const struct json *part = part_with_expressions(w, w->object);
+    if (!part || store_format(w->api->store) >= UNICODE_CLASSES_FORMAT)
         return 0;
-    const struct json *found = find_class(w->object);
-    if (!found || find_class(w->old) || !has_machines(w))
+    const struct json *found = find_class(part);
+    if (!found || find_class(part_with_expressions(w, w->old)) || !has_machines(w))
         return 0;
     const char *why =
         arena_printf(w->a,

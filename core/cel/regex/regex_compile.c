@@ -135,7 +135,7 @@ bool regex_has_unicode_class(struct str pattern)
 {
     for (size_t i = 0; i + 2 < pattern.n; i += pattern.p[i] == '\\' ? 2 : 1)
         if (pattern.p[i] == '\\' && (pattern.p[i + 1] == 'p' || pattern.p[i + 1] == 'P') &&
-            str_find_byte(STR("{CLMNPSZ"), pattern.p[i + 2]) >= 0)
+            str_find_byte(STR("{CLMNPSZclmnpsz"), pattern.p[i + 2]) >= 0)
             return true;
     return false;
 }

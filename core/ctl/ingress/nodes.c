@@ -49,8 +49,15 @@ static bool is_old(const struct json *node)
            release_version_compare(&running, &last) <= 0;
 }
 
+/* The stored format speaks only for the control plane nodes. */
 bool nodes_are_upgraded(struct job *j)
 {
+    enum { UPGRADED_FORMAT = 4, FORMAT_CHECK_MS = 60 * 1000 };
+    const struct stored_format *format = &j->routing->unit.ctl->format;
+    if (format->current && format->current(format->ctx) < UPGRADED_FORMAT) {
+        plan_requeue(j->plan, FORMAT_CHECK_MS);
+        return false;
+    }
     job_depend(j, OLD_NODES);
     return nodes_addresses(j) && !j->routing->old_nodes;
 }

@@ -188,7 +188,7 @@ struct routing_node {
 /* All nodes, ending in NULL. Those serve that are labelled as the first is. NULL: the job waits. */
 const struct routing_node *const *nodes_all(struct job *j);
 void nodes_changed(struct routing *r, const char *name, const struct json *node);
-bool nodes_are_upgraded(struct job *j); /* none is old */
+bool nodes_are_upgraded(struct job *j); /* none is old, or may roll back */
 void nodes_job(struct job *j);
 const struct json *nodes_addresses(struct job *j);
 

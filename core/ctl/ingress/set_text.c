@@ -3,7 +3,7 @@
 #include "base/limits.h"
 #include "ctl/ingress/routing.h"
 
-enum { PACKED_FORMAT = 4, PACKED_FROM_BYTES = 4096, FORMAT_CHECK_MS = 60 * 1000 };
+enum { PACKED_FROM_BYTES = 4096 };
 
 static const char *const site_lists[] = {"sites", "scopedSites"};
 
@@ -61,17 +61,6 @@ static struct json *packed_set(struct job *j, struct json *packed)
     return set;
 }
 
-/* The stored format speaks only for the control plane nodes. */
-static bool may_pack(struct job *j)
-{
-    const struct stored_format *format = &j->routing->unit.ctl->format;
-    if (format->current && format->current(format->ctx) < PACKED_FORMAT) {
-        plan_requeue(j->plan, FORMAT_CHECK_MS);
-        return false;
-    }
-    return nodes_are_upgraded(j);
-}
-
 struct str job_set_text(struct job *j, size_t max_bytes)
 {
     struct json *body = json_new(j->a, JSON_OBJECT);
@@ -83,8 +72,8 @@ struct str job_set_text(struct job *j, size_t max_bytes)
         return STR("");
     const struct str small =
         min_bytes < PACKED_FROM_BYTES ? STR("") : bounded_text(j, packed_set(j, packed), max_bytes);
-    if (small.n && small.n < min_bytes / 2 && may_pack(j))
+    if (small.n && small.n < min_bytes / 2 && nodes_are_upgraded(j))
         return small;
     const struct str full = min_bytes > max_bytes ? STR("") : bounded_text(j, j->set, max_bytes);
-    return !full.n && small.n && may_pack(j) ? small : full;
+    return !full.n && small.n && nodes_are_upgraded(j) ? small : full;
 }

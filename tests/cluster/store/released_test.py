@@ -222,6 +222,7 @@ def refuses_what_the_last_release_mishandles(c):
     expect(status == 422 and "spec.config.firewall" in body and "finish the upgrade" in body, body)
     expect(post("machine.keelson.dev/v1alpha1/nodemachines", {})[0] == 201, "no NodeMachine")
     for refused, field in ((True, {"pattern": r"^\pL+$"}), (False, {"pattern": r"^\\pL+$"}),
+                           (True, {"pattern": r"\pl"}), (False, {"example": {"pattern": r"\pL"}}),
                            (True, {"x-kubernetes-validations": [{"rule": r"self.matches('\\p{Greek}')"}]})):
         schema = {"type": "object", "properties": {"word": {"type": "string", "maxLength": 9, **field}}}
         status, body = post("apiextensions.k8s.io/v1/customresourcedefinitions?dryRun=All", {
