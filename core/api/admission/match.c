@@ -5,6 +5,7 @@
 #include "api/crd/stages.h"
 #include "codec/json_index.h"
 #include "codec/json_lazy.h"
+#include "codec/yaml/yaml.h"
 #include "schema/json_assign.h"
 
 static bool is_resource(const struct hook_request *q, const char *group, const char *plural)
@@ -249,6 +250,8 @@ int match_change(struct hook_request *q, struct arena *a, const struct schema_re
     const bool changed = !json_equal(shown, made);
     /* As upstream, the result is converted back even if it has not changed. */
     rc = changed || !same_kind(as, q->resource) ? assign_object(q, as, made) : 0;
+    if (rc == 0 && !type) /* upstream encodes the object for a patch, which turns 1.0 into 1 */
+        yaml_make_whole_numbers_integers(q->object);
     return rc < 0 ? rc : changed;
 }
 

@@ -427,6 +427,7 @@ def round_trips(c: Control) -> None:
     operator.patches = {"one": {"/spec/size": 1}}
     with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("one", rules("v1"))]}):
         same(apply(c, "v2", "round", slots=1, resources={})["spec"], {"slots": 1})
+        send(c, "PATCH", path("v1", "round/status"), {"status": {"used": 1.0}})  # a mutation makes it an integer
     apply(c, "v1", "round", "other", size=1)
     same(apply(c, "v2", "round", slots=1, resources={})["spec"], {"slots": 1})
 
