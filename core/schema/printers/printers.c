@@ -139,10 +139,9 @@ void printers_put_joined(struct printers_row *row, const struct json *list, cons
     buf_init(&b, TEXT_MOST);
     for (const struct json *e = json_first(list); e; e = e->next) {
         const char *text = json_cstr(*member ? json_get(e, member) : e);
-        if (*text)
-            buf_printf(&b, "%s%s", buf_len(&b) ? "," : "", text);
+        buf_printf(&b, "%s%s", e == json_first(list) ? "" : ",", text);
     }
-    printers_put_buf(row, &b, when_empty);
+    printers_put_buf(row, &b, json_count(list) ? "" : when_empty);
 }
 
 void printers_put_containers(struct printers_row *row, const struct json *pod_spec)
