@@ -140,6 +140,7 @@ static const char *describe(struct str outcome)
         {"MayRunAgain", "deleted since the backup; may repeat its last run"},
         {"NameInUse", "not restored, because a current pod has its name; use `keelson objects "
                       "restore` once that is gone"},
+        {"NewUID", "deleted since the backup; its former tokens stay revoked"},
         {"NewToken", "deleted since the backup, which revoked its token; gets a new one"},
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)

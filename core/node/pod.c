@@ -17,6 +17,8 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "client/restore_annotation.h"
+#include "codec/json_list_index.h"
 #include "codec/seconds.h"
 #include "node/admit.h"
 #include "node/containers/container.h"
@@ -51,6 +53,7 @@ struct pod_worker {
     struct loop_timer timer, retry; /* activeDeadlineSeconds; back-off */
     int64_t retry_ms;
     bool deleting;
+    bool waited; /* for a predecessor */
     int64_t grace_ms;
     int64_t grace_override_ms; /* of an eviction or a shutdown: the max; -1: none */
     int64_t stop_at_ms;        /* when termination began */
@@ -205,8 +208,28 @@ void pod_retry_later(struct pod *p)
     p->worker->retry_ms = p->worker->retry_ms * 2 < RETRY_LONGEST_MS ? p->worker->retry_ms * 2 : RETRY_LONGEST_MS;
 }
 
-/* Whether an earlier pod of that name is still stopping here although its object is gone, as after the loss of the
- * store. One that survives SIGKILL is not waited for. */
+static bool shares_claim(const struct pod *p, const struct pod *other)
+{
+    static const char path[] = "persistentVolumeClaim.claimName";
+    struct arena a CLEANUP_ARENA = {0};
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    CLEANUP_JSON_LIST_INDEX struct json_list_index claims = json_list_index_of(json_path(pod_tree(p, &a), "spec.volumes"), path);
+    for (const struct json *v = json_first(json_path(pod_tree(other, &a), "spec.volumes")); v; v = v->next)
+        if (json_path_str(v, path).n && json_list_index_get(&claims, json_path_str(v, path)))
+            return true;
+    return a.failed;
+}
+
+/* No controller waits for a pod whose object is gone, or whose workload a restore has replaced. */
+static bool succeeds(const struct pod *p, const struct pod *other)
+{
+    if (other->api_gone && cstr_eq(other->name, p->name))
+        return true;
+    return other->object && other->object->deleting && object_mentions(other->object, STR(RESTORE_ANNOTATION)) &&
+           shares_claim(p, other);
+}
+
+/* Whether it must wait for another pod to stop. One that survives SIGKILL is not waited for. */
 static bool has_predecessor(const struct pod *p)
 {
     struct map_iter it;
@@ -215,7 +238,7 @@ static bool has_predecessor(const struct pod *p)
     map_iter_init(&p->node->pods, &it);
     while (map_iter_next(&p->node->pods, &it, &key, &value)) {
         const struct pod *other = value;
-        if (other->api_gone && cstr_eq(other->name, p->name) && cstr_eq(other->namespace, p->namespace) &&
+        if (cstr_eq(other->namespace, p->namespace) && succeeds(p, other) &&
             (other->object ? pod_any_running(other) : other->state < POD_DELETING) &&
             (!other->worker->stop_at_ms || loop_now_ms(p->node->loop) < pod_kill_at_ms(other) + KILL_WAIT_MS))
             return true;
@@ -239,7 +262,10 @@ static void work_admitting(struct step *s)
     }
     if (shutdown_defers_pod(p))
         return;
-    if (p->source == POD_SOURCE_API && has_predecessor(p)) {
+    if (!sandbox_is_running(p) && p->source == POD_SOURCE_API && has_predecessor(p)) {
+        if (!p->worker->waited)
+            events_pod(p, NULL, "Normal", "WaitingForPod", "An earlier pod with the same name or volume is still stopping");
+        p->worker->waited = true;
         pod_wake_after(p, RETRY_FIRST_MS);
         return;
     }

@@ -172,13 +172,19 @@ void restore_object_replace(struct arena *a, const struct restore_type *type, st
         keep_addresses(a, wanted, live);
 }
 
+bool restore_workload_rolls(const struct json *wanted, const struct json *live)
+{
+    return !json_equal(json_path(wanted, "spec.template"), json_path(live, "spec.template")) &&
+           !str_is(json_path_str(wanted, "spec.updateStrategy.type"), "OnDelete");
+}
+
 const char *restore_workload_effect(const struct json *wanted, const struct json *live)
 {
     if (json_path_i64(wanted, "spec.replicas", 1) < json_path_i64(live, "spec.replicas", 1))
         return "it has fewer replicas, so pods stop";
-    return json_equal(json_path(wanted, "spec.template"), json_path(live, "spec.template"))
-               ? NULL
-               : "it has another template, so its pods are replaced";
+    return restore_workload_rolls(wanted, live)
+               ? "it has another template, so its pods are replaced"
+               : NULL;
 }
 
 bool restore_set_removes_pod(const struct json *set, const struct json *pod)

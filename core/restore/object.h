@@ -72,6 +72,7 @@ const char *restore_workload_effect(const struct json *wanted, const struct json
 /* A restore in place has these rules too. */
 bool restore_config_map_has_ca(struct str namespace, struct str name);
 bool restore_endpoints_are_generated(const struct json *o); /* also of an EndpointSlice */
+bool restore_workload_rolls(const struct json *wanted, const struct json *live); /* its pods */
 bool restore_job_has_finished(const struct json *job);
 void restore_secret_remove_token(struct json *secret); /* its controller then issues another */
 

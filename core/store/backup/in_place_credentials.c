@@ -1,4 +1,5 @@
 /* CA bundles, token Secrets and service accounts in a restore. See in_place_objects.h. */
+#include "port/crypto.h"
 #include "restore/object.h"
 #include "store/backup/in_place_objects.h"
 
@@ -32,7 +33,9 @@ struct json *in_place_merge_token(struct in_place_merge *m, struct json *backup,
     if (!str_is(json_path_str(backup, "type"), TOKEN_TYPE))
         return backup;
     if (in_place_same(backup, current, "type") && !in_place_is_deleting(current) &&
-        str_eq(account_of(backup), account_of(current))) {
+        str_eq(account_of(backup), account_of(current)) &&
+        in_place_current(m, in_place_key(m, "/core/serviceaccounts/", in_place_namespace_of(backup),
+                                         account_of(backup).p))) {
         in_place_follow_owners(m, current);
         return current;
     }
@@ -45,7 +48,15 @@ struct json *in_place_merge_token(struct in_place_merge *m, struct json *backup,
 struct json *in_place_merge_account(struct in_place_merge *m, struct json *backup,
                                     struct json *current)
 {
-    if (current)
+    uint16_t id[8];
+    if (current) {
         in_place_copy(m, backup, current, "metadata", "uid");
+        return backup;
+    }
+    crypto_random(id, sizeof id);
+    const char *uid = arena_printf(m->arena, "%04x%04x-%04x-4%03x-8%03x-%04x%04x%04x", id[0], id[1],
+                                   id[2], id[3] & 0xfff, id[4] & 0xfff, id[5], id[6], id[7]);
+    json_set_cstr(m->arena, json_get(backup, "metadata"), "uid", uid ? uid : "");
+    in_place_report(m, "ServiceAccount", backup, "NewUID");
     return backup;
 }

@@ -184,9 +184,13 @@ struct json *in_place_merge_volume(struct in_place_merge *m, struct json *backup
     }
     const bool doomed = in_place_is_deleting(backup) || loses_claim(m, backup);
     if (in_place_has_current_state(m) && (!current || is_being_erased(current))) {
+        const struct json *claim = in_place_backup(m, claim_key(m, backup));
+        if (!doomed ||
+            (json_path(claim, "spec.volumeName") && str_eq(json_path_str(claim, "spec.volumeName"),
+                                                           json_path_str(backup, "metadata.name"))))
+            report(m, backup, "Deleted");
         if (doomed)
             return current;
-        report(m, backup, "Deleted");
         current = NULL;
     }
     struct json *volume = current ? current : backup;

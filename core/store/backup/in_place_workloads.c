@@ -1,4 +1,5 @@
 /* Pods, and the objects that describe running pods, in a restore. See in_place_objects.h. */
+#include "client/restore_annotation.h"
 #include "codec/time.h"
 #include "restore/object.h"
 #include "store/backup/in_place_objects.h"
@@ -224,6 +225,8 @@ static void terminate(struct in_place_merge *m, struct json *pod)
     int64_t grace_s = json_path_i64(pod, "spec.terminationGracePeriodSeconds", DEFAULT_GRACE_S);
     grace_s = grace_s < 1 ? 1 : grace_s > GRACE_MAX_S ? GRACE_MAX_S : grace_s;
     json_remove(metadata, "finalizers");
+    json_set_cstr(m->arena, json_object_at(m->arena, metadata, "annotations"), RESTORE_ANNOTATION,
+                  "true");
     if (!in_place_is_deleting(pod)) {
         set_deletion_time(m, pod, grace_s);
         json_set_i64(m->arena, metadata, "deletionGracePeriodSeconds", grace_s);
@@ -237,7 +240,7 @@ static const char *change_of(const struct owner *w)
     if (!continues(w) || !replicas ||
         (cstr_eq(w->kind, "Job") && json_path_bool(w->backup, "spec.suspend", false)))
         return "Stops";
-    if (!in_place_same(w->backup, w->current, "spec.template") ||
+    if (restore_workload_rolls(w->backup, w->current) ||
         !in_place_same(w->backup, w->current, "spec.ordinals"))
         return "Restarts";
     return replicas < json_path_i64(w->current, "spec.replicas", 1) ? "ScalesDown" : NULL;
@@ -296,6 +299,8 @@ static struct json *bring_back(struct in_place_merge *m, struct json *pod)
         return pod;
     if (!str_is(json_path_str(pod, "spec.restartPolicy"), "Always"))
         in_place_report(m, "Pod", pod, "RunsAgain");
+    if (json_count(json_path(pod, "spec.resourceClaims"))) /* only the scheduler allocates */
+        json_remove(json_get(pod, "spec"), "nodeName");
     struct json *status = json_new(m->arena, JSON_OBJECT); /* without its former address */
     json_set_cstr(m->arena, status, "phase", "Pending");
     in_place_copy(m, status, json_get(pod, "status"), NULL, "qosClass");

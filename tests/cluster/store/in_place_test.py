@@ -113,14 +113,15 @@ def token_of(h: Site, name: str) -> str:
 
 
 def restore_while_pods_start(h: Site) -> str:
-    """They are on node3, which is off, so none can finish terminating."""
+    """They are on node3, which is off, so none can finish terminating. It rejects those that the undo brings back."""
     created = set()
     h.api().apply(thing("Namespace", "late"))
     with ThreadPoolExecutor(1) as pool:
         command = pool.submit(h.shell.run, PAGE, "Restore in place")
-        for i in range(200):
+        until(lambda: command.done() or any(b["metadata"]["name"].startswith("before-restore-") for b in h.api().list("backups.machine.keelson.dev")), pause=0.02)
+        for i in range(100):
             with contextlib.suppress(*NOT_YET):
-                h.api().call("POST", "/api/v1/namespaces/late/pods", {"metadata": {"name": f"p{i}"}, "spec": pod("p", SLEEP, nodeName="node3")["spec"]})
+                h.api().call("POST", "/api/v1/namespaces/late/pods", {"metadata": {"name": f"p{i}"}, "spec": pod("p", SLEEP, nodeName="node3", nodeSelector={"no": "match"})["spec"]})
                 created.add(f"p{i}")
             if wait([command], timeout=0.03).done:
                 break

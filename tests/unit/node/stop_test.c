@@ -1,6 +1,8 @@
 /* The sequence that stops a container, and what its reason means for the next run. */
 #include "resources_fixture.h"
 
+#include "client/restore_annotation.h"
+
 #define ON_FAILURE "'restartPolicy':'OnFailure',"
 #define HOOK(name) ",'lifecycle':{'" name "':{'exec':{'command':['/hook']}}}"
 #define CHECK      "{'exec':{'command':['/check']},'failureThreshold':1}"
@@ -75,9 +77,28 @@ static void a_pod_waits_for_a_vanished_one_of_its_name(void **state)
         api_replace(&w, &a, "pods", "default", name, "uid-", "next-");
         world_run(&w, stuck ? 35000 : 25000);
         assert_true(first->running && rt_container(&w, name) == first);
+        assert_true(api_has_event(&w, "WaitingForPod", "still stopping"));
         world_run(&w, 8000);
         assert_true(rt_container(&w, name) != first && rt_container(&w, name)->running);
     }
+}
+
+static void a_pod_waits_for_one_that_a_restore_stops_on_its_volume(void **state)
+{
+    const char *volume = "'volumes':[{'name':'v','persistentVolumeClaim':{'claimName':'v'}}],";
+    (void)state;
+    start("old", volume, "");
+    api_delete_pod(&w, "old", 30);
+    start("replica", volume, "");
+    api_replace(&w, &a, "pods", "default", "old", quoted("'uid'"),
+                quoted("'annotations':{'" RESTORE_ANNOTATION "':'true'},'uid'"));
+    start("next", volume, "");
+    start("other", "", "");
+    assert_true(rt_container(&w, "replica") && rt_container(&w, "other"));
+    assert_null(rt_container(&w, "next"));
+    rt_exit(&w, "old", 0);
+    world_run(&w, 3000);
+    assert_non_null(rt_container(&w, "next"));
 }
 
 static bool was_reported(const char *phase)
@@ -211,6 +232,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(a_pod_waits_for_a_vanished_one_of_its_name),
+        T(a_pod_waits_for_one_that_a_restore_stops_on_its_volume),
         T(the_reason_decides_about_a_restart_after_a_clean_exit),
         T(a_pod_that_is_deleted_after_a_failed_probe_does_not_succeed),
         T(an_init_container_that_ends_for_a_new_sandbox_runs_again),

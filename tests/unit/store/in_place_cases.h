@@ -34,7 +34,9 @@ struct merge_case {
 #define DB_CLAIM(uid)  UID(uid) ",'spec':{'volumeName':'" uid "'}"
 #define DB_VOLUME(uid) "'spec':{'claimRef':{'namespace':'n','name':'v-1-db-0','uid':'" uid "'}}"
 #define COMPLETE       ",'status':{'conditions':[{'type':'Complete','status':'True'}]}"
-#define TOKEN(text)    "'type':'kubernetes.io/service-account-token','data':{'token':'" text "'}"
+#define TOKEN(text)                                                                  \
+    "'metadata':{'annotations':{'kubernetes.io/service-account.name':'recreated'}}," \
+    "'type':'kubernetes.io/service-account-token','data':{'token':'" text "'}"
 #define SLICE(text)                                                                          \
     "'metadata':{'labels':{'kubernetes.io/service-name':'web','endpointslice.kubernetes.io/" \
     "managed-by':'endpointslice-controller.k8s.io'}},'endpoints':'" text "'"
@@ -83,7 +85,7 @@ static const struct merge_case merge_cases[] = {
      {{"/core/namespaces/shop", NULL, "", "deletion Terminating kubernetes"},
       {"/core/namespaces/idle", NULL, "", NULL},
       {"/apps/statefulsets/shop/db", NULL, DB_SET(""), NULL},
-      {"/core/pods/shop/db-0", NULL, DB_POD, "deletion"},
+      {"/core/pods/shop/db-0", NULL, DB_POD, "deletion stopped-by-restore"},
       {"/core/pods/idle/unscheduled", NULL, "", NULL}}},
     {"a pod of the backup replaces no running one",
      "Pod n/a NameInUse;Pod n/b RunsAgain;",
@@ -146,10 +148,11 @@ static const struct merge_case merge_cases[] = {
        NULL},
       {"/core/configmaps/n/cluster-info", THEN_NOW, "then"}}},
     {"tokens stay valid, or revoked",
-     "Secret n/deleted NewToken;",
+     "Secret n/deleted NewToken;ServiceAccount n/deleted NewUID;",
      {{"/core/secrets/n/renewed", TOKEN("then"), TOKEN("now"), "now"},
       {"/core/secrets/n/deleted", TOKEN("then"), NULL, "!then"},
       {"/core/secrets/n/opaque", THEN_NOW, "then"},
+      {"/core/serviceaccounts/n/deleted", UID("then"), NULL, "uid !then"},
       {"/core/serviceaccounts/n/recreated", UID("then"), UID("now"), "now"}}},
     {0},
 };

@@ -27,6 +27,7 @@ const OUTCOMES: Record<string, string> = {
   RunsAgain: "Had not finished in the backup. Runs again.",
   MayRunAgain: "Deleted since the backup. May repeat its last run.",
   NameInUse: "Not restored, because a current pod has its name. Restore again once that is gone.",
+  NewUID: "Deleted since the backup. Its former tokens stay revoked.",
   NewToken: "Deleted since the backup, which revoked its token. Gets a new one.",
 };
 
