@@ -112,6 +112,15 @@ static const char *all_hold_copy(const struct backup *b)
     return NULL;
 }
 
+const char *backups_have_holders(void)
+{
+    const char *reason = NULL;
+    for (const struct backup *b = backups; b < backups + count && !reason; b++)
+        if (b->name && !b->lost)
+            reason = all_hold_copy(b);
+    return reason;
+}
+
 const char *backups_converged(void)
 {
     const char *reason = NULL;
@@ -119,8 +128,6 @@ const char *backups_converged(void)
         EACH_MEMBER (m)
             if (b->name && !b->lost && !reason)
                 reason = check_content(b, m->id);
-        if (b->name && !b->lost)
-            reason = reason ?: all_hold_copy(b);
         b->replicated |= !reason;
     }
     return reason;

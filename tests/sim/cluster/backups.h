@@ -16,5 +16,6 @@ void backups_restore_objects(void);
 /* A member's disk is wiped, and may have had the only copy of a recent Backup. */
 void backups_lose_holder(void);
 const char *backups_converged(void);
+const char *backups_have_holders(void); /* each member is one, and its disk has the file */
 
 #endif

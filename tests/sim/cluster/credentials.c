@@ -123,6 +123,10 @@ void credentials_create(void)
     UNTIL(owner_run("access issue bob --out " USER_KUBECONFIG));
     UNTIL(owner_run("token create " BOOTSTRAP_TOKEN));
     UNTIL(owner_failure("the bootstrap token", authenticate(0, NULL, BOOTSTRAP_TOKEN)));
+    /* Each member then writes a snapshot, so it restarts from a state that has all these. */
+    UNTIL(owner_apply(MACHINE_API "/keyrotations/store",
+                      "apiVersion: " MACHINE_VERSION "\nkind: KeyRotation\n"
+                      "metadata: {name: store}\nspec: {keys: [Store]}"));
     EACH_MACHINE (m)
         task_start(keep_checking, m);
 }

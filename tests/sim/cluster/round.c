@@ -172,4 +172,5 @@ void round_play(const struct round *r)
     task_join(first);
     writes_stop();
     converge();
+    UNTIL(backups_have_holders());
 }
