@@ -123,10 +123,6 @@ void credentials_create(void)
     UNTIL(owner_run("access issue bob --out " USER_KUBECONFIG));
     UNTIL(owner_run("token create " BOOTSTRAP_TOKEN));
     UNTIL(owner_failure("the bootstrap token", authenticate(0, NULL, BOOTSTRAP_TOKEN)));
-    /* Each member then writes a snapshot, so it restarts from a state that has all these. */
-    UNTIL(owner_apply(MACHINE_API "/keyrotations/store",
-                      "apiVersion: " MACHINE_VERSION "\nkind: KeyRotation\n"
-                      "metadata: {name: store}\nspec: {keys: [Store]}"));
     EACH_MACHINE (m)
         task_start(keep_checking, m);
 }
@@ -201,6 +197,8 @@ void credentials_revoke_user(void)
     add_revoked((struct revoked){"user", .kubeconfig = world_read(WORKSTATION, USER_KUBECONFIG).p});
     UNTIL(owner_delete("/api/v1/namespaces/kube-system/secrets/bootstrap-token-" BOOTSTRAP_ID));
     add_revoked((struct revoked){"bootstrap token", .token = BOOTSTRAP_TOKEN});
+    EACH_MEMBER (m)
+        check_at(m->id);
 }
 
 static const char *pod_has_access(int machine, const struct fake_pod *p, struct str bundle)
