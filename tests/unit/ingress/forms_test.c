@@ -348,7 +348,10 @@ static void refusals_have_a_reason(void **state)
         const char *log = buf_cstr(&g.log.lines);
         if (!strstr(log, rows[i].status) || !strstr(log, rows[i].reason) || strstr(log, "\n{"))
             fail_msg("row %zu logged %s", i, log);
-        assert_int_equal(occurrences(CLIENT, rows[i].reason), cstr_eq(rows[i].status, ":400,"));
+        /* In the middle of a body, the connection is closed without a response. */
+        const bool in_body = str_starts(str_of(rows[i].request), STR(UPLOAD));
+        assert_int_equal(occurrences(CLIENT, rows[i].reason),
+                         cstr_eq(rows[i].status, ":400,") && !in_body);
         buf_done(&g.log.lines);
         end();
     }
