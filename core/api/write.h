@@ -36,6 +36,7 @@ struct write {
     struct quota_charge *charged;
     int64_t wanted_revision; /* that the client says it changes; 0: whatever there is */
     bool generated_name;
+    bool took_labels; /* a Job had none, and got its template's */
     bool
         chose; /* something free was taken (a name, an address): a conflict means to choose again */
     int status;        /* HTTP status of success */

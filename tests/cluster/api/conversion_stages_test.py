@@ -479,6 +479,14 @@ def built_in_kinds(c: Control) -> None:
     same(send(c, "GET", scalers % "v2")["status"]["currentMetrics"], current)
 
 
+def mutated_job(c):
+    template = {"metadata": {"labels": {"app": "a"}}, "spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}
+    with configured(c, mutatingwebhookconfigurations={"webhooks": [operator.webhook("job", rules("v1", "batch", "jobs"))]}):
+        operator.patches["job"] = {"/spec/suspend": True}
+        job = send(c, "POST", "/apis/batch/v1/namespaces/default/jobs", {"metadata": {"name": "queued"}, "spec": {"template": template}})
+    same((job["spec"]["suspend"], job["metadata"]["labels"]), (True, job["spec"]["template"]["metadata"]["labels"]))
+
+
 def node_restriction(c: Control) -> None:
     hook = operator.webhook("node", rules("v1", "", "nodes"), matchConditions=[{"name": "a", "expression": "request.userInfo.username == 'system:node:a'"}])
     with configured(c, mutatingwebhookconfigurations={"webhooks": [hook]}):
@@ -521,6 +529,7 @@ run(Control("--disable", "controllers,scheduler"), (
     ("a write to scale adds no defaults, and has upstream's managers", scale_in_another_version),
     ("duplicate finalizers go together, and a removed object is not pruned", last_finalizer),
     ("reviews and other versions of built-in kinds have upstream's fields", built_in_kinds),
+    ("a mutated Job can still be selected by its generated labels", mutated_job),
     ("a request that times out stores nothing", timeout),
     ("calls for field managers share one deadline", many_slow_calls),
 ))

@@ -2,7 +2,6 @@
 #include "api/kinds/workloads/job.h"
 
 #include "api/kinds/pods/pod_rules.h"
-#include "codec/json_lazy.h"
 #include "codec/names.h"
 
 enum {
@@ -21,15 +20,10 @@ static void take_labels(struct write *w)
 {
     const struct json *labels = json_path(w->object, "spec.template.metadata.labels");
     struct json *meta = json_object_at(w->a, w->object, "metadata");
-    if (json_count(labels) && !json_count(json_get(meta, "labels")))
-        json_set(w->a, meta, "labels", json_clone_nodes(w->a, labels));
-}
-
-/* Labels from take_labels share their strings with the template's, unlike those that a client sent. */
-static bool has_taken_labels(const struct json *job)
-{
-    const struct json *own = json_path(job, "metadata.labels"), *pods = json_path(job, "spec.template.metadata.labels");
-    return json_count(own) && json_equal(own, pods) && json_first(own)->key.p == json_first(pods)->key.p;
+    if (!json_count(labels) || json_count(json_get(meta, "labels")))
+        return;
+    json_set(w->a, meta, "labels", json_clone(w->a, labels));
+    w->took_labels = true;
 }
 
 void job_failure_policy_default(struct arena *a, struct json *spec)
@@ -70,13 +64,13 @@ static void prepare_create(struct write *w)
     const char *uid = json_path_cstr(w->object, "metadata.uid");
     if (json_path_bool(spec, "manualSelector", false))
         return;
-    if (has_taken_labels(w->object)) /* they include the generated ones */
-        json_remove(json_get(w->object, "metadata"), "labels");
     struct json *meta = json_object_at(a, json_object_at(a, spec, "template"), "metadata");
     struct json *labels = json_object_at(a, meta, "labels");
     for (size_t i = 0; i < 4; i++)
         if (!json_get(labels, own_labels[i]))
             json_set_str(a, labels, own_labels[i], i % 2 ? w->name : str_of(uid));
+    for (size_t i = 0; i < 4 && w->took_labels; i++)
+        set_missing(a, json_path(w->object, "metadata.labels"), own_labels[i], json_cstr(json_get(labels, own_labels[i])));
     struct json *match = json_object_at(a, json_object_at(a, spec, "selector"), "matchLabels");
     set_missing(a, match, own_labels[2], uid);
     take_labels(w);
