@@ -59,7 +59,10 @@ static void recover_exit(struct task *c)
     if (rc == 0) {
         if (shim_gone && interrupted && x.code == 0) /* a clean exit at a shutdown must not complete a Job */
             x.code = 137;
-        container_exited(c, &x);
+        if (c->state == RUNTIME_EXITED)
+            c->exit.code = x.code;
+        else
+            container_exited(c, &x);
     } else if (shim_gone && fstatat(c->dir, "started", &st, 0) == 0) {
         c->state = RUNTIME_EXITED; /* with the machine or its shim; nobody saw how */
         c->exit = (struct runtime_exit){.code = 137, .signal = SIGKILL,
@@ -188,13 +191,24 @@ static void kill_interrupted_starts(struct sandbox *p)
     }
 }
 
+/* A shim that is exiting can still be connected to. */
+static void recover_without_shim(struct sandbox *p)
+{
+    struct task *c;
+    p->alive = false;
+    LIST_EACH(c, &p->containers, link)
+        recover_exit(c);
+}
+
 static void shim_state_end(void *ctx, struct shim_msg *m)
 {
     struct reply *r = ctx;
     struct engine *e = r->e;
-    struct sandbox *p = m ? engine_pod(e, r->id) : NULL;
-    if (p)
+    struct sandbox *p = engine_pod(e, r->id);
+    if (p && m)
         kill_interrupted_starts(p);
+    else if (p && p->alive && p->link)
+        recover_without_shim(p);
     mem_free(r);
     ASSERT(e->settling > 0);
     e->settling--;
@@ -213,6 +227,8 @@ static int ask_state(struct sandbox *p)
         mem_free(r);
     else
         p->e->settling++;
+    if (rc == -E_CLOSED)
+        recover_without_shim(p);
     return rc;
 }
 

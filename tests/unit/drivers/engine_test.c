@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "codec/json.h"
@@ -352,6 +353,23 @@ static void after_sigterm_the_shim_exits_with_its_last_container(void **state)
     assert_int_equal(f->state_exit.code, 137);
 }
 
+static void a_shim_that_exits_during_recovery_counts_as_gone(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(fixture_create(f, 'c', "\"args\":[\"sleep\",\"100\"],\"cwd\":\"/\"", "", "", false), 0);
+    assert_int_equal(fixture_start(f, 'c'), 0);
+    const pid_t pid = shim_pid(f);
+    siginfo_t stopped;
+    assert_int_equal(kill(pid, SIGSTOP), 0);
+    assert_int_equal(waitid(P_PID, (id_t)pid, &stopped, WSTOPPED | __WALL), 0);
+    fixture_restart(f);
+    assert_int_equal(kill(pid, SIGKILL), 0);
+    ask_state(f);
+    assert_false(f->pod_alive);
+    assert_int_equal(f->container_state, RUNTIME_EXITED);
+    assert_int_equal(f->state_exit.code, 137);
+}
+
 static void with_the_shim_its_containers_end(void **state)
 {
     struct fixture *f = *state;
@@ -650,6 +668,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_idle_shim_is_left_alone_and_a_stopped_one_is_continued, setup, teardown),
         cmocka_unit_test_setup_teardown(an_exit_is_known_without_the_shim, setup, teardown),
         cmocka_unit_test_setup_teardown(only_an_exit_that_nobody_asked_for_is_recovered_as_success, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_shim_that_exits_during_recovery_counts_as_gone, setup, teardown),
         cmocka_unit_test_setup_teardown(after_sigterm_the_shim_exits_with_its_last_container, setup, teardown),
         cmocka_unit_test_setup_teardown(with_the_shim_its_containers_end, setup, teardown),
         cmocka_unit_test_setup_teardown(a_dead_pod_can_be_made_again_at_once, setup, teardown),
