@@ -322,9 +322,12 @@ int patch_json(struct arena *a, struct json *target, struct json *operations,
     return 0;
 }
 
-/* A patch that adds an object still must not leave nulls in it. */
+/* Removes the null members of all objects in j. Null elements of lists stay. */
 static void drop_nulls(struct json *j)
 {
+    if (json_is(j, JSON_ARRAY))
+        for (struct json *element = json_first(j); element; element = element->next)
+            drop_nulls(element);
     if (!json_is(j, JSON_OBJECT))
         return;
     CLEANUP_JSON_INDEX struct json_index members = json_index_of(j);
@@ -340,7 +343,9 @@ static void drop_nulls(struct json *j)
 int patch_merge(struct arena *a, struct json *target, struct json *patch, struct json **ret_result)
 {
     if (!json_is(patch, JSON_OBJECT) || !json_is(target, JSON_OBJECT)) {
-        drop_nulls(patch);
+        /* Unlike RFC 7386, Kubernetes does this in a list too, unless it replaces an object. */
+        if (!json_is(target, JSON_OBJECT))
+            drop_nulls(patch);
         *ret_result = patch;
         return 0;
     }

@@ -70,9 +70,12 @@ class Report:
                 print(f"{self.part}, seed {seed}: {description}", flush=True)
         return not reason
 
-    def finish(self) -> NoReturn:
-        """Exits with 0 only if something was compared, and each difference is accepted."""
+    def print_counts(self) -> None:
         for reason, n in self.accepted.most_common():
             print(f"{n:8} accepted: {reason}")
-        print(f"{self.part}: {self.compared} {self.unit}, {self.accepted.total()} accepted differences, {self.unexplained} unexplained")
+        print(f"{self.part}: {self.compared} {self.unit}, {self.accepted.total()} accepted differences, {self.unexplained} unexplained", flush=True)
+
+    def finish(self) -> NoReturn:
+        """Exits with 0 only if something was compared, and each difference is accepted."""
+        self.print_counts()
         sys.exit(0 if self.compared and not self.unexplained else 1)

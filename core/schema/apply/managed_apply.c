@@ -402,7 +402,7 @@ static int merge_and_prune(struct apply *p, struct json **ret_merged)
 
 static int settle(struct apply *p, struct json *merged, bool force, struct managed_result *ret)
 {
-    struct managed_changes changes = {.c = p->c, .old = p->live, .now = merged, .applied = true};
+    struct managed_changes changes = {.c = p->c, .old = p->live, .now = merged, .skips_new_nulls = !force};
     struct managed_entry *own =
         managed_find(&p->m, p->manager, true, p->c->version, p->c->subresource);
     struct fieldset allowed;

@@ -51,7 +51,7 @@ int managed_union_get(struct arena *a, const struct managed_union *u, struct fie
 struct managed_changes {
     const struct managed_context *c;
     const struct json *old, *now; /* old NULL: the type's empty object */
-    bool applied;
+    bool skips_new_nulls;         /* see apply_compare_applied */
     struct managed_change {
         struct str version;
         struct apply_difference d;

@@ -61,7 +61,7 @@ static int compute(struct managed_changes *x, struct str version, struct managed
     struct apply_node type = c->type;
     const struct json *old = x->old, *now = x->now;
     int rc = str_eq(version, c->version) ? 0 : convert_both(x, version, &type, &old, &now);
-    rc = rc ? rc : (x->applied ? apply_compare_applied : apply_compare)(c->arena, type, old, now, &change->d);
+    rc = rc ? rc : (x->skips_new_nulls ? apply_compare_applied : apply_compare)(c->arena, type, old, now, &change->d);
     rc = rc ? rc : without_ignored(c, &change->d.removed);
     rc = rc ? rc : without_ignored(c, &change->d.modified);
     rc = rc ? rc : without_ignored(c, &change->d.added);

@@ -405,6 +405,24 @@ def pruning_comes_last(c: Control) -> None:
         same(apply(c, "v2", "defaulted", kind="Tray", slots=1)["status"], {"phase": phase})
 
 
+def nulls(c: Control) -> None:
+    item = {"type": "object", "properties": {"n": {"type": "integer", "nullable": True, "default": 1}}}
+    define_with(c, "Bin", opaque={"type": "object"}, parts={"type": "array", "items": item})
+    apply(c, "v2", "b", kind="Bin", opaque={"pruned": 1}, parts=[{}])
+    patched = send(c, "PATCH", path("v2", "b", "Bin"), {"spec": {"parts": [{"n": None}]}})
+    same((patched["spec"]["parts"], patched["metadata"]["generation"]), ([{"n": 1}], 1))
+    body = manifest("v2", "b", "Bin", opaque={"pruned": None})
+    for force, kept in ("", ["f:opaque", "f:parts"]), ("&force=true", ["f:parts"]):
+        applied = send(c, "PATCH", path("v2", f"b?fieldManager=other{force}", "Bin"), body, content=APPLY)
+        same(owned(applied), {"git": kept, "other": ["f:opaque"]})
+
+
+def values_that_the_schema_allows(c: Control) -> None:
+    define_with(c, "Jar", amount={"type": "string", "x-kubernetes-int-or-string": True},
+                data={"type": "string", "format": "byte", "maxLength": 8, "x-kubernetes-validations": [{"rule": "size(self) == 3"}]})
+    same(apply(c, "v2", "j", kind="Jar", amount=80, data="a+/0")["spec"], {"amount": 80, "data": "a+/0"})
+
+
 def causes(status: Any) -> list[str]:
     return sorted(cause["field"] for cause in status["details"]["causes"])
 
@@ -524,6 +542,8 @@ run(Control("--disable", "controllers,scheduler"), (
     ("an update makes no further call for field managers after a failure", one_failed_call),
     ("a node's update of another Node reaches no webhook", node_restriction),
     ("an applied or mutated object is pruned after validation", pruning_comes_last),
+    ("a merge patch drops nulls inside lists, and only a forced null takes an unset field", nulls),
+    ("an int-or-string of type string can be a number, and rules read standard base64", values_that_the_schema_allows),
     ("mistyped fields get upstream's errors", mistyped_fields),
     ("a write or mutation that changes nothing is converted", round_trips),
     ("a write to scale adds no defaults, and has upstream's managers", scale_in_another_version),

@@ -1,6 +1,5 @@
 """Compares the AdmissionReviews that webhooks receive, and what becomes of their patches and those of policies."""
 
-import contextlib
 import json
 from typing import Any
 
@@ -77,17 +76,13 @@ def in_force(server: Any, recorder: Recorder, kind: Any) -> bool:
     return True
 
 
-@contextlib.contextmanager
-def installed(servers: Any, recorder: Recorder, families: Any) -> Any:
-    """Needs the CRDs of conversion.install."""
-    with contextlib.ExitStack() as stack:
-        for server in servers:
-            for path, body in configuration(server, recorder).items():
-                response = server.send("POST", REGISTRY + path, json.dumps({"metadata": {"name": "compare"}, **body}))
-                assert response.status == 201, response
-                stack.callback(server.send, "DELETE", f"{REGISTRY}{path}/compare")
-            until(lambda: all(in_force(server, recorder, family[0]) for family in families), what=f"admission in {server.name}")
-        yield
+def install(servers: Any, recorder: Recorder, families: Any) -> None:
+    """Needs the CRDs of conversion.install. Affects all later requests."""
+    for server in servers:
+        for path, body in configuration(server, recorder).items():
+            response = server.send("POST", REGISTRY + path, json.dumps({"metadata": {"name": "compare"}, **body}))
+            assert response.status == 201, response
+        until(lambda: all(in_force(server, recorder, family[0]) for family in families), what=f"admission in {server.name}")
 
 
 NAMED: dict[str, Any] = {"metadata": {"name": NAME}}

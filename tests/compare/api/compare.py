@@ -34,6 +34,7 @@ from report import Report, argument_parser
 
 GROUPS = sorted(path.stem for path in HERE.glob("samples/*.yaml"))
 SUITES = ["scenarios", "conversion", "admission"]
+STOP_SIGNALS = signal.SIGINT, signal.SIGTERM
 THREADS = 24  # most of them wait for a watch to end
 
 
@@ -93,19 +94,16 @@ def compare_with_webhooks(pair, args, report, loaded):
         compare_scenarios(pair, args, report, ((s, conversion.ConvertingGenerator(s, families, args.odd)) for s in seeds), scenario.play)
     if "admission" not in args.suites:
         return
-    with admission.installed(pair, recorder, families):
-        generators = ((s, Generator(s, loaded, args.odd) if s % 4 and loaded else conversion.ConvertingGenerator(s, families, args.odd)) for s in seeds)
-        compare_scenarios(pair, args, report, generators, functools.partial(scenario.play, compare_reviews=recorder.compare))
-        for lines in admission.other_requests(pair, recorder):
-            report.count()
-            for line in lines:
-                report.difference(args.seed, line)
+    admission.install(pair, recorder, families)
+    generators = ((s, Generator(s, loaded, args.odd) if s % 4 and loaded else conversion.ConvertingGenerator(s, families, args.odd)) for s in seeds)
+    compare_scenarios(pair, args, report, generators, functools.partial(scenario.play, compare_reviews=recorder.compare))
+    for lines in admission.other_requests(pair, recorder):
+        report.count()
+        for line in lines:
+            report.difference(args.seed, line)
 
 
-def main():
-    args, report = arguments(), Report("api", "requests")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    isolation.enter_namespace()
+def compare_suites(args, report):
     with servers.both() as pair:
         samples = kinds.read_objects([HERE / f"samples/{group}.yaml" for group in args.kinds] + args.corpus)
         loaded = kinds.load(pair, [*samples, *custom_corpus.objects(pair[0], args.kinds, args.seed)])
@@ -115,6 +113,24 @@ def main():
             compare_paging(pair, args, report)
         if args.suites != ["scenarios"]:
             compare_with_webhooks(pair, args, report, loaded)
+
+
+def interrupt(*_):
+    for number in STOP_SIGNALS:  # timeout(1) sends two, and the second would end the cleanup
+        signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt
+
+
+def main():
+    args, report = arguments(), Report("api", "requests")
+    for number in STOP_SIGNALS:
+        signal.signal(number, interrupt)
+    isolation.enter_namespace()
+    try:
+        compare_suites(args, report)
+    except KeyboardInterrupt:
+        report.print_counts()
+        sys.exit("api: interrupted, so these counts are incomplete")
     if args.only and not any(re.search(args.only, name) for name in args.seen):
         sys.exit(f"--only {args.only} matched no case: correct it or raise --count. The cases were of {', '.join(sorted(args.seen))}")
     report.finish()

@@ -3,7 +3,8 @@
 import re
 from typing import Any, Iterator
 
-VALIDATOR_FAULTS = r'Unsupported value: null|factor MultipleOf|must be of type byte: ""|invalid data, expected (XIntOrString|int, got float64)'
+VALIDATOR_FAULTS = (r'Unsupported value: null|factor MultipleOf|must be of type byte: ""|invalid data, expected (XIntOrString|int, got float64)'
+                    r"|Invalid byte formatted string [A-Za-z\d]*[+/][A-Za-z\d+/]*=*: illegal base64")
 EMBEDDED = r"((?:spec|status)\S*\.(?:apiVersion|kind|metadata)): (?:Invalid|Required) value"
 TYPES: dict[str, Any] = {"object": [dict], "array": [list], "string": [str], "boolean": [bool], "integer": [int, float], "number": [int, float]}
 SKIPPED = "rules were not checked"
@@ -67,6 +68,19 @@ def nodes(value: Any, schema: Any, path: str = "") -> Iterator[tuple[str, Any, A
 
 def dotted(field: str) -> str:
     return "." + re.sub(r"\[\d+]|]", "", field).replace("[", ".")
+
+
+def without_keys(field: str) -> str:
+    """A field manager's path in the form of nodes()."""
+    return re.sub(r"\[.*?]", "", field)
+
+
+def rejects_int_or_string(schema: Any, sent: Any, message: str) -> bool:
+    """Whether upstream's field manager objects only to integers that x-kubernetes-int-or-string allows."""
+    allowed = {path for path, _, node in nodes(sent, schema) if node.get("x-kubernetes-int-or-string")}
+    lines = message.partition("): ")[2].removeprefix("errors:\n").split("\n")
+    found = [re.fullmatch(r" *(\S+): expected string, got &value\.valueUnstructured{Value:-?\d+}", line) for line in lines]
+    return all(match and without_keys(match[1]) in allowed for match in found)
 
 
 def transition_rules(schema: Any, before: Any) -> Iterator[tuple[str, Any, list[Any]]]:
@@ -137,8 +151,9 @@ def notes(generator: Any, step: Any, difference: Any, upstream: Any, keelson: An
         "embedded warning": embedded and embedded <= warned_fields(keelson, "") and refused <= {"patch", *warned_fields(keelson, "")},
         "untracked": upstream.status < 300 and step.verb in ("create", "update", "merge", "json") and not upstream.body["metadata"].get("managedFields")
         and (mistyped(generator.wanted, kind.schema) or (several and has_duplicates([generator.wanted, before]))),
-        "null metadata": step.verb == "apply" and concerned and concerned <= {
-            f".metadata.{k}" for k, v in step.body["metadata"].items() if v is None and k not in (before or {}).get("metadata", {})},
+        "null": step.verb == "apply" and concerned and {*map(without_keys, concerned)}
+        <= {path for path, value, _ in nodes(step.body, {}) if value is None} - {path for path, _, _ in nodes(before, {})},
+        "int-or-string": upstream.status == 500 and rejects_int_or_string(kind.schema, step.body, upstream.body["message"]),
         "whole float": before and difference.where.endswith(".metadata.generation") and re.search(r"\d\.0[,}\]]", str(step.body))
         and all(before.get(k) == upstream.body.get(k) for k in {*before, *upstream.body} - {"metadata", "apiVersion"}),
         "terminating": step.verb == "delete" and "deletionTimestamp" in before["metadata"],

@@ -119,7 +119,7 @@ def of_difference(generator, difference, history, keelson):
              "dry run": "dryRun" in step.query,
              "empty": fields and all(field in empty for field in fields),
              "empty inside": fields and all(any(f"{path}.".startswith(field + ".") or field.startswith(path + ".") for path in empty) for field in fields),
-             "null": fields and all(field in nulls for field in fields),
+             "null": "force" not in step.query and fields and all(field in nulls for field in fields),
              "zero": step.subresource == "scale" and spec["replicas"] == 0 == before["spec"]["replicas"],
              "same spec": after and before and all(path.startswith(".metadata") for path, _, _ in unequal(before, after)),
              "same quantity": difference.aspect == "owners" and before and all(
@@ -131,6 +131,8 @@ def of_difference(generator, difference, history, keelson):
              "pod-level": "pods with pod-level resources cannot be resized" in error,
              "suspended resize": kind.name == "Job" and before and before["spec"]["suspend"] and any(
                  ".resources." in leaf[0] for one, other in ((wanted, before), (before, wanted)) for leaf in leaves(one) if leaf not in leaves(other)),
+             "mutated without labels": kind.name == "Job" and not before and upstream.status == 201 and not wanted["metadata"].get("labels") and
+                                       "a.test/seen" in upstream.body["metadata"].get("annotations", {}),
              "ExternalName": kind.name == "Service" and before and before["spec"]["type"] == "ExternalName",
              "reordered": difference.where == ".metadata.finalizers[]" and
                           sorted(upstream.body["metadata"].get("finalizers", [])) == sorted(keelson.body["metadata"].get("finalizers", [])),

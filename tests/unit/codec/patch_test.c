@@ -156,6 +156,14 @@ static void merge_patch_does_what_the_rfc_shows(void **state)
     expect_merge("{}", "{\"a\":{\"bb\":{\"ccc\":null}}}", "{\"a\":{\"bb\":{}}}");
 }
 
+static void merge_patch_drops_null_members_inside_lists(void **state)
+{
+    (void)state;
+    expect_merge("{\"a\":[1]}", "{\"a\":[{\"b\":null,\"c\":1},null]}", "{\"a\":[{\"c\":1},null]}");
+    expect_merge("{}", "{\"a\":{\"b\":[[{\"c\":{\"d\":null}}]]}}", "{\"a\":{\"b\":[[{\"c\":{}}]]}}");
+    expect_merge("{\"a\":{}}", "{\"a\":[{\"b\":null}]}", "{\"a\":[{\"b\":null}]}");
+}
+
 static void many_operations_on_a_long_list_are_refused(void **state)
 {
     struct json *list = json_new(&arena, JSON_ARRAY), *operations = json_new(&arena, JSON_ARRAY), *j;
@@ -177,6 +185,7 @@ int main(void)
         T(json_patch_does_what_upstream_does),  T(what_does_not_apply_is_refused),
         T(copies_cannot_blow_a_document_up),    T(moves_cannot_nest_without_end),
         T(merge_patch_does_what_the_rfc_shows),
+        T(merge_patch_drops_null_members_inside_lists),
         T(many_operations_on_a_long_list_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
