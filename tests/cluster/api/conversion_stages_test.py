@@ -407,13 +407,13 @@ def pruning_comes_last(c: Control) -> None:
 
 def nulls(c: Control) -> None:
     item = {"type": "object", "properties": {"n": {"type": "integer", "nullable": True, "default": 1}}}
-    define_with(c, "Bin", opaque={"type": "object"}, parts={"type": "array", "items": item})
-    apply(c, "v2", "b", kind="Bin", opaque={"pruned": 1}, parts=[{}])
-    patched = send(c, "PATCH", path("v2", "b", "Bin"), {"spec": {"parts": [{"n": None}]}})
+    define_with(c, "Tub", opaque={"type": "object"}, parts={"type": "array", "items": item})
+    apply(c, "v2", "b", kind="Tub", opaque={"pruned": 1}, parts=[{}])
+    patched = send(c, "PATCH", path("v2", "b", "Tub"), {"spec": {"parts": [{"n": None}]}})
     same((patched["spec"]["parts"], patched["metadata"]["generation"]), ([{"n": 1}], 1))
-    body = manifest("v2", "b", "Bin", opaque={"pruned": None})
+    body = manifest("v2", "b", "Tub", opaque={"pruned": None})
     for force, kept in ("", ["f:opaque", "f:parts"]), ("&force=true", ["f:parts"]):
-        applied = send(c, "PATCH", path("v2", f"b?fieldManager=other{force}", "Bin"), body, content=APPLY)
+        applied = send(c, "PATCH", path("v2", f"b?fieldManager=other{force}", "Tub"), body, content=APPLY)
         same(owned(applied), {"git": kept, "other": ["f:opaque"]})
 
 
