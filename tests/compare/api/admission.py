@@ -29,7 +29,7 @@ class Recorder(queues.Operator):
         name = metadata.get("generateName") or request.get("name") or metadata.get("name")
         self.reviews.setdefault((server, name), {})[webhook] = request
         if webhook == "annotate" and request["object"] and metadata:
-            value = {**metadata.get("annotations", {}), "a.test/seen": request["operation"]}
+            value = {**(metadata.get("annotations") or {}), "a.test/seen": request["operation"]}
             return [{"op": "add", "path": "/metadata/annotations", "value": value}] + [
                 {"op": "add", "path": "/metadata/name", "value": name}] * ("name" not in metadata)
         if webhook == "default" and "cohortName" not in request["object"]["spec"]:
