@@ -10,15 +10,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include "base/map.h"
 #include "base/str_buffer.h"
 #include "tests/sim/cluster/owner.h"
 #include "tests/sim/cluster/round.h"
+#include "tests/sim/cluster/snapshot.h"
 
-enum { MAX_CPU_S = 300 }; /* of a round; it ends a process that spins */
 enum { STRIDE = 100003 }; /* a prime above the cycle's length, so that neighboring seeds differ */
 
 static uint64_t cycle_length(void)
@@ -77,41 +75,17 @@ static const char *label(const struct action *a)
     return a ? a->name : "none";
 }
 
-static double cpu_seconds(int who)
+static void play(const void *round)
 {
-    struct rusage u;
-    getrusage(who, &u);
-    return (double)(u.ru_utime.tv_sec + u.ru_stime.tv_sec) +
-           (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e6;
+    round_play(round);
 }
 
 static bool passes(const char *self, uint64_t seed, const struct round *r, int trace)
 {
     char title[SIM_REPLAY_BYTES];
-    int status;
     STR_MUST_FORMAT(title, sizeof title, "seed=%llu %s,%s+%s+%s", (unsigned long long)seed,
                     label(r->earlier), label(r->first), label(r->second), label(r->fault));
-    STR_MUST_FORMAT(sim.replay, sizeof sim.replay, "%s %s trace=1", self, title);
-    fflush(stdout);
-    const pid_t child = fork();
-    if (child == 0) {
-        const int64_t since_ns = sim.now_ns;
-        sim.trace = trace;
-        if (trace)
-            setvbuf(stdout, NULL, _IOLBF, 0);
-        setrlimit(RLIMIT_CPU, &(struct rlimit){MAX_CPU_S, MAX_CPU_S + 1});
-        round_play(r);
-        printf("ok %s: %lld s, digest %016llx (%.1f CPU s)\n", title,
-               (sim.now_ns - since_ns) / SECOND, (unsigned long long)sim.digest,
-               cpu_seconds(RUSAGE_SELF));
-        exit(0);
-    }
-    if (child < 0 || waitpid(child, &status, 0) != child)
-        sim_fail("cannot run a round in a child process");
-    if (WIFSIGNALED(status))
-        printf("not ok the simulator died of signal %d\nreplay: %s\n", WTERMSIG(status),
-               sim.replay);
-    return status == 0;
+    return snapshot_test(self, title, trace, play, r);
 }
 
 static void note_coverage(struct map *covered, const struct round *r)
@@ -150,6 +124,7 @@ int main(int argc, char **argv)
     printf("# %u of %llu rounds failed; they cover %zu of %llu pairs with a fault\n", failed,
            (unsigned long long)seeds, covered.count, (unsigned long long)cycle_length());
     printf("# %.2f rounds per CPU second, after %.1f CPU seconds to create the cluster\n",
-           (double)seeds / cpu_seconds(RUSAGE_CHILDREN), cpu_seconds(RUSAGE_SELF));
+           (double)seeds / snapshot_cpu_seconds(RUSAGE_CHILDREN),
+           snapshot_cpu_seconds(RUSAGE_SELF));
     return failed != 0;
 }

@@ -99,6 +99,9 @@ static void check_log(int machine, const char *line)
 {
     struct machine *m = &machines[machine];
     m->log_lines++;
+    if (!m->log.max_bytes)
+        buf_init(&m->log, SIZE_MAX / 2);
+    buf_printf(&m->log, "%s\n", line);
     if ((strstr(line, "was killed by signal") && !m->killed) ||
         (strstr(line, "ended with status") && !m->disk_full && m->joined) ||
         strstr(line, "keeps requesting restarts") ||

@@ -23,6 +23,7 @@ struct machine {
     int power_cuts; /* in effect now */
     int service;    /* the process ID of `keelson run` */
     int log_lines;
+    struct buf log; /* all its lines so far */
 };
 
 extern struct machine machines[MACHINES];
