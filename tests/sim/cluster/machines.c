@@ -28,7 +28,7 @@ unsigned machines_count(bool only_control)
 
 const char *machine_endpoint(const struct machine *m)
 {
-    return sim_text("10.0.0.%d:%d", m->id + 1, API_PORT);
+    return sim_text("10.0.0.%d:%d", world_address(m->id, 0).ip[3], API_PORT);
 }
 
 const char *machine_node_path(const struct machine *m)

@@ -124,7 +124,7 @@ struct world_api *world_api_open(int machine, struct str kubeconfig, const char 
     const struct client_https_options o = {.loop = shared_loop(),
                                            .net = streams_net(kernel.streams, WORKSTATION),
                                            .tls = api->tls,
-                                           .server = streams_address(machine, API_PORT),
+                                           .server = world_address(machine, API_PORT),
                                            .bearer_token = api->token,
                                            .user_agent = "scenario"};
     if (client_https_new(&o, &api->client) < 0)

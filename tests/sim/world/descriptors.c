@@ -189,7 +189,8 @@ static long recv_or_send(const union argument *a)
     if (f && !f->ops->is_socket)
         return -ENOTSOCK;
     return transfer(a[0].i, kernel.current->call == SYS_recvfrom ? READ : WRITE,
-                    &(struct iovec){a[1].p, a[2].size}, 1, a[3].i, &(struct transfer){0});
+                    &(struct iovec){a[1].p, a[2].size}, 1, a[3].i,
+                    &(struct transfer){.address = a[4].p});
 }
 
 static long sys_sendmsg(const union argument *a)

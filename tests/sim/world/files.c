@@ -205,6 +205,11 @@ static long sys_fsync(const union argument *a)
     struct inode *inode = descriptor_inode(a[0].i);
     if (!inode)
         return descriptor_get(a[0].i, NULL) ? -EINVAL : -EBADF;
+    unsigned *failing = &caller()->machine->failing_sync;
+    if (S_ISREG(inode->mode) && *failing && --*failing == 0) {
+        inode_fail_sync(inode, &sim.entropy);
+        return -EIO;
+    }
     if (kernel.current->call == SYS_syncfs)
         sim_fs_sync(inode->fs);
     else

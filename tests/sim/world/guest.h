@@ -6,6 +6,10 @@
  * has its own heap, and must not call the other's functions. A process's memory ends with it. */
 long world_call(int operation, void *argument);
 
+/* If a machine has this file when `control` starts, a small cluster gets what only a large one
+ * would: a standby scheduler, packed pods, and frequent snapshots of the store. */
+#define SMALL_THRESHOLDS_FILE "/etc/small-thresholds"
+
 /* The entry of the auxiliary vector with a function that makes a system call without a trap. */
 enum { AT_WORLD_ENTRY = 1000, SYS_WORLD_CALL = 511 };
 typedef long world_entry_fn(long number, const long arguments[6]);

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -43,6 +44,7 @@ struct machine {
     int64_t booted_ns, clock_error_ns, sync_ns, written_back_ns;
     int64_t cut_since_ns[WORLD_MACHINES]; /* to each other machine; NEVER: not cut */
     uint64_t capacity_bytes;
+    unsigned failing_sync; /* see world_fail_sync */
     struct sim_fs disk, memory;
 };
 
@@ -72,6 +74,7 @@ struct thread {
     int64_t next_ns;                /* see file_events */
     uint64_t blocked;               /* signals */
     int *futex, *clear_id;
+    bool stalled;
     long call;       /* the number of the system call in progress */
     int idle_events; /* successive epoll events to which it has not reacted */
 };
@@ -82,6 +85,7 @@ struct transfer {
     size_t n;
     struct file **files; /* that travel with it; a read needs room for PASSED_MAX, or NULL */
     size_t file_count;
+    struct sockaddr_in *address; /* of a datagram's other end, or NULL */
     bool truncated;
 };
 
@@ -107,6 +111,7 @@ extern struct kernel {
     struct streams *streams;
     struct thread *current, *api_thread;
     int last_id;
+    bool lossy;
 } kernel;
 
 static inline struct process *caller(void)
@@ -191,6 +196,21 @@ int64_t deadline_after(const struct timespec *timeout); /* NULL: NEVER */
 /* sockets.c, netlink.c */
 void sockets_init(void);
 struct file *netlink_new(int flags);
+
+/* datagrams.c */
+struct udp_port { /* all zero until it is bound */
+    struct list link, queue;
+    struct file *file;
+    int machine;
+    struct sockaddr_in local;
+};
+struct sockaddr_in machine_sockaddr(int machine, unsigned port);
+bool udp_is_enabled(void);
+void udp_bind(struct udp_port *p, struct file *f, const struct sockaddr_in *local);
+void udp_close(struct udp_port *p);
+bool udp_is_readable(const struct udp_port *p);
+long udp_receive(struct udp_port *p, struct transfer *t);
+long udp_send(const struct udp_port *p, const struct transfer *t);
 
 /* files.c */
 struct file *file_of_inode(struct inode *inode, int flags);

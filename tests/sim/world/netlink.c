@@ -14,11 +14,11 @@ struct netlink {
     struct buf out;
 };
 
-static void put_link(struct buf *out, uint32_t sequence, const uint8_t ip[4])
+static void put_link(struct buf *out, uint32_t sequence)
 {
-    const struct ifinfomsg link = {
-        .ifi_type = ARPHRD_ETHER, .ifi_index = ETH0, .ifi_flags = IFF_UP | IFF_RUNNING | LOWER_UP};
-    const uint8_t mac[] = {2, 0, 0, 0, 0, ip[3]};
+    const unsigned flags = IFF_UP | IFF_RUNNING | LOWER_UP | (udp_is_enabled() ? IFF_MULTICAST : 0);
+    const struct ifinfomsg link = {.ifi_type = ARPHRD_ETHER, .ifi_index = ETH0, .ifi_flags = flags};
+    const uint8_t mac[] = {2, 0, 0, 0, 0, (uint8_t)(caller()->machine->number + 1)};
     const size_t at = netlink_begin(out, RTM_NEWLINK, 0, sequence, &link, sizeof link);
     netlink_put_cstr(out, IFLA_IFNAME, "eth0");
     netlink_put(out, IFLA_ADDRESS, mac, sizeof mac);
@@ -49,7 +49,7 @@ static void put_route(struct buf *out, uint32_t sequence, struct str destination
 
 static int respond(struct buf *out, const struct nlmsghdr *request)
 {
-    const struct net_addr own = streams_address(caller()->machine->number, 0);
+    const struct net_addr own = world_address(caller()->machine->number, 0);
     const struct str payload = str_make(NLMSG_DATA(request), request->nlmsg_len - NLMSG_HDRLEN);
     struct str name;
     switch (request->nlmsg_type) {
@@ -57,7 +57,7 @@ static int respond(struct buf *out, const struct nlmsghdr *request)
         name = netlink_text(netlink_attribute(payload, sizeof(struct ifinfomsg), IFLA_IFNAME));
         if (name.n && !str_is(name, "eth0"))
             return -ENODEV;
-        put_link(out, request->nlmsg_seq, own.ip);
+        put_link(out, request->nlmsg_seq);
         return 0;
     case RTM_GETADDR:
         put_address(out, request->nlmsg_seq, own.ip);

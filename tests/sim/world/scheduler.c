@@ -108,9 +108,9 @@ void thread_run(struct thread *t)
         then(t);
 }
 
-static bool may_run(const struct process *p)
+static bool may_run(const struct thread *t)
 {
-    return !p || (!p->stopped && !p->machine->stalled);
+    return !t->process || (!t->stalled && !t->process->stopped && !t->process->machine->stalled);
 }
 
 static void schedule(void)
@@ -119,7 +119,7 @@ static void schedule(void)
         struct thread *next = NULL;
         int64_t at_ns = NEVER;
         for (int i = 0; i < scheduler.slots; i++)
-            if (scheduler.due_ns[i] < at_ns && may_run(scheduler.threads[i]->process)) {
+            if (scheduler.due_ns[i] < at_ns && may_run(scheduler.threads[i])) {
                 at_ns = scheduler.due_ns[i];
                 next = scheduler.threads[i];
             }

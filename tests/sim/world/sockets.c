@@ -1,6 +1,7 @@
 /*
- * IPv4 sockets. TCP runs on streams.h, with Linux's retries and timeouts; datagrams are dropped. An
- * address outside 10.0.0.0/24, such as a pod bridge's, belongs to the machine that last bound it.
+ * IPv4 sockets. TCP runs on streams.h, with Linux's retries and timeouts; for UDP see datagrams.c.
+ * An address outside 10.0.0.0/24, such as a pod bridge's, belongs to the machine that last bound
+ * it.
  */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -20,6 +21,7 @@ struct socket {
     bool datagrams, filtered;
     struct sockaddr_in local, remote;
     int64_t opened_ns, retry_ns;
+    struct udp_port udp;
 };
 
 static struct list listeners = {&listeners, &listeners};
@@ -27,13 +29,6 @@ static struct route {
     in_addr_t address;
     int machine;
 } routes[ROUTES_MAX];
-
-static struct sockaddr_in address_of(int machine, unsigned port)
-{
-    return (struct sockaddr_in){.sin_family = AF_INET,
-                                .sin_port = htons((uint16_t)port),
-                                .sin_addr = {htonl(LAN + 1 + (unsigned)machine)}};
-}
 
 static bool is_loopback(const struct sockaddr_in *a)
 {
@@ -57,10 +52,12 @@ static struct route *route_to(const struct sockaddr_in *a)
 /* -1: there is none. */
 static int machine_at(const struct socket *s, const struct sockaddr_in *a)
 {
-    const uint32_t number = ntohl(a->sin_addr.s_addr) - LAN - 1;
     if (is_foreign(a))
         return route_to(a)->address ? route_to(a)->machine : -1;
-    return is_loopback(a) ? s->machine->number : number < WORLD_MACHINES ? (int)number : -1;
+    for (int i = 0; i < WORLD_MACHINES; i++)
+        if (machine_sockaddr(i, 0).sin_addr.s_addr == a->sin_addr.s_addr)
+            return i;
+    return is_loopback(a) ? s->machine->number : -1;
 }
 
 /* ---- connections ---- */
@@ -82,7 +79,7 @@ static unsigned fail_socket(struct socket *s, int error)
 
 static void send_syn(struct socket *s)
 {
-    const struct net_addr to = streams_address(s->peer, ntohs(s->remote.sin_port));
+    const struct net_addr to = world_address(s->peer, ntohs(s->remote.sin_port));
     close_stream(s);
     s->net.ops->connect(s->net.ctx, &to, &s->stream);
     s->retry_ns = sim.now_ns + MAX(2 * SECOND, sim.now_ns - s->opened_ns);
@@ -104,8 +101,10 @@ static unsigned socket_events(struct file *f)
 {
     struct socket *s = (struct socket *)f;
     int64_t *next_ns = &kernel.current->next_ns;
+    if (s->datagrams)
+        return POLLOUT | (udp_is_readable(&s->udp) ? POLLIN : 0);
     if (s->stream < 0)
-        return s->state == FAILED ? fail_socket(s, s->error) : s->datagrams ? POLLOUT : 0;
+        return s->state == FAILED ? fail_socket(s, s->error) : 0;
     const unsigned events =
         streams_events(kernel.streams, s->machine->number, s->stream, f, next_ns);
     if (s->state == CONNECTING && events) {
@@ -139,7 +138,9 @@ static long check_connected(struct socket *s)
 static long socket_read(struct file *f, struct transfer *t)
 {
     struct socket *s = (struct socket *)f;
-    long n = s->datagrams ? -EAGAIN : check_connected(s), done = 0;
+    if (s->datagrams)
+        return udp_receive(&s->udp, t);
+    long n = check_connected(s), done = 0;
     if (n < 0)
         return n;
     while ((size_t)done < t->n && (n = s->net.ops->read(s->net.ctx, s->stream, (char *)t->p + done,
@@ -151,7 +152,7 @@ static long socket_read(struct file *f, struct transfer *t)
 static long socket_write(struct file *f, struct transfer *t)
 {
     struct socket *s = (struct socket *)f;
-    long n = s->datagrams ? (long)t->n : check_connected(s);
+    long n = s->datagrams ? udp_send(&s->udp, t) : check_connected(s);
     if (n || !t->n)
         return n;
     n = s->net.ops->write(s->net.ctx, s->stream, t->p, t->n);
@@ -162,6 +163,7 @@ static void socket_close(struct file *f)
 {
     struct socket *s = (struct socket *)f;
     close_stream(s);
+    udp_close(&s->udp);
     list_remove(&s->link);
 }
 
@@ -232,6 +234,8 @@ static long sys_bind(const union argument *a)
     s->local = *at;
     if (!at->sin_port)
         s->local.sin_port = htons((uint16_t)ephemeral_port());
+    if (s->datagrams)
+        udp_bind(&s->udp, &s->file, &s->local);
     if (is_foreign(at))
         *route_to(at) = (struct route){at->sin_addr.s_addr, s->machine->number};
     return 0;
@@ -275,9 +279,9 @@ static long sys_accept(const union argument *a)
     struct socket *s = socket_new(flags);
     s->state = CONNECTED;
     s->stream = stream;
-    s->peer = from.ip[3] - 1;
-    s->local = address_of(s->machine->number, ntohs(l->local.sin_port));
-    s->remote = address_of(s->peer, ephemeral_port());
+    s->peer = streams_peer(kernel.streams, s->machine->number, stream);
+    s->local = machine_sockaddr(s->machine->number, ntohs(l->local.sin_port));
+    s->remote = machine_sockaddr(s->peer, ephemeral_port());
     put_address(&s->remote, a);
     return descriptor_add(caller(), &s->file, flags);
 }
@@ -287,7 +291,7 @@ static long sys_connect(const union argument *a)
     struct socket *s = socket_of(a[0].i);
     const int peer = machine_at(s, a[1].p);
     s->remote = *(const struct sockaddr_in *)a[1].p;
-    s->local = address_of(s->machine->number, ephemeral_port());
+    s->local = machine_sockaddr(s->machine->number, ephemeral_port());
     if (is_loopback(&s->remote))
         s->local.sin_addr = s->remote.sin_addr;
     if (s->datagrams || peer < 0)

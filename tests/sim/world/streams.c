@@ -348,6 +348,11 @@ void streams_move(struct streams *s, int host, uint8_t octet)
     s->hosts[host].octet = octet;
 }
 
+int streams_peer(struct streams *s, int host, int fd)
+{
+    return end_of(&s->hosts[host], fd)->other_host;
+}
+
 int streams_listen(struct streams *s, int host, uint16_t port)
 {
     struct net_addr at = streams_address(host, port);

@@ -22,6 +22,7 @@ void streams_free(struct streams *s);
 struct net streams_net(struct streams *s, int host);
 struct net_addr streams_address(int host, uint16_t port);
 struct net_addr streams_current_address(const struct streams *s, int host, uint16_t port);
+int streams_peer(struct streams *s, int host, int fd); /* the host at the other end */
 int streams_listen(struct streams *s, int host, uint16_t port); /* the descriptor */
 
 /* ---- for the host's struct poll_ops ---- */

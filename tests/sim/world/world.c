@@ -98,6 +98,20 @@ const char *const *world_list(int machine, const char *path)
     return names;
 }
 
+/* ---- the LAN ---- */
+
+struct net_addr world_address(int machine, uint16_t port)
+{
+    return streams_current_address(kernel.streams, machine, port);
+}
+
+void world_move(int machine, uint8_t octet)
+{
+    if (world_powered(machine))
+        sim_fail("machine %d cannot change its address while it is on", machine);
+    streams_move(kernel.streams, machine, octet);
+}
+
 /* ---- faults ---- */
 
 void world_power(int machine, bool on)
@@ -128,6 +142,20 @@ void world_stall(int machine, bool stalled)
     kernel.machines[machine].stalled = stalled;
 }
 
+void world_stall_loop(int pid, bool stalled)
+{
+    struct thread *t;
+    for (int slot = 0; (t = thread_next(NULL, &slot));)
+        if (t->process && t->id == pid)
+            t->stalled = stalled;
+}
+
+void world_lossy(bool lossy)
+{
+    kernel.lossy = lossy;
+    streams_lossy(kernel.streams, lossy);
+}
+
 void world_cut(int from, int to, bool cut)
 {
     int64_t *since_ns = &kernel.machines[from].cut_since_ns[to];
@@ -147,6 +175,11 @@ void world_disk_full(int machine, bool full)
 void world_disk_delay(int machine, int64_t sync_ns)
 {
     kernel.machines[machine].sync_ns = sync_ns;
+}
+
+void world_fail_sync(int machine, unsigned nth)
+{
+    kernel.machines[machine].failing_sync = nth;
 }
 
 void world_clock_error(int machine, int64_t error_ns)

@@ -10,6 +10,7 @@
 #ifndef TESTS_SIM_WORLD_WORLD_H
 #define TESTS_SIM_WORLD_WORLD_H
 
+#include "port/net.h"
 #include "simulation.h"
 
 /* A machine is a number. Machine i has the address 10.0.0.(i+1) on eth0 and the host name
@@ -68,15 +69,30 @@ void world_write(int machine, const char *path, struct str content); /* creates 
 void world_remove(int machine, const char *path);                    /* with all below it */
 const char *const *world_list(int machine, const char *path);        /* sorted names, then NULL */
 
+/* ---- the LAN ---- */
+
+struct net_addr world_address(int machine, uint16_t port);
+/* While it is off, the machine gets 10.0.0.octet. Open clients of api.h keep the old address. */
+void world_move(int machine, uint8_t octet);
+
+/* From now on UDP is delivered, and eth0 has multicast. It may precede world_init. `observer`
+ * may be NULL. It sees each multicast datagram, and must not block. */
+typedef void world_multicast_fn(struct net_addr from, struct str bytes);
+void world_enable_udp(world_multicast_fn *observer);
+void world_send_datagram(struct net_addr from, struct net_addr to, struct str bytes);
+
 /* ---- faults ---- */
 
 /* Off: processes vanish, peers are not told, and what was not synced is kept, lost or torn. */
 void world_power(int machine, bool on);
 bool world_powered(int machine);
 void world_stall(int machine, bool stalled);  /* none of its processes runs */
+void world_stall_loop(int pid, bool stalled); /* only the main thread; ignores a dead one */
+void world_lossy(bool lossy); /* TCP retransmits often, and half of all datagrams are lost */
 void world_cut(int from, int to, bool cut);   /* one direction */
 void world_disk_full(int machine, bool full); /* another program takes all that is free now */
 void world_disk_delay(int machine, int64_t sync_ns);   /* added to each sync */
+void world_fail_sync(int machine, unsigned nth);       /* of a file, from now, with EIO; 0: none */
 void world_clock_error(int machine, int64_t error_ns); /* of its date; survives a power cut */
 int64_t world_realtime_ns(int machine);
 /* All clocks jump, as if the machines had been suspended: each timer that is due fires once. */

@@ -53,6 +53,20 @@ static void exchange(const char *side)
     }
 }
 
+/* Sends a datagram to a group each second, and logs each one that it receives. */
+static void multicast(const char *unused)
+{
+    const struct sockaddr_in group = {AF_INET, htons(80), .sin_addr = {inet_addr("224.0.0.1")}};
+    const int fd = must(socket(AF_INET, SOCK_DGRAM, 0));
+    (void)unused;
+    must(bind(fd, (const void *)&group, sizeof group));
+    for (char byte = 0;; sleep(1)) {
+        must(sendto(fd, &byte, 1, 0, (const void *)&group, sizeof group));
+        while (recv(fd, &byte, 1, MSG_DONTWAIT) > 0)
+            dprintf(STDERR_FILENO, "received\n");
+    }
+}
+
 static void print_clock(const char *name)
 {
     struct timespec now;
@@ -90,7 +104,7 @@ void programs_run(char **argv)
         void (*run)(const char *argument);
     } programs[] = {
         {"write", write_file},     {"exchange", exchange},   {"clock", print_clock},
-        {"fork", change_in_child}, {"misbehave", misbehave},
+        {"fork", change_in_child}, {"misbehave", misbehave}, {"multicast", multicast},
     };
     for (size_t i = 0; i < sizeof programs / sizeof *programs; i++)
         if (strcmp(argv[0], programs[i].name) == 0) {

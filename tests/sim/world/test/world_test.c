@@ -76,6 +76,13 @@ static void slow_disk_delays_only_syncs(void)
     CHECK(run("write", "content").status == STATUS_KILLED);
 }
 
+static void only_the_nth_sync_fails(void)
+{
+    world_fail_sync(0, 2);
+    for (int i = 1; i <= 3; i++)
+        CHECK(run("write", "content").status == (i == 2 ? EIO : 0));
+}
+
 /* ---- the network ---- */
 
 static void observe(int seconds)
@@ -129,7 +136,44 @@ static void power_cut_is_silent(void)
     CHECK(!world_running(client));
 }
 
+static void moved_machine_gets_connections_to_its_new_address(void)
+{
+    for (int i = 0; i < 3; i += 2) {
+        world_power(i, false);
+        world_move(i, (uint8_t)(3 - i));
+        world_power(i, true);
+    }
+    world_start(2, ARGV("exchange", "listen"));
+    task_sleep(500 * MS);
+    world_start(0, ARGV("exchange", "connect"));
+    observe(5);
+    CHECK(received[0] == 5 && received[2]);
+}
+
+static void multicast_reaches_who_is_not_cut_off(void)
+{
+    for (int i = 0; i < 3; i++)
+        world_start(i, ARGV("multicast", ""));
+    observe(5);
+    CHECK(!received[0] && !received[1]);
+    world_enable_udp(NULL);
+    world_cut(2, 1, true);
+    observe(5);
+    CHECK(received[0] == 15 && received[1] == 10);
+}
+
 /* ---- processes ---- */
+
+static void stalled_loop_does_not_run(void)
+{
+    connect_pair();
+    world_stall_loop(server, true);
+    observe(10);
+    CHECK(!received[0]);
+    world_stall_loop(server, false);
+    task_sleep(2 * SECOND);
+    CHECK(received[0] > 10);
+}
 
 static void stalled_or_stopped_process_does_not_run(void)
 {
@@ -188,9 +232,13 @@ static const struct test {
     {TEST(power_cut_loses_only_what_is_not_synced)},
     {TEST(full_disk_refuses_only_growth)},
     {TEST(slow_disk_delays_only_syncs)},
+    {TEST(only_the_nth_sync_fails)},
     {TEST(partition_holds_one_direction_then_times_out)},
     {TEST(kill_closes_connections_and_ports)},
     {TEST(power_cut_is_silent)},
+    {TEST(moved_machine_gets_connections_to_its_new_address)},
+    {TEST(multicast_reaches_who_is_not_cut_off)},
+    {TEST(stalled_loop_does_not_run)},
     {TEST(stalled_or_stopped_process_does_not_run)},
     {TEST(clock_step_moves_only_one_date)},
     {TEST(processes_share_no_memory)},
