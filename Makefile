@@ -459,8 +459,8 @@ objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
 WORLD := $(call objects_in,world)
 $(patsubst %,$(BUILD)/sim/%,cluster_sim scenarios_sim aging_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
 $(BUILD)/sim/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition \
-    $(sort $(shell grep -ho '__wrap_[a-z0-9_]*' tests/sim/world/guest/*.c | sed 's/__wrap_/-Wl,--wrap=/'))
-$(BUILD)/sim/keelson: $(call objects_in,world/guest runtime) $(BUILD)/core_main.a $(below_ship)
+    $(sort $(shell grep -ho '__wrap_[a-z0-9_]*' tests/sim/world/guest/*.c tests/sim/appliance/*.c | sed 's/__wrap_/-Wl,--wrap=/'))
+$(BUILD)/sim/keelson: $(call objects_in,world/guest runtime appliance) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
 $(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster runtime/host) $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)

@@ -6,6 +6,7 @@
 #include "codec/condition.h"
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/slots.h"
 #include "tests/sim/cluster/volumes.h"
 
 struct machine machines[MACHINES];
@@ -43,7 +44,7 @@ const char *machine_member_path(const struct machine *m)
 
 static void start_service(struct machine *m)
 {
-    if (m->installed && !m->power_cuts && !world_running(m->service))
+    if (m->installed && !m->power_cuts && !m->shutting_down && !world_running(m->service))
         m->service = world_start(m->id, ARGV("keelson", "run", "--data", DATA_DIR, "--config",
                                              CONFIG_FILE, "--listen", "0.0.0.0:6443",
                                              m->control ? "--peer-listen" : NULL, "0.0.0.0:2380"));
@@ -80,6 +81,7 @@ void machine_power_on(struct machine *m)
     if (--m->power_cuts)
         return;
     world_power(m->id, true);
+    slots_boot(m);
     start_service(m);
 }
 
@@ -90,6 +92,7 @@ void machine_wipe(struct machine *m)
     if (m->control)
         backups_lose_holder();
     containers_wipe(m->id);
+    slots_erase(m);
     world_remove(m->id, DATA_DIR);
     m->installed = false;
 }
@@ -109,12 +112,22 @@ static void check_log(int machine, const char *line)
         sim_fail("node%d logs: %s", machine + 1, line);
 }
 
+static long serve_call(int machine, int operation, void *argument)
+{
+    if (operation == APPLIANCE_CALL)
+        return slots_serve(&machines[machine], argument);
+    const long table = containers_call(machine, operation, argument);
+    if (operation == TABLE_START && !slots_run_containers(&machines[machine]))
+        containers_crash(((struct table_request *)argument)->container);
+    return table;
+}
+
 void machines_init(const char *program)
 {
-    world_init(
-        &(struct world_options){.program = program, .call = containers_call, .log = check_log});
+    world_init(&(struct world_options){.program = program, .call = serve_call, .log = check_log});
     for (int i = 0; i < MACHINES; i++)
         machines[i] = (struct machine){.id = i, .name = sim_text("node%d", i + 1)};
+    slots_init();
     machines[0].control = machines[0].joined = machines[0].installed = true;
     world_write(0, CONFIG_FILE, STR("name: node1\n"));
     task_start(manage_services, NULL);

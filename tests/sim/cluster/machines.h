@@ -1,5 +1,6 @@
-/* The Linux hosts of the cluster, with their service manager, as the owner knows them. A process
- * that fails without a fault to explain it fails the run. */
+/* The machines of the cluster, as the owner knows them. Each has the service manager of a Linux
+ * host, and the boot slots of an appliance (slots.h). A process that fails without a fault to
+ * explain it fails the run. */
 #ifndef TESTS_SIM_CLUSTER_MACHINES_H
 #define TESTS_SIM_CLUSTER_MACHINES_H
 
@@ -20,6 +21,7 @@ struct machine {
     bool disrupted; /* its pods may stop without an eviction */
     bool killed;    /* a fault may have killed one of its processes */
     bool disk_full;
+    bool shutting_down;
     int power_cuts; /* in effect now */
     int service;    /* the process ID of `keelson run` */
     int log_lines;

@@ -49,10 +49,10 @@ static const char *evict_all(const struct machine *m)
     return reason;
 }
 
+/* An Upgrade that has cordoned the node first may uncordon it meanwhile. */
 static void drain(const struct machine *m)
 {
-    UNTIL(cordon(m, true));
-    UNTIL(evict_all(m));
+    UNTIL(cordon(m, true) ?: evict_all(m));
 }
 
 void nodes_drain(void)
@@ -249,7 +249,7 @@ void nodes_rename(void)
     m->busy = false;
 }
 
-static void upgrade(struct machine *m, bool drains)
+static void restart(struct machine *m, bool drains)
 {
     if (drains)
         drain(m);
@@ -258,8 +258,7 @@ static void upgrade(struct machine *m, bool drains)
     UNTIL(machine_is_ready(m) ?: cordon(m, false));
 }
 
-/* As on Linux hosts. The new package has the same release. */
-void nodes_upgrade(void)
+void nodes_restart(void)
 {
     const bool drains = sim_below(3) == 0;
     backups_download();
@@ -267,7 +266,61 @@ void nodes_upgrade(void)
         EACH_NODE (m) {
             owner_lock(&m->busy);
             if (m->joined && m->control == control)
-                upgrade(m, drains);
+                restart(m, drains);
             m->busy = false;
         }
+}
+
+struct reset {
+    struct machine *machine;
+    const char *body;
+    bool insists; /* otherwise a refusal ends it, unless an earlier request may have been stored */
+};
+
+static const char *request_reset(struct reset *r)
+{
+    struct machine *m = r->machine;
+    if (!m->installed)
+        return NULL;
+    const struct response response =
+        owner_request("POST", sim_text(MACHINE_API "/nodemachines/%s/reset", m->name), r->body);
+    r->insists |= response.status != 409;
+    if (!r->insists)
+        return NULL;
+    m->joined = false;
+    m->disrupted = true;
+    return owner_failure("the reset", response) ?: "the machine is not erased yet";
+}
+
+static void reset(void *ctx)
+{
+    UNTIL(request_reset(ctx));
+}
+
+void nodes_reset(void)
+{
+    struct reset resets[2];
+    owner_lock(&changing_members);
+    add_spares();
+    for (size_t i = 0; i < COUNT(resets); i++) {
+        const struct json *node;
+        struct machine *m = claim(false);
+        UNTIL(owner_get(machine_node_path(m), &node));
+        resets[i] = (struct reset){.machine = m,
+                                   .body = json_format_arena(&sim.arena, "{\"nodeUID\":\"%s\"}",
+                                                             json_path_cstr(node, "metadata.uid")),
+                                   .insists = i == 0};
+    }
+    owner_pause(60000);
+    struct task *rival = task_start(reset, &resets[1]);
+    reset(&resets[0]);
+    task_join(rival);
+    for (const struct reset *r = resets; r < resets + COUNT(resets); r++) {
+        if (!r->machine->joined) {
+            UNTIL(owner_is_gone(machine_node_path(r->machine)));
+            join(r->machine);
+        }
+        r->machine->busy = false;
+    }
+    changing_members = false;
 }

@@ -1,7 +1,7 @@
 /*
- * The procedures of docs/install/nodes.md, and of disaster-recovery.md, address-changes.md and
- * upgrade.md in docs/operate. Each draws a machine on which no other operation works. The members
- * are changed by one procedure at a time, as the manual requires.
+ * The procedures of docs/install/nodes.md, and of disaster-recovery.md, address-changes.md,
+ * machines.md and upgrade.md in docs/operate. Each draws a machine on which no other operation
+ * works. The members are changed by one procedure at a time, as the manual requires.
  */
 #ifndef TESTS_SIM_CLUSTER_NODES_H
 #define TESTS_SIM_CLUSTER_NODES_H
@@ -15,6 +15,7 @@ void nodes_replace(void); /* a control plane node that has failed for good */
 void nodes_recover_quorum(void);
 void nodes_rename(void);
 void nodes_drain(void);
-void nodes_upgrade(void);
+void nodes_restart(void); /* each service in turn, as in an upgrade of Linux hosts */
+void nodes_reset(void);   /* and join again; a second owner requests another reset at once */
 
 #endif

@@ -6,8 +6,10 @@
 #include "tests/sim/cluster/credentials.h"
 #include "tests/sim/cluster/faults.h"
 #include "tests/sim/cluster/machines.h"
+#include "tests/sim/cluster/maintenance.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/upgrade.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/cluster/workloads.h"
 #include "tests/sim/cluster/writes.h"
@@ -35,7 +37,9 @@ static const struct action operation_rows[] = {
     {"configure", configuration_change},
     {"disable", configuration_disable_part},
     {"manifests", configuration_add_manifest},
-    {"upgrade", nodes_upgrade},
+    {"upgrade", upgrade_cluster},
+    {"restart", nodes_restart},
+    {"reset", nodes_reset},
     {"drain", nodes_drain},
     {"join", nodes_join},
     {"remove", nodes_remove},
@@ -62,7 +66,7 @@ static const char *is_healthy(void)
 static const char *(*const conditions[])(void) = {
     machines_converged,  volumes_start_empty, configuration_converged, pods_converged,
     workloads_converged, volumes_converged,   writes_converged,        credentials_converged,
-    is_healthy,          backups_converged,
+    is_healthy,          backups_converged, upgrade_converged,
 };
 
 /* All must hold in one pass. The one that has failed is tried first, which saves requests. */
@@ -155,6 +159,7 @@ void round_play(const struct round *r)
 {
     static const int sync_ms[] = {0, 0, 5, 30};
     playing = *r;
+    maintenance_observe();
     EACH_MACHINE (m)
         world_disk_delay(m->id, DRAW(sync_ms) * MS);
     if (r->earlier) {

@@ -125,7 +125,8 @@ static void image_get(void *self, const char *name, runtime_image_fn *done, void
         .id = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef",
         .repo_digest = "",
         .names = (const char *const[]){name, NULL},
-        .config_json = STR("{\"config\":{\"Entrypoint\":[\"/program\"]}}")};
+        .config_json = STR("{\"config\":{\"Entrypoint\":[\"/program\"]},"
+                           "\"rootfs\":{\"diff_ids\":[\"sha256:0123\"]}}")};
     (void)self;
     done(ctx, &success, &image);
 }

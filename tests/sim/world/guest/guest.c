@@ -12,17 +12,11 @@
 #include <sys/syscall.h>
 #include <time.h>
 
-#include "base/version.h"
-#include "keelson_version.h"
-
 long __syscall_ret(unsigned long result);
 long __syscall_cp(long number, long a, long b, long c, long d, long e, long f);
 int __clock_gettime(clockid_t clock, struct timespec *ret_time);
 void *__mmap(void *at, size_t size, int protection, int flags, int fd, off_t offset);
 int __munmap(void *at, size_t size);
-
-/* Without the commit, so that a seed keeps its meaning while the code is the same. */
-const char keelson_version[VERSION_TEXT_BYTES] = KEELSON_RELEASE;
 
 static int seed_bearssl(const br_prng_class **generator)
 {

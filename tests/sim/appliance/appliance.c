@@ -1,0 +1,91 @@
+/* The part of call.h that is linked into the simulated program. */
+#include "base/assert.h"
+#include "base/str_buffer.h"
+#include "machine/agent.h"
+#include "machine/reset.h"
+#include "node/node.h"
+#include "port/file.h"
+#include "tests/sim/appliance/call.h"
+#include "tests/sim/world/guest.h"
+
+#include "keelson_version.h"
+
+enum { VERSION_BYTES = 64, MAX_PENDING = 4 };
+
+/* Replaces that of base/version.h. It has no commit, so that a seed keeps its meaning. */
+char keelson_version[VERSION_BYTES] = KEELSON_RELEASE;
+
+static bool is_appliance;
+static struct loop *loop;
+static struct machine_operations of_host;
+
+static struct pending {
+    struct appliance_call call;
+    struct loop_timer timer;
+    operation_done_fn *done; /* NULL: unused */
+    void *ctx;
+} pending[MAX_PENDING];
+
+__attribute__((constructor)) static void read_release(void)
+{
+    char text[VERSION_BYTES];
+    size_t size;
+    is_appliance = file_read(FILE_HERE, BOOTED_RELEASE_FILE, text, sizeof text, &size, NULL) == 0;
+    if (is_appliance)
+        str_shorten(keelson_version, sizeof keelson_version, str_make(text, size));
+}
+
+static void respond(void *ctx)
+{
+    struct pending *p = ctx;
+    const struct pending copy = *p;
+    p->done = NULL;
+    copy.done(copy.ctx, &copy.call.result);
+}
+
+static int request(void *self, enum machine_operation operation, const struct json *arguments,
+                   int fd, operation_done_fn *done, void *ctx)
+{
+    struct appliance_call call = {.operation = operation, .arguments = arguments, .result.fd = -1};
+    struct pending *p = pending;
+    if (!world_call(APPLIANCE_CALL, &call))
+        return of_host.request(self, operation, arguments, fd, done, ctx);
+    for (; p->done; p++)
+        ASSERT(p + 1 < pending + MAX_PENDING);
+    *p = (struct pending){.call = call, .done = done, .ctx = ctx};
+    loop_timer_init(&p->timer, respond, p);
+    loop_timer_set(loop, &p->timer, call.delay_ms);
+    return 0;
+}
+
+static void cancel(void *self, void *ctx)
+{
+    of_host.cancel(self, ctx);
+    for (struct pending *p = pending; p < pending + MAX_PENDING; p++)
+        if (p->done && p->ctx == ctx) {
+            loop_timer_cancel(loop, &p->timer);
+            p->done = NULL;
+        }
+}
+
+typeof(machine_agent_new) __real_machine_agent_new, __wrap_machine_agent_new;
+typeof(node_new) __real_node_new, __wrap_node_new;
+
+int __wrap_machine_agent_new(const struct machine_agent_options *options,
+                             struct machine_agent **ret_agent)
+{
+    struct machine_agent_options o = *options;
+    loop = o.loop;
+    of_host = o.operations;
+    o.appliance = is_appliance;
+    if (is_appliance)
+        o.operations = (struct machine_operations){request, cancel, of_host.self};
+    return __real_machine_agent_new(&o, ret_agent);
+}
+
+int __wrap_node_new(const struct node_options *options, struct node **ret_node, struct err *err)
+{
+    struct node_options o = *options;
+    o.leaving = is_appliance && reset_is_recorded(o.data_fd);
+    return __real_node_new(&o, ret_node, err);
+}
