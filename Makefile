@@ -541,6 +541,10 @@ compare:
 	@BUILD=$(BUILD) KEELSON=$(abspath $(BUILD))/keelson tests/compare/run $(PARTS)
 
 # ---- odds and ends ----
+.PHONY: docs
+docs:
+	@image/prerequisites docs
+	@mkdocs build -f image/site/mkdocs.yml -d $(abspath $(BUILD))/docs
 format:
 	@git ls-files -co --exclude-standard '*.c' '*.h' | grep -vxFf tests/lint/unlinted | xargs clang-format-19 -i
 	@image/ui format
