@@ -69,25 +69,27 @@ static const struct exemption {
 };
 
 static const struct watched {
-    const char *user, *group, *resource, *purpose;
+    const char *user, *group, *resource, *name, *purpose;
     int http; /* is reported even if it comes from neither a webhook nor a policy */
 } watched[] = {
-    {JOINER, CERTIFICATES, "*", "joining", 0},
-    {JOINER, MACHINE, "members", "joining", 0},
-    {ACCOUNT("bootstrap-signer"), "", "configmaps", "joining", 422},
-    {NODE, CERTIFICATES, "certificatesigningrequests", "certificate renewal", 0},
-    {ACCOUNT("certificate-controller"), CERTIFICATES, "*", "issuing certificates", 0},
-    {ACCOUNT("root-ca-cert-publisher"), "", "configmaps", "publishing the CA", 422},
-    {SERVER, "", "secrets", "key rotation", 422},
-    {NODE, "", "nodes", "a node's status", 0},
-    {NODE, "", "serviceaccounts", "starting pods", 0},
-    {NODE, MACHINE, "nodemachines", "a node's status", 0},
-    {NODE, "coordination.k8s.io", "leases", "a node's heartbeat", 403},
-    {ACCOUNT("node-controller"), "", "*", "node lifecycle management", 0},
-    {ACCOUNT("pod-garbage-collector"), "", "pods", "removing pods", 0},
-    {ACCOUNT("upgrade-controller"), "", "*", "an upgrade", 0},
-    {ACCOUNT("machine-reset-controller"), "", "nodes", "a reset", 0},
-    {ACCOUNT("node-rename-controller"), "", "*", "renaming a node", 0},
+    {JOINER, CERTIFICATES, "*", "*", "joining", 0},
+    {JOINER, MACHINE, "members", "*", "joining", 0},
+    {ACCOUNT("bootstrap-signer"), "", "configmaps", "*", "joining", 422},
+    {NODE, CERTIFICATES, "certificatesigningrequests", "*", "certificate renewal", 0},
+    {ACCOUNT("certificate-controller"), CERTIFICATES, "*", "*", "issuing certificates", 0},
+    {ACCOUNT("root-ca-cert-publisher"), "", "configmaps", "*", "publishing the CA", 422},
+    {SERVER, "", "secrets", "*", "key rotation", 422},
+    {NODE, "", "nodes", "*", "a node's status", 0},
+    {NODE, "", "serviceaccounts", "*", "starting pods", 0},
+    {NODE, MACHINE, "nodemachines", "*", "a node's status", 0},
+    {NODE, "coordination.k8s.io", "leases", "*", "a node's heartbeat", 403},
+    {ACCOUNT("node-controller"), "", "*", "*", "node lifecycle management", 0},
+    {ACCOUNT("pod-garbage-collector"), "", "pods", "*", "removing pods", 0},
+    {ACCOUNT("upgrade-controller"), "", "*", "*", "an upgrade", 0},
+    {ACCOUNT("machine-reset-controller"), "", "nodes", "*", "a reset", 0},
+    {ACCOUNT("node-rename-controller"), "", "*", "*", "renaming a node", 0},
+    {ACCOUNT("endpointslice-controller"), "discovery.k8s.io", "endpointslices", "kube-dns-*",
+     "cluster DNS", 0},
 };
 
 static bool matches(const char *pattern, struct str text)
@@ -141,7 +143,8 @@ void system_write_failed(struct api_request *r, int http, const char *message)
 {
     char key[KEY_BYTES];
     const struct watched *write = r->write ? find_watched(r, key) : NULL;
-    if (!write || (!r->write->hooks && http != write->http))
+    if (!write || !matches(write->name, r->write->name) ||
+        (!r->write->hooks && http != write->http))
         return;
     /* Without heartbeats, no Node's status can be trusted. Other rejections must not hide that. */
     const bool heartbeat = cstr_eq(write->resource, "leases") && r->write->hooks;

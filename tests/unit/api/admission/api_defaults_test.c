@@ -216,6 +216,22 @@ static void warnings_end_with_their_policy(void **state)
     expect_recovery(f);
 }
 
+static void rejected_endpoints_of_cluster_dns_are_reported(void **state)
+{
+    static const char slices[] = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices";
+    static const char user[] = "system:serviceaccount:kube-system:endpointslice-controller";
+    static const char dns[] = "{'metadata':{'name':'kube-dns-nodes-0'},'addressType':'IPv4'}";
+    struct fixture *f = *state;
+    deny_all(f);
+    expect(send_as(f, user, "POST", slices, "{'metadata':{'name':'a'},'addressType':'IPv4'}"), 422);
+    expect_recovery(f);
+    expect(send_as(f, user, "POST", slices, dns), 422);
+    expect_reported(f, "\"warnings\":[\"cluster DNS needs a write that was rejected");
+    change(f, "PATCH", BINDING, "{'spec':{'validationActions':['Audit']}}");
+    expect(send_as(f, user, "POST", slices, dns), 201);
+    expect_recovery(f);
+}
+
 static void add_policy(struct fixture *f, bool mutating, int number, const char *spec)
 {
     const char *path = mutating ? ADMISSION "mutatingadmission" : ADMISSION "validatingadmission";
@@ -295,6 +311,7 @@ int main(void)
         TEST(a_mutation_that_undoes_the_write_is_reported),
         TEST(a_rejected_heartbeat_is_a_problem),
         TEST(warnings_end_with_their_policy),
+        TEST(rejected_endpoints_of_cluster_dns_are_reported),
         TEST(costly_policies_pause_and_all_apply),
         TEST(configuration_that_is_too_large_to_load_is_reported),
     };
