@@ -6,9 +6,6 @@
 #include "client/node_certificates.h"
 #include "codec/time.h"
 
-#define KEY     "/machine.keelson.dev/clientcertificates/"
-#define KEY_END "/machine.keelson.dev/clientcertificates0"
-
 enum { NAME_DIGITS = 20, PRUNE_SAMPLE = 64 };
 
 static void set_time(struct arena *a, struct json *object, const char *key, int64_t us)
@@ -54,9 +51,9 @@ struct str client_certificate_encode(struct arena *a, const struct json *object)
 
 struct store_op client_certificate_put(struct arena *a, const struct json *object)
 {
-    return (struct store_op){
-        .key = str_of(arena_printf(a, KEY "%s", json_path_cstr(object, "metadata.name"))),
-        .value = client_certificate_encode(a, object)};
+    return (struct store_op){.key = str_of(arena_printf(a, CLIENT_CERTIFICATES_KEY "%s",
+                                                        json_path_cstr(object, "metadata.name"))),
+                             .value = client_certificate_encode(a, object)};
 }
 
 struct pruning {
@@ -85,8 +82,8 @@ int client_certificate_record(struct write *w, const struct client_certificate *
     if (w->a->failed || store_snapshot_take(w->api->store, &snap) < 0)
         return fail_memory(w->r);
     /* Names are hashes, so the records that follow the new one are a random sample. */
-    store_snapshot_range(snap, put.key, STR(KEY_END), prune, &pruning);
-    store_snapshot_range(snap, STR(KEY), put.key, prune, &pruning);
+    store_snapshot_range(snap, put.key, STR(CLIENT_CERTIFICATES_KEY_END), prune, &pruning);
+    store_snapshot_range(snap, STR(CLIENT_CERTIFICATES_KEY), put.key, prune, &pruning);
     const bool known = store_snapshot_get(snap, put.key);
     store_snapshot_release(snap);
     if (!known)

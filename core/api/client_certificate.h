@@ -7,6 +7,9 @@
 
 #include "api/write.h"
 
+#define CLIENT_CERTIFICATES_KEY     "/machine.keelson.dev/clientcertificates/"
+#define CLIENT_CERTIFICATES_KEY_END "/machine.keelson.dev/clientcertificates0"
+
 struct client_certificate {
     struct cert_outline outline;
     const char *user, *requested_by;

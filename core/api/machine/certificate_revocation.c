@@ -1,5 +1,6 @@
 /* CertificateRevocations: defaults and validation. api/auth/revocations.h enforces them. */
 #include "api/auth/revocations.h"
+#include "api/client_certificate.h"
 #include "api/machine/machine.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -73,6 +74,68 @@ static void validate_update(struct write *w)
                               json_get(spec, fixed[i]), json_get(old, fixed[i]));
 }
 
+/* Adds a revocation of the record's key, which is deleted with the one that is being created. */
+static void revoke_key(struct write *w, const struct json *record)
+{
+    struct arena *a = w->a;
+    char uid[37];
+    struct json *object = json_new(a, JSON_OBJECT), *meta = json_object_at(a, object, "metadata");
+    struct json *spec = json_object_at(a, object, "spec"), *owner = json_new(a, JSON_OBJECT);
+    crypto_uuid(uid);
+    json_set_cstr(a, meta, "name", uid);
+    json_set_cstr(a, meta, "uid", uid);
+    json_set_cstr(a, meta, "creationTimestamp", w->now);
+    json_set_cstr(a, owner, "apiVersion", MACHINE_GROUP "/v1alpha1");
+    json_set_cstr(a, owner, "kind", "CertificateRevocation");
+    json_set_str(a, owner, "name", json_path_str(w->object, "metadata.name"));
+    json_set_str(a, owner, "uid", json_path_str(w->object, "metadata.uid"));
+    json_append(a, json_array_at(a, meta, "ownerReferences"), owner);
+    json_set_str(a, spec, "publicKeySHA256", json_path_str(record, "spec.publicKeySHA256"));
+    json_set_cstr(a, spec, "reason", "dated after the revocation of its user; a clock was wrong");
+    json_set_str(a, spec, "user", json_path_str(record, "spec.user"));
+    write_put(w, str_of(arena_printf(a, REVOCATIONS_KEY "%s", uid)),
+              client_certificate_encode(a, object));
+}
+
+struct later_certificates {
+    struct write *w;
+    struct str user;
+    int64_t since_ms;
+    uint64_t count;
+};
+
+static bool revoke_if_later(void *ctx, struct store_value *v)
+{
+    struct later_certificates *later = ctx;
+    CLEANUP_ARENA struct arena a;
+    struct json *record;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (json_parse(&a, store_value_bytes(v), NULL, &record, NULL) < 0) {
+        later->w->a->failed = true;
+        return false;
+    }
+    if (str_eq(json_path_str(record, "spec.user"), later->user) &&
+        time_text_ms(json_path_str(record, "spec.issueTime"), 0) >= later->since_ms) {
+        revoke_key(later->w, record);
+        later->count++;
+    }
+    return true;
+}
+
+/* The default of issuedBefore stands for all of the user's certificates. It misses some if this
+ * node's clock is behind, or their issuer's was ahead. Returns the number of added revocations. */
+static uint64_t revoke_later_certificates(struct write *w, struct store_snapshot *snap)
+{
+    struct later_certificates later = {
+        .w = w,
+        .user = json_path_str(w->object, "spec.user"),
+        .since_ms = time_text_ms(json_path_str(w->object, "spec.issuedBefore"), 0)};
+    if (later.since_ms / 1000 == latest_us(w) / 1000000)
+        store_snapshot_range(snap, STR(CLIENT_CERTIFICATES_KEY), STR(CLIENT_CERTIFICATES_KEY_END),
+                             revoke_if_later, &later);
+    return later.count;
+}
+
 static int commit(struct write *w)
 {
     struct store_snapshot *snap;
@@ -81,8 +144,11 @@ static int commit(struct write *w)
     if (store_snapshot_take(w->api->store, &snap) < 0)
         return fail_memory(w->r);
     const uint64_t count =
-        store_snapshot_count(snap, STR(REVOCATIONS_KEY), STR(REVOCATIONS_KEY_END));
+        store_snapshot_count(snap, STR(REVOCATIONS_KEY), STR(REVOCATIONS_KEY_END)) +
+        revoke_later_certificates(w, snap);
     store_snapshot_release(snap);
+    if (w->a->failed)
+        return fail_memory(w->r);
     if (count < REVOCATIONS_MAX)
         return 0;
     const char *why =

@@ -189,12 +189,22 @@ void credentials_rotate_keys(void)
                                      .text = json_path_cstr(key, "kid")});
 }
 
+static void revoke_certificates(const char *user, const char *kubeconfig_path)
+{
+    UNTIL(owner_apply(sim_text(MACHINE_API "/certificaterevocations/%s", user),
+                      sim_text("apiVersion: " MACHINE_VERSION "\nkind: CertificateRevocation\n"
+                               "metadata: {name: %s}\nspec: {user: %s}",
+                               user, user)));
+    add_revoked((struct revoked){"user", .kubeconfig = world_read(WORKSTATION, kubeconfig_path).p});
+}
+
 void credentials_revoke_user(void)
 {
-    UNTIL(owner_apply(MACHINE_API "/certificaterevocations/bob",
-                      "apiVersion: " MACHINE_VERSION "\nkind: CertificateRevocation\n"
-                      "metadata: {name: bob}\nspec: {user: bob}"));
-    add_revoked((struct revoked){"user", .kubeconfig = world_read(WORKSTATION, USER_KUBECONFIG).p});
+    const char *guest = owner_new_name("guest"), *path;
+    UNTIL(owner_run(sim_text("access issue %s --out %s", guest, path = owner_new_name("/tmp/k"))));
+    owner_pause(10000);
+    revoke_certificates(guest, path);
+    revoke_certificates("bob", USER_KUBECONFIG);
     UNTIL(owner_delete("/api/v1/namespaces/kube-system/secrets/bootstrap-token-" BOOTSTRAP_ID));
     add_revoked((struct revoked){"bootstrap token", .token = BOOTSTRAP_TOKEN});
     EACH_MEMBER (m)
