@@ -98,13 +98,14 @@ static int64_t renew_after_ms(int64_t life_ms)
     return ms > LONGEST_MS ? LONGEST_MS : ms < 1000 ? 1000 : ms;
 }
 
-static void renew_in(struct token *t, int64_t renew_ms)
+/* issuer_now_ms is the time by the clock of the API server that signed the token. While that clock
+ * and this node's disagree, one is wrong and the token may be useless, so each check replaces it. */
+static void renew_in(struct token *t, int64_t issuer_now_ms, int64_t renew_ms)
 {
     struct loop *loop = t->volume->pod->node->loop;
-    int64_t now_ms = loop_realtime_ns(loop) / 1000000;
     t->due_ms = loop_now_ms(loop) + renew_ms;
-    t->wall_from_ms = now_ms - CHECK_MS;
-    t->wall_due_ms = now_ms + renew_ms;
+    t->wall_from_ms = issuer_now_ms - CHECK_MS;
+    t->wall_due_ms = issuer_now_ms + renew_ms;
     loop_timer_set(loop, &t->timer, renew_ms < CHECK_MS ? renew_ms : CHECK_MS);
 }
 
@@ -132,12 +133,14 @@ static void answered(void *ctx, const struct client_reply *r)
     const char *key = copy_key(t, &a);
     if (key && t->text)
         offline_put(n->o.offline, t->volume->pod->uid, key, str_of(t->text));
-    int64_t now_ms = loop_realtime_ns(n->loop) / 1000000;
-    int64_t until_ms = time_text_ms(json_path_str(tree, "status.expirationTimestamp"), now_ms + t->seconds * 1000);
-    int64_t life_ms = until_ms - now_ms;
-    if (life_ms <= 0 || life_ms > t->seconds * 1000) /* the clocks of the node and the API differ */
+    struct jwt jwt;
+    int64_t issued_ms = loop_realtime_ns(n->loop) / 1000000;
+    if (jwt_parse(&a, json_path_str(tree, "status.token"), &jwt, NULL) == 0)
+        issued_ms = json_path_i64(jwt.payload, "iat", issued_ms / 1000) * 1000;
+    int64_t life_ms = time_text_ms(json_path_str(tree, "status.expirationTimestamp"), 0) - issued_ms;
+    if (life_ms <= 0 || life_ms > t->seconds * 1000)
         life_ms = t->seconds * 1000;
-    renew_in(t, renew_after_ms(life_ms));
+    renew_in(t, issued_ms, renew_after_ms(life_ms));
     t->retry_ms = RETRY_FIRST_MS;
     node_text_set(&t->failure, NULL);
     volumes_changed(t->volume->pod);
@@ -282,7 +285,7 @@ static bool adopt(struct token *t, int fd)
     if (left_ms <= 0 || !key || !(t->text = mem_strdup(text)))
         return false;
     offline_put(p->node->o.offline, p->uid, key, str_of(text));
-    renew_in(t, left_ms);
+    renew_in(t, now_s * 1000, left_ms);
     review(t, &a);
     return true;
 }
