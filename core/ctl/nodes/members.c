@@ -38,6 +38,7 @@ struct entry {
     struct json *tree;
     uint64_t id;
     const char *address;
+    bool lacks_keys; /* as stored; `tree` may have keys whose write then fails */
 };
 
 static const struct ctl_replicas *replicas_of(const struct members *m)
@@ -67,7 +68,8 @@ static bool gather(void *ctx, struct object *o)
     struct json *tree = object_json(o, e->a);
     if (tree)
         e->at[e->count++] = (struct entry){o, tree, id_of(json_path_str(tree, "spec.id")),
-                                           json_path_cstr(tree, "spec.address")};
+                                           json_path_cstr(tree, "spec.address"),
+                                           json_path_str(tree, "spec.key").n && !json_path_str(tree, "status.keys").n};
     return true;
 }
 
@@ -145,8 +147,7 @@ static void add_one(struct members *m, const struct entries *e, const struct raf
         return; /* nobody could answer this one */
     for (size_t i = 0; i < e->count; i++) {
         const struct entry *x = &e->at[i];
-        bool keyed = !json_path_str(x->tree, "spec.key").n || json_path_str(x->tree, "status.keys").n;
-        if (x->object->deleting || !x->id || raft_members_find(now, x->id) || !keyed)
+        if (x->object->deleting || !x->id || raft_members_find(now, x->id) || x->lacks_keys)
             continue;
         if (now->count == RAFT_NODES_MAX) {
             log_warn("members: the limit of %d is reached: %016llx cannot join yet", RAFT_NODES_MAX, (unsigned long long)x->id);
