@@ -129,6 +129,7 @@ static void learn(struct node_role *r)
     if (sysinfo(&info) == 0)
         f->memory_bytes = (int64_t)info.totalram * info.mem_unit;
     f->data_fd = dup(r->env->sockets[ROLE_SOCKET_DIR]);
+    disk_id_load(f->data_fd, r->disk_id);
     if (fstatvfs(f->data_fd, &fs) == 0)
         f->storage_bytes = (int64_t)fs.f_blocks * (int64_t)fs.f_frsize;
 }
@@ -278,8 +279,6 @@ static void reached(void *ctx, enum node_mark mark)
     cluster_review_report(&r->review, warn, r);
     if (certificate_report_start(&r->certificates, r->env, r->api, r->client, node_self(r->node)) < 0)
         give_up(r, "reporting the node's certificates", -E_NOMEM, NULL);
-    if (!r->disk_id[0])
-        disk_id_load(r->facts.data_fd, r->disk_id);
     api_client_keep_reverse_tunnel(r->api, true);
     if (!r->agent)
         loop_timer_set(r->env->loop, &r->agent_start, 0);

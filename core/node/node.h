@@ -38,7 +38,7 @@ struct node_options {
     struct client *client;   /* of the API; outlives the node */
     struct offline *offline; /* client/offline.h; outlives the node; or NULL */
     const char *ignored_settings; /* keys that were taken out of it, and why; likewise */
-    const char *disk_id;     /* join/disk_id.h; outlives the node, and may be "" at first; or NULL */
+    const char *disk_id;     /* join/disk_id.h; outlives the node; or NULL or "" */
     struct runtime *runtime; /* outlives the node */
     struct machine_operations operations; /* for the kubelet's port */
     struct pool_notes *pool_notes; /* outlives the node; or NULL */

@@ -214,8 +214,10 @@ static void report(struct registration *r)
 
 static void registered(struct registration *r)
 {
-    if (!r->created)
+    if (!r->created) {
         log_info("node %s is registered", r->node->o.node_name);
+        loop_timer_set(r->node->loop, &r->lease_timer, 0);
+    }
     r->created = true;
     report(r);
 }
@@ -399,12 +401,8 @@ static void on_lease_timer(void *ctx)
 {
     struct registration *r = ctx;
     struct arena a CLEANUP_ARENA = {0};
-    if (r->lease_busy)
+    if (r->lease_busy || !r->created)
         return;
-    if (!r->created) {
-        loop_timer_set(r->node->loop, &r->lease_timer, RETRY_FIRST_MS);
-        return;
-    }
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *body = new_lease(r, &a); /* with the owner: join/name_claim.h creates it without */
     r->lease_busy = true;
@@ -425,7 +423,6 @@ int registration_new(struct node *n, struct registration **ret_registration)
     loop_timer_init(&r->status_timer, on_status_timer, r);
     loop_timer_init(&r->lease_timer, on_lease_timer, r);
     loop_timer_set(n->loop, &r->status_timer, 0);
-    loop_timer_set(n->loop, &r->lease_timer, 0);
     *ret_registration = r;
     return 0;
 }
