@@ -1,6 +1,8 @@
 /* See owner.h. */
 #include "tests/sim/cluster/owner.h"
 
+#include <stdio.h>
+
 #include "base/assert.h"
 #include "codec/json_format.h"
 #include "tests/sim/cluster/machines.h"
@@ -10,13 +12,31 @@ enum { WAIT_S = 720, MAX_POLL_S = 10, AVOID_S = 15, COMMAND_S = 120, MAX_WORDS =
 static struct world_api *clients[MACHINES];
 static int64_t avoided_until_ns[MACHINES];
 
+/* For the reader of a trace. */
+static void print_objects(void)
+{
+    static const char *const paths[] = {"/api/v1/nodes",
+                                        "/api/v1/pods",
+                                        "/api/v1/persistentvolumes",
+                                        "/api/v1/persistentvolumeclaims",
+                                        "/api/v1/events",
+                                        "/apis/coordination.k8s.io/v1/leases",
+                                        MACHINE_API "/members",
+                                        MACHINE_API "/nodemachines"};
+    for (size_t i = 0; i < COUNT(paths); i++)
+        printf("%s " STR_FMT "\n", paths[i], STR_ARG(owner_request("GET", paths[i], NULL).text));
+}
+
 bool owner_waits(int64_t since_ns, const char *where, const char *reason)
 {
     const int64_t waited_ns = sim.now_ns - since_ns;
     if (!reason)
         return false;
-    if (waited_ns > WAIT_S * SECOND)
+    if (waited_ns > WAIT_S * SECOND) {
+        if (sim.trace)
+            print_objects();
         sim_fail("%s does not finish: %s", where, reason);
+    }
     sim_trace("%s waits: %s", where, reason);
     task_sleep(waited_ns / 4 < MAX_POLL_S * SECOND ? 200 * MS + waited_ns / 4
                                                    : MAX_POLL_S * SECOND);
