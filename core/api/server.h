@@ -126,6 +126,7 @@ struct api {
     struct map rejected_writes; /* admission/system_writes.c */
     struct flow_dangling *flow_dangling;
     bool ready;                    /* what clients take for granted is there */
+    bool was_probed_as_follower;   /* about/health.c */
     struct loop_timer watch_timer; /* bookmarks, timeouts, expiry of snapshots */
 };
 

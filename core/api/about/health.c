@@ -48,10 +48,16 @@ static bool store_has_room(const struct api *api)
     return !store_disk_full(api->store);
 }
 
-/* Of a replica that follows, the leader saw to it. */
+static bool follows(const struct api *api)
+{
+    return store_leader(api->store) && !store_leading(api->store);
+}
+
+/* For a follower, the leader has created the default objects. Like upstream's start hooks, this
+ * does not fail again: a follower that is elected serves while its controllers wait to start. */
 static bool bootstrapped(const struct api *api)
 {
-    return api->ready || (store_leader(api->store) && !store_leading(api->store));
+    return api->ready || api->was_probed_as_follower || follows(api);
 }
 
 static const struct check checks[] = {
@@ -167,6 +173,7 @@ void health_handle(struct api_request *r)
     struct str path = str_make(r->url.path.p + 1, r->url.path.n - 1), what;
     struct buf out CLEANUP_BUF;
     buf_init(&out, 16384);
+    r->api->was_probed_as_follower |= follows(r->api);
     if (!cstr_eq(r->url.verb, "get")) {
         fail_method(r);
         return;
