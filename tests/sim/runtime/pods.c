@@ -168,7 +168,8 @@ static void read_spec(struct fake_container *c, struct str text)
     const bool is_probe = str_is(json_str(json_first(args)), "/" PROBE_PROGRAM);
     c->program = (struct fake_program){.ready_ms = argument(args, "ready", 0),
                                        .exit_ms = argument(args, "exit", is_probe ? PROBE_MS : 0),
-                                       .stop_ms = argument(args, "stop", DEFAULT_STOP_MS)};
+                                       .stop_ms = argument(args, "stop", DEFAULT_STOP_MS),
+                                       .failure = is_probe ? table()->probe_failure : NULL};
     for (const struct json *m = json_first(json_get(spec, "mounts")); m; m = m->next) {
         struct str rest = json_path_str(m, "source"), kind;
         if (str_split(&rest, ':', &kind) && str_is(kind, "existing"))
@@ -267,8 +268,9 @@ static void session_close(void *self, uint64_t session)
 static void termination_open(void *self, const char *id, runtime_streams_fn *done, void *ctx)
 {
     const struct fake_container *c = find(id);
+    const char *message = !c ? NULL : c->exit.code == 0 ? c->pod->uid : c->program.failure;
     (void)self;
-    fake_respond_fd(done, ctx, fake_file(str_of(c && c->exit.code == 0 ? c->pod->uid : "")));
+    fake_respond_fd(done, ctx, fake_file(str_of(message ?: "")));
 }
 
 void fake_pods_init(struct fake_runtime *r)

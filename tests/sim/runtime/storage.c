@@ -109,8 +109,11 @@ static void disk_space(void *self, const struct disk_space_request *request,
 
 static void usage(void *self, const char *of, runtime_usage_fn *done, void *ctx)
 {
-    (void)self, (void)of;
-    done(ctx, &success, &(struct runtime_usage){0});
+    char uid[TABLE_TEXT];
+    (void)self;
+    const bool fits = str_copy(uid, sizeof uid, str_make(of, strcspn(of, ":")));
+    const struct fake_pod *p = fits && uid[0] ? fake_pod_find(uid) : NULL;
+    done(ctx, &success, p ? &p->usage : &(struct runtime_usage){0});
 }
 
 static void counters(void *self, bool disks, runtime_streams_fn *done, void *ctx)

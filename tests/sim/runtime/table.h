@@ -19,14 +19,16 @@ struct fake_pod {
     char volume[TABLE_TEXT]; /* the directory of its local volume, or "" */
     struct net_addr addrs[RUNTIME_MAX_ADDRS];
     size_t addr_count;
+    struct runtime_usage usage; /* as a scenario has set it */
     bool alive;
 };
 
 /* What a container does. Its arguments set these, as in ["ready=5000", "stop=2000"]. */
 struct fake_program {
-    int64_t ready_ms; /* an exec probe fails for so long after its start */
-    int64_t exit_ms;  /* it succeeds after so long; 0: it keeps running */
-    int64_t stop_ms;  /* it exits so long after SIGTERM */
+    int64_t ready_ms;    /* an exec probe fails for so long after its start */
+    int64_t exit_ms;     /* it succeeds after so long; 0: it keeps running */
+    int64_t stop_ms;     /* it exits so long after SIGTERM */
+    const char *failure; /* it fails with this message instead of succeeding; or NULL */
 };
 
 struct fake_container {
@@ -42,7 +44,8 @@ struct fake_container {
 };
 
 struct pod_table {
-    int64_t now_ns; /* of the last call */
+    int64_t now_ns;            /* of the last call */
+    const char *probe_failure; /* the message with which probe pods fail, or NULL */
     struct fake_pod pods[TABLE_PODS];
     struct fake_container containers[TABLE_CONTAINERS];
 };

@@ -116,3 +116,9 @@ void world_signal(int pid, int signal)
     if (world_running(pid))
         signal_send(process_by_id(pid), signal);
 }
+
+void world_hold(int pid)
+{
+    process_by_id(pid)->held = true;
+    world_signal(pid, SIGSTOP);
+}

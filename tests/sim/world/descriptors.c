@@ -121,7 +121,8 @@ static long sys_fcntl(const union argument *a)
 /* There are no terminals, devices or file attributes. */
 static long sys_ioctl(const union argument *a)
 {
-    return descriptor_get(a[0].i, NULL) ? -ENOTTY : -EBADF;
+    const struct file *f = descriptor_get(a[0].i, NULL);
+    return !f ? -EBADF : f->ops->ioctl ? f->ops->ioctl(a[1].i, a[2].p) : -ENOTTY;
 }
 
 /* ---- reading and writing ---- */

@@ -7,7 +7,7 @@
 
 #include "kernel.h"
 
-enum { WRITE_BACK_S = 30, INODES = 1 << 22 };
+enum { WRITE_BACK_S = 30 };
 
 struct open_inode {
     struct file file;
@@ -114,8 +114,8 @@ void sim_fs_describe(const struct sim_fs *fs, struct statfs *ret_status)
                                   .f_blocks = DISK_BYTES / PAGE_BYTES,
                                   .f_bfree = free_blocks,
                                   .f_bavail = free_blocks,
-                                  .f_files = INODES,
-                                  .f_ffree = INODES,
+                                  .f_files = WORLD_INODES,
+                                  .f_ffree = WORLD_INODES - caller()->machine->used_inodes,
                                   .f_namelen = NAME_MAX};
 }
 

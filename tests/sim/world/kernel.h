@@ -37,13 +37,16 @@ struct system_call { /* a table ends with a NULL `run` */
     long (*run)(const union argument *a);
 };
 
+enum { ETH0 = 2, ETH0_MTU = 1500 };
+
 struct machine {
     int number;
     char host_name[NAME_BYTES];
     bool on, stalled;
     int64_t booted_ns, clock_error_ns, sync_ns, written_back_ns;
     int64_t cut_since_ns[WORLD_MACHINES]; /* to each other machine; NEVER: not cut */
-    uint64_t capacity_bytes;
+    uint64_t capacity_bytes, used_inodes;
+    int64_t added_address_until_ns;
     unsigned failing_sync; /* see world_fail_sync */
     struct sim_fs disk, memory;
 };
@@ -55,6 +58,7 @@ struct process {
     struct space *space; /* NULL: it has ended */
     char name[NAME_BYTES];
     int pid, wait_status, parent_death_signal;
+    bool held;            /* see world_hold */
     bool stopped, forked; /* forked: it borrows its parent's space */
     uid_t uid;
     mode_t umask;
@@ -94,6 +98,7 @@ struct file_ops { /* any may be NULL */
     long (*write)(struct file *f, struct transfer *t);
     unsigned (*events)(struct file *f); /* POLLIN and so on */
     void (*close)(struct file *f);
+    long (*ioctl)(int request, void *argument);
     bool is_socket;
 };
 
@@ -193,9 +198,10 @@ void file_notify(struct file *f, int64_t at_ns);
 void epoll_forget(struct process *p, int fd);
 int64_t deadline_after(const struct timespec *timeout); /* NULL: NEVER */
 
-/* sockets.c, netlink.c */
+/* sockets.c, netlink.c, packets.c */
 void sockets_init(void);
-struct file *netlink_new(int flags);
+struct file *netlink_new(int protocol, int flags); /* NULL: there is no such protocol */
+struct file *packet_socket_new(int flags);
 
 /* datagrams.c */
 struct udp_port { /* all zero until it is bound */

@@ -28,6 +28,7 @@ void machine_boot(struct machine *m)
          sim_text("00000000-0000-4000-8000-%s\n", random_hex(12))},
     };
     m->booted_ns = sim.now_ns - BOOT_S * SECOND;
+    m->added_address_until_ns = 0;
     for (size_t i = 0; i < sizeof mounts / sizeof *mounts; i++)
         inode_link(m->disk.root, str_of(mounts[i]), inode_new(&m->memory, S_IFDIR | 0755));
     inode_link(inode_find(m->disk.root, STR("dev")), STR("null"),
@@ -51,7 +52,10 @@ struct inode *proc_file(const char *path)
     for (int slot = 0; (t = thread_next(p, &slot));)
         if (t->call == SYS_fsync || t->call == SYS_fdatasync)
             state = 'D';
-    const char *text = sim_text("%d (keelson) %c\n", p->pid, p->stopped ? 'T' : state);
+    const char *text = sim_text("%d (keelson) %c\n", p->pid,
+                                !p->stopped ? state
+                                : p->held   ? 't'
+                                            : 'T');
     struct inode *inode = inode_new(&caller()->machine->memory, S_IFREG | 0444);
     inode_write(inode, 0, text, strlen(text));
     return inode;

@@ -1,13 +1,15 @@
-/* Read-only rtnetlink: a machine has eth0, its address, and a default route. */
+/* Netlink. A machine has eth0, its address, a default route, and at most one added address with a
+ * lifetime. nftables accepts every batch, filters nothing, and lists nothing. */
 #include "kernel-glue/netlink/netlink.h"
 
+#include <linux/netfilter/nfnetlink.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <net/if_arp.h>
 
 #include "kernel.h"
 
-enum { ETH0 = 2, LOWER_UP = 0x10000, MTU = 1500, PREFIX_BITS = 24, RESPONSE_BYTES = 65536 };
+enum { LOWER_UP = 0x10000, PREFIX_BITS = 24, RESPONSE_BYTES = 65536 };
 
 struct netlink {
     struct file file;
@@ -22,7 +24,7 @@ static void put_link(struct buf *out, uint32_t sequence)
     const size_t at = netlink_begin(out, RTM_NEWLINK, 0, sequence, &link, sizeof link);
     netlink_put_cstr(out, IFLA_IFNAME, "eth0");
     netlink_put(out, IFLA_ADDRESS, mac, sizeof mac);
-    netlink_put_u32(out, IFLA_MTU, MTU);
+    netlink_put_u32(out, IFLA_MTU, ETH0_MTU);
     netlink_end(out, at);
 }
 
@@ -47,6 +49,30 @@ static void put_route(struct buf *out, uint32_t sequence, struct str destination
     netlink_end(out, at);
 }
 
+static int add_address(struct str payload)
+{
+    const struct str lifetimes =
+        netlink_attribute(payload, sizeof(struct ifaddrmsg), IFA_CACHEINFO);
+    struct ifa_cacheinfo info;
+    if (lifetimes.n != sizeof info)
+        unsupported("an address without a lifetime, of the size", (long)lifetimes.n);
+    memcpy(&info, lifetimes.p, sizeof info);
+    caller()->machine->added_address_until_ns = sim.now_ns + info.ifa_valid * SECOND;
+    return 0;
+}
+
+bool world_has_added_address(int machine)
+{
+    return world_powered(machine) && sim.now_ns < kernel.machines[machine].added_address_until_ns;
+}
+
+static int remove_address(struct machine *m)
+{
+    const bool had_it = world_has_added_address(m->number);
+    m->added_address_until_ns = 0;
+    return had_it ? 0 : -EADDRNOTAVAIL;
+}
+
 static int respond(struct buf *out, const struct nlmsghdr *request)
 {
     const struct net_addr own = world_address(caller()->machine->number, 0);
@@ -62,6 +88,10 @@ static int respond(struct buf *out, const struct nlmsghdr *request)
     case RTM_GETADDR:
         put_address(out, request->nlmsg_seq, own.ip);
         return 0;
+    case RTM_NEWADDR:
+        return add_address(payload);
+    case RTM_DELADDR:
+        return remove_address(caller()->machine);
     case RTM_GETROUTE:
         put_route(out, request->nlmsg_seq,
                   netlink_attribute(payload, sizeof(struct rtmsg), RTA_DST));
@@ -76,8 +106,24 @@ static long netlink_write(struct file *f, struct transfer *t)
     struct buf *out = &((struct netlink *)f)->out;
     const struct nlmsghdr *request = t->p;
     const struct nlmsgerr end = {respond(out, request), *request};
-    const uint16_t type = request->nlmsg_flags & NLM_F_DUMP ? NLMSG_DONE : NLMSG_ERROR;
+    const uint16_t type =
+        (request->nlmsg_flags & NLM_F_DUMP) == NLM_F_DUMP ? NLMSG_DONE : NLMSG_ERROR;
     netlink_end(out, netlink_begin(out, type, 0, request->nlmsg_seq, &end, sizeof end));
+    return (long)t->n;
+}
+
+static long netfilter_write(struct file *f, struct transfer *t)
+{
+    struct buf *out = &((struct netlink *)f)->out;
+    const bool is_batch = ((const struct nlmsghdr *)t->p)->nlmsg_type == NFNL_MSG_BATCH_BEGIN;
+    struct str rest = str_make(t->p, t->n), payload;
+    for (uint16_t type; netlink_next(&rest, &type, &payload);) {
+        struct nlmsgerr ack = {is_batch ? 0 : -ENOENT, {0}};
+        memcpy(&ack.msg, payload.p - sizeof ack.msg, sizeof ack.msg);
+        if (ack.error || (ack.msg.nlmsg_flags & NLM_F_ACK))
+            netlink_end(out,
+                        netlink_begin(out, NLMSG_ERROR, 0, ack.msg.nlmsg_seq, &ack, sizeof ack));
+    }
     return (long)t->n;
 }
 
@@ -100,11 +146,16 @@ static void netlink_close(struct file *f)
     buf_done(&((struct netlink *)f)->out);
 }
 
-struct file *netlink_new(int flags)
+struct file *netlink_new(int protocol, int flags)
 {
-    static const struct file_ops ops = {netlink_read, netlink_write, netlink_events, netlink_close,
-                                        .is_socket = true};
-    struct netlink *n = file_new(&ops, sizeof *n, O_RDWR | flags);
+    static const struct file_ops route = {netlink_read, netlink_write, netlink_events,
+                                          netlink_close, .is_socket = true};
+    static const struct file_ops netfilter = {netlink_read, netfilter_write, netlink_events,
+                                              netlink_close, .is_socket = true};
+    if (protocol != NETLINK_ROUTE && protocol != NETLINK_NETFILTER)
+        return NULL;
+    struct netlink *n =
+        file_new(protocol == NETLINK_ROUTE ? &route : &netfilter, sizeof *n, O_RDWR | flags);
     buf_init(&n->out, RESPONSE_BYTES);
     return &n->file;
 }

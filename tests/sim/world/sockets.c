@@ -199,8 +199,11 @@ static struct socket *socket_new(int flags)
 
 static long sys_socket(const union argument *a)
 {
-    if (a[0].i == AF_NETLINK && a[2].i == 0)
-        return descriptor_add(caller(), netlink_new(a[1].i & O_NONBLOCK), a[1].i);
+    struct file *other = a[0].i == AF_NETLINK  ? netlink_new(a[2].i, a[1].i & O_NONBLOCK)
+                         : a[0].i == AF_PACKET ? packet_socket_new(a[1].i & O_NONBLOCK)
+                                               : NULL;
+    if (other)
+        return descriptor_add(caller(), other, a[1].i);
     if (a[0].i != AF_INET)
         return -EAFNOSUPPORT;
     struct socket *s = socket_new(a[1].i);
@@ -224,7 +227,7 @@ static unsigned ephemeral_port(void)
 static long sys_bind(const union argument *a)
 {
     const struct sockaddr_in *at = a[1].p;
-    if (at->sin_family == AF_NETLINK)
+    if (at->sin_family == AF_NETLINK || at->sin_family == AF_PACKET)
         return 0;
     struct socket *s = socket_of(a[0].i), *l;
     LIST_EACH (l, &listeners, link)

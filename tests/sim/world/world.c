@@ -172,6 +172,11 @@ void world_disk_full(int machine, bool full)
     m->capacity_bytes = full ? sim_fs_used_bytes(&m->disk) : DISK_BYTES;
 }
 
+void world_use_inodes(int machine, uint64_t count)
+{
+    kernel.machines[machine].used_inodes = count;
+}
+
 void world_disk_delay(int machine, int64_t sync_ns)
 {
     kernel.machines[machine].sync_ns = sync_ns;

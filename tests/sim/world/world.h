@@ -16,7 +16,7 @@
 /* A machine is a number. Machine i has the address 10.0.0.(i+1) on eth0 and the host name
  * node(i+1). It starts with its power on, no process, and empty /tmp, /var/lib and /etc. The
  * requests of api.h come from WORKSTATION. */
-enum { WORLD_MACHINES = 7, WORKSTATION = WORLD_MACHINES - 1 };
+enum { WORLD_MACHINES = 7, WORKSTATION = WORLD_MACHINES - 1, WORLD_INODES = 1 << 22 };
 
 #define ARGV(...) ((const char *const[]){__VA_ARGS__, NULL})
 
@@ -53,6 +53,8 @@ bool world_running(int pid);
 /* The oldest process whose argv[0] is `name`, such as "keelson: control"; NULL: any. 0: none. */
 int world_find(int machine, const char *name);
 void world_signal(int pid, int signal); /* also SIGKILL, SIGSTOP and SIGCONT; ignores a dead one */
+/* Stops it until SIGCONT as a debugger does, so that its supervisor does not kill it. */
+void world_hold(int pid);
 
 struct command_result {
     int status; /* STATUS_KILLED also after the time limit, or without power */
@@ -81,6 +83,10 @@ typedef void world_multicast_fn(struct net_addr from, struct str bytes);
 void world_enable_udp(world_multicast_fn *observer);
 void world_send_datagram(struct net_addr from, struct net_addr to, struct str bytes);
 
+/* Whether eth0 has an address that a process has added, such as a virtual IP. It gets no traffic.
+ */
+bool world_has_added_address(int machine);
+
 /* ---- faults ---- */
 
 /* Off: processes vanish, peers are not told, and what was not synced is kept, lost or torn. */
@@ -89,8 +95,9 @@ bool world_powered(int machine);
 void world_stall(int machine, bool stalled);  /* none of its processes runs */
 void world_stall_loop(int pid, bool stalled); /* only the main thread; ignores a dead one */
 void world_lossy(bool lossy); /* TCP retransmits often, and half of all datagrams are lost */
-void world_cut(int from, int to, bool cut);   /* one direction */
-void world_disk_full(int machine, bool full); /* another program takes all that is free now */
+void world_cut(int from, int to, bool cut);         /* one direction */
+void world_disk_full(int machine, bool full);       /* another program takes all that is free now */
+void world_use_inodes(int machine, uint64_t count); /* in all; files use none */
 void world_disk_delay(int machine, int64_t sync_ns);   /* added to each sync */
 void world_fail_sync(int machine, unsigned nth);       /* of a file, from now, with EIO; 0: none */
 void world_clock_error(int machine, int64_t error_ns); /* of its date; survives a power cut */

@@ -58,6 +58,7 @@ static void start(int machine, struct fake_container *c)
     c->state = RUNTIME_RUNNING;
     c->exit.started_ns = world_realtime_ns(machine);
     c->ready_ns = sim.now_ns + c->program.ready_ms * MS;
+    c->exit.code = c->program.failure != NULL;
     c->exit_ns = c->program.exit_ms ? sim.now_ns + c->program.exit_ms * MS : NEVER;
 }
 
@@ -100,6 +101,11 @@ long containers_call(int machine, int operation, void *argument)
 void containers_crash(struct fake_container *c)
 {
     exit_after(c, 0, 1);
+}
+
+void containers_fail_probes(int machine, const char *message)
+{
+    tables[machine].probe_failure = message;
 }
 
 void containers_power_off(int machine)
