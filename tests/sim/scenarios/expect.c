@@ -44,6 +44,13 @@ const char *unless(bool holds, const char *format, ...)
     return sim_text("%s", text);
 }
 
+const char *has_taken(int64_t since_ns, int min_s, int max_s)
+{
+    const double seconds = (double)(sim.now_ns - since_ns) / SECOND;
+    return unless(seconds >= min_s && seconds <= max_s, "it has taken %.1f s instead of %d to %d",
+                  seconds, min_s, max_s);
+}
+
 const char *equals(const char *found, const char *expected)
 {
     return unless(cstr_eq(found, expected), "found \"%s\" instead of \"%s\"", found, expected);

@@ -36,6 +36,7 @@ bool expect_later(const struct expectation *e, const char *reason); /* true: che
 /* ---- reasons ---- */
 
 const char *unless(bool holds, const char *format, ...) PRINTF_LIKE(2, 3);
+const char *has_taken(int64_t since_ns, int min_s, int max_s); /* until now */
 const char *equals(const char *found, const char *expected);
 const char *equals_number(int64_t found, int64_t expected);
 const char *matches(const char *text, const char *pattern); /* POSIX extended; NULL text: "" */

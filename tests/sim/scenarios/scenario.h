@@ -21,6 +21,9 @@ struct scenario {
 };
 
 /* Each ends with an empty row. */
-extern const struct scenario lease_scenarios[];
+extern const struct scenario trial_scenarios[], trial_pod_scenarios[], firewall_scenarios[];
+extern const struct scenario maintenance_scenarios[], drain_scenarios[];
+extern const struct scenario eviction_scenarios[], pressure_scenarios[], shutdown_scenarios[];
+extern const struct scenario lease_scenarios[], name_scenarios[], virtual_ip_scenarios[];
 
 #endif
