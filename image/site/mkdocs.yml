@@ -10,4 +10,5 @@ theme:
 extra_css: [site.css]
 markdown_extensions:
   - pymdownx.superfences
+  - sane_lists
   - toc: {permalink: true}
