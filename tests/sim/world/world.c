@@ -156,6 +156,11 @@ void world_lossy(bool lossy)
     streams_lossy(kernel.streams, lossy);
 }
 
+void world_latency(int64_t one_way_ns)
+{
+    streams_delay(kernel.streams, one_way_ns);
+}
+
 void world_cut(int from, int to, bool cut)
 {
     int64_t *since_ns = &kernel.machines[from].cut_since_ns[to];
