@@ -118,7 +118,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-cluster check-scenarios check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-cluster check-controllers check-scenarios check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -378,7 +378,7 @@ TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
 SANITIZED_SIMULATORS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim cluster_sim scenarios_sim boot_sim aging_sim world_test exhaustive)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim cluster_sim controllers_sim scenarios_sim boot_sim aging_sim world_test exhaustive)
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
@@ -457,7 +457,7 @@ check-planes: $(BUILD)/sim/planes_sim
 # Simulated machines (tests/sim/world). They execute sim/keelson, which has a fake runtime.
 objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
 WORLD := $(call objects_in,world)
-$(patsubst %,$(BUILD)/sim/%,cluster_sim scenarios_sim aging_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
+$(patsubst %,$(BUILD)/sim/%,cluster_sim controllers_sim scenarios_sim aging_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
 $(BUILD)/sim/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition \
     $(sort $(shell grep -ho '__wrap_[a-z0-9_]*' tests/sim/world/guest/*.c tests/sim/appliance/*.c | sed 's/__wrap_/-Wl,--wrap=/'))
 $(BUILD)/sim/keelson: $(call objects_in,world/guest runtime appliance) $(BUILD)/core_main.a $(below_ship)
@@ -465,6 +465,11 @@ $(BUILD)/sim/keelson: $(call objects_in,world/guest runtime appliance) $(BUILD)/
 $(BUILD)/sim/cluster_sim: $(WORLD) $(call objects_in,cluster runtime/host) $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
 check-cluster: $(BUILD)/sim/cluster_sim
+	@$< seed=$(SEED) seeds=$(SEEDS) trace=$(TRACE) $(CASE)
+$(BUILD)/sim/controllers_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,controllers cluster runtime/host)) \
+    $(below_ship) | $(BUILD)/sim/keelson
+	@$(link_simulator)
+check-controllers: $(BUILD)/sim/controllers_sim
 	@$< seed=$(SEED) seeds=$(SEEDS) trace=$(TRACE) $(CASE)
 $(BUILD)/sim/scenarios_sim: $(WORLD) $(filter-out %/cluster_sim.o,$(call objects_in,scenarios cluster runtime/host)) \
     $(below_ship) | $(BUILD)/sim/keelson
