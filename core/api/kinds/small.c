@@ -1,4 +1,4 @@
-/* Kinds with little to say: service accounts, leases, priority classes. */
+/* Kinds with little to say: service accounts, priority classes. */
 #include "api/kinds/kinds.h"
 
 /* Only the name of a reference counts. */
@@ -21,37 +21,6 @@ const struct kind kind_service_account = {
     .flags = KIND_RETURN_DELETED,
     .prepare_create = prepare_account,
     .prepare_update = prepare_account,
-};
-
-/* ---- leases ---- */
-
-/* Coordinated leader election is off, as upstream's default. */
-static void prepare_lease(struct write *w)
-{
-    static const char *const names[] = {"strategy", "preferredHolder"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if (!json_get(json_get(w->old, "spec"), names[i]))
-            json_remove(json_get(w->object, "spec"), names[i]);
-}
-
-static void validate_lease(struct write *w)
-{
-    const struct field *f = FIELD(NULL, "spec");
-    const struct json *seconds = json_path(w->object, "spec.leaseDurationSeconds");
-    if (seconds && json_i64(seconds, 0) <= 0)
-        field_invalid(&w->errors, FIELD(f, "leaseDurationSeconds"), seconds,
-                      "must be greater than 0");
-    field_check_not_negative(&w->errors, FIELD(f, "leaseTransitions"),
-                             json_path(w->object, "spec.leaseTransitions"));
-}
-
-const struct kind kind_lease = {
-    .group = "coordination.k8s.io",
-    .resource = "leases",
-    .flags = KIND_CREATE_ON_UPDATE | KIND_CONDITIONAL,
-    .prepare_create = prepare_lease,
-    .prepare_update = prepare_lease,
-    .validate = validate_lease,
 };
 
 /* ---- priority classes ---- */

@@ -39,10 +39,10 @@ struct renaming {
     struct plan *plan;
     struct arena *a;
     const char *disk;
-    const struct json *node; /* the new one */
+    const struct json *node;    /* the new one */
+    const struct object *lease; /* its Lease */
     const char *from, *to;
     const struct object *old; /* the Node `from`, if it exists */
-    int64_t renewed_s;        /* of the new one's Lease */
     bool cloned;              /* another Ready node has run beside it */
 };
 
@@ -182,28 +182,31 @@ static bool is_ready(const struct json *node)
     return condition_is_true(node, "Ready");
 }
 
-static int64_t renewed_s(struct renaming *r, const struct object *lease)
-{
-    return ctl_time(json_path(object_json(lease, r->a), "spec.renewTime"));
-}
-
 static bool find_newest(void *ctx, struct object *lease)
 {
     struct renaming *r = ctx;
     const struct object *node = cache_get(r->renames->nodes, "", lease->name);
-    const int64_t at_s = renewed_s(r, lease);
-    const struct json *tree = node && at_s > r->renewed_s ? object_json(node, r->a) : NULL;
+    const bool newer = !r->lease || lease->resource_version > r->lease->resource_version;
+    const struct json *tree = node && newer ? object_json(node, r->a) : NULL;
     if (is_ready(tree)) {
-        r->renewed_s = at_s;
+        r->lease = lease;
         r->to = lease->name;
         r->node = tree;
     }
     return true;
 }
 
-static bool outlasted(int64_t last_renewed_s, const struct json *other)
+/* Whether the Lease was renewed after another Node had registered. The times alone could come from
+ * a wrong clock. */
+static bool outlasted(struct renaming *r, const struct object *lease, const struct json *other,
+                      const struct object *other_lease)
 {
-    return last_renewed_s > ctl_time(json_path(other, "metadata.creationTimestamp")) + CLOCK_SKEW_S;
+    const struct json *renewal = json_path(object_json(lease, r->a), "spec.renewTime");
+    const struct json *earlier = json_get(
+        json_path(object_json(other_lease, r->a), "metadata.annotations"), STORAGE_DISK_RENEWALS);
+    return str_find(json_str(earlier), json_str(renewal)) < 0 &&
+           ctl_time(renewal) >
+               ctl_time(json_path(other, "metadata.creationTimestamp")) + CLOCK_SKEW_S;
 }
 
 static bool find_old_lease(void *ctx, struct object *lease)
@@ -213,10 +216,11 @@ static bool find_old_lease(void *ctx, struct object *lease)
     if (!old || cstr_eq(old->name, r->to))
         return true;
     const struct json *tree = object_json(old, r->a);
-    const int64_t at_s = renewed_s(r, lease);
+    const bool overlapped = outlasted(r, lease, r->node, r->lease);
     if (is_ready(tree)) {
-        r->cloned |= outlasted(at_s, r->node) && outlasted(r->renewed_s, tree);
-    } else if (!old->deleting && !outlasted(at_s, r->node) && at_s <= r->renewed_s) {
+        r->cloned |= overlapped && outlasted(r, r->lease, tree, lease);
+    } else if (!old->deleting && !overlapped &&
+               lease->resource_version < r->lease->resource_version) {
         r->from = old->name;
         r->old = old;
     }

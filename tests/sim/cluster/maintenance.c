@@ -21,20 +21,21 @@ struct observer {
     const char *path;
     const char *(*steps_of)(const struct json *object); /* as words, each between spaces */
     void (*check)(const struct state *s, const struct json *object, const char *step);
-    struct map steps; /* by the object's name, as last seen */
-    int64_t revision; /* 0: it must list again */
+    struct map steps;          /* by the object's name, as last seen */
+    int64_t revision;          /* 0: it must list again */
     const char *name, *before; /* of the object that has changed */
 };
 
 static int64_t down_revision[MACHINES]; /* by then, its loss was known; 0: it is running */
-static int64_t busy_until_ns[MACHINES];  /* the owner may have uncordoned it */
+static int64_t busy_until_ns[MACHINES]; /* the owner may have uncordoned it */
 static bool led_at_drain[MACHINES];
 static bool wrong_clock; /* it can expire a reset at only some API servers */
 
 static const struct json *find(const struct json *list, const char *name)
 {
     JSON_EACH (item, list)
-        if (cstr_eq(json_get(item, "metadata") ? name_of(item) : json_path_cstr(item, "name"), name))
+        if (cstr_eq(json_get(item, "metadata") ? name_of(item) : json_path_cstr(item, "name"),
+                    name))
             return item;
     return NULL;
 }
@@ -69,8 +70,8 @@ static bool is_open(const struct json *machine, const char *part, const char *ph
     if (json_equal(json_get(spec, "request"), json_get(status, "request")))
         return is_in(status, "phase", phases);
     const int64_t since_ms = time_text_ms(json_path_str(spec, "time"), 0);
-    return !since_ms ||
-           (!wrong_clock && world_realtime_ns(WORKSTATION) / MS - since_ms < RESET_PENDING_S * 1000);
+    return !since_ms || (!wrong_clock &&
+                         world_realtime_ns(WORKSTATION) / MS - since_ms < RESET_PENDING_S * 1000);
 }
 
 static const char *steps_of_machine(const struct json *machine)
@@ -125,8 +126,8 @@ static void check_quorum(const struct state *s, const char *name, bool leaves)
     int voters = (int)json_count(s->members) - leaves, available = (int)json_count(s->members) - 1;
     const char *down = NULL;
     EACH_MEMBER (m)
-        if (down_revision[m->id] && down_revision[m->id] < s->revision && !cstr_eq(m->name, name) &&
-            find(s->members, m->name)) {
+        if (!world_powered(m->id) && down_revision[m->id] && down_revision[m->id] < s->revision &&
+            !cstr_eq(m->name, name) && find(s->members, m->name)) {
             down = m->name;
             available--;
         }
