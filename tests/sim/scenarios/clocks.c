@@ -1,0 +1,121 @@
+/* Renames, revocations and pods' tokens do not depend on a correct clock. */
+#include "codec/json_format.h"
+#include "tests/sim/scenarios/observe.h"
+
+enum { CLOCK_ERROR_S = 7200 };
+
+static void rename_founder(int64_t clock_error_s)
+{
+    const char *old_node = machine_node_path(NODE1);
+    machine_power_off(NODE1);
+    world_clock_error(NODE1->id, clock_error_s * SECOND);
+    world_write(NODE1->id, CONFIG_FILE, STR("name: renamed\n"));
+    NODE1->name = "renamed";
+    machine_power_on(NODE1);
+    WITHIN(30, owner_failure("the Node", owner_request("GET", machine_node_path(NODE1), NULL)));
+    world_clock_error(NODE1->id, 0);
+    WITHIN(90, owner_is_gone(old_node) ?: machines_converged());
+}
+
+static void rename_behind(void)
+{
+    rename_founder(-50);
+}
+
+static void rename_was_ahead(void)
+{
+    world_clock_error(NODE1->id, CLOCK_ERROR_S * SECOND);
+    task_sleep(15 * SECOND);
+    rename_founder(0);
+}
+
+static void start_worker(struct machine *m, const char *name)
+{
+    const char *file;
+    EXPECT(owner_run_at(NODE1->id,
+                        sim_text("token create --role worker --name %s --endpoint %s", name,
+                                 machine_endpoint(NODE1)),
+                        &file));
+    world_write(m->id, CONFIG_FILE, str_of(file));
+    m->name = name;
+    machine_restart_service(m);
+    WITHIN(75, machine_is_ready(m)); /* after a rename, the old Node holds the address at first */
+}
+
+static void rename_at_once(void)
+{
+    start_worker(NODE2, "first");
+    start_worker(NODE2, "second");
+    WITHIN(70, owner_is_gone("/api/v1/nodes/first"));
+}
+
+/* Both have run, so the original keeps its Node when it is switched off. */
+static void clone_is_no_rename(void)
+{
+    static const char file[] = DATA_DIR "/node/disk-id";
+    start_worker(NODE2, "original");
+    world_write(NODE3->id, file, world_read(NODE2->id, file));
+    start_worker(NODE3, "clone");
+    EXPECT(matches(field("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/clone",
+                         "metadata.annotations"),
+                   world_read(NODE2->id, file).p));
+    task_sleep(60 * SECOND);
+    machine_power_off(NODE2);
+    task_sleep(120 * SECOND);
+    EXPECT(equals(condition(machine_node_path(NODE2), "Ready"), "Unknown"));
+}
+
+static const char *has_status(const char *kubeconfig, int status)
+{
+    struct world_api *api = world_api_open(NODE1->id, world_read(WORKSTATION, kubeconfig), NULL);
+    const struct response r = world_request(api, "GET", "/api", NULL);
+    world_api_close(api);
+    return equals_number(r.status, status);
+}
+
+/* It does not cover a later certificate, and its deletion undoes all of it. */
+static void revocation(void)
+{
+    static const char path[] = MACHINE_API "/certificaterevocations/bob";
+    EXPECT(owner_run("access issue bob --out /tmp/lost"));
+    world_clock_error(NODE1->id, -30 * SECOND);
+    EXPECT(owner_apply(path, "apiVersion: " MACHINE_VERSION "\nkind: CertificateRevocation\n"
+                             "metadata: {name: bob}\nspec: {user: bob}"));
+    world_clock_error(NODE1->id, 0);
+    THROUGHOUT(5, has_status("/tmp/lost", 401));
+    EXPECT(owner_run("access issue bob --out /tmp/new"));
+    EXPECT(has_status("/tmp/new", 200));
+    EXPECT(owner_delete(path));
+    WITHIN(10, has_status("/tmp/lost", 200));
+}
+
+static const char *token_is_accepted(const struct machine *m, const char *pod)
+{
+    const char *files = sim_text(POD_FILES "/%s", container_of(m, pod)->pod->uid);
+    const char *file = sim_text("%s/%s/token", files, world_list(m->id, files)[0]);
+    const struct response r = owner_request(
+        "POST", "/apis/authentication.k8s.io/v1/tokenreviews",
+        json_format_arena(&sim.arena, "{\"spec\":{\"token\":\"%s\"}}", world_read(m->id, file).p));
+    return unless(json_path_bool(r.body, "status.authenticated", false), "the token is refused");
+}
+
+/* The worker's own clock is right throughout. */
+static void token(void)
+{
+    start_worker(NODE2, "worker");
+    world_clock_error(NODE1->id, CLOCK_ERROR_S * SECOND);
+    pod_start("a", NODE2, "", "");
+    world_clock_error(NODE1->id, 0);
+    EXPECT(unless(token_is_accepted(NODE2, "a"), "a token from the future is accepted"));
+    WITHIN(65, token_is_accepted(NODE2, "a"));
+}
+
+const struct scenario clock_scenarios[] = {
+    {"clock/rename-behind", ONE_NODE, rename_behind},
+    {"clock/rename-was-ahead", ONE_NODE, rename_was_ahead},
+    {"clock/rename-at-once", ONE_NODE, rename_at_once},
+    {"clock/clone", ONE_NODE, clone_is_no_rename},
+    {"clock/revocation", ONE_NODE, revocation},
+    {"clock/token", ONE_NODE, token},
+    {0},
+};
