@@ -341,6 +341,7 @@ int backups_open(struct loop *loop, int dir_fd, struct backups **ret_backups, st
     if (!b)
         return err_set(err, E_NOMEM, "out of memory");
     b->loop = loop;
+    b->opened_ms = loop_now_ms(loop);
     map_init(&b->states);
     loop_timer_init(&b->check, check, b);
     buf_init(&b->keys, BACKUP_KEYS_MOST);

@@ -45,6 +45,7 @@ struct backups {
     struct buf keys;          /* encrypted, for the file that is being written */
     bool loaded, has_passphrase, has_key, check_due;
     uint64_t disk_bytes;
+    int64_t opened_ms; /* monotonic */
 };
 
 bool backups_busy(const struct backups *b);

@@ -21,6 +21,7 @@
 enum {
     SLEEP_MAX_MS = 600 * 1000,
     CLOCK_SLACK_S = 24 * 3600,
+    ON_TIME_S = 60,
     COPIES_MS = 20 * 1000, /* and the time that the file takes at: */
     COPY_BYTES_PER_MS = 2000,
     POLL_MS = 1000,
@@ -42,7 +43,7 @@ struct pass {
     struct backup_record record;
     bool leading, has_holders, scheduled;
     bool old_leader;         /* of release 0.3.0, which lets nobody copy or record a file */
-    int64_t create_revision; /* 0: the Backup is older than the last restore in place */
+    int64_t create_revision; /* 0: the Backup is older than the last restore */
     int64_t now_ms, wake_ms; /* monotonic */
     int64_t due_s;           /* the time of the file that is to be written; 0: none */
     int64_t next_s;          /* 0: none will follow */
@@ -115,11 +116,20 @@ static void plan_once(struct pass *x, int64_t created_s)
                 "Backup. Deleting this one also deletes what store/backups still has of it");
     else if (!x->create_revision)
         err_set(&x->obstacle, E_GONE,
-                "a restore replaced the state before it was backed up: create a new Backup");
+                "it had not finished in the restored state, and does not run again: delete it, "
+                "and create a new Backup");
     else if (x->record.count)
         x->abandoned = &x->record.entries[0];
     else
         x->due_s = created_s;
+}
+
+/* A file is not named after a time that is long past, or before this process started: a restore
+ * may have erased the record of the file that had that name. */
+static bool is_on_time(const struct pass *x, int64_t scheduled_s)
+{
+    const int64_t late_s = plan_now_s(x->plan) - scheduled_s;
+    return late_s <= ON_TIME_S && late_s * 1000 <= x->now_ms - x->b->opened_ms;
 }
 
 /* A file that is lost or cannot be copied is made up for under a new name. One with a future date
@@ -127,7 +137,7 @@ static void plan_once(struct pass *x, int64_t created_s)
 static int64_t time_to_write(const struct pass *x, int64_t scheduled_s)
 {
     const int64_t now_s = plan_now_s(x->plan);
-    int64_t time_s = scheduled_s;
+    int64_t time_s = x->old_leader || is_on_time(x, scheduled_s) ? scheduled_s : now_s;
     for (size_t i = 0; i < x->record.count; i++) {
         const struct backup_entry *e = &x->record.entries[i];
         if (e->file.time_s < scheduled_s || e->file.time_s > now_s + CLOCK_SLACK_S)

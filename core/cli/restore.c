@@ -291,6 +291,8 @@ int restore_main(int argc, char **argv)
                           "this host's keelson.yaml");
     arena_init(&r.arena, CONFIG_FILE_ARENA_BYTES);
     const int rc = run(&r, &err);
+    if (rc == 0 && !r.check)
+        terminal_line(stdout, "In the restored cluster, " RESTORE_REVOCATIONS_WARNING ".");
     arena_done(&r.arena);
     return terminal_exit_status(rc, &err);
 }

@@ -10,6 +10,7 @@
 #include "cli/objects_backup.h"
 #include "codec/time.h"
 #include "store/backup/in_place.h"
+#include "store/backup/restore.h"
 #include "wire/url.h"
 
 enum { STEP_MS = 2 * 60 * 1000, RESTORE_MS = 20 * 60 * 1000 };
@@ -244,8 +245,7 @@ static int commit(struct in_place *x, struct err *err)
     if (locked_out)
         terminal_line(stdout, "The restored state does not give you the access that you had.");
     if (x->rescue && !json_path_bool(x->result, "undo", false)) {
-        terminal_line(stdout, "The former store was lost, so credentials that were revoked after "
-                              "the backup work again: repeat those revocations.");
+        terminal_line(stdout, "The former store was lost, so " RESTORE_REVOCATIONS_WARNING ".");
         return 0;
     }
     const char *file = x->backup.passphrase_file ? x->backup.passphrase_file : x->backup.config;

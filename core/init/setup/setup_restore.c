@@ -162,5 +162,6 @@ int setup_restore_store(struct setup *s, struct err *err)
     time_format(info.time_s * 1000000, time);
     log_info("restored: %llu objects of revision %lld of cluster %s, backed up %s by %s",
              (unsigned long long)info.values, (long long)info.revision, info.cluster, time, info.program);
+    log_warn(RESTORE_REVOCATIONS_WARNING);
     return 0;
 }

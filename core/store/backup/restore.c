@@ -5,8 +5,10 @@
 
 #include "base/assert.h"
 #include "base/str_buffer.h"
+#include "store/backup/in_place.h"
 #include "store/disk/snapfile.h"
 #include "store/store_int.h"
+#include "store/value.h"
 
 static const char marker[] = "restoring";
 enum { FIRST_INDEX = 1, FIRST_TERM = 1, NAME_MOST = 64 };
@@ -39,6 +41,20 @@ static int64_t first_revision(const struct backup_info *info, int64_t now_s)
     return info->revision + RESTORE_SKIP + age_s * RESTORE_SKIP_PER_SECOND;
 }
 
+static int note_restore(struct store *s, struct err *err)
+{
+    struct store_value *v, *old = NULL;
+    int rc = store_value_new(STR(IN_PLACE_DONE_KEY), STR("new store"), s->o.attach_free, &v);
+    if (rc == 0) {
+        v->create_revision = v->mod_revision = s->revision;
+        v->version = 1;
+        rc = tree_put(&s->root, v, &old);
+        store_value_unref(old);
+        store_value_unref(v);
+    }
+    return rc < 0 ? err_set(err, -rc, "restoring: %s", err_text(rc)) : 0;
+}
+
 static int read_backup(struct store *s, struct err *err)
 {
     const struct store_restore *o = s->o.restore;
@@ -53,7 +69,7 @@ static int read_backup(struct store *s, struct err *err)
     s->revision = first_revision(&info, o->now_s);
     if (o->ret_info)
         *o->ret_info = info;
-    return 0;
+    return note_restore(s, err);
 }
 
 /* ---- the directory ---- */

@@ -2,7 +2,8 @@
  * A new store that begins with the state of a backup. It is a cluster of its own with one replica
  * and a new identity; its revision lies far above the backup's, so that whoever knew the former
  * cluster sees that history is gone (-E_EXPIRED) and lists anew, whatever was written there after
- * the backup. Values keep their revisions.
+ * the backup. Values keep their revisions. IN_PLACE_DONE_KEY is written, as by a restore in
+ * place, so that its revision tells which objects are older than the restore.
  *
  * The whole backup is read and checked before the directory is touched. Then the file "restoring"
  * says that what is there is not yet a store; it goes when the store has opened. A directory with
@@ -17,6 +18,10 @@
  * the first, and moves the former state into a directory whose name begins with the second. */
 #define RESTORE_PENDING_FILE  "restore.backup"
 #define RESTORE_FORMER_PREFIX "before-restore-"
+
+/* Each restore without the former store says this. */
+#define RESTORE_REVOCATIONS_WARNING \
+    "credentials and permissions that were revoked after the backup work again: repeat those revocations"
 
 struct store;
 

@@ -58,8 +58,8 @@ def one_is_written_at_once_and_restored_by_a_fresh_node(c):
         d.start()
         same_state(b, Backup(fetch(d)))
         expect(d.json("configmap", "fill-7")["data"]["fill"] == "7" * 40000, "an object is another one")
-        # The Backup is restored, its file is not: the status says what is there on the new machine.
-        ready(d, "once")
+        until(lambda: status(d, "once"), lambda s: s.get("phase") == "Failed" and "does not run again" in s["message"])
+        expect(not files(d, "once"), "its name has the new cluster's state")
     finally:
         d.discard()
 

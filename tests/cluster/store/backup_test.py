@@ -9,6 +9,7 @@ import re
 import subprocess
 import sys
 import threading
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import empty_image
@@ -125,6 +126,7 @@ def what_makes_no_sense_is_refused(c):
 
 # ---- restoring ----
 
+REVOCATIONS = "revoked after the backup work again"
 PASSPHRASE = "a passphrase for tests"
 
 
@@ -185,6 +187,7 @@ def restored_it_is_the_cluster_of_that_moment(c):
         now = d.json("configmap", "first")["metadata"]
         same_state(before, Backup(fetch(d)))
         expect(now["uid"] == old["uid"], "the object has another uid")
+        expect(REVOCATIONS in Path(d.data, "log").read_text(errors="replace"), "its log does not say that revocations are undone")
         full.check(d.api)
         path = "/api/v1/namespaces/default/configmaps"
         status, _, body = d.request("GET", f"{path}?watch=1&timeoutSeconds=5&resourceVersion={before.revision + 1}")
@@ -228,7 +231,8 @@ def one_that_exceeds_the_boot_partition_gets_its_own(c):
     size = os.path.getsize(image)
     expect(restore_to_image(c, save(c, "cut", good[:-1]), image).returncode and os.path.getsize(image) == size, "a truncated one was taken")
     for _ in range(2):
-        restore_to_image(c, path, image).check_returncode()
+        done = restore_to_image(c, path, image)
+        expect(not done.returncode and REVOCATIONS in done.stdout, done)
     table = subprocess.run(["/sbin/sfdisk", "--json", image], capture_output=True, text=True, check=True)
     *_, partition = partitions = json.loads(table.stdout)["partitiontable"]["partitions"]
     expect(not table.stderr and len(partitions) == 3 and f"restore: {partition['name']}" in config_of(image), table)

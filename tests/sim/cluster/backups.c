@@ -16,6 +16,8 @@ struct backup {
     struct write_set writes;
     unsigned wipes;     /* before it was begun */
     unsigned deletions; /* the same */
+    unsigned restores;  /* the same, of those that had ended */
+    bool taken;
     bool complete;      /* no workload was deleted while it was taken */
     bool replicated;    /* the cluster has converged since */
     bool lost;
@@ -23,13 +25,13 @@ struct backup {
 
 static struct backup backups[MAX_BACKUPS];
 static size_t count;
-static unsigned wipes;
+static unsigned wipes, restores;
 static unsigned deletions; /* counts the start and the end of each, so it is odd during one */
 static bool restoring;     /* a lock: a second restore would cancel the first */
 
 static struct backup begin(void)
 {
-    struct backup b = {.wipes = wipes, .deletions = deletions};
+    struct backup b = {.wipes = wipes, .deletions = deletions, .restores = restores};
     writes_backup_begin(&b.writes);
     return b;
 }
@@ -38,6 +40,7 @@ static struct backup *add(const struct backup *b)
 {
     ASSERT(count < MAX_BACKUPS);
     backups[count] = *b;
+    backups[count].taken = true;
     backups[count].complete = deletions == b->deletions && deletions % 2 == 0;
     return &backups[count++];
 }
@@ -66,12 +69,20 @@ static void check_writes(const struct backup *b)
     writes_check(sim_text("the backup %s", b->name ?: b->file), &b->writes, &found);
 }
 
-/* The loss of a Backup is excused only if the cluster admits it. */
+bool backups_is_lost(const struct json *backup)
+{
+    return str_is(json_path_str(backup, "status.phase"), "Failed") &&
+           strstr(json_path_cstr(backup, "status.message"), "create a new Backup");
+}
+
+/* The loss of a Backup is excused only if the cluster admits it, and a wipe explains it, or a
+ * restore before it had finished. */
 static const char *unless_lost(struct backup *b, const char *reason)
 {
     const struct json *object;
-    if (!reason || b->replicated || b->wipes == wipes || owner_get(path_of(b), &object) ||
-        !str_is(json_path_str(object, "status.phase"), "Failed"))
+    const bool explained = b->wipes != wipes || (!b->taken && (restoring || b->restores != restores));
+    if (!reason || b->replicated || !explained || owner_get(path_of(b), &object) ||
+        !backups_is_lost(object))
         return reason;
     b->lost = true;
     UNTIL(owner_delete(path_of(b)));
@@ -215,6 +226,7 @@ static struct backup *restore(const struct backup *b)
     struct backup *undo = NULL;
     struct task *users = sim_below(2) ? task_start(start_pods, NULL) : NULL;
     UNTIL(try_restore(b, draw_source(b), &undo));
+    restores++;
     credentials_check_revoked();
     UNTIL(pods_check_objects());
     if (users)

@@ -7,6 +7,8 @@
 #ifndef TESTS_SIM_CLUSTER_BACKUPS_H
 #define TESTS_SIM_CLUSTER_BACKUPS_H
 
+#include "codec/json.h"
+
 void backups_download(void); /* a new backup, to the workstation */
 void backups_create(void);   /* a Backup object */
 void backups_restore(void);  /* any earlier backup, in place */
@@ -15,6 +17,7 @@ void backups_restore_objects(void);
 
 /* A member's disk is wiped, and may have had the only copy of a recent Backup. */
 void backups_lose_holder(void);
+bool backups_is_lost(const struct json *backup); /* its status asks for a new one */
 const char *backups_converged(void);
 const char *backups_have_holders(void); /* each member is one, and its disk has the file */
 

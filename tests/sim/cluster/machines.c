@@ -100,7 +100,7 @@ void machine_wipe(struct machine *m)
 /* The incidents of tests/lib/incidents.py. */
 static void check_log(int machine, const char *line)
 {
-    struct machine *m = &machines[machine];
+    struct machine *m = machine < MACHINES ? &machines[machine] : &(struct machine){.joined = true};
     m->log_lines++;
     if (!m->log.max_bytes)
         buf_init(&m->log, SIZE_MAX / 2);

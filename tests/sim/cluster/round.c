@@ -2,6 +2,7 @@
 #include "tests/sim/cluster/round.h"
 
 #include "tests/sim/cluster/backups.h"
+#include "tests/sim/cluster/clone.h"
 #include "tests/sim/cluster/configuration.h"
 #include "tests/sim/cluster/credentials.h"
 #include "tests/sim/cluster/faults.h"
@@ -31,6 +32,7 @@ static const struct action operation_rows[] = {
     {"restore", backups_restore},
     {"undo", backups_restore_and_undo},
     {"objects", backups_restore_objects},
+    {"clone", clone_from_backup},
     {"ca", credentials_rotate_ca},
     {"keys", credentials_rotate_keys},
     {"revoke", credentials_revoke_user},

@@ -141,13 +141,6 @@ static const char *scale_cache(int replicas)
                        json_format_arena(&sim.arena, "{\"spec\":{\"replicas\":%d}}", replicas));
 }
 
-/* The deletion of a claim cannot be taken back, and waits for its pod. */
-static const char *release(const struct json *claim)
-{
-    const char *pod = name_of(claim) + strlen(CLAIM_TEMPLATE "-");
-    return is_deleting(claim) ? owner_delete(sim_text(CORE_API "/pods/%s", pod)) : NULL;
-}
-
 static const char *cache_keeps_claims(void)
 {
     const struct json *claims;
@@ -155,8 +148,7 @@ static const char *cache_keeps_claims(void)
         owner_list(CORE_API "/persistentvolumeclaims?labelSelector=app%3Dcache", &claims);
     JSON_EACH (claim, claims)
         if (is_deleting(claim) || json_count(json_path(claim, "metadata.ownerReferences")))
-            reason =
-                release(claim) ?: sim_text("the claim %s is still to be deleted", name_of(claim));
+            reason = sim_text("the claim %s is still to be deleted", name_of(claim));
     return reason;
 }
 

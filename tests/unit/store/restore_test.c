@@ -9,6 +9,7 @@
 
 #include "backup_fixture.h"
 #include "base/mem.h"
+#include "store/backup/in_place.h"
 #include "store/backup/restore.h"
 
 struct fixture {
@@ -76,7 +77,9 @@ static void check_state(struct fixture *f)
 {
     buf_clear(&f->found);
     backup_store_lines(f->new.store, &f->found);
-    assert_string_equal(buf_cstr(&f->found), buf_cstr(&f->wanted));
+    const struct store_value *note = store_get(f->new.store, STR(IN_PLACE_DONE_KEY));
+    assert_true(note && note->mod_revision == store_revision(f->new.store));
+    assert_string_equal(strchr(buf_cstr(&f->found), '\n') + 1, buf_cstr(&f->wanted));
     assert_int_equal(store_revision(f->new.store), f->revision + RESTORE_SKIP + 10 * RESTORE_SKIP_PER_SECOND);
 }
 

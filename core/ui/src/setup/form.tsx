@@ -139,6 +139,7 @@ export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): 
               />
               <small>
                 {backup && `Chosen: ${backup.name}. `}Power off the old control plane nodes first.
+                Credentials and permissions that were revoked after the backup work again.
               </small>
             </label>
           )}
