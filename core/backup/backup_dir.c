@@ -397,6 +397,8 @@ static void perform(struct job *j)
         j->rc = j->disk->ops->unlink(j->disk->ctx, j->file.name);
     else if ((j->rc = j->kind == JOB_WRITE ? write_file(j) : append(j)) < 0)
         j->disk->ops->unlink(j->disk->ctx, j->temporary);
+    if (j->rc == -E_NOT_FOUND && j->kind != JOB_REMOVE)
+        err_set(&j->err, E_NOT_FOUND, "the directory store/backups was deleted: restart Keelson on this node");
     if (j->rc < 0 && !j->err.code)
         err_set(&j->err, -j->rc, "%s: %s", j->file.name, err_text(j->rc));
 }

@@ -5,6 +5,7 @@
 
 #include "api/about/problem_reports.h"
 #include "api/local.h"
+#include "api/machine/backup_transfer.h"
 #include "backup/default_backup.h"
 #include "backup/sealed_backups.h"
 #include "backup/uploads.h"
@@ -253,7 +254,7 @@ static void recheck(void *ctx, const char *file)
 
 static bool owes_default(struct backups *b)
 {
-    return !b->o.external_etcd && store_leading(b->o.store) && default_backup_is_pending(b->o.store);
+    return b->o.peers && store_leading(b->o.store) && default_backup_is_pending(b->o.store);
 }
 
 static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p, struct err *err)
@@ -417,7 +418,9 @@ void backups_start(struct backups *b, const struct backups_options *o)
     if (!b)
         return;
     b->o = *o;
-    const int rc = keys_client_identity(o->keys, KEYS_BACKUP_CLIENT, certified, b);
+    int rc = keys_client_identity(o->keys, KEYS_BACKUP_CLIENT, certified, b);
+    if (rc == 0 && o->peers)
+        rc = backup_transfers_new(b->loop, o->peers, &b->files, &b->files.transfers);
     if (rc < 0)
         log_err("backups cannot be copied from other members: %s", err_text(rc));
     loop_timer_set(b->loop, &b->begin, 0);
@@ -455,6 +458,7 @@ void backups_free(struct backups *b)
     if (!b)
         return;
     backups_stop(b);
+    backup_transfers_free(b->files.transfers);
     backup_dir_free(b->dir);
     map_done(&b->states, mem_free);
     buf_done(&b->keys);

@@ -14,6 +14,7 @@
 
 struct backups;
 struct backup_dir;
+struct peers;
 struct url_client;
 
 /* The files lie in a directory of their own below the one that dir_fd is. */
@@ -30,7 +31,7 @@ struct backups_options { /* what outlives backups_stop */
     struct api *api;
     struct keys_client *keys;
     const char *node_name;
-    bool external_etcd; /* then there is no default Backup: the nodes' disks hold no objects */
+    struct peers *peers; /* outlives backups_free. NULL: an external etcd, and so no default Backup */
     int (*url_client)(void *ctx, struct url_client **ret_client, struct err *err); /* see uploads.h */
     void *ctx;
 };

@@ -284,6 +284,27 @@ static void put_current(struct pass *x, struct json *status)
     }
 }
 
+/* Only the member itself knows why, and reports that as a warning. */
+static void put_missing_copies(struct pass *x, struct json *status)
+{
+    const char *names = NULL;
+    if (!x->has_holders || !x->record.newest)
+        return;
+    for (const struct json *m = json_first(x->members); m; m = m->next) {
+        const char *name = json_path_cstr(m, "name");
+        if (name[0] && !backup_entry_has_holder(x->record.newest, str_of(name)))
+            names = names ? arena_printf(x->a, "%s, %s", names, name) : name;
+    }
+    if (!names)
+        return;
+    json_set_cstr(x->a, status, "reason", "MissingCopies");
+    json_set_cstr(x->a, status, "message",
+                  arena_printf(x->a,
+                               "no copy of the newest file is on %s. A control plane node must run, "
+                               "have free disk space and reach a holder: see `keelson health`",
+                               names));
+}
+
 static void put_phase(struct pass *x, struct json *status)
 {
     const struct err *why = x->obstacle.code ? &x->obstacle : &x->state->write.why;
@@ -307,6 +328,8 @@ static void put_phase(struct pass *x, struct json *status)
         json_set_cstr(x->a, status, "reason", "NoPassphrase");
     if (why->code)
         json_set_cstr(x->a, status, "message", why->text);
+    else if (!copying)
+        put_missing_copies(x, status);
     if (why->code && !str_is(json_path_str(x->status, "message"), why->text))
         plan_event(x->plan, x->object, "Warning", "BackupFailed", "backup-controller", why->text);
 }

@@ -233,6 +233,7 @@ static void add_member(struct member_list *l, uint64_t id, const struct store_va
         json_path_i64(report, "renewed", 0) < api_now_us(l->api) / 1000000 - EXPIRY_S)
         return;
     struct json *m = json_append(l->a, l->items, json_new(l->a, JSON_OBJECT));
+    json_set_i64(l->a, m, "id", (int64_t)id);
     json_set_cstr(l->a, m, "name", own ? l->api->node_name : json_path_cstr(report, "member"));
     json_set_cstr(l->a, m, "address", json_path_cstr(report, "address"));
     json_set_bool(l->a, m, "running", own || is_running(l->api, id));

@@ -30,8 +30,8 @@ void problem_reports_serve(struct api_request *r);
 /* What that responds with, in the request's arena. -E_NOMEM. */
 int problem_reports_list(struct api_request *r, struct json **ret_list) MUST_CHECK;
 
-/* The members, including this one, as [{"name", "address", "running", "leader"}]. The name is ""
- * before a member's first report, and the address also on release 0.3.0. With an external etcd,
+/* The members, including this one, as [{"id", "name", "address", "running", "leader"}]. The name is
+ * "" before a member's first report, and the address also on release 0.3.0. With an external etcd,
  * they are those that have reported in the last 15 minutes. NULL: out of memory. */
 struct json *problem_reports_members(struct api *api, struct arena *a) MUST_CHECK;
 

@@ -1,7 +1,7 @@
 /* See backup_fetch.h. */
 #include "api/machine/backup_fetch.h"
 
-#include "api/machine/backups.h"
+#include "api/machine/backup_transfer.h"
 #include "api/machine/machine.h"
 #include "api/server.h"
 #include "link/cluster_net.h"
@@ -21,7 +21,10 @@ struct backup_fetch {
     struct arena arena;
     const char *target;
     int64_t response_ms;
-    struct json *members; /* those that are left to try; the first is being tried */
+    const struct json *file, *members;
+    const struct json *member; /* that is being tried */
+    bool over_link;
+    struct backup_transfer *transfer;
     struct url_tls *tls;
     struct url_request *request;
     bool receiving;
@@ -43,24 +46,62 @@ static void on_body(void *ctx, struct str bytes)
         f->handlers->data(f->ctx, bytes);
 }
 
+/* why: NULL if the file is complete. */
+static void attempt_ended(struct backup_fetch *f, const char *why)
+{
+    struct err err = {0};
+    int rc = 0;
+    if (why)
+        rc = err_set(&err, E_UNAVAILABLE,
+                     "cannot download it from node %s at %s: %s. Check that node's health, and that "
+                     "this node reaches that port",
+                     json_path_cstr(f->member, "name"),
+                     f->over_link ? "its peer port" : json_path_cstr(f->member, "address"), why);
+    f->member = f->member->next;
+    if (!f->member && !f->over_link && f->api->backups.files->transfers) {
+        f->over_link = true;
+        f->member = json_first(f->members);
+    }
+    if (!why || f->receiving || !f->member || (rc = request_next(f, &err)) < 0)
+        f->handlers->end(f->ctx, rc, &err);
+}
+
 static void on_end(void *ctx, const struct url_result *result)
 {
     struct backup_fetch *f = ctx;
-    struct err err = {0};
-    int rc = 0;
     f->request = NULL;
-    if (result->rc < 0 || !f->receiving)
-        rc = err_set(&err, E_UNAVAILABLE, "cannot download it from the API of node %s: %s",
-                     json_path_cstr(json_first(f->members), "name"), result->message);
-    json_remove_at(f->members, 0);
-    if (f->receiving || !json_count(f->members) || (rc = request_next(f, &err)) < 0)
-        f->handlers->end(f->ctx, rc, &err);
+    attempt_ended(f, result->rc < 0 || !f->receiving ? result->message : NULL);
+}
+
+static void on_piece(void *ctx, struct str bytes)
+{
+    struct backup_fetch *f = ctx;
+    f->receiving = true;
+    f->handlers->data(f->ctx, bytes);
+}
+
+static void on_transfer_end(void *ctx, int rc, const struct err *err)
+{
+    struct backup_fetch *f = ctx;
+    backup_transfer_free(f->transfer);
+    f->transfer = NULL;
+    attempt_ended(f, rc < 0 ? err->text : NULL);
+}
+
+static int request_over_link(struct backup_fetch *f, struct err *err)
+{
+    static const struct backup_fetch_handlers handlers = {on_piece, on_transfer_end};
+    const int rc = backup_transfer_start(f->api->backups.files->transfers,
+                                         (uint64_t)json_path_i64(f->member, "id", 0), f->file,
+                                         &handlers, f, &f->transfer);
+    return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
 }
 
 static int request_next(struct backup_fetch *f, struct err *err)
 {
-    const char *url =
-        arena_printf(&f->arena, "https://%s/", json_path_cstr(json_first(f->members), "address"));
+    if (f->over_link)
+        return request_over_link(f, err);
+    const char *url = arena_printf(&f->arena, "https://%s/", json_path_cstr(f->member, "address"));
     if (!url)
         return err_set(err, E_NOMEM, "out of memory");
     const struct url_request_options o = {.url = str_of(url),
@@ -90,13 +131,15 @@ static void select_members(struct backup_fetch *f, const struct json *file)
 {
     const struct api_backup_files *files = f->api->backups.files;
     const struct json *all = files ? files->members(f->api, &f->arena) : NULL;
-    f->members = json_new(&f->arena, JSON_ARRAY);
+    struct json *selected = json_new(&f->arena, JSON_ARRAY);
     for (const struct json *m = json_first(all); m; m = m->next) {
         const struct str name = json_path_str(m, "name");
         if (!str_is(name, f->api->node_name) && json_path_bool(m, "running", false) &&
             json_path_str(m, "address").n && may_hold(file, name))
-            json_append(&f->arena, f->members, json_clone(&f->arena, m));
+            json_append(&f->arena, selected, json_clone(&f->arena, m));
     }
+    f->members = selected;
+    f->member = json_first(selected);
 }
 
 static int prepare(struct backup_fetch *f, struct str backup, const struct json *file,
@@ -113,10 +156,11 @@ static int prepare(struct backup_fetch *f, struct str backup, const struct json 
     f->target = arena_strdup(&f->arena, buf_cstr(&target));
     const int64_t size_bytes = json_path_i64(file, "sizeBytes", 0);
     f->response_ms = RESPONSE_MS + (size_bytes > 0 ? size_bytes / VERIFIED_BYTES_PER_MS : 0);
+    f->file = json_clone(&f->arena, file);
     select_members(f, file);
     if (target.failed || f->arena.failed)
         return err_set(err, E_NOMEM, "out of memory");
-    if (!json_count(f->members))
+    if (!f->member)
         return err_set(err, E_UNAVAILABLE,
                        "no running control plane node of this release has the file: the Backup's "
                        "status says which node to start, or to download it from");
@@ -148,6 +192,8 @@ void backup_fetch_pause(struct backup_fetch *f, bool paused)
 {
     if (f->request)
         url_request_pause(f->request, paused);
+    if (f->transfer)
+        backup_transfer_pause(f->transfer, paused);
 }
 
 void backup_fetch_free(struct backup_fetch *f)
@@ -155,6 +201,7 @@ void backup_fetch_free(struct backup_fetch *f)
     if (!f)
         return;
     url_request_cancel(f->request);
+    backup_transfer_free(f->transfer);
     url_tls_free(f->tls);
     arena_done(&f->arena);
     mem_free(f);

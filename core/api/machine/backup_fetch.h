@@ -1,7 +1,7 @@
 /*
  * Downloads a file of a Backup from another member's API, as the backup controller's service
- * account. It tries the holders in turn until one begins to send. The peer links are not used:
- * they drop messages, and a cluster with an external etcd has none.
+ * account. It tries the holders in turn until one begins to send, and then each over its peer link
+ * (backup_transfer.h), which a cluster with an external etcd lacks.
  */
 #ifndef API_MACHINE_BACKUP_FETCH_H
 #define API_MACHINE_BACKUP_FETCH_H

@@ -10,6 +10,7 @@ struct api_backup_files {
     void (*recheck)(void *ctx, const char *file); /* a download found it missing or damaged */
     void *ctx;
     struct json *(*members)(struct api *api, struct arena *a); /* see problem_reports_members */
+    struct backup_transfers *transfers;                        /* NULL: there are no peer links */
     struct str cert_pem, key_pem, ca_pem;                      /* empty at first */
 };
 

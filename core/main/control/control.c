@@ -162,7 +162,7 @@ static void start_backups(struct control *c)
 {
     struct backups_options backups = {
         .store = c->store, .api = c->api, .keys = c->keys, .node_name = c->env->start.node_name,
-        .external_etcd = !c->peers, .url_client = url_client_of, .ctx = c->env};
+        .peers = c->peers, .url_client = url_client_of, .ctx = c->env};
     backups_start(c->backups, &backups);
 }
 

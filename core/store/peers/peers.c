@@ -75,6 +75,8 @@ struct peers {
     struct client_pool handshakes;
     void (*changed)(void *ctx);
     void *changed_ctx;
+    void (*file_message)(void *ctx, uint64_t from, struct str message);
+    void *file_ctx;
 };
 
 static void dial(struct peer *p);
@@ -358,6 +360,11 @@ static void in_message(void *ctx, uint64_t id, struct str message)
     LIST_EACH_SAFE(other, next, &a->peers->accepted, link)
         if (other->replaced && !a->replaced && other->id == id)
             accepted_free(other);
+    if (message.n && message.p[0] == PEERS_FILE_MESSAGE) {
+        if (a->peers->file_message && is_member(a->peers, id))
+            a->peers->file_message(a->peers->file_ctx, id, message);
+        return;
+    }
     int rc = store_receive(a->peers->store, id, message);
     if (rc == -E_CORRUPT) {
         log_err("replica %016llx sent an invalid message: connection closed", (unsigned long long)id);
@@ -647,6 +654,12 @@ void peers_on_change(struct peers *ps, void (*fn)(void *ctx), void *ctx)
 {
     ps->changed = fn;
     ps->changed_ctx = ctx;
+}
+
+void peers_on_file_message(struct peers *ps, void (*fn)(void *ctx, uint64_t from, struct str message), void *ctx)
+{
+    ps->file_message = fn;
+    ps->file_ctx = ctx;
 }
 
 void peers_dismiss(struct peers *ps, uint64_t id, const char *address)

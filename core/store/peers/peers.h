@@ -42,6 +42,9 @@ void peers_hint(struct peers *p, uint64_t id, const struct net_addr *at);
 const char *peers_new_address(const struct peers *p, uint64_t id);
 /* fn runs when a connection is made or lost, or the membership changes. It must not call back. NULL: none. */
 void peers_on_change(struct peers *p, void (*fn)(void *ctx), void *ctx);
+/* A message that begins with this byte is not the store's: fn gets it, if a member has sent it. NULL: none. */
+enum { PEERS_FILE_MESSAGE = 100 };
+void peers_on_file_message(struct peers *p, void (*fn)(void *ctx, uint64_t from, struct str message), void *ctx);
 /* Tells a replica that this cluster went on without it (store_dismiss), whenever it answers there;
  * until another answers in its place. */
 void peers_dismiss(struct peers *p, uint64_t id, const char *address);

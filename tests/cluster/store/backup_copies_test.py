@@ -3,10 +3,12 @@
 
 import hashlib
 import os
+import shutil
 import sys
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster
 import steps
 from backup_files_test import PATH, create, keelson, ready, status
 from backup_test import fetch
@@ -87,8 +89,11 @@ def a_member_that_cannot_copy_relays_and_reports(c: Nodes) -> None:
     expect(b.request("GET", f"{PATH}/at-rest/content")[0] == 400, "clear text without consent")
     holders_become(c, "at-rest", "ac")
     until(lambda: "no current copy of the Backup at-rest" in keelson(b, "health").stdout)
+    now = until(lambda: status(b, "at-rest"), lambda s: s.get("reason") == "MissingCopies")
+    expect(now["phase"] == "Ready" and "is on b. " in now["message"], now)
     obstacle.rmdir()
     holders_become(c, "at-rest", "abc")
+    until(lambda: status(b, "at-rest"), lambda s: "message" not in s and "reason" not in s)
     until(lambda: "no current copy" not in keelson(b, "health").stdout)
 
 
@@ -114,12 +119,44 @@ def a_lost_file_is_not_written_again(c: Nodes) -> None:
     expect([f["sha256"] for f in now["files"]] == [digests["clear"]] and not list(directory(a).glob("clear-*")), now)
 
 
+def a_deleted_directory_is_reported_with_its_remedy(c: Nodes) -> None:
+    a, b = c.all["a"], c.all["b"]
+    shutil.rmtree(directory(b))
+    expect(served(b, "at-rest") == digests["at-rest"], "other bytes")
+    until(lambda: keelson(a, "health").stdout, lambda text: "store/backups was deleted: restart Keelson" in text)
+    b.stop()
+    b.start()
+    until(lambda: served(b, "at-rest", "&local=true") == digests["at-rest"])
+
+
+def copies_need_no_path_to_the_api_port(c: Nodes) -> None:
+    """The members look for this API at the address of its store, which is of the other IP family."""
+    peer = cluster.free_port()
+    first = c.add("v6", "--peer-listen", f"[::1]:{peer}")
+    first.options += ("--listen", f"0.0.0.0:{first.port}")
+    first.start()
+    first.api.create(SECRET)
+    for n in range(3):
+        first.api.create(thing("ConfigMap", f"fill-{n}", data={"a": os.urandom(450_000).hex()}))
+    create(first, "far", plain=False, encryptAtRest=True)
+    digest = ready(first, "far")["files"][0]["sha256"]
+    second = c.join("v4", via="v6")
+    until(lambda: served(second, "far", "&local=true") == digest)
+    (directory(second) / "unfinished-at-rest").mkdir()
+    copy_of(second, "far").unlink()
+    expect(served(second, "far") == digest, "it relays other bytes")
+    copy_of(first, "far").unlink()
+    code, _, body = second.request("GET", f"{PATH}/far/content?plain=true")
+    expect(code == 503 and b"at its peer port: it has no copy" in body, body)
+
+
 def main() -> bool:
     c, passed = Nodes(STABLE_LEADER), False
     try:
         passed = all(steps.attempt(step.__name__.replace("_", " "), step, c) for step in (
             members_have_the_same_bytes, a_new_member_copies_the_old_content, a_damaged_copy_is_not_served_and_is_replaced,
-            a_member_that_cannot_copy_relays_and_reports, another_member_writes_if_the_leader_cannot, a_lost_file_is_not_written_again))
+            a_member_that_cannot_copy_relays_and_reports, another_member_writes_if_the_leader_cannot, a_lost_file_is_not_written_again,
+            a_deleted_directory_is_reported_with_its_remedy, copies_need_no_path_to_the_api_port))
     finally:
         c.stop()
         for n in c.all.values():
