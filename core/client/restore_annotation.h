@@ -1,5 +1,5 @@
 /* A restore in place annotates the pods that it terminates. Until such a pod has stopped, its
- * kubelet starts no other that uses one of its PersistentVolumeClaims. */
+ * kubelet starts no other that uses one of its PersistentVolumeClaims or PersistentVolumes. */
 #ifndef CLIENT_RESTORE_ANNOTATION_H
 #define CLIENT_RESTORE_ANNOTATION_H
 

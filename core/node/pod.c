@@ -220,13 +220,17 @@ static bool shares_claim(const struct pod *p, const struct pod *other)
     return a.failed;
 }
 
+bool pod_is_stopped_by_restore(const struct pod *p)
+{
+    return p->object && p->object->deleting && object_mentions(p->object, STR(RESTORE_ANNOTATION));
+}
+
 /* No controller waits for a pod whose object is gone, or whose workload a restore has replaced. */
 static bool succeeds(const struct pod *p, const struct pod *other)
 {
     if (other->api_gone && cstr_eq(other->name, p->name))
         return true;
-    return other->object && other->object->deleting && object_mentions(other->object, STR(RESTORE_ANNOTATION)) &&
-           shares_claim(p, other);
+    return pod_is_stopped_by_restore(other) && shares_claim(p, other);
 }
 
 /* Whether it must wait for another pod to stop. One that survives SIGKILL is not waited for. */

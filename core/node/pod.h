@@ -103,6 +103,7 @@ void pod_evict(struct pod *p, int64_t grace_ms, const char *message);
 struct container *pod_container(const struct pod *p, const char *name);
 struct container *pod_container_by_id(const struct pod *p, const char *id);
 bool pod_any_running(const struct pod *p);
+bool pod_is_stopped_by_restore(const struct pod *p); /* see client/restore_annotation.h */
 bool pod_is_critical(const struct pod *p,
                      const struct json *spec); /* static, or of a system priority class */
 struct json *pod_tree(const struct pod *p, struct arena *a); /* NULL: no object or no memory */

@@ -67,8 +67,13 @@ static int its_volume(struct step *s, const struct json *claim, struct json **re
     return 0;
 }
 
-/* ReadWriteOncePod: the other pod on this node that has the volume, or NULL. */
-static const struct pod *other_user(const struct pod *p, const char *name)
+static bool is_being_replaced(const struct pod *p)
+{
+    return pod_is_stopped_by_restore(p) && pod_any_running(p);
+}
+
+/* Another pod on this node that has the volume, or NULL. counts: NULL for any. */
+static const struct pod *other_user(const struct pod *p, const char *name, bool (*counts)(const struct pod *other))
 {
     struct map_iter it;
     void *value;
@@ -76,7 +81,8 @@ static const struct pod *other_user(const struct pod *p, const char *name)
     while (map_iter_next(&p->node->pods, &it, NULL, &value)) {
         const struct pod *o = value;
         for (size_t i = 0; o != p && !o->volumes->torn_down && i < o->volumes->count; i++)
-            if (volume_is_ready(&o->volumes->at[i]) && cstr_eq(o->volumes->at[i].persistent, name))
+            if (volume_is_ready(&o->volumes->at[i]) && cstr_eq(o->volumes->at[i].persistent, name) &&
+                (!counts || counts(o)))
                 return o;
     }
     return NULL;
@@ -177,8 +183,12 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
         return;
     }
     const char *persistent = json_path_cstr(volume, "metadata.name");
-    if (once_a_pod(claim) && other_user(s->pod, persistent)) {
+    if (once_a_pod(claim) && other_user(s->pod, persistent, NULL)) {
         volume_fail(v, "volume uses the ReadWriteOncePod access mode and is already in use by another pod");
+        return;
+    }
+    if (!s->pod->recovered && other_user(s->pod, persistent, is_being_replaced)) { /* through another claim */
+        volume_fail(v, "a pod that a restore is stopping still uses the volume");
         return;
     }
     if (server_is_importing(s->pod->node->server, persistent)) {

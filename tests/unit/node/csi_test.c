@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "client/restore_annotation.h"
 #include "fake_csi.h"
 #include "node/csi/csi_int.h"
 #include "node/pods.h"
@@ -256,6 +257,25 @@ static void a_claim_that_is_named_twice_is_published_once_and_an_unused_one_neve
     assert_int_equal(api_count(&w, "GET", "persistentvolume"), requests);
 }
 
+static void a_volume_that_a_restore_rebinds_waits_for_its_former_pod(void **state)
+{
+    (void)state;
+    install("", "ReadWriteOnce");
+    w.rt.ignore_term = true;
+    start_pod("old", 0);
+    api_delete_pod(&w, "old", 300);
+    api_replace(&w, &a, "pods", "default", "old", "\"uid\"",
+                "\"annotations\":{\"" RESTORE_ANNOTATION "\":\"true\"},\"uid\"");
+    api_replace(&w, &a, "persistentvolumes", "", "pv-0", "uid-claim-0", "uid-claim-1");
+    api_replace(&w, &a, "persistentvolumeclaims", "default", "claim-1", "pv-1", "pv-0");
+    start_pod("next", 1);
+    world_run(&w, MINUTE);
+    assert_string_equal(PHASE("next"), "Pending");
+    rt_exit(&w, "old", 0);
+    world_run(&w, MINUTE);
+    assert_string_equal(PHASE("next"), "Running");
+}
+
 static void republishing_is_periodic_and_has_renewed_tokens(void **state)
 {
     (void)state;
@@ -410,6 +430,7 @@ int main(void)
         T(the_limit_is_updated_periodically_and_when_attaching_exceeds_it),
         T(a_node_that_is_created_again_gets_its_drivers_and_volumes_back),
         T(a_node_without_drivers_has_a_csinode),
+        T(a_volume_that_a_restore_rebinds_waits_for_its_former_pod),
         T(a_claim_that_is_named_twice_is_published_once_and_an_unused_one_never),
         T(republishing_is_periodic_and_has_renewed_tokens),
         T(hung_statistics_do_not_delay_unpublishing),
