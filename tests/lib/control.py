@@ -59,6 +59,8 @@ def become_nobody():
 
 
 class Control:
+    listen_ip = "127.0.0.1"
+
     def __init__(self, *options):
         # As nobody in particular, where we may choose: the control plane needs no rights.
         self.become = [] if os.geteuid() else list(become_nobody())
@@ -80,7 +82,7 @@ class Control:
     def launch(self):
         """Starts it without waiting."""
         self.process = subprocess.Popen(
-            [*self.become, self.binary, "run", "--data", self.data, "--role", "control", "--listen", f"127.0.0.1:{self.port}", *self.options],
+            [*self.become, self.binary, "run", "--data", self.data, "--role", "control", "--listen", f"{self.listen_ip}:{self.port}", *self.options],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
 
     def wait_serving(self, seconds=DEADLINE):

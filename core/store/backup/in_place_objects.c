@@ -45,6 +45,13 @@ bool in_place_is_deleting(const struct json *object)
     return !json_absent(json_path(object, "metadata.deletionTimestamp"));
 }
 
+bool in_place_is_doomed(struct in_place_merge *m, const struct json *object)
+{
+    return in_place_is_deleting(object) ||
+           in_place_is_deleting(in_place_backup(
+               m, in_place_key(m, IN_PLACE_NAMESPACES, "", in_place_namespace_of(object))));
+}
+
 bool in_place_same(const struct json *a, const struct json *b, const char *path)
 {
     return a && b && json_equal(json_path(a, path), json_path(b, path));

@@ -6,7 +6,8 @@
  *
  *  1. The object of a pod that may be running is never dropped or replaced.
  *  2. A pod continues if the backup has it or its workload. Others terminate gracefully.
- *  3. No volume is erased: one that could lose its claim is retained.
+ *  3. No volume is erased: one that could lose its claim is retained. No claim of a pod that
+ *     continues begins to terminate.
  *  4. No CA bundle and no token of a Secret comes from the backup.
  */
 #ifndef STORE_BACKUP_IN_PLACE_OBJECTS_H
@@ -60,6 +61,8 @@ void in_place_report(struct in_place_merge *m, const char *kind, const struct js
 
 const char *in_place_namespace_of(const struct json *object);
 bool in_place_is_deleting(const struct json *object);
+/* Whether it is being deleted, or its namespace is in the backup. */
+bool in_place_is_doomed(struct in_place_merge *m, const struct json *object);
 /* Whether both exist and agree at that path. */
 bool in_place_same(const struct json *a, const struct json *b, const char *path);
 const struct json *in_place_controller_of(const struct json *object); /* its reference, or NULL */

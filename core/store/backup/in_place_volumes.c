@@ -15,17 +15,23 @@ static struct str claim_key(struct in_place_merge *m, const struct json *volume)
                         json_path_cstr(volume, "spec.claimRef.name"));
 }
 
+/* One that a pod controls is deleted after that pod, as in a StatefulSet's scale-down. */
+static bool is_leaving(const struct json *claim)
+{
+    return in_place_is_deleting(claim) ||
+           str_is(json_path_str(in_place_controller_of(claim), "kind"), "Pod");
+}
+
 /* Whether the backup's claim leads to no data that the current one should give way to. */
 static bool is_obsolete(struct in_place_merge *m, const struct json *backup,
                         const struct json *current)
 {
-    if (!json_path_str(backup, "spec.volumeName").n)
+    if (!json_path_str(backup, "spec.volumeName").n || is_leaving(backup))
         return true;
     if (in_place_same(backup, current, "spec.volumeName"))
         return false;
     const struct str key = volume_key(m, backup);
-    return str_is(json_path_str(in_place_controller_of(backup), "kind"), "Pod") ||
-           (!in_place_current(m, key) && !restore_volume_is_retained(in_place_backup(m, key)));
+    return !in_place_current(m, key) && !restore_volume_is_retained(in_place_backup(m, key));
 }
 
 static bool keeps_volume(struct in_place_merge *m, struct str key)
@@ -121,17 +127,17 @@ static void report(struct in_place_merge *m, const struct json *volume, const ch
     json_set_cstr(a, line, "outcome", outcome);
 }
 
+/* Whether the claim that it is bound to outlasts the restore. */
+static bool has_claim(struct in_place_merge *m, const struct json *volume)
+{
+    const struct json *claim = restored_claim(m, volume);
+    return claim && !in_place_is_doomed(m, claim) &&
+           str_eq(json_path_str(claim, "metadata.uid"), json_path_str(volume, "spec.claimRef.uid"));
+}
+
 static bool loses_claim(struct in_place_merge *m, const struct json *volume)
 {
-    const struct json *ref = json_path(volume, "spec.claimRef");
-    const char *namespace = json_path_cstr(ref, "namespace");
-    if (!json_path_str(ref, "uid").n)
-        return false;
-    const struct json *claim = restored_claim(m, volume);
-    return !claim || !str_eq(json_path_str(claim, "metadata.uid"), json_path_str(ref, "uid")) ||
-           in_place_is_deleting(claim) ||
-           in_place_is_deleting(
-               in_place_backup(m, in_place_key(m, IN_PLACE_NAMESPACES, "", namespace)));
+    return json_path_str(volume, "spec.claimRef.uid").n && !has_claim(m, volume);
 }
 
 static void retain(struct arena *a, struct json *volume)
@@ -152,15 +158,16 @@ static bool is_being_erased(const struct json *volume)
 }
 
 /* Its size, node and reclaim policy are today's. Its binding is the backup's, unless that would
- * offer its data to any claim. */
+ * offer its data to any claim, or take it from a claim that stays for one that does not. */
 static void merge_binding(struct in_place_merge *m, const struct json *backup, struct json *current)
 {
     const struct str claim_then = json_path_str(backup, "spec.claimRef.uid");
     const bool rebound = !str_eq(json_path_str(current, "spec.claimRef.uid"), claim_then);
-    const char *outcome = rebound                         ? claim_then.n ? "Rebound" : "Claimed"
+    const bool claimed = rebound && (!claim_then.n || (loses_claim(m, backup) && has_claim(m, current)));
+    const char *outcome = claimed ? "Claimed" : rebound ? "Rebound"
                           : in_place_is_deleting(current) ? "Undeleted"
                                                           : NULL;
-    if (claim_then.n || !rebound) {
+    if (!claimed) {
         in_place_copy(m, current, backup, "spec", "claimRef");
         in_place_copy(m, current, backup, "status", "phase");
     }

@@ -129,7 +129,7 @@ struct json *in_place_merge_job(struct in_place_merge *m, struct json *backup, s
         return NULL;
     if (in_place_same(backup, current, "metadata.uid") && !restore_job_has_finished(current))
         in_place_copy(m, backup, current, NULL, "status"); /* it counts the current pods */
-    else if (!restore_job_has_finished(backup) && !in_place_is_deleting(backup))
+    else if (!restore_job_has_finished(backup) && !in_place_is_doomed(m, backup))
         in_place_report(m, "Job", backup, "RunsAgain");
     return backup;
 }
@@ -139,7 +139,7 @@ struct json *in_place_merge_cron_job(struct in_place_merge *m, struct json *back
 {
     if (keeps_children(&(struct owner){.backup = backup, .current = current}))
         in_place_copy(m, backup, current, NULL, "status");
-    else if (!json_path_bool(backup, "spec.suspend", false) && !in_place_is_deleting(backup))
+    else if (!json_path_bool(backup, "spec.suspend", false) && !in_place_is_doomed(m, backup))
         in_place_report(m, "CronJob", backup, "MayRunAgain");
     return backup;
 }
@@ -236,14 +236,15 @@ static void terminate(struct in_place_merge *m, struct json *pod)
 /* What its controller will do to the pods of a workload that continues; NULL: nothing. */
 static const char *change_of(const struct owner *w)
 {
-    const int64_t replicas = json_path_i64(w->backup, "spec.replicas", 1);
-    if (!continues(w) || !replicas ||
-        (cstr_eq(w->kind, "Job") && json_path_bool(w->backup, "spec.suspend", false)))
+    const bool is_job = cstr_eq(w->kind, "Job");
+    const char *size = is_job ? "spec.parallelism" : "spec.replicas";
+    const int64_t replicas = json_path_i64(w->backup, size, 1);
+    if (!continues(w) || !replicas || (is_job && json_path_bool(w->backup, "spec.suspend", false)))
         return "Stops";
     if (restore_workload_rolls(w->backup, w->current) ||
         !in_place_same(w->backup, w->current, "spec.ordinals"))
         return "Restarts";
-    return replicas < json_path_i64(w->current, "spec.replicas", 1) ? "ScalesDown" : NULL;
+    return replicas < json_path_i64(w->current, size, 1) ? "ScalesDown" : NULL;
 }
 
 /* Whether the restored state wants the current pod. *workload starts as the pod itself. */
@@ -291,7 +292,7 @@ static bool pod_continues(struct in_place_merge *m, const struct json *backup, s
 /* A pod of the backup whose name is free. A Job would count one with a finalizer again. */
 static struct json *bring_back(struct in_place_merge *m, struct json *pod)
 {
-    if (!pod || in_place_is_deleting(pod))
+    if (!pod || in_place_is_doomed(m, pod))
         return NULL;
     if (in_place_controller_of(pod))
         return has_finished(pod) && !json_count(json_path(pod, "metadata.finalizers")) ? pod : NULL;

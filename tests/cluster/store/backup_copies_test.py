@@ -8,7 +8,6 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster
 import steps
 from backup_files_test import PATH, create, keelson, ready, status
 from backup_test import fetch
@@ -131,9 +130,9 @@ def a_deleted_directory_is_reported_with_its_remedy(c: Nodes) -> None:
 
 def copies_need_no_path_to_the_api_port(c: Nodes) -> None:
     """The members look for this API at the address of its store, which is of the other IP family."""
-    peer = cluster.free_port()
-    first = c.add("v6", "--peer-listen", f"[::1]:{peer}")
-    first.options += ("--listen", f"0.0.0.0:{first.port}")
+    first = c.add("v6")
+    first.listen_ip = "0.0.0.0"
+    first.options = ("--peer-listen", f"[::1]:{first.peer}", *first.options[2:])
     first.start()
     first.api.create(SECRET)
     for n in range(3):

@@ -169,7 +169,7 @@ def same_state(before, after):
         else:
             expect(now == value or now[2] > floor, f"{key} is another one")
     for key, value in after.values.items():
-        expect(key in before.values or value[1] > floor, f"{key} was not in the backup")
+        expect(key in before.values or value[1] >= floor, f"{key} was not in the backup")
 
 
 def restored_it_is_the_cluster_of_that_moment(c):

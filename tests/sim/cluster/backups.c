@@ -144,13 +144,19 @@ const char *backups_converged(void)
     return reason;
 }
 
-void backups_download(void)
+static struct backup *download(void)
 {
     struct backup b = begin();
     b.file = owner_new_name("/tmp/backup");
     UNTIL(owner_run(sim_text("backup --plain %s", b.file)));
     writes_backup_end(&b.writes);
-    check_writes(add(&b));
+    check_writes(&b);
+    return add(&b);
+}
+
+void backups_download(void)
+{
+    download();
 }
 
 static const char *is_taken(const struct backup *b)
@@ -241,6 +247,19 @@ void backups_restore(void)
     if (sim_below(4) == 0)
         UNTIL(owner_run(sim_text("restore --in-place --dry-run %s", draw_source(b))));
     restore(b);
+    restoring = false;
+}
+
+void backups_restore_scale_down(void)
+{
+    task_sleep((int64_t)sim_below(8 * SECOND));
+    const struct backup *b = download();
+    owner_pause(8000);
+    UNTIL(workloads_scale_cache_up());
+    task_sleep((int64_t)sim_below(15 * SECOND));
+    owner_lock(&restoring);
+    if (b->complete)
+        restore(b);
     restoring = false;
 }
 

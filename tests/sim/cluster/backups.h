@@ -14,6 +14,8 @@ void backups_create(void);   /* a Backup object */
 void backups_restore(void);  /* any earlier backup, in place */
 void backups_restore_and_undo(void);
 void backups_restore_objects(void);
+/* During workloads_scale_cache: takes a backup, scales up again, and restores the backup. */
+void backups_restore_scale_down(void);
 
 /* A member's disk is wiped, and may have had the only copy of a recent Backup. */
 void backups_lose_holder(void);

@@ -30,6 +30,8 @@ static const char *download(const char **name, const char *schedule, const char 
 
 static void restore(const char *file)
 {
+    world_write(WORKSTATION, DATA_DIR "/empty", STR("")); /* creates the directory */
+    world_remove(WORKSTATION, DATA_DIR "/empty");
     const struct command_result r = world_run(
         WORKSTATION, ARGV("keelson", "restore", file, "--data", DATA_DIR, "--yes"), NULL, 60);
     if (r.status)

@@ -24,7 +24,7 @@ static void hesitate(void)
 
 static void scale(void)
 {
-    workloads_scale_cache(hesitate);
+    workloads_scale_cache(sim_below(3) ? hesitate : backups_restore_scale_down);
 }
 
 static const struct action operation_rows[] = {

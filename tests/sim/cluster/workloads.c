@@ -141,6 +141,11 @@ static const char *scale_cache(int replicas)
                        json_format_arena(&sim.arena, "{\"spec\":{\"replicas\":%d}}", replicas));
 }
 
+const char *workloads_scale_cache_up(void)
+{
+    return scale_cache(CACHE_REPLICAS);
+}
+
 static const char *cache_keeps_claims(void)
 {
     const struct json *claims;
@@ -202,9 +207,19 @@ static const char *web_has_endpoints(void)
     return sim_text("the Service web has %d endpoints, of which %d are ready pods", all, right);
 }
 
+static const char *no_claim_is_terminating(void)
+{
+    const struct json *claims;
+    const char *reason = owner_list("/api/v1/persistentvolumeclaims", &claims);
+    JSON_EACH (claim, claims)
+        if (is_deleting(claim))
+            reason = sim_text("the claim %s is terminating", name_of(claim));
+    return reason;
+}
+
 const char *workloads_converged(void)
 {
-    const char *reason = jobs_are_complete();
+    const char *reason = jobs_are_complete() ?: no_claim_is_terminating();
     for (size_t i = 0; i < COUNT(workloads); i++)
         reason = reason ?: is_rolled_out(path_of(&workloads[i]));
     if (!reason && owner_is_gone("/api/v1/namespaces/shop"))

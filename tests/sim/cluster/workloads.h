@@ -25,6 +25,7 @@ void workloads_replace_web_pods(void);
 
 /* Scales `cache` down, calls `meanwhile`, and scales it up again. */
 void workloads_scale_cache(void (*meanwhile)(void));
+const char *workloads_scale_cache_up(void);
 const char *workloads_converged(void);
 
 #endif
