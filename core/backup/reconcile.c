@@ -298,11 +298,12 @@ static void put_missing_copies(struct pass *x, struct json *status)
     if (!names)
         return;
     json_set_cstr(x->a, status, "reason", "MissingCopies");
-    json_set_cstr(x->a, status, "message",
-                  arena_printf(x->a,
-                               "no copy of the newest file is on %s. A control plane node must run, "
-                               "have free disk space and reach a holder: see `keelson health`",
-                               names));
+    json_set_cstr(
+        x->a, status, "message",
+        arena_printf(x->a,
+                     "no copy of the newest file is on %s. A control plane node must run, "
+                     "have free disk space and reach a holder: see `keelson health`",
+                     names));
 }
 
 static void put_phase(struct pass *x, struct json *status)

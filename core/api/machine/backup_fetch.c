@@ -52,11 +52,12 @@ static void attempt_ended(struct backup_fetch *f, const char *why)
     struct err err = {0};
     int rc = 0;
     if (why)
-        rc = err_set(&err, E_UNAVAILABLE,
-                     "cannot download it from node %s at %s: %s. Check that node's health, and that "
-                     "this node reaches that port",
-                     json_path_cstr(f->member, "name"),
-                     f->over_link ? "its peer port" : json_path_cstr(f->member, "address"), why);
+        rc =
+            err_set(&err, E_UNAVAILABLE,
+                    "cannot download it from node %s at %s: %s. Check that node's health, and that "
+                    "this node reaches that port",
+                    json_path_cstr(f->member, "name"),
+                    f->over_link ? "its peer port" : json_path_cstr(f->member, "address"), why);
     f->member = f->member->next;
     if (!f->member && !f->over_link && f->api->backups.files->transfers) {
         f->over_link = true;

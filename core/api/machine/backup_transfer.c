@@ -124,7 +124,8 @@ static void step(void *ctx)
 static void take_piece(struct backup_transfer *t, const struct message *m)
 {
     if (m->rc < 0) {
-        end(t, -E_UNAVAILABLE, m->rc == -E_NOT_FOUND ? "it has no copy" : "it cannot read its copy");
+        end(t, -E_UNAVAILABLE,
+            m->rc == -E_NOT_FOUND ? "it has no copy" : "it cannot read its copy");
         return;
     }
     sha256_update(&t->sum, m->payload.p, m->payload.n);

@@ -163,8 +163,10 @@ static void merge_binding(struct in_place_merge *m, const struct json *backup, s
 {
     const struct str claim_then = json_path_str(backup, "spec.claimRef.uid");
     const bool rebound = !str_eq(json_path_str(current, "spec.claimRef.uid"), claim_then);
-    const bool claimed = rebound && (!claim_then.n || (loses_claim(m, backup) && has_claim(m, current)));
-    const char *outcome = claimed ? "Claimed" : rebound ? "Rebound"
+    const bool claimed =
+        rebound && (!claim_then.n || (loses_claim(m, backup) && has_claim(m, current)));
+    const char *outcome = claimed                         ? "Claimed"
+                          : rebound                       ? "Rebound"
                           : in_place_is_deleting(current) ? "Undeleted"
                                                           : NULL;
     if (!claimed) {

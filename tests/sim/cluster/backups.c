@@ -18,8 +18,8 @@ struct backup {
     unsigned deletions; /* the same */
     unsigned restores;  /* the same, of those that had ended */
     bool taken;
-    bool complete;      /* no workload was deleted while it was taken */
-    bool replicated;    /* the cluster has converged since */
+    bool complete;   /* no workload was deleted while it was taken */
+    bool replicated; /* the cluster has converged since */
     bool lost;
 };
 
@@ -80,7 +80,8 @@ bool backups_is_lost(const struct json *backup)
 static const char *unless_lost(struct backup *b, const char *reason)
 {
     const struct json *object;
-    const bool explained = b->wipes != wipes || (!b->taken && (restoring || b->restores != restores));
+    const bool explained =
+        b->wipes != wipes || (!b->taken && (restoring || b->restores != restores));
     if (!reason || b->replicated || !explained || owner_get(path_of(b), &object) ||
         !backups_is_lost(object))
         return reason;

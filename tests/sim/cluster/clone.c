@@ -68,9 +68,9 @@ static void run(void)
 {
     const int64_t restored_s = world_realtime_ns(WORKSTATION) / SECOND;
     world_write(WORKSTATION, CONFIG_FILE, STR("name: " NODE "\n"));
-    const int pid = world_start(WORKSTATION, ARGV("keelson", "run", "--role", "control", "--config",
-                                                  CONFIG_FILE, "--data", DATA_DIR, "--listen",
-                                                  "0.0.0.0:6443"));
+    const int pid =
+        world_start(WORKSTATION, ARGV("keelson", "run", "--role", "control", "--config",
+                                      CONFIG_FILE, "--data", DATA_DIR, "--listen", "0.0.0.0:6443"));
     struct str kubeconfig;
     UNTIL((kubeconfig = world_read(WORKSTATION, DATA_DIR "/admin.kubeconfig")).n
               ? NULL

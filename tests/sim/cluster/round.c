@@ -68,7 +68,7 @@ static const char *is_healthy(void)
 static const char *(*const conditions[])(void) = {
     machines_converged,  volumes_start_empty, configuration_converged, pods_converged,
     workloads_converged, volumes_converged,   writes_converged,        credentials_converged,
-    is_healthy,          backups_converged, upgrade_converged,
+    is_healthy,          backups_converged,   upgrade_converged,
 };
 
 /* All must hold in one pass. The one that has failed is tried first, which saves requests. */

@@ -260,6 +260,7 @@ static void a_claim_that_is_named_twice_is_published_once_and_an_unused_one_neve
 static void a_volume_that_a_restore_rebinds_waits_for_its_former_pod(void **state)
 {
     (void)state;
+    f->attaches = false;
     install("", "ReadWriteOnce");
     w.rt.ignore_term = true;
     start_pod("old", 0);
