@@ -83,7 +83,7 @@ static const char *steps_of_machine(const struct json *machine)
 
 static const char *steps_of_upgrade(const struct json *upgrade)
 {
-    const char *steps = " ";
+    const char *steps = json_path(upgrade, "status.startTime") ? " start " : " ";
     JSON_EACH (entry, json_path(upgrade, "status.nodes")) {
         const char *name = json_path_cstr(entry, "name");
         if (is_in(entry, "phase", "Draining") && is_in(upgrade, "status.phase", "Paused"))
@@ -167,17 +167,33 @@ static void check_order(const struct state *s, const struct json *upgrade, const
         led_at_drain[m->id] = others_wait && is_leader(s, name);
 }
 
-static void check_drain(const struct state *s, const struct json *upgrade, const char *name)
+static void check_consent(const struct state *s, const struct json *upgrade, const char *name)
 {
     int voters = 0;
-    check_exclusive(s);
-    check_quorum(s, name, false);
-    check_order(s, upgrade, name);
     JSON_EACH (member, s->members)
         voters += is_in(member, "status.role", "Voter Leader");
     if (voters == 2 && json_count(s->members) == 2 && find(s->members, name) &&
         !json_path_bool(upgrade, "spec.allowQuorumLoss", false))
-        sim_fail("%s, one of two members, is drained without allowQuorumLoss", name);
+        sim_fail("%s, one of two members, is upgraded without allowQuorumLoss", name);
+}
+
+/* While the members change, the objects may not show who votes. */
+static void check_start(const struct state *s, const struct json *upgrade)
+{
+    EACH_MACHINE (m)
+        if (m->busy)
+            return;
+    JSON_EACH (entry, json_path(upgrade, "status.nodes"))
+        if (is_in(entry, "phase", "Staging"))
+            check_consent(s, upgrade, json_path_cstr(entry, "name"));
+}
+
+static void check_drain(const struct state *s, const struct json *upgrade, const char *name)
+{
+    check_exclusive(s);
+    check_quorum(s, name, false);
+    check_order(s, upgrade, name);
+    check_consent(s, upgrade, name);
     if (!is_in(upgrade, "spec.backup", "None") && !json_path(upgrade, "status.backup"))
         sim_fail("%s is drained without a backup", name);
     JSON_EACH (node, s->nodes)
@@ -228,9 +244,11 @@ static void check_reboot(const struct state *s, const struct json *upgrade, cons
 
 static void check_upgrade(const struct state *s, const struct json *upgrade, const char *step)
 {
-    const char *name = strchr(step, ':') + 1;
-    if (find(s->nodes, name))
-        (str_starts(str_of(step), STR("drain:")) ? check_drain : check_reboot)(s, upgrade, name);
+    const char *colon = strchr(step, ':');
+    if (!colon)
+        check_start(s, upgrade);
+    else if (find(s->nodes, colon + 1))
+        (step[0] == 'd' ? check_drain : check_reboot)(s, upgrade, colon + 1);
 }
 
 /* ---- observing ---- */

@@ -64,6 +64,19 @@ void nodes_drain(void)
     m->busy = false;
 }
 
+void nodes_keep_cordoned(void (*meanwhile)(void))
+{
+    const struct json *node;
+    struct machine *m = claim(false);
+    UNTIL(cordon(m, true));
+    meanwhile();
+    UNTIL(owner_get(machine_node_path(m), &node));
+    if (!json_path_bool(node, "spec.unschedulable", false))
+        sim_fail("the owner's cordon of %s is gone", m->name);
+    UNTIL(cordon(m, false));
+    m->busy = false;
+}
+
 static const char *member_endpoints(void)
 {
     const char *text = "";

@@ -15,6 +15,7 @@ void nodes_replace(void); /* a control plane node that has failed for good */
 void nodes_recover_quorum(void);
 void nodes_rename(void);
 void nodes_drain(void);
+void nodes_keep_cordoned(void (*meanwhile)(void)); /* one of them; the cordon must last */
 void nodes_restart(void); /* each service in turn, as in an upgrade of Linux hosts */
 void nodes_reset(void);   /* and join again; a second owner requests another reset at once */
 

@@ -2,6 +2,7 @@
 #include "tests/sim/cluster/upgrade.h"
 
 #include "codec/json_format.h"
+#include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/slots.h"
 
 #define UPGRADES MACHINE_API "/upgrades"
@@ -119,7 +120,7 @@ static struct upgrade replace_midway(struct upgrade *u, const char *version)
     return successor;
 }
 
-void upgrade_cluster(void)
+static void upgrade_all(void)
 {
     const enum fate fate = (enum fate)sim_below(FATES);
     const struct machine *victim = draw_node();
@@ -138,6 +139,14 @@ void upgrade_cluster(void)
             sim_fail("no Upgrade succeeds: %s", json_path_cstr(u.object, "status.message"));
         u = create(fate == SUCCEEDS ? new : second);
     }
+}
+
+void upgrade_cluster(void)
+{
+    if (sim_below(4))
+        upgrade_all();
+    else
+        nodes_keep_cordoned(upgrade_all);
 }
 
 const char *upgrade_converged(void)
