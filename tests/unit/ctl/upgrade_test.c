@@ -1,5 +1,5 @@
 /* The Upgrade controller: the gate for stored formats, and what takes time or another controller.
- * The rest is in tests/cluster/ctl/upgrade_test.py and tests/sim/planes. */
+ * The rest is in tests/cluster/ctl/upgrade_test.py and tests/sim/scenarios. */
 #include "unit_fixture.h"
 
 #include "base/version.h"
