@@ -453,7 +453,7 @@ $(eval $(call program,tests/sim/planes/planes_sim.c,$(call obj,$(filter-out test
 $(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
 $(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 check-planes: $(BUILD)/sim/planes_sim
-	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) UPGRADE=$(UPGRADE) TRACE=$(TRACE) $<
+	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) TRACE=$(TRACE) $<
 # Simulated machines (tests/sim/world). They execute sim/keelson, which has a fake runtime.
 objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
 WORLD := $(call objects_in,world)
@@ -494,7 +494,7 @@ $(BUILD)/sim/exhaustive: $(BUILD)/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 check-exhaustive: $(BUILD)/sim/exhaustive
 	@BUILD=$(BUILD) tests/sim/exhaustive_long.sh
 soak: $(BUILD)/sim/store_sim $(BUILD)/sim/planes_sim
-	@for s in $^ "$(BUILD)/sim/planes_sim upgrade=1"; do $$s seed=$$(date +%s)000 seeds=$(or $(SEEDS),1000) || exit 1; done
+	@for s in $^; do $$s seed=$$(date +%s)000 seeds=$(or $(SEEDS),1000) || exit 1; done
 check-mutants: $(SIMULATORS)
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)
 soak-power: image

@@ -1,5 +1,5 @@
 /*
- * A small full cluster, which some seeds add to either scenario.
+ * A small full cluster, which some seeds add.
  *
  *   full_cluster.c    CRDs, policies, a webhook that is down, and the requests they must reject
  *   full_objects.c    large Secrets and custom resources, and their writers

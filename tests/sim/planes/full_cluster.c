@@ -4,7 +4,6 @@
  * once the policy is unbound. See full.h.
  */
 #include "full.h"
-#include "upgrade.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -77,6 +76,18 @@ bool full_connect(struct session *s)
     if (sim_chance(2))
         session_close(s);
     return s->plane || session_open(s, NULL, "tenant", masters);
+}
+
+/* body has ' for ". */
+static void send_request(struct session *s, const char *method, const char *path, const char *body)
+{
+    char *text = strdup(body);
+    if (!text)
+        abort();
+    for (char *p = text; (p = strchr(p, '\''));)
+        *p = '"';
+    session_call(s, method, path, cstr_eq(method, "PATCH") ? "application/merge-patch+json" : NULL, text);
+    free(text);
 }
 
 static void create_crd(struct session *s, size_t number)
@@ -173,7 +184,7 @@ void full_act(struct world *w)
         return;
     }
     if (!f->ending) {
-        const int pace = w->upgrade ? 8 : w->faults ? w->pace : 1;
+        const int pace = w->faults ? w->pace : 1;
         w->full_due_ns += (int64_t)sim_below(SECOND) * pace;
         writer_act(&f->writers[sim_below(LARGE_OBJECTS)]);
     }

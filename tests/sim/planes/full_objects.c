@@ -3,9 +3,19 @@
  * have the whole content of the last acknowledged write, or of one with an unknown outcome.
  */
 #include "full.h"
-#include "upgrade.h"
 
 enum { VERSIONS = 63, FIELD_BYTES = 96 };
+
+static struct json *parse(struct arena *a, const struct store_value *v)
+{
+    struct json *tree;
+    return v && json_parse(a, store_value_text(v, a), NULL, &tree, NULL) == 0 ? tree : NULL;
+}
+
+static struct json *stored_object(struct store *s, struct arena *a, const char *prefix, const char *name)
+{
+    return parse(a, store_get(s, str_of(arena_printf(a, "%s%s", prefix, name))));
+}
 
 struct str large_content(struct arena *a, int number, int version)
 {

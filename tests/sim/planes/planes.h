@@ -116,8 +116,6 @@ struct world {
     struct kubelet kubelets[WORKERS];
     struct sim_user users[USERS];
     struct fleet fleet;
-    struct upgrade_world *upgrade; /* NULL unless that is the scenario: see upgrade.h */
-    int64_t upgrade_due_ns;
     struct full_cluster *full; /* or NULL: see full.h */
     int64_t full_due_ns;
     int64_t checked;    /* revision */
@@ -180,13 +178,6 @@ void fleet_depose_leader(struct world *w);
 /* Of a settled cluster: the Nodes are deleted, and their kubelets register again in another order. */
 void fleet_delete_nodes(struct world *w);
 void observer_begin(struct plane *p);
-
-/* ---- the upgrade scenario (upgrade.h) ---- */
-void upgrade_begin(struct world *w, bool calm);
-void upgrade_act(struct world *w);
-bool upgrade_started(const struct world *w);
-const char *upgrade_check_end(struct world *w); /* NULL: all is as it must be at the end */
-void upgrade_done(struct world *w);
 
 /* ---- the full cluster (full.h); the checks return NULL, or what is still missing ---- */
 void full_begin(struct world *w);

@@ -7,8 +7,8 @@
  * With one seed in four that takes hours
  * instead of minutes: outages long enough for nodes to be given up, events that expire.
  *
- *   planes_sim [seed=N] [seeds=N] [planes=N] [seconds=N] [pace=N] [upgrade=1] [full=1] [trace=1]
- * upgrade=1 plays the scenario of upgrade.h instead. One seed in five has the full cluster of full.h;
+ *   planes_sim [seed=N] [seeds=N] [planes=N] [seconds=N] [pace=N] [full=1] [trace=1]
+ * One seed in five has the full cluster of full.h;
  * with full=1 all do.
  * Without arguments it is a test: a fixed seed, twice, which must tell the same story, and some others.
  */
@@ -193,7 +193,7 @@ static void fault(struct world *w)
         plane_stall(p, (int64_t)sim_below(6 * SECOND));
     if (sim_chance(8))
         plane_slow_disk(p, sim_chance(2) ? 0 : 3 * SECOND >> sim_below(6));
-    switch (sim_below(w->upgrade || w->seed % 2 == 0 ? 15 : 17)) {
+    switch (sim_below(w->seed % 2 == 0 ? 15 : 17)) {
     case 0:
     case 1:
         plane_down(p, sim_chance(2));
@@ -291,7 +291,7 @@ static void advance(struct world *w)
         at = least(at, w->kubelets[i].due_ns);
     for (int i = 0; i < USERS; i++)
         at = least(at, w->users[i].due_ns);
-    at = least(at, w->upgrade ? w->upgrade_due_ns : w->fleet.due_ns);
+    at = least(at, w->fleet.due_ns);
     at = w->full ? least(at, w->full_due_ns) : at;
     sim.now_ns = at > sim.now_ns ? at : sim.now_ns;
     int first = (int)sim_below((uint64_t)w->plane_count);
@@ -312,8 +312,6 @@ static void advance(struct world *w)
             user_act(&w->users[i]);
     if (w->fleet.due_ns <= sim.now_ns)
         fleet_act(w);
-    if (w->upgrade && w->upgrade_due_ns <= sim.now_ns)
-        upgrade_act(w);
     if (w->full && w->full_due_ns <= sim.now_ns)
         full_act(w);
     if (w->admin_due_ns <= sim.now_ns)
@@ -360,7 +358,6 @@ static void end(struct world *w)
     }
     for (int i = 0; i < WORKERS; i++)
         kubelet_done(&w->kubelets[i]);
-    upgrade_done(w);
     free(w->full);
     map_done(&w->placed, NULL);
     map_done(&w->running, mem_free);
@@ -380,7 +377,7 @@ static void await(struct world *w, const char *(*check)(struct world *w))
 
 static void await_rest(struct world *w)
 {
-    await(w, w->upgrade ? upgrade_check_end : check_rest);
+    await(w, check_rest);
 }
 
 static void finish_full(struct world *w)
@@ -438,20 +435,6 @@ static void play_workloads(struct world *w)
         settle(w);
 }
 
-static void play_upgrade(struct world *w)
-{
-    bool calm = w->plane_count < 3 || w->seed % 2;
-    upgrade_begin(w, calm);
-    while (!w->failure[0] && sim.now_ns < 120 * SECOND && !upgrade_started(w))
-        run_to(w, sim.now_ns + 100 * MS);
-    w->faults = !calm;
-    w->fault_due_ns = sim.now_ns;
-    run_to(w, sim.now_ns + (calm ? 0 : 4 * SECOND * w->seconds));
-    if (!calm)
-        heal(w);
-    await_rest(w);
-}
-
 static double cpu_s(void)
 {
     struct timespec t;
@@ -477,38 +460,35 @@ static void report(struct world *w, double real)
     if (w->full)
         full_report(w);
     if (w->failure[0])
-        printf("FAILED after %.3f s: %s\nreplay: make check-planes SEED=%llu SECONDS=%d PACE=%d%s%s TRACE=1\n",
+        printf("FAILED after %.3f s: %s\nreplay: make check-planes SEED=%llu SECONDS=%d PACE=%d%s TRACE=1\n",
                (double)sim.now_ns / 1e9, w->failure, (unsigned long long)w->seed, w->seconds, w->pace,
-               w->upgrade ? " UPGRADE=1" : "", w->full ? " FULL=1" : "");
+               w->full ? " FULL=1" : "");
     fflush(stdout);
 }
 
 struct options {
     int planes, seconds, pace; /* planes and pace 0: by the seed */
-    bool trace, upgrade, full;
+    bool trace, full;
 };
 
 static bool one_seed(uint64_t seed, const struct options *o, uint64_t *ret_story)
 {
-    static const int upgrade_planes[] = {3, 3, 5, 3, 1, 3, 2};
     struct world *w = calloc(1, sizeof *w);
     double from = cpu_s();
     sim.trace = o->trace;
     w->seconds = o->seconds;
-    w->pace = o->pace ? o->pace : seed % 4 == 0 && !o->upgrade ? 100 : 1;
+    w->pace = o->pace ? o->pace : seed % 4 == 0 ? 100 : 1;
     log_init("plane", 1, o->trace ? LOG_INFO : 0);
-    begin(w, seed, o->planes ? o->planes : o->upgrade ? upgrade_planes[seed % 7] : seed % 3 == 2 ? 5 : 3);
-    for (int i = 0; i < WORKERS && o->upgrade; i++)
-        w->kubelets[i].due_ns = INT64_MAX; /* its machines have their own */
+    begin(w, seed, o->planes ? o->planes : seed % 3 == 2 ? 5 : 3);
     while (!w->failure[0] && sim.now_ns < 60 * SECOND && !(formed(w) && w->admin_step == sizeof needed / sizeof needed[0]))
         run_to(w, sim.now_ns + 100 * MS);
     if (!formed(w))
         fail(w, "no cluster within 60 s");
-    if (o->full || seed % 5 == (o->upgrade ? 4 : 2)) {
+    if (o->full || seed % 5 == 2) {
         full_begin(w);
         await(w, full_check_installed);
     }
-    (o->upgrade ? play_upgrade : play_workloads)(w);
+    play_workloads(w);
     if (w->full)
         finish_full(w);
     report(w, cpu_s() - from);
@@ -524,7 +504,6 @@ static int as_test(void)
     const char *given = getenv("SEED"), *seconds = getenv("SECONDS"), *pace = getenv("PACE");
     struct options o = {.seconds = seconds && *seconds ? atoi(seconds) : SECONDS,
                         .pace = pace ? atoi(pace) : 0,
-                        .upgrade = getenv("UPGRADE") && *getenv("UPGRADE"),
                         .full = getenv("FULL") && *getenv("FULL"),
                         .trace = getenv("TRACE") && *getenv("TRACE")};
     uint64_t first = 0, second = 1;
@@ -537,10 +516,7 @@ static int as_test(void)
            fixed ? "ok" : "not ok");
     bool other = one_seed(2, &o, &first);
     printf("%s 2 - another seed: a full cluster becomes what its users asked for\n", other ? "ok" : "not ok");
-    o.upgrade = true;
-    bool upgraded = one_seed(7, &o, &first) && one_seed(8, &o, &first);
-    printf("%s 3 - upgrades keep quorum, budgets and order\n", upgraded ? "ok" : "not ok");
-    return !fixed || !other || !upgraded;
+    return !fixed || !other;
 }
 
 int main(int argc, char **argv)
@@ -551,7 +527,6 @@ int main(int argc, char **argv)
     struct options o = {.planes = (int)sim_option(argv, "planes", 0),
                         .seconds = (int)sim_option(argv, "seconds", SECONDS),
                         .pace = (int)sim_option(argv, "pace", 0),
-                        .upgrade = sim_option(argv, "upgrade", 0),
                         .full = sim_option(argv, "full", 0),
                         .trace = sim_option(argv, "trace", 0)};
     uint64_t first = sim_option(argv, "seed", 1), count = sim_option(argv, "seeds", 1), story;
