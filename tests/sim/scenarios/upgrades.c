@@ -118,27 +118,30 @@ static const char *trial_annotation(const char *name)
                               sim_text("machine.keelson.dev/trial-%s", name)));
 }
 
-/* A node is uncordoned for its workloads, and rolls back if they fail. Nothing replaces this one. */
+/* A node is uncordoned for its workloads, and rolls back if they are not ready in time. */
 static void await_workloads(bool deleted)
 {
     upgrading_begin(1);
-    upgrading_start_pod("db", WORKER, "DaemonSet", "", "");
+    deployment_start("db", 1,
+                     "args: [ready=50000], readinessProbe: {exec: {command: [ready]}, "
+                     "periodSeconds: 5}",
+                     "nodeSelector: {kubernetes.io/hostname: node4}");
     upgrading_hold(WORKER, true);
-    upgrading_create("it", NEW_RELEASE, ONLY_WORKERS "trialSeconds: 120");
+    upgrading_create("it", NEW_RELEASE, ONLY_WORKERS "trialSeconds: 60");
     WITHIN(STAGING_S + NODE_S, upgrading_is("it", "Progressing", "a container fails", "node4=Trial"));
-    EXPECT(upgrading_cordoned("node4") ?: matches(trial_annotation("baseline"), "workloads.*\"it\""));
+    EXPECT(upgrading_cordoned("node4") ?: matches(trial_annotation("baseline"), "workloads.*\"db\""));
     if (deleted)
         EXPECT(owner_delete(IT));
     else
         upgrading_change("it", "{\"paused\":true}");
     upgrading_hold(WORKER, false);
-    WITHIN(60, matches(trial_annotation("verdict"), "default/it"));
+    WITHIN(60, matches(trial_annotation("verdict"), "default/db"));
     WITHIN(2, upgrading_cordoned(""));
     if (deleted) {
-        WITHIN(120 + NODE_S, owner_is_gone(IT));
+        WITHIN(60 + NODE_S, owner_is_gone(IT));
     } else {
-        WITHIN(120 + NODE_S, upgrading_is("it", "Failed", "default/it.*trial-exempt=true", ""));
-        WITHIN(5, matches(events_of("it"), "NodeRolledBack [^\n]*default/it"));
+        WITHIN(60 + NODE_S, upgrading_is("it", "Failed", "default/db.*trial-exempt=true", ""));
+        WITHIN(5, matches(events_of("it"), "NodeRolledBack [^\n]*default/db"));
     }
     EXPECT(equals(slots_version(WORKER), OLD_RELEASE));
     WITHIN(15, equals(trial_annotation("baseline"), "") ?: equals(trial_annotation("verdict"), ""));
