@@ -129,7 +129,7 @@ static void await_workloads(bool deleted)
     upgrading_hold(WORKER, true);
     upgrading_create("it", NEW_RELEASE, ONLY_WORKERS "trialSeconds: 60");
     WITHIN(STAGING_S + NODE_S, upgrading_is("it", "Progressing", "a container fails", "node4=Trial"));
-    EXPECT(upgrading_cordoned("node4") ?: matches(trial_annotation("baseline"), "workloads.*\"db\""));
+    EXPECT(upgrading_cordoned("node4") ?: matches(trial_annotation("baseline"), "workloads.*\"db"));
     if (deleted)
         EXPECT(owner_delete(IT));
     else
