@@ -111,8 +111,11 @@ void slots_erase(const struct machine *m)
 
 static struct json *describe(struct disk_state *d)
 {
-    static const char *const states[] = {
-        [EMPTY] = "Empty", [STAGED] = "Staged", [ARMED] = "Trial", [SPENT] = "Bad", [GOOD] = "Good"};
+    static const char *const states[] = {[EMPTY] = "Empty",
+                                         [STAGED] = "Staged",
+                                         [ARMED] = "Trial",
+                                         [SPENT] = "Bad",
+                                         [GOOD] = "Good"};
     struct arena *a = &sim.arena;
     struct json *result = json_new(a, JSON_OBJECT), *list = json_array_at(a, result, "slots");
     for (const struct slot *s = d->slots; s < d->slots + COUNT(d->slots); s++) {
@@ -177,13 +180,17 @@ static int perform(struct machine *m, struct appliance_call *call, struct err *e
     if (d->reboots)
         return err_set(err, E_UNAVAILABLE, "the node is shutting down");
     switch (call->operation) {
-    case OPERATION_RELEASE_STAGE: return stage(m, call, err);
-    case OPERATION_RELEASE_ACTIVATE: return activate(m, call->arguments);
+    case OPERATION_RELEASE_STAGE:
+        return stage(m, call, err);
+    case OPERATION_RELEASE_ACTIVATE:
+        return activate(m, call->arguments);
     case OPERATION_RELEASE_CONFIRM:
         booted(d)->state = GOOD;
         note(d, "phase", "Confirmed");
         return 0;
-    case OPERATION_RESET: d->reboots = d->erases = true; return 0;
+    case OPERATION_RESET:
+        d->reboots = d->erases = true;
+        return 0;
     default:
         if (check[0])
             note(d, "check", check);
@@ -194,8 +201,8 @@ static int perform(struct machine *m, struct appliance_call *call, struct err *e
 bool slots_serve(struct machine *m, struct appliance_call *call)
 {
     struct err err = {0};
-    if (call->operation != OPERATION_RESET && (call->operation < OPERATION_RELEASE_STATUS ||
-                                               call->operation > OPERATION_RELEASE_CONFIRM))
+    if (call->operation != OPERATION_RESET &&
+        (call->operation < OPERATION_RELEASE_STATUS || call->operation > OPERATION_RELEASE_CONFIRM))
         return false;
     call->result.rc = perform(m, call, &err);
     call->result.message = sim_text("%s", err.text);
@@ -219,8 +226,8 @@ static void reboot(struct machine *m)
     machine_power_off(m);
     if (d->erases)
         machine_wipe(m);
-    task_sleep(SECOND + (int64_t)sim_below(
-                            (sim_chance(12) ? SLOW_FIRMWARE_S : MAX_FIRMWARE_S) * SECOND));
+    task_sleep(SECOND +
+               (int64_t)sim_below((sim_chance(12) ? SLOW_FIRMWARE_S : MAX_FIRMWARE_S) * SECOND));
     machine_power_on(m);
 }
 

@@ -23,9 +23,10 @@ enum release_flaw {
 
 /* What one release does on this machine. It replaces the machine's previous flaw. */
 void slots_set_flaw(const struct machine *m, const char *version, enum release_flaw flaw);
-const char *slots_version(const struct machine *m);  /* of the booted slot */
-bool slots_are_switching(const struct machine *m);   /* from activation to confirmation or rollback */
-const char *slots_release(int minor_step, int patch); /* relative to the one that machines start on */
+const char *slots_version(const struct machine *m); /* of the booted slot */
+bool slots_are_switching(const struct machine *m); /* from activation to confirmation or rollback */
+const char *slots_release(int minor_step,
+                          int patch); /* relative to the one that machines start on */
 
 /* For machines.c. */
 void slots_init(void);

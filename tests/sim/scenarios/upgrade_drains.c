@@ -60,7 +60,8 @@ static void paused(void)
     delete_by_force("app");
     delete_by_force("db");
     WITHIN(2, is_drained(WORKER));
-    EXPECT(evicted_are("") ?: equals_number(json_count(json_get(fetch(CORE_API "/pods"), "items")), 2));
+    EXPECT(evicted_are("")
+               ?: equals_number(json_count(json_get(fetch(CORE_API "/pods"), "items")), 2));
 }
 
 /* The Eviction API lets any Pending pod go, also one that restarts after a power cut. */

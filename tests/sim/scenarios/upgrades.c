@@ -69,7 +69,8 @@ static void rolled_back(void)
     WITHIN(STAGING_S + 3 * NODE_S,
            upgrading_is("it", "Failed", "^node5: rolled back: .*a container fails",
                         "^node4=Upgraded node5=RolledBack node6=Pending$"));
-    WITHIN(5, matches(events_of("it"), "\nFailed [^\n]*a container fails") ?: upgrading_left_no_request());
+    WITHIN(5, matches(events_of("it"), "\nFailed [^\n]*a container fails")
+                  ?: upgrading_left_no_request());
     EXPECT(upgrading_cordoned("") ?: equals(slots_version(WORKER3), OLD_RELEASE));
     upgrading_create("back", OLD_RELEASE, "");
     WITHIN(STAGING_S + NODE_S, upgrading_is("back", "Succeeded", "", "^(node.=Upgraded ?){6}$"));
@@ -128,7 +129,8 @@ static void await_workloads(bool deleted)
                      "nodeSelector: {kubernetes.io/hostname: node4}");
     upgrading_hold(WORKER, true);
     upgrading_create("it", NEW_RELEASE, ONLY_WORKERS "trialSeconds: 60");
-    WITHIN(STAGING_S + NODE_S, upgrading_is("it", "Progressing", "a container fails", "node4=Trial"));
+    WITHIN(STAGING_S + NODE_S,
+           upgrading_is("it", "Progressing", "a container fails", "node4=Trial"));
     EXPECT(upgrading_cordoned("node4") ?: matches(trial_annotation("baseline"), "workloads.*\"db"));
     if (deleted)
         EXPECT(owner_delete(IT));

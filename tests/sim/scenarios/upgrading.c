@@ -86,9 +86,10 @@ void upgrading_start_pod(const char *name, const struct machine *m, const char *
                          const char *container, const char *spec)
 {
     const char *reference =
-        owner ? sim_text("{apiVersion: a.test/v1, kind: %s, name: it, uid: \"1\", controller: true}",
-                         owner)
-              : "";
+        owner
+            ? sim_text("{apiVersion: a.test/v1, kind: %s, name: it, uid: \"1\", controller: true}",
+                       owner)
+            : "";
     EXPECT(owner_apply(
         pod_path(name),
         sim_text("apiVersion: v1\nkind: Pod\n"
@@ -107,10 +108,10 @@ const char *upgrading_budget_path(const char *app)
 void upgrading_protect(const char *app, int min_available, int healthy)
 {
     const char *path = upgrading_budget_path(app);
-    EXPECT(owner_apply(path,
-                       sim_text("apiVersion: policy/v1\nkind: PodDisruptionBudget\n"
-                                "metadata: {name: keep-%s}\n"
-                                "spec: {minAvailable: %d, selector: {matchLabels: {app: %s}}}",
-                                app, min_available, app)));
+    EXPECT(
+        owner_apply(path, sim_text("apiVersion: policy/v1\nkind: PodDisruptionBudget\n"
+                                   "metadata: {name: keep-%s}\n"
+                                   "spec: {minAvailable: %d, selector: {matchLabels: {app: %s}}}",
+                                   app, min_available, app)));
     WITHIN(30, equals_number(json_path_i64(fetch(path), "status.currentHealthy", -1), healthy));
 }

@@ -12,7 +12,7 @@
 #define NEW_RELEASE slots_release(0, 1)
 
 /* Fields of a spec, with a trailing comma. */
-#define ONLY_WORKERS                                                                    \
+#define ONLY_WORKERS                                                                 \
     "backup: None, nodeSelector: {matchExpressions: [{key: kubernetes.io/hostname, " \
     "operator: NotIn, values: [node1, node2, node3]}]}, "
 
