@@ -54,6 +54,7 @@ struct pod_worker {
     int64_t retry_ms;
     bool deleting;
     bool waited; /* for a predecessor */
+    bool recalled; /* what its status says of earlier runs has been applied */
     int64_t grace_ms;
     int64_t grace_override_ms; /* of an eviction or a shutdown: the max; -1: none */
     int64_t stop_at_ms;        /* when termination began */
@@ -250,17 +251,38 @@ static bool has_predecessor(const struct pod *p)
     return false;
 }
 
-static void work_admitting(struct step *s)
+/* False: the API shows no final phase. */
+static bool recall_final_phase(struct step *s)
 {
     struct pod *p = s->pod;
     const char *phase = json_path_cstr(s->tree, "status.phase");
-    if (cstr_eq(phase, "Succeeded") || cstr_eq(phase, "Failed")) {
-        p->phase = cstr_eq(phase, "Failed") ? "Failed" : "Succeeded";
-        node_text_set(&p->reason, json_path_cstr(s->tree, "status.reason"));
-        node_text_set(&p->message, json_path_cstr(s->tree, "status.message"));
-        p->discard = cstr_eq(p->reason, "Evicted");
-        for (size_t i = 0; i < p->container_count; i++)
-            container_settle(p->containers[i], true); /* none runs again, init containers included */
+    if (!cstr_eq(phase, "Succeeded") && !cstr_eq(phase, "Failed"))
+        return false;
+    p->phase = cstr_eq(phase, "Failed") ? "Failed" : "Succeeded";
+    node_text_set(&p->reason, json_path_cstr(s->tree, "status.reason"));
+    node_text_set(&p->message, json_path_cstr(s->tree, "status.message"));
+    p->discard = cstr_eq(p->reason, "Evicted");
+    for (size_t i = 0; i < p->container_count; i++)
+        container_settle(p->containers[i], true); /* none runs again, init containers included */
+    p->worker->recalled = true;
+    return true;
+}
+
+/* keep_init: init containers do not run again. */
+static void recall_containers(struct pod *p, bool keep_init)
+{
+    for (size_t i = 0; i < p->container_count; i++) {
+        if (p->containers[i]->now.id[0])
+            sandbox_existed_before(p);
+        container_settle(p->containers[i], keep_init);
+    }
+    p->worker->recalled = true;
+}
+
+static void work_admitting(struct step *s)
+{
+    struct pod *p = s->pod;
+    if (recall_final_phase(s)) {
         pod_event(p, sandbox_is_running(p) ? POD_EV_STOP : POD_EV_REJECTED);
         return;
     }
@@ -277,11 +299,7 @@ static void work_admitting(struct step *s)
         pod_wake_after(p, RETRY_FIRST_MS); /* containers get the services' variables */
         return;
     }
-    for (size_t i = 0; i < p->container_count; i++) {
-        if (p->containers[i]->now.id[0])
-            sandbox_existed_before(p);
-        container_settle(p->containers[i], sandbox_is_running(p));
-    }
+    recall_containers(p, sandbox_is_running(p));
     struct err err = {0};
     const char *reason = "";
     if (admit_check(s, &reason, &err) < 0) {
@@ -362,6 +380,8 @@ static void work_running(struct step *s)
 static void work_stopping(struct step *s)
 {
     struct pod *p = s->pod;
+    if (!p->worker->recalled && !recall_final_phase(s)) /* it is stopped before its admission */
+        recall_containers(p, true);
     if (!p->worker->deleting)
         p->worker->grace_ms = 1000 * seconds_clamp(json_path_i64(s->spec, "terminationGracePeriodSeconds", 30));
     if (pod_has_grace_override(p) && p->worker->grace_ms > p->worker->grace_override_ms)

@@ -61,7 +61,7 @@ static const char *check_deployment(const struct json *d)
     int pods = 0, current = 0;
     JSON_EACH (set, informer_items(REPLICA_SETS))
         JSON_EACH (pod, owns(d, set) ? informer_items(PODS) : NULL) {
-            pods += owns(set, pod);
+            pods += owns(set, pod) && !has(pod, "status.phase", "Failed"); /* evicted ones stay */
             current += owns(set, pod) && is_current(pod, d);
         }
     return compare_counts(wanted, pods, current, number(d, "status.availableReplicas"))

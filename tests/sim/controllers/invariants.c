@@ -11,7 +11,7 @@
 
 enum { NOTICE_S = 10, IDLE_S = 60, IDLE_WITHIN_S = 600, POLL_S = 5, MAX_REVISIONS = 1 << 20 };
 
-static bool fleet_waived, node_lost, wiped;
+static bool fleet_waived, node_lost;
 static bool is_heartbeat[MAX_REVISIONS];
 static const char *last_written = "nothing";
 
@@ -110,6 +110,22 @@ static const char *address_in_use(const struct json *pod)
     return terminated ? "" : json_path_cstr(pod, "status.podIP");
 }
 
+/* A machine that has restarted gives out addresses anew. As upstream, the status of a pod shows its
+ * former address until it has a new sandbox. */
+static bool is_stale(const struct json *pod, const struct json *new)
+{
+    const char *node = json_path_cstr(pod, "spec.nodeName");
+    char text[NET_ADDR_TEXT];
+    int sandboxes = 0;
+    EACH_NODE (m) {
+        const struct fake_pod *all = containers_table(m->id)->pods;
+        for (const struct fake_pod *p = all; p < all + TABLE_PODS; p++)
+            sandboxes += p->alive && p->addr_count &&
+                         cstr_eq(net_addr_format(p->addrs, false, text), address_in_use(pod));
+    }
+    return sandboxes < 2 && cstr_eq(node, json_path_cstr(new, "spec.nodeName"));
+}
+
 static void check_pod(const struct json *old, const struct json *new)
 {
     const char *ip = address_in_use(new), *app = json_path_cstr(new ?: old, "metadata.labels.app");
@@ -121,9 +137,7 @@ static void check_pod(const struct json *old, const struct json *new)
     if (!ip[0] || cstr_eq(ip, address_in_use(old)))
         return;
     JSON_EACH (pod, informer_items(PODS))
-        if (pod != new && cstr_eq(ip, address_in_use(pod)) &&
-            !(wiped &&
-              json_equal(json_path(pod, "spec.nodeName"), json_path(new, "spec.nodeName"))))
+        if (pod != new && cstr_eq(ip, address_in_use(pod)) && !is_stale(pod, new))
             sim_fail("the pods %s and %s have the address %s", name_of(pod), name_of(new), ip);
 }
 
@@ -211,11 +225,6 @@ void invariants_start(void)
 void invariants_waive_fleet(void)
 {
     fleet_waived = true;
-}
-
-void invariants_note_wipe(void)
-{
-    fleet_waived = wiped = true;
 }
 
 bool invariants_node_was_lost(void)

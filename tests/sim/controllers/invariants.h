@@ -14,7 +14,6 @@
 
 void invariants_start(void);       /* and the informers */
 void invariants_waive_fleet(void); /* before the scenario itself removes the fleet's pods */
-void invariants_note_wipe(void);   /* the same; and the machine forgets its pods' addresses */
 bool invariants_node_was_lost(void);
 void invariants_await_idle(void); /* a minute in which only heartbeats are written */
 

@@ -183,7 +183,7 @@ static void addresses(void)
 /* If the lost member still counted, two of four would be no quorum. */
 static void replace(void)
 {
-    invariants_note_wipe();
+    invariants_waive_fleet();
     with_load(LOAD_S, nodes_replace);
     UNTIL(volumes_start_empty() ?: machines_converged());
     struct machine *m = find_leader();
@@ -259,6 +259,26 @@ static void signal_kubelet(struct machine *m, int signal)
 {
     m->killed = true;
     world_signal(world_find(m->id, "keelson: node"), signal);
+}
+
+/* A finalizer keeps the object of a completed pod after the kubelet has removed its sandbox. */
+static void restart_kubelets(void)
+{
+    const struct json *pod;
+    request_create(CORE_API "/pods",
+                   "metadata: {name: held, finalizers: [example.com/hold]}\n"
+                   "spec: {restartPolicy: Never,\n"
+                   "  containers: [{name: main, image: 'app:1', args: [exit=500]}]}");
+    task_sleep(5 * SECOND);
+    UNTIL(owner_delete(CORE_API "/pods/held"));
+    owner_pause(2000);
+    EACH_NODE (m)
+        signal_kubelet(m, SIGKILL);
+    task_sleep(10 * SECOND);
+    UNTIL(owner_get(CORE_API "/pods/held", &pod));
+    if (!cstr_eq(json_path_cstr(pod, "status.phase"), "Succeeded"))
+        sim_fail("a pod that had succeeded is %s", json_path_cstr(pod, "status.phase"));
+    UNTIL(owner_patch(CORE_API "/pods/held", "{\"metadata\":{\"finalizers\":null}}"));
 }
 
 /* The kubelets register again in the opposite order. One machine may be off until its pods have
@@ -358,10 +378,10 @@ static void full(void)
 }
 
 static const struct action rows[] = {
-    {"workloads", workloads}, {"rollouts", rollouts}, {"outage", outage},
-    {"addresses", addresses}, {"replace", replace},   {"scramble", scramble},
-    {"failover", failover},   {"depose", depose},     {"watch", resume_watch},
-    {"nodes", delete_nodes},  {"full", full},
+    {"workloads", workloads},      {"rollouts", rollouts},  {"outage", outage},
+    {"addresses", addresses},      {"replace", replace},    {"scramble", scramble},
+    {"failover", failover},        {"depose", depose},      {"watch", resume_watch},
+    {"restart", restart_kubelets}, {"nodes", delete_nodes}, {"full", full},
 };
 
 const struct action_table scenarios = {rows, COUNT(rows)};

@@ -229,6 +229,36 @@ static void a_pod_that_completed_before_a_reboot_does_not_run_again(void **state
     assert_string_equal(STATUS("p1", "initContainerStatuses.0.state.terminated.exitCode"), "0");
 }
 
+static bool any_patch_has(const char *text, unsigned skipped)
+{
+    const struct fake_request *r;
+    LIST_EACH (r, &w.api.requests, link)
+        if (cstr_eq(r->method, "PATCH") && strstr(r->path, "/pods/") &&
+            (skipped ? !skipped-- : strstr(r->body, text) != NULL))
+            return true;
+    return false;
+}
+
+static void pods_deleted_during_a_reboot_keep_their_results(void **state)
+{
+    (void)state;
+    api_put_pod(&w, "done",
+                "\"restartPolicy\":\"Never\",\"containers\":[{\"name\":\"once\",\"image\":\"i\"}]");
+    api_put_pod(&w, "lost", one);
+    world_run(&w, 1000);
+    rt_exit(&w, "once", 0);
+    world_run(&w, 3000);
+    assert_string_equal(STATUS("done", "phase"), "Succeeded");
+    const unsigned patches = api_count(&w, "PATCH", "/pods/");
+    api_delete_pod(&w, "done", 30);
+    api_delete_pod(&w, "lost", 30);
+    reboot();
+    assert_false(any_patch_has("\"waiting\"", patches));
+    assert_true(any_patch_has("could not be located when the node restarted", patches));
+    assert_null(api_get(&w, "pods", "default", "done"));
+    assert_null(api_get(&w, "pods", "default", "lost"));
+}
+
 static void a_sandbox_that_died_while_the_runtime_was_down_is_replaced(void **state)
 {
     (void)state;
@@ -338,6 +368,7 @@ int main(void)
         T(a_container_that_never_started_ends_with_its_pod),
         T(a_pod_that_runs_again_loses_what_an_earlier_release_reported),
         T(a_pod_that_completed_before_a_reboot_does_not_run_again),
+        T(pods_deleted_during_a_reboot_keep_their_results),
         T(a_sandbox_that_died_while_the_runtime_was_down_is_replaced),
         T(a_failure_to_replace_a_sandbox_keeps_the_pods_files),
         T(a_run_that_the_api_has_not_seen_is_probed_before_it_is_ready),
