@@ -100,6 +100,18 @@ static void stuck_vip(void)
     THROUGHOUT(30, unless(holder() == successor && handovers() == 1, "it moved more than once"));
 }
 
+static void stuck_front(void)
+{
+    const struct machine *old = start();
+    const int front = process_of(old, "front");
+    world_hold(front);
+    BETWEEN(sim.now_ns, 11, 25, serves_elsewhere(old));
+    const struct machine *successor = holder();
+    world_signal(front, SIGCONT);
+    THROUGHOUT(30, unless(holder() == successor, "it moved again"));
+    EXPECT(unless(holder() == current_leader(), "the leader does not have the virtual IP"));
+}
+
 static const char *kill_front_until_moved(struct machine *old)
 {
     if (process_of(old, "front"))
@@ -142,6 +154,7 @@ static void holder_stalls(void)
 
 const struct scenario virtual_ip_scenarios[] = {
     {"virtual-ip/stuck-vip", FOUR_NODES, stuck_vip},
+    {"virtual-ip/stuck-front", FOUR_NODES, stuck_front},
     {"virtual-ip/crash-loop", FOUR_NODES, crash_loop},
     {"virtual-ip/none-serves", FOUR_NODES, none_serves},
     {"virtual-ip/holder-stalls", FOUR_NODES, holder_stalls},
