@@ -72,40 +72,6 @@ def later() -> None:
     fails_with("met", "pods would be evicted at once")
 
 
-def requested() -> None:
-    """a reservation that leaves less than the pods request is reported and reverted"""
-    kib = int(h.api().call("GET", "/api/v1/nodes/node1")["status"]["allocatable"]["memory"].removesuffix("Ki"))
-    offer("tight", {"system_reserved": {"memory": f"{kib - 256 * 1024}Ki"}}, trialSeconds=40)
-    until(lambda: h.api().call("GET", "/health-report"), lambda report: "more pods than fit" in str(report["problems"]))
-    fails_with("tight", "they request 524288Ki of memory")
-
-
-def forbidden() -> None:
-    """a list that would reject a running pod is reverted"""
-    h.api().create({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "it"}, "handler": "crun"})
-    h.api().create(pod("b", nodeName="node1", runtimeClassName="it", securityContext={"sysctls": [{"name": "net.core.somaxconn", "value": "999"}]}))
-    wait_ready(h, "b")
-    h.kubectl("node1", "annotate", "pod", "b", "machine.keelson.dev/trial-exempt=true")
-    for key, typo in ("allowed_unsafe_sysctls", "net.cor.*"), ("runtime_handlers", "curn"):
-        until(lambda: h.api().call("GET", "/health-report"), lambda report: "would reject" not in str(report["problems"]))
-        offer(name := key.replace("_", "-"), {key: [typo]}, trialSeconds=40)
-        fails_with(name, f"pods.{key} would reject the pod default/b")
-
-
-def static() -> None:
-    """a typo in a static pod's image is reverted, and its removal is not"""
-    def apply(name: str, priority: int, *pods: Any) -> None:
-        offer(name, {"static_pods": pods}, priority=priority)
-        until(lambda: h.api().get("nodeconfiguration", name).get("status", {}), lambda status: status.get("phase") == "Applied")
-
-    apply("static", 1, pod("s"))
-    wait_ready(h, "s-node1")
-    offer("image", {"static_pods": [pod("s", container={"image": "bsuybox"})]}, priority=2, trialSeconds=40)
-    fails_with("image", "default/s-node1 is not ready")
-    wait_ready(h, "s-node1")
-    apply("none", 3)
-
-
 def corrected() -> None:
     """a layer corrects the file, and can be deleted again; a broken Deployment is only a note"""
     offer("fix", {"eviction": {"hard": {"memory.available": "20Mi"}}})
@@ -130,6 +96,6 @@ def rights() -> None:
     expect("Forbidden" in (said := h.kubectl("node1", "get", "--as=system:anonymous", "--raw", "/health-report", check=False)), said)
 
 
-STEPS = [up, refused, later, requested, forbidden, static, corrected, rights]
+STEPS = [up, refused, later, corrected, rights]
 
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in STEPS]))

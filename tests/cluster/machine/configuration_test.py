@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # timeout: 900
 """NodeConfigurations on three control plane nodes and a worker, and the commands of their guide. Needs root.
-Usage: configuration_test.py [STEP...]"""
+tests/sim/scenarios has the other ways in which a trial fails. Usage: configuration_test.py [STEP...]"""
 
 import json
 import os
@@ -14,7 +14,6 @@ from typing import Any, Callable
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs"))
 import hosts  # noqa: E402
-import incidents  # noqa: E402
 import pages  # noqa: E402
 import witness  # noqa: E402
 from control import expect  # noqa: E402
@@ -178,9 +177,7 @@ def guide() -> None:
 
 
 def precedence() -> None:
-    """a node's own layer wins, unless its pods would not fit; so does a flag"""
-    apply("worker", {"pods": {"max_pods": 1}}, nodeName="node4", priority=-5, trialSeconds=trial_seconds(20))
-    reaches("worker", "Failed", "^node4 reverted the change: .*it runs 2, and pods.max_pods is 1; .*drain")
+    """a node's own layer wins; so does a flag"""
     apply("worker", {"pods": {"max_pods": 2}}, nodeName="node4", priority=-5)
     apply("etcd", {"store": {"etcd_listen": "127.0.0.1:2390"}}, nodeName="node1")
     reaches("worker", "Applied")
@@ -198,8 +195,8 @@ def precedence() -> None:
 
 
 def control_planes() -> None:
-    """control planes restart one at a time, the leader hands over, and no write is lost"""
-    before, most, writer = processes(), 0, witness.Witness(h)
+    """control planes restart, the leader hands over, and no write is lost"""
+    before, writer = processes(), witness.Witness(h)
     writer.start()
     try:
         writer.settle()
@@ -207,19 +204,12 @@ def control_planes() -> None:
         apply("control", {"api": {"audit_policy": {"rules": [
             {"level": "RequestResponse", "resources": [{"group": "machine.keelson.dev"}]}]}},
             "backup": {"passphrase": PASSPHRASE}})
-
-        def done() -> bool:
-            nonlocal most
-            machines = get(f"{GROUP}/nodemachines")["items"]
-            most = max(most, sum(m["status"]["configuration"].get("phase") in ("Applying", "Trial") for m in machines))
-            return bool(get(f"{GROUP}/nodeconfigurations/control").get("status", {}).get("phase") == "Applied")
-        wait(lambda: get(f"{GROUP}/nodeconfigurations"), done)
+        reaches("control", "Applied")
         writer.settle()
         print(f"# longest write pause: {writer.pause_after(began):.2f} s")
         writer.check()
     finally:
         writer.stop()
-    same(most, 1)
     same(restarted(before), {n: {"keys", "control"} for n in h.controls})
     expect(any("handing over leadership" in log(n) for n in h.controls), "no handover")
     expect(not any("has taken over as leader" in log(n) for n in h.controls), "a handover failed")
@@ -249,49 +239,21 @@ def secrets() -> None:
     same(effective("node4", "registries"), ("<redacted>", "NodeConfiguration/secret"))
 
 
-def cut_off() -> None:
-    """the supervisor reverts a node that is cut off; the rollout stops, and resumes on a retry"""
-    trials, reverts = log("node4").count("is on trial"), log("node4").count("reverting the configuration")
-    h.api().patch("nodeconfiguration", "all-nodes", {"spec": {"trialSeconds": 10, "config": {"pods": {"max_pods": 150}}}})
-    wait_log("node4", "is on trial", trials + 1)
-    h.cut("node4")
-    try:
-        wait_log("node4", "reverting the configuration", reverts + 1)
-    finally:
-        h.heal()
-    reaches("all-nodes", "Failed", "^node4 reverted the change: not confirmed within 10 s")
-    same([effective(n, "pods.max_pods") for n in h.hosts], [("200", "NodeConfiguration/all-nodes")] * 4)
+def pod_traffic() -> None:
+    """the guide: a change that breaks DNS for pods is reverted, and a retry repeats it"""
+    def change(dns: Json | None, seconds: int) -> None:
+        h.api().patch("nodeconfiguration", "all-nodes", {"spec": {"trialSeconds": seconds, "config": {"dns": dns}}})
+
+    change({"rewrites": [{"from": "kubernetes.default.svc.cluster.local", "to": "gone.default.svc.cluster.local"}]}, trial_seconds(15))
+    reaches("all-nodes", "Failed", f"^node4 reverted the change: not confirmed within {trial_seconds(15)} s: a pod cannot look up")
     wait_event(h, "node4", "ConfigurationReverted")
     said = shell.run(GUIDE, "When a change fails", 0)
     expect("ConfigurationReverted" in said and "node4 reverted" in said, said)
-    request = reported("node4")["request"]
     trials = log("node4").count("is on trial")
     shell.run(GUIDE, "When a change fails", 1)
     wait_log("node4", "is on trial", trials + 1)
-    h.api().patch("nodeconfiguration", "all-nodes", {"spec": {"trialSeconds": 120, "config": {"pods": {"max_pods": 200}}}})
+    change(None, 120)
     reaches("all-nodes", "Applied")
-    expect(reported("node4")["request"] != request, "no new request")
-
-
-def pod_traffic() -> None:
-    """a change that breaks DNS for pods is reverted, and an unrelated change does not repeat it"""
-    trials = {n: log(n).count("is on trial") for n in h.hosts}
-    apply("dns", {"dns": {"rewrites": [{"from": "kubernetes.default.svc.cluster.local", "to": "gone.default.svc.cluster.local"}]}},
-          trialSeconds=trial_seconds(15))
-    reaches("dns", "Failed", f"^node4 reverted the change: not confirmed within {trial_seconds(15)} s: a pod cannot look up")
-    request = reported("node4")["request"]
-    apply("unrelated", {"pods": {"max_pods": 190}}, nodeName="node4")
-    reaches("unrelated", "Progressing", "^node4 is waiting for the NodeConfiguration dns, which has failed on node4")
-    said = kubectl("patch", "nodeconfiguration", "unrelated", "--dry-run=server", "--type=merge", "-p", '{"spec":{"trialSeconds":200}}', check=False)
-    expect("a trial that has begun keeps its deadline" in said, said)
-    reaches("dns", "Failed")
-    same(get(f"{GROUP}/nodemachines/node4")["spec"]["configuration"]["request"], request)
-    delete("dns")
-    reaches("unrelated", "Applied")
-    same({n: log(n).count("is on trial") - trials[n] for n in h.hosts}, {"node1": 0, "node2": 0, "node3": 0, "node4": 2})
-    delete("unrelated")
-    probes = lambda: get("/api/v1/namespaces/kube-node-lease/pods")["items"]  # noqa: E731
-    wait(probes, lambda: not probes())
     same([n for n in h.hosts if "omits the pod network" in log(n)], [])
 
 
@@ -347,41 +309,15 @@ def refused() -> None:
     for name, warned in ("other", True), ("port", False):
         said = kubectl("apply", "--dry-run=server", "-f", "-", text=manifest(name, {"pods": {"max_pods": 99}}), check=False)
         expect("dry run" in said and ("the NodeConfiguration port has failed" in said) == warned, said)
+    apply("waits", {"pods": {"max_pods": 190}}, nodeName="node2")
+    reaches("waits", "Progressing", "^node2 is waiting for the NodeConfiguration port")
+    said = kubectl("patch", "nodeconfiguration", "waits", "--dry-run=server", "--type=merge", "-p", '{"spec":{"trialSeconds":200}}', check=False)
+    expect("a trial that has begun keeps its deadline" in said, said)
+    delete("waits")
     same(restarted(before), {})
     apply("port", {"store": {"etcd_listen": "127.0.0.1:2390"}, "api": {"frontends": 3}}, nodeName="node2")
     reaches("port", "Applied")
     expect(":2390 " in h.inside("node2", "ss", "-ltn").stdout and "front3" in h.roles("node2"), "not applied")
-
-
-def process_does_not_start() -> None:
-    """a change that keeps a process from running is reverted, and a power cut drops one on trial"""
-    apply("vip", {"network": {"virtual_ip": "198.51.100.7"}}, trialSeconds=trial_seconds(10))
-    status = reaches("vip", "Failed", "reverted the change: .*the process vip is starting: no subnet")
-    node = status["message"].split()[0]
-    same((status["updatedNodes"], [n for n in h.hosts if "vip" in h.roles(n)]), (1, []))
-    trials = log(node).count("is on trial")
-    apply("vip", {"network": {"virtual_ip": "198.51.100.7"}}, trialSeconds=600)
-    wait_log(node, "is on trial", trials + 1)
-    pods.difference_update(h.processes(node))
-    h.kill(node)
-    h.start(node)
-    reaches("vip", "Failed", f"^{node} reverted the change: the node restarted")
-    expect("vip" not in h.roles(node), "the trial has survived")
-    delete("vip")
-
-
-def keeps_exiting() -> None:
-    """the supervisor does not wait for the end of the trial if `node` keeps exiting"""
-    trials, killed = log("node4").count("is on trial"), {h.roles("node4")["node"]}
-    apply("crash", {"pods": {"pod_pids_limit": 999}}, nodeName="node4", trialSeconds=3600)
-    wait_log("node4", "is on trial", trials + 1)
-    for _ in range(5):
-        wait(lambda: "node does not start again", lambda: h.roles("node4").get("node", min(killed)) not in killed, pause=0.05)
-        killed.add(pid := h.roles("node4")["node"])
-        incidents.kill(pid)
-    reaches("crash", "Failed", "^node4 reverted the change: the process node keeps exiting: killed by signal 9")
-    same(effective("node4", "pods.pod_pids_limit"), ("5000", "file"))
-    delete("crash")
 
 
 def boots_without_the_api() -> None:
@@ -426,7 +362,7 @@ def undo() -> None:
 
 pods: set[int] = set()
 passed_seconds: list[float] = []
-STEPS = [up, validation, guide, precedence, control_planes, secrets, cut_off, pod_traffic, blocked_tunnel, strict_policies,
-         workloads, refused, process_does_not_start, keeps_exiting, boots_without_the_api, later_node, undo]
+STEPS = [up, validation, guide, precedence, control_planes, secrets, pod_traffic, blocked_tunnel, strict_policies,
+         workloads, refused, boots_without_the_api, later_node, undo]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))

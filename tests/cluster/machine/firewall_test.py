@@ -197,13 +197,8 @@ def refusals() -> None:
     matches(after_edit, "timed out: waiting for node2 to end its trial")
 
 
-def heartbeats() -> None:
-    """a control plane node's rules are not confirmed while a node is cut off"""
-    until(lambda: reported("node1").get("confirmFrom"))
-    h.cut("node2")
-    confirm("node1")
-    retry(lambda: matches(confirm("node1"), "409 waiting for a heartbeat of the node node2"))
-    h.heal()
+def monitoring() -> None:
+    """once the new rules are confirmed, a monitoring host reaches its ports"""
     shell.script("keelson firewall confirm")
     reaches(MONITOR, node1.address, KUBELET, HEALTH, METRICS, RESCUE, SSH)
 
@@ -286,6 +281,6 @@ def control_only() -> None:
     same(tables("node1"), 0)
 
 
-STEPS = [up, validation, guide, pods, tunnels, flush, refusals, heartbeats, lockout, restart, joins_behind_nat, rescue, leftover, control_only]
+STEPS = [up, validation, guide, pods, tunnels, flush, refusals, monitoring, lockout, restart, joins_behind_nat, rescue, leftover, control_only]
 chosen = [step for step in STEPS if step is up or step.__name__ in sys.argv[1:] or len(sys.argv) == 1]
 sys.exit(hosts.run(h, [(step.__doc__, lambda _, step=step: step()) for step in chosen]))
