@@ -48,9 +48,11 @@ static bool store_has_room(const struct api *api)
     return !store_disk_full(api->store);
 }
 
+/* Not !store_leading: that also holds for a new leader until it has applied its log. */
 static bool follows(const struct api *api)
 {
-    return store_leader(api->store) && !store_leading(api->store);
+    const uint64_t leader = store_leader(api->store);
+    return leader && leader != store_id(api->store);
 }
 
 /* For a follower, the leader has created the default objects. Like upstream's start hooks, this
