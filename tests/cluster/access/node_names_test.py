@@ -228,6 +228,7 @@ def renamed_after_deletion(c: Control) -> None:
     until(lambda: c.api.get("pv", "rows")["spec"]["nodeAffinity"] == affinity("cellar") and not c.api.find("member", "attic"))
     expect(located("pv", "rows") and located("member", "cellar"), "they would not follow again")
     start("clone", "2201-01-01T00:00:00.000000Z")
+    c.api.patch("lease", "cellar", {"spec": {"renewTime": "2201-01-01T00:00:10.000000Z"}}, "kube-node-lease")
     until(lambda: not located("pv", "rows") and not located("member", "cellar"))
 
 
