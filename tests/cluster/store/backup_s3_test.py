@@ -227,6 +227,7 @@ def a_restored_cluster_has_its_own_directory(h: hosts.Hosts) -> None:
     h.host("node1").options += ["--restore", str(world["shell"].dir / "cluster.backup")]
     h.start("node1")
     same(get(h, "configmap", "kept")["data"], {"a": "b"})
+    kubectl(h, "delete", BACKUPS, "first")  # it had not finished in its own snapshot, so it has failed
     apply(h, backup("first", {"endpoint": world["endpoint"], "prefix": "keelson", "keep": 1}))
     restored = key_of(reaches(h, "first", "Uploaded"))
     expect(restored.split("/")[1] != original.split("/")[1] and {original, restored} <= set(server.keys()), server.keys())
