@@ -110,8 +110,8 @@ static const char *address_in_use(const struct json *pod)
     return terminated ? "" : json_path_cstr(pod, "status.podIP");
 }
 
-/* A machine that has restarted gives out addresses anew. As upstream, the status of a pod shows its
- * former address until it has a new sandbox. */
+/* A machine that has restarted gives out addresses again. As upstream, the status of a pod shows
+ * its former address until it has a new sandbox. */
 static bool is_stale(const struct json *pod, const struct json *new)
 {
     const char *node = json_path_cstr(pod, "spec.nodeName");

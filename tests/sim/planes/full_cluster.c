@@ -86,7 +86,8 @@ static void send_request(struct session *s, const char *method, const char *path
         abort();
     for (char *p = text; (p = strchr(p, '\''));)
         *p = '"';
-    session_call(s, method, path, cstr_eq(method, "PATCH") ? "application/merge-patch+json" : NULL, text);
+    session_call(s, method, path, cstr_eq(method, "PATCH") ? "application/merge-patch+json" : NULL,
+                 text);
     free(text);
 }
 

@@ -12,7 +12,8 @@ static struct json *parse(struct arena *a, const struct store_value *v)
     return v && json_parse(a, store_value_text(v, a), NULL, &tree, NULL) == 0 ? tree : NULL;
 }
 
-static struct json *stored_object(struct store *s, struct arena *a, const char *prefix, const char *name)
+static struct json *stored_object(struct store *s, struct arena *a, const char *prefix,
+                                  const char *name)
 {
     return parse(a, store_get(s, str_of(arena_printf(a, "%s%s", prefix, name))));
 }
