@@ -483,8 +483,9 @@ $(BUILD)/sim/aging_sim: $(WORLD) $(call objects_in,aging runtime/host) $(below_s
 check-aging: $(BUILD)/sim/aging_sim
 	@$< seed=$(SEED) years=$(YEARS) trace=$(TRACE)
 # One machine from power-on. Its models come first, and hide the real definitions.
-$(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition,--wrap=supervisor_init
-$(BUILD)/sim/boot_sim: $(call objects_in,boot) $(BUILD)/obj/tests/sim/world/simulation.o $(below_ship)
+$(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition,--wrap=supervisor_init,--wrap=runtime_serve_new
+$(BUILD)/sim/boot_sim: $(call objects_in,boot runtime runtime/host) \
+    $(patsubst %,$(BUILD)/obj/tests/sim/world/%.o,simulation coroutine) $(BUILD)/core_main.a $(below_ship)
 	@$(link_simulator)
 check-boot: $(BUILD)/sim/boot_sim
 	@$< case=$(CASE) quick=$(QUICK) seed=$(SEED) trace=$(TRACE)

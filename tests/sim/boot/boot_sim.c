@@ -18,6 +18,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "tests/sim/boot/process.h"
+#include "tests/sim/runtime/host/containers.h"
 
 enum { POINTS_MAX = 8192, BOOTS_MAX = 12, FAILURES_SHOWN = 3, POWER_ON = 1, FAILED };
 
@@ -98,6 +99,7 @@ void power_cycle(enum fault loss)
 {
     for (int i = 0; i < DISK_COUNT; i++)
         disk_power_cut(&world.disks[i], loss);
+    containers_power_off(0);
     longjmp(plan.power, POWER_ON);
 }
 
@@ -188,9 +190,19 @@ static bool run(int point, enum fault fault)
 static bool run_from_start(int point, enum fault fault)
 {
     world = (struct world){0};
+    containers_wipe(0);
     sim.now_ns = 0;
     sim_seed((uint64_t)plan.seed);
     return run(point, fault);
+}
+
+static bool applies(enum fault fault, int point, int points)
+{
+    /* A power cut loses the write anyway, so the one at the next disk operation covers it. */
+    if (fault == FAULT_POWER_CUT && point < points && plan.points[point].kind == POINT_WRITE &&
+        plan.points[point + 1].kind >= POINT_WRITE)
+        return false;
+    return faults_at[plan.points[point].kind] >> fault & 1;
 }
 
 static bool sweep(void)
@@ -201,7 +213,7 @@ static bool sweep(void)
     const int points = world.points;
     for (int point = 1; point <= points && failures < FAILURES_SHOWN; point++)
         for (enum fault fault = 1; fault < FAULT_COUNT; fault++) {
-            if (!(faults_at[plan.points[point].kind] >> fault & 1))
+            if (!applies(fault, point, points))
                 continue;
             world_restore(plan.power_ons[plan.points[point].boot]);
             failures += !run(point, fault);

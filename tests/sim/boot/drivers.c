@@ -81,6 +81,7 @@ int state_fs_check(bool *ret_repaired, struct err *err)
 
 void unmount_state(const char *state_dir)
 {
+    REQUIRE(machine.fault || !runtime_workload(), "the state partition is unmounted under a pod");
     fs_flush(&disk_booted()->state);
     machine.state_released = true;
 }

@@ -54,6 +54,28 @@ INERT(unmount_iscsi_disks);
 /* The list of all settings in a status, which would double the time of a run */
 INERT(config_merge_effective);
 
+/* What `node` runs beside the kubelet and the machine agent */
+INERT(api_client_serve_loopback);
+INERT(api_client_keep_reverse_tunnel);
+INERT(api_client_behind_nat);
+INERT(api_client_credentials);
+INERT(api_client_free);
+INERT(identity_addresses_changed);
+INERT(certificate_report_start);
+INERT(certificate_report_update);
+INERT(certificate_report_done);
+INERT(offline_open);
+INERT(proxy_new);
+INERT(proxy_slices);
+INERT(proxy_delegates_dns);
+INERT(ingress_feed_new);
+INERT(bgp_speaker_demand);
+INERT(bgp_node_routes_new);
+INERT(bgp_node_routes_set_own);
+INERT(route_watch_open);
+INERT(route_watch_close);
+INERT(if_nametoindex);
+
 /* Devices and the network */
 INERT(machine_cards_up);
 INERT(operation_hardware);

@@ -114,6 +114,13 @@ void check_status(void)
     machine.on_trial = false;
 }
 
+/* When PID 1 is about to signal all processes. */
+void check_pods_terminated(void)
+{
+    REQUIRE(machine.fault || scenario->is_unplanned || !runtime_pod_count(),
+            "the kubelet has not terminated its pods for a planned shutdown");
+}
+
 void check_reboot(bool restart)
 {
     const struct watchdog *hardware = &machine.watchdogs[HARDWARE_WATCHDOG];
@@ -121,7 +128,10 @@ void check_reboot(bool restart)
         hardware->timeout_ms ||
         (!scenario->no_hardware_watchdog && !machine.fault && !has_defect(DEFECT_SYSTEM_IMAGE));
     REQUIRE(!restart || !has_watchdog || hardware->due_ms, "the watchdog is not armed in reboot()");
-    REQUIRE(machine.fault || !machine.has_pods, "the machine goes down without stopping its pods");
+    REQUIRE(machine.fault || !runtime_workload(),
+            "the machine goes down without stopping its pods");
+    REQUIRE((machine.fault && !machine.signal_lost) || !machine.workload_killed,
+            "a pod is killed within its grace period");
     REQUIRE(machine.fault || machine.state_released, "the state partition is left mounted");
     REQUIRE(!world.confirmed, "the machine restarts after it has confirmed a release");
 }
@@ -130,6 +140,11 @@ void check_reboot(bool restart)
 void check_running_node(void)
 {
     struct gpt_partition state, boot;
+    REQUIRE(runtime_workload(), "the node is Ready, but its pod does not run");
+    /* A fault can postpone the trial of arguments to the last boot, which is short. */
+    REQUIRE(runtime_pod_count() == 1 ||
+                (world.stage == VERIFYING && loader_has_passed("keelson.arguments=trial")),
+            "the probe pod is left after the trial");
     REQUIRE(scenario->no_hardware_watchdog || machine.watchdogs[HARDWARE_WATCHDOG].due_ms,
             "the node runs without its watchdog");
     REQUIRE(disk_partition(disk_booted(), PARTITION_STATE, &state) &&

@@ -114,7 +114,11 @@ static bool wait_for_child(const char *what, int patience_ms, struct power_watch
 
 bool power_end_processes(int grace_ms, struct power_watchdog watchdog)
 {
-    return wait_for_child("all processes", grace_ms, watchdog);
+    check_pods_terminated();
+    if (!wait_for_child("all processes", grace_ms, watchdog))
+        return false;
+    runtime_end_containers(grace_ms);
+    return true;
 }
 
 bool power_run_step(void (*step)(void), int patience_ms, struct power_watchdog watchdog)

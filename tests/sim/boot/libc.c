@@ -7,6 +7,7 @@
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -34,6 +35,7 @@ int fd_add(struct open_file *file)
     for (int fd = 3; fd < FDS_MAX; fd++)
         if (!current->fds[fd]) {
             current->fds[fd] = file;
+            file->references++;
             return fd;
         }
     fail("%s leaks descriptors", current->name);
@@ -102,7 +104,7 @@ int close(int fd)
 {
     if (fd < 0)
         return error(EBADF);
-    fd_get(fd);
+    fd_get(fd)->references--;
     current->fds[fd] = NULL;
     return 0;
 }
@@ -155,6 +157,8 @@ static ssize_t advance(struct open_file *f, ssize_t n)
 ssize_t read(int fd, void *p, size_t n)
 {
     struct open_file *f = fd_get(fd);
+    if (f->peer)
+        return recv(fd, p, n, 0);
     if (f->kind != FILE_SIGNALS)
         return advance(f, pread(fd, p, n, (off_t)f->position));
     struct signalfd_siginfo *info = p;
@@ -176,9 +180,12 @@ ssize_t write(int fd, const void *p, size_t n)
 
 off_t lseek(int fd, off_t at, int whence)
 {
-    REQUIRE(whence == SEEK_SET, "lseek has a model only for SEEK_SET");
-    fd_get(fd)->position = (size_t)at;
-    return at;
+    struct open_file *f = fd_get(fd);
+    const size_t from = whence == SEEK_SET   ? 0
+                        : whence == SEEK_CUR ? f->position
+                                             : f->inode->now.size;
+    f->position = from + (size_t)at;
+    return (off_t)f->position;
 }
 
 int ftruncate(int fd, off_t size)
@@ -238,8 +245,13 @@ int faccessat(int fd, const char *path, int mode, int flags)
 
 int fstatvfs(int fd, struct statvfs *st)
 {
-    *st = (struct statvfs){.f_frsize = MIB, .f_bavail = 400};
+    *st = (struct statvfs){.f_frsize = MIB, .f_blocks = 1024, .f_bfree = 400, .f_bavail = 400};
     return 0;
+}
+
+int statvfs(const char *path, struct statvfs *st)
+{
+    return fstatvfs(-1, st);
 }
 
 int mkdirat(int fd, const char *path, mode_t mode)

@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "tests/sim/boot/sim.h"
+#include "tests/sim/runtime/host/containers.h"
 
 enum { ALIGNMENT = 16, CLASS_MIN = 5, CLASS_COUNT = 32 };
 
@@ -33,6 +34,7 @@ struct world *world_save(void)
     struct world *saved = malloc(sizeof world + world.used_bytes);
     REQUIRE(saved, "out of memory");
     world.saved = sim;
+    world.saved_pods = *containers_table(0);
     *saved = world;
     memcpy(saved + 1, lasting, world.used_bytes);
     return saved;
@@ -42,6 +44,7 @@ void world_restore(const struct world *saved)
 {
     world = *saved;
     sim = world.saved;
+    *(struct pod_table *)containers_table(0) = world.saved_pods;
     memcpy(lasting, saved + 1, world.used_bytes);
 }
 

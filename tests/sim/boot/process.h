@@ -13,6 +13,7 @@ struct open_file {
     const char *name;
     struct inode *inode;
     size_t position;
+    int references;         /* descriptors, and messages that carry it */
     struct open_file *peer; /* of a socket */
     struct message *messages;
 };
@@ -25,10 +26,16 @@ struct process {
     char *argv[ARGS_MAX];
     int argc, status;
     enum { ALIVE, HUNG, EXITED } state;
-    bool started;
     int64_t wake_ms;
     struct open_file *fds[FDS_MAX];
-    void *self;
+    struct polled {
+        int fd;
+        unsigned events;
+        void *tag;
+    } polled[FDS_MAX];
+    int polled_count;
+    char *stack;
+    void *sp;
 };
 
 extern struct process *current;
@@ -47,12 +54,6 @@ int fd_new(struct open_file file);
 struct open_file *fd_get(int fd);
 
 /* roles.c */
-void role_turn(void);
-void role_tell(enum start_msg_type type, uint64_t value);
-
-/* node.c */
-void node_begin(const struct role_start *start);
-void node_message(struct imsg_in *m);
-void node_turn(void);
+int role_run(void); /* the main function of a supervised process */
 
 #endif

@@ -1,13 +1,11 @@
 /*
- * Processes, their sockets and the clock. PID 1 runs on the main stack, and the others run while it
- * waits for events. A process that hangs or exits leaves by longjmp, so it cleans nothing up.
+ * Processes and the clock. PID 1 runs on the main stack, and the others run while it waits for
+ * events, each on a stack of its own. One that hangs or exits is not resumed, so it cleans nothing
+ * up.
  */
-#include <poll.h>
-#include <setjmp.h>
 #include <sys/param.h>
 #include <sys/random.h>
 #include <sys/signalfd.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -19,18 +17,11 @@
 #include "kernel-glue/boot/spawn.h"
 #include "port/crypto.h"
 #include "tests/sim/boot/process.h"
+#include "tests/sim/world/coroutine.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 
-enum { START_MAX_MS = 80, SLOW_MS = 90000, TURNS_MAX = 200000 };
-
-struct message {
-    struct message *next;
-    struct open_file *files[LIMIT_IMSG_FDS];
-    unsigned file_count;
-    size_t size;
-    char bytes[];
-};
+enum { START_MAX_MS = 80, SLOW_MS = 90000, TURNS_MAX = 200000, STACK_BYTES = 2 * MIB };
 
 struct process *current;
 
@@ -39,9 +30,6 @@ static struct {
     void *init_memory;
     pid_t last_pid;
     unsigned signals, turns;
-    void *tags[FDS_MAX]; /* of what PID 1 polls */
-    int polled_max;
-    jmp_buf leave;
 } table;
 
 void processes_run_init(void)
@@ -89,16 +77,31 @@ int signalfd(int fd, const sigset_t *set, int flags)
     return fd_new((struct open_file){.kind = FILE_SIGNALS});
 }
 
+static void process_main(void)
+{
+    if (current->role == ROLE_DNS && has_defect(DEFECT_PROCESS))
+        process_exit(1 << 8);
+    if (fault_point(POINT_PROCESS, "start", ""))
+        process_exit(SIGKILL);
+    if (current->role == ROLE_SETUP)
+        process_exit(setup_main(current->argc, current->argv) << 8);
+    const int status = role_run();
+    process_exit(fault_point(POINT_CALL, "stop", "") ? SIGKILL : status << 8);
+}
+
 int spawn_self(const struct spawn *s, pid_t *ret_pid, struct err *err)
 {
     struct process *p = mem_zalloc(sizeof *p);
     for (; s->argv[p->argc]; p->argc++)
         p->argv[p->argc] = mem_strdup(s->argv[p->argc]);
+    p->stack = mem_alloc(STACK_BYTES);
+    p->sp = coroutine_frame(p->stack + STACK_BYTES, process_main);
     p->name = p->argv[0] + strlen("keelson: ");
     p->role = role_find(p->name);
     if (p->role == ROLE_SETUP)
         p->name = p->argv[cstr_eq(p->argv[1], "operation") ? 2 : 1];
     p->fds[SPAWN_CONTROL_FD] = fd_get(s->control_fd);
+    p->fds[SPAWN_CONTROL_FD]->references++;
     p->wake_ms = now_ms() + 1 + (int64_t)sim_below(START_MAX_MS);
     if (scenario->slow_step && cstr_eq(p->name, scenario->slow_step))
         p->wake_ms += SLOW_MS;
@@ -112,6 +115,9 @@ static void terminate(struct process *p, int status)
 {
     p->state = EXITED;
     p->status = status;
+    for (int fd = 0; fd < FDS_MAX; fd++)
+        if (p->fds[fd])
+            p->fds[fd]->references--;
     if (p->role == ROLE_NODE) {
         api_disconnect();
         machine.ready_ms = 0;
@@ -120,10 +126,16 @@ static void terminate(struct process *p, int status)
     processes_signal_init(SIGCHLD);
 }
 
+static void yield(void)
+{
+    coroutine_switch(&current->sp, table.init.sp);
+}
+
 void process_exit(int status)
 {
     terminate(current, status);
-    longjmp(table.leave, 1);
+    yield();
+    fail("a process runs after its exit");
 }
 
 /* These steps have no time limit by design. */
@@ -140,7 +152,8 @@ void process_hang(void)
         kernel_freeze();
     machine.needs_restart |= is_unlimited(current);
     current->state = HUNG;
-    longjmp(table.leave, 1);
+    yield();
+    fail("a process runs although it hangs");
 }
 
 /* A process that waits for a dead disk survives SIGKILL. */
@@ -169,6 +182,7 @@ pid_t waitpid(pid_t pid, int *status, int options)
         if (p->state == EXITED) {
             *link = p->next;
             *status = p->status;
+            mem_free(p->stack);
             return p->pid;
         }
     return 0;
@@ -184,121 +198,93 @@ long sysconf(int name)
     return name == _SC_NPROCESSORS_ONLN ? 1 : -1;
 }
 
-int socketpair(int domain, int type, int protocol, int fds[2])
-{
-    fds[0] = fd_new((struct open_file){0});
-    fds[1] = fd_new((struct open_file){.peer = fd_get(fds[0])});
-    fd_get(fds[0])->peer = fd_get(fds[1]);
-    return 0;
-}
-
-int imsg_send(int sock, const struct imsg_out *m)
-{
-    if (m->failed)
-        return -E_TOO_LARGE;
-    /* A step can also be interrupted after it has done all its work. */
-    if (current->role == ROLE_SETUP && fault_point(POINT_CALL, "send", "the result"))
-        process_exit(SIGKILL);
-    struct message *sent = mem_alloc(sizeof *sent + m->n), **link = &fd_get(sock)->peer->messages;
-    *sent = (struct message){.file_count = m->fd_count, .size = m->n};
-    memcpy(sent->bytes, m->p, m->n);
-    for (unsigned i = 0; i < m->fd_count; i++)
-        sent->files[i] = fd_get(m->fds[i]);
-    while (*link)
-        link = &(*link)->next;
-    *link = sent;
-    return 0;
-}
-
-int imsg_recv(int sock, void *buffer, size_t size, struct imsg_in *ret_m)
-{
-    CLEANUP_FREE struct message *m = fd_get(sock)->messages;
-    if (!m)
-        return -E_AGAIN;
-    fd_get(sock)->messages = m->next;
-    if (m->size > size)
-        return -E_TOO_LARGE;
-    MUST(imsg_parse(ret_m, memcpy(buffer, m->bytes, m->size), m->size));
-    for (ret_m->fd_count = 0; ret_m->fd_count < m->file_count; ret_m->fd_count++)
-        ret_m->fds[ret_m->fd_count] = fd_add(m->files[ret_m->fd_count]);
-    return 0;
-}
-
-int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
-{
-    return fd_get(fds->fd)->messages != NULL;
-}
-
 static void run(struct process *p)
 {
     const enum fault earlier = machine.fault;
     current = p;
     p->wake_ms = NEVER;
-    if (!setjmp(table.leave)) {
-        if (!current->started && fault_point(POINT_PROCESS, "start", ""))
-            process_exit(SIGKILL);
-        current->started = true;
-        if (current->role == ROLE_SETUP)
-            process_exit(setup_main(current->argc, current->argv) << 8);
-        role_turn();
-    }
+    coroutine_switch(&table.init.sp, p->sp);
     if (cstr_eq(current->name, "trial-begin") && current->state == EXITED &&
         machine.fault == earlier)
         machine.trial_read_ms = now_ms();
     current = &table.init;
 }
 
-static int64_t due_ms(const struct process *p)
-{
-    if (p->state != ALIVE)
-        return NEVER;
-    return p->started && p->fds[SPAWN_CONTROL_FD]->messages ? now_ms() : p->wake_ms;
-}
-
-static struct process *first_due(void)
-{
-    struct process *first = table.init.next;
-    for (struct process *p = first; p; p = p->next)
-        first = due_ms(p) <= due_ms(first) ? p : first;
-    return first;
-}
-
-static int ready_events(struct poll_event *events, int max)
+static int ready_events(const struct process *p, struct poll_event *events, int max)
 {
     int count = 0;
-    for (int fd = 0; fd <= table.polled_max && count < max; fd++) {
-        const struct open_file *f = table.tags[fd] ? table.init.fds[fd] : NULL;
-        if (f && (f->messages || (f->kind == FILE_SIGNALS && table.signals)))
-            events[count++] = (struct poll_event){table.tags[fd], POLL_IN};
+    for (int i = 0; i < p->polled_count && count < max; i++) {
+        const struct polled *e = &p->polled[i];
+        const struct open_file *f = p->fds[e->fd];
+        if (!f)
+            continue;
+        const bool readable = f->messages || (f->peer && !f->peer->references) ||
+                              (f->kind == FILE_SIGNALS && table.signals);
+        const unsigned ready = e->events & ((readable ? POLL_IN : 0U) | (f->peer ? POLL_OUT : 0U));
+        if (ready)
+            events[count++] = (struct poll_event){e->tag, ready};
     }
     return count;
 }
 
-static int wait_for_events(void *ctx, int timeout_ms, struct poll_event *ret_events, int max)
+static int64_t due_ms(const struct process *p)
 {
-    const int64_t end_ms = timeout_ms < 0 ? NEVER : now_ms() + timeout_ms;
-    current->wake_ms = end_ms;
-    while (current == &table.init) {
+    struct poll_event event;
+    if (p->state != ALIVE)
+        return NEVER;
+    return ready_events(p, &event, 1) ? now_ms() : p->wake_ms;
+}
+
+/* Until PID 1 has an event or its time is up. */
+static void run_others(int64_t end_ms)
+{
+    for (;;) {
         REQUIRE(++table.turns < TURNS_MAX, "the machine is never idle");
         const int64_t owner_ms = owner_turn();
-        const int count = ready_events(ret_events, max);
-        if (count || now_ms() >= end_ms)
-            return count;
-        struct process *p = first_due();
-        const int64_t process_ms = p ? due_ms(p) : NEVER;
-        if (process_ms <= now_ms())
-            run(p);
+        if (due_ms(&table.init) <= now_ms())
+            return;
+        struct process *first = NULL;
+        int64_t first_ms = NEVER;
+        for (struct process *p = table.init.next; p; p = p->next) {
+            const int64_t ms = due_ms(p);
+            if (ms <= first_ms) {
+                first = p;
+                first_ms = ms;
+            }
+        }
+        if (first && first_ms <= now_ms())
+            run(first);
         else
-            kernel_sleep_until(MIN(MIN(end_ms, owner_ms), process_ms));
+            kernel_sleep_until(MIN(MIN(end_ms, owner_ms), first_ms));
     }
-    return 0;
+}
+
+static int wait_for_events(void *ctx, int timeout_ms, struct poll_event *ret_events, int max)
+{
+    current->wake_ms = timeout_ms < 0 ? NEVER : now_ms() + timeout_ms;
+    if (current == &table.init)
+        run_others(current->wake_ms);
+    else
+        yield();
+    return ready_events(current, ret_events, max);
 }
 
 static int set_events(void *ctx, int fd, unsigned events, void *tag)
 {
-    table.tags[fd] = events ? tag : NULL;
-    table.polled_max = MAX(table.polled_max, fd);
+    struct polled *e = current->polled, *end = e + current->polled_count;
+    while (e < end && e->fd != fd)
+        e++;
+    if (events) {
+        current->polled_count += e == end;
+        *e = (struct polled){fd, events, tag};
+    } else if (e < end) {
+        *e = current->polled[--current->polled_count];
+    }
     return 0;
+}
+
+static void close_poll(void *ctx)
+{
 }
 
 static int64_t monotonic_ns(void *ctx)
@@ -316,7 +302,8 @@ int poll_epoll_open(struct poll *ret_poll)
     static const struct poll_ops ops = {.monotonic_ns = monotonic_ns,
                                         .realtime_ns = realtime_ns,
                                         .set = set_events,
-                                        .wait = wait_for_events};
+                                        .wait = wait_for_events,
+                                        .close = close_poll};
     *ret_poll = (struct poll){.ops = &ops};
     return 0;
 }

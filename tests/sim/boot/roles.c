@@ -1,9 +1,14 @@
-/* The supervised processes, as far as PID 1 and the disk can tell. */
-#include <unistd.h>
-
+/* The supervised processes: `node`, the fake `runtime`, and models of the others. */
+#include "config/config.h"
+#include "drivers/loop/epoll.h"
+#include "drivers/net/socket/socket.h"
 #include "kernel-glue/boot/spawn.h"
+#include "link/role_exit.h"
+#include "main/node_role.h"
+#include "main/runtime_role.h"
 #include "port/file.h"
 #include "tests/sim/boot/process.h"
+#include "tests/sim/runtime/host/containers.h"
 
 static struct imsg_out message(enum start_msg_type type)
 {
@@ -11,13 +16,6 @@ static struct imsg_out message(enum start_msg_type type)
     struct imsg_out m;
     imsg_begin(&m, buffer, sizeof buffer, type, 0);
     return m;
-}
-
-void role_tell(enum start_msg_type type, uint64_t value)
-{
-    struct imsg_out m = message(type);
-    imsg_put_u64(&m, TAG_VALUE, value);
-    MUST(imsg_send(SPAWN_CONTROL_FD, &m));
 }
 
 static void store(const char *path, struct str content)
@@ -48,7 +46,8 @@ static void open_cluster(void)
     store(KEYS_FILE, str_of(name));
     store(STORE_FILE, str_of(name));
     store(VOLUME_FILE, str_of(name));
-    world.node = world.node_machine = STR("");
+    world.last_change = NULL;
+    containers_wipe(0); /* their records were on the same disk */
     world.may_erase = false;
 }
 
@@ -64,40 +63,42 @@ static void start_keys(void)
     MUST(imsg_send(SPAWN_CONTROL_FD, &m));
 }
 
-static void start(const struct imsg_in *m)
+static void receive(void *ctx, struct imsg_in *m)
 {
-    static struct role_start settings;
-    if (current->role == ROLE_LEASE) {
-        start_lease();
-    } else if (current->role == ROLE_KEYS) {
-        start_keys();
-    } else if (current->role == ROLE_CONTROL) {
-        open_cluster();
-        machine.serving = true;
-    } else if (current->role == ROLE_NODE) {
-        MUST(start_msg_get(m, &settings));
-        node_begin(&settings);
-    }
-    role_tell(MSG_READY, 0);
+    (void)ctx;
+    if (m->type == MSG_DELIVERED)
+        store("keys/delivered", STR("yes"));
 }
 
-void role_turn(void)
+/* As far as PID 1 and the disk can tell. */
+static int run_model(struct role_env *env, struct err *err)
 {
-    static char buffer[LIMIT_IMSG_BYTES];
-    struct imsg_in m;
-    while (imsg_recv(SPAWN_CONTROL_FD, buffer, sizeof buffer, &m) == 0) {
-        if (m.type == MSG_START)
-            start(&m);
-        else if (m.type == MSG_STOP)
-            process_exit(fault_point(POINT_CALL, "stop", "") ? SIGKILL : 0);
-        else if (m.type == MSG_PING)
-            role_tell(MSG_PING, 0);
-        else if (m.type == MSG_DELIVERED)
-            store("keys/delivered", STR("yes"));
-        else if (current->self)
-            node_message(&m);
-        imsg_close_fds(&m);
+    if (env->role == ROLE_LEASE) {
+        start_lease();
+    } else if (env->role == ROLE_KEYS) {
+        start_keys();
+    } else if (env->role == ROLE_CONTROL) {
+        open_cluster();
+        machine.serving = true;
     }
-    if (current->self)
-        node_turn();
+    role_env_on_message(env, receive, NULL);
+    role_env_ready(env);
+    return role_env_loop(env, err);
+}
+
+int role_run(void)
+{
+    struct role_env env;
+    struct poll poll;
+    struct err err = {0};
+    MUST(poll_epoll_open(&poll));
+    MUST(role_env_open(&env, current->role, SPAWN_CONTROL_FD, poll, net_socket(), &err));
+    if (env.role != ROLE_NODE && env.role != ROLE_RUNTIME)
+        return role_exit_status(&env, run_model(&env, &err));
+    MUST(config_settings(&env.arena, env.start.settings, &env.settings, &err));
+    if (env.role == ROLE_NODE)
+        machine.max_pods = (int)json_path_i64(env.settings, "pods.max_pods", 0);
+    const int rc = env.role == ROLE_NODE ? node_role_run(&env, &err) : runtime_role_run(&env, &err);
+    REQUIRE(rc == 0, "%s fails: %s", current->name, err.text);
+    return role_exit_status(&env, rc);
 }

@@ -1,4 +1,6 @@
 /* What the owner does, and what must come of it. See struct scenario. */
+#include <stdlib.h>
+
 #include "codec/backup_partition.h"
 #include "config/config_sources.h"
 #include "port/disk_layout.h"
@@ -106,9 +108,14 @@ static bool is_configured(void)
     return is_ready() && is_in("configuration", "Confirmed");
 }
 
+static int pod_capacity(void)
+{
+    return atoi(api_node_text("status.capacity.pods"));
+}
+
 static void check_configured(void)
 {
-    REQUIRE(machine.max_pods == scenario->max_pods, "a confirmed configuration is not in effect");
+    REQUIRE(pod_capacity() == scenario->max_pods, "a confirmed configuration is not in effect");
     check_running_node();
 }
 
@@ -123,16 +130,16 @@ static bool is_reverted(void)
 
 static void check_reverted(void)
 {
-    REQUIRE(!machine.max_pods, "a reverted configuration is in effect");
+    REQUIRE(pod_capacity() == LIMIT_PODS_PER_NODE, "a reverted configuration is in effect");
     check_cause("configuration");
 }
 
 static void request_power(void)
 {
     world.boots_at_request = world.boots;
-    api_set_spec("{'power':{'request':'%d','action':'%s','bootID':'%s','nodeUID':'uid-1','"
+    api_set_spec("{'power':{'request':'%d','action':'%s','bootID':'%s','nodeUID':'%s','"
                  "keepConfiguration':%s}}",
-                 ++world.requests, scenario->action, machine.boot_id,
+                 ++world.requests, scenario->action, machine.boot_id, api_node_text("metadata.uid"),
                  scenario->keep_configuration ? "true" : "false");
 }
 
@@ -254,10 +261,10 @@ const struct scenario scenarios[] = {
     {"later-boot", BOOTS},
     {"lost-state", .prepare = lose_store, .finished = reports_lost_state, .check = check_stopped},
     {"upgrade", .prepare = image_fill_slot_b, UPGRADES},
-    {"rollback", FAILS_TRIAL(DEFECT_PODS, "no container starts"), .no_hardware_watchdog = true},
+    {"rollback", FAILS_TRIAL(DEFECT_PODS, START_ERROR), .no_hardware_watchdog = true},
     {"configuration", .max_pods = GOOD_MAX_PODS, .trial_s = 30, .request = request_configuration,
      .finished = is_configured, .check = check_configured},
-    {"revert", .max_pods = BAD_MAX_PODS, .trial_s = 10, .cause = "no container starts",
+    {"revert", .max_pods = BAD_MAX_PODS, .trial_s = 10, .cause = START_ERROR,
      .request = request_configuration, .finished = is_reverted, .check = check_reverted},
     {"install", .flashed = true, .config = "install:\n  disk: /dev/vdb\n",
      .gives_up = {"Restart the machine to try again", "boot order, and restart"},
@@ -281,17 +288,17 @@ const struct scenario scenarios[] = {
     {"slow-step", .is_variant = true, .slow_step = "disk", BOOTS},
     {"larger-disk", .is_variant = true, .prepare = enlarge_disk, BOOTS},
     {"reboot", .is_variant = true, POWER("Reboot")},
-    {"power-button", .is_variant = true, .action = "Shutdown", .request = press_power_button,
-     .finished = has_restarted, .check = check_power},
+    {"power-button", .is_variant = true, .is_unplanned = true, .action = "Shutdown",
+     .request = press_power_button, .finished = has_restarted, .check = check_power},
     {"reset-keeping-configuration", .is_variant = true, .keep_configuration = true, POWER("Reset")},
     {"first-upgrade", .is_variant = true, .has_workload = true, UPGRADES},
     {"upgrade-uncounted", .is_variant = true, .read_only_firmware = true, .from_trial = true,
      UPGRADES},
     {"rollback-uncounted", .is_variant = true, .read_only_firmware = true,
-     FAILS_TRIAL(DEFECT_PODS, "no container starts")},
+     FAILS_TRIAL(DEFECT_PODS, START_ERROR)},
     {"rollback-workload", .is_variant = true, .has_workload = true,
      FAILS_TRIAL(DEFECT_WORKLOAD, "web is not ready")},
-    {"rollback-process", .is_variant = true, FAILS_TRIAL(DEFECT_PROCESS, "bgp keeps failing")},
+    {"rollback-process", .is_variant = true, FAILS_TRIAL(DEFECT_PROCESS, "dns keeps failing")},
     {"rollback-not-ready", .is_variant = true,
      FAILS_TRIAL(DEFECT_NOT_READY, "within 30 s: the node is not Ready")},
     {"rollback-system-image", .is_variant = true, FAILS_TRIAL(DEFECT_SYSTEM_IMAGE, "system image")},
@@ -305,12 +312,11 @@ const struct scenario scenarios[] = {
      REQUESTS(""), .finished = is_configured, .check = check_configured},
     {"arguments-panic", .is_variant = true, HAS_ARGUMENTS, REQUESTS(PANIC_ARGUMENT),
      .cause = "an early kernel panic", .finished = is_reverted, .check = check_reverted},
-    {"arguments-unhealthy", .is_variant = true, REQUESTS(NO_PODS_ARGUMENT),
-     .cause = "no container starts", .finished = is_reverted, .check = check_reverted},
+    {"arguments-unhealthy", .is_variant = true, REQUESTS(NO_PODS_ARGUMENT), .cause = START_ERROR,
+     .finished = is_reverted, .check = check_reverted},
     {"arguments-in-file", .is_variant = true, .flashed = true, HAS_ARGUMENTS, BOOTS},
     {"arguments-in-file-unhealthy", .is_variant = true, .flashed = true, IN_FILE(NO_PODS_ARGUMENT),
-     .cause = "no container starts", .finished = reports_failed_arguments,
-     .check = check_running_node},
+     .cause = START_ERROR, .finished = reports_failed_arguments, .check = check_running_node},
     {"arguments-reset", .is_variant = true, IN_FILE(GOOD_ARGUMENT), .action = "Reset",
      .request = request_power, .finished = is_power_completed, .check = check_running_node},
     {"arguments-restore", .is_variant = true, .flashed = true,

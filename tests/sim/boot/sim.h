@@ -1,24 +1,27 @@
 /*
  * One appliance, from power-on to power-off, in one process. A scenario runs once without a fault,
- * which numbers its fault points: each process start and stop, driver call, disk operation and API
- * write. It then runs again for each point and each fault that applies there.
+ * which numbers its fault points: each process start and stop, driver call and disk operation, each
+ * start of a container and signal to one, the Node's registration and each write of the
+ * NodeMachine. It then runs again for each point and each fault that applies there.
  *
  * Real: PID 1 from init_main (core/boot, the supervisor), its setup steps and operations, the code
  * for slots, FAT, GPT, atomic files, erasing, signatures and configuration, the installer's choice
- * and layout of a disk, and the machine agent with its release, power and configuration parts.
+ * and layout of a disk, and the `node` process from node_role_run, with the kubelet and the machine
+ * agent. It runs one pod, and in a trial the probe pod, on the fake runtime of tests/sim/runtime.
  *
  * Modelled, by definitions that the linker prefers to the real ones:
  *   disk.c, file_system.c, libc.c   a disk with a write cache; ext4 as in tests/sim/world
- *   processes.c                     processes, their sockets and the clock
+ *   processes.c, sockets.c          processes, their sockets and the clock
  *   kernel.c, drivers.c             watchdogs, mounts, modules, the search for the disk, and the
  *                                   copying that the installer and a restore do
  *   loader.c                        the firmware and systemd-boot
- *   roles.c, node.c, api.c          all other processes, the kubelet and the API server
+ *   roles.c, node.c                 all other processes, and the node's certificates
+ *   api.c, controllers.c            the API server and the controllers
  *
  * Not shown: a step runs without interleaving, so locks are not tested. Writes through the kernel's
  * or the firmware's FAT driver are atomic, and looking up a name never fails. Both releases of an
  * upgrade have this code. There is no TPM, Secure Boot, cidata volume, split kernel image,
- * installer in memory or second node.
+ * installer in memory, service proxy, offline copy of the pods or second node.
  */
 #ifndef TESTS_SIM_BOOT_SIM_H
 #define TESTS_SIM_BOOT_SIM_H
@@ -27,6 +30,7 @@
 #include "base/version.h"
 #include "codec/json.h"
 #include "tests/sim/boot/storage.h"
+#include "tests/sim/runtime/table.h"
 #include "tests/sim/world/simulation.h"
 
 #define OLDEST_VERSION   "8.0.0"
@@ -43,7 +47,10 @@
 #define STORE_FILE  "store/hard"
 #define VOLUME_FILE "volumes/data"
 
-enum { BAD_MAX_PODS = 13, GOOD_MAX_PODS = 50, SCRATCH_BYTES = 1 << 20 };
+#define WORKLOAD    "web" /* the container of the pod that the node runs */
+#define START_ERROR "the shim has crashed"
+
+enum { BAD_MAX_PODS = 13, GOOD_MAX_PODS = 50, WORKLOAD_STOP_MS = 3000, SCRATCH_BYTES = 1 << 20 };
 
 enum fault {
     FAULT_NONE,
@@ -85,6 +92,7 @@ struct scenario {
     const char *final_argument; /* that the machine must run with in the end; or NULL */
     const char *action;         /* of spec.power */
     bool keep_configuration;
+    bool is_unplanned;       /* so the kubelet leaves the pods to PID 1 */
     const char *cause;       /* of the rollback without a fault */
     const char *gives_up[3]; /* on the screen when a failure needs a restart by hand */
     void (*prepare)(void);   /* optional: with the machine off */
@@ -95,7 +103,9 @@ struct scenario {
 
 /* What survives a power cut. It points only into itself and to world_alloc's memory. */
 extern struct world {
-    struct simulation saved; /* the clock and the seed, at world_save */
+    /* At world_save: the clock and the seed, and the fake runtime's pods. */
+    struct simulation saved;
+    struct pod_table saved_pods;
     size_t used_bytes;
     enum { PREPARING, RUNNING, VERIFYING, DONE } stage;
     bool has_begun, counting;
@@ -107,7 +117,7 @@ extern struct world {
     bool prefers_second_disk;
     const char *crash; /* what pstore or a watchdog has recorded; or NULL */
     bool new_release_probed, confirmed, uploaded, may_erase;
-    struct str node, node_machine; /* in the API; empty: there is none */
+    struct api_change *last_change; /* the API's objects */
     int revision;
 } world;
 
@@ -116,12 +126,16 @@ extern struct machine {
     int64_t booted_ms, finished_ms, ready_ms;
     char boot_id[16], screen[4096], loader_entries[1024], command_line[128];
     bool on_trial, counted, frozen, dead_disk, has_drivers, has_softdog, state_released, serving,
-        has_pods;
+        workload_killed;
+    bool signal_lost;   /* the runtime has died when it was to signal a container */
     bool needs_restart; /* outside a trial, it need not recover from its fault by itself */
     enum fault fault;   /* of this boot */
     /* When PID 1 learned the trial's length, and began these two; 0: it has not. */
     int64_t trial_read_ms, shutdown_ms, configuration_trial_ms;
     int max_pods;
+    struct json *status; /* the NodeMachine, for api_status */
+    struct arena status_arena;
+    int status_revision;
     struct watchdog {
         int64_t timeout_ms, due_ms; /* due_ms 0: not armed */
     } watchdogs[WATCHDOG_COUNT];
@@ -193,17 +207,22 @@ int64_t owner_turn(void);
 void check_deadlines(void);
 void check_cluster_start(void);
 void check_status(void);
+void check_pods_terminated(void);
 void check_reboot(bool restart);
 void check_running_node(void);
 void check_arguments(void);
 
+/* runtime.c */
+const struct fake_container *runtime_workload(void); /* if it is running; else NULL */
+int runtime_pod_count(void);                         /* of those that have a sandbox */
+void runtime_end_containers(int grace_ms);           /* SIGTERM, and then SIGKILL */
+
 /* api.c */
-struct client;
-struct loop;
-struct client *api_connect(struct loop *loop);
 void api_disconnect(void);
-void api_register_node(bool ready);
+
+/* controllers.c */
 void api_store_baseline(void);
+const char *api_node_text(const char *path);               /* of the Node; or "" */
 void api_set_spec(const char *fmt, ...) PRINTF_LIKE(1, 2); /* JSON with ' for " */
 /* A text of status.PART for the owner's last request, or "". */
 const char *api_status(const char *part, const char *member);

@@ -1,6 +1,6 @@
 /*
- * What depends on amd64: switching stacks, and entering the simulated kernel. A seccomp filter
- * turns every system call that a simulated process's code makes into SIGSYS, so none reaches Linux.
+ * Entering and leaving the simulated kernel, on amd64. A seccomp filter turns every
+ * system call that a simulated process's code makes into SIGSYS, so none reaches Linux.
  */
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -13,30 +13,13 @@
 /* The canary is in thread-local storage, which these functions switch. */
 #define SWITCHES_TLS __attribute__((no_stack_protector))
 
-enum { SAVED_REGISTERS = 6, SET_FS = 0x1002, HAS_FSGSBASE = 2, FAULT_STACK_BYTES = 256 * 1024 };
+enum { SET_FS = 0x1002, HAS_FSGSBASE = 2, FAULT_STACK_BYTES = 256 * 1024 };
 
 static struct {
     void *own_tls;
     bool has_fsgsbase;
     const greg_t *trapped;
 } cpu;
-
-__asm__(".pushsection .text\n"
-        ".globl cpu_switch\n"
-        "cpu_switch:\n"
-        "push %rbp; push %rbx; push %r12; push %r13; push %r14; push %r15\n"
-        "mov %rsp, (%rdi)\n"
-        "mov %rsi, %rsp\n"
-        "pop %r15; pop %r14; pop %r13; pop %r12; pop %rbx; pop %rbp\n"
-        "ret\n"
-        ".popsection");
-
-void *cpu_frame(void *stack_top, void (*entry)(void))
-{
-    void **sp = (void **)((uintptr_t)stack_top & ~(uintptr_t)15) - 2;
-    *sp = entry;
-    return sp - SAVED_REGISTERS;
-}
 
 SWITCHES_TLS static void set_tls(void *tls)
 {

@@ -149,8 +149,6 @@ void thread_run(struct thread *t); /* on the scheduler's stack, until it waits *
 
 /* cpu.c */
 void cpu_init(void);
-void *cpu_frame(void *stack_top, void (*entry)(void)); /* a stack pointer for cpu_switch */
-void cpu_switch(void **ret_sp, void *sp);
 _Noreturn void cpu_enter(void *sp, void *pc);
 void cpu_clone(struct thread *child, void *stack_top); /* returns from the current call with 0 */
 long cpu_system_call(long number, const long arguments[6]);

@@ -1,4 +1,5 @@
 /* Threads and tasks are coroutines. The one that is due first runs until it waits. */
+#include "coroutine.h"
 #include "kernel.h"
 
 enum { STACK_BYTES = 1 << 20, AWAIT_PERIOD_MS = 250 };
@@ -39,7 +40,7 @@ void thread_prepare(struct thread *t, void *stack_top, void (*entry)(void *ctx),
 {
     t->entry = entry;
     t->ctx = ctx;
-    t->sp = cpu_frame(stack_top, thread_main);
+    t->sp = coroutine_frame(stack_top, thread_main);
     thread_wake(t, sim.now_ns + (t->process ? kernel_jitter(2 * MS) : 0));
 }
 
@@ -87,20 +88,20 @@ void thread_wait(int64_t until_ns)
         unsupported("waiting between fork and exec in process", t->id);
     scheduler.due_ns[t->slot] = MIN(until_ns, t->next_ns);
     t->next_ns = NEVER;
-    cpu_switch(&t->sp, scheduler.sp);
+    coroutine_switch(&t->sp, scheduler.sp);
 }
 
 void thread_leave(void (*then)(struct thread *t))
 {
     kernel.current->then = then;
-    cpu_switch(&kernel.current->sp, scheduler.sp);
+    coroutine_switch(&kernel.current->sp, scheduler.sp);
 }
 
 void thread_run(struct thread *t)
 {
     scheduler.due_ns[t->slot] = NEVER;
     kernel.current = t;
-    cpu_switch(&scheduler.sp, t->sp);
+    coroutine_switch(&scheduler.sp, t->sp);
     kernel.current = NULL;
     void (*then)(struct thread *) = t->then;
     t->then = NULL;
@@ -132,7 +133,7 @@ static void schedule(void)
 
 void scheduler_init(void)
 {
-    scheduler.sp = cpu_frame((char *)kernel_alloc(STACK_BYTES) + STACK_BYTES, schedule);
+    scheduler.sp = coroutine_frame((char *)kernel_alloc(STACK_BYTES) + STACK_BYTES, schedule);
     kernel.current = thread_new(NULL);
 }
 
