@@ -16,6 +16,7 @@
 enum {
     MIN_POD_GRACE_MS = 1000,
     MIN_SIGNAL_GRACE_MS = 2 * 1000,
+    SIGNAL_AGAIN_MS = 500,
     KILL_AGAIN_MS = 5 * 1000,
     KILLS_BEFORE_EVENT = 2,
     KILLS_PER_EVENT = 12,
@@ -49,6 +50,25 @@ static void send_signal(struct container *c, const char *id, int signal, enum st
     struct runtime *rt = c->pod->node->runtime;
     pod_ref(c->pod);
     rt->ops->container_kill(rt->self, id, signal, (uint8_t)reason, signal_sent, c->pod);
+}
+
+static void stop_signal_sent(void *ctx, const struct runtime_result *r)
+{
+    struct container *c = ctx;
+    if (r->rc < 0 && r->rc != -E_NOT_FOUND && c->state == CONTAINER_STOPPING && !c->stop.kills) {
+        c->stop.signal_failed = true;
+        loop_timer_set(c->pod->node->loop, &c->stop.timer, SIGNAL_AGAIN_MS);
+    }
+    signal_sent(c->pod, r);
+}
+
+static void send_stop_signal(struct container *c)
+{
+    struct runtime *rt = c->pod->node->runtime;
+    c->stop.signal_failed = false;
+    pod_ref(c->pod);
+    rt->ops->container_kill(rt->self, c->now.id, c->stop_signal ? c->stop_signal : SIGTERM,
+                            (uint8_t)c->now.stop_reason, stop_signal_sent, c);
 }
 
 static void kill_now(struct container *c)
@@ -86,8 +106,8 @@ static void advance(void *ctx)
         return;
     }
     loop_timer_set(loop, &c->stop.timer, left_ms > min_ms ? left_ms : min_ms);
-    if (signal_due)
-        send_signal(c, c->now.id, c->stop_signal ? c->stop_signal : SIGTERM, c->now.stop_reason);
+    if (signal_due || c->stop.signal_failed)
+        send_stop_signal(c);
 }
 
 static void begin(struct container *c, enum stop_reason reason, bool run_hook)

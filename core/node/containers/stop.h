@@ -3,7 +3,8 @@
  *
  *   1. The preStop hook runs, if there is a grace period.
  *   2. In a pod that stops, a sidecar waits for the containers after it (KEP-753).
- *   3. The stop signal is sent, at the latest when the grace period ends.
+ *   3. The stop signal is sent, at the latest when the grace period ends. It is sent again if
+ *      that fails, as it does while the runtime restarts.
  *   4. SIGKILL follows when the grace period has ended, and two seconds or more after step 3.
  *
  * The reason belongs to the run, and decides with the exit code whether there is another. The
@@ -38,7 +39,7 @@ struct container_stop {
     struct loop_timer timer;
     int64_t deadline_ms, signalled_ms;
     unsigned kills;
-    bool waits_for_others;
+    bool waits_for_others, signal_failed;
 };
 
 void stop_init(struct container *c);
