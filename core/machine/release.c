@@ -174,13 +174,23 @@ static void activate(const struct step *s)
         release_request(r, OPERATION_RELEASE_ACTIVATE, arguments, -1, activated);
 }
 
-static bool is_in_other_slot(const struct release_part *r, const char *version)
+/* NULL: that does not have this version. */
+static const struct json *find_other_slot(const struct release_part *r, const char *version)
 {
     for (const struct json *slot = json_first(json_get(r->disk, "slots")); slot; slot = slot->next)
         if (!json_path_bool(slot, "booted", false) &&
             str_is(json_path_str(slot, "version"), version))
-            return true;
-    return false;
+            return slot;
+    return NULL;
+}
+
+/* A release that fails early never reports its trial, and must not get a second one. */
+static bool has_lost_attempt(const struct step *s)
+{
+    const struct release_part *r = s->part;
+    return cstr_eq(s->reported, "Rebooting") && !cstr_eq(r->fetch.request, s->request) &&
+           json_path_bool(r->disk, "attemptUnreadable", false) &&
+           str_is(json_path_str(find_other_slot(r, s->version), "state"), "Bad");
 }
 
 /* Starts on a request, or resumes it from the status after a restart. */
@@ -202,7 +212,7 @@ static void adopt(const struct step *s, const struct json *status)
         f->state = FETCH_REFUSED;
         str_shorten(f->message, sizeof f->message, json_path_str(status, "message"));
     } else if ((cstr_eq(s->reported, "Staged") || cstr_eq(s->reported, "Rebooting")) &&
-               is_in_other_slot(s->part, s->version)) {
+               find_other_slot(s->part, s->version)) {
         f->state = FETCH_STAGED;
     }
 }
@@ -249,7 +259,7 @@ static void reconcile(const struct step *s, const struct json *status)
         conclude(s, "RolledBack", "it was confirmed, but the node has booted the other slot since");
     else if (cstr_eq(s->reported, "RolledBack"))
         conclude(s, "RolledBack", json_path_cstr(status, "message"));
-    else if (cstr_eq(s->reported, "Trial"))
+    else if (cstr_eq(s->reported, "Trial") || has_lost_attempt(s))
         conclude(s, "RolledBack", "the node has booted the other slot, and has no record of why");
     else if (is_on_trial(r))
         report(s, "Staging", "waiting for the trial of the running release to end");

@@ -23,6 +23,7 @@ int slots_attempt_read(struct slots *s, struct err *err)
         return err_set(err, -rc, "%s", why.text);
     if (rc < 0 && rc != -E_NOT_FOUND)
         log_warn("ignoring the record of the last upgrade: %s", why.text);
+    s->attempt_unreadable = rc == -E_IO;
     s->attempt = json_is(root, JSON_OBJECT) ? root : json_new(s->arena, JSON_OBJECT);
     return s->attempt ? 0 : err_set(err, E_NOMEM, "out of memory");
 }

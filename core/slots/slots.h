@@ -72,6 +72,7 @@ struct slots {
     /* {request, version, generation, trialSeconds, nodeUID, bootID, time, started, check, phase,
      * message}; phase is Rebooting, Confirmed or RolledBack. Empty if there is none. */
     struct json *attempt;
+    bool attempt_unreadable; /* it is empty only because of an I/O error */
 };
 
 /* The caller sets the other members first. */

@@ -28,6 +28,8 @@ static int with_slots(struct operation_call *call, bool write, slots_action_fn *
     if (rc == 0 && (rc = action(call, &b.slots, err)) == 0) {
         json_set(a, call->result, "slots", slots_describe(&b.slots));
         json_set(a, call->result, "attempt", b.slots.attempt);
+        if (b.slots.attempt_unreadable)
+            json_set_bool(a, call->result, "attemptUnreadable", true);
         json_set_bool(a, call->result, "onTrial",
                       slots_on_trial(&b.slots) || (slots_arguments_on_trial(&b.slots) &&
                                                    !slots_arguments_are_requested(&b.slots)));
