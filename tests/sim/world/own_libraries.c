@@ -1,12 +1,18 @@
-/* The date and the random numbers of the libraries in the simulator itself, for its API clients.
+/* The date, version and random numbers of the simulator itself, for its API clients.
  * The linker wraps the same functions as for tests/lib/seeded_random.c. */
 #include <sys/types.h>
 #include <time.h>
 
+#include "base/version.h"
+#include "keelson_version.h"
 #include "world.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-prototypes"
 #pragma GCC diagnostic ignored "-Wunused-parameter"
+
+/* It is in the User-Agent of each request. Without the commit and `.dirty`, so that a seed keeps
+ * its meaning while the code is the same. */
+const char keelson_version[VERSION_TEXT_BYTES] = KEELSON_RELEASE;
 
 time_t time(time_t *ret_time)
 {
