@@ -7,7 +7,7 @@
 
 struct unsynced_write {
     struct list link;
-    uint64_t at;
+    uint64_t number, at;
     size_t n; /* 0: the size becomes `at` */
     bool zeros;
     char data[];
@@ -68,7 +68,7 @@ static void inode_record(struct inode *file, uint64_t at, const void *p, size_t 
     if (file->fs->in_memory)
         return;
     struct unsynced_write *w = sim_fs_realloc(NULL, sizeof *w + (p ? n : 0));
-    *w = (struct unsynced_write){.at = at, .n = n, .zeros = !p};
+    *w = (struct unsynced_write){.number = ++file->writes, .at = at, .n = n, .zeros = !p};
     if (p)
         memcpy(w->data, p, n);
     list_push_back(&file->unsynced, &w->link);
@@ -95,6 +95,25 @@ static void inode_tear(struct inode *file, const struct unsynced_write *w, struc
     }
 }
 
+static void inode_apply(struct inode *file, const struct unsynced_write *w)
+{
+    if (w->n)
+        sparse_write(&file->durable, w->at, w->zeros ? NULL : w->data, w->n);
+    else
+        sparse_resize(&file->durable, w->at);
+}
+
+void inode_sync_first(struct inode *file, uint64_t writes)
+{
+    struct unsynced_write *w, *next;
+    LIST_EACH_SAFE (w, next, &file->unsynced, link)
+        if (w->number <= writes) {
+            inode_apply(file, w);
+            list_remove(&w->link);
+            free(w);
+        }
+}
+
 /* prng NULL: every write arrives. */
 static void inode_write_back(struct inode *file, struct prng *prng)
 {
@@ -102,10 +121,8 @@ static void inode_write_back(struct inode *file, struct prng *prng)
     const struct unsynced_write *w;
     LIST_EACH (w, &file->unsynced, link) {
         const uint64_t outcome = prng ? prng_below(prng, OUTCOMES) : ARRIVES;
-        if (outcome == ARRIVES && !w->n)
-            sparse_resize(&file->durable, w->at);
-        else if (outcome == ARRIVES)
-            sparse_write(&file->durable, w->at, w->zeros ? NULL : w->data, w->n);
+        if (outcome == ARRIVES)
+            inode_apply(file, w);
         else if (outcome == IS_TORN && w->n)
             inode_tear(file, w, prng);
     }

@@ -30,6 +30,7 @@ struct inode {
     unsigned names, opens, journaled; /* it is freed when all are zero */
     struct sparse_bytes now, durable;
     struct list unsynced;
+    uint64_t writes;      /* counts the changes of its content */
     struct inode *parent; /* of a directory */
     struct dir_entry {
         char *name;
@@ -59,6 +60,8 @@ char *inode_bytes(struct inode *file); /* all of `now`, terminated; valid until 
 void inode_write(struct inode *file, uint64_t at, const void *p, size_t n);
 void inode_resize(struct inode *file, uint64_t size);
 void inode_sync(struct inode *inode);
+/* For a sync that began when file->writes had this value: later writes stay unsynced. */
+void inode_sync_first(struct inode *file, uint64_t writes);
 /* As in Linux, the pages count as clean afterwards, so no later sync writes them. */
 void inode_fail_sync(struct inode *file, struct prng *prng);
 

@@ -198,9 +198,10 @@ static long on_inode(const union argument *a)
     }
 }
 
-/* It takes time, in which the power can fail. */
+/* It takes time, in which the power can fail. What is written meanwhile stays unsynced. */
 static long sys_fsync(const union argument *a)
 {
+    const uint64_t writes = descriptor_inode(a[0].i) ? descriptor_inode(a[0].i)->writes : 0;
     task_sleep(caller()->machine->sync_ns + kernel_jitter(2 * MS));
     struct inode *inode = descriptor_inode(a[0].i);
     if (!inode)
@@ -212,6 +213,8 @@ static long sys_fsync(const union argument *a)
     }
     if (kernel.current->call == SYS_syncfs)
         sim_fs_sync(inode->fs);
+    else if (S_ISREG(inode->mode))
+        inode_sync_first(inode, writes);
     else
         inode_sync(inode);
     return 0;

@@ -19,11 +19,13 @@ static int must(long result)
     return (int)result;
 }
 
-/* Writes /tmp/file. The argument names what it syncs. */
+/* Writes /tmp/file. The argument names what it syncs, or is "append". */
 static void write_file(const char *synced)
 {
     char bytes[WRITTEN_BYTES];
     const int fd = must(open("/tmp/file", O_WRONLY | O_CREAT, 0600));
+    if (strstr(synced, "append"))
+        must(lseek(fd, 0, SEEK_END));
     must(write(fd, memset(bytes, 'x', sizeof bytes), sizeof bytes));
     if (strstr(synced, "content"))
         must(fsync(fd));

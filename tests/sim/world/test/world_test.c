@@ -59,6 +59,24 @@ static void power_cut_loses_only_what_is_not_synced(void)
     CHECK(!world_read(0, "/run/file").p);
 }
 
+static void sync_covers_only_earlier_writes(void)
+{
+    int losses = 0;
+    world_disk_delay(0, SECOND);
+    for (int i = 0; i < POWER_CUTS; i++) {
+        world_write(0, "/tmp/file", STR(""));
+        const int pid = world_start(0, ARGV("write", "content"));
+        task_sleep(100 * MS);
+        CHECK(run("write", "append").status == 0 && world_running(pid));
+        task_sleep(SECOND);
+        world_power(0, false);
+        world_power(0, true);
+        CHECK(file_state() == WHOLE);
+        losses += world_read(0, "/tmp/file").n == WRITTEN_BYTES;
+    }
+    CHECK(losses);
+}
+
 static void full_disk_refuses_only_growth(void)
 {
     world_disk_full(0, true);
@@ -230,6 +248,7 @@ static const struct test {
     const char *failure; /* that it must end with; or NULL */
 } tests[] = {
     {TEST(power_cut_loses_only_what_is_not_synced)},
+    {TEST(sync_covers_only_earlier_writes)},
     {TEST(full_disk_refuses_only_growth)},
     {TEST(slow_disk_delays_only_syncs)},
     {TEST(only_the_nth_sync_fails)},
