@@ -4,7 +4,8 @@
  *   boot_sim [case=SCENARIO[:POINT:FAULT]] [quick=1] [seed=N] [trace=1]
  *
  * The seed decides how long each step takes, and what a torn write keeps. With quick=1, the
- * variants run only without a fault, and a case with a fault omits its last boot.
+ * variants run only without a fault, a case with a fault omits its last boot, and a series of
+ * writes hangs only at its end.
  */
 #include <errno.h>
 #include <linux/filter.h>
@@ -198,9 +199,10 @@ static bool run_from_start(int point, enum fault fault)
 
 static bool applies(enum fault fault, int point, int points)
 {
-    /* A power cut loses the write anyway, so the one at the next disk operation covers it. */
-    if (fault == FAULT_POWER_CUT && point < points && plan.points[point].kind == POINT_WRITE &&
-        plan.points[point + 1].kind >= POINT_WRITE)
+    const bool precedes_write = point < points && plan.points[point].kind == POINT_WRITE &&
+                                plan.points[point + 1].kind >= POINT_WRITE;
+    /* A power cut loses this write anyway, so the one at the next point covers it. */
+    if (precedes_write && (fault == FAULT_POWER_CUT || (fault == FAULT_HANG && quick)))
         return false;
     return faults_at[plan.points[point].kind] >> fault & 1;
 }
