@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Which names and addresses a bootstrap token for workers gets, whatever the machine asks for.
-tests/cluster/machine/name_claim_test.py has the same with real nodes."""
+tests/cluster/machine/name_claim_test.py and tests/sim/scenarios/names.c have the same with kubelets."""
 
 import base64
 import contextlib

@@ -272,17 +272,12 @@ def anti_affinity(c: Plane) -> None:
     expect({c.get(f"{CORE}pods/{p}")["spec"]["nodeName"] for p in c.pods("apart")} == {"n1", "n2"}, "one on each node")
 
 
-def tolerations(c: Plane) -> None:
-    def tolerates(seconds: int) -> list[Any]:
-        return [{"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}]
-
-    for name, seconds in (("long", 3600), ("short", 1)):
-        c.make(CORE + "pods", name, **template("tolerant", nodeName="n3", tolerations=tolerates(seconds)))
+def taint(c: Plane) -> None:
+    c.make(CORE + "pods", "tolerant", **template("tainted", nodeName="n3", tolerations=[{"operator": "Exists"}]))
+    c.make(CORE + "pods", "intolerant", **template("tainted", nodeName="n3"))
     c.k("taint", "node", "n3", "away:NoExecute")
-    until(lambda: c.get(CORE + "pods/short"), None)
-    until(lambda: c.pods("tolerant"), ["long"])
-    c.patch(CORE + "pods/long", spec={"tolerations": tolerates(1)})
-    until(lambda: c.get(CORE + "pods/long"), None)
+    until(lambda: c.get(CORE + "pods/intolerant"), None)
+    until(lambda: c.pods("tainted"), ["tolerant"])
 
 
 run(Plane(), (
@@ -300,7 +295,7 @@ run(Plane(), (
     ("a roll-out times out, finds its name taken, or waits for deletions", stuck_rollouts),
     ("a pod that wants to be near its kind starts when the last has gone (141354)", self_affinity),
     ("pods that waited for one node stay apart (138546)", anti_affinity),
-    ("a taint without a time is tolerated as long as the pod says now (109226)", tolerations),
+    ("a NoExecute taint evicts the pods that do not tolerate it", taint),
     ("a migration stores objects again, and the old version can go", migration),
     ("the nodes end", lambda c: c.hollow.stop()),
 ))

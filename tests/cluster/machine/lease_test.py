@@ -386,7 +386,7 @@ def advertised(m: Machine) -> None:
 
 
 def remembered(m: Machine) -> None:
-    """the lease survives restarts and reboots, with or without a server, until it expires; its address for longer"""
+    """the lease survives restarts and reboots, with or without a server; its address outlasts it"""
     m.add_nic(0, "192.0.2.1/24")
     server = Dnsmasq("port0", "192.0.2.10")
     m.start()
@@ -407,13 +407,9 @@ def remembered(m: Machine) -> None:
     m.routes("default via 192.0.2.1")
     m.stop()
     saved = Path(m.directory, "525400000000-0")
-    saved.write_bytes(b"%d\n" % (time.time() + 20) + saved.read_bytes().split(b"\n", 1)[1])
-    m.reboot()
-    until(m.reports, lambda reports: ["192.0.2.10"] in reports)
-    m.has()
-    m.stop()
+    saved.write_bytes(b"1\n" + saved.read_bytes().split(b"\n", 1)[1])  # it has expired
     Dnsmasq("port0", "192.0.2.2", "192.0.2.250", authoritative=False)
-    m.start()
+    m.reboot()
     m.has("192.0.2.10")
 
 

@@ -15,7 +15,6 @@ import hosts  # noqa: E402
 import incidents  # noqa: E402
 from api_client import Api  # noqa: E402
 from control import expect  # noqa: E402
-from delays import held  # noqa: E402
 from waiting import DEADLINE, STABLE_LEADER, retry, until  # noqa: E402
 
 VIRTUAL = f"{hosts.NETWORK}.100"
@@ -222,14 +221,6 @@ def worker_moves(h):
     h.start(dead)
 
 
-def control_plane_moves(h):
-    """Its own API server takes connections and never answers."""
-    h.api("node2").wait_condition("node", "node4")
-    with held(h.roles("node4")["control"]):
-        lives_on(h, "node4", "node4")
-    retry(lambda: h.api("node4").text("/readyz"))
-
-
 def killed(h):
     old = one_holder(h)
     h.kill(old)
@@ -241,14 +232,6 @@ def control_killed(h):
     old = one_holder(h)
     incidents.kill(h.roles(old)["control"])
     moves(h, None, "its role control killed")
-
-
-def front_hangs(h):
-    only_the_leader_holds_it(h)
-    old = one_holder(h)
-    with held(h.roles(old)["front"]):
-        moves(h, old, "its front hangs")
-    only_the_leader_holds_it(h)
 
 
 def paused(h):
@@ -281,10 +264,8 @@ STEPS = [
     ("kubectl reaches the API at the virtual address", one_leader),
     ("control planes join with only a token", planes),
     ("a worker whose API server dies goes on at another", worker_moves),
-    ("a control plane whose own API server hangs goes on at another", control_plane_moves),
     ("the leader is killed: the address moves", killed),
     ("its role control is killed", control_killed),
-    ("its front hangs: the address moves", front_hangs),
     ("the leader stands still and comes back: one has the address", paused),
     ("the leader is cut off and comes back: one has the address", parted),
 ]

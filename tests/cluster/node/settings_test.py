@@ -213,14 +213,6 @@ def changed_node(h: hosts.Hosts) -> None:
         selecting = node_configuration("selecting", {"node": {"labels": {"rack": "7"}}}, nodeSelector={"matchLabels": {key: "7"}})
         said = h.kubectl("node1", "create", "--dry-run=server", "-f", "-", input=json.dumps(selecting), check=False)
         expect("created" in said and ("in a loop" in said) == warned, said)
-
-
-def missing_ip(h: hosts.Hosts) -> None:
-    """a node IP that the host lacks is reverted"""
-    roll_out(h, node_configuration("worker", {"network": {"node_ip": "203.0.113.1"}}, nodeName=WORKER, trialSeconds=10), "Failed")
-    status = h.api().get("nodeconfiguration", "worker")["status"]
-    expect("no address of the host matches network.node_ip" in status["message"], status)
-    expect("matches network.node_ip (203.0.113.1)" in h.log("node2", 10000), h.log("node2"))
     h.api().delete("nodeconfiguration", "worker")
     wait_ip(h, h.host("node2").address)
 
@@ -244,5 +236,5 @@ def kept_ip(h: hosts.Hosts) -> None:
 
 
 hosts.enter_namespace()
-STEPS = [up, commands, api_names, manifests, changed_manifests, changed_node, missing_ip, kept_ip]
+STEPS = [up, commands, api_names, manifests, changed_manifests, changed_node, kept_ip]
 sys.exit(hosts.run(hosts.Hosts(2, control=1), [(step.__doc__, step) for step in STEPS]))

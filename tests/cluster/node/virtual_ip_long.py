@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""The virtual IP address goes to a member that can serve, and stuck processes of control planes without a kubelet are named."""
+"""With an external etcd, the virtual IP address leaves a member whose front is stuck.
+tests/sim/scenarios/virtual_ip.c has the cases with the built-in store."""
 
-import contextlib
 import os
-import signal
 import subprocess
 import sys
 import tempfile
@@ -12,11 +11,9 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import etcd  # noqa: E402
 import hosts  # noqa: E402
-import incidents  # noqa: E402
 from api_client import Api  # noqa: E402
-from control import expect  # noqa: E402
 from delays import held  # noqa: E402
-from waiting import STABLE_LEADER, retry, until  # noqa: E402
+from waiting import retry, until  # noqa: E402
 
 VIRTUAL = f"{hosts.NETWORK}.100"
 CONFIG = f"network: {{virtual_ip: {VIRTUAL}}}\napi: {{frontends: 2}}\n"
@@ -36,57 +33,6 @@ def serving(h: hosts.Hosts, *excluded: str) -> str:
     name = until(lambda: holders(h), lambda found: len(found) == 1 and found[0] not in excluded)[0]
     retry(lambda: Api(h.kubeconfig("node1"), f"{VIRTUAL}:{hosts.API_PORT}").text("/readyz", timeout=5))
     return name
-
-
-def wait_problem(h: hosts.Hosts, at: str, text: str) -> None:
-    until(lambda: h.api(at).text("/problems"), lambda problems: text in problems, pause=1)
-
-
-def handovers(h: hosts.Hosts) -> int:
-    return sum(h.log(name, 10000).count("leadership and the virtual IP") for name in h.hosts)
-
-
-def start(h: hosts.Hosts) -> None:
-    h.up()
-    until(lambda: sorted(m["status"]["role"] for m in h.api().list("members")), ["Leader", "Voter", "Voter"].__eq__)
-
-
-def stuck_vip(h: hosts.Hosts) -> None:
-    old, before = serving(h), handovers(h)
-    other = next(name for name in h.hosts if name != old)
-    with held(h.roles(other)["front2"]):
-        incidents.expect_kill("vip")
-        os.kill(h.roles(old)["vip"], signal.SIGSTOP)
-        new = serving(h, old, other)
-        wait_problem(h, new, "(1 restarts): stuck (stopped by a signal)")
-        wait_problem(h, new, "the process front2 does not respond")
-    until(lambda: "front2" not in h.api(new).text("/problems"))
-    expect(holders(h) == [new] and handovers(h) == before + 1, "it moved more than once")
-
-
-def crash_loop(h: hosts.Hosts) -> None:
-    old = serving(h)
-
-    def kill_front() -> bool:
-        with contextlib.suppress(KeyError, ProcessLookupError):
-            os.kill(h.roles(old)["front"], signal.SIGKILL)
-        return old not in holders(h)
-    with incidents.allowed("front was killed by signal 9"):
-        until(kill_front)
-        wait_problem(h, serving(h, old), "the process front failed")
-    until(lambda: "front" in h.roles(old))
-
-
-def none_serves(h: hosts.Hosts) -> None:
-    old, before = serving(h), handovers(h)
-    last = next(name for name in h.hosts if name != old)
-    with contextlib.ExitStack() as stack, contextlib.ExitStack() as recovering:
-        for name in h.hosts:
-            (recovering if name == last else stack).enter_context(held(h.roles(name)["front"]))
-        until(lambda: "front does not respond" in h.log(old), pause=1)
-        expect(holders(h) == [old] and handovers(h) == before, "it moved")
-        recovering.close()
-        expect(serving(h, old) == last, "it went to a member that cannot serve")
 
 
 def external_etcd(h: hosts.Hosts) -> None:
@@ -109,10 +55,4 @@ def external_etcd(h: hosts.Hosts) -> None:
 
 
 hosts.enter_namespace()
-failed = hosts.run(hosts.Hosts(2, options=CONTROL, config=CONFIG), [("it moves with an external etcd", external_etcd)])
-sys.exit(failed | hosts.run(hosts.Hosts(3, control=3, options=CONTROL, config=CONFIG + STABLE_LEADER), [
-    ("three members start", start),
-    ("it leaves a stuck vip for the member whose fronts all respond, and both faults are named", stuck_vip),
-    ("it leaves a front that keeps crashing", crash_loop),
-    ("it stays while no member can serve, and goes to the first that can", none_serves),
-]))
+sys.exit(hosts.run(hosts.Hosts(2, options=CONTROL, config=CONFIG), [("it moves with an external etcd", external_etcd)]))

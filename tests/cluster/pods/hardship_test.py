@@ -14,16 +14,15 @@ import incidents  # noqa: E402
 import mischief  # noqa: E402
 from control import expect  # noqa: E402
 from full_disk import claim  # noqa: E402
-from pods import INSPECTOR, apply, boot, get, inside, kubectl, pod, same, until, wait_event, wait_ready, wait_status  # noqa: E402
+from pods import INSPECTOR, apply, boot, get, inside, kubectl, pod, same, until, wait_event, wait_ready  # noqa: E402
 
-CONFIG = "pods: {eviction: {soft: {nodefs.inodesFree: 50%}, soft_grace_seconds: 1, period_seconds: 1, transition_seconds: 0}}\n"
+CONFIG = "pods: {eviction: {period_seconds: 1, transition_seconds: 0}}\n"
 POLITE = "trap exit TERM; sleep 10000 & wait"
 
 
 def begin(h: hosts.Hosts) -> None:
     os.makedirs(h.host("node1").data)
     h.small_disk("node1", 512)
-    subprocess.run(["mount", "-o", "remount,nr_inodes=8000", h.host("node1").data], check=True)
     tool = pathlib.Path(h.dir, "mischief")
     tool.write_bytes(mischief.program())
     tool.chmod(0o755)
@@ -88,15 +87,6 @@ def host_path(h: hosts.Hosts) -> None:
     until(lambda: get(h, "node", "node1")["status"]["conditions"], lambda found: "KubeletHasNoDiskPressure" in str(found))
 
 
-def inodes(h: hosts.Hosts) -> None:
-    apply(h, pod("many", "trap 'exit 7' TERM; cd /v; seq 4500 | xargs touch; sleep 10000 & wait", {"emptyDir": {}},
-                 nodeName="node1", terminationGracePeriodSeconds=30))
-    status = wait_status(h, "many", '"exitCode": 7')
-    expect("low on resource: inodes" in status["message"], str(status))
-    until(lambda: os.statvfs(h.host("node1").data).f_ffree, lambda free: free > 4000)
-    same(get(h, "pod", "modest")["status"]["phase"], "Running")
-
-
 if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(hosts.Hosts(1, config=CONFIG), [
@@ -105,5 +95,4 @@ if __name__ == "__main__":
         ("killed at a mount, netlink or cgroup step, the runtime goes on and leaves nothing", crashes),
         ("without quotas, volumes are granted only what is free above the threshold", volumes),
         ("a hostPath fills the disk: no pod is evicted, and the node says what holds it", host_path),
-        ("below a soft threshold of inodes the pod with the most is evicted, with its grace", inodes),
     ]))

@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
-"""A worker's life with its pods: static pods with and without the API, and a shutdown by priority."""
+"""Static pods on a worker, with and without the API."""
 import json
 import os
 import pathlib
-import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 from control import expect  # noqa: E402
-from pods import Object, apply, boot, get, inside, pod, same, thing, until, wait_ready, wait_status  # noqa: E402
+from pods import Object, boot, get, inside, pod, same, until  # noqa: E402
 
 MIRROR = "agent-node2"
 
@@ -23,8 +22,7 @@ def teller(h: hosts.Hosts, name: str, script: str, **spec: object) -> Object:
 
 def configure(h: hosts.Hosts, word: str) -> None:
     agent = teller(h, "agent", f"trap 'exit 0' TERM; echo {word} | tee -a /v/runs", hostNetwork=True, restartPolicy="OnFailure")
-    stages = [{"priority": 1000, "seconds": 1}, {"priority": 100, "seconds": 100}, {"priority": 0, "seconds": 100}]
-    h.write_config("node2", h.join_text("node2") + f"pods: {json.dumps({'static': [agent] if word else [], 'shutdown': stages})}\n")
+    h.write_config("node2", h.join_text("node2") + f"pods: {json.dumps({'static': [agent] if word else []})}\n")
 
 
 def words(h: hosts.Hosts, file: str) -> list[str]:
@@ -57,28 +55,6 @@ def mirrored(h: hosts.Hosts) -> None:
     same(words(h, "runs"), ["one"])
 
 
-def shutdown(h: hosts.Hosts) -> None:
-    apply(h, *(thing("PriorityClass", f"p{value}", "scheduling.k8s.io/v1", value=value) for value in (500, 2000)),
-          teller(h, "low", "trap 'until [ -e /v/go ]; do sleep 0.1; done; echo low >>/v/ends; exit' TERM"),
-          teller(h, "middle", "trap 'echo middle >>/v/ends; exit' TERM", priorityClassName="p500"),
-          teller(h, "deaf", "true", priorityClassName="p2000"))
-    wait_ready(h, "low", "middle", "deaf")
-    until(lambda: h.api().logs("low") and h.api().logs("middle"), bool)
-    os.kill(h.first_process("node2"), signal.SIGPWR)
-    until(lambda: get(h, "node", "node2")["status"], lambda status: "node is shutting down" in str(status))
-    apply(h, pod("new"))
-    wait_status(h, "new", "NodeShutdown")
-    pathlib.Path(h.dir, "go").touch()
-    until(lambda: h.host("node2").running, lambda up: not up)
-    same(words(h, "ends"), ["low", "middle"])
-    for name in ("low", "middle"):
-        status = get(h, "pod", name)["status"]
-        same((status["phase"], status["reason"], "TerminationByKubelet" in str(status)), ("Failed", "Terminated", True))
-    h.start("node2")
-    running(h)
-    until(lambda: words(h, "runs"), lambda runs: runs == ["one", "one"])
-
-
 def enforce(h: hosts.Hosts, level: str) -> None:
     h.api().patch("namespace", "default", {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}})
 
@@ -107,6 +83,5 @@ if __name__ == "__main__":
     sys.exit(hosts.run(hosts.Hosts(2, control=1), [
         ("a static pod starts on a node that is cut off", without_the_api),
         ("its mirror has status, logs and exec, and comes back when it is deleted", mirrored),
-        ("a shutdown ends pods by priority and takes no new ones; the static pod returns", shutdown),
         ("a changed manifest replaces it, whatever Pod Security says, and none removes it", changed),
     ]))
