@@ -107,11 +107,12 @@ static struct ca_progress revoking(struct ca_pass *pass, bool force)
     const struct ca_survey *s = &pass->survey;
     const struct json *obstacles = json_count(s->dependents) ? s->dependents : s->missing_admin;
     if (json_count(obstacles) && !force)
-        return blocked("Revoking", "HasDependents",
-                       arena_printf(pass->arena,
-                                    "Revoking the previous CA would lock out: %s. Renew their "
-                                    "certificates, start or delete the nodes, or set spec.force",
-                                    ca_list_text(pass->arena, obstacles)));
+        return blocked(
+            "Revoking", "HasDependents",
+            arena_printf(pass->arena,
+                         "Revoking the previous CA would lock out: %s. Renew their "
+                         "certificates and use them, start or delete the nodes, or set spec.force",
+                         ca_list_text(pass->arena, obstacles)));
     struct ca_set set = pass->set;
     set.trusted_from = set.signing;
     store_set(pass, &set);

@@ -154,10 +154,12 @@ void credentials_rotate_ca(void)
     UNTIL(rotate(name, "keys: [CA]", "CARotated", false));
     if (sim_below(4) == 0)
         return;
-    UNTIL(owner_run(sim_text("access issue bob --out %s", owner_new_name("/tmp/bob"))));
+    const char *renewed;
+    UNTIL(owner_run(sim_text("access issue bob --out %s", renewed = owner_new_name("/tmp/bob"))));
     UNTIL(owner_run("access renew"));
     owner_connect();
-    UNTIL(rotate(name, "keys: [CA]", "CARotated", true));
+    UNTIL((authenticate(owner_server(), world_read(WORKSTATION, renewed).p, NULL),
+           rotate(name, "keys: [CA]", "CARotated", true)));
     revoked_cas++;
     /* A certificate's first line has its serial number. */
     const char *line =
