@@ -1,8 +1,8 @@
 /*
  * One appliance, from power-on to power-off, in one process. A scenario runs once without a fault,
  * which numbers its fault points: each process start and stop, driver call and disk operation, each
- * start of a container and signal to one, the Node's registration and each write of the
- * NodeMachine. It then runs again for each point and each fault that applies there.
+ * start of a container and signal to one, the kubelet's registration and shutdown, and each write
+ * of the NodeMachine. It then runs again for each point and each fault that applies there.
  *
  * Real: PID 1 from init_main (core/boot, the supervisor), its setup steps and operations, the code
  * for slots, FAT, GPT, atomic files, erasing, signatures and configuration, the installer's choice

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include "base/mem.h"
+#include "kernel-glue/boot/spawn.h"
 #include "link/imsg_lossy.h"
 #include "link/imsg_tail.h"
 #include "tests/sim/boot/process.h"
@@ -111,6 +112,9 @@ int imsg_recv(int sock, void *buffer, size_t size, struct imsg_in *ret_m)
     if (m->size > size)
         return -E_TOO_LARGE;
     MUST(imsg_parse(ret_m, memcpy(buffer, m->bytes, m->size), m->size));
+    if (current->role == ROLE_NODE && sock == SPAWN_CONTROL_FD && ret_m->type == MSG_SHUTDOWN &&
+        fault_point(POINT_CALL, "begin", "the shutdown"))
+        process_exit(SIGKILL);
     for (ret_m->fd_count = 0; ret_m->fd_count < m->file_count; ret_m->fd_count++) {
         ret_m->fds[ret_m->fd_count] = fd_add(m->files[ret_m->fd_count]);
         m->files[ret_m->fd_count]->references--;
