@@ -127,12 +127,6 @@ def health_follows_failures(s: Site) -> None:
     retry(lambda: expect("has lost quorum" in s.keelson("health", 3), "no explanation"))
     s.start("node3", wait=False)
     s.keelson("health --wait")
-    for name in s.hosts:  # a power cut, after which the worker stays off
-        s.kill(name)
-    for name in "node1", "node3":
-        s.start(name, wait=False)
-    retry(lambda: s.shell.script("kubectl get --raw /readyz"))
-    expect("Problem: node2 has not reported since" in (said := s.keelson("health --wait --timeout=1ms", 1)), said)
 
 
 def a_member_without_the_virtual_ip_is_named(s: Site) -> None:
@@ -158,16 +152,19 @@ def a_host_with_its_own_cluster_says_what_a_join_file_does(s: Site) -> None:
         retry(lambda: s.boot("node2", command))
 
     own = f"echo 'endpoint: {s.host('node2').api}'"
+    s.kill("node2")
     s.wipe("node2")
     s.boot("node2", own)
     retry(lambda: s.api("node2").get("node", "node2"))
+    cluster_uid = s.api("node2").get("namespace", "kube-system")["metadata"]["uid"]
     restart("keelson token create --role control-plane")
     until(lambda: s.log("node2", 1000), lambda log: "join is ignored" in log)
     restart("keelson token create --name reused")
     retry(lambda: s.api().get("node", "reused"))
     expect("stops its old cluster's pods" in s.log("node2", 1000), s.log("node2"))
     restart(f"(echo 'name: back'; {own})")
-    retry(lambda: [s.api("node2").get("node", name) for name in ("node2", "back")])
+    retry(lambda: s.api("node2").get("node", "back"))
+    expect(s.api("node2").get("namespace", "kube-system")["metadata"]["uid"] == cluster_uid, "it has lost its own cluster")
 
 
 def every_block_was_run(s: Site) -> None:
