@@ -13,7 +13,7 @@
 #include "store/backup/restore.h"
 #include "wire/url.h"
 
-enum { STEP_MS = 2 * 60 * 1000, RESTORE_MS = 20 * 60 * 1000 };
+enum { STEP_MS = 2 * 60 * 1000, RESTORE_MS = 20 * 60 * 1000, READY_MS = 30 * 1000 };
 
 struct in_place {
     struct session session;
@@ -210,6 +210,12 @@ static int is_restored(struct session *s, void *ctx, struct err *err)
     return rc == -E_GONE || s->status == 409 ? 0 : rc;
 }
 
+static int is_ready(struct session *s, void *ctx, struct err *err)
+{
+    (void)ctx;
+    return session_get(s, "/readyz", NULL, err) == 0;
+}
+
 static int prepare(struct in_place *x, struct err *err)
 {
     int rc = repeat(x, "plan", err);
@@ -241,7 +247,11 @@ static int commit(struct in_place *x, struct err *err)
     if (x->rescue || !json_equal(json_get(x->result, "volumes"), json_get(x->reply, "volumes")) ||
         !json_equal(json_get(x->result, "objects"), json_get(x->reply, "objects")))
         print_report(x->result);
+    const bool ready =
+        x->rescue || locked_out || session_wait(&x->session, READY_MS, is_ready, NULL, err) == 0;
     terminal_line(stdout, "Restored.");
+    if (!ready)
+        terminal_line(stdout, "The API is not ready yet: see keelson health.");
     if (locked_out)
         terminal_line(stdout, "The restored state does not give you the access that you had.");
     if (x->rescue && !json_path_bool(x->result, "undo", false)) {

@@ -202,8 +202,19 @@ static void workloads_in_place(void)
     EXPECT(equals_number(json_count(json_get(fetch(BATCH_API "/jobs"), "items")), 3));
 }
 
+/* A script runs its next command at once. */
+static void ready_when_restored(void)
+{
+    UNTIL(owner_run("backup --plain " FILE_NAME));
+    EACH_MEMBER (m) {
+        EXPECT(owner_run_at(m->id, "restore --in-place --yes " FILE_NAME, NULL));
+        EXPECT(owner_failure(m->name, world_request(owner_api(m->id), "GET", "/readyz", NULL)));
+    }
+}
+
 const struct scenario restore_scenarios[] = {
     {"restore/lost-control-plane", FOUR_NODES, lost_control_plane},
     {"restore/workloads", ONE_NODE, workloads_in_place},
+    {"restore/ready", FOUR_NODES, ready_when_restored},
     {0},
 };
