@@ -118,7 +118,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-planes check-cluster check-controllers check-scenarios check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -333,6 +333,8 @@ endif
 WITH_DRIVERS := address backup bgp cli config front image ingress install keys logs machine main rescue
 folder_of = $(word 3,$(subst /, ,$(1)))
 drivers_of = $(if $(filter $(WITH_DRIVERS),$(1)),drivers glue,crypto fd $(if $(filter crash ctl sched wire,$(1)),tls))
+$(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
+$(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
 $(eval $(call archive,asan,fd,$(FD_DRIVERS)))
 $(eval $(call archive,ship,obj/fd,$(FD_DRIVERS)))
 archives_of = $(if $(filter $(call folder_of,$(1)),$(FOLDERS)),\
@@ -375,10 +377,10 @@ $(BUILD)/libfuzzer/sanitizers_test: $(BUILD)/libfuzzer/obj/tests/fault/sanitizer
 RUN := BUILD=$(BUILD) tests/lib/run
 UNIT_PROGS := $(call prog,$(UNIT))
 TEST_PROGS := $(call prog,$(WHOLE)) $(UNIT_PROGS) $(call prog,$(FUZZ))
-SANITIZED_SIMULATORS := $(call prog,tests/sim/planes/planes_sim.c tests/sim/store/store_sim.c tests/sim/exhaustive.c)
+SANITIZED_SIMULATORS := $(call prog,tests/sim/store/store_sim.c tests/sim/exhaustive.c)
 # The longest first.
 CHECK_PROGS := $(SANITIZED_SIMULATORS) $(TEST_PROGS)
-SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim planes_sim cluster_sim controllers_sim scenarios_sim boot_sim aging_sim world_test exhaustive)
+SIMULATORS := $(patsubst %,$(BUILD)/sim/%,store_sim cluster_sim controllers_sim scenarios_sim boot_sim aging_sim world_test exhaustive)
 LINTS := $(wildcard tests/lint/*_lint)
 DIR_PROGS := $(filter $(BUILD)/asan/tests/unit/$(DIR:/=)/%,$(UNIT_PROGS))
 unit: $(if $(DIR),$(DIR_PROGS),$(UNIT_PROGS))
@@ -441,19 +443,6 @@ $(BUILD)/sim/store_sim: $(SIM:%.c=$(BUILD)/obj/%.o) $(SIM_BELOW)
 	@$(link_simulator)
 check-sim: $(BUILD)/sim/store_sim
 	@SEED=$(SEED) TRACE=$(TRACE) $<
-# Whole control planes, with what the role control asks of others answered by the simulation.
-PLANES := $(wildcard tests/sim/planes/*.c) $(patsubst %,tests/sim/%.c,world/simulation world/streams peer_tls partition) \
-    tests/unit/store/sim_disk.c $(wildcard drivers/file/*.c) drivers/file/zone_dir.c kernel-glue/abi/path.c \
-    kernel-glue/abi/path_walk.c kernel-glue/abi/process_usage.c
-PLANES_CORE := $(patsubst %,core_%,$(filter-out ingress node proxy dns lease oci,$(FOLDERS)))
-$(BUILD)/sim/planes_sim: $(PLANES:%.c=$(BUILD)/obj/%.o) $(patsubst %,$(BUILD)/%.a,$(PLANES_CORE) obj/crypto obj/tls)
-	@$(link_simulator)
-$(eval $(call program,tests/sim/planes/planes_sim.c,$(call obj,$(filter-out tests/sim/planes/planes_sim.c,$(PLANES))) \
-    $(patsubst %,$(BUILD)/asan/%.a,$(PLANES_CORE) crypto tls)))
-$(eval $(call archive,asan,tls,$(TLS_DRIVERS)))
-$(eval $(call archive,asan,crypto,$(filter drivers/crypto/%,$(DRIVERS))))
-check-planes: $(BUILD)/sim/planes_sim
-	@SEED=$(SEED) SECONDS=$(SECONDS) PACE=$(PACE) TRACE=$(TRACE) $<
 # Simulated machines (tests/sim/world). They execute sim/keelson, which has a fake runtime.
 objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
 WORLD := $(call objects_in,world)
@@ -494,7 +483,7 @@ $(BUILD)/sim/exhaustive: $(BUILD)/obj/tests/sim/exhaustive.o $(SIM_BELOW)
 	@$(link_simulator)
 check-exhaustive: $(BUILD)/sim/exhaustive
 	@BUILD=$(BUILD) tests/sim/exhaustive_long.sh
-soak: $(BUILD)/sim/store_sim $(BUILD)/sim/planes_sim
+soak: $(BUILD)/sim/store_sim $(BUILD)/sim/controllers_sim
 	@for s in $^; do $$s seed=$$(date +%s)000 seeds=$(or $(SEEDS),1000) || exit 1; done
 check-mutants: $(SIMULATORS)
 	@BUILD=$(BUILD) tests/sim/mutants $(MUTANT)

@@ -3,7 +3,7 @@ fixtures_bgp_session_fuzz := tests/unit/bgp/router.c
 fixtures_spend_try_fuzz := image/rpi4/spend_try.c
 fixtures_cri_fuzz := $(filter tests/unit/node/%,$(UNIT_LIB))
 
-FUZZ_SIMULATION := tests/fuzz/simulation.c tests/sim/world/streams.c tests/sim/planes/random.c
+FUZZ_SIMULATION := tests/fuzz/simulation.c tests/sim/world/streams.c tests/fuzz/random.c
 fixtures_api_request_fuzz := $(FUZZ_SIMULATION) $(wildcard tests/fuzz/api/request/*.c) tests/fuzz/child.c \
     tests/unit/store/sim_disk.c tests/unit/codec/zone_files.c
 fixtures_etcd_request_fuzz := $(FUZZ_SIMULATION) tests/unit/store/sim_disk.c

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "tests/sim/planes/random.h"
+#include "tests/fuzz/random.h"
 
 enum { SEED = 1, TURNS_MAX = 100000 };
 #define START_NS INT64_C(1800000000000000000) /* 2027-01-15T08:00:00Z */

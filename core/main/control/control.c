@@ -89,7 +89,6 @@ struct control {
     struct quarantine *quarantine;
     struct process_watch *processes;
     struct manifests *manifests;
-    struct control_thresholds large;
     struct control_reach *reach;
     struct loop_task lead_task;
     struct loop_timer format; /* while the node's stored format is older than this release's */
@@ -241,7 +240,7 @@ static struct store_options store_options_of(struct control *c)
                               .on_fatal = store_failed,
                               .on_damaged = store_damaged_told,
                               .attach_free = api_attached_free,
-                              .packing = {API_PACKED_PREFIX, c->large.packing_bytes},
+                              .packing = {API_PACKED_PREFIX, PACKING_BYTES},
                               .on_leading = leading_changed,
                               .address = c->peer_address,
                               .join = c->env->start.join.role == JOIN_CONTROL_PLANE,
@@ -504,7 +503,7 @@ static void start_api(struct control *c)
         rc = start_ca_member(c, &err);
     }
     if (rc == 0)
-        rc = standby_new(&(struct standby_options){c->env, c->api, c->store, c->large.standby_pods}, &c->standby, &err);
+        rc = standby_new(&(struct standby_options){c->env, c->api, c->store, STANDBY_MIN_PODS}, &c->standby, &err);
     const struct quarantine_options crashes = {c->env->loop, c->api, c->store, c->dir_fd, restart_controllers, c};
     if (rc == 0)
         rc = quarantine_new(&crashes, &c->quarantine, &err);
@@ -655,7 +654,7 @@ static void addresses_changed(void *ctx)
     role_exit_restart(c->env, "the machine's address changed to %s", now);
 }
 
-void control_free(struct control *c)
+static void control_free(struct control *c)
 {
     if (!c)
         return;
@@ -729,6 +728,13 @@ static void unsealed(void *ctx, struct seal *seal)
         give_up(c, -rc, err.text);
 }
 
+/* Why it has stopped its loop; 0: it has not. */
+static int control_failure(const struct control *c, struct err *err)
+{
+    const struct err *failure = c->failure.code ? &c->failure : &c->restoring.failure;
+    return failure->code ? err_set(err, failure->code, "%s", failure->text) : 0;
+}
+
 static int unseal(struct control *c, struct err *err)
 {
     struct store_keys_options o = {.loop = c->env->loop,
@@ -743,13 +749,12 @@ static int unseal(struct control *c, struct err *err)
     return rc < 0 ? rc : control_failure(c, err);
 }
 
-int control_new(struct role_env *env, struct control_thresholds large, struct control **ret_control, struct err *err)
+static int control_new(struct role_env *env, struct control **ret_control, struct err *err)
 {
     struct control *c = mem_zalloc(sizeof *c);
     if (!c)
         return err_set(err, E_NOMEM, "out of memory");
     c->env = env;
-    c->large = large;
     c->dir_fd = -1;
     own_address_primary(env, c->address);
     buf_init(&c->recovery_pem, 64 * 1024);
@@ -777,16 +782,10 @@ int control_new(struct role_env *env, struct control_thresholds large, struct co
     return 0;
 }
 
-int control_failure(const struct control *c, struct err *err)
-{
-    const struct err *failure = c->failure.code ? &c->failure : &c->restoring.failure;
-    return failure->code ? err_set(err, failure->code, "%s", failure->text) : 0;
-}
-
 int control_run(struct role_env *env, struct err *err)
 {
-    struct control *c;
-    int rc = control_new(env, (struct control_thresholds){STANDBY_MIN_PODS, PACKING_BYTES}, &c, err);
+    struct control *c = NULL;
+    int rc = control_new(env, &c, err);
     if (rc < 0)
         return rc;
     rc = role_env_loop(env, err);

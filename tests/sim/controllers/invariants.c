@@ -52,10 +52,17 @@ static void check_order(const char *name)
         sim_fail("%s is created before the pod before it is ready", name);
 }
 
+static bool has_terminated(const struct json *pod)
+{
+    const char *phase = json_path_cstr(pod, "status.phase");
+    return cstr_eq(phase, "Succeeded") || cstr_eq(phase, "Failed");
+}
+
+/* As upstream, a deleted pod that has terminated does not count. */
 static void check_one_for_node(const struct json *created)
 {
     JSON_EACH (pod, informer_items(PODS))
-        if (pod != created &&
+        if (pod != created && !(is_deleting(pod) && has_terminated(pod)) &&
             json_equal(json_path(pod, "spec.affinity"), json_path(created, "spec.affinity")))
             sim_fail("%s is the second pod of its DaemonSet for a node", name_of(created));
 }
@@ -105,9 +112,7 @@ static void check_surge(const struct json *old, const struct json *new)
 
 static const char *address_in_use(const struct json *pod)
 {
-    const char *phase = json_path_cstr(pod, "status.phase");
-    const bool terminated = cstr_eq(phase, "Succeeded") || cstr_eq(phase, "Failed");
-    return terminated ? "" : json_path_cstr(pod, "status.podIP");
+    return has_terminated(pod) ? "" : json_path_cstr(pod, "status.podIP");
 }
 
 /* A machine that has restarted gives out addresses again. As upstream, the status of a pod shows

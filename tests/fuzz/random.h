@@ -1,6 +1,6 @@
 /* Where port/crypto.h takes random bytes from in this program. */
-#ifndef TESTS_SIM_PLANES_RANDOM_H
-#define TESTS_SIM_PLANES_RANDOM_H
+#ifndef TESTS_FUZZ_RANDOM_H
+#define TESTS_FUZZ_RANDOM_H
 
 #include "base/prng.h"
 
