@@ -1,4 +1,5 @@
 /* Restores after the loss of the control plane, and in place with each kind of workload. */
+#include "codec/time.h"
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/scenarios/observe.h"
@@ -212,9 +213,33 @@ static void ready_when_restored(void)
     }
 }
 
+/* ---- the names of scheduled files ---- */
+
+static int64_t seconds_until_file(const char *path)
+{
+    return (time_text_ms(str_of(field(path, "status.time")), 0) -
+            time_text_ms(str_of(field(path, "metadata.creationTimestamp")), 0)) /
+           1000;
+}
+
+static void late_file(void)
+{
+    static const char path[] = MACHINE_API "/backups/late";
+    EXPECT(owner_apply(path,
+                       "apiVersion: " MACHINE_VERSION "\nkind: Backup\nmetadata: {name: late}\n"
+                       "spec: {plain: true, schedule: '@every 200s', suspend: true}"));
+    task_sleep(300 * SECOND);
+    EXPECT(owner_patch(path, "{\"spec\":{\"suspend\":false}}"));
+    WITHIN(10, equals(field(path, "status.phase"), "Ready"));
+    EXPECT(
+        unless(seconds_until_file(path) >= 300, "it is named after the time that it has missed"));
+    WITHIN(110, equals_number(seconds_until_file(path), 400));
+}
+
 const struct scenario restore_scenarios[] = {
     {"restore/lost-control-plane", FOUR_NODES, lost_control_plane},
     {"restore/workloads", ONE_NODE, workloads_in_place},
     {"restore/ready", FOUR_NODES, ready_when_restored},
+    {"restore/late-file", ONE_NODE, late_file},
     {0},
 };

@@ -138,8 +138,8 @@ export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): 
                 onChange={(event) => setBackup(event.currentTarget.files?.[0])}
               />
               <small>
-                {backup && `Chosen: ${backup.name}. `}Power off the old control plane nodes first.
-                Credentials and permissions that were revoked after the backup work again.
+                {backup && `Chosen: ${backup.name}. `}Power off the old control plane nodes first. Credentials
+                and permissions that were revoked after the backup work again.
               </small>
             </label>
           )}
