@@ -15,6 +15,7 @@
 #include "port/disk_dir.h"
 #include "port/fd.h"
 #include "port/file.h"
+#include "store/peers/peers.h"
 
 #define DEFAULT_KEY "/default" /* of the reconcile that creates it; no Backup has that name */
 
@@ -420,7 +421,9 @@ void backups_start(struct backups *b, const struct backups_options *o)
     b->o = *o;
     int rc = keys_client_identity(o->keys, KEYS_BACKUP_CLIENT, certified, b);
     if (rc == 0 && o->peers)
-        rc = backup_transfers_new(b->loop, o->peers, &b->files, &b->files.transfers);
+        rc = backup_transfers_new(b->loop, peers_transport(o->peers), &b->files, &b->files.transfers);
+    if (b->files.transfers)
+        peers_on_file_message(o->peers, backup_transfers_receive, b->files.transfers);
     if (rc < 0)
         log_err("backups cannot be copied from other members: %s", err_text(rc));
     loop_timer_set(b->loop, &b->begin, 0);
@@ -458,6 +461,8 @@ void backups_free(struct backups *b)
     if (!b)
         return;
     backups_stop(b);
+    if (b->files.transfers)
+        peers_on_file_message(b->o.peers, NULL, NULL);
     backup_transfers_free(b->files.transfers);
     backup_dir_free(b->dir);
     map_done(&b->states, mem_free);

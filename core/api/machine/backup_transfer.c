@@ -26,7 +26,7 @@ struct message {
 
 struct backup_transfers {
     struct loop *loop;
-    struct peers *peers;
+    struct store_transport links;
     const struct api_backup_files *files;
     struct list running;
     uint64_t next_id;
@@ -51,8 +51,8 @@ static void send_message(struct backup_transfers *all, uint64_t to, const struct
     put_u16(head + 2, (uint16_t)-m->rc);
     put_u64(head + 4, m->transfer);
     put_u64(head + 12, m->offset);
-    const struct store_transport t = peers_transport(all->peers);
-    t.ops->send(t.ctx, to, (struct str[]){str_make(head, sizeof head), m->payload}, 2);
+    all->links.ops->send(all->links.ctx, to,
+                         (struct str[]){str_make(head, sizeof head), m->payload}, 2);
 }
 
 /* ---- the holder ---- */
@@ -135,7 +135,7 @@ static void take_piece(struct backup_transfer *t, const struct message *m)
     t->handlers->data(t->ctx, m->payload);
 }
 
-static void receive(void *ctx, uint64_t from, struct str bytes)
+void backup_transfers_receive(void *ctx, uint64_t from, struct str bytes)
 {
     struct backup_transfers *all = ctx;
     struct backup_transfer *t;
@@ -191,24 +191,21 @@ void backup_transfer_free(struct backup_transfer *t)
     mem_free(t);
 }
 
-int backup_transfers_new(struct loop *loop, struct peers *peers,
+int backup_transfers_new(struct loop *loop, struct store_transport links,
                          const struct api_backup_files *files,
                          struct backup_transfers **ret_transfers)
 {
     struct backup_transfers *all = mem_alloc(sizeof *all);
     if (!all)
         return -E_NOMEM;
-    *all = (struct backup_transfers){.loop = loop, .peers = peers, .files = files};
+    *all = (struct backup_transfers){.loop = loop, .links = links, .files = files};
     list_init(&all->running);
     crypto_random(&all->next_id, sizeof all->next_id); /* a piece may be for the former process */
-    peers_on_file_message(peers, receive, all);
     *ret_transfers = all;
     return 0;
 }
 
 void backup_transfers_free(struct backup_transfers *all)
 {
-    if (all)
-        peers_on_file_message(all->peers, NULL, NULL);
     mem_free(all);
 }

@@ -10,14 +10,16 @@
 
 #include "api/machine/backup_fetch.h"
 #include "api/machine/backups.h"
+#include "store/store.h"
 
 struct backup_transfer;
-struct peers;
 
 /* Serves the files to the other members. All three arguments outlive it. -E_NOMEM. */
-int backup_transfers_new(struct loop *loop, struct peers *peers,
+int backup_transfers_new(struct loop *loop, struct store_transport links,
                          const struct api_backup_files *files,
                          struct backup_transfers **ret_transfers) MUST_CHECK;
+/* For peers_on_file_message, with the transfers as ctx. */
+void backup_transfers_receive(void *ctx, uint64_t from, struct str bytes);
 void backup_transfers_free(struct backup_transfers *all); /* after each transfer; accepts NULL */
 
 /* member: not of release 0.3.0, which would close the link. file: an element of status.files; it
