@@ -4,8 +4,8 @@
  *   boot_sim [case=SCENARIO[:POINT:FAULT]] [quick=1] [seed=N] [trace=1]
  *
  * The seed decides how long each step takes, and what a torn write keeps. With quick=1, the
- * variants run only without a fault, a case with a fault omits its last boot, and a series of
- * writes hangs only at its end.
+ * variants run only without a fault, a case with a fault omits its last boot, a series of writes
+ * hangs only at its end, and in a series of reads only every second one fails.
  */
 #include <errno.h>
 #include <linux/filter.h>
@@ -203,6 +203,9 @@ static bool applies(enum fault fault, int point, int points)
                                 plan.points[point + 1].kind >= POINT_WRITE;
     /* A power cut loses this write anyway, so the one at the next point covers it. */
     if (precedes_write && (fault == FAULT_POWER_CUT || (fault == FAULT_HANG && quick)))
+        return false;
+    if (quick && (point + plan.seed) % 2 && point < points &&
+        plan.points[point].kind == POINT_READ && plan.points[point + 1].kind == POINT_READ)
         return false;
     return faults_at[plan.points[point].kind] >> fault & 1;
 }
