@@ -27,7 +27,7 @@
 #define STORAGE_LOCAL_MADE "machine.keelson.dev/made"
 /* Annotation of a node's Lease, by which its volumes follow it to a new name (ctl/nodes/node_rename.c). */
 #define STORAGE_DISK_ID "machine.keelson.dev/disk-id"
-/* The API adds this one with it: the renewTimes that other Leases of the disk had at that moment. */
+/* The API adds this one with it: the renewTimes that other Leases of the disk had when it took this name. */
 #define STORAGE_DISK_RENEWALS "machine.keelson.dev/earlier-renewals"
 
 /* "" when there is none. */

@@ -6,33 +6,49 @@
 #define NODE_LEASES "/coordination.k8s.io/leases/kube-node-lease"
 
 struct renewals {
-    struct arena *a;
-    struct str disk_id;
+    struct write *w;
     const char *text;
+    bool returns; /* another Lease of the disk began after this one's last renewal */
 };
 
-static struct str disk_id_of(const struct json *lease)
+static struct str annotation_of(const struct json *lease, const char *key)
 {
-    return json_str(json_get(json_path(lease, "metadata.annotations"), STORAGE_DISK_ID));
+    return json_str(json_get(json_path(lease, "metadata.annotations"), key));
 }
 
 static bool add_renewal(void *ctx, struct store_value *v)
 {
     struct renewals *r = ctx;
-    struct json *lease;
-    if (str_find(store_value_bytes(v), r->disk_id) >= 0 &&
-        json_parse(r->a, store_value_bytes(v), NULL, &lease, NULL) == 0 &&
-        str_eq(disk_id_of(lease), r->disk_id))
-        r->text = arena_printf(r->a, "%s %s", r->text, json_path_cstr(lease, "spec.renewTime"));
+    struct arena *a = r->w->a;
+    const struct str disk_id = annotation_of(r->w->object, STORAGE_DISK_ID);
+    const struct str last = json_path_str(r->w->old, "spec.renewTime");
+    struct json *other;
+    if (str_eq(store_value_key(v), r->w->key) || str_find(store_value_bytes(v), disk_id) < 0 ||
+        json_parse(a, store_value_bytes(v), NULL, &other, NULL) < 0 ||
+        !str_eq(annotation_of(other, STORAGE_DISK_ID), disk_id))
+        return true;
+    r->returns |= last.n && str_find(annotation_of(other, STORAGE_DISK_RENEWALS), last) >= 0;
+    r->text = arena_printf(a, "%s %s", r->text, json_path_cstr(other, "spec.renewTime"));
     return r->text != NULL;
 }
 
-/* With these, ctl/nodes/node_rename.c can tell a rename from a clone whatever the clocks say. */
+/* The first write of a kubelet, or the claim to its name before that. */
+static bool is_start(const struct write *w)
+{
+    return !json_equal(json_path(w->object, "spec.acquireTime"),
+                       json_path(w->old, "spec.acquireTime")) ||
+           !json_equal(json_path(w->object, "metadata.annotations"),
+                       json_path(w->old, "metadata.annotations"));
+}
+
+/* When a disk takes a name, or returns to one. With these times, ctl/nodes/node_rename.c can tell
+ * a rename from a clone whatever the clocks say. */
 static void record_earlier_renewals(struct write *w)
 {
-    struct renewals r = {.a = w->a, .disk_id = disk_id_of(w->object), .text = ""};
+    struct renewals r = {.w = w, .text = ""};
     struct store_snapshot *snap;
-    if (!str_is(w->ns, "kube-node-lease") || !r.disk_id.n || disk_id_of(w->old).n)
+    if (!str_is(w->ns, "kube-node-lease") || !annotation_of(w->object, STORAGE_DISK_ID).n ||
+        !is_start(w))
         return;
     if (store_snapshot_take(w->api->store, &snap) < 0) {
         w->a->failed = true;
@@ -40,7 +56,7 @@ static void record_earlier_renewals(struct write *w)
     }
     store_snapshot_range(snap, STR(NODE_LEASES "/"), STR(NODE_LEASES "0"), add_renewal, &r);
     store_snapshot_release(snap);
-    if (r.text && r.text[0])
+    if (r.text && r.text[0] && (r.returns || !annotation_of(w->old, STORAGE_DISK_ID).n))
         json_set_cstr(w->a, json_path(w->object, "metadata.annotations"), STORAGE_DISK_RENEWALS,
                       r.text + 1);
 }

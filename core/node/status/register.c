@@ -51,6 +51,7 @@ struct registration {
     int64_t silent_until_ms; /* see restarting() */
     int64_t relabel_ms;      /* when a failed patch of the labels is retried; 0: none has failed */
     char *uid; /* of the Node object */
+    char acquired[TIME_TEXT]; /* this process's first renewal of the lease; or "" */
     struct client_call *status_call, *lease_call;
 };
 
@@ -357,6 +358,9 @@ static struct json *lease_spec(struct registration *r, struct arena *a)
     time_format_micro(loop_realtime_ns(r->node->loop) / 1000, now);
     json_set_cstr(a, spec, "holderIdentity", r->node->o.node_name);
     json_set_i64(a, spec, "leaseDurationSeconds", LEASE_SECONDS);
+    if (!r->acquired[0])
+        memcpy(r->acquired, now, sizeof now);
+    json_set_cstr(a, spec, "acquireTime", r->acquired);
     json_set_cstr(a, spec, "renewTime", now);
     return spec;
 }

@@ -4,17 +4,32 @@
 
 enum { CLOCK_ERROR_S = 7200 };
 
-static void rename_founder(int64_t clock_error_s)
+static void restart_as(const char *name)
 {
-    const char *old_node = machine_node_path(NODE1);
     machine_power_off(NODE1);
-    world_clock_error(NODE1->id, clock_error_s * SECOND);
-    world_write(NODE1->id, CONFIG_FILE, STR("name: renamed\n"));
-    NODE1->name = "renamed";
+    world_write(NODE1->id, CONFIG_FILE, str_of(sim_text("name: %s\n", name)));
+    NODE1->name = name;
     machine_power_on(NODE1);
     WITHIN(30, owner_failure("the Node", owner_request("GET", machine_node_path(NODE1), NULL)));
+}
+
+static void rename_founder(int64_t clock_error_s)
+{
+    machine_power_off(NODE1);
+    world_clock_error(NODE1->id, clock_error_s * SECOND);
+    machine_power_on(NODE1);
+    restart_as("renamed");
     world_clock_error(NODE1->id, 0);
-    WITHIN(90, owner_is_gone(old_node) ?: machines_converged());
+    WITHIN(90, owner_is_gone("/api/v1/nodes/node1") ?: machines_converged());
+}
+
+/* Before the first Node is deleted, whose creation time then says nothing. */
+static void rename_back(void)
+{
+    restart_as("mistake");
+    task_sleep((int64_t)(2 + sim_below(35)) * SECOND);
+    restart_as("node1");
+    WITHIN(90, owner_is_gone("/api/v1/nodes/mistake") ?: machines_converged());
 }
 
 static void rename_behind(void)
@@ -61,6 +76,7 @@ static void clone_is_no_rename(void)
                    world_read(NODE2->id, file).p));
     task_sleep(60 * SECOND);
     machine_power_off(NODE2);
+    machine_restart_service(NODE3);
     task_sleep(120 * SECOND);
     EXPECT(equals(condition(machine_node_path(NODE2), "Ready"), "Unknown"));
 }
@@ -113,6 +129,7 @@ static void token(void)
 const struct scenario clock_scenarios[] = {
     {"clock/rename-behind", ONE_NODE, rename_behind},
     {"clock/rename-was-ahead", ONE_NODE, rename_was_ahead},
+    {"clock/rename-back", ONE_NODE, rename_back},
     {"clock/rename-at-once", ONE_NODE, rename_at_once},
     {"clock/clone", ONE_NODE, clone_is_no_rename},
     {"clock/revocation", ONE_NODE, revocation},
