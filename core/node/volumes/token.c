@@ -31,6 +31,7 @@ struct token {
     struct client_call *call;
     struct loop_timer timer;
     int64_t retry_ms;
+    int64_t skew_retry_ms;             /* 0: the clocks of this node and of the issuer agree */
     int64_t due_ms;                    /* monotonic; 0: when the timer fires */
     int64_t wall_from_ms, wall_due_ms; /* it is also due when the wall clock leaves this range */
 };
@@ -99,14 +100,21 @@ static int64_t renew_after_ms(int64_t life_ms)
 }
 
 /* issuer_now_ms is the time by the clock of the API server that signed the token. While that clock
- * and this node's disagree, one is wrong and the token may be useless, so each check replaces it. */
+ * and this node's disagree, one is wrong and the token may be useless, so it is replaced early,
+ * with a back-off. */
 static void renew_in(struct token *t, int64_t issuer_now_ms, int64_t renew_ms)
 {
     struct loop *loop = t->volume->pod->node->loop;
     t->due_ms = loop_now_ms(loop) + renew_ms;
     t->wall_from_ms = issuer_now_ms - CHECK_MS;
     t->wall_due_ms = issuer_now_ms + renew_ms;
-    loop_timer_set(loop, &t->timer, renew_ms < CHECK_MS ? renew_ms : CHECK_MS);
+    const int64_t wall_ms = loop_realtime_ns(loop) / 1000000;
+    if (wall_ms >= t->wall_from_ms && wall_ms < t->wall_due_ms)
+        t->skew_retry_ms = 0;
+    else if (t->skew_retry_ms < renew_ms)
+        t->skew_retry_ms = t->skew_retry_ms ? 2 * t->skew_retry_ms : CHECK_MS;
+    const int64_t check_ms = t->skew_retry_ms ?: CHECK_MS;
+    loop_timer_set(loop, &t->timer, renew_ms < check_ms ? renew_ms : check_ms);
 }
 
 static void answered(void *ctx, const struct client_reply *r)
