@@ -6,6 +6,7 @@ fixtures_cri_fuzz := $(filter tests/unit/node/%,$(UNIT_LIB))
 FUZZ_SIMULATION := tests/fuzz/simulation.c tests/sim/world/streams.c tests/fuzz/random.c
 fixtures_api_request_fuzz := $(FUZZ_SIMULATION) $(wildcard tests/fuzz/api/request/*.c) tests/fuzz/child.c \
     tests/unit/store/sim_disk.c tests/unit/codec/zone_files.c
+fixtures_backup_transfer_fuzz := $(FUZZ_SIMULATION) tests/unit/store/sim_disk.c
 fixtures_etcd_request_fuzz := $(FUZZ_SIMULATION) tests/unit/store/sim_disk.c
 fixtures_http2_client_fuzz := $(FUZZ_SIMULATION) tests/fuzz/wire/http2_script.c
 fixtures_layer_fuzz := tests/fuzz/child.c
