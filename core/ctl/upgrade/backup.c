@@ -91,7 +91,7 @@ const char *upgrade_backup(struct upgrade_pass *pass)
                !str_is(mode, "Encrypted")) {
         create(pass, plain_name, true);
     } else if (str_is(json_path_str(status, "phase"), "Failed")) {
-        return upgrade_text(pass, "Backup %s failed and is retried (see spec.backup): %s", o->name,
+        return upgrade_text(pass, "waiting for the failed Backup %s (see spec.backup): %s", o->name,
                             json_path_cstr(status, "message"));
     }
     return "taking a backup";

@@ -254,7 +254,7 @@ static void version_skew(void)
 static void encrypted_backup(void)
 {
     upgrading_create("it", NEW_RELEASE, "backup: Encrypted");
-    const char *waits = "failed and is retried.*backup.passphrase";
+    const char *waits = "waiting for the failed Backup.*backup.passphrase";
     WITHIN(STAGING_S, upgrading_is("it", "Progressing", waits, "node1=Staged"));
     THROUGHOUT(30, upgrading_nodes("it", "node1=Staged"));
 }

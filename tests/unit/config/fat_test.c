@@ -1,5 +1,5 @@
 /* One file in a FAT32 volume: the old content or the new one whatever happens, and damaged volumes are
- * refused. That other programs read it too is shown by tests/golden/machine_image_test.py. */
+ * refused. That other programs read it too is shown by tests/golden/program_test.py. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
