@@ -3,7 +3,6 @@
 #include "api/machine/backup_transfer.h"
 #include "base/assert.h"
 #include "port/crypto.h"
-#include "store/peers/peers.h"
 #include "tests/fuzz/simulation.h"
 #include "tests/unit/store/sim_disk.h"
 
@@ -14,8 +13,7 @@ enum { MEMBER = 7, MAX_BYTES = 1 << 20, ID_OFFSET = 4, ID_BYTES = 8, PIECE = 1 }
 #define CONTENT "a backup"
 
 static struct {
-    void (*receive)(void *ctx, uint64_t from, struct str message);
-    void *ctx;
+    struct backup_transfers *all;
     struct buf sent, received;
     bool ended;
     int rc;
@@ -28,20 +26,6 @@ static void keep(void *ctx, uint64_t to, const struct str *parts, size_t count)
     buf_clear(&run.sent);
     for (size_t i = 0; i < count; i++)
         buf_append_str(&run.sent, parts[i]);
-}
-
-struct store_transport peers_transport(struct peers *p)
-{
-    static const struct store_transport_ops ops = {.send = keep};
-    return (struct store_transport){&ops, p};
-}
-
-void peers_on_file_message(struct peers *p,
-                           void (*fn)(void *ctx, uint64_t from, struct str message), void *ctx)
-{
-    (void)p;
-    run.receive = fn;
-    run.ctx = ctx;
 }
 
 static void recheck(void *ctx, const char *file)
@@ -91,11 +75,11 @@ static void exchange(struct simulation *s, struct arena *a, struct str input)
     memcpy(message, input.p, input.n);
     if (input.n >= ID_OFFSET + ID_BYTES)
         memcpy(message + ID_OFFSET, request.p + ID_OFFSET, ID_BYTES);
-    run.receive(run.ctx, MEMBER, str_make(message, input.n));
+    backup_transfers_receive(run.all, MEMBER, str_make(message, input.n));
     const bool undisturbed = input.n < 2 || input.p[1] != PIECE;
-    run.receive(run.ctx, MEMBER, request);
+    backup_transfers_receive(run.all, MEMBER, request);
     if (!run.ended)
-        run.receive(run.ctx, MEMBER, arena_str(a, buf_str(&run.sent)));
+        backup_transfers_receive(run.all, MEMBER, arena_str(a, buf_str(&run.sent)));
     for (int i = 0; i < 2 && !run.ended; i++) {
         simulation_skip(s, 60000);
         simulation_settle(s);
@@ -107,9 +91,9 @@ static void exchange(struct simulation *s, struct arena *a, struct str input)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct backup_fetch_handlers handlers = {take, end};
+    static const struct store_transport_ops links = {.send = keep};
     struct simulation s;
     struct arena a;
-    struct backup_transfers *all;
     struct backup_transfer *transfer;
     if (size > MAX_BYTES)
         return 0;
@@ -121,12 +105,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct sim_disk *disk = sim_disk_new(1);
     struct disk port = sim_disk_port(disk);
     const struct api_backup_files files = {.disk = &port, .recheck = recheck};
-    ASSERT(backup_transfers_new(s.loop, NULL, &files, &all) == 0);
-    ASSERT(backup_transfer_start(all, MEMBER, write_file(&port, &a), &handlers, NULL, &transfer) ==
+    ASSERT(backup_transfers_new(s.loop, (struct store_transport){&links, NULL}, &files, &run.all) ==
            0);
+    ASSERT(backup_transfer_start(run.all, MEMBER, write_file(&port, &a), &handlers, NULL,
+                                 &transfer) == 0);
     exchange(&s, &a, str_make(data, size));
     backup_transfer_free(transfer);
-    backup_transfers_free(all);
+    backup_transfers_free(run.all);
     sim_disk_free(disk);
     buf_done(&run.sent);
     buf_done(&run.received);
