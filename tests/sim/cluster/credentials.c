@@ -13,7 +13,7 @@
 #define BOOTSTRAP_TOKEN BOOTSTRAP_ID ".0123456789abcdef"
 #define CA_FIELD        "certificate-authority-data:"
 
-enum { MAX_REVOKED = 128, PEM_LINE = 64, CHECK_S = 60 };
+enum { MAX_REVOKED = 128, PEM_LINE = 64, CHECK_S = 60, RECHECK_S = 2 };
 
 struct revoked {
     const char *what;
@@ -30,6 +30,8 @@ static const char *token_copy; /* of the Secret, as a CI system holds it; NULL: 
 static void add_revoked(struct revoked r)
 {
     ASSERT(revoked_count < MAX_REVOKED);
+    EACH_MACHINE (m) /* one that joins later never knew it */
+        r.withdrawn[m->id] = !m->joined && !m->busy;
     revoked[revoked_count++] = r;
 }
 
@@ -74,10 +76,13 @@ static const char *is_withdrawn(struct revoked *r, int server)
     return NULL;
 }
 
-static void check_at(int server)
+/* False: that member has yet to show that it has withdrawn them all. */
+static bool check_at(int server)
 {
+    bool all = true;
     for (size_t i = 0; i < revoked_count; i++)
-        is_withdrawn(&revoked[i], server);
+        all &= !is_withdrawn(&revoked[i], server);
+    return all;
 }
 
 void credentials_check_revoked(void)
@@ -94,9 +99,9 @@ static void keep_checking(void *ctx)
         const int pid = world_find(m->id, "keelson: control");
         if (!m->joined || !pid || (pid == checked && sim.now_ns < due_ns))
             continue;
-        check_at(m->id);
+        const int pause_s = check_at(m->id) ? CHECK_S : RECHECK_S;
         checked = pid;
-        due_ns = sim.now_ns + CHECK_S * SECOND;
+        due_ns = sim.now_ns + pause_s * SECOND;
     }
 }
 

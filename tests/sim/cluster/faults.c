@@ -173,7 +173,7 @@ static void await_report(const struct machine *m)
     for (const int64_t since_ns = sim.now_ns;; task_sleep(10 * SECOND)) {
         const char *report = owner_run("health");
         const char *problem = report ? strstr(report, "Problem:") : NULL;
-        if (report && (!problem || strstr(problem, m->name)))
+        if (problem && strstr(problem, m->name))
             return;
         if (sim.now_ns - since_ns > NOTICE_S * SECOND)
             sim_fail("keelson health does not report that %s is off", m->name);

@@ -112,6 +112,14 @@ static void check_log(int machine, const char *line)
         sim_fail("node%d logs: %s", machine + 1, line);
 }
 
+static void check_exit(int machine, const char *name, int status)
+{
+    const struct machine *m = &machines[machine];
+    if (machine < MACHINES && cstr_eq(name, "keelson") && !world_running(m->service) && status &&
+        m->joined && !m->killed && !m->disk_full)
+        sim_fail("the service of node%d exits with status %d", machine + 1, status);
+}
+
 static long serve_call(int machine, int operation, void *argument)
 {
     if (operation == APPLIANCE_CALL)
@@ -124,7 +132,8 @@ static long serve_call(int machine, int operation, void *argument)
 
 void machines_init(const char *program)
 {
-    world_init(&(struct world_options){.program = program, .call = serve_call, .log = check_log});
+    world_init(&(struct world_options){
+        .program = program, .call = serve_call, .log = check_log, .exited = check_exit});
     for (int i = 0; i < MACHINES; i++)
         machines[i] = (struct machine){.id = i, .name = sim_text("node%d", i + 1)};
     slots_init();

@@ -47,11 +47,8 @@ static void check_first_volume(const struct fake_pod *p)
     if (!cstr_eq(p->namespace, "default") || !str_starts(str_of(p->name), STR("db-")))
         return;
     EACH (v)
-        if (cstr_eq(v->namespace, p->namespace) && cstr_eq(v->pod, p->name)) {
-            if (!v->given_up)
-                sim_fail("%s starts on an empty volume, but its data is in %s", p->name, v->name);
-            return;
-        }
+        if (cstr_eq(v->namespace, p->namespace) && cstr_eq(v->pod, p->name) && !v->given_up)
+            sim_fail("%s starts on an empty volume, but its data is in %s", p->name, v->name);
 }
 
 static struct volume *find_or_add(int machine, const struct fake_pod *p)
