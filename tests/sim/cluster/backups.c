@@ -1,7 +1,6 @@
 /* See backups.h. */
 #include "tests/sim/cluster/backups.h"
 
-#include "backup/backup_dir.h"
 #include "base/assert.h"
 #include "tests/sim/cluster/credentials.h"
 #include "tests/sim/cluster/machines.h"
@@ -118,7 +117,7 @@ static const char *all_hold_copy(const struct backup *b)
     EACH_MEMBER (m) {
         bool found = false;
         for (const char *const *f = world_list(m->id, DATA_DIR "/store/backups"); *f; f++)
-            found |= str_is(backup_file_owner(*f), b->name);
+            found |= str_starts(str_of(*f), str_of(sim_text("%s-", b->name)));
         if (!found)
             return sim_text("%s is a holder of %s, but has no file", m->name, b->name);
     }
