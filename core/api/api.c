@@ -523,7 +523,7 @@ static void on_current(void *ctx, int rc)
     ASSERT(r->in_store);
     request_enter(r);
     r->in_store = false;
-    if (!r->ended && !r->resource && !r->url.extra_segments)
+    if (!r->ended && !r->resource && r->url.is_resource && !r->url.extra_segments)
         find_resource(r); /* this replica may have lacked its CRD until now */
     if (r->ended)
         write_done(r);
