@@ -35,7 +35,7 @@ static int check_secret(struct api *api, struct arena *a, const struct json *sec
     int found = secret_token_read(a, secret, &held);
     if (found == -E_NOMEM)
         return err_set(err, E_NOMEM, "out of memory");
-    if (found == 0 && secret_token_succeeds(&held, text))
+    if (found == 0 && secret_token_succeeds(&held, text) && !secret_token_succeeds_revoked(api, a, &held))
         return find_signer(api, &held.jwt, &key, err);
     int rc = find_signer(api, t, &key, err);
     if (rc == 0 && (found < 0 || held.text.n != text.n || !crypto_equal(held.text.p, text.p, text.n)))

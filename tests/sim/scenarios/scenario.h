@@ -25,7 +25,8 @@ extern const struct scenario trial_scenarios[], trial_pod_scenarios[], firewall_
 extern const struct scenario maintenance_scenarios[], drain_scenarios[];
 extern const struct scenario eviction_scenarios[], pressure_scenarios[], shutdown_scenarios[];
 extern const struct scenario lease_scenarios[], name_scenarios[], virtual_ip_scenarios[];
-extern const struct scenario clock_scenarios[], joining_scenarios[], restore_scenarios[];
+extern const struct scenario clock_scenarios[], joining_scenarios[], token_scenarios[],
+    restore_scenarios[];
 extern const struct scenario upgrade_scenarios[], upgrade_drain_scenarios[];
 
 #endif

@@ -1,10 +1,12 @@
 /* See secret_token.h. */
 #include "api/auth/signing/secret_token.h"
 
+#include "api/auth/signing/key_registry.h"
 #include "api/server.h"
 
 #define SECRET_TYPE  "kubernetes.io/service-account-token"
 #define PREDECESSORS "keelson.dev/predecessors"
+#define GENERATION   "keelson.dev/generation"
 
 enum { DIGEST_BYTES = 16, DIGEST_TEXT = 2 * DIGEST_BYTES };
 
@@ -52,13 +54,33 @@ bool secret_token_succeeds(const struct secret_token *t, struct str predecessor)
     return jwt_claim_has(&t->jwt, PREDECESSORS, digest_of(predecessor, text));
 }
 
-struct json *secret_token_successor_claims(struct arena *a, const struct secret_token *t)
+struct json *secret_token_successor_claims(struct arena *a, const struct secret_token *t,
+                                           const struct signing_key *signer)
 {
     char text[DIGEST_TEXT];
     struct json *claims = json_clone(a, t->jwt.payload);
     json_append(a, json_array_at(a, claims, PREDECESSORS),
                 json_new_str(a, digest_of(t->text, text)));
+    if (!json_get(claims, GENERATION))
+        json_set_i64(a, claims, GENERATION, signer->generation);
     return claims;
+}
+
+bool secret_token_succeeds_revoked(struct api *api, struct arena *a, const struct secret_token *t)
+{
+    const struct json *generation = json_get(t->jwt.payload, GENERATION);
+    struct key_set *set;
+    if (!generation)
+        return false;
+    const struct json *rotations = key_registry_rotations(api->signing_keys, a);
+    a->failed |= !rotations || key_registry_get(api->signing_keys, &set) < 0;
+    if (a->failed)
+        return true;
+    for (const struct json *r = json_first(rotations); r; r = r->next)
+        if (json_path_bool(r, "spec.revokePrevious", false) &&
+            json_i64(generation, 0) < key_set_rotation_find(set, json_path_str(r, "metadata.uid")))
+            return true;
+    return false;
 }
 
 struct scan {

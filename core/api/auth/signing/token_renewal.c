@@ -137,7 +137,11 @@ static int renew_secret(struct token_renewal *t, const char *key, struct str ns,
     int rc = secret_token_read(a, secret, &token);
     if (rc < 0)
         return rc == -E_NOT_FOUND ? 0 : rc;
-    if ((rc = token_find_signer(t->api, &token.jwt, &signer)) < 0 && rc != -E_UNAUTHORIZED)
+    const bool revoked = secret_token_succeeds_revoked(t->api, a, &token);
+    if (a->failed)
+        return -E_NOMEM;
+    if (!revoked && (rc = token_find_signer(t->api, &token.jwt, &signer)) < 0 &&
+        rc != -E_UNAUTHORIZED)
         return rc;
     const enum signing_key_state state = signer ? signer->state : SIGNING_KEY_DROPPED;
     if (state == SIGNING_KEY_TRUSTED)
@@ -154,7 +158,7 @@ static int renew_secret(struct token_renewal *t, const char *key, struct str ns,
         return 0;
     }
     if (!next || !str_eq(buf_str(&next->predecessor), token.text)) {
-        const struct json *claims = secret_token_successor_claims(a, &token);
+        const struct json *claims = secret_token_successor_claims(a, &token, signer);
         return a->failed ? -E_NOMEM : successor_start(t, key, token.text, claims);
     }
     if (next->rc == 0)
@@ -245,11 +249,14 @@ static int enqueue_secret(void *ctx, const struct json *secret, const struct sec
 {
     const struct scan *s = ctx;
     char key[KEY_BYTES];
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const bool revoked = secret_token_succeeds_revoked(s->owner->api, &a, token);
     const struct signing_key *named =
         key_set_find(s->set, json_str(json_get(token->jwt.header, "kid")));
     STR_MUST_FORMAT(key, sizeof key, "secret/%s/%s", json_path_cstr(secret, "metadata.namespace"),
                     json_path_cstr(secret, "metadata.name"));
-    if (!named || named->state != SIGNING_KEY_TRUSTED)
+    if (revoked || !named || named->state != SIGNING_KEY_TRUSTED)
         controller_enqueue(s->owner->controller, key);
     return 0;
 }

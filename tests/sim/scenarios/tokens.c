@@ -1,0 +1,61 @@
+/* The tokens in Secrets, when their signer is removed or revoked. */
+#include "tests/sim/scenarios/observe.h"
+
+#define SECRET   CORE_API "/secrets/ci"
+#define ROTATION MACHINE_API "/keyrotations/keys"
+
+static const char *read_token(void)
+{
+    const struct str encoded = json_path_str(fetch(SECRET), "data.token");
+    char *token = arena_zalloc(&sim.arena, encoded.n + 4);
+    size_t n;
+    EXPECT(unless(base64_decode(token, &n, encoded) == 0, "the token is not base64"));
+    return token;
+}
+
+static const char *is_replaced(const char *token)
+{
+    const char *now = read_token();
+    return unless(now[0] && !cstr_eq(now, token), "the Secret has no new token");
+}
+
+static const char *has_status(const char *token, int status)
+{
+    struct world_api *api =
+        world_api_open(owner_server(), world_read(WORKSTATION, KUBECONFIG), token);
+    const struct response r = world_request(api, "GET", "/api", NULL);
+    world_api_close(api);
+    return equals_number(r.status, status);
+}
+
+/* The Secret's successor token is signed by a key that the revocation leaves alone. */
+static void removed_then_revoked(void)
+{
+    struct machine *signer = current_leader();
+    EXPECT(owner_apply(
+        SECRET,
+        "apiVersion: v1\nkind: Secret\ntype: kubernetes.io/service-account-token\n"
+        "metadata: {name: ci, annotations: {kubernetes.io/service-account.name: default}}"));
+    WITHIN(5, is_replaced(""));
+    const char *copy = read_token();
+    EXPECT(owner_apply(ROTATION, "apiVersion: " MACHINE_VERSION "\nkind: KeyRotation\n"
+                                 "metadata: {name: keys}\nspec: {keys: [ServiceAccount]}"));
+    WITHIN(10, equals(condition(ROTATION, "ServiceAccountRotated"), "True"));
+    signer->joined = false;
+    machine_power_off(signer);
+    WITHIN(30, owner_delete(machine_member_path(signer)));
+    WITHIN(30, is_replaced(copy));
+    EXPECT(has_status(copy, 200));
+
+    const char *successor = read_token();
+    EXPECT(owner_patch(ROTATION, "{\"spec\":{\"revokePrevious\":true}}"));
+    EXPECT(has_status(copy, 401));
+    WITHIN(10, is_replaced(successor));
+    EXPECT(owner_delete(ROTATION));
+    THROUGHOUT(5, has_status(copy, 401) ?: has_status(read_token(), 200));
+}
+
+const struct scenario token_scenarios[] = {
+    {"token/removed-then-revoked", FOUR_NODES, removed_then_revoked},
+    {0},
+};
