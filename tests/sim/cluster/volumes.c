@@ -66,6 +66,7 @@ static struct volume *find_or_add(int machine, const struct fake_pod *p)
                                     .pod = sim_text("%s", p->name),
                                     .rows = ""};
     set_member(&wiped, ledger[count].name, false);
+    set_member(&wiped, machines[machine].name, false); /* the name is in use again */
     return &ledger[count++];
 }
 
