@@ -575,7 +575,8 @@ int request_catch_up(struct api_request *r, void (*resume)(struct api_request *r
 static void dispatch_admitted(struct api_request *r)
 {
     struct store *store = r->api->store;
-    if (!r->url.is_resource || (str_is(url_param(&r->url, "resourceVersion"), "0") && !awaits_replay(r)) ||
+    const bool stored = r->url.is_resource || str_is(r->url.path, TRUST_BUNDLE_PATH);
+    if (!stored || (str_is(url_param(&r->url, "resourceVersion"), "0") && !awaits_replay(r)) ||
         quorum_is_recovery(r) || store_current(store)) {
         dispatch_current(r);
         return;

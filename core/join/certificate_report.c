@@ -119,8 +119,13 @@ void certificate_report_update(struct certificate_report *r, const struct keys_i
         return;
     r->serving_until_s = cert.not_after_s;
     r->serving_issuer = cert.issuer_id;
-    if (r->listener)
-        loop_timer_set(r->env->loop, &r->report_timer, 0);
+    if (!r->listener)
+        return;
+    loop_timer_set(r->env->loop, &r->report_timer, 0);
+    if (r->wanted[0] && !loop_timer_armed(&r->trust_timer)) { /* a late response may be outdated */
+        backoff_reset(&r->trust_backoff);
+        loop_timer_set(r->env->loop, &r->trust_timer, TRUST_FIRST_MS);
+    }
 }
 
 int certificate_report_start(struct certificate_report *r, struct role_env *env,

@@ -6,10 +6,12 @@
 #include "drivers/tls/openssl/verify.h"
 
 #include <openssl/x509v3.h>
+#include <time.h>
 
 #include "base/identities.h"
 #include "base/str_buffer.h"
 #include "drivers/tls/messages.h"
+#include "port/credentials.h"
 #include "port/net.h"
 
 enum {
@@ -121,8 +123,17 @@ void openssl_verify_prepare(X509_STORE *store)
     X509_STORE_set_check_issued(store, follows_in_path);
 }
 
-/* A node's certificate from a control plane whose clock was ahead starts in the future. Rejecting
- * it once that clock is corrected would leave the node no way to get another one. */
+/* A certificate that was requested while a clock was ahead starts in the future. Rejecting it would
+ * leave a node no way to get another one, nor a user who has replaced the previous one. A user's is
+ * accepted only as far ahead as it lasts, so that a short lifetime stays short. */
+static bool may_start_later(const struct cert_info *c, int64_t now_s)
+{
+    if (c->org_count == 1 && identity_is_worker_group(c->orgs[0]))
+        return true;
+    return certificate_was_requested(c->not_before_s, c->issued_s) &&
+           c->not_before_s - now_s <= c->not_after_s - c->not_before_s;
+}
+
 static int judge_dates(int ok, X509_STORE_CTX *ctx)
 {
     const struct search *s = X509_STORE_CTX_get_app_data(ctx);
@@ -135,7 +146,7 @@ static int judge_dates(int ok, X509_STORE_CTX *ctx)
         return 1;
     return X509_STORE_CTX_get_error_depth(ctx) == 0 &&
            openssl_cert_info(X509_STORE_CTX_get_current_cert(ctx), &info, NULL) == 0 &&
-           info.org_count == 1 && identity_is_worker_group(info.orgs[0]);
+           may_start_later(&info, time(NULL));
 }
 
 static bool set_rules(X509_VERIFY_PARAM *param)

@@ -105,6 +105,14 @@ static void revocation(void)
     WITHIN(10, has_status("/tmp/lost", 200));
 }
 
+static void renewal(void)
+{
+    world_clock_error(NODE1->id, CLOCK_ERROR_S * SECOND);
+    WITHIN(30, owner_run("access renew"));
+    world_clock_error(NODE1->id, 0);
+    WITHIN(30, has_status(KUBECONFIG, 200));
+}
+
 static const char *token_is_accepted(const struct machine *m, const char *pod)
 {
     const char *files = sim_text(POD_FILES "/%s", container_of(m, pod)->pod->uid);
@@ -133,6 +141,7 @@ const struct scenario clock_scenarios[] = {
     {"clock/rename-at-once", ONE_NODE, rename_at_once},
     {"clock/clone", ONE_NODE, clone_is_no_rename},
     {"clock/revocation", ONE_NODE, revocation},
+    {"clock/renewal", ONE_NODE, renewal},
     {"clock/token", ONE_NODE, token},
     {0},
 };

@@ -1,4 +1,4 @@
-/* The tokens in Secrets, when their signer is removed or revoked. */
+/* The tokens in Secrets, when their signer is removed or revoked; and the trust bundle. */
 #include "tests/sim/scenarios/observe.h"
 
 #define SECRET   CORE_API "/secrets/ci"
@@ -55,7 +55,27 @@ static void removed_then_revoked(void)
     THROUGHOUT(5, has_status(copy, 401) ?: has_status(read_token(), 200));
 }
 
+static const char *serves_bundle(const struct machine *m, bool expected)
+{
+    struct world_api *api = world_api_open(m->id, world_read(WORKSTATION, KUBECONFIG), NULL);
+    const int status = world_request(api, "GET", "/trust-bundle", NULL).status;
+    world_api_close(api);
+    return unless((status == 200) == expected, "the trust bundle has status %d", status);
+}
+
+/* A worker would trust a CA again that the others have revoked meanwhile. */
+static void bundle_without_quorum(void)
+{
+    const struct machine *m = current_leader();
+    EXPECT(serves_bundle(m, true));
+    isolate(m, true);
+    EXPECT(serves_bundle(m, false));
+    isolate(m, false);
+    WITHIN(30, serves_bundle(m, true));
+}
+
 const struct scenario token_scenarios[] = {
+    {"token/bundle-without-quorum", FOUR_NODES, bundle_without_quorum},
     {"token/removed-then-revoked", FOUR_NODES, removed_then_revoked},
     {0},
 };

@@ -106,6 +106,28 @@ static void only_a_node_may_present_a_future_certificate(void **state)
     assert_false(connects_as("system:nodes", -2 * year_s, -year_s));
 }
 
+static bool connects_requested(int64_t ahead_s, int64_t life_s)
+{
+    CLEANUP_BUF struct buf request, pem;
+    buf_init(&request, 4096);
+    buf_init(&pem, 4096);
+    assert_int_equal(csr_make(&(struct cert_profile){.common_name = "ann"}, key, &request, &err),
+                     0);
+    assert_int_equal(pki_grant(&ca, KEYS_SIGNER_CLIENT, buf_str(&request),
+                               KEYS_USAGE_SIGNATURE | KEYS_USAGE_CLIENT, life_s,
+                               time(NULL) + ahead_s, &pem, &err),
+                     0);
+    return connects(buf_str(&pem));
+}
+
+static void a_requested_certificate_may_be_ahead_by_its_lifetime(void **state)
+{
+    (void)state;
+    assert_true(connects_requested(7200, year_s));
+    assert_false(connects_requested(7200, 600));
+    assert_false(connects_as("keelson:admins", 7200, year_s)); /* its signer has chosen the start */
+}
+
 static bool was_requested(const struct buf *pem)
 {
     struct cert_info info;
@@ -190,6 +212,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(certificates_issued_ahead_are_accepted),
         cmocka_unit_test(only_a_node_may_present_a_future_certificate),
+        cmocka_unit_test(a_requested_certificate_may_be_ahead_by_its_lifetime),
         cmocka_unit_test(requested_certificates_differ_from_own_ones_at_any_time),
         cmocka_unit_test(a_ca_made_in_1970_has_not_expired),
         cmocka_unit_test(a_signing_key_made_ahead_is_rotated_on_time),
