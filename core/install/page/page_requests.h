@@ -2,7 +2,7 @@
 #ifndef INSTALL_PAGE_PAGE_REQUESTS_H
 #define INSTALL_PAGE_PAGE_REQUESTS_H
 
-#include "install/page/page_access.h"
+#include "front/page_access.h"
 #include "install/page/page_plan.h"
 #include "link/operation.h"
 #include "wire/http/http_server.h"

@@ -10,7 +10,7 @@
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/resources/image_gc.h"
-#include "node/server/body_pipe.h"
+#include "wire/http/body_pipe.h"
 #include "node/server/server_int.h"
 #include "node/status/register.h"
 #include "node/volumes/volumes.h"

@@ -2,7 +2,7 @@
 #ifndef NODE_SERVER_REPAIR_INT_H
 #define NODE_SERVER_REPAIR_INT_H
 
-#include "node/server/body_pipe.h"
+#include "wire/http/body_pipe.h"
 #include "node/server/server_int.h"
 
 /* An action has one call to the runtime or one operation pending until it calls repair_end, so a

@@ -12,7 +12,7 @@
 #include "node/images/layer_server.h"
 #include "node/pod.h"
 #include "node/pods.h"
-#include "node/server/body_pipe.h"
+#include "wire/http/body_pipe.h"
 #include "node/server/stream_tokens.h"
 #include "port/repair.h"
 #include "wire/http/http_pools.h"

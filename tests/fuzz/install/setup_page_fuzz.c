@@ -6,7 +6,7 @@
 #include "api/auth/signed_code.h"
 #include "base/assert.h"
 #include "config/config.h"
-#include "install/page/page_access.h"
+#include "front/page_access.h"
 #include "install/page/page_plan.h"
 #include "keys/key_bundle.h"
 

@@ -1,7 +1,7 @@
 /* The limit on guesses of the setup page's code. tests/cluster/ui/setup_test.py has the rest. */
 #include "tests/lib/tree.h"
 
-#include "install/page/page_access.h"
+#include "front/page_access.h"
 
 static int log_in(struct page_access *a, int client, struct str guess, int64_t now_ms)
 {

@@ -1,5 +1,5 @@
 /* See body_pipe.h. */
-#include "node/server/body_pipe.h"
+#include "wire/http/body_pipe.h"
 
 #include "port/fd.h"
 

@@ -1,10 +1,10 @@
-/* Who may use the setup page: the one client that has last exchanged the console's code for a
- * token. A code works once, and is then replaced.
+/* Who may use the setup page or the rescue page: the one client that has last exchanged the
+ * console's code for a token. A code works once, and is then replaced.
  *
  * After PAGE_PROMPT_GUESSES wrong codes, each one pauses the logins from its IP address. Others
  * wait only while PAGE_PAUSES_MAX addresses are paused, which bounds the rate of all guesses. */
-#ifndef INSTALL_PAGE_PAGE_ACCESS_H
-#define INSTALL_PAGE_PAGE_ACCESS_H
+#ifndef FRONT_PAGE_ACCESS_H
+#define FRONT_PAGE_ACCESS_H
 
 #include "keys/passphrase.h"
 #include "port/crypto.h"

@@ -2,8 +2,8 @@
  * Carries the body of a request to another process, or that process's output into the response,
  * through a pipe. The faster side waits for the slower one, so the memory in use is bounded.
  */
-#ifndef NODE_SERVER_BODY_PIPE_H
-#define NODE_SERVER_BODY_PIPE_H
+#ifndef WIRE_HTTP_BODY_PIPE_H
+#define WIRE_HTTP_BODY_PIPE_H
 
 #include "wire/http/http_server.h"
 

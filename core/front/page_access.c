@@ -1,5 +1,5 @@
 /* See page_access.h. */
-#include "install/page/page_access.h"
+#include "front/page_access.h"
 
 #include <ctype.h>
 
