@@ -9,6 +9,8 @@
 #define PORT_REPAIR_H
 
 #define REPAIR_KUBELET_PATH "/repair/"
+/* client-go adds this parameter to every request, and enforces it itself. Actions ignore it. */
+#define REPAIR_CLIENT_TIMEOUT "timeout"
 /* An import unpacks into the volume's path with this suffix, which no object's name can have. */
 #define REPAIR_IMPORT_SUFFIX "+import"
 

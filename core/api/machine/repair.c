@@ -12,11 +12,34 @@
 #include "base/log.h"
 #include "storage/storage.h"
 
+/* Counts the parameters that are meant for the action. */
+static size_t parameter_count(const struct url_query *query)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < query->count; i++)
+        count += !str_is(query->params[i].name, REPAIR_CLIENT_TIMEOUT);
+    return count;
+}
+
+/* Nodes of release 0.3.0 refuse the client's timeout. */
+static void put_parameters(const struct url_query *query, struct buf *target)
+{
+    for (size_t i = 0; i < query->count; i++) {
+        const struct url_param *p = &query->params[i];
+        if (str_is(p->name, REPAIR_CLIENT_TIMEOUT))
+            continue;
+        buf_putc(target, str_find_byte(buf_str(target), '?') < 0 ? '?' : '&');
+        url_encode(target, p->name);
+        buf_putc(target, '=');
+        url_encode(target, p->value);
+    }
+}
+
 /* The node learns the volume's path from the store, not from the client. nonzero: answered. */
 static int put_volume(struct api_request *r, struct buf *target)
 {
     const struct str name = url_param(&r->url, "volume");
-    if (!name.n || r->url.query.count != 1)
+    if (!name.n || parameter_count(&r->url.query) != 1)
         return fail_bad_request(r, "expected only the parameter volume, a PersistentVolume's name");
     const struct json *volume =
         object_load(r->api, &r->work, "", "persistentvolumes", STR(""), name, NULL);
@@ -64,8 +87,11 @@ void repair_handle(struct api_request *r)
     if (cstr_eq(action, "importvolume")) {
         if (put_volume(r, &target) != 0)
             return;
-    } else if (r->url.query.text.n) {
-        buf_printf(&target, "?" STR_FMT, STR_ARG(r->url.query.text));
+    } else if (r->url.query.dropped) {
+        fail_bad_request(r, URL_QUERY_DROPPED);
+        return;
+    } else {
+        put_parameters(&r->url.query, &target);
     }
     log_request(r, action);
     connect_to_kubelet(r, r->url.name,

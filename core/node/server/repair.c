@@ -170,6 +170,8 @@ static int read_parameters(struct repair *r, const struct url_query *query, stru
     if (query->dropped)
         return err_set(err, E_BAD_REQUEST, URL_QUERY_DROPPED);
     for (const struct url_param *p = query->params; p && p < query->params + query->count; p++) {
+        if (str_is(p->name, REPAIR_CLIENT_TIMEOUT))
+            continue;
         if (!takes(r->action, p->name))
             return err_set(err, E_BAD_REQUEST, "%s has no parameter \"%.100s\"", r->action->name,
                            p->name.p);

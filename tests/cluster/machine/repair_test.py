@@ -192,6 +192,14 @@ def each_action_has_its_own_permission(s: Site) -> None:
     assert f'readfiles on node node2 requested by user "keelson:file-reader": "path={s.volume}/empty"' in Path(s.host("node1").log).read_text()
 
 
+def each_action_takes_the_timeout_of_client_go(s: Site) -> None:
+    for action in ACTIONS:
+        query = "volume=none" if action == "importvolume" else "unknown=1"
+        status, body = s.api().request("POST", f"{MACHINES}/node2/{action}?timeout=1m0s&{query}", "")[:2]
+        assert "timeout" not in str(body) and status == (404 if action == "importvolume" else 400), (action, status, body)
+    assert s.api().request("POST", f"{MACHINES}/node2/listfiles?path={s.volume}&timeout=1m0s", "")[0] == 200
+
+
 def a_running_pod_spoils_an_export_and_prevents_an_import(s: Site) -> None:
     with socket.socket(socket.AF_UNIX) as listener:
         os.chdir(s.volume)
@@ -305,6 +313,7 @@ if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(Site(2, control=1, config=CONFIG), [(step.__name__.replace("_", " "), step) for step in (
         a_pod_has_a_volume, usage_names_what_uses_the_disk, files_are_listed_copied_and_removed, paths_stay_in_their_volume,
-        each_action_has_its_own_permission, a_running_pod_spoils_an_export_and_prevents_an_import, an_archive_keeps_everything,
+        each_action_has_its_own_permission, each_action_takes_the_timeout_of_client_go,
+        a_running_pod_spoils_an_export_and_prevents_an_import, an_archive_keeps_everything,
         a_bad_archive_changes_nothing, a_pod_waits_for_an_import_into_a_lost_volume, an_image_is_removed, the_log_is_followed,
         packets_are_captured)]))
