@@ -245,6 +245,7 @@ const struct cli_command cli_commands[] = {
      "Replaces the files of a local volume that no pod uses with those of such an archive.\n"
      "  --node NAME               where a claim without a volume gets one (default: the only node)\n"
      "  --size QUANTITY           create the claim with this size if it does not exist\n"
+     "  --allow-incomplete        also if some files could not be read when it was exported\n"
      "  --storage-class NAME      of that claim (default: the cluster's default)\n"
      "  --namespace NAME          of the claim (default: the context's); also -n\n"
      "  --yes                     do not ask for confirmation; also -y"},

@@ -128,13 +128,43 @@ struct download {
     struct volume_archive_check check;
     bool is_archive;
     struct buf unwritten;
+    struct tar *tar;
+    bool in_errors;
+    struct buf errors; /* the content of the last entry, if that is VOLUME_ARCHIVE_ERRORS */
 };
+
+static int on_entry(void *ctx, const struct tar_entry *e, struct err *err)
+{
+    struct download *d = ctx;
+    (void)err;
+    d->in_errors = cstr_eq(e->path, "./" VOLUME_ARCHIVE_ERRORS) &&
+                   e->size_bytes <= VOLUME_ARCHIVE_ERRORS_MAX_BYTES;
+    buf_clear(&d->errors);
+    return 0;
+}
+
+static int on_data(void *ctx, uint64_t offset, struct str bytes, struct err *err)
+{
+    struct download *d = ctx;
+    (void)offset, (void)err;
+    if (d->in_errors)
+        buf_append_str(&d->errors, bytes);
+    return 0;
+}
+
+static int on_end(void *ctx, struct err *err)
+{
+    (void)ctx, (void)err;
+    return 0;
+}
 
 /* tar exits when it has read the end mark, so that and the trailer must reach a pipe together. */
 static int write_piece(void *ctx, struct str bytes, struct err *err)
 {
     struct download *d = ctx;
     d->is_archive = d->is_archive && volume_archive_check_feed(&d->check, bytes, NULL) == 0;
+    if (d->is_archive && tar_feed(d->tar, bytes, &(struct err){0}) < 0)
+        buf_clear(&d->errors); /* the checksum decides whether the archive is whole */
     buf_append_str(&d->unwritten, bytes);
     if (d->unwritten.failed)
         return err_set(err, E_NOMEM, "out of memory");
@@ -152,7 +182,7 @@ static void warn(uint64_t count, const char *what)
         terminal_line(stderr, "Warning: %s: %" PRIu64, what, count);
 }
 
-static int check_archive(struct download *d, bool required, struct err *err)
+static int check_archive(struct download *d, bool required, uint64_t *ret_errors, struct err *err)
 {
     struct volume_archive_notes notes;
     const int rc = volume_archive_check_finish(&d->check, &notes, err);
@@ -161,32 +191,49 @@ static int check_archive(struct download *d, bool required, struct err *err)
     warn(notes.changed, "files that changed while they were read");
     warn(notes.omitted, "sockets and mount points that are left out");
     warn(notes.unlinked, "files whose hard links are stored as copies");
+    for (struct str rest = buf_str(&d->errors), line;
+         notes.errors && rest.n && str_split(&rest, '\n', &line);)
+        terminal_line(stderr, STR_FMT, STR_ARG(line));
+    *ret_errors = notes.errors;
     return 0;
 }
 
 int repair_download(struct session *s, const char *node, const char *path, const char *file,
                     bool is_directory, struct err *err)
 {
+    static const struct tar_sink sink = {on_entry, on_data, on_end};
     struct download d = {.is_archive = true};
+    uint64_t errors = 0;
     int rc = workstation_output_open(&d.out, file, err);
     if (rc < 0)
         return rc;
     volume_archive_check_init(&d.check);
+    d.check.allow_incomplete = true;
+    buf_init(&d.errors, VOLUME_ARCHIVE_ERRORS_MAX_BYTES);
     buf_init(&d.unwritten, BUFFER_MAX_BYTES);
     const struct session_request r = {
         .path = repair_path(s, node, "readfiles", (const char *[]){"path", path, NULL}),
         .sink = write_piece,
         .ctx = &d,
         .progress = node};
-    if (workstation_terminal_columns(d.out.fd))
+    if (tar_new(&sink, &d, &d.tar) < 0)
+        rc = err_set(err, E_NOMEM, "out of memory");
+    else if (workstation_terminal_columns(d.out.fd))
         rc = err_set(err, E_INVALID, "it may not be text: write it to a file or a pipe");
     if (rc == 0 && (rc = repair_send(s, node, r, err)) == 0 &&
-        (rc = check_archive(&d, is_directory, err)) == 0 &&
+        (rc = check_archive(&d, is_directory, &errors, err)) == 0 &&
         (rc = write_piece(&d, STR(""), err)) == 0)
         rc = workstation_output_commit(&d.out, err);
     if (rc == 0 && !d.out.direct)
         terminal_line(stdout, "Wrote %s.", file);
+    if (rc == 0 && errors)
+        rc = err_set(err, E_IO,
+                     "the archive is incomplete: it has all that could be read, and "
+                     "its " VOLUME_ARCHIVE_ERRORS " lists the rest (errors: %" PRIu64 ")",
+                     errors);
     workstation_output_close(&d.out);
+    tar_free(d.tar);
+    buf_done(&d.errors);
     buf_done(&d.unwritten);
     return rc;
 }

@@ -75,7 +75,7 @@ int volume_export_main(int argc, char **argv)
 struct import {
     const char *words[2]; /* the claim and the file */
     const char *ns, *node, *size, *class_name;
-    bool yes;
+    bool yes, allow_incomplete;
     struct session_upload archive;
     const char *claim_path;
 };
@@ -96,6 +96,7 @@ static int check_file(const struct import *i, struct err *err)
     if (i->archive.size_bytes < 0)
         return 0;
     volume_archive_check_init(&check);
+    check.allow_incomplete = i->allow_incomplete;
     int rc = decompress_new(UINT64_MAX, check_plain, &check, &d);
     if (rc < 0)
         return err_set(err, E_NOMEM, "out of memory");
@@ -205,7 +206,8 @@ static int import_archive(struct session *s, struct import *i, struct err *err)
         (rc = terminal_confirm(i->yes, NULL, err, "This replaces all files of %s on node %s.",
                                i->words[0], volume.node)) < 0)
         return rc;
-    const char *const parameters[] = {"volume", volume.name, NULL};
+    const char *const parameters[] = {"volume", volume.name, "allowIncomplete",
+                                      i->allow_incomplete ? "true" : NULL, NULL};
     const struct session_request r = {.path =
                                           repair_path(s, volume.node, "importvolume", parameters),
                                       .upload = &i->archive,
@@ -224,7 +226,8 @@ int volume_import_main(int argc, char **argv)
                                           {"--size", &i.size},
                                           {"--storage-class", &i.class_name},
                                           {0}};
-    const struct args_switch switches[] = {{"--yes", &i.yes}, {"-y", &i.yes}, {0}};
+    const struct args_switch switches[] = {
+        {"--yes", &i.yes}, {"-y", &i.yes}, {"--allow-incomplete", &i.allow_incomplete}, {0}};
     struct args args = {
         .options = options, .switches = switches, .ret_words = i.words, .max_words = 2};
     struct session s;

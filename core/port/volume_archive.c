@@ -20,10 +20,13 @@ static void make_trailer(struct sha256 *hash, const struct volume_archive_notes 
                          char ret_trailer[VOLUME_ARCHIVE_TRAILER_BYTES])
 {
     uint8_t digest[SHA256_BYTES];
+    char errors[24] = "";
+    if (notes->errors)
+        STR_MUST_FORMAT(errors, sizeof errors, " %" PRIu64, notes->errors);
     memset(ret_trailer, 0, VOLUME_ARCHIVE_TRAILER_BYTES);
     STR_MUST_FORMAT(ret_trailer, VOLUME_ARCHIVE_TRAILER_BYTES,
-                    "keelson %" PRIu64 " %" PRIu64 " %" PRIu64 " sha256:", notes->changed,
-                    notes->omitted, notes->unlinked);
+                    "keelson %" PRIu64 " %" PRIu64 " %" PRIu64 "%s sha256:", notes->changed,
+                    notes->omitted, notes->unlinked, errors);
     const size_t n = strlen(ret_trailer);
     sha256_update(hash, ret_trailer, n);
     sha256_final(hash, digest);
@@ -96,9 +99,17 @@ int volume_archive_check_finish(struct volume_archive_check *c,
                        "the archive is truncated: it ends after %" PRIu64
                        " bytes without its checksum",
                        c->size_bytes);
+    if (!take_number(&rest, &notes.errors))
+        notes.errors = 0;
     make_trailer(&c->hash, &notes, expected);
     if (memcmp(expected, c->last, sizeof expected) != 0)
         return err_set(err, E_INVALID, "the archive is damaged: its checksum does not match");
+    if (notes.errors && !c->allow_incomplete)
+        return err_set(err, E_INVALID,
+                       "the archive is incomplete: its " VOLUME_ARCHIVE_ERRORS
+                       " lists what could not be read (errors: %" PRIu64 "). "
+                       "--allow-incomplete imports it anyway",
+                       notes.errors);
     *ret_notes = notes;
     return 0;
 }

@@ -64,6 +64,7 @@ int unpack_layer(const struct unpack_options *o, struct unpack_result *ret_resul
     u->file_fd = u->parent_fd = -1;
     sha256_init(&u->hash);
     volume_archive_check_init(&u->check);
+    u->check.allow_incomplete = o->allow_incomplete;
     buf_init(&u->times, UNPACK_TIMES_BYTES);
     int rc = tar_new(&sink, u, &u->tar);
     if (rc == 0)

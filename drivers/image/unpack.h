@@ -27,6 +27,7 @@ struct unpack_options {
     /* The archive of a volume (port/volume_archive.h): it has no whiteouts, lists every directory before its
      * content, and leads through no link. An attribute that cannot be set is an error. */
     bool volume;
+    bool allow_incomplete; /* with `volume` */
     int disk_fd; /* with `volume`: a file outside of the root's quota, on the same file system */
 };
 

@@ -93,8 +93,10 @@ int files_list(const struct location *l, int out_fd, struct err *err)
     if ((rc = location_open_below(l, l->below, O_RDONLY | O_DIRECTORY, &fd, err)) < 0)
         return rc;
     DIR *dir = path_open_dir(fd, ".");
-    while (dir && rc == 0 && (name = path_next_name(dir)))
-        rc = list_entry(fd, name, out_fd, err);
+    while (dir && rc != -E_CLOSED && (name = path_next_name(dir))) {
+        const int listed = list_entry(fd, name, out_fd, err); /* the others may be readable */
+        rc = listed < 0 ? listed : rc;
+    }
     if (rc == 0 && (!dir || errno))
         rc = err_set_errno(err, "%.300s", l->path);
     if (dir)

@@ -9,6 +9,8 @@
 #include "kernel-glue/abi/path.h"
 #include "port/data_disk.h"
 
+#define LOST_AND_FOUND "lost+found"
+
 enum { DIRECTORY = O_RDONLY | O_DIRECTORY };
 
 static int clean(const char *path, char ret_path[PATH_MAX], struct err *err)
@@ -63,6 +65,34 @@ static const char *below_data_disk(const char *path, char ret_directory[PATH_MAX
     return NULL;
 }
 
+/* Whether the directory is the root of the data directory's file system, or of a data disk. */
+static bool is_disk_root(const char *directory, const char *data_dir)
+{
+    CLEANUP_FD int top_fd = open("/", O_PATH | O_CLOEXEC), fd = -1;
+    char path[PATH_MAX];
+    if (path_open_in(top_fd, directory, DIRECTORY, 0, &fd) < 0 || !path_is_mount_root(fd))
+        return false;
+    bool found = cstr_eq(directory, data_dir);
+    DIR *dir = path_open_dir(fd, ".");
+    for (const char *name; dir && !found && (name = path_next_name(dir));)
+        found = str_format(path, sizeof path, "%s/%s", directory, name) &&
+                data_disk_id_of_directory(str_of(path)).n;
+    if (dir)
+        closedir(dir);
+    return found;
+}
+
+/* Where the name of such a disk's lost+found begins in the path, or NULL. */
+static const char *lost_and_found(const char *path, const char *data_dir,
+                                  char ret_directory[PATH_MAX])
+{
+    const char *slash = strstr(path, "/" LOST_AND_FOUND);
+    if (!slash || slash == path || !path_below("/" LOST_AND_FOUND, slash))
+        return NULL;
+    STR_MUST_COPY(ret_directory, PATH_MAX, str_make(path, (size_t)(slash - path)));
+    return is_disk_root(ret_directory, data_dir) ? slash + 1 : NULL;
+}
+
 static int open_host_path(struct location *l, const char *data_dir, struct err *err)
 {
     char directory[PATH_MAX];
@@ -95,6 +125,8 @@ int location_open(struct location *l, const char *data_dir, bool appliance, cons
     /* A link of that name could make any directory pass for a data disk. */
     if ((name = below_data_disk(l->path, directory)))
         return open_root(l, directory, O_NOFOLLOW, name, strcspn(name, "/"), err);
+    if ((name = lost_and_found(l->path, data_dir, directory)))
+        return open_root(l, directory, 0, name, strlen(LOST_AND_FOUND), err);
     if (appliance)
         return open_host_path(l, data_dir, err);
     return err_set(err, E_FORBIDDEN,

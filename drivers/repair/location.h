@@ -4,6 +4,7 @@
  *
  *   DATA/volumes/NAME           a local volume
  *   .../keelson-ID/NAME         one on a data disk
+ *   MOUNT-POINT/lost+found      of DATA, or of a data disk
  *   /mnt, /var, /usr/local ...  on the appliance, what host_paths.h mounts from DATA/host
  *
  * The last kind is opened below DATA/host, where the mounts of the running system do not appear.

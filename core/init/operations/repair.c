@@ -142,12 +142,15 @@ int operation_unpack_volume(struct operation_call *call, struct err *err)
         return err_set_errno(err, "cannot create a file beside %s", i.path);
     import_close(&i);
     i.volumes.fd = i.parent_fd = -1;
-    return unpack(&(struct unpack_options){.in_fd = call->input_fd,
-                                           .root_fd = root_fd,
-                                           .max_bytes = UINT64_MAX,
-                                           .volume = true,
-                                           .disk_fd = disk_fd},
-                  err);
+    return unpack(
+        &(struct unpack_options){
+            .in_fd = call->input_fd,
+            .root_fd = root_fd,
+            .max_bytes = UINT64_MAX,
+            .volume = true,
+            .allow_incomplete = str_is(json_path_str(call->arguments, "allowIncomplete"), "true"),
+            .disk_fd = disk_fd},
+        err);
 }
 
 static int replace(const struct import *i, struct err *err)

@@ -27,6 +27,7 @@ CONFIG = "api: {audit_policy: {rules: [{level: Metadata, resources: [{group: mac
 READING = ("diskusage", "listfiles", "readfiles", "listimages")
 ACTIONS = (*READING, "removefiles", "removeimage", "importvolume", "followlog", "pcap")
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
+DISK, CONTENT = "keelson-00000000-0000-0000-0000-000000000001", b"photo" * 8000
 ON_WORKER = {"nodeName": None, "nodeSelector": {"kubernetes.io/hostname": "node2"}}
 
 
@@ -245,6 +246,46 @@ def a_bad_archive_changes_nothing(s: Site) -> None:
     assert os.listdir(s.volume.parent) == [s.volume.name] and not s.api().find("persistentvolumeclaim", "new")
 
 
+def damage_a_disk(image: Path) -> None:
+    """A file system with a data disk's directory, whose volume has a corrupt inode, an unreadable directory and an unreadable block."""
+    tree = image.with_suffix(".tree")
+    (tree / DISK / "v/folder").mkdir(parents=True)
+    (tree / "lost+found").mkdir()
+    for name in ("good", "inode", "block", "folder/inside", "../../lost+found/#12"):
+        (tree / DISK / "v" / name).write_bytes(CONTENT)
+    os.link(tree / DISK / "v/block", tree / DISK / "v/link")
+    subprocess.run(["mkfs.ext4", "-q", "-b", "4096", "-O", "^has_journal,^extent,^64bit", "-d", tree, image, "4M"], check=True, capture_output=True)
+    edits = f"cd {DISK}/v", "clri inode", "sif block block[2] 1023", "sif folder block[0] 1022"
+    subprocess.run(["debugfs", "-w", "-f", "-", image], input="\n".join(edits), text=True, check=True, capture_output=True)
+
+
+def a_damaged_disk_is_copied(s: Site) -> None:
+    image, disk = Path(s.dir, "damaged.img"), Path(s.dir, "damaged")
+    damage_a_disk(image)
+    disk.mkdir()
+    on_node = ["nsenter", "--mount", "--target", str(s.first_process("node2"))]
+    subprocess.run([*on_node, "mount", "-o", "loop,errors=continue", image, disk], check=True)
+    try:
+        assert "#12" in s.keelson("files", "list", "node2", disk / "lost+found")
+        s.keelson("files", "copy", "node2", disk / "lost+found/#12", "found")
+        s.keelson("files", "remove", "node2", disk / "lost+found", "--contents", "-y")
+        assert (s.shell.dir / "found").read_bytes() == CONTENT and "#12" not in s.keelson("files", "list", "node2", disk / "lost+found")
+        for other in "/lost+found", image.with_suffix(".tree") / "lost+found":
+            s.keelson("files", "list", "node2", other, fails="not in a local volume")
+        os.truncate(image, 1022 * 4096)
+        subprocess.run(["losetup", "-c", subprocess.check_output(["losetup", "-nO", "NAME", "-j", image], text=True).strip()], check=True)
+        output = s.keelson("files", "copy", "node2", disk / DISK / "v", "damaged.tar", fails="the archive is incomplete")
+    finally:
+        subprocess.run([*on_node, "umount", disk], check=True)
+    s.keelson("volume", "import", "copy", "damaged.tar", "-y", fails="the archive is incomplete")
+    s.keelson("volume", "import", "other", "damaged.tar", "--size", "1Mi", "--node", "node2", fails="the archive is incomplete")
+    s.keelson("volume", "import", "copy", "damaged.tar", "-y", "--allow-incomplete")
+    root = s.path_of("copy")
+    errors = (root / "keelson-read-errors.txt").read_text()
+    assert errors in output and sorted(line.split(":")[0] for line in errors.splitlines()) == ["./block", "./folder", "./inode", "./link"], output
+    assert (root / "good").read_bytes() == CONTENT and (root / "link").read_bytes() == CONTENT[:8192] + bytes(4096) + CONTENT[12288:], errors
+
+
 def a_pod_waits_for_an_import_into_a_lost_volume(s: Site) -> None:
     shutil.rmtree(s.volume)
     archive, staging = gzip.compress((s.shell.dir / "data.tar").read_bytes(), 1), Path(f"{s.volume}+import")
@@ -315,5 +356,6 @@ if __name__ == "__main__":
         a_pod_has_a_volume, usage_names_what_uses_the_disk, files_are_listed_copied_and_removed, paths_stay_in_their_volume,
         each_action_has_its_own_permission, each_action_takes_the_timeout_of_client_go,
         a_running_pod_spoils_an_export_and_prevents_an_import, an_archive_keeps_everything,
-        a_bad_archive_changes_nothing, a_pod_waits_for_an_import_into_a_lost_volume, an_image_is_removed, the_log_is_followed,
+        a_bad_archive_changes_nothing, a_damaged_disk_is_copied,
+        a_pod_waits_for_an_import_into_a_lost_volume, an_image_is_removed, the_log_is_followed,
         packets_are_captured)]))
