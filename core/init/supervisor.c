@@ -215,7 +215,7 @@ static void rescue_message(struct supervised *r, struct imsg_in *m)
     if (r->id != ROLE_RESCUE)
         return;
     if (m->fd_count)
-        supervisor_give_socket(s, ROLE_SOCKET_RESCUE_KEY, imsg_take_fd(m));
+        supervisor_give_socket(s, ROLE_SOCKET_RESCUE_MEMORY, imsg_take_fd(m));
     if (!imsg_get(m, TAG_TEXT, &text) || str_is(text, s->rescue_notice))
         return;
     str_shorten(s->rescue_notice, sizeof s->rescue_notice, text);

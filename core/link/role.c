@@ -160,7 +160,7 @@ static const struct role roles[ROLE__COUNT] = {
     [ROLE_RESCUE] = {.name = "rescue",
                      .on = ROLE_ON_CONTROL | ROLE_ON_NODE | ROLE_ON_WORKER,
                      .activated_by = ROLE_SOCKET_RESCUE,
-                     .sockets = SOCKET(RESCUE) | SOCKET(RESCUE_KEY),
+                     .sockets = SOCKET(RESCUE) | SOCKET(RESCUE_MEMORY),
                      .supervised = true},
     [ROLE_INSTALLER] = {.name = "installer",
                         .on = ROLE_ON_INSTALLER,

@@ -74,7 +74,7 @@ enum role_socket { /* bound by init, listening where that applies */
     ROLE_SOCKET_OUTBOUND, /* no socket: a file in memory, outbound of keelson.yaml as JSON, with passwords */
     ROLE_SOCKET_PROXY_ENV, /* no socket: a file in memory, the same from the host's HTTP_PROXY and the like */
     ROLE_SOCKET_RESCUE,     /* TCP 10270 */
-    ROLE_SOCKET_RESCUE_KEY, /* no socket: a file in memory, the key that an earlier `rescue` process generated */
+    ROLE_SOCKET_RESCUE_MEMORY, /* no socket: a file in memory, what an earlier `rescue` process left (rescue/memory.h) */
     ROLE_SOCKET_AUDIT_WEBHOOK, /* no socket: a file in memory, api.audit_webhook of keelson.yaml as JSON */
     ROLE_SOCKET_API_FILTER, /* ROLE_SOCKET_API again, if pods must be admitted to it (init/api_listener.h) */
     ROLE_SOCKET_POD_NAMESPACES, /* no socket: a file in memory that `node` writes for `dns` (dns/holders.h) */

@@ -275,6 +275,7 @@ void runtime_put_volume(struct buf *out, const struct runtime_volume *v)
     field_put_u64(out, RT_GROUP, (uint64_t)v->fs_group);
     runtime_put_cstr(out, RT_PATH, v->path);
     runtime_put_cstr(out, RT_VIA, v->shown_as);
+    runtime_put_cstr(out, RT_SOURCE, v->claim);
     field_put_u64(out, RT_FLAGS, (v->make ? VOLUME_MAKE : 0) | (v->group_once ? VOLUME_GROUP_ONCE : 0) |
                                      (v->exists ? VOLUME_EXISTS : 0));
     for (size_t i = 0; i < v->file_count; i++) {
@@ -325,6 +326,8 @@ int runtime_get_volume(struct arena *a, const struct imsg_in *m, struct runtime_
         rc = optional(a, m, RT_PATH, &v.path);
     if (rc == 0)
         rc = optional(a, m, RT_VIA, &v.shown_as);
+    if (rc == 0)
+        rc = optional(a, m, RT_SOURCE, &v.claim);
     if (rc == 0)
         rc = get_files(a, m, &v);
     if (rc == 0 && v.kind > RUNTIME_VOLUME_DEVICE)

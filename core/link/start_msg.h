@@ -39,7 +39,7 @@ enum start_msg_type {
     MSG_CLOCK_FLOOR,    /* VALUE: the start of the cluster CA's validity, in seconds since 1970 */
     MSG_STATE_DIR,      /* to lease, which may start before the state is mounted: descriptor: its directory */
     MSG_OPERATION,      /* both ways: see operation.h */
-    MSG_RESCUE,         /* rescue: TEXT: how to connect, for the console; descriptor: ROLE_SOCKET_RESCUE_KEY */
+    MSG_RESCUE,         /* rescue: for the console, TEXT: how to connect, VALUE: the page's code, FLAGS: the fingerprint; or ROLE_SOCKET_RESCUE_MEMORY */
     MSG_FORMAT,         /* VALUE: from control, the cluster's stored format. To a role, the node's, which has
                            risen; descriptor: ROLE_SOCKET_DISK_KEY, if it gets one */
     MSG_REPORT,         /* both ways: see machine_report.h */

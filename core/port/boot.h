@@ -24,7 +24,7 @@ enum boot_step {
     STEP_FIND_DISK,
     STEP_MOUNT_STATE,  /* directory, checked -> on_trial. -E_CORRUPT: it needs the check */
     STEP_MOUNT_MEMORY, /* directory */
-    STEP_CHECK_STATE,  /* -> repaired */
+    STEP_CHECK_STATE,  /* directory -> repaired; or problem: why it is now mounted read-only */
     STEP_RESET,        /* directory, keep_configuration. Erases the state partition and the ESP */
     STEP_DIRECTORIES,  /* directory. Creates that of each process */
     STEP_MARK_IN_USE,  /* records in the partition table that the node is part of a cluster */
@@ -94,7 +94,7 @@ enum boot_step {
 /* What a boot has reached. Only BOOT_HAS_LEASE and BOOT_HAS_ADDRESS can be lost again. */
 enum boot_condition {
     BOOT_HAS_ESP = 1 << 0,         /* the disk is found, and no reset is pending */
-    BOOT_HAS_DIRECTORIES = 1 << 1, /* the state partition is mounted and prepared */
+    BOOT_HAS_DIRECTORIES = 1 << 1, /* the state partition is mounted and prepared, or read-only */
     BOOT_HAS_STATE = 1 << 2,       /* and, with Secure Boot, the system image is verified */
     BOOT_HAS_CONFIG = 1 << 3,      /* keelson.yaml is applied */
     BOOT_HAS_LAYERS = 1 << 4,      /* so are the imported secrets and stored NodeConfigurations */

@@ -105,6 +105,7 @@ struct runtime_volume {
     int64_t size_limit_bytes;
     int64_t fs_group; /* -1: none */
     const char *path; /* RUNTIME_VOLUME_PATH: absolute; "" for others */
+    const char *claim; /* "NAMESPACE/NAME", to record on a directory for claims; or NULL or "" */
     bool make;        /* it is made when missing: only below DATA/volumes, or on a data disk */
     bool group_once;  /* fs_group is not given again to a directory whose root has it */
     const struct runtime_file *files; /* RUNTIME_VOLUME_FILES: also called again to update */

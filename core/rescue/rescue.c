@@ -65,7 +65,7 @@ static int obtain_key(struct rescue *r, struct err *err)
 {
     char pem[PEM_MAX_BYTES];
     size_t n;
-    int fd = role_env_socket(r->env, ROLE_SOCKET_RESCUE_KEY);
+    int fd = role_env_socket(r->env, ROLE_SOCKET_RESCUE_MEMORY);
     if (fd < 0)
         return generate_key(r, err);
     int rc = file_read_fd(fd, pem, sizeof pem, &n, err);

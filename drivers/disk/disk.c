@@ -25,6 +25,7 @@ struct disk_file {
 
 struct disk_dir {
     int fd;
+    bool read_only;
     pthread_mutex_t lock; /* of stats */
     struct disk_stats stats;
 };
@@ -47,7 +48,7 @@ static int dir_open(void *ctx, const char *name, bool create, struct disk_file *
     struct disk_file *f = mem_alloc(sizeof(*f));
     if (!f)
         return -E_NOMEM;
-    int flags = O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | (create ? O_CREAT : 0);
+    int flags = (dir->read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | (create ? O_CREAT : 0);
     f->fd = openat(dir->fd, name, flags, 0600);
     struct stat st;
     if (f->fd < 0 || fstat(f->fd, &st)) {
@@ -276,4 +277,12 @@ int disk_dir_open(int dirfd, struct disk *ret_disk)
     }
     *ret_disk = (struct disk){&dir_ops, dir};
     return 0;
+}
+
+int disk_dir_open_read_only(int dirfd, struct disk *ret_disk)
+{
+    const int rc = disk_dir_open(dirfd, ret_disk);
+    if (rc == 0)
+        ((struct disk_dir *)ret_disk->ctx)->read_only = true;
+    return rc;
 }
