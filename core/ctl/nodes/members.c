@@ -331,6 +331,10 @@ static void begin(struct members *m, struct plan *p, struct arena *a, const stru
             delete(m, p, a, &e->at[i]);
         else if (!cstr_eq(json_path_cstr(e->at[i].tree, "status.role"), "Joining"))
             others.at[others.count++] = e->at[i];
+    /* Once the own Member exists, only its spec.former tells the others from nodes that join. */
+    const bool dismisses = r->former(r->ctx) && others.count;
+    for (size_t i = 0; !dismisses && i < others.count; i++)
+        delete(m, p, a, &others.at[i]);
     plan_barrier(p);
     snprintf(id, sizeof id, "%016llx", (unsigned long long)now->at[0].id);
     json_set_cstr(a, o, "apiVersion", "machine.keelson.dev/v1alpha1");
@@ -338,24 +342,31 @@ static void begin(struct members *m, struct plan *p, struct arena *a, const stru
     json_set_cstr(a, json_object_at(a, o, "metadata"), "name", r->node_name);
     json_set_cstr(a, spec, "id", id);
     json_set_cstr(a, spec, "address", now->at[0].address);
-    if (r->former(r->ctx) && others.count)
+    if (dismisses)
         put_former(a, spec, &others);
     plan_create(p, "/apis/machine.keelson.dev/v1alpha1/members", o, m->members, PLAN_TOLERATE_EXISTS);
-    plan_barrier(p);
-    for (size_t i = 0; i < others.count; i++)
-        delete(m, p, a, &others.at[i]);
 }
 
-static void dismiss_former(struct members *m, const struct entry *own)
+/* True: one of them still has a Member, which the plan deletes. */
+static bool dismiss_former(struct members *m, struct plan *p, const struct entries *e)
 {
     const struct ctl_replicas *r = replicas_of(m);
+    const struct entry *own = find(e, r->self(r->ctx));
+    bool remains = false;
     const struct json *list = own ? json_path(own->tree, "spec.former") : NULL;
     for (const struct json *x = json_first(list); x; x = x->next) {
         struct str address = json_str(x), id;
         char text[NET_ADDR_TEXT];
-        if (str_split(&address, ' ', &id) && str_copy(text, sizeof text, address))
-            r->dismiss(r->ctx, id_of(id), text);
+        if (!str_split(&address, ' ', &id) || !str_copy(text, sizeof text, address))
+            continue;
+        r->dismiss(r->ctx, id_of(id), text);
+        const struct entry *former = find(e, id_of(id));
+        if (former && former != own) {
+            delete(m, p, e->a, former);
+            remains = true;
+        }
     }
+    return remains;
 }
 
 /* An only replica's address is its machine's, which may be another one at each start: the store knows it. */
@@ -406,7 +417,8 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
             begin(m, p, a, &e, &now);
         return 0;
     }
-    dismiss_former(m, find(&e, r->self(r->ctx)));
+    if (dismiss_former(m, p, &e))
+        return 0;
     struct question *q = question_find(&m->questions, key);
     bool waits = q && !q->answered;
     for (size_t i = 0; i < e.count; i++) {

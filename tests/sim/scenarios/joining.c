@@ -39,7 +39,28 @@ static void member_is_edited(void)
     EXPECT(has_taken(since_ns, 0, 60));
 }
 
+/* As if the survivor of a quorum recovery had been interrupted before it deleted this Member. */
+static void former_member_remains(void)
+{
+    const char *former = NULL;
+    nodes_recover_quorum();
+    EACH_NODE (m) {
+        const struct json *list =
+            m->control ? json_path(fetch(machine_member_path(m)), "spec.former") : NULL;
+        former = former ?: list ? json_cstr(json_first(list)) : NULL;
+    }
+    EXPECT(matches(former, "^[0-9a-f]{16} "));
+    const int64_t since_ns = sim.now_ns;
+    EXPECT(owner_apply(
+        MACHINE_API "/members/lost",
+        sim_text("apiVersion: " MACHINE_VERSION "\nkind: Member\n"
+                 "metadata: {name: lost}\nspec: {id: '%.16s', address: '10.0.0.9:2380'}",
+                 former)));
+    BETWEEN(since_ns, 0, 5, owner_is_gone(MACHINE_API "/members/lost"));
+}
+
 const struct scenario joining_scenarios[] = {
+    {"join/former-member-remains", FOUR_NODES, former_member_remains},
     {"join/member-is-edited", ONE_NODE, member_is_edited},
     {0},
 };
