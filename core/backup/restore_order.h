@@ -1,7 +1,8 @@
 /*
  * A restore in place that arrives at the rescue port, on its way to `control`: secret files in the
  * store's directory. "restore-order" is a JSON object {name, cluster, revision, batches, phase,
- * onlyMember, message, volumes}; "restore-order.N" are the batches (store/backup/in_place.h).
+ * onlyMember, onlyCorrupt, incomplete, message, volumes}; "restore-order.N" are the batches
+ * (store/backup/in_place.h).
  *
  *   Staging -> Committed -> Restored or Failed
  */

@@ -330,7 +330,11 @@ void restoring_run(struct restoring *r, struct store *store, struct backups *bac
         return;
     }
     json_set_bool(&r->arena, r->order, "undo", has_state);
-    int rc = check(r, &err);
+    int rc = has_state && json_path_bool(r->order, "onlyCorrupt", false)
+                 ? err_set(&err, E_CONFLICT,
+                           "the store is not corrupt, so nothing was changed: restore through the "
+                           "web console")
+                 : check(r, &err);
     if (rc == 0 && !has_state)
         state_kept(r, 0, &err);
     else if (rc == 0 &&
@@ -362,9 +366,10 @@ int restoring_open(struct restoring *r, int dir_fd, struct err *err)
     }
     arena_done(&r->arena);
     if (file_exists(dir_fd, SET_ASIDE_FILE))
-        return err_set(err, E_NOT_FOUND,
-                       "the corrupt store was set aside, and no backup has been restored yet: run "
-                       "`keelson restore FILE --in-place --rescue ADDRESS`");
+        return err_set(
+            err, E_NOT_FOUND,
+            "the corrupt store was set aside, and no backup has been restored yet: use "
+            "the rescue page, or run `keelson restore FILE --in-place --rescue ADDRESS`");
     return 0;
 }
 

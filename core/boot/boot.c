@@ -18,6 +18,7 @@ static const struct state {
     [BOOT_DISK_ERASING] = {REGION_DISK, STEP_RESET, boot_disk_erased},
     [BOOT_DISK_PREPARING] = {REGION_DISK, STEP_DIRECTORIES, boot_disk_prepared},
     [BOOT_DISK_READY] = {.region = REGION_DISK},
+    [BOOT_DISK_READ_ONLY] = {.region = REGION_DISK},
     [BOOT_DISK_FAILED] = {.region = REGION_DISK},
 
     [BOOT_NODE_READING_CONFIG] = {REGION_NODE, STEP_READ_CONFIG, boot_node_config_read},

@@ -17,6 +17,13 @@ enum { TRIM_FIRST_MS = 30000, TRIM_CHECK_MS = 3600 * 1000 }; /* data disks are m
 
 void boot_devices_system_mounted(struct boot *b, const struct boot_result *r)
 {
+    if (b->states[REGION_DISK] == BOOT_DISK_READ_ONLY) { /* the rescue port may need a driver */
+        b->system_image_failed = r->rc < 0;
+        boot_report(b, r);
+        if (r->rc == 0 || !b->disk.secure_boot)
+            b->conditions |= BOOT_HAS_SYSTEM | BOOT_WANTS_DEVICES | BOOT_MAY_PROBE;
+        return;
+    }
     if (r->rc < 0 && b->disk.secure_boot) {
         boot_notify(b, BOOT_NOTICE_DISK, LOG_ERR,
                     "Secure Boot is on, so the node does not start: %s. Choose the other release "

@@ -4,12 +4,16 @@
  *
  *   FINDING --> MOUNTING ---------------------+--> ERASING (after a reset)
  *                  `--> CHECKING              |       v
- *                          `--> MOUNTING_CHECKED --> PREPARING --> READY
- *   MOUNTING_MEMORY (without a disk) -----------------^
+ *                        | `--> MOUNTING_CHECKED --> PREPARING --> READY
+ *                        `--> READ_ONLY               ^
+ *   MOUNTING_MEMORY (without a disk) -----------------'
+ *
+ * From READ_ONLY only the drivers, the network and the rescue port start. The deadline of a trial
+ * still applies.
  */
 #include "boot/boot_int.h"
 
-enum { ABSENT_RETRY_MS = 1000, SLOW_MS = 15000 };
+enum { ABSENT_RETRY_MS = 1000, SLOW_MS = 15000, RESCUE_DELAY_MS = 3000 };
 
 static void notify(struct boot *b, const char *what, const char *why)
 {
@@ -90,6 +94,19 @@ struct boot_next boot_disk_mounted_memory(struct boot *b, const struct boot_resu
     return boot_go(BOOT_DISK_PREPARING);
 }
 
+static struct boot_next stay_read_only(struct boot *b, struct str why)
+{
+    boot_notify(b, BOOT_NOTICE_DISK, LOG_ERR,
+                STR_FMT ", so it is mounted read-only and the node starts nothing. Copy its "
+                        "volumes and backups from the rescue page, and replace the disk. A "
+                        "restart tries the disk again",
+                STR_ARG(why));
+    boot_cancel_timer(b, BOOT_TIMER_SLOW_DISK);
+    boot_set_timer(b, BOOT_TIMER_UNHEALTHY, RESCUE_DELAY_MS);
+    b->conditions |= BOOT_HAS_DIRECTORIES;
+    return boot_go(BOOT_DISK_READ_ONLY);
+}
+
 struct boot_next boot_disk_checked(struct boot *b, const struct boot_result *r)
 {
     if (r->rc < 0) {
@@ -99,6 +116,8 @@ struct boot_next boot_disk_checked(struct boot *b, const struct boot_result *r)
                r->message);
         return boot_retry_from(BOOT_DISK_FINDING);
     }
+    if (r->problem.n)
+        return stay_read_only(b, r->problem);
     b->disk.repaired |= r->repaired;
     return boot_go(BOOT_DISK_MOUNTING_CHECKED);
 }

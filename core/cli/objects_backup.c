@@ -8,8 +8,8 @@
 #include "cli/input.h"
 #include "cli/spool.h"
 
-static int find_passphrase(struct arena *a, const struct objects_backup *b,
-                           struct str *ret_passphrase, struct err *err)
+int objects_backup_passphrase(struct arena *a, const struct objects_backup *b,
+                              struct str *ret_passphrase, struct err *err)
 {
     struct str text = STR("");
     struct json *keys;
@@ -26,6 +26,15 @@ static int find_passphrase(struct arena *a, const struct objects_backup *b,
     return 0;
 }
 
+int objects_backup_ask(struct arena *a, const char *name, struct str *ret_passphrase,
+                       struct err *err)
+{
+    if (!isatty(0))
+        return err_set(err, E_UNAUTHORIZED,
+                       "backup %s is encrypted: give --config or --passphrase-file", name);
+    return terminal_read_secret(a, "Backup passphrase", ret_passphrase, err);
+}
+
 /* Without the right passphrase, backup_read fails before it has visited a value. */
 static int read_source(struct session *s, const struct objects_backup *b,
                        const struct backup_source *source, const struct backup_visitor *visitor,
@@ -33,17 +42,12 @@ static int read_source(struct session *s, const struct objects_backup *b,
 {
     const struct backup_visitor *first = b->first ? b->first : visitor;
     struct str passphrase;
-    int rc = find_passphrase(s->arena, b, &passphrase, err);
+    int rc = objects_backup_passphrase(s->arena, b, &passphrase, err);
     if (rc == 0)
         rc = backup_read(source, passphrase, first, ret_info, err);
-    if (rc == -E_UNAUTHORIZED && !b->config && !b->passphrase_file) {
-        if (!isatty(0))
-            return err_set(err, E_UNAUTHORIZED,
-                           "backup %s is encrypted: give --config or --passphrase-file",
-                           source->name);
-        if ((rc = terminal_read_secret(s->arena, "Backup passphrase", &passphrase, err)) == 0)
-            rc = backup_read(source, passphrase, first, ret_info, err);
-    }
+    if (rc == -E_UNAUTHORIZED && !b->config && !b->passphrase_file &&
+        (rc = objects_backup_ask(s->arena, source->name, &passphrase, err)) == 0)
+        rc = backup_read(source, passphrase, first, ret_info, err);
     return rc < 0 || !b->first ? rc : backup_read(source, passphrase, visitor, ret_info, err);
 }
 

@@ -15,5 +15,11 @@ struct objects_backup {
 int objects_backup_read(struct session *s, const struct objects_backup *b,
                         const struct backup_visitor *visitor, struct backup_info *ret_info,
                         struct err *err) MUST_CHECK;
+/* That of `config` or `passphrase_file`; empty without both. */
+int objects_backup_passphrase(struct arena *a, const struct objects_backup *b,
+                              struct str *ret_passphrase, struct err *err) MUST_CHECK;
+/* Reads it from the terminal, or names the flags if there is none. */
+int objects_backup_ask(struct arena *a, const char *name, struct str *ret_passphrase,
+                       struct err *err) MUST_CHECK;
 
 #endif

@@ -23,6 +23,7 @@ struct in_place {
     const char *name; /* of this restore, and of the Backup with the replaced state */
     struct backup_info info;
     bool has_ca, staging;
+    struct str passphrase; /* for the step load */
     struct buf batch;
     size_t batch_values;
     const char *step;            /* for `repeat` */
@@ -40,8 +41,12 @@ static int send_step(struct in_place *x, const char *step, struct json **ret_rep
         buf_append_str(&path, STR("onlyMember=true&"));
     buf_printf(&path, "step=%s&revision=%lld&cluster=", step, (long long)x->info.revision);
     url_encode(&path, str_of(x->info.cluster));
-    const struct session_request request = {
-        .method = "POST", .path = path.failed ? NULL : buf_cstr(&path), .text = buf_str(&x->batch)};
+    const bool loads = cstr_eq(step, "load");
+    if (loads)
+        url_query_append(&path, "from", str_of(x->backup.from));
+    const struct session_request request = {.method = "POST",
+                                            .path = path.failed ? NULL : buf_cstr(&path),
+                                            .text = loads ? x->passphrase : buf_str(&x->batch)};
     const int rc = session_request(s, &request, ret_reply, err);
     if (s->status == 404)
         return err_set(err, E_INVALID, "this node's release cannot restore in place: upgrade it");
@@ -83,6 +88,19 @@ static int find_ca(void *ctx, struct store_value *v, struct err *err)
     return 0;
 }
 
+static int begin_staging(struct in_place *x, struct err *err)
+{
+    int rc = x->rescue ? terminal_confirm(x->yes, NULL, err,
+                                          "The backup will replace the state of %s, which must be "
+                                          "its cluster's only control plane node.",
+                                          x->rescue)
+                       : 0;
+    if (rc == 0)
+        rc = repeat(x, "begin", err);
+    x->staging = rc == 0;
+    return rc;
+}
+
 static int begin(void *ctx, const struct backup_info *header, struct err *err)
 {
     struct in_place *x = ctx;
@@ -94,15 +112,7 @@ static int begin(void *ctx, const struct backup_info *header, struct err *err)
         return err_set(err, E_INVALID,
                        "the backup does not have your kubeconfig's CA, so it is of another "
                        "cluster. If the CA was rotated since, add --old-ca");
-    int rc = x->rescue ? terminal_confirm(x->yes, NULL, err,
-                                          "The backup will replace the state of %s, which must be "
-                                          "its cluster's only control plane node.",
-                                          x->rescue)
-                       : 0;
-    if (rc == 0)
-        rc = repeat(x, "begin", err);
-    x->staging = rc == 0;
-    return rc;
+    return begin_staging(x, err);
 }
 
 static int send_batch(struct in_place *x, struct err *err)
@@ -121,6 +131,37 @@ static int add_value(void *ctx, struct store_value *v, struct err *err)
     const bool full =
         ++x->batch_values == IN_PLACE_BATCH_VALUES || buf_len(&x->batch) >= IN_PLACE_BATCH_BYTES;
     return full ? send_batch(x, err) : 0;
+}
+
+static int send_backup(struct in_place *x, struct err *err)
+{
+    const struct backup_visitor check = {.value = find_ca, .ctx = x};
+    const struct backup_visitor send = {.header = begin, .value = add_value, .ctx = x};
+    x->backup.first = &check;
+    const int rc = objects_backup_read(&x->session, &x->backup, &send, &x->info, err);
+    x->backup.first = NULL;
+    return rc < 0 ? rc : send_batch(x, err);
+}
+
+/* The node reads a backup from its own disk. */
+static int load_backup(struct in_place *x, struct err *err)
+{
+    struct session *s = &x->session;
+    int rc = objects_backup_passphrase(&s->memory, &x->backup, &x->passphrase, err);
+    if (rc < 0 || (rc = begin_staging(x, err)) < 0)
+        return rc;
+    rc = repeat(x, "load", err);
+    if (rc < 0 && s->status == 403 && !x->passphrase.n &&
+        (rc = objects_backup_ask(&s->memory, x->backup.from, &x->passphrase, err)) == 0)
+        rc = repeat(x, "load", err);
+    if (rc < 0)
+        return rc;
+    progress_clear(&s->progress);
+    terminal_line(
+        stdout, "%s is intact: %lld objects, backed up at %s.", json_path_cstr(x->reply, "file"),
+        (long long)json_path_i64(x->reply, "objects", 0), json_path_cstr(x->reply, "time"));
+    x->info.revision = json_path_i64(x->reply, "revision", 0);
+    return 0;
 }
 
 /* ---- the commit ---- */
@@ -284,18 +325,14 @@ static int choose_name(struct in_place *x, struct err *err)
 static int run(struct in_place *x, struct err *err)
 {
     struct session *s = &x->session;
-    const struct backup_visitor check = {.value = find_ca, .ctx = x};
-    const struct backup_visitor send = {.header = begin, .value = add_value, .ctx = x};
     struct err ignored = {0};
-    x->backup.first = &check;
     int rc = x->rescue ? session_open_rescue(s, x->rescue, x->pin, err) : session_open(s, err);
     if (rc == 0 && s->config.insecure && x->rescue)
         rc = terminal_confirm(x->yes, NULL, err,
                               "The node is not verified: whoever has its address receives all "
-                              "Secrets of the backup.");
-    if (rc == 0 && (rc = choose_name(x, err)) == 0 &&
-        (rc = objects_backup_read(s, &x->backup, &send, &x->info, err)) == 0)
-        rc = send_batch(x, err);
+                              "Secrets of the backup, or its passphrase.");
+    if (rc == 0 && (rc = choose_name(x, err)) == 0)
+        rc = x->rescue && x->backup.from ? load_backup(x, err) : send_backup(x, err);
     if (rc == 0 && !x->rescue)
         rc = prepare(x, err);
     if (rc == 0 && !x->dry_run)
@@ -329,8 +366,8 @@ int restore_in_place_main(int argc, char **argv)
         return 2;
     if (!x.backup.file == !x.backup.from)
         return args_error("restore --in-place requires either a FILE or --from");
-    if (x.rescue && (x.backup.from || x.dry_run))
-        return args_error("--from and --dry-run need the API, so they do not apply to --rescue");
+    if (x.rescue && x.dry_run)
+        return args_error("--dry-run needs the API, so it does not apply to --rescue");
     if (!x.rescue && (x.pin || x.old_ca || x.only_member))
         return args_error("--pin, --old-ca and --only-member apply only to --rescue");
     buf_init(&x.batch, LIMIT_BODY_BYTES);

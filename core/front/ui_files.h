@@ -1,4 +1,4 @@
-/* The files of the web console and the setup page. image/ui generates the tables from core/ui. */
+/* The files of the web console, the setup page and the rescue page, which image/ui generates. */
 #ifndef FRONT_UI_FILES_H
 #define FRONT_UI_FILES_H
 
@@ -17,7 +17,7 @@ struct ui_file {
     size_t gzip_size;
 };
 
-extern const struct ui_file ui_files[], setup_files[];
-extern const size_t ui_file_count, setup_file_count;
+extern const struct ui_file ui_files[], setup_files[], rescue_files[];
+extern const size_t ui_file_count, setup_file_count, rescue_file_count;
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/str_buffer.h"
 #include "base/version.h"
+#include "rescue/rescue.h"
 
 enum { DRAW_DELAY_MS = 1000, MONITOR_REFRESH_MS = 10000, SERIAL_REFRESH_MS = 60000 };
 
@@ -111,6 +112,20 @@ static void put_setup_page(struct console *c, const struct role_start *start)
     put(c, "\r\n");
 }
 
+/* It stays once a client has connected, whose user may have a long way to this screen. */
+static void put_rescue_page(struct console *c, const struct role_start *start)
+{
+    char text[NET_ADDR_TEXT];
+    struct net_addr at = start->net.addrs[0];
+    at.port = RESCUE_PORT;
+    if (c->installer || !c->sup->rescue_code[0] || !start->net.addr_count)
+        return;
+    put(c, "  rescue      https://%s  code ", net_addr_format(&at, true, text));
+    put_message(c, c->sup->rescue_code);
+    put(c, "  fingerprint ");
+    put_message(c, c->sup->rescue_fingerprint);
+}
+
 static void put_api(struct console *c, const struct role_start *start)
 {
     if (start->endpoint[0])
@@ -136,6 +151,7 @@ static void render(struct console *c)
     put_health(c);
     if (c->unhealthy || c->sup->state.locked || c->sup->roles[ROLE_RESCUE].pid)
         put_field(c, "port 10270", c->sup->rescue_notice);
+    put_rescue_page(c, start);
     for (int i = 0; i < NOTICE__COUNT; i++)
         put_field(c, "NOTE", c->notices[i]);
     put_lines(c, "    ", c->details);

@@ -208,6 +208,20 @@ static void listen_for(struct supervised *r, const struct imsg_in *m)
         close(fd);
 }
 
+/* A Linux host has no screen. Its log leaves the node only without the code (logs/redact.h). */
+static void show_rescue_page(struct supervisor *s, const struct imsg_in *m)
+{
+    struct str code, fingerprint;
+    if (!imsg_get(m, TAG_VALUE, &code) || !imsg_get(m, TAG_FLAGS, &fingerprint) ||
+        (str_is(code, s->rescue_code) && str_is(fingerprint, s->rescue_fingerprint)))
+        return;
+    str_shorten(s->rescue_code, sizeof s->rescue_code, code);
+    str_shorten(s->rescue_fingerprint, sizeof s->rescue_fingerprint, fingerprint);
+    if (!s->start.appliance)
+        log_info("rescue page: login-code=%s fingerprint %s", s->rescue_code, s->rescue_fingerprint);
+    changed(s);
+}
+
 static void rescue_message(struct supervised *r, struct imsg_in *m)
 {
     struct supervisor *s = r->owner;
@@ -216,6 +230,7 @@ static void rescue_message(struct supervised *r, struct imsg_in *m)
         return;
     if (m->fd_count)
         supervisor_give_socket(s, ROLE_SOCKET_RESCUE_MEMORY, imsg_take_fd(m));
+    show_rescue_page(s, m);
     if (!imsg_get(m, TAG_TEXT, &text) || str_is(text, s->rescue_notice))
         return;
     str_shorten(s->rescue_notice, sizeof s->rescue_notice, text);

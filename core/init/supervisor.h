@@ -167,6 +167,7 @@ struct supervisor {
         pid_t health_pid;
     } report;
     char rescue_notice[RESCUE_NOTICE_BYTES];
+    char rescue_code[16], rescue_fingerprint[72]; /* of the rescue page; "" until `rescue` has run */
     unsigned char in[LIMIT_IMSG_BYTES], out[LIMIT_IMSG_BYTES];
 };
 

@@ -71,7 +71,8 @@ void supervisor_report_message(struct supervised *from, const struct imsg_in *m)
         str_shorten(from->pools, sizeof from->pools, line);
         from->pools_pid = from->pid;
         supervisor_report_changed(s);
-    } else if (m->type == MSG_REPORT && (from->id == ROLE_NODE || from->id == ROLE_CONTROL)) {
+    } else if (m->type == MSG_REPORT &&
+               (from->id == ROLE_NODE || from->id == ROLE_CONTROL || from->id == ROLE_RESCUE)) {
         from->report_requester = from->pid;
         send_if_due(from);
     } else if (m->type == MSG_REMOVED && from->id == ROLE_CONTROL) {

@@ -97,11 +97,11 @@ static void make_wipe_code(const struct data_disk_candidate *d,
 }
 
 static bool is_usable(const struct data_disk_candidate *d, const struct data_disk_inspection *found,
-                      struct err *err)
+                      bool own, struct err *err)
 {
     if (d->owner)
         err_set(err, E_BUSY, "%s is the data disk \"%s\". Select another disk", d->path, d->owner);
-    else if (d->read_only || found->content == DATA_DISK_UNREADABLE)
+    else if ((d->read_only && !own) || found->content == DATA_DISK_UNREADABLE)
         err_set(err, E_IO, "%s is %s", d->path, d->read_only ? "read-only" : "unreadable");
     return !err->code;
 }
@@ -132,11 +132,11 @@ struct data_disk_decision data_disk_decide(const struct data_disk_candidate *dis
 {
     struct data_disk_decision d = {.action = DATA_DISK_REFUSE};
     const bool formatted = found->content == DATA_DISK_FORMATTED, own = is_bound(found->id, r);
-    if (!is_usable(disk, found, &d.refusal))
+    if (!is_usable(disk, found, formatted && own, &d.refusal))
         return d;
-    if (!in_use)
+    if (!in_use && !disk->read_only)
         make_wipe_code(disk, found, r, d.wipe_code);
-    if (!in_use && cstr_eq(r->wipe, d.wipe_code))
+    if (d.wipe_code[0] && cstr_eq(r->wipe, d.wipe_code))
         d.action = DATA_DISK_FORMAT;
     else if (formatted && (own || cstr_eq(r->import, found->id)))
         d.action = DATA_DISK_MOUNT; /* containers may still have it mounted */

@@ -23,6 +23,14 @@ static int create(int dir_fd, char text[FILE_MAX_BYTES], size_t *ret_n, struct e
     return secret_file_write(dir_fd, BACKUP_KEY_FILE, str_of(text), err);
 }
 
+bool backup_key_parse(struct str content, uint8_t ret_key[SHA256_BYTES])
+{
+    if (!secret_file_holds_key(content))
+        return false;
+    sha256_of(content, ret_key);
+    return true;
+}
+
 int backup_key_open(int dir_fd, uint8_t ret_key[SHA256_BYTES], struct err *err)
 {
     char text[FILE_MAX_BYTES];
@@ -30,10 +38,8 @@ int backup_key_open(int dir_fd, uint8_t ret_key[SHA256_BYTES], struct err *err)
     int rc = file_exists(dir_fd, BACKUP_KEY_FILE)
                  ? secret_file_read(dir_fd, BACKUP_KEY_FILE, text, sizeof text, &n, err)
                  : create(dir_fd, text, &n, err);
-    if (rc == 0 && !secret_file_holds_key(str_make(text, n)))
+    if (rc == 0 && !backup_key_parse(str_make(text, n), ret_key))
         rc = err_set(err, E_CORRUPT, "it is damaged");
-    if (rc == 0)
-        sha256_of(str_make(text, n), ret_key);
     mem_wipe(text, sizeof text);
     return rc < 0 ? err_wrap(err, rc, "keys/" BACKUP_KEY_FILE) : 0;
 }

@@ -12,5 +12,7 @@
 
 /* Creates the file if there is none. Errors as for secret_file_read and secret_file_write. */
 int backup_key_open(int dir_fd, uint8_t ret_key[SHA256_BYTES], struct err *err) MUST_CHECK;
+/* From the content of that file. False: it is damaged. */
+bool backup_key_parse(struct str content, uint8_t ret_key[SHA256_BYTES]);
 
 #endif

@@ -80,8 +80,8 @@ static struct span url_user(struct str s)
 /* s begins with "=". */
 static struct span secret_value(struct str before, struct str s)
 {
-    static const char *const names[] = {"password", "passwd", "passphrase",
-                                        "secret",   "token",  "key"};
+    static const char *const names[] = {"password", "passwd", "passphrase", "secret",
+                                        "token",    "key",    "login-code"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct str name = str_of(names[i]);
         if (before.n < name.n ||

@@ -4,8 +4,9 @@
 #include <stdio.h>
 
 #include "base/str_buffer.h"
+#include "port/machine_operation.h"
 
-enum { PEM_MAX_BYTES = 8192, PIN_TEXT_BYTES = 48, YEAR_S = 365 * 24 * 3600 };
+enum { PEM_MAX_BYTES = 8192, PIN_TEXT_BYTES = 48, DAY_S = 24 * 3600, YEAR_S = 365 * DAY_S };
 
 static int sign_own(const struct rescue_identity_options *o, struct buf *pem, struct err *err)
 {
@@ -18,22 +19,54 @@ static int sign_own(const struct rescue_identity_options *o, struct buf *pem, st
     return cert_issue(&profile, o->key, o->key, STR(""), pem, err);
 }
 
+/* *pem is a new certificate for the port's own key, and becomes the one to use. */
+static int prefer_kept(const struct rescue_identity_options *o, struct rescue_identity *id,
+                       struct str *pem, struct err *err)
+{
+    CLEANUP_BUF struct buf inputs;
+    uint8_t digest[SHA256_BYTES];
+    struct cert_info info;
+    buf_init(&inputs, OPERATION_JSON_MAX_BYTES);
+    const int rc = cert_parse(*pem, &info, err);
+    if (rc < 0)
+        return rc;
+    buf_printf(&inputs, "%s %llx %s ", o->node_name, (unsigned long long)info.issuer_id,
+               json_path_cstr(o->found, "ca"));
+    if (json_get(o->found, "addresses"))
+        json_write(&inputs, json_get(o->found, "addresses"));
+    if (inputs.failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    sha256_of(buf_str(&inputs), digest);
+    if (memcmp(digest, o->kept->inputs, sizeof digest) == 0 &&
+        cert_parse(str_of(o->kept->pem), &info, NULL) == 0 && info.not_before_s <= o->now_s &&
+        info.not_after_s > o->now_s + DAY_S) {
+        *pem = str_of(o->kept->pem);
+    } else if (pem->n < sizeof o->kept->pem) {
+        STR_MUST_COPY(o->kept->pem, sizeof o->kept->pem, *pem);
+        memcpy(o->kept->inputs, digest, sizeof digest);
+        id->is_new = true;
+    }
+    return 0;
+}
+
 static int write_notice(struct rescue_identity *id, struct str cert_pem, bool self_signed,
                         struct err *err)
 {
-    uint8_t digest[SHA256_BYTES];
+    struct cert_info info;
     char pin[PIN_TEXT_BYTES];
-    int rc = cert_public_hash(cert_pem, digest, err);
+    int rc = cert_parse(cert_pem, &info, err);
     if (rc < 0)
         return rc;
-    base64_encode(pin, digest, sizeof digest);
+    base64_encode(pin, info.public_hash, SHA256_BYTES);
+    hex_encode(id->fingerprint, info.fingerprint, SHA256_BYTES);
     if (id->has_trust)
         STR_MUST_FORMAT(id->notice, sizeof id->notice, "%s certificate, pin sha256//%s",
                         self_signed ? "self-signed" : "cluster", pin);
     else
-        snprintf(id->notice, sizeof id->notice,
-                 "refusing all clients: this node has never reached its cluster, and keelson.yaml "
-                 "has neither a valid join.ca_hash nor ca. Correct the file on the disk");
+        snprintf(
+            id->notice, sizeof id->notice,
+            "refusing all certificates: this node has never reached its cluster, and keelson.yaml "
+            "has neither a valid join.ca_hash nor ca. Correct the file on the disk");
     return 0;
 }
 
@@ -65,8 +98,12 @@ int rescue_identity_init(const struct rescue_identity_options *o,
         rc = sign_own(o, &own_cert, err);
     if (self_signed)
         config.cert_chain_pem = buf_str(&own_cert);
-    if (self_signed || !config.key_pem.n)
+    if (rc == 0 && (self_signed || !config.key_pem.n)) {
         config.key_pem = buf_str(&own_key);
+        rc = prefer_kept(o, &id, &config.cert_chain_pem, err);
+    }
+    if (!id.has_trust) /* a browser would offer all of its user's certificates */
+        config.peer = TLS_PEER_NONE;
     if (rc == 0)
         rc = write_notice(&id, config.cert_chain_pem, self_signed, err);
     if (rc == 0)

@@ -2,7 +2,7 @@
  * Whom the rescue port trusts, and how it identifies itself.
  *
  * It trusts the CAs that OPERATION_RESCUE_IDENTITY finds, and a CA in the client's chain whose
- * public key has join.ca_hash. With neither, it refuses every client.
+ * public key has join.ca_hash. With neither, it refuses every certificate.
  *
  * Its certificate is of the cluster's CA if the operation provides one. Otherwise it is
  * self-signed, and the client pins its key, which the console shows.
@@ -13,10 +13,13 @@
 #include "codec/json.h"
 #include "link/start_msg.h"
 #include "port/tls.h"
+#include "rescue/memory.h"
 
 struct rescue_identity {
     struct tls_context *tls;
     bool has_trust;
+    bool is_new; /* the kept certificate has been replaced */
+    char fingerprint[SHA256_HEX];
     char notice[RESCUE_NOTICE_BYTES]; /* for the console */
 };
 
@@ -24,8 +27,9 @@ struct rescue_identity_options {
     const struct json *found; /* the operation's result */
     const struct crypto_key *key;
     const char *node_name;
-    const char *ca_hash;     /* as in struct start_join */
-    struct tls_context *tls; /* of an earlier identity, which is updated; NULL: a new one */
+    const char *ca_hash;             /* as in struct start_join */
+    struct tls_context *tls;         /* of an earlier identity, which is updated; NULL: a new one */
+    struct rescue_certificate *kept; /* used instead of a new one that would say the same */
     int64_t now_s;
 };
 

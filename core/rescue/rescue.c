@@ -1,7 +1,7 @@
 /*
  * See rescue.h.
  *
- *   start --identity--> serving --two ticks without a client--> exit
+ *   start --identity--> serving --two ticks without a client or a session--> exit
  *                         `--a tick with one, or new addresses: identity again
  */
 #include "rescue/rescue.h"
@@ -9,19 +9,17 @@
 #include "base/log.h"
 #include "link/operation.h"
 #include "port/credentials.h"
-#include "port/fd.h"
-#include "port/file.h"
 #include "rescue/identity.h"
 #include "rescue/requests.h"
 
 enum { TICK_MS = 5000, IDLE_TICKS = 2, PEM_MAX_BYTES = 4096 };
 
 struct rescue {
+    struct rescue_server server; /* first: see show */
     struct role_env *env;
     struct operation_client operations;
-    struct rescue_server server;
     struct crypto_key *key;
-    struct tls_context *tls;
+    struct rescue_identity identity;
     struct http_server *http;
     struct conn_group connections;
     struct loop_timer tick;
@@ -31,49 +29,17 @@ struct rescue {
     struct err failure;
 };
 
-/* Sends the notice or the key, which the supervisor keeps for the console and the next start. */
-static void tell_supervisor(struct rescue *r, const char *notice, int key_fd)
+/* The supervisor keeps it for the console. */
+static void show(struct rescue_server *s)
 {
-    unsigned char buffer[RESCUE_NOTICE_BYTES + 64];
+    const struct rescue *r = (const struct rescue *)s;
+    unsigned char buffer[2 * RESCUE_NOTICE_BYTES];
     struct imsg_out m;
     imsg_begin(&m, buffer, sizeof buffer, MSG_RESCUE, 0);
-    imsg_put_cstr(&m, TAG_TEXT, notice);
-    if (key_fd >= 0)
-        imsg_put_fd(&m, key_fd);
+    imsg_put_cstr(&m, TAG_TEXT, r->identity.notice);
+    imsg_put_cstr(&m, TAG_VALUE, s->memory.access.code);
+    imsg_put_cstr(&m, TAG_FLAGS, r->identity.fingerprint);
     role_env_send(r->env, &m);
-}
-
-static int generate_key(struct rescue *r, struct err *err)
-{
-    CLEANUP_BUF struct buf pem;
-    int fd;
-    buf_init(&pem, PEM_MAX_BYTES);
-    int rc = crypto_key_generate(&r->key, err);
-    if (rc == 0)
-        rc = crypto_key_private_pem(r->key, &pem);
-    if (rc == 0 && (rc = file_memory("rescue-key", buf_str(&pem), &fd, err)) == 0) {
-        tell_supervisor(r, NULL, fd);
-        fd_close(fd);
-    }
-    if (pem.data)
-        mem_wipe(pem.data, pem.cap);
-    return rc;
-}
-
-/* One key for as long as the supervisor runs, so that the pin on the console stays valid. */
-static int obtain_key(struct rescue *r, struct err *err)
-{
-    char pem[PEM_MAX_BYTES];
-    size_t n;
-    int fd = role_env_socket(r->env, ROLE_SOCKET_RESCUE_MEMORY);
-    if (fd < 0)
-        return generate_key(r, err);
-    int rc = file_read_fd(fd, pem, sizeof pem, &n, err);
-    fd_close(fd);
-    if (rc == 0)
-        rc = crypto_key_parse(str_make(pem, n), &r->key, err);
-    mem_wipe(pem, sizeof pem);
-    return rc;
 }
 
 static int listen_with(struct rescue *r, struct tls_context *tls, struct err *err)
@@ -94,20 +60,23 @@ static int listen_with(struct rescue *r, struct tls_context *tls, struct err *er
 
 static int use_identity(struct rescue *r, const struct json *found, struct err *err)
 {
-    struct rescue_identity id;
+    struct rescue_memory *memory = &r->server.memory;
     struct rescue_identity_options o = {.found = found,
                                         .key = r->key,
-                                        .tls = r->tls,
+                                        .tls = r->identity.tls,
+                                        .kept = &memory->certificate,
                                         .node_name = r->env->start.node_name,
                                         .ca_hash = r->env->start.join.ca_hash,
                                         .now_s = loop_realtime_ns(r->env->loop) / 1000000000};
-    int rc = rescue_identity_init(&o, &id, err);
+    struct err why = {0};
+    int rc = rescue_identity_init(&o, &r->identity, err);
     if (rc < 0)
         return rc;
-    r->tls = id.tls;
-    r->server.has_trust = id.has_trust;
-    tell_supervisor(r, id.notice, -1);
-    return r->http ? 0 : listen_with(r, id.tls, err);
+    if (r->identity.is_new && rescue_memory_store(r->env, memory, &why) < 0)
+        log_warn("the next process will have another certificate: %s", why.text);
+    r->server.has_trust = r->identity.has_trust;
+    show(&r->server);
+    return r->http ? 0 : listen_with(r, r->identity.tls, err);
 }
 
 static void use_revocations(struct rescue *r, const struct json *found)
@@ -168,7 +137,7 @@ static void tick(void *ctx)
     bool active = !r->http || http_server_connections(r->http) > 0 ||
                   r->server.request_count != r->requests_seen;
     r->requests_seen = r->server.request_count;
-    r->idle_ticks = active ? 0 : r->idle_ticks + 1;
+    r->idle_ticks = rescue_session_is_open(&r->server) || active ? 0 : r->idle_ticks + 1;
     if (r->idle_ticks == IDLE_TICKS) {
         loop_stop(r->env->loop);
         return;
@@ -184,20 +153,26 @@ static void received(void *ctx, struct imsg_in *m)
     operation_client_receive(&r->operations, m);
 }
 
+static void reported(void *ctx, const struct machine_report *report)
+{
+    struct rescue_server *s = ctx;
+    (void)report; /* it is valid only during this call */
+    machine_report_get(&(struct imsg_in){.fields = buf_str(&s->watch.last)}, &s->report);
+}
+
 int rescue_role_run(struct role_env *env, struct err *err)
 {
-    struct rescue r = {.env = env,
-                       .server = {.node_name = env->start.node_name,
-                                  .settings = env->settings,
-                                  .appliance = env->start.appliance}};
+    struct rescue r = {.env = env, .server = {.env = env, .code_changed = show}};
     r.server.operations = operation_client_init(&r.operations, env);
     log_service_init(&r.server.logs, env->loop, r.server.operations);
     conn_group_init(&r.connections);
     loop_timer_init(&r.tick, tick, &r);
     role_env_on_message(env, received, &r);
     role_env_on_addrs(env, identify, &r);
-    int rc = obtain_key(&r, err);
-    if (rc == 0) {
+    list_init(&r.server.streams);
+    machine_report_watch(&r.server.watch, env, reported, &r.server);
+    int rc = rescue_memory_load(env, &r.server.memory, err);
+    if (rc == 0 && (rc = crypto_key_parse(str_of(r.server.memory.key_pem), &r.key, err)) == 0) {
         tick(&r);
         rc = role_env_loop(env, err);
     }
@@ -206,9 +181,11 @@ int rescue_role_run(struct role_env *env, struct err *err)
     loop_timer_cancel(env->loop, &r.tick);
     if (r.http)
         http_server_free(r.http);
+    rescue_session_end(&r.server);
+    machine_report_unwatch(&r.server.watch);
     log_service_done(&r.server.logs);
     revocation_list_done(&r.server.revocations);
-    tls_context_release(r.tls);
+    tls_context_release(r.identity.tls);
     crypto_key_free(r.key);
     return rc;
 }

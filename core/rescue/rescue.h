@@ -3,18 +3,30 @@
  * the API. It depends on no other role.
  *
  *   GET    /                     what this node is, and these routes
+ *   GET    /status               its processes, and whether its disk is locked or read-only
  *   GET    /logs/...             logs/log_service.h
  *   GET    /support-bundle
  *   PUT    /configuration        replaces keelson.yaml; ?dryRun=All only validates
  *   DELETE /configuration/api    discards the configuration that the API has delivered
  *   POST   /unlock               opens the disk key with the recovery passphrase in the body
  *   POST   /restore              a step of a restore in place (init/operations/restore.h)
+ *   GET    /backups, /volumes    lines of JSON (init/operations/rescue.h)
+ *   GET    /backups/content?from=
+ *   GET    /files?path=, /files/content?path=    as in drivers/repair/files.h
  *
  * A client needs a certificate of the cluster's CA (identity.h) in the group system:masters or
  * keelson:admins, which is not in the node's copy of the CertificateRevocations.
  *
+ * Or it uses the rescue page (core/ui/src/rescue), whose session cannot change the configuration:
+ *
+ *   GET    /ui/...               the page; a browser's GET / leads there
+ *   POST   /session              with the screen's code as bearer token, and the recovery
+ * passphrase as the body: the bearer token of further requests DELETE /session POST   /kubeconfig
+ *   POST   /downloads?path=, ?from=    a ticket for one GET /download?ticket=
+ *   GET    /downloads            their progress and outcome
+ *
  * The supervisor holds the port, and starts the role for a connection, or to have the console
- * show how to connect. The role exits when it has been idle for a while.
+ * show how to connect. The role exits when it has been idle for a while, and has no session.
  */
 #ifndef RESCUE_RESCUE_H
 #define RESCUE_RESCUE_H

@@ -1,6 +1,7 @@
 /* See disk_layout.h. */
 #include "drivers/boot/disk_layout.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -163,6 +164,8 @@ int disk_layout_prepare(const char *path, uint64_t *ret_attributes, struct err *
     CLEANUP_DEVICE struct block_device d;
     struct gpt_partition state, other;
     int rc = block_device_open(&d, path, O_RDWR | O_EXCL, err);
+    if (rc < 0 && (errno == EROFS || errno == EACCES)) /* write-protected */
+        rc = block_device_open(&d, path, O_RDONLY | O_EXCL, err);
     if (rc < 0)
         return rc;
     unsigned esp = gpt_find(&d.table, PARTITION_ESP, &other),

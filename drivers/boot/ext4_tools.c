@@ -1,12 +1,18 @@
 /* See ext4_tools.h. */
 #include "drivers/boot/ext4_tools.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "drivers/boot/system_image.h"
 #include "drivers/boot/tool.h"
+#include "kernel-glue/abi/path.h"
+#include "kernel-glue/boot/disks.h"
 
 enum { MIB = 1 << 20, CHECK_PASSES = 3, FSCK_CORRECTED = 1 | 2, FSCK_CANNOT_OPEN = 8 };
+enum { WRITE_ATTEMPTS = 3, WRITE_PAUSE_US = 500 * 1000 };
 
 uint64_t ext4_tools_journal_mib(uint64_t blocks)
 {
@@ -61,4 +67,26 @@ int ext4_tools_check(const char *e2fsck, const char *device, bool *ret_repaired,
         return status < 0 ? status : -E_CORRUPT;
     *ret_repaired = pass > 0;
     return 0;
+}
+
+bool ext4_tools_refuses_writes(const char *device)
+{
+    _Alignas(EXT4_TOOLS_BLOCK_BYTES) char block[EXT4_TOOLS_BLOCK_BYTES];
+    const int flags = O_EXCL | O_DIRECT | O_CLOEXEC;
+    CLEANUP_FD const int fd = open(device, O_RDWR | flags);
+    if (fd < 0)
+        return errno == EROFS || errno == EACCES; /* write-protected */
+    for (int attempt = 0; attempt < WRITE_ATTEMPTS; attempt++) {
+        usleep(attempt ? WRITE_PAUSE_US : 0);
+        if (pread(fd, block, sizeof block, 0) != sizeof block ||
+            (pwrite(fd, block, sizeof block, 0) == sizeof block && fdatasync(fd) == 0))
+            return false;
+    }
+    return true;
+}
+
+/* Its own errors must not make it refuse reads. */
+int ext4_tools_mount_read_only(const char *device, const char *where, struct err *err)
+{
+    return disks_mount(device, "ext4", where, true, "norecovery,errors=continue", err);
 }

@@ -21,6 +21,11 @@ int ext4_tools_create(const struct ext4_new *fs, struct err *err) MUST_CHECK;
 /* Runs that e2fsck, with the backup superblocks if need be, until the file system is clean. */
 int ext4_tools_check(const char *e2fsck, const char *device, bool *ret_repaired,
                      struct err *err) MUST_CHECK;
+/* Whether the device reads its superblock and keeps failing to write the same bytes back, as a
+ * worn-out SSD or SD card does. It must not be mounted. */
+bool ext4_tools_refuses_writes(const char *device);
+/* Writes nothing, so the journal is not replayed, and the last changes may be missing. */
+int ext4_tools_mount_read_only(const char *device, const char *where, struct err *err) MUST_CHECK;
 /* mke2fs's choice, up to 256 MiB: more takes minutes to zero on an SD card. */
 uint64_t ext4_tools_journal_mib(uint64_t blocks);
 

@@ -63,8 +63,6 @@ static int list_entry(int dir_fd, const char *name, int out_fd, struct err *err)
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return errno == ENOENT ? 0 : err_set_errno(err, "%s", name);
     const int rc = S_ISDIR(st.st_mode) ? usage_of_tree(dir_fd, name, usage) : 0;
-    if (rc < 0)
-        return err_set(err, -rc, "cannot measure %s: %s", name, err_text(rc));
     time_format(__builtin_mul_overflow(st.st_mtime, 1000000, &modified_us) ? 0 : modified_us,
                 modified);
     struct json *row = json_new(&a, JSON_OBJECT);
@@ -75,11 +73,14 @@ static int list_entry(int dir_fd, const char *name, int out_fd, struct err *err)
     json_set_i64(&a, row, "gid", st.st_gid);
     json_set_cstr(&a, row, "modified", modified);
     json_set_i64(&a, row, "sizeBytes", st.st_size);
-    json_set_i64(&a, row, "usedBytes", usage[USAGE_DISK_BYTES] + st.st_blocks * 512);
+    if (rc == 0)
+        json_set_i64(&a, row, "usedBytes", usage[USAGE_DISK_BYTES] + st.st_blocks * 512);
     const ssize_t n = S_ISLNK(st.st_mode) ? readlinkat(dir_fd, name, target, sizeof target) : 0;
     if (n > 0)
         json_set_str(&a, row, "target", str_make(target, (size_t)n));
-    return output_row(out_fd, &a, row, err);
+    const int written = output_row(out_fd, &a, row, err);
+    return written < 0 || rc == 0 ? written
+                                  : err_set(err, -rc, "cannot measure %s: %s", name, err_text(rc));
 }
 
 int files_list(const struct location *l, int out_fd, struct err *err)
@@ -117,7 +118,7 @@ static int copy_file(const struct location *l, int fd, off_t size, int out_fd, s
     return rc;
 }
 
-int files_read(const struct location *l, int out_fd, struct err *err)
+int files_read(const struct location *l, int out_fd, struct pack_report *report, struct err *err)
 {
     CLEANUP_FD int fd = -1;
     struct stat st;
@@ -127,7 +128,7 @@ int files_read(const struct location *l, int out_fd, struct err *err)
     if (fstat(fd, &st) < 0)
         return err_set_errno(err, "%.300s", l->path);
     if (S_ISDIR(st.st_mode))
-        return pack_directory(fd, out_fd, err);
+        return pack_directory(fd, out_fd, report, err);
     if (!S_ISREG(st.st_mode))
         return err_set(err, E_INVALID, "%.300s is neither a regular file nor a directory", l->path);
     return copy_file(l, fd, st.st_size, out_fd, err);

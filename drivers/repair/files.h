@@ -6,13 +6,16 @@
 #define DRIVERS_REPAIR_FILES_H
 
 #include "drivers/repair/location.h"
+#include "drivers/repair/pack.h"
 
 /* A line of JSON for each entry of a directory, or for the file itself: {name, type, mode, uid,
- * gid, modified, sizeBytes, usedBytes, target}. usedBytes of a directory includes its content. */
+ * gid, modified, sizeBytes, usedBytes, target}. usedBytes of a directory includes its content, and
+ * is absent if that cannot be read. */
 int files_list(const struct location *l, int out_fd, struct err *err) MUST_CHECK;
 
-/* The content of a regular file, or the archive of a directory (pack.h). */
-int files_read(const struct location *l, int out_fd, struct err *err) MUST_CHECK;
+/* The content of a regular file, or the archive of a directory, which fills the report. */
+int files_read(const struct location *l, int out_fd, struct pack_report *report,
+               struct err *err) MUST_CHECK;
 
 enum files_removal {
     FILES_REMOVE_ONE, /* a file or an empty directory */

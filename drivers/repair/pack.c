@@ -435,7 +435,7 @@ static int put_archive(struct pack *p, DIR *dir, struct err *err)
     return flush(p, 0, err);
 }
 
-int pack_directory(int dir_fd, int out_fd, struct err *err)
+int pack_directory(int dir_fd, int out_fd, struct pack_report *ret_report, struct err *err)
 {
     CLEANUP_FREE struct pack *p = mem_zalloc(sizeof *p);
     if (!p)
@@ -449,6 +449,10 @@ int pack_directory(int dir_fd, int out_fd, struct err *err)
     sha256_init(&p->hash);
     DIR *dir = path_open_dir(dir_fd, ".");
     const int rc = put_archive(p, dir, err);
+    if (rc == 0) {
+        ret_report->notes = p->notes;
+        str_shorten(ret_report->errors, sizeof ret_report->errors, buf_str(&p->errors));
+    }
     if (dir)
         closedir(dir);
     map_done(&p->links, mem_free);

@@ -9,7 +9,7 @@
 #ifndef DRIVERS_REPAIR_PACK_H
 #define DRIVERS_REPAIR_PACK_H
 
-#include "base/err.h"
+#include "port/volume_archive.h"
 
 enum {
     PACK_DEPTH_MAX = 500,
@@ -18,10 +18,17 @@ enum {
     PACK_SKIP_MAX_BYTES = 16 * 1024 * 1024,
     /* For the names of files whose other hard links are still to come. Past it, they are copied. */
     PACK_LINKS_MAX_BYTES = 32 * 1024 * 1024,
+    PACK_REPORT_BYTES = 16 * 1024,
+};
+
+struct pack_report {
+    struct volume_archive_notes notes;
+    char errors[PACK_REPORT_BYTES]; /* the start of VOLUME_ARCHIVE_ERRORS */
 };
 
 /* Fails only if the directory itself cannot be opened, memory runs out or out_fd cannot be written.
  * What has been written then has no trailer. */
-int pack_directory(int dir_fd, int out_fd, struct err *err) MUST_CHECK;
+int pack_directory(int dir_fd, int out_fd, struct pack_report *ret_report,
+                   struct err *err) MUST_CHECK;
 
 #endif

@@ -5,11 +5,14 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "drivers/volume/data_disk_dir.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
+
+#define CLAIM_ATTRIBUTE "trusted.keelson.claim" /* pods and archives do not see it */
 
 enum { MODE_UNFINISHED = S_ISVTX | 0700 }; /* until the directory has its project */
 /* One block, so that only empty files and links reach the limit of inodes before that of bytes. */
@@ -81,6 +84,21 @@ static int open_directory(const char *path, int *ret_fd, struct err *err)
                            : err_set_errno(err, "%s", path);
 }
 
+bool local_volume_claim(int fd, char ret_claim[LOCAL_VOLUME_CLAIM_BYTES])
+{
+    const ssize_t n = fgetxattr(fd, CLAIM_ATTRIBUTE, ret_claim, LOCAL_VOLUME_CLAIM_BYTES - 1);
+    ret_claim[n > 0 ? n : 0] = 0;
+    return n > 0;
+}
+
+/* It is only a hint, which not every file system can store. */
+static void record_claim(int fd, const char *claim)
+{
+    char recorded[LOCAL_VOLUME_CLAIM_BYTES];
+    if (!local_volume_claim(fd, recorded) || strcmp(recorded, claim) != 0)
+        (void)!fsetxattr(fd, CLAIM_ATTRIBUTE, claim, strlen(claim), 0);
+}
+
 int local_volume_open(const struct local_volumes *own, const struct runtime_volume *v, int *ret_fd,
                       struct err *err)
 {
@@ -95,6 +113,8 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
         return err_set_errno(err, "cannot create %s", v->path);
     if ((rc = open_directory(v->path, &fd, err)) < 0)
         return rc;
+    if (for_claim && v->claim && v->claim[0])
+        record_claim(fd, v->claim);
     const int64_t bytes = for_claim ? v->size_limit_bytes : 0;
     if (bytes > 0)
         rc = quota_tree_limit(fd, (struct quota_amount){bytes, (bytes - 1) / BYTES_PER_INODE + 1});

@@ -24,6 +24,11 @@ bool local_volume_is_own(const struct local_volumes *own, const char *path);
 int local_volume_open(const struct local_volumes *own, const struct runtime_volume *v, int *ret_fd,
                       struct err *err) MUST_CHECK;
 
+enum { LOCAL_VOLUME_CLAIM_BYTES = 320 };
+/* The claim, NAMESPACE/NAME, for which a pod has last used the open directory. It is recorded there
+ * as an extended attribute, for when there is no API. False: it is unknown. */
+bool local_volume_claim(int fd, char ret_claim[LOCAL_VOLUME_CLAIM_BYTES]);
+
 /* Opens the directory that holds the volume of a claim. -E_INVALID for any other path. */
 int local_volume_open_parent(const struct local_volumes *own, const char *path, int *ret_fd,
                              struct err *err) MUST_CHECK;

@@ -59,7 +59,7 @@ def a_blank_node_without_a_ca_says_so_on_the_console(g: Guest) -> None:
     g.disk = g.flash("blank")
     g.put_unchecked("join: {token: short}\n")
     g.boot()
-    g.wait(r"port 10270 +refusing all clients")
+    g.wait(r"port 10270 +refusing all certificates")
 
 
 def a_node_without_a_usable_state_partition_serves_its_log_and_takes_a_file(g: Guest) -> None:

@@ -27,10 +27,12 @@ ENTRY_POINTS = {
     "pull": "pull_role_main", "unpack, a layer": "unpack_role_main",
     "setup, a configuration": "setup_config_file setup_config_revert operation_configuration_status_confined "
                               "operation_configuration_try_confined nocloud_convert installed_config operation_write_json",
-    "setup, a log or certificate": "setup_config_salvage log_query_parse log_query_run log_query_list bundle_finish pki_issue pki_ca_parse",
+    "setup, a log or certificate": "setup_config_salvage log_query_parse log_query_run log_query_list bundle_finish pki_issue pki_ca_parse "
+                                   "pki_admin_kubeconfig",
     "setup, a configuration from a URL": "config_parse file_memory loop_run url_request_start outbound_client_free",
     "setup, a backup's keys": "setup_restore_keys", "setup, a backup's store": "setup_restore_store",
-    "setup, a backup from the rescue port": "restore_order_read restore_order_add restore_order_end operation_write_json",
+    "setup, a backup from the rescue port": "restore_order_read restore_order_add restore_order_end operation_write_json "
+                                            "backup_read disk_dir_open_read_only sealed_backups_open output_row",
     "setup, reading files": "files_list files_read operation_write_json",
     "setup, removing files": "files_remove operation_write_json",
     "setup, a volume's archive": "unpack_layer operation_write_json",

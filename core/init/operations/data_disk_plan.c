@@ -26,6 +26,15 @@ static const char *mounted_partition(struct data_disk *d)
     return link ? *sysfs_list(a, link) : NULL;
 }
 
+bool data_disk_is_read_only(struct data_disk *d)
+{
+    struct arena *a = d->call->arena;
+    const char *partition = mounted_partition(d);
+    const char *ext4 =
+        partition ? arena_printf(a, "/proc/fs/ext4/%s", sysfs_name(partition)) : NULL;
+    return ext4 && strstr(sysfs_text(a, ext4, "options"), "\nnorecovery");
+}
+
 const char *data_disk_failure(struct data_disk *d)
 {
     struct arena *a = d->call->arena;
@@ -126,7 +135,10 @@ static void plan_mounted(struct data_disk *d)
 {
     struct arena *a = d->call->arena;
     struct data_disk_request request;
-    const char *why = d->config ? data_disk_failure(d) : "it is no longer in the configuration";
+    const bool read_only = data_disk_is_read_only(d);
+    const char *why = !d->config  ? "it is no longer in the configuration"
+                      : read_only ? NULL
+                                  : data_disk_failure(d);
     const bool changed = !why && selector_has_changed(d);
     const struct data_disk_candidate *chosen = changed ? choose(d, &request, NULL) : NULL;
     if (!why && (!d->record.id[0] || (changed && (!chosen || !cstr_eq(chosen->id, d->record.id)))))
@@ -142,7 +154,10 @@ static void plan_mounted(struct data_disk *d)
     if (disk)
         json_set_cstr(a, d->status, "device", arena_printf(a, "/dev/%s", sysfs_name(disk)));
     d->step = changed ? DATA_DISK_STEP_RECORD : DATA_DISK_STEP_NONE;
-    data_disk_report_mounted(d, d->record.id);
+    if (read_only)
+        data_disk_report(d, "Failed", DATA_DISK_READ_ONLY);
+    else
+        data_disk_report_mounted(d, d->record.id);
 }
 
 /* e2fsck would destroy whatever else has been put into the partition. */

@@ -140,6 +140,10 @@ static int check_and_mount(struct data_disk *d, const char *partition, bool has_
         return 0;
     if (raw_disk_is_claimed(partition))
         return err_set(err, E_CONFLICT, "%s", DATA_DISK_STILL_IN_USE);
+    if (ext4_tools_refuses_writes(partition)) {
+        deserve_event(d, "DataDiskReadOnly", DATA_DISK_READ_ONLY);
+        return ext4_tools_mount_read_only(partition, d->mount_point, err);
+    }
     const int rc = ext4_tools_check(E2FSCK, partition, &repaired, err);
     if (rc < 0)
         return rc;
@@ -167,7 +171,7 @@ static int mount_disk(struct data_disk *d, struct err *err)
     struct err why = {0};
     char id[GPT_GUID_TEXT];
     const char *path = d->disk->path;
-    int rc = raw_disk_open(&disk, path, RAW_DISK_WRITE, err);
+    int rc = raw_disk_open(&disk, path, d->disk->read_only ? RAW_DISK_READ : RAW_DISK_WRITE, err);
     if (rc < 0)
         return rc;
     if (!data_disk_layout_read(&disk.io, &l) ||
@@ -186,7 +190,7 @@ static int mount_disk(struct data_disk *d, struct err *err)
         (rc = check_and_mount(d, partition, fs.has_errors, err)) < 0)
         return rc;
     const uint64_t blocks = partition_bytes(&disk.io, &l) / EXT4_TOOLS_BLOCK_BYTES;
-    if (blocks > fs.size_bytes / EXT4_TOOLS_BLOCK_BYTES &&
+    if (blocks > fs.size_bytes / EXT4_TOOLS_BLOCK_BYTES && !data_disk_is_read_only(d) &&
         disks_grow_ext4(d->mount_point, blocks, &why) < 0)
         deserve_event(d, "DataDiskNotGrown", why.text);
     return 0;

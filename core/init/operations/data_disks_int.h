@@ -13,6 +13,9 @@
 #define DATA_DISK_STILL_IN_USE                                                                   \
     "its file system needs a check, but is still in use. Delete the pods that use the disk, or " \
     "reboot the node"
+#define DATA_DISK_READ_ONLY                                                                        \
+    "the disk refuses writes, so it is mounted read-only and no pod gets its volumes. Copy them, " \
+    "and replace the disk"
 
 enum data_disk_step {
     DATA_DISK_STEP_NONE,
@@ -67,6 +70,8 @@ int data_disk_record_bind(struct data_disk *d, const char *id, int64_t formats,
 /* data_disk_plan.c: fills in the status, the step and the appliance's members. Only reads.
  * locked: no other operation is working on a disk. */
 void data_disk_plan(struct data_disk *d, bool locked);
+/* Whether it was mounted with ext4_tools_mount_read_only. */
+bool data_disk_is_read_only(struct data_disk *d);
 /* Why a mounted disk can no longer be used; NULL: it can. */
 const char *data_disk_failure(struct data_disk *d);
 

@@ -18,7 +18,7 @@ int operation_support_bundle(struct operation_call *call, struct err *err) MUST_
 /* Finds the CAs that the rescue port trusts, and a serving certificate of the cluster's CA.
  * Arguments: {name, worker, publicKey}; the supervisor adds the CA of keelson.yaml as the input.
  * Result: {ca, certificate, key}, in PEM and each optional. Without `key`, the certificate is for
- * publicKey. Also {revocations}, the text of wire/revocation_list.h. */
+ * publicKey and {addresses}. Also {revocations}, the text of wire/revocation_list.h. */
 int operation_rescue_identity(struct operation_call *call, struct err *err) MUST_CHECK;
 
 /* For the handlers above, and for that which follows the log. */

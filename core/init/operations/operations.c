@@ -9,6 +9,7 @@
 #include "init/operations/machine.h"
 #include "init/operations/release.h"
 #include "init/operations/repair.h"
+#include "init/operations/rescue.h"
 #include "init/operations/restore.h"
 #include "link/operation.h"
 
@@ -29,6 +30,12 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_READ_LOG] = operation_read_log,
     [OPERATION_SUPPORT_BUNDLE] = operation_support_bundle,
     [OPERATION_RESCUE_IDENTITY] = operation_rescue_identity,
+    [OPERATION_RESCUE_LOGIN] = operation_rescue_login,
+    [OPERATION_RESCUE_STATUS] = operation_rescue_status,
+    [OPERATION_RESCUE_KUBECONFIG] = operation_rescue_kubeconfig,
+    [OPERATION_LIST_VOLUMES] = operation_list_volumes,
+    [OPERATION_LIST_BACKUPS] = operation_list_backups,
+    [OPERATION_READ_BACKUP] = operation_read_backup,
     [OPERATION_RESTORE] = operation_restore,
 
     /* Repair */

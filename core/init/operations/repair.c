@@ -62,8 +62,14 @@ int operation_list_files(struct operation_call *call, struct err *err)
 int operation_read_files(struct operation_call *call, struct err *err)
 {
     CLEANUP_LOCATION struct location l;
-    const int rc = enter(call, &setup_file_reader_rights, &l, err);
-    return rc < 0 ? rc : files_read(&l, call->input_fd, err);
+    struct pack_report report = {0};
+    int rc = enter(call, &setup_file_reader_rights, &l, err);
+    if (rc < 0 || (rc = files_read(&l, call->input_fd, &report, err)) < 0)
+        return rc;
+    json_set_i64(call->arena, call->result, "changed", (int64_t)report.notes.changed);
+    json_set_i64(call->arena, call->result, "errors", (int64_t)report.notes.errors);
+    json_set_cstr(call->arena, call->result, "errorLines", report.errors);
+    return 0;
 }
 
 int operation_remove_files(struct operation_call *call, struct err *err)

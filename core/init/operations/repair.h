@@ -13,7 +13,7 @@ int repair_begin(const struct operation_call *call, struct err *err) MUST_CHECK;
 /* {dataDisks: the Node's annotation}. See drivers/repair/disk_usage.h. */
 int operation_disk_usage(struct operation_call *call, struct err *err) MUST_CHECK;
 
-/* {path}. See drivers/repair/files.h. */
+/* {path}. See drivers/repair/files.h. The second returns {changed, errors, errorLines}. */
 int operation_list_files(struct operation_call *call, struct err *err) MUST_CHECK;
 int operation_read_files(struct operation_call *call, struct err *err) MUST_CHECK;
 /* {path, mode: "", "recursive" or "contents"}. It has no response. */

@@ -1,6 +1,6 @@
 /*
- * Finds the rescue port's credentials in the data directory. See logs.h. It asks no other process,
- * because none may be running.
+ * Finds the rescue port's credentials in the data directory. See logs.h and rescue.h. It asks no
+ * other process, because none may be running.
  *
  * A machine can have the files of a worker and of a control plane node, from different clusters.
  * Only one set counts: that of its configured role if there is one, else the other.
@@ -11,11 +11,13 @@
 #include "config/config.h"
 #include "init/machine.h"
 #include "init/operations/logs.h"
+#include "init/operations/rescue.h"
 #include "init/setup/setup_layers.h"
 #include "join/join_files.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/clock.h"
 #include "keys/ca_set.h"
+#include "keys/secret_buf.h"
 #include "port/credentials.h"
 #include "port/file.h"
 #include "port/secret_file.h"
@@ -52,8 +54,7 @@ static struct str read_file(struct arena *a, int data_fd, const char *path)
     return text;
 }
 
-/* The same for a secret file in a role's directory. */
-static struct str read_secret(const struct operation_call *call, int data_fd, enum role_id owner,
+struct str rescue_read_secret(const struct operation_call *call, int data_fd, enum role_id owner,
                               const char *path)
 {
     char *text = arena_alloc(call->arena, PEM_MAX_BYTES), opened[PATH_FD_TEXT];
@@ -82,10 +83,11 @@ static struct credentials find_credentials(const struct operation_call *call)
         fd = -1;
     struct credentials worker = {.ca = read_file(a, fd, "node/ca.crt"),
                                  .discovered_ca = read_file(a, fd, "node/" JOIN_DISCOVERED_CA),
-                                 .serving = read_secret(call, fd, ROLE_NODE, "node/serving.pem")};
+                                 .serving =
+                                     rescue_read_secret(call, fd, ROLE_NODE, "node/serving.pem")};
     struct credentials control = {.ca = read_file(a, fd, "keys/ca.crt"),
-                                  .ca_key = read_secret(call, fd, ROLE_KEYS, "keys/ca.key")};
-    control.ca_set = read_secret(call, fd, ROLE_KEYS, "keys/" CA_SET_FILE);
+                                  .ca_key = rescue_read_secret(call, fd, ROLE_KEYS, "keys/ca.key")};
+    control.ca_set = rescue_read_secret(call, fd, ROLE_KEYS, "keys/" CA_SET_FILE);
     control.rotated = read_file(a, fd, "keys/" CA_SET_FILE).n > 0;
     worker.pin = read_file(a, fd, "node/" JOIN_CA_PIN);
     if (!control.ca.n)
@@ -119,6 +121,12 @@ static int issue(struct operation_call *call, const struct pki_ca *ca,
         rc = pki_issue(ca, KEYS_KUBELET_SERVING, &subject, key, clock_realtime_ns() / 1000000000,
                        &pem, NULL, err);
     crypto_key_free(key);
+    struct json *addresses = json_array_at(call->arena, call->result, "addresses");
+    for (size_t i = 0; i < net->addr_count; i++) {
+        char text[NET_ADDR_TEXT];
+        net_addr_format(&net->addrs[i], false, text);
+        json_append(call->arena, addresses, json_new_cstr(call->arena, text));
+    }
     if (rc == 0)
         json_set_str(call->arena, call->result, "certificate", buf_str(&pem));
     return rc;
@@ -202,4 +210,39 @@ int operation_rescue_identity(struct operation_call *call, struct err *err)
     }
     json_set_str(call->arena, call->result, "ca", buf_str(&anchors));
     return anchors.failed ? err_set(err, E_NOMEM, "out of memory") : rc;
+}
+
+static int open_signer(const struct credentials *c, struct arena *a, struct pki_ca *ret_ca,
+                       struct err *err)
+{
+    CLEANUP_CA_SET struct ca_set set = {0};
+    if (!c->ca_key.n && !c->ca_set.n)
+        return err_set(err, E_CONFLICT,
+                       "this node cannot read the cluster's CA key: use a control plane node");
+    if (!c->rotated)
+        return pki_ca_parse(arena_join(a, (struct str[]){c->ca, c->ca_key}, 2), ret_ca, err);
+    const int rc = ca_set_parse(c->ca_set, &set, err);
+    return rc < 0 ? rc : ca_set_signer(&set, CA_CLUSTER, ca_set_file_keys(c->ca_set), ret_ca, err);
+}
+
+int operation_rescue_kubeconfig(struct operation_call *call, struct err *err)
+{
+    CLEANUP_SECRET_BUF struct buf text;
+    struct pki_ca ca;
+    bool has_passphrase = false;
+    buf_init(&text, (size_t)4 * PEM_MAX_BYTES);
+    int rc = rescue_check_passphrase(call, &has_passphrase, err);
+    if (rc == 0 && !has_passphrase)
+        return err_set(err, E_FORBIDDEN, "this node has no recovery passphrase");
+    if (rc < 0 || (rc = rescue_select_key(call, err)) < 0)
+        return rc;
+    const struct credentials c = find_credentials(call);
+    setup_forget_key(call->key_fd);
+    if ((rc = logs_drop_rights(err)) < 0 || (rc = open_signer(&c, call->arena, &ca, err)) < 0)
+        return rc;
+    rc = pki_admin_kubeconfig(&ca, "keelson", json_path_cstr(call->arguments, "server"),
+                              clock_realtime_ns() / 1000000000, &text, err);
+    pki_ca_done(&ca);
+    json_set_str(call->arena, call->result, "kubeconfig", buf_str(&text));
+    return rc;
 }

@@ -3,6 +3,7 @@
 #include "drivers/boot/boot_disk.h"
 #include "drivers/boot/disk_layout.h"
 #include "drivers/boot/efi_boot.h"
+#include "drivers/boot/ext4_tools.h"
 #include "drivers/boot/state_fs.h"
 #include "drivers/boot/system_image.h"
 #include "init/operations/boot_slots.h"
@@ -35,10 +36,20 @@ int setup_state(struct setup *s, struct err *err)
 
 int setup_check(struct setup *s, struct err *err)
 {
-    bool repaired;
-    int rc = state_fs_check(&repaired, err);
+    struct boot_result r = {0};
+    const bool refuses_writes = ext4_tools_refuses_writes(DEVICE_STATE);
+    int rc = refuses_writes ? 0 : state_fs_check(&r.repaired, err);
+    if (refuses_writes) {
+        r.problem = STR("the disk refuses writes");
+        if ((rc = ext4_tools_mount_read_only(DEVICE_STATE, s->in.directory, err)) < 0)
+            err_wrap(err, rc, "the disk refuses writes");
+    } else if (rc == -E_CORRUPT &&
+               ext4_tools_mount_read_only(DEVICE_STATE, s->in.directory, NULL) == 0) {
+        r.problem = STR("e2fsck cannot repair the state partition"); /* more runs add damage */
+        rc = 0;
+    }
     if (rc == 0)
-        step_result_put(s->result, &(struct boot_result){.repaired = repaired});
+        step_result_put(s->result, &r);
     return rc;
 }
 

@@ -125,6 +125,7 @@ static void set_path(struct step *s, struct volume *v, const struct json *volume
         .pod_uid = v->pod->uid, .name = v->name, .kind = RUNTIME_VOLUME_PATH, .shown_as = volume_shown_as(s->a, volume),
         .fs_group = v->read_only || v->recalled ? -1 : json_path_i64(security, "fsGroup", -1),
         .size_limit_bytes = ours ? storage_volume_size(volume) : 0, .path = v->path, .make = ours && !storage_annotation(volume, STORAGE_LOCAL_MADE).n,
+        .claim = arena_printf(s->a, "%s/%s", v->pod->namespace, json_path_cstr(volume, "spec.claimRef.name")),
         .group_once = str_is(json_path_str(security, "fsGroupChangePolicy"), "OnRootMismatch")};
     v->unmarked = path.make;
     volume_begin(v);

@@ -105,6 +105,19 @@ def bad_requests_change_nothing(c: Cluster) -> None:
     assert Path(c.host(WORKER).config).read_text() == before
 
 
+def volumes_and_backups_are_copied(c: Cluster) -> None:
+    volume = Path(c.host("node1").data, "volumes/v")
+    volume.mkdir()
+    (volume / "photo").write_text("sunset")
+    c.connect("node1")
+    assert '"name":"photo"' in c.shell.run(PAGE, "Copy volumes and backups")
+    assert c.sh("tar -xOf volume.tar ./photo") == "sunset"
+    assert re.search(r'has no backup \\"../keys\\".*422$', c.curl("node1", "/backups/content?from=../keys"), re.S)
+    assert re.search(r"never run a control plane.*422$", c.curl(WORKER, "/backups"), re.S)
+    assert re.search(r"only for the rescue page.*403$", c.curl("node1", "/kubeconfig", "-X", "POST"), re.S)
+    assert re.search(r"other sites.*403$", c.curl("node1", "/volumes", "-H", "Sec-Fetch-Site: cross-site"), re.S)
+
+
 def discards(c: Cluster, request: Callable[[], str]) -> None:
     c.api().create({
         "apiVersion": "machine.keelson.dev/v1alpha1", "kind": "NodeConfiguration", "metadata": {"name": "few"},
@@ -142,7 +155,7 @@ def a_node_with_nothing_to_trust_refuses_and_says_so(c: Cluster) -> None:
     c.restart_blank_worker(f"token: {WRONG_TOKEN}", "does not know the token")
     response = c.curl(WORKER, "/logs/")
     assert re.search(r"knows no cluster CA.*401$", response, re.S), response
-    until(lambda: c.log(WORKER), lambda log: "rescue port: refusing all clients" in log)
+    until(lambda: c.log(WORKER), lambda log: "rescue port: refusing all certificates" in log)
 
 
 def a_node_trusts_the_ca_that_its_token_signs(c: Cluster) -> None:
@@ -189,6 +202,7 @@ if __name__ == "__main__":
     sys.exit(hosts.run(Cluster(3, control=2, options=["--rescue-listen", "0.0.0.0:10270"]), [
         (step.__name__.replace("_", " "), step) for step in (
             a_healthy_node_runs_no_rescue_process_until_a_client_connects, only_administrators_are_admitted,
-            bad_requests_change_nothing, a_configuration_from_the_api_is_discarded, the_command_discards_it_too_but_only_when_confirmed,
+            bad_requests_change_nothing, volumes_and_backups_are_copied,
+            a_configuration_from_the_api_is_discarded, the_command_discards_it_too_but_only_when_confirmed,
             a_node_with_nothing_to_trust_refuses_and_says_so, a_node_trusts_the_ca_that_its_token_signs,
             a_node_with_a_wrong_token_is_corrected_and_joins, a_node_without_quorum_serves_its_log_and_takes_a_configuration)]))

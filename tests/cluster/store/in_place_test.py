@@ -328,6 +328,27 @@ def a_corrupt_store_is_restored(h: Site) -> None:
     h.shell.check_all_run("tests/cluster/store/in_place_test.py")
 
 
+def the_node_restores_its_own_backup(h: Site) -> None:
+    store, rescue = Path(h.host("node1").data, "store"), f"--rescue {h.host('node1').address}"
+    set_mark(h, "own")
+    h.api().apply(thing("Backup", "own", MACHINE, spec={}))
+    until(lambda: h.api().get("backups.machine.keelson.dev", "own").get("status", {}).get("phase") == "Ready")
+    set_mark(h, "lost")
+    h.kill("node1")
+    damage_snapshots(store)
+    file = next(store.glob("backups/own-*"))
+    (store / "backups/own-20990101T000000Z.backup").write_bytes(file.read_bytes()[:-50])
+    with incidents.allowed("control ended with status 1: .*snap-"):
+        h.start("node1", wait=False)
+        until(lambda: "control ended with status 1" in h.log("node1", 10))
+        has(h.restore(f"--from nothing {rescue}", 1), "has no backup")
+        has(h.keelson(f"restore --in-place --yes --from own {rescue} </dev/null", 1), "give --config or --passphrase-file")
+        has(h.restore(f"--from own {rescue}", 1), "own-20990101T000000Z.backup")
+        (store / "backups/own-20990101T000000Z.backup").unlink()
+        has(h.restore(f"--from {file.name} {rescue}"), "Restored.")
+    same(mark(h), "own")
+
+
 def a_corrupt_store_of_one_of_several_members_is_refused(h: Site) -> None:
     h.kill("node1")
     store, rescue = Path(h.host("node3").data, "store"), f"cluster.backup --rescue {h.host('node3').address}"
@@ -347,7 +368,7 @@ STEPS = (a_cluster_is_backed_up_and_changed, a_bad_backup_changes_nothing, it_ne
          staged_values_are_invisible_and_a_second_restore_ends_the_first, the_rescue_port_refuses_one_of_several_members,
          the_cluster_goes_back_while_a_member_is_off, machines_and_credentials_stay, the_member_that_was_off_follows,
          no_volume_is_deleted, it_is_undone_by_a_user_who_loses_access, the_only_member_is_restored_through_its_rescue_port,
-         a_corrupt_store_is_restored, a_corrupt_store_of_one_of_several_members_is_refused)
+         a_corrupt_store_is_restored, the_node_restores_its_own_backup, a_corrupt_store_of_one_of_several_members_is_refused)
 
 if __name__ == "__main__":
     hosts.enter_namespace()

@@ -212,6 +212,22 @@ static void a_damaged_partition_is_checked_once_a_minute(void **state)
     assert_int_equal(m.runs[STEP_READ_CONFIG], 1);
 }
 
+static void a_read_only_disk_gets_only_drivers_and_the_rescue_port(void **state)
+{
+    (void)state;
+    m.results[STEP_MOUNT_STATE] = (struct boot_result){-E_CORRUPT, .message = "bad"};
+    m.results[STEP_CHECK_STATE].problem = STR("the disk refuses writes");
+    SEND(BOOT_EVENT_START);
+    wait_ms(600000);
+    expect_notice("refuses writes, so it is mounted read-only");
+    assert_int_equal(m.runs[STEP_CHECK_STATE], 1);
+    assert_int_equal(m.runs[STEP_MODULES], 1);
+    assert_int_equal(needs() & ~NEED_CALM, NEED_CONFIG);
+    assert_int_equal(m.runs[STEP_DIRECTORIES] + m.runs[STEP_LOAD_STATE] + m.runs[STEP_SEED] +
+                         m.runs[STEP_TRIM] + m.runs[STEP_BOOT_PARTITION] + m.runs[STEP_HOST],
+                     0);
+}
+
 static void nothing_uses_the_disk_before_a_reset_is_complete(void **state)
 {
     (void)state;
@@ -496,6 +512,7 @@ int main(void)
         BOOT_TEST(a_slow_disk_does_not_use_up_the_wait_for_dhcp),
         BOOT_TEST(drivers_wait_for_kernel_settings_but_not_forever),
         BOOT_TEST(a_damaged_partition_is_checked_once_a_minute),
+        BOOT_TEST(a_read_only_disk_gets_only_drivers_and_the_rescue_port),
         BOOT_TEST(nothing_uses_the_disk_before_a_reset_is_complete),
         BOOT_TEST(lost_state_starts_no_cluster),
         BOOT_TEST(only_a_complete_restore_starts_the_cluster),

@@ -1,0 +1,117 @@
+/* Lists the local volumes from their directories, since there may be no API. See rescue.h. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <sys/statvfs.h>
+
+#include "base/str_buffer.h"
+#include "config/config.h"
+#include "drivers/boot/sysfs.h"
+#include "drivers/repair/output.h"
+#include "drivers/volume/data_disk_dir.h"
+#include "drivers/volume/local.h"
+#include "init/operations/data_disks_int.h"
+#include "init/operations/repair.h"
+#include "init/operations/rescue.h"
+#include "kernel-glue/abi/path.h"
+#include "port/file.h"
+
+enum { ROW_ARENA_BYTES = 64 * 1024 };
+
+/* A directory that holds volumes. */
+struct parent {
+    const char *path;
+    const char *disk; /* NULL: the data directory */
+    int out_fd;
+};
+
+static int put_error(const struct parent *p, const char *message, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, ROW_ARENA_BYTES);
+    struct json *row = json_new(&a, JSON_OBJECT);
+    json_set_cstr(&a, row, "path", p->path);
+    json_set_cstr(&a, row, "error", message);
+    return output_row(p->out_fd, &a, row, err);
+}
+
+static int put_volume(const struct parent *p, int parent_fd, const char *name, struct err *err)
+{
+    CLEANUP_ARENA struct arena a;
+    CLEANUP_FD int fd = -1;
+    char claim[LOCAL_VOLUME_CLAIM_BYTES];
+    struct statvfs fs;
+    arena_init(&a, ROW_ARENA_BYTES);
+    const bool opened = path_open_plain(parent_fd, name, O_RDONLY | O_DIRECTORY, true, &fd) == 0;
+    if (!opened && (errno == ENOTDIR || errno == ENOENT))
+        return 0;
+    const char *error = opened ? NULL : strerror(errno);
+    struct json *row = json_new(&a, JSON_OBJECT);
+    json_set_cstr(&a, row, "name", name);
+    json_set_cstr(&a, row, "path", arena_printf(&a, "%s/%s", p->path, name));
+    if (p->disk)
+        json_set_cstr(&a, row, "disk", p->disk);
+    if (error)
+        json_set_cstr(&a, row, "error", error);
+    else if (local_volume_claim(fd, claim))
+        json_set_cstr(&a, row, "claim", claim);
+    json_set_bool(&a, row, "readOnly", fstatvfs(parent_fd, &fs) == 0 && (fs.f_flag & ST_RDONLY));
+    return output_row(p->out_fd, &a, row, err);
+}
+
+static int list_parent(const struct parent *p, struct err *err)
+{
+    CLEANUP_FD int fd = -1;
+    struct err why = {0};
+    int rc = p->path ? file_open_dir(FILE_HERE, p->path, &fd, &why) : 0;
+    if (fd < 0)
+        return rc == 0 || rc == -E_NOT_FOUND ? 0 : put_error(p, why.text, err);
+    DIR *dir = path_open_dir(fd, ".");
+    for (const char *name; dir && rc == 0 && (name = path_next_name(dir));)
+        if (name[0] != '.')
+            rc = put_volume(p, fd, name, err);
+    if (rc == 0 && (!dir || errno))
+        rc = put_error(p, strerror(errno), err);
+    if (dir)
+        closedir(dir);
+    return rc;
+}
+
+static int list_data_disk(struct operation_call *call, const char *name, const char *mount_point,
+                          struct err *err)
+{
+    struct parent p = {.path = mount_point, .disk = name, .out_fd = call->input_fd};
+    char id[DATA_DISK_ID_BYTES];
+    struct err why = {0};
+    if (!data_disk_is_mounted(mount_point))
+        return put_error(&p, "this data disk is not mounted", err);
+    const int rc = data_disk_dir_find(mount_point, id, &why);
+    if (rc < 0)
+        return rc == -E_NOT_FOUND ? 0 : put_error(&p, why.text, err);
+    p.path = arena_printf(call->arena, "%s/" DATA_DISK_DIRECTORY_PREFIX "%s", mount_point, id);
+    return list_parent(&p, err);
+}
+
+int operation_list_volumes(struct operation_call *call, struct err *err)
+{
+    struct arena *a = call->arena;
+    const struct json *settings;
+    const char *mount_points = arena_printf(a, "%s/" DATA_DISKS_DIR "/*/", call->data_dir);
+    const struct parent own = {.path = arena_printf(a, "%s/volumes", call->data_dir),
+                               .out_fd = call->input_fd};
+    int rc = a->failed ? err_set(err, E_NOMEM, "out of memory") : repair_begin(call, err);
+    if (rc < 0 || (rc = list_parent(&own, err)) < 0)
+        return rc;
+    if (call->appliance) {
+        for (const char *const *dir = sysfs_list(a, mount_points); rc == 0 && *dir; dir++)
+            rc = list_data_disk(call, sysfs_name(*dir), *dir, err);
+        return rc;
+    }
+    if ((rc = config_settings(a, call->settings, &settings, err)) < 0)
+        return rc;
+    const struct json *disk = json_first(json_path(settings, "storage.data_disks"));
+    for (; rc == 0 && disk; disk = disk->next)
+        if (json_path_str(disk, "mount_point").n)
+            rc = list_data_disk(call, disk->key.p, json_path_cstr(disk, "mount_point"), err);
+    return rc;
+}

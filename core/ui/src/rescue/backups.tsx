@@ -1,0 +1,91 @@
+// The backups on the node's own disk.
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { useLoad } from "../api/hooks";
+import { Notice, Section, Warnings } from "../components/basics";
+import { Action, Confirm } from "../components/dialog";
+import { Table } from "../components/table";
+import { formatBytes, formatTime } from "../model/format";
+import { Field } from "../setup/fields";
+import { type Backup, list, restore, type Status } from "./client";
+import { DownloadButton } from "./files";
+
+function Restore({ backup }: { backup: Backup }): VNode {
+  const [passphrase, setPassphrase] = useState("");
+  const [onlyMember, setOnlyMember] = useState(false);
+  const [done, setDone] = useState(false);
+  const run = () => restore(backup.file, passphrase, onlyMember).then(() => setDone(true));
+  return (
+    <Confirm verb="Restore this backup" destructive staysOpen disabled={!onlyMember} run={run}>
+      <p>
+        The cluster's objects go back to {formatTime(backup.time)}. Volumes stay as they are. This replaces
+        only a corrupt store, and cannot be undone.
+      </p>
+      {backup.hasPassphrase && (
+        <Field label="Backup passphrase" type="password" required value={passphrase} onText={setPassphrase} />
+      )}
+      <label>
+        <input
+          type="checkbox"
+          checked={onlyMember}
+          onChange={(e) => setOnlyMember(e.currentTarget.checked)}
+        />{" "}
+        This is the cluster's only control plane node
+      </label>
+      {done && (
+        <Notice severity="ok">
+          Restored. Credentials that you revoked after this backup work again, so repeat those revocations.
+        </Notice>
+      )}
+    </Confirm>
+  );
+}
+
+export function Backups({ status }: { status: Status }): VNode {
+  const source = useLoad("backups", () => list<Backup>("/backups"));
+  const hasFailed = status.processes.some(({ name, lastError }) => name === "control" && lastError);
+  const canRestore = hasFailed && !status.readOnly && !status.locked;
+  return (
+    <Section title="Backups">
+      <p class="muted">
+        They hold the cluster's objects, and not the volumes' files.{" "}
+        {canRestore
+          ? "If the store is corrupt, restore the newest."
+          : "They can be restored here if the store is corrupt."}
+      </p>
+      <Warnings texts={source.data?.problems} />
+      <Table<Backup>
+        noun="backups"
+        sources={[source]}
+        rows={(source.data?.rows ?? []).toSorted((a, b) => b.time.localeCompare(a.time))}
+        rowKey={(b) => b.file}
+        columns={[
+          { title: "Backup", style: "text", value: (b) => b.backup },
+          { title: "Time", value: (b) => b.time, render: (b) => formatTime(b.time) },
+          {
+            title: "Size",
+            style: "number",
+            value: (b) => b.sizeBytes,
+            render: (b) => formatBytes(b.sizeBytes),
+          },
+          {
+            title: "Use",
+            style: "number",
+            value: (b) => b.error,
+            render: (b) =>
+              b.error ?? (
+                <div class="controls end">
+                  {status.mayReadSecrets && <DownloadButton name={b.file} source={{ from: b.file }} />}
+                  {canRestore && (
+                    <Action label="Restore" title={`Restore ${b.file}`}>
+                      <Restore backup={b} />
+                    </Action>
+                  )}
+                </div>
+              ),
+          },
+        ]}
+      />
+    </Section>
+  );
+}

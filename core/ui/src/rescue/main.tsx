@@ -1,0 +1,92 @@
+// The page of the rescue port.
+import "../styles/base.css";
+import "../styles/layout.css";
+import "../styles/components.css";
+import "../styles/table.css";
+import "../setup/setup.css";
+import "./rescue.css";
+import { render, type VNode } from "preact";
+import { useState } from "preact/hooks";
+import { useLoad, useTask } from "../api/hooks";
+import { Failure, Notice, Page, Placeholder } from "../components/basics";
+import { Field } from "../setup/fields";
+import { useStore } from "../store";
+import { Backups } from "./backups";
+import { load, logIn, logOut, type Status, session, sessionMessage } from "./client";
+import { Downloads, Volumes } from "./files";
+import { Kubeconfig, Log, Problems, Processes } from "./node";
+
+function Login(): VNode {
+  const message = useStore(sessionMessage);
+  const [code, setCode] = useState("");
+  const [passphrase, setPassphrase] = useState("");
+  const task = useTask();
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    void task.run(() => logIn(code, passphrase));
+  };
+  return (
+    <form onSubmit={submit}>
+      <Page title="Rescue this node">
+        {message && <Notice severity="warning">{message}</Notice>}
+        <p>
+          The machine's screen now shows a code and a fingerprint; on a Linux host, Keelson's log does. Before
+          you enter anything, check that the fingerprint is the SHA-256 fingerprint of this page's
+          certificate, which the browser shows beside the address.
+        </p>
+        <Field label="Code" placeholder="xxxxx-xxxxx" required value={code} onText={setCode} />
+        <Field
+          label="Recovery passphrase"
+          type="password"
+          hint="From recovery-passphrase.txt. Leave it empty if this node has none."
+          value={passphrase}
+          onText={setPassphrase}
+        />
+        <Failure error={task.error} />
+        <div class="controls end">
+          <button type="submit" class="primary" aria-disabled={task.busy}>
+            Continue
+          </button>
+        </div>
+      </Page>
+    </form>
+  );
+}
+
+function Node(): VNode {
+  const source = useLoad("status", () => load<Status>("/status"), 3000);
+  const task = useTask();
+  const status = source.data;
+  if (!status) return <Placeholder source={source} />;
+  const leave = (
+    <button type="button" onClick={() => task.run(logOut)}>
+      Log out
+    </button>
+  );
+  return (
+    <Page title={`Rescue ${status.name}`} context={`Keelson ${status.version}`} actions={leave}>
+      <Failure error={source.error ?? task.error} />
+      <Problems status={status} />
+      <Downloads />
+      {status.mayReadData && <Volumes />}
+      {status.mayReadData && status.controlPlane && <Backups status={status} />}
+      {status.mayReadData && status.controlPlane && <Kubeconfig status={status} />}
+      <Processes status={status} />
+      <Log />
+    </Page>
+  );
+}
+
+function App(): VNode {
+  const current = useStore(session);
+  return (
+    <main class={current ? "setup wide" : "setup"}>
+      <span class="brand">
+        <img src="icon.svg" alt="" /> Keelson
+      </span>
+      {current ? <Node /> : <Login />}
+    </main>
+  );
+}
+
+render(<App />, document.getElementById("app") as HTMLElement);
