@@ -415,6 +415,17 @@ static void a_trial_ends_whichever_step_hangs_or_fails(void **state)
     }
 }
 
+static void a_trial_on_a_read_only_disk_is_rolled_back(void **state)
+{
+    (void)state;
+    m.results[STEP_MOUNT_STATE] = (struct boot_result){-E_CORRUPT, .message = "bad"};
+    m.results[STEP_CHECK_STATE].problem = STR("the disk refuses writes");
+    start_trial();
+    wait_ms(600000);
+    assert_int_equal(m.boot.states[REGION_DISK], BOOT_DISK_READ_ONLY);
+    assert_int_equal(m.count[BOOT_ACTION_STOP_PODS], 1);
+}
+
 static void a_rollback_records_why_and_gives_pods_their_time(void **state)
 {
     (void)state;
@@ -524,6 +535,7 @@ int main(void)
         BOOT_TEST(a_download_that_fits_stops_the_setup_page),
         BOOT_TEST(devices_that_appear_during_a_scan_cause_one_more),
         BOOT_TEST(a_trial_ends_whichever_step_hangs_or_fails),
+        BOOT_TEST(a_trial_on_a_read_only_disk_is_rolled_back),
         BOOT_TEST(a_rollback_records_why_and_gives_pods_their_time),
         BOOT_TEST(a_confirmed_trial_has_no_deadline),
         BOOT_TEST(only_an_absent_disk_is_awaited_without_limit),
