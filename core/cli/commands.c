@@ -242,11 +242,21 @@ const struct cli_command cli_commands[] = {
      "Saves a local volume as a tar archive. FILE - is standard output.\n"
      "  --namespace NAME          of the claim (default: the context's); also -n"},
     {"volume", "import", volume_import_main, "CLAIM FILE [FLAG...]",
-     "Replaces the files of a local volume that no pod uses with those of such an archive.\n"
+     "Replaces the files of a local volume that no pod uses with those of a tar archive.\n"
      "  --node NAME               where a claim without a volume gets one (default: the only node)\n"
      "  --size QUANTITY           create the claim with this size if it does not exist\n"
      "  --allow-incomplete        also if some files could not be read when it was exported\n"
      "  --storage-class NAME      of that claim (default: the cluster's default)\n"
+     "  --strip-components N      drop the first N directories of each path, not counting ./\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n\n"
+     "  --yes                     do not ask for confirmation; also -y"},
+    {"volume", "undelete", volume_undelete_main, "CLAIM [FLAG...]",
+     "Brings back a deleted local volume that its node still keeps, and creates its claim.\n"
+     "  --to NAME                 name of that claim (default: the old one's)\n"
+     "  --size QUANTITY           its size (default: the old one's)\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n"},
+    {"volume", "purge", volume_purge_main, "CLAIM [FLAG...]",
+     "Removes the data of a deleted local volume now.\n"
      "  --namespace NAME          of the claim (default: the context's); also -n\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"pcap", "", pcap_main, "NODE FILE [FLAG...]",

@@ -1,7 +1,11 @@
 /* `keelson disk usage`, and `keelson image list` and `remove`. */
 #include "cli/commands.h"
 #include "cli/repair.h"
+#include "codec/time.h"
+#include "port/deleted_volume.h"
 #include "port/repair.h"
+#include "schema/printers/printers.h"
+#include "storage/deleted_volumes.h"
 #include "storage/storage.h"
 
 enum { SHORT_ID_DIGITS = 12 };
@@ -43,6 +47,8 @@ static const char *names_of(struct arena *a, const struct json *image)
 
 struct owners { /* arrays of objects; NULL if the user may not list them */
     const struct json *volumes, *pods;
+    const struct json *deleted; /* storage/deleted_volumes.h */
+    int64_t now_ms;
 };
 
 static const char *claim_of(struct arena *a, const struct owners *o, struct str path)
@@ -56,6 +62,19 @@ static const char *claim_of(struct arena *a, const struct owners *o, struct str 
                                       json_path_cstr(v, "spec.claimRef.name"))
                        : "(no claim)";
     return o->volumes ? "(no PersistentVolume)" : "-";
+}
+
+static const char *former_claim_of(struct arena *a, const struct owners *o, struct str path)
+{
+    const size_t suffix = strlen(DELETED_VOLUME_SUFFIX);
+    const struct json *record =
+        json_get_str(o->deleted, str_make(path.p, path.n > suffix ? path.n - suffix : 0));
+    char age[16];
+    if (!json_get(record, "claim"))
+        return "-";
+    printers_age(age, o->now_ms - time_text_ms(json_path_str(record, "deleted"), o->now_ms));
+    return arena_printf(a, "%s/%s (%s ago)", json_path_cstr(record, "namespace"),
+                        json_path_cstr(record, "claim"), age);
 }
 
 /* The directories of a pod and of its logs end with its UID. */
@@ -88,10 +107,11 @@ static int print_usage(void *ctx, struct arena *a, const struct json *const *row
         else
             terminal_table_add(&users, kind, size_of(a, row, "usedBytes"),
                                count_of(a, row, "inodes"),
-                               image                     ? names_of(a, row)
-                               : pod                     ? pod_of(a, ctx, path)
-                               : cstr_eq(kind, "volume") ? claim_of(a, ctx, path)
-                                                         : "-",
+                               image                      ? names_of(a, row)
+                               : pod                      ? pod_of(a, ctx, path)
+                               : cstr_eq(kind, "volume")  ? claim_of(a, ctx, path)
+                               : cstr_eq(kind, "deleted") ? former_claim_of(a, ctx, path)
+                                                          : "-",
                                image ? short_id(a, row) : path.p, NULL);
     }
     const int rc = terminal_table_print(&disks, err);
@@ -119,7 +139,12 @@ int disk_usage_main(int argc, char **argv)
     int rc = session_open(&s, &err);
     if (rc < 0)
         return session_finish(&s, rc, &err);
-    struct owners o;
+    struct owners o = {0};
+    struct json *object;
+    if (session_get(&s, session_path(&s, "/api/v1/nodes/", node, ""), &object, &(struct err){0}) ==
+        0)
+        o.deleted = storage_deleted_volumes(s.arena, object);
+    o.now_ms = s.server_time_ms;
     o.volumes = list_if_allowed(
         &s, session_path(&s, "/api/v1/persistentvolumes?labelSelector=" STORAGE_LOCAL_NODE "%3D",
                          node, ""));

@@ -8,6 +8,7 @@
 #include "base/str_buffer.h"
 #include "codec/condition.h"
 #include "restore/volume.h"
+#include "storage/deleted_volumes.h"
 
 #define EMPTY_VOLUMES_HINT "--empty-volumes accepts the loss of its data"
 
@@ -229,6 +230,32 @@ static int reserve_volume(struct step *t, const struct restore_type *type, const
     return 0;
 }
 
+/* 1: the node has kept the data of this deleted volume. A released one would be deleted again. */
+static int find_kept_data(struct run *r, const struct json *stored, struct err *err)
+{
+    const char *name = storage_node_of_volume(stored);
+    struct json *node = NULL;
+    if (!name[0] || str_is(json_path_str(stored, "status.phase"), "Released"))
+        return 0;
+    const int rc =
+        send_request(r, "GET", session_path(r->s, "/api/v1/nodes/", name, ""), NULL, &node, err);
+    if (rc == -E_NOT_FOUND || (rc == -E_FORBIDDEN && !storage_keeps_deleted(stored)))
+        return 0;
+    return rc < 0 ? err_wrap(err, rc, "cannot tell whether node %s has kept its data", name)
+                  : storage_node_keeps(r->s->arena, node, stored);
+}
+
+static int check_volume_data(struct step *t, struct err *err)
+{
+    if (restore_volume_is_retained(t->stored))
+        return 0;
+    const int kept = find_kept_data(t->run, t->stored, err);
+    if (kept == 0)
+        return err_set(err, E_GONE, "its data is gone: its reclaim policy was not Retain");
+    t->remark = "its node has kept the data, which comes back";
+    return kept < 0 ? kept : 0;
+}
+
 static int recreate_volume(struct step *t, struct restore_entry *volume, struct err *err)
 {
     if (volume->state == RESTORE_PENDING)
@@ -249,8 +276,13 @@ static int recover_volume(struct step *t, const struct json *live_claim, struct 
     int rc = volume ? load(r, volume, &stored, err) : 0;
     if (rc < 0 || (rc = get(t, type, "v1", name, &live, err)) < 0)
         return err_wrap(err, rc, "its volume %s", name);
-    const enum restore_volume_state state =
+    enum restore_volume_state state =
         restore_volume_state(live_claim ? live_claim : t->wanted, stored, live);
+    if (state == RESTORE_VOLUME_GONE && storage_keeps_deleted(live))
+        return err_set(err, E_AGAIN, "its volume %s is still being deleted", name);
+    if (state == RESTORE_VOLUME_GONE && !live && (rc = find_kept_data(r, stored, err)) < 0)
+        return err_wrap(err, rc, "its volume %s", name);
+    state = rc > 0 ? RESTORE_VOLUME_MISSING : state;
     if (state == RESTORE_VOLUME_RELEASED)
         return reserve_volume(t, type, name, live, err);
     if (state == RESTORE_VOLUME_DELETING)
@@ -363,9 +395,9 @@ static int create(struct step *t, struct err *err)
     if (obstacle)
         return err_set(err, E_NOT_FOUND, "it needs %s/%s, which failed", obstacle->type->name,
                        obstacle->name);
-    if (t->entry->rule.rank == RESTORE_RANK_VOLUME && !restore_volume_is_retained(t->stored))
-        return err_set(err, E_GONE, "its data is gone: its reclaim policy was not Retain");
-    const int rc = is_bound_claim(t) ? recover_volume(t, NULL, err) : 0;
+    const int rc = t->entry->rule.rank == RESTORE_RANK_VOLUME ? check_volume_data(t, err)
+                   : is_bound_claim(t)                        ? recover_volume(t, NULL, err)
+                                                              : 0;
     return rc < 0 ? rc : write_object(t, CREATED, err);
 }
 

@@ -171,6 +171,7 @@ static const char *describe(struct str outcome)
     static const char *const texts[][2] = {
         {"Unknown", "not in the backup; kept, with the policy Retain"},
         {"Deleted", "deleted since the backup; its data may be gone"},
+        {"Recovered", "deleted since the backup; its node has kept the data, which comes back"},
         {"Undeleted", "was about to be deleted; kept, with the policy Retain"},
         {"Claimed", "bound since the backup; kept for that claim, with the policy Retain"},
         {"Rebound", "bound to this claim again, and may hold another's data; set to Retain"},

@@ -6,7 +6,7 @@
 #include "cli/repair.h"
 #include "codec/archive/decompress.h"
 #include "codec/quantity.h"
-#include "port/volume_archive.h"
+#include "port/volume_import.h"
 #include "storage/storage.h"
 
 enum { READ_BYTES = 64 * 1024, BIND_TIMEOUT_MS = 2 * 60 * 1000 };
@@ -74,7 +74,7 @@ int volume_export_main(int argc, char **argv)
 
 struct import {
     const char *words[2]; /* the claim and the file */
-    const char *ns, *node, *size, *class_name;
+    const char *ns, *node, *size, *class_name, *strip;
     bool yes, allow_incomplete;
     struct session_upload archive;
     const char *claim_path;
@@ -82,24 +82,42 @@ struct import {
 
 static int check_plain(void *ctx, struct str bytes, struct err *err)
 {
-    return volume_archive_check_feed(ctx, bytes, err);
+    return volume_import_feed(ctx, bytes, err);
+}
+
+static int skip_entry(void *ctx, const struct tar_entry *e, struct err *err)
+{
+    (void)ctx, (void)e, (void)err;
+    return 0;
+}
+
+static int skip_data(void *ctx, uint64_t offset, struct str bytes, struct err *err)
+{
+    (void)ctx, (void)offset, (void)bytes, (void)err;
+    return 0;
+}
+
+static int skip_end(void *ctx, struct err *err)
+{
+    (void)ctx, (void)err;
+    return 0;
 }
 
 /* The node checks it too, but only after a new claim has been bound. A pipe cannot be read twice.
  */
 static int check_file(const struct import *i, struct err *err)
 {
-    struct volume_archive_check check;
-    struct volume_archive_notes notes;
-    struct decompress *d;
+    static const struct tar_sink skip = {skip_entry, skip_data, skip_end};
+    struct volume_import check;
+    struct decompress *d = NULL;
+    struct tar *tar = NULL;
     char bytes[READ_BYTES];
     if (i->archive.size_bytes < 0)
         return 0;
-    volume_archive_check_init(&check);
-    check.allow_incomplete = i->allow_incomplete;
-    int rc = decompress_new(UINT64_MAX, check_plain, &check, &d);
-    if (rc < 0)
-        return err_set(err, E_NOMEM, "out of memory");
+    int rc = 0;
+    if (tar_new(&skip, NULL, &tar) < 0 || decompress_new(UINT64_MAX, check_plain, &check, &d) < 0)
+        rc = err_set(err, E_NOMEM, "out of memory");
+    volume_import_init(&check, tar, i->allow_incomplete);
     off_t at = lseek(i->archive.fd, 0, SEEK_CUR);
     for (ssize_t n = 1; rc == 0 && n > 0; at += n) {
         n = pread(i->archive.fd, bytes, sizeof bytes, at);
@@ -109,7 +127,8 @@ static int check_file(const struct import *i, struct err *err)
     }
     decompress_free(d);
     if (rc == 0)
-        rc = volume_archive_check_finish(&check, &notes, err);
+        rc = volume_import_finish(&check, err);
+    tar_free(tar);
     return rc < 0 ? err_wrap(err, rc, "%s", i->words[1]) : 0;
 }
 
@@ -206,8 +225,13 @@ static int import_archive(struct session *s, struct import *i, struct err *err)
         (rc = terminal_confirm(i->yes, NULL, err, "This replaces all files of %s on node %s.",
                                i->words[0], volume.node)) < 0)
         return rc;
-    const char *const parameters[] = {"volume", volume.name, "allowIncomplete",
-                                      i->allow_incomplete ? "true" : NULL, NULL};
+    const char *const parameters[] = {"volume",
+                                      volume.name,
+                                      "allowIncomplete",
+                                      i->allow_incomplete ? "true" : NULL,
+                                      "stripComponents",
+                                      i->strip,
+                                      NULL};
     const struct session_request r = {.path =
                                           repair_path(s, volume.node, "importvolume", parameters),
                                       .upload = &i->archive,
@@ -225,6 +249,7 @@ int volume_import_main(int argc, char **argv)
                                           {"--node", &i.node},
                                           {"--size", &i.size},
                                           {"--storage-class", &i.class_name},
+                                          {"--strip-components", &i.strip},
                                           {0}};
     const struct args_switch switches[] = {
         {"--yes", &i.yes}, {"-y", &i.yes}, {"--allow-incomplete", &i.allow_incomplete}, {0}};
@@ -236,6 +261,8 @@ int volume_import_main(int argc, char **argv)
         return 2;
     if (!i.words[1])
         return args_error("volume import requires a CLAIM and a FILE");
+    if (i.strip && volume_import_parse_strip(str_of(i.strip), &(unsigned){0}, &err) < 0)
+        return args_error("%s", err.text);
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = input_open(i.words[1], &i.archive.fd, &i.archive.size_bytes, &err)) == 0) {
         rc = import_archive(&s, &i, &err);

@@ -503,6 +503,17 @@ static void op_volume_remove(void *self, const char *name, runtime_done_fn *done
     call_id(self, RUNTIME_VOLUME_REMOVE, RT_NAME, name, done, ctx);
 }
 
+static void op_deleted_volume(void *self, enum deleted_volume_action action, const char *path, struct str record,
+                              runtime_streams_fn *done, void *ctx)
+{
+    struct runtime_link *l = self;
+    struct call *c = begin(l, CALL_STREAMS, ctx);
+    field_put_u64(&l->body, RT_KIND, action);
+    runtime_put_cstr(&l->body, RT_ID, path);
+    runtime_put(&l->body, RT_CONTENT, record);
+    call_streams(l, c, RUNTIME_DELETED_VOLUME, done, ctx);
+}
+
 static void op_host_path(void *self, const char *path, const char *type, runtime_done_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
@@ -650,7 +661,7 @@ static const struct runtime_ops ops = {
     .container_update = op_container_update, .exec = op_exec, .attach = op_attach, .resize = op_resize,
     .session_close = op_session_close, .dial = op_dial, .log_open = op_log_open, .log_rotate = op_log_rotate,
     .termination_open = op_termination_open, .volume_set = op_volume_set, .volume_room = op_volume_room,
-    .volume_remove = op_volume_remove, .volume_open = op_volume_open,
+    .volume_remove = op_volume_remove, .volume_open = op_volume_open, .deleted_volume = op_deleted_volume,
     .host_path = op_host_path, .volume_dir = op_volume_dir, .disk_space = op_disk_space,
     .image_pull = op_image_pull, .image_get = op_image_get, .image_list = op_image_list,
     .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage, .counters = op_counters,

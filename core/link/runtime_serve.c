@@ -297,6 +297,15 @@ static int simple_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_VOLUME_OPEN: o->volume_open(self, text, streams_done, c); break;
     case RUNTIME_VOLUME_ROOM: o->volume_room(self, text, room_done, c); break;
     case RUNTIME_VOLUME_REMOVE: o->volume_remove(self, text, done, c); break;
+    case RUNTIME_DELETED_VOLUME: {
+        const uint64_t action = runtime_get_u64(m, RT_KIND, DELETED_VOLUME_ACTIONS);
+        struct str record = STR("");
+        imsg_get(m, RT_CONTENT, &record);
+        if (action >= DELETED_VOLUME_ACTIONS || !o->deleted_volume)
+            return -E_UNSUPPORTED;
+        o->deleted_volume(self, (enum deleted_volume_action)action, text, record, streams_done, c);
+        break;
+    }
     case RUNTIME_IMAGE_REMOVE: o->image_remove(self, text, done, c); break;
     case RUNTIME_COUNTERS: o->counters(self, cstr_eq(text, "disks"), streams_done, c); break;
     case RUNTIME_USAGE: o->usage(self, text, usage_done, c); break;

@@ -27,6 +27,7 @@ struct node {
     struct actions *actions;
     struct cloud *cloud; /* NULL: there is no external cloud provider */
     struct cri *cri;     /* NULL until its socket is open */
+    struct deleted_volumes *deleted_volumes;
     struct disks *disks;
     struct events *events;
     struct eviction *eviction;

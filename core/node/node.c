@@ -39,6 +39,7 @@
 #include "node/status/cloud.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
+#include "node/volumes/deleted.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volume_space.h"
@@ -267,6 +268,7 @@ static void look_at_machine(void *ctx)
     int rc = machine_measure(n, &reading);
     loop_timer_set(n->loop, &node_private(n)->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.monitoring_period_seconds", TICK_MS / 1000));
     n->pids = reading.usage.pids;
+    deleted_volumes_sync(n->deleted_volumes);
     if (rc == 0)
         volume_space_sync(n->volume_space, &reading.usage);
     if (rc == 0)
@@ -352,6 +354,8 @@ static int start_parts(struct node *n)
         rc = sources_new(n, &n->sources);
     if (rc == 0)
         rc = disks_new(n, &n->disks);
+    if (rc == 0)
+        rc = deleted_volumes_new(n, disks_volumes(n->disks), &n->deleted_volumes);
     if (rc == 0)
         rc = actions_new(n, &n->actions);
     if (rc == 0)
@@ -484,6 +488,7 @@ void node_free(struct node *n)
     actions_free(n->actions);
     sources_free(n->sources);
     volume_space_free(n->volume_space);
+    deleted_volumes_free(n->deleted_volumes);
     disks_free(n->disks);
     events_free(n->events);
     op_metrics_free(n->op_metrics);

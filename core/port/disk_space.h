@@ -27,7 +27,9 @@ struct disk_space {
     int64_t volumes[DISK_UNITS]; /* all that they hold */
     int64_t host[DISK_UNITS];    /* likewise; -1: hostPaths have no quota here */
     int64_t host_room_bytes;     /* until the quota; an inode counts with its share of the disk */
-    int64_t slow;                /* 1: it took a process, and may have walked directories */
+    int64_t deleted_count;       /* of deleted_volume.h; nothing above includes them */
+    int64_t purging_count;
+    int64_t slow; /* 1: it took a process, and may have walked directories */
 };
 
 #endif

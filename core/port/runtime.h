@@ -13,6 +13,7 @@
 #include <stdbool.h>
 
 #include "base/str.h"
+#include "port/deleted_volume.h"
 #include "port/tunnel.h"
 
 enum runtime_container_state { RUNTIME_CREATED = 1, RUNTIME_RUNNING, RUNTIME_EXITED };
@@ -355,6 +356,9 @@ struct runtime_ops {
     void (*volume_dir)(void *self, const struct volume_dir_call *call, runtime_streams_fn *done, void *ctx);
     /* See port/disk_space.h. */
     void (*disk_space)(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx);
+    /* See port/deleted_volume.h. */
+    void (*deleted_volume)(void *self, enum deleted_volume_action action, const char *path, struct str record,
+                           runtime_streams_fn *done, void *ctx);
     /* See port/check_socket.h; both are NULL in a runtime without a network. Gives the check namespace these addresses
      * (IPv4, and IPv6 or family 0) and a new pod's MTU, which is the message of a success. Idempotent. */
     void (*check_attach)(void *self, const struct net_addr addrs[2], runtime_done_fn *done, void *ctx);

@@ -1,6 +1,7 @@
 /*
  * How a restored PersistentVolumeClaim gets its volume back. A backup has no volume data, so a
- * claim is restored only if its volume still exists or was to be retained.
+ * claim is restored only if its volume still exists, was to be retained, or is kept by its node
+ * (storage/deleted_volumes.h). The last is RESTORE_VOLUME_GONE here.
  */
 #ifndef RESTORE_VOLUME_H
 #define RESTORE_VOLUME_H

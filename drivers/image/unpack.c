@@ -13,12 +13,10 @@ enum { READ_BYTES = 256 * 1024 };
 static int plain(void *ctx, struct str bytes, struct err *err)
 {
     struct unpack *u = ctx;
-    int rc = 0;
     if (u->o->volume)
-        rc = volume_archive_check_feed(&u->check, bytes, err);
-    else
-        sha256_update(&u->hash, bytes.p, bytes.n);
-    return rc < 0 ? rc : tar_feed(u->tar, bytes, err);
+        return volume_import_feed(&u->import, bytes, err);
+    sha256_update(&u->hash, bytes.p, bytes.n);
+    return tar_feed(u->tar, bytes, err);
 }
 
 static int read_all(struct unpack *u, struct decompress *d, struct err *err)
@@ -63,10 +61,9 @@ int unpack_layer(const struct unpack_options *o, struct unpack_result *ret_resul
     u->max_bytes = max;
     u->file_fd = u->parent_fd = -1;
     sha256_init(&u->hash);
-    volume_archive_check_init(&u->check);
-    u->check.allow_incomplete = o->allow_incomplete;
     buf_init(&u->times, UNPACK_TIMES_BYTES);
     int rc = tar_new(&sink, u, &u->tar);
+    volume_import_init(&u->import, u->tar, o->allow_incomplete);
     if (rc == 0)
         rc = decompress_new(max, plain, u, &d);
     if (rc < 0)
@@ -75,10 +72,8 @@ int unpack_layer(const struct unpack_options *o, struct unpack_result *ret_resul
         decompress_skip_checksums(d);
     if (rc == 0)
         rc = read_all(u, d, err);
-    if (rc == 0 && o->volume)
-        rc = volume_archive_check_finish(&u->check, &(struct volume_archive_notes){0}, err);
     if (rc == 0)
-        rc = tar_finish(u->tar, err);
+        rc = o->volume ? volume_import_finish(&u->import, err) : tar_finish(u->tar, err);
     if (rc == 0)
         rc = check_digest(u, &result, err);
     if (rc == 0 && o->implied_fd)

@@ -24,10 +24,12 @@ struct unpack_options {
     int implied_fd;      /* gets the directories that the layer has without listing them: clean paths, each
                             with a NUL behind it; 0: not wanted */
     bool bare;           /* files, links and directories, owned by us: archives of images */
-    /* The archive of a volume (port/volume_archive.h): it has no whiteouts, lists every directory before its
-     * content, and leads through no link. An attribute that cannot be set is an error. */
+    /* The archive of a volume (port/volume_import.h): it has no whiteouts, and leads through no link. A
+     * directory that it does not list gets the owner of its first entry.
+     * An attribute that cannot be set is an error. */
     bool volume;
     bool allow_incomplete; /* with `volume` */
+    unsigned strip;        /* with `volume`: leading components to drop from each clean path */
     int disk_fd; /* with `volume`: a file outside of the root's quota, on the same file system */
 };
 

@@ -74,7 +74,7 @@ static int make_hardlink(struct unpack *u, int dir_fd, const char *name, const s
     char target[UNPACK_PATH_BYTES], above[UNPACK_PATH_BYTES];
     struct stat st;
     int fd;
-    int rc = unpack_clean(e->link, target, err);
+    int rc = unpack_locate(u, e->link, target, err);
     if (rc < 0)
         return err_wrap(err, rc, "hard link");
     if (!target[0])
@@ -109,11 +109,22 @@ static int make_device(struct unpack *u, int dir_fd, const char *name, const str
     return 0;
 }
 
+/* tar writes that for a file that it is given twice. */
+static bool links_to_itself(const struct unpack *u, int dir_fd, const char *name, const struct tar_entry *e)
+{
+    char target[UNPACK_PATH_BYTES];
+    struct stat st;
+    return u->o->volume && e->type == TAR_HARDLINK && unpack_locate(u, e->link, target, NULL) == 0 &&
+           cstr_eq(target, u->path) && fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
 static int make(struct unpack *u, int dir_fd, const char *name, const struct tar_entry *e, struct err *err)
 {
     bool opaque, kept;
     if (u->o->bare && (e->type == TAR_CHAR || e->type == TAR_BLOCK || e->type == TAR_FIFO))
         return err_set(err, E_SYNTAX, "only files, links and directories are expected");
+    if (links_to_itself(u, dir_fd, name, e))
+        return 0;
     int rc = clear_place(u, dir_fd, name, e, &opaque, &kept, err);
     if (rc < 0)
         return rc;
@@ -138,6 +149,7 @@ static int place(struct unpack *u, const struct tar_entry *e, struct err *err)
     if (!u->path[0]) {
         if (e->type != TAR_DIRECTORY)
             return 0; /* as containerd does */
+        unpack_forget_parent(u);
         rc = unpack_attributes(u, u->o->root_fd, e, err);
         return rc < 0 ? rc : unpack_keep_times(u, e, err);
     }
@@ -170,9 +182,13 @@ static int check_space(struct unpack *u, uint64_t bytes, struct err *err)
 int unpack_entry(void *ctx, const struct tar_entry *e, struct err *err)
 {
     struct unpack *u = ctx;
-    int rc = unpack_clean(e->path, u->path, err);
+    int rc = unpack_locate(u, e->path, u->path, err);
     if (rc < 0)
         return rc;
+    if (u->o->strip && !u->path[0] && e->type != TAR_DIRECTORY)
+        return err_set(err, E_INVALID, "\"%.200s\" would be lost: strip fewer components", e->path);
+    if (rc > 0) /* a directory above the volume's */
+        return 0;
     if (e->size_bytes > u->max_bytes - u->total_bytes)
         return err_set(err, E_TOO_LARGE, "\"%.200s\": the layer's files are larger than the %llu bytes allowed",
                        u->path, (unsigned long long)u->max_bytes);

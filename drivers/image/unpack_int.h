@@ -8,7 +8,7 @@
 #include "base/map.h"
 #include "codec/archive/tar.h"
 #include "drivers/image/unpack.h"
-#include "port/volume_archive.h"
+#include "port/volume_import.h"
 
 enum {
     UNPACK_PATH_BYTES = 4096,
@@ -31,7 +31,7 @@ struct unpack {
     int parent_fd;                       /* or -1 */
 
     /* Of a volume. A directory gets its time back after each change, so that no list of them is kept. */
-    struct volume_archive_check check;
+    struct volume_import import;
     struct timespec parent_time;
     bool has_default_acl;
 
@@ -47,6 +47,8 @@ struct unpack_times {
 /* ---- paths (unpack_path.c) ---- */
 /* "./a//b/../c" to "a/c"; -E_SYNTAX when it climbs out, -E_LIMIT when too long. */
 int unpack_clean(const char *path, char ret_clean[UNPACK_PATH_BYTES], struct err *err) MUST_CHECK;
+/* unpack_clean, and drops o->strip components. 1: the path has fewer, and the result is "". */
+int unpack_locate(const struct unpack *u, const char *path, char ret_clean[UNPACK_PATH_BYTES], struct err *err) MUST_CHECK;
 /* The directory in which the last part of a clean path lies, made when missing, and that last
  * part. The descriptor stays ours. */
 int unpack_parent(struct unpack *u, const char *clean, int *ret_fd, const char **ret_name, struct err *err) MUST_CHECK;

@@ -34,6 +34,21 @@ int unpack_clean(const char *path, char ret_clean[UNPACK_PATH_BYTES], struct err
     return 0;
 }
 
+int unpack_locate(const struct unpack *u, const char *path, char ret_clean[UNPACK_PATH_BYTES], struct err *err)
+{
+    const char *rest = ret_clean;
+    unsigned dropped = 0;
+    const int rc = unpack_clean(path, ret_clean, err);
+    if (rc < 0)
+        return rc;
+    for (; dropped < u->o->strip && rest[0]; dropped++) {
+        rest += strcspn(rest, "/");
+        rest += rest[0] == '/';
+    }
+    memmove(ret_clean, rest, strlen(rest) + 1);
+    return dropped < u->o->strip;
+}
+
 int unpack_open(struct unpack *u, const char *clean, int flags, int *ret_fd)
 {
     if (u->o->volume)
@@ -151,6 +166,32 @@ static int make_parents(struct unpack *u, const char *clean, struct err *err)
     }
 }
 
+/* The directory above keeps its time. */
+static int make_volume_part(const struct unpack *u, int dir_fd, const char *name)
+{
+    struct stat above;
+    if (fstat(dir_fd, &above) < 0 || mkdirat(dir_fd, name, 0755) < 0)
+        return errno == EEXIST ? 0 : -err_from_errno(errno);
+    if (fchownat(dir_fd, name, u->entry->uid, u->entry->gid, AT_SYMLINK_NOFOLLOW) < 0 || fchmodat(dir_fd, name, 0755, 0) < 0)
+        return -err_from_errno(errno);
+    futimens(dir_fd, (struct timespec[]){above.st_mtim, above.st_mtim});
+    return 0;
+}
+
+/* Opens parent_path as parent_fd, and creates what is missing. It follows no link. */
+static int make_volume_parents(struct unpack *u)
+{
+    int rc = unpack_open(u, "", O_RDONLY | O_DIRECTORY, &u->parent_fd);
+    for (struct str rest = str_of(u->parent_path), part; rc == 0 && str_split(&rest, '/', &part);) {
+        CLEANUP_FD const int dir_fd = u->parent_fd;
+        char name[256];
+        STR_MUST_COPY(name, sizeof name, part);
+        if ((rc = make_volume_part(u, dir_fd, name)) == 0)
+            rc = path_open_plain(dir_fd, name, O_RDONLY | O_DIRECTORY, true, &u->parent_fd);
+    }
+    return rc;
+}
+
 void unpack_forget_parent(struct unpack *u)
 {
     if (u->parent_fd >= 0 && u->o->volume)
@@ -173,6 +214,8 @@ int unpack_parent(struct unpack *u, const char *clean, int *ret_fd, const char *
     STR_MUST_COPY(u->parent_path, sizeof u->parent_path, str_make(clean, n));
     int rc = unpack_open(u, u->parent_path, O_RDONLY | O_DIRECTORY, &u->parent_fd);
     struct stat st;
+    if (rc == -E_NOT_FOUND && u->o->volume)
+        rc = make_volume_parents(u);
     if (rc == 0 && u->o->volume && fstat(u->parent_fd, &st) == 0)
         u->parent_time = st.st_mtim;
     if (rc < 0 && !u->o->volume) {

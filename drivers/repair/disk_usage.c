@@ -11,6 +11,7 @@
 #include "drivers/runtime/usage.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "kernel-glue/abi/path.h"
+#include "port/deleted_volume.h"
 #include "port/file.h"
 
 enum { ROW_ARENA_BYTES = 256 * 1024 };
@@ -58,7 +59,9 @@ static int put_row(const struct report *r, const char *kind, const char *path,
     const char *in_host = r->appliance ? path_below("host", path) : NULL;
     const char *shown = in_host ? arena_printf(&a, "/%s", in_host)
                                 : arena_printf(&a, "%s%s%s", r->top, path[0] ? "/" : "", path);
-    json_set_cstr(&a, row, "kind", kind);
+    const bool deleted =
+        cstr_eq(kind, "volume") && str_ends(str_of(path), STR(DELETED_VOLUME_SUFFIX));
+    json_set_cstr(&a, row, "kind", deleted ? "deleted" : kind);
     json_set_str(&a, row, "path", str_of(shown ? shown : ""));
     json_set_i64(&a, row, "usedBytes", usage[USAGE_DISK_BYTES]);
     json_set_i64(&a, row, "inodes", usage[USAGE_INODES]);
@@ -101,7 +104,7 @@ static int put_group(const struct report *r, int top_fd, const char *path, const
     closedir(dir);
     if (rc < 0 || !files[USAGE_DISK_BYTES])
         return rc;
-    return put_row(r, path[0] ? kind : "system", path, files, err);
+    return put_row(r, path[0] && !cstr_eq(kind, "volume") ? kind : "system", path, files, err);
 }
 
 static int put_file_system(const struct report *r, int fd, struct err *err)

@@ -2,7 +2,7 @@
  * What uses a node's disks, as lines of JSON. It reads no file's content, and blocks.
  *
  *   {kind: "filesystem", path, capacityBytes, availableBytes, usedBytes, inodes, inodesFree}
- *   {kind: "volume" | "hostPath" | "log" | "pod" | "system", path, usedBytes, inodes}
+ *   {kind: "volume" | "deleted" | "hostPath" | "log" | "pod" | "system", path, usedBytes, inodes}
  *
  * Images are left out: the image store knows their sizes. The row of a directory whose
  * subdirectories have rows of their own counts only its other files.

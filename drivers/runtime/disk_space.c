@@ -18,6 +18,7 @@
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/worker.h"
 #include "drivers/volume/data_disk_dir.h"
+#include "drivers/volume/deleted.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
 
@@ -82,7 +83,9 @@ static int count_directories(struct survey *s)
     DIR *dir = path_open_dir(s->volumes_fd, ".");
     int rc = dir ? 0 : -err_from_errno(errno);
     for (const char *name; rc == 0 && dir && (name = path_next_name(dir));)
-        rc = count_volume(s, name, -1);
+        if (!str_ends(str_of(name), STR(DELETED_VOLUME_SUFFIX)) &&
+            !str_ends(str_of(name), STR(DELETED_VOLUME_PURGING_SUFFIX)))
+            rc = count_volume(s, name, -1);
     if (dir)
         closedir(dir);
     return rc;
@@ -137,7 +140,7 @@ static int survey(struct survey *s, struct err *err)
     s->unfilled_inodes = 0;
     s->space = (struct disk_space){.host = {-1, -1}, .slow = s->worker != NULL};
     int rc = s->request->grants_unknown ? count_directories(s) : count_grants(s);
-    if (rc < 0)
+    if (rc < 0 || (rc = deleted_volumes_count(s->volumes_fd, &s->space)) < 0)
         return err_set(err, -rc, "%s: %s", directory, err_text(rc));
     const bool limited = s->host_fd >= 0 && quota_tree_read(s->host_fd, &used, &limit) == 0;
     if (fstatvfs(s->volumes_fd, &fs) < 0)

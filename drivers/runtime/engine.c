@@ -233,6 +233,7 @@ static const struct runtime_ops ops = {
     .volume_room = local_volumes_room,
     .disk_space = disk_space_measure,
     .volume_remove = local_volumes_remove,
+    .deleted_volume = deleted_volumes_call,
     .host_path = pod_volumes_host_path,
     .volume_dir = volume_dirs_call,
     .image_pull = image_pull,

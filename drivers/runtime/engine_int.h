@@ -244,6 +244,11 @@ void sessions_of_exited(struct engine *e, const char *container_id);
 void sessions_of_gone(struct engine *e, const char *container_id);
 void session_free(struct session *s);
 
+/* ---- deleted_volumes.c ---- */
+
+void deleted_volumes_call(void *self, enum deleted_volume_action action, const char *path, struct str record,
+                          runtime_streams_fn *done, void *ctx);
+
 /* ---- local_volumes.c ---- */
 /* Of RUNTIME_VOLUME_PATH. */
 void local_volumes_set(struct engine *e, const struct runtime_volume *v, runtime_done_fn *done, void *ctx);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "drivers/volume/data_disk_dir.h"
+#include "drivers/volume/deleted.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
 
@@ -104,11 +105,16 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
 {
     CLEANUP_FD int parent_fd = -1;
     const bool for_claim = is_for_claim(own, v->path);
+    struct err why = {0};
     int fd = -1, rc;
     if (v->path[0] != '/')
         return err_set(err, E_INVALID, "%s is not an absolute path", v->path);
     if ((for_claim || v->make) && (rc = local_volume_open_parent(own, v->path, &parent_fd, err)) < 0)
         return rc;
+    if (for_claim && str_ends(str_of(v->path), STR(DELETED_VOLUME_SUFFIX)))
+        return err_set(err, E_INVALID, "%s is going to be purged; use keelson volume undelete", v->path);
+    if (for_claim && (rc = deleted_volume_restore(parent_fd, name_of(v->path), &why)) < 0 && rc != -E_EXISTS)
+        return err_set(err, -rc, "%s", why.text);
     if (v->make && create(parent_fd, name_of(v->path)) < 0)
         return err_set_errno(err, "cannot create %s", v->path);
     if ((rc = open_directory(v->path, &fd, err)) < 0)

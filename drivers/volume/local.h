@@ -17,7 +17,8 @@ struct local_volumes { /* DATA/volumes */
 bool local_volume_is_own(const struct local_volumes *own, const char *path);
 
 /*
- * Opens the directory of a RUNTIME_VOLUME_PATH. v->make: it is created if it is missing, durably.
+ * Opens the directory of a RUNTIME_VOLUME_PATH. If it is missing, a deleted volume of that name is
+ * restored (deleted.h), or else with v->make it is created, durably.
  * One for a claim holds at most v->size_limit_bytes, if its file system has project quotas.
  * -E_NOT_FOUND; -E_INVALID: it is no directory; -E_UNAVAILABLE: its data disk is absent.
  */

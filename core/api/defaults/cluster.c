@@ -7,6 +7,7 @@
 #include "client/cluster_switch.h"
 #include "codec/time.h"
 #include "link/disable.h"
+#include "storage/deleted_volumes.h"
 #include "storage/storage.h"
 #include "store/format.h"
 
@@ -255,7 +256,8 @@ static void add_storage_class(struct defaults *d)
             "made once. It is not made again.'}},'data':{'storageclass':'local'}}");
     else
         add(d, class,
-            "{'metadata':{'annotations':{'storageclass.kubernetes.io/is-default-class':'%s'}},"
+            "{'metadata':{'annotations':{'storageclass.kubernetes.io/is-default-class':'%s',"
+            "'" STORAGE_KEEP_DELETED "':'true'}},"
             "'provisioner':'" STORAGE_LOCAL "','reclaimPolicy':'Delete',"
             "'allowVolumeExpansion':true,'volumeBindingMode':'WaitForFirstConsumer'}",
             defaults_any_stored(d, class.group, class.resource) ? "false" : "true");

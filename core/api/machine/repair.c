@@ -39,10 +39,11 @@ static void put_parameters(const struct url_query *query, struct buf *target)
 static int put_volume(struct api_request *r, struct buf *target)
 {
     const struct str name = url_param(&r->url, "volume");
-    if (!name.n ||
-        parameter_count(&r->url.query) != 1u + (url_param(&r->url, "allowIncomplete").p != NULL))
+    const struct str strip = url_param(&r->url, "stripComponents");
+    if (!name.n || parameter_count(&r->url.query) !=
+                       1u + (url_param(&r->url, "allowIncomplete").p != NULL) + (strip.p != NULL))
         return fail_bad_request(r, "expected the parameter volume, a PersistentVolume's name, and "
-                                   "at most allowIncomplete");
+                                   "at most allowIncomplete and stripComponents");
     const struct json *volume =
         object_load(r->api, &r->work, "", "persistentvolumes", STR(""), name, NULL);
     if (!volume)
@@ -61,6 +62,8 @@ static int put_volume(struct api_request *r, struct buf *target)
     url_query_append(target, "claim", json_path_str(volume, "spec.claimRef.name"));
     if (url_query_flag(&r->url.query, "allowIncomplete"))
         url_query_append(target, "allowIncomplete", STR("true"));
+    if (strip.n)
+        url_query_append(target, "stripComponents", strip);
     buf_printf(target, "&sizeBytes=%lld", (long long)storage_volume_size(volume));
     return 0;
 }

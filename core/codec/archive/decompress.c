@@ -154,6 +154,11 @@ static int zstd_feed(struct decompress *d, struct str in, struct err *err)
 {
     ZSTD_inBuffer input = {in.p, in.n, 0};
     for (;;) {
+        /* bsdtar pads what it writes to a pipe with zeros. */
+        while (d->complete && input.pos < input.size && !in.p[input.pos])
+            input.pos++;
+        if (d->complete && input.pos == input.size)
+            return 0;
         ZSTD_outBuffer output = {d->out, OUT_BYTES, 0};
         size_t z = ZSTD_decompressStream(d->zstd, &output, &input);
         if (ZSTD_getErrorCode(z) == ZSTD_error_frameParameter_windowTooLarge)

@@ -193,6 +193,7 @@ static int begin_data(struct tar *t, struct err *err)
     e->xattr_count = t->xattr_count;
     t->piece_done = 0;
     t->state = TAR_S_DATA;
+    t->has_entries = true;
     int rc = t->sink.entry(t->ctx, e, err);
     t->in_entry = rc == 0;
     return rc;
@@ -404,7 +405,11 @@ static int step(struct tar *t, struct str in, size_t *ret_used, struct err *err)
         *ret_used = in.n < t->pad ? in.n : t->pad;
         t->pad -= (unsigned)*ret_used;
         return 0;
-    case TAR_S_END: *ret_used = in.n; return 0;
+    case TAR_S_END:
+        for (size_t i = 0; i < in.n && !t->has_trailing_data; i++)
+            t->has_trailing_data = in.p[i];
+        *ret_used = in.n;
+        return 0;
     }
     return 0;
 }
@@ -431,6 +436,11 @@ int tar_feed(struct tar *t, struct str bytes, struct err *err)
         bytes = str_make(bytes.p + used, bytes.n - used);
     }
     return 0;
+}
+
+struct tar_progress tar_progress(const struct tar *t)
+{
+    return (struct tar_progress){t->has_entries, t->state == TAR_S_END, t->has_trailing_data};
 }
 
 int tar_finish(struct tar *t, struct err *err)

@@ -56,4 +56,11 @@ int tar_feed(struct tar *t, struct str bytes, struct err *err) MUST_CHECK;
  * end mark and the last padding may be missing. */
 int tar_finish(struct tar *t, struct err *err) MUST_CHECK;
 
+struct tar_progress {
+    bool has_entries;
+    bool ended;             /* the end mark has been read */
+    bool has_trailing_data; /* other than zeros, after it */
+};
+struct tar_progress tar_progress(const struct tar *t);
+
 #endif

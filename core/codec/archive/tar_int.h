@@ -26,6 +26,7 @@ struct tar {
     unsigned char block[TAR_BLOCK_BYTES];
     size_t filled;
     unsigned zero_blocks;
+    bool has_entries, has_trailing_data;
 
     struct buf extended; /* body of an x, L or K header */
     char extended_type;

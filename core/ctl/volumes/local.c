@@ -9,6 +9,7 @@
 #include "codec/quantity.h"
 #include "ctl/ctl_int.h"
 #include "storage/data_disks.h"
+#include "storage/deleted_volumes.h"
 #include "storage/storage.h"
 #include "storage/volume_capacity.h"
 
@@ -138,6 +139,16 @@ static struct json *reference(struct arena *a, const struct json *claim)
     return ref;
 }
 
+/* A generic ephemeral volume is scratch space. Its claim is named after the pod that controls it. */
+static bool is_kept_when_deleted(const struct json *claim, const struct json *class)
+{
+    for (const struct json *o = json_first(json_path(claim, "metadata.ownerReferences")); o; o = o->next)
+        if (json_path_bool(o, "controller", false) && str_is(json_path_str(o, "kind"), "Pod") &&
+            str_starts(json_path_str(claim, "metadata.name"), json_path_str(o, "name")))
+            return false;
+    return storage_keeps_deleted(class);
+}
+
 static struct json *new_volume(struct disk *d, const struct json *claim, const struct json *class, const char *name,
                                struct str below)
 {
@@ -152,6 +163,8 @@ static struct json *new_volume(struct disk *d, const struct json *claim, const s
     if (data_disk.n)
         json_set_str(a, json_get(meta, "labels"), STORAGE_DISK_LABEL, data_disk);
     json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_PROVISIONED_BY, STORAGE_LOCAL);
+    if (is_kept_when_deleted(claim, class))
+        json_set_cstr(a, json_get(meta, "annotations"), STORAGE_KEEP_DELETED, "true");
     json_append(a, json_array_at(a, meta, "finalizers"), json_new_cstr(a, STORAGE_LOCAL));
     json_set(a, json_object_at(a, spec, "capacity"), "storage",
              json_clone(a, json_path(claim, "spec.resources.requests.storage")));
@@ -257,6 +270,22 @@ static void let_go(struct disk *d, struct json *volume)
         }
 }
 
+/* True if the volume is changed. Without its class, it stays as it is. */
+static bool follow_class(struct disk *d, struct json *volume, const struct json *claim, const char *path)
+{
+    const struct json *class = object_json(cache_get(d->u->classes, "", json_path_cstr(volume, "spec.storageClassName")), d->a);
+    struct json *annotations = json_path(volume, "metadata.annotations");
+    const bool kept = is_kept_when_deleted(claim, class);
+    if (!class || !claim || kept == storage_keeps_deleted(volume))
+        return false;
+    if (kept)
+        json_set_cstr(d->a, annotations, STORAGE_KEEP_DELETED, "true");
+    else
+        json_remove(annotations, STORAGE_KEEP_DELETED);
+    plan_update(d->p, path, volume, d->u->volumes);
+    return true;
+}
+
 static bool look(void *ctx, struct object *o)
 {
     struct disk *d = ctx;
@@ -267,6 +296,8 @@ static bool look(void *ctx, struct object *o)
                                      json_path_cstr(volume, "spec.claimRef.name"));
     const char *phase = json_path_cstr(volume, "status.phase");
     char *path = ctl_object_path(d->a, NULL, "v1", "persistentvolumes", volume, NULL);
+    if (d->object && path && cstr_eq(phase, "Bound") && follow_class(d, volume, object_json(claim, d->a), path))
+        return true;
     if (o->deleting && !d->object)
         let_go(d, volume);
     else if (o->deleting && !cstr_eq(phase, "Bound") && !pool_of(d, storage_disk_id_of_volume(volume)) &&
@@ -363,6 +394,20 @@ static void claim_changed(void *unit, struct object *old, struct object *new)
         map_remove(&u->told, str_of(old->uid));
 }
 
+static bool enqueue_node(void *unit, struct object *node)
+{
+    enqueue(unit, node->name);
+    return true;
+}
+
+static void class_changed(void *unit, struct object *old, struct object *new)
+{
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, OBJECT_BYTES);
+    if (new && (!old || storage_keeps_deleted(object_json(old, &a)) != storage_keeps_deleted(object_json(new, &a))))
+        cache_each(((struct locals *)unit)->nodes, enqueue_node, unit);
+}
+
 static bool same_disks(struct arena *a, const struct object *old, const struct object *new)
 {
     const struct json *was = object_read(old, a), *is = object_read(new, a);
@@ -392,7 +437,7 @@ int local_volumes_start(struct ctl *c)
         return rc;
     struct locals *u = (struct locals *)unit;
     unit->done = done;
-    rc = ctl_unit_cache(unit, "/apis/storage.k8s.io/v1/storageclasses", &u->classes);
+    rc = ctl_unit_listen(unit, "/apis/storage.k8s.io/v1/storageclasses", class_changed, &u->classes);
     if (rc == 0)
         rc = ctl_unit_listen(unit, "/api/v1/persistentvolumes", volume_changed, &u->volumes);
     if (rc == 0)

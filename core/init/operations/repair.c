@@ -16,6 +16,7 @@
 #include "port/file.h"
 #include "port/image_confine.h"
 #include "port/repair.h"
+#include "port/volume_import.h"
 
 #define CLEANUP_LOCATION __attribute__((cleanup(location_close)))
 
@@ -139,6 +140,10 @@ int operation_unpack_volume(struct operation_call *call, struct err *err)
     if (rc == 0 &&
         str_to_i64(json_path_str(call->arguments, "sizeBytes"), &staging.size_limit_bytes) < 0)
         rc = err_set(err, E_INVALID, "sizeBytes must be a number");
+    unsigned strip = 0;
+    if (rc == 0)
+        rc = volume_import_parse_strip(json_path_str(call->arguments, "stripComponents"), &strip,
+                                       err);
     if (rc < 0 || (rc = repair_begin(call, err)) < 0 ||
         (rc = local_volume_remove(&i.volumes, i.staging_path, err)) < 0 ||
         (rc = local_volume_open(&i.volumes, &staging, &root_fd, err)) < 0)
@@ -155,6 +160,7 @@ int operation_unpack_volume(struct operation_call *call, struct err *err)
             .max_bytes = UINT64_MAX,
             .volume = true,
             .allow_incomplete = str_is(json_path_str(call->arguments, "allowIncomplete"), "true"),
+            .strip = strip,
             .disk_fd = disk_fd},
         err);
 }

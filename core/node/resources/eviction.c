@@ -314,6 +314,9 @@ void eviction_sync(struct eviction *e, const struct machine_usage *u)
     e->disk_used[DISK_INODES] = u->inodes - u->inodes_free;
     events_node(n, "Warning", "EvictionThresholdMet", "Attempting to reclaim %s",
                 pressure_resource(s.signal));
+    if (is_of_disk(&s) &&
+        volume_space_reclaim(n->volume_space, unit_of(&s), s.threshold - s.available))
+        return;
     if (!is_of_disk(&s) || !reclaim_disk(n))
         measure_pods(e);
 }

@@ -1,8 +1,8 @@
 /*
- * The eviction manager (node-pressure eviction). Under disk pressure, terminated pods and unused
- * images are reclaimed first. Then one pod at a time is evicted, and the node is measured again
- * once that pod is cleaned up. Critical pods are never evicted, nor under disk pressure pods that
- * hold too little of the disk to matter.
+ * The eviction manager (node-pressure eviction). Under disk pressure, deleted volumes are purged
+ * first, and then terminated pods and unused images are reclaimed. Then one pod at a time is
+ * evicted, and the node is measured again once that pod is cleaned up. Critical pods are never
+ * evicted, nor under disk pressure pods that hold too little of the disk to matter.
  */
 #ifndef NODE_RESOURCES_EVICTION_H
 #define NODE_RESOURCES_EVICTION_H

@@ -8,6 +8,7 @@
 #include "node/pod.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
+#include "node/volumes/deleted.h"
 #include "port/image_store.h"
 
 enum { PERIOD_MS = 5 * 60 * 1000, MIN_AGE_MS = 2 * 60 * 1000 };
@@ -198,7 +199,9 @@ static void begin(struct image_gc *g, int64_t wanted_bytes, int64_t min_age_ms)
 
 void image_gc_sync(struct image_gc *g, const struct machine_usage *u)
 {
-    int64_t used = u->disk_bytes - u->disk_available_bytes, percent = u->disk_bytes / 100;
+    const int64_t percent = u->disk_bytes / 100;
+    const int64_t used = u->disk_bytes - u->disk_available_bytes -
+                         deleted_volumes_bytes(g->node->deleted_volumes, g->node->o.volumes_dir);
     g->had_turn = false;
     const bool full = g->high_percent < 100 && used > g->high_percent * percent;
     if ((full || g->max_age_ms) && loop_now_ms(g->node->loop) >= g->next_ms)

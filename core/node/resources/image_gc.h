@@ -17,7 +17,8 @@ void image_gc_used(struct image_gc *g, const char *image_id); /* until now; acce
 /* After an archive was loaded. An image without a name gets the time that a pod needs to use it. */
 void image_gc_loaded(struct image_gc *g, const struct runtime_image *image);
 /* At each tick without a shortage: from the high mark of the disk down to the low one, and
- * the images that have been unused for images.maximum_gc_age_seconds. */
+ * the images that have been unused for images.maximum_gc_age_seconds. Deleted volumes count as
+ * free space. */
 void image_gc_sync(struct image_gc *g, const struct machine_usage *u);
 /* At each tick of a shortage: all that can go. False when they have had their turn since the last
  * such response, and something else must go. */

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "node/context.h"
 #include "node/server/repair_int.h"
+#include "node/volumes/deleted.h"
 #include "port/fd.h"
 
 enum { ARENA_MAX_BYTES = 1024 * 1024, FIRST_MAX_BYTES = 8 * 1024 * 1024 };
@@ -28,10 +29,10 @@ static const struct repair_action {
     {"diskusage", "", LINES, repair_disk_usage, OPERATION_DISK_USAGE, false},
     {"listfiles", "path", LINES, repair_stream, OPERATION_LIST_FILES, false},
     {"readfiles", "path", BYTES, repair_read_files, OPERATION_READ_FILES, false},
-    {"removefiles", "path mode", LINES, repair_stream, OPERATION_REMOVE_FILES, false},
+    {"removefiles", "path mode", LINES, repair_remove_files, OPERATION_REMOVE_FILES, false},
     {"listimages", "", LINES, repair_list_images, OPERATION_NONE, false},
     {"removeimage", "image", LINES, repair_remove_image, OPERATION_NONE, false},
-    {"importvolume", "volume path sizeBytes namespace claim allowIncomplete", LINES,
+    {"importvolume", "volume path sizeBytes namespace claim allowIncomplete stripComponents", LINES,
      repair_import_volume, OPERATION_NONE, false},
     {"followlog", "query tailLines sinceTime pattern", "text/plain; charset=utf-8", follow_log,
      OPERATION_FOLLOW_LOG, true},
@@ -133,7 +134,11 @@ void repair_request(struct repair *r, enum machine_operation operation, int fd,
 
 static void streamed(void *ctx, const struct operation_result *result)
 {
-    repair_end(ctx, result->rc, result->message);
+    struct repair *r = ctx;
+    if (r->action->operation == OPERATION_REMOVE_FILES)
+        deleted_volumes_changed(r->server->node->deleted_volumes,
+                                json_path_cstr(r->arguments, "path"));
+    repair_end(r, result->rc, result->message);
 }
 
 void repair_stream(struct repair *r)

@@ -37,6 +37,7 @@ void repair_list_images(struct repair *r);
 void repair_remove_image(struct repair *r);
 
 void repair_read_files(struct repair *r);
+void repair_remove_files(struct repair *r);
 void repair_import_volume(struct repair *r);
 
 #endif

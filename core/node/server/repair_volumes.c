@@ -10,8 +10,10 @@
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/server/repair_int.h"
+#include "node/volumes/deleted.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/volumes.h"
+#include "port/data_disk.h"
 #include "storage/storage.h"
 
 static bool mounts(const struct pod *p, struct str path)
@@ -62,6 +64,29 @@ void repair_read_files(struct repair *r)
                                   "inconsistent\"",
                                   p->namespace, p->name);
     repair_stream(r);
+}
+
+static void purged(void *ctx, const struct runtime_result *result)
+{
+    repair_end(ctx, result->rc, result->message);
+}
+
+static bool is_deleted_volume(const struct node *n, const char *path)
+{
+    const char *name = strrchr(path, '/');
+    return name && str_ends(str_of(name), STR(DELETED_VOLUME_SUFFIX)) &&
+           (str_is(str_make(path, (size_t)(name - path)), n->o.volumes_dir) ||
+            data_disk_id_of_volume(str_of(path)).n);
+}
+
+void repair_remove_files(struct repair *r)
+{
+    const struct node *n = r->server->node;
+    const char *path = json_path_cstr(r->arguments, "path");
+    if (is_deleted_volume(n, path) && json_path_str(r->arguments, "mode").n)
+        deleted_volumes_purge(n->deleted_volumes, path, purged, r);
+    else
+        repair_stream(r);
 }
 
 bool server_is_importing(struct server *s, const char *volume)

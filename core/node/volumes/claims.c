@@ -5,6 +5,7 @@
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/server/server.h"
+#include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
@@ -190,6 +191,10 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
     }
     if (!s->pod->recovered && other_user(s->pod, persistent, is_being_replaced)) { /* through another claim */
         volume_fail(v, "a pod that a restore is stopping still uses the volume");
+        return;
+    }
+    if (disks_is_removing(s->pod->node->disks, persistent)) {
+        volume_fail(v, "the volume is still being deleted");
         return;
     }
     if (server_is_importing(s->pod->node->server, persistent)) {

@@ -1,10 +1,11 @@
-/* See disks.h. One job a volume: remove the directory, then let the object go. What fails comes again. */
+/* See disks.h. One job a volume: remove or rename the directory, then let the object go. What fails comes again. */
 #include "node/volumes/disks.h"
 
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/str_buffer.h"
 #include "node/context.h"
+#include "node/volumes/deleted.h"
 #include "storage/data_disks.h"
 #include "storage/storage.h"
 
@@ -24,6 +25,7 @@ struct job {
     char *name;
     struct client_call *call;
     bool removing;
+    int64_t revision; /* of the object that is being let go */
 };
 
 static struct job *job_new(struct disks *d, const char *name, bool removing)
@@ -60,11 +62,20 @@ static void job_failed(struct job *j, const char *message)
     job_free(j);
 }
 
+static void let_go(struct job *j);
+
 static void told(void *ctx, const struct client_reply *r)
 {
     struct job *j = ctx;
     j->call = NULL;
-    if (r->rc < 0 && r->rc != -E_NOT_FOUND)
+    struct object *o = j->removing && r->rc == -E_CONFLICT ? cache_get(j->disks->volumes, "", j->name) : NULL;
+    if (o && o->resource_version != j->revision) {
+        let_go(j);
+        return;
+    }
+    if (o)
+        look_again(j->disks); /* or sooner, when the change arrives */
+    if (r->rc < 0 && r->rc != -E_NOT_FOUND && r->rc != -E_CONFLICT)
         job_failed(j, r->message);
     else
         job_free(j);
@@ -85,12 +96,19 @@ static void tell(struct job *j, const char *type, struct arena *a, struct json *
         job_failed(j, "cannot send a request to the API server");
 }
 
-/* The directory is gone: the object may go. */
+/* The directory is gone: the object may go. One that a restore has brought back keeps its finalizer. */
 static void let_go(struct job *j)
 {
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
+    struct object *o = cache_get(j->disks->volumes, "", j->name);
+    if (!o || !o->deleting) {
+        job_free(j);
+        return;
+    }
+    j->revision = o->resource_version;
     struct json *metadata = json_new(&a, JSON_OBJECT);
+    json_set_str(&a, metadata, "resourceVersion", json_path_str(object_json(o, &a), "metadata.resourceVersion"));
     json_append(&a, json_array_at(&a, metadata, "$deleteFromPrimitiveList/finalizers"), json_new_cstr(&a, STORAGE_LOCAL));
     tell(j, "application/strategic-merge-patch+json", &a, metadata);
 }
@@ -104,7 +122,7 @@ static void removed(void *ctx, const struct runtime_result *r)
         let_go(j);
 }
 
-static bool at_work(const struct disks *d, const char *name)
+bool disks_is_removing(const struct disks *d, const char *name)
 {
     struct job *j;
     LIST_EACH (j, &d->jobs, link)
@@ -135,7 +153,7 @@ static bool look(void *ctx, struct object *o)
     struct runtime *rt = d->node->runtime;
     struct arena a CLEANUP_ARENA = {0};
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    struct json *volume = o->deleting && !at_work(d, o->name) ? object_json(o, &a) : NULL;
+    struct json *volume = o->deleting && !disks_is_removing(d, o->name) ? object_json(o, &a) : NULL;
     if (!volume || !has_finalizer(volume) ||
         str_is(json_path_str(volume, "status.phase"), "Bound")) /* protected until its claim is gone */
         return true;
@@ -148,6 +166,8 @@ static bool look(void *ctx, struct object *o)
         look_again(d);
     else if (keep || (data_disk.n && !cstr_eq(strrchr(path, '/') + 1, o->name)))
         let_go(j);
+    else if (deleted_volumes_takes(volume))
+        deleted_volumes_keep(d->node->deleted_volumes, volume, removed, j);
     else
         rt->ops->volume_remove(rt->self, data_disk.n ? path : o->name, removed, j);
     return true;

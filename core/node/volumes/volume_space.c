@@ -12,6 +12,7 @@
 #include "node/resources/allocation.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
+#include "node/volumes/deleted.h"
 #include "storage/data_disks.h"
 #include "storage/storage.h"
 #include "storage/volume_capacity.h"
@@ -24,8 +25,11 @@ enum { STEPS_IN_UNGRANTED = 32, MAX_STEP_BYTES = 1 << 30 };
 struct disk {
     struct volume_space *owner;
     char id[DATA_DISK_ID_BYTES]; /* empty: the system disk */
-    bool busy, outdated, failed;
+    bool busy, outdated, responded, failed;
     bool measured, grants_unknown;
+    bool invalid;    /* the measurement in progress */
+    char *directory; /* of the last measurement */
+    int64_t deleted_bytes;
     int64_t began_ms, due_ms;
     struct disk_space space;
 };
@@ -93,11 +97,11 @@ static int64_t capacity_of(const struct volume_space *s, const struct disk *d)
 {
     const int64_t now = s->usage.disk_available_bytes;
     if (d->id[0])
-        return d->space.available_bytes + d->space.filled_bytes;
+        return d->space.available_bytes + d->space.filled_bytes + d->deleted_bytes;
     const int64_t ours = !d->measured
                              ? now
                              : clamp(d->space.available_bytes, 0, d->space.slow ? now : INT64_MAX) +
-                                   d->space.filled_bytes;
+                                   d->space.filled_bytes + d->deleted_bytes;
     return ours - keep(s, DISK_BYTES) - requested_bytes(s->node);
 }
 
@@ -179,12 +183,35 @@ static void publish(struct volume_space *s)
 
 /* ---- measuring ---- */
 
+/* hostPaths with less room than this count as full. */
+static int64_t low_host_room_bytes(const struct volume_space *s)
+{
+    return margin_bytes(s) / HOST_SHARE_OF_MARGIN / (s->host_paths_full[0] ? 2 : 4);
+}
+
+/* Deleted volumes give way to what is granted. If the grants exceed the disk even without them,
+ * they stay until they hold more than is left. */
+static void reclaim_for_grants(const struct disk *d)
+{
+    const struct volume_space *s = d->owner;
+    const struct disk_space *space = &d->space;
+    const int64_t unfilled = space->granted_bytes - space->filled_bytes;
+    const int64_t room = space->available_bytes - (d->id[0] ? 0 : keep(s, DISK_BYTES));
+    int64_t lacking = unfilled + (d->id[0] ? 0 : requested_bytes(s->node)) - room;
+    if (lacking > d->deleted_bytes && room >= d->deleted_bytes)
+        lacking = 0;
+    if (space->host[DISK_BYTES] >= 0 && lacking <= 0)
+        lacking = low_host_room_bytes(s) - space->host_room_bytes;
+    if (d->deleted_bytes && lacking > 0)
+        deleted_volumes_reclaim(s->node->deleted_volumes, d->directory, DISK_BYTES, lacking);
+}
+
 static void check_host_paths(struct volume_space *s)
 {
     const struct disk_space *space = &s->system.space;
     const bool was_full = s->host_paths_full[0];
-    const int64_t low = margin_bytes(s) / HOST_SHARE_OF_MARGIN / (was_full ? 2 : 4);
-    const bool full = space->host[DISK_BYTES] >= 0 && space->host_room_bytes < low;
+    const bool full =
+        space->host[DISK_BYTES] >= 0 && space->host_room_bytes < low_host_room_bytes(s);
     if (full == was_full)
         return;
     s->host_paths_full[0] = 0;
@@ -202,12 +229,23 @@ static void check_host_paths(struct volume_space *s)
     registration_refresh(s->node->registration);
 }
 
+/* False: they were being moved or purged, and another measurement follows. */
+static bool agrees_with_deleted_volumes(const struct disk *d, const struct disk_space *space)
+{
+    struct deleted_volumes *deleted = d->owner->node->deleted_volumes;
+    if (d->invalid || deleted_volumes_busy(deleted, d->directory))
+        return false;
+    deleted_volumes_observe(deleted, d->directory, space);
+    return !deleted_volumes_busy(deleted, d->directory);
+}
+
 static void measured(void *ctx, const struct runtime_result *r, const struct disk_space *space)
 {
     struct disk *d = ctx;
     struct volume_space *s = d->owner;
     const int64_t now_ms = loop_now_ms(s->node->loop);
     d->busy = false;
+    d->responded = true;
     if (d->outdated)
         loop_defer(s->node->loop, &s->task);
     if (!space || space->slow)
@@ -216,10 +254,13 @@ static void measured(void *ctx, const struct runtime_result *r, const struct dis
     if (!space && !d->failed && r->rc != -E_UNAVAILABLE)
         log_warn("cannot measure the space for volumes: %s", r->message);
     d->failed = !space;
-    if (!space)
+    if (!space || !agrees_with_deleted_volumes(d, space))
         return;
     d->space = *space;
+    d->deleted_bytes = deleted_volumes_bytes(s->node->deleted_volumes, d->directory);
     d->measured = !d->grants_unknown;
+    if (d->measured && !d->outdated)
+        reclaim_for_grants(d);
     if (d == &s->system)
         check_host_paths(s);
     publish(s);
@@ -238,7 +279,8 @@ static bool add_grant(void *ctx, struct object *o)
     const struct json *volume = object_json(o, &a);
     const char *path = json_path_cstr(volume, "spec.local.path"), *name = strrchr(path, '/');
     g->fields.failed |= !volume;
-    if (name && str_is(str_make(path, (size_t)(name - path)), g->directory)) {
+    if (name && str_is(str_make(path, (size_t)(name - path)), g->directory) &&
+        !deleted_volumes_takes(volume)) {
         field_put_cstr(&g->fields, DISK_GRANT_NAME, name + 1);
         field_put_u64(&g->fields, DISK_GRANT_BYTES, (uint64_t)storage_volume_size(volume));
     }
@@ -253,11 +295,14 @@ static void measure(struct disk *d, const char *directory)
     struct grants g = {.directory = directory};
     if (d->busy || (!d->outdated && now_ms < d->due_ms))
         return;
+    node_text_set(&d->directory, directory);
+    if (!d->directory)
+        return;
     buf_init(&g.fields, LIMIT_BODY_BYTES);
     cache_each(s->volumes, add_grant, &g);
     d->grants_unknown = !cache_synced(s->volumes) || g.fields.failed;
     d->busy = true;
-    d->outdated = false;
+    d->outdated = d->invalid = false;
     d->began_ms = d->due_ms = now_ms;
     const struct disk_space_request request = {.directory = directory,
                                                .grants = buf_str(&g.fields),
@@ -310,6 +355,22 @@ static void outdate(void *ctx)
     loop_defer(s->node->loop, &s->task);
 }
 
+void volume_space_invalidate(struct volume_space *s)
+{
+    struct map_iter it;
+    void *value;
+    s->system.invalid = true;
+    for (map_iter_init(&s->data_disks, &it); map_iter_next(&s->data_disks, &it, NULL, &value);)
+        ((struct disk *)value)->invalid = true;
+    outdate(s);
+}
+
+bool volume_space_reclaim(struct volume_space *s, enum disk_unit unit, int64_t amount)
+{
+    return (s->system.busy && !s->system.responded) ||
+           deleted_volumes_reclaim(s->node->deleted_volumes, s->node->o.volumes_dir, unit, amount);
+}
+
 void volume_space_refresh(struct volume_space *s)
 {
     s->connected = true;
@@ -329,7 +390,7 @@ static void volume_changed(void *ctx, struct object *old, struct object *new)
 {
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    if (!old || !new ||
+    if (!old || !new || (old->deleting && !new->deleting) ||
         storage_volume_size(object_json(old, &a)) != storage_volume_size(object_json(new, &a)))
         outdate(ctx);
 }
@@ -377,6 +438,12 @@ int volume_space_new(struct node *n, struct cache *volumes, struct volume_space 
     return 0;
 }
 
+static void disk_free(void *disk)
+{
+    mem_free(((struct disk *)disk)->directory);
+    mem_free(disk);
+}
+
 void volume_space_free(struct volume_space *s)
 {
     if (!s)
@@ -386,6 +453,7 @@ void volume_space_free(struct volume_space *s)
     cache_unlisten(s->volumes_listener);
     cache_unlisten(s->self_listener);
     loop_task_cancel(&s->task);
-    map_done(&s->data_disks, mem_free);
+    map_done(&s->data_disks, disk_free);
+    mem_free(s->system.directory);
     mem_free(s);
 }

@@ -2,7 +2,8 @@
  * Divides the node's disks. Local volumes are granted only what could be filled without eviction:
  * what is free or in volumes already, less the eviction threshold, a margin for the node's own
  * files to grow, and the pods' requests (storage/volume_capacity.h). The appliance's hostPaths get
- * what is left after the grants (port/disk_space.h).
+ * what is left after the grants (port/disk_space.h). Deleted volumes (deleted.h) count as free,
+ * and are purged once their space is granted.
  */
 #ifndef NODE_VOLUMES_VOLUME_SPACE_H
 #define NODE_VOLUMES_VOLUME_SPACE_H
@@ -25,6 +26,10 @@ void volume_space_free(struct volume_space *s); /* accepts NULL */
 void volume_space_sync(struct volume_space *s, const struct machine_usage *u); /* at each tick */
 /* Measures now, even if that is slow. Due when the runtime connects, before any pod starts. */
 void volume_space_refresh(struct volume_space *s);
+/* Deleted volumes have changed: measures again, and discards the measurements in progress. */
+void volume_space_invalidate(struct volume_space *s);
+/* deleted_volumes_reclaim for the system disk. Also true until it is known whether it has any. */
+bool volume_space_reclaim(struct volume_space *s, enum disk_unit unit, int64_t amount);
 /* Adds the capacities to a Node, or to a patch of it. */
 void volume_space_annotate(const struct volume_space *s, struct arena *a, struct json *node);
 

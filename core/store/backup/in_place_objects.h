@@ -16,6 +16,7 @@
 #include "store/backup/in_place.h"
 
 #define IN_PLACE_NAMESPACES "/core/namespaces/"
+#define IN_PLACE_NODES      "/core/nodes/"
 #define IN_PLACE_PODS       "/core/pods/"
 #define IN_PLACE_CLAIMS     "/core/persistentvolumeclaims/"
 #define IN_PLACE_CRON_JOBS  "/batch/cronjobs/"

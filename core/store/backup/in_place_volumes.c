@@ -1,5 +1,6 @@
 /* PersistentVolumes and their claims in a restore. See in_place_objects.h. */
 #include "restore/volume.h"
+#include "storage/deleted_volumes.h"
 #include "store/backup/in_place_objects.h"
 
 /* ---- claims ---- */
@@ -13,6 +14,15 @@ static struct str claim_key(struct in_place_merge *m, const struct json *volume)
 {
     return in_place_key(m, IN_PLACE_CLAIMS, json_path_cstr(volume, "spec.claimRef.namespace"),
                         json_path_cstr(volume, "spec.claimRef.name"));
+}
+
+/* Whether its node has the data of a volume that was deleted. */
+static bool is_kept(struct in_place_merge *m, const struct json *volume)
+{
+    const char *node = storage_node_of_volume(volume);
+    return node[0] &&
+           storage_node_keeps(
+               m->arena, in_place_current(m, in_place_key(m, IN_PLACE_NODES, "", node)), volume);
 }
 
 /* One that a pod controls is deleted after that pod, as in a StatefulSet's scale-down. */
@@ -31,7 +41,10 @@ static bool is_obsolete(struct in_place_merge *m, const struct json *backup,
     if (in_place_same(backup, current, "spec.volumeName"))
         return false;
     const struct str key = volume_key(m, backup);
-    return !in_place_current(m, key) && !restore_volume_is_retained(in_place_backup(m, key));
+    if (in_place_current(m, key))
+        return false;
+    const struct json *volume = in_place_backup(m, key);
+    return !restore_volume_is_retained(volume) && !is_kept(m, volume);
 }
 
 static bool keeps_volume(struct in_place_merge *m, struct str key)
@@ -197,7 +210,7 @@ struct json *in_place_merge_volume(struct in_place_merge *m, struct json *backup
         if (!doomed ||
             (json_path(claim, "spec.volumeName") && str_eq(json_path_str(claim, "spec.volumeName"),
                                                            json_path_str(backup, "metadata.name"))))
-            report(m, backup, "Deleted");
+            report(m, backup, !doomed && is_kept(m, backup) ? "Recovered" : "Deleted");
         if (doomed)
             return current;
         current = NULL;

@@ -275,6 +275,8 @@ def a_claim_that_was_replaced_is_reported(c: Node) -> None:
 
 
 def a_volume_that_is_gone_is_not_replaced_unasked(c: Node) -> None:
+    has(c.restore("-n scratch --dry-run"), "its node has kept the data")
+    c.keelson("volume purge data-db-0 -n scratch -y")
     has(c.restore("-n scratch", 1), "is gone", "failed statefulsets.apps/db: it needs persistentvolumeclaims/data-db-0")
     same(c.api.list("pvc", "scratch") + c.api.list("statefulsets", "scratch"), [])
     has(c.restore("-n scratch --empty-volumes"), "created persistentvolumeclaims/data-db-0: WITHOUT ITS DATA")

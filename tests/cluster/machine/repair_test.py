@@ -233,11 +233,13 @@ def an_archive_keeps_everything(s: Site) -> None:
 
 def a_bad_archive_changes_nothing(s: Site) -> None:
     whole = (s.shell.dir / "data.tar").read_bytes()
-    s.shell.script("tar -C by-tar -cf foreign.tar .")
+    s.shell.script("tar -C by-tar -cf one.tar empty; tar -C by-tar -czf two.tgz db; tar -cf none.tar -T /dev/null; xz -k one.tar")
+    one, two, none, xz = ((s.shell.dir / name).read_bytes() for name in ("one.tar", "two.tgz", "none.tar", "one.tar.xz"))
     middle = len(whole) // 2
     for content, why in ((b"", "truncated"), (whole[:middle], "truncated"), (whole[:-512], "truncated"), (whole + whole[:700], "truncated"),
                          (whole[:middle] + bytes([whole[middle] ^ 1]) + whole[middle + 1:], "damaged"),
-                         ((s.shell.dir / "foreign.tar").read_bytes(), "not an archive that keelson volume export wrote")):
+                         (whole[:520] + b"X" + whole[521:], "damaged"), (one[:512], "truncated"), (one[:1024], "truncated"),
+                         (two[:-4], "truncated"), (one + one, "concatenated"), (none, "no entries"), (xz, "gzip or zstd")):
         (s.shell.dir / "bad.tar").write_bytes(content)
         s.keelson("volume", "import", "data", "bad.tar", "-y", fails=why)
         s.keelson("volume", "import", "new", "bad.tar", "--size", "1Mi", "--node", "node2", fails=why)
@@ -284,6 +286,39 @@ def a_damaged_disk_is_copied(s: Site) -> None:
     errors = (root / "keelson-read-errors.txt").read_text()
     assert errors in output and sorted(line.split(":")[0] for line in errors.splitlines()) == ["./block", "./folder", "./inode", "./link"], output
     assert (root / "good").read_bytes() == CONTENT and (root / "link").read_bytes() == CONTENT[:8192] + bytes(4096) + CONTENT[12288:], errors
+
+
+def ordinary_archives_are_imported(s: Site) -> None:
+    source = s.shell.dir / "storage/pvc-1_default_uploads"
+    (source / "db" / ("d" * 120)).mkdir(parents=True)
+    (source / "db" / ("d" * 120) / "file").write_text("long name")
+    (source / "db/table").write_text("rows")
+    with open(source / "holes", "wb") as file:
+        os.pwrite(file.fileno(), b"data", 1 << 20)
+    os.link(source / "db/table", source / "link")
+    os.symlink("db/" + "t" * 120, source / "symlink")
+    for path in [source, *source.rglob("*")]:
+        os.lchown(path, 70, 71)
+        os.utime(path, (1e9, 1e9), follow_symlinks=False)
+    s.shell.env["DIR"] = str(source)
+    s.shell.run("docs/reference/k3s.md", "Copy a volume")
+    target = s.path_of("uploads")
+    assert describe(target) == describe(source)
+
+    def imports(command: str, flags: str = "") -> dict[str, object]:
+        s.shell.script(f'(cd "$DIR"; {command}) | keelson volume import uploads - -y {flags}')
+        return describe(target)
+
+    for command in ("tar -S --format=gnu -c .", "tar -S --format=pax --zstd -c .", "bsdtar --zstd -cf - .", "bsdtar -czf - .",
+                    "find . -depth | tar -S --no-recursion -cT -", "tar -Sc . ./db/table"):
+        assert imports(command) == describe(source), command
+    assert imports('tar -C ../.. -Sc "./storage/${DIR##*/}"', "--strip-components 2") == describe(source)
+    assert imports("busybox tar -cz .").keys() == describe(source).keys()
+    assert imports("tar --format=ustar -c db/table").keys() == {".", "db", "db/table"} and (target / "db").stat().st_uid == 70
+    s.keelson("volume", "import", "uploads", "uploads.tar.gz", "-y", "--strip-components", 1, fails="would be lost")
+    s.shell.script("ln -s /tmp out; tar -cf through.tar out; tar -rf through.tar --transform s,^,out/, one.tar")
+    s.keelson("volume", "import", "uploads", "through.tar", "-y", fails='cannot open the directory "out"')
+    assert (target / "db/table").read_text() == "rows"
 
 
 def a_pod_waits_for_an_import_into_a_lost_volume(s: Site) -> None:
@@ -356,6 +391,7 @@ if __name__ == "__main__":
         a_pod_has_a_volume, usage_names_what_uses_the_disk, files_are_listed_copied_and_removed, paths_stay_in_their_volume,
         each_action_has_its_own_permission, each_action_takes_the_timeout_of_client_go,
         a_running_pod_spoils_an_export_and_prevents_an_import, an_archive_keeps_everything,
-        a_bad_archive_changes_nothing, a_damaged_disk_is_copied,
+        a_bad_archive_changes_nothing, ordinary_archives_are_imported,
+        a_damaged_disk_is_copied,
         a_pod_waits_for_an_import_into_a_lost_volume, an_image_is_removed, the_log_is_followed,
         packets_are_captured)]))

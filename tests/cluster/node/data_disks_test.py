@@ -76,6 +76,35 @@ def volumes_lie_on_the_disk_and_never_exceed_it(h: Host) -> None:
     assert not removed.exists()
 
 
+def deleted_volumes_give_way_to_a_claim_the_oldest_first(h: Host) -> None:
+    def delete(name: str) -> Path:
+        directory = h.directory(name, FIRST)
+        h.api().delete("pod", name)
+        h.api().delete("pvc", name)
+        until(lambda: not h.api().find("pv", directory.name))
+        return Path(f"{directory}+deleted")
+
+    h.shell.script("kubectl annotate storageclass bulk machine.keelson.dev/keep-deleted=true")
+    for name in "older", "newer":
+        h.node.start(name, name, "10Mi")
+        h.node.wait_running(name)
+        (h.directory(name, FIRST) / "file").write_bytes(bytes(8 << 20))
+    older, newer = delete("older"), delete("newer")
+    assert older.exists() and newer.exists()
+    h.node.start("large", "large", "14Mi")  # 9Mi are neither granted nor in use
+    h.node.wait_running("large")
+    h.node.wait_event("node1", "default/older has been purged: its space was needed")
+    assert not older.exists() and newer.exists() and "free storage" not in pods.events(h.api(), "large")
+    delete("large")
+    h.shell.script("keelson volume undelete newer --to again")
+    until((h.directory("again", FIRST) / "file").exists)
+    same(h.node.volume("again")["metadata"]["labels"]["machine.keelson.dev/data-disk"], "bulk")
+    h.shell.script("kubectl annotate storageclass bulk machine.keelson.dev/keep-deleted-; keelson volume purge large -y")
+    until(lambda: "machine.keelson.dev/keep-deleted" not in h.node.volume("again")["metadata"]["annotations"])
+    h.api().delete("pvc", "again")
+    until(lambda: sorted(os.listdir(newer.parent)), lambda names: names == [".data-disk", h.directory("a", FIRST).name])
+
+
 def other_files_on_the_disk_are_not_granted(h: Host) -> None:
     (FIRST / "other").write_bytes(bytes(15 << 20))
     h.node.expand("a", "76Mi")  # a change makes the node measure at once
@@ -141,6 +170,7 @@ def a_read_only_disk_starts_no_pod(h: Host) -> None:
 if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(hosts.run(Host(), [(step.__name__.replace("_", " "), step) for step in (
-        a_disk_is_not_touched_before_its_configuration_is_confirmed, volumes_lie_on_the_disk_and_never_exceed_it, other_files_on_the_disk_are_not_granted,
+        a_disk_is_not_touched_before_its_configuration_is_confirmed, volumes_lie_on_the_disk_and_never_exceed_it,
+        deleted_volumes_give_way_to_a_claim_the_oldest_first, other_files_on_the_disk_are_not_granted,
         pods_wait_for_a_missing_disk_and_nothing_is_written_in_its_place, another_disk_serves_new_volumes_only,
         the_first_disk_returns_with_its_data, a_volume_of_an_absent_disk_is_deleted_only_on_request, a_read_only_disk_starts_no_pod)]))

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """Persistent volumes on a whole node: claims find a place, data outlives pods and restarts, and goes with its claim."""
 
+import glob
 import os
+import re
 import select
 import sys
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+sys.path.insert(0, os.path.join(TOP, "tests", "docs"))
+import pages  # noqa: E402
 import pods  # noqa: E402
 from control import expect, run  # noqa: E402
 from host_node import HostNode, enter_namespace  # noqa: E402
@@ -88,6 +92,52 @@ def goes_with_its_claim(c):
         expect(not os.path.exists(path), f"{path} is still there")
         expect(not c.api.list("pv"), "the PersistentVolume is still there")
     retry(gone)
+
+
+def is_undeleted_and_purged(c):
+    page, shell = "docs/storage/deleted-volumes.md", pages.Shell(c.data)
+    node = c.json("nodes")["items"][0]["metadata"]["name"]
+    shell.env.update(KUBECONFIG=os.path.join(c.data, "admin.kubeconfig"), NODE=node)
+
+    def refused(command, why):
+        output = shell.script(f"if {command}; then false; fi")
+        expect(why in output, output)
+
+    def delete_data():
+        c.k("delete", "pod", "--all")
+        c.api.delete("pvc", "data")
+        until(lambda: not c.api.list("pv"))
+
+    shell.run(page, "Turn it on or off")
+    refused("kubectl annotate storageclass local machine.keelson.dev/keep-deleted=yes --overwrite", "Unsupported value")
+    row = next(line for line in shell.run(page, "Find a deleted volume").splitlines() if line.startswith("deleted "))
+    expect(re.search(r" default/data \([\dms]+ ago\) ", row), row)
+    kept = row.split()[-1]
+    first = os.path.basename(kept).removesuffix("+deleted")
+    expect(shell.script(f"keelson files copy {node} {kept}/file -") == "kept\n", "it cannot be read")
+
+    claim(c, "data")
+    pod(c, "new", "data", "! test -e /data/file")
+    second = directory(c, "data")
+    refused("keelson volume undelete data", "the claim default/data exists")
+    delete_data()
+    refused("keelson volume undelete data", "2 deleted volumes match")
+    shell.script(f"keelson volume purge pv/{os.path.basename(second)} -y")
+    expect(not glob.glob(second + "*"), "the purge has left files")
+
+    shell.run(page, "Undelete a volume")
+    pod(c, "back", "data", "grep kept /data/file")
+    spec = c.json("pvc", "data")["spec"]
+    expect((spec["volumeName"], spec["storageClassName"], spec["resources"]["requests"]) == (first, "local", {"storage": "200Mi"}), spec)
+    delete_data()
+    c.stop_node()
+    os.mkdir(os.path.join(os.path.dirname(kept), "interrupted+purging"))
+    c.start()
+    until(lambda: len(os.listdir(os.path.dirname(kept))) == 2)
+    shell.run(page, "Purge a volume")
+    expect(not os.listdir(os.path.dirname(kept)), "the purge has left files")
+    refused("keelson volume undelete data", "no node keeps a deleted volume of data")
+    shell.check_all_run("tests/cluster/node/volumes_test.py")
 
 
 def retained(c):
@@ -205,7 +255,7 @@ spec:
     c.api.wait_condition("pod", "db-1")
     c.k("rollout", "status", "statefulset/db", "--timeout=120s")
     until(lambda: pods.inside(c, "db-1", "cat /data/log"), lambda log: log == "db-1\ndb-1\n")
-    retry(lambda: expect(not os.path.exists(old), "the ephemeral volume has outlived its pod"))
+    retry(lambda: expect(not glob.glob(old + "*"), "the ephemeral volume has outlived its pod"))
     c.api.delete("statefulset", "db")
     until(lambda: [one["metadata"]["name"] for one in c.api.list("pvc")], lambda names: names == ["data-db-0", "data-db-1"])
     c.k("delete", "pvc", "--all")
@@ -228,7 +278,7 @@ def main():
     c.start()
     run(c, [("a claim waits for its first pod and is bound on its node", waits_and_binds), ("data outlives pods and the node's software", outlives_pods),
             ("fsGroup owns the volume", belongs_to_the_group), ("a claim grows", grows), ("data goes with its claim, and not before", goes_with_its_claim),
-            ("retained data stays", retained),
+            ("it can be undeleted until it is purged", is_undeleted_and_purged), ("retained data stays", retained),
             ("what there is not is not promised", nothing_is_promised_twice), ("volumes made by hand", made_by_hand), ("a StatefulSet's claims and ephemeral volumes", of_a_stateful_set)])
 
 

@@ -240,11 +240,16 @@ def backups_are_compressed_only_once_no_member_can_roll_back(c: Node) -> None:
         status, _, body = restored.request("POST", BACKUPS, json.dumps({"metadata": {"name": "new"}, "spec": {"encryptAtRest": True}}),
                                            Content_Type="application/json")
         expect(status == 422 and b"confirmed on this release" in body, body)
+        status, _, body = restored.request("PATCH", "/apis/storage.k8s.io/v1/storageclasses/local",
+                                           json.dumps({"metadata": {"annotations": {"machine.keelson.dev/keep-deleted": "true"}}}),
+                                           Content_Type="application/merge-patch+json")
+        expect(status == 422 and b"confirmed on this release" in body, body)
         refuses_what_the_last_release_mishandles(restored)
     finally:
         restored.discard()
     until(lambda: Backup(fetch(c, "now/content?plain=true")).compressed)
     expect(c.request("GET", f"{BACKUPS}/default")[0] == 404, "an older cluster gets the default Backup")
+    expect("keep-deleted" not in str(c.api.get("storageclass", "local")), "an older cluster keeps deleted volumes")
 
 
 def no_process_keeps_the_disk_key_once_the_format_has_risen(c: Node) -> None:

@@ -6,6 +6,7 @@
  *   x RECORD...        a pax header; a `*` here is a path component of the maximum length
  *   bare               unpacks as an image archive, not as a layer
  *   volume             as the first line: frames and unpacks it as the archive of a volume
+ *   strip              with `volume`: drops the first component of each path
  *   cut                leaves out the archive's last byte
  *
  * A child unpacks into /r of a temporary directory to which it is chrooted, so that an escape
@@ -38,7 +39,7 @@ enum { ENTRIES = 24, LAYER_BYTES = 1 << 20, PAX_BYTES = 6000, PAX_RECORDS = 8, F
 
 static const char *const outside[] = {"/", "/d/", "/d/f", "/f"};
 static int top_fd, host_root_fd = -1;
-static bool bare, volume, cut, has_whiteout;
+static bool bare, volume, strip, cut, has_whiteout;
 
 static void add_pax(struct buf *tar, struct str line)
 {
@@ -83,6 +84,8 @@ static int open_layer(struct str input)
     for (int i = 0; i < ENTRIES && str_split(&input, '\n', &line); i++)
         if (str_is(line, "bare"))
             bare = !volume;
+        else if (str_is(line, "strip"))
+            strip = volume;
         else if (str_is(line, "cut"))
             cut = true;
         else if (line.n > 2 && line.p[0] == 'x')
@@ -163,6 +166,7 @@ static void unpack(struct str input)
     o.bare = bare;
     o.root_fd = open("/r", O_RDONLY | O_DIRECTORY);
     o.volume = volume;
+    o.strip = strip;
     o.disk_fd = o.root_fd;
     o.implied_fd = memfd_create("implied", 0);
     const int descriptors = count_descriptors();

@@ -55,7 +55,8 @@ static void stopping(int machine, const struct fake_container *c)
 
 void pods_observe(void)
 {
-    containers_observe(&(struct container_hooks){starting, stopping, volumes_check_removal});
+    containers_observe(
+        &(struct container_hooks){starting, stopping, volumes_check_removal, volumes_check_move});
 }
 
 void pods_power_off(int machine)

@@ -15,6 +15,7 @@ struct volume {
     const char *namespace, *pod;
     const char *rows;
     bool deletable, given_up;
+    bool kept; /* it was deleted, and its node has the data */
 };
 
 static struct volume ledger[MAX_VOLUMES];
@@ -53,9 +54,14 @@ static void check_first_volume(const struct fake_pod *p)
 
 static struct volume *find_or_add(int machine, const struct fake_pod *p)
 {
-    EACH (v)
-        if (v->machine == machine && !v->given_up && cstr_eq(v->directory, p->volume))
+    EACH (v) {
+        if (v->machine != machine || !cstr_eq(v->directory, p->volume))
+            continue;
+        if (v->kept)
+            v->kept = v->given_up = v->deletable = false;
+        if (!v->given_up)
             return v;
+    }
     check_first_volume(p);
     ASSERT(count < MAX_VOLUMES);
     const char *directory = sim_text("%s", p->volume);
@@ -92,11 +98,15 @@ static bool is_in_use(const struct volume *v)
     return false;
 }
 
-void volumes_check_removal(int machine, const char *directory)
+static void check_deletion(int machine, const char *directory, bool kept)
 {
-    set_member(&wiped, strrchr(directory, '/') + 1, true);
+    if (!kept)
+        set_member(&wiped, strrchr(directory, '/') + 1, true);
     EACH (v) {
-        if (v->machine != machine || v->given_up || !cstr_eq(v->directory, directory))
+        if (v->machine != machine || !cstr_eq(v->directory, directory))
+            continue;
+        v->kept = kept && (v->kept || !v->given_up);
+        if (v->given_up)
             continue;
         if (!v->deletable || is_in_use(v))
             sim_fail("the volume %s of %s/%s is erased%s", v->name, v->namespace, v->pod,
@@ -105,13 +115,26 @@ void volumes_check_removal(int machine, const char *directory)
     }
 }
 
+void volumes_check_removal(int machine, const char *directory)
+{
+    check_deletion(machine, directory, false);
+}
+
+void volumes_check_move(int machine, const char *directory, enum deleted_volume_action action)
+{
+    if (action == DELETED_VOLUME_KEEP || action == DELETED_VOLUME_PURGE)
+        check_deletion(machine, directory, action == DELETED_VOLUME_KEEP);
+}
+
 void volumes_give_up(int machine)
 {
     for (const char *const *name = world_list(machine, DATA_DIR "/volumes"); *name; name++)
-        set_member(&wiped, *name, true);
+        set_member(&wiped, sim_text("%.*s", (int)strcspn(*name, "+"), *name), true);
     set_member(&wiped, machines[machine].name, true);
-    EACH (v)
+    EACH (v) {
         v->given_up |= v->machine == machine;
+        v->kept &= v->machine != machine;
+    }
 }
 
 void volumes_allow_deletion(const char *pod, bool allowed)

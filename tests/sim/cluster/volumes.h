@@ -11,6 +11,8 @@
 
 void volumes_write_row(int machine, const struct fake_container *c);
 void volumes_check_removal(int machine, const char *directory);
+/* A deleted volume that is kept must have its rows if a restore brings it back. */
+void volumes_check_move(int machine, const char *directory, enum deleted_volume_action action);
 
 void volumes_give_up(int machine); /* its disk is about to be wiped */
 /* The owner asks for the deletion of this pod's volume, or has taken that back in time. */

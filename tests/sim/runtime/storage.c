@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include "base/str_buffer.h"
+#include "drivers/volume/deleted.h"
+#include "kernel-glue/abi/path.h"
 #include "port/disk_space.h"
 #include "port/file.h"
 #include "port/volume_dir.h"
@@ -28,11 +30,26 @@ bool fake_disk_is_full(const struct fake_runtime *r)
     return measure(r).free_bytes == 0;
 }
 
+/* -1 until the first volume is created. */
+static int open_volumes(const struct fake_runtime *r)
+{
+    char path[PATH_MAX];
+    struct err ignored = {0};
+    int fd;
+    STR_MUST_FORMAT(path, sizeof path, "%s/volumes", r->data_dir);
+    return file_open_dir(FILE_HERE, path, &fd, &ignored) < 0 ? -1 : fd;
+}
+
 static int open_local_volume(const struct fake_runtime *r, const struct runtime_volume *v)
 {
     char path[PATH_MAX];
+    CLEANUP_FD const int dir_fd = open_volumes(r);
+    struct err err = {0};
+    const int rc = dir_fd < 0 ? 0 : deleted_volume_restore(dir_fd, strrchr(v->path, '/') + 1, &err);
     if (file_exists(FILE_HERE, v->path))
         return 0;
+    if (rc < 0)
+        return rc;
     if (!v->make || fake_disk_is_full(r))
         return v->make ? -E_NO_SPACE : -E_NOT_FOUND;
     STR_MUST_FORMAT(path, sizeof path, "%s/created", v->path);
@@ -66,6 +83,31 @@ static void volume_remove(void *self, const char *name, runtime_done_fn *done, v
     STR_MUST_FORMAT(path, sizeof path, "%s/volumes/%s", r->data_dir, name);
     fake_call(TABLE_REMOVE_TREE, (struct table_request){.path = path});
     fake_respond(done, ctx, 0);
+}
+
+static void measure_deleted(void *ctx, int dir_fd, const char *entry, int64_t ret_used[DISK_UNITS])
+{
+    (void)ctx, (void)dir_fd, (void)entry;
+    ret_used[DISK_BYTES] = 4096;
+    ret_used[DISK_INODES] = 2;
+}
+
+/* This is the real driver, so a power cut can strike between its steps. */
+static void deleted_volume(void *self, enum deleted_volume_action action, const char *path,
+                           struct str record, runtime_streams_fn *done, void *ctx)
+{
+    CLEANUP_FD const int dir_fd = open_volumes(self);
+    CLEANUP_BUF struct buf fields;
+    struct err err = {0};
+    const struct deleted_volume_call call = {action, dir_fd,          strrchr(path, '/') + 1,
+                                             record, measure_deleted, NULL};
+    buf_init(&fields, 1 << 20);
+    fake_call(TABLE_MOVE_VOLUME, (struct table_request){.path = path, .action = action});
+    const int rc = dir_fd < 0 ? 0 : deleted_volume_perform(&call, &fields, &err);
+    if (rc < 0)
+        done(ctx, &(struct runtime_result){rc, err.text}, NULL);
+    else
+        fake_respond_fd(done, ctx, fake_file(buf_str(&fields)));
 }
 
 static void volume_open(void *self, const char *name, runtime_streams_fn *done, void *ctx)
@@ -102,9 +144,12 @@ static void volume_dir(void *self, const struct volume_dir_call *call, runtime_s
 static void disk_space(void *self, const struct disk_space_request *request,
                        runtime_disk_space_fn *done, void *ctx)
 {
+    CLEANUP_FD const int dir_fd = open_volumes(self);
+    struct disk_space space = {.available_bytes = measure(self).available_bytes, .host = {-1, -1}};
+    const int rc = dir_fd < 0 ? 0 : deleted_volumes_count(dir_fd, &space);
+    ASSERT(rc == 0);
     (void)request;
-    done(ctx, &success,
-         &(struct disk_space){.available_bytes = measure(self).available_bytes, .host = {-1, -1}});
+    done(ctx, &success, &space);
 }
 
 static void usage(void *self, const char *of, runtime_usage_fn *done, void *ctx)
@@ -161,6 +206,7 @@ void fake_storage_init(struct fake_runtime *r)
 {
     r->ops.volume_set = volume_set;
     r->ops.volume_remove = volume_remove;
+    r->ops.deleted_volume = deleted_volume;
     r->ops.volume_open = volume_open;
     r->ops.volume_room = volume_room;
     r->ops.volume_dir = volume_dir;

@@ -55,9 +55,17 @@ struct table_request {
     int signal;
     const char *path;
     struct str content;
+    enum deleted_volume_action action;
 };
 
 /* Operations of world_call, with a struct table_request. Each returns the current table. */
-enum table_call { TABLE_GET, TABLE_START, TABLE_SIGNAL, TABLE_WRITE_FILE, TABLE_REMOVE_TREE };
+enum table_call {
+    TABLE_GET,
+    TABLE_START,
+    TABLE_SIGNAL,
+    TABLE_WRITE_FILE,
+    TABLE_REMOVE_TREE,
+    TABLE_MOVE_VOLUME, /* only announces an action on a deleted volume */
+};
 
 #endif

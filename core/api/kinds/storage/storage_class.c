@@ -3,7 +3,10 @@
 
 #include "api/kinds/kinds.h"
 #include "api/kinds/unique.h"
+#include "api/server.h"
 #include "codec/names.h"
+#include "storage/deleted_volumes.h"
+#include "store/format.h"
 
 enum { PARAMETERS_MOST = 512, PARAMETERS_BYTES = 256 * 1024 };
 
@@ -128,6 +131,20 @@ static void check_topologies(struct write *w)
     }
 }
 
+/* A node of an older release would delete at once, and would neither restore nor purge. */
+static void check_keep_deleted(struct write *w)
+{
+    static const char *const values[] = {"false", "true", NULL};
+    const struct field *f = FIELD(NULL, "metadata.annotations[" STORAGE_KEEP_DELETED "]");
+    const struct json *value = json_get(json_path(w->object, "metadata.annotations"), STORAGE_KEEP_DELETED);
+    if (!value || json_equal(value, json_get(json_path(w->old, "metadata.annotations"), STORAGE_KEEP_DELETED)))
+        return;
+    if (!str_is(json_str(value), values[0]) && !str_is(json_str(value), values[1]))
+        field_unsupported(&w->errors, f, json_str(value), values);
+    else if (storage_keeps_deleted(w->object) && store_format(w->api->store) < STORAGE_KEEP_DELETED_FORMAT)
+        field_forbidden(&w->errors, f, "requires that all control plane nodes are confirmed on this release");
+}
+
 static void validate(struct write *w)
 {
     static const char *const policies[] = {"Delete", "Retain", NULL};
@@ -142,6 +159,7 @@ static void validate(struct write *w)
     if (!str_is(mode, modes[0]) && !str_is(mode, modes[1]))
         field_unsupported(e, FIELD(NULL, "volumeBindingMode"), mode, modes);
     check_topologies(w);
+    check_keep_deleted(w);
 }
 
 static bool changed(const struct write *w, const char *name)

@@ -8,7 +8,7 @@ import type { KubeNode, Pod, Reference, Volume } from "../api/types";
 import { Facts, Meter, ObjectLink, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { Table } from "../components/table";
-import { formatBytes, join, MINUTE_MS } from "../model/format";
+import { formatBytes, formatDuration, join, MINUTE_MS } from "../model/format";
 import { referenceTo } from "../router";
 
 interface Row {
@@ -31,6 +31,16 @@ function ownerOf({ path }: Row, pods: Pod[], volumes: Volume[]): Reference | und
     return { ...volume.spec.claimRef, kind: api.claims.kind };
   const object = volume ?? pods.find(({ metadata: { uid } }) => uid && path.endsWith(uid));
   return object && referenceTo(object);
+}
+
+/** The claim and age of a deleted volume, from the Node's list of them. */
+function formerClaimOf({ path = "" }: Row, annotation = "{}"): string | undefined {
+  try {
+    const { namespace, claim, deleted } = JSON.parse(annotation)[path.replace(/\+deleted$/, "")];
+    return claim && `${namespace}/${claim} (${formatDuration(Date.now() - Date.parse(deleted))} ago)`;
+  } catch {
+    return undefined;
+  }
 }
 
 export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode {
@@ -56,7 +66,11 @@ export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode 
     .filter((row) => !disks.includes(row))
     .map((row) => {
       const owner = ownerOf(row, pods, volumes);
-      return { ...row, owner, name: owner ? join("/", owner.namespace, owner.name) : row.names?.join(" ") };
+      const name =
+        row.kind === "deleted"
+          ? formerClaimOf(row, metadata.annotations?.["machine.keelson.dev/deleted-volumes"])
+          : row.names?.join(" ");
+      return { ...row, owner, name: owner ? join("/", owner.namespace, owner.name) : name };
     });
   const removeImage = async (image: string): Promise<void> => {
     await request(`${machine}/removeimage`, { method: "POST", query: { image } });

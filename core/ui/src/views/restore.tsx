@@ -17,6 +17,7 @@ import { href, route } from "../router";
 const OUTCOMES: Record<string, string> = {
   Unknown: "Not in the backup. Kept, with the policy Retain.",
   Deleted: "Deleted since the backup. Its data may be gone.",
+  Recovered: "Deleted since the backup. Its node has kept the data, which comes back.",
   Undeleted: "Was about to be deleted. Kept, with the policy Retain.",
   Claimed: "Bound since the backup. Kept for that claim, with the policy Retain.",
   Rebound: "Bound to this claim again, and may hold another's data. Set to Retain.",

@@ -89,6 +89,10 @@ long containers_call(int machine, int operation, void *argument)
     case TABLE_WRITE_FILE:
         world_write(machine, r->path, r->content);
         break;
+    case TABLE_MOVE_VOLUME:
+        if (hooks.moving)
+            hooks.moving(machine, r->path, r->action);
+        break;
     case TABLE_REMOVE_TREE:
         if (hooks.removing)
             hooks.removing(machine, r->path);

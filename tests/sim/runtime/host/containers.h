@@ -9,6 +9,7 @@ struct container_hooks {
     void (*starting)(int machine, const struct fake_container *c);
     void (*stopping)(int machine, const struct fake_container *c); /* at its first signal */
     void (*removing)(int machine, const char *directory);
+    void (*moving)(int machine, const char *directory, enum deleted_volume_action action);
 };
 
 void containers_observe(const struct container_hooks *hooks);
