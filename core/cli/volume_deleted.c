@@ -142,14 +142,21 @@ static int create_volume(struct session *s, const struct undelete *u, struct err
     return create(s, "/api/v1/persistentvolumes", volume, d->record, err);
 }
 
-static int check_bound(struct session *s, void *ctx, struct err *err)
+static int check_restored(struct session *s, void *ctx, struct err *err)
 {
     const struct undelete *u = ctx;
-    struct json *claim;
-    const int rc = session_get(s, u->claim_path, &claim, err);
-    if (rc < 0 || str_is(json_path_str(claim, "status.phase"), "Bound"))
-        return rc < 0 ? rc : 1;
-    progress_update(&s->progress, "waiting for the claim %s to be bound", u->claim);
+    const struct deleted *d = &u->volume;
+    struct json *claim, *node;
+    int rc = session_get(s, u->claim_path, &claim, err);
+    if (rc < 0 ||
+        (rc = session_get(s, session_path(s, "/api/v1/nodes/", d->node_name, ""), &node, err)) < 0)
+        return rc;
+    if (json_get(storage_deleted_volumes(s->arena, node), d->path))
+        progress_update(&s->progress, "waiting for node %s to restore the data", d->node_name);
+    else if (!str_is(json_path_str(claim, "status.phase"), "Bound"))
+        progress_update(&s->progress, "waiting for the claim %s to be bound", u->claim);
+    else
+        return 1;
     return 0;
 }
 
@@ -167,7 +174,7 @@ static int undelete(struct session *s, struct undelete *u, struct err *err)
     u->claim_path = session_path(s, session_path(s, u->claims_path, "", "/"), u->claim, "");
     int rc = create_claim(s, u, err);
     if (rc == 0 && (rc = create_volume(s, u, err)) == 0)
-        rc = session_wait(s, BIND_TIMEOUT_MS, check_bound, u, err);
+        rc = session_wait(s, BIND_TIMEOUT_MS, check_restored, u, err);
     if (rc < 0)
         return rc;
     progress_clear(&s->progress);

@@ -64,10 +64,12 @@ static int purge(int dir_fd, const struct names *n, struct err *err)
     if (rc < 0)
         return rc;
     rc = rename_durably(dir_fd, n->deleted, n->purging);
-    if (rc < 0 && rc != -E_NOT_FOUND && rc != -E_NO_SPACE)
+    if (rc == -E_NO_SPACE && unlinkat(dir_fd, n->record, 0) == 0) /* frees a block and a name */
+        rc = rename_durably(dir_fd, n->deleted, n->purging);
+    if (rc < 0 && rc != -E_NOT_FOUND)
         return err_set(err, -rc, "cannot rename %s: %s", n->deleted, err_text(rc));
     (void)unlinkat(dir_fd, n->record, 0);
-    return remove_durably(dir_fd, rc == -E_NO_SPACE ? n->deleted : n->purging, err);
+    return remove_durably(dir_fd, n->purging, err);
 }
 
 int deleted_volume_restore(int dir_fd, const char *name, struct err *err)

@@ -217,16 +217,18 @@ bool deleted_volume_is_expired(const struct deleted_volumes *d, const struct del
     return loop_now_ms(d->node->loop) - v->since_ms >= 1000LL * DELETED_VOLUMES_KEPT_S;
 }
 
-/* How many are not about to be purged. */
-static size_t count_staying(const struct deleted_volumes *d, struct deleted_volume **ret_oldest)
+/* How many are not about to be purged. The smallest goes first, so that many empty claims cannot
+ * displace a full one. */
+static size_t count_staying(const struct deleted_volumes *d, struct deleted_volume **ret_smallest)
 {
     struct deleted_disk *disk;
     struct deleted_volume *v;
     size_t count = 0;
     LIST_EACH (disk, &d->disks, link)
         LIST_EACH (v, &disk->volumes, link)
-            if (!v->purge_reason && (count++ == 0 || v->since_ms < (*ret_oldest)->since_ms))
-                *ret_oldest = v;
+            if (!v->purge_reason &&
+                (count++ == 0 || v->used[DISK_BYTES] < (*ret_smallest)->used[DISK_BYTES]))
+                *ret_smallest = v;
     return count;
 }
 

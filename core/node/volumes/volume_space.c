@@ -21,6 +21,9 @@ enum { MIB = 1 << 20, HOST_SHARE_OF_MARGIN = 4, CALL_TIMEOUT_MS = 10 * 1000, MES
 enum { SLOW_PAUSE_MS = 30 * 1000, PAUSE_PER_SLOW_MS = 300 };
 /* A published capacity lies up to two steps below the measured one, so that it seldom changes. */
 enum { STEPS_IN_UNGRANTED = 32, MAX_STEP_BYTES = 1 << 30 };
+/* What volumes may write between two measurements: this share of the disk, but no less. */
+enum { HEADROOM_SHARE = 10 };
+#define MIN_HEADROOM_BYTES (INT64_C(8) << 30)
 
 struct disk {
     struct volume_space *owner;
@@ -189,17 +192,20 @@ static int64_t low_host_room_bytes(const struct volume_space *s)
     return margin_bytes(s) / HOST_SHARE_OF_MARGIN / (s->host_paths_full[0] ? 2 : 4);
 }
 
-/* Deleted volumes give way to what is granted. If the grants exceed the disk even without them,
- * they stay until they hold more than is left. */
-static void reclaim_for_grants(const struct disk *d)
+/* Deleted volumes give way to what is granted, but on a large disk only as it is being filled: a
+ * claim that is created again must not erase its predecessor while it is still empty. */
+static void reclaim_for_grants(struct disk *d)
 {
     const struct volume_space *s = d->owner;
     const struct disk_space *space = &d->space;
-    const int64_t unfilled = space->granted_bytes - space->filled_bytes;
+    const int64_t promised =
+        space->granted_bytes - space->filled_bytes + (d->id[0] ? 0 : requested_bytes(s->node));
     const int64_t room = space->available_bytes - (d->id[0] ? 0 : keep(s, DISK_BYTES));
-    int64_t lacking = unfilled + (d->id[0] ? 0 : requested_bytes(s->node)) - room;
-    if (lacking > d->deleted_bytes && room >= d->deleted_bytes)
-        lacking = 0;
+    const int64_t size = space->available_bytes + space->filled_bytes + d->deleted_bytes;
+    const int64_t headroom = clamp(size / HEADROOM_SHARE, MIN_HEADROOM_BYTES, INT64_MAX);
+    int64_t lacking = clamp(promised, 0, headroom) - room;
+    if (d->deleted_bytes && promised > room)
+        d->due_ms = clamp(d->due_ms, 0, loop_now_ms(s->node->loop) + SLOW_PAUSE_MS);
     if (space->host[DISK_BYTES] >= 0 && lacking <= 0)
         lacking = low_host_room_bytes(s) - space->host_room_bytes;
     if (d->deleted_bytes && lacking > 0)
