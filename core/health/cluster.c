@@ -97,11 +97,17 @@ static void check_expiry(struct health_cluster *c, struct health_subject subject
                       valid ? "expires" : "expired", when, remedy);
 }
 
-const char *health_virtual_ip(const struct json *machine)
+static const struct json *find_setting(const struct json *machine, const char *key)
 {
     const struct json *e = json_first(json_path(machine, "configuration.effective"));
-    while (e && !str_is(json_path_str(e, "key"), "network.virtual_ip"))
+    while (e && !str_is(json_path_str(e, "key"), key))
         e = e->next;
+    return e;
+}
+
+const char *health_virtual_ip(const struct json *machine)
+{
+    const struct json *e = find_setting(machine, "network.virtual_ip");
     if (str_is(json_path_str(e, "source"), "default"))
         return "";
     return str_is(json_path_str(e, "source"), "file") ? json_path_cstr(e, "value") : NULL;
@@ -117,6 +123,10 @@ static void add_node(struct health_cluster *c, const struct json *node, const st
     const char *vip = health_virtual_ip(machine);
     if (vip && json_get(json_path(node, "metadata.labels"), CONTROL_PLANE_LABEL))
         json_set_cstr(a, c->virtual_ips, name_of(node), vip);
+    const struct json *passphrase = find_setting(machine, "backup.passphrase");
+    if (passphrase && json_get(json_path(node, "metadata.labels"), CONTROL_PLANE_LABEL))
+        json_set_bool(a, c->backup_passphrases, name_of(node),
+                      !str_is(json_path_str(passphrase, "source"), "default"));
     c->nodes++;
     health_node_check(&c->report, node, machine);
     check_expiry(c, (struct health_subject){"v1", "Node", node}, true, "the certificate of ",
@@ -202,6 +212,7 @@ void health_cluster_init(struct health_cluster *c, struct arena *a, int64_t now_
                                  .disconnected = json_new(a, JSON_ARRAY),
                                  .members = json_new(a, JSON_OBJECT),
                                  .virtual_ips = json_new(a, JSON_OBJECT),
+                                 .backup_passphrases = json_new(a, JSON_OBJECT),
                                  .upgrades = json_new(a, JSON_OBJECT)};
     health_report_init(&c->report, a, now_ms);
 }
@@ -297,6 +308,23 @@ static void check_virtual_ip(struct health_cluster *c)
                               json_cstr(json_get(c->virtual_ips, holder->key.p)));
 }
 
+static void check_backup_passphrase(struct health_cluster *c)
+{
+    const struct json *holder = json_first(c->members);
+    while (holder && !json_bool(json_get(c->backup_passphrases, holder->key.p), false))
+        holder = holder->next;
+    if (!holder || c->reconfiguring)
+        return;
+    for (const struct json *n = json_first(c->backup_passphrases); n; n = n->next)
+        if (!json_bool(n, false) && json_get(c->members, n->key.p))
+            health_report_add(&c->report,
+                              about(HEALTH_BACKUPS, NULL, false, "No backup passphrase", NULL),
+                              "member %s lacks backup.passphrase, which %s has, so while it leads, "
+                              "backups fail or lack the cluster's keys; set it in its "
+                              "keelson.yaml, or in a NodeConfiguration",
+                              n->key.p, holder->key.p);
+}
+
 static void check_last_backup(struct health_cluster *c)
 {
     char when[TIME_TEXT];
@@ -326,6 +354,7 @@ void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64
                           "the cluster has no nodes");
     check_releases(c);
     check_virtual_ip(c);
+    check_backup_passphrase(c);
     if (c->listed[HEALTH_BACKUPS])
         check_last_backup(c);
     check_expiry(c, (struct health_subject){VERSION, "KeyRotation", NULL}, true, "the cluster CA",

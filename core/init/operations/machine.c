@@ -30,7 +30,11 @@ int operation_hardware(struct operation_call *call, struct err *err)
 int operation_install_hardware(struct operation_call *call, struct err *err)
 {
     const int rc = operation_hardware(call, err);
-    return rc < 0 ? rc : setup_install_list_disks(call->arena, call->result, err);
+    if (rc < 0)
+        return rc;
+    json_set_bool(call->arena, json_get(call->result, "hardware"), "tpm",
+                  file_exists(FILE_HERE, "/dev/tpmrm0"));
+    return setup_install_list_disks(call->arena, call->result, err);
 }
 
 int operation_temperatures(struct operation_call *call, struct err *err)

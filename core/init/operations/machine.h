@@ -7,7 +7,7 @@
 /* No arguments. Result: bootTime, hardware, disks and interfaces as in a NodeMachine's status, and
  * the booleans clockSynchronized and hasSensors. */
 int operation_hardware(struct operation_call *call, struct err *err) MUST_CHECK;
-/* The same, with the disks of setup_install_list_disks. */
+/* The same, with hardware.tpm, and the disks of setup_install_list_disks. */
 int operation_install_hardware(struct operation_call *call, struct err *err) MUST_CHECK;
 /* No arguments. Result: temperatures, as in the status. A sensor can block it. */
 int operation_temperatures(struct operation_call *call, struct err *err) MUST_CHECK;

@@ -8,12 +8,12 @@
  *   PUT  /setup/backup             a backup, which is kept in memory
  *   POST /setup/create, /setup/join, /setup/restore
  *                                  with a keelson.yaml: makes the plan (page_plan.h)
- *   GET  /setup/admin.kubeconfig, /setup/recovery-passphrase.txt
+ *   GET  /setup/admin.kubeconfig, /setup/recovery-passphrase.txt, /setup/backup-passphrase.txt
  *   POST /setup/install?disk=PATH&erase=PATH
  *                                  hands the plan to PID 1, and responds when that has ended
  *
  * The certificate and the code are new for each process, and the code is never logged. Nothing is
- * written to a disk before /setup/install, which requires that the plan's files were downloaded.
+ * written to a disk before /setup/install, which requires that the first two files were downloaded.
  */
 #ifndef INSTALL_PAGE_PAGE_H
 #define INSTALL_PAGE_PAGE_H

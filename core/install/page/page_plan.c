@@ -16,8 +16,9 @@
 
 enum { ARENA_BYTES = 64 * CONFIG_FILE_MOST };
 
-const char *const page_file_names[] = {
-    [PAGE_KUBECONFIG] = "admin.kubeconfig", [PAGE_PASSPHRASE] = PASSPHRASE_FILE};
+const char *const page_file_names[] = {[PAGE_KUBECONFIG] = "admin.kubeconfig",
+                                       [PAGE_PASSPHRASE] = PASSPHRASE_FILE,
+                                       [PAGE_BACKUP_PASSPHRASE] = "backup-passphrase.txt"};
 
 /* While a plan is made. */
 struct draft {
@@ -33,11 +34,42 @@ static bool has(const struct json *config, const char *path)
     return !json_absent(json_path(config, path));
 }
 
+/* Generates it, unless keelson.yaml has one. */
+static void hand_out_passphrase(struct draft *d, const char *path, enum page_file file)
+{
+    struct page_plan *p = d->plan;
+    char generated[PASSPHRASE_RECOVERY_GROUPS * PASSPHRASE_GROUP_BYTES];
+    struct str passphrase = json_path_str(p->config, path);
+    if (!passphrase.n) {
+        passphrase_generate(generated, PASSPHRASE_RECOVERY_GROUPS);
+        passphrase = str_of(generated);
+    }
+    json_set_path(d->arena, p->config, path, json_new_str(d->arena, passphrase));
+    p->files[file] = str_of(arena_printf(d->arena, STR_FMT "\n", STR_ARG(passphrase)));
+}
+
+static void protect_secrets(struct draft *d)
+{
+    static const char removes[] = "boot_partition.remove_secrets";
+    struct page_plan *p = d->plan;
+    hand_out_passphrase(d, "encryption.recovery_passphrase", PAGE_PASSPHRASE);
+    if (!has(p->config, "backup.passphrase") && p->purpose == PAGE_CREATE)
+        hand_out_passphrase(d, "backup.passphrase", PAGE_BACKUP_PASSPHRASE);
+    if (!has(p->config, "backup.passphrase") && d->given->join.role == JOIN_CONTROL_PLANE)
+        json_set_bool(d->arena, p->summary, "lacksBackupPassphrase", true);
+    /* Without a TPM, the state partition is as readable as the boot partition. */
+    if (!json_path_bool(d->in->machine, "hardware.tpm", false) ||
+        !json_path_bool(p->config, "encryption.tpm", true) ||
+        !json_path_bool(p->config, removes, true))
+        return;
+    json_set_path(d->arena, p->config, removes, json_new_bool(d->arena, true));
+    json_set_bool(d->arena, p->summary, "protectedByTpm", true);
+}
+
 static int read_config(struct draft *d, struct err *err)
 {
     struct page_plan *p = d->plan;
     struct json *config;
-    char generated[PASSPHRASE_RECOVERY_GROUPS * PASSPHRASE_GROUP_BYTES];
     int rc = config_parse("keelson.yaml", d->in->config, d->given, err);
     if (rc < 0 || (rc = config_parse_yaml(d->arena, d->in->config, &config, NULL, err)) < 0)
         return rc;
@@ -47,14 +79,6 @@ static int read_config(struct draft *d, struct err *err)
     if (has(config, "install"))
         return err_set(err, E_INVALID,
                        "remove install from keelson.yaml: you choose the disk here");
-    struct str passphrase = json_path_str(config, "encryption.recovery_passphrase");
-    if (!passphrase.n) {
-        passphrase_generate(generated, PASSPHRASE_RECOVERY_GROUPS);
-        passphrase = str_of(generated);
-    }
-    json_set_path(d->arena, p->config, "encryption.recovery_passphrase",
-                  json_new_str(d->arena, passphrase));
-    p->files[PAGE_PASSPHRASE] = str_of(arena_printf(d->arena, STR_FMT "\n", STR_ARG(passphrase)));
     return 0;
 }
 
@@ -90,9 +114,10 @@ static int check_nic(const struct draft *d, const struct host_network *network,
                      const struct host_link *link, struct err *err)
 {
     char names[sizeof err->text] = "";
-    if (!d->in->nics || !link->text[0] || is_virtual(network, link))
+    const struct json *nics = json_get(d->in->machine, "interfaces");
+    if (!nics || !link->text[0] || is_virtual(network, link))
         return 0;
-    for (const struct json *nic = json_first(d->in->nics); nic; nic = nic->next) {
+    for (const struct json *nic = json_first(nics); nic; nic = nic->next) {
         struct host_link own;
         if (host_link_parse(json_path_str(nic, link->by_mac ? "mac" : "name"), &own) &&
             host_link_equal(&own, link))
@@ -270,6 +295,7 @@ static int complete(struct draft *d, struct err *err)
         (p->purpose == PAGE_RESTORE && (rc = read_backup(d, err)) < 0) ||
         (p->purpose != PAGE_JOIN && (rc = issue_credentials(d, err)) < 0))
         return rc;
+    protect_secrets(d);
     for (enum page_file f = 0; f < PAGE_FILE__COUNT; f++)
         if (p->files[f].n)
             json_append(d->arena, json_array_at(d->arena, p->summary, "files"),
@@ -299,6 +325,11 @@ void page_plan_done(struct page_plan *p)
     *p = (struct page_plan){0};
 }
 
+bool page_plan_drops_backup_passphrase(const struct page_plan *p)
+{
+    return p->files[PAGE_BACKUP_PASSPHRASE].n && !p->downloaded[PAGE_BACKUP_PASSPHRASE];
+}
+
 /* ---- the disk ---- */
 
 static int check_ready(const struct page_plan *p, struct err *err)
@@ -306,7 +337,7 @@ static int check_ready(const struct page_plan *p, struct err *err)
     if (!p->config)
         return err_set(err, E_CONFLICT, "send keelson.yaml to create, join or restore first");
     for (enum page_file f = 0; f < PAGE_FILE__COUNT; f++)
-        if (p->files[f].n && !p->downloaded[f])
+        if (p->files[f].n && !p->downloaded[f] && f != PAGE_BACKUP_PASSPHRASE)
             return err_set(err, E_CONFLICT, "download %s first: the node will not give it out",
                            page_file_names[f]);
     return 0;
@@ -366,6 +397,8 @@ int page_plan_install(const struct page_plan *p, const struct json *disks, struc
     if ((rc = check_disk(disk, erase, err)) < 0)
         return rc;
     struct json *config = json_clone(&a, p->config);
+    if (page_plan_drops_backup_passphrase(p))
+        json_remove(json_get(config, "backup"), "passphrase");
     struct json *install = json_object_at(&a, config, "install");
     json_set(&a, install, "disk", selector_of(&a, disk));
     json_set_bool(&a, install, "wipe", erase.p != NULL);

@@ -1,5 +1,8 @@
-/* What the setup page will install: the user's keelson.yaml, completed with a CA and a recovery
- * passphrase, and the credentials that go with it. It performs no I/O. */
+/* What the setup page will install: the user's keelson.yaml, completed with a CA and passphrases,
+ * and the credentials that go with it. It performs no I/O.
+ *
+ * A generated backup passphrase is installed only if it was downloaded. A client that does not know
+ * that file would otherwise get backups that nobody can open. */
 #ifndef INSTALL_PAGE_PAGE_PLAN_H
 #define INSTALL_PAGE_PAGE_PLAN_H
 
@@ -8,7 +11,7 @@
 #include "store/backup/backup.h"
 
 enum page_purpose { PAGE_CREATE, PAGE_JOIN, PAGE_RESTORE };
-enum page_file { PAGE_KUBECONFIG, PAGE_PASSPHRASE, PAGE_FILE__COUNT };
+enum page_file { PAGE_KUBECONFIG, PAGE_PASSPHRASE, PAGE_BACKUP_PASSPHRASE, PAGE_FILE__COUNT };
 
 extern const char *const page_file_names[PAGE_FILE__COUNT];
 
@@ -17,7 +20,7 @@ struct page_plan_input {
     struct str config;
     struct str host; /* by which the client has reached the machine: the Host header */
     const struct machine_net *net;
-    const struct json *nics;            /* [{name, mac}]; NULL: not known */
+    const struct json *machine;         /* as from /setup/machine; NULL: not known */
     uint16_t port;                      /* of the API */
     const struct backup_source *backup; /* or NULL */
     int64_t now_s;
@@ -28,8 +31,9 @@ struct page_plan {
     struct arena arena;
     enum page_purpose purpose;
     struct json *config; /* NULL: there is no plan */
-    struct json
-        *summary; /* {files, server, caFingerprint, console, backup: {time, objects, hasKeys}} */
+    /* {files, server, caFingerprint, console, protectedByTpm, lacksBackupPassphrase,
+     *  backup: {time, objects, hasKeys}}; the flags only if they are true */
+    struct json *summary;
     struct str files[PAGE_FILE__COUNT]; /* empty: it has none */
     bool downloaded[PAGE_FILE__COUNT];  /* set by the caller */
 };
@@ -38,6 +42,8 @@ struct page_plan {
 int page_plan_make(struct page_plan *p, const struct page_plan_input *in,
                    struct err *err) MUST_CHECK;
 void page_plan_done(struct page_plan *p);
+/* Whether it has generated a backup passphrase that will not be installed. */
+bool page_plan_drops_backup_passphrase(const struct page_plan *p);
 
 /* For the query of /setup/install and the disks of selection_describe: appends the installer's
  * keelson.yaml, and its `install` as JSON. That selects the disk by all that the user has seen of

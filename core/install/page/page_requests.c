@@ -13,6 +13,7 @@
 #include "wire/url.h"
 
 #define TEXT_TYPE "text/plain; charset=utf-8"
+#define INSTALLED "Keelson is installed, and the machine restarts.\n"
 
 enum { ARENA_BYTES = 16 << 20, BACKUP_MEMORY_DIVISOR = 4 };
 #define TIME_MAX_S INT64_C(100000000000)
@@ -200,7 +201,7 @@ static int make_plan(struct page_request *q, struct err *err)
                                  .config = buf_str(&q->body),
                                  .host = q->host,
                                  .net = &s->env->start.net,
-                                 .nics = json_get(s->machine, "interfaces"),
+                                 .machine = s->machine,
                                  .port = s->env->start.listen.port,
                                  .backup = s->backup_fd >= 0 ? &backup : NULL,
                                  .now_s = loop_realtime_ns(s->env->loop) / 1000000000};
@@ -221,8 +222,9 @@ static int download(struct page_request *q, struct err *err)
     const enum page_file file = (enum page_file)q->route->argument;
     if (!p->files[file].n)
         return err_set(err, E_NOT_FOUND, "there is no %s: %s", page_file_names[file],
-                       p->config ? "a node that joins has none"
-                                 : "send keelson.yaml to create, join or restore first");
+                       !p->config ? "send keelson.yaml to create, join or restore first"
+                       : p->purpose == PAGE_JOIN ? "a node that joins has none"
+                                                 : "the cluster has a backup passphrase already");
     p->downloaded[file] = true;
     return reply_text(q, p->files[file]);
 }
@@ -264,8 +266,11 @@ void page_server_installed(struct page_server *s, struct str failure)
     http_request_close_after(s->waiting->http);
     if (failure.n)
         fail(s->waiting, err_set(&err, E_CONFLICT, STR_FMT, STR_ARG(failure)), err.text);
+    else if (page_plan_drops_backup_passphrase(&s->plan))
+        reply_text(s->waiting, STR(INSTALLED "It has no backup passphrase, because "
+                                             "backup-passphrase.txt was not downloaded.\n"));
     else
-        reply_text(s->waiting, STR("Keelson is installed, and the machine restarts.\n"));
+        reply_text(s->waiting, STR(INSTALLED));
 }
 
 void page_server_done(struct page_server *s)
@@ -287,6 +292,7 @@ static const struct route *find_route(struct str path)
         {"POST", "/setup/restore", make_plan, PAGE_RESTORE, .body = BODY_CONFIG},
         {"GET", "/setup/admin.kubeconfig", download, .argument = PAGE_KUBECONFIG},
         {"GET", "/setup/" PASSPHRASE_FILE, download, .argument = PAGE_PASSPHRASE},
+        {"GET", "/setup/backup-passphrase.txt", download, .argument = PAGE_BACKUP_PASSPHRASE},
         {"POST", "/setup/install", install, .body = BODY_NONE},
     };
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++)

@@ -133,17 +133,17 @@ def a_member_without_the_virtual_ip_is_named(s: Site) -> None:
     def add_it(name: str) -> None:
         s.kill(name)
         with open(s.host(name).config, "a") as config:
-            config.write(f"network: {{virtual_ip: {hosts.NETWORK}.100}}\n")
+            config.write(f"network: {{virtual_ip: {hosts.NETWORK}.100}}\nbackup: {{passphrase: that of all members}}\n")
         s.start(name, wait=False)
 
     def health() -> str:
         return s.shell.script("keelson health || true")
 
     add_it("node1")
-    until(health, lambda said: "Problem: member node3 lacks network.virtual_ip" in said)
+    until(health, lambda said: "Problem: member node3 lacks network.virtual_ip" in said and "Note: member node3 lacks backup.passphrase" in said)
     retry(lambda: expect("node1 has network.virtual_ip" in s.keelson("token create --role control-plane"), "no warning"))
     add_it("node3")
-    until(health, lambda said: "2 of 2 voting members" in said and "virtual_ip" not in said and "join is ignored" not in said)
+    until(health, lambda said: "2 of 2 voting members" in said and "virtual_ip" not in said and "passphrase" not in said and "join is ignored" not in said)
 
 
 def a_host_with_its_own_cluster_says_what_a_join_file_does(s: Site) -> None:

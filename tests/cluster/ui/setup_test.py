@@ -16,14 +16,15 @@ import confinement
 import host_node
 import steps
 from control import expect
-from installer_process import Installer
+from installer_process import MACHINE, Installer, Submission
 from pods import same, until
 from waiting import DEADLINE
 
 FILES = "admin.kubeconfig", "recovery-passphrase.txt"
+BACKUP_PASSPHRASE = "backup-passphrase.txt"
 JOIN = "join: {token: abcdef.0123456789abcdef}\n"
 ROUTES = [("GET", "machine"), ("PUT", "backup"), ("POST", "create"), ("POST", "join"), ("POST", "restore"),
-          *(("GET", name) for name in FILES), ("POST", "install?disk=/dev/nvme0n1")]
+          *(("GET", name) for name in (*FILES, BACKUP_PASSPHRASE)), ("POST", "install?disk=/dev/nvme0n1")]
 
 
 class World:
@@ -58,6 +59,14 @@ class World:
         status, self.token = self.call("POST", "session", token=self.screen["code"].upper().replace("-", " "))
         same(status, 200)
         self.screen = self.installer.screen()
+
+    def install(self, *files: str) -> tuple[Submission, list[str], str]:
+        """What PID 1 gets after these downloads, their contents, and the response."""
+        assert self.installer
+        contents = [self.call("GET", name)[1].strip() for name in files]
+        with ThreadPoolExecutor() as pool:
+            response = pool.submit(self.call, "POST", "install?disk=/dev/nvme0n1")
+            return self.installer.finish(), contents, response.result()[1]
 
     def plan(self, purpose: str, config: str, **headers: str) -> Any:
         status, text = self.call("POST", purpose, config, None, **headers)
@@ -125,6 +134,27 @@ def the_kubeconfig_has_the_address_of_the_installed_node(w: World) -> None:
         expect(f"server: https://{server}\n" in w.call("GET", FILES[0])[1], "another server")
 
 
+def a_new_cluster_gets_the_backup_passphrase_that_was_downloaded(w: World) -> None:
+    same(w.plan("create", "")["files"], [*FILES, BACKUP_PASSPHRASE])
+    submitted, _, response = w.install(*FILES)
+    expect(" passphrase:" not in submitted.config and "has no backup passphrase" in response, submitted.config + response)
+    submitted, (_, recovery, backup), response = w.install(*FILES, BACKUP_PASSPHRASE)
+    expect(f"backup:\n  passphrase: {backup}\n" in submitted.config and backup != recovery and "has no" not in response, submitted.config)
+    same(w.plan("create", "backup: {passphrase: the owner's own}")["files"], list(FILES))
+    member = JOIN.replace("}", ", role: control-plane}")
+    same([w.plan("join", config).get("lacksBackupPassphrase") for config in (member, member + "backup: {passphrase: the cluster's}", JOIN)],
+         [True, None, None])
+
+
+def with_a_tpm_the_node_is_told_to_remove_the_secrets(w: World) -> None:
+    for tpm, purpose, config, removes in ((True, "create", "", True), (True, "join", JOIN, True), (True, "create", "encryption: {tpm: false}", False),
+                                          (True, "create", "boot_partition: {remove_secrets: false}", False), (False, "create", "", False)):
+        MACHINE["hardware"]["tpm"] = tpm
+        w.call("GET", "machine")
+        plan = w.plan(purpose, config)
+        same((plan.get("protectedByTpm", False), "remove_secrets: true" in w.install(*plan["files"])[0].config), (removes, removes))
+
+
 def installing_needs_the_downloads_and_erasing_needs_the_disks_name(w: World) -> None:
     assert w.installer
     same(w.plan("join", JOIN), {"files": [FILES[1]]})
@@ -158,6 +188,7 @@ if __name__ == "__main__":
         sys.exit(steps.run([the_screen_names_the_certificate_of_a_confined_process, nothing_is_accepted_without_the_code_which_works_once,
                             wrong_codes_pause_only_the_logins_of_their_address,
                             mistakes_are_refused_with_a_remedy, the_kubeconfig_has_the_address_of_the_installed_node,
+                            a_new_cluster_gets_the_backup_passphrase_that_was_downloaded, with_a_tpm_the_node_is_told_to_remove_the_secrets,
                             installing_needs_the_downloads_and_erasing_needs_the_disks_name], world))
     finally:
         world.close()

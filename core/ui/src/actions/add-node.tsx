@@ -5,13 +5,16 @@ import { createJoinConfig } from "../api/join";
 import { Notice, Select } from "../components/basics";
 import { Confirm } from "../components/dialog";
 import { download } from "../components/download";
+import { TextField } from "../components/fields";
 
 export default function AddNode(): VNode {
   const [role, setRole] = useState("worker");
   const [name, setName] = useState("");
+  const [passphrase, setPassphrase] = useState("");
   const [config, setConfig] = useState("");
+  const create = async (): Promise<void> => setConfig(await createJoinConfig(role, name, passphrase));
   return (
-    <Confirm verb="Create token" staysOpen run={async () => setConfig(await createJoinConfig(role, name))}>
+    <Confirm verb="Create token" staysOpen run={create}>
       {config ? (
         <>
           <pre class="code">{config}</pre>
@@ -47,6 +50,15 @@ export default function AddNode(): VNode {
               onInput={(event) => setName(event.currentTarget.value)}
             />
           </label>
+          {role !== "worker" && (
+            <TextField
+              label="Backup passphrase, if the cluster has one"
+              placeholder="From backup-passphrase.txt"
+              secret
+              value={passphrase}
+              onChange={setPassphrase}
+            />
+          )}
         </>
       )}
       {role !== "worker" && (

@@ -1,9 +1,10 @@
 // A bootstrap token and the keelson.yaml that joins with it, as from `keelson token create`.
 import { parse, stringify } from "yaml";
+import { checkPassphrase, WRONG_PASSPHRASE } from "../model/backup-file";
 import { readPublicKey } from "../model/certificate";
 import { DAY_MS } from "../model/format";
-import { now, request, requestJson } from "./client";
-import { endpointSlices, pathOf, secrets } from "./resources";
+import { now, request, requestJson, toApiError } from "./client";
+import { backups, endpointSlices, pathOf, secrets } from "./resources";
 import type { EndpointSlice } from "./types";
 
 const ALPHABET = "0123456789abcdefghijklmnopqrstuvwxyz";
@@ -39,8 +40,22 @@ async function describeCluster(): Promise<{ endpoints?: string[]; ca_hash: strin
   };
 }
 
-/** role: "worker" or "control-plane". */
-export async function createJoinConfig(role: string, name: string): Promise<string> {
+/** With a mistyped one, the new node would write backups that nobody can open. */
+async function checkBackupPassphrase(passphrase: string): Promise<void> {
+  try {
+    await checkPassphrase(await request(`${pathOf(backups, { name: "now" })}/content`), passphrase);
+  } catch (error) {
+    const { message } = toApiError(error);
+    if (message === WRONG_PASSPHRASE) throw new Error("That is not the cluster's backup passphrase.");
+    if (!message.includes("?plain=true")) throw error;
+    throw new Error("The control plane node that serves this console has no backup passphrase.");
+  }
+}
+
+/** role: "worker" or "control-plane". A worker never gets the backup passphrase, which may be "". */
+export async function createJoinConfig(role: string, name: string, passphrase: string): Promise<string> {
+  const backup = role !== "worker" && passphrase.trim() ? { passphrase: passphrase.trim() } : undefined;
+  if (backup) await checkBackupPassphrase(backup.passphrase);
   const cluster = await describeCluster();
   const [id, secret] = [randomText(6), randomText(16)];
   await request(pathOf(secrets, { namespace: "kube-system" }), {
@@ -59,6 +74,6 @@ export async function createJoinConfig(role: string, name: string): Promise<stri
       },
     },
   });
-  const config = { name: name || undefined, join: { role, token: `${id}.${secret}`, ...cluster } };
+  const config = { name: name || undefined, join: { role, token: `${id}.${secret}`, ...cluster }, backup };
   return stringify(config, { defaultKeyType: "PLAIN", defaultStringType: "QUOTE_DOUBLE", lineWidth: 0 });
 }

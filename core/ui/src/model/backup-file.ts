@@ -7,6 +7,9 @@ const VERSION = 2;
 const [HEADER, SEAL, KEYS, VALUES, TRAILER, OPTIONAL] = [1, 2, 3, 4, 5, 2 ** 31];
 const [SEALED, COMPRESSED] = [1, 2];
 const MAX_ROUNDS = 5_000_000;
+/** Enough for the sections HEADER and SEAL. */
+const START_BYTES = 1024;
+export const WRONG_PASSPHRASE = "The backup is encrypted with a different passphrase.";
 const CORRUPT = "The backup is corrupt or incomplete. Use another one.";
 
 export interface BackupFile {
@@ -62,6 +65,14 @@ async function sha256(bytes: Bytes): Promise<Bytes> {
   return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
 }
 
+function readSection(bytes: Bytes, file: Reader, number: number): Section {
+  const [start, kind, size] = [file.at, file.number(4), file.number(4)];
+  check(
+    file.number(8) === number && (kind >= OPTIONAL || [HEADER, SEAL, KEYS, VALUES, TRAILER].includes(kind)),
+  );
+  return { kind, payload: file.take(size + 4).subarray(0, size), whole: bytes.subarray(start, file.at) };
+}
+
 /** The trailer's digest covers all that the CRCs do. */
 async function readSections(bytes: Bytes): Promise<Section[]> {
   if (new TextDecoder().decode(bytes.subarray(0, 8)) !== "KEELBAK1")
@@ -72,18 +83,7 @@ async function readSections(bytes: Bytes): Promise<Section[]> {
     throw new Error("The backup is of a newer release. Upgrade the cluster first.");
   check((await sha256(bytes.subarray(0, -36))).join() === bytes.subarray(-36, -4).join());
   const sections: Section[] = [];
-  while (!file.done) {
-    const [start, kind, size] = [file.at, file.number(4), file.number(4)];
-    check(
-      file.number(8) === sections.length &&
-        (kind >= OPTIONAL || [HEADER, SEAL, KEYS, VALUES, TRAILER].includes(kind)),
-    );
-    sections.push({
-      kind,
-      payload: file.take(size + 4).subarray(0, size),
-      whole: bytes.subarray(start, file.at),
-    });
-  }
+  while (!file.done) sections.push(readSection(bytes, file, sections.length));
   return sections;
 }
 
@@ -110,7 +110,23 @@ async function deriveKey(section: Section | undefined, passphrase: string): Prom
       return subtle.importKey("raw", key, "AES-GCM", false, ["decrypt"]);
     }
   }
-  throw new Error("The backup is encrypted with a different passphrase.");
+  throw new Error(WRONG_PASSPHRASE);
+}
+
+/** Throws unless it opens the encrypted backup, of which only the start is read. */
+export async function checkPassphrase(backup: Response, passphrase: string): Promise<void> {
+  const reader = backup.body?.getReader();
+  let bytes = new Uint8Array();
+  while (bytes.length < START_BYTES) {
+    const piece = (await reader?.read())?.value;
+    if (!piece) break;
+    bytes = Uint8Array.of(...bytes, ...piece.subarray(0, START_BYTES));
+  }
+  await reader?.cancel();
+  const file = new Reader(bytes);
+  file.take(16);
+  readSection(bytes, file, 0);
+  await deriveKey(readSection(bytes, file, 1), passphrase);
 }
 
 async function decrypt({ whole, payload }: Section, key: CryptoKey, header: Section): Promise<Bytes> {

@@ -27,7 +27,13 @@ export interface Nic {
 export interface Machine {
   version: string;
   addresses: string[];
-  hardware: { manufacturer?: string; product?: string; memoryBytes?: number; cpu: { threads: number } };
+  hardware: {
+    manufacturer?: string;
+    product?: string;
+    memoryBytes?: number;
+    tpm?: boolean;
+    cpu: { threads: number };
+  };
   disks: Disk[];
   interfaces: Nic[];
 }
@@ -39,6 +45,8 @@ interface Summary {
   server?: string;
   caFingerprint?: string;
   console?: string;
+  protectedByTpm?: boolean;
+  lacksBackupPassphrase?: boolean;
   backup?: { time: string; objects: number; hasKeys: boolean };
 }
 

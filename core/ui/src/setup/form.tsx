@@ -92,7 +92,7 @@ export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): 
   const machine = listing.data;
   if (hidden) return null;
   if (!machine) return <Placeholder source={listing} />;
-  const { manufacturer, product, memoryBytes = 0, cpu } = machine.hardware;
+  const { manufacturer, product, memoryBytes = 0, cpu, tpm } = machine.hardware;
   const usable = machine.disks.filter((one) => one.usable);
   const disk = usable.find((one) => one.path === path || usable.length === 1);
   const set = (key: keyof Settings) => (text: string) => setSettings((old) => ({ ...old, [key]: text }));
@@ -113,6 +113,7 @@ export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): 
           facts={{
             Machine: join(" ", manufacturer, product),
             Resources: `${count(cpu.threads, "CPU")}, ${formatBytes(memoryBytes)} of memory`,
+            TPM: tpm ? "2.0" : "None",
             Version: machine.version,
           }}
         />
@@ -155,8 +156,8 @@ export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): 
                 label="Backup passphrase (optional)"
                 hint={
                   purpose === "create"
-                    ? "Encrypts backups. Keep a copy: a restore needs it."
-                    : "That of an encrypted backup."
+                    ? "Encrypts backups. By default, you get a random one."
+                    : "That of an encrypted backup, as in backup-passphrase.txt."
                 }
                 type={purpose === "create" ? "text" : "password"}
                 minLength={12}

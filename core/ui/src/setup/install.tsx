@@ -11,6 +11,7 @@ import { describeDisk, Field } from "./fields";
 const USES: Record<string, string> = {
   "admin.kubeconfig": "Administrator access for kubectl.",
   "recovery-passphrase.txt": "Unlocks the disk without its TPM.",
+  "backup-passphrase.txt": "Opens the cluster's backups. A restore needs it.",
 };
 
 function Files({ plan, saved, onSave }: { plan: Plan; saved: string[]; onSave(name: string): void }): VNode {
@@ -32,6 +33,20 @@ function Files({ plan, saved, onSave }: { plan: Plan; saved: string[]; onSave(na
         </div>
       ))}
     </Section>
+  );
+}
+
+function Protection({ plan }: { plan: Plan }): VNode {
+  return plan.protectedByTpm ? (
+    <Notice>
+      Once the node has started, its TPM protects the keys, passphrases and Secrets on the disk. Images, logs
+      and unencrypted volumes stay readable.
+    </Notice>
+  ) : (
+    <Notice severity="warning">
+      No TPM will protect this node's secrets. Whoever gets the disk can read its keys, passphrases, tokens,
+      registry passwords, Secrets and volumes.
+    </Notice>
   );
 }
 
@@ -93,6 +108,13 @@ export function Install({ plan, onBack }: { plan: Plan; onBack(): void }): VNode
             cluster's ca.
           </Notice>
         )}
+        {plan.lacksBackupPassphrase && (
+          <Notice severity="warning">
+            This control plane node gets no backup passphrase from its file. If the cluster has one, enter it
+            in the web console when you create the file.
+          </Notice>
+        )}
+        <Protection plan={plan} />
         <Files plan={plan} saved={saved} onSave={(name) => setSaved((old) => [...old, name])} />
         {!installed && disk.hasData && (
           <Section title="Erase the disk">

@@ -130,6 +130,7 @@ export default function RestorePage(): VNode {
               {!name && <FileField label="Backup file" required onChange={setUploads} />}
               <TextField
                 label="Passphrase, if it is encrypted"
+                placeholder="From backup-passphrase.txt"
                 secret
                 value={passphrase}
                 onChange={setPassphrase}
