@@ -124,6 +124,21 @@ void s3_query_escape(struct buf *out, struct str value)
     }
 }
 
+void s3_list_query(struct buf *out, struct str token, struct str prefix)
+{
+    struct buf plain CLEANUP_BUF;
+    buf_init(&plain, HTTP_URL_BYTES);
+    if (token.n) {
+        s3_xml_unescape(&plain, token);
+        buf_puts(out, "continuation-token=");
+        s3_query_escape(out, buf_str(&plain));
+        buf_putc(out, '&');
+    }
+    buf_puts(out, "list-type=2&prefix=");
+    s3_query_escape(out, prefix);
+    out->failed |= plain.failed;
+}
+
 /* 20261218T013000Z */
 static void format_now(const struct s3_bucket *b, char ret_text[TIME_TEXT])
 {

@@ -39,5 +39,8 @@ bool s3_result_is_locked(const struct url_result *result);
 
 /* Appends a value of a query, escaped as the signature requires. */
 void s3_query_escape(struct buf *out, struct str value);
+/* Appends the query of ListObjectsV2, which ends with the prefix. token: NextContinuationToken as
+ * it is in the XML; empty for the first page. */
+void s3_list_query(struct buf *out, struct str token, struct str prefix);
 
 #endif

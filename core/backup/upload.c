@@ -180,25 +180,17 @@ static void probed(void *ctx, const struct url_result *result)
 /* token: as it is in the XML; empty for the first page. */
 static void list_page(struct upload *u, struct str token)
 {
-    struct buf query CLEANUP_BUF, plain CLEANUP_BUF;
+    struct buf query CLEANUP_BUF;
     struct err err = {0};
     buf_init(&query, HTTP_URL_BYTES);
-    buf_init(&plain, HTTP_URL_BYTES);
-    if (token.n) {
-        s3_xml_unescape(&plain, token);
-        buf_puts(&query, "continuation-token=");
-        s3_query_escape(&query, buf_str(&plain));
-        buf_putc(&query, '&');
-    }
-    buf_puts(&query, "list-type=2&prefix=");
-    s3_query_escape(&query, str_of(u->directory));
+    s3_list_query(&query, token, str_of(u->directory));
     s3_query_escape(&query, backup_file_owner(u->o.file.name));
     struct s3_request q = {.query = buf_cstr(&query),
                            .http = {.method = "GET",
                                     .deadline_ms = REQUEST_MS,
                                     .max_body_bytes = LIST_BODY_BYTES,
                                     .end = u->probing ? probed : page_listed}};
-    if (query.failed || plain.failed)
+    if (query.failed)
         finish(u, err_set(&err, E_TOO_LARGE, "the continuation token is too long"), listing, &err);
     else
         send_request(u, &q, u->probing ? probing : listing);

@@ -127,6 +127,7 @@ int config_sources_resolve(struct arena *a, const struct config_sources *s,
     int rc = config_read_text(a, "keelson.yaml", s->file, r.config, &file, err);
     if (rc < 0)
         return rc;
+    r.file = file;
     config_merge_init(&r.merge, a, file);
     if (s->layers.n && (rc = add_layers(&r, s->layers, err)) < 0)
         return rc;

@@ -68,8 +68,9 @@ int config_sources_default(int fd, struct config *c, struct err *err) MUST_CHECK
 
 struct config_resolved {
     struct config_merge merge;
-    struct json *document; /* of the layers; NULL: there are none */
-    struct config *config; /* with no flag but --disable; in the arena */
+    const struct json *file; /* the normalized tree of keelson.yaml, or NULL */
+    struct json *document;   /* of the layers; NULL: there are none */
+    struct config *config;   /* with no flag but --disable; in the arena */
 };
 int config_sources_resolve(struct arena *a, const struct config_sources *s,
                            struct config_resolved *ret_resolved, struct err *err) MUST_CHECK;

@@ -72,7 +72,9 @@ static const struct confine rights[ROLE__COUNT] = {
                      .syscalls = SYSCALLS_MEMFD | SYSCALLS_SERVER,
                      .secret = true},
     [ROLE_INSTALLER] = {.uid = UID_FIRST + 41,
-                        .syscalls = SYSCALLS_MEMFD | SYSCALLS_SERVER,
+                        .syscalls = SYSCALLS_MEMFD | SYSCALLS_OPEN | SYSCALLS_SERVER |
+                                    SYSCALLS_CONNECT | SYSCALLS_UDP,
+                        .paths = PATHS_CA_BUNDLE | PATHS_RESOLVER,
                         .secret = true},
 };
 

@@ -15,7 +15,8 @@
  * Format 3: compressed backups (store/backup/backup.h), and a Backup's `encryptAtRest` and
  * `maxDiskPercent`.
  * Format 4: the front proxy's own CA, packed route sets (client/route_set.h), and the digests and
- * holders of backups (backup/record.h); deleted volumes (port/deleted_volume.h).
+ * holders of backups (backup/record.h); deleted volumes (port/deleted_volume.h); a NodeMachine's
+ * status.configuration.file (config/config_public.h).
  */
 #ifndef PORT_STORED_FORMAT_H
 #define PORT_STORED_FORMAT_H

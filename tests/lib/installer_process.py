@@ -49,7 +49,8 @@ def content(fd: int) -> bytes:
 
 
 class Installer:
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, own_ip: str = "127.0.0.1") -> None:
+        """It listens on loopback, whatever it is told that its address is."""
         self.screens: queue.Queue[dict[str, str]] = queue.Queue()
         self.submissions: queue.Queue[Submission] = queue.Queue()
         self.log = tempfile.TemporaryFile("w+")
@@ -61,7 +62,7 @@ class Installer:
         with socket.create_server(("127.0.0.1", port)) as listener:
             listener.setblocking(False)
             self.send("SOCKET", fd=listener.fileno(), SOCKET=0)
-        address = struct.pack("<BHI4B", 4, port, 0, 127, 0, 0, 1)
+        address = struct.pack("<BHI4s", 4, port, 0, socket.inet_aton(own_ip))
         self.send("START", NODE_NAME=b"keelson", FLAGS=0, RESTARTS=0, LISTEN=address, ADDR=address)
         self.reader = threading.Thread(target=self.serve, daemon=True)
         self.reader.start()

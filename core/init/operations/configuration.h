@@ -7,9 +7,9 @@
 
 #include "init/operations/operations.h"
 
-/* Result: {revision, sources: [{name, uid, generation}], effective, trial, addressing, checksPods,
- * problem, kernelArguments (kernel_arguments.h)}. `addressing`: the trial changes how other
- * machines reach this one. */
+/* Result: {revision, sources: [{name, uid, generation}], effective, file, trial, addressing,
+ * checksPods, problem, kernelArguments (kernel_arguments.h)}. `addressing`: the trial changes how
+ * other machines reach this one. */
 int operation_configuration_status(struct operation_call *call, struct err *err) MUST_CHECK;
 /* Starts a trial. Arguments: {revision, layers, trialSeconds, checksPods, kernelArguments: the
  * current ones}. If the layers need others, the result has those, and no trial starts. -E_INVALID

@@ -8,7 +8,8 @@
 #include "codec/time.h"
 #include "codec/yaml/yaml.h"
 #include "config/config.h"
-#include "config/host_network.h"
+#include "install/page/backup_nodes.h"
+#include "install/page/hardware_fit.h"
 #include "keys/key_bundle.h"
 #include "keys/passphrase.h"
 #include "keys/secret_buf.h"
@@ -25,7 +26,9 @@ struct draft {
     struct page_plan *plan;
     struct arena *arena;
     const struct page_plan_input *in;
-    struct config *given; /* what the user's file says */
+    struct config *given;    /* what the user's file says */
+    struct json *given_tree; /* the same, normalized */
+    struct backup_nodes nodes;
     struct pki_ca ca;
 };
 
@@ -53,7 +56,8 @@ static void protect_secrets(struct draft *d)
     static const char removes[] = "boot_partition.remove_secrets";
     struct page_plan *p = d->plan;
     hand_out_passphrase(d, "encryption.recovery_passphrase", PAGE_PASSPHRASE);
-    if (!has(p->config, "backup.passphrase") && p->purpose == PAGE_CREATE)
+    if (!has(p->config, "backup.passphrase") && p->purpose != PAGE_JOIN &&
+        !d->nodes.sets_passphrase)
         hand_out_passphrase(d, "backup.passphrase", PAGE_BACKUP_PASSPHRASE);
     if (!has(p->config, "backup.passphrase") && d->given->join.role == JOIN_CONTROL_PLANE)
         json_set_bool(d->arena, p->summary, "lacksBackupPassphrase", true);
@@ -70,7 +74,8 @@ static int read_config(struct draft *d, struct err *err)
 {
     struct page_plan *p = d->plan;
     struct json *config;
-    int rc = config_parse("keelson.yaml", d->in->config, d->given, err);
+    int rc =
+        config_read_text(d->arena, "keelson.yaml", d->in->config, d->given, &d->given_tree, err);
     if (rc < 0 || (rc = config_parse_yaml(d->arena, d->in->config, &config, NULL, err)) < 0)
         return rc;
     if (d->given->tolerated.problem.code)
@@ -101,47 +106,18 @@ static int check_purpose(const struct draft *d, struct err *err)
     return 0;
 }
 
-static bool is_virtual(const struct host_network *network, const struct host_link *link)
-{
-    for (const struct host_interface *i = network->interfaces;
-         i < network->interfaces + network->count; i++)
-        if ((i->vlan.id || i->bond.member_count) && host_link_equal(&i->link, link))
-            return true;
-    return false;
-}
-
-static int check_nic(const struct draft *d, const struct host_network *network,
-                     const struct host_link *link, struct err *err)
-{
-    char names[sizeof err->text] = "";
-    const struct json *nics = json_get(d->in->machine, "interfaces");
-    if (!nics || !link->text[0] || is_virtual(network, link))
-        return 0;
-    for (const struct json *nic = json_first(nics); nic; nic = nic->next) {
-        struct host_link own;
-        if (host_link_parse(json_path_str(nic, link->by_mac ? "mac" : "name"), &own) &&
-            host_link_equal(&own, link))
-            return 0;
-        str_shorten_append(names, sizeof names, " %s (%s)", json_path_cstr(nic, "name"),
-                           json_path_cstr(nic, "mac"));
-    }
-    return err_set(err, E_INVALID, "network: this machine has no NIC %s. It has:%s", link->text,
-                   names);
-}
-
 /* A node without its NIC cannot be reached to correct that. */
 static int check_nics(const struct draft *d, struct err *err)
 {
-    struct host_network network;
-    int rc = 0;
-    host_network_read(json_get(d->plan->config, "network"), &network);
-    for (size_t n = 0; rc == 0 && n < network.count; n++) {
-        const struct host_interface *i = &network.interfaces[n];
-        rc = check_nic(d, &network, i->vlan.id ? &i->vlan.parent : &i->link, err);
-        for (size_t m = 0; rc == 0 && m < i->bond.member_count; m++)
-            rc = check_nic(d, &network, &i->bond.members[m], err);
-    }
-    return rc;
+    const int rc = hardware_fit_nics(d->in->machine, json_get(d->given_tree, "network"), err);
+    return rc < 0 ? err_wrap(err, rc, "network") : 0;
+}
+
+static int take_backup_value(void *ctx, struct store_value *v, struct err *err)
+{
+    struct draft *d = ctx;
+    const int rc = backup_nodes_add(&d->nodes, store_value_key(v), store_value_bytes(v));
+    return rc < 0 ? err_set(err, -rc, "out of memory") : 0;
 }
 
 static int take_backup_ca(void *ctx, struct str bundle, struct err *err)
@@ -163,9 +139,14 @@ static void keep_passphrase(struct draft *d, size_t form)
 
 static int read_backup(struct draft *d, struct err *err)
 {
-    const struct backup_visitor visitor = {.keys = take_backup_ca, .ctx = d};
+    const struct backup_visitor visitor = {
+        .keys = take_backup_ca, .value = take_backup_value, .ctx = d};
     struct backup_info info;
     char time[TIME_TEXT];
+    d->nodes = (struct backup_nodes){.arena = d->arena,
+                                     .machine = d->in->machine,
+                                     .given = d->given_tree,
+                                     .chosen = d->in->replaces};
     const int rc = backup_read(d->in->backup, str_of(d->given->passphrase), &visitor, &info, err);
     if (rc < 0) /* E_UNAUTHORIZED would be about the session */
         return rc == -E_NOMEM ? rc : -(err->code = E_INVALID);
@@ -176,8 +157,39 @@ static int read_backup(struct draft *d, struct err *err)
     json_set_cstr(d->arena, backup, "time", time);
     json_set_i64(d->arena, backup, "objects", (int64_t)info.values);
     json_set_bool(d->arena, backup, "hasKeys", info.has_keys);
+    struct json *nodes = json_array_at(d->arena, backup, "nodes");
+    for (const struct json *node = json_first(d->nodes.nodes); node; node = node->next)
+        json_append(d->arena, nodes, json_clone(d->arena, node));
     json_set_cstr(d->arena, d->plan->config, "restore", BACKUP_PARTITION);
     return 0;
+}
+
+/* Also validates it, as the node will. */
+static int write_config(const struct json *config, struct buf *out, struct config *scratch,
+                        struct err *err)
+{
+    yaml_write(out, config);
+    if (out->failed || buf_len(out) >= CONFIG_FILE_MOST)
+        return err_set(err, E_TOO_LARGE, "keelson.yaml must be smaller than %d KiB",
+                       CONFIG_FILE_MOST >> 10);
+    return config_parse("the resulting keelson.yaml", buf_str(out), scratch, err);
+}
+
+static int replace_node(struct draft *d, struct err *err)
+{
+    CLEANUP_SECRET_BUF struct buf text;
+    struct json *config = d->plan->config;
+    const struct str name = d->in->replaces;
+    buf_init(&text, CONFIG_FILE_MOST);
+    if (!json_get_str(d->nodes.nodes, name))
+        return err_set(err, E_INVALID, "the backup has no node " STR_FMT, STR_ARG(name));
+    if (d->given->name[0] && !str_is(name, d->given->name))
+        return err_set(err, E_INVALID, "keelson.yaml has another name than the node to replace");
+    json_set_str(d->arena, config, "name", name);
+    for (const struct json *v = json_first(d->nodes.chosen_values); v; v = v->next)
+        json_set_path(d->arena, config, v->key.p, json_clone(d->arena, v));
+    json_set_str(d->arena, d->plan->summary, "replaces", name);
+    return write_config(config, &text, d->given, err);
 }
 
 static const char *cluster_name(const struct draft *d)
@@ -274,17 +286,6 @@ static int issue_credentials(struct draft *d, struct err *err)
     return 0;
 }
 
-/* Also validates it, as the node will. */
-static int write_config(const struct json *config, struct buf *out, struct config *scratch,
-                        struct err *err)
-{
-    yaml_write(out, config);
-    if (out->failed || buf_len(out) >= CONFIG_FILE_MOST)
-        return err_set(err, E_TOO_LARGE, "keelson.yaml must be smaller than %d KiB",
-                       CONFIG_FILE_MOST >> 10);
-    return config_parse("the resulting keelson.yaml", buf_str(out), scratch, err);
-}
-
 static int complete(struct draft *d, struct err *err)
 {
     CLEANUP_SECRET_BUF struct buf text;
@@ -293,6 +294,7 @@ static int complete(struct draft *d, struct err *err)
     int rc = read_config(d, err);
     if (rc < 0 || (rc = check_purpose(d, err)) < 0 || (rc = check_nics(d, err)) < 0 ||
         (p->purpose == PAGE_RESTORE && (rc = read_backup(d, err)) < 0) ||
+        (d->in->replaces.n && (rc = replace_node(d, err)) < 0) ||
         (p->purpose != PAGE_JOIN && (rc = issue_credentials(d, err)) < 0))
         return rc;
     protect_secrets(d);

@@ -23,6 +23,7 @@ struct page_plan_input {
     const struct json *machine;         /* as from /setup/machine; NULL: not known */
     uint16_t port;                      /* of the API */
     const struct backup_source *backup; /* or NULL */
+    struct str replaces;                /* the name of one of its nodes, or empty */
     int64_t now_s;
     int64_t client_now_s; /* for the login link: NTP may yet correct the machine's clock */
 };
@@ -32,7 +33,8 @@ struct page_plan {
     enum page_purpose purpose;
     struct json *config; /* NULL: there is no plan */
     /* {files, server, caFingerprint, console, protectedByTpm, lacksBackupPassphrase,
-     *  backup: {time, objects, hasKeys}}; the flags only if they are true */
+     *  replaces, backup: {time, objects, hasKeys, nodes}}; the flags only if they are true.
+     * backup_nodes.h describes the nodes. */
     struct json *summary;
     struct str files[PAGE_FILE__COUNT]; /* empty: it has none */
     bool downloaded[PAGE_FILE__COUNT];  /* set by the caller */

@@ -6,6 +6,7 @@
 #include "base/version.h"
 #include "config/config.h"
 #include "front/ui_files.h"
+#include "install/page/page_bucket.h"
 #include "keys/secret_buf.h"
 #include "port/fd.h"
 #include "port/file.h"
@@ -18,7 +19,7 @@
 enum { ARENA_BYTES = 16 << 20, BACKUP_MEMORY_DIVISOR = 4 };
 #define TIME_MAX_S INT64_C(100000000000)
 
-enum body { BODY_NONE, BODY_CONFIG, BODY_BACKUP };
+enum body { BODY_NONE, BODY_CONFIG, BODY_BUCKET, BODY_BACKUP };
 
 struct page_request {
     struct page_server *server;
@@ -30,6 +31,7 @@ struct page_request {
     struct buf body;
     int backup_fd; /* or -1 */
     int64_t body_bytes;
+    struct page_bucket *bucket; /* or NULL */
 };
 
 struct route {
@@ -52,6 +54,7 @@ static void request_free(struct page_request *q)
     q->server->operations.cancel(q->server->operations.self, q);
     if (q->server->waiting == q)
         q->server->waiting = NULL;
+    page_bucket_free(q->bucket);
     replace_fd(&q->backup_fd, -1);
     buf_done_secret(&q->body);
     arena_done(&q->arena);
@@ -104,6 +107,17 @@ static void log_client(const struct page_request *q, const char *what)
 {
     char address[NET_ADDR_TEXT];
     log_info("%s from %s", what, net_addr_format(http_request_peer(q->http), false, address));
+}
+
+/* Before the body and again after each wait: another client may have logged in meanwhile. */
+static int admit(const struct page_request *q, struct err *err)
+{
+    const struct page_server *s = q->server;
+    if (!q->route->anonymous && page_access_check(&s->access, q->token, err) < 0)
+        return -E_UNAUTHORIZED;
+    if (s->installing && !cstr_eq(q->route->method, "GET"))
+        return err_set(err, E_CONFLICT, "the installation is running");
+    return 0;
 }
 
 /* ---- routes ---- */
@@ -180,7 +194,77 @@ static int keep_backup(struct page_request *q, struct err *err)
     page_plan_done(&q->server->plan);
     replace_fd(&q->server->backup_fd, q->backup_fd);
     q->backup_fd = -1;
-    return reply_text(q, STR("The backup is uploaded.\n"));
+    q->server->backup_source = q->bucket ? "from the bucket" : "from the upload";
+    return reply_text(q, q->bucket ? STR("The backup is downloaded.\n")
+                                   : STR("The backup is uploaded.\n"));
+}
+
+static int check_backup_size(const struct page_request *q, int64_t bytes, struct err *err)
+{
+    const int64_t max =
+        json_path_i64(q->server->machine, "hardware.memoryBytes", 0) / BACKUP_MEMORY_DIVISOR;
+    if (bytes <= max)
+        return 0;
+    return err_set(err, E_TOO_LARGE,
+                   "the backup exceeds %lld MiB, a quarter of this machine's memory: put it into "
+                   "the ISO with keelson restore --image",
+                   (long long)(max >> 20));
+}
+
+static int append_backup(void *ctx, struct str bytes, struct err *err)
+{
+    struct page_request *q = ctx;
+    q->body_bytes += (int64_t)bytes.n;
+    const int rc = check_backup_size(q, q->body_bytes, err);
+    if (rc == 0 && fd_write_all(q->backup_fd, bytes, NULL) < 0)
+        return err_set(err, E_NO_SPACE, "the backup does not fit into this machine's memory");
+    return rc;
+}
+
+/* The client's time, which is the machine's unless the query has it. others: how many more options
+ * the query may have. */
+static int read_time(const struct page_request *q, const struct url_query *query, size_t others,
+                     int64_t *ret_s, struct err *err)
+{
+    int64_t time_s = loop_realtime_ns(q->server->env->loop) / 1000000000;
+    const int rc = url_query_int(query, "time", &time_s, err);
+    if (rc < 0)
+        return rc;
+    if (query->count != (size_t)rc + others || time_s < 0 || time_s > TIME_MAX_S)
+        return err_set(err, E_BAD_REQUEST,
+                       "the only option is time, in seconds since 1970; restore also takes replace "
+                       "and poweredOff");
+    *ret_s = time_s;
+    return 0;
+}
+
+static void bucket_done(void *ctx, const struct page_bucket_result *result)
+{
+    struct page_request *q = ctx;
+    struct err err = result->err;
+    int rc = result->rc;
+    if (rc == 0 && (rc = admit(q, &err)) == 0)
+        rc = result->listing ? reply_json(q, result->listing, &err) : keep_backup(q, &err);
+    if (rc < 0)
+        fail(q, rc, err.text);
+}
+
+static int use_bucket(struct page_request *q, struct err *err)
+{
+    struct role_env *env = q->server->env;
+    struct page_bucket_options o = {.loop = env->loop,
+                                    .settings = buf_str(&q->body),
+                                    .write = q->route->argument ? append_backup : NULL,
+                                    .done = bucket_done,
+                                    .ctx = q};
+    struct url_query query;
+    q->body_bytes = 0;
+    int rc = url_query_parse(&q->arena, q->query, &query, err);
+    if (rc < 0 || (rc = read_time(q, &query, 0, &o.client_now_s, err)) < 0 ||
+        (rc = role_env_url_client(env, &o.urls, err)) < 0 ||
+        (o.write && (rc = file_memory("backup", STR(""), &q->backup_fd, err)) < 0))
+        return rc;
+    return page_bucket_start(&o, &q->bucket, err);
 }
 
 static int read_backup(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
@@ -196,7 +280,7 @@ static int read_backup(void *ctx, uint64_t at, void *p, size_t n, size_t *ret_n)
 static int make_plan(struct page_request *q, struct err *err)
 {
     struct page_server *s = q->server;
-    const struct backup_source backup = {read_backup, s, "from the upload"};
+    const struct backup_source backup = {read_backup, s, s->backup_source};
     struct page_plan_input in = {.purpose = (enum page_purpose)q->route->argument,
                                  .config = buf_str(&q->body),
                                  .host = q->host,
@@ -206,12 +290,18 @@ static int make_plan(struct page_request *q, struct err *err)
                                  .backup = s->backup_fd >= 0 ? &backup : NULL,
                                  .now_s = loop_realtime_ns(s->env->loop) / 1000000000};
     struct url_query query;
-    in.client_now_s = in.now_s;
     int rc = url_query_parse(&q->arena, q->query, &query, err);
-    if (rc < 0 || (rc = url_query_int(&query, "time", &in.client_now_s, err)) < 0)
+    if (rc < 0)
         return rc;
-    if (query.count != (size_t)rc || in.client_now_s < 0 || in.client_now_s > TIME_MAX_S)
-        return err_set(err, E_BAD_REQUEST, "the only option is time, in seconds since 1970");
+    if (in.purpose == PAGE_RESTORE)
+        in.replaces = url_query_get(&query, "replace");
+    if (in.replaces.n && !str_eq(in.replaces, url_query_get(&query, "poweredOff")))
+        return err_set(err, E_CONFLICT,
+                       "two machines must not run as one node. Power the old one off for good, and "
+                       "add poweredOff=" STR_FMT,
+                       STR_ARG(in.replaces));
+    if ((rc = read_time(q, &query, in.replaces.n ? 2 : 0, &in.client_now_s, err)) < 0)
+        return rc;
     rc = page_plan_make(&s->plan, &in, err);
     return rc < 0 ? rc : reply_json(q, s->plan.summary, err);
 }
@@ -287,6 +377,8 @@ static const struct route *find_route(struct str path)
         {"POST", "/setup/session", log_in, .anonymous = true},
         {"GET", "/setup/machine", list_machine, .body = BODY_NONE},
         {"PUT", "/setup/backup", keep_backup, .body = BODY_BACKUP},
+        {"POST", "/setup/bucket", use_bucket, false, .body = BODY_BUCKET},
+        {"POST", "/setup/download", use_bucket, true, .body = BODY_BUCKET},
         {"POST", "/setup/create", make_plan, PAGE_CREATE, .body = BODY_CONFIG},
         {"POST", "/setup/join", make_plan, PAGE_JOIN, .body = BODY_CONFIG},
         {"POST", "/setup/restore", make_plan, PAGE_RESTORE, .body = BODY_CONFIG},
@@ -303,32 +395,16 @@ static const struct route *find_route(struct str path)
 
 /* ---- from the HTTP server ---- */
 
-/* Before the body and again after it: another client may have logged in meanwhile. */
-static int admit(const struct page_request *q, struct err *err)
-{
-    const struct page_server *s = q->server;
-    if (!q->route->anonymous && page_access_check(&s->access, q->token, err) < 0)
-        return -E_UNAUTHORIZED;
-    if (s->installing && !cstr_eq(q->route->method, "GET"))
-        return err_set(err, E_CONFLICT, "the installation is running");
-    return 0;
-}
-
 static int check_size(const struct page_request *q, int64_t bytes, struct err *err)
 {
-    const int64_t backup_max =
-        json_path_i64(q->server->machine, "hardware.memoryBytes", 0) / BACKUP_MEMORY_DIVISOR;
     if (q->route->body == BODY_NONE && bytes > 0)
         return err_set(err, E_BAD_REQUEST, "this request takes no body");
     if (q->route->body == BODY_CONFIG && bytes >= CONFIG_FILE_MOST)
         return err_set(err, E_TOO_LARGE, "keelson.yaml must be smaller than %d KiB",
                        CONFIG_FILE_MOST >> 10);
-    if (q->route->body == BODY_BACKUP && bytes > backup_max)
-        return err_set(err, E_TOO_LARGE,
-                       "the backup exceeds %lld MiB, a quarter of this machine's memory: put it "
-                       "into the ISO with keelson restore --image",
-                       (long long)(backup_max >> 20));
-    return 0;
+    if (q->route->body == BODY_BUCKET && bytes >= CONFIG_FILE_MOST)
+        return err_set(err, E_TOO_LARGE, "the bucket's settings are too large");
+    return q->route->body == BODY_BACKUP ? check_backup_size(q, bytes, err) : 0;
 }
 
 static int read_head(struct page_request *q, const struct http_head *head, struct err *err)
@@ -376,14 +452,13 @@ static void on_begin(void *server_ctx, struct http_request *http, const struct h
 
 static int append_body(struct page_request *q, struct str bytes, struct err *err)
 {
+    if (q->route->body == BODY_BACKUP)
+        return append_backup(q, bytes, err);
     q->body_bytes += (int64_t)bytes.n;
     const int rc = check_size(q, q->body_bytes, err);
     if (rc < 0)
         return rc;
-    if (q->backup_fd < 0)
-        buf_append_str(&q->body, bytes);
-    else if (fd_write_all(q->backup_fd, bytes, NULL) < 0)
-        return err_set(err, E_NO_SPACE, "the backup does not fit into this machine's memory");
+    buf_append_str(&q->body, bytes);
     return q->body.failed ? err_set(err, E_NOMEM, "out of memory") : 0;
 }
 

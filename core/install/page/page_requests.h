@@ -19,6 +19,7 @@ struct page_server {
     struct json *machine; /* in the arena: the hardware as it was last listed, or NULL */
     struct page_plan plan;
     int backup_fd;                /* or -1 */
+    const char *backup_source;    /* for messages */
     bool installing;              /* PID 1 has the plan */
     struct page_request *waiting; /* for the result of that, or NULL */
 };

@@ -3,7 +3,7 @@
 
 #include <time.h>
 
-static bool parse_date(struct str s, int64_t *ret_s)
+bool http_date_parse(struct str s, int64_t *ret_s)
 {
     static const char *const formats[] = {"%a, %d %b %Y %H:%M:%S GMT", "%a, %d-%b-%y %H:%M:%S GMT",
                                           "%a %b %d %H:%M:%S %Y"};
@@ -30,8 +30,8 @@ int64_t retry_after_ms(struct str value, struct str date, int64_t now_s)
             seconds = seconds * 10 + (value.p[digits] - '0');
     if (digits && digits == value.n)
         return seconds * 1000;
-    if (!parse_date(value, &at_s))
+    if (!http_date_parse(value, &at_s))
         return -1;
-    parse_date(date, &now_s);
+    http_date_parse(date, &now_s);
     return at_s > now_s ? (at_s - now_s) * 1000 : 0;
 }

@@ -23,7 +23,7 @@ from waiting import DEADLINE
 FILES = "admin.kubeconfig", "recovery-passphrase.txt"
 BACKUP_PASSPHRASE = "backup-passphrase.txt"
 JOIN = "join: {token: abcdef.0123456789abcdef}\n"
-ROUTES = [("GET", "machine"), ("PUT", "backup"), ("POST", "create"), ("POST", "join"), ("POST", "restore"),
+ROUTES = [("GET", "machine"), ("PUT", "backup"), ("POST", "bucket"), ("POST", "download"), ("POST", "create"), ("POST", "join"), ("POST", "restore"),
           *(("GET", name) for name in (*FILES, BACKUP_PASSPHRASE)), ("POST", "install?disk=/dev/nvme0n1")]
 
 
@@ -32,11 +32,11 @@ class World:
         self.token, self.address = "", "127.0.0.1"
         self.installer: Installer | None = None
 
-    def boot(self, port: int) -> Installer:
+    def boot(self, port: int, own_ip: str = "127.0.0.1") -> Installer:
         if self.installer:
             self.installer.stop()
         self.port, self.server = port, f"https://127.0.0.1:{port}"
-        self.installer = Installer(port)
+        self.installer = Installer(port, own_ip)
         self.screen = self.installer.screen()
         return self.installer
 
@@ -139,7 +139,7 @@ def a_new_cluster_gets_the_backup_passphrase_that_was_downloaded(w: World) -> No
     submitted, _, response = w.install(*FILES)
     expect(" passphrase:" not in submitted.config and "has no backup passphrase" in response, submitted.config + response)
     submitted, (_, recovery, backup), response = w.install(*FILES, BACKUP_PASSPHRASE)
-    expect(f"backup:\n  passphrase: {backup}\n" in submitted.config and backup != recovery and "has no" not in response, submitted.config)
+    expect(f"backup:\n  passphrase: {backup}\n" in submitted.config.replace('"', "") and backup != recovery and "has no" not in response, submitted.config)
     same(w.plan("create", "backup: {passphrase: the owner's own}")["files"], list(FILES))
     member = JOIN.replace("}", ", role: control-plane}")
     same([w.plan("join", config).get("lacksBackupPassphrase") for config in (member, member + "backup: {passphrase: the cluster's}", JOIN)],

@@ -40,6 +40,42 @@ export interface Machine {
 
 export type Purpose = "create" | "join" | "restore";
 
+export interface Setting {
+  key: string;
+  value?: string;
+  reason?: string;
+}
+
+/** The lists are absent if the backup has no NodeMachine for it. */
+export interface BackupNode {
+  name: string;
+  controlPlane: boolean;
+  complete?: boolean;
+  settings?: Setting[];
+  dropped?: Setting[];
+  misfits?: Setting[];
+}
+
+export type Bucket = Record<
+  | "endpoint"
+  | "bucket"
+  | "prefix"
+  | "region"
+  | "addressing"
+  | "ca"
+  | "accessKeyId"
+  | "secretAccessKey"
+  | "sessionToken",
+  string
+>;
+
+export interface BucketListing {
+  backups: { key: string; time: string; sizeBytes: number }[];
+  omitted: number;
+}
+
+export type BackupSource = File | (Bucket & { key: string });
+
 interface Summary {
   files: string[];
   server?: string;
@@ -47,12 +83,14 @@ interface Summary {
   console?: string;
   protectedByTpm?: boolean;
   lacksBackupPassphrase?: boolean;
-  backup?: { time: string; objects: number; hasKeys: boolean };
+  replaces?: string;
+  backup?: { time: string; objects: number; hasKeys: boolean; nodes: BackupNode[] };
 }
 
 export interface Plan extends Summary {
   purpose: Purpose;
   disk: Disk;
+  config: string;
   /** Of the files, by name. */
   contents: Record<string, string>;
 }
@@ -71,7 +109,15 @@ async function call(method: string, path: string, query?: Query, body?: BodyInit
   throw await responseError(response);
 }
 
+/** The one that the installer has, so that correcting a passphrase does not transfer it again. */
+let loaded: BackupSource | undefined;
+
+function time(): number {
+  return Math.floor(Date.now() / 1000);
+}
+
 export async function logIn(code: string): Promise<void> {
+  loaded = undefined;
   if (!/^[ -~]+$/.test(code)) throw new Error("The code has only letters, digits and a hyphen.");
   session.set(await (await call("POST", "session", {}, undefined, code)).text());
 }
@@ -80,13 +126,30 @@ export async function loadMachine(): Promise<Machine> {
   return (await call("GET", "machine")).json();
 }
 
-export async function makePlan(purpose: Purpose, disk: Disk, config: string, backup?: File): Promise<Plan> {
-  if (purpose === "restore") await call("PUT", "backup", {}, backup);
-  const time = Math.floor(Date.now() / 1000);
-  const summary: Summary = await (await call("POST", purpose, { time }, config)).json();
+export async function listBucket(bucket: Bucket): Promise<BucketListing> {
+  return (await call("POST", "bucket", { time: time() }, JSON.stringify(bucket))).json();
+}
+
+export async function loadBackup(source: BackupSource): Promise<void> {
+  if (source === loaded) return;
+  loaded = undefined;
+  if (source instanceof File) await call("PUT", "backup", {}, source);
+  else await call("POST", "download", { time: time() }, JSON.stringify(source));
+  loaded = source;
+}
+
+/** replace: a node of the backup that the user has confirmed to be off. */
+export async function makePlan(
+  purpose: Purpose,
+  disk: Disk,
+  config: string,
+  replace?: string,
+): Promise<Plan> {
+  const query = { time: time(), replace, poweredOff: replace };
+  const summary: Summary = await (await call("POST", purpose, query, config)).json();
   const contents: Record<string, string> = {};
   for (const name of summary.files) contents[name] = await (await call("GET", name)).text();
-  return { ...summary, purpose, disk, contents };
+  return { ...summary, purpose, disk, config, contents };
 }
 
 /** erase: the disk's path as the user has typed it, or "". */

@@ -4,7 +4,8 @@ import { useState } from "preact/hooks";
 import { useLoad, useTask } from "../api/hooks";
 import { Badge, Facts, Failure, Notice, Page, Placeholder, Section } from "../components/basics";
 import { count, formatBytes, join } from "../model/format";
-import { loadMachine, type Machine, makePlan, type Plan, type Purpose } from "./client";
+import { BackupChoice, useBackupChoice } from "./backup";
+import { loadBackup, loadMachine, type Machine, makePlan, type Plan, type Purpose } from "./client";
 import { composeConfig, type Settings } from "./config";
 import { Choice, describeDisk, Field } from "./fields";
 
@@ -81,13 +82,19 @@ function ConfigText({ settings, set, required }: Omit<Part, "machine"> & { requi
   );
 }
 
-export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): void }): VNode | null {
+export function Form({
+  hidden,
+  onPlan,
+}: {
+  hidden: boolean;
+  onPlan(plan: Plan, named: boolean): void;
+}): VNode | null {
   const [listings, setListings] = useState(0);
   const listing = useLoad(String(listings), loadMachine);
   const [purpose, setPurpose] = useState<Purpose>("create");
   const [settings, setSettings] = useState(EMPTY);
   const [path, setPath] = useState("");
-  const [backup, setBackup] = useState<File>();
+  const backup = useBackupChoice();
   const task = useTask();
   const machine = listing.data;
   if (hidden) return null;
@@ -99,7 +106,15 @@ export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): 
   const submit = (event: Event): void => {
     event.preventDefault();
     const shown = purpose === "join" ? { ...settings, backupPassphrase: "" } : settings;
-    if (disk) void task.run(async () => onPlan(await makePlan(purpose, disk, composeConfig(shown), backup)));
+    if (!disk) return;
+    void task.run(async () => {
+      const config = composeConfig(shown);
+      if (purpose === "restore") {
+        if (!backup.source) throw new Error("List the backups of the bucket, and choose one.");
+        await loadBackup(backup.source);
+      }
+      onPlan(await makePlan(purpose, disk, config), Boolean(settings.name.trim()));
+    });
   };
   const refresh = (
     <button type="button" onClick={() => setListings(listings + 1)}>
@@ -130,24 +145,15 @@ export function Form({ hidden, onPlan }: { hidden: boolean; onPlan(plan: Plan): 
             </Choice>
           ))}
           {purpose === "join" && <ConfigText required {...{ settings, set }} />}
-          {purpose === "restore" && (
-            <label class="field">
-              Backup file
-              <input
-                type="file"
-                required={!backup}
-                onChange={(event) => setBackup(event.currentTarget.files?.[0])}
-              />
-              <small>
-                {backup && `Chosen: ${backup.name}. `}Power off the old control plane nodes first. Credentials
-                and permissions that were revoked after the backup work again.
-              </small>
-            </label>
-          )}
+          {purpose === "restore" && <BackupChoice {...backup} />}
           <div class="columns">
             <Field
               label="Node name (optional)"
-              hint="By default from DHCP or the hardware."
+              hint={
+                purpose === "restore"
+                  ? "Leave it empty to replace a node of the backup."
+                  : "By default from DHCP or the hardware."
+              }
               value={settings.name}
               onText={set("name")}
             />

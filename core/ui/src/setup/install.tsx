@@ -96,6 +96,7 @@ export function Install({ plan, onBack }: { plan: Plan; onBack(): void }): VNode
         <Facts
           facts={{
             Disk: `${disk.path}, ${describeDisk(disk)}`,
+            Replaces: plan.replaces,
             API: plan.server,
             "CA fingerprint": plan.caFingerprint && <code>{plan.caFingerprint}</code>,
             Backup:

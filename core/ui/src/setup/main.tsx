@@ -12,6 +12,7 @@ import { logIn, type Plan, session, sessionMessage } from "./client";
 import { Field } from "./fields";
 import { Form } from "./form";
 import { Install } from "./install";
+import { Replace } from "./replace";
 
 function Code(): VNode {
   const message = useStore(sessionMessage);
@@ -44,10 +45,17 @@ function Code(): VNode {
 
 function Steps(): VNode {
   const [plan, setPlan] = useState<Plan>();
+  const [offersNodes, setOffersNodes] = useState(false);
+  const show = (next: Plan, named: boolean): void => {
+    setPlan(next);
+    setOffersNodes(!named && Boolean(next.backup?.nodes.length));
+  };
+  const onBack = (): void => setPlan(undefined);
   return (
     <>
-      <Form hidden={Boolean(plan)} onPlan={setPlan} />
-      {plan && <Install plan={plan} onBack={() => setPlan(undefined)} />}
+      <Form hidden={Boolean(plan)} onPlan={show} />
+      {plan && offersNodes && <Replace plan={plan} onPlan={(next) => show(next, true)} onBack={onBack} />}
+      {plan && !offersNodes && <Install plan={plan} onBack={onBack} />}
     </>
   );
 }
