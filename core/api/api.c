@@ -493,7 +493,7 @@ static void dispatch_current(struct api_request *r)
         problem_reports_serve(r);
         return;
     }
-    if (str_is(r->url.path, HEALTH_REPORT_PATH)) {
+    if (str_is(r->url.path, HEALTH_REPORT_PATH) || str_is(r->url.path, HEALTH_METRICS_PATH)) {
         health_report_serve(r);
         return;
     }

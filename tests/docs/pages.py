@@ -62,6 +62,7 @@ RUN_BY = {
     "docs/operate/migrate.md": "tests/boot/migrate_test.py",
     "docs/operate/migrate.md#Migrate a running node": "tests/boot/migrate_long.py",
     "docs/operate/monitoring.md": GUIDES,
+    "docs/operate/notifications.md": "tests/cluster/machine/notify_test.py",
     "docs/operate/upgrade.md": "tests/boot/upgrade_guide.py",
     "docs/operate/web-console.md": "tests/cluster/ui/console_test.py",
     "docs/operate/web-console.md#With kubectl alone": "tests/cluster/ui/setup_long.py",

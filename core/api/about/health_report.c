@@ -4,6 +4,7 @@
 #include "api/about/problem_reports.h"
 #include "api/auth/auth.h"
 #include "api/machine/machine.h"
+#include "api/machine/quorum.h"
 #include "api/metrics/object_scan.h"
 #include "api/reply.h"
 #include "api/server.h"
@@ -25,11 +26,12 @@ struct assessment {
     enum health_kind_id kind;
     const char *namespace;
     struct permissions may_read;
+    bool only_problems, as_metrics;
 };
 
 static bool allows(struct api_request *r, struct permissions *p, const struct auth_ask *ask)
 {
-    if (auth_allows(r, ask, NULL))
+    if (str_is(r->url.path, HEALTH_METRICS_PATH) || auth_allows(r, ask, NULL))
         return true;
     json_append(&r->arena, p->forbidden,
                 json_new_cstr(&r->arena, ask->is_resource ? ask->resource : ask->path));
@@ -61,6 +63,45 @@ static int find_permissions(struct api_request *r, const char *ns, struct permis
     return auth_wait(r, health_report_serve);
 }
 
+void health_report_check_quorum(struct api *api, struct health_report *report)
+{
+    const struct health_finding finding = {
+        {MACHINE_GROUP "/v1alpha1", "Member", NULL}, true, HEALTH_NO_QUORUM, NULL};
+    CLEANUP_BUF struct buf why;
+    buf_init(&why, LIMIT_REQUEST_ARENA);
+    if (store_leader(api->store))
+        return;
+    quorum_explain(api, &why);
+    health_report_add(report, finding, "member %s: %s", api->node_name, buf_cstr(&why));
+}
+
+/* Reasons and kinds are constants of the code, so the number of series is bounded. */
+static void send_metrics(struct assessment *h)
+{
+    enum { HEALTHY, PROBLEMS };
+    struct object_scan *s = &h->scan;
+    struct arena *a = &s->request->arena;
+    struct json *counts = json_new(a, JSON_OBJECT);
+    health_report_check_quorum(s->request->api, &h->cluster.report);
+    for (const struct json *p = json_first(h->cluster.report.problems); p; p = p->next) {
+        struct json *reasons = json_object_at(a, counts, json_path_cstr(p, "object.kind"));
+        const char *reason = json_path_cstr(p, "reason");
+        json_set_i64(a, reasons, reason, json_i64(json_get(reasons, reason), 0) + 1);
+    }
+    object_scan_family(s, HEALTHY, "keelson_healthy", "1 if keelson health finds no problem.");
+    object_scan_family(s, PROBLEMS, "keelson_health_problems", "The problems that it finds.");
+    buf_clear(&s->labels);
+    object_scan_sample(s, HEALTHY, !json_count(h->cluster.report.problems));
+    for (const struct json *kind = json_first(counts); kind; kind = kind->next)
+        for (const struct json *reason = json_first(kind); reason; reason = reason->next) {
+            buf_clear(&s->labels);
+            object_scan_label(s, STR("kind"), kind->key);
+            object_scan_label(s, STR("reason"), reason->key);
+            object_scan_sample(s, PROBLEMS, (double)json_i64(reason, 0));
+        }
+    object_scan_send(s, object_scan_end);
+}
+
 static void finish(struct assessment *h)
 {
     struct api_request *r = h->scan.request;
@@ -78,6 +119,8 @@ static void finish(struct assessment *h)
     json_set(a, out, "forbidden", h->may_read.forbidden);
     if (rc < 0 || a->failed)
         fail_memory(r);
+    else if (h->as_metrics)
+        send_metrics(h);
     else
         reply_tree(r, 200, out);
 }
@@ -108,7 +151,7 @@ static void begin_kind(struct object_scan *s)
     for (; h->kind < HEALTH_KINDS; h->kind++) {
         const struct health_kind *k = &health_kinds[h->kind];
         const char *ns = k->workload ? h->namespace : "";
-        if (!h->may_read.kinds[h->kind])
+        if (!h->may_read.kinds[h->kind] || (k->workload && h->only_problems))
             continue;
         const char *prefix =
             arena_printf(&s->scratch, "/%s/%s%s%s", k->group[0] ? k->group : "core", k->resource,
@@ -135,7 +178,9 @@ void health_report_serve(struct api_request *r)
     if (!h)
         return;
     health_cluster_init(&h->cluster, &r->arena, api_now_us(r->api) / 1000);
-    h->cluster.report.max_findings = MAX_FINDINGS;
+    h->as_metrics = str_is(r->url.path, HEALTH_METRICS_PATH);
+    h->only_problems = h->as_metrics || url_flag(&r->url, HEALTH_ONLY_PROBLEMS);
+    h->cluster.report.max_findings = h->only_problems ? 0 : MAX_FINDINGS;
     h->namespace = namespace;
     h->may_read = may_read;
     if (r->arena.failed)

@@ -113,7 +113,7 @@ const struct default_role default_roles_plain[] = {
     {NULL, "keelson:edit-routes", WRITE "|gateway.networking.k8s.io|backendtlspolicies grpcroutes httproutes tcproutes tlsroutes udproutes\n", "edit", NULL},
     {NULL, "keelson:view-routes",
      READ "|gateway.networking.k8s.io|backendtlspolicies gateways grpcroutes httproutes referencegrants tcproutes tlsroutes udproutes\n", "view", NULL},
-    {NULL, "keelson:figures", "get|/metrics/costs /metrics/state\nlist|machine.keelson.dev|costs\n"
+    {NULL, "keelson:figures", "get|/metrics/costs /metrics/health /metrics/state\nlist|machine.keelson.dev|costs\n"
      "get list|machine.keelson.dev|namespaceusages nodeusages\n", NULL, NULL},
     {NULL, "keelson:view-usage", "get list|machine.keelson.dev|namespaceusages\nget list|metrics.k8s.io|nodes pods\n", "view", NULL},
     {NULL, "keelson:view-scalers", READ "|machine.keelson.dev|scheduledscalers scheduledscalers/status\n", "view", NULL},

@@ -70,6 +70,7 @@ static const struct kind *const own[] = {
     &kind_device_taint_rule,
     &kind_upgrade,
     &kind_key_rotation,
+    &kind_notifier,
     &kind_node_configuration,
     &kind_backup,
     &kind_member,

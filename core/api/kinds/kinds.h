@@ -18,7 +18,7 @@ extern const struct kind kind_api_service, kind_pod, kind_deployment, kind_repli
 
 extern const struct kind kind_certificate_revocation; /* in machine/ */
 extern const struct kind kind_node_configuration, kind_upgrade; /* in machine/ */
-extern const struct kind kind_key_rotation;
+extern const struct kind kind_key_rotation, kind_notifier;
 extern const struct kind kind_mutating_policy, kind_mutating_binding, kind_trust_bundle,
     kind_pod_certificate, kind_storage_migration, kind_device_taint_rule;
 extern const struct kind kind_autoscaler, kind_disruption_budget, kind_controller_revision,

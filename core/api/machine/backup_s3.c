@@ -71,7 +71,7 @@ static void check_endpoint(struct write *w, const struct field *f, const struct 
                           "must be Path or VirtualHost");
 }
 
-static void check_ca(struct write *w, const struct field *f, struct str pem)
+void machine_check_ca(struct write *w, const struct field *f, struct str pem)
 {
     struct str der;
     if (pem.n > MAX_CA_BYTES)
@@ -81,8 +81,8 @@ static void check_ca(struct write *w, const struct field *f, struct str pem)
         field_forbidden(&w->errors, f, "must be PEM certificates, without a private key");
 }
 
-static bool may_get(struct write *w, const char *group, const char *resource,
-                    const char *subresource, const char *ns, const char *name)
+bool machine_may_get(struct write *w, const char *group, const char *resource,
+                     const char *subresource, const char *ns, const char *name)
 {
     const struct auth_ask ask = {.user = &w->r->user,
                                  .verb = "get",
@@ -103,9 +103,9 @@ static void check_rights(struct write *w, const struct field *f, const struct js
     const struct json *before = w->is_create ? NULL : json_path(w->old, "spec.s3");
     if (before && json_equal(before, s3))
         return;
-    if (!may_get(w, MACHINE_GROUP, "backups", "content", "",
-                 json_path_cstr(w->object, "metadata.name")) ||
-        !may_get(w, "", "secrets", "", "kube-system", json_path_cstr(s3, "secretName")))
+    if (!machine_may_get(w, MACHINE_GROUP, "backups", "content", "",
+                         json_path_cstr(w->object, "metadata.name")) ||
+        !machine_may_get(w, "", "secrets", "", "kube-system", json_path_cstr(s3, "secretName")))
         field_forbidden(&w->errors, f,
                         "requires the rights to get backups/content and to get the Secret");
 }
@@ -121,7 +121,7 @@ void backup_s3_validate(struct write *w)
     check_endpoint(w, f, s3);
     check_word(w, FIELD(f, "bucket"), json_path_str(s3, "bucket"));
     check_word(w, FIELD(f, "region"), json_path_str(s3, "region"));
-    check_ca(w, FIELD(f, "ca"), json_path_str(s3, "ca"));
+    machine_check_ca(w, FIELD(f, "ca"), json_path_str(s3, "ca"));
     if (!is_path(prefix))
         field_invalid_str(&w->errors, FIELD(f, "prefix"), prefix,
                           "must be a relative path of at most 512 " WORD_RULE);

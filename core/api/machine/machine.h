@@ -9,6 +9,7 @@
  *                      is asking to join; the controller of that name (core/ctl/members.c) makes the
  *                      membership follow. Deleting one is leaving, changing spec.address moving.
  *   node_configuration*.c the kind NodeConfiguration, and nodemachines/layers
+ *   notifier.c         the kind Notifier
  *   quorum.c           its subresource `recover`: a survivor goes on without a majority
  *   node_machine.c     the kind NodeMachine; power.c: its subresources `reboot`, `shutdown` and `reset`
  *   repair.c           the subresources of NodeMachine that are passed to the node
@@ -27,6 +28,11 @@ bool machine_handle(struct api_request *r);
 
 void backup_content(struct api_request *r);
 void repair_handle(struct api_request *r);
+
+/* For specs that name an outside server: its CA certificates, and the writer's rights. */
+void machine_check_ca(struct write *w, const struct field *f, struct str pem);
+bool machine_may_get(struct write *w, const char *group, const char *resource,
+                     const char *subresource, const char *ns, const char *name);
 
 /* Of a Backup's spec.s3, if it has one. */
 void backup_s3_set_defaults(struct write *w);

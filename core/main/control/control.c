@@ -18,6 +18,7 @@
 #include "api/machine/backups.h"
 #include "api/metrics.h"
 #include "api/metrics/usage.h"
+#include "api/notify/notifiers.h"
 #include "backup/backups.h"
 #include "backup/restoring.h"
 #include "base/log.h"
@@ -89,6 +90,7 @@ struct control {
     struct quarantine *quarantine;
     struct process_watch *processes;
     struct manifests *manifests;
+    struct notifiers *notifiers;
     struct control_reach *reach;
     struct loop_task lead_task;
     struct loop_timer format; /* while the node's stored format is older than this release's */
@@ -514,6 +516,8 @@ static void start_api(struct control *c)
         err_set(&err, -rc, "restore in place: %s", err_text(rc));
     if (rc == 0 && (rc = problem_reports_start(c->api, own_address_for_members(c->env, api_address))) < 0)
         err_set(&err, -rc, "problem reports: %s", err_text(rc));
+    if (rc == 0 && (rc = notifiers_new(c->api, &c->notifiers)) < 0)
+        err_set(&err, -rc, "notifiers: %s", err_text(rc));
     if (rc == 0)
         rc = process_watch_new(c->env, c->api, c->store, c->mirror, &c->processes, &err);
     if (rc == 0 && (rc = api_account_keys_start(c->api, keys_client_rotate, c->keys)) < 0)
@@ -671,6 +675,7 @@ static void control_free(struct control *c)
     quarantine_free(c->quarantine);
     process_watch_free(c->processes);
     manifests_free(c->manifests);
+    notifiers_free(c->notifiers);
     if (c->api)
         api_front(c->api, NULL);
     own_front_close(&c->front);

@@ -544,6 +544,16 @@ static void key_rotation_cells(struct printers_row *row, const struct json *o)
     printers_put(row, json_path_cstr(!ca || only_tokens_wait ? tokens : ca, "message"));
 }
 
+static void notifier_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    printers_put(row, json_path_cstr(o, "spec.format"));
+    printers_put(row, json_path_cstr(o, "status.phase"));
+    printers_put_since(row, json_path(o, "status.lastDeliveryTime"), "<never>");
+    printers_put_created(row, o);
+    printers_put(row, json_path_cstr(o, "status.message"));
+}
+
 static void scheduled_scaler_cells(struct printers_row *row, const struct json *o)
 {
     const struct json *target = json_path(o, "spec.scaleTargetRef"), *now = json_path(o, "status.replicas"),
@@ -651,6 +661,7 @@ const struct printers_kind printers_others[] = {
     {"machine.keelson.dev", "nodeconfigurations", "Name|Phase|Updated|Age|Message", node_configuration_cells},
     {"machine.keelson.dev", "upgrades", "Name|Version|Phase|Upgraded|Age|Message|Image+", upgrade_cells},
     {"machine.keelson.dev", "keyrotations", "Name|Keys|Revoke|CA|Age|Message", key_rotation_cells},
+    {"machine.keelson.dev", "notifiers", "Name|Format|Phase|Last|Age|Message", notifier_cells},
     {"machine.keelson.dev", "scheduledscalers",
      "Name|Target|Time Zone|Replicas|Window|Next|Next Replicas|Age|Message+", scheduled_scaler_cells},
     {"machine.keelson.dev", "members", "Name|ID|Address|Role|Connected|Age|Message+", member_cells},

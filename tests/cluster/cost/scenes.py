@@ -22,7 +22,7 @@ NODE = "node1"
 USER = "jane"  # may write Roles and RoleBindings, but not escalate
 CUSTOM = Resource("test.example.com/v1", "its", True)
 # These would change the node under the test, so they are only sent as dry runs.
-DRY_RUN = {"Member", "Upgrade", "KeyRotation", "NodeConfiguration", "CertificateRevocation", "ServiceCIDR"}
+DRY_RUN = {"Member", "Upgrade", "KeyRotation", "Notifier", "NodeConfiguration", "CertificateRevocation", "ServiceCIDR"}
 
 
 @dataclasses.dataclass

@@ -61,6 +61,15 @@ export interface Backup extends KubeObject<BackupStatus> {
   spec?: { schedule?: string; suspend?: boolean; plain?: boolean };
 }
 
+interface NotifierStatus extends Progress {
+  lastDeliveryTime: string;
+  test: { id: string; succeeded?: boolean; message: string };
+}
+
+export interface Notifier extends KubeObject<NotifierStatus> {
+  spec: { format: string; secretName: string; clusterName?: string; ca?: string };
+}
+
 export interface ClientCertificate extends KubeObject {
   spec: { user: string; issueTime: string; expirationTime: string };
 }

@@ -52,6 +52,7 @@ export const volumes = clusterScoped<k8s.Volume>("v1", "PersistentVolume");
 export const backups = clusterScoped<machine.Backup>(MACHINE, "Backup");
 export const machines = clusterScoped<machine.NodeMachine>(MACHINE, "NodeMachine");
 export const members = clusterScoped<machine.Member>(MACHINE, "Member");
+export const notifiers = clusterScoped<machine.Notifier>(MACHINE, "Notifier");
 export const upgrades = clusterScoped<machine.Upgrade>(MACHINE, "Upgrade");
 export const clientCertificates = clusterScoped<machine.ClientCertificate>(MACHINE, "ClientCertificate");
 export const nodeUsages = clusterScoped<machine.Usage>(MACHINE, "NodeUsage");

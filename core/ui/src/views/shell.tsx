@@ -32,6 +32,7 @@ const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: 
     ["events", "Events", Events],
     ["costs", "Costs", Costs],
     ["backups", "Backups", lazy(() => import("./backups"))],
+    ["notifications", "Notifications", lazy(() => import("./notifications")), /^Notifier$/],
     ["upgrade", "Upgrade", lazy(() => import("./upgrade-start"))],
     ["resources", "Resources", Resources, /./],
     ["search", "Search", lazy(() => import("./search"))],
