@@ -4,6 +4,7 @@ import hashlib
 import random
 from pathlib import Path
 
+import s3
 from page import Page
 from pods import same
 from shop import MACHINE, Shop
@@ -75,11 +76,16 @@ def a_stored_backup_is_restored_and_that_is_undone(shop: Shop, page: Page) -> No
     has_state(shop, "second")
 
 
-def an_encrypted_file_is_restored_and_bad_ones_are_refused(shop: Shop, page: Page) -> None:
-    shop.create(MACHINE, "NodeConfiguration", "passphrase", spec={"config": {"backup": {"passphrase": PASSPHRASE}}})
+def start_over_with_a_passphrase(shop: Shop) -> None:
+    shop.api().apply({"apiVersion": MACHINE, "kind": "NodeConfiguration", "metadata": {"name": "passphrase"},
+                      "spec": {"config": {"backup": {"passphrase": PASSPHRASE}}}})
     retry(lambda: same(shop.get("nodeconfiguration/passphrase")["status"]["phase"], "Applied"), seconds=400)
     for backup in shop.get(BACKUPS)["items"]:
         shop.api().delete(BACKUPS, backup["metadata"]["name"])
+
+
+def an_encrypted_file_is_restored_and_bad_ones_are_refused(shop: Shop, page: Page) -> None:
+    start_over_with_a_passphrase(shop)
     take(page, "secret")
     page.click("Download")
     page.shows(at="dialog[open]")
@@ -99,6 +105,40 @@ def an_encrypted_file_is_restored_and_bad_ones_are_refused(shop: Shop, page: Pag
     check_file(page, file, PASSPHRASE + " ")
     commit(page)
     has_state(shop, "second")
+
+
+def a_backup_is_uploaded_to_a_bucket(shop: Shop, page: Page) -> None:
+    def save() -> None:
+        page.click("Save")
+        page.shows("Saved", at="dialog .notice")
+        page.confirm("Close")
+
+    start_over_with_a_passphrase(shop)
+    Path(shop.dir, "s3").mkdir()
+    server = s3.Seaweed(f"{shop.dir}/s3")
+    try:
+        take(page, "offsite")
+        page.click("S3 settings")
+        for label, value in (("Endpoint", f"http://{s3.OUTSIDE}:{s3.Relay(server.PORT).port}"), ("Bucket", "backups"), ("Prefix (optional)", "home"),
+                             ("Access key ID", s3.KEY_ID), ("Secret access key", "wrong")):
+            page.fill(label, value)
+        page.picture("bucket")
+        save()
+        page.row("offsite", "Upload failed", "403")
+        page.click("S3 settings")
+        page.fill("Access key ID", s3.KEY_ID)
+        page.fill("Secret access key", s3.SECRET_KEY)
+        save()
+        page.row("offsite", "backups: Uploaded")
+        page.picture("bucket-uploaded")
+        same([key.split("/")[0] for key in server.keys()], ["home"])
+        page.click("S3 settings")
+        page.field("Upload to a bucket").click()
+        save()
+        same(shop.get(BACKUPS + "/offsite")["spec"].get("s3"), None)
+    finally:
+        server.process.kill()
+        server.process.wait()
 
 
 def a_backup_is_scheduled(shop: Shop, page: Page) -> None:
@@ -132,4 +172,5 @@ def who_may_list_backups_cannot_download_schedule_or_restore(shop: Shop, page: P
 
 
 STEPS = [a_download_in_clear_text_needs_consent, a_stored_backup_is_restored_and_that_is_undone,
-         an_encrypted_file_is_restored_and_bad_ones_are_refused, a_backup_is_scheduled, who_may_list_backups_cannot_download_schedule_or_restore]
+         an_encrypted_file_is_restored_and_bad_ones_are_refused, a_backup_is_scheduled, who_may_list_backups_cannot_download_schedule_or_restore,
+         a_backup_is_uploaded_to_a_bucket]

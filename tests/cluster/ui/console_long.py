@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # timeout: 1200
 # guests: 2
-"""console_long.py [WORD...]: as console_test.py, for backups, upgrades and the browser's certificate exception."""
+"""console_long.py [WORD...]: as console_test.py, for backups, files, upgrades and the browser's certificate exception."""
 
 import json
 import sys
@@ -10,6 +10,7 @@ from pathlib import Path
 sys.path[:0] = [str(Path(__file__).resolve().parents[2] / name) for name in ("lib", "docs")]
 import backup_steps
 import console_test
+import file_steps
 import upgrade_steps
 from page import Page
 from shop import GUIDE, Shop
@@ -31,4 +32,5 @@ def a_link_from_kubectl_logs_in_and_the_accepted_certificate_survives_a_restart(
 
 
 if __name__ == "__main__":
-    sys.exit(console_test.main([*backup_steps.STEPS, *upgrade_steps.STEPS, a_link_from_kubectl_logs_in_and_the_accepted_certificate_survives_a_restart]))
+    sys.exit(console_test.main([*backup_steps.STEPS, *file_steps.STEPS, *upgrade_steps.STEPS,
+                                a_link_from_kubectl_logs_in_and_the_accepted_certificate_survives_a_restart]))

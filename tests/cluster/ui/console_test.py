@@ -16,6 +16,7 @@ import editor_steps
 import hosts
 import model_steps
 import node_steps
+import notifier_steps
 import view_steps
 import workload_steps
 from page import Page
@@ -31,7 +32,8 @@ def all_commands_of_the_guide_have_run(shop: Shop, _: Page) -> None:
 
 STEPS: list[Callable[[Shop, Page], None]] = [
     *access_steps.STEPS, all_commands_of_the_guide_have_run,
-    *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS, *node_steps.STEPS]
+    *editor_steps.STEPS, *workload_steps.STEPS, *model_steps.STEPS, *view_steps.STEPS, *daily_steps.STEPS,
+    *notifier_steps.STEPS, *node_steps.STEPS]
 
 
 def start(shop: Shop) -> None:

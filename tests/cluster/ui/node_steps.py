@@ -49,6 +49,22 @@ def a_drain_waits_for_a_disruption_budget(shop: Shop, page: Page) -> None:
     page.row("db-0", "Running")
 
 
+def a_node_is_shut_down(shop: Shop, page: Page) -> None:
+    boot = str(uuid.uuid4())
+    shop.create("v1", "Node", "spare", status={"nodeInfo": {"bootID": boot}, "conditions": [{"type": "Ready", "status": "True"}]})
+    shop.create(MACHINE, "NodeMachine", "spare")
+    shop.patch("nodemachine/spare", "--subresource=status", "--as=system:node:spare", "--as-group=system:nodes", status={"appliance": True, "bootID": boot})
+    page.go("object/-/Node/-/spare")
+    page.shows("spare", at="h1")
+    page.click("Shut down")
+    page.shows("Shut down", at="dialog button[aria-disabled=false]")
+    page.picture("shut-down")
+    page.confirm("Shut down")
+    same(shop.get("nodemachine/spare")["spec"]["power"]["action"], "Shutdown")
+    shop.api().delete("nodemachines", "spare")
+    shop.api().delete("nodes", "spare")
+
+
 def a_reboot_and_an_upgrade_show_their_progress(shop: Shop, page: Page) -> None:
     """Linux hosts do neither, so the test plays an appliance."""
     page.go("object/-/Node/-/node1")
@@ -114,5 +130,5 @@ def the_page_reconnects_after_a_leader_change_and_reports_lost_quorum(shop: Shop
     create_pending("after-recovery")
 
 
-STEPS = [a_machine_joins_with_the_file_from_add_a_node, a_drain_waits_for_a_disruption_budget, a_reboot_and_an_upgrade_show_their_progress,
-         the_page_reconnects_after_a_leader_change_and_reports_lost_quorum]
+STEPS = [a_machine_joins_with_the_file_from_add_a_node, a_drain_waits_for_a_disruption_budget, a_node_is_shut_down,
+         a_reboot_and_an_upgrade_show_their_progress, the_page_reconnects_after_a_leader_change_and_reports_lost_quorum]

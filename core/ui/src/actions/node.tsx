@@ -1,4 +1,4 @@
-// Cordon, drain and reboot.
+// Cordon, drain, reboot and shut down.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";
@@ -83,23 +83,33 @@ export function Drain({ object: { metadata } }: { object: KubeNode }): VNode {
   );
 }
 
-function RebootForm({ name }: { name: string }): VNode {
-  const reboot = (dryRun?: string): Promise<Response> =>
-    request(`${pathOf(machines, { name })}/reboot`, { method: "POST", query: { dryRun }, body: {} });
-  const check = useLoad(name, async () => warningsOf(await reboot("All")));
+const POWER = {
+  reboot: { verb: "Reboot", effect: "reboots" },
+  shutdown: { verb: "Shut down", effect: "powers off. The console cannot switch it on again" },
+};
+
+function PowerForm({ name, action }: { name: string; action: keyof typeof POWER }): VNode {
+  const send = (dryRun?: string): Promise<Response> =>
+    request(`${pathOf(machines, { name })}/${action}`, { method: "POST", query: { dryRun }, body: {} });
+  const check = useLoad(name, async () => warningsOf(await send("All")));
+  const { verb, effect } = POWER[action];
   return (
-    <Confirm verb="Reboot" destructive disabled={!check.data} run={() => reboot()}>
-      <p>The node terminates its pods and reboots. Drain it first if you rely on PodDisruptionBudgets.</p>
+    <Confirm verb={verb} destructive disabled={!check.data} run={() => send()}>
+      <p>The node terminates its pods and {effect}. Drain it first if you rely on PodDisruptionBudgets.</p>
       <Warnings texts={check.data} />
       <Failure error={check.error} />
     </Confirm>
   );
 }
 
-export function Reboot({ object: { metadata } }: { object: KubeNode }): VNode {
+export function Power({ object: { metadata } }: { object: KubeNode }): VNode {
   return (
-    <Action label="Reboot" title={`Reboot ${metadata.name}?`}>
-      <RebootForm name={metadata.name} />
-    </Action>
+    <>
+      {(["reboot", "shutdown"] as const).map((action) => (
+        <Action key={action} label={POWER[action].verb} title={`${POWER[action].verb} ${metadata.name}?`}>
+          <PowerForm name={metadata.name} action={action} />
+        </Action>
+      ))}
+    </>
   );
 }

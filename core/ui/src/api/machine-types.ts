@@ -57,8 +57,12 @@ interface BackupStatus extends Progress {
   s3: Progress;
 }
 
+export type Bucket = Partial<
+  Record<"endpoint" | "bucket" | "prefix" | "region" | "addressing" | "ca" | "secretName", string>
+>;
+
 export interface Backup extends KubeObject<BackupStatus> {
-  spec?: { schedule?: string; suspend?: boolean; plain?: boolean };
+  spec?: { schedule?: string; suspend?: boolean; plain?: boolean; s3?: Bucket };
 }
 
 interface NotifierStatus extends Progress {

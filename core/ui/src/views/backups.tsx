@@ -2,6 +2,7 @@
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { BucketSettings } from "../actions/bucket";
 import { now, request, toApiError } from "../api/client";
 import { useWatch } from "../api/hooks";
 import type { Backup } from "../api/machine-types";
@@ -110,6 +111,17 @@ function BackupList(): VNode {
             title: "Message",
             style: "text",
             value: ({ status }) => join(" ", status?.message, status?.s3?.message),
+          },
+          {
+            title: "Bucket",
+            style: "number",
+            value: ({ spec, status }) => join(": ", spec?.s3?.bucket, status?.s3?.phase),
+            render: (backup) => (
+              <>
+                {join(": ", backup.spec?.s3?.bucket, backup.status?.s3?.phase)}{" "}
+                <BucketSettings backup={backup} />
+              </>
+            ),
           },
         ]}
       />

@@ -1,15 +1,16 @@
 // What fills a node's disks, as from `keelson disk usage`.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { request, requestText } from "../api/client";
 import { useLoad, useWatch } from "../api/hooks";
+import { readRows, repair } from "../api/repair";
 import * as api from "../api/resources";
 import type { KubeNode, Pod, Reference, Volume } from "../api/types";
 import { Facts, Meter, ObjectLink, Placeholder, Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { Table } from "../components/table";
-import { formatBytes, formatDuration, join, MINUTE_MS } from "../model/format";
+import { formatBytes, formatDuration, join } from "../model/format";
 import { referenceTo } from "../router";
+import { Files } from "./files";
 
 interface Row {
   kind: string;
@@ -44,19 +45,11 @@ function formerClaimOf({ path = "" }: Row, annotation = "{}"): string | undefine
 }
 
 export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode {
-  const machine = api.pathOf(api.machines, metadata);
+  const [browsed, setBrowsed] = useState("");
   const [round, setRound] = useState(0);
   const usage = useLoad(String(round), async (signal) => {
-    const text = await requestText(`${machine}/diskusage`, {
-      method: "POST",
-      signal,
-      timeoutMs: 10 * MINUTE_MS,
-    });
-    return text
-      .split("\n")
-      .filter(Boolean)
-      .map((line): Row => JSON.parse(line))
-      .sort((a, b) => b.usedBytes - a.usedBytes);
+    const rows = await readRows<Row>(await repair(metadata.name, "diskusage", { signal }));
+    return rows.sort((a, b) => b.usedBytes - a.usedBytes);
   });
   const pods = useWatch(api.pods, { fieldSelector: `spec.nodeName=${metadata.name}` }).items;
   const volumes = useWatch(api.volumes).items;
@@ -73,7 +66,7 @@ export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode 
       return { ...row, owner, name: owner ? join("/", owner.namespace, owner.name) : name };
     });
   const removeImage = async (image: string): Promise<void> => {
-    await request(`${machine}/removeimage`, { method: "POST", query: { image } });
+    await repair(metadata.name, "removeimage", { query: { image } });
     setRound(round + 1);
   };
   return (
@@ -86,6 +79,7 @@ export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode 
           ]),
         )}
       />
+      {browsed && <Files key={browsed} node={metadata.name} path={browsed} />}
       <Section
         title="Contents"
         actions={
@@ -118,17 +112,23 @@ export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode 
             {
               title: "Actions",
               value: () => undefined,
-              render: ({ id, name, loaded }) =>
-                id && (
-                  <Action label="Remove" title={`Remove the image ${name || id}?`}>
-                    <Confirm verb="Remove" destructive run={() => removeImage(id)}>
-                      <p>
-                        {loaded
-                          ? "It came from an archive, which you must load again if a pod needs it."
-                          : "The node pulls it again if a pod needs it."}
-                      </p>
-                    </Confirm>
-                  </Action>
+              render: ({ id, name, loaded, kind, path }) =>
+                path && (kind === "volume" || kind === "hostPath") ? (
+                  <button type="button" onClick={() => setBrowsed(path)}>
+                    Files
+                  </button>
+                ) : (
+                  id && (
+                    <Action label="Remove" title={`Remove the image ${name || id}?`}>
+                      <Confirm verb="Remove" destructive run={() => removeImage(id)}>
+                        <p>
+                          {loaded
+                            ? "It came from an archive, which you must load again if a pod needs it."
+                            : "The node pulls it again if a pod needs it."}
+                        </p>
+                      </Confirm>
+                    </Action>
+                  )
                 ),
             },
           ]}

@@ -15,6 +15,7 @@ import { UpgradeProgress } from "./upgrade";
 import { UsageGraphs } from "./usage";
 
 const AddNode = lazy(() => import("../actions/add-node"));
+const LoadImage = lazy(() => import("../actions/load-image"));
 
 /** Finds the object that has a node's name. */
 function lookup<T extends KubeObject>(objects: T[] = []): (node: KubeNode) => T | undefined {
@@ -51,9 +52,14 @@ export function Nodes(): VNode {
       title="Nodes"
       actions={
         nodes.error?.code !== 403 && (
-          <Action label="Add a node" title="Add a node">
-            <AddNode />
-          </Action>
+          <>
+            <Action label="Load an image" title="Load an image">
+              <LoadImage />
+            </Action>
+            <Action label="Add a node" title="Add a node">
+              <AddNode />
+            </Action>
+          </>
         )
       }
     >

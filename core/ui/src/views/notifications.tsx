@@ -9,8 +9,9 @@ import { useWatch } from "../api/hooks";
 import type { Notifier } from "../api/machine-types";
 import { notifiers, pathOf } from "../api/resources";
 import { Notice, Page, Select } from "../components/basics";
+import { CaField } from "../components/ca-field";
 import { Action, Confirm } from "../components/dialog";
-import { CaField, TextField } from "../components/fields";
+import { TextField } from "../components/fields";
 import { ObjectTable, stateColumn, timeColumn } from "../components/table";
 import type { State } from "../model/state";
 
@@ -61,7 +62,12 @@ function AddForm(): VNode {
         <TextField label="Cluster name in messages" required value={clusterName} onChange={setClusterName} />
       )}
       <TextField label="User name (optional)" value={username} onChange={setUsername} />
-      <TextField label={username ? "Password" : "Token (optional)"} secret value={secret} onChange={setSecret} />
+      <TextField
+        label={username ? "Password" : "Token (optional)"}
+        secret
+        value={secret}
+        onChange={setSecret}
+      />
       <CaField value={ca} onChange={setCa} />
       <p class="muted">The URL and the credentials are stored in a Secret in kube-system.</p>
     </Confirm>
@@ -120,7 +126,7 @@ export default function Notifications(): VNode {
         columns={[
           stateColumn(notifierState),
           { title: "Format", value: ({ spec }) => spec.format },
-          timeColumn("Last delivery", ({ status }) => status?.lastDeliveryTime),
+          timeColumn<Notifier>("Last delivery", ({ status }) => status?.lastDeliveryTime),
           { title: "Message", style: "text", value: ({ status }) => status?.message },
           {
             title: "Actions",

@@ -4,7 +4,8 @@ import type { FunctionComponent, VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { RunNow, Suspend } from "../actions/cron-job";
 import { Delete } from "../actions/delete";
-import { Cordon, Drain, Reboot } from "../actions/node";
+import { Cordon, Drain, Power } from "../actions/node";
+import { Export, Import } from "../actions/volume";
 import { Pause, Restart, RollBack, Scale } from "../actions/workload";
 import { useWatch } from "../api/hooks";
 import { namespaceUsages, type Resource, type Subject } from "../api/resources";
@@ -18,6 +19,7 @@ import { ContainerSetups } from "./container";
 import { DataSummary } from "./data";
 import { NodeDisk } from "./disk";
 import { ObjectEvents } from "./events";
+import { ClaimFiles } from "./files";
 import { NodeLog, PodLog } from "./logs";
 import { IngressSummary, ServiceSummary } from "./network";
 import { NodeHardware, NodeSummary } from "./nodes";
@@ -51,13 +53,17 @@ const KINDS: Record<string, KindView> = {
   "/Node": view({
     Summary: NodeSummary,
     tabs: { Hardware: NodeHardware, Disk: NodeDisk, Logs: NodeLog },
-    actions: [Cordon, Drain, Reboot],
+    actions: [Cordon, Drain, Power],
   }),
   "/Pod": view({ Summary: PodSummary, Spec: ContainerSetups, tabs: { Logs: PodLog, Terminal } }),
   "/Namespace": {
     Summary: ({ object }) => <UsageGraphs resource={namespaceUsages} name={object.metadata.name} />,
   },
-  "/PersistentVolumeClaim": view({ Summary: ClaimSummary }),
+  "/PersistentVolumeClaim": view({
+    Summary: ClaimSummary,
+    tabs: { Files: ClaimFiles },
+    actions: [Export, Import],
+  }),
   "/ConfigMap": view({ Summary: DataSummary }),
   "/Secret": view({ Summary: DataSummary }),
   "/Service": view({ Summary: ServiceSummary }),

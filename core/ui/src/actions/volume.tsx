@@ -1,0 +1,105 @@
+// Export and import of a claim's local volume.
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { useWatch } from "../api/hooks";
+import { archiveWarnings, findVolume, provision, repair } from "../api/repair";
+import { nodes } from "../api/resources";
+import type { Claim } from "../api/types";
+import { Notice, Select, Warnings } from "../components/basics";
+import { Action, Confirm } from "../components/dialog";
+import { download } from "../components/download";
+import { Checkbox, FileField, TextField } from "../components/fields";
+import { Progress } from "../components/progress";
+
+function ExportForm({ claim }: { claim: Claim }): VNode {
+  const [consistent, setConsistent] = useState(true);
+  const [busy, setBusy] = useState(false);
+  const [warnings, setWarnings] = useState<string[]>();
+  const name = `${claim.metadata.name}.tar`;
+  const save = async (signal: AbortSignal): Promise<void> => {
+    setBusy(true);
+    const { node, path } = await findVolume(claim.spec.volumeName, signal);
+    const query = { path, consistent: consistent || undefined };
+    const archive = await (await repair(node, "readfiles", { query, signal })).blob();
+    setWarnings(await archiveWarnings(archive));
+    download(name, archive);
+  };
+  return (
+    <Confirm verb="Export" staysOpen run={(signal) => save(signal).finally(() => setBusy(false))}>
+      <p>The archive is not encrypted. The browser holds all of it before it saves the file.</p>
+      <Checkbox
+        label="Pause its pods briefly, for files of one moment"
+        checked={consistent}
+        onChange={setConsistent}
+      />
+      {busy && <Progress text="Downloading…" />}
+      {warnings && <Notice severity="ok">Exported as {name}.</Notice>}
+      <Warnings texts={warnings} />
+    </Confirm>
+  );
+}
+
+function ImportForm({ claim }: { claim: Claim }): VNode {
+  const names = useWatch(nodes).items.map(({ metadata }) => metadata.name);
+  const [chosen, setChosen] = useState<string>();
+  const [file, setFile] = useState<File>();
+  const [strip, setStrip] = useState(false);
+  const [typed, setTyped] = useState("");
+  const [state, setState] = useState<"idle" | "busy" | "done">("idle");
+  const { volumeName } = claim.spec;
+  const target = chosen ?? names[0] ?? "";
+  const load = async (signal: AbortSignal): Promise<void> => {
+    setState("busy");
+    try {
+      const volume = volumeName || (await provision(claim, target, signal));
+      const { node } = await findVolume(volume, signal);
+      const query = { volume, stripComponents: strip ? 1 : undefined };
+      await (await repair(node, "importvolume", { query, body: file, signal })).text();
+    } catch (error) {
+      setState("idle");
+      throw error;
+    }
+    setState("done");
+  };
+  const disabled = volumeName ? typed !== claim.metadata.name : !target;
+  return (
+    <Confirm verb="Import" destructive={Boolean(volumeName)} staysOpen disabled={disabled} run={load}>
+      {state === "busy" && <Progress text="Uploading…" />}
+      {state === "done" && <Notice severity="ok">Imported.</Notice>}
+      <div hidden={state !== "idle"}>
+        <div class="stack">
+          <FileField
+            label="A tar archive, which may be compressed"
+            required
+            onChange={([one]) => setFile(one)}
+          />
+          <Checkbox label="Leave out its top directory" checked={strip} onChange={setStrip} />
+          {volumeName ? (
+            <>
+              <p>This replaces all files of the volume, and cannot be undone. Stop its pods first.</p>
+              <TextField label="Type the claim's name to confirm" value={typed} onChange={setTyped} />
+            </>
+          ) : (
+            <Select label="Create the volume on" value={target} options={names} onChange={setChosen} />
+          )}
+        </div>
+      </div>
+    </Confirm>
+  );
+}
+
+export function Export({ object }: { object: Claim }): VNode | null {
+  return object.spec.volumeName ? (
+    <Action label="Export" title={`Export ${object.metadata.name}`}>
+      <ExportForm claim={object} />
+    </Action>
+  ) : null;
+}
+
+export function Import({ object }: { object: Claim }): VNode {
+  return (
+    <Action label="Import" title={`Import into ${object.metadata.name}`}>
+      <ImportForm claim={object} />
+    </Action>
+  );
+}
