@@ -9,7 +9,6 @@
  *                      is asking to join; the controller of that name (core/ctl/members.c) makes the
  *                      membership follow. Deleting one is leaving, changing spec.address moving.
  *   node_configuration*.c the kind NodeConfiguration, and nodemachines/layers
- *   notifier.c         the kind Notifier
  *   quorum.c           its subresource `recover`: a survivor goes on without a majority
  *   node_machine.c     the kind NodeMachine; power.c: its subresources `reboot`, `shutdown` and `reset`
  *   repair.c           the subresources of NodeMachine that are passed to the node

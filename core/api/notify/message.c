@@ -71,9 +71,9 @@ static size_t put_lines(struct arena *a, const struct alerts *alerts, enum alert
 static struct str text_of(struct arena *a, const struct message_content *c)
 {
     CLEANUP_BUF struct buf text;
+    buf_init(&text, MESSAGE_TEXT_BYTES);
     if (!c->alerts)
         return STR(TEST_TEXT);
-    buf_init(&text, MESSAGE_TEXT_BYTES);
     const size_t problems = put_lines(a, c->alerts, ALERT_FIRING, &text);
     const size_t resolved = put_lines(a, c->alerts, ALERT_RESOLVED, &text);
     if (problems)

@@ -24,7 +24,7 @@ from waiting import retry  # noqa: E402
 # A release is taken to serve those of these that its sources name.
 API_ROUTES = ["/.well-known/openid-configuration", "/api", "/apis", "/healthz", "/livez", "/logs/audit.log", "/metrics", "/metrics/costs",
               "/metrics/state", "/openapi/v2", "/openapi/v3", "/openid/v1/jwks", "/readyz", "/version",
-              "/flagz", "/health-report", "/metrics/slis", "/problems", "/statusz"]
+              "/flagz", "/health-report", "/metrics/health", "/metrics/slis", "/problems", "/statusz"]
 KUBELET_ROUTES = ["/configz", "/healthz", "/metrics", "/metrics/cadvisor", "/metrics/probes", "/metrics/resource", "/pods",
                   "/stats/summary", "/support-bundle", "/flagz", "/metrics/slis", "/runningpods", "/statusz"]
 SCALARS = {"string": ("string", None), "string:byte": ("string", "byte"), "boolean": ("boolean", None),

@@ -1,4 +1,4 @@
-/* The kind Notifier. api/notify/notifiers.h acts on it. */
+/* The kind Notifier. notifiers.h acts on it. */
 #include "api/machine/machine.h"
 #include "api/notify/notifiers.h"
 #include "api/notify/receiver.h"
