@@ -42,6 +42,7 @@
 #include "main/control/control_front.h"
 #include "main/control/control_lead.h"
 #include "main/control/control_reach.h"
+#include "main/control/join_token.h"
 #include "main/control/latency.h"
 #include "main/control/own_front.h"
 #include "main/control/recovery.h"
@@ -51,7 +52,6 @@
 #include "main/process_metrics.h"
 #include "manifests/manifests.h"
 #include "port/disk_dir.h"
-#include "port/file.h"
 #include "port/zone_dir.h"
 #include "release/version.h"
 #include "store/format.h"
@@ -611,17 +611,6 @@ static void look(void *ctx)
 
 /* ---- joining ---- */
 
-static int read_token(struct control *c, struct err *err)
-{
-    size_t n;
-    int fd = role_env_socket(c->env, ROLE_SOCKET_TOKEN);
-    if (fd < 0)
-        return err_set(err, E_NOT_FOUND, "joining as a control plane node requires join.token");
-    int rc = file_read_fd(fd, c->token, sizeof c->token, &n, err);
-    close(fd);
-    return rc;
-}
-
 /* Of a node that is told to join and is no member yet. */
 static int start_join(struct control *c, struct err *err)
 {
@@ -635,7 +624,7 @@ static int start_join(struct control *c, struct err *err)
         return 0;
     if (!c->peer_address[0])
         return err_set(err, E_BAD_REQUEST, "joining as a control plane node requires a peer address: add --listen 0.0.0.0:6443 --peer-listen 0.0.0.0:2380");
-    int rc = read_token(c, err);
+    int rc = join_token_read(c->env, c->token, err);
     if (rc < 0)
         return rc;
     struct join_member_options o = {.env = c->env,
