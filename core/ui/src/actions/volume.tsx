@@ -8,18 +8,17 @@ import type { Claim } from "../api/types";
 import { Notice, Select, Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { download } from "../components/download";
-import { Checkbox, FileField, TextField } from "../components/fields";
+import { FileField, TextField } from "../components/fields";
 import { Progress } from "../components/progress";
 
 function ExportForm({ claim }: { claim: Claim }): VNode {
-  const [consistent, setConsistent] = useState(true);
   const [busy, setBusy] = useState(false);
   const [warnings, setWarnings] = useState<string[]>();
   const name = `${claim.metadata.name}.tar`;
   const save = async (signal: AbortSignal): Promise<void> => {
     setBusy(true);
     const { node, path } = await findVolume(claim.spec.volumeName, signal);
-    const query = { path, consistent: consistent || undefined };
+    const query = { path };
     const archive = await (await repair(node, "readfiles", { query, signal })).blob();
     setWarnings(await archiveWarnings(archive));
     download(name, archive);
@@ -27,11 +26,6 @@ function ExportForm({ claim }: { claim: Claim }): VNode {
   return (
     <Confirm verb="Export" staysOpen run={(signal) => save(signal).finally(() => setBusy(false))}>
       <p>The archive is not encrypted. The browser holds all of it before it saves the file.</p>
-      <Checkbox
-        label="Pause its pods briefly, for files of one moment"
-        checked={consistent}
-        onChange={setConsistent}
-      />
       {busy && <Progress text="Downloading…" />}
       {warnings && <Notice severity="ok">Exported as {name}.</Notice>}
       <Warnings texts={warnings} />
@@ -43,7 +37,6 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
   const names = useWatch(nodes).items.map(({ metadata }) => metadata.name);
   const [chosen, setChosen] = useState<string>();
   const [file, setFile] = useState<File>();
-  const [strip, setStrip] = useState(false);
   const [typed, setTyped] = useState("");
   const [state, setState] = useState<"idle" | "busy" | "done">("idle");
   const { volumeName } = claim.spec;
@@ -53,7 +46,7 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
     try {
       const volume = volumeName || (await provision(claim, target, signal));
       const { node } = await findVolume(volume, signal);
-      const query = { volume, stripComponents: strip ? 1 : undefined };
+      const query = { volume };
       await (await repair(node, "importvolume", { query, body: file, signal })).text();
     } catch (error) {
       setState("idle");
@@ -73,7 +66,6 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
             required
             onChange={([one]) => setFile(one)}
           />
-          <Checkbox label="Leave out its top directory" checked={strip} onChange={setStrip} />
           {volumeName ? (
             <>
               <p>This replaces all files of the volume, and cannot be undone. Stop its pods first.</p>
