@@ -13,7 +13,7 @@
 #include "health/cluster.h"
 #include "port/crypto.h"
 
-enum { MAX_FINDINGS = 500 };
+enum { MAX_FINDINGS = 500, MAX_ONLY_PROBLEMS = 2000 };
 
 struct permissions {
     bool kinds[HEALTH_KINDS], machines, problems;
@@ -75,7 +75,17 @@ void health_report_check_quorum(struct api *api, struct health_report *report)
     health_report_add(report, finding, "member %s: %s", api->node_name, buf_cstr(&why));
 }
 
-/* Reasons and kinds are constants of the code, so the number of series is bounded. */
+/* `omitted` also counts notes, and neither a metric nor a notifier shows it. */
+static void report_overflow(struct health_report *report)
+{
+    const struct health_finding finding = {{"", "", NULL}, true, "More problems", NULL};
+    if (json_count(report->problems) < report->max_findings || !report->omitted)
+        return;
+    report->max_findings = 0;
+    health_report_add(report, finding, "not all problems are listed: see keelson health");
+}
+
+/* No label names an object, so the number of series does not grow with the cluster. */
 static void send_metrics(struct assessment *h)
 {
     enum { HEALTHY, PROBLEMS };
@@ -112,6 +122,8 @@ static void finish(struct assessment *h)
     health_cluster_add_reports(&h->cluster, reports);
     health_cluster_finish(
         &h->cluster, cert_outline(str_of(r->api->ca_pem), &ca) == 0 ? ca.not_after_s * 1000 : 0, 0);
+    if (h->only_problems)
+        report_overflow(&h->cluster.report);
     struct json *out = json_new(a, JSON_OBJECT);
     json_set(a, out, "problems", h->cluster.report.problems);
     json_set(a, out, "notes", h->cluster.report.notes);
@@ -180,7 +192,7 @@ void health_report_serve(struct api_request *r)
     health_cluster_init(&h->cluster, &r->arena, api_now_us(r->api) / 1000);
     h->as_metrics = str_is(r->url.path, HEALTH_METRICS_PATH);
     h->only_problems = h->as_metrics || url_flag(&r->url, HEALTH_ONLY_PROBLEMS);
-    h->cluster.report.max_findings = h->only_problems ? 0 : MAX_FINDINGS;
+    h->cluster.report.max_findings = h->only_problems ? MAX_ONLY_PROBLEMS : MAX_FINDINGS;
     h->namespace = namespace;
     h->may_read = may_read;
     if (r->arena.failed)

@@ -136,6 +136,7 @@ def a_backup_is_uploaded_to_a_bucket(shop: Shop, page: Page) -> None:
         page.field("Upload to a bucket").click()
         save()
         same(shop.get(BACKUPS + "/offsite")["spec"].get("s3"), None)
+        retry(lambda: same([s for s in shop.api().list("secrets", "kube-system") if s["metadata"]["name"].startswith("s3-")], []))
     finally:
         server.process.kill()
         server.process.wait()

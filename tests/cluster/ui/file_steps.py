@@ -28,7 +28,7 @@ def a_volume_is_exported_and_imported_into_a_new_claim(shop: Shop, page: Page) -
     shop.k("exec", "db-0", "--", "sh", "-c", "cd /data; mkdir -p 'a&b/deep'; echo 1 >'a&b/deep/one'; echo 2 >'a&b/two'; seq 200000 >top")
     page.go(CLAIM + "data-db-0")
     page.click("Export")
-    page.shows("not encrypted", at="dialog[open]")
+    page.shows("Pause its pods", at="dialog[open]")
     archive = shop.download("Export", "data-db-0.tar")
     page.shows("Exported", at="dialog .notice")
     page.picture("volume-export")
@@ -73,18 +73,19 @@ def files_are_removed(shop: Shop, page: Page) -> None:
     same(sorted(files_of(shop, "copy")), ["a&b/two"])
 
 
-def an_archive_replaces_a_volume_and_a_truncated_one_does_not(shop: Shop, page: Page) -> None:
-    shop.shell.script(f"gzip <{shop.dir}/data-db-0.tar >old.tar.gz; head -c 9000 old.tar.gz >cut.tar.gz")
+def an_ordinary_archive_replaces_a_volume_and_a_truncated_one_does_not(shop: Shop, page: Page) -> None:
+    shop.shell.script("mkdir old; seq 50000 >old/numbers; tar czf old.tar.gz old; head -c 9000 old.tar.gz >cut.tar.gz")
     import_over(page, "copy", shop.shell.dir / "cut.tar.gz")
     page.click("Import")
     page.shows(at="dialog [role=alert]")
     page.confirm("Cancel")
     same(sorted(files_of(shop, "copy")), ["a&b/two"])
     import_over(page, "copy", shop.shell.dir / "old.tar.gz")
+    page.field("Leave out its top directory").click()
     page.click("Import")
     page.shows("Imported", at="dialog .notice")
     page.confirm("Close")
-    same(sorted(files_of(shop, "copy")), ["a&b/deep/one", "a&b/two", "top"])
+    same(sorted(files_of(shop, "copy")), ["numbers"])
 
 
 def an_image_is_loaded_into_all_nodes(shop: Shop, page: Page) -> None:
@@ -105,4 +106,4 @@ def an_image_is_loaded_into_all_nodes(shop: Shop, page: Page) -> None:
 
 
 STEPS = [a_volume_is_exported_and_imported_into_a_new_claim, files_are_removed,
-         an_archive_replaces_a_volume_and_a_truncated_one_does_not, an_image_is_loaded_into_all_nodes]
+         an_ordinary_archive_replaces_a_volume_and_a_truncated_one_does_not, an_image_is_loaded_into_all_nodes]

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { request, warningsOf } from "../api/client";
-import { saveWithSecret } from "../api/credentials";
+import { deleteOwnedSecret, saveWithSecret } from "../api/credentials";
 import type { Backup, Bucket } from "../api/machine-types";
 import { backups, pathOf } from "../api/resources";
 import { Notice, Warnings } from "../components/basics";
@@ -25,12 +25,14 @@ function BucketForm({ backup }: { backup: Backup }): VNode {
     return response.json();
   };
   const needsKey = !before || Boolean(keyId || key);
-  const save = (): Promise<unknown> =>
-    enabled && needsKey
-      ? saveWithSecret("s3", { AWS_ACCESS_KEY_ID: keyId, AWS_SECRET_ACCESS_KEY: key }, (secretName) =>
-          patch({ ...s3, secretName }),
-        )
-      : patch(enabled ? s3 : null);
+  const save = async (): Promise<void> => {
+    const credentials = { AWS_ACCESS_KEY_ID: keyId, AWS_SECRET_ACCESS_KEY: key };
+    if (enabled && needsKey) await saveWithSecret("s3", credentials, (secretName) => patch({ ...s3, secretName }));
+    else await patch(enabled ? s3 : null);
+    // Volume backups may name the old Secret too.
+    const stillUsed = (enabled && !needsKey) || JSON.stringify({ ...backup.spec, s3: null }).includes(`"${before?.secretName}"`);
+    if (before?.secretName && !stillUsed) await deleteOwnedSecret(before.secretName, backup);
+  };
   const text = (
     label: string,
     field: "endpoint" | "bucket" | "prefix" | "region",

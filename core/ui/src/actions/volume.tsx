@@ -1,34 +1,49 @@
 // Export and import of a claim's local volume.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { warningsOf } from "../api/client";
 import { useWatch } from "../api/hooks";
-import { archiveWarnings, findVolume, provision, repair } from "../api/repair";
+import { findVolume, provision, readTrailer, repair } from "../api/repair";
 import { nodes } from "../api/resources";
 import type { Claim } from "../api/types";
 import { Notice, Select, Warnings } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { download } from "../components/download";
-import { FileField, TextField } from "../components/fields";
+import { Checkbox, FileField, TextField } from "../components/fields";
 import { Progress } from "../components/progress";
 
 function ExportForm({ claim }: { claim: Claim }): VNode {
+  const [consistent, setConsistent] = useState(true);
   const [busy, setBusy] = useState(false);
-  const [warnings, setWarnings] = useState<string[]>();
+  const [result, setResult] = useState<{ warnings: string[]; unreadable: number }>();
   const name = `${claim.metadata.name}.tar`;
   const save = async (signal: AbortSignal): Promise<void> => {
     setBusy(true);
     const { node, path } = await findVolume(claim.spec.volumeName, signal);
-    const query = { path };
-    const archive = await (await repair(node, "readfiles", { query, signal })).blob();
-    setWarnings(await archiveWarnings(archive));
+    const query = { path, consistent: consistent || undefined };
+    const response = await repair(node, "readfiles", { query, signal });
+    const archive = await response.blob();
+    const notes = await readTrailer(archive);
+    setResult({ ...notes, warnings: [...warningsOf(response), ...notes.warnings] });
     download(name, archive);
   };
   return (
     <Confirm verb="Export" staysOpen run={(signal) => save(signal).finally(() => setBusy(false))}>
       <p>The archive is not encrypted. The browser holds all of it before it saves the file.</p>
+      <Checkbox
+        label="Pause its pods briefly, for files of one moment"
+        checked={consistent}
+        onChange={setConsistent}
+      />
       {busy && <Progress text="Downloading…" />}
-      {warnings && <Notice severity="ok">Exported as {name}.</Notice>}
-      <Warnings texts={warnings} />
+      {result && (
+        <Notice severity={result.unreadable ? "error" : "ok"}>
+          {result.unreadable
+            ? `${name} is incomplete. Its keelson-read-errors.txt lists what could not be read (errors: ${result.unreadable}).`
+            : `Exported as ${name}.`}
+        </Notice>
+      )}
+      <Warnings texts={result?.warnings} />
     </Confirm>
   );
 }
@@ -37,6 +52,8 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
   const names = useWatch(nodes).items.map(({ metadata }) => metadata.name);
   const [chosen, setChosen] = useState<string>();
   const [file, setFile] = useState<File>();
+  const [strip, setStrip] = useState(false);
+  const [incomplete, setIncomplete] = useState(false);
   const [typed, setTyped] = useState("");
   const [state, setState] = useState<"idle" | "busy" | "done">("idle");
   const { volumeName } = claim.spec;
@@ -46,7 +63,7 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
     try {
       const volume = volumeName || (await provision(claim, target, signal));
       const { node } = await findVolume(volume, signal);
-      const query = { volume };
+      const query = { volume, stripComponents: strip ? 1 : undefined, allowIncomplete: incomplete || undefined };
       await (await repair(node, "importvolume", { query, body: file, signal })).text();
     } catch (error) {
       setState("idle");
@@ -66,6 +83,8 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
             required
             onChange={([one]) => setFile(one)}
           />
+          <Checkbox label="Leave out its top directory" checked={strip} onChange={setStrip} />
+<Checkbox label="Accept an incomplete export of a failing disk" checked={incomplete} onChange={setIncomplete} />
           {volumeName ? (
             <>
               <p>This replaces all files of the volume, and cannot be undone. Stop its pods first.</p>

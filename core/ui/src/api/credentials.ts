@@ -18,11 +18,21 @@ export async function saveWithSecret(
   });
   const path = pathOf(secrets, metadata);
   const owner = await save(metadata.name).catch(async (error) => {
-    // Without a response, the object may exist.
-    if (error.code) await request(path, { method: "DELETE" });
+    // After any other failure, the write may have happened.
+    if (error.code >= 400 && error.code < 500) await request(path, { method: "DELETE" });
     throw error;
   });
   const { apiVersion, kind } = owner;
   const ownerReferences = [{ apiVersion, kind, name: owner.metadata.name, uid: owner.metadata.uid }];
   await request(path, { method: "PATCH", body: { metadata: { ownerReferences } } });
+}
+
+/** Deletes a Secret that saveWithSecret has made for this owner, and no other. */
+export async function deleteOwnedSecret(name: string, owner: KubeObject): Promise<void> {
+  const path = pathOf(secrets, { namespace: NAMESPACE, name });
+  const secret = await requestJson<KubeObject>(path).catch((error) => {
+    if (error.code !== 404) throw error;
+  });
+  if (secret?.metadata.ownerReferences?.some(({ uid }) => uid === owner.metadata.uid))
+    await request(path, { method: "DELETE" });
 }

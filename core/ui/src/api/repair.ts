@@ -51,14 +51,14 @@ export async function provision({ metadata }: Claim, node: string, signal: Abort
 }
 
 /** What the archive lacks, from the trailer that core/port/volume_archive.h describes. */
-export async function archiveWarnings(archive: Blob): Promise<string[]> {
+export async function readTrailer(archive: Blob): Promise<{ warnings: string[]; unreadable: number }> {
   const trailer = /^keelson ([\d ]+) sha256:/.exec(await archive.slice(-TRAILER_BYTES).text());
   if (!trailer?.[1]) throw new Error("The archive was cut short. The node's log may say why.");
   const counts = trailer[1].split(" ").map(Number);
-  return [
+  const warnings = [
     "Files that changed while they were read",
     "Sockets and mount points that are left out",
     "Files whose hard links are stored as copies",
-    "Files that could not be read, which its keelson-read-errors.txt lists",
   ].flatMap((text, index) => (counts[index] ? [`${text}: ${counts[index]}`] : []));
+  return { warnings, unreadable: counts[3] ?? 0 };
 }
