@@ -39,6 +39,8 @@ const struct cli_command cli_commands[] = {
      "Exit status: 0 healthy, 1 problems, 3 unknown because the API cannot be read.\n"
      "  --wait                    wait until the cluster is healthy\n"
      "  --timeout DURATION        how long to wait (default 10m; 0: no limit)"},
+    {"acknowledge", "", acknowledge_main, "NODE [ID] [FLAG...]",
+     "Dismisses a node's finding, such as a disk warning or a kernel panic; without ID, all."},
     {"ui", "", ui_main, "[FLAG...]",
      "Prints a single-use link that logs you in to the web console.\n"
      "  --namespace NAME          the namespace to show (default: the context's); also -n\n"

@@ -20,6 +20,7 @@ int access_revoke_main(int argc, char **argv);
 int access_prepare_recovery_main(int argc, char **argv);
 int access_recover_main(int argc, char **argv);
 int health_main(int argc, char **argv);
+int acknowledge_main(int argc, char **argv);
 int ui_main(int argc, char **argv);
 int logs_main(int argc, char **argv);
 int support_bundle_main(int argc, char **argv);

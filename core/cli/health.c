@@ -197,7 +197,8 @@ static int check_healthy(struct session *s, void *ctx, struct err *err)
     const struct health_report *report = &e.cluster.report;
     const int rc = examine(s, true, &e, err);
     map_done(&e.machines, NULL);
-    if (rc < 0 || (*(const bool *)ctx ? !report->awaits_nodes : !json_count(report->problems)))
+    if (rc < 0 || (*(const bool *)ctx ? !report->awaits_nodes
+                                      : json_count(report->problems) == report->unacknowledged))
         return rc < 0 ? rc : 1;
     progress_update(&s->progress, "%s", health_report_first(report));
     return 0;

@@ -8,6 +8,7 @@
 #include "codec/quantity.h"
 #include "codec/time.h"
 #include "health/devices.h"
+#include "health/findings.h"
 #include "health/paths.h"
 #include "health/processes.h"
 
@@ -283,7 +284,8 @@ static const char *cordon_time(const struct json *node)
     return json_path_cstr(taint, "timeAdded");
 }
 
-void health_node_check(struct health_report *r, const struct json *node, const struct json *machine)
+static void check_current(struct health_report *r, const struct json *node,
+                          const struct json *machine)
 {
     const char *name = json_path_cstr(node, "metadata.name");
     const struct json *ready = condition_find(node, "Ready");
@@ -313,4 +315,10 @@ void health_node_check(struct health_report *r, const struct json *node, const s
     check_hardware(r, node, machine);
     check_host(r, node);
     check_shared_resources(r, node, machine);
+}
+
+void health_node_check(struct health_report *r, const struct json *node, const struct json *machine)
+{
+    check_current(r, node, machine);
+    health_findings_check(r, node, machine); /* they may be why the node is not Ready */
 }

@@ -3,6 +3,7 @@
  * trials, `keelson health`, a node's screen and the web console.
  *
  *   node.h       one node, by itself or against its state before a change
+ *   findings.h   a machine's faults, which stay until they are acknowledged
  *   workloads.h  the applications on a node, against their state before a change
  *   cluster.h    all other objects
  *   settings.h   whether a configuration leaves room for pods; pressure.h has the thresholds
@@ -20,9 +21,10 @@ struct health_report {
     /* Arrays of {reason, message, since, object: {apiVersion, kind, namespace, name}}. A message
      * names its object. The subject is healthy without problems. */
     struct json *problems, *notes;
-    uint32_t max_findings; /* in each array; 0: no limit */
-    uint32_t omitted;      /* because of that limit */
-    bool awaits_nodes;     /* a problem is that a node has yet to report after a start */
+    uint32_t max_findings;   /* in each array; 0: no limit */
+    uint32_t omitted;        /* because of that limit */
+    uint32_t unacknowledged; /* problems that only their owner can end; each has an `id` */
+    bool awaits_nodes;       /* a problem is that a node has yet to report after a start */
 };
 
 struct health_subject {

@@ -1,11 +1,13 @@
 /*
- * The members of the status that describe the hardware and the clock. They are read every minute,
- * and shortly after hotplug. Sensors are read by an operation of their own, because one can hang.
+ * The members of the status that describe the hardware, its faults and the clock. They are read
+ * every minute, and shortly after hotplug. Sensors are read by an operation of their own, because
+ * one can hang.
  */
 #include <stdlib.h>
 
 #include "base/limits.h"
 #include "base/str_buffer.h"
+#include "machine/findings.h"
 #include "machine/parts.h"
 #include "machine/temperatures.h"
 
@@ -20,6 +22,7 @@ struct hardware {
     struct machine_agent *agent;
     struct throttle status[MEMBER_COUNT], clock;
     struct temperatures temperatures;
+    struct findings findings;
     struct loop_timer scan;
     bool scanning, scan_again, failing;
     bool hotplug, scan_follows_hotplug;
@@ -95,6 +98,7 @@ static void hardware_read(void *ctx, const struct operation_result *result)
         throttle_set(&h->status[i], json_get(result->body, members[i]));
     h->synchronized = json_path_bool(result->body, "clockSynchronized", false);
     publish_clock(h);
+    findings_sample(&h->findings, json_get(result->body, "faultsFingerprint"));
     if (json_path_bool(result->body, "hasSensors", false))
         request(h, OPERATION_TEMPERATURES, sensors_read);
     else
@@ -148,6 +152,13 @@ static void take_report(void *self, const struct machine_report *report)
     }
 }
 
+static void sync_findings(void *self, const struct json *machine, const struct json *node)
+{
+    struct hardware *h = self;
+    (void)node;
+    findings_sync(&h->findings, machine);
+}
+
 static int start(struct machine_agent *agent, void **ret_self)
 {
     struct hardware *h = mem_zalloc(sizeof *h);
@@ -158,6 +169,7 @@ static int start(struct machine_agent *agent, void **ret_self)
         throttle_init(&h->status[i], agent, members[i]);
     throttle_init(&h->clock, agent, "clock");
     temperatures_init(&h->temperatures, agent);
+    findings_init(&h->findings, agent);
     loop_timer_init(&h->remind, warn_of_network, h);
     loop_timer_init(&h->scan, scan, h);
     loop_timer_set(loop_of(h), &h->scan, SETTLE_MS);
@@ -176,8 +188,9 @@ static void stop(void *self)
         throttle_done(&h->status[i]);
     throttle_done(&h->clock);
     temperatures_done(&h->temperatures);
+    findings_done(&h->findings);
     mem_free(h);
 }
 
 const struct machine_part machine_part_hardware = {
-    .name = "hardware", .start = start, .report = take_report, .stop = stop};
+    .name = "hardware", .start = start, .sync = sync_findings, .report = take_report, .stop = stop};

@@ -36,11 +36,18 @@ static void sync_health(void *self, const struct json *machine, const struct jso
     if (!o->show_health)
         return;
     health_report_init(&report, &a, loop_realtime_ns(o->loop) / 1000000);
-    health_node_check(&report, node, json_get(machine, "status"));
+    /* The API may not have the findings, as when the disk of its store has failed. */
+    struct json *findings = machine_agent_get_status(h->agent, &a, "findings");
+    struct json *status = json_get(machine, "status");
+    if (findings) {
+        status = status ? json_clone(&a, status) : json_new(&a, JSON_OBJECT);
+        json_set(&a, status, "findings", findings);
+    }
+    health_node_check(&report, node, status);
     const bool healthy = !a.failed && !json_count(report.problems);
     const char *line =
         healthy ? describe_healthy(&a, json_get(machine, "status")) : health_report_first(&report);
-    if (!healthy)
+    if (a.failed || json_count(report.problems) > report.unacknowledged)
         machine_agent_wake(h->agent, RECHECK_MS);
     if (cstr_eq(line, h->shown))
         return;

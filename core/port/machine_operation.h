@@ -15,6 +15,7 @@ enum machine_operation {
     /* Hardware, processes and power */
     OPERATION_HARDWARE,
     OPERATION_TEMPERATURES,
+    OPERATION_FAULTS,
     OPERATION_RESET,
     OPERATION_REBOOT,
     OPERATION_SHUTDOWN,

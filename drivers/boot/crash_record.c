@@ -6,13 +6,13 @@
 
 #include "base/log.h"
 #include "base/str_buffer.h"
+#include "codec/fault_text.h"
 #include "drivers/boot/sysfs.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
 #include "port/file.h"
 
 #define STORED_PANICS "/state/journal/boot-*.panic" /* see logs/log_files.h */
-#define PANIC         "Kernel panic - not syncing: "
 
 enum { ARENA_BYTES = 1 << 20, RECORD_BYTES = 256 << 10, REASON_BYTES = 200 };
 enum { WATCHDOG_CAUSED_RESET = 0x20 }; /* WDIOF_CARDRESET */
@@ -51,14 +51,12 @@ int crash_record_prepare(struct err *err)
 static void read_panic(const char *path, char reason[REASON_BYTES])
 {
     CLEANUP_FREE char *text = mem_alloc(RECORD_BYTES);
-    struct str line;
+    struct str line, why;
     size_t n;
     if (!text || file_read(FILE_HERE, path, text, RECORD_BYTES, &n, NULL) < 0)
         return;
-    ptrdiff_t at = str_find(str_make(text, n), STR(PANIC));
-    size_t skipped = (size_t)at + strlen(PANIC);
-    if (at >= 0 && str_split(&(struct str){text + skipped, n - skipped}, '\n', &line))
-        str_shorten(reason, REASON_BYTES, line);
+    if (fault_text_panic(str_make(text, n), &line, &why))
+        str_shorten(reason, REASON_BYTES, why);
 }
 
 /* A record is stored with the log before it is removed, so in this order none is missed. */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/abi/path.h"
@@ -49,19 +50,20 @@ int ext4_tools_create(const struct ext4_new *fs, struct err *err)
 }
 
 /* It looks for a backup superblock by itself. */
-static int run_e2fsck(const char *e2fsck, const char *device, struct err *err)
+static int run_e2fsck(const char *e2fsck, const char *device, struct buf *log, struct err *err)
 {
     const char *const argv[] = {e2fsck, "-fy", "-Eno_optimize_extents", device, NULL};
-    int status = tool_run_logged(argv, err);
+    int status = tool_run_logged_into(argv, log, err);
     if (status > 0 && (status & FSCK_CANNOT_OPEN))
         return err_set(err, E_CORRUPT, "e2fsck cannot read it, with any superblock");
     return status;
 }
 
-int ext4_tools_check(const char *e2fsck, const char *device, bool *ret_repaired, struct err *err)
+int ext4_tools_check(const char *e2fsck, const char *device, struct buf *log, bool *ret_repaired,
+                     struct err *err)
 {
     int status = 0, pass = 0;
-    while (pass < CHECK_PASSES && (status = run_e2fsck(e2fsck, device, err)) > 0)
+    while (pass < CHECK_PASSES && (status = run_e2fsck(e2fsck, device, log, err)) > 0)
         pass++;
     if (status < 0 || (status & ~FSCK_CORRECTED))
         return status < 0 ? status : -E_CORRUPT;
@@ -89,4 +91,13 @@ bool ext4_tools_refuses_writes(const char *device)
 int ext4_tools_mount_read_only(const char *device, const char *where, struct err *err)
 {
     return disks_mount(device, "ext4", where, true, "norecovery,errors=continue", err);
+}
+
+void ext4_tools_record_repair(const char *mount_point, struct str log)
+{
+    CLEANUP_FD int root_fd = open(mount_point, O_PATH | O_CLOEXEC), fd = -1;
+    if (path_open_in(root_fd, "lost+found/" EXT4_REPAIR_LOG, O_WRONLY | O_CREAT | O_APPEND, 0600,
+                     &fd) < 0 ||
+        write(fd, log.p, log.n) < 0 || fsync(fd) < 0)
+        log_warn("cannot record the repair of %s: %s", mount_point, strerror(errno));
 }

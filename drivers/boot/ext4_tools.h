@@ -5,9 +5,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "base/buf.h"
+
+/* In lost+found: the output of each repair of a damaged file system. */
+#define EXT4_REPAIR_LOG "e2fsck.log"
 
 enum { EXT4_TOOLS_BLOCK_BYTES = 4096, EXT4_LARGEST_JOURNAL_FROM_MIB = 32768 };
+
+enum { EXT4_REPAIR_LOG_BYTES = 1024 * 1024 }; /* for each repair */
 
 struct ext4_new {
     const char *device;
@@ -18,14 +23,18 @@ struct ext4_new {
 
 /* With project quotas. Fails if the device is in use. Needs the system image. */
 int ext4_tools_create(const struct ext4_new *fs, struct err *err) MUST_CHECK;
-/* Runs that e2fsck, with the backup superblocks if need be, until the file system is clean. */
-int ext4_tools_check(const char *e2fsck, const char *device, bool *ret_repaired,
+/* Runs that e2fsck, with the backup superblocks if need be, until the file system is clean.
+ * Appends its output to `log`. */
+int ext4_tools_check(const char *e2fsck, const char *device, struct buf *log, bool *ret_repaired,
                      struct err *err) MUST_CHECK;
 /* Whether the device reads its superblock and keeps failing to write the same bytes back, as a
  * worn-out SSD or SD card does. It must not be mounted. */
 bool ext4_tools_refuses_writes(const char *device);
 /* Writes nothing, so the journal is not replayed, and the last changes may be missing. */
 int ext4_tools_mount_read_only(const char *device, const char *where, struct err *err) MUST_CHECK;
+/* Adds to EXT4_REPAIR_LOG of the mounted file system, which makes the repair a finding. A failure
+ * is logged. */
+void ext4_tools_record_repair(const char *mount_point, struct str log);
 /* mke2fs's choice, up to 256 MiB: more takes minutes to zero on an SD card. */
 uint64_t ext4_tools_journal_mib(uint64_t blocks);
 

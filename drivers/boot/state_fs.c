@@ -19,6 +19,9 @@
 #include "drivers/boot/modules.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/boot/disks.h"
+#include "port/file.h"
+
+#define PENDING_LOG "/run/" EXT4_REPAIR_LOG /* until the partition is mounted */
 
 enum { MIB = 1 << 20, BLOCK = 4096 };
 enum { COMPAT_JOURNAL = 0x4, RO_COMPAT_PROJECT = 0x2000 };
@@ -129,7 +132,7 @@ static bool wants_larger_journal(const char *where, const struct superblock *sup
            fs.f_bavail / (MIB / BLOCK) > 2 * mib;
 }
 
-int state_fs_mount(const char *where, bool checked, struct err *err)
+static int mount_and_grow(const char *where, bool checked, struct err *err)
 {
     static const char *const modules[] = {"ext4", "quota_v2", NULL};
     struct superblock super;
@@ -160,9 +163,37 @@ int state_fs_mount(const char *where, bool checked, struct err *err)
     return grow(where, &super, UINT64_MAX, err);
 }
 
+static void record_repair(const char *where)
+{
+    CLEANUP_FREE char *log = mem_alloc(EXT4_REPAIR_LOG_BYTES + 1);
+    struct err err = {0};
+    size_t n;
+    if (log && file_read(FILE_HERE, PENDING_LOG, log, EXT4_REPAIR_LOG_BYTES + 1, &n, &err) == 0)
+        ext4_tools_record_repair(where, str_make(log, n));
+    if (err.code || file_remove(FILE_HERE, PENDING_LOG) < 0)
+        log_warn("cannot move " PENDING_LOG " to the state partition");
+}
+
+int state_fs_mount(const char *where, bool checked, struct err *err)
+{
+    const int rc = mount_and_grow(where, checked, err);
+    if (rc == 0 && file_exists(FILE_HERE, PENDING_LOG))
+        record_repair(where);
+    return rc;
+}
+
 int state_fs_check(bool *ret_repaired, struct err *err)
 {
-    return ext4_tools_check("/sbin/e2fsck", DEVICE_STATE, ret_repaired, err);
+    CLEANUP_BUF struct buf log;
+    struct superblock super;
+    struct err why = {0};
+    buf_init(&log, EXT4_REPAIR_LOG_BYTES);
+    const bool has_errors = read_superblock(&super, &why) < 0 || super.has_errors;
+    const int rc = ext4_tools_check("/sbin/e2fsck", DEVICE_STATE, &log, ret_repaired, err);
+    if ((has_errors || (rc == 0 && *ret_repaired)) && !file_exists(FILE_HERE, PENDING_LOG) &&
+        file_write_atomic(FILE_HERE, PENDING_LOG, buf_str(&log), 0600, &why) < 0)
+        log_warn("cannot record the repair of the state partition: %s", why.text);
+    return rc;
 }
 
 int state_fs_create(const char *device, uint64_t size_bytes, struct err *err)

@@ -120,6 +120,13 @@ bool path_is_mount_root(int fd)
     return cached_status(fd, "", &s) == 0 && s.attributes & MOUNT_ROOT;
 }
 
+int64_t path_birth_time_s(int dir_fd, const char *name)
+{
+    enum { BIRTH_TIME = 0x800 };
+    struct file_status s = {0};
+    return syscall(SYS_statx, dir_fd, name, 0, BIRTH_TIME, &s) == 0 && s.mask & BIRTH_TIME ? (int64_t)s.times[2] : 0;
+}
+
 /* ---- making ---- */
 
 enum { MADE_LINKS = 10 }; /* links to what is not there yet, one leading to the next */

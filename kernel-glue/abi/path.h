@@ -35,6 +35,8 @@ const char *path_below(const char *directory, const char *path);
  * does not block. Sets only the mode, device, inode, link count and blocks. */
 int path_stat_cached(int dir_fd, const char *name, struct stat *ret_st) MUST_CHECK;
 bool path_is_mount_root(int fd);
+/* When it was created; 0: unknown. */
+int64_t path_birth_time_s(int dir_fd, const char *name);
 
 /* mkdir -p: opens (O_PATH) the directory at path, making what is missing, owned by uid:gid, with just
  * this mode (and the set-group-id bit, where the directory above has it). A link that leads to

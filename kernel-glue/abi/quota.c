@@ -43,10 +43,15 @@ int quota_tree_begin(int dir_fd)
     return quota_tree_add(dir_fd, dir_fd);
 }
 
-bool quota_has_project(int fd)
+uint32_t quota_project(int fd)
 {
     struct fsxattr x;
-    return ioctl(fd, FS_IOC_FSGETXATTR, &x) == 0 && x.fsx_projid;
+    return ioctl(fd, FS_IOC_FSGETXATTR, &x) == 0 ? x.fsx_projid : 0;
+}
+
+bool quota_has_project(int fd)
+{
+    return quota_project(fd) != 0;
 }
 
 bool quota_is_available(int fd)

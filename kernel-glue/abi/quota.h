@@ -23,6 +23,8 @@ int quota_tree_begin(int dir_fd) MUST_CHECK;
 int quota_tree_add(int root_fd, int fd) MUST_CHECK;
 /* Whether a file or directory belongs to any tree. */
 bool quota_has_project(int fd);
+/* Its project; 0: none. */
+uint32_t quota_project(int fd);
 /* Whether its file system counts by project. */
 bool quota_is_available(int fd);
 

@@ -135,7 +135,9 @@ static int mount_clean(struct data_disk *d, const char *partition, struct err *e
 static int check_and_mount(struct data_disk *d, const char *partition, bool has_errors,
                            struct err *err)
 {
+    CLEANUP_BUF struct buf log;
     bool repaired;
+    buf_init(&log, EXT4_REPAIR_LOG_BYTES);
     if (!has_errors && mount_clean(d, partition, err) == 0)
         return 0;
     if (raw_disk_is_claimed(partition))
@@ -144,12 +146,14 @@ static int check_and_mount(struct data_disk *d, const char *partition, bool has_
         deserve_event(d, "DataDiskReadOnly", DATA_DISK_READ_ONLY);
         return ext4_tools_mount_read_only(partition, d->mount_point, err);
     }
-    const int rc = ext4_tools_check(E2FSCK, partition, &repaired, err);
+    int rc = ext4_tools_check(E2FSCK, partition, &log, &repaired, err);
     if (rc < 0)
         return rc;
     if (repaired)
         deserve_event(d, "DataDiskRepaired", "e2fsck has repaired its file system");
-    return mount_clean(d, partition, err);
+    if ((rc = mount_clean(d, partition, err)) == 0 && (has_errors || repaired))
+        ext4_tools_record_repair(d->mount_point, buf_str(&log));
+    return rc;
 }
 
 /* After a format, the kernel may still have the earlier partitions. */

@@ -5,6 +5,7 @@
 
 #include "codec/time.h"
 #include "drivers/boot/disk_layout.h"
+#include "drivers/host/faults.h"
 #include "drivers/host/inventory.h"
 #include "init/setup/setup_int.h"
 #include "kernel-glue/boot/clock.h"
@@ -24,6 +25,8 @@ int operation_hardware(struct operation_call *call, struct err *err)
     json_set(a, call->result, "interfaces", inventory_interfaces(a, ""));
     json_set_bool(a, call->result, "clockSynchronized", clock_is_synchronized());
     json_set_bool(a, call->result, "hasSensors", inventory_has_sensors(a, ""));
+    json_set_i64(a, call->result, "faultsFingerprint",
+                 faults_fingerprint(&(struct faults){a, "", call->data_dir, NULL}));
     return 0;
 }
 

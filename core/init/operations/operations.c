@@ -21,6 +21,7 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     /* Hardware, processes and power */
     [OPERATION_HARDWARE] = operation_hardware,
     [OPERATION_TEMPERATURES] = operation_temperatures,
+    [OPERATION_FAULTS] = operation_faults,
     [OPERATION_RESET] = operation_reset,
     [OPERATION_REBOOT] = operation_shut_down,
     [OPERATION_SHUTDOWN] = operation_shut_down,

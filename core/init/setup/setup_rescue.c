@@ -85,7 +85,8 @@ static int store_dump(struct arena *a, const struct dump *d, const char *directo
     return rc;
 }
 
-/* The records are EFI variables, for which there is little room, so they are removed. */
+/* The records are EFI variables, for which there is little room, so they are removed once they
+ * are stored. */
 static int collect(const char *directory, struct err *err)
 {
     CLEANUP_ARENA struct arena a;
@@ -96,7 +97,7 @@ static int collect(const char *directory, struct err *err)
         add_record(&dump, sysfs_bytes(&a, CRASH_RECORD_DIR, sysfs_name(*path)),
                    file_time(FILE_HERE, *path));
     int rc = dump.number ? store_dump(&a, &dump, directory, err) : 0;
-    for (const char *const *path = records; *path; path++)
+    for (const char *const *path = records; rc == 0 && *path; path++)
         if (file_remove(FILE_HERE, *path) < 0)
             log_warn("cannot remove %s", *path);
     return rc;

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # binary: shipped
-"""Health agrees with what pods experience, in each case of faults.py and harmless.py. Each case has a cluster in a process
-and in namespaces of its own. They start one after the other, and wait side by side. Needs root.
+"""Health agrees with what pods experience, in each case of faults.py, disk_faults.py and harmless.py. Each case has a cluster in
+a process and in namespaces of its own. They start one after the other, and wait side by side. Needs root.
 
     health_test.py [WORDS...]    the cases whose name has any of them; by default a sample, or all with EXHAUSTIVE=1"""
 
@@ -18,6 +18,7 @@ LIB = Path(__file__).resolve().parents[2] / "lib"
 sys.path.insert(0, str(LIB))
 import cluster  # noqa: E402
 import hosts  # noqa: E402
+from disk_faults import DISK_FAULTS  # noqa: E402
 from faults import FAULTS  # noqa: E402
 from harmless import HARMLESS  # noqa: E402
 from observed import Case, Observed  # noqa: E402
@@ -50,7 +51,7 @@ def main() -> int:
     fork, processes = multiprocessing.get_context("fork"), []
     with tempfile.NamedTemporaryFile(suffix=".tar") as image:
         subprocess.run(["tar", "-C", images / "busybox", "-cf", image.name, "."], check=True)
-        for case in filter(is_selected, HARMLESS + FAULTS):
+        for case in filter(is_selected, HARMLESS + FAULTS + DISK_FAULTS):
             booted = fork.Event()
             processes.append(fork.Process(target=run_case, args=(case, image.name, booted)))
             processes[-1].start()

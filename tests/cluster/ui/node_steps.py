@@ -23,12 +23,20 @@ def a_machine_joins_with_the_file_from_add_a_node(shop: Shop, page: Page) -> Non
     shop.small_disk("node4", 200)
     Path(machine.data, "volumes/filler").mkdir(parents=True)
     Path(machine.data, "volumes/filler/file").write_bytes(bytes(162 << 20))
+    Path(machine.data, "lost+found").mkdir(exist_ok=True)
+    Path(machine.data, "lost+found/#12").touch()
     shop.start("node4")
     page.row("node4", " Ready", "Worker")
     page.go("")
     page.shows("Disk filling up", "Node node4", "of 200 MiB used", at=PROBLEM + ":has(time)")
     page.click("See what fills it")
     page.shows("162 MiB", at="[aria-label=contents] tbody tr:first-child")
+    page.go("")
+    page.shows("FileSystemRepaired", "Node node4", "1 recovered file", at=PROBLEM)
+    page.picture("finding")
+    page.click("Acknowledge")
+    page.confirm("Acknowledge")
+    page.loses("FileSystemRepaired")
 
 
 def a_drain_waits_for_a_disruption_budget(shop: Shop, page: Page) -> None:

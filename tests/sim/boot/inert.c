@@ -79,6 +79,7 @@ INERT(if_nametoindex);
 /* Devices and the network */
 INERT(machine_cards_up);
 INERT(operation_hardware);
+INERT(operation_faults);
 INERT(operation_restore);
 INERT(machine_hold);
 INERT(machine_find_overlap);

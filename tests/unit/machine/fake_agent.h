@@ -48,6 +48,13 @@ void machine_agent_set_status(struct machine_agent *agent, const char *member,
         json_set(&arena, agent->status, member, json_clone(&arena, value));
 }
 
+struct json *machine_agent_get_status(struct machine_agent *agent, struct arena *a,
+                                      const char *member)
+{
+    const struct json *value = json_get(agent->status, member);
+    return value ? json_clone(a, value) : NULL;
+}
+
 void machine_agent_event(struct machine_agent *agent, bool warning, const char *reason,
                          const char *fmt, ...)
 {

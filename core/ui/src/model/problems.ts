@@ -23,6 +23,8 @@ const EXPIRY_WARNING_MS = 30 * DAY_MS;
 export interface Problem extends State {
   /** With an empty name, the list of that kind. */
   object: Reference;
+  /** Of a node's finding, which stays until it is acknowledged. */
+  id?: string;
 }
 
 function about(object: KubeObject, state: State): Problem {
@@ -46,6 +48,7 @@ interface Finding {
   message: string;
   since?: string;
   object: Reference;
+  id?: string;
 }
 
 /** The response of /health-report: the checks of `keelson health`. */
@@ -61,8 +64,8 @@ export function* reportedProblems(report?: HealthReport): Iterable<Problem> {
     ["error", report?.problems],
     ["warning", report?.notes],
   ] as const)
-    for (const { reason, message, since, object } of findings)
-      yield { label: reason, severity, detail: message, since, object };
+    for (const { reason, message, since, object, id } of findings)
+      yield { label: reason, severity, detail: message, since, object, id };
 }
 
 export function* certificateProblems(now: number, clients: ClientCertificate[]): Iterable<Problem> {

@@ -6,6 +6,7 @@ import type { Problem } from "./problems";
 const RULES: [pattern: RegExp, text: string, place?: string][] = [
   [/^Backup (No|Old) /, "Take a backup", "#/backups"],
   [/^Backup /, "Edit the Backup", "yaml"],
+  [/^Node (DiskWarning|IOErrors|FileSystem)/, "See the hardware", "hardware"],
   [/^Node Disk/, "See what fills it", "disk"],
   [/^Node (Mixed versions|Release)|^Upgrade /, "Go to upgrades", "#/upgrade"],
   [/^Node No nodes/, "Add a node", "#/nodes"],

@@ -1,5 +1,6 @@
 // What is wrong, since when and why.
 import type { ComponentChildren, VNode } from "preact";
+import { Acknowledge } from "../actions/acknowledge";
 import { requestJson } from "../api/client";
 import { outage } from "../api/health";
 import { useLoad, useNow, usePoll, useWatch } from "../api/hooks";
@@ -74,7 +75,14 @@ function objectLink(problem: find.Problem): VNode {
 
 function remedyLink(problem: find.Problem): VNode {
   const { text, href } = remedyOf(problem);
-  return href ? <a href={href}>{text}</a> : <code>{text}</code>;
+  const remedy = href ? <a href={href}>{text}</a> : <code>{text}</code>;
+  if (!problem.id) return remedy;
+  return (
+    <div class="controls">
+      {remedy}
+      <Acknowledge key={problem.id} node={problem.object.name} id={problem.id} />
+    </div>
+  );
 }
 
 /** checks: the sources of the problems, by what they cover. */

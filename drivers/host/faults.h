@@ -1,0 +1,32 @@
+/*
+ * Observes a machine's faults (port/findings.h). What the machine does not have, or does not let
+ * this process read, is left out. All of these can block. Out of memory shows in the arena.
+ */
+#ifndef DRIVERS_HOST_FAULTS_H
+#define DRIVERS_HOST_FAULTS_H
+
+#include "codec/json.h"
+
+struct faults {
+    struct arena *arena;
+    const char *root; /* holds dev, proc, sys and var, as for inventory.h */
+    const char *data_dir;
+    struct json *observations; /* an array, to which the functions add */
+};
+
+/* Changes when one of the next three functions has something new. It reads no disk but that of the
+ * data directory. */
+int64_t faults_fingerprint(const struct faults *f);
+void faults_observe_io_errors(const struct faults *f);
+void faults_observe_panic(const struct faults *f);
+/* name: of a data disk; NULL for the data directory. appliance: it runs e2fsck by itself. */
+void faults_observe_ext4_errors(const struct faults *f, const char *directory, const char *name,
+                                bool appliance);
+
+/* Reads lost+found in the directory, and the log of e2fsck in there (boot/ext4_tools.h). */
+void faults_observe_repair(const struct faults *f, const char *directory, const char *name);
+
+/* Leaves out the disks that sleep. */
+void faults_observe_smart(const struct faults *f);
+
+#endif
