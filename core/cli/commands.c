@@ -242,6 +242,7 @@ const struct cli_command cli_commands[] = {
      "  --yes                     do not ask for confirmation; also -y"},
     {"volume", "export", volume_export_main, "CLAIM FILE [FLAG...]",
      "Saves a local volume as a tar archive. FILE - is standard output.\n"
+     "  --consistent              save the files of one moment; pauses the volume's pods briefly\n"
      "  --namespace NAME          of the claim (default: the context's); also -n"},
     {"volume", "import", volume_import_main, "CLAIM FILE [FLAG...]",
      "Replaces the files of a local volume that no pod uses with those of a tar archive.\n"

@@ -4,6 +4,7 @@
 #include "codec/time.h"
 #include "port/deleted_volume.h"
 #include "port/repair.h"
+#include "port/volume_copy_call.h"
 #include "schema/printers/printers.h"
 #include "storage/deleted_volumes.h"
 #include "storage/storage.h"
@@ -55,6 +56,8 @@ static const char *claim_of(struct arena *a, const struct owners *o, struct str 
 {
     if (str_ends(path, STR(REPAIR_IMPORT_SUFFIX)))
         return "(an import)";
+    if (str_find(path, STR(VOLUME_COPY_INFIX)) >= 0)
+        return "(a copy)";
     for (const struct json *v = json_first(o->volumes); v; v = v->next)
         if (str_eq(json_path_str(v, "spec.local.path"), path))
             return str_is(json_path_str(v, "status.phase"), "Bound")

@@ -92,7 +92,8 @@ int files_copy_main(int argc, char **argv)
         return args_error("files copy requires a NODE or pvc/NAME, a PATH and a FILE");
     const int rc = open_place(&s, &p, &err);
     return session_finish(
-        &s, rc < 0 ? rc : repair_download(&s, p.node, p.path, p.words[2], false, &err), &err);
+        &s, rc < 0 ? rc : repair_download(&s, p.node, p.path, p.words[2], DOWNLOAD_ANY, &err),
+        &err);
 }
 
 static int remove_files(struct session *s, const struct place *p, const char *mode, bool yes,

@@ -199,9 +199,11 @@ static int check_archive(struct download *d, bool required, uint64_t *ret_errors
 }
 
 int repair_download(struct session *s, const char *node, const char *path, const char *file,
-                    bool is_directory, struct err *err)
+                    enum download_kind kind, struct err *err)
 {
     static const struct tar_sink sink = {on_entry, on_data, on_end};
+    const char *const parameters[] = {"path", path, "consistent",
+                                      kind == DOWNLOAD_CONSISTENT_VOLUME ? "true" : NULL, NULL};
     struct download d = {.is_archive = true};
     uint64_t errors = 0;
     int rc = workstation_output_open(&d.out, file, err);
@@ -211,17 +213,16 @@ int repair_download(struct session *s, const char *node, const char *path, const
     d.check.allow_incomplete = true;
     buf_init(&d.errors, VOLUME_ARCHIVE_ERRORS_MAX_BYTES);
     buf_init(&d.unwritten, BUFFER_MAX_BYTES);
-    const struct session_request r = {
-        .path = repair_path(s, node, "readfiles", (const char *[]){"path", path, NULL}),
-        .sink = write_piece,
-        .ctx = &d,
-        .progress = node};
+    const struct session_request r = {.path = repair_path(s, node, "readfiles", parameters),
+                                      .sink = write_piece,
+                                      .ctx = &d,
+                                      .progress = node};
     if (tar_new(&sink, &d, &d.tar) < 0)
         rc = err_set(err, E_NOMEM, "out of memory");
     else if (workstation_terminal_columns(d.out.fd))
         rc = err_set(err, E_INVALID, "it may not be text: write it to a file or a pipe");
     if (rc == 0 && (rc = repair_send(s, node, r, err)) == 0 &&
-        (rc = check_archive(&d, is_directory, &errors, err)) == 0 &&
+        (rc = check_archive(&d, kind != DOWNLOAD_ANY, &errors, err)) == 0 &&
         (rc = write_piece(&d, STR(""), err)) == 0)
         rc = workstation_output_commit(&d.out, err);
     if (rc == 0 && !d.out.direct)

@@ -23,11 +23,12 @@ struct repair_table {
 int repair_print(struct session *s, const char *node, const char *path,
                  const struct repair_table *table, struct err *err) MUST_CHECK;
 
-/* Saves the file at `path` of the node, or the archive of a directory. is_directory: the caller
- * knows that, and anything but a whole archive is an error. An incomplete archive is saved, and
- * the result is -E_IO. */
+/* For a volume, anything but a whole archive is an error. */
+enum download_kind { DOWNLOAD_ANY, DOWNLOAD_VOLUME, DOWNLOAD_CONSISTENT_VOLUME };
+/* Saves the file at `path` of the node, or the archive of a directory. An incomplete archive is
+ * saved, and the result is -E_IO. */
 int repair_download(struct session *s, const char *node, const char *path, const char *file,
-                    bool is_directory, struct err *err) MUST_CHECK;
+                    enum download_kind kind, struct err *err) MUST_CHECK;
 
 /* ---- volume.c ---- */
 

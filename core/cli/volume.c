@@ -56,7 +56,10 @@ int volume_export_main(int argc, char **argv)
 {
     const char *words[2] = {0}, *ns = NULL;
     const struct args_option options[] = {{"--namespace", &ns}, {"-n", &ns}, {0}};
-    struct args args = {.options = options, .ret_words = words, .max_words = 2};
+    bool consistent = false;
+    const struct args_switch switches[] = {{"--consistent", &consistent}, {0}};
+    struct args args = {
+        .options = options, .switches = switches, .ret_words = words, .max_words = 2};
     struct volume_place volume;
     struct session s;
     struct err err = {0};
@@ -66,7 +69,8 @@ int volume_export_main(int argc, char **argv)
         return args_error("volume export requires a CLAIM and a FILE");
     int rc = session_open(&s, &err);
     if (rc == 0 && (rc = volume_find(&s, words[0], ns, &volume, &err)) == 0)
-        rc = repair_download(&s, volume.node, volume.path, words[1], true, &err);
+        rc = repair_download(&s, volume.node, volume.path, words[1],
+                             consistent ? DOWNLOAD_CONSISTENT_VOLUME : DOWNLOAD_VOLUME, &err);
     return session_finish(&s, rc, &err);
 }
 

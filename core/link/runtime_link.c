@@ -471,6 +471,14 @@ static void op_volume_dir(void *self, const struct volume_dir_call *call, runtim
     call_streams(l, c, RUNTIME_VOLUME_DIR, done, ctx);
 }
 
+static void op_volume_copy(void *self, const struct volume_copy_call *call, runtime_done_fn *done, void *ctx)
+{
+    struct runtime_link *l = self;
+    struct call *c = begin(l, CALL_DONE, ctx);
+    runtime_put_volume_copy(&l->body, call);
+    call_done(l, c, RUNTIME_VOLUME_COPY, done, ctx);
+}
+
 static void op_volume_room(void *self, const char *path, runtime_room_fn *done, void *ctx)
 {
     struct runtime_link *l = self;
@@ -662,7 +670,7 @@ static const struct runtime_ops ops = {
     .session_close = op_session_close, .dial = op_dial, .log_open = op_log_open, .log_rotate = op_log_rotate,
     .termination_open = op_termination_open, .volume_set = op_volume_set, .volume_room = op_volume_room,
     .volume_remove = op_volume_remove, .volume_open = op_volume_open, .deleted_volume = op_deleted_volume,
-    .host_path = op_host_path, .volume_dir = op_volume_dir, .disk_space = op_disk_space,
+    .host_path = op_host_path, .volume_dir = op_volume_dir, .disk_space = op_disk_space, .volume_copy = op_volume_copy,
     .image_pull = op_image_pull, .image_get = op_image_get, .image_list = op_image_list,
     .image_remove = op_image_remove, .image_load = op_image_load, .usage = op_usage, .counters = op_counters,
     .plugin_open = op_plugin_open, .layer_open = op_layer_open,

@@ -121,7 +121,7 @@ static size_t count(const struct imsg_in *m, uint8_t wanted)
 }
 
 /* All fields of a tag as a NULL-terminated list. */
-static int texts(struct arena *a, const struct imsg_in *m, uint8_t wanted, const char *const **ret_list)
+int runtime_get_list(struct arena *a, const struct imsg_in *m, uint8_t wanted, const char *const **ret_list)
 {
     struct imsg_cursor at = {0};
     uint8_t tag;
@@ -138,7 +138,7 @@ static int texts(struct arena *a, const struct imsg_in *m, uint8_t wanted, const
     return rc;
 }
 
-static void put_texts(struct buf *out, uint8_t tag, const char *const *list)
+void runtime_put_list(struct buf *out, uint8_t tag, const char *const *list)
 {
     for (; list && *list; list++)
         runtime_put_cstr(out, tag, *list);
@@ -159,7 +159,7 @@ void runtime_put_pod(struct buf *out, const struct runtime_pod *p)
                                        (p->host_ipc ? POD_HOST_IPC : 0) | (p->own_users ? POD_OWN_USERS : 0));
     for (size_t i = 0; i < p->addr_count; i++)
         runtime_put_addr(out, RT_ADDR, &p->addrs[i]);
-    put_texts(out, RT_SYSCTL, p->sysctls);
+    runtime_put_list(out, RT_SYSCTL, p->sysctls);
     runtime_put(out, RT_SPEC, p->resources_json);
 }
 
@@ -182,7 +182,7 @@ int runtime_get_pod(struct arena *a, const struct imsg_in *m, struct runtime_pod
     if (rc == 0)
         rc = runtime_get_cstr(a, m, RT_CGROUP, &p.cgroup);
     if (rc == 0)
-        rc = texts(a, m, RT_SYSCTL, &p.sysctls);
+        rc = runtime_get_list(a, m, RT_SYSCTL, &p.sysctls);
     while (rc == 0 && imsg_next(m, &at, &tag, &b))
         if (tag == RT_ADDR)
             rc = p.addr_count < RUNTIME_MAX_ADDRS ? runtime_get_addr(b, &p.addrs[p.addr_count++]) : -E_LIMIT;
@@ -240,7 +240,7 @@ int runtime_get_container(struct arena *a, const struct imsg_in *m, struct runti
 void runtime_put_exec(struct buf *out, const struct runtime_exec *x)
 {
     runtime_put_cstr(out, RT_ID, x->container_id);
-    put_texts(out, RT_ARG, x->args);
+    runtime_put_list(out, RT_ARG, x->args);
     field_put_u64(out, RT_FLAGS, (x->tty ? EXEC_TTY : 0) | (x->in ? EXEC_IN : 0) | (x->out ? EXEC_OUT : 0) |
                                        (x->error ? EXEC_ERROR : 0) | (x->kill_on_close ? EXEC_KILL_ON_CLOSE : 0) |
                                        (x->no_early_output ? EXEC_NO_EARLY_OUTPUT : 0));
@@ -252,7 +252,7 @@ int runtime_get_exec(struct arena *a, const struct imsg_in *m, struct runtime_ex
     uint64_t flags = runtime_get_u64(m, RT_FLAGS, 0);
     int rc = runtime_get_cstr(a, m, RT_ID, &x.container_id);
     if (rc == 0)
-        rc = texts(a, m, RT_ARG, &x.args);
+        rc = runtime_get_list(a, m, RT_ARG, &x.args);
     x.tty = flags & EXEC_TTY;
     x.in = flags & EXEC_IN;
     x.out = flags & EXEC_OUT;
@@ -382,7 +382,7 @@ void runtime_put_pull(struct buf *out, const struct runtime_pull *p)
     runtime_put(out, RT_VIA, p->neighbors_json);
     runtime_put(out, RT_NAMESPACE, p->namespace);
     field_put_u64(out, RT_SIZE, (uint64_t)p->max_bytes);
-    put_texts(out, RT_ENTRY, p->records);
+    runtime_put_list(out, RT_ENTRY, p->records);
 }
 
 int runtime_get_pull(struct arena *a, const struct imsg_in *m, struct runtime_pull *ret_pull)
@@ -394,7 +394,7 @@ int runtime_get_pull(struct arena *a, const struct imsg_in *m, struct runtime_pu
     imsg_get(m, RT_NAMESPACE, &p.namespace);
     p.max_bytes = (int64_t)runtime_get_u64(m, RT_SIZE, 0);
     if (rc == 0)
-        rc = texts(a, m, RT_ENTRY, &p.records);
+        rc = runtime_get_list(a, m, RT_ENTRY, &p.records);
     if (rc == 0)
         *ret_pull = p;
     return rc;
@@ -406,10 +406,10 @@ void runtime_put_image(struct buf *out, const struct runtime_image *i)
 {
     runtime_put_cstr(out, RT_ID, i->id);
     runtime_put_cstr(out, RT_DIGEST, i->repo_digest);
-    put_texts(out, RT_NAME, i->names);
+    runtime_put_list(out, RT_NAME, i->names);
     field_put_u64(out, RT_SIZE, (uint64_t)i->size_bytes);
     runtime_put(out, RT_CONTENT, i->config_json);
-    put_texts(out, RT_ENTRY, i->pull_records);
+    runtime_put_list(out, RT_ENTRY, i->pull_records);
     field_put_u64(out, RT_FLAGS, (i->pulled_for_pod ? IMAGE_PULLED_FOR_POD : 0) | (i->pinned ? IMAGE_PINNED : 0));
 }
 
@@ -420,9 +420,9 @@ int runtime_get_image(struct arena *a, const struct imsg_in *m, struct runtime_i
     if (rc == 0)
         rc = optional(a, m, RT_DIGEST, &i.repo_digest);
     if (rc == 0)
-        rc = texts(a, m, RT_NAME, &i.names);
+        rc = runtime_get_list(a, m, RT_NAME, &i.names);
     if (rc == 0)
-        rc = texts(a, m, RT_ENTRY, &i.pull_records);
+        rc = runtime_get_list(a, m, RT_ENTRY, &i.pull_records);
     imsg_get(m, RT_CONTENT, &i.config_json);
     i.pulled_for_pod = runtime_get_u64(m, RT_FLAGS, 0) & IMAGE_PULLED_FOR_POD;
     i.pinned = runtime_get_u64(m, RT_FLAGS, 0) & IMAGE_PINNED;

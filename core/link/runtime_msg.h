@@ -14,6 +14,7 @@
 #include "port/policy.h"
 #include "port/rules.h"
 #include "port/runtime.h"
+#include "port/volume_copy_call.h"
 #include "port/volume_dir.h"
 
 enum runtime_msg_type {
@@ -29,7 +30,7 @@ enum runtime_msg_type {
     RUNTIME_POD_STOP, RUNTIME_VOLUME_OPEN,
     RUNTIME_POLICY_APPLY, RUNTIME_ANNOUNCER_OPEN,
     RUNTIME_PLUGIN_OPEN, RUNTIME_LAYER_OPEN, RUNTIME_VOLUME_DIR, RUNTIME_DISK_SPACE,
-    RUNTIME_CHECK_ATTACH, RUNTIME_CHECK_SOCKET, RUNTIME_DELETED_VOLUME,
+    RUNTIME_CHECK_ATTACH, RUNTIME_CHECK_SOCKET, RUNTIME_DELETED_VOLUME, RUNTIME_VOLUME_COPY,
     /* runtime -> node: parts of an answer, answers */
     RUNTIME_PART_POD = 64, RUNTIME_PART_CONTAINER, RUNTIME_PART_IMAGE, RUNTIME_PART_REJECTED, RUNTIME_ANSWER,
     /* events, id 0 */
@@ -52,10 +53,12 @@ enum runtime_msg_tag {
 /* ---- fields in a growing buffer, as link/imsg lays them out ---- */
 void runtime_put(struct buf *out, uint8_t tag, struct str bytes);
 void runtime_put_cstr(struct buf *out, uint8_t tag, const char *s); /* NULL: nothing */
+void runtime_put_list(struct buf *out, uint8_t tag, const char *const *list); /* NULL-terminated, or NULL */
 void runtime_put_addr(struct buf *out, uint8_t tag, const struct net_addr *a);
 void runtime_put_prefix(struct buf *out, uint8_t tag, const struct net_prefix *p); /* family 0: nothing */
 /* Decoding: of a message whose fields may come from a peer without rights. */
 int runtime_get_cstr(struct arena *a, const struct imsg_in *m, uint8_t tag, const char **ret_text) MUST_CHECK;
+int runtime_get_list(struct arena *a, const struct imsg_in *m, uint8_t wanted, const char *const **ret_list) MUST_CHECK;
 uint64_t runtime_get_u64(const struct imsg_in *m, uint8_t tag, uint64_t otherwise);
 int runtime_get_addr(struct str bytes, struct net_addr *ret_addr) MUST_CHECK;
 int runtime_get_prefix(struct str bytes, struct net_prefix *ret_prefix) MUST_CHECK;
@@ -85,6 +88,8 @@ void runtime_put_disk_request(struct buf *out, const struct disk_space_request *
 int runtime_get_disk_request(struct arena *a, const struct imsg_in *m, struct disk_space_request *ret_request) MUST_CHECK;
 void runtime_put_disk_space(struct buf *out, const struct disk_space *space);
 int runtime_get_disk_space(const struct imsg_in *m, struct disk_space *ret_space) MUST_CHECK;
+void runtime_put_volume_copy(struct buf *out, const struct volume_copy_call *call);
+int runtime_get_volume_copy(struct arena *a, const struct imsg_in *m, struct volume_copy_call *ret_call) MUST_CHECK;
 void runtime_put_rules(struct buf *out, const struct rules_table *t);
 void runtime_put_network(struct buf *out, const struct runtime_network *n);
 int runtime_get_network(const struct imsg_in *m, struct runtime_network *ret_network) MUST_CHECK;

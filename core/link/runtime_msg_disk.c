@@ -1,4 +1,4 @@
-/* port/disk_space.h as messages. See runtime_msg.h. */
+/* port/disk_space.h and port/volume_copy_call.h as messages. See runtime_msg.h. */
 #include "link/runtime_msg.h"
 
 enum { SPACE_NUMBERS = sizeof(struct disk_space) / sizeof(int64_t) };
@@ -53,5 +53,39 @@ int runtime_get_disk_space(const struct imsg_in *m, struct disk_space *ret_space
     for (size_t i = 0; i < SPACE_NUMBERS; i++)
         numbers[i] = (int64_t)get_le(bytes.p + 8 * i, 8);
     memcpy(ret_space, numbers, sizeof numbers);
+    return 0;
+}
+
+void runtime_put_volume_copy(struct buf *out, const struct volume_copy_call *call)
+{
+    field_put_u64(out, RT_KIND, call->action);
+    runtime_put_cstr(out, RT_ID, call->id);
+    runtime_put_list(out, RT_SOURCE, call->sources);
+    field_put_u64(out, RT_FLAGS, call->never_used);
+    runtime_put_cstr(out, RT_NAME, call->clone);
+    field_put_u64(out, RT_FREE, (uint64_t)call->keep[DISK_BYTES]);
+    field_put_u64(out, RT_INDEX, (uint64_t)call->keep[DISK_INODES]);
+    runtime_put_list(out, RT_UID, call->pods);
+    field_put_u64(out, RT_TIMEOUT, call->max_pause_ms);
+    runtime_put_cstr(out, RT_PATH, call->directory);
+    runtime_put_list(out, RT_ENTRY, call->kept);
+}
+
+int runtime_get_volume_copy(struct arena *a, const struct imsg_in *m,
+                            struct volume_copy_call *ret_call)
+{
+    const uint64_t action = runtime_get_u64(m, RT_KIND, UINT64_MAX);
+    struct volume_copy_call call = {.never_used = runtime_get_u64(m, RT_FLAGS, 0),
+                                    .keep = {get_amount(m, RT_FREE), get_amount(m, RT_INDEX)},
+                                    .max_pause_ms = (uint32_t)runtime_get_u64(m, RT_TIMEOUT, 0)};
+    int rc = action > VOLUME_COPY_SWEEP ? -E_SYNTAX : runtime_get_cstr(a, m, RT_ID, &call.id);
+    if (rc < 0 || (rc = runtime_get_list(a, m, RT_SOURCE, &call.sources)) < 0 ||
+        (rc = runtime_get_cstr(a, m, RT_NAME, &call.clone)) < 0 ||
+        (rc = runtime_get_list(a, m, RT_UID, &call.pods)) < 0 ||
+        (rc = runtime_get_cstr(a, m, RT_PATH, &call.directory)) < 0 ||
+        (rc = runtime_get_list(a, m, RT_ENTRY, &call.kept)) < 0)
+        return rc;
+    call.action = (enum volume_copy_action)action;
+    *ret_call = call;
     return 0;
 }

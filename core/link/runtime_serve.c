@@ -358,6 +358,15 @@ static int volume_dir(struct runtime_serve *s, struct imsg_in *m, struct call *c
     return rc;
 }
 
+static int volume_copy(struct runtime_serve *s, struct imsg_in *m, struct call *c)
+{
+    struct volume_copy_call call;
+    int rc = runtime_get_volume_copy(&s->arena, m, &call);
+    if (rc == 0)
+        s->rt.ops->volume_copy(s->rt.self, &call, done, c);
+    return rc;
+}
+
 static int disk_space(struct runtime_serve *s, struct imsg_in *m, struct call *c)
 {
     struct disk_space_request request;
@@ -472,6 +481,7 @@ static int struct_call(struct runtime_serve *s, struct imsg_in *m, struct call *
     case RUNTIME_CONTAINER_UPDATE: return container_update(s, m, c);
     case RUNTIME_HOST_PATH: return host_path(s, m, c);
     case RUNTIME_VOLUME_DIR: return volume_dir(s, m, c);
+    case RUNTIME_VOLUME_COPY: return volume_copy(s, m, c);
     case RUNTIME_DISK_SPACE: return disk_space(s, m, c);
     case RUNTIME_CHECK_ATTACH: return check_attach(s, m, c);
     case RUNTIME_CHECK_SOCKET: return check_socket(s, m, c);

@@ -48,6 +48,7 @@ struct node {
     struct sources *sources;
     struct op_metrics *op_metrics; /* created on first use */
     struct qos_cgroups *qos_cgroups;
+    struct volume_copies *volume_copies;
     struct volume_manager *volumes;
     struct volume_space *volume_space;
 };

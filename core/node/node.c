@@ -42,6 +42,7 @@
 #include "node/volumes/deleted.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
+#include "node/volumes/volume_copy.h"
 #include "node/volumes/volume_space.h"
 #include "node/volumes/volumes.h"
 #include "port/crypto.h"
@@ -252,6 +253,7 @@ static void on_connected(void *ctx)
     cri_exec_exited(n->cri, 0, NULL);
     network_lost(n->network);
     volume_space_refresh(n->volume_space);
+    volume_copies_connected(n->volume_copies);
     read_state(n);
 }
 
@@ -380,6 +382,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = volume_space_new(n, disks_volumes(n->disks), &n->volume_space);
     if (rc == 0)
+        rc = volume_copies_new(n, &n->volume_copies);
+    if (rc == 0)
         rc = cloud_new(n, &n->cloud);
     if (rc == 0)
         rc = network_new(n, &n->network);
@@ -487,6 +491,7 @@ void node_free(struct node *n)
     image_gc_free(n->image_gc);
     actions_free(n->actions);
     sources_free(n->sources);
+    volume_copies_free(n->volume_copies);
     volume_space_free(n->volume_space);
     deleted_volumes_free(n->deleted_volumes);
     disks_free(n->disks);

@@ -202,6 +202,7 @@ struct check_socket;
 struct disk_space_request;
 struct policy_table;
 struct rules_table;
+struct volume_copy_call;
 struct volume_dir_call;
 
 struct runtime_network {
@@ -354,6 +355,8 @@ struct runtime_ops {
     void (*announcer_open)(void *self, const char *link, runtime_streams_fn *done, void *ctx);
     /* See port/volume_dir.h. streams->out is -1 unless the action says otherwise. */
     void (*volume_dir)(void *self, const struct volume_dir_call *call, runtime_streams_fn *done, void *ctx);
+    /* See port/volume_copy_call.h. */
+    void (*volume_copy)(void *self, const struct volume_copy_call *call, runtime_done_fn *done, void *ctx);
     /* See port/disk_space.h. */
     void (*disk_space)(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx);
     /* See port/deleted_volume.h. */

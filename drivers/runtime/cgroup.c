@@ -159,6 +159,12 @@ void cgroup_end_whole(int fd)
     (void)rc; /* without the controller there is nothing to end it for */
 }
 
+int cgroup_freeze(int fd, bool frozen)
+{
+    const int rc = write_file(fd, "cgroup.freeze", frozen ? "1" : "0");
+    return rc < 0 && faccessat(fd, "cgroup.procs", F_OK, 0) < 0 ? -E_NOT_FOUND : rc;
+}
+
 /* ---- the end ---- */
 
 static int open_path(int root_fd, const char *path, int *ret_fd)

@@ -17,6 +17,8 @@ int cgroup_make(int root_fd, const char *path, int *ret_fd, struct err *err) MUS
 int cgroup_apply(int fd, const struct container_resources *r, struct err *err) MUST_CHECK;
 /* Out of memory ends all of the group's processes, not one of them. */
 void cgroup_end_whole(int fd);
+/* Asks the kernel to stop or resume all in it and below. -E_NOT_FOUND: it has been removed. */
+int cgroup_freeze(int fd, bool frozen) MUST_CHECK;
 /* SIGKILL to all in it and below. */
 int cgroup_kill(int root_fd, const char *path) MUST_CHECK;
 /* Removes path and what is below it. -E_BUSY while processes are still leaving. */

@@ -231,6 +231,7 @@ static const struct runtime_ops ops = {
     .volume_set = pod_volumes_set,
     .volume_open = pod_volumes_read,
     .volume_room = local_volumes_room,
+    .volume_copy = volume_copies_call,
     .disk_space = disk_space_measure,
     .volume_remove = local_volumes_remove,
     .deleted_volume = deleted_volumes_call,
@@ -379,6 +380,7 @@ void engine_close(struct engine *e)
     network_watch_free(e->network_watch);
     check_network_close(e);
     workers_done(&e->workers);
+    volume_copies_close(e);
     host_check_free(e->host);
     map_iter_init(&e->pods, &it);
     while (map_iter_next(&e->pods, &it, &key, &value))

@@ -41,6 +41,7 @@ struct engine {
     struct list to_walk; /* calls of `usage` that wait for a walker */
     unsigned walkers;
     uint64_t next_session;
+    uint64_t *current_copy; /* shared with workers: the hash of the ID of the volume copy that may go on; or NULL */
     char boot_id[40];
 };
 
@@ -250,10 +251,17 @@ void deleted_volumes_call(void *self, enum deleted_volume_action action, const c
                           runtime_streams_fn *done, void *ctx);
 
 /* ---- local_volumes.c ---- */
+struct statvfs;
+struct local_volumes local_volumes_own(const struct engine *e, char path[PATH_MAX]);
+struct runtime_room local_volumes_room_of(const struct statvfs *fs);
 /* Of RUNTIME_VOLUME_PATH. */
 void local_volumes_set(struct engine *e, const struct runtime_volume *v, runtime_done_fn *done, void *ctx);
 void local_volumes_room(void *self, const char *path, runtime_room_fn *done, void *ctx);
 void local_volumes_remove(void *self, const char *name, runtime_done_fn *done, void *ctx);
+
+/* ---- volume_copies.c ---- */
+void volume_copies_call(void *self, const struct volume_copy_call *request, runtime_done_fn *done, void *ctx);
+void volume_copies_close(struct engine *e);
 
 /* ---- disk_space.c ---- */
 void disk_space_measure(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx);

@@ -27,7 +27,7 @@ struct call {
     const char *path;
 };
 
-static struct local_volumes own_volumes(const struct engine *e, char path[PATH_MAX])
+struct local_volumes local_volumes_own(const struct engine *e, char path[PATH_MAX])
 {
     STR_MUST_FORMAT(path, PATH_MAX, "%s/volumes", e->o.data_dir);
     return (struct local_volumes){e->volumes_dir, path};
@@ -82,7 +82,7 @@ void local_volumes_set(struct engine *e, const struct runtime_volume *v, runtime
                        void *ctx)
 {
     char own_path[PATH_MAX];
-    const struct local_volumes own = own_volumes(e, own_path);
+    const struct local_volumes own = local_volumes_own(e, own_path);
     const struct call call = {.done = done, .ctx = ctx, .own = &own, .volume = v, .path = v->path};
     struct err err = {0};
     int fd;
@@ -96,6 +96,16 @@ void local_volumes_set(struct engine *e, const struct runtime_volume *v, runtime
     respond(&call, rc, &err, NULL);
 }
 
+struct runtime_room local_volumes_room_of(const struct statvfs *fs)
+{
+    const int64_t block = (int64_t)fs->f_frsize;
+    return (struct runtime_room){.size_bytes = (int64_t)fs->f_blocks * block,
+                                      .free_bytes = (int64_t)fs->f_bfree * block,
+                                      .available_bytes = (int64_t)fs->f_bavail * block,
+                                      .inodes = (int64_t)fs->f_files,
+                                      .inodes_free = (int64_t)fs->f_ffree};
+}
+
 static int measure(const char *path, struct runtime_room *ret_room, struct err *err)
 {
     struct statvfs fs;
@@ -103,12 +113,7 @@ static int measure(const char *path, struct runtime_room *ret_room, struct err *
         return err_set(err, E_NOT_FOUND, "%s is not an absolute path", path);
     if (statvfs(path, &fs) < 0)
         return err_set_errno(err, "%s", path);
-    const int64_t block = (int64_t)fs.f_frsize;
-    *ret_room = (struct runtime_room){.size_bytes = (int64_t)fs.f_blocks * block,
-                                      .free_bytes = (int64_t)fs.f_bfree * block,
-                                      .available_bytes = (int64_t)fs.f_bavail * block,
-                                      .inodes = (int64_t)fs.f_files,
-                                      .inodes_free = (int64_t)fs.f_ffree};
+    *ret_room = local_volumes_room_of(&fs);
     return 0;
 }
 
@@ -120,7 +125,7 @@ static int measure_in_child(void *ctx, struct worker_output *out)
 void local_volumes_room(void *self, const char *path, runtime_room_fn *done, void *ctx)
 {
     char own_path[PATH_MAX];
-    const struct local_volumes own = own_volumes(self, own_path);
+    const struct local_volumes own = local_volumes_own(self, own_path);
     const struct call call = {.room_done = done, .ctx = ctx, .path = path};
     struct runtime_room room;
     struct err err = {0};
@@ -139,7 +144,7 @@ static int remove_in_child(void *ctx, struct worker_output *out)
 void local_volumes_remove(void *self, const char *name, runtime_done_fn *done, void *ctx)
 {
     char own_path[PATH_MAX], path[PATH_MAX + NAME_BYTES];
-    const struct local_volumes own = own_volumes(self, own_path);
+    const struct local_volumes own = local_volumes_own(self, own_path);
     const struct call call = {
         .done = done, .ctx = ctx, .own = &own, .path = name[0] == '/' ? name : path};
     struct err err = {0};

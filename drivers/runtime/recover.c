@@ -11,6 +11,7 @@
 #include "base/str_buffer.h"
 #include "drivers/runtime/cgroup.h"
 #include "drivers/runtime/engine_int.h"
+#include "drivers/runtime/freezer.h"
 #include "drivers/runtime/host_check.h"
 #include "drivers/runtime/namespace_names.h"
 #include "drivers/volume/kubelet_dir.h"
@@ -285,6 +286,7 @@ static int take_pod(void *ctx, const char *uid)
             pod_free(p);
         return path_remove_tree(e->run_dir, uid) < 0 || path_remove_tree(e->pods_dir, uid) < 0 ? keep_orphan(e, uid) : 0;
     }
+    freezer_thaw_pod(p);
     p->had_containers = p->shim_pid != 0;
     if (!p->shim_pid || pod_connect(p) < 0) {
         pod_cgroup_path(p, "", cgroup);

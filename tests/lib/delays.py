@@ -32,10 +32,10 @@ def _traced(thread: int) -> bool:
 
 
 @contextlib.contextmanager
-def _delayed(threads: list[int], calls: str, rule: str) -> Iterator[Path]:
+def _delayed(threads: list[int], calls: str, rule: str, *options: str) -> Iterator[Path]:
     with tempfile.NamedTemporaryFile() as trace:
         tracer = subprocess.Popen(["strace", "-qq", "-o", trace.name, "-e", f"trace={calls}", "-e", f"inject={calls}:{rule}",
-                                   "-p", ",".join(map(str, threads))])
+                                   *options, "-p", ",".join(map(str, threads))])
         try:
             until(lambda: all(map(_traced, threads)), what="strace to attach")
             yield Path(trace.name)
@@ -57,4 +57,11 @@ def slow_disk(pid: int, seconds: float) -> Iterator[None]:
 def stalled_loop(pid: int, seconds: float) -> Iterator[Path]:
     """The main thread stops once for that long. The yielded file then gets the word DELAYED."""
     with _delayed([pid], "/^epoll_p?wait$", f"delay_enter={int(seconds * 1e6)}:when=1") as trace:
+        yield trace
+
+
+@contextlib.contextmanager
+def held_at_open(pid: int, path: str) -> Iterator[Path]:
+    """The process and its new children stop when they have opened this very path, until the block ends. The yielded file then has the word DELAYED."""
+    with _delayed([pid], "openat", f"delay_exit={int(DEADLINE * 1e6)}", "-f", "-P", path) as trace:
         yield trace

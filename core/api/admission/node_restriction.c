@@ -15,6 +15,7 @@
 #include "base/str_buffer.h"
 #include "codec/json_index.h"
 #include "storage/storage.h"
+#include "storage/volume_copy.h"
 
 static int refuse(struct write *w, const char *fmt, ...) PRINTF_LIKE(2, 3);
 static int refuse(struct write *w, const char *fmt, ...)
@@ -239,7 +240,7 @@ static int write_claim(struct write *w, const char *node)
                                             "status.capacity and status.conditions", node);
 }
 
-/* Of a volume on its disk a node says that the directory was made, and that it is gone. */
+/* Of a volume on its disk a node says that the directory was made or cloned, and that it is gone. */
 static void level_volume(struct json *volume)
 {
     struct json *metadata = json_get(volume, "metadata"), *list = json_get(metadata, "finalizers");
@@ -252,6 +253,7 @@ static void level_volume(struct json *volume)
     if (!json_count(list))
         json_remove(metadata, "finalizers");
     json_remove(json_get(metadata, "annotations"), STORAGE_LOCAL_MADE);
+    json_remove(json_get(metadata, "annotations"), STORAGE_CLONE_OF);
     json_remove(metadata, "resourceVersion");
     json_remove(metadata, "managedFields");
 }

@@ -16,6 +16,7 @@
 #include "client/free_volumes.h"
 #include "codec/quantity.h"
 #include "link/disable.h"
+#include "storage/volume_copy.h"
 
 #define COMPONENT "persistentvolume-controller"
 #define OLD_PROVISIONER "volume.beta.kubernetes.io/storage-provisioner"
@@ -192,7 +193,8 @@ static void ask_provisioner(struct look *l, const char *provisioner)
         fail(l, arena_printf(l->a, "no volume plugin matched name: %s", provisioner));
         return;
     }
-    if (cstr_eq(provisioner, STORAGE_LOCAL) && !storage_annotation(l->claim, STORAGE_SELECTED_NODE).n) {
+    if (cstr_eq(provisioner, STORAGE_LOCAL) && !storage_annotation(l->claim, STORAGE_SELECTED_NODE).n &&
+        !storage_clone_source(l->claim)[0]) {
         fail(l, "classes of " STORAGE_LOCAL " must have volumeBindingMode WaitForFirstConsumer: the scheduler "
                                             "selects the node for the volume");
         return;
@@ -266,12 +268,13 @@ static void look_for_any(struct look *l)
     bool delay = str_is(json_path_str(class, "volumeBindingMode"), "WaitForFirstConsumer");
     struct json *volume = find(l, !delay); /* only the scheduler knows which volumes the pod can reach */
     if (volume) {
-        bind(l, volume);
+        if (!storage_annotation(volume, STORAGE_CLONE_OF).n)
+            bind(l, volume);
         return;
     }
     if (give_default_class(l))
         return;
-    if (delay && !storage_annotation(l->claim, STORAGE_SELECTED_NODE).n)
+    if (delay && !storage_annotation(l->claim, STORAGE_SELECTED_NODE).n && !storage_is_local_clone(l->claim, class))
         wait_for_consumer(l);
     else if (!name.n)
         binder_tell(l->b, l->p, l->claim, "Normal", "FailedBinding",

@@ -5,6 +5,7 @@
  *
  * A key is a node: all that is given of its disk is decided one after the other, so that no two
  * claims are promised the same bytes. The node measures how many there are (storage/volume_capacity.h).
+ * A key with a namespace is a claim that clones another: it leads to the source's node, or to an event.
  */
 #include "codec/quantity.h"
 #include "ctl/ctl_int.h"
@@ -12,6 +13,7 @@
 #include "storage/deleted_volumes.h"
 #include "storage/storage.h"
 #include "storage/volume_capacity.h"
+#include "storage/volume_copy.h"
 
 enum { OBJECT_BYTES = 8 * 1024 * 1024 };
 
@@ -36,6 +38,7 @@ struct disk {
     const char *node;
     const struct json *object; /* the Node; NULL: there is none any more */
     const struct json *data_disks, *capacities;
+    const struct json *source; /* while clones are provisioned: the volume that they copy */
     struct pool pools; /* the system disk's, and then those that were needed */
 };
 
@@ -98,8 +101,13 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
         return "volumeMode Block is not supported by " STORAGE_LOCAL;
     if (!json_absent(json_path(claim, "spec.selector")))
         return "claim.spec.selector is not supported by " STORAGE_LOCAL;
-    if (!json_absent(json_path(claim, "spec.dataSourceRef")) || !json_absent(json_path(claim, "spec.dataSource")))
-        return "claim.spec.dataSource is not supported by " STORAGE_LOCAL;
+    if (!d->source && (!json_absent(json_path(claim, "spec.dataSourceRef")) || !json_absent(json_path(claim, "spec.dataSource"))))
+        return "claim.spec.dataSource is not supported by " STORAGE_LOCAL ", unless it is a PersistentVolumeClaim of the same namespace";
+    if (d->source && storage_claim_size(claim) < storage_volume_size(d->source)) {
+        const char *why = arena_printf(d->a, "a clone must request at least the size of its source, %s",
+                                       json_path_cstr(d->source, "spec.capacity.storage"));
+        return why ? why : "out of memory";
+    }
     if (json_path_str(claim, "spec.volumeAttributesClassName").n)
         return "claim.spec.volumeAttributesClassName is not supported by " STORAGE_LOCAL;
     for (const struct json *m = json_first(json_get(class, "parameters")); m; m = m->next)
@@ -165,6 +173,10 @@ static struct json *new_volume(struct disk *d, const struct json *claim, const s
     json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_PROVISIONED_BY, STORAGE_LOCAL);
     if (is_kept_when_deleted(claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_KEEP_DELETED, "true");
+    if (d->source) {
+        json_set_str(a, json_get(meta, "annotations"), STORAGE_CLONE_OF, json_path_str(d->source, "metadata.name"));
+        json_set_cstr(a, json_get(meta, "annotations"), STORAGE_LOCAL_MADE, "true");
+    }
     json_append(a, json_array_at(a, meta, "finalizers"), json_new_cstr(a, STORAGE_LOCAL));
     json_set(a, json_object_at(a, spec, "capacity"), "storage",
              json_clone(a, json_path(claim, "spec.resources.requests.storage")));
@@ -207,18 +219,92 @@ static bool provision(void *ctx, struct object *o)
              : !pool    ? arena_printf(d->a, "data disk \"" STR_FMT "\" is not ready on node %s",
                                        STR_ARG(storage_disk_name_of_class(class)), d->node)
                         : lacks_room(d, pool, json_path_str(claim, "spec.resources.requests.storage"), ""));
-        send_back(d, claim);
+        if (!d->source)
+            send_back(d, claim);
     } else if (why) {
         tell(d, claim, "Warning", "ProvisioningFailed", why);
     } else {
         pool->given += size;
         plan_create(d->p, "/api/v1/persistentvolumes", new_volume(d, claim, class, name, pool->disk.path), d->u->volumes,
                     PLAN_TOLERATE_EXISTS);
-        char *message = arena_printf(d->a, "Successfully provisioned volume %s", name);
+        char *message = d->source ? arena_printf(d->a, "Node %s is copying the source into volume %s", d->node, name)
+                                  : arena_printf(d->a, "Successfully provisioned volume %s", name);
         if (message)
-            plan_event_done(d->p, claim, "ProvisioningSucceeded", STORAGE_LOCAL, message);
+            plan_event_done(d->p, claim, d->source ? "Provisioning" : "ProvisioningSucceeded", STORAGE_LOCAL, message);
     }
     return true;
+}
+
+/* ---- clones ---- */
+
+/* The value under which the index "local" has the clones that wait for this claim. */
+static const char *clones_of(struct arena *a, const char *namespace, const char *source)
+{
+    const char *value = arena_printf(a, "%s/%s", namespace, source);
+    return value ? value : "";
+}
+
+/* Why that claim cannot be cloned, or NULL. */
+static const char *source_refusal(struct arena *a, const struct object *o, const struct json *volume)
+{
+    if (!o || o->deleting)
+        return o ? "is being deleted" : "was not found";
+    if (!volume || !storage_reserved_for(volume, object_read(o, a)))
+        return "is not bound yet";
+    if (!str_is(storage_annotation(volume, STORAGE_PROVISIONED_BY), STORAGE_LOCAL))
+        return "does not have a volume of " STORAGE_LOCAL;
+    return NULL;
+}
+
+static const struct json *volume_of(struct disk *d, const struct object *claim)
+{
+    const char *name = claim ? json_path_cstr(object_read(claim, d->a), "spec.volumeName") : "";
+    return object_json(cache_get(d->u->volumes, "", name), d->a);
+}
+
+static void provision_clones(struct disk *d, const struct object *source)
+{
+    const char *waiting = clones_of(d->a, source->namespace, source->name);
+    d->source = cache_index_count(d->u->claims, "local", waiting) ? volume_of(d, source) : NULL;
+    if (!source_refusal(d->a, source, d->source))
+        cache_index_each(d->u->claims, "local", waiting, provision, d);
+    d->source = NULL;
+}
+
+static void enqueue_node_of(void *unit, const struct json *volume);
+
+static void find_source(struct disk *d, struct object *o)
+{
+    const struct json *claim = object_json(o, d->a);
+    const char *name = storage_clone_source(claim), *own = claim ? arena_printf(d->a, "pvc-%s", o->uid) : NULL;
+    if (!own || !name[0] || json_path_str(claim, "spec.volumeName").n || cache_get(d->u->volumes, "", own))
+        return;
+    const struct object *source = cache_get(d->u->claims, o->namespace, name);
+    const struct json *volume = volume_of(d, source);
+    const char *why = source_refusal(d->a, source, volume);
+    if (why)
+        tell(d, claim, "Warning", "ProvisioningFailed", arena_printf(d->a, "the source, claim %s, %s", name, why));
+    else
+        enqueue_node_of(d->u, volume);
+}
+
+/* True: the volume is being updated. */
+static bool repeat_copy_options(struct disk *d, struct json *volume, const struct json *claim, const char *path)
+{
+    static const char *const keys[] = {STORAGE_COPY_MODE, STORAGE_MAX_PAUSE_SECONDS};
+    struct json *annotations = json_path(volume, "metadata.annotations");
+    bool changed = false;
+    for (size_t i = 0; claim && path && i < sizeof keys / sizeof keys[0]; i++) {
+        const struct str value = storage_annotation(claim, keys[i]);
+        changed |= !str_eq(value, storage_annotation(volume, keys[i]));
+        if (value.n)
+            json_set_str(d->a, annotations, keys[i], value);
+        else
+            json_remove(annotations, keys[i]);
+    }
+    if (changed)
+        plan_update(d->p, path, volume, d->u->volumes);
+    return changed;
 }
 
 /* ---- volumes that are there ---- */
@@ -308,8 +394,12 @@ static bool look(void *ctx, struct object *o)
     else if (!o->deleting && path && cstr_eq(phase, "Released") &&
              str_is(json_path_str(volume, "spec.persistentVolumeReclaimPolicy"), "Delete"))
         plan_delete(d->p, path, o, NULL, d->u->volumes);
-    else if (!o->deleting && claim && cstr_eq(phase, "Bound"))
-        grow(d, volume, object_json(claim, d->a));
+    else if (!o->deleting && claim && cstr_eq(phase, "Bound")) {
+        struct json *tree = object_json(claim, d->a);
+        provision_clones(d, claim);
+        if (!repeat_copy_options(d, volume, tree, path))
+            grow(d, volume, tree);
+    }
     return true;
 }
 
@@ -330,6 +420,10 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
     int rc = controller_key(a, key, &ns, &name);
     if (rc < 0)
         return err_set(err, -rc, "key: %s", err_text(rc));
+    if (ns[0]) {
+        find_source(&(struct disk){.u = u, .a = a, .p = p}, cache_get(u->claims, ns, name));
+        return 0;
+    }
     struct disk d = {.u = u, .a = a, .p = p, .node = name, .object = object_json(cache_get(u->nodes, "", name), a)};
     d.data_disks = storage_disks_of_node(a, d.object);
     d.capacities = storage_capacities_of_node(a, d.object);
@@ -347,11 +441,16 @@ static int reconcile(void *ctx, const char *key, struct arena *a, struct plan *p
 
 /* ---- what changes concern which node ---- */
 
-/* Claims that wait for a volume of ours, by the node that the scheduler chose. */
+/* Claims that wait for a volume of ours, by the node that the scheduler chose, or by their source. */
 static void index_claim(const struct json *claim, void (*emit)(void *, const char *), void *arg)
 {
-    if (str_is(storage_annotation(claim, STORAGE_PROVISIONER), STORAGE_LOCAL) &&
-        !json_path_str(claim, "spec.volumeName").n && storage_annotation(claim, STORAGE_SELECTED_NODE).n)
+    struct arena a CLEANUP_ARENA;
+    arena_init(&a, OBJECT_BYTES);
+    if (!str_is(storage_annotation(claim, STORAGE_PROVISIONER), STORAGE_LOCAL) || json_path_str(claim, "spec.volumeName").n)
+        return;
+    if (storage_clone_source(claim)[0])
+        emit(arg, arena_printf(&a, "%s/%s", json_path_cstr(claim, "metadata.namespace"), storage_clone_source(claim)));
+    else if (storage_annotation(claim, STORAGE_SELECTED_NODE).n)
         emit(arg, json_cstr(json_get(json_path(claim, "metadata.annotations"), STORAGE_SELECTED_NODE)));
 }
 
@@ -380,6 +479,12 @@ static void volume_changed(void *unit, struct object *old, struct object *new)
         map_remove(&((struct locals *)unit)->told, str_of(old->uid));
 }
 
+static bool enqueue_clone(void *unit, struct object *claim)
+{
+    controller_enqueue_object(((struct locals *)unit)->unit.controller, claim);
+    return true;
+}
+
 static void claim_changed(void *unit, struct object *old, struct object *new)
 {
     struct locals *u = unit;
@@ -387,7 +492,12 @@ static void claim_changed(void *unit, struct object *old, struct object *new)
     arena_init(&a, OBJECT_BYTES);
     struct json *claim = object_json(new ? new : old, &a);
     struct object *volume = cache_get(u->volumes, "", json_path_cstr(claim, "spec.volumeName"));
-    index_claim(claim, enqueue, unit);
+    struct object *o = new ? new : old;
+    if (!storage_clone_source(claim)[0])
+        index_claim(claim, enqueue, unit);
+    else if (str_is(storage_annotation(claim, STORAGE_PROVISIONER), STORAGE_LOCAL))
+        enqueue_clone(unit, o);
+    cache_index_each(u->claims, "local", clones_of(&a, o->namespace, o->name), enqueue_clone, unit);
     if (volume)
         enqueue_node_of(unit, object_json(volume, &a));
     if (!new)

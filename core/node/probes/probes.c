@@ -7,6 +7,7 @@
 #include "node/pod.h"
 #include "node/probes/action.h"
 #include "node/status/events.h"
+#include "node/volumes/volumes.h"
 
 enum { AGAIN_MS = 1000 };
 
@@ -22,6 +23,7 @@ struct probe {
     bool result;       /* last verdict after thresholds */
     bool last_ok;
     unsigned in_a_row; /* equal results */
+    int64_t began_ms;  /* of the action */
     struct loop_timer timer;
     struct action *action;
 };
@@ -189,7 +191,7 @@ static void probed(void *ctx, enum action_result result, const char *message)
     struct arena a CLEANUP_ARENA = {0};
     bool ok = result == ACTION_SUCCESS || result == ACTION_WARNING;
     p->action = NULL;
-    if (!p->active || !lives(c))
+    if (!p->active || !lives(c) || (!ok && volumes_paused_since(c->pod, p->began_ms)))
         return;
     c->probes->counts[p->kind][ok ? PROBE_PASSED : result == ACTION_ERROR ? PROBE_UNKNOWN : PROBE_FAILED]++;
     if (result == ACTION_ERROR) {
@@ -220,8 +222,9 @@ static void on_timer(void *ctx)
     const struct json *probe = json_get(container, fields[p->kind]);
     int64_t period_s = json_path_i64(probe, "periodSeconds", 10);
     loop_timer_set(n->loop, &p->timer, probe ? period_s * 1000 : AGAIN_MS);
-    if (!probe || p->action || !lives(c))
+    if (!probe || p->action || !lives(c) || volumes_paused_since(c->pod, loop_now_ms(n->loop)))
         return;
+    p->began_ms = loop_now_ms(n->loop);
     p->action = action_start(c, container, probe, false, json_path_i64(probe, "timeoutSeconds", 1) * 1000, probed, p);
 }
 

@@ -15,6 +15,7 @@
 #include "node/sandbox.h"
 #include "node/status/events.h"
 #include "node/status/register.h"
+#include "node/volumes/volume_copy.h"
 #include "node/volumes/volume_space.h"
 
 enum {
@@ -308,6 +309,8 @@ void eviction_sync(struct eviction *e, const struct machine_usage *u)
         image_gc_sync(n->image_gc, u);
     if (!is_short || e->waiting ||
         (victim && !sandbox_is_removed(victim) && now_ms < e->clearing_until_ms))
+        return;
+    if (is_of_disk(&s) && volume_copies_yield(n->volume_copies))
         return;
     e->threshold_met = s;
     e->disk_used[DISK_BYTES] = u->disk_bytes - u->disk_available_bytes;

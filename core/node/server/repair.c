@@ -9,6 +9,7 @@
 #include "node/context.h"
 #include "node/server/repair_int.h"
 #include "node/volumes/deleted.h"
+#include "node/volumes/volume_copy.h"
 #include "port/fd.h"
 
 enum { ARENA_MAX_BYTES = 1024 * 1024, FIRST_MAX_BYTES = 8 * 1024 * 1024 };
@@ -28,7 +29,7 @@ static const struct repair_action {
 } actions[] = {
     {"diskusage", "", LINES, repair_disk_usage, OPERATION_DISK_USAGE, false},
     {"listfiles", "path", LINES, repair_stream, OPERATION_LIST_FILES, false},
-    {"readfiles", "path", BYTES, repair_read_files, OPERATION_READ_FILES, false},
+    {"readfiles", "path consistent", BYTES, repair_read_files, OPERATION_READ_FILES, false},
     {"removefiles", "path mode", LINES, repair_remove_files, OPERATION_REMOVE_FILES, false},
     {"listimages", "", LINES, repair_list_images, OPERATION_NONE, false},
     {"removeimage", "image", LINES, repair_remove_image, OPERATION_NONE, false},
@@ -43,6 +44,7 @@ static const struct repair_action {
 static void repair_free(struct repair *r)
 {
     list_remove(&r->link);
+    volume_copy_release(r->copy);
     body_pipe_close(&r->pipe);
     buf_done(&r->first);
     arena_done(&r->arena);
@@ -95,7 +97,7 @@ static void finish_if_done(struct repair *r)
 void repair_end(struct repair *r, int rc, const char *message)
 {
     r->ended = true;
-    if (rc < 0)
+    if (rc < 0 && !r->failure.code)
         err_set(&r->failure, -rc, "%s", message);
     else if (r->first.failed || r->arena.failed)
         err_set(&r->failure, E_NOMEM, "out of memory");
@@ -258,6 +260,7 @@ void repair_forget(struct repair *r)
     if (!r)
         return;
     r->request = NULL;
+    r->ended |= r->awaits_copy;
     body_pipe_close(&r->pipe);
     finish_if_done(r);
 }

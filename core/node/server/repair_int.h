@@ -6,7 +6,7 @@
 #include "wire/http/body_pipe.h"
 
 /* An action has one call to the runtime or one operation pending until it calls repair_end, so a
- * repair outlives a client that goes away. */
+ * repair outlives a client that goes away. Only the wait for a copy ends with the client. */
 struct repair {
     struct list link; /* in server.repairs */
     struct server *server;
@@ -20,8 +20,10 @@ struct repair {
     bool responding;     /* its head has been sent */
     bool ended;
     struct err failure;
-    const char *importing; /* the name of a PersistentVolume, or NULL */
-    char *image_id;        /* that is to be removed */
+    const char *importing;    /* the name of a PersistentVolume, or NULL */
+    struct volume_copy *copy; /* that is exported, or NULL */
+    bool awaits_copy;
+    char *image_id; /* that is to be removed */
 };
 
 /* Responds, once the pipe is empty, and frees the repair. */

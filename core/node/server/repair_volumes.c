@@ -12,51 +12,91 @@
 #include "node/server/repair_int.h"
 #include "node/volumes/deleted.h"
 #include "node/volumes/disks.h"
-#include "node/volumes/volumes.h"
+#include "node/volumes/volume_copy.h"
+#include "node/volumes/volume_users.h"
 #include "port/data_disk.h"
 #include "storage/storage.h"
-
-static bool mounts(const struct pod *p, struct str path)
-{
-    for (size_t i = 0; i < volumes_count(p); i++) {
-        const struct str root = str_of(volumes_at(p, i).claim_path);
-        if (root.n && str_starts(path, root) && (path.n == root.n || path.p[root.n] == '/'))
-            return true;
-    }
-    return false;
-}
-
-/* For a pod whose claims have not been looked up yet, as after a restart of this process. */
-static bool names_claim(const struct pod *p, struct str namespace, struct str claim)
-{
-    CLEANUP_ARENA struct arena a;
-    arena_init(&a, LIMIT_REQUEST_ARENA);
-    const struct json *pod = claim.n && str_is(namespace, p->namespace) ? pod_tree(p, &a) : NULL;
-    for (const struct json *v = json_first(json_path(pod, "spec.volumes")); v; v = v->next)
-        if (str_eq(storage_claim_name(&a, pod, v), claim))
-            return true;
-    return a.failed;
-}
+#include "storage/volume_copy.h"
 
 /* A pod that has not terminated and has the volume with the request's path, or NULL. */
 static const struct pod *user_of(const struct repair *r)
 {
     const struct map *pods = &r->server->node->pods;
+    const struct volume_use use = {json_path_str(r->arguments, "path"),
+                                   json_path_str(r->arguments, "namespace"),
+                                   json_path_str(r->arguments, "claim")};
     struct map_iter it;
     void *value;
-    for (map_iter_init(pods, &it); map_iter_next(pods, &it, NULL, &value);) {
-        const struct pod *p = value;
-        if ((p->state < POD_ENDED || pod_any_running(p)) &&
-            (mounts(p, json_path_str(r->arguments, "path")) ||
-             names_claim(p, json_path_str(r->arguments, "namespace"),
-                         json_path_str(r->arguments, "claim"))))
-            return p;
-    }
+    for (map_iter_init(pods, &it); map_iter_next(pods, &it, NULL, &value);)
+        if (volume_is_used_by(&use, value))
+            return value;
     return NULL;
+}
+
+static void copy_ready(void *ctx)
+{
+    struct repair *r = ctx;
+    json_set_cstr(&r->arena, r->arguments, "path", volume_copy_path(r->copy, 0));
+    r->awaits_copy = false;
+    if (volume_copy_is_live(r->copy, 0))
+        r->warning = "299 - \"the claim has " STORAGE_COPY_MODE "=live, so this copy may be "
+                     "inconsistent\"";
+    repair_stream(r);
+}
+
+static void copy_failed(void *ctx, int rc, const char *message)
+{
+    struct repair *r = ctx;
+    if (r->awaits_copy) {
+        repair_end(r, rc, message);
+    } else if (!r->ended) {
+        err_set(&r->failure, -rc, "%s", message);
+        body_pipe_close(&r->pipe); /* which ends the operation */
+    }
+}
+
+struct volume_search {
+    struct str path;
+    const char *name;
+};
+
+static bool match_path(void *ctx, struct object *o)
+{
+    struct volume_search *search = ctx;
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (str_eq(volume_use_of(object_json(o, &a)).path, search->path))
+        search->name = o->name;
+    return !search->name;
+}
+
+static void read_copy(struct repair *r)
+{
+    struct node *n = r->server->node;
+    struct volume_search search = {.path = json_path_str(r->arguments, "path")};
+    const struct volume_copy_request request = {
+        .volumes = &search.name, .count = 1, .handlers = {copy_ready, copy_failed}, .ctx = r};
+    cache_each(disks_volumes(n->disks), match_path, &search);
+    r->awaits_copy = true;
+    if (!search.name && !cache_synced(disks_volumes(n->disks)))
+        repair_end(r, -E_UNAVAILABLE, "the node does not know its volumes yet: try again");
+    else if (!search.name)
+        repair_end(r, -E_BAD_REQUEST, "consistent needs the path of a whole local volume");
+    else if (volume_copy_start(n, &request, &r->copy) < 0)
+        repair_end(r, -E_NOMEM, "out of memory");
 }
 
 void repair_read_files(struct repair *r)
 {
+    const struct str consistent = json_path_str(r->arguments, "consistent");
+    if (str_is(consistent, "true")) {
+        read_copy(r);
+        return;
+    }
+    if (consistent.n && !str_is(consistent, "false")) {
+        repair_end(r, -E_BAD_REQUEST, "consistent must be true or false");
+        return;
+    }
     const struct pod *p = user_of(r);
     if (p)
         r->warning = arena_printf(&r->arena,

@@ -6,8 +6,10 @@
 #include "base/str_buffer.h"
 #include "node/context.h"
 #include "node/volumes/deleted.h"
+#include "node/volumes/volume_copy.h"
 #include "storage/data_disks.h"
 #include "storage/storage.h"
+#include "storage/volume_copy.h"
 
 enum { AGAIN_MS = 5 * 1000 };
 
@@ -161,7 +163,7 @@ static bool look(void *ctx, struct object *o)
     struct str data_disk = storage_disk_id_of_volume(volume);
     const char *path = json_path_cstr(volume, "spec.local.path");
     bool waits = !keep && data_disk.n && !is_ready(d, &a, data_disk); /* the controller reports that */
-    struct job *j = waits ? NULL : job_new(d, o->name, true);
+    struct job *j = waits || volume_copies_need(d->node, o->name) ? NULL : job_new(d, o->name, true);
     if (!j)
         look_again(d);
     else if (keep || (data_disk.n && !cstr_eq(strrchr(path, '/') + 1, o->name)))
@@ -207,15 +209,26 @@ static void on_again(void *ctx)
     cache_each(((struct disks *)ctx)->volumes, look, ctx);
 }
 
-void disks_made(struct disks *d, const char *volume)
+/* value: NULL removes it. */
+static void annotate(struct disks *d, const char *volume, const char *key, const char *value)
 {
     struct arena a CLEANUP_ARENA = {0};
     struct job *j = job_new(d, volume, false);
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *metadata = json_new(&a, JSON_OBJECT);
-    json_set_cstr(&a, json_object_at(&a, metadata, "annotations"), STORAGE_LOCAL_MADE, "true");
+    json_set(&a, json_object_at(&a, metadata, "annotations"), key, value ? json_new_cstr(&a, value) : json_new(&a, JSON_NULL));
     if (j)
         tell(j, "application/merge-patch+json", &a, metadata);
+}
+
+void disks_made(struct disks *d, const char *volume)
+{
+    annotate(d, volume, STORAGE_LOCAL_MADE, "true");
+}
+
+void disks_cloned(struct disks *d, const char *volume)
+{
+    annotate(d, volume, STORAGE_CLONE_OF, NULL);
 }
 
 struct cache *disks_volumes(const struct disks *d)
@@ -226,7 +239,7 @@ struct cache *disks_volumes(const struct disks *d)
 int disks_new(struct node *n, struct disks **ret_disks)
 {
     struct disks *d = mem_zalloc(sizeof *d);
-    struct cache_handlers handlers = {.changed = changed};
+    struct cache_handlers handlers = {.changed = changed, .synced = on_again};
     char selector[400];
     if (!d)
         return -E_NOMEM;

@@ -14,6 +14,7 @@ void disks_free(struct disks *d);
 struct cache *disks_volumes(const struct disks *d); /* the PersistentVolumes of this node */
 /* The directory of a volume is there, and data may be in it: a missing one is never made again. */
 void disks_made(struct disks *d, const char *volume);
+void disks_cloned(struct disks *d, const char *volume); /* removes STORAGE_CLONE_OF; not retried */
 /* No pod may get such a volume, which a restore may have brought back meanwhile. */
 bool disks_is_removing(const struct disks *d, const char *name);
 

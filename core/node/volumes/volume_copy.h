@@ -20,6 +20,7 @@
 
 enum { VOLUME_COPY_MAX_VOLUMES = 64 }; /* of one request */
 
+struct volume_copies;
 struct volume_copy;
 
 /* Both are called from the loop, never after volume_copy_release, which they may call. */
@@ -58,5 +59,17 @@ int64_t volume_copy_pause_ms(const struct volume_copy *c); /* 0: no pod was froz
 
 /* Whether a pod uses both PersistentVolumes, so that they belong in one request. */
 bool volume_copy_share_pod(const struct node *n, const char *volume, const char *other);
+
+/* ---- for the rest of the node ---- */
+
+int volume_copies_new(struct node *n, struct volume_copies **ret_copies) MUST_CHECK;
+void volume_copies_free(struct volume_copies *m);      /* accepts NULL; after all releases */
+void volume_copies_connected(struct volume_copies *m); /* the runtime has started */
+/* The pod must not begin to run containers, because its volume's pods are paused. It is woken. */
+bool volume_copies_hold_back(struct pod *p);
+/* Gives up the copies on the system disk. True: space is about to be freed there. */
+bool volume_copies_yield(struct volume_copies *m);
+/* The volume's directory must not be removed yet. */
+bool volume_copies_need(const struct node *n, const char *volume);
 
 #endif

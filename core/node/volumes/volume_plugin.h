@@ -52,6 +52,7 @@ struct pod_volumes {
     bool stale; /* something that they are made of has changed */
     bool use_trust_bundles;
     bool torn_down;
+    int64_t paused_until_ms;  /* see volumes_paused_since; 0: never */
     size_t containers_read;   /* by volume_is_used; a container's volumes never change */
     size_t inputs;            /* volumes, their projected sources, and the containers' references */
     struct loop_timer gather; /* see volumes_changed */

@@ -412,6 +412,11 @@ static void node_changed(void *ctx, struct object *old, struct object *new)
 
 /* ---- life ---- */
 
+int64_t volume_space_keep(const struct volume_space *s, enum disk_unit unit)
+{
+    return keep(s, unit);
+}
+
 const struct disk_space *volume_space_system(const struct volume_space *s)
 {
     return &s->system.space;

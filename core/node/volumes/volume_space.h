@@ -33,6 +33,8 @@ bool volume_space_reclaim(struct volume_space *s, enum disk_unit unit, int64_t a
 /* Adds the capacities to a Node, or to a patch of it. */
 void volume_space_annotate(const struct volume_space *s, struct arena *a, struct json *node);
 
+/* What must stay free of the system disk: the eviction threshold, reservations and the margin. */
+int64_t volume_space_keep(const struct volume_space *s, enum disk_unit unit);
 /* Of the system disk, as last measured. */
 const struct disk_space *volume_space_system(const struct volume_space *s);
 /* A message while hostPaths have reached their quota; otherwise NULL. */

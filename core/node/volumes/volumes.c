@@ -1,4 +1,5 @@
 /* See volumes.h. */
+#include "node/volumes/volume_copy.h"
 #include "node/volumes/volumes_int.h"
 
 #include "base/limits.h"
@@ -394,5 +395,20 @@ bool volumes_work(struct step *s)
         ready &= volume_is_ready(v);
     }
     references_done(&from.references);
-    return ready;
+    return ready && !volume_copies_hold_back(p);
+}
+
+void volumes_set_paused(struct pod *p, bool paused)
+{
+    if (paused) {
+        p->volumes->paused_until_ms = INT64_MAX;
+    } else if (p->volumes->paused_until_ms == INT64_MAX) {
+        p->volumes->paused_until_ms = loop_now_ms(p->node->loop);
+        pod_wake(p);
+    }
+}
+
+bool volumes_paused_since(const struct pod *p, int64_t since_ms)
+{
+    return p->volumes->paused_until_ms > since_ms;
 }

@@ -31,6 +31,11 @@ bool volumes_tear_down(struct step *s);
 bool volumes_unmounted(const struct node *n);
 bool volumes_any_mounted(const struct pod *p); /* it has network or CSI volumes, or may have */
 
+/* Its processes are frozen for a copy of a volume (volume_copy.h), or resume. */
+void volumes_set_paused(struct pod *p, bool paused);
+/* They are frozen, or have been at some time since then. */
+bool volumes_paused_since(const struct pod *p, int64_t since_ms);
+
 struct volume_info { /* valid until the pod's next sync */
     const char *name;
     bool ready;

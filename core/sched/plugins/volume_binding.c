@@ -13,6 +13,7 @@
 #include "client/free_volumes.h"
 #include "codec/quantity.h"
 #include "storage/volume_capacity.h"
+#include "storage/volume_copy.h"
 
 #include <stdlib.h>
 
@@ -73,7 +74,7 @@ static enum sched_verdict add_want(struct sched_part *p, struct volumes_of_pod *
     *w = (struct want){.claim = claim, .key = key, .class_name = arena_strndup(a, class.p, class.n), .size = storage_claim_size(claim), .promised = volumes_promised(b, key)};
     w->class = w->class_name ? object_json(cache_get(b->classes, "", w->class_name), a) : NULL;
     if (!str_is(json_path_str(w->class, "volumeBindingMode"), "WaitForFirstConsumer") ||
-        json_path_str(claim, "spec.volumeName").n)
+        json_path_str(claim, "spec.volumeName").n || storage_is_local_clone(claim, w->class))
         return never(p, "pod has unbound immediate PersistentVolumeClaims");
     if (!w->promised && free_volumes_reserved(b->volumes, a, claim)) /* the binder is about to bind it */
         return never(p, "pod has unbound immediate PersistentVolumeClaims");

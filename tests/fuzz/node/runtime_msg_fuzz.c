@@ -45,6 +45,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
     struct disk_space_request disk;
     if (runtime_get_disk_request(&a, &m, &disk) == 0)
         ASSERT(disk.directory && field_all_whole(disk.grants) && disk.keep[DISK_BYTES] >= 0);
+    struct volume_copy_call copy;
+    if (runtime_get_volume_copy(&a, &m, &copy) == 0)
+        ASSERT(copy.action <= VOLUME_COPY_SWEEP && copy.id && copy.sources && copy.clone && copy.pods && copy.directory && copy.kept);
     struct policy_table policy;
     if (runtime_get_policy(&a, &m, &policy) == 0)
         for (size_t i = 0; i < policy.count; i++)

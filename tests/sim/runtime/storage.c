@@ -8,6 +8,7 @@
 #include "kernel-glue/abi/path.h"
 #include "port/disk_space.h"
 #include "port/file.h"
+#include "port/volume_copy_call.h"
 #include "port/volume_dir.h"
 #include "tests/sim/runtime/fake.h"
 
@@ -110,6 +111,45 @@ static void deleted_volume(void *self, enum deleted_volume_action action, const 
         fake_respond_fd(done, ctx, fake_file(buf_str(&fields)));
 }
 
+/* A container's write is atomic here, so no pod is frozen. */
+static int copy_volume(const struct fake_runtime *r, const struct volume_copy_call *call, size_t i)
+{
+    const char *source = call->sources[i];
+    char copy[PATH_MAX];
+    STR_MUST_FORMAT(copy, sizeof copy, "%s" VOLUME_COPY_INFIX "%s",
+                    call->clone[0] ? call->clone : source, call->id);
+    if (call->action != VOLUME_COPY_PREPARE && !file_exists(FILE_HERE, copy))
+        return -E_NOT_FOUND;
+    if (call->action == VOLUME_COPY_FINISH) {
+        if (call->clone[0])
+            fake_call(TABLE_COPY_FILES,
+                      (struct table_request){.path = call->clone, .source = copy});
+        return 0;
+    }
+    if (!file_exists(FILE_HERE, source) && !(call->never_used >> i & 1))
+        return -E_NOT_FOUND;
+    if (fake_disk_is_full(r))
+        return -E_NO_SPACE;
+    fake_call(TABLE_COPY_FILES, (struct table_request){.path = copy, .source = source});
+    return 0;
+}
+
+static void volume_copy(void *self, const struct volume_copy_call *call, runtime_done_fn *done,
+                        void *ctx)
+{
+    int rc = 0;
+    if (call->action == VOLUME_COPY_SWEEP)
+        fake_call(TABLE_SWEEP_COPIES,
+                  (struct table_request){.path = call->directory, .kept = call->kept});
+    if (call->clone[0] && file_exists(FILE_HERE, call->clone)) {
+        done(ctx, &(struct runtime_result){0, VOLUME_COPY_CLONE_EXISTS});
+        return;
+    }
+    for (size_t i = 0; rc == 0 && call->sources[i]; i++)
+        rc = copy_volume(self, call, i);
+    fake_respond(done, ctx, rc);
+}
+
 static void volume_open(void *self, const char *name, runtime_streams_fn *done, void *ctx)
 {
     char path[PATH_MAX];
@@ -207,6 +247,7 @@ void fake_storage_init(struct fake_runtime *r)
     r->ops.volume_set = volume_set;
     r->ops.volume_remove = volume_remove;
     r->ops.deleted_volume = deleted_volume;
+    r->ops.volume_copy = volume_copy;
     r->ops.volume_open = volume_open;
     r->ops.volume_room = volume_room;
     r->ops.volume_dir = volume_dir;

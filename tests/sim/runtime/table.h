@@ -53,7 +53,8 @@ struct pod_table {
 struct table_request {
     struct fake_container *container;
     int signal;
-    const char *path;
+    const char *path, *source;
+    const char *const *kept;
     struct str content;
     enum deleted_volume_action action;
 };
@@ -66,6 +67,8 @@ enum table_call {
     TABLE_WRITE_FILE,
     TABLE_REMOVE_TREE,
     TABLE_MOVE_VOLUME, /* only announces an action on a deleted volume */
+    TABLE_COPY_FILES,   /* from the directory `source` into `path` */
+    TABLE_SWEEP_COPIES, /* in `path`, except those with the IDs in `kept` */
 };
 
 #endif

@@ -386,6 +386,12 @@ static void volume_room(void *self, const char *path, runtime_room_fn *done, voi
     done(ctx, &r, &room);
 }
 
+static void volume_copy(void *self, const struct volume_copy_call *call, runtime_done_fn *done, void *ctx)
+{
+    (void)self, (void)call;
+    done(ctx, &(struct runtime_result){0, ""});
+}
+
 static void disk_space(void *self, const struct disk_space_request *request, runtime_disk_space_fn *done, void *ctx)
 {
     const int64_t held = of(self)->volume_bytes;
@@ -521,7 +527,7 @@ void fake_runtime_init(struct fake_runtime *rt, struct loop *loop)
         container_kill, container_remove, container_update, exec, exec, resize, session_close, dial,
         log_open, log_rotate, termination_open, volume_set, log_open, volume_room, volume_remove, host_path, image_pull, image_get,
         image_list, image_remove, image_load, NULL, NULL, usage, counters, rules_apply, network_setup, routes_apply, policy_apply, NULL,
-        NULL, disk_space, NULL, NULL, NULL};
+        NULL, volume_copy, disk_space, NULL, NULL, NULL};
     *rt = (struct fake_runtime){.loop = loop, .runtime = {&ops, rt}};
     rt->image_config = "{\"config\":{\"Entrypoint\":[\"/bin/app\"],\"Cmd\":[\"serve\"],\"Env\":[\"PATH=/bin\",\"COLOR=red\"],"
                        "\"WorkingDir\":\"/srv\",\"User\":\"app\"}}";

@@ -3,6 +3,7 @@
 
 #include <signal.h>
 
+#include "port/volume_copy_call.h"
 #include "tests/sim/world/world.h"
 
 static struct pod_table tables[WORLD_MACHINES];
@@ -74,6 +75,25 @@ static void send_signal(int machine, struct fake_container *c, int signal)
     exit_after(c, signal == SIGKILL ? 0 : c->program.stop_ms, 128 + signal);
 }
 
+static void copy_files(int machine, const struct table_request *r)
+{
+    world_write(machine, sim_text("%s/created", r->path), STR(""));
+    for (const char *const *name = world_list(machine, r->source); *name; name++)
+        world_write(machine, sim_text("%s/%s", r->path, *name),
+                    world_read(machine, sim_text("%s/%s", r->source, *name)));
+}
+
+static void sweep_copies(int machine, const struct table_request *r)
+{
+    for (const char *const *name = world_list(machine, r->path); *name; name++) {
+        const char *const *id = r->kept;
+        while (*id && !strstr(*name, *id))
+            id++;
+        if (!*id && strstr(*name, VOLUME_COPY_INFIX))
+            world_remove(machine, sim_text("%s/%s", r->path, *name));
+    }
+}
+
 long containers_call(int machine, int operation, void *argument)
 {
     const struct table_request *r = argument;
@@ -92,6 +112,12 @@ long containers_call(int machine, int operation, void *argument)
     case TABLE_MOVE_VOLUME:
         if (hooks.moving)
             hooks.moving(machine, r->path, r->action);
+        break;
+    case TABLE_COPY_FILES:
+        copy_files(machine, r);
+        break;
+    case TABLE_SWEEP_COPIES:
+        sweep_copies(machine, r);
         break;
     case TABLE_REMOVE_TREE:
         if (hooks.removing)
