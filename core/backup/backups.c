@@ -9,6 +9,7 @@
 #include "backup/default_backup.h"
 #include "backup/sealed_backups.h"
 #include "backup/uploads.h"
+#include "backup/volumes.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
@@ -89,8 +90,10 @@ static void again(struct backups *b)
 
 void backups_look(struct backups *b)
 {
-    if (b && b->uploads)
-        again(b);
+    if (!b || !b->uploads)
+        return;
+    again(b);
+    volume_backups_look(b->volumes);
 }
 
 /* ---- jobs ---- */
@@ -305,6 +308,8 @@ static int run(struct backups *b)
     if (rc == 0)
         rc = uploads_new(&uploads, &b->uploads);
     if (rc == 0)
+        rc = volume_backups_new(&b->client, b->o.store, b->cache, &b->volumes);
+    if (rc == 0)
         rc = controller_await(b->controller, b->cache);
     if (rc == 0)
         rc = cache_listen(b->cache, &handlers, b, &b->listener);
@@ -443,6 +448,8 @@ void backups_stop(struct backups *b)
     b->copy = NULL;
     uploads_free(b->uploads);
     b->uploads = NULL;
+    volume_backups_free(b->volumes);
+    b->volumes = NULL;
     controller_free(b->controller);
     if (b->listener)
         cache_unlisten(b->listener);

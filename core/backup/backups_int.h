@@ -22,6 +22,7 @@ struct backup_state {
     struct backup_failure write, copy;
     int64_t current_until_ms; /* this replica was confirmed to be current, so it may write */
     int64_t copies_until_ms;  /* the leader waits for copies of a new file; 0: it does not */
+    int64_t volumes_until_ms; /* a due file waits for volume_backups_are_ready; 0: it does not */
     int64_t prune_ms;         /* not before, so that a holder that disagrees causes no flood */
 };
 
@@ -37,6 +38,7 @@ struct backups {
     struct cache_listener *listener;
     struct controller *controller;
     struct uploads *uploads;
+    struct volume_backups *volumes;
     struct map states;           /* by the Backup's name */
     struct asked *asked;         /* a request to keys or the store; or NULL */
     char job[BACKUP_NAME_BYTES]; /* the Backup whose file is being written or copied, or "" */

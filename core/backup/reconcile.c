@@ -10,6 +10,7 @@
 #include "api/problems.h"
 #include "backup/default_backup.h"
 #include "backup/uploads.h"
+#include "backup/volumes.h"
 #include "base/mem.h"
 #include "base/str_buffer.h"
 #include "codec/cron.h"
@@ -26,6 +27,8 @@ enum {
     COPY_BYTES_PER_MS = 2000,
     POLL_MS = 1000,
     PRUNE_MS = 5000,
+    VOLUMES_MS = 30 * 1000,
+    VOLUMES_POLL_MS = 200,
     QUIET_COPY_FAILURES = 2, /* a holder may be restarting */
     /* What maxDiskPercent leaves free: half as much again as the default eviction threshold. */
     RESERVE_PERCENT = 15,
@@ -207,6 +210,22 @@ static const struct backup_entry *entry_to_copy(const struct pass *x)
     return NULL;
 }
 
+/* The file is to have the passwords of its volumes' repositories. If they cannot be stored, a file
+ * without them is better than none. */
+static bool awaits_volumes(struct pass *x)
+{
+    if (!x->due_s || volume_backups_are_ready(x->b->volumes, x->object)) {
+        x->state->volumes_until_ms = 0;
+        return false;
+    }
+    if (!x->state->volumes_until_ms)
+        x->state->volumes_until_ms = x->now_ms + VOLUMES_MS;
+    if (x->now_ms >= x->state->volumes_until_ms)
+        return false;
+    wake_at(x, x->now_ms + VOLUMES_POLL_MS);
+    return true;
+}
+
 static int start_job(struct pass *x)
 {
     struct backup_state *s = x->state;
@@ -214,6 +233,7 @@ static int start_job(struct pass *x)
     const bool leader_failed = str_is(json_path_str(x->status, "phase"), "Failed");
     const bool writes =
         x->due_s && !x->obstacle.code && (x->leading || x->old_leader || leader_failed);
+    const bool waits = awaits_volumes(x);
     if (!writes)
         s->write = (struct backup_failure){0};
     if (!missing)
@@ -224,7 +244,7 @@ static int start_job(struct pass *x)
         return 0;
     if (x->record.obsolete)
         return backups_remove(x->b, x->record.obsolete);
-    if (writes && x->now_ms >= s->write.retry_ms) {
+    if (writes && !waits && x->now_ms >= s->write.retry_ms) {
         const struct backup_dir_order order = order_of(x, x->due_s);
         if (x->now_ms >= s->current_until_ms)
             backups_confirm(x->b, &order);

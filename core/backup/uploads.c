@@ -133,8 +133,7 @@ static void id_stored(void *ctx, const struct store_result *result)
     (void)result; /* whoever finds no ID asks again */
 }
 
-/* -E_AGAIN: it is being stored. */
-static int cluster_id(struct store *store, struct str *ret_id, struct err *err)
+int uploads_cluster_id(struct store *store, struct str *ret_id, struct err *err)
 {
     const struct store_value *v = store_get(store, STR(BACKUP_CLUSTER_ID_KEY));
     uint8_t random[ID_BYTES];
@@ -180,7 +179,7 @@ static int prepare(struct target *t, struct arena *a, const struct json *backup,
 {
     const struct json *spec = json_path(backup, "spec.s3");
     struct str prefix = json_path_str(spec, "prefix"), id = {0};
-    const int rc = cluster_id(t->all->o.store, &id, err);
+    const int rc = uploads_cluster_id(t->all->o.store, &id, err);
     if (rc < 0)
         return rc;
     *ret_options = (struct upload_options){

@@ -34,5 +34,7 @@ int uploads_reconcile(struct uploads *all, struct plan *p, const struct json *ba
                       const struct backup_file *newest, struct json *status) MUST_CHECK;
 /* The Backup is gone, or this replica no longer leads. Its objects stay in the bucket. */
 void uploads_forget(struct uploads *all, const char *backup);
+/* CLUSTER, which is created on first use. -E_AGAIN: it is being stored. */
+int uploads_cluster_id(struct store *store, struct str *ret_id, struct err *err) MUST_CHECK;
 
 #endif

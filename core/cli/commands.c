@@ -199,6 +199,7 @@ const struct cli_command cli_commands[] = {
      "  --dry-run                 show what would happen, and change nothing\n"
      "  --overwrite               replace existing objects that differ from the backup\n"
      "  --empty-volumes           restore a claim even if its volume is gone, without the data\n"
+     "  --volumes-from BACKUP     if a local volume is gone, restore its data from this Backup\n"
      "  --other-cluster           accept the backup of another cluster"},
     {"config", "new", config_new_main, "--image IMAGE | --name NAME --out DIR [FLAG...]",
      "Generates a cluster CA, keelson.yaml for the first node, admin.kubeconfig for kubectl, and\n"
@@ -238,6 +239,19 @@ const struct cli_command cli_commands[] = {
      "Removes such a file, or an empty directory.\n"
      "  --recursive               a directory with all that is in it; also -r\n"
      "  --contents                all that is in a directory, but not the directory\n"
+     "  --namespace NAME          of the claim (default: the context's); also -n\n"
+     "  --yes                     do not ask for confirmation; also -y"},
+    {"volume", "restore", volume_restore_main, "CLAIM | --all --from BACKUP [FLAG...]",
+     "Replaces the files of a local volume with those of a volume backup, once no pod uses it.\n"
+     "  --from BACKUP             the Backup object that has the data\n"
+     "  --time TIME               the newest backup that is not later (default: the newest)\n"
+     "  --path PATH               only this directory or file, relative to the volume's root\n"
+     "  --source [NS/]CLAIM       the claim that was backed up, if it is another one\n"
+     "  --source-node NAME        the node that backed it up (default: as in the Backup's status)\n"
+     "  --all                     all of the Backup's claims that exist, or those of --namespace\n"
+     "  --node NAME               where a claim without a volume gets one (default: the only node)\n"
+     "  --size QUANTITY           create the claim with this size if it does not exist\n"
+     "  --storage-class NAME      of that claim (default: the cluster's default)\n"
      "  --namespace NAME          of the claim (default: the context's); also -n\n"
      "  --yes                     do not ask for confirmation; also -y"},
     {"volume", "export", volume_export_main, "CLAIM FILE [FLAG...]",

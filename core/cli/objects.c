@@ -29,13 +29,15 @@ struct objects {
 static bool parse(struct objects *o, int argc, char **argv, struct args args)
 {
     struct objects_backup *b = &o->backup;
-    const struct args_option options[] = {{"--file", &b->file},
-                                          {"--from", &b->from},
-                                          {"--config", &b->config},
-                                          {"--passphrase-file", &b->passphrase_file},
-                                          {"--namespace", &o->ns},
-                                          {"-n", &o->ns},
-                                          {0}};
+    const struct args_option options[] = {
+        {"--file", &b->file},
+        {"--from", &b->from},
+        {"--config", &b->config},
+        {"--passphrase-file", &b->passphrase_file},
+        {"--namespace", &o->ns},
+        {"-n", &o->ns},
+        {args.switches ? "--volumes-from" : NULL, &o->options.volumes_from},
+        {0}};
     args.options = options;
     if (!session_parse(&o->s, argc, argv, &args))
         return false;
@@ -144,6 +146,7 @@ static int restore(struct objects *o, struct err *err)
     if ((!o->other_cluster && (rc = check_cluster(o, err)) < 0) ||
         (rc = restore_plan_finish(&o->plan, err)) < 0)
         return rc;
+    o->options.time_s = o->info.time_s;
     return objects_apply(&o->s, &o->plan, o->texts, &o->options, err);
 }
 

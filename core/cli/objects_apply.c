@@ -6,9 +6,12 @@
 #include "cli/objects_apply.h"
 
 #include "base/str_buffer.h"
+#include "cli/volume_restore.h"
 #include "codec/condition.h"
+#include "codec/time.h"
 #include "restore/volume.h"
 #include "storage/deleted_volumes.h"
+#include "storage/storage.h"
 
 #define EMPTY_VOLUMES_HINT "--empty-volumes accepts the loss of its data"
 
@@ -265,6 +268,24 @@ static int recreate_volume(struct step *t, struct restore_entry *volume, struct 
                : err_set(err, E_NOT_FOUND, "its volume %s was not restored", volume->name);
 }
 
+/* Before the claim is created, so that no pod gets it empty. */
+static int restore_data(struct step *t, struct str node, struct err *err)
+{
+    struct run *r = t->run;
+    struct arena *a = r->s->arena;
+    struct json *spec = json_new(a, JSON_OBJECT);
+    char time[TIME_TEXT];
+    time_format(r->options.time_s * 1000000, time);
+    json_set_cstr(a, spec, "backupName", r->options.volumes_from);
+    json_set_cstr(a, spec, "time", time);
+    json_set_path(a, spec, "source.node", json_new_str(a, node));
+    json_remove(json_get(t->wanted, "spec"), "volumeName");
+    add_note(t, "its data follows: see kubectl get volumerestores");
+    return r->options.dry_run
+               ? 0
+               : volume_restore_create(r->s, r->plan->request.ns, t->entry->name, spec, err);
+}
+
 /* Makes the claim's volume wait for it. live_claim: NULL if the claim is about to be created. */
 static int recover_volume(struct step *t, const struct json *live_claim, struct err *err)
 {
@@ -295,6 +316,9 @@ static int recover_volume(struct step *t, const struct json *live_claim, struct 
     const char *why = state == RESTORE_VOLUME_GONE ? "is gone" : "belongs to another claim";
     if (live_claim)
         return err_set(err, E_GONE, "it exists, but its volume %s %s: delete the claim", name, why);
+    const struct json *node = json_get(json_path(stored, "metadata.labels"), STORAGE_LOCAL_NODE);
+    if (r->options.volumes_from && node && storage_annotation(stored, STORAGE_LOCAL_MADE).n)
+        return restore_data(t, json_str(node), err);
     if (!r->options.empty_volumes)
         return err_set(err, E_GONE, "its volume %s %s; " EMPTY_VOLUMES_HINT, name, why);
     add_note(t, arena_printf(r->s->arena, "WITHOUT ITS DATA: volume %s %s", name, why));
@@ -309,6 +333,9 @@ static int check_claim(struct step *t, const struct json *live, struct err *err)
     if (str_is(json_path_str(live, "spec.volumeName"), name))
         return str_is(json_path_str(live, "status.phase"), "Lost") ? recover_volume(t, live, err)
                                                                    : 0;
+    if (t->run->options.volumes_from &&
+        volume_restore_get(t->run->s, t->run->plan->request.ns, t->entry->name, NULL, err) == 0)
+        return 0;
     if (!t->run->options.empty_volumes)
         return err_set(err, E_EXISTS,
                        "it exists, but not with its volume %s: stop its pods and delete it, "

@@ -8,6 +8,8 @@
 
 struct objects_options {
     bool dry_run, overwrite, empty_volumes;
+    const char *volumes_from; /* the Backup that has the data of local volumes, or NULL */
+    int64_t time_s;           /* of the backup */
 };
 
 /* texts: holds each entry's stored object. Prints a line for each object, and fails if one did. */

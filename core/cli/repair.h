@@ -39,4 +39,12 @@ struct volume_place {
 int volume_find(struct session *s, const char *word, const char *ns, struct volume_place *ret_place,
                 struct err *err) MUST_CHECK;
 
+struct volume_claim_options {
+    const char *ns, *node, *size, *class_name; /* each may be NULL */
+};
+
+/* Gives the claim a volume, unless it has one. With a size, it creates a missing claim. */
+int volume_provision(struct session *s, const char *claim, const struct volume_claim_options *o,
+                     struct err *err) MUST_CHECK;
+
 #endif

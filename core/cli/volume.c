@@ -213,6 +213,19 @@ static int provision_if_needed(struct session *s, struct import *i, struct err *
     return rc < 0 ? rc : 1;
 }
 
+int volume_provision(struct session *s, const char *claim, const struct volume_claim_options *o,
+                     struct err *err)
+{
+    struct import i = {.words = {claim},
+                       .ns = o->ns,
+                       .node = o->node,
+                       .size = o->size,
+                       .class_name = o->class_name,
+                       .archive.size_bytes = -1};
+    const int rc = provision_if_needed(s, &i, err);
+    return rc < 0 ? rc : 0;
+}
+
 static int import_archive(struct session *s, struct import *i, struct err *err)
 {
     struct volume_place volume;

@@ -5,6 +5,7 @@
 #include "codec/time.h"
 #include "health/expiry.h"
 #include "health/node.h"
+#include "health/volume_backups.h"
 #include "health/workloads.h"
 
 #define GROUP   "machine.keelson.dev"
@@ -174,6 +175,7 @@ static void add_backup(struct health_cluster *c, const struct json *b)
         health_report_add(r, about(HEALTH_BACKUPS, b, true, "Upload failed", "status.s3.time"),
                           "the upload of the Backup %s has failed: %s", name_of(b),
                           json_path_cstr(b, "status.s3.message"));
+    health_volume_backups_check(r, b);
     for (const struct json *f = json_first(json_path(b, "status.files")); f; f = f->next) {
         if (json_get(f, "sha256") && !json_get(f, "holders"))
             continue; /* it is lost */

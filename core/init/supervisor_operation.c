@@ -126,6 +126,9 @@ void supervisor_operation_request(struct supervised *caller, struct imsg_in *m)
     }
     if (id == OPERATION_RESCUE_IDENTITY)
         give_input(o, s->sockets[ROLE_SOCKET_CA]);
+    if (id == OPERATION_RESTIC)
+        give_input(o, s->sockets[s->sockets[ROLE_SOCKET_OUTBOUND] >= 0 ? ROLE_SOCKET_OUTBOUND
+                                                                       : ROLE_SOCKET_PROXY_ENV]);
     if (operation->with_sources)
         give_input(o, s->configuration.running_fd);
     struct setup_step step = {

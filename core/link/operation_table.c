@@ -124,6 +124,12 @@ static const struct operation operations[OPERATION__COUNT] = {
                               .on_host = true,
                               .limit_s = 7 * 24 * 3600},
 
+    /* Volume backups */
+    [OPERATION_RESTIC] = {.name = "restic",
+                          .callers = CALLER(NODE),
+                          .on_host = true,
+                          .limit_s = 7 * 24 * 3600},
+
     /* Configuration */
     [OPERATION_CONFIGURATION_STATUS] = {.name = "configuration-status",
                                         .callers = CALLER(NODE),

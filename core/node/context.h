@@ -49,6 +49,7 @@ struct node {
     struct op_metrics *op_metrics; /* created on first use */
     struct qos_cgroups *qos_cgroups;
     struct volume_copies *volume_copies;
+    struct volume_jobs *volume_jobs;
     struct volume_manager *volumes;
     struct volume_space *volume_space;
 };

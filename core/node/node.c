@@ -43,6 +43,7 @@
 #include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volume_copy.h"
+#include "node/volumes/volume_jobs.h"
 #include "node/volumes/volume_space.h"
 #include "node/volumes/volumes.h"
 #include "port/crypto.h"
@@ -384,6 +385,8 @@ static int start_parts(struct node *n)
     if (rc == 0)
         rc = volume_copies_new(n, &n->volume_copies);
     if (rc == 0)
+        rc = volume_jobs_new(n, &n->volume_jobs);
+    if (rc == 0)
         rc = cloud_new(n, &n->cloud);
     if (rc == 0)
         rc = network_new(n, &n->network);
@@ -467,6 +470,8 @@ void node_free(struct node *n)
     loop_timer_cancel(n->loop, &node_private(n)->look);
     if (node_private(n)->shutdown.done)
         loop_timer_cancel(n->loop, &node_private(n)->shutdown.timer);
+    volume_jobs_free(n->volume_jobs);
+    n->volume_jobs = NULL;
     qos_cgroups_free(n->qos_cgroups);
     topology_free(n->topology);
     hostports_free(n->hostports);

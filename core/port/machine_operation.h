@@ -43,6 +43,9 @@ enum machine_operation {
     OPERATION_CAPTURE,
     OPERATION_FOLLOW_LOG,
 
+    /* Volume backups */
+    OPERATION_RESTIC,
+
     /* Configuration */
     OPERATION_CONFIGURATION_STATUS,
     OPERATION_CONFIGURATION_TRY,

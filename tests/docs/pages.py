@@ -45,6 +45,7 @@ RUN_BY = {
     "docs/operate/backup-restore.md#Take a backup#1": QEMU_GUIDES,
     **{f"docs/operate/backup-restore.md#{h}": "tests/cluster/store/in_place_test.py" for h in ("Restore in place", "Without the API")},
     "docs/operate/backup-s3.md": "tests/cluster/store/backup_s3_test.py",
+    "docs/storage/volume-backups.md": "tests/cluster/store/volume_backup_long.py",
     "docs/operate/certificates.md": "tests/cluster/access/ca_rotation_test.py",
     "docs/operate/findings.md": "tests/cluster/health/health_test.py",
     "docs/operate/kernel.md": "tests/boot/kernel_arguments.py",

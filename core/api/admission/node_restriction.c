@@ -15,6 +15,7 @@
 #include "base/str_buffer.h"
 #include "codec/json_index.h"
 #include "storage/storage.h"
+#include "storage/volume_backup.h"
 #include "storage/volume_copy.h"
 
 static int refuse(struct write *w, const char *fmt, ...) PRINTF_LIKE(2, 3);
@@ -254,6 +255,7 @@ static void level_volume(struct json *volume)
         json_remove(metadata, "finalizers");
     json_remove(json_get(metadata, "annotations"), STORAGE_LOCAL_MADE);
     json_remove(json_get(metadata, "annotations"), STORAGE_CLONE_OF);
+    volume_backup_remove_results(json_get(metadata, "annotations"));
     json_remove(metadata, "resourceVersion");
     json_remove(metadata, "managedFields");
 }

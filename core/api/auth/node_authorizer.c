@@ -234,7 +234,8 @@ static bool allow_machine(const struct auth_ask *ask, const char *node, struct b
 {
     if (!ask->subresource[0] && cstr_eq(ask->verb, "create"))
         return true; /* admission checks the name */
-    bool allowed = cstr_eq(ask->subresource, "layers") ? verb_in(ask, "get") : ask->subresource[0]
+    const bool read_only = cstr_eq(ask->subresource, "layers") || cstr_eq(ask->subresource, "volumejob");
+    bool allowed = read_only ? verb_in(ask, "get") : ask->subresource[0]
                        ? cstr_eq(ask->subresource, "status") && verb_in(ask, "get update patch")
                        : verb_in(ask, "get list watch");
     if (!allowed)

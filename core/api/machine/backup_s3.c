@@ -97,17 +97,24 @@ bool machine_may_get(struct write *w, const char *group, const char *resource,
     return auth_allows(w->r, &ask, NULL);
 }
 
+void backup_check_rights(struct write *w, const struct field *f, const char *backup,
+                         const char *secret)
+{
+    if (!machine_may_get(w, MACHINE_GROUP, "backups", "content", "", backup) ||
+        (secret[0] && !machine_may_get(w, "", "secrets", "", "kube-system", secret)))
+        field_forbidden(&w->errors, f,
+                        secret[0]
+                            ? "requires the rights to get backups/content and to get the Secret"
+                            : "requires the right to get backups/content");
+}
+
 /* Whoever chooses the endpoint receives the backups, and parts of the Secret. */
 static void check_rights(struct write *w, const struct field *f, const struct json *s3)
 {
     const struct json *before = w->is_create ? NULL : json_path(w->old, "spec.s3");
-    if (before && json_equal(before, s3))
-        return;
-    if (!machine_may_get(w, MACHINE_GROUP, "backups", "content", "",
-                         json_path_cstr(w->object, "metadata.name")) ||
-        !machine_may_get(w, "", "secrets", "", "kube-system", json_path_cstr(s3, "secretName")))
-        field_forbidden(&w->errors, f,
-                        "requires the rights to get backups/content and to get the Secret");
+    if (!before || !json_equal(before, s3))
+        backup_check_rights(w, f, json_path_cstr(w->object, "metadata.name"),
+                            json_path_cstr(s3, "secretName"));
 }
 
 void backup_s3_validate(struct write *w)

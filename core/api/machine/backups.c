@@ -79,6 +79,7 @@ static void validate(struct write *w)
         field_invalid_int(&w->errors, FIELD(f, "keep"), keep, "must be between 1 and 1000");
     check_disk_fields(w, f, spec);
     backup_s3_validate(w);
+    backup_volumes_validate(w);
     /* After the check of the caller's rights to the Secret. */
     if (!w->errors.count && (w->is_create || !json_equal(spec, json_get(w->old, "spec"))))
         warn_of_what_is_missing(w, spec);

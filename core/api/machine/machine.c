@@ -22,6 +22,7 @@ static const struct {
     {"nodemachines", "reset", power_handle},
     {"nodemachines", "shutdown", power_handle},
     {"nodemachines", "layers", node_configuration_serve_layers},
+    {"nodemachines", "volumejob", volume_job_serve},
 };
 
 bool machine_handle(struct api_request *r)

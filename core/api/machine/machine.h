@@ -13,6 +13,7 @@
  *   node_machine.c     the kind NodeMachine; power.c: its subresources `reboot`, `shutdown` and `reset`
  *   repair.c           the subresources of NodeMachine that are passed to the node
  *   scheduled_scaler.c the kind ScheduledScaler; what it wants is done by core/ctl/scaling/scheduled_scaler.c
+ *   volume_restore.c   the kind VolumeRestore; volume_job.c: nodemachines/volumejob
  *   upgrade.c          the kind Upgrade; its controller is core/ctl/upgrade
  */
 #ifndef API_MACHINE_MACHINE_H
@@ -36,5 +37,12 @@ bool machine_may_get(struct write *w, const char *group, const char *resource,
 /* Of a Backup's spec.s3, if it has one. */
 void backup_s3_set_defaults(struct write *w);
 void backup_s3_validate(struct write *w);
+/* Of its spec.volumes, likewise. */
+void backup_volumes_validate(struct write *w);
+/* Refuses the write unless its user may get the content of that Backup, and that Secret of kube-system, if any. */
+void backup_check_rights(struct write *w, const struct field *f, const char *backup, const char *secret);
+
+/* nodemachines/volumejob: see storage/volume_backup.h. */
+void volume_job_serve(struct api_request *r);
 
 #endif

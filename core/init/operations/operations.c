@@ -10,6 +10,7 @@
 #include "init/operations/release.h"
 #include "init/operations/repair.h"
 #include "init/operations/rescue.h"
+#include "init/operations/restic.h"
 #include "init/operations/restore.h"
 #include "link/operation.h"
 
@@ -48,6 +49,9 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_FINISH_IMPORT] = operation_finish_import,
     [OPERATION_CAPTURE] = operation_capture,
     [OPERATION_FOLLOW_LOG] = operation_follow_log,
+
+    /* Volume backups */
+    [OPERATION_RESTIC] = operation_restic,
 
     /* Configuration */
     [OPERATION_CONFIGURATION_STATUS] = operation_configuration_status,

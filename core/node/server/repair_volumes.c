@@ -13,6 +13,7 @@
 #include "node/volumes/deleted.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/volume_copy.h"
+#include "node/volumes/volume_jobs.h"
 #include "node/volumes/volume_users.h"
 #include "port/data_disk.h"
 #include "storage/storage.h"
@@ -178,6 +179,8 @@ static int check_unused(const struct repair *r, const char *volume, struct err *
                        p->namespace, p->name);
     if (server_is_importing(r->server, volume))
         return err_set(err, E_CONFLICT, "another import into this volume is in progress");
+    if (volume_jobs_is_restoring(r->server->node->volume_jobs, volume))
+        return err_set(err, E_CONFLICT, "a backup is being restored into this volume");
     return 0;
 }
 

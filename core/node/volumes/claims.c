@@ -7,8 +7,10 @@
 #include "node/server/server.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
+#include "node/volumes/volume_jobs.h"
 #include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
+#include "storage/volume_backup.h"
 
 static const char *text_of(struct step *s, struct str text)
 {
@@ -40,6 +42,9 @@ static int bound_claim(struct step *s, const char *name, bool ephemeral, struct 
     else if (!cstr_eq(phase, "Bound") || !json_path_str(claim, "spec.volumeName").n)
         err_set(err, E_UNAVAILABLE, "PVC %s/%s has non-bound phase (\"%s\") or empty pvc.Spec.VolumeName (\"%s\")",
                 p->namespace, name, phase, json_path_cstr(claim, "spec.volumeName"));
+    else if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n && !pod_any_running(p))
+        err_set(err, E_UNAVAILABLE, "PVC \"%s\" awaits the VolumeRestore of that name (annotation %s)", name,
+                VOLUME_RESTORE_HOLD);
     else {
         *ret_claim = claim;
         return 0;
@@ -199,6 +204,10 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
     }
     if (server_is_importing(s->pod->node->server, persistent)) {
         volume_fail(v, "an archive is being imported into the volume");
+        return;
+    }
+    if (volume_jobs_is_restoring(s->pod->node->volume_jobs, persistent)) {
+        volume_fail(v, "a backup is being restored into the volume");
         return;
     }
     v->read_only = json_path_bool(source, "persistentVolumeClaim.readOnly", false);

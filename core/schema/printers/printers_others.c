@@ -596,6 +596,16 @@ static void backup_cells(struct printers_row *row, const struct json *o)
     put_path(row, o, json_path(o, "status.message") ? "status.message" : "status.s3.message");
 }
 
+static void volume_restore_cells(struct printers_row *row, const struct json *o)
+{
+    printers_put_name(row, o);
+    put_path(row, o, "spec.backupName");
+    printers_put_or(row, json_path_cstr(o, "status.phase"), "Pending");
+    printers_put_or(row, json_path_cstr(o, "status.time"), "<none>");
+    printers_put_created(row, o);
+    put_path(row, o, "status.message");
+}
+
 #define ADMISSION       "admissionregistration.k8s.io"
 #define NETWORKING      "networking.k8s.io"
 #define RBAC            "rbac.authorization.k8s.io"
@@ -654,6 +664,7 @@ const struct printers_kind printers_others[] = {
      "Name|Type|NominalConcurrencyShares|Queues|HandSize|QueueLengthLimit|Age",
      priority_level_cells},
     {"machine.keelson.dev", "backups", "Name|Schedule|Suspend|Phase|Last|Size|#Files|Upload|Age|Message+", backup_cells},
+    {"machine.keelson.dev", "volumerestores", "Name|Backup|Phase|As Of|Age|Message", volume_restore_cells},
     {"machine.keelson.dev", "addressgroups", "Name|Namespaces|Pods|Port|Addresses|Age", address_group_cells},
     {"machine.keelson.dev", "certificaterevocations", "Name|User|Issued Before|Key|Age|Reason", revocation_cells},
     {"machine.keelson.dev", "clientcertificates", "Name|User|Groups|Expires|Requested By|Age|Key+", client_certificate_cells},

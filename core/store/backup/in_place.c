@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "release/version.h"
 #include "restore/object.h"
+#include "storage/volume_backup.h"
 #include "store/backup/in_place_objects.h"
 #include "store/disk/format.h"
 #include "store/format.h"
@@ -29,6 +30,7 @@ static const struct kept {
     {"/coordination.k8s.io/leases/kube-system/", true},
     {"/core/nodes/", false},
     {"/core/secrets/kube-system/bootstrap-token-", true},
+    {"/core/secrets/kube-system/" VOLUME_REPOSITORY_SECRET_PREFIX, false},
     {IN_PLACE_BACKUPS, false},
     {MACHINE "certificaterevocations/", false},
     {MACHINE "clientcertificates/", false},
@@ -37,6 +39,7 @@ static const struct kept {
     {MACHINE "nodeconfigurations/", false},
     {MACHINE "nodemachines/", true},
     {MACHINE "upgrades/", true},
+    {MACHINE "volumerestores/", true},
     {"/resource.k8s.io/resourceslices/", false},
     {"/storage.k8s.io/csinodes/", false},
     {"/storage.k8s.io/volumeattachments/", false},

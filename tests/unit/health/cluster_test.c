@@ -8,6 +8,7 @@
 #define JUNE(day) "'2030-06-" day "T00:00:00Z'"
 #define BACKUP(day, status) \
     "{spec: {schedule: x}, status: {files: [{time: " JUNE(day) "}], " status "}}"
+#define CLAIM(fields) BACKUP("14", "volumes: {claims: [{" fields "}]}")
 #define EXPIRES(time)                                  \
     "{metadata: {annotations: {" NODE_EXPIRY ": " time \
     "}}, status: {conditions: [{type: Ready, status: 'True'}]}}"
@@ -42,6 +43,12 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
         {HEALTH_BACKUPS, BACKUP("07", "phase: Done"), "", "Old backup"},
         {HEALTH_BACKUPS, BACKUP("13", "nextTime: " JUNE("14")), "", "Backup overdue"},
         {HEALTH_BACKUPS, BACKUP("13", "s3: {phase: Failed}"), "Upload failed", ""},
+        {HEALTH_BACKUPS, CLAIM("phase: Failed"), "Volume backup failed", ""},
+        {HEALTH_BACKUPS, CLAIM("dueTime: '2030-06-14T23:00:00Z'"), "", ""},
+        {HEALTH_BACKUPS, CLAIM("dueTime: " JUNE("14")), "", "Volume backup overdue"},
+        {HEALTH_BACKUPS, CLAIM("dueTime: " JUNE("13")), "Volume backup overdue", ""},
+        {HEALTH_BACKUPS, CLAIM("phase: Succeeded, message: x"), "", "Volume backup warning"},
+        {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: x"), "", ""},
         {HEALTH_DEPLOYMENTS, "spec: {replicas: 0}", "", ""},
         {HEALTH_DEPLOYMENTS,
          "status: {readyReplicas: 1, conditions: [{type: Progressing, status: 'False'}]}", "",

@@ -3,6 +3,7 @@
 #include "api/kinds/pods/spec_diff.h"
 #include "codec/names.h"
 #include "codec/quantity.h"
+#include "storage/volume_backup.h"
 
 #define CLASS_ANNOTATION "volume.beta.kubernetes.io/storage-class"
 
@@ -58,12 +59,23 @@ static void settle_sources(struct write *w)
     normalize_sources(w->a, old);
 }
 
+/* The controller of VolumeRestores would do it too, but a pod could be faster. */
+static void hold_for_restore(struct write *w)
+{
+    const struct json *restore = object_load(w->api, w->a, "machine.keelson.dev", "volumerestores", w->ns,
+                                             json_path_str(w->object, "metadata.name"), NULL);
+    if (restore && !volume_backup_has_phase(json_get(restore, "status"), "Succeeded"))
+        json_set_cstr(w->a, json_object_at(w->a, json_get(w->object, "metadata"), "annotations"),
+                      VOLUME_RESTORE_HOLD, "true");
+}
+
 static void prepare_create(struct write *w)
 {
     struct json *status = json_new(w->a, JSON_OBJECT);
     json_set_cstr(w->a, status, "phase", "Pending");
     json_set(w->a, w->object, "status", status);
     settle_sources(w);
+    hold_for_restore(w);
 }
 
 static void prepare_update(struct write *w)

@@ -96,8 +96,8 @@ function BackupList(): VNode {
       }
     >
       <p class="muted">
-        A backup has all API objects, but no volume data. Its files are lost with the control plane nodes, so
-        download one regularly.
+        A backup has all API objects, and volume data only with spec.volumes. Its files are lost with the
+        control plane nodes, so download one regularly.
       </p>
       <ObjectTable
         noun="backups"

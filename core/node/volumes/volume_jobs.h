@@ -1,0 +1,25 @@
+/*
+ * The node's part of volume backups and restores (storage/volume_backup.h). It runs one job at a
+ * time, restores first, and repeats one that failed after a growing pause.
+ *
+ *   backup    open the repository -> copy the volumes that share a pod (volume_copy.h)
+ *             -> back up each -> commit the snapshots -> report
+ *   restore   wait until no pod uses the volume -> restore into staging -> exchange -> report
+ *
+ * It remembers nothing across a restart: a job without a reported success is simply run again.
+ */
+#ifndef NODE_VOLUMES_VOLUME_JOBS_H
+#define NODE_VOLUMES_VOLUME_JOBS_H
+
+#include "node/types.h"
+
+struct volume_jobs;
+
+/* After n->disks, and freed before it. */
+int volume_jobs_new(struct node *n, struct volume_jobs **ret_jobs) MUST_CHECK;
+void volume_jobs_free(struct volume_jobs *all); /* accepts NULL */
+
+/* Whether a restore is writing to that PersistentVolume now. Accepts NULL. */
+bool volume_jobs_is_restoring(const struct volume_jobs *all, const char *volume);
+
+#endif

@@ -1,0 +1,49 @@
+/*
+ * Backups of local volumes and their restore, as the leader, the API and the nodes share them.
+ *
+ *   leader (backup/volumes.h)          annotates a PersistentVolume with a request
+ *   its node (volume_jobs.h)           gets nodemachines/NODE/volumejob, which has the secrets,
+ *                                      runs restic, and annotates the volume with the result
+ *   leader                             moves the result to the status of the Backup or the
+ *                                      VolumeRestore, and removes both annotations
+ *
+ * A request only wakes the node. The API decides from that status whether there is a job, and has
+ * none for a status that another cluster wrote. So a restored cluster does not act as its
+ * predecessor, whatever annotations it has inherited.
+ */
+#ifndef STORAGE_VOLUME_BACKUP_H
+#define STORAGE_VOLUME_BACKUP_H
+
+#include "codec/json.h"
+
+/* Both are followed by the name of a Backup, or by VOLUME_JOB_RESTORE, which no Backup can have.
+ * A request is the time of the backup, or the UID of the VolumeRestore. A result is the JSON text
+ * {request, phase, message, time, sizeBytes, addedBytes}. */
+#define VOLUME_JOB_REQUEST "request.backup.machine.keelson.dev/"
+#define VOLUME_JOB_RESULT  "result.backup.machine.keelson.dev/"
+#define VOLUME_JOB_RESTORE "Restore"
+
+/* Annotation of a claim whose VolumeRestore has not succeeded: no pod or backup gets it. */
+#define VOLUME_RESTORE_HOLD "machine.keelson.dev/awaits-restore"
+
+/* With the node's name, a Secret in kube-system. It has `password`, and the `directory` of the
+ * node's repository below each target. */
+#define VOLUME_REPOSITORY_SECRET_PREFIX "volume-repository-"
+
+enum {
+    VOLUME_BACKUP_FORMAT = 4,
+    VOLUME_BACKUP_MEMORY_MIB = 512,
+    VOLUME_BACKUP_MIN_MEMORY_MIB = 256,
+    VOLUME_BACKUP_MAX_MEMORY_MIB = 64 * 1024,
+};
+
+/* The annotation PREFIX JOB of a volume; "" if it has none. */
+struct str volume_backup_annotation(const struct json *volume, const char *prefix, struct str job);
+/* The result of that job in the arena, whichever request it is for; or NULL. */
+const struct json *volume_backup_result(struct arena *a, const struct json *volume, struct str job);
+void volume_backup_remove_results(struct json *annotations);
+
+/* Whether the `phase` of a result or a status is that. */
+bool volume_backup_has_phase(const struct json *status, const char *phase);
+
+#endif

@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+"""Volume backups into a directory, and their restore. volume_backup_long.py has S3, faults and lost clusters."""
+
+import json
+import os
+import re
+import sys
+from pathlib import Path
+
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / "lib")]
+import hosts  # noqa: E402
+import pods  # noqa: E402
+from pods import kubectl, same, thing  # noqa: E402
+from volume_backups import BACKUPS, FILL, LIST, NAMESPACE, VERSION, in_shop, shop_of  # noqa: E402
+from waiting import until  # noqa: E402
+
+world: dict[str, str] = {}
+
+
+def invalid_objects_are_rejected(h: hosts.Hosts) -> None:
+    pods.boot(h)
+    bucket = {"endpoint": "http://s3.example.test/api", "bucket": "b", "secretName": "s"}
+    specs = [{"volumes": {}}, {"volumes": {}, "s3": bucket}, {"volumes": {"path": "relative"}}, {"volumes": {"path": "/a", "disk": "b"}},
+             {"volumes": {"disk": "b", "memoryMiB": 1}}, {"volumes": {"disk": "b", "secretName": "s"}}]
+    objects = [*(thing("Backup", "bad", VERSION, spec=spec) for spec in specs),
+               *(thing("VolumeRestore", "bad", VERSION, spec={"backupName": "b", "path": path}) for path in ("/a", "a/../..", "a/"))]
+    said = kubectl(h, "create", "--validate=false", "-f", "-", check=False, input="\n".join(map(json.dumps, objects)))
+    same(re.findall(r"is invalid: spec\.([\w.]+):", said),
+         ["volumes", "volumes", "volumes.path", "volumes.path", "volumes.memoryMiB", "volumes.secretName", "path", "path", "path"])
+    h.api().apply(thing("ClusterRole", "r", "rbac.authorization.k8s.io/v1", rules=[{"apiGroups": ["*"], "resources": ["backups", "volumerestores"], "verbs": ["create"]}]))
+    kubectl(h, "create", "clusterrolebinding", "r", "--clusterrole=r", "--user=limited")
+    objects = [thing("Backup", "b", VERSION, spec={"volumes": {"path": "/a"}}), thing("VolumeRestore", "r", VERSION, spec={"backupName": "b"})]
+    said = kubectl(h, "create", "--validate=false", "--as=limited", "-f", "-", check=False, input="\n".join(map(json.dumps, objects)))
+    same(said.count("requires the right to get backups/content"), 2)
+
+
+def a_missing_target_is_a_problem_and_the_first_file_has_the_password(h: hosts.Hosts) -> None:
+    shop = shop_of(h)
+    shop.claim("data")
+    shop.claim("unused")
+    shop.start("app", "data")
+    shop.run("app", FILL)
+    world["files"] = shop.run("app", LIST)
+    until(lambda: h.api().list("pv")[0]["metadata"]["annotations"], lambda found: "machine.keelson.dev/made" in found)
+    h.api().apply(thing("Backup", "once", VERSION, spec={"plain": True, "volumes": {"path": f"{h.dir}/target"}}))
+    shop.reaches("once", "data", "Failed", "spec.volumes.path")
+    shop.reaches("once", "unused", "Skipped", "no pod has used it")
+    assert "Problem: in the Backup once, the backup of the claim shop/data has failed" in shop.keelson("health", status=1)
+    assert "secrets/volume-repository-node1" in shop.keelson("objects", "list", "--from", "once", "--namespace", "kube-system")
+    job = f"/apis/{VERSION}/nodemachines/node1/volumejob?backup=once"
+    for user, status in ("system:node:node1", 200), ("system:node:node2", 403):
+        same(h.api().request("GET", job, Impersonate_User=user, Impersonate_Group="system:nodes")[0], status)
+    same(h.api().request("GET", job)[0], 403)
+
+
+def the_retry_succeeds_and_leaves_nothing_behind(h: hosts.Hosts) -> None:
+    shop = shop_of(h)
+    os.mkdir(f"{h.dir}/target")
+    same(shop.reaches("once", "data", "Succeeded")["time"], shop.status("once")["time"])
+    until(lambda: json.dumps(h.api().list("pv")[0]["metadata"]["annotations"]), lambda text: ".backup." not in text)
+    assert "claim" not in shop.keelson("health", status=None) and not Path(h.host("node1").data, "restic").exists()
+    same(h.api().request("GET", f"/apis/{VERSION}/nodemachines/node1/volumejob?backup=once",
+                         Impersonate_User="system:node:node1", Impersonate_Group="system:nodes")[0], 409)
+
+
+def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> None:
+    shop = shop_of(h)
+    shop.run("app", "cd /v && rm -r a && echo two >top && touch new && chmod 777 .")
+    h.api().apply(in_shop(thing("VolumeRestore", "data", VERSION, spec={"backupName": "once"})))
+    shop.restore_reaches("data", "Pending", "pod shop/app is using the volume")
+    shop.start("next", "data", wait=False, script=f"({LIST}) >/tmp/seen; mv /tmp/seen /tmp/first; sleep 10000")
+    pods.wait_event(h, "next", "awaits the VolumeRestore")
+    shop.stop("app")
+    shop.wait_ready("next")
+    same(until(lambda: shop.run("next", "cat /tmp/first || true"), lambda text: "top" in text), world["files"])
+    same(h.api().get("volumerestore", "data", NAMESPACE)["status"]["time"], shop.status("once")["time"])
+
+
+def a_folder_is_restored_by_itself(h: hosts.Hosts) -> None:
+    shop = shop_of(h)
+    shop.run("next", "cd /v && echo two | tee 'a/b[1]/f' 'a/b[1]/new' a/b1/f")
+    shop.stop("next")
+    assert "the oldest backup of that claim is from" in shop.restore("data", "once", "--time", "2001-01-01T00:00:00Z", status=1)
+    shop.restore("data", "once", "--path", "a/b[1]")
+    shop.start("app", "data")
+    same(shop.run("app", "cd /v/a && ls -A . 'b[1]' && cat 'b[1]/f' b1/f").split(), [".:", "b1", "b[1]", "b[1]:", "f", "one", "two"])
+    h.api().delete(BACKUPS, "once")
+
+
+hosts.enter_namespace()
+sys.exit(hosts.run(hosts.Hosts(1), [(step.__name__.replace("_", " "), step) for step in (
+    invalid_objects_are_rejected, a_missing_target_is_a_problem_and_the_first_file_has_the_password, the_retry_succeeds_and_leaves_nothing_behind,
+    a_restore_waits_for_the_old_pod_and_holds_the_new_one, a_folder_is_restored_by_itself)]))
