@@ -27,10 +27,13 @@ function BucketForm({ backup }: { backup: Backup }): VNode {
   const needsKey = !before || Boolean(keyId || key);
   const save = async (): Promise<void> => {
     const credentials = { AWS_ACCESS_KEY_ID: keyId, AWS_SECRET_ACCESS_KEY: key };
-    if (enabled && needsKey) await saveWithSecret("s3", credentials, (secretName) => patch({ ...s3, secretName }));
+    if (enabled && needsKey)
+      await saveWithSecret("s3", credentials, (secretName) => patch({ ...s3, secretName }));
     else await patch(enabled ? s3 : null);
     // Volume backups may name the old Secret too.
-    const stillUsed = (enabled && !needsKey) || JSON.stringify({ ...backup.spec, s3: null }).includes(`"${before?.secretName}"`);
+    const stillUsed =
+      (enabled && !needsKey) ||
+      JSON.stringify({ ...backup.spec, s3: null }).includes(`"${before?.secretName}"`);
     if (before?.secretName && !stillUsed) await deleteOwnedSecret(before.secretName, backup);
   };
   const text = (

@@ -63,7 +63,11 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
     try {
       const volume = volumeName || (await provision(claim, target, signal));
       const { node } = await findVolume(volume, signal);
-      const query = { volume, stripComponents: strip ? 1 : undefined, allowIncomplete: incomplete || undefined };
+      const query = {
+        volume,
+        stripComponents: strip ? 1 : undefined,
+        allowIncomplete: incomplete || undefined,
+      };
       await (await repair(node, "importvolume", { query, body: file, signal })).text();
     } catch (error) {
       setState("idle");
@@ -84,7 +88,11 @@ function ImportForm({ claim }: { claim: Claim }): VNode {
             onChange={([one]) => setFile(one)}
           />
           <Checkbox label="Leave out its top directory" checked={strip} onChange={setStrip} />
-<Checkbox label="Accept an incomplete export of a failing disk" checked={incomplete} onChange={setIncomplete} />
+          <Checkbox
+            label="Accept an incomplete export of a failing disk"
+            checked={incomplete}
+            onChange={setIncomplete}
+          />
           {volumeName ? (
             <>
               <p>This replaces all files of the volume, and cannot be undone. Stop its pods first.</p>
