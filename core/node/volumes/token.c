@@ -294,7 +294,12 @@ static bool adopt(struct token *t, int fd)
         return false;
     offline_put(p->node->o.offline, p->uid, key, str_of(text));
     renew_in(t, now_s * 1000, left_ms);
-    review(t, &a);
+    /* The annotation may have changed while no kubelet ran. A review would not show that: the key
+     * of a removed member is accepted for some more minutes. */
+    if (p->node->volumes->token_annotation)
+        ask(t);
+    else
+        review(t, &a);
     return true;
 }
 

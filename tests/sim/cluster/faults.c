@@ -168,11 +168,12 @@ void fault_clock_step(void)
     world_clock_error(m->id, 0);
 }
 
+/* If it was one of two members, the report has only the API's failed checks. */
 static void await_report(const struct machine *m)
 {
     for (const int64_t since_ns = sim.now_ns;; task_sleep(10 * SECOND)) {
         const char *report = owner_run("health");
-        const char *problem = report ? strstr(report, "Problem:") : NULL;
+        const char *problem = report ? strstr(report, "Problem:") ?: strstr(report, "[-]") : NULL;
         if (problem && strstr(problem, m->name))
             return;
         if (sim.now_ns - since_ns > NOTICE_S * SECOND)

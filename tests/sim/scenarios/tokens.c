@@ -1,4 +1,6 @@
 /* The tokens in Secrets, when their signer is removed or revoked; and the trust bundle. */
+#include <signal.h>
+
 #include "tests/sim/scenarios/observe.h"
 
 #define SECRET   CORE_API "/secrets/ci"
@@ -55,6 +57,29 @@ static void removed_then_revoked(void)
     THROUGHOUT(5, has_status(copy, 401) ?: has_status(read_token(), 200));
 }
 
+static const char *pod_token(void)
+{
+    const char *files = sim_text(POD_FILES "/%s", container_of(WORKER, "a")->pod->uid);
+    return world_read(WORKER->id, sim_text("%s/%s/token", files, world_list(WORKER->id, files)[0]))
+        .p;
+}
+
+/* The next kubelet finds a token that is still accepted, and a Node that is already annotated. */
+static void removed_without_kubelet(void)
+{
+    pod_start("a", WORKER, "", "");
+    const char *token = pod_token();
+    struct machine *removed = machines_next(NULL, true);
+    signal_process(WORKER, "node", SIGSTOP);
+    removed->joined = false;
+    machine_power_off(removed);
+    WITHIN(20, owner_delete(machine_member_path(removed)));
+    WITHIN(20, matches(field(machine_node_path(WORKER), "metadata.annotations"), "renew-tokens"));
+    signal_process(WORKER, "node", SIGKILL);
+    WITHIN(30, unless(!cstr_eq(pod_token(), token), "the pod has its old token"));
+    EXPECT(has_status(pod_token(), 200));
+}
+
 static const char *serves_bundle(const struct machine *m, bool expected)
 {
     struct world_api *api = world_api_open(m->id, world_read(WORKSTATION, KUBECONFIG), NULL);
@@ -76,6 +101,7 @@ static void bundle_without_quorum(void)
 
 const struct scenario token_scenarios[] = {
     {"token/bundle-without-quorum", FOUR_NODES, bundle_without_quorum},
+    {"token/removed-without-kubelet", FOUR_NODES, removed_without_kubelet},
     {"token/removed-then-revoked", FOUR_NODES, removed_then_revoked},
     {0},
 };
