@@ -92,7 +92,7 @@ def describe(root: Path) -> dict[str, object]:
         s, name = path.lstat(), str(path.relative_to(root))
         content = ((hashlib.sha256(path.read_bytes()).hexdigest(), s.st_blocks * 512 < s.st_size / 2) if stat.S_ISREG(s.st_mode)
                    else os.readlink(path) if path.is_symlink() else s.st_rdev)
-        xattrs = {x: os.getxattr(path, x) for x in os.listxattr(path, follow_symlinks=False) if x != "security.selinux"}
+        xattrs = {x: os.getxattr(path, x) for x in os.listxattr(path, follow_symlinks=False) if x not in ("security.selinux", "trusted.keelson.claim")}
         found[name] = (s.st_mode, s.st_uid, s.st_gid, s.st_mtime_ns, content, xattrs, first.setdefault(s.st_ino, name))
     return found
 
