@@ -161,6 +161,12 @@ def only_settings_that_fit_the_hardware_come_back(h: hosts.Hosts) -> None:
         "endpoint": "no such address", "firewall": "lock you out", "store.quota": "less memory", "pods.max_pods": "an integer", "cloud.provider_id": "old machine",
         "network.addresses": "another subnet", "network.dns": "another subnet", "network.virtual_ip": "another subnet",
         "network.node_ip": "no such address", "kernel.offloads": "no NIC eno1"})
+    same(by_key(nodes["far"], "settings", "value"), {"kernel.modules": '["nbd"]'})
+    has_reasons(nodes["far"], "misfits", {"network.interface": "no NIC eno1"})
+    has_reasons(nodes["host"], "dropped", {f"network.{key}": "Linux host" for key in ("interface", "addresses", "gateway")})
+    has_reasons(nodes["tagged"], "dropped", {})
+    own = next(n for n in w.plan("restore", "network: {addresses: [198.51.100.11/24]}")["backup"]["nodes"] if n["name"] == "near")
+    same(by_key(own, "dropped", "reason")["network.gateway"], "your own settings replace it")
 
 
 def a_plain_backup_with_a_configured_passphrase_gets_no_other(h: hosts.Hosts) -> None:
