@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <sys/stat.h>
 
+#include <stdint.h>
+
 #include "base/err.h"
 
 enum { FILE_COPY_CHUNK_BYTES = 128 * 1024, FILE_COPY_XATTR_BYTES = 64 * 1024 };
