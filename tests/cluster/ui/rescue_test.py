@@ -60,7 +60,8 @@ class Node(hosts.Hosts):
         assert response[0] == status and message in response[1], response
 
     def restart(self, config: str = "", wait: bool = True) -> None:
-        self.kill("node1")
+        if self.host("node1").running:
+            self.kill("node1")
         if config:
             self.write_config("node1", config)
         self.start("node1", wait=wait)
@@ -167,9 +168,9 @@ def mount_a_failing_data_disk(n: Node) -> None:
 def a_locked_node_gives_its_files_and_backups(n: Node) -> None:
     n.kill("node1")
     n.tpm.clear()
-    for path in n.data.glob("store/snap-*"):
+    for path in *n.data.glob("store/snap-*"), *n.data.glob("store/log-*"):
         with path.open("r+b") as f:
-            f.seek(2000)
+            f.seek(20000)
             f.write(b"damage")
     n.disk.mkdir()
     n.restart(f"storage: {{data_disks: {{photos: {{mount_point: {n.disk}}}}}}}\n", wait=False)
@@ -200,12 +201,12 @@ def a_locked_node_gives_its_files_and_backups(n: Node) -> None:
 
 def it_is_unlocked_and_its_corrupt_store_is_restored(n: Node) -> None:
     fingerprint = n.screen()[1]
-    with incidents.allowed("control ended with status 1: .*snap-"):
+    with incidents.allowed("control ended with status 1"):
         n.page.click("Unlock")
         until(lambda: "control ended with status 1" in n.log("node1") and n.screen()[1] != fingerprint, what="the cluster's certificate")
         n.page.run("sessionStorage.clear()")
         n.open_page(PASSPHRASE)
-        n.page.shows("control is", "snap-", at=".notice")
+        n.page.shows("control is", "exit status 1", at=".notice")
         n.page.shows("control ended with status 1", at="pre")
         n.page.picture("rescue-corrupt")
         n.page.until("""const b = [...document.querySelectorAll('tr')].find(r => r.innerText.startsWith('local'))?.querySelector('[aria-haspopup]');
