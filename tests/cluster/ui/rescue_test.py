@@ -156,6 +156,7 @@ def mount_a_failing_data_disk(n: Node) -> None:
     """It is read-only, and one block of a file is beyond its end."""
     image, tree = Path(n.dir, "photos.img"), Path(n.dir, "photos.tree")
     (tree / DISK / "old").mkdir(parents=True)
+    (tree / DISK / ".data-disk").touch()
     for name in "good.jpg", "bad.jpg":
         (tree / DISK / "old" / name).write_bytes(PHOTO)
     subprocess.run(["mkfs.ext4", "-q", "-b", "4096", "-O", "^has_journal,^extent,^64bit", "-d", tree, image, "4M"], check=True, capture_output=True)
@@ -204,7 +205,9 @@ def it_is_unlocked_and_its_corrupt_store_is_restored(n: Node) -> None:
     with incidents.allowed("control ended with status 1"):
         n.page.click("Unlock")
         until(lambda: "control ended with status 1" in n.log("node1") and n.screen()[1] != fingerprint, what="the cluster's certificate")
-        n.page.run("sessionStorage.clear()")
+        same(n.page.problems(), [])
+        n.page.close()  # its open connections still have the previous certificate
+        n.page = SetupPage(verify=True)
         n.open_page(PASSPHRASE)
         n.page.shows("control is", "exit status 1", at=".notice")
         n.page.shows("control ended with status 1", at="pre")

@@ -8,7 +8,10 @@ export function Acknowledge({ node, id }: { node: string; id: string }): VNode {
   const body = { metadata: { annotations: { "machine.keelson.dev/acknowledge": id } } };
   return (
     <Action label="Acknowledge" title={`Acknowledge this finding of ${node}?`}>
-      <Confirm verb="Acknowledge" run={() => request(pathOf(machines, { name: node }), { method: "PATCH", body })}>
+      <Confirm
+        verb="Acknowledge"
+        run={() => request(pathOf(machines, { name: node }), { method: "PATCH", body })}
+      >
         <p>This repairs nothing. The problem is no longer listed, unless it gets worse or happens again.</p>
       </Confirm>
     </Action>

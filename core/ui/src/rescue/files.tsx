@@ -163,8 +163,7 @@ function Outcome({ source, state, bytes, error, result = {} }: Download): VNode 
       {Boolean(errors) && (
         <>
           {" "}
-          There were {count(errors ?? 0, "read error")}, which keelson-read-errors.txt in the archive also
-          lists:
+          The archive has {count(errors ?? 0, "read error")}, listed in its keelson-read-errors.txt:
           <pre class="code">{errorLines}</pre>
         </>
       )}

@@ -110,7 +110,9 @@ export function Processes({ status }: { status: Status }): VNode {
 export function Log(): VNode {
   const [round, setRound] = useState(0);
   const pane = useRef<HTMLPreElement>(null);
-  const source = useLoad(`log ${round}`, () => loadText("GET", "/logs/all.log", { tailLines: LOG_LINES }));
+  const source = useLoad(`log ${round}`, () =>
+    loadText("GET", "/logs/", { query: "keelson", tailLines: LOG_LINES }),
+  );
   useLayoutEffect(() => pane.current?.scrollTo(0, pane.current.scrollHeight), [source.data]);
   const reload = (
     <button type="button" onClick={() => setRound(round + 1)}>
