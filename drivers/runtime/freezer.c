@@ -6,7 +6,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,6 +13,7 @@
 #include "drivers/runtime/cgroup.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
+#include "kernel-glue/abi/subprocess.h"
 
 enum { POLL_MS = 1 };
 
@@ -142,7 +142,7 @@ int64_t freezer_end(struct freezer *f)
     path_close(&f->socket);
     if (f->guard > 0) {
         kill(f->guard, SIGCONT);
-        waitpid(f->guard, NULL, 0);
+        subprocess_reap(f->guard);
     }
     thaw_all(f);
     for (size_t i = 0; i < f->count; i++)

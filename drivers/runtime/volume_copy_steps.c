@@ -1,7 +1,6 @@
 /* The steps of port/volume_copy_call.h, in a worker. Its descriptors close when it exits. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <sys/file.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -14,6 +13,7 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
 #include "port/data_disk.h"
+#include "port/file.h"
 
 enum { CLONE_EXISTS = 1, MIB = 1 << 20, DIRECTORY = O_RDONLY | O_DIRECTORY };
 /* Work is counted in bytes, and an entry as one block. */
@@ -254,8 +254,8 @@ static int finish(const struct job *j, const struct volume *v)
     if (syncfs(v->copy_fd) < 0)
         return err_set_errno(j->err, "cannot write to the disk");
     const int rc = check_wanted(j);
-    if (rc == 0 && (renameat(v->parent_fd, v->name, v->parent_fd, name_of(v->beside)) < 0 ||
-                    fsync(v->parent_fd) < 0))
+    if (rc == 0 &&
+        (file_rename(v->parent_fd, v->name, name_of(v->beside)) < 0 || fsync(v->parent_fd) < 0))
         return err_set_errno(j->err, "cannot create %s", v->beside);
     return rc;
 }
