@@ -4,19 +4,22 @@
 #include "node/server/server.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/volume_jobs_int.h"
-#include "node/volumes/volumes.h"
+#include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
 #include "storage/volume_backup.h"
 
 /* A running pod's claims may not have been looked up yet, as after a restart of this process. A pod
- * that waits for this restore does not count. */
+ * that waits for this restore, or for a lost directory, does not count. */
 static bool uses(const struct pod *p, struct arena *a, const struct json *volume)
 {
     if (p->state >= POD_ENDED && !pod_any_running(p))
         return false;
-    for (size_t i = 0; i < volumes_count(p); i++)
-        if (str_eq(str_of(volumes_at(p, i).claim_path), json_path_str(volume, "spec.local.path")))
+    for (size_t i = 0; i < p->volumes->count; i++) {
+        const struct volume *v = &p->volumes->at[i];
+        if (v->state != VOLUME_PENDING &&
+            str_eq(str_of(v->path), json_path_str(volume, "spec.local.path")))
             return true;
+    }
     if (!pod_any_running(p) ||
         !str_is(json_path_str(volume, "spec.claimRef.namespace"), p->namespace))
         return false;

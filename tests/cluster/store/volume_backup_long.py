@@ -90,7 +90,7 @@ def separate_credentials_and_an_unreachable_bucket(h: hosts.Hosts) -> None:
     h.api().apply(thing("Backup", "other", VERSION, spec={"s3": bucket, "volumes": {"secretName": "volumes"}}))
     shop.reaches("other", "copy", "Failed", "the Secret kube-system/volumes does not exist")
     put_secret(h, "volumes", AWS_ACCESS_KEY_ID=s3.KEY_ID, AWS_SECRET_ACCESS_KEY="another")
-    print("#", shop.reaches("other", "copy", "Failed", "signature")["message"])
+    print("#", shop.reaches("other", "copy", "Failed", "Access Denied")["message"])
     h.api().patch(BACKUPS, "other", {"spec": {"s3": {"endpoint": f"http://{s3.OUTSIDE}:1"}}})
     print("#", shop.reaches("other", "copy", "Failed", "connection refused", seconds=200)["message"])
     h.api().delete(BACKUPS, "other")
