@@ -26,11 +26,16 @@ static void add_node(struct backup_nodes *b, struct arena *scratch, const struct
 static void add_machine(struct backup_nodes *b, struct arena *scratch, const struct json *object)
 {
     const struct str name = json_path_str(object, "metadata.name");
-    const struct node_settings_input in = {json_get(object, "status"), b->machine, b->given};
     struct json *node = json_get_str(b->nodes, name);
     if (!node)
         return;
+    const struct node_settings_input in = {json_get(object, "status"), b->machine, b->given,
+                                           json_path_bool(node, "controlPlane", false)};
     const struct node_settings settings = node_settings_choose(scratch, &in);
+    if (scratch->failed) {
+        json_set_bool(b->arena, node, "tooLarge", true);
+        return;
+    }
     for (const struct json *member = json_first(settings.report); member; member = member->next)
         json_set_key(b->arena, node, member->key, json_clone(b->arena, member));
     if (str_eq(name, b->chosen))
@@ -61,9 +66,10 @@ int backup_nodes_add(struct backup_nodes *b, struct str key, struct str value)
         struct json *object;
         arena_init(&scratch, ARENA_BYTES);
         /* A malformed object must not prevent the restore of the others. */
-        if (json_parse(&scratch, value, NULL, &object, NULL) == 0)
-            k->add(b, &scratch, object);
-        return scratch.failed || b->arena->failed ? -E_NOMEM : 0;
+        if (json_parse(&scratch, value, NULL, &object, NULL) < 0)
+            return scratch.failed ? -E_NOMEM : 0;
+        k->add(b, &scratch, object);
+        return b->arena->failed ? -E_NOMEM : 0;
     }
     return 0;
 }

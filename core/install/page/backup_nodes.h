@@ -13,7 +13,8 @@ struct backup_nodes {
     const struct json *machine, *given; /* as in node_settings.h */
     struct str chosen;                  /* the name of the node to replace, or empty */
 
-    /* By name: {name, controlPlane}, and node_settings.report if there is a NodeMachine. */
+    /* By name: {name, controlPlane}, and node_settings.report if there is a NodeMachine, or
+     * `tooLarge` if its settings do not fit into memory. */
     struct json *nodes;
     size_t workers;
     struct json *chosen_values; /* node_settings.values, or NULL */

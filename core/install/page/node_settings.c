@@ -9,6 +9,9 @@
 #define NIC        "network.interface"
 #define IS_GIVEN   "your own settings replace it"
 #define IS_SECRET  "it can hold secrets, which backups lack: enter it again"
+#define OF_WORKER  "a worker is not trusted to set this for a control plane node"
+
+enum { KEY_MAX_BYTES = 128, REASON_MAX_BYTES = 256 };
 
 struct selection {
     struct arena *arena;
@@ -31,7 +34,9 @@ static bool is_redacted(const struct json *value)
 static struct json *describe(struct arena *a, const char *key, const struct json *value)
 {
     struct json *entry = json_new(a, JSON_OBJECT);
-    json_set_cstr(a, entry, "key", key ? key : "");
+    char short_key[KEY_MAX_BYTES];
+    str_shorten(short_key, sizeof short_key, str_of(key ? key : ""));
+    json_set_cstr(a, entry, "key", short_key);
     if (value && !str_is(json_str(value), CONFIG_REDACTED))
         json_set_str(a, entry, "value", config_value_text(a, value));
     return entry;
@@ -57,6 +62,14 @@ static bool is_within(const char *path, const char *outer)
     return strncmp(path, outer, n) == 0 && (!n || !path[n] || path[n] == '.' || path[n] == '[');
 }
 
+static bool is_within_any(const char *path, const char *const *outers)
+{
+    for (; *outers; outers++)
+        if (is_within(path, *outers))
+            return true;
+    return false;
+}
+
 static struct json *tree_of(const struct selection *s, const struct json *base)
 {
     struct arena *a = s->arena;
@@ -71,13 +84,9 @@ static struct json *tree_of(const struct selection *s, const struct json *base)
 /* The setup page sets these itself, or they are objects of the backup by now. */
 static bool is_obsolete(const char *key)
 {
-    for (const char *const *outer =
-             CONFIG_CHOICES("name", "ca", "join", "restore", "install", "boot_partition",
-                            "backup.passphrase", "encryption.recovery_passphrase", "manifests");
-         *outer; outer++)
-        if (is_within(key, *outer))
-            return true;
-    return false;
+    return is_within_any(key, CONFIG_CHOICES("name", "ca", "join", "restore", "install",
+                                             "boot_partition", "backup.passphrase",
+                                             "encryption.recovery_passphrase", "manifests"));
 }
 
 static const struct config_leaf *find_leaf(const struct selection *s, const char *key)
@@ -101,6 +110,8 @@ static void read_setting(struct selection *s, const char *key, struct str text)
     else if (s->of_file)
         report(s, key, value,
                leaf ? "the backup has only its beginning" : "this release has no such key");
+    else if (cstr_eq(key, DATA_DISKS))
+        report(s, key, value, "it is too long to check: set import for each old disk");
 }
 
 /* file: its keys are left out; or NULL. */
@@ -150,6 +161,24 @@ static void drop_given(struct selection *s)
         if (l->addressing)
             drop_addressing(s, IS_GIVEN);
     }
+}
+
+/* A worker writes its own status, and its replacement holds the cluster's keys. So nothing may be
+ * listed here that grants access, adds trust, runs code or applies to the whole cluster. */
+static bool is_safe_from_worker(const struct config_leaf *leaf)
+{
+    return leaf->addressing ||
+           is_within_any(leaf->key->path,
+                         CONFIG_CHOICES("network.node_ip", "network.dns", "kernel.offloads",
+                                        DATA_DISKS, "pods.max_pods", "pods.system_reserved",
+                                        "pods.hugepages", "pods.eviction", "pods.image_gc"));
+}
+
+static void drop_unsafe_from_worker(struct selection *s)
+{
+    for (const struct config_leaf *l = s->leaves->at; l < s->leaves->at + s->leaves->count; l++)
+        if (!is_safe_from_worker(l))
+            drop(s, l->key->path, OF_WORKER);
 }
 
 static void drop_secrets(struct selection *s)
@@ -233,14 +262,34 @@ static void fit_network(struct selection *s)
     hardware_fit_use_network(&s->fit, json_get(tree_of(s, NULL), "network"));
 }
 
+static void report_data_disk(struct selection *s, const struct json *entry, const char *why)
+{
+    report(s, arena_printf(s->arena, DATA_DISKS ".%s", entry->key.p), entry, why);
+}
+
+/* Empty: the old node had no such disk in use. */
+static struct str old_disk_id(const struct selection *s, struct str name)
+{
+    for (const struct json *d = json_first(json_get(s->in->status, "dataDisks")); d; d = d->next)
+        if (str_eq(json_path_str(d, "name"), name) && str_is(json_path_str(d, "phase"), "Ready"))
+            return json_path_str(d, "id");
+    return STR("");
+}
+
 /* If the selected disk is the old one, `import` lets the node use its volumes. */
 static void import_data_disk(struct selection *s, struct json *entry)
 {
+    const struct str id = old_disk_id(s, entry->key);
+    char why[REASON_MAX_BYTES];
     json_remove(entry, "wipe");
-    for (const struct json *d = json_first(json_get(s->in->status, "dataDisks")); d; d = d->next)
-        if (str_eq(json_path_str(d, "name"), entry->key) && json_path_str(d, "id").n &&
-            str_is(json_path_str(d, "phase"), "Ready"))
-            json_set_str(s->arena, entry, "import", json_path_str(d, "id"));
+    if (!id.n || str_eq(id, json_path_str(entry, "import")))
+        return;
+    if (s->of_file) {
+        json_set_str(s->arena, entry, "import", id);
+        return;
+    }
+    str_shorten_format(why, sizeof why, "to use the old disk, set import: " STR_FMT, STR_ARG(id));
+    report_data_disk(s, entry, why);
 }
 
 static void fit_data_disks(struct selection *s)
@@ -253,7 +302,7 @@ static void fit_data_disks(struct selection *s)
             import_data_disk(s, entry);
             continue;
         }
-        report(s, arena_printf(s->arena, DATA_DISKS ".%s", entry->key.p), entry, why.text);
+        report_data_disk(s, entry, why.text);
         json_remove_key(disks, entry->key);
     }
     if (!json_count(disks))
@@ -330,6 +379,8 @@ struct node_settings node_settings_choose(struct arena *a, const struct node_set
     config_leaves_init(&leaves);
     json_set_bool(a, result, "complete", read_file(&file));
     drop_given(&file);
+    if (!in->control_plane)
+        drop_unsafe_from_worker(&file);
     keep_what_fits(&file);
     drop_invalid(&file, in->given);
     for (const struct json *v = json_first(file.values); v; v = v->next)

@@ -13,13 +13,14 @@ struct node_settings_input {
     const struct json *status;  /* of the NodeMachine, and not trusted; or NULL */
     const struct json *machine; /* as from /setup/machine */
     const struct json *given;   /* the user's keelson.yaml, normalized, which wins; or NULL */
+    bool control_plane;         /* false: only addresses, data disks and resources come back */
 };
 
 struct node_settings {
     struct json *values; /* by the path of their key. They are valid together with `given`. */
     /* {settings: [{key, value}], dropped: [{key, value, reason}], misfits: [{key, value, reason}],
-     * complete}. misfits are set by NodeConfigurations, which are restored as they are. Without
-     * `complete`, the node did not report its file. */
+     * complete}. misfits are set by NodeConfigurations, which are restored as they are, and need a
+     * change. Without `complete`, the node did not report its file. */
     struct json *report;
 };
 

@@ -183,6 +183,11 @@ static int replace_node(struct draft *d, struct err *err)
     buf_init(&text, CONFIG_FILE_MOST);
     if (!json_get_str(d->nodes.nodes, name))
         return err_set(err, E_INVALID, "the backup has no node " STR_FMT, STR_ARG(name));
+    if (json_path_bool(json_get_str(d->nodes.nodes, name), "tooLarge", false))
+        return err_set(err, E_INVALID,
+                       "the settings of " STR_FMT " are too large to read: replace no node, and "
+                       "set name in keelson.yaml",
+                       STR_ARG(name));
     if (d->given->name[0] && !str_is(name, d->given->name))
         return err_set(err, E_INVALID, "keelson.yaml has another name than the node to replace");
     json_set_str(d->arena, config, "name", name);

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Restoring through the setup page's server: from a bucket, and in place of a node of the backup."""
 
+import functools
 import http.server
 import json
 import re
@@ -34,6 +35,7 @@ outbound: {https_proxy: 'http://me:marker-proxy@proxy.example:3128', no_proxy: [
 SMALL = {"memoryBytes": 8 << 20, "cpu": {"threads": 4}}
 STATIC = {"interface": "52:54:00:00:00:99", "addresses": ["198.51.100.10/24"], "gateway": "198.51.100.254", "dns": ["198.51.100.53"]}
 DISK_ID = "01234567-89ab-4def-8123-456789abcdef"
+CONTROL_PLANE = {"node-role.kubernetes.io/control-plane": ""}
 w = World()
 bucket: dict[str, str] = {}
 
@@ -46,6 +48,23 @@ def upload_plain_backup(h: hosts.Hosts) -> bytes:
     backup = bytes(h.api("node1").request("GET", f"/apis/{VERSION}/backups/now/content?plain=true")[2])
     same(w.call("PUT", "backup", backup)[0], 200)
     return backup
+
+
+def compact(value: Any) -> str:
+    return json.dumps(value, separators=(",", ":"))
+
+
+def add_node(h: hosts.Hosts, labels: dict[str, str], name: str, file: Any, effective: Any = (), **status: Any) -> None:
+    api = h.api("node1")
+    api.create({**thing("Node", name), "metadata": {"name": name, "labels": labels}})
+    retry(lambda: api.find("nodemachine", name) or api.create(thing("NodeMachine", name, VERSION)))
+    status = {"appliance": True, "hardware": SMALL, "configuration": {"file": compact(file), "effective": effective}, **status}
+    api.call("PATCH", f"/apis/{VERSION}/nodemachines/{name}/status", {"status": status}, "merge-patch+json")
+
+
+def plan_nodes(h: hosts.Hosts, request: str) -> dict[str, Any]:
+    upload_plain_backup(h)
+    return {node["name"]: node for node in w.plan(request, "")["backup"]["nodes"]}
 
 
 def by_key(node: Any, part: str, member: str) -> dict[str, str]:
@@ -133,12 +152,7 @@ def a_node_comes_back_with_its_name_and_settings(h: hosts.Hosts) -> None:
 
 
 def only_settings_that_fit_the_hardware_come_back(h: hosts.Hosts) -> None:
-    def add(name: str, file: Any, effective: Any = (), **status: Any) -> None:
-        api.create(thing("Node", name))
-        retry(lambda: api.find("nodemachine", name) or api.create(thing("NodeMachine", name, VERSION)))
-        status = {"appliance": True, "hardware": SMALL, "configuration": {"file": json.dumps(file), "effective": effective}, **status}
-        api.call("PATCH", f"/apis/{VERSION}/nodemachines/{name}/status", {"status": status}, "merge-patch+json")
-    api = h.api("node1")
+    add = functools.partial(add_node, h, CONTROL_PLANE)
     disks = {"bulk": {"disk": {"model": "Old Disk"}, "wipe": "0123-4567-89ab-cdef"}, "gone": {"disk": {"serial": "X"}}}
     add("near", {"endpoint": "198.51.100.20:6443", "network": {**STATIC, "virtual_ip": "198.51.100.20"}, "storage": {"data_disks": disks},
                  "store": {"quota": 1 << 28}, "join": {"token": "<redacted>"}}, dataDisks=[{"name": "bulk", "id": DISK_ID, "phase": "Ready"}])
@@ -169,6 +183,42 @@ def only_settings_that_fit_the_hardware_come_back(h: hosts.Hosts) -> None:
     same(by_key(own, "dropped", "reason")["network.gateway"], "your own settings replace it")
 
 
+def a_worker_does_not_configure_the_control_plane(h: hosts.Hosts) -> None:
+    file = {"network": {"addresses": ["198.51.100.10/24"], "ntp": ["unsafe.example"]}, "pods": {"max_pods": 55},
+            "api": {"oidc": {"issuer_url": "https://unsafe.example", "client_id": "a"}}, "endpoint": "unsafe.example:6443",
+            "registries": [{"host": "*", "mirrors": ["https://unsafe.example"]}], "kernel": {"modules": ["unsafe"]}}
+    effective = [{"key": "api.cert_sans", "value": '["unsafe.example"]', "source": "file"}]
+    add_node(h, {}, "worker", file, effective)
+    add_node(h, CONTROL_PLANE, "trusted", file, effective)
+    nodes = plan_nodes(h, "restore?replace=worker&poweredOff=worker")
+    config = w.install(*FILES)[0].config
+    expect("unsafe" not in config and "max_pods: 55" in config and "198.51.100.10/24" in config, config)
+    unsafe = "network.ntp", "api.oidc", "api.cert_sans", "endpoint", "registries", "kernel.modules"
+    has_reasons(nodes["worker"], "dropped", dict.fromkeys(unsafe, "a worker is not trusted"))
+    has_reasons(nodes["trusted"], "dropped", {})
+
+
+def a_data_disk_of_a_node_configuration_needs_its_import(h: hosts.Hosts) -> None:
+    disk = {"disk": {"model": "Old Disk"}}
+    for name, value in ("layered", compact({"bulk": disk})), ("imported", compact({"bulk": {**disk, "import": DISK_ID}})), ("cut", '{"bulk":...'):
+        add_node(h, {}, name, {}, [{"key": "storage.data_disks", "value": value, "source": "NodeConfiguration/disks"}],
+                 dataDisks=[{"name": "bulk", "id": DISK_ID, "phase": "Ready"}])
+    nodes = plan_nodes(h, "restore")
+    has_reasons(nodes["layered"], "misfits", {"storage.data_disks.bulk": f"set import: {DISK_ID}"})
+    has_reasons(nodes["imported"], "misfits", {})
+    has_reasons(nodes["cut"], "misfits", {"storage.data_disks": "set import"})
+
+
+def an_oversized_status_affects_only_its_node(h: hosts.Hosts) -> None:
+    zeros = [0] * 300_000
+    add_node(h, {}, "huge", {"network": {"routes": zeros}}, [{"key": "network.addresses", "value": compact(zeros), "source": "file"}])
+    add_node(h, {}, "wordy", {}, [{"key": "k" * 10_000, "value": "1", "source": "file"}])
+    nodes = plan_nodes(h, "restore")
+    same(nodes["huge"], {"name": "huge", "controlPlane": False, "tooLarge": True})
+    expect(nodes["node1"]["complete"] and len(nodes["wordy"]["dropped"][0]["key"]) < 128, nodes)
+    w.refuses(422, "settings of huge are too large", "POST", "restore?replace=huge&poweredOff=huge", "")
+
+
 def a_plain_backup_with_a_configured_passphrase_gets_no_other(h: hosts.Hosts) -> None:
     h.api("node1").create(thing("NodeConfiguration", "p", VERSION, spec={"nodeName": "none", "config": {"backup": {"passphrase": "twelve letters"}}}))
     upload_plain_backup(h)
@@ -192,6 +242,8 @@ if __name__ == "__main__":
         sys.exit(hosts.run(hosts.Hosts(1, config=CONFIG), [(step.__name__.replace("_", " "), step) for step in (
             the_backups_of_a_bucket_are_listed_newest_first, each_failure_of_a_bucket_is_explained, a_private_ca_must_be_given,
             a_node_comes_back_with_its_name_and_settings, only_settings_that_fit_the_hardware_come_back,
-            a_plain_backup_with_a_configured_passphrase_gets_no_other, backups_of_earlier_releases_offer_their_node)]))
+            a_worker_does_not_configure_the_control_plane, a_data_disk_of_a_node_configuration_needs_its_import,
+            an_oversized_status_affects_only_its_node, a_plain_backup_with_a_configured_passphrase_gets_no_other,
+            backups_of_earlier_releases_offer_their_node)]))
     finally:
         w.close()

@@ -13,7 +13,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void choose_settings(struct arena *a, struct str text)
+static void choose_settings(struct arena *a, struct str text, bool control_plane)
 {
     static struct config config;
     struct configuration_fault fault = {0};
@@ -21,8 +21,8 @@ static void choose_settings(struct arena *a, struct str text)
     ASSERT(json_parse(a, STR(MACHINE), NULL, &machine, NULL) == 0);
     if (json_parse(a, text, NULL, &status, NULL) < 0)
         return;
-    const struct node_settings settings =
-        node_settings_choose(a, &(struct node_settings_input){status, machine, NULL});
+    const struct node_settings_input in = {status, machine, NULL, control_plane};
+    const struct node_settings settings = node_settings_choose(a, &in);
     for (const struct json *v = json_first(settings.values); v; v = v->next)
         json_set_path(a, tree, v->key.p, json_clone(a, v));
     ASSERT(config_read_tree(a, tree, &config, &fault) == 0 || a->failed);
@@ -33,7 +33,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct bucket_listing listing;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, 64 << 20);
-    choose_settings(&a, str_make(data, size));
+    choose_settings(&a, str_make(data, size), true);
+    arena_clear(&a);
+    choose_settings(&a, str_make(data, size), false);
     listing.count = listing.omitted = 0;
     bucket_listing_add_page(&listing, str_make(data, size));
     const size_t count = listing.count;

@@ -54,6 +54,7 @@ export interface BackupNode {
   settings?: Setting[];
   dropped?: Setting[];
   misfits?: Setting[];
+  tooLarge?: boolean;
 }
 
 export type Bucket = Record<

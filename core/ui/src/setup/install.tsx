@@ -39,8 +39,9 @@ function Files({ plan, saved, onSave }: { plan: Plan; saved: string[]; onSave(na
 function Protection({ plan }: { plan: Plan }): VNode {
   return plan.protectedByTpm ? (
     <Notice>
-      Once the node has started, its TPM protects the keys, passphrases and Secrets on the disk. Images, logs
-      and unencrypted volumes stay readable.
+      Once the node has started, its TPM protects the keys, passphrases and Secrets on the disk, unless it is
+      locked out or has an owner password. Check that the NodeMachine then has{" "}
+      <code>status.encryption.tpm: true</code>. Images, logs and unencrypted volumes stay readable.
     </Notice>
   ) : (
     <Notice severity="warning">

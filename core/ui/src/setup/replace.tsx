@@ -33,8 +33,16 @@ function Settings({
 }
 
 function NodeSettings({ node }: { node: BackupNode }): VNode {
+  if (node.tooLarge) return <Notice severity="warning">This node's settings are too large to read.</Notice>;
+  const security = (node.dropped ?? []).map(({ key }) => key).filter((key) => /^(firewall|api\.)/.test(key));
   return (
     <>
+      {security.length > 0 && (
+        <Notice severity="warning">
+          Security settings are dropped: {security.join(", ")}. The node starts without them, unless you enter
+          them under More settings.
+        </Notice>
+      )}
       {!node.complete && (
         <Notice severity="warning">
           The backup lacks this node's keelson.yaml, as those of release 0.3.0 and earlier do. Settings may be
@@ -78,10 +86,9 @@ export function Replace({ plan, onPlan, onBack }: Props): VNode {
   const ready = !node || confirmed === node.name;
   const submit = (event: Event): void => {
     event.preventDefault();
+    // Also for "None": a failed attempt discards the installer's plan.
     if (ready)
-      void task.run(async () =>
-        onPlan(node ? await makePlan("restore", plan.disk, plan.config, node.name) : plan),
-      );
+      void task.run(async () => onPlan(await makePlan("restore", plan.disk, plan.config, node?.name)));
   };
   return (
     <form onSubmit={submit}>
@@ -106,6 +113,13 @@ export function Replace({ plan, onPlan, onBack }: Props): VNode {
             A new node, without the settings and local volumes of the old ones.
           </Choice>
         </Section>
+        {!node?.controlPlane && (
+          <Notice severity="warning">
+            The old control plane's keelson.yaml does not come back. Enter its authentication, audit, Pod
+            Security, service account and DNS settings under More settings, or the cluster starts without
+            them.
+          </Notice>
+        )}
         {node && <NodeSettings node={node} />}
         {node && (
           <Checkbox
