@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# binary: shipped
 """The rescue page of a node on a Linux host, in a Chromium that verifies certificates. With SCREENSHOTS=DIR, it leaves pictures there."""
 
 import hashlib
