@@ -48,8 +48,11 @@ class Node(hosts.Hosts):
 
     def screen(self) -> tuple[str, str]:
         """The code and the fingerprint."""
-        self.call("GET", "/")
-        return tuple(re.findall(r"login-code=(\S+) fingerprint (\w+)", self.log("node1", 100_000))[-1])
+        def shown() -> list[tuple[str, str]]:
+            served = hashlib.sha256(ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate((self.address, PORT)))).hexdigest()
+            return re.findall(rf"login-code=(\S+) fingerprint ({served})", self.log("node1", 100_000))
+        code, fingerprint = until(shown, what="the fingerprint of the page's certificate")[-1]
+        return code, fingerprint
 
     def log_in(self, passphrase: str = "") -> str:
         status, token = self.call("POST", "/session", self.screen()[0], passphrase)
@@ -69,8 +72,7 @@ class Node(hosts.Hosts):
         retry(lambda: self.call("GET", "/"), errors=(OSError,))
 
     def open_page(self, passphrase: str) -> None:
-        code, fingerprint = self.screen()
-        same(hashlib.sha256(ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate((self.address, PORT)))).hexdigest(), fingerprint)
+        code = self.screen()[0]
         try:
             self.page.driver.get(f"https://{self.address}:{PORT}")
         except WebDriverException as error:
