@@ -256,11 +256,13 @@ static void add_storage_class(struct defaults *d)
             "made once. It is not made again.'}},'data':{'storageclass':'local'}}");
     else
         add(d, class,
-            "{'metadata':{'annotations':{'storageclass.kubernetes.io/is-default-class':'%s',"
-            "'" STORAGE_KEEP_DELETED "':'true'}},"
+            "{'metadata':{'annotations':{'storageclass.kubernetes.io/is-default-class':'%s'%s}},"
             "'provisioner':'" STORAGE_LOCAL "','reclaimPolicy':'Delete',"
             "'allowVolumeExpansion':true,'volumeBindingMode':'WaitForFirstConsumer'}",
-            defaults_any_stored(d, class.group, class.resource) ? "false" : "true");
+            defaults_any_stored(d, class.group, class.resource) ? "false" : "true",
+            store_format(d->api->store) < STORAGE_KEEP_DELETED_FORMAT ? ""
+                                                                      : ",'" STORAGE_KEEP_DELETED
+                                                                        "':'true'");
 }
 
 void defaults_add_initial(struct defaults *d)
