@@ -133,7 +133,7 @@ static void follow_data_disks(struct findings *f)
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     for (const struct json *d = json_first(machine_agent_get_status(f->agent, &a, "dataDisks")); d;
          d = d->next)
-        hash += str_hash(json_path_str(d, "path"));
+        hash += json_get(d, "path") ? str_hash(json_path_str(d, "path")) : 0;
     if (hash && hash != f->data_disks_hash)
         f->due |= 1 << FINDINGS_SCAN_DATA_DISK_REPAIRS | 1 << FINDINGS_SCAN_ERRORS;
     f->data_disks_hash = hash;
