@@ -47,7 +47,7 @@ RUN_BY = {
     "docs/operate/backup-s3.md": "tests/cluster/store/backup_s3_test.py",
     "docs/storage/volume-backups.md": "tests/cluster/store/volume_backup_long.py",
     "docs/operate/certificates.md": "tests/cluster/access/ca_rotation_test.py",
-    "docs/operate/findings.md": "tests/cluster/health/health_test.py",
+    "docs/operate/findings.md": "tests/cluster/health/disk_faults.py",
     "docs/operate/kernel.md": "tests/boot/kernel_arguments.py",
     "docs/operate/trials.md": "tests/cluster/machine/configuration_test.py",
     "docs/operate/configuration.md": "tests/cluster/machine/configuration_test.py",

@@ -50,7 +50,7 @@ def damaged_disk(h: Observed) -> None:
     h.wait_finding("Problem: node1: the kernel has found errors")
     shell.run(PAGE, "Acknowledge a finding", 1)
     h.wait_healthy()
-    shell.check_all_run("tests/cluster/health/health_test.py")
+    shell.check_all_run("tests/cluster/health/disk_faults.py")
 
 
 def trial_with_finding(h: Observed) -> None:
