@@ -268,6 +268,15 @@ static int recreate_volume(struct step *t, struct restore_entry *volume, struct 
                : err_set(err, E_NOT_FOUND, "its volume %s was not restored", volume->name);
 }
 
+/* A claim keeps its data source for ever, but must not be filled from it again. */
+static void request_new_volume(struct step *t)
+{
+    struct json *spec = json_get(t->wanted, "spec");
+    json_remove(spec, "volumeName");
+    json_remove(spec, "dataSource");
+    json_remove(spec, "dataSourceRef");
+}
+
 /* Before the claim is created, so that no pod gets it empty. */
 static int restore_data(struct step *t, struct str node, struct err *err)
 {
@@ -279,7 +288,7 @@ static int restore_data(struct step *t, struct str node, struct err *err)
     json_set_cstr(a, spec, "backupName", r->options.volumes_from);
     json_set_cstr(a, spec, "time", time);
     json_set_path(a, spec, "source.node", json_new_str(a, node));
-    json_remove(json_get(t->wanted, "spec"), "volumeName");
+    request_new_volume(t);
     add_note(t, "its data follows: see kubectl get volumerestores");
     return r->options.dry_run
                ? 0
@@ -322,7 +331,7 @@ static int recover_volume(struct step *t, const struct json *live_claim, struct 
     if (!r->options.empty_volumes)
         return err_set(err, E_GONE, "its volume %s %s; " EMPTY_VOLUMES_HINT, name, why);
     add_note(t, arena_printf(r->s->arena, "WITHOUT ITS DATA: volume %s %s", name, why));
-    json_remove(json_get(t->wanted, "spec"), "volumeName");
+    request_new_volume(t);
     return 0;
 }
 

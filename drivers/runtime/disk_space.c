@@ -21,6 +21,7 @@
 #include "drivers/volume/deleted.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
+#include "port/volume_copy_call.h"
 
 enum { VOLUME_DEADLINE_MS = 10 * 60 * 1000, NAME_BYTES = 256 };
 enum { LIMIT_STEP_BYTES = 1 << 20, LIMIT_STEP_INODES = 64 }; /* each change is a write */
@@ -106,14 +107,34 @@ static int count_grants(struct survey *s)
     return rc;
 }
 
+/* A copy of a volume is removed when the disk fills up, and a clone's space has been granted. So
+ * neither lowers the quota of hostPaths. */
+static struct quota_amount held_by_copies(const struct survey *s)
+{
+    struct quota_amount sum = {0}, used, limit;
+    DIR *dir = path_open_dir(s->volumes_fd, ".");
+    for (const char *name; dir && (name = path_next_name(dir));) {
+        CLEANUP_FD int fd = -1;
+        if (strstr(name, VOLUME_COPY_INFIX) &&
+            path_open_plain(s->volumes_fd, name, O_RDONLY | O_DIRECTORY, true, &fd) == 0 &&
+            quota_tree_read(fd, &used, &limit) == 0)
+            sum = (struct quota_amount){sum.bytes + used.bytes, sum.inodes + used.inodes};
+    }
+    if (dir)
+        closedir(dir);
+    return sum;
+}
+
 static int limit_host_paths(struct survey *s, const struct statvfs *fs, struct quota_amount used,
-                            struct quota_amount before)
+                            struct quota_amount copies, struct quota_amount before)
 {
     const struct disk_space_request *r = s->request;
     struct disk_space *space = &s->space;
     const int64_t unfilled = space->granted_bytes - space->filled_bytes;
-    const int64_t spare = at_least(space->available_bytes - r->keep[DISK_BYTES], -used.bytes);
-    const int64_t inodes = used.inodes + (int64_t)fs->f_ffree - r->keep[DISK_INODES];
+    const int64_t spare =
+        at_least(space->available_bytes + copies.bytes - r->keep[DISK_BYTES], -used.bytes);
+    const int64_t inodes =
+        used.inodes + copies.inodes + (int64_t)fs->f_ffree - r->keep[DISK_INODES];
     struct quota_amount limit = {
         at_least(used.bytes + spare - unfilled, r->min_host_bytes),
         at_least(inodes - s->unfilled_inodes, inodes_for(s, r->min_host_bytes))};
@@ -143,10 +164,11 @@ static int survey(struct survey *s, struct err *err)
     if (rc < 0 || (rc = deleted_volumes_count(s->volumes_fd, &s->space)) < 0)
         return err_set(err, -rc, "%s: %s", directory, err_text(rc));
     const bool limited = s->host_fd >= 0 && quota_tree_read(s->host_fd, &used, &limit) == 0;
+    const struct quota_amount copies = limited ? held_by_copies(s) : (struct quota_amount){0};
     if (fstatvfs(s->volumes_fd, &fs) < 0)
         return err_set_errno(err, "%s", directory);
     s->space.available_bytes = (int64_t)(fs.f_bavail * fs.f_frsize);
-    if (limited && (rc = limit_host_paths(s, &fs, used, limit)) < 0)
+    if (limited && (rc = limit_host_paths(s, &fs, used, copies, limit)) < 0)
         return err_set(err, -rc, "cannot limit the size of hostPaths: %s", err_text(rc));
     return 0;
 }

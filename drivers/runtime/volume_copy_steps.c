@@ -54,16 +54,44 @@ static int check_wanted(const struct job *j)
 
 /* ---- space ---- */
 
+/* *ret_fd is -1 for a volume that no pod has used. */
+static int open_source(const struct job *j, const struct volume *v, int *ret_fd)
+{
+    *ret_fd = -1;
+    const int rc =
+        path_open_plain(v->source_parent_fd, name_of(v->source), DIRECTORY, true, ret_fd);
+    return rc == 0 || (rc == -E_NOT_FOUND && v->never_used)
+               ? 0
+               : err_set_errno(j->err, "%s", v->source);
+}
+
+/* A clone has been granted at least its source's size. It can outgrow that, because the index keeps
+ * the files that the source deletes. A disk without quotas enforces no grant. */
+static bool is_within_grant(const struct job *j, const struct volume *v,
+                            const int64_t need[DISK_UNITS])
+{
+    CLEANUP_FD int fd = -1;
+    struct quota_amount used, grant, ignored;
+    if (quota_tree_read(v->copy_fd, &used, &ignored) < 0)
+        return true;
+    return open_source(j, v, &fd) == 0 &&
+           (fd < 0 || (quota_tree_read(fd, &ignored, &grant) == 0 &&
+                       used.bytes + need[DISK_BYTES] <= grant.bytes &&
+                       (!grant.inodes || used.inodes + need[DISK_INODES] <= grant.inodes)));
+}
+
 static int check_space(const struct job *j, const struct volume *v, const int64_t need[DISK_UNITS])
 {
     struct statvfs fs;
     if (fstatvfs(v->parent_fd, &fs) < 0)
         return err_set_errno(j->err, "%s", v->beside);
     const struct runtime_room room = local_volumes_room_of(&fs);
+    const bool on_data_disk = data_disk_id_of_volume(str_of(v->beside)).n;
     for (enum disk_unit unit = 0; unit < DISK_UNITS; unit++) {
-        const int64_t keep = !data_disk_id_of_volume(str_of(v->beside)).n ? j->call->keep[unit]
-                             : j->call->clone[0] ? 0 /* it has been granted its space */
-                                                 : volume_copy_margin(&room, unit);
+        int64_t keep = on_data_disk ? volume_copy_margin(&room, unit) : j->call->keep[unit];
+        if (on_data_disk && j->call->clone[0] &&
+            need[unit] > volume_copy_spare(&room, unit, keep) && is_within_grant(j, v, need))
+            keep = 0;
         const long long spare = volume_copy_spare(&room, unit, keep);
         const long long per = unit == DISK_BYTES ? MIB : 1;
         const char *suffix = unit == DISK_BYTES ? "Mi" : " inodes";
@@ -87,17 +115,6 @@ static int step(void *ctx, int64_t bytes, struct err *err)
         return rc;
     j->unchecked_bytes = 0;
     return check_space(j, j->current, (const int64_t[]){bytes, 1});
-}
-
-/* *ret_fd is -1 for a volume that no pod has used. */
-static int open_source(const struct job *j, const struct volume *v, int *ret_fd)
-{
-    *ret_fd = -1;
-    const int rc =
-        path_open_plain(v->source_parent_fd, name_of(v->source), DIRECTORY, true, ret_fd);
-    return rc == 0 || (rc == -E_NOT_FOUND && v->never_used)
-               ? 0
-               : err_set_errno(j->err, "%s", v->source);
 }
 
 static int add_usage(const struct job *j, const struct volume *v, int64_t need[DISK_UNITS])
@@ -248,11 +265,11 @@ static int finish(const struct job *j, const struct volume *v)
     j->out->progress++;
     if (path_remove_tree(v->parent_fd, v->index_name) < 0)
         return err_set_errno(j->err, "cannot remove %s", v->index_name);
+    j->out->progress++;
+    if (syncfs(v->copy_fd) < 0) /* what could not be written would later be read as zeros */
+        return err_set_errno(j->err, "cannot write to the disk");
     if (!j->call->clone[0])
         return 0;
-    j->out->progress++;
-    if (syncfs(v->copy_fd) < 0)
-        return err_set_errno(j->err, "cannot write to the disk");
     const int rc = check_wanted(j);
     if (rc == 0 &&
         (file_rename(v->parent_fd, v->name, name_of(v->beside)) < 0 || fsync(v->parent_fd) < 0))

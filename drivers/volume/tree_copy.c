@@ -14,9 +14,11 @@
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 
-enum { LEFT_OUT = 0, COPIED = 1 }; /* what becomes of an entry */
+enum { LEFT_OUT = 0, COPIED = 1, REPLACED = 2 }; /* what becomes of an entry */
 enum { KEY_BYTES = 40, SHOWN_PATH_BYTES = 200, DIRECTORY = O_RDONLY | O_DIRECTORY | O_NOATIME };
 enum { RECENT_S = 2 }; /* timestamps may have a resolution of one second */
+enum { FEW_LINKS = 8, MAX_TRIES = 100 };
+enum { LEASE_POLL_MS = 10, LEASE_WAIT_MS = 60 * 1000 }; /* the kernel breaks a lease after 45 s */
 enum { MAGIC_EXT4 = 0xef53, MAGIC_XFS = 0x58465342 };
 #define MAGIC_BTRFS 0x9123683eU
 
@@ -24,6 +26,8 @@ struct pass {
     const struct tree_copy *how;
     struct err *err;
     bool trusts_ctime;
+    struct timespec mark; /* the atime of copies that the next pass must read again; 0: none */
+    int lease_wait_ms;    /* so far */
     char path[SHOWN_PATH_BYTES]; /* for messages */
     char link[PATH_MAX];
     struct file_copy file;
@@ -48,11 +52,34 @@ static int remove_copy(struct pass *p, int dir_fd, const char *name)
 
 /* ---- files ---- */
 
-static bool is_current(const struct stat *copy, const struct stat *st)
+static bool same_time(struct timespec a, struct timespec b)
 {
+    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+/* Only a time in nanoseconds differs from every ctime, and from the marks of other passes. */
+static struct timespec new_mark(int index_fd)
+{
+    struct timespec mark = {0};
+    struct stat st;
+    clock_gettime(CLOCK_REALTIME, &mark);
+    mark.tv_sec -= RECENT_S;
+    mark.tv_nsec |= 1;
+    return futimens(index_fd, (struct timespec[]){mark, mark}) == 0 && fstat(index_fd, &st) == 0 &&
+                   same_time(st.st_atim, mark)
+               ? mark
+               : (struct timespec){0};
+}
+
+/* A pass reads a file once, not once for each name. While pods run, a new file may reuse the inode
+ * number, so one with few names is read again. */
+static bool is_current(const struct pass *p, const struct stat *copy, const struct stat *st)
+{
+    if (p->mark.tv_nsec && same_time(copy->st_atim, p->mark))
+        return !((copy->st_mode ^ st->st_mode) & S_IFMT) &&
+               (p->how->last || st->st_nlink > FEW_LINKS);
     return copy->st_mode == st->st_mode && copy->st_size == st->st_size &&
-           copy->st_atim.tv_sec == st->st_ctim.tv_sec &&
-           copy->st_atim.tv_nsec == st->st_ctim.tv_nsec;
+           same_time(copy->st_atim, st->st_ctim);
 }
 
 /* Whether the next change will alter the ctime. A write to a mapped page does so only if the page
@@ -89,9 +116,29 @@ static int update_copy(struct pass *p, int from_fd, struct stat st, const char *
         return err_set_errno(p->err, "cannot create its copy");
     st.st_atim = st.st_ctim;
     if (!arm_ctime(p, from_fd, &st))
-        st.st_atim.tv_sec -= RECENT_S;
+        st.st_atim = p->mark.tv_nsec ? p->mark : (struct timespec){st.st_ctim.tv_sec - RECENT_S, 0};
     const int rc = regular ? file_copy_content(&p->file, from_fd, to_fd, p->err) : 0;
     return rc < 0 ? rc : file_copy_attributes(&p->file, from_fd, &st, to_fd, p->err);
+}
+
+/* The first try asks the holder of a lease to release it, which a paused pod cannot do. */
+static int open_for_reading(struct pass *p, int path_fd, int *ret_fd)
+{
+    enum { FLAGS = O_RDONLY | O_NONBLOCK | O_NOATIME | O_CLOEXEC };
+    char text[PATH_FD_TEXT];
+    int fd;
+    while ((fd = open(path_of_fd(path_fd, text), FLAGS)) < 0) {
+        if (errno != EWOULDBLOCK)
+            return err_set_errno(p->err, "cannot open");
+        if (p->how->last || (p->lease_wait_ms += LEASE_POLL_MS) > LEASE_WAIT_MS)
+            return err_set(p->err, E_UNAVAILABLE, "a process holds a lease on it");
+        const int rc = p->how->step(p->how->ctx, 0, p->err);
+        if (rc < 0)
+            return rc;
+        usleep(LEASE_POLL_MS * 1000);
+    }
+    *ret_fd = fd;
+    return 0;
 }
 
 /* It is opened for reading only once it is known to be a regular file. */
@@ -99,19 +146,17 @@ static int update_index(struct pass *p, const struct entry *e, const char *key,
                         const struct stat *old)
 {
     CLEANUP_FD int path_fd = -1, read_fd = -1;
-    char text[PATH_FD_TEXT];
     struct stat st;
     if (path_open_plain(e->from_dir, e->name, O_PATH | O_NOFOLLOW, true, &path_fd) < 0 ||
         fstat(path_fd, &st) < 0)
         return is_out_of_reach() ? LEFT_OUT : err_set_errno(p->err, "cannot open");
     if (st.st_ino != e->st.st_ino || (st.st_mode ^ e->st.st_mode) & S_IFMT)
-        return LEFT_OUT;
-    if (S_ISREG(st.st_mode) && (read_fd = open(path_of_fd(path_fd, text),
-                                               O_RDONLY | O_NONBLOCK | O_NOATIME | O_CLOEXEC)) < 0)
-        return errno == EWOULDBLOCK && !p->how->last /* a pod holds a lease */
-                   ? LEFT_OUT
-                   : err_set_errno(p->err, "cannot open");
-    const int rc = update_copy(p, read_fd >= 0 ? read_fd : path_fd, st, key, old);
+        return REPLACED;
+    int rc = S_ISREG(st.st_mode) ? open_for_reading(p, path_fd, &read_fd) : 0;
+    if (rc == 0 && fstat(path_fd, &st) < 0) /* the holder of a lease may have written to it */
+        rc = err_set_errno(p->err, "cannot open");
+    if (rc == 0)
+        rc = update_copy(p, read_fd >= 0 ? read_fd : path_fd, st, key, old);
     return rc < 0 ? rc : COPIED;
 }
 
@@ -125,7 +170,7 @@ static int copy_leaf(struct pass *p, const struct entry *e)
     STR_MUST_FORMAT(key, sizeof key, "%llx-%llx", (unsigned long long)e->st.st_dev,
                     (unsigned long long)e->st.st_ino);
     const bool known = fstatat(index_fd, key, &copy, AT_SYMLINK_NOFOLLOW) == 0;
-    if (!known || !is_current(&copy, &e->st)) {
+    if (!known || !is_current(p, &copy, &e->st)) {
         if ((rc = update_index(p, e, key, known ? &copy : NULL)) != COPIED)
             return rc;
         if (fstatat(index_fd, key, &copy, AT_SYMLINK_NOFOLLOW) < 0)
@@ -221,7 +266,11 @@ static int copy_directory(struct pass *p, int from_fd, int to_fd, unsigned depth
     }
     while (rc >= 0 && (e.name = path_next_name(dir))) {
         str_shorten_append(p->path, sizeof p->path, "/%s", e.name);
-        if ((rc = copy_entry(p, &e, depth)) >= 0)
+        rc = REPLACED;
+        for (int tries = 0; rc == REPLACED; tries++)
+            rc = tries < MAX_TRIES ? copy_entry(p, &e, depth)
+                                   : err_set(p->err, E_UNAVAILABLE, "it is replaced too often");
+        if (rc >= 0)
             p->path[length] = 0;
         copied += rc == COPIED;
     }
@@ -243,6 +292,7 @@ int tree_copy_pass(const struct tree_copy *how, struct err *err)
     p->how = how;
     p->err = err;
     p->trusts_ctime = magic == MAGIC_EXT4 || magic == MAGIC_XFS || magic == MAGIC_BTRFS;
+    p->mark = new_mark(how->index_fd);
     p->path[0] = '.';
     p->file.step = how->step;
     p->file.ctx = how->ctx;

@@ -16,6 +16,7 @@
 #include "storage/volume_copy.h"
 
 enum { OBJECT_BYTES = 8 * 1024 * 1024 };
+enum { CLONE_FORMAT = 4, FORMAT_CHECK_MS = 60 * 1000 }; /* an older release binds a clone that has no data */
 
 struct locals {
     struct ctl_unit unit;
@@ -103,6 +104,11 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
         return "claim.spec.selector is not supported by " STORAGE_LOCAL;
     if (!d->source && (!json_absent(json_path(claim, "spec.dataSourceRef")) || !json_absent(json_path(claim, "spec.dataSource"))))
         return "claim.spec.dataSource is not supported by " STORAGE_LOCAL ", unless it is a PersistentVolumeClaim of the same namespace";
+    const struct stored_format *format = &d->u->unit.ctl->format;
+    if (d->source && format->current && format->current(format->ctx) < CLONE_FORMAT) {
+        plan_requeue(d->p, FORMAT_CHECK_MS);
+        return "claims cannot be cloned until the cluster's upgrade is complete";
+    }
     if (d->source && storage_claim_size(claim) < storage_volume_size(d->source)) {
         const char *why = arena_printf(d->a, "a clone must request at least the size of its source, %s",
                                        json_path_cstr(d->source, "spec.capacity.storage"));

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "node/context.h"
 #include "node/status/events.h"
+#include "node/volumes/deleted.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/volume_copy_int.h"
 #include "storage/storage.h"
@@ -15,6 +16,7 @@
 #define BY_SOURCE "clone-of"
 
 enum { RETRY_FIRST_MS = 5 * 1000, RETRY_MAX_MS = 30 * 60 * 1000 }; /* each try may pause pods */
+enum { RETRY_AFTER_PURGE_MS = 1000 };
 
 struct volume_clones {
     struct node *node;
@@ -35,12 +37,24 @@ static const char *source_of(const struct json *volume)
     return json_cstr(json_get(json_path(volume, "metadata.annotations"), STORAGE_CLONE_OF));
 }
 
-static void try_later(struct job *j)
+static void try_after(struct job *j, int64_t delay_ms)
 {
     volume_copy_release(j->copy);
     j->copy = NULL;
-    loop_timer_set(j->node->loop, &j->timer,
-                   backoff_next(&j->backoff, RETRY_FIRST_MS, RETRY_MAX_MS));
+    loop_timer_set(j->node->loop, &j->timer, delay_ms);
+}
+
+static void try_later(struct job *j)
+{
+    try_after(j, backoff_next(&j->backoff, RETRY_FIRST_MS, RETRY_MAX_MS));
+}
+
+/* Only the oldest deleted volume: the next try shows whether that was enough. */
+static bool purge_for(struct job *j, struct arena *a)
+{
+    const struct str directory = j->copy ? j->copy->volumes[0].directory : STR("");
+    const char *path = directory.n ? arena_strndup(a, directory.p, directory.n) : NULL;
+    return path && deleted_volumes_reclaim(j->node->deleted_volumes, path, DISK_BYTES, 1);
 }
 
 static void ready(void *ctx)
@@ -55,11 +69,14 @@ static void failed(void *ctx, int rc, const char *message)
     struct job *j = ctx;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
+    if (rc == -E_NO_SPACE && purge_for(j, &a)) {
+        try_after(j, RETRY_AFTER_PURGE_MS);
+        return;
+    }
     const struct json *ref = json_path(object_json(j->volume, &a), "spec.claimRef");
     const struct object claim = {.namespace = json_path_cstr(ref, "namespace"),
                                  .name = json_path_cstr(ref, "name"),
                                  .uid = json_path_cstr(ref, "uid")};
-    (void)rc;
     log_warn("clone %s: %s", j->volume->name, message);
     if (claim.name[0])
         events_warn(j->node, "PersistentVolumeClaim", &claim, "ProvisioningFailed", message);

@@ -18,17 +18,21 @@ from waiting import DEADLINE, until
 MIB = 1 << 20
 
 
-def the_disk_is_small(s: Site) -> None:
+def mount_disk(s: Site, size: int, *mkfs_options: str) -> None:
     image, data = Path(s.dir, "disk.img"), s.host("node1").data
     os.makedirs(data)
     with open(image, "wb") as file:
-        file.truncate(800 * MIB)
+        file.truncate(size)
     for features, options in ("project,quota", "loop,prjquota"), ("^quota", "loop"):
-        subprocess.run(["/sbin/mkfs.ext4", "-qF", "-m0", "-O", features, image], check=True, capture_output=True)
+        subprocess.run(["/sbin/mkfs.ext4", "-qF", "-m0", "-O", features, *mkfs_options, image], check=True, capture_output=True)
         if subprocess.run(["mount", "-o", options, image, data], capture_output=True).returncode == 0:
-            t.a_pod_has_a_volume(s)
             return
     raise hosts.Unsupported("this machine cannot mount ext4 from a file")
+
+
+def the_disk_is_small(s: Site) -> None:
+    mount_disk(s, 800 * MIB)
+    t.a_pod_has_a_volume(s)
 
 
 def ten_of_ten_copies_of_a_busy_database_are_intact(s: Site) -> None:

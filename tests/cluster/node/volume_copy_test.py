@@ -2,6 +2,7 @@
 """docs/storage/copies.md on one node. volume_copy_long.py has quotas, full disks and probes. Needs root."""
 
 import contextlib
+import fcntl
 import os
 import shutil
 import signal
@@ -17,7 +18,7 @@ import delays  # noqa: E402
 import hosts  # noqa: E402
 import incidents  # noqa: E402
 import pages  # noqa: E402
-from pods import Object, annotate, boot, pod, same, thing, wait_event, wait_ready  # noqa: E402
+from pods import Object, annotate, boot, events, pod, same, thing, wait_event, wait_ready  # noqa: E402
 from repair_test import MACHINES, Site, describe, fill  # noqa: E402
 from waiting import DEADLINE, until  # noqa: E402
 
@@ -52,8 +53,8 @@ def wait_bound(s: Site, name: str) -> Path:
 
 def is_frozen(s: Site, name: str = "app") -> Callable[[], bool]:
     uid = s.api().get("pod", name)["metadata"]["uid"]
-    events, = Path(s.cgroups.base).glob(f"**/pod{uid}/cgroup.events")
-    return lambda: "frozen 1" in events.read_text()
+    file, = Path(s.cgroups.base).glob(f"**/pod{uid}/cgroup.events")
+    return lambda: "frozen 1" in file.read_text()
 
 
 def copies(s: Site) -> list[Path]:
@@ -208,6 +209,36 @@ def a_clone_that_cannot_be_made_says_why(s: Site) -> None:
         same(s.api().request("POST", f"{MACHINES}/node1/readfiles?{query}", "")[0], 400)
 
 
+def a_live_clone_waits_for_a_lease(s: Site) -> None:
+    set_options(s, "files", {MODE: "live"})
+    signal.signal(signal.SIGIO, lambda *_: None)
+    with open(s.volume / "leased", "w") as file:
+        fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        s.api().create(claim("live", source="files"))
+        until(lambda: fcntl.fcntl(file, fcntl.F_GETLEASE) != fcntl.F_WRLCK)
+        file.write("cached")
+    same((wait_bound(s, "live") / "leased").read_text(), "cached")
+    set_options(s, "files", {MODE: None})
+
+
+def a_file_is_not_read_for_each_of_its_names(s: Site) -> None:
+    """That would be 200 GiB in the pause."""
+    names = s.volume / "names"
+    names.mkdir()
+    (names / "0").write_bytes(b"x" * (40 << 20))
+    for number in range(1, 5000):
+        os.link(names / "0", names / str(number))
+    with long_pause(s):
+        s.api().create(claim("linked", source="files"))
+        until(is_frozen(s))
+        with open(names / "0", "r+b") as file:
+            file.write(b"y")
+    copy = wait_bound(s, "linked") / "names/4999"
+    same((copy.stat().st_nlink, copy.read_bytes()[:2]), (5000, b"yx"))
+    assert "max pause" not in events(s, "linked"), events(s, "linked")
+    shutil.rmtree(names)
+
+
 def the_pause_ends_on_time_even_if_the_copy_hangs(s: Site) -> None:
     frozen = is_frozen(s)
     set_options(s, "files", {MAX_PAUSE: "1"})
@@ -278,5 +309,6 @@ if __name__ == "__main__":
     hosts.enter_namespace()
     sys.exit(run(Site(1), a_pod_has_a_volume, only_consistent_copies_of_a_busy_database_are_intact,
                  a_clone_has_all_changes_up_to_the_pause, a_clone_that_cannot_be_made_says_why,
+                 a_live_clone_waits_for_a_lease, a_file_is_not_read_for_each_of_its_names,
                  the_pause_ends_on_time_even_if_the_copy_hangs, no_kill_leaves_a_pod_frozen_or_a_copy_behind,
                  a_clone_survives_a_restart_and_the_deletion_of_its_source))
