@@ -36,7 +36,7 @@ def a_machine_joins_with_the_file_from_add_a_node(shop: Shop, page: Page) -> Non
     page.picture("finding")
     page.click("Acknowledge")
     page.confirm("Acknowledge")
-    page.loses("FileSystemRepaired")
+    page.loses("FileSystemRepaired", at=PROBLEM)
 
 
 def a_drain_waits_for_a_disruption_budget(shop: Shop, page: Page) -> None:
