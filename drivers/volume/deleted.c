@@ -47,7 +47,8 @@ static bool is_absent(int dir_fd, const char *entry)
 
 static int rename_durably(int dir_fd, const char *from, const char *to)
 {
-    return renameat(dir_fd, from, dir_fd, to) < 0 || fsync(dir_fd) < 0 ? -err_from_errno(errno) : 0;
+    const int rc = file_rename(dir_fd, from, to);
+    return rc == 0 && fsync(dir_fd) < 0 ? -err_from_errno(errno) : rc;
 }
 
 static int remove_durably(int dir_fd, const char *entry, struct err *err)
