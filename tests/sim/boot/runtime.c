@@ -42,6 +42,20 @@ void world_remove(int number, const char *path)
     fs_link(machine.root, path, NULL);
 }
 
+/* The runtime reads files only to copy volumes, and this machine has no claims. */
+const char *const *world_list(int number, const char *path)
+{
+    static const char *const none[] = {NULL};
+    (void)number, (void)path;
+    return none;
+}
+
+struct str world_read(int number, const char *path)
+{
+    (void)number;
+    sim_fail("the runtime reads %s", path);
+}
+
 const struct fake_container *runtime_workload(void)
 {
     const struct fake_container *c = NULL;
