@@ -5,6 +5,7 @@
  */
 #include "port/repair.h"
 
+#include "api/auth/administrator.h"
 #include "api/machine/machine.h"
 #include "api/object.h"
 #include "api/status.h"
@@ -68,6 +69,22 @@ static int put_volume(struct api_request *r, struct buf *target)
     return 0;
 }
 
+/*
+ * Only the node can tell the state disk's lost+found from others, and it refuses to read that
+ * without this parameter. Other paths go without, since nodes of release 0.3.0 do not know it.
+ * A step (request.h).
+ */
+static int put_administrator(struct api_request *r, struct buf *target)
+{
+    if (url_param(&r->url, "administrator").p)
+        return fail_bad_request(r, "only the API server sets the parameter administrator");
+    if (str_find(url_param(&r->url, "path"), STR("lost+found")) < 0)
+        return 0;
+    if (auth_is_administrator(r))
+        url_query_append(target, "administrator", STR("true"));
+    return auth_wait(r, repair_handle);
+}
+
 /* Also without an audit policy. One line, whatever the names contain. */
 static void log_request(struct api_request *r, const char *action)
 {
@@ -100,6 +117,8 @@ void repair_handle(struct api_request *r)
     } else {
         put_parameters(&r->url.query, &target);
     }
+    if (cstr_eq(action, "readfiles") && put_administrator(r, &target) != 0)
+        return;
     log_request(r, action);
     connect_to_kubelet(r, r->url.name,
                        target.failed ? NULL : arena_strdup(&r->arena, buf_cstr(&target)), NULL);

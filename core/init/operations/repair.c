@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -42,12 +43,27 @@ int operation_disk_usage(struct operation_call *call, struct err *err)
 
 /* ---- files ---- */
 
+/* Also under another name, as when a data disk shares the data directory's file system. */
+static bool is_state_lost_and_found(const struct location *l, const char *data_dir)
+{
+    const struct str root = str_make(l->path, (size_t)(l->below - l->path));
+    struct stat found, data;
+    return str_ends(root, l->below[0] ? STR("/lost+found/") : STR("/lost+found")) &&
+           (fstat(l->root_fd, &found) < 0 || stat(data_dir, &data) < 0 ||
+            found.st_dev == data.st_dev);
+}
+
 /* The location's root becomes the process's, without devices and the mounts below it. */
 static int enter(const struct operation_call *call, const struct confine *rights,
                  struct location *l, struct err *err)
 {
     int rc = location_open(l, call->data_dir, call->appliance,
                            json_path_cstr(call->arguments, "path"), err);
+    if (rc == 0 && json_path_bool(call->arguments, "protectKeys", false) &&
+        is_state_lost_and_found(l, call->data_dir))
+        return err_set(err, E_FORBIDDEN,
+                       "the state disk's lost+found can hold the node's keys: only a user with the "
+                       "rights of cluster-admin can read its files");
     if (rc == 0)
         rc = repair_begin(call, err);
     return rc < 0 ? rc : image_confine_files(l->root_fd, rights, err);

@@ -29,7 +29,8 @@ static const struct repair_action {
 } actions[] = {
     {"diskusage", "", LINES, repair_disk_usage, OPERATION_DISK_USAGE, false},
     {"listfiles", "path", LINES, repair_stream, OPERATION_LIST_FILES, false},
-    {"readfiles", "path consistent", BYTES, repair_read_files, OPERATION_READ_FILES, false},
+    {"readfiles", "path consistent administrator", BYTES, repair_read_files, OPERATION_READ_FILES,
+     false},
     {"removefiles", "path mode", LINES, repair_remove_files, OPERATION_REMOVE_FILES, false},
     {"listimages", "", LINES, repair_list_images, OPERATION_NONE, false},
     {"removeimage", "image", LINES, repair_remove_image, OPERATION_NONE, false},

@@ -90,6 +90,8 @@ static void read_copy(struct repair *r)
 void repair_read_files(struct repair *r)
 {
     const struct str consistent = json_path_str(r->arguments, "consistent");
+    json_set_bool(&r->arena, r->arguments, "protectKeys",
+                  !str_is(json_path_str(r->arguments, "administrator"), "true"));
     if (str_is(consistent, "true")) {
         read_copy(r);
         return;

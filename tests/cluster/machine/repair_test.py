@@ -196,7 +196,7 @@ def each_action_has_its_own_permission(s: Site) -> None:
 def each_action_takes_the_timeout_of_client_go(s: Site) -> None:
     for action in ACTIONS:
         query = "volume=none" if action == "importvolume" else "unknown=1"
-        status, body = s.api().request("POST", f"{MACHINES}/node2/{action}?timeout=1m0s&{query}", "")[:2]
+        status, body = s.api().request("POST", f"{MACHINES}/node2/{action}?timeout=1m0s&{query}", "")[::2]
         assert "timeout" not in str(body) and status == (404 if action == "importvolume" else 400), (action, status, body)
     assert s.api().request("POST", f"{MACHINES}/node2/listfiles?path={s.volume}&timeout=1m0s", "")[0] == 200
 
@@ -261,6 +261,30 @@ def damage_a_disk(image: Path) -> None:
     subprocess.run(["debugfs", "-w", "-f", "-", image], input="\n".join(edits), text=True, check=True, capture_output=True)
 
 
+def as_reader(s: Site, request: str) -> tuple[int, object]:
+    return s.api().request("POST", f"{MACHINES}/node2/{request}", "", Impersonate_User="keelson:file-reader")[::2]
+
+
+def only_administrators_read_the_lost_files_of_the_state_disk(s: Site) -> None:
+    """A bind mount gives the file system of the data directory a root with a lost+found."""
+    root = Path(s.dir, "state")
+    (root / DISK).mkdir(parents=True)
+    (root / "lost+found").mkdir()
+    (root / "lost+found/key").write_text("private")
+    on_node = ["nsenter", "--mount", "--target", str(s.first_process("node2"))]
+    subprocess.run([*on_node, "mount", "--bind", root, root], check=True)
+    try:
+        for path in "lost%2Bfound", "lost%2Bfound/", "lost%2Bfound/key", "/.//lost%2Bfound/./key", "%6cost%2bfound%2Fkey":
+            status, body = as_reader(s, f"readfiles?path={root}/{path}")
+            assert status == 403 and "rights of cluster-admin" in str(body), (path, status, body)
+        for parameter in "administrator=true", "%61dministrator=true", "protectKeys=false":
+            assert as_reader(s, f"readfiles?path={root}/lost%2Bfound/key&{parameter}")[0] == 400, parameter
+        assert as_reader(s, f"listfiles?path={root}/lost%2Bfound")[0] == 200
+        assert "private" in s.keelson("files", "copy", "node2", root / "lost+found/key", "-")
+    finally:
+        subprocess.run([*on_node, "umount", root], check=True)
+
+
 def a_damaged_disk_is_copied(s: Site) -> None:
     image, disk = Path(s.dir, "damaged.img"), Path(s.dir, "damaged")
     damage_a_disk(image)
@@ -270,6 +294,7 @@ def a_damaged_disk_is_copied(s: Site) -> None:
     try:
         assert "#12" in s.keelson("files", "list", "node2", disk / "lost+found")
         s.keelson("files", "copy", "node2", disk / "lost+found/#12", "found")
+        assert as_reader(s, f"readfiles?path={disk}/lost%2Bfound/%2312")[0] == 200
         s.keelson("files", "remove", "node2", disk / "lost+found", "--contents", "-y")
         assert (s.shell.dir / "found").read_bytes() == CONTENT and "#12" not in s.keelson("files", "list", "node2", disk / "lost+found")
         for other in "/lost+found", image.with_suffix(".tree") / "lost+found":
@@ -392,6 +417,6 @@ if __name__ == "__main__":
         each_action_has_its_own_permission, each_action_takes_the_timeout_of_client_go,
         a_running_pod_spoils_an_export_and_prevents_an_import, an_archive_keeps_everything,
         a_bad_archive_changes_nothing, ordinary_archives_are_imported,
-        a_damaged_disk_is_copied,
+        a_damaged_disk_is_copied, only_administrators_read_the_lost_files_of_the_state_disk,
         a_pod_waits_for_an_import_into_a_lost_volume, an_image_is_removed, the_log_is_followed,
         packets_are_captured)]))
