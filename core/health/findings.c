@@ -138,6 +138,19 @@ static bool warns_of_present_disk(const struct json *item, const struct json *ma
            json_path_i64(item, "count", 0) > 0;
 }
 
+static bool has_known_reason(const struct json *item)
+{
+    static const char *const reasons[] = {FINDING_DISK_WARNING, FINDING_IO_ERRORS,
+                                          FINDING_FILE_SYSTEM_ERRORS, FINDING_REPAIR,
+                                          FINDING_KERNEL_PANIC};
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++)
+        if (str_is(json_path_str(item, "reason"), reasons[i]))
+            return true;
+    return false;
+}
+
+/* The node writes the list, and a reason becomes a metric's label, so both are bounded here. A
+ * reason of a newer release is still reported. */
 void health_findings_check(struct health_report *r, const struct json *node,
                            const struct json *machine)
 {
@@ -145,12 +158,12 @@ void health_findings_check(struct health_report *r, const struct json *node,
     const struct json *first = json_first(json_get(machine, "findings"));
     if (!first || runs_release_without_findings(machine))
         return;
-    for (const struct json *item = first; item; item = item->next) {
+    unsigned left = FINDINGS_MAX;
+    for (const struct json *item = first; item && left; item = item->next, left--) {
         const char *id = json_path_cstr(item, "id"), *message = json_path_cstr(item, "message");
-        const struct health_finding finding = {{"v1", "Node", node},
-                                               !is_acknowledged(item),
-                                               json_path_cstr(item, "reason"),
-                                               json_path_cstr(item, "time")};
+        const char *reason = has_known_reason(item) ? json_path_cstr(item, "reason") : "Unknown";
+        const struct health_finding finding = {
+            {"v1", "Node", node}, !is_acknowledged(item), reason, json_path_cstr(item, "time")};
         const uint32_t index = json_count(r->problems);
         if (finding.problem)
             health_report_add(r, finding, "%s: %s. To dismiss this: keelson acknowledge %s %s",

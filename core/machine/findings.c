@@ -8,6 +8,7 @@
 
 #define RECORD "findings.json"
 
+enum { FINDINGS_FORMAT = 4 };
 enum { RECORD_MAX_BYTES = 1024 * 1024, ALL_SCANS = (1 << FINDINGS_SCAN__COUNT) - 1 };
 
 static int64_t now_ms(const struct findings *f)
@@ -63,7 +64,8 @@ static bool commit(struct findings *f, struct arena *a, const struct json *list)
     buf_done(&f->list);
     f->list = text;
     if (f->merged)
-        machine_agent_set_status(f->agent, "findings", json_count(list) ? list : NULL);
+        machine_agent_set_status(f->agent, "findings",
+                                 json_count(list) && !f->withheld ? list : NULL);
     if (changed) {
         machine_agent_wake(f->agent, 0); /* for the screen */
         save(f, f->unsaved);
@@ -78,7 +80,14 @@ static bool observe(struct findings *f, const struct json *observations)
     struct json *list = parse_list(f, &a);
     const int64_t time_ms = loop_realtime_ns(machine_agent_options(f->agent)->loop) / 1000000;
     for (const struct json *o = json_first(observations); o && !a.failed; o = o->next) {
-        const struct json *raised = health_findings_observe(&a, list, o, time_ms);
+        /* Network disks and removable media often disappear with errors. */
+        if (json_get(o, "absent") && !map_get(&f->fixed_disks, json_path_str(o, "source")))
+            continue;
+        struct json *observation = json_clone(&a, o);
+        if (!observation)
+            break;
+        json_remove(observation, "absent");
+        const struct json *raised = health_findings_observe(&a, list, observation, time_ms);
         if (raised)
             machine_agent_event(f->agent, true, json_path_cstr(raised, "reason"), "%s",
                                 json_path_cstr(raised, "message"));
@@ -89,6 +98,23 @@ static bool observe(struct findings *f, const struct json *observations)
 /* ---- scans ---- */
 
 static void scan_next(struct findings *f);
+
+/* While a scan is stuck in the kernel no other can start, so that is a finding of its own. */
+static void observe_timeout(struct findings *f, bool timed_out)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    struct json *list = json_new(&a, JSON_ARRAY);
+    struct json *o = json_append(&a, list, json_new(&a, JSON_OBJECT));
+    json_set_cstr(&a, o, "reason", FINDING_IO_ERRORS);
+    json_set_cstr(&a, o, "source", "kernel");
+    json_set_i64(&a, o, "count", timed_out);
+    json_set_cstr(&a, o, "message",
+                  "a disk has not responded for minutes, and other faults may go unreported until "
+                  "it does. Read the kernel's log, and copy that disk's volumes");
+    if (a.failed || !observe(f, list))
+        log_warn("cannot record the state of a disk scan: out of memory");
+}
 
 static void scanned(void *ctx, const struct operation_result *result)
 {
@@ -101,10 +127,14 @@ static void scanned(void *ctx, const struct operation_result *result)
         f->due |= scan; /* with the next sample */
         return;
     }
-    if (result->rc < 0 && !(f->failing & scan))
+    if (result->rc == -E_TIMEOUT)
+        observe_timeout(f, true);
+    else if (result->rc < 0 && !(f->failing & scan))
         machine_agent_event(f->agent, true, "HardwareScanFailed",
                             "Cannot read the disks' health: %s", result->message);
     f->failing = result->rc < 0 ? f->failing | scan : f->failing & ~scan;
+    if (!f->failing)
+        observe_timeout(f, false);
     scan_next(f);
 }
 
@@ -139,6 +169,20 @@ static void follow_data_disks(struct findings *f)
     f->data_disks_hash = hash;
 }
 
+static void follow_disks(struct findings *f)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_RECONCILE_ARENA);
+    for (const struct json *d = json_first(machine_agent_get_status(f->agent, &a, "disks")); d;
+         d = d->next) {
+        const struct str name = json_path_str(d, "name"), transport = json_path_str(d, "transport");
+        if (json_path_bool(d, "removable", false) || !transport.n || str_is(transport, "iscsi"))
+            map_remove(&f->fixed_disks, name);
+        else if (map_set(&f->fixed_disks, name, f, NULL) < 0)
+            return; /* until the next sample */
+    }
+}
+
 void findings_sample(struct findings *f, const struct json *fingerprint)
 {
     if (!fingerprint)
@@ -152,6 +196,7 @@ void findings_sample(struct findings *f, const struct json *fingerprint)
     }
     if (f->unsaved)
         save(f, true);
+    follow_disks(f);
     follow_data_disks(f);
     scan_next(f);
 }
@@ -160,6 +205,8 @@ void findings_sync(struct findings *f, const struct json *machine)
 {
     const struct json *stored = json_path(machine, "status.findings");
     const bool merges = !f->merged;
+    f->withheld =
+        json_path_i64(machine, "status.encryption.storedFormat", FINDINGS_FORMAT) < FINDINGS_FORMAT;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_RECONCILE_ARENA);
     struct json *list = parse_list(f, &a);
@@ -188,5 +235,6 @@ void findings_done(struct findings *f)
 {
     const struct machine_operations *operations = &machine_agent_options(f->agent)->operations;
     operations->cancel(operations->self, f);
+    map_done(&f->fixed_disks, NULL);
     buf_done(&f->list);
 }

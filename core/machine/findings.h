@@ -9,6 +9,7 @@
 #ifndef MACHINE_FINDINGS_H
 #define MACHINE_FINDINGS_H
 
+#include "base/map.h"
 #include "machine/agent.h"
 
 enum { FINDINGS_INTERVAL_MS = 60 * 60 * 1000 };
@@ -18,9 +19,11 @@ struct findings {
     struct buf list; /* as JSON */
     bool merged;     /* with the API's copy, which is not overwritten before */
     bool unsaved;
-    unsigned due;     /* 1 << findings_scan */
-    unsigned failing; /* the same */
-    int running;      /* a findings_scan, or -1 */
+    bool withheld;          /* from the API, whose stored format is too old for it */
+    struct map fixed_disks; /* the names whose latest disk was neither removable nor remote */
+    unsigned due;           /* 1 << findings_scan */
+    unsigned failing;       /* the same */
+    int running;            /* a findings_scan, or -1 */
     int64_t fingerprint, routine_ms;
     uint64_t data_disks_hash;
 };

@@ -46,6 +46,20 @@ const char *faults_text(const struct faults *f, const char *fmt, ...)
     return copy ? copy : "";
 }
 
+/* Whether the disk, or a partition of it, is mounted as ext4. */
+static bool has_mounted_ext4(const struct faults *f, const char *dir)
+{
+    bool found =
+        file_exists(FILE_HERE, faults_text(f, "%s/sys/fs/ext4/%s", f->root, sysfs_name(dir)));
+    for (const char *const *part =
+             sysfs_list(f->arena, faults_text(f, "%s/sys/block/%s/%s*", f->root, sysfs_name(dir),
+                                              sysfs_name(dir)));
+         *part && !found; part++)
+        found =
+            file_exists(FILE_HERE, faults_text(f, "%s/sys/fs/ext4/%s", f->root, sysfs_name(*part)));
+    return found;
+}
+
 struct json *faults_disks(const struct faults *f)
 {
     struct json *disks = json_new(f->arena, JSON_ARRAY);
@@ -56,7 +70,8 @@ struct json *faults_disks(const struct faults *f)
         const char *dir = *sysfs_list(
             f->arena, faults_text(f, "%s/sys/block/%s", f->root, json_path_cstr(d, "name")));
         if (dir && (json_path_bool(d, "system", false) ||
-                    !(disk_is_remote(dir) || json_path_bool(d, "removable", false))))
+                    (!disk_is_remote(dir) &&
+                     (!json_path_bool(d, "removable", false) || has_mounted_ext4(f, dir)))))
             json_append(f->arena, disks, json_clone(f->arena, d));
     }
     return disks;
@@ -124,20 +139,37 @@ static struct json *read_io_errors(const struct faults *f)
     return errors;
 }
 
+static const struct json *find_disk(const struct json *disks, struct str name)
+{
+    const struct json *d = json_first(disks);
+    while (d && !str_eq(json_path_str(d, "name"), name))
+        d = d->next;
+    return d;
+}
+
+/* The source is the kernel's name, as in its log: a disk that takes the name of a failed one must
+ * not raise the old errors again. */
 void faults_observe_io_errors(const struct faults *f)
 {
     const struct json *errors = read_io_errors(f);
     const char *boot_id = sysfs_text(f->arena, f->root, "proc/sys/kernel/random/boot_id");
-    for (const struct json *d = json_count(errors) ? json_first(faults_disks(f)) : NULL; d;
-         d = d->next) {
-        const struct json *last = json_get(errors, json_path_cstr(d, "name"));
-        if (last)
-            faults_add(f,
-                       (struct observation){FINDING_IO_ERRORS, faults_disk_source(d), boot_id,
-                                            json_path_i64(last, "sequence", 0) + 1},
-                       "the disk %s has failed to %s. Copy its volumes, check its cable and power "
-                       "supply, and replace it if this recurs",
-                       faults_disk_label(f, d), json_path_cstr(last, "text"));
+    const struct json *disks = json_count(errors) ? faults_disks(f) : NULL;
+    for (const struct json *last = json_first(errors); last; last = last->next) {
+        const char *name = faults_text(f, STR_FMT, STR_ARG(last->key));
+        const struct json *d = find_disk(disks, last->key);
+        const char *size = sysfs_text(f->arena, f->root, faults_text(f, "sys/block/%s/size", name));
+        if (!d && size[0] && !cstr_eq(size, "0"))
+            continue;
+        faults_add(f,
+                   (struct observation){FINDING_IO_ERRORS, name, boot_id,
+                                        json_path_i64(last, "sequence", 0) + 1},
+                   "the disk %s has failed to %s%s. Copy its volumes, check its cable and power "
+                   "supply, and replace it if this recurs",
+                   d ? faults_disk_label(f, d) : name, json_path_cstr(last, "text"),
+                   d ? "" : ", and has disappeared");
+        if (!d) /* the caller knows what kind of disk it was */
+            json_set_bool(f->arena, json_at(f->observations, json_count(f->observations) - 1),
+                          "absent", true);
     }
 }
 

@@ -16,7 +16,7 @@ void faults_add(const struct faults *f, struct observation o, const char *fmt, .
 /* In the arena; "" if that is out of memory. */
 const char *faults_text(const struct faults *f, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
-/* Of inventory_disks, without network disks and removable media other than the system's. */
+/* Of inventory_disks, without network disks and removable media that are not in use. */
 struct json *faults_disks(const struct faults *f);
 /* What tells the disk from its replacement. */
 const char *faults_disk_source(const struct json *disk);

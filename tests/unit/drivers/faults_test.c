@@ -179,7 +179,10 @@ static void only_failed_reads_and_writes_of_local_disks_count(void **state)
         "3,5,1,-;I/O error, dev sdb, sector 8 op 0x0:(READ) flags 0x0\n";
     (void)state;
     add_disk(SATA);
-    put(add_disk(USB), "removable", "1");
+    const char *stick = add_disk(USB);
+    put(stick, "removable", "1");
+    put("sys/devices/virtual/block/loop0", "size", "8");
+    assert_int_equal(symlinkat("../devices/virtual/block/loop0", root_fd, "sys/block/loop0"), 0);
     put("dev", "kmsg", harmless);
     assert_null(observe(faults_observe_io_errors));
     const int64_t fingerprint = faults_fingerprint(&faults);
@@ -191,6 +194,17 @@ static void only_failed_reads_and_writes_of_local_disks_count(void **state)
                             "sda (serial S-sda) has failed to read (critical medium error)"),
                      7);
     assert_true(faults_fingerprint(&faults) != fingerprint);
+
+    put("dev", "kmsg", harmless);
+    put(arena_printf(&arena, "%s/sdb1", stick), "size", "8");
+    put("sys/fs/ext4/sdb1", "errors_count", "0");
+    expect(faults_observe_io_errors, "sdb (serial S-sdb) has failed to read");
+    assert_string_equal(json_path_cstr(observe(faults_observe_io_errors), "source"), "sdb");
+    assert_null(json_get(observe(faults_observe_io_errors), "absent"));
+    put(stick, "size", "0");
+    expect(faults_observe_io_errors, "sdb has failed to read (I/O error), and has disappeared");
+    assert_int_equal(file_remove(root_fd, "sys/block/sdb"), 0);
+    assert_non_null(json_get(observe(faults_observe_io_errors), "absent"));
 }
 
 static void a_panic_stays_the_same_when_its_dump_is_moved(void **state)

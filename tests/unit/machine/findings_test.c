@@ -186,9 +186,52 @@ static void a_scan_that_hangs_hides_no_other_and_a_busy_one_is_repeated(void **s
     run_minutes(1);
     results[FINDINGS_SCAN_SMART] = 0;
     run_minutes(1);
-    assert_true(raised_id()[0]);
+    assert_int_equal(json_count(report().problems), 2);
+    assert_non_null(strstr(json_path_cstr(json_first(report().problems), "message"), "responded"));
     run_minutes(180);
     assert_int_equal(fake.warnings, 2);
+}
+
+static void a_disk_that_has_disappeared_counts_only_if_it_was_fixed(void **state)
+{
+    (void)state;
+    json_set(&arena, fake.status, "disks",
+             tree("[{'name':'sda','transport':'sata'},{'name':'sdb','transport':'iscsi'},"
+                  "{'name':'sdc','transport':'usb','removable':true}]"));
+    run_minutes(1);
+    json_remove(fake.status, "disks");
+    observed[FINDINGS_SCAN_ERRORS] = tree("{'observations':[]}");
+    for (int c = 'a'; c <= 'd'; c++)
+        json_append(&arena, json_get(observed[FINDINGS_SCAN_ERRORS], "observations"),
+                    tree("{'reason':'IOErrors','source':'sd%c','count':1,'absent':true}", c));
+    fingerprint++;
+    run_minutes(1);
+    const struct json *list = json_get(fake.status, "findings");
+    assert_true(json_count(list) == 1 && !json_get(json_first(list), "absent"));
+    assert_string_equal(json_path_cstr(json_first(list), "source"), "sda");
+}
+
+static void findings_wait_for_their_stored_format(void **state)
+{
+    (void)state;
+    findings_sync(&findings, tree("{'status':{'encryption':{'storedFormat':3}}}"));
+    observe_errors("boot1", 5);
+    assert_null(json_get(fake.status, "findings"));
+    findings_sync(&findings, tree("{'status':{'encryption':{'storedFormat':4}}}"));
+    assert_true(raised_id()[0]);
+}
+
+static void health_bounds_what_a_node_reports(void **state)
+{
+    struct json *list = json_array_at(&arena, fake.status, "findings");
+    (void)state;
+    json_append(&arena, list, tree("{'reason':'KernelPanic'}"));
+    for (int i = 0; i < FINDINGS_MAX; i++)
+        json_append(&arena, list, tree("{'reason':'R%d'}", i));
+    const struct json *problems = report().problems;
+    assert_int_equal(json_count(problems), FINDINGS_MAX);
+    assert_string_equal(json_path_cstr(json_at(problems, 0), "reason"), "KernelPanic");
+    assert_string_equal(json_path_cstr(json_at(problems, 1), "reason"), "Unknown");
 }
 
 static void an_acknowledged_warning_is_a_note_until_the_disk_is_gone(void **state)
@@ -230,6 +273,9 @@ int main(void)
         TEST(a_finding_survives_a_reboot_without_the_api),
         TEST(a_finding_and_its_acknowledgement_survive_a_reboot_without_the_disk),
         TEST(a_scan_that_hangs_hides_no_other_and_a_busy_one_is_repeated),
+        TEST(a_disk_that_has_disappeared_counts_only_if_it_was_fixed),
+        TEST(findings_wait_for_their_stored_format),
+        TEST(health_bounds_what_a_node_reports),
         TEST(an_acknowledged_warning_is_a_note_until_the_disk_is_gone),
         TEST(a_full_list_drops_only_what_is_acknowledged),
     };
