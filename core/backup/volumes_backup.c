@@ -13,6 +13,7 @@
 #include "backup/volumes_int.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/str_buffer.h"
 #include "codec/selector.h"
 #include "codec/time.h"
 #include "port/crypto.h"
@@ -115,8 +116,10 @@ static void take_size(struct pass *p, struct json *entry, const struct json *res
 static void take_result(struct pass *p, struct json *entry, const struct json *result)
 {
     const struct str time = json_path_str(result, "request");
-    const struct str message = json_path_str(result, "message");
-    if (!time_text_ms(time, 0) || str_cmp(time, p->time) > 0 ||
+    char text[VOLUME_MESSAGE_BYTES];
+    str_shorten(text, sizeof text, json_path_str(result, "message"));
+    const struct str message = str_of(text);
+    if (time.n >= TIME_TEXT || !time_text_ms(time, 0) || str_cmp(time, p->time) > 0 ||
         str_cmp(time, json_path_str(entry, "dueTime")) < 0)
         return;
     if (!volume_backup_has_phase(result, "Succeeded")) {

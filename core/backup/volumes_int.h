@@ -6,7 +6,10 @@
 
 #define VOLUME_RESTORES_PATH "/apis/machine.keelson.dev/v1alpha1/volumerestores"
 
-enum { VOLUME_BACKUPS_CACHES = 4 };
+enum {
+    VOLUME_BACKUPS_CACHES = 4,
+    VOLUME_MESSAGE_BYTES = 512, /* in a status, so that no node can make it too large to store */
+};
 
 struct volume_backups {
     struct client *client;

@@ -7,6 +7,7 @@
  * no pod has written to the volume when a node repeats a restore.
  */
 #include "backup/volumes_int.h"
+#include "base/str_buffer.h"
 #include "codec/time.h"
 #include "storage/storage.h"
 #include "storage/volume_backup.h"
@@ -29,9 +30,11 @@ static void set_hold(struct volume_pass *x, const struct json *claim, bool held)
 
 static void set_phase(struct arena *a, struct json *status, const char *phase, const char *message)
 {
+    char text[VOLUME_MESSAGE_BYTES];
+    str_shorten(text, sizeof text, str_of(message));
     json_set_cstr(a, status, "phase", phase);
-    if (message && message[0])
-        json_set_cstr(a, status, "message", message);
+    if (text[0])
+        json_set_cstr(a, status, "message", text);
 }
 
 /* True: the node is to work on it. */

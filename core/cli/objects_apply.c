@@ -277,22 +277,48 @@ static void request_new_volume(struct step *t)
     json_remove(spec, "dataSourceRef");
 }
 
-/* Before the claim is created, so that no pod gets it empty. */
-static int restore_data(struct step *t, struct str node, struct err *err)
+static struct json *volume_restore_spec(struct run *r, const char *node)
 {
-    struct run *r = t->run;
     struct arena *a = r->s->arena;
     struct json *spec = json_new(a, JSON_OBJECT);
     char time[TIME_TEXT];
     time_format(r->options.time_s * 1000000, time);
     json_set_cstr(a, spec, "backupName", r->options.volumes_from);
     json_set_cstr(a, spec, "time", time);
-    json_set_path(a, spec, "source.node", json_new_str(a, node));
+    json_set_path(a, spec, "source.node", json_new_cstr(a, node));
+    return spec;
+}
+
+/* Before the claim is created, so that no pod gets it empty. The claim returns to its node, which
+ * may be the only one with the repository, and so binds without a pod. */
+static int restore_data(struct step *t, const char *node, struct err *err)
+{
+    struct run *r = t->run;
+    struct arena *a = r->s->arena;
+    struct json *found;
+    const int rc =
+        send_request(r, "GET", session_path(r->s, "/api/v1/nodes/", node, ""), NULL, &found, err);
+    if (rc < 0 && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN)
+        return err_wrap(err, rc, "its node %s", node);
+    if (rc == 0)
+        json_set_cstr(a, json_object_at(a, json_get(t->wanted, "metadata"), "annotations"),
+                      STORAGE_SELECTED_NODE, node);
     request_new_volume(t);
     add_note(t, "its data follows: see kubectl get volumerestores");
-    return r->options.dry_run
-               ? 0
-               : volume_restore_create(r->s, r->plan->request.ns, t->entry->name, spec, err);
+    return r->options.dry_run ? 0
+                              : volume_restore_create(r->s, r->plan->request.ns, t->entry->name,
+                                                      volume_restore_spec(r, node), err);
+}
+
+/* Whether an earlier run with the same backup has called restore_data(). */
+static bool has_volume_restore(struct step *t, struct err *err)
+{
+    struct run *r = t->run;
+    struct json *restore;
+    return r->options.volumes_from &&
+           volume_restore_get(r->s, r->plan->request.ns, t->entry->name, &restore, err) == 0 &&
+           json_equal(json_get(restore, "spec"),
+                      volume_restore_spec(r, json_path_cstr(restore, "spec.source.node")));
 }
 
 /* Makes the claim's volume wait for it. live_claim: NULL if the claim is about to be created. */
@@ -327,7 +353,7 @@ static int recover_volume(struct step *t, const struct json *live_claim, struct 
         return err_set(err, E_GONE, "it exists, but its volume %s %s: delete the claim", name, why);
     const struct json *node = json_get(json_path(stored, "metadata.labels"), STORAGE_LOCAL_NODE);
     if (r->options.volumes_from && node && storage_annotation(stored, STORAGE_LOCAL_MADE).n)
-        return restore_data(t, json_str(node), err);
+        return restore_data(t, json_cstr(node), err);
     if (!r->options.empty_volumes)
         return err_set(err, E_GONE, "its volume %s %s; " EMPTY_VOLUMES_HINT, name, why);
     add_note(t, arena_printf(r->s->arena, "WITHOUT ITS DATA: volume %s %s", name, why));
@@ -342,8 +368,7 @@ static int check_claim(struct step *t, const struct json *live, struct err *err)
     if (str_is(json_path_str(live, "spec.volumeName"), name))
         return str_is(json_path_str(live, "status.phase"), "Lost") ? recover_volume(t, live, err)
                                                                    : 0;
-    if (t->run->options.volumes_from &&
-        volume_restore_get(t->run->s, t->run->plan->request.ns, t->entry->name, NULL, err) == 0)
+    if (has_volume_restore(t, err))
         return 0;
     if (!t->run->options.empty_volumes)
         return err_set(err, E_EXISTS,

@@ -17,6 +17,7 @@ struct restore {
 struct target {
     const char *ns, *name;
     bool has_volume; /* from before the command */
+    bool resumed;    /* so is its unfinished VolumeRestore, which the command must not delete */
 };
 
 static const char *path_in(struct session *s, const char *api, const char *ns, const char *resource,
@@ -54,7 +55,8 @@ int volume_restore_create(struct session *s, const char *ns, const char *claim,
                    ? 0
                    : err_set(err, E_EXISTS,
                              "another restore of %s has not finished: kubectl delete "
-                             "volumerestore %s --namespace %s cancels it",
+                             "volumerestore %s --namespace %s cancels it, unless it is "
+                             "already restoring a path",
                              claim, claim, ns);
     if (rc == 0)
         rc = delete_restore(s, ns, claim, err);
@@ -96,7 +98,8 @@ static int await(struct session *s, struct target *t, struct err *err)
 {
     const int rc = session_wait(s, 0, check_restored, t, err);
     struct err why = {0};
-    if (rc == -E_GONE && (!t->has_volume || delete_restore(s, t->ns, t->name, &why) < 0))
+    if (rc == -E_GONE &&
+        (!t->has_volume || t->resumed || delete_restore(s, t->ns, t->name, &why) < 0))
         terminal_line(stderr,
                       "The restore is retried, and no new pod gets the claim, until you run: "
                       "kubectl delete volumerestore %s --namespace %s",
@@ -106,8 +109,12 @@ static int await(struct session *s, struct target *t, struct err *err)
 
 static int find_claim(struct session *s, struct target *t, struct err *err)
 {
-    struct json *claim = NULL;
-    const int rc =
+    struct json *claim = NULL, *restore = NULL;
+    int rc = volume_restore_get(s, t->ns, t->name, &restore, err);
+    if (rc < 0 && rc != -E_NOT_FOUND)
+        return rc;
+    t->resumed = rc == 0 && !volume_backup_has_phase(json_get(restore, "status"), "Succeeded");
+    rc =
         session_get(s, path_in(s, "/api/v1/namespaces/", t->ns, "/persistentvolumeclaims", t->name),
                     &claim, err);
     t->has_volume = json_path_str(claim, "spec.volumeName").n > 0;
@@ -131,7 +138,8 @@ static int restore_one(struct session *s, const struct restore *r, struct err *e
     if (rc < 0 || (rc = volume_restore_create(s, t.ns, t.name, r->spec, err)) < 0)
         return rc;
     if ((rc = volume_provision(s, t.name, &r->claim, err)) < 0) {
-        (void)!delete_restore(s, t.ns, t.name, &ignored);
+        if (!t.resumed)
+            (void)!delete_restore(s, t.ns, t.name, &ignored);
         return rc;
     }
     return await(s, &t, err);
@@ -142,7 +150,7 @@ static int find_targets(struct session *s, const struct restore *r, const struct
 {
     size_t count = 0;
     for (const struct json *c = json_first(claims); c; c = c->next) {
-        struct target t = {json_path_cstr(c, "namespace"), json_path_cstr(c, "name"), false};
+        struct target t = {.ns = json_path_cstr(c, "namespace"), .name = json_path_cstr(c, "name")};
         if (!json_get(c, "node") || (r->claim.ns && !cstr_eq(t.ns, r->claim.ns)))
             continue;
         const int rc = find_claim(s, &t, err);

@@ -130,10 +130,18 @@ int restic_snapshots_find(const struct json *snapshots, const struct restic_sele
     return 0;
 }
 
-static int by_path_then_newest(const void *a, const void *b)
+/* A new claim with a deleted one's name has the same path, but another PersistentVolume. */
+static int compare_volumes(const struct json *x, const struct json *y)
+{
+    const int order = str_cmp(path_of(x), path_of(y));
+    return order ? order
+                 : str_cmp(restic_snapshot_tag(x, "volume="), restic_snapshot_tag(y, "volume="));
+}
+
+static int by_volume_then_newest(const void *a, const void *b)
 {
     const struct json *x = *(const struct json *const *)a, *y = *(const struct json *const *)b;
-    const int order = str_cmp(path_of(x), path_of(y));
+    const int order = compare_volumes(x, y);
     return order ? order : str_cmp(time_of(y), time_of(x));
 }
 
@@ -155,14 +163,19 @@ struct json *restic_snapshots_expired(struct arena *a, const struct json *snapsh
         else if (find_tag(o, RESTIC_TAG_UNFINISHED))
             json_append(a, ids, json_new_str(a, json_path_str(o, "id")));
     }
-    qsort(own, count, sizeof(struct json *), by_path_then_newest);
+    qsort(own, count, sizeof(struct json *), by_volume_then_newest);
+    bool has_complete = false; /* the newest complete one stays: it has what is unreadable since */
     for (size_t i = 0; i < count; i++) {
-        if (!i || !str_eq(path_of(own[i]), path_of(own[i - 1])))
+        const bool complete = !find_tag(own[i], "incomplete");
+        if (!i || compare_volumes(own[i], own[i - 1])) {
             times = 1;
-        else if (!str_eq(time_of(own[i]), time_of(own[i - 1])))
+            has_complete = false;
+        } else if (!str_eq(time_of(own[i]), time_of(own[i - 1]))) {
             times++;
-        if (times > keep)
+        }
+        if (times > keep && (has_complete || !complete))
             json_append(a, ids, json_new_str(a, json_path_str(own[i], "id")));
+        has_complete |= complete;
     }
     return a->failed ? NULL : ids;
 }

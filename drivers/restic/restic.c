@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/str_buffer.h"
 #include "codec/restic_output.h"
+#include "codec/time.h"
 #include "drivers/restic/sandbox.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
@@ -249,6 +250,7 @@ int restic_backup(const void *ctx, void *result, struct err *err)
     add(&command(c, &r, "backup")->argv, "--json");
     add(&r.argv,
         join(c, "--tag=" RESTIC_TAG_UNFINISHED "," RESTIC_TAG_CLUSTER, text(c, "cluster")));
+    add(&r.argv, join(c, "--tag=volume=", text(c, "volume")));
     add(&r.argv, c->path);
     const int rc = run(&r, err);
     if (rc == EXIT_INCOMPLETE && json_path_bool(c->job, "live", false)) /* files come and go */
@@ -290,10 +292,11 @@ int restic_commit(const void *ctx, void *result, struct err *err)
     const int64_t keep = json_path_i64(c->job, "keep", 0);
     struct restic_result *out = result;
     struct command r;
-    add(&command(c, &r, "tag")->argv,
-        arena_printf(c->arena,
-                     "--set=" RESTIC_TAG_CLUSTER "%s," RESTIC_TAG_BACKUP "%s," RESTIC_TAG_TIME "%s",
-                     text(c, "cluster"), text(c, "backup"), text(c, "time")));
+    add(&command(c, &r, "tag")->argv, "--remove=" RESTIC_TAG_UNFINISHED);
+    add(&r.argv, join(c, "--add=" RESTIC_TAG_BACKUP, text(c, "backup")));
+    add(&r.argv, join(c, "--add=" RESTIC_TAG_TIME, text(c, "time")));
+    if (json_path_bool(c->job, "incomplete", false))
+        add(&r.argv, "--add=incomplete");
     add_snapshots(&r, json_get(c->job, "snapshots"));
     const int rc = must_run(&r, err);
     if (rc == 0 && r.errors.n) { /* it only warns of a snapshot that it could not change */
@@ -317,11 +320,24 @@ static const char *include(const struct restic_call *c, const char *part)
     return escaped ? arena_printf(c->arena, "--include=%s/%s", c->path, escaped) : NULL;
 }
 
+/* This cluster's own come first: a cluster restored from it may write to the same repository. */
+static int find_snapshot(const struct restic_call *c, const struct json *snapshots,
+                         const struct json **ret_snapshot, struct err *err)
+{
+    const struct restic_selection selection = {str_of(text(c, "backup")), str_of(c->path),
+                                               str_of(text(c, "time"))};
+    struct json *own = json_new(c->arena, JSON_ARRAY);
+    for (const struct json *o = json_first(snapshots); o; o = o->next)
+        if (str_is(restic_snapshot_tag(o, RESTIC_TAG_CLUSTER), text(c, "cluster")))
+            json_append(c->arena, own, json_clone(c->arena, o));
+    return restic_snapshots_find(own, &selection, ret_snapshot, NULL) == 0
+               ? 0
+               : restic_snapshots_find(snapshots, &selection, ret_snapshot, err);
+}
+
 int restic_restore(const void *ctx, void *result, struct err *err)
 {
     const struct restic_call *c = ctx;
-    const struct restic_selection selection = {str_of(text(c, "backup")), str_of(c->path),
-                                               str_of(text(c, "time"))};
     struct restic_result *out = result;
     const struct json *snapshot;
     struct json *snapshots = NULL;
@@ -330,7 +346,7 @@ int restic_restore(const void *ctx, void *result, struct err *err)
     int rc = check_version(c, &version, err);
     command(c, &r, "snapshots")->timeout_s = 10 * OPEN_TIMEOUT_S;
     if (rc < 0 || (rc = list_snapshots(&r, join(c, "--path=", c->path), &snapshots, err)) < 0 ||
-        (rc = restic_snapshots_find(snapshots, &selection, &snapshot, err)) < 0)
+        (rc = find_snapshot(c, snapshots, &snapshot, err)) < 0)
         return rc;
     add(&command(c, &r, "restore")->argv, "--no-lock");
     add(&r.argv, "--target=" RESTIC_TARGET);
@@ -339,6 +355,8 @@ int restic_restore(const void *ctx, void *result, struct err *err)
     if (text(c, "part")[0])
         add(&r.argv, include(c, text(c, "part")));
     add(&r.argv, json_path_cstr(snapshot, "id"));
-    str_shorten(out->time, sizeof out->time, restic_snapshot_tag(snapshot, RESTIC_TAG_TIME));
+    char taken[TIME_TEXT];
+    time_format(time_text_ms(json_path_str(snapshot, "time"), 0) * 1000, taken);
+    STR_MUST_COPY(out->time, sizeof out->time, str_of(taken));
     return must_run(&r, err);
 }

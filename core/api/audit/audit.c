@@ -46,12 +46,14 @@ static const char *address_of(struct arena *a, const char *text)
     return arena_strndup(a, s.p, s.n);
 }
 
-/* The bodies of these can hold the secrets of keelson.yaml, so no policy records them. */
+/* The bodies of these can hold the secrets of keelson.yaml or of volume backups, so no policy
+ * records them. */
 static bool holds_configuration(const struct url *url)
 {
     return url->is_resource && str_is(url->group, "machine.keelson.dev") &&
            (str_is(url->resource, "nodeconfigurations") ||
-            (str_is(url->resource, "nodemachines") && str_is(url->subresource, "layers")));
+            (str_is(url->resource, "nodemachines") &&
+             (str_is(url->subresource, "layers") || str_is(url->subresource, "volumejob"))));
 }
 
 static void apply_policy(struct api_request *r, const struct api_peer *peer)

@@ -141,6 +141,7 @@ static int describe_restore(struct lookup *l, struct str volume_name)
         !storage_annotation(claim, VOLUME_RESTORE_HOLD).n || !is_of_this_cluster(l, status) ||
         volume_backup_has_phase(status, "Succeeded"))
         return err_set(&l->err, E_CONFLICT, "no restore is due for such a volume of this node");
+    json_set_str(l->a, l->job, "cluster", json_path_str(status, "cluster"));
     json_set_str(l->a, l->job, "request", json_path_str(restore, "metadata.uid"));
     return describe_source(l, json_get(restore, "spec"), ns, name);
 }

@@ -57,10 +57,7 @@ static void commit(struct volume_job *j)
     volume_copy_release(j->copy);
     j->copy = NULL;
     json_set_bool(&j->arena, j->arguments, "forget", is_last(j));
-    if (json_count(json_get(j->arguments, "snapshots")))
-        volume_job_operate(j, OPERATION_RESTIC, "commit", committed);
-    else
-        volume_job_end(j, "Failed", "");
+    volume_job_operate(j, OPERATION_RESTIC, "commit", committed);
 }
 
 static const char *warning_of(struct volume_job *j, const struct json *body)
@@ -83,17 +80,19 @@ static void backed_up(void *ctx, const struct operation_result *r)
         volume_job_fail(j, r->rc, j->failure.text);
         return;
     }
-    const char *message = r->rc < 0 ? r->message : warning_of(j, r->body);
-    if (message[0])
-        json_set_cstr(a, result, "message", message);
-    if (r->rc < 0) {
-        json_set_cstr(a, result, "phase", "Failed");
-    } else {
-        json_append(a, json_array_at(a, j->arguments, "snapshots"),
-                    json_new_str(a, json_path_str(r->body, "snapshot")));
-        json_set_i64(a, result, "sizeBytes", json_path_i64(r->body, "sizeBytes", 0));
-        json_set_i64(a, result, "addedBytes", json_path_i64(r->body, "addedBytes", 0));
+    if (r->rc < 0) { /* all fail, because a retry of one would copy it at another moment */
+        volume_job_fail(j, r->rc, r->message);
+        return;
     }
+    const char *warning = warning_of(j, r->body);
+    if (warning[0])
+        json_set_cstr(a, result, "message", warning);
+    if (json_path_str(r->body, "warning").n)
+        json_set_bool(a, j->arguments, "incomplete", true);
+    json_append(a, json_array_at(a, j->arguments, "snapshots"),
+                json_new_str(a, json_path_str(r->body, "snapshot")));
+    json_set_i64(a, result, "sizeBytes", json_path_i64(r->body, "sizeBytes", 0));
+    json_set_i64(a, result, "addedBytes", json_path_i64(r->body, "addedBytes", 0));
     j->at++;
     back_up_next(j);
 }
@@ -108,6 +107,7 @@ static void back_up_next(struct volume_job *j)
     const struct json *claim = json_get(claims_of(j), j->volumes[j->at]);
     json_set_str(a, j->arguments, "namespace", json_path_str(claim, "namespace"));
     json_set_str(a, j->arguments, "claim", json_path_str(claim, "name"));
+    json_set_cstr(a, j->arguments, "volume", j->volumes[j->at]);
     json_set_cstr(a, j->arguments, "path", volume_copy_path(j->copy, j->at));
     json_set_bool(a, j->arguments, "live", volume_copy_is_live(j->copy, j->at));
     volume_job_operate(j, OPERATION_RESTIC, "backup", backed_up);

@@ -24,7 +24,7 @@ struct attempts { /* of one request of one volume */
     int64_t retry_ms; /* monotonic; INT64_MAX: it has succeeded */
     int64_t last_ms;  /* when the last one began, also for an earlier request */
     struct backoff backoff;
-    bool failed;
+    bool failed; /* the last one, also of an earlier request: pruning does not wait for it */
 };
 
 struct volume_jobs {
@@ -49,7 +49,7 @@ static struct attempts *attempts_of(struct volume_jobs *all, const char *volume,
         return NULL;
     }
     if (!str_is(request, t->request)) {
-        *t = (struct attempts){.last_ms = t->last_ms};
+        *t = (struct attempts){.last_ms = t->last_ms, .failed = t->failed};
         STR_MUST_COPY(t->request, sizeof t->request, request);
     }
     return t;
@@ -145,6 +145,7 @@ static void note_result(struct volume_job *j, const char *volume, const struct j
     const char *what = cstr_eq(j->name, VOLUME_JOB_RESTORE) ? "restore" : "backup";
     if (t && volume_backup_has_phase(result, "Succeeded")) {
         log_info("volume %s: its %s has succeeded", volume, what);
+        t->failed = false;
         t->retry_ms = INT64_MAX;
     } else if (t && volume_backup_has_phase(result, "Failed")) {
         log_warn("volume %s: its %s has failed: %s", volume, what,

@@ -22,6 +22,7 @@ from waiting import retry, until  # noqa: E402
 
 TARGET = Path("/mnt")  # in this test's mount namespace
 CONFIG = "backup: {passphrase: twelve letters or more}\n"
+AUDIT = "api: {audit_policy: {rules: [{level: RequestResponse, verbs: [get], resources: [{group: machine.keelson.dev}]}]}}\n"
 world: dict[str, Any] = {}
 
 
@@ -29,7 +30,7 @@ class Cluster(hosts.Hosts):
     """The worker has no passphrase."""
 
     def write_config(self, name: str, text: str) -> None:
-        super().write_config(name, text + (CONFIG if name == "node1" else ""))
+        super().write_config(name, text + (CONFIG + AUDIT if name == "node1" else ""))
 
 
 def put_secret(h: hosts.Hosts, name: str, **data: str) -> None:
@@ -56,6 +57,8 @@ def the_guide_backs_up_a_worker_and_plain_restic_reads_it(h: hosts.Hosts) -> Non
     same(shell.run(PAGE, "Check the result").split(), ["shop/data", "Succeeded", at, "shop/log", "Succeeded", at])
     shell.run(PAGE, "Read backups without Keelson")
     same((shell.dir / "restored/volumes/shop/data/top").read_text(), "one\n")
+    audit = h.api().text("/logs/audit.log")
+    same([text in audit for text in ("/volumejob", '"responseObject"', s3.SECRET_KEY, shop.secret("node2")["password"])], [True, True, False, False])
 
 
 def the_guide_restores_a_volume_and_a_namespace(h: hosts.Hosts) -> None:
@@ -111,7 +114,10 @@ def retention_follows_keep_and_only_changes_are_added(h: hosts.Hosts) -> None:
     same(shop.run("old", "cat /v/version"), "1\n")
     shop.stop("old")
     assert "does not have spec.path" in shop.restore("old", "local", "--source", "copy", "--path", "absent", status=1)
-    h.api().delete("pvc", "old", namespace=NAMESPACE)
+    for _ in range(2):  # the second command finds a bound claim, which is still empty
+        assert "no new pod gets the claim" in shop.restore("empty", "local", "--size", "1Mi", "--node", "node1", status=1)
+    h.api().delete("volumerestore", "empty", namespace=NAMESPACE)
+    h.api().delete("pvc", "old", "empty", namespace=NAMESPACE)
 
 
 def restic_is_confined_and_a_killed_run_leaves_no_lock(h: hosts.Hosts) -> None:

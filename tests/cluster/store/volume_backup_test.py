@@ -73,7 +73,9 @@ def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> Non
     shop.stop("app")
     shop.wait_ready("next")
     same(until(lambda: shop.run("next", "cat /tmp/first || true"), lambda text: "top" in text), world["files"])
-    same(h.api().get("volumerestore", "data", NAMESPACE)["status"]["time"], shop.status("once")["time"])
+    [snapshot] = json.loads(shop.restic(Path(h.dir, "target"), "snapshots", "--json", "--no-lock"))
+    same(h.api().get("volumerestore", "data", NAMESPACE)["status"]["time"], snapshot["time"][:19] + "Z")  # of the retry, not of the file
+    assert "volume=" + h.api().get("pvc", "data", NAMESPACE)["spec"]["volumeName"] in snapshot["tags"], snapshot
 
 
 def a_folder_is_restored_by_itself(h: hosts.Hosts) -> None:

@@ -61,6 +61,29 @@ static void a_restore_takes_the_newest_that_is_not_later(void **state)
     }
 }
 
+static void a_former_volume_and_the_last_complete_snapshot_stay(void **state)
+{
+    static const char *const texts[] = {
+        SNAPSHOT(1, "/a", TAGS(own, daily, 1) ",\"volume=former\""),
+        SNAPSHOT(2, "/a", TAGS(own, daily, 2) ",\"volume=new\""),
+        SNAPSHOT(3, "/a", TAGS(own, daily, 3) ",\"volume=new\""),
+        SNAPSHOT(4, "/a", TAGS(own, daily, 4) ",\"volume=new\",\"incomplete\""),
+        SNAPSHOT(5, "/a", TAGS(own, daily, 5) ",\"volume=new\",\"incomplete\""),
+    };
+    CLEANUP_ARENA struct arena a;
+    (void)state;
+    arena_init(&a, 1 << 20);
+    struct json *list = json_new(&a, JSON_ARRAY), *one;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        assert_int_equal(json_parse(&a, str_of(texts[i]), NULL, &one, NULL), 0);
+        json_append(&a, list, one);
+    }
+    const struct json *ids = restic_snapshots_expired(&a, list, STR("own"), STR("daily"), 1);
+    assert_int_equal(json_count(ids), 2);
+    assert_string_equal(json_cstr(json_at(ids, 0)), "00000004");
+    assert_string_equal(json_cstr(json_at(ids, 1)), "00000002");
+}
+
 static void an_error_is_the_last_word_and_the_first_cause(void **state)
 {
     static const char *const cases[][2] = {
@@ -82,6 +105,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_its_own_old_and_unfinished_snapshots_expire),
         cmocka_unit_test(a_restore_takes_the_newest_that_is_not_later),
+        cmocka_unit_test(a_former_volume_and_the_last_complete_snapshot_stay),
         cmocka_unit_test(an_error_is_the_last_word_and_the_first_cause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
