@@ -107,7 +107,7 @@ class Shop:
     def snapshots(self, target: Path, claim: str, node: str = "node1") -> list[str]:
         """The tags of each but `backup` and `volume`, sorted."""
         found = json.loads(self.restic(target, "snapshots", "--json", "--no-lock", "--path", f"/volumes/{NAMESPACE}/{claim}", node=node))
-        return sorted(" ".join(tag for tag in s["tags"] if not tag.startswith(("backup=", "volume="))) for s in found)
+        return sorted(" ".join(tag for tag in sorted(s["tags"]) if not tag.startswith(("backup=", "volume="))) for s in found)
 
 
 def shop_of(h: hosts.Hosts) -> Shop:
