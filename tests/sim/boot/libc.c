@@ -337,6 +337,12 @@ int path_open_plain(int root_fd, const char *path, int flags, bool one_mount, in
     return path_open_in(root_fd, path, flags, 0, ret_fd);
 }
 
+DIR *path_open_dir(int dir_fd, const char *name)
+{
+    int fd;
+    return path_open_in(dir_fd, name, O_RDONLY | O_DIRECTORY, 0, &fd) < 0 ? NULL : fdopendir(fd);
+}
+
 int path_remove_tree(int dir_fd, const char *name)
 {
     return unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT ? 0 : -E_IO;
