@@ -213,8 +213,10 @@ class Faults:
 
     def full_disk(self):
         volume = "    volumeMounts: [{name: v, mountPath: /v}]\n  volumes: [{name: v, emptyDir: {}}]"
+        # It also takes what the node frees later, such as unused images.
         self.pod("filler", "fallocate -l $(df -m /v | awk 'END {print $4 - 8}')M /v/most; "
-                           "dd if=/dev/zero of=/v/x bs=1M; while dd if=/dev/zero of=/v/y bs=4k count=64 conv=fsync; do :; done; sleep 1000", more=volume)
+                           "dd if=/dev/zero of=/v/x bs=1M; while [ -e /v/most ]; do dd if=/dev/zero bs=4k count=256 conv=fsync >>/v/y || sleep 1; "
+                           "done 2>/dev/null; sleep 1000", more=volume)
         def full():
             # Nor is there room for what dd says about it.
             return int(self.inside("df -k /v", "filler").splitlines()[-1].split()[3]) < 100
