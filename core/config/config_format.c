@@ -18,6 +18,7 @@ static const struct addition additions[] = {
     {"api.owner_change_requires_delete", .format = 4},
     {"disable[]", .format = 4, .value = PART_FORCED_DETACH},
     {"firewall", .format = 4},
+    {"storage.encrypt", .format = 4},
 };
 
 static bool matches(const struct addition *added, struct str text)

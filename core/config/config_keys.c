@@ -294,6 +294,8 @@ const struct config_key config_keys[] = {
      .expected = "a public key in PEM: Ed25519, ECDSA, or RSA of 2048 bits or more"},
 
     {"storage", .type = CONFIG_OBJECT},
+    {"storage.encrypt", .type = CONFIG_BOOL, .restarts = RESTART(NODE), .preset = "false",
+     .description = "encrypt the local volumes that are created on this node from now on"},
     {"storage.data_disks", .type = CONFIG_MAP, .restarts = RESTART(NODE), .max = DATA_DISKS_MAX,
      .ok = config_name_ok, .expected = "up to 32 disks, each named by a DNS label like bulk",
      .default_text = "none",

@@ -318,6 +318,7 @@ static void new_values_need_a_format(void **state)
         {"disable: [dns, forced-detach]", "disable[1]"},
         {"dns: {rewrites: [{from: a.b, to: c.d}, {from: e.f, to: G.h}]}", "dns.rewrites[1].to"},
         {"api: {owner_change_requires_delete: false}", "api.owner_change_requires_delete"},
+        {"storage: {encrypt: true}", "storage.encrypt"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
