@@ -182,6 +182,13 @@ static const struct operation operations[OPERATION__COUNT] = {
                           .callers = CALLER(RESCUE),
                           .on_host = true,
                           .limit_s = 120},
+    [OPERATION_VOLUME_KEYS] = {.name = "volume-keys",
+                               .callers = CALLER(NODE),
+                               .on_host = true,
+                               .with_settings = true,
+                               .with_key = true,
+                               .with_sources = true,
+                               .limit_s = 300},
 
     /* Data disks */
     [OPERATION_DATA_DISKS_STATUS] = {.name = "data-disks-status",

@@ -276,6 +276,7 @@ void runtime_put_volume(struct buf *out, const struct runtime_volume *v)
     runtime_put_cstr(out, RT_PATH, v->path);
     runtime_put_cstr(out, RT_VIA, v->shown_as);
     runtime_put_cstr(out, RT_SOURCE, v->claim);
+    field_put_u64(out, RT_INDEX, v->encryption);
     field_put_u64(out, RT_FLAGS, (v->make ? VOLUME_MAKE : 0) | (v->group_once ? VOLUME_GROUP_ONCE : 0) |
                                      (v->exists ? VOLUME_EXISTS : 0));
     for (size_t i = 0; i < v->file_count; i++) {
@@ -319,6 +320,7 @@ int runtime_get_volume(struct arena *a, const struct imsg_in *m, struct runtime_
     v.make = flags & VOLUME_MAKE;
     v.group_once = flags & VOLUME_GROUP_ONCE;
     v.exists = flags & VOLUME_EXISTS;
+    v.encryption = (enum runtime_encryption)runtime_get_u64(m, RT_INDEX, 0);
     int rc = runtime_get_cstr(a, m, RT_UID, &v.pod_uid);
     if (rc == 0)
         rc = runtime_get_cstr(a, m, RT_NAME, &v.name);

@@ -63,6 +63,7 @@ void runtime_put_volume_copy(struct buf *out, const struct volume_copy_call *cal
     runtime_put_list(out, RT_SOURCE, call->sources);
     field_put_u64(out, RT_FLAGS, call->never_used);
     runtime_put_cstr(out, RT_NAME, call->clone);
+    field_put_u64(out, RT_MODE, call->encrypt);
     field_put_u64(out, RT_FREE, (uint64_t)call->keep[DISK_BYTES]);
     field_put_u64(out, RT_INDEX, (uint64_t)call->keep[DISK_INODES]);
     runtime_put_list(out, RT_UID, call->pods);
@@ -76,6 +77,7 @@ int runtime_get_volume_copy(struct arena *a, const struct imsg_in *m,
 {
     const uint64_t action = runtime_get_u64(m, RT_KIND, UINT64_MAX);
     struct volume_copy_call call = {.never_used = runtime_get_u64(m, RT_FLAGS, 0),
+                                    .encrypt = runtime_get_u64(m, RT_MODE, 0),
                                     .keep = {get_amount(m, RT_FREE), get_amount(m, RT_INDEX)},
                                     .max_pause_ms = (uint32_t)runtime_get_u64(m, RT_TIMEOUT, 0)};
     int rc = action > VOLUME_COPY_SWEEP ? -E_SYNTAX : runtime_get_cstr(a, m, RT_ID, &call.id);

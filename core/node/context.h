@@ -50,6 +50,7 @@ struct node {
     struct qos_cgroups *qos_cgroups;
     struct volume_copies *volume_copies;
     struct volume_jobs *volume_jobs;
+    struct volume_keys *volume_keys;
     struct volume_manager *volumes;
     struct volume_space *volume_space;
 };

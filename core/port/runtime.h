@@ -96,6 +96,11 @@ enum runtime_volume_kind {
     RUNTIME_VOLUME_PATH,
     RUNTIME_VOLUME_DEVICE /* path must be a block device. It is shown as a link below volumeDevices. */
 };
+/* For the directory of a claim. With either, one that is created is encrypted. */
+enum runtime_encryption {
+    RUNTIME_ENCRYPT_IF_NEW = 1,
+    RUNTIME_ENCRYPT_REQUIRED, /* an existing one in clear text is refused */
+};
 struct runtime_volume {
     const char *pod_uid, *name;
     enum runtime_volume_kind kind;
@@ -109,6 +114,7 @@ struct runtime_volume {
     const char *claim; /* "NAMESPACE/NAME", to record on a directory for claims; or NULL or "" */
     bool make;        /* it is made when missing: only below DATA/volumes, or on a data disk */
     bool group_once;  /* fs_group is not given again to a directory whose root has it */
+    enum runtime_encryption encryption; /* or 0 */
     const struct runtime_file *files; /* RUNTIME_VOLUME_FILES: also called again to update */
     size_t file_count;
 };

@@ -40,6 +40,7 @@ struct volume_copy_call {
     const char *const *sources; /* paths of volumes that were created for claims */
     uint64_t never_used;        /* bit i: source i counts as empty while it does not exist */
     const char *clone;          /* "", or the volume that the one copy lies beside and becomes */
+    bool encrypt;               /* also the copy of a source that is in clear text */
     int64_t keep[DISK_UNITS];   /* what must stay free of the system disk */
     const char *const *pods;    /* UIDs; those without a sandbox are ignored */
     uint32_t max_pause_ms;
