@@ -93,7 +93,7 @@ function BucketForm({ backup }: { backup: Backup }): VNode {
   );
 }
 
-export function BucketSettings({ backup }: { backup: Backup }): VNode {
+export function BucketSettings({ object: backup }: { object: Backup }): VNode {
   return (
     <Action label="S3 settings" title={`Upload ${backup.metadata.name} to S3`}>
       <BucketForm backup={backup} />

@@ -1,5 +1,5 @@
 // The fields of Keelson's own kinds that the console reads.
-import type { KubeObject } from "./types";
+import type { KubeObject, Selector } from "./types";
 
 interface Progress {
   phase?: string;
@@ -51,10 +51,33 @@ export interface Upgrade extends KubeObject<UpgradeStatus> {
   spec: { version: string; image?: string; allowQuorumLoss?: boolean };
 }
 
+/** What a Backup has of one claim. */
+export interface ClaimBackup extends Progress {
+  namespace: string;
+  name: string;
+  node?: string;
+  time?: string;
+  sizeBytes?: number;
+}
+
+export interface BackupVolumes {
+  namespaces?: string[];
+  selector?: Selector;
+  secretName?: string;
+  disk?: string;
+  path?: string;
+}
+
+export interface VolumeRestore extends KubeObject<Progress & { time: string }> {
+  spec: { backupName: string; time?: string; path?: string };
+}
+
 interface BackupStatus extends Progress {
+  time: string;
   nextTime: string;
   files: { name: string; time: string; sizeBytes: number; sha256?: string; holders?: string[] }[];
   s3: Progress;
+  volumes: { claims?: ClaimBackup[] };
 }
 
 export type Bucket = Partial<
@@ -62,7 +85,7 @@ export type Bucket = Partial<
 >;
 
 export interface Backup extends KubeObject<BackupStatus> {
-  spec?: { schedule?: string; suspend?: boolean; plain?: boolean; s3?: Bucket };
+  spec?: { schedule?: string; suspend?: boolean; plain?: boolean; s3?: Bucket; volumes?: BackupVolumes };
 }
 
 interface NotifierStatus extends Progress {

@@ -4,8 +4,8 @@ import { ApiError, type RequestOptions, request, requestJson, sleep } from "./cl
 import { claims, machines, pathOf, volumes } from "./resources";
 import type { Claim, Volume } from "./types";
 
-const NODE_LABEL = "machine.keelson.dev/node";
-const SELECTED_NODE = "volume.kubernetes.io/selected-node";
+export const NODE_LABEL = "machine.keelson.dev/node";
+export const SELECTED_NODE = "volume.kubernetes.io/selected-node";
 const BIND_POLLS = 120;
 const TRAILER_BYTES = 512;
 

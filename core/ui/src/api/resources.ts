@@ -46,6 +46,7 @@ export const cronJobs = namespaced<k8s.Workload>("batch/v1", "CronJob");
 export const ingresses = namespaced<k8s.Ingress>("networking.k8s.io/v1", "Ingress", "ingresses");
 export const endpointSlices = namespaced<k8s.EndpointSlice>("discovery.k8s.io/v1", "EndpointSlice");
 export const namespaceUsages = namespaced<machine.Usage>(MACHINE, "NamespaceUsage");
+export const volumeRestores = namespaced<machine.VolumeRestore>(MACHINE, "VolumeRestore");
 export const namespaces = clusterScoped<k8s.KubeObject>("v1", "Namespace");
 export const nodes = clusterScoped<k8s.KubeNode>("v1", "Node");
 export const volumes = clusterScoped<k8s.Volume>("v1", "PersistentVolume");

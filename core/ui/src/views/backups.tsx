@@ -2,6 +2,7 @@
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { VolumeSettings } from "../actions/backup-volumes";
 import { BucketSettings } from "../actions/bucket";
 import { now, request, toApiError } from "../api/client";
 import { useWatch } from "../api/hooks";
@@ -13,8 +14,8 @@ import { download } from "../components/download";
 import { Checkbox, TextField } from "../components/fields";
 import { lazy } from "../components/lazy";
 import { ObjectTable, stateColumn, Table } from "../components/table";
+import { backupState, volumeCount } from "../model/backups";
 import { formatBytes, formatTime, join, nameSuffix } from "../model/format";
-import type { State } from "../model/state";
 import { href, route } from "../router";
 
 const RestorePage = lazy<object>(() => import("./restore"));
@@ -69,12 +70,6 @@ function DownloadForm({ backup, file, time }: { backup: Backup; file: string; ti
   );
 }
 
-function backupState({ spec, status }: Backup): State {
-  if (status?.s3?.phase === "Failed") return { label: "Upload failed", severity: "error" };
-  const label = spec?.suspend ? "Suspended" : (status?.phase ?? "Waiting");
-  return { label, severity: label === "Ready" ? "ok" : label === "Failed" ? "error" : "neutral" };
-}
-
 function BackupList(): VNode {
   const list = useWatch(backups);
   const files = list.items
@@ -96,8 +91,8 @@ function BackupList(): VNode {
       }
     >
       <p class="muted">
-        A backup has all API objects, and volume data only with spec.volumes. Its files are lost with the
-        control plane nodes, so download one regularly.
+        A backup has all API objects, and the data of volumes only if its volume settings say so. Its files
+        are lost with the control plane nodes, so download one regularly.
       </p>
       <ObjectTable
         noun="backups"
@@ -119,7 +114,17 @@ function BackupList(): VNode {
             render: (backup) => (
               <>
                 {join(": ", backup.spec?.s3?.bucket, backup.status?.s3?.phase)}{" "}
-                <BucketSettings backup={backup} />
+                <BucketSettings object={backup} />
+              </>
+            ),
+          },
+          {
+            title: "Volumes",
+            style: "number",
+            value: volumeCount,
+            render: (backup) => (
+              <>
+                {volumeCount(backup)} <VolumeSettings object={backup} />
               </>
             ),
           },

@@ -1,6 +1,7 @@
 // What fills a node's disks, as from `keelson disk usage`.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { DELETED_SUFFIX, deletedVolumesOf } from "../api/deleted-volumes";
 import { useLoad, useWatch } from "../api/hooks";
 import { readRows, repair } from "../api/repair";
 import * as api from "../api/resources";
@@ -34,17 +35,17 @@ function ownerOf({ path }: Row, pods: Pod[], volumes: Volume[]): Reference | und
   return object && referenceTo(object);
 }
 
-/** The claim and age of a deleted volume, from the Node's list of them. */
-function formerClaimOf({ path = "" }: Row, annotation = "{}"): string | undefined {
-  try {
-    const { namespace, claim, deleted } = JSON.parse(annotation)[path.replace(/\+deleted$/, "")];
-    return claim && `${namespace}/${claim} (${formatDuration(Date.now() - Date.parse(deleted))} ago)`;
-  } catch {
-    return undefined;
-  }
+/** The claim and age of a deleted volume. */
+function formerClaimOf(row: Row, node: KubeNode): string | undefined {
+  const { namespace, claim, deleted } =
+    deletedVolumesOf(node).find(({ path }) => path + DELETED_SUFFIX === row.path) ?? {};
+  return (
+    claim && deleted && `${namespace}/${claim} (${formatDuration(Date.now() - Date.parse(deleted))} ago)`
+  );
 }
 
-export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode {
+export function NodeDisk({ object }: { object: KubeNode }): VNode {
+  const { metadata } = object;
   const [browsed, setBrowsed] = useState("");
   const [round, setRound] = useState(0);
   const usage = useLoad(String(round), async (signal) => {
@@ -59,10 +60,7 @@ export function NodeDisk({ object: { metadata } }: { object: KubeNode }): VNode 
     .filter((row) => !disks.includes(row))
     .map((row) => {
       const owner = ownerOf(row, pods, volumes);
-      const name =
-        row.kind === "deleted"
-          ? formerClaimOf(row, metadata.annotations?.["machine.keelson.dev/deleted-volumes"])
-          : row.names?.join(" ");
+      const name = row.kind === "deleted" ? formerClaimOf(row, object) : row.names?.join(" ");
       return { ...row, owner, name: owner ? join("/", owner.namespace, owner.name) : name };
     });
   const removeImage = async (image: string): Promise<void> => {

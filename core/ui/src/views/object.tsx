@@ -2,10 +2,13 @@
 import "./shell"; // see components/lazy.tsx
 import type { FunctionComponent, VNode } from "preact";
 import { useRef } from "preact/hooks";
+import { VolumeSettings } from "../actions/backup-volumes";
+import { BucketSettings } from "../actions/bucket";
 import { RunNow, Suspend } from "../actions/cron-job";
 import { Delete } from "../actions/delete";
 import { Cordon, Drain, Power } from "../actions/node";
 import { Export, Import } from "../actions/volume";
+import { RestoreVolume } from "../actions/volume-restore";
 import { Pause, Restart, RollBack, Scale } from "../actions/workload";
 import { useWatch } from "../api/hooks";
 import { namespaceUsages, type Resource, type Subject } from "../api/resources";
@@ -15,6 +18,7 @@ import { lazy } from "../components/lazy";
 import { Table, timeColumn } from "../components/table";
 import { join, labelPairs } from "../model/format";
 import { groupOf, objectHref, referenceTo } from "../router";
+import { BackupSummary, ClaimSummary } from "./backup";
 import { ContainerSetups } from "./container";
 import { DataSummary } from "./data";
 import { NodeDisk } from "./disk";
@@ -25,7 +29,6 @@ import { IngressSummary, ServiceSummary } from "./network";
 import { NodeHardware, NodeSummary } from "./nodes";
 import { PodSummary } from "./pod";
 import { UsageGraphs } from "./usage";
-import { ClaimSummary } from "./volumes";
 import { WorkloadLog } from "./workload-log";
 import { CronJobSummary, WorkloadSummary } from "./workloads";
 
@@ -62,7 +65,7 @@ const KINDS: Record<string, KindView> = {
   "/PersistentVolumeClaim": view({
     Summary: ClaimSummary,
     tabs: { Files: ClaimFiles },
-    actions: [Export, Import],
+    actions: [RestoreVolume, Export, Import],
   }),
   "/ConfigMap": view({ Summary: DataSummary }),
   "/Secret": view({ Summary: DataSummary }),
@@ -73,6 +76,7 @@ const KINDS: Record<string, KindView> = {
   "apps/StatefulSet": view({ ...WORKLOAD, actions: [Scale, Restart] }),
   "batch/CronJob": view({ Summary: CronJobSummary, actions: [RunNow, Suspend] }),
   "batch/Job": view(WORKLOAD),
+  "machine.keelson.dev/Backup": view({ Summary: BackupSummary, actions: [BucketSettings, VolumeSettings] }),
   "networking.k8s.io/Ingress": view({ Summary: IngressSummary }),
 };
 

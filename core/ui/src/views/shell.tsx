@@ -31,7 +31,7 @@ const PAGES: [path: string, title: string, view: FunctionComponent<{ namespace: 
     ["volumes", "Volumes", Volumes, /^PersistentVolume(Claim)?$/],
     ["events", "Events", Events],
     ["costs", "Costs", Costs],
-    ["backups", "Backups", lazy(() => import("./backups"))],
+    ["backups", "Backups", lazy(() => import("./backups")), /^Backup$/],
     ["notifications", "Notifications", lazy(() => import("./notifications")), /^Notifier$/],
     ["upgrade", "Upgrade", lazy(() => import("./upgrade-start"))],
     ["resources", "Resources", Resources, /./],

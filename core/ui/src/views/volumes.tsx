@@ -1,15 +1,17 @@
-// PersistentVolumeClaims with their use.
+// PersistentVolumeClaims with their use and their last backup.
 import type { VNode } from "preact";
 import { usePoll, useWatch } from "../api/hooks";
 import { keyOf } from "../api/informer";
 import type { Usage } from "../api/machine-types";
 import * as api from "../api/resources";
 import type { Claim, Pod } from "../api/types";
-import { Meter, ObjectLink, Page, type Source } from "../components/basics";
+import { Age, Badge, Meter, Notice, ObjectLink, Page, type Source } from "../components/basics";
 import { ObjectTable, stateColumn } from "../components/table";
-import { formatBytes, parseQuantity } from "../model/format";
+import { backupsByClaim, protectionOf } from "../model/backups";
+import { count, formatBytes, join, parseQuantity } from "../model/format";
 import { isFinished, type State } from "../model/state";
 import { referenceTo } from "../router";
+import { DeletedVolumes } from "./deleted-volumes";
 import { claimsOf } from "./pods";
 
 function claimState({ metadata, status }: Claim): State {
@@ -32,7 +34,7 @@ function userLinks([first, ...others]: Pod[]): VNode | undefined {
   );
 }
 
-function ClaimTable({
+export function ClaimTable({
   namespace,
   claims,
 }: {
@@ -41,6 +43,11 @@ function ClaimTable({
 }): VNode {
   const pods = useWatch(api.pods, { namespace });
   const usages = usePoll<{ items: Usage[] }>(api.pathOf(api.namespaceUsages, { namespace }));
+  const backups = useWatch(api.backups);
+  const byClaim = backupsByClaim(backups.items);
+  const protection = (claim: Claim) => protectionOf(claim, byClaim.get(keyOf(claim)));
+  const knowsBackups = !backups.loading && !backups.error;
+  const unprotected = claims.items.filter((claim) => claim.spec.volumeName && !protection(claim).time);
   const measured = new Map(
     usages.data?.items.flatMap(({ metadata, volumes = [] }) =>
       volumes.map((one) => [`${metadata.name}/${one.name}`, one]),
@@ -62,33 +69,56 @@ function ClaimTable({
       </span>
     );
   };
+  const lastBackup = (claim: Claim): VNode => {
+    const { time, warning } = protection(claim);
+    return (
+      <>
+        <Age time={time} suffix=" ago" /> {warning && <Badge {...warning} />}
+      </>
+    );
+  };
   return (
-    <ObjectTable
-      noun="PersistentVolumeClaims"
-      rows={claims.items}
-      sources={claims.error ? [claims] : [claims, pods, usages]}
-      showNamespace={!namespace}
-      columns={[
-        stateColumn(claimState),
-        { title: "Size", value: sizeOf, render: (claim) => formatBytes(sizeOf(claim)) },
-        {
-          title: "Used",
-          value: (claim) =>
-            measured.get(keyOf(claim))?.directoryBytes ?? measured.get(keyOf(claim))?.usedBytes ?? -1,
-          render: meter,
-        },
-        { title: "Class", value: ({ spec }) => spec.storageClassName },
-        {
-          title: "Pods",
-          style: "text",
-          value: (claim) =>
-            usersOf(claim)
-              .map(({ metadata }) => metadata.name)
-              .join(" "),
-          render: (claim) => userLinks(usersOf(claim)),
-        },
-      ]}
-    />
+    <>
+      {knowsBackups && unprotected.length > 0 && (
+        <Notice severity="warning">
+          {count(unprotected.length, "volume")} {unprotected.length > 1 ? "have" : "has"} no backup. Add local
+          volumes to a schedule on <a href="#/backups">Backups</a>.
+        </Notice>
+      )}
+      <ObjectTable
+        noun="PersistentVolumeClaims"
+        rows={claims.items}
+        sources={
+          claims.error ? [claims] : [claims, pods, usages, ...(backups.error?.code === 403 ? [] : [backups])]
+        }
+        showNamespace={!namespace}
+        columns={[
+          stateColumn(claimState),
+          { title: "Size", value: sizeOf, render: (claim) => formatBytes(sizeOf(claim)) },
+          {
+            title: "Used",
+            value: (claim) =>
+              measured.get(keyOf(claim))?.directoryBytes ?? measured.get(keyOf(claim))?.usedBytes ?? -1,
+            render: meter,
+          },
+          knowsBackups && {
+            title: "Last backup",
+            value: (claim) => join(" ", protection(claim).time, protection(claim).warning?.label),
+            render: lastBackup,
+          },
+          { title: "Class", value: ({ spec }) => spec.storageClassName },
+          {
+            title: "Pods",
+            style: "text",
+            value: (claim) =>
+              usersOf(claim)
+                .map(({ metadata }) => metadata.name)
+                .join(" "),
+            render: (claim) => userLinks(usersOf(claim)),
+          },
+        ]}
+      />
+    </>
   );
 }
 
@@ -99,10 +129,7 @@ export function Volumes({ namespace }: { namespace: string }): VNode {
       actions={<ObjectLink to={{ kind: "PersistentVolume", name: "" }}>PersistentVolumes</ObjectLink>}
     >
       <ClaimTable namespace={namespace} claims={useWatch(api.claims, { namespace })} />
+      <DeletedVolumes namespace={namespace} />
     </Page>
   );
-}
-
-export function ClaimSummary({ object }: { object: Claim }): VNode {
-  return <ClaimTable namespace={object.metadata.namespace} claims={{ items: [object], loading: false }} />;
 }

@@ -1,0 +1,82 @@
+// The deleted volumes that nodes keep, as core/storage/deleted_volumes.h describes them.
+import { request, requestJson, toApiError } from "./client";
+import { NODE_LABEL } from "./repair";
+import { claims, pathOf, volumes } from "./resources";
+import type { Claim, KubeNode } from "./types";
+
+export const DELETED_SUFFIX = "+deleted";
+const PROVISIONER = "machine.keelson.dev/local";
+const HOSTNAME = "kubernetes.io/hostname";
+
+export interface DeletedVolume {
+  node: KubeNode;
+  /** Of the PersistentVolume, as is the path. */
+  name: string;
+  path: string;
+  namespace?: string;
+  claim?: string;
+  storageClassName?: string;
+  accessModes?: string[];
+  capacity?: string;
+  deleted?: string;
+}
+
+function annotation<T>({ metadata }: KubeNode, name: string): [string, T][] {
+  try {
+    return Object.entries(JSON.parse(metadata.annotations?.[`machine.keelson.dev/${name}`] ?? "{}"));
+  } catch {
+    return [];
+  }
+}
+
+export function deletedVolumesOf(node: KubeNode): DeletedVolume[] {
+  return annotation<object>(node, "deleted-volumes").map(([path, record]) => ({
+    ...record,
+    node,
+    path,
+    name: path.slice(path.lastIndexOf("/") + 1),
+  }));
+}
+
+/** The claim comes first, so that this can be repeated after any failure. */
+export async function undelete(
+  { node, name, path, storageClassName = "", accessModes = ["ReadWriteOnce"] }: DeletedVolume,
+  claim: { namespace: string; name: string },
+  storage: string,
+): Promise<void> {
+  const common = { storageClassName, accessModes };
+  await request(pathOf(claims, { namespace: claim.namespace }), {
+    method: "POST",
+    body: { metadata: claim, spec: { ...common, volumeName: name, resources: { requests: { storage } } } },
+  }).catch(async (error) => {
+    if (toApiError(error).code !== 409) throw error;
+    if ((await requestJson<Claim>(pathOf(claims, claim))).spec.volumeName !== name)
+      throw new Error(`The claim ${claim.name} exists. Delete it, or choose another name.`);
+  });
+  const host = node.metadata.labels?.[HOSTNAME];
+  const term = host
+    ? { matchExpressions: [{ key: HOSTNAME, operator: "In", values: [host] }] }
+    : { matchFields: [{ key: "metadata.name", operator: "In", values: [node.metadata.name] }] };
+  const disk = annotation<{ path?: string } | null>(node, "data-disks").find(
+    ([, one]) => one?.path && path.startsWith(`${one.path}/`),
+  );
+  const metadata = {
+    name,
+    labels: { [NODE_LABEL]: node.metadata.name, "machine.keelson.dev/data-disk": disk?.[0] },
+    finalizers: [PROVISIONER],
+    annotations: {
+      "pv.kubernetes.io/provisioned-by": PROVISIONER,
+      "machine.keelson.dev/made": "true",
+      "machine.keelson.dev/keep-deleted": "true",
+    },
+  };
+  const spec = {
+    ...common,
+    capacity: { storage },
+    persistentVolumeReclaimPolicy: "Delete",
+    local: { path },
+    claimRef: { apiVersion: "v1", kind: claims.kind, ...claim },
+    nodeAffinity: { required: { nodeSelectorTerms: [term] } },
+  };
+  await request(pathOf(volumes), { method: "POST", body: { metadata, spec } });
+}
