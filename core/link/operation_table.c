@@ -89,6 +89,9 @@ static const struct operation operations[OPERATION__COUNT] = {
                            .on_host = true,
                            .exclusive = true,
                            .limit_s = 600},
+    [OPERATION_REINSTALL] = {.name = "reinstall",
+                             .callers = CALLER(RESCUE),
+                             .limit_s = 24 * 3600}, /* e2fsck of a large disk */
 
     /* Repair */
     [OPERATION_DISK_USAGE] = {.name = "disk-usage",

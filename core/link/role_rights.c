@@ -69,7 +69,7 @@ static const struct confine rights[ROLE__COUNT] = {
                       .secret = true},
     [ROLE_TUNNEL] = {.uid = UID_FIRST + 31, .syscalls = SYSCALLS_SOCKET_IO},
     [ROLE_RESCUE] = {.uid = UID_FIRST + 40,
-                     .syscalls = SYSCALLS_THREADS | SYSCALLS_MEMFD | SYSCALLS_SERVER, /* pipe2 */
+                     .syscalls = SYSCALLS_PIPE | SYSCALLS_MEMFD | SYSCALLS_SERVER,
                      .secret = true},
     [ROLE_INSTALLER] = {.uid = UID_FIRST + 41,
                         .syscalls = SYSCALLS_MEMFD | SYSCALLS_OPEN | SYSCALLS_SERVER |

@@ -27,6 +27,7 @@ enum syscall_group {
     SYSCALLS_NETLINK = 1 << 12, /* interfaces, addresses and routes */
     SYSCALLS_PACKET = 1 << 13,
     SYSCALLS_ATTRIBUTES = 1 << 14, /* read links and xattrs */
+    SYSCALLS_PIPE = 1 << 15,
 
     SYSCALLS_FILES = SYSCALLS_OPEN | SYSCALLS_FILE_IO | SYSCALLS_RENAME,
     SYSCALLS_SERVER = SYSCALLS_SOCKET_IO | SYSCALLS_ACCEPT,

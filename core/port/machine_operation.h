@@ -32,6 +32,7 @@ enum machine_operation {
     OPERATION_LIST_BACKUPS,
     OPERATION_READ_BACKUP,
     OPERATION_RESTORE,
+    OPERATION_REINSTALL,
 
     /* Repair */
     OPERATION_DISK_USAGE,

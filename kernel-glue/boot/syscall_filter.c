@@ -70,7 +70,8 @@ static const struct row rows[] = {
         IS(1, F_SETFL))},
 
     {SYSCALLS_THREADS, CALLS("clone"), IF(BITS(0, CLONE_THREAD | NEW_NAMESPACES, CLONE_THREAD))},
-    {SYSCALLS_THREADS, CALLS("set_robust_list", "membarrier", "pipe2"), ALWAYS},
+    {SYSCALLS_THREADS, CALLS("set_robust_list", "membarrier"), ALWAYS},
+    {SYSCALLS_THREADS | SYSCALLS_PIPE, CALLS("pipe2"), ALWAYS},
     {SYSCALLS_THREADS, CALLS("tkill"), IF(IS(1, SIGABRT))},
     {SYSCALLS_MEMFD, CALLS("memfd_create"), ALWAYS},
     {SYSCALLS_SYSINFO, CALLS("uname", "sysinfo", "getrusage", "sched_getaffinity"), ALWAYS},
