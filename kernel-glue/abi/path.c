@@ -120,6 +120,13 @@ bool path_is_mount_root(int fd)
     return cached_status(fd, "", &s) == 0 && s.attributes & MOUNT_ROOT;
 }
 
+bool path_is_encrypted(int fd)
+{
+    enum { ENCRYPTED = 0x800 };
+    struct file_status s = {0};
+    return cached_status(fd, "", &s) == 0 && s.attributes & ENCRYPTED;
+}
+
 int64_t path_birth_time_s(int dir_fd, const char *name)
 {
     enum { BIRTH_TIME = 0x800 };

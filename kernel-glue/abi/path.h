@@ -35,6 +35,7 @@ const char *path_below(const char *directory, const char *path);
  * does not block. Sets only the mode, device, inode, link count and blocks. */
 int path_stat_cached(int dir_fd, const char *name, struct stat *ret_st) MUST_CHECK;
 bool path_is_mount_root(int fd);
+bool path_is_encrypted(int fd); /* by fscrypt; does not block either */
 /* When it was created; 0: unknown. */
 int64_t path_birth_time_s(int dir_fd, const char *name);
 
