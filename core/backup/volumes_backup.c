@@ -161,7 +161,7 @@ static void update_entry(struct pass *p, struct json *entry, const struct json *
         set_idle(p, entry, "Waiting", "");
     if (json_get(entry, "dueTime"))
         take_result(p, entry, volume_backup_result(p->a, volume, str_of(p->name)));
-    if (p->new_file || !json_get(entry, "node"))
+    if (p->new_file || !json_get(entry, "node") || json_get(entry, "dueTime")) /* also renamed */
         json_set_str(p->a, entry, "node", volume_pass_node_of(volume));
     if (p->new_file && !json_get(entry, "dueTime")) {
         set_phase(p, entry, "Pending", STR(""));

@@ -68,6 +68,13 @@ static void cancel(void *self, void *ctx)
         }
 }
 
+static struct machine_operations intercept(struct loop *of_role, struct machine_operations real)
+{
+    loop = of_role;
+    of_host = real;
+    return is_appliance ? (struct machine_operations){request, cancel, real.self} : real;
+}
+
 typeof(machine_agent_new) __real_machine_agent_new, __wrap_machine_agent_new;
 typeof(node_new) __real_node_new, __wrap_node_new;
 
@@ -75,17 +82,15 @@ int __wrap_machine_agent_new(const struct machine_agent_options *options,
                              struct machine_agent **ret_agent)
 {
     struct machine_agent_options o = *options;
-    loop = o.loop;
-    of_host = o.operations;
     o.appliance = is_appliance;
-    if (is_appliance)
-        o.operations = (struct machine_operations){request, cancel, of_host.self};
+    o.operations = intercept(o.loop, o.operations);
     return __real_machine_agent_new(&o, ret_agent);
 }
 
 int __wrap_node_new(const struct node_options *options, struct node **ret_node, struct err *err)
 {
     struct node_options o = *options;
+    o.operations = intercept(o.loop, o.operations);
     o.leaving = is_appliance && reset_is_recorded(o.data_fd);
     return __real_node_new(&o, ret_node, err);
 }

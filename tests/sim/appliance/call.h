@@ -1,7 +1,7 @@
 /*
  * What makes a simulated machine an appliance. Its supervisor is that of a Linux host, but its
- * machine agent runs as on an appliance, and the simulator serves the operations on boot slots and
- * power (port/machine_operation.h). tests/sim/boot has the real slots and PID 1.
+ * machine agent runs as on an appliance, and the simulator serves the operations on boot slots,
+ * power and restic (port/machine_operation.h). tests/sim/boot has the real slots and PID 1.
  */
 #ifndef TESTS_SIM_APPLIANCE_CALL_H
 #define TESTS_SIM_APPLIANCE_CALL_H

@@ -6,6 +6,7 @@
 #include "codec/condition.h"
 #include "tests/sim/cluster/backups.h"
 #include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/restic.h"
 #include "tests/sim/cluster/slots.h"
 #include "tests/sim/cluster/volumes.h"
 
@@ -123,7 +124,7 @@ static void check_exit(int machine, const char *name, int status)
 static long serve_call(int machine, int operation, void *argument)
 {
     if (operation == APPLIANCE_CALL)
-        return slots_serve(&machines[machine], argument);
+        return slots_serve(&machines[machine], argument) || restic_serve(machine, argument);
     const long table = containers_call(machine, operation, argument);
     if (operation == TABLE_START && !slots_run_containers(&machines[machine]))
         containers_crash(((struct table_request *)argument)->container);

@@ -11,6 +11,7 @@
 #include "tests/sim/cluster/nodes.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/upgrade.h"
+#include "tests/sim/cluster/volume_operations.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/cluster/workloads.h"
 #include "tests/sim/cluster/writes.h"
@@ -49,6 +50,10 @@ static const struct action operation_rows[] = {
     {"rename", nodes_rename},
     {"recover", nodes_recover_quorum},
     {"scale", scale},
+    {"volume-backup", volume_back_up},
+    {"volume-restore", volume_restore},
+    {"volume-clone", volume_clone},
+    {"undelete", volume_undelete},
 };
 
 static const struct action fault_rows[] = {
@@ -111,6 +116,7 @@ void round_create_cluster(const char *program)
     workloads_scale_cache(back_up_soon);
     workloads_replace_web_pods();
     UNTIL(workloads_converged());
+    volume_operations_prepare();
     backups_download();
     writes_stop();
     converge();

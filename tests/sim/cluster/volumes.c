@@ -3,25 +3,19 @@
 
 #include "base/assert.h"
 #include "base/map.h"
+#include "base/str_buffer.h"
 #include "storage/storage.h"
+#include "storage/volume_copy.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/workloads.h"
 
 enum { MAX_VOLUMES = 256 };
 
-struct volume {
-    int machine;
-    const char *directory, *name;
-    const char *namespace, *pod;
-    const char *rows;
-    bool deletable, given_up;
-    bool kept; /* it was deleted, and its node has the data */
-};
-
 static struct volume ledger[MAX_VOLUMES];
 static size_t count;
 static struct map deletable_pods; /* by name */
 static struct map wiped;          /* the names of volumes and Nodes on wiped disks */
+static const char *restorable_claim;
 
 #define EACH(v) for (struct volume *v = ledger; v < ledger + count; v++)
 
@@ -34,6 +28,20 @@ static void set_member(struct map *set, const char *name, bool member)
 static const char *rows_path(const struct volume *v)
 {
     return sim_text("%s/rows", v->directory);
+}
+
+const char *volumes_read_rows(int machine, const char *directory)
+{
+    return world_read(machine, sim_text("%s/rows", directory)).p ?: "";
+}
+
+struct volume *volumes_find(const char *namespace, const char *pod)
+{
+    struct volume *newest = NULL;
+    EACH (v)
+        if (cstr_eq(v->namespace, namespace) && cstr_eq(v->pod, pod) && !v->given_up)
+            newest = v;
+    return newest;
 }
 
 static void check_rows(const struct volume *v)
@@ -70,7 +78,8 @@ static struct volume *find_or_add(int machine, const struct fake_pod *p)
                                     .name = strrchr(directory, '/') + 1,
                                     .namespace = sim_text("%s", p->namespace),
                                     .pod = sim_text("%s", p->name),
-                                    .rows = ""};
+                                    .rows = "",
+                                    .replaced_rows = ""};
     set_member(&wiped, ledger[count].name, false);
     set_member(&wiped, machines[machine].name, false); /* the name is in use again */
     return &ledger[count++];
@@ -96,6 +105,58 @@ static bool is_in_use(const struct volume *v)
         if (cstr_eq(c->pod->volume, v->directory))
             return true;
     return false;
+}
+
+void volumes_check_copy(int machine, const char *name, const char *rows)
+{
+    EACH (v)
+        if (v->machine == machine && cstr_eq(v->name, name) && !v->given_up &&
+            !str_starts(str_of(v->rows), str_of(rows)) &&
+            !str_starts(str_of(v->replaced_rows), str_of(rows)))
+            sim_fail("a copy of the volume %s has rows that it never had", name);
+}
+
+const char *volumes_expect_back(struct volume *v)
+{
+    if (!*world_list(v->machine, v->directory))
+        return sim_text("the volume %s is still deleted", v->name);
+    v->kept = v->given_up = v->deletable = false;
+    return NULL;
+}
+
+void volumes_allow_restore(const char *claim)
+{
+    restorable_claim = claim;
+}
+
+void volumes_replace_rows(int machine, const char *directory, const char *namespace,
+                          const char *claim, const char *uid, const char *rows)
+{
+    struct fake_pod pod = {0};
+    STR_MUST_COPY(pod.namespace, sizeof pod.namespace, str_of(namespace));
+    STR_MUST_COPY(pod.name, sizeof pod.name, str_of(claim + strlen(CLAIM_TEMPLATE "-")));
+    STR_MUST_COPY(pod.volume, sizeof pod.volume, str_of(directory));
+    struct volume *v = find_or_add(machine, &pod);
+    sim_trace("node%d: the volume %s of %s is restored", machine + 1, v->name, v->pod);
+    if (!restorable_claim || !cstr_eq(restorable_claim, claim) || !cstr_eq(v->pod, pod.name))
+        sim_fail("the volume %s of %s is restored, which nobody has asked for", v->name, v->pod);
+    if (is_in_use(v))
+        sim_fail("the volume %s of %s is restored while it is in use", v->name, v->pod);
+    if (v->restore && cstr_eq(v->restore, uid) && !cstr_eq(v->rows, rows))
+        sim_fail("the volume %s of %s is restored again, and loses new rows", v->name, v->pod);
+    if (!cstr_eq(v->rows, rows))
+        v->replaced_rows = v->rows;
+    v->restore = uid;
+    v->rows = rows;
+    world_write(machine, rows_path(v), str_of(rows));
+}
+
+void volumes_check_restored(const char *uid)
+{
+    EACH (v)
+        if (v->restore && cstr_eq(v->restore, uid))
+            return;
+    sim_fail("the VolumeRestore %s has succeeded without restoring anything", uid);
 }
 
 static void check_deletion(int machine, const char *directory, bool kept)
@@ -152,16 +213,25 @@ static bool is_given_up(const struct json *volume)
     bool node_removed = map_get(&wiped, node);
     EACH_MACHINE (m)
         node_removed &= !str_is(node, m->name) || !(m->joined || m->busy);
-    return node_removed || map_get(&wiped, str_of(name_of(volume)));
+    return node_removed || map_get(&wiped, str_of(name_of(volume))) ||
+           map_get(&wiped, storage_annotation(volume, STORAGE_CLONE_OF));
 }
 
-static const char *delete_claim(const struct json *claim)
+const char *volumes_delete_claim(const struct json *claim)
 {
     const char *base = sim_text("/api/v1/namespaces/%s", namespace_of(claim));
     const char *path = sim_text("%s/persistentvolumeclaims/%s", base, name_of(claim));
     return owner_delete_object(path, claim)
                ?: owner_delete(
                       sim_text("%s/pods/%s", base, name_of(claim) + strlen(CLAIM_TEMPLATE "-")));
+}
+
+/* A clone has its volume before it is bound. */
+static bool belongs_to(const struct json *volume, const struct json *claim)
+{
+    return cstr_eq(json_path_cstr(claim, "spec.volumeName"), name_of(volume)) ||
+           (json_path(claim, "spec.dataSource") &&
+            json_equal(json_path(volume, "spec.claimRef.uid"), json_path(claim, "metadata.uid")));
 }
 
 const char *volumes_start_empty(void)
@@ -171,9 +241,8 @@ const char *volumes_start_empty(void)
                              ?: owner_list("/api/v1/persistentvolumeclaims", &claims);
     JSON_EACH (claim, claims)
         JSON_EACH (volume, volumes)
-            if (cstr_eq(json_path_cstr(claim, "spec.volumeName"), name_of(volume)) &&
-                is_given_up(volume))
-                reason = delete_claim(claim)
+            if (belongs_to(volume, claim) && is_given_up(volume))
+                reason = volumes_delete_claim(claim)
                              ?: sim_text("the claim %s is being deleted", name_of(claim));
     return reason;
 }

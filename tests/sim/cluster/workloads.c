@@ -24,7 +24,7 @@ static const struct workload workloads[] = {
     {"Deployment", "default", "web", WEB_REPLICAS,
      "args: [ready=3000, stop=500], readinessProbe: {exec: {command: [ready]}, periodSeconds: 4}",
      "", ""},
-    {"StatefulSet", "default", "db", 4, "args: [stop=4000], " MOUNT, "",
+    {"StatefulSet", "default", "db", DB_REPLICAS, "args: [stop=4000], " MOUNT, "",
      "podManagementPolicy: Parallel, " CLAIM},
     {"StatefulSet", "default", "cache", CACHE_REPLICAS, "args: [stop=6000], " MOUNT, "",
      "persistentVolumeClaimRetentionPolicy: {whenScaled: Delete}, " CLAIM},

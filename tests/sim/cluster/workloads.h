@@ -14,7 +14,7 @@
 
 #define CLAIM_TEMPLATE "data"
 
-enum { WEB_REPLICAS = 3, WEB_MIN_AVAILABLE = 2 };
+enum { DB_REPLICAS = 4, WEB_REPLICAS = 3, WEB_MIN_AVAILABLE = 2 };
 
 void workloads_create(void); /* all but shop/db */
 void workloads_create_shop(void);
