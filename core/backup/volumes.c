@@ -111,8 +111,8 @@ static bool enqueue_jobs(void *ctx, struct object *o)
             !str_starts(m->key, STR(VOLUME_JOB_RESULT)))
             continue;
         const char *job = strchr(m->key.p, '/') + 1;
-        controller_enqueue_after(v->controller, cstr_eq(job, VOLUME_JOB_RESTORE) ? claim : job,
-                                 GATHER_MS);
+        const bool of_claim = cstr_eq(job, VOLUME_JOB_RESTORE) || cstr_eq(job, VOLUME_JOB_CHECK);
+        controller_enqueue_after(v->controller, of_claim ? claim : job, GATHER_MS);
     }
     return true;
 }

@@ -3,8 +3,8 @@
  *
  * For a Backup with spec.volumes, it stores a password for each node that has a selected claim,
  * keeps status.volumes, and requests a backup of each claim when the Backup has a new file. For a
- * VolumeRestore, it holds the claim and requests the restore. It watches claims and volumes only
- * once there is such an object.
+ * VolumeRestore, it holds the claim and requests the restore. In a restored cluster, it creates one
+ * for each volume that is missing. It watches claims and volumes only once there is such an object.
  */
 #ifndef BACKUP_VOLUMES_H
 #define BACKUP_VOLUMES_H

@@ -135,21 +135,26 @@ static void take_result(struct pass *p, struct json *entry, const struct json *r
         json_set_str(p->a, entry, "dueTime", p->time);
 }
 
-static const char *reason_to_skip(const struct json *claim, const struct json *volume)
+static const char *reason_to_skip(struct pass *p, const struct json *claim,
+                                  const struct json *volume)
 {
     if (volume && !volume_pass_node_of(volume).n)
         return "it is not a local volume";
     if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n)
         return "it awaits a VolumeRestore";
+    if (volume_check_is_open(p->x, volume))
+        return "the cluster was restored, and its node has not found its data yet";
     return storage_annotation(volume, STORAGE_LOCAL_MADE).n ? NULL : "no pod has used it yet";
 }
 
 static void update_entry(struct pass *p, struct json *entry, const struct json *claim)
 {
     const struct json *volume = volume_pass_volume_of(p->x, claim);
-    const char *skip = reason_to_skip(claim, volume);
+    const char *skip = reason_to_skip(p, claim, volume);
     const struct str name = json_path_str(volume, "metadata.name");
     const bool same = !p->inherited && str_eq(name, json_path_str(entry, "volumeName"));
+    if (p->inherited && volume_backup_covers(entry))
+        volume_check_request(p->x, volume);
     json_remove(entry, "volumeName");
     if (skip) {
         set_idle(p, entry, "Skipped", skip);
@@ -291,6 +296,7 @@ static int run(struct pass *p, struct json *backup)
     json_remove(json_get(backup, "status"), "volumes");
     if (status)
         json_set_path(p->a, backup, "status.volumes", status);
+    plan_barrier(p->x->plan); /* checks are requested only while the status is inherited */
     plan_update(p->x->plan, path, backup, p->x->v->backups);
     return 0;
 }

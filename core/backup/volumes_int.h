@@ -1,4 +1,4 @@
-/* What volumes.c (life cycle), volumes_backup.c and volumes_restore.c (reconciles) share. */
+/* What volumes.c (life cycle), and the reconciles in the other volumes_*.c share. */
 #ifndef BACKUP_VOLUMES_INT_H
 #define BACKUP_VOLUMES_INT_H
 
@@ -29,6 +29,14 @@ struct volume_pass {
 
 int volume_backups_reconcile(struct volume_pass *x, const char *name) MUST_CHECK;
 int volume_restores_reconcile(struct volume_pass *x, const char *ns, const char *name) MUST_CHECK;
+
+/* volumes_check.c. Requests the check of a restored cluster's volume, unless that is under way. */
+void volume_check_request(struct volume_pass *x, const struct json *volume);
+/* Whether the volume may lack its data without a VolumeRestore that holds its claim yet. */
+bool volume_check_is_open(struct volume_pass *x, const struct json *volume);
+/* Acts on the result. True: the claim's VolumeRestore is being created or deleted. */
+bool volume_check_reconcile(struct volume_pass *x, const struct json *claim,
+                            const struct json *volume);
 
 /* The PersistentVolume that the claim is bound to, or NULL. */
 const struct json *volume_pass_volume_of(struct volume_pass *x, const struct json *claim);

@@ -84,6 +84,8 @@ int volume_restores_reconcile(struct volume_pass *x, const char *ns, const char 
     struct json *restore = find(x, x->v->restores, ns, name);
     const struct json *claim = find(x, x->v->claims, ns, name);
     const struct json *volume = claim ? volume_pass_volume_of(x, claim) : NULL;
+    if (volume && volume_check_reconcile(x, claim, volume))
+        return 0;
     const struct json *before = json_get(restore, "status");
     struct json *status = json_new(x->a, JSON_OBJECT);
     const char *path =

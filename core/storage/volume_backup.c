@@ -31,3 +31,27 @@ bool volume_backup_has_phase(const struct json *status, const char *phase)
 {
     return str_is(json_path_str(status, "phase"), phase);
 }
+
+/* `time` may be absent: a file is written before its volumes are backed up. */
+bool volume_backup_covers(const struct json *entry)
+{
+    return json_get(entry, "node") && !volume_backup_has_phase(entry, "Removed");
+}
+
+static bool is_in_bucket(const struct json *backup)
+{
+    return !json_path_str(backup, "spec.volumes.disk").n &&
+           !json_path_str(backup, "spec.volumes.path").n;
+}
+
+/* Another target may have been lost together with the volume. */
+bool volume_backup_is_preferred(const struct json *backup, const struct json *other)
+{
+    if (is_in_bucket(backup) != is_in_bucket(other))
+        return is_in_bucket(backup);
+    const int order = str_cmp(json_path_str(backup, "status.volumes.time"),
+                              json_path_str(other, "status.volumes.time"));
+    return order ? order > 0
+                 : str_cmp(json_path_str(backup, "metadata.name"),
+                           json_path_str(other, "metadata.name")) < 0;
+}

@@ -10,18 +10,23 @@
  * A request only wakes the node. The API decides from that status whether there is a job, and has
  * none for a status that another cluster wrote. So a restored cluster does not act as its
  * predecessor, whatever annotations it has inherited.
+ *
+ * A restored cluster requests one check of each volume that its Backups name. The node reports
+ * whether the directory is missing, and only then does the leader create a VolumeRestore.
  */
 #ifndef STORAGE_VOLUME_BACKUP_H
 #define STORAGE_VOLUME_BACKUP_H
 
 #include "codec/json.h"
 
-/* Both are followed by the name of a Backup, or by VOLUME_JOB_RESTORE, which no Backup can have.
- * A request is the time of the backup, or the UID of the VolumeRestore. A result is the JSON text
- * {request, phase, message, time, sizeBytes, addedBytes}. */
+/* Both are followed by the name of a Backup, or by one of the two below, which no Backup can have.
+ * A request is the time of the backup, the UID of the VolumeRestore, or for a check a text that
+ * starts with the cluster's ID. A result is the JSON text
+ * {request, phase, message, time, sizeBytes, addedBytes, missing}. */
 #define VOLUME_JOB_REQUEST "request.backup.machine.keelson.dev/"
 #define VOLUME_JOB_RESULT  "result.backup.machine.keelson.dev/"
 #define VOLUME_JOB_RESTORE "Restore"
+#define VOLUME_JOB_CHECK   "Check"
 
 /* Annotation of a claim whose VolumeRestore has not succeeded: no pod or backup gets it. */
 #define VOLUME_RESTORE_HOLD "machine.keelson.dev/awaits-restore"
@@ -45,5 +50,10 @@ void volume_backup_remove_results(struct json *annotations);
 
 /* Whether the `phase` of a result or a status is that. */
 bool volume_backup_has_phase(const struct json *status, const char *phase);
+
+/* Whether that entry of status.volumes.claims brings a missing volume back after a restore. */
+bool volume_backup_covers(const struct json *entry);
+/* Of two Backups that cover a volume: whether the first is the one to restore it from. */
+bool volume_backup_is_preferred(const struct json *backup, const struct json *other);
 
 #endif

@@ -162,7 +162,7 @@ const struct default_role default_roles_controllers[] = {
          "create get list watch|machine.keelson.dev|backups\n"
          "get|machine.keelson.dev|backups/content\n"
          "patch update|machine.keelson.dev|backups/status volumerestores/status\n"
-         "list watch|machine.keelson.dev|volumerestores\ncreate|core|secrets\n"
+         "create delete list watch|machine.keelson.dev|volumerestores\ncreate|core|secrets\n"
          "list patch watch|core|persistentvolumeclaims persistentvolumes\n" EVENTS),
     ROLE("ca-rotation-controller",
          "create|machine.keelson.dev|keyrotations\nupdate|machine.keelson.dev|keyrotations/status\n"

@@ -122,6 +122,14 @@ static void take_mount_options(struct volume *v, const struct json *volume)
         }
 }
 
+static void provisioned_set_done(void *ctx, const struct runtime_result *r)
+{
+    struct err why = {0};
+    err_set(&why, E_NOT_FOUND, "%s, so the volume's data is missing: restore a backup with a VolumeRestore, "
+            "import an archive, or delete the claim to start empty", r->rc < 0 ? r->message : "");
+    volume_set_done(ctx, r->rc == -E_NOT_FOUND ? &(struct runtime_result){r->rc, why.text} : r);
+}
+
 static void set_path(struct step *s, struct volume *v, const struct json *volume)
 {
     struct node *n = v->pod->node;
@@ -135,7 +143,7 @@ static void set_path(struct step *s, struct volume *v, const struct json *volume
         .group_once = str_is(json_path_str(security, "fsGroupChangePolicy"), "OnRootMismatch")};
     v->unmarked = path.make;
     volume_begin(v);
-    n->runtime->ops->volume_set(n->runtime->self, &path, volume_set_done, v);
+    n->runtime->ops->volume_set(n->runtime->self, &path, ours ? provisioned_set_done : volume_set_done, v);
 }
 
 static void set_volume(struct step *s, struct volume *v, const struct json *volume, const struct json *claim)

@@ -142,7 +142,9 @@ static void note_result(struct volume_job *j, const char *volume, const struct j
 {
     struct attempts *t = attempts_of(j->all, volume, j->name, str_of(j->request));
     const int64_t now_ms = loop_now_ms(j->node->loop);
-    const char *what = cstr_eq(j->name, VOLUME_JOB_RESTORE) ? "restore" : "backup";
+    const char *what = cstr_eq(j->name, VOLUME_JOB_RESTORE) ? "restore"
+                       : cstr_eq(j->name, VOLUME_JOB_CHECK) ? "check"
+                                                            : "backup";
     if (t && volume_backup_has_phase(result, "Succeeded")) {
         log_info("volume %s: its %s has succeeded", volume, what);
         t->failed = false;
@@ -275,6 +277,10 @@ static void start(struct volume_jobs *all, const struct choice *c)
     j->request = arena_strdup(a, c->attempts->request);
     j->volumes[0] = arena_strdup(a, c->volume);
     j->results[0] = json_new(a, JSON_OBJECT);
+    if (!a->failed && cstr_eq(c->job, VOLUME_JOB_CHECK)) {
+        volume_job_check(j);
+        return;
+    }
     const struct client_request q = {
         .method = "GET",
         .path = arena_printf(
@@ -286,12 +292,16 @@ static void start(struct volume_jobs *all, const struct choice *c)
     }
 }
 
+static int urgency(const char *job)
+{
+    return cstr_eq(job, VOLUME_JOB_CHECK) ? 2 : cstr_eq(job, VOLUME_JOB_RESTORE);
+}
+
 /* The one that has waited longest, so that a short schedule starves no volume. */
 static bool is_before(const struct choice *c, const struct attempts *t, const char *job)
 {
-    const bool restores = cstr_eq(job, VOLUME_JOB_RESTORE);
-    if (!c->attempts || restores != cstr_eq(c->job, VOLUME_JOB_RESTORE))
-        return !c->attempts || restores;
+    if (!c->attempts || urgency(job) != urgency(c->job))
+        return !c->attempts || urgency(job) > urgency(c->job);
     return t->last_ms < c->attempts->last_ms;
 }
 

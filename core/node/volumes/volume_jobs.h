@@ -1,10 +1,11 @@
 /*
  * The node's part of volume backups and restores (storage/volume_backup.h). It runs one job at a
- * time, restores first, and repeats one that failed after a growing pause.
+ * time, backups last, and repeats one that failed after a growing pause.
  *
  *   backup    open the repository -> copy the volumes that share a pod (volume_copy.h)
  *             -> back up each -> commit the snapshots -> report
  *   restore   wait until no pod uses the volume -> restore into staging -> exchange -> report
+ *   check     open the volume's directory -> report whether it is missing
  *
  * It remembers nothing across a restart: a job without a reported success is simply run again.
  */

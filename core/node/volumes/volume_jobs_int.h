@@ -1,4 +1,4 @@
-/* What volume_jobs.c (which job runs, and its report) shares with the two kinds of job. */
+/* What volume_jobs.c (which job runs, and its report) shares with the kinds of job. */
 #ifndef NODE_VOLUMES_VOLUME_JOBS_INT_H
 #define NODE_VOLUMES_VOLUME_JOBS_INT_H
 
@@ -11,7 +11,7 @@ struct volume_job {
     struct volume_jobs *all;
     struct node *node;
     struct arena arena;
-    const char *name;       /* of a Backup, or VOLUME_JOB_RESTORE */
+    const char *name;       /* of a Backup, VOLUME_JOB_RESTORE or VOLUME_JOB_CHECK */
     const char *request;    /* that the results are for */
     struct json *arguments; /* of OPERATION_RESTIC; they have secrets */
     const char *volumes[VOLUME_COPY_MAX_VOLUMES];
@@ -25,6 +25,7 @@ struct volume_job {
 
 void volume_job_back_up(struct volume_job *j);
 void volume_job_restore(struct volume_job *j);
+void volume_job_check(struct volume_job *j);
 
 /* The PersistentVolume in the job's arena, or NULL. */
 const struct json *volume_job_volume(struct volume_job *j, const char *name);

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/str_buffer.h"
+#include "codec/time.h"
 #include "store/backup/in_place.h"
 #include "store/disk/snapfile.h"
 #include "store/store_int.h"
@@ -41,10 +42,12 @@ static int64_t first_revision(const struct backup_info *info, int64_t now_s)
     return info->revision + RESTORE_SKIP + age_s * RESTORE_SKIP_PER_SECOND;
 }
 
-static int note_restore(struct store *s, struct err *err)
+static int note_restore(struct store *s, const struct backup_info *info, struct err *err)
 {
     struct store_value *v, *old = NULL;
-    int rc = store_value_new(STR(IN_PLACE_DONE_KEY), STR("new store"), s->o.attach_free, &v);
+    char time[TIME_TEXT];
+    time_format(info->time_s * 1000000, time);
+    int rc = store_value_new(STR(IN_PLACE_DONE_KEY), str_of(time), s->o.attach_free, &v);
     if (rc == 0) {
         v->create_revision = v->mod_revision = s->revision;
         v->version = 1;
@@ -69,7 +72,7 @@ static int read_backup(struct store *s, struct err *err)
     s->revision = first_revision(&info, o->now_s);
     if (o->ret_info)
         *o->ret_info = info;
-    return note_restore(s, err);
+    return note_restore(s, &info, err);
 }
 
 /* ---- the directory ---- */
