@@ -41,11 +41,11 @@ class Guest(UefiMachine):
         hosts.ip("tuntap", "add", name, "mode", "tap")
         hosts.ip("link", "set", name, "master", hosts.BRIDGE, "up")
 
-    def boot(self, iso: Path) -> None:
+    def boot(self, iso: Path, devices: str = "") -> None:
         """Up to the ISO's menu."""
         self.switch_on(f"-device VGA -drive id=cd,file={iso},format=raw,if=none,media=cdrom -device ide-cd,drive=cd,bootindex=0 "
                        f"{self.disk.drive('virtio-blk-pci,bootindex=1')} -netdev tap,id=lan,ifname={self.name},script=no,downscript=no "
-                       f"-device virtio-net-pci,netdev=lan,mac={self.mac},romfile=", bios=self.name == "bios")
+                       f"-device virtio-net-pci,netdev=lan,mac={self.mac},romfile= {devices}", bios=self.name == "bios")
         self.wait(r"(?s)Reinstall or restore.* in \d ?s", SLOW)
 
     def picture(self, name: str) -> None:

@@ -21,6 +21,7 @@ from steps import Skip
 from waiting import retry
 
 KEY_ID, SECRET_KEY = "test-key-id", "test/secret+key"
+SECOND_KEY_ID, SECOND_SECRET_KEY = "second-key-id", "second/secret+of+the+test"  # only for SeaweedFS
 DOMAIN = "s3.example.test"
 OUTSIDE = f"{hosts.NETWORK}.1"
 # SeaweedFS connects its parts through sockets with fixed names in /tmp, which another instance would share.
@@ -76,7 +77,8 @@ class Seaweed:
                         "-addext", f"subjectAltName=DNS:{DOMAIN},DNS:*.{DOMAIN}", "-keyout", f"{directory}/s3.key", "-out", self.ca],
                        check=True, capture_output=True)
         with open(f"{directory}/s3.json", "w") as f:
-            json.dump({"identities": [{"name": "test", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET_KEY}],
+            json.dump({"identities": [{"name": "test", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET_KEY},
+                                                                       {"accessKey": SECOND_KEY_ID, "secretKey": SECOND_SECRET_KEY}],
                                        "actions": ["Admin", "Read", "Write", "List"]}]}, f)
         with open(f"{directory}/weed.log", "w") as log:
             self.process = subprocess.Popen(

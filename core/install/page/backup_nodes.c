@@ -49,6 +49,17 @@ static void add_configuration(struct backup_nodes *b, struct arena *scratch,
     b->sets_passphrase |= !json_absent(json_path(object, "spec.config.backup.passphrase"));
 }
 
+static void add_volume(struct backup_nodes *b, struct arena *scratch, const struct json *object)
+{
+    (void)scratch;
+    backup_volumes_add_volume(&b->volumes, object);
+}
+
+static void add_backup(struct backup_nodes *b, struct arena *scratch, const struct json *object)
+{
+    backup_volumes_add_backup(&b->volumes, scratch, object);
+}
+
 int backup_nodes_add(struct backup_nodes *b, struct str key, struct str value)
 {
     static const struct kind {
@@ -56,6 +67,8 @@ int backup_nodes_add(struct backup_nodes *b, struct str key, struct str value)
         void (*add)(struct backup_nodes *b, struct arena *scratch, const struct json *object);
     } kinds[] = {
         {"/core/nodes/", add_node},
+        {"/core/persistentvolumes/", add_volume},
+        {"/machine.keelson.dev/backups/", add_backup},
         {"/machine.keelson.dev/nodeconfigurations/", add_configuration},
         {"/machine.keelson.dev/nodemachines/", add_machine},
     };

@@ -1,8 +1,9 @@
-/* Collects, while a backup is read, the nodes that this machine could replace. Pure. */
+/* Collects, while a backup is read, the nodes that this machine could replace, and their volumes.
+ * Pure. */
 #ifndef INSTALL_PAGE_BACKUP_NODES_H
 #define INSTALL_PAGE_BACKUP_NODES_H
 
-#include "codec/json.h"
+#include "install/page/backup_volumes.h"
 
 /* Workers beyond this number are listed only if they are the chosen one. */
 enum { BACKUP_NODES_MAX_WORKERS = 100 };
@@ -17,8 +18,9 @@ struct backup_nodes {
      * `tooLarge` if its settings do not fit into memory. */
     struct json *nodes;
     size_t workers;
-    struct json *chosen_values; /* node_settings.values, or NULL */
-    bool sets_passphrase;       /* a NodeConfiguration has backup.passphrase */
+    struct json *chosen_values;    /* node_settings.values, or NULL */
+    bool sets_passphrase;          /* a NodeConfiguration has backup.passphrase */
+    struct backup_volumes volumes; /* the caller sets its arena, and ends it */
 };
 
 /* Takes each key and value of the backup, in their order. -E_NOMEM. */

@@ -146,8 +146,10 @@ static int read_backup(struct draft *d, struct err *err)
     d->nodes = (struct backup_nodes){.arena = d->arena,
                                      .machine = d->in->machine,
                                      .given = d->given_tree,
-                                     .chosen = d->in->replaces};
+                                     .chosen = d->in->replaces,
+                                     .volumes = {.arena = d->arena}};
     const int rc = backup_read(d->in->backup, str_of(d->given->passphrase), &visitor, &info, err);
+    backup_volumes_done(&d->nodes.volumes);
     if (rc < 0) /* E_UNAUTHORIZED would be about the session */
         return rc == -E_NOMEM ? rc : -(err->code = E_INVALID);
     if (info.sealed)
@@ -160,6 +162,10 @@ static int read_backup(struct draft *d, struct err *err)
     struct json *nodes = json_array_at(d->arena, backup, "nodes");
     for (const struct json *node = json_first(d->nodes.nodes); node; node = node->next)
         json_append(d->arena, nodes, json_clone(d->arena, node));
+    if (d->nodes.volumes.volumes)
+        json_set(d->arena, backup, "volumes", d->nodes.volumes.volumes);
+    if (d->nodes.volumes.omitted)
+        json_set_i64(d->arena, backup, "omittedVolumes", (int64_t)d->nodes.volumes.omitted);
     json_set_cstr(d->arena, d->plan->config, "restore", BACKUP_PARTITION);
     return 0;
 }
@@ -303,6 +309,10 @@ static int complete(struct draft *d, struct err *err)
         (p->purpose != PAGE_JOIN && (rc = issue_credentials(d, err)) < 0))
         return rc;
     protect_secrets(d);
+    if (p->purpose == PAGE_RESTORE && d->given->name[0])
+        json_set_cstr(d->arena, p->summary, "name", d->given->name);
+    if (json_path_bool(p->config, "storage.encrypt", false))
+        json_set_bool(d->arena, p->summary, "encryptsVolumes", true);
     for (enum page_file f = 0; f < PAGE_FILE__COUNT; f++)
         if (p->files[f].n)
             json_append(d->arena, json_array_at(d->arena, p->summary, "files"),
@@ -386,6 +396,29 @@ static void put_unique_comment(struct buf *out)
     buf_printf(out, "# From the setup page, installation %s\n", id);
 }
 
+/* Control plane nodes that join get it from this object, and workers never do. The owner's own
+ * NodeConfigurations take precedence. */
+static void share_backup_passphrase(struct arena *a, struct json *config)
+{
+    static const char name[] = "backup-passphrase";
+    CLEANUP_SECRET_BUF struct buf text;
+    const struct json *passphrase = json_path(config, "backup.passphrase");
+    buf_init(&text, CONFIG_FILE_MOST);
+    if (json_absent(passphrase))
+        return;
+    struct json *object = json_new(a, JSON_OBJECT), *manifest = json_new(a, JSON_OBJECT);
+    json_set_cstr(a, object, "apiVersion", "machine.keelson.dev/v1alpha1");
+    json_set_cstr(a, object, "kind", "NodeConfiguration");
+    json_set_path(a, object, "metadata.name", json_new_cstr(a, name));
+    json_set_i64(a, json_object_at(a, object, "spec"), "priority", -1);
+    json_set_path(a, object, "spec.config.backup.passphrase", json_clone(a, passphrase));
+    json_write(&text, object);
+    a->failed |= text.failed;
+    json_set_cstr(a, manifest, "name", name);
+    json_set_str(a, manifest, "content", buf_str(&text));
+    json_append(a, json_array_at(a, config, "manifests"), manifest);
+}
+
 int page_plan_install(const struct page_plan *p, const struct json *disks, struct str query,
                       struct buf *out_config, struct buf *out_install, struct err *err)
 {
@@ -406,6 +439,8 @@ int page_plan_install(const struct page_plan *p, const struct json *disks, struc
     struct json *config = json_clone(&a, p->config);
     if (page_plan_drops_backup_passphrase(p))
         json_remove(json_get(config, "backup"), "passphrase");
+    if (p->purpose == PAGE_CREATE)
+        share_backup_passphrase(&a, config);
     struct json *install = json_object_at(&a, config, "install");
     json_set(&a, install, "disk", selector_of(&a, disk));
     json_set_bool(&a, install, "wipe", erase.p != NULL);

@@ -32,9 +32,10 @@ struct page_plan {
     struct arena arena;
     enum page_purpose purpose;
     struct json *config; /* NULL: there is no plan */
-    /* {files, server, caFingerprint, console, protectedByTpm, lacksBackupPassphrase,
-     *  replaces, backup: {time, objects, hasKeys, nodes}}; the flags only if they are true.
-     * backup_nodes.h describes the nodes. */
+    /* {files, server, caFingerprint, console, protectedByTpm, encryptsVolumes,
+     *  lacksBackupPassphrase, name, replaces,
+     *  backup: {time, objects, hasKeys, nodes, volumes, omittedVolumes}}; the flags only if they
+     * are true. backup_nodes.h and backup_volumes.h describe the lists. */
     struct json *summary;
     struct str files[PAGE_FILE__COUNT]; /* empty: it has none */
     bool downloaded[PAGE_FILE__COUNT];  /* set by the caller */

@@ -18,7 +18,7 @@ import steps
 from api_client import Api
 from control import Control, expect
 from installer_process import MACHINE
-from pods import same, thing
+from pods import same, thing, until
 from setup_bucket import Bucket
 from setup_page import SetupPage
 
@@ -55,8 +55,9 @@ def a_browser_creates_a_cluster_and_ends_in_its_console(w: BrowserWorld) -> None
     page.shows(f"https://192.0.2.10:{w.port}")
     page.click("Back")
     page.pick("DHCP")
+    page.pick("Encrypt volumes")
     page.click("Continue")
-    page.shows("No TPM will protect")
+    page.shows("No TPM will protect", "Encrypted")
     page.download(w.dir / "created", *FILES, BACKUP_PASSPHRASE)
     w.passphrase = (w.dir / "created" / BACKUP_PASSPHRASE).read_text().strip()
     page.fill("Type /dev/sda to confirm", "/dev/sdb")
@@ -71,7 +72,7 @@ def a_browser_creates_a_cluster_and_ends_in_its_console(w: BrowserWorld) -> None
     installer.stop()
     page.shows("Keelson is installed")
     same((page.problems(), submitted.install["wipe"]), ([], True))
-    expect((w.dir / "created" / FILES[1]).read_text().strip() in submitted.config, submitted.config)
+    expect((w.dir / "created" / FILES[1]).read_text().strip() in submitted.config and "encrypt: true" in submitted.config, submitted.config)
     (w.dir / "keelson.yaml").write_text(re.sub(r"(?m)^install:\n( .*\n)*", "", submitted.config))
     w.node.options = ("--config", str(w.dir / "keelson.yaml"))
     w.node.api = Api(w.dir / "created" / FILES[0])
@@ -138,6 +139,12 @@ def a_browser_replaces_a_node_from_a_bucket(w: BrowserWorld) -> None:
     api.apply(thing("NodeMachine", "attic", VERSION))
     api.call("PATCH", f"/apis/{VERSION}/nodemachines/attic/status", {"status": {"appliance": True, "configuration": {"file": json.dumps(file)}}},
              "merge-patch+json")
+    access = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    for claim, node in ("photos", "attic"), ("films", "cellar"):
+        volume = thing("PersistentVolume", claim, spec={**access, "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/absent"}})
+        volume["metadata"].update(labels={"machine.keelson.dev/node": node}, annotations={"machine.keelson.dev/made": "true"})
+        api.apply(volume, thing("PersistentVolumeClaim", claim, spec={**access, "volumeName": claim, "resources": {"requests": {"storage": "1Gi"}}}))
+    until(lambda: [volume["status"]["phase"] for volume in api.list("pv")], lambda phases: phases == ["Bound"] * 2)
     backup = w.node.request("GET", f"/apis/{VERSION}/backups/now/content")[2]
     Bucket.objects.update({"home/3f9c/offsite-20260101T030000Z.backup": b"older", "home/3f9c/offsite-20260102T030000Z.backup": backup})
     MACHINE["hardware"]["tpm"] = True
@@ -172,7 +179,9 @@ def a_browser_replaces_a_node_from_a_bucket(w: BrowserWorld) -> None:
     page.pick("The old attic is off, and will not start again")
     page.picture("replace")
     page.click("Continue")
-    page.shows("its TPM protects", "attic")
+    page.shows("its TPM protects", "attic", "import an archive")
+    page.shows("default/photos", "no backup", "Does not come back", at="li")
+    page.shows("default/films", "Waits for the node cellar", at="li")
     page.download(w.dir / "restored", *FILES)
     page.picture("replace-review")
     page.click("Install")

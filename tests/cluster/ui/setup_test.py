@@ -137,9 +137,10 @@ def the_kubeconfig_has_the_address_of_the_installed_node(w: World) -> None:
 def a_new_cluster_gets_the_backup_passphrase_that_was_downloaded(w: World) -> None:
     same(w.plan("create", "")["files"], [*FILES, BACKUP_PASSPHRASE])
     submitted, _, response = w.install(*FILES)
-    expect(" passphrase:" not in submitted.config and "has no backup passphrase" in response, submitted.config + response)
+    expect(" passphrase:" not in submitted.config and "manifests" not in submitted.config and "has no backup passphrase" in response, submitted.config + response)
     submitted, (_, recovery, backup), response = w.install(*FILES, BACKUP_PASSPHRASE)
     expect(f"backup:\n  passphrase: {backup}\n" in submitted.config.replace('"', "") and backup != recovery and "has no" not in response, submitted.config)
+    expect(submitted.config.count(backup) == 2 and "NodeConfiguration" in submitted.config, submitted.config)
     same(w.plan("create", "backup: {passphrase: the owner's own}")["files"], list(FILES))
     member = JOIN.replace("}", ", role: control-plane}")
     same([w.plan("join", config).get("lacksBackupPassphrase") for config in (member, member + "backup: {passphrase: the cluster's}", JOIN)],

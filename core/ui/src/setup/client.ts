@@ -77,6 +77,15 @@ export interface BucketListing {
 
 export type BackupSource = File | (Bucket & { key: string });
 
+export interface BackupVolume {
+  claim: string;
+  node: string;
+  onDataDisk?: boolean;
+  /** The name of the Backup that restores it. */
+  backup?: string;
+  neverSucceeded?: boolean;
+}
+
 interface Summary {
   files: string[];
   server?: string;
@@ -84,8 +93,18 @@ interface Summary {
   console?: string;
   protectedByTpm?: boolean;
   lacksBackupPassphrase?: boolean;
+  encryptsVolumes?: boolean;
+  /** Of this node, if a restore has one for it. */
+  name?: string;
   replaces?: string;
-  backup?: { time: string; objects: number; hasKeys: boolean; nodes: BackupNode[] };
+  backup?: {
+    time: string;
+    objects: number;
+    hasKeys: boolean;
+    nodes: BackupNode[];
+    volumes?: BackupVolume[];
+    omittedVolumes?: number;
+  };
 }
 
 export interface Plan extends Summary {

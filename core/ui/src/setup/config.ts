@@ -1,11 +1,12 @@
 // The keelson.yaml that the form stands for.
-import { type Document, isMap, parseDocument } from "yaml";
+import { type Document, isMap, parseDocument, Scalar } from "yaml";
 
 export interface Settings {
   /** A keelson.yaml, to which the other members are added. */
   text: string;
   name: string;
   backupPassphrase: string;
+  encryptVolumes: boolean;
   /** The MAC address of the NIC that gets the static address; "" for DHCP. */
   nic: string;
   address: string;
@@ -21,6 +22,7 @@ export function composeConfig({
   text,
   name,
   backupPassphrase,
+  encryptVolumes,
   nic,
   address,
   gateway,
@@ -35,7 +37,9 @@ export function composeConfig({
       value,
     ]),
   ];
-  const given = values.filter(([, value]) => value.length);
+  const given: [string[], unknown][] = values.filter(([, value]) => value.length);
+  if (encryptVolumes)
+    given.push([["storage", "encrypt"], Object.assign(new Scalar("true"), { type: Scalar.PLAIN })]);
   if (!given.length) return text;
   // Without types, every value of the text keeps its spelling. The added ones get quotes.
   const document: Document = parseDocument(text, { schema: "failsafe" });

@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useLoad, useTask } from "../api/hooks";
 import { Badge, Facts, Failure, Notice, Page, Placeholder, Section } from "../components/basics";
+import { Checkbox } from "../components/fields";
 import { count, formatBytes, join } from "../model/format";
 import { BackupChoice, useBackupChoice } from "./backup";
 import { loadBackup, loadMachine, type Machine, makePlan, type Plan, type Purpose } from "./client";
@@ -18,6 +19,7 @@ const EMPTY: Settings = {
   text: "",
   name: "",
   backupPassphrase: "",
+  encryptVolumes: false,
   nic: "",
   address: "",
   gateway: "",
@@ -189,6 +191,17 @@ export function Form({
               <Badge label={one.content} severity={one.hasData || !one.usable ? "warning" : "ok"} />
             </Choice>
           ))}
+          <Checkbox
+            label="Encrypt volumes"
+            checked={settings.encryptVolumes}
+            onChange={(encryptVolumes) => setSettings((old) => ({ ...old, encryptVolumes }))}
+          />
+          <p class="muted">
+            {tpm
+              ? "The TPM opens them at each start, and the recovery passphrase does in another machine."
+              : "Without a TPM, the recovery passphrase stays on this disk, and opens them for whoever has it."}
+            {purpose === "restore" && " A node that you replace brings its own setting."}
+          </p>
         </Section>
         <Network {...{ machine, settings, set }} />
         <Failure error={task.error} />

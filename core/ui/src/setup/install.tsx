@@ -7,6 +7,7 @@ import { download } from "../components/download";
 import { count } from "../model/format";
 import { install, type Plan } from "./client";
 import { describeDisk, Field } from "./fields";
+import { Volumes } from "./volumes";
 
 const USES: Record<string, string> = {
   "admin.kubeconfig": "Administrator access for kubectl.",
@@ -98,6 +99,7 @@ export function Install({ plan, onBack }: { plan: Plan; onBack(): void }): VNode
           facts={{
             Disk: `${disk.path}, ${describeDisk(disk)}`,
             Replaces: plan.replaces,
+            "New volumes": plan.encryptsVolumes ? "Encrypted" : "Not encrypted",
             API: plan.server,
             "CA fingerprint": plan.caFingerprint && <code>{plan.caFingerprint}</code>,
             Backup:
@@ -112,10 +114,11 @@ export function Install({ plan, onBack }: { plan: Plan; onBack(): void }): VNode
         )}
         {plan.lacksBackupPassphrase && (
           <Notice severity="warning">
-            This control plane node gets no backup passphrase from its file. If the cluster has one, enter it
-            in the web console when you create the file.
+            This control plane node gets no backup passphrase from its file. A cluster that this page has
+            created passes it on. For any other, enter it in the web console when you create the file.
           </Notice>
         )}
+        <Volumes plan={plan} />
         <Protection plan={plan} />
         <Files plan={plan} saved={saved} onSave={(name) => setSaved((old) => [...old, name])} />
         {!installed && disk.hasData && (
