@@ -178,6 +178,7 @@ def a_restored_cluster_gets_its_data_and_prunes_only_its_own(h: hosts.Hosts) -> 
     h.api().delete("node", "node2")
     host_node.load_images(h.binary, h.kubeconfig("node1"), h.dir)
     same(retry(lambda: shop.run("reader", LIST)), files)
+    shop.back_up("daily", "copy")  # so that none is under way
     shop.stop("reader")
     shutil.rmtree(Path(h.host("node1").data, "volumes", h.api().get("pvc", "copy", NAMESPACE)["spec"]["volumeName"]))
     shop.start("reader", "copy", wait=False)

@@ -23,7 +23,7 @@ export function Volumes({ plan: { backup, name } }: { plan: Plan }): VNode | nul
   );
   return (
     <Section title="Volumes">
-      <p>Volumes come back by themselves, as of this backup. Their pods wait until then.</p>
+      <p>Backed-up volumes come back by themselves, as of this backup. Their pods wait until then.</p>
       {volumes.some(isAtRisk) && (
         <Notice severity="warning">
           A volume without a backup does not start empty: if its data is gone, its pods keep waiting. In the
