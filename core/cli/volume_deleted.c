@@ -6,6 +6,7 @@
 #include "storage/data_disks.h"
 #include "storage/deleted_volumes.h"
 #include "storage/storage.h"
+#include "storage/volume_encryption.h"
 
 enum { BIND_TIMEOUT_MS = 2 * 60 * 1000 };
 
@@ -134,6 +135,8 @@ static int create_volume(struct session *s, const struct undelete *u, struct err
         host ? "matchExpressions" : "matchFields", host ? STORAGE_HOSTNAME : STORAGE_NODE_NAME,
         host ? json_cstr(host) : d->node_name);
     struct json *volume = parse(a, text);
+    if (volume && json_path_bool(d->record, "encrypted", false))
+        json_set_cstr(a, json_path(volume, "metadata.annotations"), STORAGE_ENCRYPTED, "true");
     const struct str id = data_disk_id_of_volume(str_of(d->path));
     for (const struct json *disk = json_first(storage_disks_of_node(a, d->node)); disk && volume;
          disk = disk->next)

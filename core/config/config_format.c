@@ -17,6 +17,7 @@ static const struct addition additions[] = {
     {"api.auth_webhooks", .format = 4},
     {"api.owner_change_requires_delete", .format = 4},
     {"disable[]", .format = 4, .value = PART_FORCED_DETACH},
+    {"encryption.previous_passphrase", .format = 4},
     {"firewall", .format = 4},
     {"storage.encrypt", .format = 4},
 };

@@ -124,6 +124,12 @@ const struct config_key config_keys[] = {
      .default_text = "the previous one; on a control plane node that never had one, "
                      "`backup.passphrase`",
      .description = "passphrase (12 to 255 bytes) that unlocks the disk without the TPM"},
+    {"encryption.previous_passphrase", .type = CONFIG_TEXT, .restarts = RESTART(NODE),
+     .sensitive = true, .withheld = true, .min = BACKUP_PASSPHRASE_LEAST,
+     .max = CONFIG_PASSPHRASE - 1, .expected = "a passphrase of 12 to 255 bytes",
+     .default_text = "none",
+     .description = "recovery passphrase of another node, or from before a reset, that opens the "
+                    "encrypted volumes on this node's disks"},
 
     {"boot_partition", .type = CONFIG_OBJECT},
     {"boot_partition.remove_secrets", .type = CONFIG_BOOL, .restarts = RESTART(NODE),
@@ -295,7 +301,8 @@ const struct config_key config_keys[] = {
 
     {"storage", .type = CONFIG_OBJECT},
     {"storage.encrypt", .type = CONFIG_BOOL, .restarts = RESTART(NODE), .preset = "false",
-     .description = "encrypt the local volumes that are created on this node from now on"},
+     .description = "[encrypt](../storage/encrypted-volumes.md) the local volumes that are created "
+                    "on this node from now on"},
     {"storage.data_disks", .type = CONFIG_MAP, .restarts = RESTART(NODE), .max = DATA_DISKS_MAX,
      .ok = config_name_ok, .expected = "up to 32 disks, each named by a DNS label like bulk",
      .default_text = "none",

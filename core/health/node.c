@@ -11,6 +11,7 @@
 #include "health/findings.h"
 #include "health/paths.h"
 #include "health/processes.h"
+#include "health/volume_encryption.h"
 
 /* A process that keeps failing does so at least every ten seconds. */
 enum { RECENT_FAILURE_MS = 60 * 1000 };
@@ -313,6 +314,7 @@ static void check_current(struct health_report *r, const struct json *node,
     check_software(r, node, machine);
     check_paths(r, node);
     check_hardware(r, node, machine);
+    health_volume_encryption_check(r, node);
     check_host(r, node);
     check_shared_resources(r, node, machine);
 }

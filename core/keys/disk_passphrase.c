@@ -23,8 +23,19 @@ struct record {
     uint8_t mac[SHA256_BYTES];
 };
 _Static_assert(_Alignof(struct record) == 1, "it has no padding, and is stored as it is");
+_Static_assert(sizeof(struct record) == DISK_PASSPHRASE_RECORD_BYTES, "disk_passphrase.h");
 
 #define FIELDS_BEFORE(r, member) str_make((r), offsetof(struct record, member))
+
+static int parse_record(struct str text, struct record *ret_record, struct err *err)
+{
+    const uint32_t rounds =
+        text.n == sizeof *ret_record ? get_u32(text.p + offsetof(struct record, rounds)) : 0;
+    if (!rounds || rounds > ROUNDS_MAX || !str_starts(text, STR(MAGIC)))
+        return err_set(err, E_CORRUPT, DISK_PASSPHRASE_FILE " is damaged");
+    memcpy(ret_record, text.p, text.n);
+    return 0;
+}
 
 static int read_record(int data_fd, struct record *ret_record, struct err *err)
 {
@@ -35,12 +46,7 @@ static int read_record(int data_fd, struct record *ret_record, struct err *err)
     const int rc = file_read(data_fd, DISK_PASSPHRASE_FILE, text, sizeof text, &n, err);
     if (rc < 0 && rc != -E_TOO_LARGE)
         return rc;
-    const uint32_t rounds =
-        rc == 0 && n == sizeof *ret_record ? get_u32(text + offsetof(struct record, rounds)) : 0;
-    if (!rounds || rounds > ROUNDS_MAX || !str_starts(str_make(text, n), STR(MAGIC)))
-        return err_set(err, E_CORRUPT, DISK_PASSPHRASE_FILE " is damaged");
-    memcpy(ret_record, text, n);
-    return 0;
+    return parse_record(str_make(text, rc == 0 ? n : 0), ret_record, err);
 }
 
 static int record_mac(const struct record *r, const uint8_t key[DISK_KEY_BYTES],
@@ -152,12 +158,13 @@ static int unwrap(const struct record *r, struct str passphrase, uint8_t ret_key
     return rc;
 }
 
-int disk_passphrase_unlock(int data_fd, struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES],
-                           struct err *err)
+int disk_passphrase_unlock_record(const uint8_t record[DISK_PASSPHRASE_RECORD_BYTES],
+                                  struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES],
+                                  struct err *err)
 {
     const struct str trimmed = passphrase_trim(passphrase);
     struct record r = {0};
-    int rc = read_record(data_fd, &r, err);
+    int rc = parse_record(str_make(record, sizeof r), &r, err);
     if (rc < 0)
         return rc;
     rc = unwrap(&r, trimmed, ret_key);
@@ -169,4 +176,23 @@ int disk_passphrase_unlock(int data_fd, struct str passphrase, uint8_t ret_key[D
                        "wrong passphrase: this disk needs the last %s of its node",
                        r.is_fallback ? "backup.passphrase" : "encryption.recovery_passphrase");
     return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
+}
+
+int disk_passphrase_unlock(int data_fd, struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES],
+                           struct err *err)
+{
+    struct record r = {0};
+    const int rc = read_record(data_fd, &r, err);
+    return rc < 0 ? rc
+                  : disk_passphrase_unlock_record((const uint8_t *)&r, passphrase, ret_key, err);
+}
+
+bool disk_passphrase_read_record(int data_fd, const uint8_t key[DISK_KEY_BYTES],
+                                 uint8_t ret_record[DISK_PASSPHRASE_RECORD_BYTES])
+{
+    struct record r = {0};
+    if (!read_own(data_fd, key, &r))
+        return false;
+    memcpy(ret_record, &r, sizeof r);
+    return true;
 }

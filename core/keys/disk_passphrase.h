@@ -21,7 +21,7 @@
 
 #define DISK_PASSPHRASE_FILE DISK_KEY_DIR "/recovery"
 
-enum { DISK_PASSPHRASE_ROUNDS = 600 * 1000 };
+enum { DISK_PASSPHRASE_ROUNDS = 600 * 1000, DISK_PASSPHRASE_RECORD_BYTES = 164 };
 
 struct disk_passphrase {
     struct str text;  /* empty: none is configured */
@@ -44,5 +44,13 @@ bool disk_passphrase_matches(int data_fd, const uint8_t key[DISK_KEY_BYTES], str
 /* Blocks for PBKDF2. -E_FORBIDDEN: it is wrong. -E_NOT_FOUND: the node has none. -E_CORRUPT. */
 int disk_passphrase_unlock(int data_fd, struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES],
                            struct err *err) MUST_CHECK;
+
+/* The content of the file, to keep elsewhere. False unless it is intact and holds this key. */
+bool disk_passphrase_read_record(int data_fd, const uint8_t key[DISK_KEY_BYTES],
+                                 uint8_t ret_record[DISK_PASSPHRASE_RECORD_BYTES]);
+/* As disk_passphrase_unlock, with such a copy. */
+int disk_passphrase_unlock_record(const uint8_t record[DISK_PASSPHRASE_RECORD_BYTES],
+                                  struct str passphrase, uint8_t ret_key[DISK_KEY_BYTES],
+                                  struct err *err) MUST_CHECK;
 
 #endif

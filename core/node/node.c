@@ -44,6 +44,7 @@
 #include "node/volumes/sources.h"
 #include "node/volumes/volume_copy.h"
 #include "node/volumes/volume_jobs.h"
+#include "node/volumes/volume_keys.h"
 #include "node/volumes/volume_space.h"
 #include "node/volumes/volumes.h"
 #include "port/crypto.h"
@@ -272,6 +273,7 @@ static void look_at_machine(void *ctx)
     loop_timer_set(n->loop, &node_private(n)->look, 1000 * json_path_i64(n->o.settings, "pods.eviction.monitoring_period_seconds", TICK_MS / 1000));
     n->pids = reading.usage.pids;
     deleted_volumes_sync(n->deleted_volumes);
+    volume_keys_sync(n->volume_keys);
     if (rc == 0)
         volume_space_sync(n->volume_space, &reading.usage);
     if (rc == 0)
@@ -382,6 +384,8 @@ static int start_parts(struct node *n)
         rc = offline_track(n->o.offline, n->self);
     if (rc == 0)
         rc = volume_space_new(n, disks_volumes(n->disks), &n->volume_space);
+    if (rc == 0) /* first, so that it sees a new volume before the others do */
+        rc = volume_keys_new(n, &n->volume_keys);
     if (rc == 0)
         rc = volume_copies_new(n, &n->volume_copies);
     if (rc == 0)
@@ -497,6 +501,7 @@ void node_free(struct node *n)
     actions_free(n->actions);
     sources_free(n->sources);
     volume_copies_free(n->volume_copies);
+    volume_keys_free(n->volume_keys);
     volume_space_free(n->volume_space);
     deleted_volumes_free(n->deleted_volumes);
     disks_free(n->disks);

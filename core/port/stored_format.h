@@ -16,7 +16,7 @@
  * `maxDiskPercent`.
  * Format 4: the front proxy's own CA, packed route sets (client/route_set.h), and the digests and
  * holders of backups (backup/record.h); deleted volumes (port/deleted_volume.h); a NodeMachine's
- * status.configuration.file (config/config_public.h).
+ * status.configuration.file (config/config_public.h); encrypted volumes (keys/volume_key.h).
  */
 #ifndef PORT_STORED_FORMAT_H
 #define PORT_STORED_FORMAT_H

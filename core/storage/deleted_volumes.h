@@ -4,7 +4,8 @@
  * The owner annotates a StorageClass with STORAGE_KEEP_DELETED, and the provisioner copies that to
  * the class's bound volumes. A node lists what it keeps in STORAGE_DELETED_VOLUMES on its Node:
  *
- *   {PATH: {"namespace", "claim", "storageClassName", "accessModes", "capacity", "deleted"}}
+ *   {PATH: {"namespace", "claim", "storageClassName", "accessModes", "capacity", "deleted",
+ *           "encrypted"}}
  *
  * PATH is the volume's spec.local.path. All members may be missing. When a PersistentVolume with
  * that name and path exists again, the node gives it the data.

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "codec/ext4.h"
+#include "codec/little_endian.h"
 #include "drivers/boot/system_image.h"
 #include "drivers/boot/tool.h"
 #include "kernel-glue/abi/path.h"
@@ -43,10 +45,25 @@ int ext4_tools_create(const struct ext4_new *fs, struct err *err)
                                 "-m0",      journal,
                                 "-L",       fs->label,
                                 "-U",       fs->uuid,
-                                extended,   "-Ometadata_csum,64bit,project,quota",
+                                extended,   "-Ometadata_csum,64bit,project,quota,encrypt",
                                 fs->device, size,
                                 NULL};
     return tool_run_logged(argv, err) == 0 ? 0 : -E_IO;
+}
+
+void ext4_tools_enable_encryption(const char *tune2fs, const char *device)
+{
+    enum { AT_INCOMPAT = 0x60, INCOMPAT_RECOVER = 0x4, INCOMPAT_ENCRYPT = 0x10000 };
+    const char *const argv[] = {tune2fs, "-O", "encrypt", device, NULL};
+    const int fd = open(device, O_RDONLY | O_EXCL | O_CLOEXEC);
+    struct err err = {0};
+    uint8_t features[4];
+    const bool is_due =
+        pread(fd, features, sizeof features, EXT4_SUPERBLOCK_AT + AT_INCOMPAT) == sizeof features &&
+        !(le_get(features, sizeof features) & (INCOMPAT_RECOVER | INCOMPAT_ENCRYPT));
+    path_close(&fd);
+    if (is_due && tool_run_logged(argv, &err) != 0)
+        log_warn("cannot enable encryption on %s: %s", device, err.text);
 }
 
 /* It looks for a backup superblock by itself. */

@@ -21,8 +21,11 @@ struct ext4_new {
     const char *uuid; /* or "random" */
 };
 
-/* With project quotas. Fails if the device is in use. Needs the system image. */
+/* With project quotas and fscrypt. Fails if the device is in use. Needs the system image. */
 int ext4_tools_create(const struct ext4_new *fs, struct err *err) MUST_CHECK;
+/* For a file system of an earlier release, which can still mount it afterwards. Does nothing unless
+ * it was unmounted cleanly. A failure is logged. */
+void ext4_tools_enable_encryption(const char *tune2fs, const char *device);
 /* Runs that e2fsck, with the backup superblocks if need be, until the file system is clean.
  * Appends its output to `log`. */
 int ext4_tools_check(const char *e2fsck, const char *device, struct buf *log, bool *ret_repaired,

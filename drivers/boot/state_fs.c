@@ -149,6 +149,7 @@ static int mount_and_grow(const char *where, bool checked, struct err *err)
     if (!super.journal_mib &&
         ((rc = replace_journal(&super, err)) < 0 || (rc = read_superblock(&super, err)) < 0))
         return rc;
+    ext4_tools_enable_encryption("/sbin/tune2fs", DEVICE_STATE);
     /* The journal first: tune2fs reads all bitmaps, and a small journal slows the growth down. */
     if ((rc = mount_clean(where, &super, err)) < 0 ||
         (rc = grow(where, &super, EXT4_LARGEST_JOURNAL_FROM_MIB * (MIB / BLOCK), err)) < 0)

@@ -13,6 +13,7 @@
 
 #include "base/str_buffer.h"
 #include "drivers/runtime/engine_int.h"
+#include "drivers/volume/encryption.h"
 #include "drivers/volume/links.h"
 #include "drivers/volume/resolve.h"
 #include "kernel-glue/abi/path.h"
@@ -115,6 +116,8 @@ static int open_on_node(const char *what, bool create, struct worker_output *out
                            &out->err);
     if (rc < 0)
         return err_wrap(&out->err, rc, "mount source");
+    if ((rc = volume_encryption_check_unlocked(sub ? root_fd : *ret_fd, path, &out->err)) < 0)
+        return rc;
     return sub ? open_sub_path(root_fd, path, sub + 2, out, ret_fd) : 0;
 }
 

@@ -9,6 +9,7 @@
 #include "drivers/runtime/freezer.h"
 #include "drivers/runtime/usage.h"
 #include "drivers/runtime/volume_copies.h"
+#include "drivers/volume/encryption.h"
 #include "drivers/volume/tree_copy.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
@@ -60,9 +61,9 @@ static int open_source(const struct job *j, const struct volume *v, int *ret_fd)
     *ret_fd = -1;
     const int rc =
         path_open_plain(v->source_parent_fd, name_of(v->source), DIRECTORY, true, ret_fd);
-    return rc == 0 || (rc == -E_NOT_FOUND && v->never_used)
-               ? 0
-               : err_set_errno(j->err, "%s", v->source);
+    if (rc == 0)
+        return volume_encryption_check_unlocked(*ret_fd, v->source, j->err);
+    return rc == -E_NOT_FOUND && v->never_used ? 0 : err_set_errno(j->err, "%s", v->source);
 }
 
 /* A clone has been granted at least its source's size. It can outgrow that, because the index keeps
@@ -124,7 +125,7 @@ static int add_usage(const struct job *j, const struct volume *v, int64_t need[D
     int64_t values[4] = {0};
     int rc = open_source(j, v, &fd);
     j->out->progress++;
-    if (fd >= 0 && quota_tree_read(fd, &used, &limit) < 0 &&
+    if (rc == 0 && fd >= 0 && quota_tree_read(fd, &used, &limit) < 0 &&
         (rc = usage_of_tree(fd, ".", values)) < 0)
         return err_set(j->err, -rc, "cannot measure %s: %s", v->source, err_text(rc));
     need[DISK_BYTES] += used.bytes + values[USAGE_DISK_BYTES];
@@ -170,6 +171,17 @@ static void begin_project(const struct volume *v)
     (void)!quota_tree_limit(v->copy_fd, (struct quota_amount){0});
 }
 
+/* Files are linked from the index into the copy, which takes the same key. */
+static int begin_encryption(const struct job *j, const struct volume *v)
+{
+    CLEANUP_FD int fd = -1;
+    int rc = open_source(j, v, &fd);
+    if (rc < 0 || !(j->call->encrypt || (fd >= 0 && path_is_encrypted(fd))))
+        return rc;
+    rc = volume_encryption_apply(v->parent_fd, v->copy_fd, v->name, j->err);
+    return rc < 0 ? rc : volume_encryption_apply(v->parent_fd, v->index_fd, v->index_name, j->err);
+}
+
 static int open_volume(struct job *j, const struct local_volumes *own, struct volume *v)
 {
     struct stat st;
@@ -190,9 +202,9 @@ static int open_volume(struct job *j, const struct local_volumes *own, struct vo
     if (fstat(v->copy_fd, &st) < 0)
         return err_set_errno(j->err, "%s", v->name);
     v->device = st.st_dev;
-    if (j->call->action == VOLUME_COPY_PREPARE)
+    if (j->call->action == VOLUME_COPY_PREPARE && (rc = begin_encryption(j, v)) == 0)
         begin_project(v);
-    return 0;
+    return rc;
 }
 
 /* ---- passes ---- */
@@ -215,6 +227,8 @@ static int copy_volume(struct job *j, const struct volume *v)
         return rc;
     if (fd < 0) /* as the first pod would find it */
         return fchmod(v->copy_fd, 0777) < 0 ? err_set_errno(j->err, "%s", v->name) : 0;
+    if (path_is_encrypted(fd) && !path_is_encrypted(v->copy_fd)) /* by an import */
+        return err_set(j->err, E_UNAVAILABLE, "%s was replaced during the copy", v->source);
     j->current = v;
     rc = tree_copy_pass(&(struct tree_copy){.from_fd = fd,
                                             .to_fd = v->copy_fd,

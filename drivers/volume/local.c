@@ -8,14 +8,17 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/str_buffer.h"
 #include "drivers/volume/data_disk_dir.h"
 #include "drivers/volume/deleted.h"
+#include "drivers/volume/encryption.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/quota.h"
+#include "port/repair.h"
 
 #define CLAIM_ATTRIBUTE "trusted.keelson.claim" /* pods and archives do not see it */
 
-enum { MODE_UNFINISHED = S_ISVTX | 0700 }; /* until the directory has its project */
+enum { MODE_UNFINISHED = S_ISVTX | 0700 }; /* until it has its project and its key */
 /* One block, so that only empty files and links reach the limit of inodes before that of bytes. */
 enum { BYTES_PER_INODE = 4096 };
 
@@ -54,21 +57,35 @@ int local_volume_open_parent(const struct local_volumes *own, const char *path, 
                   : 0;
 }
 
-static int create(int parent_fd, const char *name)
+static int create(int parent_fd, const struct runtime_volume *v, struct err *err)
 {
     CLEANUP_FD int fd = -1;
+    const char *name = name_of(v->path);
     struct stat st;
     const bool created = mkdirat(parent_fd, name, MODE_UNFINISHED) == 0;
     if ((!created && errno != EEXIST) ||
         path_open_plain(parent_fd, name, O_RDONLY | O_DIRECTORY, false, &fd) < 0 ||
         fstat(fd, &st) < 0)
-        return -1;
+        return err_set_errno(err, "cannot create %s", v->path);
     if (created || (st.st_mode & (S_ISVTX | 0777)) == MODE_UNFINISHED) {
+        const int rc = v->encryption ? volume_encryption_apply(parent_fd, fd, v->path, err) : 0;
+        if (rc < 0) {
+            (void)unlinkat(parent_fd, name, AT_REMOVEDIR);
+            return rc;
+        }
         (void)!quota_tree_begin(fd); /* without project quotas, its size is only counted */
         if (fchmod(fd, 0777) < 0)
-            return -1;
+            return err_set_errno(err, "cannot create %s", v->path);
     }
-    return fsync(fd) < 0 ? -1 : fsync(parent_fd);
+    return fsync(fd) < 0 || fsync(parent_fd) < 0 ? err_set_errno(err, "cannot create %s", v->path) : 0;
+}
+
+static int check_encryption(int fd, const struct runtime_volume *v, struct err *err)
+{
+    if (v->encryption == RUNTIME_ENCRYPT_REQUIRED && !path_is_encrypted(fd))
+        return err_set(err, E_CONFLICT,
+                       "%s should be encrypted, but is in clear text: export the volume and import it again", v->path);
+    return volume_encryption_check_unlocked(fd, v->path, err);
 }
 
 static int open_directory(const char *path, int *ret_fd, struct err *err)
@@ -115,10 +132,12 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
         return err_set(err, E_INVALID, "%s is going to be purged; use keelson volume undelete", v->path);
     if (for_claim && (rc = deleted_volume_restore(parent_fd, name_of(v->path), &why)) < 0 && rc != -E_EXISTS)
         return err_set(err, -rc, "%s", why.text);
-    if (v->make && create(parent_fd, name_of(v->path)) < 0)
-        return err_set_errno(err, "cannot create %s", v->path);
-    if ((rc = open_directory(v->path, &fd, err)) < 0)
+    if ((v->make && (rc = create(parent_fd, v, err)) < 0) || (rc = open_directory(v->path, &fd, err)) < 0)
         return rc;
+    if ((rc = check_encryption(fd, v, err)) < 0) {
+        close(fd);
+        return rc;
+    }
     if (for_claim && v->claim && v->claim[0])
         record_claim(fd, v->claim);
     const int64_t bytes = for_claim ? v->size_limit_bytes : 0;
@@ -130,6 +149,27 @@ int local_volume_open(const struct local_volumes *own, const struct runtime_volu
     }
     *ret_fd = fd;
     return 0;
+}
+
+int local_volume_open_staging(const struct local_volumes *own, const struct runtime_volume *v, int *ret_fd,
+                              struct err *err)
+{
+    CLEANUP_FD int parent_fd = -1, fd = -1;
+    char path[PATH_MAX];
+    if (!str_format(path, sizeof path, "%s" REPAIR_IMPORT_SUFFIX, v->path))
+        return err_set(err, E_LIMIT, "%.300s...: the path is too long", v->path);
+    int rc = local_volume_open_parent(own, v->path, &parent_fd, err);
+    if (rc < 0)
+        return rc;
+    rc = path_open_plain(parent_fd, name_of(v->path), O_PATH | O_DIRECTORY, false, &fd);
+    if (rc < 0 && errno != ENOENT && errno != ENOTDIR)
+        return err_set_errno(err, "%s", v->path);
+    const bool encrypts = v->encryption || (fd >= 0 && path_is_encrypted(fd));
+    const struct runtime_volume staging = {.kind = RUNTIME_VOLUME_PATH, .path = path, .make = true,
+                                           .size_limit_bytes = v->size_limit_bytes,
+                                           .encryption = encrypts ? RUNTIME_ENCRYPT_REQUIRED : 0};
+    rc = local_volume_remove(own, path, err);
+    return rc < 0 ? rc : local_volume_open(own, &staging, ret_fd, err);
 }
 
 int local_volume_remove(const struct local_volumes *own, const char *path, struct err *err)

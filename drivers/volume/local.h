@@ -20,10 +20,15 @@ bool local_volume_is_own(const struct local_volumes *own, const char *path);
  * Opens the directory of a RUNTIME_VOLUME_PATH. If it is missing, a deleted volume of that name is
  * restored (deleted.h), or else with v->make it is created, durably.
  * One for a claim holds at most v->size_limit_bytes, if its file system has project quotas.
- * -E_NOT_FOUND; -E_INVALID: it is no directory; -E_UNAVAILABLE: its data disk is absent.
+ * -E_NOT_FOUND; -E_INVALID: it is no directory; -E_UNAVAILABLE: its data disk is absent;
+ * -E_PERM: it is locked, or cannot be encrypted yet (encryption.h).
  */
 int local_volume_open(const struct local_volumes *own, const struct runtime_volume *v, int *ret_fd,
                       struct err *err) MUST_CHECK;
+/* Opens a new, empty directory that is to replace the volume of a claim: its path with
+ * REPAIR_IMPORT_SUFFIX. It is encrypted if the volume is, or is to be. */
+int local_volume_open_staging(const struct local_volumes *own, const struct runtime_volume *v,
+                              int *ret_fd, struct err *err) MUST_CHECK;
 
 enum { LOCAL_VOLUME_CLAIM_BYTES = 320 };
 /* The claim, NAMESPACE/NAME, for which a pod has last used the open directory. It is recorded there

@@ -36,6 +36,7 @@ def configuration(place: str, *keys: str) -> dict[str, Any]:
             "users": [{"user": {"token": m("api.auth_webhooks")}}]}}},
         "backup.passphrase": m("backup.passphrase"),
         "bgp.peers": [{"address": "10.92.0.1", "as": 64513, "passive": True, "password": m("bgp.peers")}],
+        "encryption.previous_passphrase": m("encryption.previous_passphrase"),
         "encryption.recovery_passphrase": m("encryption.recovery_passphrase"),
         "images.credential_providers": {"helper": {
             "path": "/bin/false", "match_images": ["helped.example"], "args": [m("images.credential_providers")],

@@ -12,6 +12,7 @@
 #include "api/verbs/connect.h"
 #include "base/log.h"
 #include "storage/storage.h"
+#include "storage/volume_encryption.h"
 
 /* Counts the parameters that are meant for the action. */
 static size_t parameter_count(const struct url_query *query)
@@ -65,6 +66,8 @@ static int put_volume(struct api_request *r, struct buf *target)
         url_query_append(target, "allowIncomplete", STR("true"));
     if (strip.n)
         url_query_append(target, "stripComponents", strip);
+    if (storage_is_encrypted(volume))
+        url_query_append(target, "encrypted", STR("true"));
     buf_printf(target, "&sizeBytes=%lld", (long long)storage_volume_size(volume));
     return 0;
 }

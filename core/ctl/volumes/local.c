@@ -14,6 +14,7 @@
 #include "storage/storage.h"
 #include "storage/volume_capacity.h"
 #include "storage/volume_copy.h"
+#include "storage/volume_encryption.h"
 
 enum { OBJECT_BYTES = 8 * 1024 * 1024 };
 enum { CLONE_FORMAT = 4, FORMAT_CHECK_MS = 60 * 1000 }; /* an older release binds a clone that has no data */
@@ -91,6 +92,29 @@ static const char *lacks_room(struct disk *d, const struct pool *pool, struct st
 
 /* ---- claims that wait ---- */
 
+static bool is_encrypted(const struct disk *d, const struct json *class)
+{
+    return str_is(json_path_str(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER), "true") ||
+           str_is(storage_annotation(d->object, STORAGE_NODE_ENCRYPTS), "true") || storage_is_encrypted(d->source);
+}
+
+/* What only the node can tell, it reports on the claim itself. */
+static const char *encryption_refusal(struct disk *d, const struct json *class)
+{
+    const struct json *value = json_get(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER);
+    const struct stored_format *format = &d->u->unit.ctl->format;
+    if (value && !str_is(json_str(value), "true") && !str_is(json_str(value), "false"))
+        return "the class's parameter " STORAGE_ENCRYPTED_PARAMETER " must be \"true\" or \"false\"";
+    if (!is_encrypted(d, class))
+        return NULL;
+    if (format->current && format->current(format->ctx) < STORAGE_ENCRYPTED_FORMAT) {
+        plan_requeue(d->p, FORMAT_CHECK_MS);
+        return "volumes cannot be encrypted until the cluster's upgrade is complete";
+    }
+    return storage_annotation(d->object, STORAGE_NODE_ENCRYPTS).n ? NULL
+                                                                  : "the selected node's release cannot encrypt volumes: upgrade it";
+}
+
 /* What a directory on one machine cannot be. NULL: nothing. */
 static const char *refusal(struct disk *d, const struct json *claim, const struct json *class)
 {
@@ -117,16 +141,16 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
     if (json_path_str(claim, "spec.volumeAttributesClassName").n)
         return "claim.spec.volumeAttributesClassName is not supported by " STORAGE_LOCAL;
     for (const struct json *m = json_first(json_get(class, "parameters")); m; m = m->next)
-        if (!str_is(m->key, STORAGE_DISK_PARAMETER) || !json_str(m).n) {
+        if (!str_is(m->key, STORAGE_ENCRYPTED_PARAMETER) && (!str_is(m->key, STORAGE_DISK_PARAMETER) || !json_str(m).n)) {
             const char *why = arena_printf(d->a, "the class's parameter " STR_FMT " is unknown or empty; " STORAGE_LOCAL " takes only "
-                                           STORAGE_DISK_PARAMETER ", the name of a data disk", STR_ARG(m->key));
+                                           STORAGE_DISK_PARAMETER ", the name of a data disk, and " STORAGE_ENCRYPTED_PARAMETER, STR_ARG(m->key));
             return why ? why : "out of memory";
         }
     if (json_count(json_get(class, "mountOptions")))
         return "the class's mountOptions are not supported by " STORAGE_LOCAL;
     if (!storage_annotation(d->object, STORAGE_LOCAL_PATH).n)
         return arena_printf(d->a, "node %s has no storage for volumes", d->node);
-    return NULL;
+    return encryption_refusal(d, class);
 }
 
 static struct json *affinity(struct arena *a, const struct json *node)
@@ -179,6 +203,8 @@ static struct json *new_volume(struct disk *d, const struct json *claim, const s
     json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_PROVISIONED_BY, STORAGE_LOCAL);
     if (is_kept_when_deleted(claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_KEEP_DELETED, "true");
+    if (is_encrypted(d, class))
+        json_set_cstr(a, json_get(meta, "annotations"), STORAGE_ENCRYPTED, "true");
     if (d->source) {
         json_set_str(a, json_get(meta, "annotations"), STORAGE_CLONE_OF, json_path_str(d->source, "metadata.name"));
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_LOCAL_MADE, "true");
@@ -528,6 +554,7 @@ static bool same_disks(struct arena *a, const struct object *old, const struct o
 {
     const struct json *was = object_read(old, a), *is = object_read(new, a);
     return str_eq(storage_annotation(was, DATA_DISKS_ANNOTATION), storage_annotation(is, DATA_DISKS_ANNOTATION)) &&
+           str_eq(storage_annotation(was, STORAGE_NODE_ENCRYPTS), storage_annotation(is, STORAGE_NODE_ENCRYPTS)) &&
            str_eq(storage_annotation(was, STORAGE_CAPACITY_ANNOTATION), storage_annotation(is, STORAGE_CAPACITY_ANNOTATION));
 }
 

@@ -138,6 +138,8 @@ static int check_and_mount(struct data_disk *d, const char *partition, bool has_
     CLEANUP_BUF struct buf log;
     bool repaired;
     buf_init(&log, EXT4_REPAIR_LOG_BYTES);
+    if (!has_errors)
+        ext4_tools_enable_encryption(SYSTEM_DIR "/sbin/tune2fs", partition);
     if (!has_errors && mount_clean(d, partition, err) == 0)
         return 0;
     if (raw_disk_is_claimed(partition))

@@ -8,6 +8,7 @@
 #include "config/config_sources.h"
 #include "config/disk_image/esp_secrets.h"
 #include "init/operations/boot_slots.h"
+#include "init/operations/volume_keys.h"
 #include "init/setup/disk_settings.h"
 #include "init/setup/setup_layers.h"
 #include "init/setup/setup_state.h"
@@ -92,6 +93,8 @@ static int find_in_state(struct operation_call *call, struct findings *f, struct
         add(f, "node/" OFFLINE_DIR, secret_file_has_key());
     if (file_exists(fd, "admin.kubeconfig"))
         add(f, "admin.kubeconfig", false);
+    if (file_exists(fd, VOLUME_KEYS_CLEAR_DIR))
+        add(f, VOLUME_KEYS_CLEAR_DIR, false);
     json_set_bool(f->arena, call->result, "tpm",
                   call->key_fd >= 0 && !file_exists(fd, DISK_KEY_PROBLEM_FILE) &&
                       !file_exists(fd, DISK_KEY_PLAIN_FILE));

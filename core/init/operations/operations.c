@@ -12,6 +12,7 @@
 #include "init/operations/rescue.h"
 #include "init/operations/restic.h"
 #include "init/operations/restore.h"
+#include "init/operations/volume_keys.h"
 #include "link/operation.h"
 
 enum { ARENA_MAX_BYTES = 64 * OPERATION_JSON_MAX_BYTES };
@@ -66,6 +67,7 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_RAISE_FORMAT] = operation_raise_format,
     [OPERATION_REMOVE_BOOT_SECRETS] = operation_remove_boot_secrets,
     [OPERATION_UNLOCK] = operation_unlock,
+    [OPERATION_VOLUME_KEYS] = operation_volume_keys,
 
     /* Data disks */
     [OPERATION_DATA_DISKS_STATUS] = operation_data_disks_status,

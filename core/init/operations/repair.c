@@ -11,7 +11,9 @@
 #include "drivers/image/unpack.h"
 #include "drivers/repair/disk_usage.h"
 #include "drivers/repair/files.h"
+#include "drivers/volume/encryption.h"
 #include "drivers/volume/local.h"
+#include "init/operations/volume_keys.h"
 #include "kernel-glue/abi/path.h"
 #include "link/role_rights.h"
 #include "port/file.h"
@@ -53,6 +55,27 @@ static bool is_state_lost_and_found(const struct location *l, const char *data_d
             found.st_dev == data.st_dev);
 }
 
+/* The rescue page has proven that it has the node's passphrase, if there is one. Otherwise only
+ * the TPM has opened the key. */
+static int unlock(const struct operation_call *call, const struct location *l, struct err *err)
+{
+    CLEANUP_FD int parent_fd = -1;
+    const struct json *passphrase = json_get(call->arguments, "passphrase");
+    int rc = volume_encryption_check_unlocked(l->root_fd, l->path, err);
+    if (!passphrase || !path_is_encrypted(l->root_fd))
+        return rc;
+    if (!json_str(passphrase).n)
+        return err_set(err, E_FORBIDDEN,
+                       "%.300s is encrypted, and this node has no recovery passphrase to open it",
+                       l->path);
+    if (rc != -E_PERM)
+        return rc;
+    if ((rc = file_open_dir(l->root_fd, "..", &parent_fd, err)) < 0 ||
+        (rc = volume_keys_unlock(parent_fd, json_str(passphrase), err)) < 0)
+        return err_wrap(err, rc, "%.200s is locked", l->path);
+    return volume_encryption_check_unlocked(l->root_fd, l->path, err);
+}
+
 /* The location's root becomes the process's, without devices and the mounts below it. */
 static int enter(const struct operation_call *call, const struct confine *rights,
                  struct location *l, struct err *err)
@@ -64,6 +87,8 @@ static int enter(const struct operation_call *call, const struct confine *rights
         return err_set(err, E_FORBIDDEN,
                        "the state disk's lost+found can hold the node's keys: only a user with the "
                        "rights of cluster-admin can read its files");
+    if (rc == 0)
+        rc = unlock(call, l, err);
     if (rc == 0)
         rc = repair_begin(call, err);
     return rc < 0 ? rc : image_confine_files(l->root_fd, rights, err);
@@ -151,18 +176,18 @@ int operation_unpack_volume(struct operation_call *call, struct err *err)
     __attribute__((cleanup(import_close))) struct import i;
     CLEANUP_FD int root_fd = -1, disk_fd = -1;
     int rc = import_open(call, &i, err);
-    struct runtime_volume staging = {
-        .kind = RUNTIME_VOLUME_PATH, .path = i.staging_path, .make = true};
+    const bool encrypts = str_is(json_path_str(call->arguments, "encrypted"), "true");
+    struct runtime_volume volume = {.path = i.path,
+                                    .encryption = encrypts ? RUNTIME_ENCRYPT_REQUIRED : 0};
     if (rc == 0 &&
-        str_to_i64(json_path_str(call->arguments, "sizeBytes"), &staging.size_limit_bytes) < 0)
+        str_to_i64(json_path_str(call->arguments, "sizeBytes"), &volume.size_limit_bytes) < 0)
         rc = err_set(err, E_INVALID, "sizeBytes must be a number");
     unsigned strip = 0;
     if (rc == 0)
         rc = volume_import_parse_strip(json_path_str(call->arguments, "stripComponents"), &strip,
                                        err);
     if (rc < 0 || (rc = repair_begin(call, err)) < 0 ||
-        (rc = local_volume_remove(&i.volumes, i.staging_path, err)) < 0 ||
-        (rc = local_volume_open(&i.volumes, &staging, &root_fd, err)) < 0)
+        (rc = local_volume_open_staging(&i.volumes, &volume, &root_fd, err)) < 0)
         return rc;
     /* A file, because a directory's descriptor would lead out of the confinement. */
     if (path_open_in(i.parent_fd, ".", O_TMPFILE | O_WRONLY, 0, &disk_fd) < 0)

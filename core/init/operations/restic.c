@@ -18,7 +18,6 @@
 #include "link/outbound_client.h"
 #include "port/fd.h"
 #include "port/file.h"
-#include "port/repair.h"
 
 #define WORK_DIR     "restic"         /* in the data directory, while a step runs */
 #define DISK_DIR     "volume-backups" /* in the mount point of a data disk */
@@ -250,19 +249,17 @@ static int restore_part(struct run *r, int volume_fd, const char *part, struct e
 static int restore(struct run *r, struct err *err)
 {
     CLEANUP_FD int volume_fd = -1;
-    struct runtime_volume v = {.kind = RUNTIME_VOLUME_PATH,
-                               .path = text(r, "path"),
-                               .make = json_path_bool(r->call->arguments, "make", false),
-                               .size_limit_bytes =
-                                   json_path_i64(r->call->arguments, "sizeBytes", 0)};
+    const struct json *arguments = r->call->arguments;
+    const struct runtime_volume v = {
+        .kind = RUNTIME_VOLUME_PATH,
+        .path = text(r, "path"),
+        .make = json_path_bool(arguments, "make", false),
+        .size_limit_bytes = json_path_i64(arguments, "sizeBytes", 0),
+        .encryption = (enum runtime_encryption)json_path_i64(arguments, "encryption", 0)};
     int rc = name_volume(r, err);
     if (rc == 0 && text(r, "part")[0] && (rc = open_volume(r, &v, &volume_fd, err)) == 0)
         return restore_part(r, volume_fd, text(r, "part"), err);
-    v.make = true;
-    if (rc == 0 && !(v.path = arena_printf(r->a, "%s" REPAIR_IMPORT_SUFFIX, v.path)))
-        rc = err_set(err, E_NOMEM, "out of memory");
-    if (rc < 0 || (rc = local_volume_remove(&r->volumes, v.path, err)) < 0 ||
-        (rc = open_volume(r, &v, &r->sandbox.volume_fd, err)) < 0)
+    if (rc < 0 || (rc = local_volume_open_staging(&r->volumes, &v, &r->sandbox.volume_fd, err)) < 0)
         return rc;
     return restore_into(r, STR(""), err);
 }

@@ -8,7 +8,7 @@
  *   open
  *   backup   path, namespace, claim, live   -> snapshot, sizeBytes, addedBytes, warning
  *   commit   snapshots, forget              -> warning
- *   restore  path, sizeBytes, make          -> time
+ *   restore  path, sizeBytes, make, encryption -> time
  *
  * A restore of a whole volume fills the staging directory of an import, for
  * OPERATION_FINISH_IMPORT. A `part` is staged inside the volume, because a directory cannot leave

@@ -23,6 +23,7 @@ struct output {
     struct err err;
     uint8_t sealing_off, is_worker;
     char recovery_passphrase[CONFIG_PASSPHRASE], backup_passphrase[CONFIG_PASSPHRASE];
+    char previous_passphrase[CONFIG_PASSPHRASE];
 };
 
 static int parse(struct input in, struct output *out)
@@ -45,6 +46,8 @@ static int parse(struct input in, struct output *out)
                   json_path_str(tree, "encryption.recovery_passphrase"));
     STR_MUST_COPY(out->backup_passphrase, sizeof out->backup_passphrase,
                   json_path_str(tree, "backup.passphrase"));
+    STR_MUST_COPY(out->previous_passphrase, sizeof out->previous_passphrase,
+                  json_path_str(tree, "encryption.previous_passphrase"));
     return 0;
 }
 
@@ -72,6 +75,7 @@ int disk_settings_read(const struct config_sources *sources, struct str imported
             (struct disk_settings){.sealing_off = out.sealing_off, .is_worker = out.is_worker};
         memcpy(ret_settings->recovery_passphrase, out.recovery_passphrase, CONFIG_PASSPHRASE - 1);
         memcpy(ret_settings->backup_passphrase, out.backup_passphrase, CONFIG_PASSPHRASE - 1);
+        memcpy(ret_settings->previous_passphrase, out.previous_passphrase, CONFIG_PASSPHRASE - 1);
     }
     mem_wipe(&out, sizeof out);
     return rc;

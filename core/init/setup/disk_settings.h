@@ -9,6 +9,7 @@ struct disk_settings {
     bool sealing_off;
     bool is_worker;
     char recovery_passphrase[CONFIG_PASSPHRASE], backup_passphrase[CONFIG_PASSPHRASE]; /* or "" */
+    char previous_passphrase[CONFIG_PASSPHRASE];                                       /* or "" */
 };
 
 void disk_settings_done(struct disk_settings *s);

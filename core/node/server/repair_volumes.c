@@ -14,6 +14,7 @@
 #include "node/volumes/disks.h"
 #include "node/volumes/volume_copy.h"
 #include "node/volumes/volume_jobs.h"
+#include "node/volumes/volume_keys.h"
 #include "node/volumes/volume_users.h"
 #include "port/data_disk.h"
 #include "storage/storage.h"
@@ -198,5 +199,7 @@ void repair_import_volume(struct repair *r)
         return;
     }
     r->importing = volume;
+    if (volume_keys_encryption(r->server->node, NULL))
+        json_set_cstr(&r->arena, r->arguments, "encrypted", "true");
     repair_request(r, OPERATION_UNPACK_VOLUME, fd, unpacked);
 }

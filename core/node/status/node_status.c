@@ -24,6 +24,7 @@
 #include "node/volumes/volume_space.h"
 #include "storage/attachment.h"
 #include "storage/storage.h"
+#include "storage/volume_encryption.h"
 
 struct json *node_object(struct node *n, struct arena *a)
 {
@@ -41,6 +42,9 @@ struct json *node_object(struct node *n, struct arena *a)
     json_set_cstr(a, json_object_at(a, meta, "annotations"), ATTACHMENT_MANAGED_NODE, "true");
     if (n->o.volumes_dir[0])
         json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_LOCAL_PATH, n->o.volumes_dir);
+    if (n->o.volumes_dir[0])
+        json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_NODE_ENCRYPTS,
+                      json_path_bool(n->o.settings, "storage.encrypt", false) ? "true" : "false");
     if (n->o.cluster_dns.family)
         json_set_cstr(a, json_object_at(a, meta, "annotations"), DNS_SERVED_ANNOTATION,
                       disable_has(json_get(n->o.settings, DISABLE_KEY), PART_DNS) ? "" : n->o.os_image);

@@ -8,6 +8,7 @@
 #include "node/volumes/disks.h"
 #include "node/volumes/sources.h"
 #include "node/volumes/volume_jobs.h"
+#include "node/volumes/volume_keys.h"
 #include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
 #include "storage/volume_backup.h"
@@ -140,6 +141,7 @@ static void set_path(struct step *s, struct volume *v, const struct json *volume
         .fs_group = v->read_only || v->recalled ? -1 : json_path_i64(security, "fsGroup", -1),
         .size_limit_bytes = ours ? storage_volume_size(volume) : 0, .path = v->path, .make = ours && !storage_annotation(volume, STORAGE_LOCAL_MADE).n,
         .claim = arena_printf(s->a, "%s/%s", v->pod->namespace, json_path_cstr(volume, "spec.claimRef.name")),
+        .encryption = ours ? volume_keys_encryption(n, volume) : 0,
         .group_once = str_is(json_path_str(security, "fsGroupChangePolicy"), "OnRootMismatch")};
     v->unmarked = path.make;
     volume_begin(v);
@@ -218,6 +220,9 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
         volume_fail(v, "a backup is being restored into the volume");
         return;
     }
+    if (json_path(volume, "spec.local") && volume_keys_encryption(s->pod->node, volume) &&
+        volume_keys_are_awaited(s->pod->node->volume_keys))
+        return; /* woken afterwards */
     v->read_only = json_path_bool(source, "persistentVolumeClaim.readOnly", false);
     set_volume(s, v, volume, claim);
     sources_let_go(s->pod, SOURCE_CLAIM, name);

@@ -6,6 +6,7 @@
 #include "storage/data_disks.h"
 #include "storage/deleted_volumes.h"
 #include "storage/storage.h"
+#include "storage/volume_encryption.h"
 
 /* ---- disks ---- */
 
@@ -120,6 +121,8 @@ void deleted_volumes_keep(struct deleted_volumes *d, const struct json *volume,
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++)
         if (json_path(volume, members[i][1]))
             json_set(&a, record, members[i][0], json_clone(&a, json_path(volume, members[i][1])));
+    if (storage_is_encrypted(volume))
+        json_set_bool(&a, record, "encrypted", true);
     const char *path = storage_disk_id_of_volume(volume).n
                            ? json_path_cstr(volume, "spec.local.path")
                            : arena_printf(&a, "%s/%s", d->node->o.volumes_dir,

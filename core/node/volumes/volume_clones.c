@@ -10,13 +10,14 @@
 #include "node/volumes/deleted.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/volume_copy_int.h"
+#include "node/volumes/volume_keys.h"
 #include "storage/storage.h"
 #include "storage/volume_copy.h"
 
 #define BY_SOURCE "clone-of"
 
 enum { RETRY_FIRST_MS = 5 * 1000, RETRY_MAX_MS = 30 * 60 * 1000 }; /* each try may pause pods */
-enum { RETRY_AFTER_PURGE_MS = 1000 };
+enum { RETRY_AFTER_PURGE_MS = 1000, AWAIT_KEY_MS = 200 };
 
 struct volume_clones {
     struct node *node;
@@ -88,7 +89,12 @@ static void start(void *ctx)
     struct job *j = ctx;
     CLEANUP_ARENA struct arena a;
     arena_init(&a, LIMIT_REQUEST_ARENA);
-    const char *source = source_of(object_json(j->volume, &a));
+    const struct json *volume = object_json(j->volume, &a);
+    const char *source = source_of(volume);
+    if (volume_keys_encryption(j->node, volume) && volume_keys_are_awaited(j->node->volume_keys)) {
+        try_after(j, AWAIT_KEY_MS);
+        return;
+    }
     const struct volume_copy_request request = {.volumes = &source,
                                                 .count = 1,
                                                 .clone = j->volume->name,

@@ -14,6 +14,7 @@
 #include "node/pod.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/volume_copy_int.h"
+#include "node/volumes/volume_keys.h"
 #include "node/volumes/volume_space.h"
 #include "node/volumes/volumes.h"
 #include "port/crypto.h"
@@ -223,6 +224,7 @@ static int describe(struct volume_copy *c, struct err *err)
     c->call = (struct volume_copy_call){.id = c->id,
                                         .sources = sources,
                                         .clone = json_path_cstr(clone, "spec.local.path"),
+                                        .encrypt = clone && volume_keys_encryption(n, clone),
                                         .keep = {volume_space_keep(n->volume_space, DISK_BYTES),
                                                  volume_space_keep(n->volume_space, DISK_INODES)},
                                         .pods = none,

@@ -4,6 +4,7 @@
 #include "node/server/server.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/volume_jobs_int.h"
+#include "node/volumes/volume_keys.h"
 #include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
 #include "storage/volume_backup.h"
@@ -84,7 +85,8 @@ void volume_job_restore(struct volume_job *j)
     struct arena *a = &j->arena;
     const struct json *volume = volume_job_volume(j, j->volumes[0]);
     struct err why = {0};
-    if (!volume) {
+    const enum runtime_encryption encryption = volume_keys_encryption(j->node, volume);
+    if (!volume || (encryption && volume_keys_are_awaited(j->node->volume_keys))) {
         volume_job_fail(j, -E_BUSY, "");
         return;
     }
@@ -96,5 +98,6 @@ void volume_job_restore(struct volume_job *j)
     json_set_str(a, j->arguments, "path", json_path_str(volume, "spec.local.path"));
     json_set_i64(a, j->arguments, "sizeBytes", storage_volume_size(volume));
     json_set_bool(a, j->arguments, "make", !storage_annotation(volume, STORAGE_LOCAL_MADE).n);
+    json_set_i64(a, j->arguments, "encryption", encryption);
     volume_job_operate(j, OPERATION_RESTIC, "restore", restored);
 }

@@ -14,6 +14,7 @@
 #include "node/status/events.h"
 #include "node/volumes/disks.h"
 #include "node/volumes/nfs.h"
+#include "node/volumes/volume_keys.h"
 
 enum { RETRY_MS = 2 * 1000, EVENT_MS = 30 * 1000 };
 enum { GATHER_FROM_INPUTS = 32, GATHER_MS_PER_INPUT = 2, GATHER_MAX_MS = 5000 };
@@ -192,6 +193,8 @@ void volume_set_done(void *ctx, const struct runtime_result *r)
     struct volume *v = ctx;
     struct pod *p = v->pod;
     p->volumes->stale = true;
+    if (r->rc == -E_PERM)
+        volume_keys_missed(p->node->volume_keys);
     if (r->rc < 0) {
         volume_fail(v, r->message);
     } else {
