@@ -96,6 +96,7 @@ RUN_BY = {
     **{f"docs/storage/data-disks.md#{h}": "tests/cluster/node/data_disks_test.py" for h in ("On a Linux host", "2. Use it", "Check the disks")},
     "docs/storage/database.md": GUIDES,
     "docs/storage/deleted-volumes.md": "tests/cluster/node/volumes_test.py",
+    "docs/storage/encrypted-volumes.md": "tests/cluster/node/encrypted_volumes_long.py",
     "docs/storage/nfs.md": "tests/boot/containers/nfs.py",
     "docs/workloads/autoscaling.md": GUIDES,
     "docs/workloads/pods.md": GUIDES,

@@ -15,14 +15,18 @@
 
 #include "base/log.h"
 #include "kernel-glue/abi/path.h"
-#include "keys/disk_passphrase.h"
+#include "keys/volume_key.h"
 #include "port/file.h"
 
 #define OLD "the old passphrase"
 #define NEW "the new passphrase"
 
-static const char *const names[] = {DISK_KEY_DIR "/sealed", DISK_KEY_DIR "/copy",
-                                    DISK_KEY_PLAIN_FILE, DISK_PASSPHRASE_FILE};
+static const char *const names[] = {DISK_KEY_DIR "/sealed",
+                                    DISK_KEY_DIR "/copy",
+                                    DISK_KEY_PLAIN_FILE,
+                                    DISK_PASSPHRASE_FILE,
+                                    DISK_KEY_DIR "/" VOLUME_KEY_FILE,
+                                    DISK_KEY_DIR "/" VOLUME_KEY_COPY};
 enum { NAMES = sizeof names / sizeof names[0], FILES_MAX = 32, TEXT_BYTES = 1024 };
 
 struct file {
@@ -339,6 +343,61 @@ static void the_plain_key_goes_only_once_the_tpm_has_sealed_it(void **state)
     sweep(boot_without_sealing, boot_with_sealing, the_new_tpm_opens, the_disk_alone_does_not_open);
 }
 
+/* ---- the key of volumes, for which DISK_KEY_DIR stands in as their directory ---- */
+
+static const uint8_t volume_key[VOLUME_KEY_BYTES] = {7};
+
+static void store_volume_key(bool is_new)
+{
+    uint8_t record[DISK_PASSPHRASE_RECORD_BYTES];
+    CLEANUP_FD const int fd = openat(disk.data_fd, DISK_KEY_DIR, O_RDONLY | O_CLOEXEC);
+    assert_true(disk_passphrase_read_record(disk.data_fd, disk.key, record));
+    (void)!volume_key_store(fd, volume_key, &(struct volume_key_owner){disk.key, record, is_new},
+                            &err);
+}
+
+static bool volumes_open(int data_fd, const uint8_t *node_key, const char *passphrase)
+{
+    const struct volume_key_secrets secrets = {{node_key}, {str_of(passphrase)}};
+    uint8_t key[VOLUME_KEY_BYTES];
+    CLEANUP_FD const int fd = openat(data_fd, DISK_KEY_DIR, O_RDONLY | O_CLOEXEC);
+    if (volume_key_open(fd, &secrets, key, &err) < 0)
+        return false;
+    assert_memory_equal(key, volume_key, sizeof key);
+    return true;
+}
+
+static void create_volume_key(void)
+{
+    store_volume_key(true);
+}
+
+static void change_passphrase_of_volumes(void)
+{
+    change_passphrase();
+    store_volume_key(false);
+}
+
+static void the_node_and_a_passphrase_open_volumes(int data_fd)
+{
+    assert_true(volumes_open(data_fd, disk.key, ""));
+    assert_true(volumes_open(data_fd, NULL, OLD) || volumes_open(data_fd, NULL, NEW));
+}
+
+static void only_the_new_passphrase_opens_volumes(int data_fd)
+{
+    assert_true(volumes_open(data_fd, NULL, NEW) && !volumes_open(data_fd, NULL, OLD));
+    assert_false(file_exists(data_fd, DISK_KEY_DIR "/" VOLUME_KEY_FILE ".new") ||
+                 file_exists(data_fd, DISK_KEY_DIR "/" VOLUME_KEY_COPY ".new"));
+}
+
+static void volumes_stay_open_while_their_passphrase_changes(void **state)
+{
+    (void)state;
+    sweep(create_volume_key, change_passphrase_of_volumes, the_node_and_a_passphrase_open_volumes,
+          only_the_new_passphrase_opens_volumes);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -347,6 +406,7 @@ int main(void)
         TEST(sealing_to_another_tpm_loses_no_way_in),
         TEST(turning_sealing_off_keeps_the_key),
         TEST(the_plain_key_goes_only_once_the_tpm_has_sealed_it),
+        TEST(volumes_stay_open_while_their_passphrase_changes),
     };
     log_fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
     log_init("test", log_fd, LOG_ERR);

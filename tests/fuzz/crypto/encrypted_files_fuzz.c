@@ -1,7 +1,8 @@
 /*
- * The encrypted files of a node: secret files and stored backups. The input is read as each kind of
- * file. Then it is written as each, must read back whole, and must not read back at all once a bit
- * is flipped. Its first bytes choose the size of the backup, of its writes, and the bit.
+ * The encrypted files of a node: secret files, stored backups and the key of volumes. The input is
+ * read as each kind of file. Then it is written as each, must read back whole, and must not read
+ * back at all once a bit is flipped. Its first bytes choose the size of the backup, of its writes,
+ * and the bit.
  */
 #include <fcntl.h>
 #include <stdlib.h>
@@ -9,7 +10,8 @@
 #include <unistd.h>
 
 #include "backup/sealed_backups.h"
-#include "port/secret_file.h"
+#include "keys/volume_key.h"
+#include "port/file.h"
 #include "store/disk/format.h"
 #include "tests/unit/store/sim_disk.c"
 
@@ -100,6 +102,27 @@ static void check_secret_file(struct str input, uint32_t bit)
     require(close(fd) == 0 && unlinkat(dir, "a", 0) == 0 && close(dir) == 0 && rmdir(path) == 0);
 }
 
+static void check_volume_key(struct str input, const uint8_t *node_key, uint32_t bit)
+{
+    static const uint8_t key[VOLUME_KEY_BYTES] = {2};
+    const struct volume_key_secrets secrets = {.node_keys = {node_key}};
+    char path[] = "/dev/shm/encrypted_files_fuzz.XXXXXX";
+    uint8_t opened[VOLUME_KEY_BYTES];
+    size_t n = 0;
+    require(mkdtemp(path));
+    const int dir = open(path, O_RDONLY | O_DIRECTORY);
+    require(volume_key_store(dir, key, &(struct volume_key_owner){node_key, NULL, true}, NULL) > 0);
+    require(file_write_atomic(dir, VOLUME_KEY_FILE, input, 0600, NULL) == 0);
+    require(volume_key_open(dir, &secrets, opened, NULL) == 0 && !memcmp(opened, key, sizeof key));
+
+    require(file_read(dir, VOLUME_KEY_COPY, output, sizeof output, &n, NULL) == 0 && n);
+    output[bit / 8 % n] = (char)(output[bit / 8 % n] ^ 1 << bit % 8);
+    require(unlinkat(dir, VOLUME_KEY_FILE, 0) == 0 &&
+            file_write_atomic(dir, VOLUME_KEY_COPY, str_make(output, n), 0600, NULL) == 0);
+    require(volume_key_open(dir, &secrets, opened, NULL) == -E_CORRUPT);
+    require(unlinkat(dir, VOLUME_KEY_COPY, 0) == 0 && close(dir) == 0 && rmdir(path) == 0);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -114,5 +137,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     require(secret_file_set_key(disk_key, "keys") == 0);
     check_backup(input, str_make(content, length), step, get_u32(data + 4));
     check_secret_file(input, get_u32(data + 4));
+    check_volume_key(input, disk_key, get_u32(data + 4));
     return 0;
 }

@@ -158,6 +158,55 @@ static void only_what_the_node_has_measured_is_granted(void **state)
     unit_close(&f);
 }
 
+#define ENCRYPTING(value) \
+    "{\"metadata\":{\"name\":\"local\",\"resourceVersion\":\"1\"},\"provisioner\":\"machine.keelson.dev/local\"," \
+    "\"parameters\":{\"encrypted\":\"" value "\"}}"
+#define NODE_ENCRYPTS(value) \
+    "{\"metadata\":{\"name\":\"n1\",\"resourceVersion\":\"2\",\"annotations\":{\"machine.keelson.dev/volumes\":\"/disk/volumes\"," \
+    "\"machine.keelson.dev/encrypt-volumes\":\"" value "\"}},\"status\":{\"allocatable\":{\"ephemeral-storage\":\"10Gi\"}}}"
+
+static uint32_t format_at(void *ctx)
+{
+    return *(const uint32_t *)ctx;
+}
+
+static void a_volume_is_encrypted_as_requested_or_not_created(void **state)
+{
+    static const struct {
+        const char *class, *node;
+        uint32_t format;
+        bool encrypted;
+        const char *refusal;
+    } cases[] = {
+        {ENCRYPTING("true"), NODE_ENCRYPTS("false"), 4, true, NULL},
+        {ENCRYPTING("false"), NODE_ENCRYPTS("true"), 4, true, NULL},
+        {ENCRYPTING("false"), NODE, 3, false, NULL},
+        {ENCRYPTING("True"), NODE_ENCRYPTS("false"), 4, false, "encrypted must be"},
+        {ENCRYPTING("true"), NODE, 4, false, "release cannot encrypt"},
+        {ENCRYPTING("true"), NODE_ENCRYPTS("false"), 3, false, "upgrade is complete"},
+        {CLASS, NODE_ENCRYPTS("true"), 3, false, "upgrade is complete"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct unit_fixture f;
+        uint32_t format = cases[i].format;
+        unit_open(&f);
+        f.ctl.format = (struct stored_format){.current = format_at, .ctx = &format};
+        unit_start(&f, local_volumes_start);
+        unit_list(&f, CLASSES, 10, cases[i].class);
+        unit_list(&f, NODES, 10, cases[i].node);
+        unit_list(&f, VOLUMES, 10, "");
+        unit_list(&f, CLAIMS, 10, claim("a", "1Gi", ""));
+        const struct script_call *c = unit_write(&f, "POST", VOLUMES);
+        assert_int_equal(!c, cases[i].refusal != NULL);
+        if (c)
+            assert_int_equal(strstr(c->body, "\"machine.keelson.dev/encrypted\":\"true\"") != NULL, cases[i].encrypted);
+        else
+            assert_non_null(strstr(f.events, cases[i].refusal));
+        unit_close(&f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +216,7 @@ int main(void)
         cmocka_unit_test(what_a_directory_cannot_be_is_refused_by_name),
         cmocka_unit_test(a_volume_without_its_claim_is_deleted_and_waits_for_its_node_while_there_is_one),
         cmocka_unit_test(a_claim_grows_while_there_is_room),
+        cmocka_unit_test(a_volume_is_encrypted_as_requested_or_not_created),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
