@@ -46,6 +46,9 @@ static const struct repair_action {
 static void repair_free(struct repair *r)
 {
     list_remove(&r->link);
+    if (loop_timer_armed(&r->key_timer))
+        fd_close(r->archive_fd);
+    loop_timer_cancel(r->server->node->loop, &r->key_timer);
     volume_copy_release(r->copy);
     body_pipe_close(&r->pipe);
     buf_done(&r->first);
@@ -244,6 +247,7 @@ void repair_respond(struct request *q, const struct http_head *head)
     list_push_back(&q->server->repairs, &r->link);
     arena_init(&r->arena, ARENA_MAX_BYTES);
     buf_init(&r->first, FIRST_MAX_BYTES);
+    loop_timer_init(&r->key_timer, NULL, r);
     body_pipe_init(&r->pipe, q->server->node->loop);
     r->arguments = json_new(&r->arena, JSON_OBJECT);
     if ((rc = read_parameters(r, &q->query, &err)) < 0)

@@ -20,8 +20,10 @@ struct repair {
     bool responding;     /* its head has been sent */
     bool ended;
     struct err failure;
-    const char *importing;    /* the name of a PersistentVolume, or NULL */
-    struct volume_copy *copy; /* that is exported, or NULL */
+    const char *importing;       /* the name of a PersistentVolume, or NULL */
+    struct loop_timer key_timer; /* armed while an import waits for its disk's key */
+    int archive_fd;              /* meanwhile */
+    struct volume_copy *copy;    /* that is exported, or NULL */
     bool awaits_copy;
     char *image_id; /* that is to be removed */
 };

@@ -170,6 +170,16 @@ static void unpacked(void *ctx, const struct operation_result *result)
     repair_request(r, OPERATION_FINISH_IMPORT, -1, finished);
 }
 
+static void unpack(void *ctx)
+{
+    struct repair *r = ctx;
+    const struct node *n = r->server->node;
+    if (json_get(r->arguments, "encrypted") && volume_keys_are_awaited(n->volume_keys))
+        loop_timer_set(n->loop, &r->key_timer, VOLUME_KEYS_POLL_MS);
+    else
+        repair_request(r, OPERATION_UNPACK_VOLUME, r->archive_fd, unpacked);
+}
+
 static int check_unused(const struct repair *r, const char *volume, struct err *err)
 {
     const struct pod *p = user_of(r);
@@ -201,5 +211,7 @@ void repair_import_volume(struct repair *r)
     r->importing = volume;
     if (volume_keys_encryption(r->server->node, NULL))
         json_set_cstr(&r->arena, r->arguments, "encrypted", "true");
-    repair_request(r, OPERATION_UNPACK_VOLUME, fd, unpacked);
+    r->archive_fd = fd;
+    loop_timer_init(&r->key_timer, unpack, r);
+    unpack(r);
 }

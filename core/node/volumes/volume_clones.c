@@ -17,7 +17,7 @@
 #define BY_SOURCE "clone-of"
 
 enum { RETRY_FIRST_MS = 5 * 1000, RETRY_MAX_MS = 30 * 60 * 1000 }; /* each try may pause pods */
-enum { RETRY_AFTER_PURGE_MS = 1000, AWAIT_KEY_MS = 200 };
+enum { RETRY_AFTER_PURGE_MS = 1000 };
 
 struct volume_clones {
     struct node *node;
@@ -92,7 +92,7 @@ static void start(void *ctx)
     const struct json *volume = object_json(j->volume, &a);
     const char *source = source_of(volume);
     if (volume_keys_encryption(j->node, volume) && volume_keys_are_awaited(j->node->volume_keys)) {
-        try_after(j, AWAIT_KEY_MS);
+        try_after(j, VOLUME_KEYS_POLL_MS);
         return;
     }
     const struct volume_copy_request request = {.volumes = &source,

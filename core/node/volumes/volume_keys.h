@@ -10,6 +10,8 @@
 
 #include "node/types.h"
 
+enum { VOLUME_KEYS_POLL_MS = 200 }; /* for volume_keys_are_awaited */
+
 struct volume_keys;
 
 /* n->disks and n->self outlive the result. */

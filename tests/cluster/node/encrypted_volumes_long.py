@@ -127,14 +127,17 @@ def a_node_that_cannot_encrypt_says_why_and_creates_nothing(h: Host) -> None:
 def with_a_passphrase_only_clear_volumes_can_be_read_from_the_disk(h: Host) -> None:
     h.reboot(f"recovery_passphrase: {FIRST}")
     h.node.wait_running("a")
+    h.shell.script("echo content-of-fig >name-of-fig; tar -cf fig.tar name-of-fig")
+    h.keelson("volume import first fig.tar --size 8Mi --storage-class bulk")  # before its disk has a key
     for claim, name in ("b", "bulk"), ("clear", "local"):
         h.node.claim(claim, name)
         h.node.use(claim)
     for claim, word in ("a", "apple"), ("b", "banana"), ("clear", "cherry"):
         h.node.fill(claim, word)
-    h.check_unreadable("apple", "banana")
+    h.check_unreadable("apple", "banana", "fig")
     same(len(readable(h.images[h.data], "cherry")), 3)
-    same(sorted(line.split() for line in h.shell.run(PAGE, "List encrypted volumes").splitlines()[1:]), [["a", "true"], ["b", "true"], ["clear", "<none>"]])
+    same(dict(line.split() for line in h.shell.run(PAGE, "List encrypted volumes").splitlines()[1:]),
+         {"a": "true", "b": "true", "first": "true", "clear": "<none>"})
     assert "FailedMount" not in pods.events(h.api(), "b")
     h.wait_health("encryption of volumes", present=False)
 
