@@ -36,7 +36,7 @@ class Machine(Pc):
         return encrypted_volumes.Node(self.api, 240)
 
     def boot(self, with_tpm: bool) -> None:
-        self.unplug()
+        self.stop()
         devices = f"{self.system.drive('virtio-blk-pci')} {self.bulk.drive('virtio-blk-pci,serial=BULK')}"
         if with_tpm:
             (self.dir / "tpm").mkdir(exist_ok=True)
@@ -45,11 +45,11 @@ class Machine(Pc):
                                         cwd=self.dir)
             until((self.dir / "tpm/socket").exists, bool)
             devices += " -chardev socket,id=tpm0,path=tpm/socket -tpmdev emulator,id=tpm0,chardev=tpm0 -device tpm-crb,tpmdev=tpm0"
-        self.start(devices)
+        self.start(devices, firmware=with_tpm)  # without it, the kernel finds no TPM
         self.wait_ready()
 
-    def unplug(self) -> None:
-        super().unplug()
+    def stop(self) -> None:
+        self.unplug()
         if self.tpm:
             self.tpm.kill()
             self.tpm.wait()
@@ -69,6 +69,7 @@ def volumes_are_encrypted_and_limited_on_both_disks(m: Machine) -> None:
     m.system = m.flash("node1", 2048, "storage: {data_disks: {bulk: {disk: {serial: BULK}}}}\nboot_partition: {remove_secrets: true}\n")
     m.system.debugfs("feature -encrypt")  # as release 0.3.0 has made it
     m.boot(with_tpm=True)
+    assert m.node.until(lambda: m.node.get("nodemachine", "node1").get("status", {}).get("encryption", {}), lambda status: "tpm" in status)["tpm"]
     m.load_busybox()
     m.disk_id = m.node.wait_disk("bulk", "Ready")["id"]
     m.node.apply(storage_class("encrypted", encrypted="true"), storage_class("bulk", disk="bulk", encrypted="true"))
@@ -158,6 +159,7 @@ def main() -> int:
             print("".join(f"# {line}\n" for line in (pods.events(m.api) + m.api.text("/api/v1/nodes/node1/proxy/logs/all.log")[-8000:]).splitlines()))
         return 1
     finally:
+        m.stop()
         m.close()
 
 

@@ -247,7 +247,6 @@ void repair_respond(struct request *q, const struct http_head *head)
     list_push_back(&q->server->repairs, &r->link);
     arena_init(&r->arena, ARENA_MAX_BYTES);
     buf_init(&r->first, FIRST_MAX_BYTES);
-    loop_timer_init(&r->key_timer, NULL, r);
     body_pipe_init(&r->pipe, q->server->node->loop);
     r->arguments = json_new(&r->arena, JSON_OBJECT);
     if ((rc = read_parameters(r, &q->query, &err)) < 0)
