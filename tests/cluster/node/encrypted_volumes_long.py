@@ -272,7 +272,7 @@ def on_another_node_the_volume_is_locked(h: Host) -> None:
     h.node.apply(pods.pod("by-path", volume={"hostPath": {"path": str(path)}}, nodeName="node1"))
     h.node.wait_event("by-path", "is encrypted and locked")
     h.api().delete("pod", "by-path")
-    h.wait_health("node1 has locked volumes (default/b)")
+    until(lambda: h.keelson("health || true"), lambda said: re.search(r"Problem: node1 has locked volumes \(.*default/b", said))
     h.wait_health("Set encryption.previous_passphrase")
     for words in "volume export b locked.tar", "volume export b locked.tar --consistent", "files list pvc/b":
         h.fails(words, "is encrypted and locked")
