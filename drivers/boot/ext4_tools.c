@@ -75,6 +75,7 @@ bool ext4_tools_refuses_writes(const char *device)
 {
     _Alignas(EXT4_TOOLS_BLOCK_BYTES) char block[EXT4_TOOLS_BLOCK_BYTES];
     const int flags = O_EXCL | O_DIRECT | O_CLOEXEC;
+    (void)!disks_set_read_only(device, false, NULL); /* if that fails, so do the writes */
     CLEANUP_FD const int fd = open(device, O_RDWR | flags);
     if (fd < 0)
         return errno == EROFS || errno == EACCES; /* write-protected */
@@ -87,10 +88,13 @@ bool ext4_tools_refuses_writes(const char *device)
     return true;
 }
 
-/* Its own errors must not make it refuse reads. */
+/* Even read-only, ext4 deletes orphans and records errors, unless the device is read-only too. Its
+ * own errors must not make it refuse reads. */
 int ext4_tools_mount_read_only(const char *device, const char *where, struct err *err)
 {
-    return disks_mount(device, "ext4", where, true, "norecovery,errors=continue", err);
+    const int rc = disks_set_read_only(device, true, err);
+    return rc < 0 ? rc
+                  : disks_mount(device, "ext4", where, true, "norecovery,errors=continue", err);
 }
 
 void ext4_tools_record_repair(const char *mount_point, struct str log)

@@ -30,7 +30,8 @@ int ext4_tools_check(const char *e2fsck, const char *device, struct buf *log, bo
 /* Whether the device reads its superblock and keeps failing to write the same bytes back, as a
  * worn-out SSD or SD card does. It must not be mounted. */
 bool ext4_tools_refuses_writes(const char *device);
-/* Writes nothing, so the journal is not replayed, and the last changes may be missing. */
+/* Writes nothing, so the journal is not replayed, and the last changes may be missing. The
+ * device stays read-only until ext4_tools_refuses_writes tests it. */
 int ext4_tools_mount_read_only(const char *device, const char *where, struct err *err) MUST_CHECK;
 /* Adds to EXT4_REPAIR_LOG of the mounted file system, which makes the repair a finding. A failure
  * is logged. */

@@ -49,6 +49,16 @@ int disks_reread_partitions(int fd)
     return ioctl(fd, BLKRRPART, 0) == 0 ? 0 : errno == EBUSY ? -E_BUSY : -err_from_errno(errno);
 }
 
+int disks_set_read_only(const char *device, bool read_only, struct err *err)
+{
+    int value = read_only;
+    const int fd = open(device, O_RDONLY | O_CLOEXEC);
+    const int rc = fd < 0 || ioctl(fd, BLKROSET, &value) < 0 ? err_set_errno(err, "%s", device) : 0;
+    if (fd >= 0)
+        close(fd);
+    return rc;
+}
+
 int disks_mount(const char *device, const char *type, const char *where, bool read_only,
                 const char *options, struct err *err)
 {

@@ -13,6 +13,8 @@ int disks_set_partition(int fd, unsigned number, uint64_t offset, uint64_t bytes
                         struct err *err) MUST_CHECK;
 /* Makes the kernel read the table again. -E_BUSY: a partition is open. */
 int disks_reread_partitions(int fd) MUST_CHECK;
+/* While it is set, the kernel refuses writes to the partition, also its own. */
+int disks_set_read_only(const char *device, bool read_only, struct err *err) MUST_CHECK;
 
 /* Without devices and set-user-ID programs. errno is kept. */
 int disks_mount(const char *device, const char *type, const char *where, bool read_only,
