@@ -130,6 +130,7 @@ static const struct reaction events[] = {
     [BOOT_EVENT_BUTTON] = {.handle = boot_power_button},
     [BOOT_EVENT_DISK_ERROR] = {.handle = boot_power_disk_error},
     [BOOT_EVENT_SUBMITTED] = {.handle = boot_install_submitted},
+    [BOOT_EVENT_RESCUED] = {.handle = boot_install_rescued},
     [BOOT_EVENT_PODS_STOPPED] = {.handle = boot_power_pods_stopped},
     [BOOT_EVENT_PROCESSES_STOPPED] = {.handle = boot_power_processes_stopped},
 };

@@ -110,6 +110,7 @@ enum boot_event_type {
     BOOT_EVENT_BUTTON,       /* the power button */
     BOOT_EVENT_DISK_ERROR,
     BOOT_EVENT_SUBMITTED,    /* result: as of STEP_INSTALL_FETCH, but from the setup page */
+    BOOT_EVENT_RESCUED,      /* the rescue page of an installer is done: boot the node */
     BOOT_EVENT_PODS_STOPPED, /* the supervisor now stops the processes; may be left out */
     BOOT_EVENT_PROCESSES_STOPPED,
     BOOT_EVENT__COUNT
@@ -259,6 +260,7 @@ struct boot {
     struct {
         enum boot_state source; /* where it starts over */
         char settings[CONFIG_INSTALL], device[START_PATH];
+        char node[START_PATH]; /* the disk that the rescue page serves, or "" */
         unsigned failed_fetches;
         bool submitted; /* keelson.yaml is from the setup page, which waits for the result */
     } install;

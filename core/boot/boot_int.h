@@ -99,7 +99,7 @@ enum boot_state boot_install_start_in_memory(struct boot *b);
 enum boot_state boot_install_start(struct boot *b, struct str settings);
 boot_state_fn boot_install_found, boot_install_fetched, boot_install_saved, boot_install_selected,
     boot_install_written, boot_install_activated;
-boot_event_fn boot_install_submitted;
+boot_event_fn boot_install_submitted, boot_install_rescued;
 
 /* rescue.c */
 void boot_rescue_start(struct boot *b);

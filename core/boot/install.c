@@ -9,6 +9,9 @@
  *
  * The setup page runs from the first FETCHING until a disk is chosen for a downloaded file, or
  * until the installation of its own file has ended. That file enters at SAVING.
+ *
+ * The rescue page serves a node that FINDING has found, beside the setup page or once ACTIVATING
+ * has failed for it. It enters at ACTIVATING.
  */
 #include "boot/boot_int.h"
 #include "link/role.h"
@@ -83,17 +86,36 @@ static struct boot_next use_disk(struct boot *b, const struct boot_result *r)
     return boot_go(BOOT_INSTALL_WRITING);
 }
 
+static void start_network(struct boot *b)
+{
+    if (!boot_has(b, BOOT_HAS_NETWORK_CONFIG))
+        boot_act(b, BOOT_ACTION_APPLY_INSTALLER);
+    b->conditions |= BOOT_HAS_NETWORK_CONFIG;
+}
+
+static void offer_rescue_page(struct boot *b)
+{
+    boot_notify(
+        b, BOOT_NOTICE_DISK, LOG_WARN,
+        "%s holds a node. The rescue page copies its volumes, or reinstalls it and keeps them",
+        b->install.node);
+    boot_act(b, BOOT_ACTION_SHOW_RESCUE);
+}
+
 struct boot_next boot_install_found(struct boot *b, const struct boot_result *r)
 {
     if (r->rc < 0)
         return start_over(b, str_of(r->message));
     if (r->has_file)
         return save_config(b, r);
+    if (!str_copy(b->install.node, sizeof b->install.node, r->name))
+        return start_over(b, STR("the disk's path is too long"));
     if (r->path.n)
         return use_disk(b, r);
-    boot_act(b, BOOT_ACTION_APPLY_INSTALLER);
+    start_network(b);
     boot_act(b, BOOT_ACTION_START_SETUP_PAGE);
-    b->conditions |= BOOT_HAS_NETWORK_CONFIG;
+    if (b->install.node[0])
+        offer_rescue_page(b);
     boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN, "%swaiting for DHCP, to download keelson.yaml",
                 b->options.medium == BOOT_FROM_ISO ? "the ISO has no configuration: " : "");
     b->install.source = BOOT_INSTALL_FETCHING;
@@ -128,6 +150,18 @@ void boot_install_submitted(struct boot *b, const struct boot_event *e)
     boot_enter(b, BOOT_INSTALL_SAVING);
 }
 
+void boot_install_rescued(struct boot *b, const struct boot_event *e)
+{
+    const enum boot_state state = b->states[REGION_NODE];
+    const bool waits = state == BOOT_NODE_FAILED ||
+                       (state >= BOOT_INSTALL_FETCHING && state <= BOOT_INSTALL_SELECTING);
+    (void)e;
+    if (!b->install.node[0] || b->install.submitted || !waits)
+        return;
+    STR_MUST_COPY(b->install.device, sizeof b->install.device, str_of(b->install.node));
+    boot_enter(b, BOOT_INSTALL_ACTIVATING);
+}
+
 struct boot_next boot_install_saved(struct boot *b, const struct boot_result *r)
 {
     return r->rc < 0 ? start_over(b, str_of(r->message)) : boot_go(BOOT_INSTALL_SELECTING);
@@ -151,16 +185,29 @@ struct boot_next boot_install_written(struct boot *b, const struct boot_result *
     return give_up(b);
 }
 
-struct boot_next boot_install_activated(struct boot *b, const struct boot_result *r)
+static struct boot_next cannot_boot(struct boot *b, const struct boot_result *r)
 {
     const char *device = b->install.device;
-    if (r->rc < 0) {
+    if (r->rc == -E_CORRUPT)
+        boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN,
+                    "Keelson is installed on %s, but %s. Reinstall it", device, r->message);
+    else
         boot_notify(b, BOOT_NOTICE_INSTALL, LOG_WARN,
                     "Keelson is installed on %s, but %s. Remove the installer's disk, put %s first "
                     "in the firmware's boot order, and restart",
                     device, r->message, device);
-        return give_up(b);
+    if (cstr_eq(device, b->install.node)) {
+        start_network(b);
+        offer_rescue_page(b);
     }
+    return give_up(b);
+}
+
+struct boot_next boot_install_activated(struct boot *b, const struct boot_result *r)
+{
+    const char *device = b->install.device;
+    if (r->rc < 0)
+        return cannot_boot(b, r);
     boot_act_text(b, BOOT_ACTION_PRINT, "Keelson: installed on %s%s", device,
                   b->options.medium == BOOT_FROM_NETWORK ? ""
                                                          : "; the installer's disk can be removed");

@@ -118,9 +118,9 @@ static void put_rescue_page(struct console *c, const struct role_start *start)
     char text[NET_ADDR_TEXT];
     struct net_addr at = start->net.addrs[0];
     at.port = RESCUE_PORT;
-    if (c->installer || !c->sup->rescue_code[0] || !start->net.addr_count)
+    if ((c->installer && !c->unhealthy) || !c->sup->rescue_code[0] || !start->net.addr_count)
         return;
-    put(c, "  rescue      https://%s  code ", net_addr_format(&at, true, text));
+    put(c, "%s  rescue      https://%s  code ", c->installer ? "\r\n" : "", net_addr_format(&at, true, text));
     put_message(c, c->sup->rescue_code);
     put(c, "  fingerprint ");
     put_message(c, c->sup->rescue_fingerprint);
@@ -149,7 +149,7 @@ static void render(struct console *c)
         put_api(c, start);
     put_processes(c);
     put_health(c);
-    if (c->unhealthy || c->sup->state.locked || c->sup->roles[ROLE_RESCUE].pid)
+    if (!c->installer && (c->unhealthy || c->sup->state.locked || c->sup->roles[ROLE_RESCUE].pid))
         put_field(c, "port 10270", c->sup->rescue_notice);
     put_rescue_page(c, start);
     for (int i = 0; i < NOTICE__COUNT; i++)

@@ -184,6 +184,10 @@ static void operation_done(void *ctx, enum machine_operation operation, struct i
     case OPERATION_ARGUMENTS_REVERT:
     case OPERATION_RELEASE_ACTIVATE: restart(ctx); break;
     case OPERATION_SHUTDOWN: post(ctx, BOOT_EVENT_SHUTDOWN); break;
+    case OPERATION_REINSTALL:
+        if (imsg_get_u64(result, TAG_STEP_FIRST, &armed))
+            post(ctx, BOOT_EVENT_RESCUED);
+        break;
     case OPERATION_ARGUMENTS_TRY:
         if (imsg_get_u64(result, TAG_STEP_FIRST, &armed))
             restart(ctx);

@@ -105,7 +105,7 @@ static int seal(int data_fd, struct tpm tpm, const uint8_t key[DISK_KEY_BYTES], 
 
 /* ---- with sealing turned off ---- */
 
-static bool load_plain(int data_fd, uint8_t ret_key[DISK_KEY_BYTES])
+bool disk_key_load_plain(int data_fd, uint8_t ret_key[DISK_KEY_BYTES])
 {
     char text[DISK_KEY_BYTES + SHA256_BYTES + 2] = "";
     uint8_t digest[SHA256_BYTES];
@@ -214,7 +214,7 @@ static int open_in_use(int data_fd, const struct disk_key_options *o, struct dis
                        struct err *err)
 {
     struct err why = {0};
-    const bool is_plain = load_plain(data_fd, key->bytes);
+    const bool is_plain = disk_key_load_plain(data_fd, key->bytes);
     const int rc = is_plain && o->sealing_off ? 0 : load_sealed(data_fd, o, key->bytes, &why);
     if (rc < 0 && !is_plain) {
         const int recovery_rc = recover(data_fd, o, key->bytes);

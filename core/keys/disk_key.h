@@ -40,5 +40,7 @@ struct disk_key_options {
  * possible. After a failure, whose message has the remedy, the node must wait and try again. */
 int disk_key_open(int data_fd, const struct disk_key_options *o, struct disk_key *ret_key,
                   struct err *err) MUST_CHECK;
+/* Only reads. False: DISK_KEY_PLAIN_FILE is missing or damaged. */
+bool disk_key_load_plain(int data_fd, uint8_t ret_key[DISK_KEY_BYTES]);
 
 #endif

@@ -61,7 +61,7 @@ enum boot_step {
     STEP_WRITE_KUBECONFIG, /* FILE. To the ESP */
     STEP_REMOVE_RECOVERY_KEY,
 
-    /* keep_nodes -> FILE and settings from the ISO, or path: a disk with a node, or nothing. */
+    /* keep_nodes -> FILE and settings from the ISO, or name: a disk with a node; path: to boot. */
     STEP_INSTALL_FIND,
     STEP_INSTALL_FETCH, /* -> FILE and settings, or problem: how to provide a file */
     /* settings, keep_nodes -> details, and problem or path. FILE unless it is installed already.

@@ -158,3 +158,54 @@ void rescue_issue_kubeconfig(struct rescue_request *q)
     json_set_cstr(&q->arena, arguments, "server", arena_printf(&q->arena, "https://%s", host));
     rescue_operate(q, OPERATION_RESCUE_KUBECONFIG, arguments, -1, issued);
 }
+
+static struct json *reinstall_arguments(struct rescue_request *q, const char *step)
+{
+    struct json *arguments = rescue_arguments(q);
+    json_set_cstr(&q->arena, arguments, "step", step);
+    return arguments;
+}
+
+void rescue_describe_reinstall(struct rescue_request *q)
+{
+    rescue_operate(q, OPERATION_REINSTALL, reinstall_arguments(q, "describe"), -1, pass_on);
+}
+
+static void reinstalled(void *ctx, const struct operation_result *result)
+{
+    if (result->rc < 0)
+        log_warn("%s", result->message);
+    pass_on(ctx, result);
+}
+
+void rescue_reinstall(struct rescue_request *q)
+{
+    static const char *const options[] = {"dropStored", "emptyStore"};
+    struct json *arguments = reinstall_arguments(q, "write");
+    const struct str file = buf_str(&q->body);
+    struct url_query query = {0};
+    struct err err = {0};
+    size_t known = 0;
+    int rc = url_query_parse(&q->arena, q->query, &query, &err);
+    for (size_t i = 0; rc == 0 && i < sizeof options / sizeof options[0]; i++) {
+        const struct str value = url_query_get(&query, options[i]);
+        known += str_is(value, "true") || str_is(value, "false");
+        json_set_bool(&q->arena, arguments, options[i], str_is(value, "true"));
+    }
+    if (rc == 0 && known != query.count)
+        rc = err_set(&err, E_BAD_REQUEST, "the options are dropStored=true and emptyStore=true");
+    else if (rc == 0 && !utf8_valid(file))
+        rc = err_set(&err, E_BAD_REQUEST, "keelson.yaml must be sent as UTF-8");
+    if (rc < 0) {
+        rescue_fail(q, rc, err.text);
+        return;
+    }
+    if (str_trim(file).n)
+        json_set_str(&q->arena, arguments, "file", file);
+    rescue_operate(q, OPERATION_REINSTALL, arguments, -1, reinstalled);
+}
+
+void rescue_boot(struct rescue_request *q)
+{
+    rescue_operate(q, OPERATION_REINSTALL, reinstall_arguments(q, "boot"), -1, pass_on);
+}

@@ -49,8 +49,8 @@ static int prefer_kept(const struct rescue_identity_options *o, struct rescue_id
     return 0;
 }
 
-static int write_notice(struct rescue_identity *id, struct str cert_pem, bool self_signed,
-                        struct err *err)
+static int write_notice(struct rescue_identity *id, const struct json *found, struct str cert_pem,
+                        bool self_signed, struct err *err)
 {
     struct cert_info info;
     char pin[PIN_TEXT_BYTES];
@@ -59,7 +59,9 @@ static int write_notice(struct rescue_identity *id, struct str cert_pem, bool se
         return rc;
     base64_encode(pin, info.public_hash, SHA256_BYTES);
     hex_encode(id->fingerprint, info.fingerprint, SHA256_BYTES);
-    if (id->has_trust)
+    if (json_path_bool(found, "installer", false))
+        snprintf(id->notice, sizeof id->notice, "the installer serves only the rescue page");
+    else if (id->has_trust)
         STR_MUST_FORMAT(id->notice, sizeof id->notice, "%s certificate, pin sha256//%s",
                         self_signed ? "self-signed" : "cluster", pin);
     else
@@ -105,7 +107,7 @@ int rescue_identity_init(const struct rescue_identity_options *o,
     if (!id.has_trust) /* a browser would offer all of its user's certificates */
         config.peer = TLS_PEER_NONE;
     if (rc == 0)
-        rc = write_notice(&id, config.cert_chain_pem, self_signed, err);
+        rc = write_notice(&id, o->found, config.cert_chain_pem, self_signed, err);
     if (rc == 0)
         rc = id.tls ? tls_context_update(id.tls, &config, err)
                     : tls_context_new(&config, &id.tls, err);

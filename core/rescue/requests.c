@@ -154,6 +154,9 @@ static const struct rescue_route routes[] = {
     {"POST", "/downloads", rescue_prepare_download, RESCUE_SESSION | RESCUE_DATA, 0},
     {"GET", "/downloads", rescue_downloads, RESCUE_SESSION, 0},
     {"GET", "/download", rescue_download, ANYONE, 0},
+    {"GET", "/reinstall", rescue_describe_reinstall, RESCUE_SESSION, 0},
+    {"POST", "/reinstall", rescue_reinstall, RESCUE_SESSION, CONFIG_FILE_MOST},
+    {"POST", "/boot", rescue_boot, RESCUE_SESSION, 0},
 };
 #define ROUTES_END (routes + sizeof routes / sizeof routes[0])
 
@@ -269,12 +272,12 @@ static int check_size(const struct rescue_request *q, int64_t bytes, struct err 
         return 0;
     if (!max_bytes)
         return err_set(err, E_BAD_REQUEST, "this request takes no body");
-    return err_set(err, E_TOO_LARGE, "%s",
-                   q->route->serve == rescue_restore
-                       ? "a batch of values must be smaller than 2 MiB"
-                   : q->route->serve == rescue_replace_configuration
-                       ? "keelson.yaml must be smaller than 768 KiB"
-                       : "a passphrase has up to 255 bytes");
+    return err_set(
+        err, E_TOO_LARGE, "%s",
+        q->route->serve == rescue_restore ? "a batch of values must be smaller than 2 MiB"
+        : q->route->serve == rescue_replace_configuration || q->route->serve == rescue_reinstall
+            ? "keelson.yaml must be smaller than 768 KiB"
+            : "a passphrase has up to 255 bytes");
 }
 
 static int read_head(struct rescue_request *q, const struct http_head *head, struct err *err)

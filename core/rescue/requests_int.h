@@ -54,7 +54,8 @@ void rescue_log(const struct rescue_request *q, const char *what);
 
 /* changes.c */
 rescue_serve_fn rescue_replace_configuration, rescue_discard_configuration, rescue_unlock,
-    rescue_restore, rescue_issue_kubeconfig;
+    rescue_restore, rescue_issue_kubeconfig, rescue_describe_reinstall, rescue_reinstall,
+    rescue_boot;
 
 /* session.c */
 rescue_serve_fn rescue_serve_page, rescue_log_in, rescue_log_out, rescue_serve_status;

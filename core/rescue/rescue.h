@@ -20,10 +20,19 @@
  * Or it uses the rescue page (core/ui/src/rescue), whose session cannot change the configuration:
  *
  *   GET    /ui/...               the page; a browser's GET / leads there
- *   POST   /session              with the screen's code as bearer token, and the recovery
- * passphrase as the body: the bearer token of further requests DELETE /session POST   /kubeconfig
+ *   POST   /session              the screen's code as bearer token, and the recovery passphrase as
+ *                                the body. It returns the bearer token of further requests
+ *   DELETE /session
+ *   POST   /kubeconfig
  *   POST   /downloads?path=, ?from=    a ticket for one GET /download?ticket=
  *   GET    /downloads            their progress and outcome
+ *
+ * An installer in memory serves only the page, for the node on one of its disks, and adds these
+ * (init/operations/rescue.h):
+ *
+ *   GET    /reinstall
+ *   POST   /reinstall?dropStored=&emptyStore=    the body is a new keelson.yaml, or empty
+ *   POST   /boot
  *
  * The supervisor holds the port, and starts the role for a connection, or to have the console
  * show how to connect. The role exits when it has been idle for a while, and has no session.

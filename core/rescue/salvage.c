@@ -3,7 +3,7 @@
 
 #include "config/config.h"
 
-enum { ARENA_MAX_BYTES = 128 * CONFIG_FILE_MOST, MEMBERS_MAX = 32 };
+enum { ARENA_MAX_BYTES = 128 * CONFIG_FILE_MOST, MEMBERS_MAX = 32, PASSPHRASE_MIN_BYTES = 12 };
 
 struct salvage {
     struct arena arena;
@@ -144,4 +144,61 @@ int salvage_configuration(struct str text, struct buf *out)
     int rc = s->arena.failed || out->failed ? -E_NOMEM : 0;
     arena_done(&s->arena);
     return rc;
+}
+
+static struct str after(struct str s, size_t n)
+{
+    return str_make(s.p + n, s.n - n);
+}
+
+static struct str before(struct str s, struct str end)
+{
+    const ptrdiff_t at = str_find(s, end);
+    return at < 0 ? s : str_make(s.p, (size_t)at);
+}
+
+/* What follows "KEY:" in a line, with or without quotes around the key. */
+static bool find_value(struct str line, struct str key, struct str *ret_value)
+{
+    const bool in_flow = str_find_byte(line, '{') >= 0;
+    if (str_starts(str_trim(line), STR("#")))
+        return false;
+    for (ptrdiff_t at; (at = str_find(line, key)) >= 0;) {
+        line = after(line, (size_t)at + key.n);
+        struct str rest = str_trim(after(line, line.n && strchr("\"'", line.p[0])));
+        if (!str_starts(rest, STR(":")))
+            continue;
+        rest = str_trim(after(rest, 1));
+        if (rest.n && (rest.p[0] == '"' || rest.p[0] == '\''))
+            rest = before(after(rest, 1), str_make(rest.p, 1));
+        else if (in_flow)
+            rest = before(before(rest, STR(",")), STR("}"));
+        else
+            rest = before(rest, STR(" #"));
+        *ret_value = str_trim(rest);
+        return true;
+    }
+    return false;
+}
+
+static bool find_in_texts(const struct str *texts, size_t count, struct str key,
+                          struct str *ret_value)
+{
+    for (size_t i = 0; i < count; i++)
+        for (struct str rest = texts[i], line; rest.n && str_split(&rest, '\n', &line);)
+            if (find_value(line, key, ret_value))
+                return true;
+    return false;
+}
+
+int salvage_passphrase(const struct str *texts, size_t count, struct str *ret_passphrase)
+{
+    struct str value = STR("");
+    if ((find_in_texts(texts, count, STR("recovery_passphrase"), &value) ||
+         find_in_texts(texts, count, STR("passphrase"), &value)) &&
+        (value.n < PASSPHRASE_MIN_BYTES || value.n >= CONFIG_PASSPHRASE ||
+         str_find_byte(value, 0) >= 0))
+        return -E_INVALID;
+    *ret_passphrase = value;
+    return 0;
 }

@@ -1,6 +1,6 @@
 /*
  * Recovers from an invalid keelson.yaml what the rescue port needs: the node's name and network,
- * and the CA that it is to trust. Pure.
+ * the CA that it is to trust, and its passphrase. Pure.
  *
  * Each part is validated by itself, so a mistake elsewhere does not affect it. In a file that is
  * not YAML, the parts are found by their indentation.
@@ -13,5 +13,12 @@
 /* Appends a valid keelson.yaml with the valid parts of name, ca, network, firewall, join.ca_hash
  * and join.role. -E_NOMEM. */
 int salvage_configuration(struct str text, struct buf *out) MUST_CHECK;
+
+/* Finds the value of recovery_passphrase in the first of these texts, of YAML or JSON, that has
+ * one; or else that of backup.passphrase. It needs no valid syntax around the value.
+ * *ret_passphrase points into a text, and is empty if there is none. -E_INVALID: the value is no
+ * passphrase. */
+int salvage_passphrase(const struct str *texts, size_t count,
+                       struct str *ret_passphrase) MUST_CHECK;
 
 #endif

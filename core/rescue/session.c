@@ -185,12 +185,18 @@ static void reply_status(void *ctx, const struct operation_result *result)
     struct rescue_request *q = ctx;
     const struct rescue_server *s = q->server;
     struct arena *a = &q->arena;
+    if (result->rc == -E_UNAVAILABLE) { /* that passes, and the page keeps what it shows */
+        rescue_fail(q, result->rc, result->message);
+        return;
+    }
     struct json *status = result->rc < 0 ? json_new(a, JSON_OBJECT) : json_clone(a, result->body);
     if (result->rc < 0)
         json_set_cstr(a, status, "diskError", result->message);
-    json_set_cstr(a, status, "name", s->env->start.node_name);
+    if (!json_get(status, "disk")) {
+        json_set_cstr(a, status, "name", s->env->start.node_name);
+        json_set_bool(a, status, "controlPlane", s->env->start.with_control);
+    }
     json_set_cstr(a, status, "version", keelson_version);
-    json_set_bool(a, status, "controlPlane", s->env->start.with_control);
     json_set_bool(a, status, "mayReadData", q->rights & RESCUE_DATA);
     json_set_bool(a, status, "mayReadSecrets", q->rights & RESCUE_SECRETS);
     add_processes(a, status, &s->report);

@@ -77,6 +77,7 @@ RUN_BY = {
     "docs/reference/k3s.md": "tests/cluster/machine/repair_test.py",
     "docs/security/firewall.md": "tests/cluster/machine/firewall_test.py",
     "docs/operate/rescue.md": RESCUE,
+    "docs/operate/rescue-iso.md": "tests/boot/iso_rescue_long.py",
     "docs/operate/restore-objects.md": "tests/cluster/cli/objects_test.py",
     "docs/operate/rescue.md#Unlock the disk": "tests/cluster/machine/encryption_test.py",
     "docs/operate/service-account-tokens.md": "tests/cluster/access/signing_keys_test.py",

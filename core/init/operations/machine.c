@@ -7,6 +7,7 @@
 #include "drivers/boot/disk_layout.h"
 #include "drivers/host/faults.h"
 #include "drivers/host/inventory.h"
+#include "init/operations/rescue_disk.h"
 #include "init/setup/setup_int.h"
 #include "kernel-glue/boot/clock.h"
 #include "port/file.h"
@@ -37,6 +38,9 @@ int operation_install_hardware(struct operation_call *call, struct err *err)
         return rc;
     json_set_bool(call->arena, json_get(call->result, "hardware"), "tpm",
                   file_exists(FILE_HERE, "/dev/tpmrm0"));
+    const char *rescue_disk = rescue_disk_path(call->arena);
+    if (rescue_disk)
+        json_set_cstr(call->arena, call->result, "rescueDisk", rescue_disk);
     return setup_install_list_disks(call->arena, call->result, err);
 }
 

@@ -10,6 +10,7 @@
 #include "init/operations/release.h"
 #include "init/operations/repair.h"
 #include "init/operations/rescue.h"
+#include "init/operations/rescue_disk.h"
 #include "init/operations/restic.h"
 #include "init/operations/restore.h"
 #include "link/operation.h"
@@ -39,6 +40,7 @@ static int (*const handlers[OPERATION__COUNT])(struct operation_call *call, stru
     [OPERATION_LIST_BACKUPS] = operation_list_backups,
     [OPERATION_READ_BACKUP] = operation_read_backup,
     [OPERATION_RESTORE] = operation_restore,
+    [OPERATION_REINSTALL] = operation_reinstall,
 
     /* Repair */
     [OPERATION_DISK_USAGE] = operation_disk_usage,
@@ -97,8 +99,10 @@ static int run(struct setup *s, struct arena *a, enum machine_operation operatio
                                   .appliance = s->in.appliance,
                                   .result = json_new(a, JSON_OBJECT),
                                   .output_fd = -1,
+                                  .lock_fd = -1,
                                   .to_supervisor = s->result};
-    if ((rc = handlers[operation](&call, err)) < 0)
+    if ((rc = rescue_disk_enter(&call, operation, err)) < 0 ||
+        (rc = handlers[operation](&call, err)) < 0)
         return rc;
     if (a->failed)
         return err_set(err, E_NOMEM, "%s: out of memory", s->in.name);

@@ -18,6 +18,8 @@ struct operation_call {
     const char *data_dir;
     const char *settings; /* JSON; "" unless the operation has with_settings */
     bool appliance;
+    bool on_installer; /* this and the next: see rescue_disk.h */
+    int lock_fd;
     struct json *result; /* an empty object, which the handler fills */
     int output_fd;       /* -1, or a file that the handler returns to the caller */
     /* Fields and descriptors for supervisor_options.operation_done, from TAG_STEP_FIRST on. */

@@ -2,15 +2,19 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/str_buffer.h"
 #include "codec/passphrase_text.h"
+#include "drivers/boot/sysfs.h"
 #include "init/operations/data_disks_int.h"
 #include "init/operations/rescue.h"
+#include "init/operations/rescue_disk.h"
 #include "init/setup/disk_settings.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
 #include "port/file.h"
+#include "rescue/salvage.h"
 
 #define CANNOT_TELL "cannot tell whether this node has a recovery passphrase"
 
@@ -44,9 +48,25 @@ static int unwrap_key(const struct operation_call *call, int *ret_fd, struct err
     return rc;
 }
 
+/* Neither an installer nor a node with a read-only disk has opened it. */
+static int open_plain_key(struct operation_call *call, struct err *err)
+{
+    CLEANUP_FD int data_fd = -1;
+    uint8_t key[DISK_KEY_BYTES];
+    int rc = file_open_dir(FILE_HERE, call->data_dir, &data_fd, err);
+    if (rc == 0)
+        rc = disk_key_load_plain(data_fd, key)
+                 ? file_memory("disk-key", str_make(key, sizeof key), &call->key_fd, err)
+                 : err_set(err, E_CORRUPT, DISK_KEY_PLAIN_FILE " is damaged");
+    mem_wipe(key, sizeof key);
+    return rc;
+}
+
 int rescue_select_key(struct operation_call *call, struct err *err)
 {
     const bool is_page = json_get(call->arguments, "passphrase");
+    if (call->key_fd < 0 && may_exist(call, DISK_KEY_PLAIN_FILE))
+        return open_plain_key(call, err);
     if (!is_sealed(call) || (!is_page && call->key_fd >= 0))
         return 0;
     setup_forget_key(call->key_fd);
@@ -93,6 +113,31 @@ static int read_configured(struct operation_call *call, struct disk_settings *re
     return rc < 0 ? rc : disk_settings_read(&sources, imported, call->key_fd, ret_settings, err);
 }
 
+/* The configuration may be why the node does not boot. A file that cannot be read is lost, and its
+ * passphrase with it, but one that is only invalid still protects the node. */
+static int read_installed(struct operation_call *call, struct disk_settings *ret_settings,
+                          struct err *err)
+{
+    struct arena *a = call->arena;
+    struct config_sources sources = {0};
+    struct str imported = STR(""), found = STR("");
+    const char *dir = call->data_dir;
+    bool whole = rescue_disk_read_config(a, &sources.file, NULL) == 0;
+    if (!is_sealed(call) && !may_exist(call, DISK_KEY_PLAIN_FILE)) {
+        whole &= setup_read_stored(a, dir, CONFIG_IMPORTED_NAME, &imported, NULL) == 0;
+        whole &= setup_read_stored(a, dir, CONFIG_STORED_NAME, &sources.layers, NULL) == 0;
+    }
+    if (a->failed)
+        return err_set(err, E_NOMEM, "out of memory");
+    if (whole && disk_settings_read(&sources, imported, call->key_fd, ret_settings, NULL) == 0)
+        return 0;
+    const struct str texts[] = {sources.layers, sources.file, imported};
+    if (salvage_passphrase(texts, sizeof texts / sizeof texts[0], &found) < 0)
+        return err_set(err, E_INVALID, "the one in keelson.yaml is malformed");
+    STR_MUST_COPY(ret_settings->recovery_passphrase, CONFIG_PASSPHRASE, found);
+    return 0;
+}
+
 static bool is_same(struct str given, struct str expected)
 {
     uint8_t digests[2][SHA256_BYTES];
@@ -107,7 +152,9 @@ int rescue_check_passphrase(struct operation_call *call, bool *ret_has_one, stru
     CLEANUP_FD int key_fd = -1;
     const struct str given = json_path_str(call->arguments, "passphrase");
     const bool is_stored = may_exist(call, DISK_PASSPHRASE_FILE);
-    int rc = is_stored ? 0 : read_configured(call, &settings, err);
+    int rc = is_stored            ? 0
+             : call->on_installer ? read_installed(call, &settings, err)
+                                  : read_configured(call, &settings, err);
     if (rc < 0)
         return err_wrap(err, -E_CONFLICT, CANNOT_TELL);
     const struct disk_passphrase configured = disk_settings_passphrase(&settings);
@@ -134,9 +181,26 @@ int operation_rescue_login(struct operation_call *call, struct err *err)
     return rc;
 }
 
+/* The file `identity` is in drivers/host/identity.h. */
+static void describe_installed(struct operation_call *call)
+{
+    struct arena *a = call->arena;
+    const char *disk = rescue_disk_path(a),
+               *name = strchr(sysfs_text(a, call->data_dir, "identity"), ' ');
+    disk = disk ? disk : "a disk that is gone";
+    json_set_cstr(a, call->result, "disk", disk);
+    json_set_cstr(a, call->result, "name",
+                  name && config_node_name_ok(str_of(name + 1)) ? name + 1 : disk);
+    json_set_bool(a, call->result, "controlPlane", may_exist(call, "keys/ca.crt"));
+}
+
 int operation_rescue_status(struct operation_call *call, struct err *err)
 {
     struct statvfs fs;
+    if (call->on_installer) {
+        describe_installed(call);
+        return 0;
+    }
     if (statvfs(call->data_dir, &fs) < 0)
         return err_set_errno(err, "%s", call->data_dir);
     const bool read_only = fs.f_flag & ST_RDONLY;

@@ -191,6 +191,8 @@ int operation_rescue_identity(struct operation_call *call, struct err *err)
     int rc = add_revocations(call, err);
     if (rc < 0 || (rc = logs_drop_rights(err)) < 0)
         return rc;
+    if (call->on_installer)
+        json_set_bool(call->arena, call->result, "installer", true);
     if (c.rotated)
         json_set_bool(call->arena, call->result, "rotated", true);
     if (c.ca_set.n)
@@ -236,11 +238,13 @@ int operation_rescue_kubeconfig(struct operation_call *call, struct err *err)
         return err_set(err, E_FORBIDDEN, "this node has no recovery passphrase");
     if (rc < 0 || (rc = rescue_select_key(call, err)) < 0)
         return rc;
+    const char *server = call->on_installer ? rescue_installed_server(call) : NULL;
     const struct credentials c = find_credentials(call);
     setup_forget_key(call->key_fd);
     if ((rc = logs_drop_rights(err)) < 0 || (rc = open_signer(&c, call->arena, &ca, err)) < 0)
         return rc;
-    rc = pki_admin_kubeconfig(&ca, "keelson", json_path_cstr(call->arguments, "server"),
+    rc = pki_admin_kubeconfig(&ca, "keelson",
+                              server ? server : json_path_cstr(call->arguments, "server"),
                               clock_realtime_ns() / 1000000000, &text, err);
     pki_ca_done(&ca);
     json_set_str(call->arena, call->result, "kubeconfig", buf_str(&text));

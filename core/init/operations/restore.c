@@ -1,10 +1,13 @@
 /* See restore.h. */
 #include "init/operations/restore.h"
 
+#include <sys/statvfs.h>
+
 #include "backup/restore_order.h"
 #include "codec/names.h"
 #include "codec/time.h"
 #include "init/operations/rescue.h"
+#include "init/operations/rescue_disk.h"
 #include "port/file.h"
 #include "port/secret_file.h"
 #include "store/backup/in_place.h"
@@ -108,6 +111,21 @@ static int commit(struct operation_call *call, int dir_fd, struct json *order, s
     return restore_order_write(dir_fd, call->arena, order, err);
 }
 
+/* Without its file `hard`, the node would not start `control`, which carries out the order. */
+static int prepare_disk(struct operation_call *call, struct err *err)
+{
+    struct statvfs fs;
+    const char *hard = arena_printf(call->arena, "%s/store/hard", call->data_dir);
+    if (!hard || !file_exists(FILE_HERE, hard))
+        return err_set(err, E_CONFLICT,
+                       "the store is missing, so it cannot be restored here: download the backup, "
+                       "and reinstall with an empty store");
+    if (statvfs(call->data_dir, &fs) == 0 && !(fs.f_flag & ST_RDONLY))
+        return 0;
+    const int rc = rescue_disk_make_writable(call, false, err);
+    return rc < 0 ? rc : rescue_disk_lock(call, false, err);
+}
+
 int operation_restore(struct operation_call *call, struct err *err)
 {
     const struct str name = json_path_str(call->arguments, "name");
@@ -116,7 +134,9 @@ int operation_restore(struct operation_call *call, struct err *err)
     struct json *order;
     if (names_dns1123_label(name))
         return err_set(err, E_BAD_REQUEST, "name must be a DNS label");
-    int rc = rescue_store_enter(call, &store, err);
+    int rc = call->on_installer ? prepare_disk(call, err) : 0;
+    if (rc == 0)
+        rc = rescue_store_enter(call, &store, err);
     const int dir_fd = store.dir_fd;
     if (rc < 0 || (rc = restore_order_read(dir_fd, call->arena, &order, err)) < 0)
         return rc;

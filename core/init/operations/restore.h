@@ -10,7 +10,8 @@
  *
  * The step load takes the place of values, with one of the node's own backups (rescue.h):
  * {from, backupPassphrase} -> {file, time, objects, revision}. -E_FORBIDDEN: it needs another
- * passphrase. What the rescue page commits replaces only a corrupt store. */
+ * passphrase. What the rescue page commits replaces only a corrupt store. On an installer, the
+ * order waits for the node's next start. */
 int operation_restore(struct operation_call *call, struct err *err) MUST_CHECK;
 
 #endif

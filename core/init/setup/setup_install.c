@@ -15,6 +15,7 @@
 #include "drivers/install/install_source.h"
 #include "drivers/install/target_files.h"
 #include "init/init_int.h"
+#include "init/operations/rescue_disk.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
 #include "install/installed_config.h"
@@ -242,8 +243,10 @@ int setup_install_select(struct setup *s, struct err *err)
     const struct install_candidate *chosen =
         selection_choose(in.disks, in.count, &in.selector, in.wipe, &refusal);
     bool installed = chosen && chosen->content == TARGET_INSTALLED;
-    if (!chosen || (!installed &&
-                    open_target(&in, chosen->path, RAW_DISK_READ, &disk, &layout, &refusal) < 0)) {
+    if (!chosen ||
+        (!installed &&
+         open_target(&in, chosen->path, RAW_DISK_READ, &disk, &layout, &refusal) < 0) ||
+        rescue_disk_check_idle(&refusal) < 0) {
         step_result_put(s->result, &(struct boot_result){.problem = str_of(refusal.text)});
         return 0;
     }
@@ -270,7 +273,7 @@ int setup_install_write(struct setup *s, struct err *err)
         return err_wrap(err, rc, "nothing was written, because %s",
                         in.source ? "the boot disk must be flashed again"
                                   : "the installer is damaged, or did not fit into memory");
-    if ((rc = find_backup(&in, s->secret_fd, err)) < 0)
+    if ((rc = find_backup(&in, s->secret_fd, err)) < 0 || (rc = rescue_disk_release(err)) < 0)
         return rc;
     /* Opened first, so that the name means the same disk while it is checked once more. */
     if ((rc = open_target(&in, path, RAW_DISK_WRITE, &disk, &layout, err)) < 0 ||
@@ -334,6 +337,13 @@ static int count_attempt(const struct gpt *table, const struct fat_place *esp, u
     return rc == 0 && exhausted ? err_set(err, E_UNAVAILABLE, "the firmware does not boot it") : rc;
 }
 
+static bool has_boot_loader(const struct fat_place *esp)
+{
+    CLEANUP_BUF struct buf names;
+    buf_init(&names, ARENA_BYTES);
+    return fat_list(esp, "EFI/BOOT", &names, NULL) == 0 && buf_len(&names);
+}
+
 int setup_install_boot(struct setup *s, struct err *err)
 {
     CLEANUP_RAW_DISK struct raw_disk disk;
@@ -351,6 +361,8 @@ int setup_install_boot(struct setup *s, struct err *err)
     if (volume_read_ext4(&disk.io, &state, &fs, &why) < 0) /* the node repairs it */
         log_warn("%s", why.text);
     struct fat_place volume = volume_of(&disk.io, &esp);
+    if (install_source_is_memory() && !has_boot_loader(&volume)) /* no attempt might be counted */
+        return err_set(err, E_CORRUPT, "it has no boot loader");
     if ((rc = count_attempt(&table, &volume, fs.mounts, err)) < 0)
         return rc;
     if (!bios_boot_is_used() && boot_entry_select(number, &esp, &why) < 0)

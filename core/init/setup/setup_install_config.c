@@ -7,9 +7,9 @@
 #include "drivers/net/lwip/dhcp.h"
 #include "drivers/net/socket/socket.h"
 #include "init/init_int.h"
+#include "init/operations/rescue_disk.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
-#include "install/target.h"
 #include "install/volume.h"
 #include "kernel-glue/boot/confine.h"
 #include "kernel-glue/boot/disks.h"
@@ -73,11 +73,15 @@ static int read_iso(const char *const *device, struct buf *out, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "%s", found) : 0;
 }
 
-static bool holds_keelson(const char *device)
+static int put_node(struct setup *s, const char *const *devices, struct err *err)
 {
-    CLEANUP_RAW_DISK struct raw_disk disk = {.fd = -1};
-    return raw_disk_open(&disk, device, RAW_DISK_READ, NULL) == 0 &&
-           target_inspect(&disk.io, &(struct installer_id){0}) == TARGET_KEELSON;
+    const char *path = NULL;
+    const int rc = rescue_disk_choose(devices, &path, err);
+    if (rc == 0 && path)
+        step_result_put(s->result,
+                        &(struct boot_result){.name = str_of(path),
+                                              .path = str_of(s->in.keep_nodes ? path : "")});
+    return rc;
 }
 
 int setup_install_find(struct setup *s, struct err *err)
@@ -91,13 +95,8 @@ int setup_install_find(struct setup *s, struct err *err)
     if (!device)
         return err_set(err, E_NOMEM, "out of memory");
     int rc = install_source_is_iso() ? read_iso(device, &text, err) : -E_NOT_FOUND;
-    if (rc == -E_NOT_FOUND) {
-        while (*device && !holds_keelson(*device))
-            device++;
-        if (*device && s->in.keep_nodes)
-            step_result_put(s->result, &(struct boot_result){.path = str_of(*device)});
-        return 0;
-    }
+    if (rc == -E_NOT_FOUND)
+        return put_node(s, device, err);
     if (rc < 0 || (rc = setup_confine_parser(err)) < 0)
         return rc;
     rc = put_config(s, buf_str(&text), false, err);

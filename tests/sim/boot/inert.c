@@ -48,6 +48,7 @@ INERT(storage_names_write);
 INERT(system_image_protect_root);
 INERT(disks_clear_immutable);
 INERT(disks_discard_free_space);
+INERT(disks_set_read_only);
 INERT(unmount_volumes);
 INERT(unmount_iscsi_disks);
 
@@ -81,6 +82,7 @@ INERT(machine_cards_up);
 INERT(operation_hardware);
 INERT(operation_faults);
 INERT(operation_restore);
+INERT(operation_reinstall);
 INERT(machine_hold);
 INERT(machine_find_overlap);
 INERT(modules_create_static_nodes);

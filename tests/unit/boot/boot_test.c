@@ -378,6 +378,33 @@ static void a_download_that_fits_stops_the_setup_page(void **state)
     assert_string_equal(m.arguments[STEP_INSTALL_WRITE].settings, "downloaded");
 }
 
+static void the_rescue_page_serves_a_node_that_the_installer_has_found(void **state)
+{
+    (void)state;
+    start_setup_page();
+    SEND(BOOT_EVENT_RESCUED);
+    assert_int_equal(m.count[BOOT_ACTION_SHOW_RESCUE] + m.runs[STEP_INSTALL_BOOT], 0);
+    for (int reinstall = 0; reinstall < 2; reinstall++) {
+        prepare(BOOT_FROM_ISO, true);
+        m.results[STEP_INSTALL_FIND] = (struct boot_result){
+            .name = STR("/dev/sdb"), .path = reinstall ? STR("") : STR("/dev/sdb")};
+        m.results[STEP_INSTALL_FETCH].problem = STR("set its URL");
+        fails(STEP_INSTALL_BOOT, "the firmware does not boot it");
+        SEND(BOOT_EVENT_START);
+        SEND(BOOT_EVENT_LEASE, .has_address = true);
+        wait_ms(600000);
+        assert_int_equal(m.count[BOOT_ACTION_SHOW_RESCUE], 1);
+        assert_int_equal(m.count[BOOT_ACTION_START_SETUP_PAGE], reinstall);
+        assert_int_equal(needs() & (NEED_CONFIG | NEED_DATA), NEED_CONFIG);
+        assert_int_equal(m.count[BOOT_ACTION_STOP_PODS], 0);
+        m.results[STEP_INSTALL_BOOT] = (struct boot_result){0};
+        SEND(BOOT_EVENT_RESCUED);
+        assert_string_equal(m.arguments[STEP_INSTALL_BOOT].path, "/dev/sdb");
+        assert_int_equal(m.count[BOOT_ACTION_STOP_PODS], 1);
+        assert_int_equal(m.runs[STEP_INSTALL_WRITE], 0);
+    }
+}
+
 static void devices_that_appear_during_a_scan_cause_one_more(void **state)
 {
     (void)state;
@@ -533,6 +560,7 @@ int main(void)
         BOOT_TEST(an_installer_downloads_its_file_again_until_a_disk_fits),
         BOOT_TEST(a_submission_overtakes_a_download_and_can_be_corrected),
         BOOT_TEST(a_download_that_fits_stops_the_setup_page),
+        BOOT_TEST(the_rescue_page_serves_a_node_that_the_installer_has_found),
         BOOT_TEST(devices_that_appear_during_a_scan_cause_one_more),
         BOOT_TEST(a_trial_ends_whichever_step_hangs_or_fails),
         BOOT_TEST(a_trial_on_a_read_only_disk_is_rolled_back),

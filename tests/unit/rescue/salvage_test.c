@@ -51,12 +51,42 @@ static void nothing_else_is_trusted(void **state)
     check("\xff\xfe\x01", "{}");
 }
 
+/* expected NULL: it is malformed. */
+static void check_passphrase(const char *first, const char *second, const char *expected)
+{
+    struct str found = STR("");
+    const int rc = salvage_passphrase((struct str[]){str_of(first), str_of(second)}, 2, &found);
+    if (expected ? rc < 0 || !str_is(found, expected) : rc != -E_INVALID)
+        fail_msg("%s %s: %d " STR_FMT, first, second, rc, STR_ARG(found));
+}
+
+static void a_passphrase_protects_a_node_whose_file_is_broken(void **state)
+{
+    (void)state;
+    check_passphrase("", "a: [\nencryption:\n  recovery_passphrase: one, two} three # x\r\n",
+                     "one, two} three");
+    check_passphrase("", "encryption: {recovery_passphrase: one two three, tpm: no",
+                     "one two three");
+    check_passphrase("", "\t'recovery_passphrase' : 'one # two three", "one # two three");
+    check_passphrase("backup: {passphrase: for the backups}",
+                     "{\"encryption.recovery_passphrase\":\"one, two three\"}", "one, two three");
+    check_passphrase(
+        "imported: [encryption.recovery_passphrase]\n# recovery_passphrase: an earlier one",
+        "backup:\n  passphrase: \"for the backups\"\n", "for the backups");
+    check_passphrase("recovery_passphrase: from a layer", "recovery_passphrase: from the file",
+                     "from a layer");
+    check_passphrase("", "name: [passphrase", "");
+    check_passphrase("", "recovery_passphrase: |\n  one two three four\n", NULL);
+    check_passphrase("", "recovery_passphrase:\n  one two three four\n", NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(valid_parts_survive_a_wrong_key_or_value),
         cmocka_unit_test(valid_parts_survive_broken_yaml),
         cmocka_unit_test(nothing_else_is_trusted),
+        cmocka_unit_test(a_passphrase_protects_a_node_whose_file_is_broken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

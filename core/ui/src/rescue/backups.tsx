@@ -9,12 +9,13 @@ import { formatBytes, formatTime } from "../model/format";
 import { Field } from "../setup/fields";
 import { type Backup, list, restore, type Status } from "./client";
 import { DownloadButton } from "./files";
+import { Check } from "./reinstall";
 
-function Restore({ backup }: { backup: Backup }): VNode {
+function Restore({ backup, onIso }: { backup: Backup; onIso: boolean }): VNode {
   const [passphrase, setPassphrase] = useState("");
   const [onlyMember, setOnlyMember] = useState(false);
   const [done, setDone] = useState(false);
-  const run = () => restore(backup.file, passphrase, onlyMember).then(() => setDone(true));
+  const run = () => restore(backup.file, passphrase, !onIso).then(() => setDone(true));
   return (
     <Confirm verb="Restore this backup" destructive staysOpen disabled={!onlyMember} run={run}>
       <p>
@@ -24,17 +25,13 @@ function Restore({ backup }: { backup: Backup }): VNode {
       {backup.hasPassphrase && (
         <Field label="Backup passphrase" type="password" required value={passphrase} onText={setPassphrase} />
       )}
-      <label>
-        <input
-          type="checkbox"
-          checked={onlyMember}
-          onChange={(e) => setOnlyMember(e.currentTarget.checked)}
-        />{" "}
-        This is the cluster's only control plane node
-      </label>
+      <Check text="This is the cluster's only control plane node" checked={onlyMember} set={setOnlyMember} />
       {done && (
         <Notice severity="ok">
-          Restored. Credentials that you revoked after this backup work again, so repeat those revocations.
+          {onIso
+            ? "The backup is verified. The node restores it at its next start, if its store is corrupt."
+            : "Restored."}{" "}
+          Credentials that you revoked after this backup work again, so repeat those revocations.
         </Notice>
       )}
     </Confirm>
@@ -44,7 +41,8 @@ function Restore({ backup }: { backup: Backup }): VNode {
 export function Backups({ status }: { status: Status }): VNode {
   const source = useLoad("backups", () => list<Backup>("/backups"));
   const hasFailed = status.processes.some(({ name, lastError }) => name === "control" && lastError);
-  const canRestore = hasFailed && !status.readOnly && !status.locked;
+  const onIso = Boolean(status.disk);
+  const canRestore = onIso || (hasFailed && !status.readOnly && !status.locked);
   return (
     <Section title="Backups">
       <p class="muted">
@@ -78,7 +76,7 @@ export function Backups({ status }: { status: Status }): VNode {
                   {status.mayReadSecrets && <DownloadButton name={b.file} source={{ from: b.file }} />}
                   {canRestore && (
                     <Action label="Restore" title={`Restore ${b.file}`}>
-                      <Restore backup={b} />
+                      <Restore backup={b} onIso={onIso} />
                     </Action>
                   )}
                 </div>

@@ -19,6 +19,8 @@ export interface Status {
   name: string;
   version: string;
   controlPlane: boolean;
+  /** Only on the ISO: where the node is installed. */
+  disk?: string;
   locked?: boolean;
   readOnly?: boolean;
   diskError?: string;
@@ -32,7 +34,9 @@ export interface Volume {
   path: string;
   disk?: string;
   claim?: string;
-  readOnly: boolean;
+  readOnly?: boolean;
+  deleted?: boolean;
+  hostPath?: boolean;
   error?: string;
 }
 
@@ -128,17 +132,28 @@ export async function startDownload(
   downloadCount.set(downloadCount.value + 1);
 }
 
-export async function restore(from: string, passphrase: string, onlyMember: boolean): Promise<void> {
+/** With `waits`, until the node has carried it out. */
+export async function restore(from: string, passphrase: string, waits: boolean): Promise<void> {
   const name = `before-restore-${nameSuffix(Date.now())}`;
   const step = async (query: Query, body?: string) =>
     (await call("POST", "/restore", { name, ...query }, body)).json();
-  await step({ step: "begin", onlyMember });
+  await step({ step: "begin", onlyMember: true });
   const { revision } = await step({ step: "load", from }, passphrase);
   await step({ step: "commit", revision });
-  for (;;) {
+  while (waits) {
     const { phase, message } = await step({ step: "status" });
     if (phase === "Restored") return;
     if (phase === "Failed") throw new Error(message);
     await sleep(1000);
   }
+}
+
+export interface Installed {
+  file?: string;
+  lost?: string;
+}
+
+/** An empty file keeps the node's own. */
+export async function reinstall(file: string, dropStored: boolean, emptyStore: boolean): Promise<void> {
+  await call("POST", "/reinstall", { dropStored, emptyStore }, file);
 }

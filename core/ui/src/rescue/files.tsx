@@ -89,7 +89,12 @@ function Folder({
   );
 }
 
-export function Volumes(): VNode {
+function archiveName({ claim, name, deleted, hostPath }: Volume): string {
+  return `${hostPath ? "host" : ""}${(claim ?? name).replaceAll("/", "-")}${deleted && claim ? "+deleted" : ""}.tar`;
+}
+
+/** The ISO mounts every disk read-only. */
+export function Volumes({ onIso }: { onIso: boolean }): VNode {
   const source = useLoad("volumes", () => list<Volume>("/volumes"));
   const [open, setOpen] = useState<{ volume: Volume; below: string[] }>();
   const title = (v: Volume) => v.claim ?? v.name;
@@ -117,22 +122,29 @@ export function Volumes(): VNode {
       <Table<Volume>
         noun="volumes"
         sources={[source]}
-        rows={(source.data?.rows ?? []).toSorted((a, b) => title(a).localeCompare(title(b)))}
+        rows={(source.data?.rows ?? []).toSorted(
+          (a, b) => Number(a.hostPath ?? 0) - Number(b.hostPath ?? 0) || title(a).localeCompare(title(b)),
+        )}
         rowKey={(v) => v.path}
         columns={[
           {
             title: "Claim",
             style: "text",
             value: title,
-            render: (volume) => <Link text={title(volume)} onClick={() => setOpen({ volume, below: [] })} />,
+            render: (volume) => (
+              <>
+                <Link text={title(volume)} onClick={() => setOpen({ volume, below: [] })} />{" "}
+                {volume.deleted && <Badge label="deleted" severity="neutral" />}
+              </>
+            ),
           },
-          { title: "Volume", style: "text", value: (v) => v.name },
+          { title: "Volume", style: "text", value: (v) => (v.hostPath ? "hostPath" : v.name) },
           {
             title: "Disk",
             value: (v) => v.disk ?? "system",
             render: (v) => (
               <>
-                {v.disk ?? "system"} {v.readOnly && <Badge label="read-only" severity="warning" />}
+                {v.disk ?? "system"} {v.readOnly && !onIso && <Badge label="read-only" severity="warning" />}
               </>
             ),
           },
@@ -140,10 +152,7 @@ export function Volumes(): VNode {
             title: "Copy",
             style: "number",
             value: (v) => v.error,
-            render: (v) =>
-              v.error ?? (
-                <DownloadButton name={`${title(v).replace("/", "-")}.tar`} source={{ path: v.path }} />
-              ),
+            render: (v) => v.error ?? <DownloadButton name={archiveName(v)} source={{ path: v.path }} />,
           },
         ]}
       />

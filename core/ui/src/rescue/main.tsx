@@ -15,6 +15,7 @@ import { Backups } from "./backups";
 import { load, logIn, logOut, type Status, session, sessionMessage } from "./client";
 import { Downloads, Volumes } from "./files";
 import { Kubeconfig, Log, Problems, Processes } from "./node";
+import { Reinstall, Restarting, System } from "./reinstall";
 
 function Login(): VNode {
   const message = useStore(sessionMessage);
@@ -53,7 +54,7 @@ function Login(): VNode {
   );
 }
 
-function Node(): VNode {
+function Overview({ onReinstall, onBoot }: { onReinstall(status: Status): void; onBoot(): void }): VNode {
   const source = useLoad("status", () => load<Status>("/status"), 3000);
   const task = useTask();
   const status = source.data;
@@ -68,12 +69,34 @@ function Node(): VNode {
       <Failure error={source.error ?? task.error} />
       <Problems status={status} />
       <Downloads />
-      {status.mayReadData && <Volumes />}
+      {status.mayReadData && <Volumes onIso={Boolean(status.disk)} />}
       {status.mayReadData && status.controlPlane && <Backups status={status} />}
       {status.mayReadData && status.controlPlane && <Kubeconfig status={status} />}
-      <Processes status={status} />
-      <Log />
+      {status.disk ? (
+        <>
+          <System onReinstall={() => onReinstall(status)} onBoot={onBoot} />
+          {status.mayReadData && <Log title="Log of the node's last boot" boot={-1} />}
+        </>
+      ) : (
+        <Processes status={status} />
+      )}
+      <Log title={status.disk ? "Log of the installer" : "Log"} boot={0} />
     </Page>
+  );
+}
+
+function Node(): VNode {
+  const [reinstalling, setReinstalling] = useState<Status>();
+  const [outcome, setOutcome] = useState("");
+  if (outcome) return <Restarting title={outcome} />;
+  if (!reinstalling)
+    return <Overview onReinstall={setReinstalling} onBoot={() => setOutcome("The node starts")} />;
+  return (
+    <Reinstall
+      status={reinstalling}
+      onBack={() => setReinstalling(undefined)}
+      onDone={() => setOutcome("The node is reinstalled")}
+    />
   );
 }
 

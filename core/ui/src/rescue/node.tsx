@@ -42,13 +42,20 @@ export function Problems({ status }: { status: Status }): VNode {
       {status.diskError && <Notice severity="error">The disk does not respond: {status.diskError}</Notice>}
       {!status.mayReadData && (
         <Notice severity="error">
-          The state partition was not mounted when you logged in. The log says why. Once it is, log in again.
+          The state partition was not mounted when you logged in. The log says why.{" "}
+          {status.disk ? "Reinstalling tries to repair it." : "Once it is, log in again."}
         </Notice>
       )}
       {status.mayReadData && status.readOnly && (
         <Notice severity="error">
           <strong>The disk is read-only.</strong> Download the volumes and the newest backup, and replace the
           disk. The last changes before the failure may be missing.
+        </Notice>
+      )}
+      {status.mayReadData && status.disk && (
+        <Notice severity="neutral">
+          This is the installer, and the node on {status.disk} is not running. Nothing is written to its disks
+          until you restore or reinstall. Until then, the last changes before a power cut may be missing.
         </Notice>
       )}
       <Unlock status={status} />
@@ -107,11 +114,12 @@ export function Processes({ status }: { status: Status }): VNode {
   );
 }
 
-export function Log(): VNode {
+/** boot: 0 is the running one, and -1 the one before. */
+export function Log({ title, boot }: { title: string; boot: number }): VNode {
   const [round, setRound] = useState(0);
   const pane = useRef<HTMLPreElement>(null);
   const source = useLoad(`log ${round}`, () =>
-    loadText("GET", "/logs/", { query: "keelson", tailLines: LOG_LINES }),
+    loadText("GET", "/logs/", { query: "keelson", tailLines: LOG_LINES, boot }),
   );
   useLayoutEffect(() => pane.current?.scrollTo(0, pane.current.scrollHeight), [source.data]);
   const reload = (
@@ -120,7 +128,7 @@ export function Log(): VNode {
     </button>
   );
   return (
-    <Section title="Log" actions={reload}>
+    <Section title={title} actions={!boot && reload}>
       {source.data === undefined ? (
         <Placeholder source={source} />
       ) : (

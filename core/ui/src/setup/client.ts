@@ -35,6 +35,8 @@ export interface Machine {
     cpu: { threads: number };
   };
   disks: Disk[];
+  /** The one whose node the rescue page serves. */
+  rescueDisk?: string;
   interfaces: Nic[];
 }
 

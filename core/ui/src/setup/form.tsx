@@ -178,6 +178,16 @@ export function Form({
         </Section>
         <Section title="Disk" actions={refresh}>
           {!usable.length && <Notice severity="warning">This machine has no disk to install to.</Notice>}
+          {machine.rescueDisk && (
+            <Notice severity="warning">
+              {machine.rescueDisk} holds a node, and installing to it erases its volumes. To copy them, or to
+              reinstall the node and keep them, open{" "}
+              <a href={`https://${location.hostname}:10270/`} target="_blank" rel="noreferrer">
+                its rescue page
+              </a>
+              .
+            </Notice>
+          )}
           {machine.disks.map((one) => (
             <Choice
               key={one.path}
