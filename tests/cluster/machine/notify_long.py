@@ -32,7 +32,7 @@ def published(count: int) -> Object:
 
 def ntfy_accepts_a_test_and_a_hundred_problems(c: Control) -> None:
     if not NTFY.exists():
-        raise Skip("no ntfy")
+        raise Skip("no ntfy: image/prerequisites fetches it if micromamba is installed")
     users = f"{scratch}/users.db"
     servers.enter_context(serving(f"http://{ADDRESS}/v1/health", [str(NTFY), "serve", "--config=config.yaml"],
                                   {"listen-http": ADDRESS, "auth-file": users, "auth-default-access": "deny-all", "visitor-request-limit-exempt-hosts": "127.0.0.1"}))
@@ -61,6 +61,7 @@ def both_hear_of_the_resolution(c: Control) -> None:
 
 
 if __name__ == "__main__":
+    subprocess.run([f"{cluster.TOP}/image/prerequisites", "ntfy"], check=False, stdin=subprocess.DEVNULL)
     config = pathlib.Path(scratch, "keelson.yaml")
     config.write_text(f"outbound: {{http_proxy: '{proxy.url}'}}\n")
     config.parent.chmod(0o755)
