@@ -99,7 +99,8 @@ static bool observe(struct findings *f, const struct json *observations)
 
 static void scan_next(struct findings *f);
 
-/* While a scan is stuck in the kernel no other can start, so that is a finding of its own. */
+/* Only the disk of the data directory can hold up a scan. No other can start then, so that is a
+ * finding of its own. */
 static void observe_timeout(struct findings *f, bool timed_out)
 {
     CLEANUP_ARENA struct arena a;
@@ -133,6 +134,8 @@ static void scanned(void *ctx, const struct operation_result *result)
         machine_agent_event(f->agent, true, "HardwareScanFailed",
                             "Cannot read the disks' health: %s", result->message);
     f->failing = result->rc < 0 ? f->failing | scan : f->failing & ~scan;
+    f->incomplete = json_path_bool(result->body, "incomplete", false) ? f->incomplete | scan
+                                                                      : f->incomplete & ~scan;
     if (!f->failing)
         observe_timeout(f, false);
     scan_next(f);
@@ -191,7 +194,8 @@ void findings_sample(struct findings *f, const struct json *fingerprint)
         f->due |= 1 << FINDINGS_SCAN_ERRORS;
     f->fingerprint = json_i64(fingerprint, 0);
     if (now_ms(f) >= f->routine_ms) {
-        f->due |= (ALL_SCANS & ~(1u << FINDINGS_SCAN_DATA_DISK_REPAIRS)) | f->failing;
+        f->due |=
+            (ALL_SCANS & ~(1u << FINDINGS_SCAN_DATA_DISK_REPAIRS)) | f->failing | f->incomplete;
         f->routine_ms = now_ms(f) + FINDINGS_INTERVAL_MS;
     }
     if (f->unsaved)

@@ -23,6 +23,7 @@ struct findings {
     struct map fixed_disks; /* the names whose latest disk was neither removable nor remote */
     unsigned due;           /* 1 << findings_scan */
     unsigned failing;       /* the same */
+    unsigned incomplete;    /* the same: they have left out a disk */
     int running;            /* a findings_scan, or -1 */
     int64_t fingerprint, routine_ms;
     uint64_t data_disks_hash;

@@ -1,9 +1,17 @@
-/* See ext4_tools.h. */
+/*
+ * See ext4_tools.h.
+ *
+ * A check first writes a new mark in front of the superblock, where ext4 keeps nothing, and takes
+ * it back if it has repaired nothing. An attribute of the root directory has the last mark whose
+ * repair is in the log. So a repair is pending, across any power cut, while the two differ.
+ */
 #include "drivers/boot/ext4_tools.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <sys/xattr.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -12,6 +20,17 @@
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/disks.h"
 
+#define MARK_MAGIC     "KEELFSCK"
+#define MARK_ATTRIBUTE "user.keelson.repair"
+#define LOST_OUTPUT \
+    "e2fsck has run, but its output is lost: the machine stopped, or a mount failed.\n"
+
+struct mark {
+    char magic[8];
+    int64_t id[3]; /* only compared */
+};
+
+enum { MARK_AT = 512 };
 enum { MIB = 1 << 20, CHECK_PASSES = 3, FSCK_CORRECTED = 1 | 2, FSCK_CANNOT_OPEN = 8 };
 enum { WRITE_ATTEMPTS = 3, WRITE_PAUSE_US = 500 * 1000 };
 
@@ -59,14 +78,43 @@ static int run_e2fsck(const char *e2fsck, const char *device, struct buf *log, s
     return status;
 }
 
+static bool read_mark(const char *device, struct mark *ret_mark)
+{
+    CLEANUP_FD const int fd = open(device, O_RDONLY | O_CLOEXEC);
+    return fd >= 0 && pread(fd, ret_mark, sizeof *ret_mark, MARK_AT) == sizeof *ret_mark;
+}
+
+static void write_mark(const char *device, const struct mark *mark)
+{
+    CLEANUP_FD const int fd = open(device, O_WRONLY | O_EXCL | O_CLOEXEC);
+    if (fd < 0 || pwrite(fd, mark, sizeof *mark, MARK_AT) != sizeof *mark || fdatasync(fd) < 0)
+        log_warn("cannot record the check of %s: %s", device, strerror(errno));
+}
+
+/* It differs from the one before even if the clock begins at the same time in each boot. */
+static struct mark mark_after(const struct mark *before)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    struct mark mark = {.id = {(before->id[0] & INT32_MAX) + 1, now.tv_sec, now.tv_nsec}};
+    memcpy(mark.magic, MARK_MAGIC, sizeof mark.magic);
+    return mark;
+}
+
 int ext4_tools_check(const char *e2fsck, const char *device, struct buf *log, bool *ret_repaired,
                      struct err *err)
 {
     int status = 0, pass = 0;
+    struct mark before = {0};
+    const bool readable = read_mark(device, &before);
+    const struct mark mark = mark_after(&before);
+    write_mark(device, &mark);
     while (pass < CHECK_PASSES && (status = run_e2fsck(e2fsck, device, log, err)) > 0)
         pass++;
     if (status < 0 || (status & ~FSCK_CORRECTED))
         return status < 0 ? status : -E_CORRUPT;
+    if (!pass && readable)
+        write_mark(device, &before);
     *ret_repaired = pass > 0;
     return 0;
 }
@@ -97,11 +145,22 @@ int ext4_tools_mount_read_only(const char *device, const char *where, struct err
                   : disks_mount(device, "ext4", where, true, "norecovery,errors=continue", err);
 }
 
-void ext4_tools_record_repair(const char *mount_point, struct str log)
+void ext4_tools_record_repair(const char *device, const char *mount_point, struct str log)
 {
-    CLEANUP_FD int root_fd = open(mount_point, O_PATH | O_CLOEXEC), fd = -1;
+    CLEANUP_FD int root_fd = open(mount_point, O_RDONLY | O_DIRECTORY | O_CLOEXEC), fd = -1;
+    struct mark mark, recorded;
+    const bool pending =
+        read_mark(device, &mark) && memcmp(mark.magic, MARK_MAGIC, sizeof mark.magic) == 0 &&
+        (fgetxattr(root_fd, MARK_ATTRIBUTE, &recorded, sizeof recorded) != sizeof recorded ||
+         memcmp(&mark, &recorded, sizeof mark) != 0);
+    if (!pending && !log.n)
+        return;
+    if (!log.n)
+        log = STR(LOST_OUTPUT);
     if (path_open_in(root_fd, "lost+found/" EXT4_REPAIR_LOG, O_WRONLY | O_CREAT | O_APPEND, 0600,
                      &fd) < 0 ||
-        write(fd, log.p, log.n) < 0 || fsync(fd) < 0)
+        write(fd, log.p, log.n) < 0 || fsync(fd) < 0 ||
+        (pending &&
+         (fsetxattr(root_fd, MARK_ATTRIBUTE, &mark, sizeof mark, 0) < 0 || fsync(root_fd) < 0)))
         log_warn("cannot record the repair of %s: %s", mount_point, strerror(errno));
 }

@@ -33,9 +33,10 @@ bool ext4_tools_refuses_writes(const char *device);
 /* Writes nothing, so the journal is not replayed, and the last changes may be missing. The
  * device stays read-only until ext4_tools_refuses_writes tests it. */
 int ext4_tools_mount_read_only(const char *device, const char *where, struct err *err) MUST_CHECK;
-/* Adds to EXT4_REPAIR_LOG of the mounted file system, which makes the repair a finding. A failure
- * is logged. */
-void ext4_tools_record_repair(const char *mount_point, struct str log);
+/* For after each writable mount. Adds `log` to EXT4_REPAIR_LOG, which makes the repair a finding.
+ * If that is empty, it adds a line only for an earlier check that has repaired the device or has
+ * not ended, and is not recorded yet. A failure is logged. */
+void ext4_tools_record_repair(const char *device, const char *mount_point, struct str log);
 /* mke2fs's choice, up to 256 MiB: more takes minutes to zero on an SD card. */
 uint64_t ext4_tools_journal_mib(uint64_t blocks);
 

@@ -165,19 +165,21 @@ static int mount_and_grow(const char *where, bool checked, struct err *err)
 
 static void record_repair(const char *where)
 {
-    CLEANUP_FREE char *log = mem_alloc(EXT4_REPAIR_LOG_BYTES + 1);
+    const bool has_log = file_exists(FILE_HERE, PENDING_LOG);
+    CLEANUP_FREE char *log = has_log ? mem_alloc(EXT4_REPAIR_LOG_BYTES + 1) : NULL;
     struct err err = {0};
-    size_t n;
-    if (log && file_read(FILE_HERE, PENDING_LOG, log, EXT4_REPAIR_LOG_BYTES + 1, &n, &err) == 0)
-        ext4_tools_record_repair(where, str_make(log, n));
-    if (err.code || file_remove(FILE_HERE, PENDING_LOG) < 0)
+    size_t n = 0;
+    if (log && file_read(FILE_HERE, PENDING_LOG, log, EXT4_REPAIR_LOG_BYTES + 1, &n, &err) < 0)
+        n = 0;
+    ext4_tools_record_repair(DEVICE_STATE, where, n ? str_make(log, n) : STR(""));
+    if (has_log && (err.code || file_remove(FILE_HERE, PENDING_LOG) < 0))
         log_warn("cannot move " PENDING_LOG " to the state partition");
 }
 
 int state_fs_mount(const char *where, bool checked, struct err *err)
 {
     const int rc = mount_and_grow(where, checked, err);
-    if (rc == 0 && file_exists(FILE_HERE, PENDING_LOG))
+    if (rc == 0)
         record_repair(where);
     return rc;
 }

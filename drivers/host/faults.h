@@ -12,6 +12,7 @@ struct faults {
     const char *root; /* holds dev, proc, sys and var, as for inventory.h */
     const char *data_dir;
     struct json *observations; /* an array, to which the functions add */
+    int probe_ms;              /* after which a disk counts as not responding */
 };
 
 /* Changes when one of the next three functions has something new. It reads no disk but that of the
@@ -26,7 +27,12 @@ void faults_observe_ext4_errors(const struct faults *f, const char *directory, c
 /* Reads lost+found in the directory, and the log of e2fsck in there (boot/ext4_tools.h). */
 void faults_observe_repair(const struct faults *f, const char *directory, const char *name);
 
+/* The next two go on past a disk that does not respond, which is an observation itself. They return
+ * false if they could not read some disk. */
+
+/* faults_observe_repair for each of {NAME: DIRECTORY}. */
+bool faults_observe_data_disk_repairs(const struct faults *f, const struct json *directories);
 /* Leaves out the disks that sleep. */
-void faults_observe_smart(const struct faults *f);
+bool faults_observe_smart(const struct faults *f);
 
 #endif

@@ -29,4 +29,15 @@ const char *faults_device_of(const struct faults *f, const char *directory);
 const char *faults_file_system_label(const struct faults *f, const char *directory,
                                      const char *name);
 
+/* The reading of one disk, which may never end. */
+struct faults_probe {
+    void (*observe)(const struct faults *f, const struct json *subject);
+    const struct json *subject;
+    const char *source, *label; /* of the observation that says whether it has ended */
+    const char *lock;           /* the disk's directory in sysfs; it need not exist */
+};
+
+/* Runs all at once, for up to probe_ms. False: one has not ended, or has failed. */
+bool faults_run_probes(const struct faults *f, const struct faults_probe *probes, size_t count);
+
 #endif

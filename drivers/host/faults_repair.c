@@ -110,3 +110,25 @@ void faults_observe_repair(const struct faults *f, const char *directory, const 
         l.count == 1 ? "file" : "files", l.epoch ? " and the log" : "");
     map_done(&l.projects, NULL);
 }
+
+static void observe_data_disk(const struct faults *f, const struct json *directory)
+{
+    faults_observe_repair(f, json_cstr(directory), directory->key.p);
+}
+
+bool faults_observe_data_disk_repairs(const struct faults *f, const struct json *directories)
+{
+    struct faults_probe *probes =
+        arena_alloc(f->arena, (json_count(directories) + 1) * sizeof *probes);
+    size_t count = 0;
+    for (const struct json *d = json_first(directories); d && probes; d = d->next) {
+        const char *device = faults_device_of(f, json_cstr(d));
+        probes[count++] = (struct faults_probe){
+            .observe = observe_data_disk,
+            .subject = d,
+            .source = json_cstr(d),
+            .label = faults_file_system_label(f, json_cstr(d), d->key.p),
+            .lock = device[0] ? faults_text(f, "%s/sys/class/block/%s", f->root, device) : ""};
+    }
+    return faults_run_probes(f, probes, count);
+}

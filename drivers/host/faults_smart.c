@@ -55,15 +55,27 @@ static bool read_disk(const struct faults *f, const struct json *disk, struct sm
     return is_nvme ? read_nvme(fd, w) : read_ata(fd, json_path_bool(disk, "rotational", false), w);
 }
 
-void faults_observe_smart(const struct faults *f)
+static void observe_disk(const struct faults *f, const struct json *d)
 {
-    for (const struct json *d = json_first(faults_disks(f)); d; d = d->next) {
-        struct smart_warnings w = {0};
-        if (read_disk(f, d, &w))
-            faults_add(
-                f,
-                (struct observation){FINDING_DISK_WARNING, faults_disk_source(d), NULL, w.severity},
-                "the disk %s reports wear or damage: %s. Copy its volumes, and replace it",
-                faults_disk_label(f, d), w.text);
-    }
+    struct smart_warnings w = {0};
+    if (read_disk(f, d, &w))
+        faults_add(
+            f, (struct observation){FINDING_DISK_WARNING, faults_disk_source(d), NULL, w.severity},
+            "the disk %s reports wear or damage: %s. Copy its volumes, and replace it",
+            faults_disk_label(f, d), w.text);
+}
+
+bool faults_observe_smart(const struct faults *f)
+{
+    const struct json *disks = faults_disks(f);
+    struct faults_probe *probes = arena_alloc(f->arena, (json_count(disks) + 1) * sizeof *probes);
+    size_t count = 0;
+    for (const struct json *d = json_first(disks); d && probes; d = d->next)
+        probes[count++] = (struct faults_probe){
+            .observe = observe_disk,
+            .subject = d,
+            .source = faults_disk_source(d),
+            .label = faults_text(f, "the disk %s", faults_disk_label(f, d)),
+            .lock = faults_text(f, "%s/sys/block/%s", f->root, json_path_cstr(d, "name"))};
+    return faults_run_probes(f, probes, count);
 }

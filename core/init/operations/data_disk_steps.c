@@ -138,8 +138,10 @@ static int check_and_mount(struct data_disk *d, const char *partition, bool has_
     CLEANUP_BUF struct buf log;
     bool repaired;
     buf_init(&log, EXT4_REPAIR_LOG_BYTES);
-    if (!has_errors && mount_clean(d, partition, err) == 0)
+    if (!has_errors && mount_clean(d, partition, err) == 0) {
+        ext4_tools_record_repair(partition, d->mount_point, STR(""));
         return 0;
+    }
     if (raw_disk_is_claimed(partition))
         return err_set(err, E_CONFLICT, "%s", DATA_DISK_STILL_IN_USE);
     if (ext4_tools_refuses_writes(partition)) {
@@ -151,8 +153,9 @@ static int check_and_mount(struct data_disk *d, const char *partition, bool has_
         return rc;
     if (repaired)
         deserve_event(d, "DataDiskRepaired", "e2fsck has repaired its file system");
-    if ((rc = mount_clean(d, partition, err)) == 0 && (has_errors || repaired))
-        ext4_tools_record_repair(d->mount_point, buf_str(&log));
+    if ((rc = mount_clean(d, partition, err)) == 0)
+        ext4_tools_record_repair(partition, d->mount_point,
+                                 has_errors || repaired ? buf_str(&log) : STR(""));
     return rc;
 }
 

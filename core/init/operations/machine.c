@@ -26,8 +26,9 @@ int operation_hardware(struct operation_call *call, struct err *err)
     json_set(a, call->result, "interfaces", inventory_interfaces(a, ""));
     json_set_bool(a, call->result, "clockSynchronized", clock_is_synchronized());
     json_set_bool(a, call->result, "hasSensors", inventory_has_sensors(a, ""));
-    json_set_i64(a, call->result, "faultsFingerprint",
-                 faults_fingerprint(&(struct faults){a, "", call->data_dir, NULL}));
+    json_set_i64(
+        a, call->result, "faultsFingerprint",
+        faults_fingerprint(&(struct faults){.arena = a, .root = "", .data_dir = call->data_dir}));
     return 0;
 }
 

@@ -1,6 +1,9 @@
 /* Faults of disks that QEMU does not emulate, from a copy of their sysfs and of their responses. */
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "../../lib/tree.h"
@@ -17,16 +20,19 @@ static char root[64];
 static int root_fd;
 static struct faults faults;
 
+/* Shared with the processes that read disks. */
 static struct {
     uint8_t page[DISK_COMMAND_PAGE_BYTES];
-    bool asleep, failed, fixed_sense;
+    bool asleep, failed, fixed_sense, nvme_hangs;
     unsigned commands, smart_commands;
-} disk;
+} *disk;
 
 int disk_command_nvme_health_log(int fd, uint8_t ret_page[DISK_COMMAND_PAGE_BYTES])
 {
     (void)fd;
-    memcpy(ret_page, disk.page, sizeof disk.page);
+    if (disk->nvme_hangs)
+        pause();
+    memcpy(ret_page, disk->page, sizeof disk->page);
     return 0;
 }
 
@@ -37,30 +43,30 @@ static int respond(uint8_t sense[DISK_COMMAND_SENSE_BYTES], uint8_t count, uint8
                                                      10,   0, 0, mid, high, 0, 0x1d};
     const uint8_t descriptor[DISK_COMMAND_SENSE_BYTES] = {
         0x72, 1, 0, 0x1d, 0, 0, 0, 14, 9, 12, 0, 0, 0, count, 0, 0, 0, mid, 0, high, 0, 0x50};
-    memcpy(sense, disk.fixed_sense ? fixed : descriptor, sizeof fixed);
-    disk.commands++;
+    memcpy(sense, disk->fixed_sense ? fixed : descriptor, sizeof fixed);
+    disk->commands++;
     return 0;
 }
 
 int disk_command_ata_power_mode(int fd, uint8_t ret_sense[DISK_COMMAND_SENSE_BYTES])
 {
     (void)fd;
-    return respond(ret_sense, disk.asleep ? 0 : 0xff, 0, 0);
+    return respond(ret_sense, disk->asleep ? 0 : 0xff, 0, 0);
 }
 
 int disk_command_ata_smart_status(int fd, uint8_t ret_sense[DISK_COMMAND_SENSE_BYTES])
 {
     (void)fd;
-    disk.smart_commands++;
-    return respond(ret_sense, 0, disk.failed ? 0xf4 : 0x4f, disk.failed ? 0x2c : 0xc2);
+    disk->smart_commands++;
+    return respond(ret_sense, 0, disk->failed ? 0xf4 : 0x4f, disk->failed ? 0x2c : 0xc2);
 }
 
 int disk_command_ata_smart_data(int fd, uint8_t ret_page[DISK_COMMAND_PAGE_BYTES])
 {
-    disk.smart_commands++;
-    disk.page[511] = 0;
+    disk->smart_commands++;
+    disk->page[511] = 0;
     for (size_t i = 0; i < 511; i++)
-        disk.page[511] = (uint8_t)(disk.page[511] - disk.page[i]);
+        disk->page[511] = (uint8_t)(disk->page[511] - disk->page[i]);
     return disk_command_nvme_health_log(fd, ret_page);
 }
 
@@ -87,6 +93,17 @@ static const char *add_disk(const char *path)
     return dir;
 }
 
+/* Without the observations that a disk has responded. */
+static void observe_smart(const struct faults *f)
+{
+    assert_true(faults_observe_smart(f));
+    for (uint32_t i = json_count(f->observations); i--;) {
+        const struct json *o = json_at(f->observations, i);
+        if (str_is(json_path_str(o, "reason"), "IOErrors") && !json_path_i64(o, "count", 0))
+            json_remove_at(f->observations, i);
+    }
+}
+
 /* The only observation, or NULL. */
 static const struct json *observe(void (*scan)(const struct faults *f))
 {
@@ -110,18 +127,17 @@ static void nvme_warnings_are_named_except_for_heat(void **state)
 {
     (void)state;
     add_disk("nvme/nvme0/nvme0n1");
-    disk.page[0] = 2;
-    disk.page[5] = 99;
-    assert_int_equal(expect(faults_observe_smart, ""), 0);
-    disk.page[161] = 1;
-    const int64_t before =
-        expect(faults_observe_smart,
-               "nvme0n1 (serial S-nvme0n1) reports wear or damage: media errors: 256.");
-    disk.page[0] = 9;
-    disk.page[5] = 100;
-    assert_true(expect(faults_observe_smart,
-                       "below the threshold; it has become read-only; its rated endurance") >
-                before);
+    disk->page[0] = 2;
+    disk->page[5] = 99;
+    assert_int_equal(expect(observe_smart, ""), 0);
+    disk->page[161] = 1;
+    const int64_t before = expect(
+        observe_smart, "nvme0n1 (serial S-nvme0n1) reports wear or damage: media errors: 256.");
+    disk->page[0] = 9;
+    disk->page[5] = 100;
+    assert_true(
+        expect(observe_smart, "below the threshold; it has become read-only; its rated endurance") >
+        before);
 }
 
 static void an_ata_disk_is_read_only_while_it_is_awake(void **state)
@@ -129,25 +145,25 @@ static void an_ata_disk_is_read_only_while_it_is_awake(void **state)
     (void)state;
     const char *dir = add_disk(SATA);
     put(arena_printf(&arena, "%s/queue", dir), "rotational", "1");
-    memcpy(disk.page + 2,
+    memcpy(disk->page + 2,
            (uint8_t[]){1, 0, 0, 100, 100, 99, 99, 0, 0, 0, 0, 0, 197, 0, 0, 100, 100, 0, 0, 7}, 20);
     for (int format = 0; format < 2; format++) {
-        disk.fixed_sense = format;
-        disk.page[19] = 0;
-        disk.failed = false;
-        expect(faults_observe_smart, "");
-        disk.page[19] = 8;
-        disk.failed = true;
-        expect(faults_observe_smart, "its SMART status is FAILED; pending sectors: 8.");
-        disk.asleep = true;
-        disk.smart_commands = 0;
-        assert_true(!observe(faults_observe_smart) && !disk.smart_commands);
-        disk.asleep = false;
+        disk->fixed_sense = format;
+        disk->page[19] = 0;
+        disk->failed = false;
+        expect(observe_smart, "");
+        disk->page[19] = 8;
+        disk->failed = true;
+        expect(observe_smart, "its SMART status is FAILED; pending sectors: 8.");
+        disk->asleep = true;
+        disk->smart_commands = 0;
+        assert_true(!observe(observe_smart) && !disk->smart_commands);
+        disk->asleep = false;
     }
     put(arena_printf(&arena, "%s/device/power", dir), "runtime_status", "suspended");
     add_disk(USB);
-    disk.commands = 0;
-    assert_true(!observe(faults_observe_smart) && !disk.commands);
+    disk->commands = 0;
+    assert_true(!observe(observe_smart) && !disk->commands);
 }
 
 static void emmc_wear_rises_in_steps(void **state)
@@ -163,10 +179,46 @@ static void emmc_wear_rises_in_steps(void **state)
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         put(device, "life_time", steps[i][0]);
         put(device, "pre_eol_info", steps[i][1]);
-        const int64_t count = expect(faults_observe_smart, steps[i][2]);
+        const int64_t count = expect(observe_smart, steps[i][2]);
         assert_true(count > before);
         before = count;
     }
+}
+
+static int64_t count_of(const char *source)
+{
+    for (const struct json *o = json_first(faults.observations); o; o = o->next)
+        if (str_is(json_path_str(o, "source"), source))
+            return json_path_i64(o, "count", 0);
+    return -1;
+}
+
+static void expect_only_nvme_to_be_stuck(void)
+{
+    faults.observations = json_new(&arena, JSON_ARRAY);
+    assert_false(faults_observe_smart(&faults));
+    assert_int_equal(count_of("S-nvme0n1 timeout"), 1);
+    assert_int_equal(count_of("S-nvme0n1"), -1);
+    assert_int_equal(count_of("S-mmcblk0 timeout"), 0);
+    assert_true(count_of("S-mmcblk0") > 0);
+}
+
+static void a_disk_that_does_not_respond_is_named_and_hides_no_other(void **state)
+{
+    (void)state;
+    const char *nvme = add_disk("nvme/nvme0/nvme0n1");
+    put(arena_printf(&arena, "%s/device", add_disk("mmc_host/mmc0/block/mmcblk0")), "life_time",
+        "0x0b 0x0a\n");
+    faults.probe_ms = 2000;
+    disk->nvme_hangs = true;
+    expect_only_nvme_to_be_stuck();
+    assert_true(wait(NULL) > 0);
+    /* As if that process could not be killed: the disk gets no further command. */
+    disk->nvme_hangs = false;
+    CLEANUP_FD const int lock_fd = openat(root_fd, nvme, O_RDONLY | O_CLOEXEC);
+    assert_int_equal(flock(lock_fd, LOCK_EX), 0);
+    expect_only_nvme_to_be_stuck();
+    assert_true(wait(NULL) > 0);
 }
 
 static void only_failed_reads_and_writes_of_local_disks_count(void **state)
@@ -243,15 +295,20 @@ static void a_repair_names_the_volumes_of_its_log(void **state)
         "Entry 'x' in /volumes/ab/db (13) has deleted/unused inode 14.\n'..' in /host/volumes/c "
         "(15)\n");
     expect(observe_repair, "Affected volumes: ab. ");
+    faults.observations = json_new(&arena, JSON_ARRAY);
+    struct json *directories = json_new(&arena, JSON_OBJECT);
+    json_set_cstr(&arena, directories, "bulk", root);
+    assert_true(faults_observe_data_disk_repairs(&faults, directories));
+    assert_int_equal(count_of(root), 1);
 }
 
 static int make_root(void **state)
 {
     setup(state);
-    memset(&disk, 0, sizeof disk);
+    memset(disk, 0, sizeof *disk);
     strcpy(root, "/tmp/keelson-faults-XXXXXX");
     assert_non_null(mkdtemp(root));
-    faults = (struct faults){&arena, root, root, NULL};
+    faults = (struct faults){&arena, root, root, NULL, 120 * 1000};
     return file_open_dir(FILE_HERE, root, &root_fd, &err);
 }
 
@@ -272,9 +329,11 @@ int main(void)
         TEST(nvme_warnings_are_named_except_for_heat),
         TEST(an_ata_disk_is_read_only_while_it_is_awake),
         TEST(emmc_wear_rises_in_steps),
+        TEST(a_disk_that_does_not_respond_is_named_and_hides_no_other),
         TEST(only_failed_reads_and_writes_of_local_disks_count),
         TEST(a_panic_stays_the_same_when_its_dump_is_moved),
         TEST(a_repair_names_the_volumes_of_its_log),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    disk = mmap(NULL, sizeof *disk, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    return disk == MAP_FAILED || cmocka_run_group_tests(tests, NULL, NULL);
 }

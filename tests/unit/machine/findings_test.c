@@ -192,6 +192,18 @@ static void a_scan_that_hangs_hides_no_other_and_a_busy_one_is_repeated(void **s
     assert_int_equal(fake.warnings, 2);
 }
 
+static void a_data_disk_that_was_left_out_is_read_again_until_it_responds(void **state)
+{
+    (void)state;
+    observed[FINDINGS_SCAN_DATA_DISK_REPAIRS] = tree("{'incomplete':true}");
+    json_set(&arena, fake.status, "dataDisks", tree("[{'name':'bulk','path':'/p'}]"));
+    run_minutes(90);
+    assert_int_equal(scans[FINDINGS_SCAN_DATA_DISK_REPAIRS], 2);
+    observed[FINDINGS_SCAN_DATA_DISK_REPAIRS] = NULL;
+    run_minutes(300);
+    assert_int_equal(scans[FINDINGS_SCAN_DATA_DISK_REPAIRS], 3);
+}
+
 static void a_disk_that_has_disappeared_counts_only_if_it_was_fixed(void **state)
 {
     (void)state;
@@ -273,6 +285,7 @@ int main(void)
         TEST(a_finding_survives_a_reboot_without_the_api),
         TEST(a_finding_and_its_acknowledgement_survive_a_reboot_without_the_disk),
         TEST(a_scan_that_hangs_hides_no_other_and_a_busy_one_is_repeated),
+        TEST(a_data_disk_that_was_left_out_is_read_again_until_it_responds),
         TEST(a_disk_that_has_disappeared_counts_only_if_it_was_fixed),
         TEST(findings_wait_for_their_stored_format),
         TEST(health_bounds_what_a_node_reports),
