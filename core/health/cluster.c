@@ -2,6 +2,7 @@
 #include "health/cluster.h"
 
 #include "codec/condition.h"
+#include "codec/cron.h"
 #include "codec/time.h"
 #include "health/expiry.h"
 #include "health/node.h"
@@ -156,19 +157,42 @@ static void add_configuration(struct health_cluster *c, const struct json *objec
                           json_path_cstr(object, "status.message"));
 }
 
+/* nextTime moves on even if a file is never finished. Without time zones, only that is known. */
+static int64_t backup_due_ms(struct health_report *r, const struct json *b)
+{
+    const int64_t next_ms = time_text_ms(json_path_str(b, "status.nextTime"), r->now_ms);
+    const int64_t created_ms =
+        time_text_ms(json_path_str(b, "metadata.creationTimestamp"), next_ms);
+    const int64_t last_ms = time_text_ms(json_path_str(b, "status.time"), created_ms);
+    struct cron cron;
+    int64_t due_us;
+    return cstr_eq(phase_of(b), "Writing") &&
+                   cron_parse(json_path_str(b, "spec.schedule"), &(struct zone_files){0}, r->arena,
+                              &cron, NULL) == 0 &&
+                   cron_next(&cron, last_ms * 1000, NULL, &due_us) == 0
+               ? due_us / 1000
+               : next_ms;
+}
+
 static void add_backup(struct health_cluster *c, const struct json *b)
 {
     struct health_report *r = &c->report;
     const bool scheduled = json_path_str(b, "spec.schedule").n > 0;
-    const int64_t due_ms = time_text_ms(json_path_str(b, "status.nextTime"), r->now_ms);
+    const int64_t due_ms = backup_due_ms(r, b);
+    const bool suspended = json_path_bool(b, "spec.suspend", false);
+    char due[TIME_TEXT];
+    time_format(due_ms * 1000, due);
+    c->active_schedules += scheduled && !suspended;
+    c->suspended_schedules += scheduled && suspended;
     if (cstr_eq(phase_of(b), "Failed"))
         health_report_add(r, about(HEALTH_BACKUPS, b, scheduled, "Backup failed", "status.time"),
                           "the Backup %s has failed: %s", name_of(b),
                           json_path_cstr(b, "status.message"));
-    else if (scheduled && !json_path_bool(b, "spec.suspend", false) &&
-             r->now_ms - due_ms > BACKUP_LATE_MS)
-        health_report_add(r, about(HEALTH_BACKUPS, b, false, "Backup overdue", "status.nextTime"),
-                          "the scheduled Backup %s has not run", name_of(b));
+    else if (scheduled && !suspended && r->now_ms - due_ms > BACKUP_LATE_MS)
+        health_report_add(r, about(HEALTH_BACKUPS, b, true, "Backup overdue", "status.time"),
+                          "the scheduled Backup %s has not written the file that was due at %s: "
+                          "see its status, and the log of the leader",
+                          name_of(b), due);
     else if (cstr_eq(phase_of(b), "Waiting") && due_ms > r->now_ms)
         c->first_backup_ahead = true;
     if (str_is(json_path_str(b, "status.s3.phase"), "Failed"))
@@ -327,16 +351,22 @@ static void check_backup_passphrase(struct health_cluster *c)
                               n->key.p, holder->key.p);
 }
 
+/* An active schedule is judged by its own times, and an owner who has deleted all schedules has
+ * chosen so. A suspended one is easily forgotten. */
 static void check_last_backup(struct health_cluster *c)
 {
+    const bool forgotten = c->suspended_schedules && !c->active_schedules;
+    const char *remedy =
+        forgotten ? "resume a suspended Backup, or delete it" : "create a Backup with a schedule";
     char when[TIME_TEXT];
     time_format(c->last_backup_ms * 1000, when);
     if (!c->last_backup_ms && !c->first_backup_ahead)
-        health_report_add(&c->report, about(HEALTH_BACKUPS, NULL, false, "No backup", NULL),
-                          "the cluster keeps no backup; create a Backup with a schedule");
+        health_report_add(&c->report, about(HEALTH_BACKUPS, NULL, forgotten, "No backup", NULL),
+                          "the cluster keeps no backup; %s", remedy);
     else if (c->last_backup_ms && c->report.now_ms - c->last_backup_ms > BACKUP_OLD_MS)
-        health_report_add(&c->report, about(HEALTH_BACKUPS, NULL, false, "Old backup", NULL),
-                          "the newest backup is from %s", when);
+        health_report_add(&c->report, about(HEALTH_BACKUPS, NULL, forgotten, "Old backup", NULL),
+                          "the newest backup is from %s%s%s", when, forgotten ? "; " : "",
+                          forgotten ? remedy : "");
 }
 
 void health_cluster_finish(struct health_cluster *c, int64_t ca_expiry_ms, int64_t own_expiry_ms)

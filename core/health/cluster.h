@@ -46,6 +46,7 @@ struct health_cluster {
         struct release_version parsed;
     } oldest, newest;
     int64_t last_backup_ms;
+    unsigned active_schedules, suspended_schedules;
     bool first_backup_ahead;    /* a schedule has not reached its first time yet */
     const char *first_expiring; /* the node whose certificate does; or NULL */
     int64_t first_expiry_ms;

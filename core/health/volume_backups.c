@@ -5,7 +5,7 @@
 #include "storage/volume_backup.h"
 
 /* A first backup of a large volume takes hours. */
-enum { LATE_MS = 3600 * 1000, VERY_LATE_MS = 24 * 3600 * 1000 };
+enum { LATE_MS = 3600 * 1000, FIRST_LATE_MS = 24 * 3600 * 1000 };
 
 struct claims {
     const struct json *first;
@@ -36,7 +36,7 @@ void health_volume_backups_check(struct health_report *r, const struct json *bac
 {
     const struct health_subject subject = {"machine.keelson.dev/v1alpha1", "Backup", backup};
     struct claims failed = {0}, late = {0}, warned = {0};
-    bool very_late = false;
+    bool is_problem = false;
     for (const struct json *c = json_first(json_path(backup, "status.volumes.claims")); c;
          c = c->next) {
         const int64_t late_ms = r->now_ms - time_text_ms(json_path_str(c, "dueTime"), r->now_ms);
@@ -44,14 +44,14 @@ void health_volume_backups_check(struct health_report *r, const struct json *bac
             count(&failed, c);
         } else if (late_ms > LATE_MS) {
             count(&late, c);
-            very_late |= late_ms > VERY_LATE_MS;
+            is_problem |= late_ms > FIRST_LATE_MS || json_get(c, "time");
         } else if (volume_backup_has_phase(c, "Succeeded") && json_get(c, "message")) {
             count(&warned, c);
         }
     }
     report(r, (struct health_finding){subject, true, "Volume backup failed", NULL}, &failed,
            "has failed");
-    report(r, (struct health_finding){subject, very_late, "Volume backup overdue", NULL}, &late,
+    report(r, (struct health_finding){subject, is_problem, "Volume backup overdue", NULL}, &late,
            "is overdue");
     report(r, (struct health_finding){subject, false, "Volume backup warning", NULL}, &warned,
            "has a warning");

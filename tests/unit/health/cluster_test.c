@@ -9,6 +9,10 @@
 #define BACKUP(day, status) \
     "{spec: {schedule: x}, status: {files: [{time: " JUNE(day) "}], " status "}}"
 #define CLAIM(fields) BACKUP("14", "volumes: {claims: [{" fields "}]}")
+#define WRITING(day)                                                                              \
+    "{spec: {schedule: '@daily'}, status: {phase: Writing, time: " JUNE(day) ", nextTime: " JUNE( \
+        "16") ", files: [{time: " JUNE(day) "}]}}"
+#define SUSPENDED(file) "{spec: {schedule: x, suspend: true}, status: {files: [" file "]}}"
 #define EXPIRES(time)                                  \
     "{metadata: {annotations: {" NODE_EXPIRY ": " time \
     "}}, status: {conditions: [{type: Ready, status: 'True'}]}}"
@@ -41,12 +45,20 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
         {HEALTH_BACKUPS, "status: {phase: Waiting, nextTime: " JUNE("16") "}", "", ""},
         {HEALTH_BACKUPS, BACKUP("09", "nextTime: " JUNE("15")), "", ""},
         {HEALTH_BACKUPS, BACKUP("07", "phase: Done"), "", "Old backup"},
-        {HEALTH_BACKUPS, BACKUP("13", "nextTime: " JUNE("14")), "", "Backup overdue"},
+        {HEALTH_BACKUPS, BACKUP("13", "nextTime: " JUNE("14")), "Backup overdue", ""},
+        {HEALTH_BACKUPS, BACKUP("13", "phase: Failed"), "Backup failed", ""},
+        {HEALTH_BACKUPS, WRITING("14"), "", ""},
+        {HEALTH_BACKUPS, WRITING("13"), "Backup overdue", ""},
+        {HEALTH_BACKUPS, SUSPENDED("{time: " JUNE("09") "}"), "", ""},
+        {HEALTH_BACKUPS, SUSPENDED("{time: " JUNE("07") "}"), "Old backup", ""},
+        {HEALTH_BACKUPS, SUSPENDED(""), "No backup", ""},
         {HEALTH_BACKUPS, BACKUP("13", "s3: {phase: Failed}"), "Upload failed", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Failed"), "Volume backup failed", ""},
         {HEALTH_BACKUPS, CLAIM("dueTime: '2030-06-14T23:00:00Z'"), "", ""},
         {HEALTH_BACKUPS, CLAIM("dueTime: " JUNE("14")), "", "Volume backup overdue"},
         {HEALTH_BACKUPS, CLAIM("dueTime: " JUNE("13")), "Volume backup overdue", ""},
+        {HEALTH_BACKUPS, CLAIM("time: " JUNE("13") ", dueTime: " JUNE("14")),
+         "Volume backup overdue", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Succeeded, message: x"), "", "Volume backup warning"},
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: x"), "", ""},
         {HEALTH_DEPLOYMENTS, "spec: {replicas: 0}", "", ""},
