@@ -3,6 +3,9 @@
 
 #include <stdlib.h>
 
+#include "codec/time.h"
+
+enum { ON_TIME_S = 3600 };
 enum { SHORT_ID_BYTES = 8, ID_BYTES = 64, MAX_VERSION = 9999 };
 
 bool restic_is_snapshot_id(struct str text)
@@ -105,6 +108,33 @@ static bool is_of_backup(const struct json *snapshot, struct str backup)
     return time_of(snapshot).n && str_eq(restic_snapshot_tag(snapshot, RESTIC_TAG_BACKUP), backup);
 }
 
+static int64_t seconds_of(struct str time)
+{
+    return time_text_ms(time, 0) / 1000;
+}
+
+static bool is_as_of(const struct json *snapshot, const struct restic_selection *s)
+{
+    const int64_t read_s = seconds_of(json_path_str(snapshot, "time"));
+    const int order = str_cmp(time_of(snapshot), s->max_time);
+    if (!s->max_time.n || order > 0)
+        return !s->max_time.n;
+    return s->allow_late || read_s <= seconds_of(s->max_time) ||
+           (order == 0 && !find_tag(snapshot, RESTIC_TAG_RETRY) &&
+            read_s <= seconds_of(s->max_time) + ON_TIME_S);
+}
+
+static int fail_too_early(const struct json *oldest, struct err *err)
+{
+    char read[TIME_TEXT];
+    time_format(seconds_of(json_path_str(oldest, "time")) * 1000000, read);
+    return err_set(err, E_NOT_FOUND,
+                   "the oldest backup of that claim is from " STR_FMT
+                   ", and its data from %s: choose "
+                   "the latter, or a later time",
+                   STR_ARG(time_of(oldest)), read);
+}
+
 int restic_snapshots_find(const struct json *snapshots, const struct restic_selection *s,
                           const struct json **ret_snapshot, struct err *err)
 {
@@ -115,8 +145,7 @@ int restic_snapshots_find(const struct json *snapshots, const struct restic_sele
             continue;
         if (!oldest || str_cmp(time_of(o), time_of(oldest)) < 0)
             oldest = o;
-        if ((!s->max_time.n || str_cmp(time_of(o), s->max_time) <= 0) &&
-            (!best || str_cmp(time_of(o), time_of(best)) > 0))
+        if (is_as_of(o, s) && (!best || str_cmp(time_of(o), time_of(best)) > 0))
             best = o;
     }
     if (!oldest)
@@ -124,8 +153,7 @@ int restic_snapshots_find(const struct json *snapshots, const struct restic_sele
                        "the Backup " STR_FMT " has no backup of that claim in this repository",
                        STR_ARG(s->backup));
     if (!best)
-        return err_set(err, E_NOT_FOUND, "the oldest backup of that claim is from " STR_FMT,
-                       STR_ARG(time_of(oldest)));
+        return fail_too_early(oldest, err);
     *ret_snapshot = best;
     return 0;
 }
@@ -135,7 +163,8 @@ static int compare_volumes(const struct json *x, const struct json *y)
 {
     const int order = str_cmp(path_of(x), path_of(y));
     return order ? order
-                 : str_cmp(restic_snapshot_tag(x, "volume="), restic_snapshot_tag(y, "volume="));
+                 : str_cmp(restic_snapshot_tag(x, RESTIC_TAG_VOLUME),
+                           restic_snapshot_tag(y, RESTIC_TAG_VOLUME));
 }
 
 static int by_volume_then_newest(const void *a, const void *b)
@@ -166,7 +195,7 @@ struct json *restic_snapshots_expired(struct arena *a, const struct json *snapsh
     qsort(own, count, sizeof(struct json *), by_volume_then_newest);
     bool has_complete = false; /* the newest complete one stays: it has what is unreadable since */
     for (size_t i = 0; i < count; i++) {
-        const bool complete = !find_tag(own[i], "incomplete");
+        const bool complete = !find_tag(own[i], RESTIC_TAG_INCOMPLETE);
         if (!i || compare_volumes(own[i], own[i - 1])) {
             times = 1;
             has_complete = false;

@@ -4,12 +4,16 @@
 
 #include "codec/json.h"
 
-/* A snapshot is first tagged UNFINISHED and CLUSTER. Once it is known that its source was intact to
- * the end, it is tagged CLUSTER, BACKUP and TIME instead. */
+/* A snapshot is first tagged UNFINISHED, CLUSTER and VOLUME. Once it is known that its source was
+ * intact to the end, BACKUP, TIME and perhaps the last two replace UNFINISHED. The snapshot's own
+ * time is the moment of its data. */
 #define RESTIC_TAG_UNFINISHED "unfinished"
 #define RESTIC_TAG_CLUSTER    "cluster="
+#define RESTIC_TAG_VOLUME     "volume=" /* the PersistentVolume */
 #define RESTIC_TAG_BACKUP     "backup="
-#define RESTIC_TAG_TIME       "time=" /* of the Backup's file, RFC 3339 in UTC */
+#define RESTIC_TAG_TIME       "time="      /* of the Backup's file, RFC 3339 in UTC */
+#define RESTIC_TAG_INCOMPLETE "incomplete" /* some files were unreadable */
+#define RESTIC_TAG_RETRY      "retry"      /* an earlier attempt for that file has failed */
 
 /* Hexadecimal, short or long. */
 bool restic_is_snapshot_id(struct str text);
@@ -28,10 +32,12 @@ struct str restic_snapshot_tag(const struct json *snapshot, const char *prefix);
 struct restic_selection {
     struct str backup, path;
     struct str max_time; /* empty: any */
+    bool allow_late;     /* max_time limits only the tag, and not the data */
 };
 
-/* The newest snapshot of the selection, of any cluster. -E_NOT_FOUND with a message for the owner.
- */
+/* The newest snapshot of the selection, of any cluster. Its data is not later than max_time, unless
+ * that is its tag, and it is the first attempt and began within an hour. -E_NOT_FOUND with a
+ * message for the owner. */
 int restic_snapshots_find(const struct json *snapshots, const struct restic_selection *s,
                           const struct json **ret_snapshot, struct err *err) MUST_CHECK;
 /* An array of the IDs to forget: of that cluster only, those that are unfinished, and those of the

@@ -97,6 +97,7 @@ static void set_environment(const struct restic_call *c, struct words *env)
     add(env, "SSL_CERT_FILE=" RESTIC_SANDBOX_WORK "/" RESTIC_CA_FILE);
     add(env, "RESTIC_CACHE_DIR=" RESTIC_SANDBOX_WORK "/cache");
     add(env, "TMPDIR=" RESTIC_SANDBOX_WORK);
+    add(env, "TZ=UTC");
     add(env, "GODEBUG=netdns=go");
     add(env, "GOMAXPROCS=2");
     add(env, "GOGC=20");
@@ -242,6 +243,14 @@ int restic_open(const void *ctx, void *result, struct err *err)
     return must_run(&r, err);
 }
 
+/* The volumes of a pod are of one moment, however long restic takes to get to each. */
+static const char *time_option(const struct restic_call *c, int64_t time_s)
+{
+    char time[TIME_TEXT];
+    time_format((time_s & UINT32_MAX) * 1000000, time);
+    return arena_printf(c->arena, "--time=%.10s %.8s", time, time + sizeof "YYYY-MM-DD");
+}
+
 int restic_backup(const void *ctx, void *result, struct err *err)
 {
     const struct restic_call *c = ctx;
@@ -250,7 +259,9 @@ int restic_backup(const void *ctx, void *result, struct err *err)
     add(&command(c, &r, "backup")->argv, "--json");
     add(&r.argv,
         join(c, "--tag=" RESTIC_TAG_UNFINISHED "," RESTIC_TAG_CLUSTER, text(c, "cluster")));
-    add(&r.argv, join(c, "--tag=volume=", text(c, "volume")));
+    add(&r.argv, join(c, "--tag=" RESTIC_TAG_VOLUME, text(c, "volume")));
+    if (!json_path_bool(c->job, "live", false))
+        add(&r.argv, time_option(c, json_path_i64(c->job, "copiedSeconds", 0)));
     add(&r.argv, c->path);
     const int rc = run(&r, err);
     if (rc == EXIT_INCOMPLETE && json_path_bool(c->job, "live", false)) /* files come and go */
@@ -296,7 +307,9 @@ int restic_commit(const void *ctx, void *result, struct err *err)
     add(&r.argv, join(c, "--add=" RESTIC_TAG_BACKUP, text(c, "backup")));
     add(&r.argv, join(c, "--add=" RESTIC_TAG_TIME, text(c, "time")));
     if (json_path_bool(c->job, "incomplete", false))
-        add(&r.argv, "--add=incomplete");
+        add(&r.argv, "--add=" RESTIC_TAG_INCOMPLETE);
+    if (json_path_bool(c->job, "retry", false))
+        add(&r.argv, "--add=" RESTIC_TAG_RETRY);
     add_snapshots(&r, json_get(c->job, "snapshots"));
     const int rc = must_run(&r, err);
     if (rc == 0 && r.errors.n) { /* it only warns of a snapshot that it could not change */
@@ -325,7 +338,8 @@ static int find_snapshot(const struct restic_call *c, const struct json *snapsho
                          const struct json **ret_snapshot, struct err *err)
 {
     const struct restic_selection selection = {str_of(text(c, "backup")), str_of(c->path),
-                                               str_of(text(c, "time"))};
+                                               str_of(text(c, "time")),
+                                               json_path_bool(c->job, "allowLate", false)};
     struct json *own = json_new(c->arena, JSON_ARRAY);
     for (const struct json *o = json_first(snapshots); o; o = o->next)
         if (str_is(restic_snapshot_tag(o, RESTIC_TAG_CLUSTER), text(c, "cluster")))

@@ -105,9 +105,9 @@ class Shop:
                               env={"PATH": os.environ["PATH"], "RESTIC_PASSWORD": secret["password"]}).stdout
 
     def snapshots(self, target: Path, claim: str, node: str = "node1") -> list[str]:
-        """The tags of each but `backup` and `volume`, sorted."""
+        """The tags of each but `backup`, `volume` and `retry`, sorted."""
         found = json.loads(self.restic(target, "snapshots", "--json", "--no-lock", "--path", f"/volumes/{NAMESPACE}/{claim}", node=node))
-        return sorted(" ".join(tag for tag in sorted(s["tags"]) if not tag.startswith(("backup=", "volume="))) for s in found)
+        return sorted(" ".join(tag for tag in sorted(s["tags"]) if not tag.startswith(("backup=", "volume=", "retry"))) for s in found)
 
 
 def shop_of(h: hosts.Hosts) -> Shop:

@@ -123,6 +123,7 @@ static int describe_source(struct lookup *l, const struct json *spec, struct str
     json_set_str(l->a, l->job, "namespace", ns);
     json_set_str(l->a, l->job, "claim", name);
     json_set_str(l->a, l->job, "time", json_path_str(spec, "time"));
+    json_set_bool(l->a, l->job, "allowLate", json_path_bool(spec, "allowLate", false));
     json_set_str(l->a, l->job, "part", json_path_str(spec, "path"));
     return put_repository(l, backup, text_or(spec, "source.node", node));
 }

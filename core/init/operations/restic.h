@@ -6,9 +6,10 @@
  * is a data disk, and with an `action`:
  *
  *   open
- *   backup   path, namespace, claim, live   -> snapshot, sizeBytes, addedBytes, warning
- *   commit   snapshots, forget              -> warning
- *   restore  path, sizeBytes, make          -> time
+ *   backup   path, namespace, claim, volume, live, copiedSeconds
+ *                                                   -> snapshot, sizeBytes, addedBytes, warning
+ *   commit   snapshots, incomplete, retry, forget   -> warning
+ *   restore  path, sizeBytes, make                  -> time
  *
  * A restore of a whole volume fills the staging directory of an import, for
  * OPERATION_FINISH_IMPORT. A `part` is staged inside the volume, because a directory cannot leave

@@ -7,6 +7,7 @@
 #include "node/context.h"
 #include "node/volumes/volume_jobs_int.h"
 #include "storage/data_disks.h"
+#include "storage/volume_backup.h"
 
 static const struct json *claims_of(const struct volume_job *j)
 {
@@ -42,6 +43,18 @@ static bool is_last(struct volume_job *j)
     return true;
 }
 
+static bool is_retry(struct volume_job *j)
+{
+    for (size_t i = 0; i < j->count; i++) {
+        const struct json *result =
+            volume_backup_result(&j->arena, volume_job_volume(j, j->volumes[i]), str_of(j->name));
+        if (str_is(json_path_str(result, "request"), j->request) &&
+            volume_backup_has_phase(result, "Failed"))
+            return true;
+    }
+    return false;
+}
+
 static void committed(void *ctx, const struct operation_result *r)
 {
     struct volume_job *j = ctx;
@@ -56,6 +69,7 @@ static void commit(struct volume_job *j)
 {
     volume_copy_release(j->copy);
     j->copy = NULL;
+    json_set_bool(&j->arena, j->arguments, "retry", is_retry(j));
     json_set_bool(&j->arena, j->arguments, "forget", is_last(j));
     volume_job_operate(j, OPERATION_RESTIC, "commit", committed);
 }
@@ -115,7 +129,10 @@ static void back_up_next(struct volume_job *j)
 
 static void copy_ready(void *ctx)
 {
-    back_up_next(ctx);
+    struct volume_job *j = ctx;
+    json_set_i64(&j->arena, j->arguments, "copiedSeconds",
+                 loop_realtime_ns(j->node->loop) / 1000000000);
+    back_up_next(j);
 }
 
 static void copy_failed(void *ctx, int rc, const char *message)

@@ -82,8 +82,9 @@ def a_folder_is_restored_by_itself(h: hosts.Hosts) -> None:
     shop = shop_of(h)
     shop.run("next", "cd /v && echo two | tee 'a/b[1]/f' 'a/b[1]/new' a/b1/f")
     shop.stop("next")
-    assert "the oldest backup of that claim is from" in shop.restore("data", "once", "--time", "2001-01-01T00:00:00Z", status=1)
-    shop.restore("data", "once", "--path", "a/b[1]")
+    read = h.api().get("volumerestore", "data", NAMESPACE)["status"]["time"]
+    assert f"its data from {read}" in shop.restore("data", "once", "--time", shop.status("once")["time"], status=1)  # only a retry has read it
+    shop.restore("data", "once", "--path", "a/b[1]", "--time", read)
     shop.start("app", "data")
     same(shop.run("app", "cd /v/a && ls -A . 'b[1]' && cat 'b[1]/f' b1/f").split(), [".:", "b1", "b[1]", "b[1]:", "f", "one", "two"])
     h.api().delete(BACKUPS, "once")

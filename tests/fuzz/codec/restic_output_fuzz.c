@@ -8,7 +8,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct str text = str_make(data, size);
-    const struct restic_selection selection = {STR("b"), STR("/v"), STR("2")};
+    const struct restic_selection selection = {STR("b"), STR("/v"), STR("2"), false};
     CLEANUP_ARENA struct arena a;
     struct json *snapshots;
     const struct json *found;

@@ -53,11 +53,51 @@ static void a_restore_takes_the_newest_that_is_not_later(void **state)
     (void)state;
     arena_init(&a, 1 << 20);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct restic_selection s = {STR("daily"), STR("/a"), str_of(cases[i][0])};
+        const struct restic_selection s = {STR("daily"), STR("/a"), str_of(cases[i][0]), false};
         const struct json *found = NULL;
         const int rc = restic_snapshots_find(snapshots(&a), &s, &found, NULL);
         assert_int_equal(rc, cases[i][1][0] ? 0 : -E_NOT_FOUND);
         assert_string_equal(json_path_cstr(found, "id"), cases[i][1]);
+    }
+}
+
+#define AT(time) "2030-06-" time ":00Z"
+#define READ(id, tag, read, more)                                     \
+    "{\"id\":\"0000000" #id                                           \
+    "\",\"paths\":[\"/a\"],\"time\":\"" AT(read) "\",\"tags\":[" more \
+                                                 "\"backup=daily\",\"time=" AT(tag) "\"]}"
+
+static void data_that_was_read_late_counts_from_then(void **state)
+{
+    static const char *const texts[] = {
+        READ(1, "01T03:00", "01T03:20", ""), READ(2, "02T03:00", "02T03:01", "\"retry\","),
+        READ(3, "03T03:00", "03T15:00", ""), /* its node was off */
+    };
+    static const struct {
+        const char *time, *id;
+        bool allow_late;
+    } cases[] = {
+        {AT("01T03:00"), "00000001", false}, {AT("01T03:10"), "", false},
+        {AT("02T03:00"), "00000001", false}, {AT("02T03:00"), "00000002", true},
+        {AT("02T03:01"), "00000002", false}, {AT("03T03:00"), "00000002", false},
+        {AT("03T14:00"), "00000002", false}, {AT("03T15:00"), "00000003", false},
+        {AT("03T02:59"), "00000002", true},  {"", "00000003", false},
+    };
+    CLEANUP_ARENA struct arena a;
+    (void)state;
+    arena_init(&a, 1 << 20);
+    struct json *list = json_new(&a, JSON_ARRAY), *one;
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        assert_int_equal(json_parse(&a, str_of(texts[i]), NULL, &one, NULL), 0);
+        json_append(&a, list, one);
+    }
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct restic_selection s = {STR("daily"), STR("/a"), str_of(cases[i].time),
+                                           cases[i].allow_late};
+        const struct json *found = NULL;
+        const int rc = restic_snapshots_find(list, &s, &found, NULL);
+        assert_int_equal(rc, cases[i].id[0] ? 0 : -E_NOT_FOUND);
+        assert_string_equal(json_path_cstr(found, "id"), cases[i].id);
     }
 }
 
@@ -105,6 +145,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_its_own_old_and_unfinished_snapshots_expire),
         cmocka_unit_test(a_restore_takes_the_newest_that_is_not_later),
+        cmocka_unit_test(data_that_was_read_late_counts_from_then),
         cmocka_unit_test(a_former_volume_and_the_last_complete_snapshot_stay),
         cmocka_unit_test(an_error_is_the_last_word_and_the_first_cause),
     };
