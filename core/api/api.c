@@ -14,6 +14,7 @@
 #include "api/audit/audit.h"
 #include "api/audit/backends.h"
 #include "api/machine/machine.h"
+#include "api/machine/namespace_restore.h"
 #include "api/machine/node_configuration.h"
 #include "api/machine/quorum.h"
 #include "api/auth/auth.h"
@@ -497,6 +498,8 @@ static void dispatch_current(struct api_request *r)
         health_report_serve(r);
         return;
     }
+    if (namespace_restore_handle(r))
+        return;
     if (component_requested(r)) {
         component_serve(r);
         return;

@@ -18,7 +18,7 @@ struct objects {
     struct backup_info info;
     uint64_t listed;
     /* restore */
-    struct objects_options options;
+    struct restore_options options;
     bool other_cluster;
     struct restore_plan plan;
     struct spool *texts;

@@ -1,631 +1,99 @@
-/*
- * See objects_apply.h. An object takes two writes: a create or update as RESTORE_MANAGER, and a
- * patch that completes it, once its owners exist. Every decision comes from what the cluster holds,
- * so a second run continues wherever the first one ended.
- */
+/* See objects_apply.h. */
 #include "cli/objects_apply.h"
 
-#include "base/str_buffer.h"
-#include "cli/volume_restore.h"
-#include "codec/condition.h"
-#include "codec/time.h"
-#include "restore/volume.h"
-#include "storage/deleted_volumes.h"
-#include "storage/storage.h"
-
-#define EMPTY_VOLUMES_HINT "--empty-volumes accepts the loss of its data"
-
-enum { SETTLE_MS = 30 * 1000, NOTES_MAX_BYTES = 4096 };
-enum outcome { CREATED, REPLACED, RESERVED, EXISTS, SKIPPED, FAILED, OUTCOMES };
-
-static const char *const outcome_names[OUTCOMES] = {
-    [CREATED] = "created", [REPLACED] = "replaced", [RESERVED] = "reserved",
-    [EXISTS] = "exists",   [SKIPPED] = "skipped",   [FAILED] = "failed"};
-
-struct run {
-    struct session *s;
-    struct restore_plan *plan;
+struct apply {
     struct spool *texts;
-    struct objects_options options;
-    uint32_t counts[OUTCOMES];
-    struct err fatal; /* ends the run */
+    struct session *s;
+    struct restore_run *run;
+    bool dry_run;
+    struct err stopped; /* why it has stopped early */
 };
 
-/* The work on one object. Its trees last for one attempt. */
-struct step {
-    struct run *run;
-    struct restore_entry *entry;
-    int (*attempt)(struct step *t, struct err *err); /* -E_AGAIN: from the beginning */
-    const char *version;
-    struct json *stored, *wanted;
-    const char *remark; /* of restore_object_prepare */
-    enum outcome outcome;
-    bool written;
-    struct buf notes;
-    struct err failure;
-};
-
-static void restore_entry(struct run *r, struct restore_entry *e);
-
-static void report(struct run *r, enum outcome outcome, const char *type, const char *name,
-                   const char *note)
+static int load(void *ctx, const struct restore_entry *e, struct arena *a, struct str *ret_text,
+                struct err *err)
 {
-    r->counts[outcome]++;
-    progress_clear(&r->s->progress);
-    terminal_line(stdout, "%-8s  %s/%s%s%s%s", outcome_names[outcome], type, name,
-                  r->options.dry_run ? " (dry run)" : "", note[0] ? ": " : "", note);
+    const struct apply *x = ctx;
+    char *text = arena_alloc(a, e->size_bytes);
+    size_t n = 0;
+    const int rc = text ? spool_read(x->texts, e->offset_bytes, text, e->size_bytes, &n) : -E_NOMEM;
+    if (rc < 0)
+        return err_set(err, -rc, "cannot read a temporary file: %s", err_text(rc));
+    *ret_text = str_make(text, n);
+    return 0;
+}
+
+static void report(void *ctx, const struct restore_line *l)
+{
+    const struct apply *x = ctx;
+    progress_clear(&x->s->progress);
+    if (l->outcome == RESTORE_OUTCOME_WARNING)
+        terminal_line(stderr, "Warning: %s/%s: %s", l->type, l->name, l->note);
+    else
+        terminal_line(stdout, "%-8s  %s/%s%s%s%s", restore_outcome_name(l->outcome), l->type,
+                      l->name, x->dry_run ? " (dry run)" : "", l->note[0] ? ": " : "", l->note);
     fflush(stdout);
 }
 
-static void add_note(struct step *t, const char *note)
+static void send_request(const struct apply *x, const struct restore_action *action)
 {
-    if (note)
-        buf_printf(&t->notes, "%s%s", buf_len(&t->notes) ? "; " : "", note);
+    struct session *s = x->s;
+    struct arena *const outer = s->arena;
+    CLEANUP_ARENA struct arena scratch = {0};
+    const struct session_request request = {
+        .method = action->method, .path = action->path, .object = action->body};
+    struct err why = {0};
+    arena_init(&scratch, SESSION_ARENA_BYTES);
+    s->arena = &scratch;
+    s->status = 0;
+    const int rc = session_request(s, &request, NULL, &why);
+    s->arena = outer;
+    if (rc < 0 && (s->status < 300 || s->status == 401))
+        restore_run_respond(x->run, 0, str_of(why.text));
+    else
+        restore_run_respond(x->run, s->status, buf_str(&s->body));
 }
 
-/* ---- requests ---- */
-
-static const char *collection_path(struct session *s, const struct restore_type *type,
-                                   const char *version, const char *ns)
+static void run_to_end(struct apply *x)
 {
-    const char *path = type->group[0] ? session_path(s, "/apis/", type->group, "/") : "/api/";
-    path = session_path(s, path, version, "/");
-    if (type->namespaced)
-        path = session_path(s, session_path(s, path, "namespaces", "/"), ns, "/");
-    return session_path(s, path, type->plural, "");
-}
-
-/* name: NULL for the collection. */
-static const char *path_of(const struct step *t, const struct restore_type *type,
-                           const char *version, const char *name, const char *query)
-{
-    struct session *s = t->run->s;
-    const char *path = collection_path(s, type, version, t->run->plan->request.ns);
-    if (!name)
-        return session_path(s, path, "", query);
-    return session_path(s, session_path(s, path, "", "/"), name, query);
-}
-
-static int send_request(struct run *r, const char *method, const char *path,
-                        const struct json *body, struct json **ret_object, struct err *err)
-{
-    const struct session_request request = {.method = method, .path = path, .object = body};
-    const int rc = session_request(r->s, &request, ret_object, err);
-    if (rc < 0 && (r->s->status == 0 || r->s->status == 401))
-        r->fatal = *err;
-    /* A controller was faster, the server is busy, or a new quota has not been counted yet. */
-    if (rc == -E_CONFLICT || (rc < 0 && r->s->status == 429) ||
-        (rc == -E_FORBIDDEN && strstr(err->text, "status unknown for quota"))) {
-        err->code = E_AGAIN;
-        return -E_AGAIN;
+    struct restore_action action = {.kind = RESTORE_WAIT};
+    while (action.kind != RESTORE_DONE) {
+        if (action.kind == RESTORE_SEND)
+            send_request(x, &action);
+        else if (session_pause(x->s, action.wait_ms, &x->stopped) < 0)
+            return;
+        action = restore_run_next(x->run, loop_now_ms(x->s->loop));
     }
-    return rc;
-}
-
-/* *ret_object is NULL if there is none. */
-static int get(struct step *t, const struct restore_type *type, const char *version,
-               const char *name, struct json **ret_object, struct err *err)
-{
-    *ret_object = NULL;
-    const int rc =
-        send_request(t->run, "GET", path_of(t, type, version, name, ""), NULL, ret_object, err);
-    return rc == -E_NOT_FOUND ? 0 : rc;
-}
-
-static bool is_deleting(const struct json *live)
-{
-    return !json_absent(json_path(live, "metadata.deletionTimestamp"));
-}
-
-static int load(struct run *r, const struct restore_entry *e, struct json **ret_stored,
-                struct err *err)
-{
-    char *text = arena_alloc(r->s->arena, e->size_bytes);
-    size_t n = 0;
-    const int rc = text ? spool_read(r->texts, e->offset_bytes, text, e->size_bytes, &n) : -E_NOMEM;
-    if (rc < 0)
-        return err_set(err, -rc, "cannot read a temporary file: %s", err_text(rc));
-    return json_parse(r->s->arena, str_make(text, n), &json_options_trusted, ret_stored, err);
-}
-
-/* ---- owners ---- */
-
-struct owners {
-    struct json *references; /* to those that exist, with their present UIDs */
-    bool pending;            /* the plan has another, which does not exist yet */
-};
-
-static int follow_owner(struct step *t, const struct json *reference, struct owners *owners,
-                        struct err *err)
-{
-    struct run *r = t->run;
-    struct arena *a = r->s->arena;
-    const struct restore_type *type = restore_types_of_reference(&r->plan->types, reference);
-    const struct restore_entry *planned =
-        restore_plan_find_uid(r->plan, json_path_str(reference, "uid"));
-    const char *name = json_path_cstr(reference, "name");
-    const char *kind = json_path_cstr(reference, "kind");
-    const char *version = type ? restore_type_version(type, STR("")) : NULL;
-    struct json *live = NULL;
-    const int rc = version ? get(t, type, version, name, &live, err) : 0;
-    if (rc < 0)
-        return err_wrap(err, rc, "its owner %s %s", kind, name);
-    if (json_path_str(live, "metadata.uid").n && !is_deleting(live)) {
-        struct json *copy = json_append(a, owners->references, json_clone(a, reference));
-        json_set_str(a, copy, "uid", json_path_str(live, "metadata.uid"));
-        json_set_str(a, copy, "apiVersion", json_path_str(live, "apiVersion"));
-    } else if (planned && planned->selected && !planned->rule.skip &&
-               (planned->state != RESTORE_PRESENT || r->options.dry_run)) {
-        owners->pending = true;
-    } else {
-        add_note(t, arena_printf(a, "without its owner %s %s, which is gone", kind, name));
-    }
-    return 0;
-}
-
-/* A reference to an old UID would make the garbage collector delete the object. */
-static int follow_owners(struct step *t, struct owners *ret_owners, struct err *err)
-{
-    const struct json *reference = json_first(json_path(t->stored, "metadata.ownerReferences"));
-    int rc = 0;
-    *ret_owners = (struct owners){.references = json_new(t->run->s->arena, JSON_ARRAY)};
-    if (t->entry->rule.rank == RESTORE_RANK_HISTORY)
-        return 0;
-    for (; reference && rc == 0; reference = reference->next)
-        rc = follow_owner(t, reference, ret_owners, err);
-    return rc;
-}
-
-static int complete(struct step *t, const struct json *live, const struct owners *owners,
-                    struct err *err)
-{
-    struct restore_entry *e = t->entry;
-    struct arena *a = t->run->s->arena;
-    e->incomplete = owners->pending && !t->run->options.dry_run;
-    if (owners->pending || t->run->options.dry_run)
-        return 0;
-    const struct json *patch = restore_object_completion(a, t->stored, live, owners->references);
-    const int rc = send_request(t->run, "PATCH", path_of(t, e->type, t->version, e->name, ""),
-                                patch, NULL, err);
-    return rc < 0 ? err_wrap(err, rc, "it exists, but lacks its owners or field managers") : 0;
-}
-
-static int resume(struct step *t, const struct json *live, struct err *err)
-{
-    struct owners owners;
-    const int rc = follow_owners(t, &owners, err);
-    return rc < 0 ? rc : complete(t, live, &owners, err);
-}
-
-/* What the garbage collector is about to delete does not count as existing. */
-static int await_collection(struct step *t, const struct json *live, struct err *err)
-{
-    const struct json *references = json_path(live, "metadata.ownerReferences");
-    for (const struct json *ref = json_first(references); ref; ref = ref->next) {
-        const struct restore_entry *owner =
-            restore_plan_find_uid(t->run->plan, json_path_str(ref, "uid"));
-        const char *version = owner ? restore_type_version(owner->type, STR("")) : NULL;
-        struct json *found;
-        if (!version || !owner->selected)
-            return 0;
-        const int rc = get(t, owner->type, version, owner->name, &found, err);
-        if (rc < 0 || str_eq(json_path_str(found, "metadata.uid"), json_path_str(ref, "uid")))
-            return rc;
-    }
-    return json_count(references)
-               ? err_set(err, E_AGAIN, "the garbage collector has yet to delete the old one")
-               : 0;
-}
-
-/* ---- volumes ---- */
-
-static int reserve_volume(struct step *t, const struct restore_type *type, const char *name,
-                          const struct json *live, struct err *err)
-{
-    struct run *r = t->run;
-    const char *path = path_of(t, type, "v1", name, r->options.dry_run ? "?dryRun=All" : "");
-    const int rc = send_request(
-        r, "PATCH", path, restore_volume_reservation(r->s->arena, t->wanted, live), NULL, err);
-    if (rc < 0)
-        return err_wrap(err, rc, "its volume %s", name);
-    report(r, RESERVED, RESTORE_VOLUMES, name,
-           json_path(live, "spec.claimRef") ? "" : "it was free; check that it still has the data");
-    return 0;
-}
-
-/* 1: the node has kept the data of this deleted volume. A released one would be deleted again. */
-static int find_kept_data(struct run *r, const struct json *stored, struct err *err)
-{
-    const char *name = storage_node_of_volume(stored);
-    struct json *node = NULL;
-    if (!name[0] || str_is(json_path_str(stored, "status.phase"), "Released"))
-        return 0;
-    const int rc =
-        send_request(r, "GET", session_path(r->s, "/api/v1/nodes/", name, ""), NULL, &node, err);
-    if (rc == -E_NOT_FOUND || (rc == -E_FORBIDDEN && !storage_keeps_deleted(stored)))
-        return 0;
-    return rc < 0 ? err_wrap(err, rc, "cannot tell whether node %s has kept its data", name)
-                  : storage_node_keeps(r->s->arena, node, stored);
-}
-
-static int check_volume_data(struct step *t, struct err *err)
-{
-    if (restore_volume_is_retained(t->stored))
-        return 0;
-    const int kept = find_kept_data(t->run, t->stored, err);
-    if (kept == 0)
-        return err_set(err, E_GONE, "its data is gone: its reclaim policy was not Retain");
-    t->remark = "its node has kept the data, which comes back";
-    return kept < 0 ? kept : 0;
-}
-
-static int recreate_volume(struct step *t, struct restore_entry *volume, struct err *err)
-{
-    if (volume->state == RESTORE_PENDING)
-        restore_entry(t->run, volume);
-    return volume->state == RESTORE_PRESENT
-               ? 0
-               : err_set(err, E_NOT_FOUND, "its volume %s was not restored", volume->name);
-}
-
-/* A claim keeps its data source for ever, but must not be filled from it again. */
-static void request_new_volume(struct step *t)
-{
-    struct json *spec = json_get(t->wanted, "spec");
-    json_remove(spec, "volumeName");
-    json_remove(spec, "dataSource");
-    json_remove(spec, "dataSourceRef");
-}
-
-static struct json *volume_restore_spec(struct run *r, const char *node)
-{
-    struct arena *a = r->s->arena;
-    struct json *spec = json_new(a, JSON_OBJECT);
-    char time[TIME_TEXT];
-    time_format(r->options.time_s * 1000000, time);
-    json_set_cstr(a, spec, "backupName", r->options.volumes_from);
-    json_set_cstr(a, spec, "time", time);
-    json_set_path(a, spec, "source.node", json_new_cstr(a, node));
-    return spec;
-}
-
-/* Before the claim is created, so that no pod gets it empty. The claim returns to its node, which
- * may be the only one with the repository, and so binds without a pod. */
-static int restore_data(struct step *t, const char *node, struct err *err)
-{
-    struct run *r = t->run;
-    struct arena *a = r->s->arena;
-    struct json *found;
-    const int rc =
-        send_request(r, "GET", session_path(r->s, "/api/v1/nodes/", node, ""), NULL, &found, err);
-    if (rc < 0 && rc != -E_NOT_FOUND && rc != -E_FORBIDDEN)
-        return err_wrap(err, rc, "its node %s", node);
-    if (rc == 0)
-        json_set_cstr(a, json_object_at(a, json_get(t->wanted, "metadata"), "annotations"),
-                      STORAGE_SELECTED_NODE, node);
-    request_new_volume(t);
-    add_note(t, "its data follows: see kubectl get volumerestores");
-    return r->options.dry_run ? 0
-                              : volume_restore_create(r->s, r->plan->request.ns, t->entry->name,
-                                                      volume_restore_spec(r, node), err);
-}
-
-/* Whether an earlier run with the same backup has called restore_data(). */
-static bool has_volume_restore(struct step *t, struct err *err)
-{
-    struct run *r = t->run;
-    struct json *restore;
-    return r->options.volumes_from &&
-           volume_restore_get(r->s, r->plan->request.ns, t->entry->name, &restore, err) == 0 &&
-           json_equal(json_get(restore, "spec"),
-                      volume_restore_spec(r, json_path_cstr(restore, "spec.source.node")));
-}
-
-/* Makes the claim's volume wait for it. live_claim: NULL if the claim is about to be created. */
-static int recover_volume(struct step *t, const struct json *live_claim, struct err *err)
-{
-    struct run *r = t->run;
-    const char *name = json_path_cstr(t->wanted, "spec.volumeName");
-    const struct restore_type *type = map_get(&r->plan->types.by_name, STR(RESTORE_VOLUMES));
-    struct restore_entry *volume = restore_plan_find(r->plan, RESTORE_VOLUMES, str_of(name));
-    struct json *stored = NULL, *live = NULL;
-    int rc = volume ? load(r, volume, &stored, err) : 0;
-    if (rc < 0 || (rc = get(t, type, "v1", name, &live, err)) < 0)
-        return err_wrap(err, rc, "its volume %s", name);
-    enum restore_volume_state state =
-        restore_volume_state(live_claim ? live_claim : t->wanted, stored, live);
-    if (state == RESTORE_VOLUME_GONE && storage_keeps_deleted(live))
-        return err_set(err, E_AGAIN, "its volume %s is still being deleted", name);
-    if (state == RESTORE_VOLUME_GONE && !live && (rc = find_kept_data(r, stored, err)) < 0)
-        return err_wrap(err, rc, "its volume %s", name);
-    state = rc > 0 ? RESTORE_VOLUME_MISSING : state;
-    if (state == RESTORE_VOLUME_RELEASED)
-        return reserve_volume(t, type, name, live, err);
-    if (state == RESTORE_VOLUME_DELETING)
-        return err_set(err, E_BUSY, "its volume %s is still being deleted", name);
-    if (state == RESTORE_VOLUME_MISSING ||
-        (state == RESTORE_VOLUME_READY && volume && restore_object_is_incomplete(live)))
-        return recreate_volume(t, volume, err);
-    if (state == RESTORE_VOLUME_READY)
-        return 0;
-    const char *why = state == RESTORE_VOLUME_GONE ? "is gone" : "belongs to another claim";
-    if (live_claim)
-        return err_set(err, E_GONE, "it exists, but its volume %s %s: delete the claim", name, why);
-    const struct json *node = json_get(json_path(stored, "metadata.labels"), STORAGE_LOCAL_NODE);
-    if (r->options.volumes_from && node && storage_annotation(stored, STORAGE_LOCAL_MADE).n)
-        return restore_data(t, json_cstr(node), err);
-    if (!r->options.empty_volumes)
-        return err_set(err, E_GONE, "its volume %s %s; " EMPTY_VOLUMES_HINT, name, why);
-    add_note(t, arena_printf(r->s->arena, "WITHOUT ITS DATA: volume %s %s", name, why));
-    request_new_volume(t);
-    return 0;
-}
-
-/* A StatefulSet replaces a missing claim at once, with an empty volume. */
-static int check_claim(struct step *t, const struct json *live, struct err *err)
-{
-    const char *name = json_path_cstr(t->wanted, "spec.volumeName");
-    if (str_is(json_path_str(live, "spec.volumeName"), name))
-        return str_is(json_path_str(live, "status.phase"), "Lost") ? recover_volume(t, live, err)
-                                                                   : 0;
-    if (has_volume_restore(t, err))
-        return 0;
-    if (!t->run->options.empty_volumes)
-        return err_set(err, E_EXISTS,
-                       "it exists, but not with its volume %s: stop its pods and delete it, "
-                       "or " EMPTY_VOLUMES_HINT,
-                       name);
-    add_note(t, arena_printf(t->run->s->arena, "WITHOUT ITS DATA: its volume was %s", name));
-    return 0;
-}
-
-static bool is_bound_claim(const struct step *t)
-{
-    return t->entry->rule.rank == RESTORE_RANK_CLAIM &&
-           json_path_str(t->wanted, "spec.volumeName").n;
-}
-
-/* A StatefulSet with whenScaled: Delete would erase the volumes of pods that it has no room for. */
-static int check_scale_down(struct step *t, struct err *err)
-{
-    const struct json *spec = json_get(t->wanted, "spec");
-    struct json *pods;
-    if (!json_count(json_get(spec, "volumeClaimTemplates")) ||
-        !str_is(json_path_str(spec, "persistentVolumeClaimRetentionPolicy.whenScaled"), "Delete"))
-        return 0;
-    const char *path = path_of(t, map_get(&t->run->plan->types.by_name, STR("pods")), "v1", NULL,
-                               "?labelSelector=statefulset.kubernetes.io/pod-name");
-    const int rc = send_request(t->run, "GET", path, NULL, &pods, err);
-    if (rc < 0)
-        return err_wrap(err, rc, "its pods");
-    for (const struct json *pod = json_first(json_get(pods, "items")); pod; pod = pod->next)
-        if (restore_set_removes_pod(t->wanted, pod))
-            return err_set(err, E_INVALID,
-                           "it would scale down and erase the volumes of pod %s: remove that pod "
-                           "first, by scaling down yourself",
-                           json_path_cstr(pod, "metadata.name"));
-    return 0;
-}
-
-/* ---- one object ---- */
-
-/* The server cannot validate an object against what a dry run has not really created. */
-static bool lacks_dry_run_result(const struct run *r, int rc, const struct err *err)
-{
-    return r->options.dry_run && r->counts[CREATED] &&
-           (rc == -E_NOT_FOUND ||
-            (rc == -E_FORBIDDEN && strstr(err->text, "error looking up service account")));
-}
-
-static int write_object(struct step *t, enum outcome outcome, struct err *err)
-{
-    struct run *r = t->run;
-    const struct restore_entry *e = t->entry;
-    struct json *meta = json_get(t->wanted, "metadata"), *live = NULL, *status;
-    struct owners owners;
-    int rc = follow_owners(t, &owners, err);
-    if (rc < 0 || (rc = check_scale_down(t, err)) < 0)
-        return rc;
-    json_remove(meta, "ownerReferences");
-    if (json_count(owners.references))
-        json_set(r->s->arena, meta, "ownerReferences", owners.references);
-    const char *path = path_of(t, e->type, t->version, outcome == CREATED ? NULL : e->name,
-                               r->options.dry_run ? "?fieldManager=" RESTORE_MANAGER "&dryRun=All"
-                                                  : "?fieldManager=" RESTORE_MANAGER);
-    for (const char *released = ""; released;) {
-        rc = send_request(r, outcome == CREATED ? "POST" : "PUT", path, t->wanted, &live, err);
-        released = rc == -E_INVALID && cstr_eq(e->type->name, "services") &&
-                           json_parse(r->s->arena, buf_str(&r->s->body), NULL, &status, NULL) == 0
-                       ? restore_service_release(t->wanted, status)
-                       : NULL;
-        add_note(t, released);
-    }
-    if (lacks_dry_run_result(r, rc, err))
-        add_note(t, "not validated");
-    else if (rc < 0)
-        return rc;
-    t->outcome = outcome;
-    t->written = true;
-    add_note(t, t->remark);
-    return complete(t, live, &owners, err);
-}
-
-static int create(struct step *t, struct err *err)
-{
-    const struct restore_entry *obstacle = restore_entry_obstacle(t->entry);
-    if (obstacle)
-        return err_set(err, E_NOT_FOUND, "it needs %s/%s, which failed", obstacle->type->name,
-                       obstacle->name);
-    const int rc = t->entry->rule.rank == RESTORE_RANK_VOLUME ? check_volume_data(t, err)
-                   : is_bound_claim(t)                        ? recover_volume(t, NULL, err)
-                                                              : 0;
-    return rc < 0 ? rc : write_object(t, CREATED, err);
-}
-
-static int reconcile_existing(struct step *t, const struct json *live, struct err *err)
-{
-    struct arena *a = t->run->s->arena;
-    const struct restore_entry *e = t->entry;
-    const bool overwrite = t->run->options.overwrite && e->requested;
-    if (is_deleting(live))
-        return err_set(err, E_BUSY, "it is still being deleted: wait until it is gone");
-    int rc = await_collection(t, live, err);
-    if (rc < 0 || (is_bound_claim(t) && (rc = check_claim(t, live, err)) < 0))
-        return rc;
-    if (e->rule.never_replaced) {
-        add_note(t, overwrite ? "never replaced" : NULL);
-    } else if (restore_object_differs(a, e->type, t->wanted, live)) {
-        if (overwrite || restore_object_is_placeholder(e->type, t->stored, live)) {
-            if (e->rule.rank == RESTORE_RANK_WORKLOAD)
-                add_note(t, restore_workload_effect(t->wanted, live));
-            restore_object_replace(a, e->type, t->wanted, live);
-            return write_object(t, REPLACED, err);
-        }
-        add_note(t, e->requested ? "it differs from the backup; --overwrite replaces it"
-                                 : "it differs from the backup");
-    }
-    return restore_object_is_incomplete(live) ? resume(t, live, err) : 0;
-}
-
-static int load_step(struct step *t, struct err *err)
-{
-    const struct restore_type *type = t->entry->type;
-    const int rc = load(t->run, t->entry, &t->stored, err);
-    if (rc < 0)
-        return rc;
-    if (!type->kind)
-        return err_set(err, E_UNSUPPORTED,
-                       "the backup has no CRD for it: use the release that wrote the backup");
-    if (!(t->version = restore_type_version(type, json_path_str(t->stored, "apiVersion"))))
-        return err_set(err, E_UNSUPPORTED, "it was stored as %s, which its CRD must serve",
-                       json_path_cstr(t->stored, "apiVersion"));
-    return 0;
-}
-
-/* The cluster's CRD may serve other versions than the backup's. */
-static int await_definition(struct step *t, const struct json *crd, struct err *err)
-{
-    if (t->run->options.dry_run && !crd)
-        return 0;
-    if (!condition_is_true(crd, "Established"))
-        return err_set(err, E_AGAIN, "it is not established: see its conditions");
-    const int rc = restore_types_define(&t->run->plan->types, crd);
-    return rc < 0 ? err_set(err, -rc, "%s", err_text(rc)) : 0;
-}
-
-static int attempt_restore(struct step *t, struct err *err)
-{
-    struct arena *a = t->run->s->arena;
-    const struct restore_entry *e = t->entry;
-    struct json *live;
-    int rc = load_step(t, err);
-    if (rc < 0)
-        return rc;
-    t->wanted = json_clone(a, t->stored);
-    t->remark = restore_object_prepare(a, e->type, t->version, t->wanted);
-    const bool was_written = t->written;
-    if ((rc = get(t, e->type, t->version, e->name, &live, err)) == 0 && !was_written)
-        rc = live ? reconcile_existing(t, live, err) : create(t, err);
-    else if (rc == 0 && restore_object_is_incomplete(live))
-        rc = resume(t, live, err);
-    if (rc == 0 && e->rule.rank == RESTORE_RANK_DEFINITION)
-        return await_definition(t, t->written == was_written ? live : NULL, err);
-    /* Somebody who administers one namespace can do without these. */
-    const bool optional = e->rule.rank == RESTORE_RANK_HISTORY
-                              ? !e->named
-                              : e->rule.rank <= RESTORE_RANK_NAMESPACE && !e->requested;
-    if (rc == -E_FORBIDDEN && optional && !t->written) {
-        t->outcome = SKIPPED;
-        add_note(t, err->text);
-        return 0;
-    }
-    return rc;
-}
-
-static int attempt_completion(struct step *t, struct err *err)
-{
-    const struct restore_entry *e = t->entry;
-    struct json *live;
-    int rc = load_step(t, err);
-    if (rc < 0 || (rc = get(t, e->type, t->version, e->name, &live, err)) < 0)
-        return rc;
-    return live ? resume(t, live, err)
-                : err_set(err, E_NOT_FOUND, "something has deleted it again");
-}
-
-static int check_step(struct session *s, void *ctx, struct err *err)
-{
-    struct step *t = ctx;
-    (void)s;
-    (void)err;
-    if (!t->written)
-        buf_clear(&t->notes);
-    const int rc = t->attempt(t, &t->failure);
-    if (rc == 0)
-        err_clear(&t->failure);
-    return rc != -E_AGAIN;
-}
-
-static void run_step(struct step *t)
-{
-    struct err err = {0};
-    buf_init(&t->notes, NOTES_MAX_BYTES);
-    if (session_wait(t->run->s, SETTLE_MS, check_step, t, &err) < 0 && !t->failure.code)
-        t->failure = err;
-    if (t->failure.code) {
-        restore_entry_fail(t->entry);
-        report(t->run, FAILED, t->entry->type->name, t->entry->name, t->failure.text);
-    }
-}
-
-static void restore_entry(struct run *r, struct restore_entry *e)
-{
-    struct step t = {.run = r, .entry = e, .attempt = attempt_restore, .outcome = EXISTS};
-    char note[256];
-    if (e->rule.skip) {
-        e->state = RESTORE_SKIPPED;
-        STR_MUST_FORMAT(note, sizeof note, "%s%s", e->rule.skip,
-                        e->rule.unless_named ? "; name it to restore it" : "");
-        report(r, e->named ? FAILED : SKIPPED, e->type->name, e->name, note);
-        return;
-    }
-    run_step(&t);
-    if (!t.failure.code) {
-        e->state = t.outcome == SKIPPED ? RESTORE_SKIPPED : RESTORE_PRESENT;
-        report(r, t.outcome, e->type->name, e->name, buf_cstr(&t.notes));
-    } else if (e->rule.rank == RESTORE_RANK_NAMESPACE && t.failure.code != E_FORBIDDEN) {
-        err_set(&r->fatal, t.failure.code, "namespace %s: %s", e->name, t.failure.text);
-    }
-    buf_done(&t.notes);
-}
-
-static void complete_entry(struct run *r, struct restore_entry *e)
-{
-    struct step t = {.run = r, .entry = e, .attempt = attempt_completion};
-    run_step(&t);
-    if (!t.failure.code && buf_len(&t.notes))
-        terminal_line(stderr, "Warning: %s/%s: %s", e->type->name, e->name, buf_cstr(&t.notes));
-    buf_done(&t.notes);
+    if (action.failure)
+        err_set(&x->stopped, E_UNAVAILABLE, "%s", action.failure);
 }
 
 int objects_apply(struct session *s, struct restore_plan *plan, struct spool *texts,
-                  const struct objects_options *options, struct err *err)
+                  const struct restore_options *options, struct err *err)
 {
-    struct run r = {.s = s, .plan = plan, .texts = texts, .options = *options};
-    for (uint32_t i = 0; i < plan->count && !r.fatal.code; i++)
-        restore_entry(&r, plan->entries[i]);
-    for (uint32_t i = 0; i < plan->count && !r.fatal.code; i++)
-        if (plan->entries[i]->incomplete)
-            complete_entry(&r, plan->entries[i]);
+    struct apply x = {.texts = texts, .s = s, .dry_run = options->dry_run};
+    struct restore_options o = *options;
+    uint32_t counts[RESTORE_OUTCOME__COUNT];
+    o.arena_bytes = SESSION_ARENA_BYTES;
+    o.load = load;
+    o.report = report;
+    o.ctx = &x;
+    if (!(x.run = restore_run_new(plan, &o)))
+        return err_set(err, E_NOMEM, "out of memory");
+    run_to_end(&x);
+    for (int i = 0; i < RESTORE_OUTCOME__COUNT; i++)
+        counts[i] = restore_run_count(x.run, i);
+    restore_run_free(x.run);
     terminal_line(stdout, "%u created, %u replaced, %u existing, %u skipped, %u failed.%s",
-                  r.counts[CREATED], r.counts[REPLACED], r.counts[EXISTS] + r.counts[RESERVED],
-                  r.counts[SKIPPED], r.counts[FAILED],
-                  options->dry_run ? " This was a dry run: nothing has changed." : "");
-    if (r.fatal.code)
-        return err_set(err, r.fatal.code, "stopped early; run it again to continue: %s",
-                       r.fatal.text);
-    return r.counts[FAILED] ? err_set(err, E_INVALID,
-                                      "not all objects were restored: fix the causes above, and "
-                                      "run the command again")
-                            : 0;
+                  counts[RESTORE_OUTCOME_CREATED], counts[RESTORE_OUTCOME_REPLACED],
+                  counts[RESTORE_OUTCOME_EXISTS] + counts[RESTORE_OUTCOME_RESERVED],
+                  counts[RESTORE_OUTCOME_SKIPPED], counts[RESTORE_OUTCOME_FAILED],
+                  o.dry_run ? " This was a dry run: nothing has changed." : "");
+    if (x.stopped.code)
+        return err_set(err, x.stopped.code, "stopped early; run it again to continue: %s",
+                       x.stopped.text);
+    return counts[RESTORE_OUTCOME_FAILED]
+               ? err_set(err, E_INVALID,
+                         "not all objects were restored: fix the causes above, and run the command "
+                         "again")
+               : 0;
 }

@@ -220,7 +220,7 @@ bool session_is_transient(int rc)
     return rc == -E_UNAVAILABLE || rc == -E_TIMEOUT || rc == -E_CLOSED || rc == -E_EOF;
 }
 
-static int pause_for(struct session *s, int64_t delay_ms, struct err *err)
+int session_pause(struct session *s, int64_t delay_ms, struct err *err)
 {
     int rc = loop_turn(s->loop, 0);
     const int64_t until_ms = loop_now_ms(s->loop) + delay_ms;
@@ -236,7 +236,7 @@ int session_wait(struct session *s, int64_t timeout_ms,
     CLEANUP_ARENA struct arena round = {0};
     struct arena *const outer = s->arena;
     arena_init(&round, SESSION_ARENA_BYTES);
-    int rc = pause_for(s, 0, err);
+    int rc = session_pause(s, 0, err);
     const int64_t began_ms = loop_now_ms(s->loop);
     struct backoff backoff = {0};
     int64_t outage_ms = -1; /* when the API was last away */
@@ -257,7 +257,7 @@ int session_wait(struct session *s, int64_t timeout_ms,
         if (rc == 0 && timeout_ms && now_ms - began_ms >= timeout_ms)
             rc = err_set(err, E_TIMEOUT, "timed out: %s", s->progress.last);
         if (rc == 0)
-            rc = pause_for(s, backoff_next(&backoff, POLL_FIRST_MS, POLL_MAX_MS), err);
+            rc = session_pause(s, backoff_next(&backoff, POLL_FIRST_MS, POLL_MAX_MS), err);
     }
     progress_clear(&s->progress);
     return rc < 0 ? rc : 0;

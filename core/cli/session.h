@@ -97,6 +97,7 @@ const char *session_path(struct session *s, const char *prefix, const char *name
 /* Whether the failure may pass by itself, as while a node reboots. */
 bool session_is_transient(int rc);
 
+int session_pause(struct session *s, int64_t delay_ms, struct err *err) MUST_CHECK;
 /* Calls check until it returns 1, with an arena that is cleared after each call. It returns 0 to be
  * called again, and so does a transient failure, which is shown as progress. timeout_ms: 0 for no
  * limit; -E_TIMEOUT names the last state. */

@@ -1,6 +1,5 @@
 /* `keelson volume restore`: creates VolumeRestores, and waits for them. */
-#include "cli/volume_restore.h"
-
+#include "restore/volume_restore.h"
 #include "cli/commands.h"
 #include "cli/repair.h"
 #include "codec/time.h"
@@ -20,62 +19,36 @@ struct target {
     bool resumed;    /* so is its unfinished VolumeRestore, which the command must not delete */
 };
 
-static const char *path_in(struct session *s, const char *api, const char *ns, const char *resource,
-                           const char *name)
+static int send_request(void *ctx, const char *method, const char *path, const struct json *body,
+                        struct json **ret_object, struct err *err)
 {
-    const char *prefix = session_path(s, api, ns, resource);
-    return prefix && name ? session_path(s, session_path(s, prefix, "", "/"), name, "") : prefix;
-}
-
-static const char *restore_path(struct session *s, const char *ns, const char *name)
-{
-    return path_in(s, MACHINE_API "/namespaces/", ns, "/volumerestores", name);
+    const struct session_request r = {.method = method, .path = path, .object = body};
+    return session_request(ctx, &r, ret_object, err);
 }
 
 static int delete_restore(struct session *s, const char *ns, const char *name, struct err *err)
 {
-    const struct session_request r = {.method = "DELETE", .path = restore_path(s, ns, name)};
-    return session_request(s, &r, NULL, err);
+    return send_request(s, "DELETE", volume_restore_path(s->arena, ns, name), NULL, NULL, err);
 }
 
-int volume_restore_get(struct session *s, const char *ns, const char *claim,
+static int get_restore(struct session *s, const char *ns, const char *claim,
                        struct json **ret_restore, struct err *err)
 {
-    return session_get(s, restore_path(s, ns, claim), ret_restore, err);
+    return session_get(s, volume_restore_path(s->arena, ns, claim), ret_restore, err);
 }
 
-int volume_restore_create(struct session *s, const char *ns, const char *claim,
+static int create_restore(struct session *s, const char *ns, const char *claim,
                           const struct json *spec, struct err *err)
 {
-    struct arena *a = s->arena;
-    struct json *old = NULL, *restore = json_new(a, JSON_OBJECT);
-    int rc = volume_restore_get(s, ns, claim, &old, err);
-    if (rc == 0 && !volume_backup_has_phase(json_get(old, "status"), "Succeeded"))
-        return json_equal(json_get(old, "spec"), spec)
-                   ? 0
-                   : err_set(err, E_EXISTS,
-                             "another restore of %s has not finished: kubectl delete "
-                             "volumerestore %s --namespace %s cancels it, unless it is "
-                             "already restoring a path",
-                             claim, claim, ns);
-    if (rc == 0)
-        rc = delete_restore(s, ns, claim, err);
-    if (rc < 0 && rc != -E_NOT_FOUND)
-        return rc;
-    json_set_cstr(a, restore, "apiVersion", MACHINE_API_VERSION);
-    json_set_cstr(a, restore, "kind", "VolumeRestore");
-    json_set_cstr(a, json_object_at(a, restore, "metadata"), "name", claim);
-    json_set(a, restore, "spec", json_clone(a, spec));
-    const struct session_request r = {
-        .method = "POST", .path = restore_path(s, ns, NULL), .object = restore};
-    return session_request(s, &r, NULL, err);
+    const struct volume_restore_api api = {s->arena, send_request, s};
+    return volume_restore_create(&api, ns, claim, spec, err);
 }
 
 static int check_restored(struct session *s, void *ctx, struct err *err)
 {
     const struct target *t = ctx;
     struct json *restore;
-    const int rc = volume_restore_get(s, t->ns, t->name, &restore, err);
+    const int rc = get_restore(s, t->ns, t->name, &restore, err);
     if (rc < 0)
         return rc;
     const struct json *status = json_get(restore, "status");
@@ -110,13 +83,12 @@ static int await(struct session *s, struct target *t, struct err *err)
 static int find_claim(struct session *s, struct target *t, struct err *err)
 {
     struct json *claim = NULL, *restore = NULL;
-    int rc = volume_restore_get(s, t->ns, t->name, &restore, err);
+    int rc = get_restore(s, t->ns, t->name, &restore, err);
     if (rc < 0 && rc != -E_NOT_FOUND)
         return rc;
     t->resumed = rc == 0 && !volume_backup_has_phase(json_get(restore, "status"), "Succeeded");
-    rc =
-        session_get(s, path_in(s, "/api/v1/namespaces/", t->ns, "/persistentvolumeclaims", t->name),
-                    &claim, err);
+    const char *claims = session_path(s, "/api/v1/namespaces/", t->ns, "/persistentvolumeclaims/");
+    rc = session_get(s, session_path(s, claims, t->name, ""), &claim, err);
     t->has_volume = json_path_str(claim, "spec.volumeName").n > 0;
     return rc;
 }
@@ -135,7 +107,7 @@ static int restore_one(struct session *s, const struct restore *r, struct err *e
     rc = t.has_volume ? terminal_confirm(r->yes, NULL, err, "This replaces %s of %s/%s.",
                                          r->path ? r->path : "all files", t.ns, t.name)
                       : 0;
-    if (rc < 0 || (rc = volume_restore_create(s, t.ns, t.name, r->spec, err)) < 0)
+    if (rc < 0 || (rc = create_restore(s, t.ns, t.name, r->spec, err)) < 0)
         return rc;
     if ((rc = volume_provision(s, t.name, &r->claim, err)) < 0) {
         if (!t.resumed)
@@ -174,7 +146,7 @@ static int restore_all(struct session *s, const struct restore *r, const struct 
     if (rc == 0)
         rc = terminal_confirm(r->yes, NULL, err, "This replaces all files of %zu claims.", count);
     for (size_t i = 0; i < count && rc == 0; i++)
-        rc = volume_restore_create(s, targets[i].ns, targets[i].name, r->spec, err);
+        rc = create_restore(s, targets[i].ns, targets[i].name, r->spec, err);
     for (size_t i = 0; i < count && rc == 0; i++) {
         struct err why = {0};
         if (await(s, &targets[i], &why) < 0) {

@@ -1,8 +1,10 @@
 /*
  * Which objects of a backup are restored into a running cluster, and in which order. Nothing in
- * this directory does I/O: cli/objects.c reads the backup, and cli/objects_apply.c sends requests.
+ * this directory does I/O: its callers are cli/objects.c and, for the web console,
+ * api/machine/namespace_restore.c.
  *
  *   plan.h    selection and order
+ *   run.h     the requests that carry a plan out
  *   object.h  the rules for one object
  *   volume.h  claims and their volumes
  *   types.h   resources and their versions

@@ -184,7 +184,7 @@ static const char *destination(struct store *s, struct str key, struct str value
     return replace_is_in_area(key) ? NULL : REPLACE_STAGED;
 }
 
-static bool take_record(struct str *rest, struct str *ret_key, struct str *ret_value)
+bool in_place_take_record(struct str *rest, struct str *ret_key, struct str *ret_value)
 {
     if (rest->n < RECORD_HEAD)
         return false;
@@ -229,7 +229,7 @@ int in_place_stage(struct store *s, struct arena *a, struct str batch, struct in
     uint64_t bytes = 0;
     ret_ops->count = 0;
     for (size_t n = 0; batch.n; n++) {
-        if (n == IN_PLACE_BATCH_VALUES || !take_record(&batch, &key, &value))
+        if (n == IN_PLACE_BATCH_VALUES || !in_place_take_record(&batch, &key, &value))
             return err_set(err, E_BAD_REQUEST, "expected up to %d complete values of a backup",
                            IN_PLACE_BATCH_VALUES);
         const int rc = check_record(key, value, err);

@@ -53,6 +53,8 @@ struct store_op in_place_discard(void); /* of all that is staged */
 struct str in_place_attempt(struct arena *a, struct str name);
 /* Discards what an earlier attempt has staged. Check the arena. */
 void in_place_begin(struct arena *a, struct str name, struct in_place_ops *ret_ops);
+/* Takes the first value off a batch. False: it is incomplete. */
+bool in_place_take_record(struct str *rest, struct str *ret_key, struct str *ret_value);
 /* -E_BAD_REQUEST: it is no batch; -E_QUOTA; -E_UNSUPPORTED: of a newer release. */
 int in_place_stage(struct store *s, struct arena *a, struct str batch, struct in_place_ops *ret_ops,
                    struct err *err) MUST_CHECK;

@@ -9,6 +9,7 @@ import json
 import os
 import socketserver
 import ssl
+import struct
 import subprocess
 import sys
 import tempfile
@@ -112,6 +113,36 @@ def same_certificate(c: Control) -> None:
     same({ssl.get_server_certificate(("127.0.0.1", c.port)) for _ in range(20)}, {before})
 
 
+def namespace_restore(c: Control) -> None:
+    def send(query: str, body: bytes = b"", user: str = "ann") -> tuple[int, Any]:
+        status, _, text = c.request("POST", f"/namespace-restore?step={query}", body, impersonate_user=user)
+        return status, json.loads(text)
+
+    def begin(user: str = "ann") -> str:
+        return f"&id={send(start, user=user)[1]['id']}"
+
+    start = "begin&namespace=lost&time=2027-01-31T03:00:00Z"
+    key, value = b"/core/namespaces/lost", b'{"metadata":{"name":"lost","uid":"1"}}'
+    batch = struct.pack("<HI", len(key), len(value)) + key + value
+    same(send(start)[0], 403)
+    rbac = "rbac.authorization.k8s.io/v1"
+    c.api.apply(thing("ClusterRole", "restore", rbac, rules=[{"nonResourceURLs": ["/namespace-restore"], "verbs": ["create"]}]),
+                thing("ClusterRoleBinding", "restore", rbac, roleRef={"kind": "ClusterRole", "name": "restore"},
+                      subjects=[{"kind": "User", "name": name} for name in ("ann", "bob", "eve")]))
+    same([send(query)[0] for query in ("other", "begin", start + "x", start + "&volumesFrom=a/b", "next&id=0")], [400, 400, 400, 400, 410])
+    same([send("values" + begin(), bad)[0] for bad in (batch[:-1], batch[:-1] + b",")], [400, 400])
+    same(send("next" + begin())[0], 404)  # the backup has no such namespace
+    older, own, other = begin(), begin(), begin("bob")
+    same([send("next" + older)[0], send("next" + own, user="bob")[0], send(start, user="eve")[0]], [410, 410, 429])
+    same([send("abort" + other, user="bob")[0], send(start, user="eve")[0], send("values" + own, batch)[0]], [200, 200, 200])
+    same(send("next" + own)[1]["request"], {"method": "GET", "path": "/api/v1/namespaces/lost"})
+    create = send("next&status=404" + own, b"{}")[1]["request"]
+    same((create["method"], json.loads(create["body"])["metadata"]), ("POST", {"name": "lost"}))
+    same(send("next&status=403" + own, b'{"message":"no"}')[1],
+         {"lines": [{"outcome": "failed", "type": "namespaces", "name": "lost", "note": "no"}], "done": True})
+    same((send("next" + own)[0], c.api.find("namespace", "lost")), (410, None))  # the server has written nothing
+
+
 def disabled(c: Control) -> None:
     code = json.loads(c.request("POST", "/console/code")[2])["code"]
     c.stop()
@@ -130,5 +161,6 @@ run(Control(), (
     ("a backend cannot set headers that affect the whole origin", backend),
     ("a token in a WebSocket subprotocol authenticates, and is neither echoed nor forwarded", subprotocol),
     ("kubectl gets a login link to the address that it has used", link_from_kubectl),
+    ("the restore of a namespace only names requests, for the user who began it", namespace_restore),
     ("the certificate is the same after a restart, in each front process", same_certificate),
     ("api.web_console turns files and logins off", disabled)))

@@ -1,7 +1,8 @@
 /* The values of a backup, as `keelson objects restore` takes them. The first line is a selector or
- * empty; each further one has a key, a space and a value. */
+ * empty; each further one has a key, a space and a value. A run then gets the lines again as
+ * responses, with a number for a key as their status. */
 #include "base/assert.h"
-#include "restore/plan.h"
+#include "restore/run.h"
 #include "restore/volume.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -27,9 +28,50 @@ static void transform(const struct restore_plan *plan, const struct restore_type
         ;
 }
 
+static int load(void *ctx, const struct restore_entry *e, struct arena *a, struct str *ret_text,
+                struct err *err)
+{
+    (void)a, (void)err;
+    *ret_text = str_make(((const struct str *)ctx)->p + e->offset_bytes, e->size_bytes);
+    return 0;
+}
+
+static void report(void *ctx, const struct restore_line *line)
+{
+    (void)ctx;
+    ASSERT(line->type && line->name && line->note);
+}
+
+static void carry_out(struct restore_plan *plan, struct str input)
+{
+    const struct restore_options o = {.dry_run = input.n & 1,
+                                      .overwrite = input.n & 2,
+                                      .volumes_from = input.n & 4 ? "daily" : NULL,
+                                      .arena_bytes = 1 << 26,
+                                      .load = load,
+                                      .report = report,
+                                      .ctx = &input};
+    struct restore_run *run = restore_run_new(plan, &o);
+    struct str rest = input, line, key;
+    for (int64_t now_ms = 0; run; now_ms += 1000) {
+        const struct restore_action action = restore_run_next(run, now_ms);
+        uint64_t status;
+        if (action.kind == RESTORE_WAIT)
+            continue;
+        if (action.kind == RESTORE_DONE || !str_split(&rest, '\n', &line))
+            break;
+        ASSERT(str_starts(str_of(action.path), STR("/api")));
+        if (!str_split(&line, ' ', &key) || str_to_u64(key, &status) < 0)
+            status = cstr_eq(action.method, "GET") && line.n & 1 ? 404 : 200;
+        restore_run_respond(run, (int)(status % 1000), line.n ? line : STR(""));
+    }
+    restore_run_free(run);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct str rest = str_make(size ? (const char *)data : "", size), line, key;
+    const struct str input = str_make(size ? (const char *)data : "", size);
+    struct str rest = input, line, key;
     struct restore_plan plan;
     struct restore_entry *e;
     str_split(&rest, '\n', &line);
@@ -38,9 +80,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int rc = restore_plan_init(&plan, &(struct restore_request){"shop", selectors}, NULL);
     while (rc == 0 && str_split(&rest, '\n', &line))
         if (str_split(&line, ' ', &key) && line.n &&
-            (rc = restore_plan_add(&plan, key, line, &e, NULL)) == 0 && e)
+            (rc = restore_plan_add(&plan, key, line, &e, NULL)) == 0 && e) {
+            e->offset_bytes = (uint64_t)(line.p - input.p);
+            e->size_bytes = (uint32_t)line.n;
             transform(&plan, e->type, line);
-    if (rc == 0 && restore_plan_finish(&plan, NULL) == 0)
+        }
+    if (rc == 0 && (rc = restore_plan_finish(&plan, NULL)) == 0)
+        carry_out(&plan, input);
+    if (rc == 0)
         for (uint32_t i = 0; i < plan.count; i++) {
             e = plan.entries[i];
             ASSERT(e->selected && (!e->ns[0] || cstr_eq(e->ns, "shop")));

@@ -44,6 +44,8 @@ export interface RequestOptions {
   accept?: string;
   /** In place of the session's token. */
   bearer?: string;
+  /** The caller judges the status, unless that is 401. */
+  anyStatus?: boolean;
   signal?: AbortSignal;
   /** Until the response's headers arrive. */
   timeoutMs?: number;
@@ -79,7 +81,8 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   const isJson = body && !(body instanceof Blob);
   const subtype = !isJson ? "octet-stream" : method === "PATCH" ? "merge-patch+json" : "json";
   if (body) headers.set("Content-Type", options.contentType ?? `application/${subtype}`);
-  const fieldManager = isJson && method !== "DELETE" ? "keelson-ui" : undefined;
+  const fieldManager =
+    isJson && method !== "DELETE" && !/[?&]fieldManager=/.test(path) ? "keelson-ui" : undefined;
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), options.timeoutMs ?? TIMEOUT_MS);
   const response = await fetch(withQuery(path, { ...options.query, fieldManager }), {
@@ -95,7 +98,7 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   // The header has whole seconds, so small differences are noise.
   const offsetMs = Date.parse(response.headers.get("Date") ?? "") - Date.now();
   if (!path.includes("/proxy/") && Math.abs(offsetMs - clockOffsetMs) > 3000) clockOffsetMs = offsetMs;
-  if (response.ok) return response;
+  if (response.ok || (options.anyStatus && response.status !== 401)) return response;
   if (response.status === 401 && bearer && bearer === token.value) {
     loginMessage.set("Your token has expired or was revoked. Log in again.");
     token.set("");

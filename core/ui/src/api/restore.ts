@@ -1,12 +1,10 @@
 // A restore in place, by the steps of core/api/machine/backup_restore.c, as `keelson restore --in-place` does it.
-import type { BackupFile } from "../model/backup-file";
+import { type BackupFile, batchesOf } from "../model/backup-file";
 import { MINUTE_MS, nameSuffix } from "../model/format";
 import { ApiError, loginMessage, now, request, requestJson, sleep, toApiError } from "./client";
 import type { Backup } from "./machine-types";
 import { backups, pathOf } from "./resources";
 
-const BATCH_VALUES = 512;
-const BATCH_BYTES = 256 * 1024;
 const STEP_MS = 2 * MINUTE_MS;
 const RESTORE_MS = 20 * MINUTE_MS;
 
@@ -17,6 +15,11 @@ export interface Report {
   unsaved?: number;
   /** The restored state does not give the user the access that they had. */
   lockedOut?: boolean;
+}
+
+/** file: undefined for the Backup's newest. */
+export function fetchBackup(name: string, file: string | undefined, signal: AbortSignal): Promise<Response> {
+  return request(`${pathOf(backups, { name })}/content`, { query: { file, plain: true }, signal });
 }
 
 export class Restore {
@@ -58,25 +61,11 @@ export class Restore {
 
   /** Uploads the objects, and changes nothing yet. */
   async plan(): Promise<Report> {
-    let batch: BlobPart[] = [];
-    let [total, values, bytes] = [0, 0, 0];
-    const flush = async (): Promise<void> => {
-      await this.repeat(`Uploading object ${total} of ${this.file.count}`, STEP_MS, () =>
-        this.send("values", new Blob(batch)),
-      );
-      [batch, values, bytes] = [[], 0, 0];
-    };
     await this.repeat("Starting", STEP_MS, () => this.send("begin"));
-    for await (const [key, value] of this.file.values()) {
-      const head = new DataView(new ArrayBuffer(6));
-      head.setUint16(0, key.length, true);
-      head.setUint32(2, value.length, true);
-      batch.push(head, key, value);
-      bytes += head.byteLength + key.length + value.length;
-      total++;
-      if (++values === BATCH_VALUES || bytes >= BATCH_BYTES) await flush();
-    }
-    await flush();
+    for await (const { body, total } of batchesOf(this.file.values()))
+      await this.repeat(`Uploading object ${total} of ${this.file.count}`, STEP_MS, () =>
+        this.send("values", body),
+      );
     return this.repeat("Comparing the objects", STEP_MS, () => this.send("plan"));
   }
 

@@ -6,6 +6,8 @@ type Bytes = Uint8Array<ArrayBuffer>;
 const VERSION = 2;
 const [HEADER, SEAL, KEYS, VALUES, TRAILER, OPTIONAL] = [1, 2, 3, 4, 5, 2 ** 31];
 const [SEALED, COMPRESSED] = [1, 2];
+const BATCH_VALUES = 512;
+const BATCH_BYTES = 256 * 1024;
 const MAX_ROUNDS = 5_000_000;
 /** Enough for the sections HEADER and SEAL. */
 const START_BYTES = 1024;
@@ -170,4 +172,24 @@ export async function openBackup(bytes: Bytes, passphrase: string): Promise<Back
       check(ended && seen === count);
     },
   };
+}
+
+/** In the form of core/store/backup/in_place.h, each with the number of values up to its end. */
+export async function* batchesOf(
+  values: ReturnType<BackupFile["values"]>,
+): AsyncIterable<{ body: Blob; total: number }> {
+  let parts: BlobPart[] = [];
+  let [total, count, bytes] = [0, 0, 0];
+  for await (const [key, value] of values) {
+    const head = new DataView(new ArrayBuffer(6));
+    head.setUint16(0, key.length, true);
+    head.setUint32(2, value.length, true);
+    parts.push(head, key, value);
+    bytes += head.byteLength + key.length + value.length;
+    total++;
+    if (++count < BATCH_VALUES && bytes < BATCH_BYTES) continue;
+    yield { body: new Blob(parts), total };
+    [parts, count, bytes] = [[], 0, 0];
+  }
+  yield { body: new Blob(parts), total };
 }

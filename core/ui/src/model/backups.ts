@@ -52,3 +52,11 @@ export function targetOf({ spec }: Backup): string {
   const parts = path ? [path] : [`s3:${endpoint}`, bucket, prefix, "volumes"];
   return parts.flatMap((part) => (part ? [part.replace(/\/$/, "")] : [])).join("/");
 }
+
+/** Those that some node has, the newest first. */
+export function filesOf(backups: Backup[]) {
+  return backups
+    .flatMap((backup) => (backup.status?.files ?? []).map((file) => ({ ...file, backup })))
+    .filter((file) => !file.sha256 || file.holders)
+    .sort((a, b) => b.time.localeCompare(a.time));
+}

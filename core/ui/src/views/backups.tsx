@@ -14,11 +14,12 @@ import { download } from "../components/download";
 import { Checkbox, TextField } from "../components/fields";
 import { lazy } from "../components/lazy";
 import { ObjectTable, stateColumn, Table } from "../components/table";
-import { backupState, volumeCount } from "../model/backups";
+import { backupState, filesOf, volumeCount } from "../model/backups";
 import { formatBytes, formatTime, join, nameSuffix } from "../model/format";
 import { href, route } from "../router";
 
 const RestorePage = lazy<object>(() => import("./restore"));
+const NamespacePage = lazy<object>(() => import("./restore-namespace"));
 const SCHEDULES: [string, string][] = [
   ["", "Once, now"],
   ["0 * * * *", "Every hour"],
@@ -72,15 +73,15 @@ function DownloadForm({ backup, file, time }: { backup: Backup; file: string; ti
 
 function BackupList(): VNode {
   const list = useWatch(backups);
-  const files = list.items
-    .flatMap((backup) => (backup.status?.files ?? []).map((file) => ({ ...file, backup })))
-    .filter((file) => !file.sha256 || file.holders)
-    .sort((a, b) => b.time.localeCompare(a.time));
+  const files = filesOf(list.items);
   return (
     <Page
       title="Backups"
       actions={
         <>
+          <a class="action" href="#/backups/namespace">
+            Restore a namespace
+          </a>
           <a class="action" href="#/backups/restore">
             Restore a file
           </a>
@@ -101,7 +102,11 @@ function BackupList(): VNode {
         columns={[
           stateColumn(backupState),
           { title: "Schedule", value: ({ spec }) => spec?.schedule || "Once" },
-          { title: "Next", value: ({ status }) => status?.nextTime && formatTime(status.nextTime) },
+          {
+            title: "Next",
+            style: "text",
+            value: ({ status }) => status?.nextTime && formatTime(status.nextTime),
+          },
           {
             title: "Message",
             style: "text",
@@ -113,7 +118,7 @@ function BackupList(): VNode {
             value: ({ spec, status }) => join(": ", spec?.s3?.bucket, status?.s3?.phase),
             render: (backup) => (
               <>
-                {join(": ", backup.spec?.s3?.bucket, backup.status?.s3?.phase)}{" "}
+                <div>{join(": ", backup.spec?.s3?.bucket, backup.status?.s3?.phase)}</div>
                 <BucketSettings object={backup} />
               </>
             ),
@@ -124,7 +129,8 @@ function BackupList(): VNode {
             value: volumeCount,
             render: (backup) => (
               <>
-                {volumeCount(backup)} <VolumeSettings object={backup} />
+                <div>{volumeCount(backup)}</div>
+                <VolumeSettings object={backup} />
               </>
             ),
           },
@@ -169,5 +175,6 @@ function BackupList(): VNode {
 }
 
 export default function Backups(): VNode {
+  if (route.value[1] === "namespace") return <NamespacePage />;
   return route.value[1] === "restore" ? <RestorePage /> : <BackupList />;
 }

@@ -9,7 +9,7 @@ import { Section } from "../components/basics";
 import { Action, Confirm } from "../components/dialog";
 import { TextField } from "../components/fields";
 import { Table, timeColumn } from "../components/table";
-import { join } from "../model/format";
+import { formatBytes, join, parseQuantity } from "../model/format";
 
 function labelOf({ namespace, claim, name }: DeletedVolume): string {
   return claim ? join("/", namespace, claim) : name;
@@ -49,7 +49,11 @@ export function DeletedVolumes({ namespace }: { namespace: string }): VNode | nu
         columns={[
           { title: "Claim", style: "text", value: labelOf },
           { title: "Node", value: ({ node }) => node.metadata.name },
-          { title: "Size", value: ({ capacity }) => capacity },
+          {
+            title: "Size",
+            value: ({ capacity }) => parseQuantity(capacity),
+            render: ({ capacity }) => capacity && formatBytes(parseQuantity(capacity)),
+          },
           timeColumn("Deleted", ({ deleted }) => deleted),
           {
             title: "Actions",

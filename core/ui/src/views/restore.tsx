@@ -2,10 +2,8 @@
 import "./shell"; // see components/lazy.tsx
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { request } from "../api/client";
 import { useTask } from "../api/hooks";
-import { backups, pathOf } from "../api/resources";
-import { type Report, Restore } from "../api/restore";
+import { fetchBackup, type Report, Restore } from "../api/restore";
 import { Facts, Failure, Notice, Page } from "../components/basics";
 import { FileField, TextField } from "../components/fields";
 import { Progress } from "../components/progress";
@@ -91,9 +89,7 @@ export default function RestorePage(): VNode {
         done: true,
       });
     setProgress("Reading the backup…");
-    const source =
-      upload ??
-      (await request(`${pathOf(backups, { name })}/content`, { query: { file, plain: true }, signal }));
+    const source = upload ?? (await fetchBackup(name ?? "", file, signal));
     const restore = new Restore(
       await openBackup(new Uint8Array(await source.arrayBuffer()), passphrase),
       signal,
