@@ -83,6 +83,7 @@ static bool create_restore(struct volume_pass *x, const struct json *claim)
     json_set_str(a, spec, "backupName", json_path_str(s.backup, "metadata.name"));
     if (restored && time_text_ms(store_value_bytes(restored), 0))
         json_set_str(a, spec, "time", store_value_bytes(restored));
+    json_set_bool(a, spec, "allowLate", true); /* a retry's data is better than older, or none */
     const char *path = restores_path(x, claim, NULL);
     plan_report_failures(x->plan, claim, "backup-controller");
     if (!a->failed)
