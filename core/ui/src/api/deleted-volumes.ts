@@ -19,6 +19,7 @@ export interface DeletedVolume {
   accessModes?: string[];
   capacity?: string;
   deleted?: string;
+  encrypted?: boolean;
 }
 
 function annotation<T>({ metadata }: KubeNode, name: string): [string, T][] {
@@ -40,7 +41,7 @@ export function deletedVolumesOf(node: KubeNode): DeletedVolume[] {
 
 /** The claim comes first, so that this can be repeated after any failure. */
 export async function undelete(
-  { node, name, path, storageClassName = "", accessModes = ["ReadWriteOnce"] }: DeletedVolume,
+  { node, name, path, encrypted, storageClassName = "", accessModes = ["ReadWriteOnce"] }: DeletedVolume,
   claim: { namespace: string; name: string },
   storage: string,
 ): Promise<void> {
@@ -68,6 +69,7 @@ export async function undelete(
       "pv.kubernetes.io/provisioned-by": PROVISIONER,
       "machine.keelson.dev/made": "true",
       "machine.keelson.dev/keep-deleted": "true",
+      "machine.keelson.dev/encrypted": encrypted ? "true" : undefined,
     },
   };
   const spec = {
