@@ -119,22 +119,22 @@ def namespace_restore(c: Control) -> None:
         return status, json.loads(text)
 
     def begin(user: str = "ann") -> str:
-        return f"&id={send(start, user=user)[1]['id']}"
+        return f"&id={send(first, user=user)[1]['id']}"
 
-    start = "begin&namespace=lost&time=2027-01-31T03:00:00Z"
+    first = "begin&namespace=lost&time=2027-01-31T03:00:00Z"
     key, value = b"/core/namespaces/lost", b'{"metadata":{"name":"lost","uid":"1"}}'
     batch = struct.pack("<HI", len(key), len(value)) + key + value
-    same(send(start)[0], 403)
+    same(send(first)[0], 403)
     rbac = "rbac.authorization.k8s.io/v1"
     c.api.apply(thing("ClusterRole", "restore", rbac, rules=[{"nonResourceURLs": ["/namespace-restore"], "verbs": ["create"]}]),
                 thing("ClusterRoleBinding", "restore", rbac, roleRef={"kind": "ClusterRole", "name": "restore"},
                       subjects=[{"kind": "User", "name": name} for name in ("ann", "bob", "eve")]))
-    same([send(query)[0] for query in ("other", "begin", start + "x", start + "&volumesFrom=a/b", "next&id=0")], [400, 400, 400, 400, 410])
+    same([send(query)[0] for query in ("other", "begin", first + "x", first + "&volumesFrom=a/b", "next&id=0")], [400, 400, 400, 400, 410])
     same([send("values" + begin(), bad)[0] for bad in (batch[:-1], batch[:-1] + b",")], [400, 400])
     same(send("next" + begin())[0], 404)  # the backup has no such namespace
     older, own, other = begin(), begin(), begin("bob")
-    same([send("next" + older)[0], send("next" + own, user="bob")[0], send(start, user="eve")[0]], [410, 410, 429])
-    same([send("abort" + other, user="bob")[0], send(start, user="eve")[0], send("values" + own, batch)[0]], [200, 200, 200])
+    same([send("next" + older)[0], send("next" + own, user="bob")[0], send(first, user="eve")[0]], [410, 410, 429])
+    same([send("abort" + other, user="bob")[0], send(first, user="eve")[0], send("values" + own, batch)[0]], [200, 200, 200])
     same(send("next" + own)[1]["request"], {"method": "GET", "path": "/api/v1/namespaces/lost"})
     create = send("next&status=404" + own, b"{}")[1]["request"]
     same((create["method"], json.loads(create["body"])["metadata"]), ("POST", {"name": "lost"}))
