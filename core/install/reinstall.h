@@ -1,5 +1,5 @@
 /*
- * Writes the boot loaders and boot slots of an installed node anew. It never writes to the state
+ * Rewrites the boot loaders and boot slots of an installed node. It never writes to the state
  * partition, and keeps every partition's place and GUID.
  *
  *   any --clear--> no boot loader --(the caller replaces the system image)--write--> boots

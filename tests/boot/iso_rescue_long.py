@@ -278,9 +278,27 @@ def it_is_repaired_restored_and_reinstalled(m: Machine) -> None:
     stolen_disk.wait_protected(m.kubectl, "node1")
 
 
+def curl(m: Machine, port: int, token: str, path: str, *options: str) -> str:
+    return run("curl", "-sSk", "--noproxy", "*", "--fail-with-body", "-H", f"Authorization: Bearer {token}", *options,
+               f"https://127.0.0.1:{port}{path}", cwd=m.dir)
+
+
+def the_setup_page_erases_a_disk_that_the_rescue_page_has_mounted(m: Machine) -> None:
+    m.boot_iso(m.drives(), bios=True)
+    assert "default/archive" in curl(m, PORT, curl(m, PORT, m.code(), "/session", "--data-binary", m.passphrase), "/volumes")
+    token = curl(m, m.port, m.wait(r"(?s)setup page  https.*?code +(\S+)\s+fingerprint")[1], "/setup/session", "-X", "POST")
+    curl(m, m.port, token, "/setup/create", "--data-binary", "name: node2")
+    for name in "admin.kubeconfig", "recovery-passphrase.txt":
+        curl(m, m.port, token, f"/setup/{name}")
+    assert "Keelson is installed" in curl(m, m.port, token, "/setup/install?disk=/dev/vda&erase=/dev/vda", "-X", "POST")
+    m.switch_off()
+    assert "node2" in m.mtools("mtype", "::keelson.yaml") and not m.names("/", "volumes")
+
+
 STEPS = (a_node_has_volumes_on_two_disks, the_setup_page_leads_to_the_rescue_page, an_invalid_file_still_has_the_passphrase,
          it_starts_with_a_corrected_file_and_an_empty_store, its_keys_are_sealed_and_it_has_a_backup,
-         the_iso_serves_the_page_for_a_disk_without_a_boot_loader, it_is_repaired_restored_and_reinstalled)
+         the_iso_serves_the_page_for_a_disk_without_a_boot_loader, it_is_repaired_restored_and_reinstalled,
+         the_setup_page_erases_a_disk_that_the_rescue_page_has_mounted)
 
 
 def main() -> int:

@@ -76,6 +76,7 @@ def the_system_disk_is_mounted_read_only_after_a_power_cut(g: Worn) -> None:
     token = g.log_in()
     assert json.loads(g.curl(token, "/status"))["readOnly"]
     g.copies(token, "on-system")
+    g.copies(token, "on-data")
     g.curl(token, "/backups/content?from=local", "-o", "local.backup")
     assert b"kube-system" in Backup((g.dir / "local.backup").read_bytes()).text
     assert "cannot read it" not in g.console()

@@ -23,7 +23,7 @@ int operation_rescue_kubeconfig(struct operation_call *call, struct err *err) MU
 /* {passphrase, step}, only on an installer. TAG_STEP_FIRST asks the supervisor to boot the node.
  *
  *   describe   -> {file}: its keelson.yaml, if it has a passphrase; or {lost}: why it has none
- *   write      {file, dropStored, emptyStore}. Writes its system anew (install/reinstall.h), and
+ *   write      {file, dropStored, emptyStore}. Rewrites its system (install/reinstall.h), and
  *              boots it. The options replace keelson.yaml, discard the stored NodeConfigurations,
  *              and set the store aside for a new cluster with the same keys
  *   boot */

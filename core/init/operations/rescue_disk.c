@@ -159,7 +159,8 @@ static int read_format(struct operation_call *call, struct err *err)
 {
     const size_t prefix = strlen(STORED_FORMAT_FILE_PREFIX);
     uint64_t newest = 1, format;
-    DIR *dir = opendir(STATE_DIR);
+    CLEANUP_FD int fd = -1;
+    DIR *dir = file_open_dir(FILE_HERE, STATE_DIR, &fd, NULL) < 0 ? NULL : path_open_dir(fd, ".");
     for (const char *name; dir && (name = path_next_name(dir));)
         if (strncmp(name, STORED_FORMAT_FILE_PREFIX, prefix) == 0 &&
             str_to_u64(str_of(name + prefix), &format) == 0 && format > newest)

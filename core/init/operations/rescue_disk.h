@@ -30,7 +30,7 @@ int rescue_disk_enter(struct operation_call *call, enum machine_operation operat
                       struct err *err) MUST_CHECK;
 /* Changes the kind of the operation's lock. */
 int rescue_disk_lock(struct operation_call *call, bool exclusive, struct err *err) MUST_CHECK;
-/* Mounts it anew, which replays the journal, and leaves the lock exclusive. With may_check, e2fsck
+/* Mounts it again, which replays the journal, and leaves the lock exclusive. With may_check, e2fsck
  * repairs its errors. */
 int rescue_disk_make_writable(struct operation_call *call, bool may_check,
                               struct err *err) MUST_CHECK;

@@ -245,7 +245,7 @@ static int check_space(struct work *w, struct err *err)
                ? 0
                : err_set(err, E_NO_SPACE,
                          "the state partition lacks %llu MiB for the system image: download the "
-                         "volumes, and install anew",
+                         "volumes, and use the setup page",
                          (unsigned long long)((needed - room) >> 20) + 1);
 }
 

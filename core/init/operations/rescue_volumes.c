@@ -117,7 +117,8 @@ static int list_data_disk(struct operation_call *call, const char *name, const c
 
 static bool is_empty(const char *path)
 {
-    DIR *dir = opendir(path);
+    CLEANUP_FD int fd = -1;
+    DIR *dir = file_open_dir(FILE_HERE, path, &fd, NULL) < 0 ? NULL : path_open_dir(fd, ".");
     const bool empty = dir && !path_next_name(dir) && !errno;
     if (dir)
         closedir(dir);

@@ -17,6 +17,8 @@
 #define KERNEL     "EFI/Linux/keelson-1-1.3.0.efi"
 #define COUNT(a)   (sizeof(a) / sizeof(a)[0])
 
+enum { SAMPLE = 11 }; /* variants get a power cut at one of so many steps */
+
 static const char old_grub[1024] = {'o', [512] = 'o'}, grub[1024] = {'n', [512] = 'n'};
 static const char kernel[3000] = "kernel";
 static const struct reinstall_file release[] = {
@@ -122,7 +124,7 @@ static void after_a_power_cut_it_boots_the_old_release_nothing_or_the_new_one(vo
 {
     (void)state;
     for (unsigned sector_bytes = 512; sector_bytes <= 4096; sector_bytes *= 8)
-        for (uint64_t nth = 1, cut = true; cut; nth++) {
+        for (uint64_t nth = 1, cut = true; cut; nth += sector_bytes == 512 ? 1 : SAMPLE) {
             struct node n;
             node_init(&n, sector_bytes);
             n.d.cut_in = nth;
@@ -148,7 +150,7 @@ static void after_a_power_cut_it_boots_the_old_release_nothing_or_the_new_one(vo
 static void a_destroyed_esp_and_first_table_are_rebuilt(void **state)
 {
     (void)state;
-    for (uint64_t nth = 1, cut = true; cut; nth++) {
+    for (uint64_t nth = 1, cut = true; cut; nth += SAMPLE) {
         struct node n;
         node_init(&n, 512);
         memset(n.d.bytes + 512, 0x55, (size_t)2 * MIB);

@@ -1,4 +1,4 @@
-// What only the ISO offers: writing the node's system anew, and starting it.
+// What only the ISO offers: rewriting the node's system, and starting it.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useLoad, useTask } from "../api/hooks";
