@@ -256,7 +256,7 @@ static int check_and_mount(const char *partition, struct err *err)
     if (rc < 0)
         return err_wrap(err, rc, "the state partition cannot be repaired, so replace the disk");
     if ((rc = mount_clean(partition, err)) == 0)
-        ext4_tools_record_repair(STATE_DIR, buf_str(&log));
+        ext4_tools_record_repair(partition, STATE_DIR, buf_str(&log));
     return rc;
 }
 
