@@ -7,6 +7,7 @@
 #include "drivers/boot/disk_layout.h"
 #include "drivers/host/faults.h"
 #include "drivers/host/inventory.h"
+#include "init/operations/rescue_disk.h"
 #include "init/setup/setup_int.h"
 #include "kernel-glue/boot/clock.h"
 #include "port/file.h"
@@ -25,8 +26,9 @@ int operation_hardware(struct operation_call *call, struct err *err)
     json_set(a, call->result, "interfaces", inventory_interfaces(a, ""));
     json_set_bool(a, call->result, "clockSynchronized", clock_is_synchronized());
     json_set_bool(a, call->result, "hasSensors", inventory_has_sensors(a, ""));
-    json_set_i64(a, call->result, "faultsFingerprint",
-                 faults_fingerprint(&(struct faults){a, "", call->data_dir, NULL}));
+    json_set_i64(
+        a, call->result, "faultsFingerprint",
+        faults_fingerprint(&(struct faults){.arena = a, .root = "", .data_dir = call->data_dir}));
     return 0;
 }
 
@@ -37,6 +39,9 @@ int operation_install_hardware(struct operation_call *call, struct err *err)
         return rc;
     json_set_bool(call->arena, json_get(call->result, "hardware"), "tpm",
                   file_exists(FILE_HERE, "/dev/tpmrm0"));
+    const char *rescue_disk = rescue_disk_path(call->arena);
+    if (rescue_disk)
+        json_set_cstr(call->arena, call->result, "rescueDisk", rescue_disk);
     return setup_install_list_disks(call->arena, call->result, err);
 }
 
