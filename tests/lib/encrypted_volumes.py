@@ -51,7 +51,7 @@ class Node(data_disks.Node):
         metadata = {key: volume["metadata"][key] for key in ("name", "labels", "annotations", "finalizers")}
         spec = {**volume["spec"], "claimRef": {"namespace": "default", "name": claim}}
         self.apply({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
-        self.claim(claim, spec["storageClassName"])
+        self.claim(claim, volume["spec"]["storageClassName"])
 
     def stored_keys(self, directory: str) -> int:
         return sum(e.get("count", 1) for e in self.api.list("events", "default", fieldSelector="reason=VolumeKeyStored") if directory in e["message"])
