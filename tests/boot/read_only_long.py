@@ -36,7 +36,7 @@ class Worn(Guest):
     def log_in(self) -> str:
         cluster.retry(lambda: self.curl("", "/ui/", "-o", "page"))
         code = self.wait(r"rescue +https://10\.0\.2\.15:10270  code (\S+)\s")[1]
-        return self.curl(code, "/session", "--data-binary", f"@{self.shell.dir}/recovery-passphrase.txt")
+        return self.curl(code, "/session", "--data-binary", f"@{self.kubeconfig.parent}/recovery-passphrase.txt")
 
     def copies(self, token: str, name: str) -> None:
         volume = next(v for v in map(json.loads, self.curl(token, "/volumes").splitlines()) if v.get("name") == name)
