@@ -1,6 +1,7 @@
 /* The check whether a volume of a restored cluster still has its directory. See volume_jobs.h. */
 #include "node/context.h"
 #include "node/volumes/volume_jobs_int.h"
+#include "node/volumes/volume_keys.h"
 #include "storage/storage.h"
 
 /* Behind any other error, such as an absent data disk, the data may still exist. */
@@ -19,7 +20,7 @@ void volume_job_check(struct volume_job *j)
 {
     struct runtime *rt = j->node->runtime;
     const struct json *volume = volume_job_volume(j, j->volumes[0]);
-    if (!volume) {
+    if (!volume || volume_keys_are_awaited(j->node->volume_keys)) {
         volume_job_fail(j, -E_BUSY, "");
         return;
     }
