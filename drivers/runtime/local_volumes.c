@@ -11,6 +11,7 @@
 #include "drivers/volume/local.h"
 #include "drivers/volume/ownership.h"
 #include "kernel-glue/abi/path.h"
+#include "port/repair.h"
 
 /* Both wait for the disk to flush. */
 /* The node's metrics wait for it, and scrapers commonly give up after 10 seconds. */
@@ -138,7 +139,11 @@ void local_volumes_room(void *self, const char *path, runtime_room_fn *done, voi
 static int remove_in_child(void *ctx, struct worker_output *out)
 {
     const struct call *c = ctx;
-    return local_volume_remove(c->own, c->path, &out->err);
+    char staging[PATH_MAX + NAME_BYTES + sizeof REPAIR_IMPORT_SUFFIX];
+    const int rc = str_format(staging, sizeof staging, "%s" REPAIR_IMPORT_SUFFIX, c->path)
+                       ? local_volume_remove(c->own, staging, &out->err)
+                       : 0;
+    return rc < 0 ? rc : local_volume_remove(c->own, c->path, &out->err);
 }
 
 void local_volumes_remove(void *self, const char *name, runtime_done_fn *done, void *ctx)

@@ -12,9 +12,10 @@
 #include "base/str_buffer.h"
 #include "kernel-glue/abi/path.h"
 #include "port/file.h"
+#include "port/repair.h"
 
 struct names {
-    char deleted[NAME_MAX + 1], record[NAME_MAX + 1], purging[NAME_MAX + 1];
+    char deleted[NAME_MAX + 1], record[NAME_MAX + 1], purging[NAME_MAX + 1], staging[NAME_MAX + 1];
 };
 
 /* False: the name is too long, so no such volume is kept. */
@@ -22,7 +23,8 @@ static bool names_init(struct names *n, const char *name)
 {
     return str_format(n->deleted, sizeof n->deleted, "%s" DELETED_VOLUME_SUFFIX, name) &&
            str_format(n->record, sizeof n->record, "%s" DELETED_VOLUME_RECORD_SUFFIX, name) &&
-           str_format(n->purging, sizeof n->purging, "%s" DELETED_VOLUME_PURGING_SUFFIX, name);
+           str_format(n->purging, sizeof n->purging, "%s" DELETED_VOLUME_PURGING_SUFFIX, name) &&
+           str_format(n->staging, sizeof n->staging, "%s" REPAIR_IMPORT_SUFFIX, name);
 }
 
 static bool strip_suffix(const char *entry, struct str suffix, char ret_name[NAME_MAX + 1])
@@ -118,7 +120,9 @@ static void set_record(const struct deleted_volume_call *c, const struct names *
 static int keep(const struct deleted_volume_call *c, const struct names *n, struct buf *fields,
                 struct err *err)
 {
-    int rc = 0;
+    int rc = remove_durably(c->dir_fd, n->staging, err); /* left by a power cut */
+    if (rc < 0)
+        return rc;
     if (!is_absent(c->dir_fd, c->name) && !is_absent(c->dir_fd, n->deleted) &&
         (rc = purge(c->dir_fd, n, err)) < 0)
         return rc;

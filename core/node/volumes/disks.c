@@ -27,6 +27,7 @@ struct job {
     char *name;
     struct client_call *call;
     bool removing;
+    bool marking; /* as made: it is repeated until the API has it */
     int64_t revision; /* of the object that is being let go */
 };
 
@@ -61,7 +62,8 @@ static void job_failed(struct job *j, const char *message)
 {
     log_warn("volume %s: %s", j->name, message);
     look_again(j->disks);
-    job_free(j);
+    if (!j->marking)
+        job_free(j);
 }
 
 static void let_go(struct job *j);
@@ -204,31 +206,40 @@ static void changed(void *ctx, struct object *old, struct object *new)
         look(ctx, new);
 }
 
-static void on_again(void *ctx)
-{
-    cache_each(((struct disks *)ctx)->volumes, look, ctx);
-}
-
 /* value: NULL removes it. */
-static void annotate(struct disks *d, const char *volume, const char *key, const char *value)
+static void annotate(struct job *j, const char *key, const char *value)
 {
     struct arena a CLEANUP_ARENA = {0};
-    struct job *j = job_new(d, volume, false);
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct json *metadata = json_new(&a, JSON_OBJECT);
     json_set(&a, json_object_at(&a, metadata, "annotations"), key, value ? json_new_cstr(&a, value) : json_new(&a, JSON_NULL));
-    if (j)
-        tell(j, "application/merge-patch+json", &a, metadata);
+    tell(j, "application/merge-patch+json", &a, metadata);
+}
+
+static void on_again(void *ctx)
+{
+    struct disks *d = ctx;
+    struct job *j;
+    LIST_EACH (j, &d->jobs, link)
+        if (j->marking && !j->call)
+            annotate(j, STORAGE_LOCAL_MADE, "true");
+    cache_each(d->volumes, look, d);
 }
 
 void disks_made(struct disks *d, const char *volume)
 {
-    annotate(d, volume, STORAGE_LOCAL_MADE, "true");
+    struct job *j = job_new(d, volume, false);
+    if (!j)
+        return;
+    j->marking = true;
+    annotate(j, STORAGE_LOCAL_MADE, "true");
 }
 
 void disks_cloned(struct disks *d, const char *volume)
 {
-    annotate(d, volume, STORAGE_CLONE_OF, NULL);
+    struct job *j = job_new(d, volume, false);
+    if (j)
+        annotate(j, STORAGE_CLONE_OF, NULL);
 }
 
 struct cache *disks_volumes(const struct disks *d)

@@ -1,4 +1,5 @@
 /* Deleted local volumes: their day, their return, and what shortens it. */
+#include "storage/storage.h"
 #include "tests/sim/cluster/volumes.h"
 #include "tests/sim/scenarios/observe.h"
 
@@ -6,6 +7,7 @@
 #define SHOP        "/api/v1/namespaces/shop"
 #define SET         "/apis/apps/v1/namespaces/shop/statefulsets/db"
 #define CLAIM       SHOP "/persistentvolumeclaims/data-db-0"
+#define ADMISSION   "/apis/admissionregistration.k8s.io/v1"
 #define CLASS       "/apis/storage.k8s.io/v1/storageclasses/local"
 
 enum { HOUR_S = 3600 };
@@ -88,7 +90,9 @@ static void power_cycle(void)
 
 static void kept_for_a_day(void)
 {
-    const char *name = delete_shop(create_shop());
+    const char *name = create_shop();
+    world_write(NODE1->id, volume_path(name, "+import/table"), STR("half of a restore"));
+    delete_shop(name);
     EXPECT(has_rows(name, "+deleted") ?: is_listed(name));
     pass_hours(23);
     world_skip((HOUR_S - 120) * SECOND);
@@ -239,6 +243,26 @@ static void turned_off_and_on(void)
     EXPECT(has_rows(delete_shop(name), "+deleted"));
 }
 
+/* Without the annotation, backups skip the volume, and a lost directory is replaced silently. */
+static void marked_after_an_outage(void)
+{
+    const char *binding = ADMISSION "/validatingadmissionpolicybindings/it";
+    EXPECT(owner_apply(
+        ADMISSION "/validatingadmissionpolicies/it",
+        "apiVersion: admissionregistration.k8s.io/v1\nkind: ValidatingAdmissionPolicy\n"
+        "metadata: {name: it}\nspec: {matchConstraints: {resourceRules: [{apiGroups: [\"\"],\n"
+        "  apiVersions: [v1], operations: [UPDATE], resources: [persistentvolumes]}]},\n"
+        "  validations: [{expression: \"!('" STORAGE_LOCAL_MADE
+        "' in object.metadata.annotations)\"}]}"));
+    EXPECT(owner_apply(binding, "apiVersion: admissionregistration.k8s.io/v1\n"
+                                "kind: ValidatingAdmissionPolicyBinding\nmetadata: {name: it}\n"
+                                "spec: {policyName: it, validationActions: [Deny]}"));
+    const char *path = sim_text("/api/v1/persistentvolumes/%s", create_shop());
+    THROUGHOUT(12, lacks(field(path, "metadata.annotations"), STORAGE_LOCAL_MADE));
+    EXPECT(owner_delete(binding));
+    WITHIN(7, matches(field(path, "metadata.annotations"), STORAGE_LOCAL_MADE));
+}
+
 const struct scenario deleted_volume_scenarios[] = {
     {"deleted-volume/day", ONE_NODE, kept_for_a_day},
     {"deleted-volume/clock", ONE_NODE, wrong_clock},
@@ -249,5 +273,6 @@ const struct scenario deleted_volume_scenarios[] = {
     {"deleted-volume/power", ONE_NODE, power_cuts},
     {"deleted-volume/pressure", ONE_NODE, purged_before_an_eviction},
     {"deleted-volume/class", ONE_NODE, turned_off_and_on},
+    {"deleted-volume/marked", ONE_NODE, marked_after_an_outage},
     {0},
 };
