@@ -183,6 +183,8 @@ static int undelete(struct session *s, struct undelete *u, struct err *err)
     progress_clear(&s->progress);
     terminal_line(stdout, "Undeleted %s on %s, as the claim %s/%s.", u->volume.name,
                   u->volume.node_name, u->ns, u->claim);
+    terminal_line(stdout, "The claim has no labels or annotations. If a Backup selects claims by "
+                          "label, label it again.");
     return 0;
 }
 
