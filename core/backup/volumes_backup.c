@@ -141,7 +141,7 @@ static const char *reason_to_skip(struct pass *p, const struct json *claim,
     if (volume && !volume_pass_node_of(volume).n)
         return "it is not a local volume";
     if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n)
-        return "it awaits a VolumeRestore";
+        return VOLUME_BACKUP_HELD;
     if (volume_check_is_open(p->x, volume))
         return "the cluster was restored, and its node has not found its data yet";
     return storage_annotation(volume, STORAGE_LOCAL_MADE).n ? NULL : "no pod has used it yet";

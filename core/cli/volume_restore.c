@@ -17,6 +17,7 @@ struct target {
     const char *ns, *name;
     bool has_volume; /* from before the command */
     bool resumed;    /* so is its unfinished VolumeRestore, which the command must not delete */
+    bool told;       /* how to cancel it */
 };
 
 static int send_request(void *ctx, const char *method, const char *path, const struct json *body,
@@ -46,7 +47,7 @@ static int create_restore(struct session *s, const char *ns, const char *claim,
 
 static int check_restored(struct session *s, void *ctx, struct err *err)
 {
-    const struct target *t = ctx;
+    struct target *t = ctx;
     struct json *restore;
     const int rc = get_restore(s, t->ns, t->name, &restore, err);
     if (rc < 0)
@@ -56,6 +57,12 @@ static int check_restored(struct session *s, void *ctx, struct err *err)
     if (volume_backup_has_phase(status, "Failed"))
         return err_set(err, E_GONE, "%s/%s: %s", t->ns, t->name, message);
     if (!volume_backup_has_phase(status, "Succeeded")) {
+        if (message[0] && volume_backup_has_phase(status, "Pending") && !t->told)
+            terminal_line(stderr,
+                          "The restore goes on if you interrupt this. To cancel it: kubectl delete "
+                          "volumerestore %s --namespace %s",
+                          t->name, t->ns);
+        t->told |= message[0] != 0;
         progress_update(&s->progress, "%s/%s: %s", t->ns, t->name,
                         message[0] ? message : "pending");
         return 0;
@@ -63,6 +70,8 @@ static int check_restored(struct session *s, void *ctx, struct err *err)
     progress_clear(&s->progress);
     terminal_line(stdout, "Restored %s/%s as of %s.", t->ns, t->name,
                   json_path_cstr(status, "time"));
+    if (message[0])
+        terminal_line(stderr, "Warning: %s.", message);
     return 1;
 }
 

@@ -108,6 +108,11 @@ static bool is_of_backup(const struct json *snapshot, struct str backup)
     return time_of(snapshot).n && str_eq(restic_snapshot_tag(snapshot, RESTIC_TAG_BACKUP), backup);
 }
 
+bool restic_snapshot_is_incomplete(const struct json *snapshot)
+{
+    return find_tag(snapshot, RESTIC_TAG_INCOMPLETE) != NULL;
+}
+
 static int64_t seconds_of(struct str time)
 {
     return time_text_ms(time, 0) / 1000;
@@ -195,7 +200,7 @@ struct json *restic_snapshots_expired(struct arena *a, const struct json *snapsh
     qsort(own, count, sizeof(struct json *), by_volume_then_newest);
     bool has_complete = false; /* the newest complete one stays: it has what is unreadable since */
     for (size_t i = 0; i < count; i++) {
-        const bool complete = !find_tag(own[i], RESTIC_TAG_INCOMPLETE);
+        const bool complete = !restic_snapshot_is_incomplete(own[i]);
         if (!i || compare_volumes(own[i], own[i - 1])) {
             times = 1;
             has_complete = false;

@@ -29,6 +29,8 @@ const struct json *restic_output_summary(struct arena *a, struct str text);
 /* The rest of the tag with that prefix, or "". */
 struct str restic_snapshot_tag(const struct json *snapshot, const char *prefix);
 
+bool restic_snapshot_is_incomplete(const struct json *snapshot);
+
 struct restic_selection {
     struct str backup, path;
     struct str max_time; /* empty: any */

@@ -35,7 +35,7 @@ static void report(struct health_report *r, struct health_finding finding, const
 void health_volume_backups_check(struct health_report *r, const struct json *backup)
 {
     const struct health_subject subject = {"machine.keelson.dev/v1alpha1", "Backup", backup};
-    struct claims failed = {0}, late = {0}, warned = {0};
+    struct claims failed = {0}, late = {0}, warned = {0}, held = {0};
     bool is_problem = false;
     for (const struct json *c = json_first(json_path(backup, "status.volumes.claims")); c;
          c = c->next) {
@@ -47,12 +47,17 @@ void health_volume_backups_check(struct health_report *r, const struct json *bac
             is_problem |= late_ms > FIRST_LATE_MS || json_get(c, "time");
         } else if (volume_backup_has_phase(c, "Succeeded") && json_get(c, "message")) {
             count(&warned, c);
+        } else if (str_is(json_path_str(c, "message"), VOLUME_BACKUP_HELD) && json_get(c, "time") &&
+                   !json_equal(json_get(c, "time"), json_path(backup, "status.volumes.time"))) {
+            count(&held, c);
         }
     }
     report(r, (struct health_finding){subject, true, "Volume backup failed", NULL}, &failed,
            "has failed");
     report(r, (struct health_finding){subject, is_problem, "Volume backup overdue", NULL}, &late,
            "is overdue");
+    report(r, (struct health_finding){subject, true, "Volume backup skipped", NULL}, &held,
+           "is skipped until you finish or delete a restore");
     report(r, (struct health_finding){subject, false, "Volume backup warning", NULL}, &warned,
            "has a warning");
 }

@@ -2,12 +2,14 @@
 #include "drivers/restic/restic.h"
 
 #include <fcntl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "base/str_buffer.h"
 #include "codec/restic_output.h"
 #include "codec/time.h"
+#include "drivers/image/space.h"
 #include "drivers/restic/sandbox.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/subprocess.h"
@@ -19,6 +21,7 @@ enum {
     MAX_OUTPUT_BYTES = 8 * MIB,
     MAX_ERROR_BYTES = 64 * 1024,
     OPEN_TIMEOUT_S = 60, /* restic itself retries for 15 minutes */
+    SPACE_POLL_US = 20 * 1000,
     EXIT_INCOMPLETE = 3,
     MIN_VERSION = 14,
     SPARSE_VERSION = 15,
@@ -33,6 +36,7 @@ struct command {
     const struct restic_call *call;
     struct words argv;
     int timeout_s;
+    int disk_fd;               /* of a disk that it must not fill; 0: none */
     struct str output, errors; /* what it has printed */
 };
 
@@ -157,6 +161,17 @@ static bool limit(const void *ctx)
     return restic_sandbox_limit(memory_mib(ctx) * MIB);
 }
 
+static bool ends_before_disk_is_full(pid_t pid, int disk_fd)
+{
+    siginfo_t info = {0};
+    while (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && !info.si_pid) {
+        if (image_space_check(disk_fd, 0, NULL) < 0)
+            return false;
+        usleep(SPACE_POLL_US);
+    }
+    return true;
+}
+
 /* The exit status, or -E_*. */
 static int run(struct command *r, struct err *err)
 {
@@ -181,6 +196,10 @@ static int run(struct command *r, struct err *err)
     int rc = subprocess_start(&s, &pid, err);
     if (rc < 0)
         return rc;
+    if (r->disk_fd > 0 && !ends_before_disk_is_full(pid, r->disk_fd)) {
+        subprocess_kill(pid);
+        return err_set(err, E_NO_SPACE, "no space left on device");
+    }
     rc = subprocess_wait(pid, "restic", r->timeout_s, err);
     r->output = read_start(c->arena, output, MAX_OUTPUT_BYTES);
     r->errors = read_start(c->arena, errors, MAX_ERROR_BYTES);
@@ -251,34 +270,6 @@ static const char *time_option(const struct restic_call *c, int64_t time_s)
     return arena_printf(c->arena, "--time=%.10s %.8s", time, time + sizeof "YYYY-MM-DD");
 }
 
-int restic_backup(const void *ctx, void *result, struct err *err)
-{
-    const struct restic_call *c = ctx;
-    struct restic_result *out = result;
-    struct command r;
-    add(&command(c, &r, "backup")->argv, "--json");
-    add(&r.argv,
-        join(c, "--tag=" RESTIC_TAG_UNFINISHED "," RESTIC_TAG_CLUSTER, text(c, "cluster")));
-    add(&r.argv, join(c, "--tag=" RESTIC_TAG_VOLUME, text(c, "volume")));
-    if (!json_path_bool(c->job, "live", false))
-        add(&r.argv, time_option(c, json_path_i64(c->job, "copiedSeconds", 0)));
-    add(&r.argv, c->path);
-    const int rc = run(&r, err);
-    if (rc == EXIT_INCOMPLETE && json_path_bool(c->job, "live", false)) /* files come and go */
-        str_shorten_format(out->warning, sizeof out->warning, "some files are missing: %s",
-                           err->text);
-    else if (rc != 0)
-        return -E_IO;
-    const struct json *summary = restic_output_summary(c->arena, r.output);
-    const struct str id = json_path_str(summary, "snapshot_id");
-    if (!summary)
-        return err_set(err, E_IO, "restic backup has not named its snapshot");
-    memcpy(out->snapshot, id.p, id.n);
-    out->size_bytes = json_path_i64(summary, "total_bytes_processed", 0);
-    out->added_bytes = json_path_i64(summary, "data_added", 0);
-    return 0;
-}
-
 static int forget_expired(const struct restic_call *c, int64_t keep, struct err *err)
 {
     struct command r;
@@ -295,6 +286,53 @@ static int forget_expired(const struct restic_call *c, int64_t keep, struct err 
     add(&command(c, &r, "forget")->argv, "--prune");
     add_snapshots(&r, ids);
     return must_run(&r, err);
+}
+
+/* Frees what the run has written, and what a lowered `keep` no longer needs. */
+static int fail_on_full_target(const struct restic_call *c, struct err *err)
+{
+    const int64_t keep = json_path_i64(c->job, "keep", 0);
+    struct err why = {0};
+    struct command r;
+    int rc = must_run(command(c, &r, "unlock"), &why);
+    add(&command(c, &r, "prune")->argv, "--max-repack-size=0");
+    if (rc == 0 && (rc = must_run(&r, &why)) == 0 && keep > 0)
+        rc = forget_expired(c, keep, &why);
+    return err_set(err, E_NO_SPACE,
+                   "no space left on device: lower `keep`, or free space on the target%s%s",
+                   rc < 0 ? ". Cleaning it up has failed: " : "", rc < 0 ? why.text : "");
+}
+
+int restic_backup(const void *ctx, void *result, struct err *err)
+{
+    const struct restic_call *c = ctx;
+    CLEANUP_FD const int target_fd = open(RESTIC_SANDBOX_REPOSITORY, O_RDONLY | O_CLOEXEC);
+    struct restic_result *out = result;
+    struct command r;
+    command(c, &r, "backup")->disk_fd = target_fd; /* -1 for S3 */
+    add(&r.argv, "--json");
+    add(&r.argv,
+        join(c, "--tag=" RESTIC_TAG_UNFINISHED "," RESTIC_TAG_CLUSTER, text(c, "cluster")));
+    add(&r.argv, join(c, "--tag=" RESTIC_TAG_VOLUME, text(c, "volume")));
+    if (!json_path_bool(c->job, "live", false))
+        add(&r.argv, time_option(c, json_path_i64(c->job, "copiedSeconds", 0)));
+    add(&r.argv, c->path);
+    const int rc = run(&r, err);
+    if (rc == -E_NO_SPACE || (rc != 0 && target_fd >= 0 && says(&r, "no space left on device")))
+        return fail_on_full_target(c, err);
+    if (rc == EXIT_INCOMPLETE && json_path_bool(c->job, "live", false)) /* files come and go */
+        str_shorten_format(out->warning, sizeof out->warning, "some files are missing: %s",
+                           err->text);
+    else if (rc != 0)
+        return -E_IO;
+    const struct json *summary = restic_output_summary(c->arena, r.output);
+    const struct str id = json_path_str(summary, "snapshot_id");
+    if (!summary)
+        return err_set(err, E_IO, "restic backup has not named its snapshot");
+    memcpy(out->snapshot, id.p, id.n);
+    out->size_bytes = json_path_i64(summary, "total_bytes_processed", 0);
+    out->added_bytes = json_path_i64(summary, "data_added", 0);
+    return 0;
 }
 
 int restic_commit(const void *ctx, void *result, struct err *err)
@@ -362,7 +400,12 @@ int restic_restore(const void *ctx, void *result, struct err *err)
     if (rc < 0 || (rc = list_snapshots(&r, join(c, "--path=", c->path), &snapshots, err)) < 0 ||
         (rc = find_snapshot(c, snapshots, &snapshot, err)) < 0)
         return rc;
-    add(&command(c, &r, "restore")->argv, "--no-lock");
+    if (restic_snapshot_is_incomplete(snapshot))
+        STR_MUST_COPY(out->warning, sizeof out->warning,
+                      STR("some files were unreadable during that backup, and are missing: an "
+                          "earlier backup may have them"));
+    command(c, &r, "restore")->disk_fd = RESTIC_SANDBOX_DISK_FD;
+    add(&r.argv, "--no-lock");
     add(&r.argv, "--target=" RESTIC_TARGET);
     if (version >= SPARSE_VERSION)
         add(&r.argv, "--sparse");
@@ -372,5 +415,8 @@ int restic_restore(const void *ctx, void *result, struct err *err)
     char taken[TIME_TEXT];
     time_format(time_text_ms(json_path_str(snapshot, "time"), 0) * 1000, taken);
     STR_MUST_COPY(out->time, sizeof out->time, str_of(taken));
-    return must_run(&r, err);
+    rc = run(&r, err);
+    if (rc == -E_NO_SPACE)
+        return err_wrap(err, rc, "the files must fit beside the volume, so free space on its disk");
+    return rc == 0 ? 0 : -E_IO;
 }

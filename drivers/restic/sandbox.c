@@ -107,7 +107,9 @@ static int drop_rights(const struct restic_sandbox *s, struct err *err)
     const uint64_t kept = capabilities(s->restores);
     CLEANUP_BUF struct buf filter;
     buf_init(&filter, FILTER_BYTES);
-    if (sethostname(s->host_name, strlen(s->host_name)) < 0 || process_close_from(3, false) < 0 ||
+    if (sethostname(s->host_name, strlen(s->host_name)) < 0 ||
+        (s->disk_fd >= 0 && dup2(s->disk_fd, RESTIC_SANDBOX_DISK_FD) < 0) ||
+        process_close_from(RESTIC_SANDBOX_DISK_FD + (s->disk_fd >= 0), false) < 0 ||
         caps_bound(kept) < 0 || caps_set(kept, kept, 0) < 0 || process_no_new_privs() < 0 ||
         process_set_dumpable(false) < 0 || seccomp_default_filter(0, &filter) < 0 ||
         seccomp_install(buf_str(&filter), 0) < 0)

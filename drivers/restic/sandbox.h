@@ -15,6 +15,8 @@
 #define RESTIC_SANDBOX_REPOSITORY "/repository"
 #define RESTIC_SANDBOX_PROGRAM    "/restic"
 
+enum { RESTIC_SANDBOX_DISK_FD = 3 }; /* what disk_fd becomes; restic does not get it */
+
 struct restic_sandbox {
     const char *system_dir;         /* has usr/, lib/ and so on; "" for the machine's own */
     const char *compressed_program; /* in there, to become RESTIC_SANDBOX_PROGRAM; or NULL */
@@ -22,6 +24,7 @@ struct restic_sandbox {
     int work_fd;
     int repository_fd; /* or -1 */
     int volume_fd;     /* or -1 */
+    int disk_fd;       /* a file outside the volume's quota that shows the disk's space; or -1 */
     const char *volume_at;
     bool restores; /* the volume is writable, and the repository is not */
 };

@@ -33,9 +33,9 @@ class Shop:
     def __init__(self, api: Api, binary: str, kubeconfig: str) -> None:
         self.api, self.binary, self.kubeconfig = api, binary, kubeconfig
 
-    def claim(self, name: str, size: str = "20Mi") -> None:
+    def claim(self, name: str, size: str = "20Mi", **spec: Any) -> None:
         self.api.apply(thing("Namespace", NAMESPACE))
-        self.api.apply(in_shop(thing("PersistentVolumeClaim", name, spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}})))
+        self.api.apply(in_shop(thing("PersistentVolumeClaim", name, spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}, **spec})))
 
     def start(self, name: str, *claims: str, node: str = "node1", wait: bool = True, script: str = "sleep 10000") -> None:
         """The first claim is at /v, and the second at /w."""

@@ -13,6 +13,7 @@
 #include "storage/deleted_volumes.h"
 #include "storage/storage.h"
 #include "storage/volume_capacity.h"
+#include "storage/volume_backup.h"
 #include "storage/volume_copy.h"
 #include "storage/volume_encryption.h"
 
@@ -285,6 +286,8 @@ static const char *source_refusal(struct arena *a, const struct object *o, const
         return "is not bound yet";
     if (!str_is(storage_annotation(volume, STORAGE_PROVISIONED_BY), STORAGE_LOCAL))
         return "does not have a volume of " STORAGE_LOCAL;
+    if (storage_annotation(object_read(o, a), VOLUME_RESTORE_HOLD).n)
+        return "awaits its VolumeRestore";
     return NULL;
 }
 

@@ -44,6 +44,7 @@ static void run_close(struct run *r)
 {
     path_close(&r->sandbox.repository_fd);
     path_close(&r->sandbox.volume_fd);
+    path_close(&r->sandbox.disk_fd);
     path_close(&r->sandbox.work_fd);
     if (r->sandbox.work_fd >= 0 && path_remove_tree(r->data_fd, WORK_DIR) < 0)
         log_warn("cannot remove the temporary files of restic");
@@ -134,6 +135,23 @@ static int open_target(struct run *r, int *ret_fd, struct err *err)
     return rc < 0 ? err_wrap(err, rc, "spec.volumes.path") : 0;
 }
 
+static bool is_same_disk(int fd, int other_fd)
+{
+    struct stat one, other;
+    return fstat(fd, &one) == 0 && fstat(other_fd, &other) == 0 && one.st_dev == other.st_dev;
+}
+
+/* A backup into the bare mount point would succeed, and be lost with the volume. */
+static bool looks_unmounted(const struct run *r, int target_fd, const char *repository)
+{
+    CLEANUP_FD const int root_fd = open("/", O_PATH | O_CLOEXEC);
+    bool has_backups = false;
+    for (const struct json *c = json_first(json_get(r->call->arguments, "claims")); c; c = c->next)
+        has_backups |= json_get(c, "time") != NULL;
+    return has_backups && text(r, "hostPath")[0] && !file_exists(target_fd, repository) &&
+           (is_same_disk(target_fd, root_fd) || is_same_disk(target_fd, r->data_fd));
+}
+
 static int open_repository(struct run *r, bool create, struct err *err)
 {
     CLEANUP_FD int target_fd = -1;
@@ -145,6 +163,11 @@ static int open_repository(struct run *r, bool create, struct err *err)
     const int rc = open_target(r, &target_fd, err);
     if (rc < 0)
         return rc;
+    if (create && looks_unmounted(r, target_fd, name))
+        return err_set(err, E_NOT_FOUND,
+                       "the earlier backups are not in %.200s: mount its disk, or create the "
+                       "directory %s there to start anew",
+                       text(r, "hostPath"), name);
     if (create)
         return file_make_dir(target_fd, name, 0700, (uid_t)-1, &r->sandbox.repository_fd, err);
     if (path_open_plain(target_fd, name, O_RDONLY | O_DIRECTORY, false, &r->sandbox.repository_fd) <
@@ -186,6 +209,8 @@ static int back_up(struct run *r, struct err *err)
     if (rc < 0 || (rc = open_volume(r, &v, &r->sandbox.volume_fd, err)) < 0)
         return rc;
     r->sandbox.volume_at = r->restic.path;
+    json_set_bool(r->a, r->call->result, "sameDisk",
+                  is_same_disk(r->sandbox.repository_fd, r->sandbox.volume_fd));
     return run_step(r, restic_backup, err);
 }
 
@@ -202,10 +227,16 @@ static int commit(struct run *r, struct err *err)
 
 static int restore_into(struct run *r, struct str directory, struct err *err)
 {
+    CLEANUP_FD int parent_fd = -1;
+    int rc = local_volume_open_parent(&r->volumes, text(r, "path"), &parent_fd, err);
+    if (rc < 0)
+        return rc;
+    if (path_open_in(parent_fd, ".", O_TMPFILE | O_WRONLY, 0, &r->sandbox.disk_fd) < 0)
+        return err_set_errno(err, "cannot create a file beside the volume");
     r->sandbox.restores = true;
     r->sandbox.volume_at =
         arena_printf(r->a, RESTIC_TARGET "%s/" STR_FMT, r->restic.path, STR_ARG(directory));
-    const int rc = run_step(r, restic_restore, err);
+    rc = run_step(r, restic_restore, err);
     return rc == 0 && syncfs(r->sandbox.volume_fd) < 0
                ? err_set_errno(err, "cannot write to the disk")
                : rc;
@@ -277,7 +308,7 @@ int operation_restic(struct operation_call *call, struct err *err)
         .call = call,
         .a = call->arena,
         .restic = {.arena = call->arena, .job = call->arguments},
-        .sandbox = {.work_fd = -1, .repository_fd = -1, .volume_fd = -1},
+        .sandbox = {.work_fd = -1, .repository_fd = -1, .volume_fd = -1, .disk_fd = -1},
         .volumes = {.fd = -1, .path = arena_printf(call->arena, "%s/volumes", call->data_dir)},
         .data_fd = -1};
     const char *action = text(&r, "action");

@@ -7,7 +7,7 @@
  *
  *   open
  *   backup   path, namespace, claim, volume, live, copiedSeconds
- *                                                   -> snapshot, sizeBytes, addedBytes, warning
+ *                            -> snapshot, sizeBytes, addedBytes, warning, sameDisk
  *   commit   snapshots, incomplete, retry, forget   -> warning
  *   restore  path, sizeBytes, make, encryption      -> time
  *

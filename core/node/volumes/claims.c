@@ -216,7 +216,7 @@ void claims_set_up(struct step *s, struct volume *v, const struct json *source)
         volume_fail(v, "an archive is being imported into the volume");
         return;
     }
-    if (volume_jobs_is_restoring(s->pod->node->volume_jobs, persistent)) {
+    if (volume_jobs_may_replace(s->pod->node->volume_jobs, persistent)) {
         volume_fail(v, "a backup is being restored into the volume");
         return;
     }

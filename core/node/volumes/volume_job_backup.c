@@ -6,7 +6,6 @@
  */
 #include "node/context.h"
 #include "node/volumes/volume_jobs_int.h"
-#include "storage/data_disks.h"
 #include "storage/volume_backup.h"
 
 static const struct json *claims_of(const struct volume_job *j)
@@ -74,10 +73,9 @@ static void commit(struct volume_job *j)
     volume_job_operate(j, OPERATION_RESTIC, "commit", committed);
 }
 
-static const char *warning_of(struct volume_job *j, const struct json *body)
+static const char *warning_of(const struct json *body)
 {
-    const struct str disk = storage_disk_id_of_volume(volume_job_volume(j, j->volumes[j->at]));
-    if (disk.n && str_eq(disk, data_disk_id_of_directory(json_path_str(j->arguments, "diskPath"))))
+    if (!json_path_str(body, "warning").n && json_path_bool(body, "sameDisk", false))
         return "the backup is on the same disk as the volume";
     return json_path_cstr(body, "warning");
 }
@@ -98,7 +96,7 @@ static void backed_up(void *ctx, const struct operation_result *r)
         volume_job_fail(j, r->rc, r->message);
         return;
     }
-    const char *warning = warning_of(j, r->body);
+    const char *warning = warning_of(r->body);
     if (warning[0])
         json_set_cstr(a, result, "message", warning);
     if (json_path_str(r->body, "warning").n)

@@ -1,4 +1,5 @@
 /* The restore of a volume, or of a part of it. See volume_jobs.h. */
+#include "base/limits.h"
 #include "node/context.h"
 #include "node/pod.h"
 #include "node/server/server.h"
@@ -57,22 +58,33 @@ static void finished(void *ctx, const struct operation_result *r)
         volume_job_fail(j, r->rc, r->message);
     } else {
         disks_made(j->node->disks, j->volumes[0]);
-        volume_job_end(j, "Succeeded", "");
+        volume_job_end(j, "Succeeded", json_path_cstr(j->arguments, "warning"));
     }
+}
+
+bool volume_job_is_canceled(struct volume_job *j)
+{
+    CLEANUP_ARENA struct arena a;
+    arena_init(&a, LIMIT_REQUEST_ARENA);
+    const struct json *volume =
+        object_json(cache_get(disks_volumes(j->node->disks), "", j->volumes[0]), &a);
+    const struct str request =
+        volume_backup_annotation(volume, VOLUME_JOB_REQUEST, STR(VOLUME_JOB_RESTORE));
+    if (!json_path_str(j->arguments, "part").n && !json_get(j->arguments, "replace"))
+        j->canceled |= !str_is(request, j->request);
+    return j->canceled;
 }
 
 static void restored(void *ctx, const struct operation_result *r)
 {
     struct volume_job *j = ctx;
-    const struct json *volume = volume_job_volume(j, j->volumes[0]);
-    const struct str request =
-        volume_backup_annotation(volume, VOLUME_JOB_REQUEST, STR(VOLUME_JOB_RESTORE));
     if (r->rc < 0)
         err_set(&j->failure, -r->rc, "the volume is unchanged: %s", r->message);
-    else if (!str_is(request, j->request))
+    else if (volume_job_is_canceled(j))
         err_set(&j->failure, E_GONE, "its VolumeRestore was deleted");
     else
         json_set_str(&j->arena, j->results[0], "time", json_path_str(r->body, "time"));
+    json_set_str(&j->arena, j->arguments, "warning", json_path_str(r->body, "warning"));
     json_set_bool(&j->arena, j->arguments, "replace", !j->failure.code);
     if (r->rc == -E_BUSY || json_path_str(j->arguments, "part").n)
         finished(j, r);

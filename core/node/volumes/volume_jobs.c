@@ -361,6 +361,11 @@ bool volume_jobs_is_restoring(const struct volume_jobs *all, const char *volume)
     return all && all->job && all->job->restoring && cstr_eq(all->job->volumes[0], volume);
 }
 
+bool volume_jobs_may_replace(struct volume_jobs *all, const char *volume)
+{
+    return volume_jobs_is_restoring(all, volume) && !volume_job_is_canceled(all->job);
+}
+
 int volume_jobs_new(struct node *n, struct volume_jobs **ret_jobs)
 {
     static const struct cache_handlers handlers = {.changed = changed};

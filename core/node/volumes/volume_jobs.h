@@ -22,5 +22,7 @@ void volume_jobs_free(struct volume_jobs *all); /* accepts NULL */
 
 /* Whether a restore is writing to that PersistentVolume now. Accepts NULL. */
 bool volume_jobs_is_restoring(const struct volume_jobs *all, const char *volume);
+/* The same, but false once the restore is canceled and can no longer change what pods see. */
+bool volume_jobs_may_replace(struct volume_jobs *all, const char *volume);
 
 #endif

@@ -20,12 +20,14 @@ struct volume_job {
     struct err failure; /* to report once the operation in progress has ended */
     struct volume_copy *copy;
     struct client_call *call;
-    bool operating, restoring;
+    bool operating, restoring, canceled;
 };
 
 void volume_job_back_up(struct volume_job *j);
 void volume_job_restore(struct volume_job *j);
 void volume_job_check(struct volume_job *j);
+/* Whether its VolumeRestore was deleted in time. Once true, the job discards what it restores. */
+bool volume_job_is_canceled(struct volume_job *j);
 
 /* The PersistentVolume in the job's arena, or NULL. */
 const struct json *volume_job_volume(struct volume_job *j, const char *name);

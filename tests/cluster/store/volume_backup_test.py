@@ -58,7 +58,7 @@ def the_retry_succeeds_and_leaves_nothing_behind(h: hosts.Hosts) -> None:
     os.mkdir(f"{h.dir}/target")
     same(shop.reaches("once", "data", "Succeeded")["time"], shop.status("once")["time"])
     until(lambda: json.dumps(h.api().list("pv")[0]["metadata"]["annotations"]), lambda text: ".backup." not in text)
-    assert "claim" not in shop.keelson("health", status=None) and not Path(h.host("node1").data, "restic").exists()
+    assert "shop/data has a warning: the backup is on the same disk" in shop.keelson("health", status=None) and not Path(h.host("node1").data, "restic").exists()
     same(h.api().request("GET", f"/apis/{VERSION}/nodemachines/node1/volumejob?backup=once",
                          Impersonate_User="system:node:node1", Impersonate_Group="system:nodes")[0], 409)
 
@@ -70,6 +70,9 @@ def a_restore_waits_for_the_old_pod_and_holds_the_new_one(h: hosts.Hosts) -> Non
     shop.restore_reaches("data", "Pending", "pod shop/app is using the volume")
     shop.start("next", "data", wait=False, script=f"({LIST}) >/tmp/seen; mv /tmp/seen /tmp/first; sleep 10000")
     pods.wait_event(h, "next", "awaits the VolumeRestore")
+    shop.claim("clone", dataSource={"kind": "PersistentVolumeClaim", "name": "data"})
+    pods.wait_event(h, "clone", "awaits its VolumeRestore")
+    h.api().delete("pvc", "clone", namespace=NAMESPACE)
     shop.stop("app")
     shop.wait_ready("next")
     same(until(lambda: shop.run("next", "cat /tmp/first || true"), lambda text: "top" in text), world["files"])

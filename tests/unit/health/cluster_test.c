@@ -3,6 +3,7 @@
 
 #include "codec/time.h"
 #include "health/expiry.h"
+#include "storage/volume_backup.h"
 #include "tests/unit/health/fixture.h"
 
 #define JUNE(day) "'2030-06-" day "T00:00:00Z'"
@@ -61,6 +62,10 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
          "Volume backup overdue", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Succeeded, message: x"), "", "Volume backup warning"},
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: x"), "", ""},
+        {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: " VOLUME_BACKUP_HELD), "", ""},
+        {HEALTH_BACKUPS,
+         CLAIM("phase: Skipped, time: " JUNE("13") ", message: " VOLUME_BACKUP_HELD),
+         "Volume backup skipped", ""},
         {HEALTH_DEPLOYMENTS, "spec: {replicas: 0}", "", ""},
         {HEALTH_DEPLOYMENTS,
          "status: {readyReplicas: 1, conditions: [{type: Progressing, status: 'False'}]}", "",
