@@ -39,7 +39,8 @@ def the_guide_reaches_alertmanager(c: Control) -> None:
     config = {"route": {"receiver": "it", "group_by": ["..."], "group_wait": "0s", "group_interval": "1s"},
               "receivers": [{"name": "it", "webhook_configs": [{"url": behind_alertmanager.url}]}]}
     servers.enter_context(serving(f"http://{ADDRESS}/-/ready", [
-        str(TOOLS / "prometheus-alertmanager"), "--config.file=config.yaml", "--storage.path=.", f"--web.listen-address={ADDRESS}",
+        "unshare", "--mount", "sh", "-c", 'mount --no-mtab --bind "$0/usr/share" /usr/share && exec "$0/usr/bin/prometheus-alertmanager" "$@"',
+        str(TOOLS / "alertmanager"), "--config.file=config.yaml", "--storage.path=.", f"--web.listen-address={ADDRESS}",
         "--cluster.listen-address="], config))
     shell = pages.Shell(scratch)
     shell.env.update(KUBECONFIG=f"{c.data}/admin.kubeconfig", NOTIFY_URL=f"http://{ADDRESS}/")
