@@ -47,7 +47,7 @@ void health_volume_backups_check(struct health_report *r, const struct json *bac
             is_problem |= late_ms > FIRST_LATE_MS || json_get(c, "time");
         } else if (volume_backup_has_phase(c, "Succeeded") && json_get(c, "message")) {
             count(&warned, c);
-        } else if (str_is(json_path_str(c, "message"), VOLUME_BACKUP_HELD) && json_get(c, "time") &&
+        } else if (str_is(json_path_str(c, "message"), VOLUME_BACKUP_HELD) && json_get(c, "node") &&
                    !json_equal(json_get(c, "time"), json_path(backup, "status.volumes.time"))) {
             count(&held, c);
         }

@@ -9,6 +9,7 @@
 #include "restore/volume_restore.h"
 #include "storage/deleted_volumes.h"
 #include "storage/storage.h"
+#include "storage/volume_encryption.h"
 
 static const char *empty_volumes_hint(const struct restore_step *t)
 {
@@ -235,6 +236,7 @@ static struct json *volume_restore_spec(struct restore_step *t, const char *node
     time_format(r->options.time_s * 1000000, time);
     json_set_cstr(a, spec, "backupName", r->options.volumes_from);
     json_set_cstr(a, spec, "time", time);
+    json_set_bool(a, spec, "allowLate", true);
     json_set_path(a, spec, "source.node", json_new_cstr(a, node));
     return spec;
 }
@@ -331,6 +333,10 @@ static int recover_volume(struct restore_step *t, const struct json *live_claim,
     if (live_claim)
         return err_set(err, E_GONE, "it exists, but its volume %s %s: delete the claim", name, why);
     const struct json *node = json_get(json_path(stored, "metadata.labels"), STORAGE_LOCAL_NODE);
+    if (storage_is_encrypted(stored)) /* its class may not say so */
+        json_set_cstr(&t->arena,
+                      json_object_at(&t->arena, json_get(t->wanted, "metadata"), "annotations"),
+                      STORAGE_ENCRYPTED, "true");
     if (r->options.volumes_from && node && storage_annotation(stored, STORAGE_LOCAL_MADE).n)
         return restore_data(t, json_cstr(node), err);
     if (!r->options.empty_volumes)

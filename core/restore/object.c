@@ -1,6 +1,7 @@
 /* The form in which an object is sent. See object.h; rule.c decides whether it is. */
 #include "restore/object.h"
 
+#include "codec/json_list_index.h"
 #include "storage/storage.h"
 
 static void remove_all(struct json *object, const char *const *names)
@@ -246,32 +247,35 @@ bool restore_object_is_incomplete(const struct json *live)
     return entry;
 }
 
-static bool has_alike(const struct json *list, const struct json *item, const char *const *keys)
+/* True if `seen` did not have the item's manager yet. */
+static bool note_manager(struct arena *a, struct map *seen, const struct json *item)
 {
-    for (const struct json *other = json_first(list); other; other = other->next) {
-        const char *const *key = keys;
-        while (*key && str_eq(json_path_str(other, *key), json_path_str(item, *key)))
-            key++;
-        if (!*key)
-            return true;
-    }
-    return false;
+    const char *key =
+        arena_printf(a, "%s/%s/%s", json_path_cstr(item, "operation"),
+                     json_path_cstr(item, "subresource"), json_path_cstr(item, "manager"));
+    void *before = NULL;
+    a->failed |= key && map_set(seen, str_of(key), seen, &before) < 0;
+    return !before;
 }
 
 /* A create gives every field to its sender, so the next server-side apply of Helm or kubectl would
  * conflict with it, and could remove no field. */
 static struct json *managers_of(struct arena *a, const struct json *stored, const struct json *live)
 {
-    static const char *const keys[] = {"manager", "operation", "subresource", NULL};
     struct json *list = json_new(a, JSON_ARRAY);
+    struct map seen;
+    map_init(&seen);
     for (const struct json *m = json_first(json_path(stored, "metadata.managedFields")); m;
          m = m->next)
-        if (!is_ours(m) && !str_is(json_path_str(m, "subresource"), "status"))
+        if (!is_ours(m) && !str_is(json_path_str(m, "subresource"), "status")) {
+            note_manager(a, &seen, m);
             json_append(a, list, json_clone(a, m));
+        }
     for (const struct json *m = json_first(json_path(live, "metadata.managedFields")); m;
          m = m->next)
-        if (!is_ours(m) && !has_alike(list, m, keys))
+        if (!is_ours(m) && note_manager(a, &seen, m))
             json_append(a, list, json_clone(a, m));
+    map_done(&seen, NULL);
     if (!json_count(list)) /* an empty list would change nothing */
         json_append(a, list, json_new(a, JSON_OBJECT));
     return list;
@@ -280,15 +284,15 @@ static struct json *managers_of(struct arena *a, const struct json *stored, cons
 struct json *restore_object_completion(struct arena *a, const struct json *stored,
                                        const struct json *live, const struct json *owners)
 {
-    static const char *const keys[] = {"uid", NULL};
     const struct json *present = json_path(live, "metadata.ownerReferences");
+    CLEANUP_JSON_LIST_INDEX struct json_list_index by_uid = json_list_index_of(present, "uid");
     struct json *patch = json_new(a, JSON_OBJECT), *meta = json_object_at(a, patch, "metadata");
     struct json *all =
         json_is(present, JSON_ARRAY) ? json_clone(a, present) : json_new(a, JSON_ARRAY);
     copy_member(a, meta, json_get(live, "metadata"), "uid");
     json_set(a, meta, "managedFields", managers_of(a, stored, live));
     for (const struct json *owner = json_first(owners); owner; owner = owner->next)
-        if (!has_alike(present, owner, keys))
+        if (!json_list_index_get(&by_uid, json_path_str(owner, "uid")))
             json_append(a, all, json_clone(a, owner));
     if (json_count(all) > json_count(present))
         json_set(a, meta, "ownerReferences", all);

@@ -126,8 +126,8 @@ int ext4_tools_check(const char *e2fsck, const char *device, struct buf *log, bo
     const bool readable = read_mark(device, &before);
     const struct mark mark = mark_after(&before);
     write_mark(device, &mark);
-    while (pass < CHECK_PASSES && (status = run_e2fsck(e2fsck, device, log, err)) > 0)
-        pass++;
+    for (; pass < CHECK_PASSES && (status = run_e2fsck(e2fsck, device, log, err)) > 0; pass++)
+        write_mark(device, &mark); /* the journal may have held its block */
     if (status < 0 || (status & ~FSCK_CORRECTED))
         return status < 0 ? status : -E_CORRUPT;
     if (!pass && readable)

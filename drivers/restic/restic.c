@@ -2,6 +2,7 @@
 #include "drivers/restic/restic.h"
 
 #include <fcntl.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -161,11 +162,14 @@ static bool limit(const void *ctx)
     return restic_sandbox_limit(memory_mib(ctx) * MIB);
 }
 
-static bool ends_before_disk_is_full(pid_t pid, int disk_fd)
+static bool ends_before_disk_is_full(const struct command *r, pid_t pid)
 {
     siginfo_t info = {0};
+    struct statvfs fs;
     while (waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && !info.si_pid) {
-        if (image_space_check(disk_fd, 0, NULL) < 0)
+        if (image_space_check(r->disk_fd, 0, NULL) < 0 ||
+            (fstatvfs(r->disk_fd, &fs) == 0 &&
+             (int64_t)(fs.f_bavail * fs.f_frsize) < r->call->keep_bytes))
             return false;
         usleep(SPACE_POLL_US);
     }
@@ -196,7 +200,7 @@ static int run(struct command *r, struct err *err)
     int rc = subprocess_start(&s, &pid, err);
     if (rc < 0)
         return rc;
-    if (r->disk_fd > 0 && !ends_before_disk_is_full(pid, r->disk_fd)) {
+    if (r->disk_fd > 0 && !ends_before_disk_is_full(r, pid)) {
         subprocess_kill(pid);
         return err_set(err, E_NO_SPACE, "no space left on device");
     }

@@ -16,6 +16,7 @@ struct restic_call {
     const struct json *job;      /* the arguments of init/operations/restic.h */
     const struct json *outbound; /* that section of keelson.yaml, or NULL */
     const char *path;            /* of the volume, in snapshots */
+    int64_t keep_bytes;          /* must stay free of the disk that it writes to */
 };
 
 struct restic_result { /* texts need not be terminated */

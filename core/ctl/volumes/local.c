@@ -93,20 +93,21 @@ static const char *lacks_room(struct disk *d, const struct pool *pool, struct st
 
 /* ---- claims that wait ---- */
 
-static bool is_encrypted(const struct disk *d, const struct json *class)
+static bool is_encrypted(const struct disk *d, const struct json *claim, const struct json *class)
 {
     return str_is(json_path_str(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER), "true") ||
-           str_is(storage_annotation(d->object, STORAGE_NODE_ENCRYPTS), "true") || storage_is_encrypted(d->source);
+           str_is(storage_annotation(d->object, STORAGE_NODE_ENCRYPTS), "true") || storage_is_encrypted(d->source) ||
+           storage_is_encrypted(claim);
 }
 
 /* What only the node can tell, it reports on the claim itself. */
-static const char *encryption_refusal(struct disk *d, const struct json *class)
+static const char *encryption_refusal(struct disk *d, const struct json *claim, const struct json *class)
 {
     const struct json *value = json_get(json_get(class, "parameters"), STORAGE_ENCRYPTED_PARAMETER);
     const struct stored_format *format = &d->u->unit.ctl->format;
     if (value && !str_is(json_str(value), "true") && !str_is(json_str(value), "false"))
         return "the class's parameter " STORAGE_ENCRYPTED_PARAMETER " must be \"true\" or \"false\"";
-    if (!is_encrypted(d, class))
+    if (!is_encrypted(d, claim, class))
         return NULL;
     if (format->current && format->current(format->ctx) < STORAGE_ENCRYPTED_FORMAT) {
         plan_requeue(d->p, FORMAT_CHECK_MS);
@@ -151,7 +152,7 @@ static const char *refusal(struct disk *d, const struct json *claim, const struc
         return "the class's mountOptions are not supported by " STORAGE_LOCAL;
     if (!storage_annotation(d->object, STORAGE_LOCAL_PATH).n)
         return arena_printf(d->a, "node %s has no storage for volumes", d->node);
-    return encryption_refusal(d, class);
+    return encryption_refusal(d, claim, class);
 }
 
 static struct json *affinity(struct arena *a, const struct json *node)
@@ -204,7 +205,7 @@ static struct json *new_volume(struct disk *d, const struct json *claim, const s
     json_set_cstr(a, json_object_at(a, meta, "annotations"), STORAGE_PROVISIONED_BY, STORAGE_LOCAL);
     if (is_kept_when_deleted(claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_KEEP_DELETED, "true");
-    if (is_encrypted(d, class))
+    if (is_encrypted(d, claim, class))
         json_set_cstr(a, json_get(meta, "annotations"), STORAGE_ENCRYPTED, "true");
     if (d->source) {
         json_set_str(a, json_get(meta, "annotations"), STORAGE_CLONE_OF, json_path_str(d->source, "metadata.name"));

@@ -197,6 +197,9 @@ static int run_step(struct run *r, int (*step)(const void *, void *, struct err 
 {
     if (r->a->failed)
         return err_set(err, E_NOMEM, "out of memory");
+    if (is_same_disk(r->sandbox.restores ? r->sandbox.disk_fd : r->sandbox.repository_fd,
+                     r->data_fd))
+        r->restic.keep_bytes = json_path_i64(r->call->arguments, "keepBytes", 0);
     return restic_sandbox_run(&r->sandbox, step, &r->restic, &r->result, sizeof r->result, err);
 }
 

@@ -7,6 +7,7 @@
 #include "base/str_buffer.h"
 #include "node/context.h"
 #include "node/volumes/disks.h"
+#include "node/volumes/volume_space.h"
 #include "storage/data_disks.h"
 #include "storage/volume_backup.h"
 
@@ -244,6 +245,8 @@ static void fetched(void *ctx, const struct client_reply *r)
     }
     j->arguments = json_get(response, "job");
     json_set_cstr(&j->arena, j->arguments, "node", j->node->o.node_name);
+    json_set_i64(&j->arena, j->arguments, "keepBytes",
+                 volume_space_keep(j->node->volume_space, DISK_BYTES));
     if (!find_disk(j))
         volume_job_fail(j, -E_NOT_FOUND, j->failure.text);
     else if (cstr_eq(j->name, VOLUME_JOB_RESTORE))

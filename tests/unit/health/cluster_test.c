@@ -64,7 +64,7 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: x"), "", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: " VOLUME_BACKUP_HELD), "", ""},
         {HEALTH_BACKUPS,
-         CLAIM("phase: Skipped, time: " JUNE("13") ", message: " VOLUME_BACKUP_HELD),
+         CLAIM("phase: Skipped, node: a, time: " JUNE("13") ", message: " VOLUME_BACKUP_HELD),
          "Volume backup skipped", ""},
         {HEALTH_DEPLOYMENTS, "spec: {replicas: 0}", "", ""},
         {HEALTH_DEPLOYMENTS,

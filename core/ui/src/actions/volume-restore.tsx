@@ -33,10 +33,14 @@ async function startRestore(claim: Name, spec: VolumeRestore["spec"]): Promise<v
 }
 
 /** It comes after its VolumeRestore, so that no pod gets it empty. */
-async function createClaim(claim: Name, storage: string, node: string): Promise<void> {
+async function createClaim(claim: Name, storage: string, node: string, className: string): Promise<void> {
   const body = {
     metadata: { name: claim.name, annotations: { [SELECTED_NODE]: node } },
-    spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } } },
+    spec: {
+      accessModes: ["ReadWriteOnce"],
+      resources: { requests: { storage } },
+      storageClassName: className || undefined,
+    },
   };
   try {
     await request(pathOf(claims, { namespace: claim.namespace }), { method: "POST", body });
@@ -70,6 +74,7 @@ function RestoreForm({ entries, first }: { entries: Entry[]; first: Entry }): VN
   const [path, setPath] = useState("");
   const [size, setSize] = useState(`${Math.ceil((2 * (first.sizeBytes ?? 0)) / GIB) || 1}Gi`);
   const [chosenNode, setNode] = useState(first.node ?? "");
+  const [className, setClassName] = useState("");
   const [typed, setTyped] = useState("");
   const entry = entries.find(({ backup }) => backup.metadata.name === backupName) ?? first;
   const node = nodeNames.includes(chosenNode) ? chosenNode : (nodeNames[0] ?? chosenNode);
@@ -77,8 +82,9 @@ function RestoreForm({ entries, first }: { entries: Entry[]; first: Entry }): VN
   const restore = async (): Promise<void> => {
     const time = chosenTime === OTHER_TIME ? `${otherTime.replace(" ", "T")}Z` : chosenTime;
     const part = path.replace(/^\/+|\/+$/g, "");
-    await startRestore(claim, { backupName, time: time || undefined, path: part || undefined });
-    if (missing) await createClaim(claim, size, node);
+    const allowLate = (Boolean(time) && chosenTime !== OTHER_TIME) || undefined;
+    await startRestore(claim, { backupName, time: time || undefined, allowLate, path: part || undefined });
+    if (missing) await createClaim(claim, size, node, className);
     location.hash = objectHref({ ...claims, ...claim });
   };
   return (
@@ -105,7 +111,16 @@ function RestoreForm({ entries, first }: { entries: Entry[]; first: Entry }): VN
       )}
       {missing ? (
         <>
-          <p>The claim no longer exists, and is created again in the default StorageClass.</p>
+          <p>
+            The claim no longer exists, and is created again. If it was encrypted or on a data disk, name its
+            class.
+          </p>
+          <TextField
+            label="StorageClass"
+            placeholder="The default class"
+            value={className}
+            onChange={setClassName}
+          />
           <TextField label="Size" required value={size} onChange={setSize} />
           <Select label="Node" value={node} options={nodeNames} onChange={setNode} />
         </>

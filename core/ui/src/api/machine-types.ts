@@ -69,7 +69,7 @@ export interface BackupVolumes {
 }
 
 export interface VolumeRestore extends KubeObject<Progress & { time: string }> {
-  spec: { backupName: string; time?: string; path?: string };
+  spec: { backupName: string; time?: string; allowLate?: boolean; path?: string };
 }
 
 interface BackupStatus extends Progress {

@@ -11,7 +11,7 @@ import { formatTime, join } from "../model/format";
 
 function describe({ status }: VolumeRestore): string | undefined {
   return status?.phase === "Succeeded" && status.time
-    ? `Restored as of ${formatTime(status.time)}.`
+    ? join(" ", `Restored as of ${formatTime(status.time)}.`, status.message && `Warning: ${status.message}.`)
     : status?.message;
 }
 
