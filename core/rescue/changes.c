@@ -173,9 +173,15 @@ void rescue_describe_reinstall(struct rescue_request *q)
 
 static void reinstalled(void *ctx, const struct operation_result *result)
 {
+    const struct rescue_request *q = ctx;
+    struct rescue_server *server = q->server;
+    /* Its login had found no disk, which a repair has now mounted. */
+    const bool is_unproven = result->rc == -E_FORBIDDEN && !(q->rights & RESCUE_DATA);
     if (result->rc < 0)
         log_warn("%s", result->message);
     pass_on(ctx, result);
+    if (is_unproven)
+        rescue_session_end(server);
 }
 
 void rescue_reinstall(struct rescue_request *q)

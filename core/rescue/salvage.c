@@ -164,9 +164,10 @@ static bool find_value(struct str line, struct str key, struct str *ret_value)
     if (str_starts(str_trim(line), STR("#")))
         return false;
     for (ptrdiff_t at; (at = str_find(line, key)) >= 0;) {
+        const bool is_suffix = at > 0 && line.p[at - 1] == '_';
         line = after(line, (size_t)at + key.n);
         struct str rest = str_trim(after(line, line.n && strchr("\"'", line.p[0])));
-        if (!str_starts(rest, STR(":")))
+        if (is_suffix || !str_starts(rest, STR(":")))
             continue;
         rest = str_trim(after(rest, 1));
         if (rest.n && (rest.p[0] == '"' || rest.p[0] == '\''))
@@ -196,8 +197,8 @@ int salvage_passphrase(const struct str *texts, size_t count, struct str *ret_pa
     struct str value = STR("");
     if ((find_in_texts(texts, count, STR("recovery_passphrase"), &value) ||
          find_in_texts(texts, count, STR("passphrase"), &value)) &&
-        (value.n < PASSPHRASE_MIN_BYTES || value.n >= CONFIG_PASSPHRASE ||
-         str_find_byte(value, 0) >= 0))
+        (!value.n || (value.n < PASSPHRASE_MIN_BYTES && strchr("|>", value.p[0])) ||
+         value.n >= CONFIG_PASSPHRASE || str_find_byte(value, 0) >= 0))
         return -E_INVALID;
     *ret_passphrase = value;
     return 0;

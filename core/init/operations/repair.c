@@ -45,14 +45,18 @@ int operation_disk_usage(struct operation_call *call, struct err *err)
 
 /* ---- files ---- */
 
+static bool is_lost_and_found(const struct location *l)
+{
+    const struct str root = str_make(l->path, (size_t)(l->below - l->path));
+    return str_ends(root, l->below[0] ? STR("/lost+found/") : STR("/lost+found"));
+}
+
 /* Also under another name, as when a data disk shares the data directory's file system. */
 static bool is_state_lost_and_found(const struct location *l, const char *data_dir)
 {
-    const struct str root = str_make(l->path, (size_t)(l->below - l->path));
     struct stat found, data;
-    return str_ends(root, l->below[0] ? STR("/lost+found/") : STR("/lost+found")) &&
-           (fstat(l->root_fd, &found) < 0 || stat(data_dir, &data) < 0 ||
-            found.st_dev == data.st_dev);
+    return is_lost_and_found(l) && (fstat(l->root_fd, &found) < 0 || stat(data_dir, &data) < 0 ||
+                                    found.st_dev == data.st_dev);
 }
 
 /* The rescue page has proven that it has the node's passphrase, if there is one. Otherwise only
@@ -62,6 +66,10 @@ static int unlock(const struct operation_call *call, const struct location *l, s
     CLEANUP_FD int parent_fd = -1;
     const struct json *passphrase = json_get(call->arguments, "passphrase");
     int rc = volume_encryption_check_unlocked(l->root_fd, l->path, err);
+    if (passphrase && !json_str(passphrase).n && is_lost_and_found(l))
+        return err_set(err, E_FORBIDDEN,
+                       "lost+found can hold keys and encrypted files, and this node has no "
+                       "recovery passphrase to protect them");
     if (!passphrase || !path_is_encrypted(l->root_fd))
         return rc;
     if (!json_str(passphrase).n)

@@ -8,6 +8,7 @@
 #include "init/operations/data_disks_int.h"
 #include "init/operations/rescue.h"
 #include "init/operations/rescue_disk.h"
+#include "init/operations/volume_keys.h"
 #include "init/setup/disk_settings.h"
 #include "init/setup/setup_int.h"
 #include "init/setup/setup_layers.h"
@@ -146,6 +147,16 @@ static bool is_same(struct str given, struct str expected)
     return crypto_equal(digests[0], digests[1], SHA256_BYTES);
 }
 
+/* A node without a TPM keeps this record after the passphrase has left its configuration. */
+static int check_volume_passphrase(const struct operation_call *call, struct err *err)
+{
+    CLEANUP_FD int key_fd = -1;
+    struct operation_call below = *call;
+    below.data_dir = arena_printf(call->arena, "%s/" VOLUME_KEYS_CLEAR_DIR, call->data_dir);
+    return below.data_dir ? unwrap_key(&below, &key_fd, err)
+                          : err_set(err, E_NOMEM, "out of memory");
+}
+
 int rescue_check_passphrase(struct operation_call *call, bool *ret_has_one, struct err *err)
 {
     CLEANUP_DISK_SETTINGS struct disk_settings settings = {0};
@@ -158,10 +169,14 @@ int rescue_check_passphrase(struct operation_call *call, bool *ret_has_one, stru
     if (rc < 0)
         return err_wrap(err, -E_CONFLICT, CANNOT_TELL);
     const struct disk_passphrase configured = disk_settings_passphrase(&settings);
-    const bool has_one = is_stored || configured.text.n;
+    const bool of_volumes = !is_stored && !configured.text.n &&
+                            may_exist(call, VOLUME_KEYS_CLEAR_DIR "/" DISK_PASSPHRASE_FILE);
+    const bool has_one = is_stored || of_volumes || configured.text.n;
     if (has_one && !given.n)
         return err_set(err, E_FORBIDDEN, "this node has a recovery passphrase: enter it too");
     if (is_stored && (rc = unwrap_key(call, &key_fd, err)) < 0)
+        return rc;
+    if (of_volumes && (rc = check_volume_passphrase(call, err)) < 0)
         return rc;
     if (configured.text.n && !is_same(given, configured.text))
         return err_set(err, E_FORBIDDEN, "wrong passphrase: enter this node's %s",

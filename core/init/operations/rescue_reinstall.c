@@ -177,8 +177,9 @@ static int read_config(struct work *w, struct summary *s, struct err *err)
          (rc = setup_read_stored(call->arena, call->data_dir, CONFIG_IMPORTED_NAME, &in.imported,
                                  NULL)) < 0))
         log_warn("cannot read the secrets that were imported from keelson.yaml");
-    if (!in.file.n && (rc = rescue_disk_read_config(call->arena, &in.file, err)) == -E_NOMEM)
-        return rc;
+    rc = in.file.n ? 0 : rescue_disk_read_config(call->arena, &in.file, err);
+    if (rc == -E_NOMEM || rc == -E_IO)
+        return err_wrap(err, rc, "enter keelson.yaml, because it cannot be read now");
     w->config_is_lost = !in.file.n;
     w->reinstall.config = in.file;
     return summarize(&in, s, err);

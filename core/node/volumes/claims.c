@@ -12,6 +12,7 @@
 #include "node/volumes/volumes_int.h"
 #include "storage/storage.h"
 #include "storage/volume_backup.h"
+#include "storage/volume_encryption.h"
 
 static const char *text_of(struct step *s, struct str text)
 {
@@ -141,7 +142,7 @@ static void set_path(struct step *s, struct volume *v, const struct json *volume
         .fs_group = v->read_only || v->recalled ? -1 : json_path_i64(security, "fsGroup", -1),
         .size_limit_bytes = ours ? storage_volume_size(volume) : 0, .path = v->path, .make = ours && !storage_annotation(volume, STORAGE_LOCAL_MADE).n,
         .claim = arena_printf(s->a, "%s/%s", v->pod->namespace, json_path_cstr(volume, "spec.claimRef.name")),
-        .encryption = ours ? volume_keys_encryption(n, volume) : 0,
+        .encryption = ours || storage_is_encrypted(volume) ? volume_keys_encryption(n, volume) : 0,
         .group_once = str_is(json_path_str(security, "fsGroupChangePolicy"), "OnRootMismatch")};
     v->unmarked = path.make;
     volume_begin(v);

@@ -95,12 +95,14 @@ class Host(hosts.Hosts):
             return response.status, response.read().decode(errors="replace")
 
         retry(lambda: call("GET", "/", ""), errors=(OSError,))
-        code = until(lambda: re.findall(r"login-code=(\S+)", self.log("node1", 100_000)[self.started:]))[-1]
-        status, token = call("POST", "/session", code, passphrase)
-        same(status, 200)
-        return call("GET", f"/files/content?path={path}", token)
+        if not self.token:
+            code = until(lambda: re.findall(r"login-code=(\S+)", self.log("node1", 100_000)[self.started:]))[-1]
+            status, self.token = call("POST", "/session", code, passphrase)
+            same(status, 200)
+        return call("GET", f"/files/content?path={path}", self.token)
 
     def start(self, name: str, wait: bool = True) -> None:
+        self.token = ""
         self.started = len(self.log(name, 100_000)) if os.path.exists(self.host(name).log) else 0
         super().start(name, wait)
 
@@ -222,6 +224,12 @@ def an_existing_volume_is_encrypted_by_an_import(h: Host) -> None:
     h.check_unreadable("date")
 
 
+def the_rescue_page_takes_a_passphrase_that_has_left_the_configuration(h: Host) -> None:
+    path = h.path("b")
+    h.reboot("")
+    same(h.rescue(f"{path}/hard", FIRST), (200, "content-of-banana\n"))
+
+
 def a_tpm_replaces_the_key_on_the_disk_and_a_damaged_copy_is_repaired(h: Host) -> None:
     until(lambda: h.node.get("nodemachine", "node1")["status"]["encryption"]["clear"], lambda clear: "volume-key" in clear)
     key = h.path("b").parent / ".volume-key"
@@ -300,8 +308,10 @@ def the_tpm_alone_opens_nothing_for_the_rescue_page(h: Host) -> None:
     h.reboot(f"previous_passphrase: {THIRD}")
     path = h.volume["spec"]["local"]["path"]
     until(lambda: "hard" in os.listdir(path))
-    status, said = h.rescue(f"{path}/hard", "")
-    assert status == 403 and "no recovery passphrase to open it" in said, (status, said)
+    (h.data / "lost+found").mkdir()
+    for wanted, message in (f"{path}/hard", "no recovery passphrase to open it"), (f"{h.data}/lost%2Bfound", "lost+found can hold keys"):
+        status, said = h.rescue(wanted, "")
+        assert status == 403 and message in said, (status, said)
     h.check_unreadable("banana")
 
 
@@ -311,6 +321,7 @@ if __name__ == "__main__":
         a_node_that_cannot_encrypt_says_why_and_creates_nothing, with_a_passphrase_only_clear_volumes_can_be_read_from_the_disk,
         a_file_system_without_the_feature_is_refused, root_in_a_pod_cannot_take_the_key_away, copies_imports_and_deleted_volumes_stay_encrypted,
         a_backup_and_its_restore_leave_nothing_readable, an_existing_volume_is_encrypted_by_an_import,
+        the_rescue_page_takes_a_passphrase_that_has_left_the_configuration,
         a_tpm_replaces_the_key_on_the_disk_and_a_damaged_copy_is_repaired, the_disks_follow_a_new_passphrase,
         the_rescue_page_of_a_locked_node_opens_them_with_the_passphrase, on_another_node_the_volume_is_locked,
         the_previous_passphrase_is_needed_only_once, the_tpm_alone_opens_nothing_for_the_rescue_page)]))

@@ -75,6 +75,9 @@ static void a_passphrase_protects_a_node_whose_file_is_broken(void **state)
         "backup:\n  passphrase: \"for the backups\"\n", "for the backups");
     check_passphrase("recovery_passphrase: from a layer", "recovery_passphrase: from the file",
                      "from a layer");
+    check_passphrase("previous_passphrase: of another node", "passphrase: for the backups",
+                     "for the backups");
+    check_passphrase("", "recovery_passphrase: short", "short");
     check_passphrase("", "name: [passphrase", "");
     check_passphrase("", "recovery_passphrase: |\n  one two three four\n", NULL);
     check_passphrase("", "recovery_passphrase:\n  one two three four\n", NULL);

@@ -7,7 +7,7 @@ import { Action, Confirm } from "../components/dialog";
 import { Table } from "../components/table";
 import { formatBytes, formatTime } from "../model/format";
 import { Field } from "../setup/fields";
-import { type Backup, list, restore, type Status } from "./client";
+import { type Backup, list, loadText, restore, type Status } from "./client";
 import { DownloadButton } from "./files";
 import { Check } from "./reinstall";
 
@@ -15,7 +15,12 @@ function Restore({ backup, onIso }: { backup: Backup; onIso: boolean }): VNode {
   const [passphrase, setPassphrase] = useState("");
   const [onlyMember, setOnlyMember] = useState(false);
   const [done, setDone] = useState(false);
-  const run = () => restore(backup.file, passphrase, !onIso).then(() => setDone(true));
+  // On the ISO, a restore unmounts the data disks, and listing the volumes mounts them.
+  const remount = () => (onIso ? loadText("GET", "/volumes").catch(() => "") : "");
+  const run = () =>
+    restore(backup.file, passphrase, !onIso)
+      .finally(remount)
+      .then(() => setDone(true));
   return (
     <Confirm verb="Restore this backup" destructive staysOpen disabled={!onlyMember} run={run}>
       <p>

@@ -53,7 +53,7 @@ export function System({ onReinstall, onBoot }: { onReinstall(): void; onBoot():
 
 function configHint({ file, lost }: Installed): string {
   if (lost)
-    return `The disk has no readable keelson.yaml (${lost}). Enter the node's settings again, such as a static address, join and its data disks.`;
+    return `The disk has no readable keelson.yaml (${lost}). Enter the node's settings again, such as a static address, join, its data disks, storage.encrypt and boot_partition.remove_secrets.`;
   if (file === undefined)
     return "It is not shown, because this node has no recovery passphrase. Leave this empty to keep it.";
   return "This is the node's file. Change it only if it is the problem.";
