@@ -113,6 +113,22 @@ static void renewal(void)
     WITHIN(30, has_status(KUBECONFIG, 200));
 }
 
+static const char *responds_with(struct world_api *api, int status)
+{
+    return equals_number(world_request(api, "GET", "/api", NULL).status, status);
+}
+
+/* Only a handshake verifies a certificate, and the client would keep its connection. */
+static void connection(void)
+{
+    EXPECT(owner_run("access issue bob --ttl 1h --out /tmp/bob"));
+    struct world_api *api = world_api_open(NODE1->id, world_read(WORKSTATION, "/tmp/bob"), NULL);
+    world_clock_error(NODE1->id, CLOCK_ERROR_S * SECOND);
+    WITHIN(5, responds_with(api, 401));
+    world_clock_error(NODE1->id, 0);
+    WITHIN(5, responds_with(api, 200));
+}
+
 static const char *token_is_accepted(const struct machine *m, const char *pod)
 {
     const char *files = sim_text(POD_FILES "/%s", container_of(m, pod)->pod->uid);
@@ -142,6 +158,7 @@ const struct scenario clock_scenarios[] = {
     {"clock/clone", ONE_NODE, clone_is_no_rename},
     {"clock/revocation", ONE_NODE, revocation},
     {"clock/renewal", ONE_NODE, renewal},
+    {"clock/connection", ONE_NODE, connection},
     {"clock/token", ONE_NODE, token},
     {0},
 };
