@@ -151,6 +151,9 @@ static void explain(const struct command *r, struct err *err)
         err_set(err, E_UNAUTHORIZED,
                 "wrong password: the node's Secret does not open the repository %s",
                 text(c, "secrets.directory"));
+    else if (says(r, "Is there a repository") && cstr_eq(r->argv.at[1], "snapshots"))
+        err_set(err, E_NOT_FOUND,
+                "the target has no backups of that node, or denies access: " STR_FMT, STR_ARG(why));
     else if (why.n)
         err_set(err, E_IO, "restic %s: " STR_FMT, r->argv.at[1], STR_ARG(why));
     else if (err->code == E_TIMEOUT)
@@ -249,6 +252,27 @@ static void add_snapshots(struct command *r, const struct json *ids)
         add(&r->argv, json_cstr(id));
 }
 
+static void remove_temporary_files_in(int parent_fd, const char *name)
+{
+    DIR *dir = path_open_dir(parent_fd, name);
+    for (const char *entry; dir && (entry = path_next_name(dir));)
+        if (strstr(entry, "-tmp-"))
+            (void)unlinkat(dirfd(dir), entry, 0);
+    if (dir)
+        closedir(dir);
+}
+
+/* A killed run leaves half a pack in a directory's repository, which `prune` ignores. */
+static void remove_partial_packs(void)
+{
+    CLEANUP_FD const int fd = open(RESTIC_SANDBOX_REPOSITORY, O_RDONLY | O_CLOEXEC);
+    DIR *data = fd < 0 ? NULL : path_open_dir(fd, "data");
+    for (const char *entry; data && (entry = path_next_name(data));)
+        remove_temporary_files_in(dirfd(data), entry);
+    if (data)
+        closedir(data);
+}
+
 /* ---- steps ---- */
 
 int restic_open(const void *ctx, void *result, struct err *err)
@@ -259,6 +283,7 @@ int restic_open(const void *ctx, void *result, struct err *err)
     int rc = check_version(ctx, &version, err);
     if (rc < 0)
         return rc;
+    remove_partial_packs();
     command(ctx, &r, "unlock")->timeout_s = OPEN_TIMEOUT_S;
     if ((rc = run(&r, err)) <= 0 || !says(&r, "Is there a repository"))
         return rc == 0 ? 0 : -E_IO;
@@ -298,6 +323,7 @@ static int fail_on_full_target(const struct restic_call *c, struct err *err)
     const int64_t keep = json_path_i64(c->job, "keep", 0);
     struct err why = {0};
     struct command r;
+    remove_partial_packs();
     int rc = must_run(command(c, &r, "unlock"), &why);
     add(&command(c, &r, "prune")->argv, "--max-repack-size=0");
     if (rc == 0 && (rc = must_run(&r, &why)) == 0 && keep > 0)

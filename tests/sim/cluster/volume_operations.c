@@ -97,10 +97,13 @@ void volume_restore(void)
 {
     const char *pod = draw_pod(), *claim = sim_text(CLAIM_TEMPLATE "-%s", pod);
     const char *path = sim_text(RESTORES "%s", claim);
+    static bool restoring; /* a lock: the ledger allows one restore at a time */
+    owner_lock(&restoring);
     UNTIL(owner_delete(path) ?: owner_is_gone(path));
     volumes_allow_restore(claim);
     UNTIL(restore(pod, claim));
     volumes_allow_restore(NULL);
+    restoring = false;
 }
 
 /* ---- clones ---- */
