@@ -76,6 +76,7 @@ static void backup_changed(void *ctx, struct object *old, struct object *new)
 static void restore_changed(void *ctx, struct object *old, struct object *new)
 {
     enqueue_object(ctx, new ? new : old);
+    cache_each(((struct volume_backups *)ctx)->backups, enqueue_backup, ctx);
 }
 
 static bool enqueue_claim(void *ctx, struct object *o)

@@ -19,6 +19,7 @@
 #include "port/crypto.h"
 #include "storage/storage.h"
 #include "storage/volume_backup.h"
+#include "storage/volume_encryption.h"
 #include "store/backup/backup.h"
 
 enum { PASSWORD_BYTES = 24, DIRECTORY_ID_BYTES = 4, MAX_REMOVED = 1000, NAME_BYTES = 320 };
@@ -135,13 +136,23 @@ static void take_result(struct pass *p, struct json *entry, const struct json *r
         json_set_str(p->a, entry, "dueTime", p->time);
 }
 
+static const char *reason_of_hold(struct pass *p, const struct json *claim)
+{
+    const struct object *o =
+        cache_get(p->x->v->restores, json_path_cstr(claim, "metadata.namespace"),
+                  json_path_cstr(claim, "metadata.name"));
+    return o && volume_backup_has_phase(json_get(object_json(o, p->a), "status"), "Failed")
+               ? VOLUME_BACKUP_RESTORE_FAILED
+               : VOLUME_BACKUP_HELD;
+}
+
 static const char *reason_to_skip(struct pass *p, const struct json *claim,
                                   const struct json *volume)
 {
     if (volume && !volume_pass_node_of(volume).n)
         return "it is not a local volume";
     if (storage_annotation(claim, VOLUME_RESTORE_HOLD).n)
-        return VOLUME_BACKUP_HELD;
+        return reason_of_hold(p, claim);
     if (volume_check_is_open(p->x, volume))
         return "the cluster was restored, and its node has not found its data yet";
     return storage_annotation(volume, STORAGE_LOCAL_MADE).n ? NULL : "no pod has used it yet";
@@ -162,6 +173,9 @@ static void update_entry(struct pass *p, struct json *entry, const struct json *
     }
     ensure_password(p, volume_pass_node_of(volume));
     json_set_str(p->a, entry, "volumeName", name);
+    json_remove(entry, "encrypted");
+    if (storage_is_encrypted(volume))
+        json_set_bool(p->a, entry, "encrypted", true);
     if (!same)
         set_idle(p, entry, "Waiting", "");
     if (json_get(entry, "dueTime"))

@@ -41,6 +41,7 @@ int volume_find(struct session *s, const char *word, const char *ns, struct volu
 
 struct volume_claim_options {
     const char *ns, *node, *size, *class_name; /* each may be NULL */
+    bool encrypted;                            /* for a new claim, whatever its class */
 };
 
 /* Gives the claim a volume, unless it has one. With a size, it creates a missing claim. */

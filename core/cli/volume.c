@@ -8,6 +8,7 @@
 #include "codec/quantity.h"
 #include "port/volume_import.h"
 #include "storage/storage.h"
+#include "storage/volume_encryption.h"
 
 enum { READ_BYTES = 64 * 1024, BIND_TIMEOUT_MS = 2 * 60 * 1000 };
 
@@ -79,7 +80,7 @@ int volume_export_main(int argc, char **argv)
 struct import {
     const char *words[2]; /* the claim and the file */
     const char *ns, *node, *size, *class_name, *strip;
-    bool yes, allow_incomplete;
+    bool yes, allow_incomplete, encrypted;
     struct session_upload archive;
     const char *claim_path;
 };
@@ -180,6 +181,8 @@ static int provision(struct session *s, struct import *i, bool exists, struct er
     i->node = i->node ? i->node : json_path_cstr(json_first(nodes), "metadata.name");
     json_set_cstr(a, json_object_at(a, json_object_at(a, claim, "metadata"), "annotations"),
                   STORAGE_SELECTED_NODE, i->node);
+    if (i->encrypted)
+        json_set_cstr(a, json_path(claim, "metadata.annotations"), STORAGE_ENCRYPTED, "true");
     if (!exists)
         describe_claim(a, i, claim);
     const struct session_request r = {
@@ -221,6 +224,7 @@ int volume_provision(struct session *s, const char *claim, const struct volume_c
                        .node = o->node,
                        .size = o->size,
                        .class_name = o->class_name,
+                       .encrypted = o->encrypted,
                        .archive.size_bytes = -1};
     const int rc = provision_if_needed(s, &i, err);
     return rc < 0 ? rc : 0;

@@ -59,7 +59,8 @@ static int find(struct session *s, struct deleted *d, struct err *err)
         return err_set(err, E_CONFLICT, "%u deleted volumes match; name one: %s", count, found);
     return count ? 0
                  : err_set(err, E_NOT_FOUND,
-                           "no node keeps a deleted volume of %s; keelson disk usage lists them",
+                           "no node keeps a deleted volume of %s; check --namespace, or list them "
+                           "with keelson disk usage",
                            d->word);
 }
 

@@ -102,17 +102,41 @@ static int find_claim(struct session *s, struct target *t, struct err *err)
     return rc;
 }
 
+/* The source's entry in the Backup's status, or NULL. A repository can have more than it lists. */
+static const struct json *find_entry(const struct restore *r, const struct target *t,
+                                     const struct json *backup)
+{
+    const char *ns = json_path_cstr(r->spec, "source.namespace");
+    const char *name = json_path_cstr(r->spec, "source.name");
+    const struct json *c = json_first(json_path(backup, "status.volumes.claims"));
+    while (c && !(str_is(json_path_str(c, "namespace"), ns[0] ? ns : t->ns) &&
+                  str_is(json_path_str(c, "name"), name[0] ? name : t->name)))
+        c = c->next;
+    return c;
+}
+
 /* The VolumeRestore comes first, so that no pod gets a new claim while it is empty. */
-static int restore_one(struct session *s, const struct restore *r, struct err *err)
+static int restore_one(struct session *s, struct restore *r, const struct json *backup,
+                       struct err *err)
 {
     const char *usual = s->config.ns[0] ? s->config.ns : "default";
     struct target t = {.ns = r->claim.ns ? r->claim.ns : usual, .name = r->words[0]};
     struct err ignored = {0};
     int rc = find_claim(s, &t, err);
     if (rc == -E_NOT_FOUND && !r->claim.size)
-        return err_wrap(err, rc, "give --size to create the claim");
+        return err_set(
+            err, E_NOT_FOUND,
+            "the namespace %s has no claim %s: check --namespace, or give --size to create it",
+            t.ns, t.name);
     if (rc < 0 && rc != -E_NOT_FOUND)
         return rc;
+    const struct json *entry = find_entry(r, &t, backup);
+    r->claim.encrypted = json_path_bool(entry, "encrypted", false);
+    if (!json_get(entry, "time"))
+        terminal_line(
+            stderr,
+            "Warning: the Backup %s lists no backup of that claim, so the restore may fail.",
+            r->backup);
     rc = t.has_volume ? terminal_confirm(r->yes, NULL, err, "This replaces %s of %s/%s.",
                                          r->path ? r->path : "all files", t.ns, t.name)
                       : 0;
@@ -173,8 +197,11 @@ static int describe(struct arena *a, struct restore *r, struct err *err)
     int64_t time_us;
     r->spec = json_new(a, JSON_OBJECT);
     json_set_cstr(a, r->spec, "backupName", r->backup);
+    struct str path = str_of(r->path ? r->path : "");
+    while (path.n > 1 && str_ends(path, STR("/")))
+        path.n--;
     if (r->path)
-        json_set_cstr(a, r->spec, "path", r->path);
+        json_set_str(a, r->spec, "path", path);
     if (slash)
         json_set_path(a, r->spec, "source.namespace",
                       json_new_str(a, str_make(r->source, (size_t)(slash - r->source))));
@@ -223,6 +250,6 @@ int volume_restore_main(int argc, char **argv)
         rc =
             session_get(&s, session_path(&s, MACHINE_API "/backups/", r.backup, ""), &backup, &err);
     if (rc == 0)
-        rc = r.all ? restore_all(&s, &r, backup, &err) : restore_one(&s, &r, &err);
+        rc = r.all ? restore_all(&s, &r, backup, &err) : restore_one(&s, &r, backup, &err);
     return session_finish(&s, rc, &err);
 }

@@ -32,6 +32,15 @@ static void report(struct health_report *r, struct health_finding finding, const
                       more ? more : "", verb, message[0] ? ": " : "", message);
 }
 
+/* A restore that proceeds is no problem until the claim has missed a backup. */
+static bool is_held_up(const struct json *backup, const struct json *claim)
+{
+    const struct str message = json_path_str(claim, "message");
+    return str_is(message, VOLUME_BACKUP_RESTORE_FAILED) ||
+           (str_is(message, VOLUME_BACKUP_HELD) && json_get(claim, "node") &&
+            !json_equal(json_get(claim, "time"), json_path(backup, "status.volumes.time")));
+}
+
 void health_volume_backups_check(struct health_report *r, const struct json *backup)
 {
     const struct health_subject subject = {"machine.keelson.dev/v1alpha1", "Backup", backup};
@@ -47,8 +56,7 @@ void health_volume_backups_check(struct health_report *r, const struct json *bac
             is_problem |= late_ms > FIRST_LATE_MS || json_get(c, "time");
         } else if (volume_backup_has_phase(c, "Succeeded") && json_get(c, "message")) {
             count(&warned, c);
-        } else if (str_is(json_path_str(c, "message"), VOLUME_BACKUP_HELD) && json_get(c, "node") &&
-                   !json_equal(json_get(c, "time"), json_path(backup, "status.volumes.time"))) {
+        } else if (is_held_up(backup, c)) {
             count(&held, c);
         }
     }

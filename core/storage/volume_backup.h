@@ -30,7 +30,9 @@
 
 /* Annotation of a claim whose VolumeRestore has not succeeded: no pod or backup gets it. */
 #define VOLUME_RESTORE_HOLD "machine.keelson.dev/awaits-restore"
-#define VOLUME_BACKUP_HELD  "it awaits a VolumeRestore" /* the message of its skipped backup */
+/* The messages of such a claim's skipped backup. */
+#define VOLUME_BACKUP_HELD           "it awaits a VolumeRestore"
+#define VOLUME_BACKUP_RESTORE_FAILED "its VolumeRestore has failed, so no new pod gets it"
 
 /* With the node's name, a Secret in kube-system. It has `password`, and the `directory` of the
  * node's repository below each target. */

@@ -50,15 +50,22 @@ void backup_volumes_validate(struct write *w)
     const struct field *f = FIELD(FIELD(NULL, "spec"), "volumes");
     const struct json *spec = json_get(w->object, "spec"), *volumes = json_get(spec, "volumes");
     const int64_t memory_mib = json_path_i64(volumes, "memoryMiB", VOLUME_BACKUP_MEMORY_MIB);
+    const char *missing = NULL;
     int64_t i = 0;
     if (json_absent(volumes))
         return;
     if (store_format(w->api->store) < VOLUME_BACKUP_FORMAT)
         field_forbidden(&w->errors, f,
                         "requires that all control plane nodes are confirmed on this release");
-    for (const struct json *n = json_first(json_get(volumes, "namespaces")); n; n = n->next, i++)
+    for (const struct json *n = json_first(json_get(volumes, "namespaces")); n; n = n->next, i++) {
         field_check_name(&w->errors, FIELD_AT(FIELD(f, "namespaces"), i), json_str(n),
                          names_dns1123_label);
+        if (!missing && !names_dns1123_label(json_str(n)) &&
+            !object_load(w->api, w->a, "", "namespaces", STR(""), json_str(n), NULL))
+            missing = json_cstr(n);
+    }
+    if (missing)
+        request_warn(w->r, "spec.volumes.namespaces: there is no namespace %s", missing);
     field_check_label_selector(&w->errors, FIELD(f, "selector"), json_get(volumes, "selector"));
     if (memory_mib < VOLUME_BACKUP_MIN_MEMORY_MIB || memory_mib > VOLUME_BACKUP_MAX_MEMORY_MIB)
         field_invalid_int(&w->errors, FIELD(f, "memoryMiB"), memory_mib,

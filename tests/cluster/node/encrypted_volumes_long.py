@@ -206,6 +206,8 @@ def a_backup_and_its_restore_leave_nothing_readable(h: Host) -> None:
     h.keelson("volume restore a --from once --yes")
     h.node.use("a")
     h.node.check("a", "apple")
+    h.keelson("volume restore again --source a --from once --size 8Mi --storage-class local")
+    assert h.node.is_marked("again")
     h.check_unreadable("apple", "banana")
 
 

@@ -56,6 +56,7 @@ def a_full_target_recovers_when_keep_is_lowered(h: Node) -> None:
         shop.run("app", CHANGE)
         shop.back_up("local", "data")
     shop.run("app", CHANGE)
+    (target_of(h) / shop.secret()["directory"] / "data/00/00-tmp-1").write_bytes(bytes(5 * MB))  # as a power cut leaves it
     at = shop.trigger("local")
     shop.reaches("local", "data", "Failed", "lower `keep`")
     assert shutil.disk_usage(target_of(h)).free > 10 * MB and len(shop.snapshots(target_of(h), "data")) == 2
@@ -111,6 +112,15 @@ def a_forgotten_restore_is_a_problem(h: hosts.Hosts) -> None:
     shop.reaches("local", "data", "Waiting")
 
 
+def a_failed_restore_is_a_problem(h: hosts.Hosts) -> None:
+    shop = shop_of(h)
+    said = shop.restore("new", "local", "--size", "1Mi", status=1)
+    assert "lists no backup of that claim" in said, said
+    until(lambda: shop.keelson("health", status=None), lambda report: "its VolumeRestore has failed" in report)
+    h.api().delete("volumerestore", "new", namespace=NAMESPACE)
+    h.api().delete("pvc", "new", namespace=NAMESPACE)
+
+
 def a_target_that_is_not_mounted_gets_no_backup(h: hosts.Hosts) -> None:
     shop, bare = shop_of(h), Path(h.dir, "bare")
     bare.mkdir()
@@ -125,4 +135,5 @@ def a_target_that_is_not_mounted_gets_no_backup(h: hosts.Hosts) -> None:
 hosts.enter_namespace()
 sys.exit(hosts.run(Node(1), [(step.__name__.replace("_", " "), step) for step in (
     a_full_target_recovers_when_keep_is_lowered, a_restore_does_not_fill_the_disk, a_canceled_restore_releases_the_pods_at_once,
-    an_incomplete_backup_is_restored_with_a_warning, a_forgotten_restore_is_a_problem, a_target_that_is_not_mounted_gets_no_backup)]))
+    an_incomplete_backup_is_restored_with_a_warning, a_forgotten_restore_is_a_problem, a_failed_restore_is_a_problem,
+    a_target_that_is_not_mounted_gets_no_backup)]))

@@ -27,6 +27,8 @@ def invalid_objects_are_rejected(h: hosts.Hosts) -> None:
     said = kubectl(h, "create", "--validate=false", "-f", "-", check=False, input="\n".join(map(json.dumps, objects)))
     same(re.findall(r"is invalid: spec\.([\w.]+):", said),
          ["volumes", "volumes", "volumes.path", "volumes.path", "volumes.memoryMiB", "volumes.secretName", "path", "path", "path"])
+    typo = thing("Backup", "b", VERSION, spec={"volumes": {"path": "/a", "namespaces": ["default", "shpo"]}})
+    assert "there is no namespace shpo" in kubectl(h, "create", "--dry-run=server", "--validate=false", "-f", "-", check=False, input=json.dumps(typo))
     h.api().apply(thing("ClusterRole", "r", "rbac.authorization.k8s.io/v1", rules=[{"apiGroups": ["*"], "resources": ["backups", "volumerestores"], "verbs": ["create"]}]))
     kubectl(h, "create", "clusterrolebinding", "r", "--clusterrole=r", "--user=limited")
     objects = [thing("Backup", "b", VERSION, spec={"volumes": {"path": "/a"}}), thing("VolumeRestore", "r", VERSION, spec={"backupName": "b"})]
@@ -87,7 +89,7 @@ def a_folder_is_restored_by_itself(h: hosts.Hosts) -> None:
     shop.stop("next")
     read = h.api().get("volumerestore", "data", NAMESPACE)["status"]["time"]
     assert f"its data from {read}" in shop.restore("data", "once", "--time", shop.status("once")["time"], status=1)  # only a retry has read it
-    shop.restore("data", "once", "--path", "a/b[1]", "--time", read)
+    shop.restore("data", "once", "--path", "a/b[1]/", "--time", read)
     shop.start("app", "data")
     same(shop.run("app", "cd /v/a && ls -A . 'b[1]' && cat 'b[1]/f' b1/f").split(), [".:", "b1", "b[1]", "b[1]:", "f", "one", "two"])
     h.api().delete(BACKUPS, "once")

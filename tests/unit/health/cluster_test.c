@@ -62,6 +62,8 @@ static void findings_begin_at_the_thresholds_of_the_manual(void **state)
          "Volume backup overdue", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Succeeded, message: x"), "", "Volume backup warning"},
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: x"), "", ""},
+        {HEALTH_BACKUPS, CLAIM("message: '" VOLUME_BACKUP_RESTORE_FAILED "'"),
+         "Volume backup skipped", ""},
         {HEALTH_BACKUPS, CLAIM("phase: Skipped, message: " VOLUME_BACKUP_HELD), "", ""},
         {HEALTH_BACKUPS,
          CLAIM("phase: Skipped, node: a, time: " JUNE("13") ", message: " VOLUME_BACKUP_HELD),

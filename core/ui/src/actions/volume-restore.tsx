@@ -33,9 +33,18 @@ async function startRestore(claim: Name, spec: VolumeRestore["spec"]): Promise<v
 }
 
 /** It comes after its VolumeRestore, so that no pod gets it empty. */
-async function createClaim(claim: Name, storage: string, node: string, className: string): Promise<void> {
+async function createClaim(
+  claim: Name,
+  storage: string,
+  node: string,
+  className: string,
+  encrypted?: boolean,
+): Promise<void> {
   const body = {
-    metadata: { name: claim.name, annotations: { [SELECTED_NODE]: node } },
+    metadata: {
+      name: claim.name,
+      annotations: { [SELECTED_NODE]: node, "machine.keelson.dev/encrypted": encrypted ? "true" : undefined },
+    },
     spec: {
       accessModes: ["ReadWriteOnce"],
       resources: { requests: { storage } },
@@ -84,7 +93,7 @@ function RestoreForm({ entries, first }: { entries: Entry[]; first: Entry }): VN
     const part = path.replace(/^\/+|\/+$/g, "");
     const allowLate = (Boolean(time) && chosenTime !== OTHER_TIME) || undefined;
     await startRestore(claim, { backupName, time: time || undefined, allowLate, path: part || undefined });
-    if (missing) await createClaim(claim, size, node, className);
+    if (missing) await createClaim(claim, size, node, className, entry.encrypted);
     location.hash = objectHref({ ...claims, ...claim });
   };
   return (
@@ -111,10 +120,7 @@ function RestoreForm({ entries, first }: { entries: Entry[]; first: Entry }): VN
       )}
       {missing ? (
         <>
-          <p>
-            The claim no longer exists, and is created again. If it was encrypted or on a data disk, name its
-            class.
-          </p>
+          <p>The claim no longer exists, and is created again. If it was on a data disk, name its class.</p>
           <TextField
             label="StorageClass"
             placeholder="The default class"

@@ -58,6 +58,7 @@ export interface ClaimBackup extends Progress {
   node?: string;
   time?: string;
   sizeBytes?: number;
+  encrypted?: boolean;
 }
 
 export interface BackupVolumes {
