@@ -144,7 +144,8 @@ static bool is_same_disk(int fd, int other_fd)
 /* A backup into the bare mount point would succeed, and be lost with the volume. */
 static bool looks_unmounted(const struct run *r, int target_fd, const char *repository)
 {
-    CLEANUP_FD const int root_fd = open("/", O_PATH | O_CLOEXEC);
+    CLEANUP_FD int root_fd = -1;
+    (void)!file_open_dir(FILE_HERE, "/", &root_fd, NULL);
     bool has_backups = false;
     for (const struct json *c = json_first(json_get(r->call->arguments, "claims")); c; c = c->next)
         has_backups |= json_get(c, "time") != NULL;
@@ -166,7 +167,7 @@ static int open_repository(struct run *r, bool create, struct err *err)
     if (create && looks_unmounted(r, target_fd, name))
         return err_set(err, E_NOT_FOUND,
                        "the earlier backups are not in %.200s: mount its disk, or create the "
-                       "directory %s there to start anew",
+                       "directory %s there for a new repository",
                        text(r, "hostPath"), name);
     if (create)
         return file_make_dir(target_fd, name, 0700, (uid_t)-1, &r->sandbox.repository_fd, err);
