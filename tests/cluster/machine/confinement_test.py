@@ -10,6 +10,7 @@ import contextlib
 import errno
 import json
 import os
+import signal
 import socket
 import ssl
 import subprocess
@@ -249,7 +250,10 @@ def dns_holds(h: hosts.Hosts, file: str) -> bool:
     """Whether the key of that file is in the memory of the worker's dns."""
     line = Path(file).read_text().split("PRIVATE KEY-----\n")[1].splitlines()[0].encode()
     pid = h.roles("node2")["dns"]
-    with open(f"/proc/{pid}/mem", "rb") as memory:
+    with open(f"/proc/{pid}/mem", "rb") as memory, contextlib.ExitStack() as stopped:
+        os.kill(pid, signal.SIGSTOP)  # or it could unmap what is about to be read
+        stopped.callback(os.kill, pid, signal.SIGCONT)
+        until(Path(f"/proc/{pid}/status").read_text, lambda text: "(stopped)" in text)
         for mapping in Path(f"/proc/{pid}/maps").read_text().splitlines():
             first, last = (int(address, 16) for address in mapping.split()[0].split("-"))
             if mapping.split()[1] == "rw-p" and line in os.pread(memory.fileno(), last - first, first):
