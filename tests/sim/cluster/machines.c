@@ -5,6 +5,7 @@
 
 #include "codec/condition.h"
 #include "tests/sim/cluster/backups.h"
+#include "tests/sim/cluster/encryption.h"
 #include "tests/sim/cluster/pods.h"
 #include "tests/sim/cluster/restic.h"
 #include "tests/sim/cluster/slots.h"
@@ -124,7 +125,8 @@ static void check_exit(int machine, const char *name, int status)
 static long serve_call(int machine, int operation, void *argument)
 {
     if (operation == APPLIANCE_CALL)
-        return slots_serve(&machines[machine], argument) || restic_serve(machine, argument);
+        return slots_serve(&machines[machine], argument) || restic_serve(machine, argument) ||
+               encryption_serve(machine, argument);
     const long table = containers_call(machine, operation, argument);
     if (operation == TABLE_START && !slots_run_containers(&machines[machine]))
         containers_crash(((struct table_request *)argument)->container);

@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/credentials.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/pods.h"
+#include "tests/sim/cluster/slots.h"
 #include "tests/sim/cluster/workloads.h"
 
 enum { MIN_MEMBERS = 3 };
@@ -282,6 +283,18 @@ void nodes_restart(void)
                 restart(m, drains);
             m->busy = false;
         }
+}
+
+/* From the ISO, without a drain. Its state stays, but a staged release is lost. */
+void nodes_reinstall(void)
+{
+    struct machine *m = claim(false);
+    UNTIL(slots_are_switching(m) ? "it is between two releases" : NULL);
+    machine_power_off(m);
+    slots_reinstall(m);
+    task_sleep((int64_t)(30 + sim_below(90)) * SECOND);
+    machine_power_on(m);
+    m->busy = false;
 }
 
 struct reset {

@@ -17,6 +17,7 @@ void nodes_rename(void);
 void nodes_drain(void);
 void nodes_keep_cordoned(void (*meanwhile)(void)); /* one of them; the cordon must last */
 void nodes_restart(void); /* each service in turn, as in an upgrade of Linux hosts */
-void nodes_reset(void);   /* and join again; a second owner requests another reset at once */
+void nodes_reinstall(void);
+void nodes_reset(void); /* and join again; a second owner requests another reset at once */
 
 #endif

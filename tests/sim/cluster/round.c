@@ -5,6 +5,7 @@
 #include "tests/sim/cluster/clone.h"
 #include "tests/sim/cluster/configuration.h"
 #include "tests/sim/cluster/credentials.h"
+#include "tests/sim/cluster/encryption.h"
 #include "tests/sim/cluster/faults.h"
 #include "tests/sim/cluster/machines.h"
 #include "tests/sim/cluster/maintenance.h"
@@ -54,6 +55,8 @@ static const struct action operation_rows[] = {
     {"volume-restore", volume_restore},
     {"volume-clone", volume_clone},
     {"undelete", volume_undelete},
+    {"encrypt", encryption_use_volume},
+    {"reinstall", nodes_reinstall},
 };
 
 static const struct action fault_rows[] = {

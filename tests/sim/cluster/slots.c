@@ -76,6 +76,11 @@ static void note(struct disk_state *d, const char *member, const char *text)
     json_set_cstr(&sim.arena, d->attempt, member, sim_text("%s", text));
 }
 
+void slots_reinstall(const struct machine *m)
+{
+    *other(&disks[m->id]) = (struct slot){0};
+}
+
 void slots_boot(struct machine *m)
 {
     struct disk_state *d = &disks[m->id];

@@ -30,7 +30,8 @@ const char *slots_release(int minor_step,
 
 /* For machines.c. */
 void slots_init(void);
-void slots_boot(struct machine *m); /* its power has come on */
+void slots_boot(struct machine *m);            /* its power has come on */
+void slots_reinstall(const struct machine *m); /* while it is off; keeps the booted release */
 void slots_erase(const struct machine *m);
 bool slots_serve(struct machine *m, struct appliance_call *call); /* false: a host can do that */
 bool slots_run_containers(const struct machine *m);

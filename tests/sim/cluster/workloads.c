@@ -3,14 +3,16 @@
 
 #include "codec/condition.h"
 #include "codec/json_format.h"
+#include "storage/volume_encryption.h"
 #include "tests/sim/cluster/owner.h"
 #include "tests/sim/cluster/volumes.h"
 
 #define CACHE APPS_API "/statefulsets/cache"
 #define MOUNT "volumeMounts: [{name: " CLAIM_TEMPLATE ", mountPath: /data}]"
-#define CLAIM                                                              \
-    "volumeClaimTemplates: [{metadata: {name: " CLAIM_TEMPLATE "}, spec: " \
+#define CLAIM_WITH(metadata)                                                        \
+    "volumeClaimTemplates: [{metadata: {name: " CLAIM_TEMPLATE metadata "}, spec: " \
     "{accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Mi}}}}]"
+#define CLAIM CLAIM_WITH("")
 
 enum { CACHE_REPLICAS = 3, JOB_COMPLETIONS = 3 };
 
@@ -34,6 +36,15 @@ static const struct workload workloads[] = {
 static const struct workload shop = {
     "StatefulSet", "shop", "db", 1, "args: [stop=20000], " MOUNT, "", CLAIM};
 
+static const struct workload vault = {
+    "StatefulSet",
+    "default",
+    "vault",
+    1,
+    MOUNT,
+    "",
+    CLAIM_WITH(", annotations: {" STORAGE_ENCRYPTED ": \"true\"}")};
+
 static const char *path_of(const struct workload *w)
 {
     return sim_text("/apis/apps/v1/namespaces/%s/%s/%s", w->namespace,
@@ -46,7 +57,7 @@ static const char *apply_namespace(const char *name)
                        sim_text("apiVersion: v1\nkind: Namespace\nmetadata: {name: %s}", name));
 }
 
-static void create(const struct workload *w)
+static const char *apply(const struct workload *w)
 {
     const char *yaml =
         sim_text("apiVersion: apps/v1\nkind: %s\nmetadata: {name: %s}\n"
@@ -54,7 +65,12 @@ static void create(const struct workload *w)
                  "  template: {metadata: {labels: {app: %s}},\n"
                  "    spec: {containers: [{name: main, image: \"app:1\", %s}], %s}}, %s}",
                  w->kind, w->name, w->replicas, w->name, w->name, w->container, w->pod, w->spec);
-    UNTIL(apply_namespace(w->namespace) ?: owner_apply(path_of(w), yaml));
+    return apply_namespace(w->namespace) ?: owner_apply(path_of(w), yaml);
+}
+
+static void create(const struct workload *w)
+{
+    UNTIL(apply(w));
 }
 
 void workloads_create(void)
@@ -133,6 +149,11 @@ static const char *is_rolled_out(const char *path)
     if (!json_equal(json_path(w, "metadata.generation"), json_path(w, "status.observedGeneration")))
         return sim_text("the status of %s is of another generation", path);
     return NULL;
+}
+
+const char *workloads_run_vault(void)
+{
+    return apply(&vault) ?: is_rolled_out(path_of(&vault));
 }
 
 static const char *scale_cache(int replicas)

@@ -4,6 +4,7 @@
  *   default/web    a Deployment with a Service and a PodDisruptionBudget; it never changes
  *   default/db     a StatefulSet with local volumes
  *   default/cache  the same, but scaling it down deletes volumes
+ *   default/vault  a StatefulSet with an encrypted volume, which only an operation creates
  *   tools/wiki     a StatefulSet without volumes, which leaves a failed node at once
  *   shop/db        a StatefulSet with a volume, in a namespace that the oldest backup lacks
  */
@@ -16,8 +17,9 @@
 
 enum { DB_REPLICAS = 4, WEB_REPLICAS = 3, WEB_MIN_AVAILABLE = 2 };
 
-void workloads_create(void); /* all but shop/db */
+void workloads_create(void); /* all but shop/db and the vault */
 void workloads_create_shop(void);
+const char *workloads_run_vault(void); /* creates it if need be */
 void workloads_start_job(void);
 const char *workloads_start_pod(void); /* one that exits by itself; a single attempt */
 const char *workloads_evict(const struct json *pod);

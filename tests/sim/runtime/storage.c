@@ -47,13 +47,16 @@ static int open_local_volume(const struct fake_runtime *r, const struct runtime_
     CLEANUP_FD const int dir_fd = open_volumes(r);
     struct err err = {0};
     const int rc = dir_fd < 0 ? 0 : deleted_volume_restore(dir_fd, strrchr(v->path, '/') + 1, &err);
+    if (v->encryption && !fake_call(TABLE_GET, (struct table_request){0})->key_is_open)
+        return -E_PERM;
     if (file_exists(FILE_HERE, v->path))
         return 0;
     if (rc < 0)
         return rc;
     if (!v->make || fake_disk_is_full(r))
         return v->make ? -E_NO_SPACE : -E_NOT_FOUND;
-    STR_MUST_FORMAT(path, sizeof path, "%s/created", v->path);
+    STR_MUST_FORMAT(path, sizeof path, "%s/%s", v->path,
+                    v->encryption ? ENCRYPTED_MARK : "created");
     fake_call(TABLE_WRITE_FILE, (struct table_request){.path = path, .content = STR("")});
     return 0;
 }

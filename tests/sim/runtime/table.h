@@ -13,6 +13,8 @@ enum { TABLE_PODS = 96, TABLE_CONTAINERS = 256, TABLE_TEXT = 128 };
 /* Has the files of configMap, secret, projected and downwardAPI volumes, as UID/VOLUME/PATH. */
 #define POD_FILES "/run/pods"
 
+#define ENCRYPTED_MARK "encrypted" /* a file in each volume that was created as encrypted */
+
 struct fake_pod {
     char uid[TABLE_TEXT]; /* "": unused */
     char namespace[TABLE_TEXT], name[TABLE_TEXT];
@@ -46,6 +48,7 @@ struct fake_container {
 struct pod_table {
     int64_t now_ns;            /* of the last call */
     const char *probe_failure; /* the message with which probe pods fail, or NULL */
+    bool has_key, key_is_open; /* of encrypted volumes; a power cut closes it */
     struct fake_pod pods[TABLE_PODS];
     struct fake_container containers[TABLE_CONTAINERS];
 };

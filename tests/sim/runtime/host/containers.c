@@ -138,8 +138,14 @@ void containers_fail_probes(int machine, const char *message)
     tables[machine].probe_failure = message;
 }
 
+void containers_open_key(int machine)
+{
+    tables[machine].has_key = tables[machine].key_is_open = true;
+}
+
 void containers_power_off(int machine)
 {
+    tables[machine].key_is_open = false;
     for (struct fake_container *c = NULL; (c = containers_next(machine, c));)
         exit_after(c, 0, STATUS_KILLED);
     for (int i = 0; i < TABLE_PODS; i++)

@@ -23,6 +23,7 @@ const struct pod_table *containers_table(int machine);
 /* Probe pods that are created from now on fail with this message; NULL: they pass again. */
 void containers_fail_probes(int machine, const char *message);
 void containers_crash(struct fake_container *c); /* it exits with status 1 */
+void containers_open_key(int machine);           /* of encrypted volumes; creates it if need be */
 void containers_power_off(int machine);          /* call it with world_power */
 void containers_wipe(int machine);               /* call it when the disk is erased */
 
