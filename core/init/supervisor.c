@@ -15,6 +15,7 @@
 #include "base/str_buffer.h"
 #include "drivers/net/socket/socket.h"
 #include "init/supervisor_int.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/boot/early.h"
 #include "kernel-glue/boot/landlock.h"
 #include "kernel-glue/boot/machine.h"
@@ -708,7 +709,7 @@ int supervisor_make_dirs(struct supervisor *s, int data_fd, struct err *err)
         const struct role *role = role_get((enum role_id)i);
         if (r->state == ROLE_ABSENT || !role->dir)
             continue;
-        const uid_t owner = s->start.root ? role_rights((enum role_id)i)->uid : (uid_t)-1;
+        const uid_t owner = s->start.root ? own_users_translate(role_rights((enum role_id)i)->uid) : (uid_t)-1;
         int rc = file_make_dir(data_fd, role->dir, 0700, owner, &r->dir_fd, err);
         if (rc < 0)
             return err_wrap(err, rc, "directory of %s", role->name);

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "port/ingress_identity.h"
 
-enum { UID_FIRST = 2000000000 }; /* far from what images use */
+enum { UID_FIRST = 2000000000 }; /* far from what images use; see kernel-glue/abi/own_users.h */
 /* linux/capability.h */
 enum {
     CHOWN = 1 << 0,

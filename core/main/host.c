@@ -18,6 +18,7 @@
 #include "init/machine.h"
 #include "init/setup/restore.h"
 #include "init/supervisor.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/boot/spawn.h"
 #include "link/outbound_client.h"
@@ -486,12 +487,16 @@ int host_main(int argc, char **argv)
     int status = parse(h, argc, argv, &data);
     if (status)
         return status;
-    h->start.root = geteuid() == 0;
+    struct err no_users = {0};
+    h->start.root = own_users_check(&no_users) == 0;
     h->start.with_node = h->on & ROLE_ON_NODE;
     h->start.with_control = h->on & ROLE_ON_CONTROL;
     if (h->start.with_node && !h->start.root)
-        return args_error("running a node requires root; --role control does not");
+        return geteuid() ? args_error("running a node requires root; --role control does not")
+                         : args_error("running a node requires root's privileges, but %s; --role control does not", no_users.text);
     log_init("keelson", 2, LOG_INFO);
+    if (!h->start.root && geteuid() == 0)
+        log_info("all processes run as user 0, without capabilities: %s", no_users.text);
     machine_host_name(h->start.node_name);
     int rc = open_all(h, data, &err);
     if (rc == 0) {

@@ -92,6 +92,10 @@ static const struct host_feature features[HOST_FEATURES] = {
     [HOST_TIME_ZONES] = {HOST_NOTE, "time zones", "schedules cannot name one", "install tzdata"},
     [HOST_NAME_SERVER] = {HOST_NOTE, "a name server", "pods resolve no external names",
                           "repair that file, unless the node is air-gapped"},
+    [HOST_REAL_ROOT] = {HOST_NOTE, "the machine's root privileges",
+                        "no hostUsers: false, IDs beyond those mapped, NFS or block volumes, "
+                        "device filter, AppArmor, higher ulimits or protection from the OOM killer",
+                        "if pods need these, run Keelson as the machine's root"},
 };
 
 const struct host_feature *host_feature_get(enum host_feature_id id)

@@ -47,6 +47,7 @@ enum host_feature_id {
     HOST_CA_BUNDLE,
     HOST_TIME_ZONES,
     HOST_NAME_SERVER,
+    HOST_REAL_ROOT,
     HOST_FEATURES
 };
 #define HOST_BIT(id)       ((uint64_t)1 << (id))

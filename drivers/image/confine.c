@@ -10,6 +10,7 @@
 
 #include "base/str_buffer.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/boot/confine.h"
@@ -62,8 +63,10 @@ static int enter(int dir_fd, struct err *err)
 
 int image_confine_network(int empty_dir_fd, const struct confine *rights, struct err *err)
 {
+    struct confine local = *rights;
+    local.uid = own_users_translate(rights->uid); /* while /proc is in reach */
     int rc = geteuid() == 0 && empty_dir_fd >= 0 ? enter(empty_dir_fd, err) : 0;
-    return rc < 0 ? rc : confine_apply(rights, -1, err);
+    return rc < 0 ? rc : confine_apply(&local, -1, err);
 }
 
 /* A layer may hold device nodes, so the process can create them. It must not open them. */

@@ -7,6 +7,7 @@
 
 #include "drivers/launch/hook.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/process.h"
 #include "port/file.h"
 
 #define PARSER "/sbin/apparmor_parser"
@@ -29,10 +30,11 @@ enum { PARSER_TIMEOUT_S = 20 };
 
 /* Without an ABI, the parser uses the distribution's feature set. Debian's yields no rules for Unix
  * sockets, which Proxmox's kernels then deny (containerd/containerd 12726). An ABI whose file is
- * missing is an error. */
+ * missing is an error. Only the machine's root can load a profile. */
 struct str apparmor_default(void)
 {
-    if (!file_exists(FILE_HERE, "/sys/kernel/security/apparmor") || !file_exists(FILE_HERE, PARSER))
+    if (!file_exists(FILE_HERE, "/sys/kernel/security/apparmor") ||
+        !file_exists(FILE_HERE, PARSER) || !process_is_real_root())
         return STR("");
     return file_exists(FILE_HERE, "/etc/apparmor.d/" ABI) ? STR("abi <" ABI ">,\n" PROFILE)
                                                           : STR(PROFILE);

@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "drivers/rules/ipvs_services.h"
+#include "kernel-glue/abi/own_users.h"
 #include "port/ingress_identity.h"
 
 _Static_assert((int)INGRESS_IPVS_MARK == (int)VIRTUAL_MARK, "the proxy looks for this mark");
@@ -35,7 +36,7 @@ void ingress_tag_match_listener(struct nft *n)
 
 static void set_tag(struct nft *n)
 {
-    static const uint32_t uid = INGRESS_PROXY_UID;
+    const uint32_t uid = own_users_translate(INGRESS_PROXY_UID);
     match_protocol(n, RULES_TCP);
     nft_load_sender_uid(n, REG_KEY);
     nft_compare(n, REG_KEY, true, &uid, sizeof uid);

@@ -10,7 +10,10 @@
 
 #include "base/str_buffer.h"
 #include "kernel-glue/abi/mount.h"
+#include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/path_walk.h"
+
+#define CGROUP_OWN_LEAF "init"
 
 static const char *const controllers[] = {"cpu", "memory", "pids", "io", "cpuset", "hugetlb", "rdma"};
 
@@ -93,23 +96,61 @@ int cgroup_enable(int fd, const char *controller)
     return write_file(fd, "cgroup.subtree_control", text);
 }
 
+/* Returns how many it moved. Those of other PID namespaces are listed as 0, and have to stay. */
+static int move_processes(int from_fd, int to_fd, struct err *err)
+{
+    char text[4096], pid[16];
+    struct str rest = read_text(from_fd, "cgroup.procs", text, sizeof text), line;
+    int moved = 0;
+    while (str_find_byte(rest, '\n') >= 0 && str_split(&rest, '\n', &line)) {
+        if (str_is(line, "0") || !str_copy(pid, sizeof pid, line))
+            continue;
+        if (write_file(to_fd, "cgroup.procs", pid) < 0 && errno != ESRCH)
+            return err_set_errno(err, "cannot move process %s to the cgroup " CGROUP_OWN_LEAF, pid);
+        moved++;
+    }
+    return moved;
+}
+
+int cgroup_vacate(int root_fd, struct err *err)
+{
+    enum { ROUNDS = 100 }; /* a process may fork before it is moved */
+    char text[16];
+    if (faccessat(root_fd, "cgroup.type", F_OK, 0) < 0 || !read_text(root_fd, "cgroup.procs", text, sizeof text).n)
+        return 0;
+    int fd, rc = 1;
+    if ((mkdirat(root_fd, CGROUP_OWN_LEAF, 0755) < 0 && errno != EEXIST) ||
+        path_open_in(root_fd, CGROUP_OWN_LEAF, O_RDONLY | O_DIRECTORY, 0, &fd) < 0)
+        return err_set_errno(err, "cannot create the cgroup " CGROUP_OWN_LEAF);
+    for (int i = 0; rc > 0 && i < ROUNDS; i++)
+        rc = move_processes(root_fd, fd, err);
+    close(fd);
+    if (rc >= 0 && read_text(root_fd, "cgroup.procs", text, sizeof text).n)
+        return err_set(err, E_BUSY, "the root cgroup has processes that cannot be moved from here");
+    return rc < 0 ? rc : 0;
+}
+
 /* One by one: one controller that is refused must not take the others along. */
-static void enable_controllers(int fd)
+static int enable_controllers(int fd, struct err *err)
 {
     char text[32], all[256], enabled[256];
     struct str there = read_text(fd, "cgroup.controllers", all, sizeof all);
     struct str on = read_text(fd, "cgroup.subtree_control", enabled, sizeof enabled);
+    int rc = 0;
     for (size_t i = 0; i < sizeof controllers / sizeof controllers[0]; i++) {
         if (!among(there, controllers[i]) || among(on, controllers[i]))
             continue;
         STR_MUST_FORMAT(text, sizeof text, "+%s", controllers[i]);
-        if (write_file(fd, "cgroup.subtree_control", text) < 0)
-            continue;
+        if (write_file(fd, "cgroup.subtree_control", text) < 0 && rc == 0)
+            rc = err_set_errno(err, "cannot enable the %s controller", controllers[i]);
     }
+    return rc;
 }
 
-int cgroup_make(int root_fd, const char *path, int *ret_fd, struct err *err)
+/* own: all cgroups below the root are the node's. */
+static int make(int root_fd, const char *path, bool own, int *ret_fd, struct err *err)
 {
+    bool must_enable = false;
     struct str rest = str_of(path), part;
     char name[NAME_MAX + 1];
     int at = openat(root_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -120,7 +161,12 @@ int cgroup_make(int root_fd, const char *path, int *ret_fd, struct err *err)
             close(at);
             return err_set(err, E_BAD_REQUEST, "cgroup %s: bad path", path);
         }
-        enable_controllers(at);
+        const int rc = enable_controllers(at, must_enable ? err : NULL);
+        if (rc < 0 && must_enable) {
+            close(at);
+            return err_wrap(err, rc, "cgroup %s", path);
+        }
+        must_enable = own;
         int next = mkdirat(at, name, 0755) < 0 && errno != EEXIST
                        ? -1
                        : openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
@@ -133,6 +179,16 @@ int cgroup_make(int root_fd, const char *path, int *ret_fd, struct err *err)
         return err_set_errno(err, "cgroup %s", path);
     *ret_fd = at;
     return 0;
+}
+
+int cgroup_make(int root_fd, const char *path, int *ret_fd, struct err *err)
+{
+    return make(root_fd, path, true, ret_fd, err);
+}
+
+int cgroup_make_among_others(int root_fd, const char *path, int *ret_fd, struct err *err)
+{
+    return make(root_fd, path, false, ret_fd, err);
 }
 
 /* ---- limits ---- */

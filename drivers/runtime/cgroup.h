@@ -11,8 +11,14 @@
 int cgroup_root_open(int *ret_fd, struct err *err) MUST_CHECK;
 /* Turns a controller on for the children. -E_NOT_FOUND: the cgroup does not have it; else -E_* by errno. */
 int cgroup_enable(int fd, const char *controller) MUST_CHECK;
-/* Makes path ("kubepods/burstable/pod…") with its parents; controllers are on for its children. */
+/* Only the machine's root cgroup may have both processes and controllers for its children. If this
+ * root is a container's, moves its processes to the child "init". */
+int cgroup_vacate(int root_fd, struct err *err) MUST_CHECK;
+/* Makes path ("kubepods/burstable/pod…") with its parents, and turns their controllers on. A refusal
+ * is an error, except in the root, where host_probes.h reports it. */
 int cgroup_make(int root_fd, const char *path, int *ret_fd, struct err *err) MUST_CHECK;
+/* The same below parents of other programs, which may refuse. A limit then finds no file. */
+int cgroup_make_among_others(int root_fd, const char *path, int *ret_fd, struct err *err) MUST_CHECK;
 /* Unknown controllers are skipped; a value that the kernel refuses is an error. */
 int cgroup_apply(int fd, const struct container_resources *r, struct err *err) MUST_CHECK;
 /* Out of memory ends all of the group's processes, not one of them. */

@@ -354,6 +354,9 @@ int engine_open(const struct engine_options *o, struct engine **ret_engine, stru
         }
     }
     if (rc == 0) {
+        struct err why = {0};
+        if (e->cgroup >= 0 && cgroup_vacate(e->cgroup, &why) < 0) /* the probes report what follows from it */
+            log_warn("%s", why.text);
         restore_cgroup_modes(e);
         rc = engine_recover(e, err);
     }

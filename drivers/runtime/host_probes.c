@@ -192,6 +192,11 @@ static int try_sys_resource(const struct attempt *a)
     return require(a, caps_has(caps_number(STR("SYS_RESOURCE"))));
 }
 
+static int try_real_root(const struct attempt *a)
+{
+    return require(a, process_is_real_root());
+}
+
 static int try_hard_limits(const struct attempt *a)
 {
     return inherited_check_limits(a->err);
@@ -267,12 +272,14 @@ static int try_shared_mount(const struct attempt *a)
     return err_set(a->err, E_UNSUPPORTED, "%s is not on a shared mount", dir);
 }
 
-/* A kernel without modules has no such setting. */
+/* A kernel without modules has no such setting. The kernel looks for the program among the
+ * machine's files, which a user namespace may not see. */
 static int try_modprobe(const struct attempt *a)
 {
     char text[PROC_FILE_BYTES], program[PATH_MAX];
     const struct str setting = read_text("/proc/sys/kernel/modprobe", text);
-    if (!setting.n || !str_copy(program, sizeof program, setting) || access(program, X_OK) == 0)
+    if (!setting.n || !process_is_real_root() || !str_copy(program, sizeof program, setting) ||
+        access(program, X_OK) == 0)
         return 0;
     return err_set_errno(a->err, "%s", program);
 }
@@ -280,7 +287,7 @@ static int try_modprobe(const struct attempt *a)
 static int try_apparmor(const struct attempt *a)
 {
     return require(a, !file_exists(FILE_HERE, "/sys/kernel/security/apparmor") ||
-                          apparmor_default().n);
+                          !process_is_real_root() || apparmor_default().n);
 }
 
 static int try_ca_bundle(const struct attempt *a)
@@ -418,6 +425,7 @@ static const struct probe {
     [HOST_CA_BUNDLE] = {try_ca_bundle, .argument = "none is in /etc/ssl or /etc/pki"},
     [HOST_TIME_ZONES] = {try_time_zones, .argument = "none are in /usr/share/zoneinfo"},
     [HOST_NAME_SERVER] = {try_name_server, .argument = "/etc/resolv.conf is missing or names none"},
+    [HOST_REAL_ROOT] = {try_real_root, .argument = "it runs in a user namespace"},
 };
 
 uint64_t host_probes_isolated(void)

@@ -114,7 +114,7 @@ static int make_cgroup(struct task *c, const struct container_spec *s, int *ret_
     container_cgroup_path(c, path);
     if (!s && c->pod->external)
         STR_MUST_FORMAT(path + strlen(path), sizeof path - strlen(path), "/%s", PLAN_MONITOR_CGROUP);
-    if ((rc = cgroup_make(c->pod->e->cgroup, path, ret_fd, err)) < 0)
+    if ((rc = (c->pod->external ? cgroup_make_among_others : cgroup_make)(c->pod->e->cgroup, path, ret_fd, err)) < 0)
         return rc;
     cgroup_end_whole(*ret_fd);
     if (s && (rc = cgroup_apply(*ret_fd, &s->resources, err)) < 0)

@@ -9,6 +9,7 @@
 #include "drivers/prepare/apparmor.h"
 #include "drivers/runtime/engine_int.h"
 #include "drivers/runtime/overlay.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/process.h"
 #include "kernel-glue/abi/seccomp.h"
@@ -169,6 +170,10 @@ int security_users_hold(struct sandbox *p, unsigned namespaces, struct namespace
     if (p->host_network || p->host_pid || p->host_ipc)
         return err_set(err, E_INVALID,
                        "hostUsers: false cannot be combined with hostNetwork, hostPID or hostIPC");
+    if (!own_users_are_mapped(FIRST_ID, RANGES * POD_IDS))
+        return err_set(err, E_UNSUPPORTED,
+                       "hostUsers: false needs IDs that this node's user namespace does not have; "
+                       "remove the field, or run the node as the machine's root");
     if (!p->first_id && !(p->first_id = free_range(p->e, p->uid)))
         return err_set(err, E_LIMIT, "more than %d pods with hostUsers: false on this node",
                        RANGES);

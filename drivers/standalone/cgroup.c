@@ -113,7 +113,7 @@ static int make(struct standalone *c, const char *path, struct err *err)
         return rc;
     const char *below = path + strspn(path, "/");
     bool existed = !below[0] || file_exists(c->cgroup_root, below);
-    if ((rc = cgroup_make(c->cgroup_root, path, &fd, err)) < 0)
+    if ((rc = cgroup_make_among_others(c->cgroup_root, path, &fd, err)) < 0)
         return rc;
     if (existed && faccessat(fd, "cgroup.procs", W_OK, 0) < 0)
         return err_set_errno(err, "cgroup %s", path);

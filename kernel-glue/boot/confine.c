@@ -10,17 +10,22 @@
 #include <unistd.h>
 
 #include "kernel-glue/abi/caps.h"
+#include "kernel-glue/abi/own_users.h"
 #include "kernel-glue/boot/landlock.h"
 #include "kernel-glue/boot/syscall_filter.h"
 
+/* A root that cannot hand out users stays user 0, and only drops its capabilities. The supervisor
+ * has found the same, and then runs no node. */
 static int become(const struct confine *c, struct err *err)
 {
+    const bool changes_user = own_users_check(NULL) == 0;
+    const uint32_t uid = own_users_translate(c->uid);
     if (c->capabilities && caps_keep() < 0)
         return err_set_errno(err, "keep capabilities");
     if (caps_has(CAP_SETPCAP) && caps_bound(c->capabilities) < 0)
         return err_set_errno(err, "reduce the capability bounding set");
-    if (caps_user(c->uid, c->uid, NULL, 0) < 0)
-        return err_set_errno(err, "become user %u", c->uid);
+    if (changes_user && caps_user(uid, uid, NULL, 0) < 0)
+        return err_set_errno(err, "become user %u", uid);
     if (caps_set(c->capabilities, c->capabilities, 0) < 0)
         return err_set_errno(err, "drop capabilities");
     return 0;

@@ -188,7 +188,8 @@ static int open_bound(int family, int namespace_fd, uint32_t port, int *ret_fd, 
     if (rc < 0)
         return err_set_errno(err, "netlink socket");
     struct sockaddr_nl at = {.nl_family = AF_NETLINK, .nl_pid = port};
-    setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof size);
+    if (setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof size) < 0)
+        setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
     setsockopt(fd, SOL_NETLINK, NETLINK_EXT_ACK, &one, sizeof one);
     setsockopt(fd, SOL_NETLINK, NETLINK_CAP_ACK, &one, sizeof one);
     while (bind(fd, (struct sockaddr *)&at, sizeof at) < 0) {

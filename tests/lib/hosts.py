@@ -104,6 +104,9 @@ class Host:
 
 
 class Hosts:
+    enter = ENTER
+    unshare = ["unshare", "--net"]  # what a node keeps while it is off
+
     def __init__(self, count, control=None, options=(), control_options=(), config=""):
         """control: how many of them are control-plane nodes of the one cluster that node1 founds, the others being
         workers; None: each is a cluster of its own. options: more words for each `keelson run`,
@@ -135,7 +138,7 @@ class Hosts:
         ip("link", "set", BRIDGE, "up")
         for h in self.hosts.values():
             # Ends when its input does, which is when this process does.
-            h.anchor = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE,
+            h.anchor = subprocess.Popen([*self.unshare, "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE)
             h.anchor.stdout.readline()
             pid = str(h.anchor.pid)
@@ -253,7 +256,7 @@ class Hosts:
                 *h.options]
         with open(h.log, "a") as log:
             h.process = subprocess.Popen(
-                ["sh", "-euc", ENTER, "enter", h.host_name, cgroup, blkio, f"/proc/{h.anchor.pid}/ns/net", *argv],
+                ["sh", "-euc", self.enter, "enter", h.host_name, cgroup, blkio, f"/proc/{h.anchor.pid}/ns/net", *argv],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=die_with_parent)
         h.paused = False
         if wait:
