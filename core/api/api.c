@@ -25,7 +25,9 @@
 #include "api/auth/issuer.h"
 #include "api/auth/signing/token_usage.h"
 #include "api/metrics/handlers.h"
+#include "api/envtest.h"
 #include "api/flow/flow.h"
+#include "api/local.h"
 #include "api/object.h"
 #include "api/problems.h"
 #include "api/redaction.h"
@@ -112,6 +114,7 @@ int api_new(const struct api_options *o, struct api **ret_api, struct err *err)
     api->web_console = o->web_console;
     api->console_swept_ms = loop_now_ms(o->loop);
     api->prices = o->prices;
+    api->envtest = o->envtest;
     api->disabled = o->disabled;
     api->configuration_rules = o->configuration_rules;
     api->pod_security_minor = (unsigned)json_path_i64(o->settings, "pod_security_minor_version", 0);
@@ -285,6 +288,9 @@ static bool find_resource(struct api_request *r)
                            ? arena_join(&r->arena, (struct str[]){u->resource, STR("/"), u->subresource}, 3).p
                            : arena_strndup(&r->arena, u->resource.p, u->resource.n);
     r->resource = name ? schema_resource_find(u->group, u->version, str_of(name)) : NULL;
+    if (r->resource && r->api->envtest && !api_local_sent(r) &&
+        !api_serves_version(r->api, schema_resource_group(r->resource), schema_resource_version(r->resource)))
+        r->resource = NULL;
     if (!r->resource)
         crd_find_resource(r);
     if (!r->resource)
@@ -313,7 +319,7 @@ static void dispatch_verb(struct api_request *r)
         return;
     if (resource_connects(r->resource))
         connect_handle(r);
-    else if (cstr_eq(schema_resource_group(r->resource), "metrics.k8s.io"))
+    else if (!r->crd && cstr_eq(schema_resource_group(r->resource), "metrics.k8s.io"))
         connect_metrics(r);
     else if (reviews_owns(r->resource))
         reviews_handle(r);
@@ -447,6 +453,11 @@ static void dispatch_current(struct api_request *r)
             r, 406, "NotAcceptable", NULL,
             "only the following media types are accepted: application/json, application/yaml%s",
             protobuf_supports(schema_resource_type(r->resource)) ? ", application/vnd.kubernetes.protobuf" : "");
+        return;
+    }
+    if (!r->url.is_resource && !api_serves_path(r->api, r->url.path)) {
+        if (auth_authorize(r, dispatch_current) == 0)
+            fail_no_route(r);
         return;
     }
     if (access_recovery_requested(r)) {

@@ -113,6 +113,7 @@ struct api_replicas {
     void *ctx;
 };
 
+struct api_envtest;
 struct cluster_net;
 
 struct api_options {
@@ -133,6 +134,7 @@ struct api_options {
     const struct configuration_rules *configuration_rules; /* kept; NULL: only nodes validate */
     const struct json *disabled; /* `disable` of keelson.yaml, kept; or NULL */
     const struct json *prices; /* `costs` of keelson.yaml, kept; or NULL */
+    const struct api_envtest *envtest; /* api/envtest.h; kept. NULL in a real cluster */
     struct zone_files zones; /* of time zones; without read only UTC and Etc/ are known */
     /* Signs a JWT's "header.payload" (ES256) by the role keys; done is called once, from the loop.
      */

@@ -6,6 +6,7 @@
 #include "api/aggregate/aggregate.h"
 #include "api/catalog.h"
 #include "api/crd/crd.h"
+#include "api/envtest.h"
 #include "api/server.h"
 #include "base/map.h"
 #include "link/disable.h"
@@ -153,21 +154,21 @@ static void add(struct making *m, const char *group, const char *version,
     }
 }
 
-static bool is_listed(const struct api *api, struct str wanted, const char *group)
+static bool is_listed(const struct api *api, struct str wanted, const char *group, const char *version)
 {
-    return (!wanted.p || str_is(wanted, group)) &&
+    return (!wanted.p || str_is(wanted, group)) && api_serves_version(api, group, version) &&
            !(cstr_eq(group, METRICS_GROUP) && disable_has(api->disabled, PART_METRICS_API));
 }
 
 static void add_built_in(struct making *m, const struct api *api, struct str group)
 {
     for (size_t i = 0; i < schema_group_version_count(); i++)
-        if (is_listed(api, group, schema_group_version_at(i).group))
+        if (is_listed(api, group, schema_group_version_at(i).group, schema_group_version_at(i).version))
             chain_of(m, schema_group_version_at(i));
     m->fixed = m->version_count;
     for (size_t i = 0; m->fixed && i < schema_resource_count(); i++) {
         const struct schema_resource *r = schema_resource_at(i);
-        if (is_listed(api, group, schema_resource_group(r)))
+        if (is_listed(api, group, schema_resource_group(r), schema_resource_version(r)))
             add(m, schema_resource_group(r), schema_resource_version(r), &r, 1);
     }
 }

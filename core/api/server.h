@@ -21,6 +21,7 @@
  *   audit/         who asked for what
  *   machine/       the group machine.keelson.dev
  *   defaults/      the objects that every cluster has
+ *   envtest.h      what differs in place of a bare kube-apiserver
  *   local.c        the in-process client; problems.h: faults to report; expire.c: old events go
  */
 #ifndef API_SERVER_H
@@ -58,6 +59,7 @@ struct api {
     uint16_t port;
     char *ca_pem;
     const struct json *settings; /* of api_options */
+    const struct api_envtest *envtest; /* likewise */
     const struct issuer *issuer;
     struct token_usage *token_usage; /* NULL until a token Secret is used */
     struct key_registry *signing_keys; /* of service account tokens */

@@ -1,5 +1,6 @@
 /* The table of controllers and what each of them is made of. See ctl.h. */
 #include "ctl/ctl_int.h"
+#include "ctl/selected.h"
 #include "ctl/trial/trial.h"
 #include "link/disable.h"
 
@@ -159,7 +160,20 @@ static ctl_start_fn *start_of(const struct ctl *c, size_t row)
     return disable_has_controller(c->disabled, table[row].name) ? NULL : table[row].start;
 }
 
+static bool is_selected(const char *const *names, const char *name)
+{
+    while (names && *names && !cstr_eq(*names, name))
+        names++;
+    return !names || *names;
+}
+
 int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
+{
+    return ctl_new_selected(o, NULL, ret_ctl, err);
+}
+
+int ctl_new_selected(const struct ctl_options *o, const char *const *names, struct ctl **ret_ctl,
+                     struct err *err)
 {
     struct ctl *c = mem_zalloc(sizeof *c);
     if (!c)
@@ -187,7 +201,7 @@ int ctl_new(const struct ctl_options *o, struct ctl **ret_ctl, struct err *err)
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         c->account = table[i].account;
         ACTIVITY(c->client->loop, .component = table[i].name);
-        ctl_start_fn *start = start_of(c, i);
+        ctl_start_fn *start = is_selected(names, table[i].name) ? start_of(c, i) : NULL;
         int rc = start && activity_allowed(c->client->loop) ? start(c) : 0;
         if (rc < 0) {
             err_set(err, -rc, "controller %s: %s", table[i].name, err_text(rc));

@@ -91,6 +91,11 @@ struct front_call {
 
 extern const struct http_server_handlers front_handlers;
 
+/* front_start.c */
+int front_init(struct front *f, struct loop *loop, struct net net) MUST_CHECK; /* f is zeroed */
+void front_link_control(void *ctx, int fd); /* ctx: the front. Takes fd over */
+int front_listen(struct front *f, int fd) MUST_CHECK; /* once it has `serving` */
+
 /* front_request.c */
 void front_control_message(struct front *f, struct imsg_in *m);
 void front_control_gone(struct front *f);

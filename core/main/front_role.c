@@ -9,42 +9,6 @@ struct front_role {
     struct front front;
 };
 
-static void control_message(void *ctx, struct imsg_in *m)
-{
-    front_control_message(ctx, m);
-}
-
-static void control_closed(void *ctx, int rc)
-{
-    struct front *f = ctx;
-    role_link_free(f->control);
-    f->control = NULL;
-    front_control_gone(f);
-    if (rc == -E_TOO_LARGE) { /* broken although control lives: only a restart makes another */
-        err_set(&f->failure, E_LIMIT, "control is not reading requests: the send queue is full");
-        loop_stop(f->loop);
-    }
-}
-
-static void control_drained(void *ctx)
-{
-    front_control_drained(ctx);
-}
-
-static void control_linked(void *ctx, int fd)
-{
-    static const struct role_link_handlers handlers = {control_message, control_closed, control_drained};
-    struct front *f = ctx;
-    if (f->control)
-        control_closed(f, -E_CLOSED);
-    int rc = role_link_new(f->loop, fd, &handlers, f, &f->control);
-    if (rc < 0) {
-        log_err("link to control: %s", err_text(rc));
-        f->net.ops->close(f->net.ctx, fd);
-        f->control = NULL;
-    }
-}
-
 /* Creates *context, or updates it with a renewed certificate. */
 static int set_context(const struct keys_identity *id, bool server, struct tls_context **context)
 {
@@ -70,20 +34,12 @@ static void serving_ready(void *ctx, const struct keys_identity *id)
     struct front *f = &role->front;
     if (set_context(id, true, &f->serving) < 0 || f->server)
         return;
-    struct http_server_options o = {.loop = f->loop,
-                                    .net = f->net,
-                                    .tls = f->serving,
-                                    .listen_fd = role_env_socket(role->env, ROLE_SOCKET_API),
-                                    .group = &f->connections,
-                                    .handlers = &front_handlers,
-                                    .ctx = f};
-    int rc = o.listen_fd < 0 ? -E_NOT_FOUND : http_server_new(&o, &f->server);
+    int rc = front_listen(f, role_env_socket(role->env, ROLE_SOCKET_API));
     if (rc < 0) {
         role_env_status(role->env, "API socket: %s", err_text(rc));
         log_err("API socket: %s", err_text(rc));
         return;
     }
-    front_pools_init(f);
     role_env_ready(role->env);
 }
 
@@ -100,13 +56,10 @@ int front_run(struct role_env *env, struct err *err)
         return err_set(err, E_NOMEM, "front: out of memory");
     struct front *f = &role->front;
     role->env = env;
-    f->loop = env->loop;
-    f->net = env->net;
     f->web_console = env->start.web_console;
-    list_init(&f->calls);
-    conn_group_init(&f->connections);
-    f->buffer = mem_alloc(LIMIT_IMSG_BYTES);
-    int rc = f->buffer ? keys_client_new(env, &f->keys) : -E_NOMEM;
+    int rc = front_init(f, env->loop, env->net);
+    if (rc == 0)
+        rc = keys_client_new(env, &f->keys);
     if (rc == 0)
         rc = keys_client_identity(f->keys, KEYS_FRONT_SERVING, serving_ready, role);
     if (rc == 0)
@@ -115,7 +68,7 @@ int front_run(struct role_env *env, struct err *err)
         rc = reverse_tunnels_new(env, front_pools_reporter(f), &f->reverse_tunnels);
     if (rc < 0)
         return err_set(err, -rc, "front: %s", err_text(rc));
-    role_env_on_link(env, ROLE_CONTROL, control_linked, f);
+    role_env_on_link(env, ROLE_CONTROL, front_link_control, f);
     rc = role_env_loop(env, err); /* the process ends with it: nothing is taken down by hand */
     return rc == 0 && f->failure.code ? err_set(err, f->failure.code, "%s", f->failure.text) : rc;
 }

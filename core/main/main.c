@@ -8,8 +8,10 @@
 #include "base/version.h"
 #include "cli/args.h"
 #include "cli/cli.h"
+#include "cli/envtest.h"
 #include "init/kernel_entry.h"
 #include "kernel-glue/abi/inherited.h"
+#include "main/envtest_main.h"
 #include "main/host.h"
 #include "main/migrate_command.h"
 #include "main/role_main.h"
@@ -59,6 +61,10 @@ static const struct cli_command commands[] = {
      "  --attempt ID              do not repeat a failed migration that had this ID\n"
      "  --from DIR                output of image/mkmigration (default: this program's directory)\n"
      "  --dry-run                 check everything, and write nothing"},
+    {"envtest", "", envtest_command, "[--dir DIR]",
+     "Prints a directory with etcd, kube-apiserver and kubectl for controller-runtime's envtest:\n"
+     "export KUBEBUILDER_ASSETS=$(keelson envtest)\n"
+     "  --dir DIR                 where to make these links (default: below ~/.cache/keelson)"},
     {"oci", "", oci_cli_main, "[OPTION...] COMMAND [ARGUMENT...]",
      "A runc-compatible OCI runtime; also selected by invoking this program as runc.\n"
      "keelson oci help lists its commands."},
@@ -74,6 +80,8 @@ int main(int argc, char **argv)
     if (status >= 0)
         return status;
     kernel_entry_run(argc, argv);
+    if ((status = envtest_main(argc, argv)) >= 0)
+        return status;
     const bool runc = argc > 0 && (cstr_eq(argv[0], "runc") || str_ends(str_of(argv[0]), STR("/runc")));
     const char *verb = runc ? "oci" : argc > 1 ? argv[1] : "";
     inherited_reset(cstr_eq(verb, "run") ? INHERITED_NODE : cstr_eq(verb, "oci") ? INHERITED_OCI_RUNTIME : INHERITED_COMMAND);

@@ -23,6 +23,7 @@ RESCUE_BOOT, QEMU_GUIDES = "tests/boot/rescue_steps.py", "tests/docs/qemu_test.p
 RUN_BY = {
     "README.md": TOUR,
     "README.md#Install on a machine": QEMU_GUIDES,
+    "docs/develop/envtest.md": "tests/cluster/api/envtest_test.py",
     "docs/install/air-gap.md": GUIDES,
     "docs/install/arm64.md": "tests/boot/mixed_architectures_long.py",
     "docs/install/download.md": "tests/boot/release_long.py",

@@ -8,6 +8,7 @@
 #include "api/aggregate/aggregate.h"
 #include "api/aggregate/swagger.h"
 #include "api/crd/crd.h"
+#include "api/envtest.h"
 #include "api/pacer.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -241,11 +242,17 @@ static void reply_v3(struct api_request *r, struct str path)
         fail_no_route(r);
 }
 
+static bool serves(const void *api, const char *group, const char *version)
+{
+    return api_serves_version(api, group, version);
+}
+
 static void reply_v2(struct api_request *r)
 {
     const struct str all = {NULL, 0};
     const bool protobuf = str_find(r->accept_header, STR("proto-openapi")) >= 0;
-    const struct openapi_writer writer = {.document = protobuf ? OPENAPI_V2_PROTOBUF : OPENAPI_V2_JSON};
+    const struct openapi_writer writer = {
+        .document = protobuf ? OPENAPI_V2_PROTOBUF : OPENAPI_V2_JSON, .serves = serves, .ctx = r->api};
     const struct aggregate *g;
     size_t servers = 0;
     LIST_EACH(g, aggregates_all(r->api), link)

@@ -9,6 +9,7 @@
 #include "api/admission/token_audience.h"
 #include "api/auth/auth.h"
 #include "api/auth/node_names.h"
+#include "api/envtest.h"
 #include "api/object.h"
 #include "api/status.h"
 #include "api/write.h"
@@ -378,7 +379,7 @@ int admit_node_restriction(struct write *w)
     const char *node = node_of_user(&w->r->user);
     const char *group = schema_resource_group(w->resource),
                *plural = schema_resource_plural(w->resource);
-    if (!node)
+    if (!node || !api_plugin_is_on(w->api, PLUGIN_NODE_RESTRICTION))
         return 0;
     if (!node[0])
         return refuse(w, "could not determine node from user \"%s\"", w->r->user.name);

@@ -144,10 +144,12 @@ static const char *check_new_pod(struct mountable *m, const struct json *spec)
     return why ? why : check_containers(m, json_get(spec, "containers"), "container");
 }
 
-/* Nothing would create it. Suites for envtest expect such pods to be accepted. */
+/* Nothing would create it. Under envtest the whole plugin is off, unless a suite asks for
+ * upstream's. */
 bool pod_may_lack_account(const struct write *w, struct str name)
 {
-    return str_is(name, "default") && disable_has_controller(w->api->disabled, "serviceaccount");
+    return str_is(name, "default") && !w->api->envtest &&
+           disable_has_controller(w->api->disabled, "serviceaccount");
 }
 
 static const char *check_secrets(struct write *w, const char *name)

@@ -10,6 +10,7 @@
  */
 #include "api/admission/quota_flight.h"
 #include "api/auth/claim_authorization.h"
+#include "api/envtest.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -272,7 +273,8 @@ static int attempt(struct write *w, struct store_snapshot *snap, bool chained)
 int admit_resource_quota(struct write *w)
 {
     struct store_snapshot *snap;
-    if (!concerns(w, schema_resource_group(w->resource), schema_resource_plural(w->resource)))
+    if (!concerns(w, schema_resource_group(w->resource), schema_resource_plural(w->resource)) ||
+        !api_plugin_is_on(w->api, PLUGIN_RESOURCE_QUOTA))
         return 0;
     if (store_snapshot_take(w->api->store, &snap) < 0)
         return fail_memory(w->r);

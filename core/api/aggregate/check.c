@@ -142,7 +142,8 @@ void check_due(struct aggregate *g, int64_t now_ms)
     struct net_addr at;
     const char *reason;
     struct err err = {0};
-    if (g->probe || now_ms < g->next_ms || !buf_len(&aggregate_api(g)->proxy_cert_pem))
+    if (g->probe || now_ms < g->next_ms ||
+        (!buf_len(&aggregate_api(g)->proxy_cert_pem) && !aggregate_api(g)->envtest))
         return;
     if (aggregate_place(g, &at, &reason, &err) < 0)
         conclude(g, false, reason, err.text);

@@ -97,7 +97,7 @@ static void say_available(struct api *api, struct arena *a, const char *name)
 /* Its making comes back as a change, and then it is said to be available. */
 static void settle(struct api *api, struct arena *a, struct schema_group_version gv, const char *name)
 {
-    if (cstr_eq(gv.group, METRICS_GROUP) ||
+    if (cstr_eq(gv.group, METRICS_GROUP) || (api->envtest && cstr_eq(gv.group, "apiregistration.k8s.io")) ||
         aggregate_find(api, str_of(gv.group), str_of(gv.version)))
         return;
     const struct json *o = object_load(api, a, "apiregistration.k8s.io", "apiservices", STR(""),

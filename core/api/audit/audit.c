@@ -1,6 +1,7 @@
 #include "api/audit/audit.h"
 #include "api/audit/backends.h"
 #include "api/server.h"
+#include "base/log.h"
 #include "base/str_buffer.h"
 #include "port/crypto.h"
 #include "schema/protobuf/protobuf.h"
@@ -19,8 +20,14 @@ static void tell(struct api_request *r, enum audit_stage stage)
         buf_clear(&line);
         encoded = audit_event(r, q, stage, &line);
     }
-    if (audit_log_append(a->log, r->holder.text, encoded ? buf_str(&line) : STR("")))
+    if (!a->log) {
+        struct err err = {0};
+        buf_putc(&line, '\n');
+        if (!encoded || line.failed || a->write(a->stream_fd, buf_str(&line), &err) < 0)
+            log_err("an audit event is lost: %s", err.code ? err.text : "it is too large");
+    } else if (audit_log_append(a->log, r->holder.text, encoded ? buf_str(&line) : STR(""))) {
         client_pool_report(&r->api->pools[API_POOL_AUDIT_BYTES], r->holder.text);
+    }
     metric_add(a->events, NULL, 1);
 }
 

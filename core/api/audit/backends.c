@@ -39,7 +39,7 @@ static const char *describe(int cause)
 void audit_tick(struct api *api)
 {
     struct audit *a = api->audit;
-    if (!a)
+    if (!a || !a->log)
         return;
     const struct audit_log_state log = audit_log_state(a->log);
     metric_set(a->dropped, NULL, (double)log.dropped);

@@ -90,3 +90,15 @@ int audit_open(struct api *api, const struct json *settings, int dir_fd, int web
     fd_close(webhook_fd);
     return rc;
 }
+
+int audit_open_stream(struct api *api, const struct json *policy, int fd, struct err *err)
+{
+    struct audit *a = api->audit = mem_alloc(sizeof *a);
+    if (!a)
+        return err_set(err, E_NOMEM, "out of memory");
+    *a = (struct audit){.stream_fd = fd, .write = fd_write_all, .events = add_metric(api, &events)};
+    const int rc = audit_policy_new(policy, &a->policy, err);
+    if (rc < 0)
+        audit_free(api);
+    return rc;
+}

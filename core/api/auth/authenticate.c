@@ -94,7 +94,7 @@ static bool allows_anonymous(const struct api_request *r)
 {
     const struct json *config = json_path(r->api->settings, "authentication.anonymous");
     const struct json *conditions = json_get(config, "conditions");
-    if (auth_path_bootstraps(r))
+    if (auth_path_bootstraps(r) && !r->api->envtest)
         return true;
     if (json_absent(config))
         return auth_path_open(r) || issuer_serves(r->url.path);

@@ -8,6 +8,7 @@
 #include "api/auth/secret_resources.h"
 #include "api/auth/webhook/access_review.h"
 #include "api/auth/webhook/review.h"
+#include "api/envtest.h"
 #include "api/local.h"
 #include "api/metrics/usage.h"
 #include "api/problems.h"
@@ -122,8 +123,14 @@ static enum auth_decision consult_in_order(const struct authorizer *z, struct ap
 enum auth_decision auth_decide(struct api_request *r, const struct auth_ask *ask, struct buf *reason, struct err *failure)
 {
     const struct auth_webhooks *webhooks = r->api->auth_webhooks;
+    const struct api_envtest *envtest = r->api->envtest;
     if (user_in(ask->user, "system:masters"))
         return AUTH_ALLOW;
+    if (envtest)
+        return envtest->always_allow || (envtest->node_authorizer && node_authorizer_allows(r->api, ask, reason)) ||
+                       role_allows(r, ask, reason)
+                   ? AUTH_ALLOW
+                   : AUTH_NO_OPINION;
     if (!webhooks || !webhooks->authorizers || (api_local_sent(r) && ask->user == &r->user))
         return node_authorizer_allows(r->api, ask, reason) || role_allows(r, ask, reason) ? AUTH_ALLOW : AUTH_NO_OPINION;
     if (is_essential(r, ask->user) && (node_authorizer_allows(r->api, ask, reason) || role_allows(r, ask, reason)))

@@ -2,7 +2,9 @@
 #include "api/auth/default_roles.h"
 
 #include "api/default_objects.h"
+#include "api/server.h"
 #include "base/limits.h"
+#include "base/str_buffer.h"
 
 static const char api_group[] = "rbac.authorization.k8s.io";
 
@@ -116,9 +118,25 @@ static struct json *binding_object(struct arena *a, const struct default_binding
 
 static int default_object_mend(struct arena *a, struct json *stored, const struct json *wanted);
 
+static bool is_upstreams(struct str name)
+{
+    static const char *const own_controllers[] = {
+        "address-group", "backup", "ca-rotation", "configuration", "ingress", "load-balancer",
+        "machine-reset", "member", "node-rename", "revocation", "scheduled-scaler", "upgrade"};
+    char role[64];
+    for (size_t i = 0; i < sizeof own_controllers / sizeof own_controllers[0]; i++) {
+        STR_MUST_FORMAT(role, sizeof role, "system:controller:%s-controller", own_controllers[i]);
+        if (str_is(name, role))
+            return false;
+    }
+    return !str_starts(name, STR("keelson:"));
+}
+
 static void put(struct defaults *f, const char *resource, const char *ns, const char *name,
                 struct json *object)
 {
+    if (f->api->envtest && !is_upstreams(str_of(name)))
+        return;
     defaults_add(f, &(struct default_object){api_group, resource, ns ? ns : "", name, object,
                                              .update = default_object_mend});
 }

@@ -2,6 +2,7 @@
 #include "api/auth/issuer.h"
 
 #include "api/auth/signing/key_registry.h"
+#include "api/auth/signing/supplied_keys.h"
 #include "api/reply.h"
 #include "api/server.h"
 #include "api/status.h"
@@ -16,14 +17,17 @@ const struct issuer *issuer_new(struct arena *a, const struct api *api)
     struct json *audiences = listed ? json_clone(a, listed) : json_new(a, JSON_ARRAY);
     char name[CLUSTER_API_NAME_BYTES];
     struct issuer *i = arena_alloc(a, sizeof *i);
-    const char *default_url = arena_printf(a, "https://%s", cluster_net_api_name(&api->cluster, name));
+    const struct json *supplied = api->envtest ? api->envtest->issuers : NULL;
+    const char *default_url = supplied ? json_cstr(json_first(supplied))
+                                       : arena_printf(a, "https://%s", cluster_net_api_name(&api->cluster, name));
     if (!i || !default_url)
         return NULL;
     *i = (struct issuer){.url = json_path_cstr(config, "issuer"),
                          .default_url = default_url,
                          .jwks_uri = json_path_cstr(config, "jwks_uri"),
                          .audiences = audiences,
-                         .audiences_configured = listed != NULL};
+                         .audiences_configured = listed != NULL,
+                         .supplied = supplied};
     if (!i->url[0])
         i->url = default_url;
     if (!i->jwks_uri[0])
@@ -31,7 +35,7 @@ const struct issuer *issuer_new(struct arena *a, const struct api *api)
                                    api->node_addr, (unsigned)api->port, JWKS_PATH);
     if (!listed)
         json_append(a, audiences, json_new_cstr(a, i->url));
-    if (!issuer_is_api_audience(i, str_of(default_url)))
+    if (!supplied && !issuer_is_api_audience(i, str_of(default_url)))
         json_append(a, audiences, json_new_cstr(a, default_url));
     return a->failed ? NULL : i;
 }
@@ -53,6 +57,9 @@ void issuer_add_claims(const struct issuer *i, struct arena *a, struct json *cla
 
 bool issuer_matches(const struct issuer *i, const struct json *claims)
 {
+    for (const struct json *url = json_first(i->supplied); url; url = url->next)
+        if (str_eq(json_path_str(claims, "iss"), json_str(url)))
+            return true;
     return str_is(json_path_str(claims, "iss"), i->default_url) ||
            str_is(json_str(json_get(claims, DEFAULT_ISSUER_CLAIM)), i->default_url);
 }
@@ -87,7 +94,10 @@ static struct json *discovery_document(struct api *api, struct arena *a)
     json_set_cstr(a, d, "jwks_uri", api->issuer->jwks_uri);
     add_word(a, d, "response_types_supported", "id_token");
     add_word(a, d, "subject_types_supported", "public");
-    add_word(a, d, "id_token_signing_alg_values_supported", "ES256");
+    if (api->envtest)
+        supplied_keys_list_algorithms(api->envtest, a, json_array_at(a, d, "id_token_signing_alg_values_supported"));
+    else
+        add_word(a, d, "id_token_signing_alg_values_supported", "ES256");
     return d;
 }
 
@@ -112,6 +122,8 @@ static void reply_keys(struct api_request *r)
     }
     struct json *document = json_new(&r->arena, JSON_OBJECT);
     struct json *list = json_array_at(&r->arena, document, "keys");
+    if (r->api->envtest)
+        supplied_keys_list(r->api->envtest, &r->arena, list);
     for (size_t i = set->count; i-- > 0;)
         if (set->keys[i].state == SIGNING_KEY_TRUSTED)
             add_key(&r->arena, list, &set->keys[i]);

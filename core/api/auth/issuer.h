@@ -13,6 +13,7 @@ struct issuer {
     const char *url, *default_url, *jwks_uri;
     const struct json *audiences; /* of the API: a list, never empty */
     bool audiences_configured;
+    const struct json *supplied; /* under envtest, the only issuers; the first is the default */
 };
 
 /* In the arena; NULL: out of memory. */

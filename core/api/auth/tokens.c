@@ -7,6 +7,7 @@
 #include "api/auth/issuer.h"
 #include "api/auth/oidc/oidc_auth.h"
 #include "api/auth/webhook/token_review.h"
+#include "api/envtest.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "codec/jwt.h"
@@ -134,7 +135,7 @@ static int verify_here(struct api_request *r, const struct token_query *q, struc
 {
     struct api *api = r->api;
     struct oidc_issuer *external = oidc_auth_find(api->oidc, q->arena, q->token);
-    if (!external && !is_bootstrap(q->token))
+    if (!external && (!is_bootstrap(q->token) || (api->envtest && !api->envtest->bootstrap_tokens)))
         return verify_account(r, q, ret, err);
     int rc = tokens_check_audience(api, q, NULL, err);
     if (rc < 0)

@@ -1,5 +1,6 @@
 /* The CRDs in the store, and the built-in ones that stand in for missing ones. See crd.h. */
 #include "api/crd/schema_cache.h"
+#include "api/local.h"
 #include "api/next_turn.h"
 #include "api/server.h"
 #include "base/str_buffer.h"
@@ -174,7 +175,7 @@ static bool enlist(struct listing *l, struct crd *c)
 /* Up to a name, whose place a stored one has; NULL: all that are left. */
 static void enlist_built_in(struct listing *l, const char *until)
 {
-    if (l->every || (l->group.p && !str_is(l->group, GATEWAY_GROUP)))
+    if (l->every || l->api->envtest || (l->group.p && !str_is(l->group, GATEWAY_GROUP)))
         return;
     for (; l->rc == 0 && l->passed < GATEWAY_API_KINDS; l->passed++) {
         int order = until ? strcmp(gateway_api_name((size_t)l->passed), until) : -1;
@@ -246,7 +247,7 @@ void crd_find_resource(struct api_request *r)
     const struct url *u = &r->url;
     struct crd *c = crd_get(r->api, u->group, u->resource);
     const struct crd_version *v = c ? crd_version_find(c, u->version) : NULL;
-    if (v && v->served)
+    if (v && v->served && (c->stored || !r->api->envtest || api_local_sent(r)))
         r->resource = !u->subresource.n                  ? v->main
                       : str_is(u->subresource, "status") ? v->status
                       : str_is(u->subresource, "scale")  ? v->scale

@@ -1,6 +1,7 @@
 /* The default namespaces, Services, ConfigMaps and classes. See api/default_objects.h. */
 #include "api/auth/signing/token_usage.h"
 #include "api/default_objects.h"
+#include "api/envtest.h"
 #include "api/object.h"
 #include "api/server.h"
 #include "base/str_buffer.h"
@@ -141,6 +142,17 @@ static void add_authentication(struct defaults *d)
         json_set_cstr(d->arena, json_get(map, "data"), "requestheader-client-ca-file", proxy_ca);
 }
 
+/* Without a front proxy, upstream publishes only the client CA. */
+static void add_client_ca(struct defaults *d)
+{
+    struct json *map =
+        add(d,
+            OBJECT("", "configmaps", "kube-system", "extension-apiserver-authentication",
+                   .update = update_data, .upkeep = DEFAULT_ENFORCE),
+            "{'data':{}}");
+    json_set_cstr(d->arena, json_get(map, "data"), "client-ca-file", d->api->ca_pem);
+}
+
 static void add_kubernetes(struct defaults *d)
 {
     const struct api *api = d->api;
@@ -157,7 +169,7 @@ static void add_kubernetes(struct defaults *d)
         "'ports':[{'name':'https','port':443,'protocol':'TCP','targetPort':%u}]}}",
         net_addr_format(&ip, false, text), port);
     /* The Service is IPv4, and DHCP may be slower than a router advertisement. */
-    if (strchr(api->node_addr, ':'))
+    if (strchr(api->node_addr, ':') || (api->envtest && !api->envtest->endpoints))
         return;
     add(d,
         OBJECT("", "endpoints", "default", "kubernetes", .update = alone ? update_members : NULL,
@@ -204,8 +216,11 @@ void defaults_add_cluster(struct defaults *d)
         "':'auto','" SWITCH_OWNER_CHANGES "':'always'}";
     for (size_t i = 0; i < NAMESPACES; i++)
         add(d, OBJECT("", "namespaces", "", namespaces[i], .upkeep = DEFAULT_RECREATE),
-            "{'metadata':{%s}}", cstr_eq(namespaces[i], SWITCH_NAMESPACE) ? switches : "");
-    if (d->api->ca_pem[0]) {
+            "{'metadata':{%s}}",
+            cstr_eq(namespaces[i], SWITCH_NAMESPACE) && !d->api->envtest ? switches : "");
+    if (d->api->ca_pem[0] && d->api->envtest) {
+        add_client_ca(d);
+    } else if (d->api->ca_pem[0]) {
         add_authentication(d);
         add_cluster_info(d);
     }
@@ -265,17 +280,24 @@ static void add_storage_class(struct defaults *d)
                                                                         "':'true'");
 }
 
-void defaults_add_initial(struct defaults *d)
+static void add_priority_classes(struct defaults *d)
 {
-    for (size_t i = 0; i < NAMESPACES; i++)
-        add_namespace_contents(d, namespaces[i]);
-    defaults_add_kubeadm(d);
     add(d, OBJECT("scheduling.k8s.io", "priorityclasses", "", "system-node-critical"),
         "{'value':2000001000,'description':"
         "'Used for system critical pods that must not be moved from their current node.'}");
     add(d, OBJECT("scheduling.k8s.io", "priorityclasses", "", "system-cluster-critical"),
         "{'value':2000000000,'description':'Used for system critical pods that must run in the "
         "cluster, but can be moved to another node if necessary.'}");
+}
+
+void defaults_add_initial(struct defaults *d)
+{
+    add_priority_classes(d);
+    if (d->api->envtest)
+        return;
+    for (size_t i = 0; i < NAMESPACES; i++)
+        add_namespace_contents(d, namespaces[i]);
+    defaults_add_kubeadm(d);
     if (!disable_has(d->api->disabled, PART_DNS))
         add_dns(d);
     if (!disable_has(d->api->disabled, PART_LOCAL_STORAGE))

@@ -233,7 +233,8 @@ static void run_pass(void *ctx)
     arena_init(&a, LIMIT_REQUEST_ARENA);
     struct defaults d = {.api = api, .arena = &a};
     defaults_add_cluster(&d);
-    defaults_add_serving_bundle(&d);
+    if (!api->envtest) /* upstream's comes from its controller manager */
+        defaults_add_serving_bundle(&d);
     if (!b->initial_done) {
         defaults_add_initial(&d);
         defaults_add_disabled(&d);

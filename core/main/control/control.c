@@ -29,6 +29,7 @@
 #include "etcd_api/listener.h"
 #include "etcd_store/datastore.h"
 #include "etcd_store/mirror.h"
+#include "front/control_front.h"
 #include "join/cluster_record.h"
 #include "join/join_member.h"
 #include "join/member_addresses.h"
@@ -39,7 +40,6 @@
 #include "link/machine_report.h"
 #include "link/own_address.h"
 #include "link/role_exit.h"
-#include "main/control/control_front.h"
 #include "main/control/control_lead.h"
 #include "main/control/control_reach.h"
 #include "main/control/join_token.h"
@@ -527,7 +527,8 @@ static void start_api(struct control *c)
     if (rc == 0 && (rc = keys_client_identity(c->keys, KEYS_SCALER_CLIENT, scaler_identified, c)) < 0)
         err_set(&err, -rc, "certificate for autoscalers: %s", err_text(rc));
     for (unsigned n = 0; n < ROLE_FRONTS && rc == 0; n++)
-        rc = control_front_new(c->env, role_front(n), c->api, give_up, c, &c->fronts[n]);
+        if ((rc = control_front_new(c->env->loop, c->env->net, c->api, give_up, c, &c->fronts[n])) == 0)
+            role_env_on_link(c->env, role_front(n), control_front_link, c->fronts[n]);
     if (rc < 0 && !err.code)
         err_set(&err, -rc, "link to front: %s", err_text(rc));
     if (rc < 0) {

@@ -102,6 +102,8 @@ static void put_head(struct openapi_writer *w, const char *title, const char *ve
 
 static bool includes(const struct openapi_writer *w, const char *group, const char *version)
 {
+    if (w->serves && !w->serves(w->ctx, group, version))
+        return false;
     return w->document != OPENAPI_V3_JSON ||
            (cstr_eq(w->built_in.group, group) && cstr_eq(w->built_in.version, version));
 }

@@ -26,6 +26,8 @@ struct openapi_writer {
     struct buf *out;
     struct schema_group_version built_in; /* NULLs: none */
     struct map *written; /* if set, paths and definitions are added to it, and none is written twice */
+    bool (*serves)(const void *ctx, const char *group, const char *version); /* NULL: all built-in ones */
+    const void *ctx;
     /* Its own, zero at first: */
     bool any;
     size_t next_resource, next_type;

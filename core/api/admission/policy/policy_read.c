@@ -1,5 +1,6 @@
 /* Policies and bindings from the store, their expressions compiled. */
 #include "api/admission/policy/policy.h"
+#include "api/envtest.h"
 #include "api/server.h"
 #include "base/str_buffer.h"
 
@@ -147,8 +148,11 @@ static int read_all(struct api *api, struct hook_index *x, const char *resource,
 
 int policies_read(struct api *api, struct hook_index *x)
 {
-    int rc = read_all(api, x, "mutatingadmissionpolic", &x->mutating_policies,
+    int rc = 0;
+    if (api_plugin_is_on(api, PLUGIN_MUTATING_POLICY))
+        rc = read_all(api, x, "mutatingadmissionpolic", &x->mutating_policies,
                       &x->mutating_policy_count);
-    return rc ? rc
-              : read_all(api, x, "validatingadmissionpolic", &x->policies, &x->policy_count);
+    if (rc == 0 && api_plugin_is_on(api, PLUGIN_VALIDATING_POLICY))
+        rc = read_all(api, x, "validatingadmissionpolic", &x->policies, &x->policy_count);
+    return rc;
 }

@@ -1,6 +1,7 @@
 /* Which webhooks there are. See webhook.h. */
 #include "api/admission/webhook/webhook.h"
 #include "api/admission/system_writes.h"
+#include "api/envtest.h"
 #include "api/problems.h"
 #include "api/server.h"
 
@@ -139,9 +140,11 @@ static int read_all(struct api *api, struct hook_index *x, const char *prefix, c
 
 static int index_read(struct api *api, struct hook_index *x)
 {
-    int rc = read_all(api, x, PREFIX "mutatingwebhookconfigurations/",
+    int rc = 0;
+    if (api_plugin_is_on(api, PLUGIN_MUTATING_WEBHOOK))
+        rc = read_all(api, x, PREFIX "mutatingwebhookconfigurations/",
                       PREFIX "mutatingwebhookconfigurations0", &x->mutating, &x->mutating_count);
-    if (rc == 0)
+    if (rc == 0 && api_plugin_is_on(api, PLUGIN_VALIDATING_WEBHOOK))
         rc = read_all(api, x, PREFIX "validatingwebhookconfigurations/",
                       PREFIX "validatingwebhookconfigurations0", &x->validating,
                       &x->validating_count);

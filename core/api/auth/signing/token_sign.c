@@ -3,6 +3,7 @@
 
 #include "api/auth/seen.h"
 #include "api/auth/signing/key_registry.h"
+#include "api/auth/signing/supplied_keys.h"
 #include "api/server.h"
 
 enum { SIGNATURE_BYTES = 64 };
@@ -60,9 +61,22 @@ static void on_published(struct key_wait *w, int rc)
         finish(s, rc);
 }
 
+static int sign_with_supplied_key(struct api *api, const struct json *claims,
+                                  void (*done)(void *arg, int rc, struct str token), void *arg)
+{
+    CLEANUP_BUF struct buf token;
+    buf_init(&token, ACCOUNT_TOKEN_BYTES);
+    const int rc = supplied_keys_sign(api->envtest, claims, &token);
+    if (rc == 0)
+        done(arg, 0, buf_str(&token));
+    return rc;
+}
+
 int api_sign_token(struct api *api, const struct json *claims,
                    void (*done)(void *arg, int rc, struct str token), void *arg)
 {
+    if (api->envtest)
+        return sign_with_supplied_key(api, claims, done, arg);
     if (!api->sign || !key_registry_own_id(api->signing_keys)[0])
         return -E_UNAVAILABLE;
     struct signing *s = mem_alloc(sizeof *s);
@@ -135,8 +149,15 @@ int token_is_signed_by(struct api *api, const struct jwt *t, struct signing_key 
 
 int token_find_signer(struct api *api, const struct jwt *t, const struct signing_key **ret_key)
 {
+    static const struct signing_key supplied = {.state = SIGNING_KEY_TRUSTED};
     struct key_set *set;
     struct signing_key *key = NULL;
+    if (api->envtest) {
+        if (!supplied_keys_verify(api->envtest, t))
+            return -E_UNAUTHORIZED;
+        *ret_key = &supplied;
+        return 0;
+    }
     int rc = key_registry_get(api->signing_keys, &set);
     if (rc < 0)
         return rc;

@@ -1,5 +1,5 @@
 /* See control_front.h. */
-#include "main/control/control_front.h"
+#include "front/control_front.h"
 
 #include "api/problems.h"
 #include "base/log.h"
@@ -8,7 +8,8 @@
 #include "link/front_link.h"
 
 struct control_front {
-    struct role_env *env;
+    struct loop *loop;
+    struct net net;
     struct api *api;
     struct front_link *link; /* NULL while front is away */
     struct certificate_usage *usage;
@@ -64,7 +65,8 @@ static void on_proxy(void *ctx, const struct api_proxy_target *to)
 {
     struct call *c = ctx;
     for (; to; to = to->next) {
-        struct front_place at = {to->host, to->port, to->server_name, to->target, to->prefix, to->aggregated};
+        struct front_place at = {to->host,   to->port,   to->server_name,
+                                 to->target, to->prefix, to->aggregated};
         if (to->gathered)
             front_stream_gather(c->stream, &at, !to->next);
         else
@@ -92,8 +94,8 @@ static void on_identified(void *ctx, const char *holder)
     front_stream_identify(c->stream, holder);
 }
 
-static const struct api_reply_ops reply_ops = {on_head, on_body, on_end, on_proxy, on_abort, NULL, is_congested,
-                                               on_identified};
+static const struct api_reply_ops reply_ops = {on_head,  on_body, on_end,       on_proxy,
+                                               on_abort, NULL,    is_congested, on_identified};
 
 static void refuse(struct front_stream *s, int rc)
 {
@@ -106,8 +108,11 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
     struct control_front *f = ctx;
     struct api_header headers[FRONT_HEADERS];
     struct call *c = mem_zalloc(sizeof *c);
-    struct api_call call = {.method = r->method, .target = r->target, .headers = headers,
-                            .header_count = r->header_count, .body = r->body};
+    struct api_call call = {.method = r->method,
+                            .target = r->target,
+                            .headers = headers,
+                            .header_count = r->header_count,
+                            .body = r->body};
 
     if (!c) {
         refuse(s, -E_NOMEM);
@@ -130,7 +135,8 @@ static void on_request(void *ctx, struct front_stream *s, const struct front_req
     call.peer.address = r->address;
     if (r->not_after_s && f->usage)
         certificate_usage_add(f->usage, &(struct certificate_use){r->user, r->groups, r->issuer_id,
-                                                                  (int64_t)r->not_before_s, (int64_t)r->not_after_s,
+                                                                  (int64_t)r->not_before_s,
+                                                                  (int64_t)r->not_after_s,
                                                                   r->issued_s, r->public_hash});
     c->stream = s;
     front_stream_set_ctx(s, c);
@@ -183,35 +189,36 @@ static void revocations_changed(void *ctx, struct str text)
         front_link_send_revocations(f->link, text);
 }
 
-static void linked(void *ctx, int fd)
+void control_front_link(void *ctx, int fd)
 {
-    static const struct front_link_handlers handlers = {on_request, on_cancelled, on_drained, on_closed, on_pressure};
+    static const struct front_link_handlers handlers = {on_request, on_cancelled, on_drained,
+                                                        on_closed, on_pressure};
     struct control_front *f = ctx;
     front_link_free(f->link);
     f->link = NULL;
-    int rc = front_link_new(f->env->loop, fd, &handlers, f, &f->link);
+    int rc = front_link_new(f->loop, fd, &handlers, f, &f->link);
     if (rc < 0) {
         log_err("link to front: %s", err_text(rc));
-        f->env->net.ops->close(f->env->net.ctx, fd);
+        f->net.ops->close(f->net.ctx, fd);
     }
     list_remove(&f->revocations.link);
     api_revocations_listen(f->api, &f->revocations);
 }
 
-int control_front_new(struct role_env *env, enum role_id front, struct api *api,
+int control_front_new(struct loop *loop, struct net net, struct api *api,
                       void (*broken)(void *ctx, int code, const char *message), void *ctx,
                       struct control_front **ret_front)
 {
     struct control_front *f = mem_zalloc(sizeof *f);
     if (!f)
         return -E_NOMEM;
-    f->env = env;
+    f->loop = loop;
+    f->net = net;
     f->api = api;
     f->broken = broken;
     f->ctx = ctx;
     f->revocations = (struct api_revocations_listener){.changed = revocations_changed, .ctx = f};
     list_init(&f->revocations.link);
-    role_env_on_link(env, front, linked, f);
     *ret_front = f;
     return 0;
 }
