@@ -166,7 +166,7 @@ static void on_drained(void *stream_ctx, struct front_stream *s)
 }
 
 /* Front being gone is nothing special. A link that broke between two living roles is only made
- * anew when one of them starts again. */
+ * again when one of them starts again. */
 static void on_closed(void *ctx, int rc)
 {
     struct control_front *f = ctx;
