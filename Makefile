@@ -118,7 +118,7 @@ HOST_LINK = -no-pie -B/usr/lib/llvm-19/bin -fuse-ld=lld -Wl,--gc-sections,--thre
 LINK_asan = $(CC_asan) $(CFLAGS_asan) $(LDFLAGS_asan) $(call HOST_LINK,$(1))
 LINK_fuzz = $(CLANG) -fsanitize=fuzzer,address,undefined $(call HOST_LINK,$(1))
 
-.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-aging check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
+.PHONY: all image release install deb run test test-system test-long check check-asan check-oom check-sim check-cluster check-controllers check-scenarios check-aging check-instructions check-boot check-exhaustive check-mutants check-qemu soak soak-power unit asan fuzz bench compare lint \
     sanitizer-packages boot-downloads boot-files system-tools host-programs background-programs hardened-programs coverage goals format size help clean deps kernel FORCE
 all: $(BUILD)/keelson
 
@@ -415,7 +415,7 @@ test-system:
 system-tools:
 	@image/prerequisites test-system
 host-programs: asan $(BUILD)/counted/keelson $(BUILD)/faulty/keelson $(call prog,tests/unit/main/images_test.c)
-background-programs: hardened-programs $(SYSTEM_PROGS) $(SIMULATORS)
+background-programs: hardened-programs $(SYSTEM_PROGS) $(SIMULATORS) $(BUILD)/sim/instructions_sim
 # ONLY: words of which a program's path must contain one.
 only = $(foreach p,$(1),$(if $(strip $(foreach w,$(or $(ONLY),/),$(findstring $(w),$(p)))),$(p)))
 check_only = $(foreach w,$(ONLY),$(if $(findstring $(w),$(1)),,$(error ONLY: no program's path contains '$(w)')))
@@ -446,7 +446,7 @@ check-sim: $(BUILD)/sim/store_sim
 # Simulated machines (tests/sim/world). They execute sim/keelson, which has a fake runtime.
 objects_in = $(patsubst %.c,$(BUILD)/obj/%.o,$(wildcard $(1:%=tests/sim/%/*.c)))
 WORLD := $(call objects_in,world)
-$(patsubst %,$(BUILD)/sim/%,cluster_sim controllers_sim scenarios_sim aging_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
+$(patsubst %,$(BUILD)/sim/%,cluster_sim controllers_sim scenarios_sim aging_sim instructions_sim world_test): private LDFLAGS_$(ARCH) += $(SEEDED)
 $(BUILD)/sim/keelson: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition \
     $(sort $(shell grep -ho '__wrap_[a-z0-9_]*' tests/sim/world/guest/*.c tests/sim/appliance/*.c | sed 's/__wrap_/-Wl,--wrap=/'))
 $(BUILD)/sim/keelson: $(call objects_in,world/guest runtime appliance) $(BUILD)/core_main.a $(below_ship)
@@ -471,6 +471,11 @@ $(BUILD)/sim/aging_sim: $(WORLD) $(call objects_in,aging runtime/host) $(below_s
 	@$(link_simulator)
 check-aging: $(BUILD)/sim/aging_sim
 	@$< seed=$(SEED) years=$(YEARS) trace=$(TRACE)
+$(BUILD)/obj/tests/sim/instructions/%.o: CPPFLAGS += -idirafter /usr/include
+$(BUILD)/sim/instructions_sim: $(WORLD) $(call objects_in,instructions runtime/host) $(below_ship) | $(BUILD)/sim/keelson
+	@$(link_simulator)
+check-instructions: $(BUILD)/sim/instructions_sim
+	@BUILD=$(BUILD) tests/sim/instructions_test.py $(CASE)
 # One machine from power-on. Its models come first, and hide the real definitions.
 $(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition,--wrap=supervisor_init,--wrap=runtime_serve_new
 $(BUILD)/sim/boot_sim: $(call objects_in,boot runtime runtime/host) \

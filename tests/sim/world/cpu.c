@@ -1,6 +1,9 @@
 /*
  * Entering and leaving the simulated kernel, on amd64. A seccomp filter turns every
  * system call that a simulated process's code makes into SIGSYS, so none reaches Linux.
+ *
+ * The filter cannot see the program under valgrind, which makes the calls for it. There, each
+ * `syscall` instruction must have been replaced by INVALID_OPCODE, which has the same length.
  */
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -15,10 +18,17 @@
 
 enum { SET_FS = 0x1002, HAS_FSGSBASE = 2, FAULT_STACK_BYTES = 256 * 1024 };
 
+#define INVALID_OPCODE "\x0f\x04"
+
+struct trap {
+    long arguments[6]; /* the last one is r9 */
+    long return_address;
+};
+
 static struct {
     void *own_tls;
     bool has_fsgsbase;
-    const greg_t *trapped;
+    const long *arguments; /* of the current call */
 } cpu;
 
 SWITCHES_TLS static void set_tls(void *tls)
@@ -51,48 +61,58 @@ static void start_clone(void *stack_top)
 
 void cpu_clone(struct thread *child, void *stack_top)
 {
-    greg_t *top = stack_top;
-    top[-1] = cpu.trapped[REG_RIP];
-    top[-2] = cpu.trapped[REG_R9];
+    const struct trap *trap = (const struct trap *)cpu.arguments; /* clone always traps */
+    long *top = stack_top;
+    top[-1] = trap->return_address;
+    top[-2] = trap->arguments[5];
     thread_prepare(child, top - 2, start_clone, top);
 }
 
 SWITCHES_TLS long cpu_system_call(long number, const long arguments[6])
 {
     set_tls(cpu.own_tls);
+    cpu.arguments = arguments;
     const long result = system_call(number, (const union argument *)arguments);
     set_tls(kernel.current->tls);
     return result;
 }
 
+/* Stands in for a `syscall` instruction: rcx has the address behind it, and all registers but rax,
+ * rcx and r11 are kept. It pushes a struct trap below the red zone. */
+void cpu_trap_entry(void);
+__asm__(".pushsection .text\n"
+        "cpu_trap_entry:\n"
+        "sub $128, %rsp; push %rbp\n"
+        "push %rcx; push %r9; push %r8; push %r10; push %rdx; push %rsi; push %rdi\n"
+        "mov %rsp, %rbp; and $-16, %rsp; sub $512, %rsp; fxsave64 (%rsp)\n"
+        "mov %rax, %rdi; mov %rbp, %rsi; call cpu_system_call\n"
+        "fxrstor64 (%rsp); mov %rbp, %rsp\n"
+        "pop %rdi; pop %rsi; pop %rdx; pop %r10; pop %r8; pop %r9; pop %rcx\n"
+        "pop %rbp; add $128, %rsp; jmp *%rcx\n"
+        ".popsection");
+
+/* A call may block, so it is made after the handler has returned. */
 SWITCHES_TLS static void trapped(int signal, siginfo_t *info, void *context)
 {
     greg_t *r = ((ucontext_t *)context)->uc_mcontext.gregs;
-    const long arguments[] = {r[REG_RDI], r[REG_RSI], r[REG_RDX], r[REG_R10], r[REG_R8], r[REG_R9]};
-    (void)signal;
-    cpu.trapped = r;
-    r[REG_RAX] = cpu_system_call(info->si_syscall, arguments);
-}
-
-SWITCHES_TLS static void faulted(int signal, siginfo_t *info, void *context)
-{
-    const greg_t *r = ((ucontext_t *)context)->uc_mcontext.gregs;
-    if (signal == SIGSEGV && space_handle_fault(info->si_addr))
-        return;
-    set_tls(cpu.own_tls);
-    space_crash(strsignal(signal), (void *)r[REG_RIP], (void *)r[REG_RSP]);
+    const bool replaced = signal == SIGILL && !memcmp((void *)r[REG_RIP], INVALID_OPCODE, 2);
+    if (replaced || signal == SIGSYS) {
+        r[REG_RCX] = r[REG_RIP] + (replaced ? 2 : 0);
+        r[REG_RIP] = (greg_t)cpu_trap_entry;
+    } else if (signal != SIGSEGV || !space_handle_fault(info->si_addr)) {
+        set_tls(cpu.own_tls);
+        space_crash(strsignal(signal), (void *)r[REG_RIP], (void *)r[REG_RSP]);
+    }
 }
 
 static void install_handlers(void)
 {
-    static const int faults[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE};
+    static const int signals[] = {SIGSYS, SIGSEGV, SIGBUS, SIGILL, SIGFPE};
     const stack_t stack = {.ss_sp = kernel_alloc(FAULT_STACK_BYTES), .ss_size = FAULT_STACK_BYTES};
-    const struct sigaction trap = {.sa_sigaction = trapped, .sa_flags = SA_SIGINFO | SA_NODEFER},
-                           fault = {.sa_sigaction = faulted, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+    const struct sigaction action = {.sa_sigaction = trapped, .sa_flags = SA_SIGINFO | SA_ONSTACK};
     sigaltstack(&stack, NULL);
-    sigaction(SIGSYS, &trap, NULL);
-    for (size_t i = 0; i < sizeof faults / sizeof *faults; i++)
-        sigaction(faults[i], &fault, NULL);
+    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++)
+        sigaction(signals[i], &action, NULL);
 }
 
 void cpu_init(void)

@@ -3,10 +3,12 @@
  * run to run. The range is mapped once, and mmap hands out parts of it without asking Linux.
  */
 #include <elf.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/str_buffer.h"
 #include "guest.h"
 #include "kernel.h"
 
@@ -72,7 +74,7 @@ static void map(void *at, size_t size, int protection, int fd, size_t offset)
                  strerror(errno));
 }
 
-static void load_segment(struct space *s, const Elf64_Phdr *h)
+static void load_segment(struct space *s, int fd, const Elf64_Phdr *h)
 {
     const size_t skew = h->p_vaddr % PAGE_BYTES, in_file = skew + h->p_filesz;
     char *at = s->base + h->p_vaddr - skew;
@@ -80,15 +82,29 @@ static void load_segment(struct space *s, const Elf64_Phdr *h)
         s->data = at;
         s->data_bytes = roundup(skew + h->p_memsz, PAGE_BYTES);
         map(at, s->data_bytes, WRITABLE, -1, 0);
-        map(at, in_file, WRITABLE, program.fd, h->p_offset - skew);
+        map(at, in_file, WRITABLE, fd, h->p_offset - skew);
         memset(at + in_file, 0, roundup(in_file, PAGE_BYTES) - in_file);
     } else if (h->p_flags & PF_X) {
         s->code = at;
         s->code_bytes = in_file;
-        map(at, in_file, PROT_READ | PROT_EXEC, program.fd, h->p_offset - skew);
+        map(at, in_file, PROT_READ | PROT_EXEC, fd, h->p_offset - skew);
     } else {
-        map(at, in_file, PROT_READ, program.fd, h->p_offset - skew);
+        map(at, in_file, PROT_READ, fd, h->p_offset - skew);
     }
+}
+
+/* valgrind applies the symbols of a path to only one mapping. So if there is a link PROGRAM.N,
+ * space N maps that. */
+static void load_program(struct space *s)
+{
+    char link[PATH_MAX];
+    STR_MUST_FORMAT(link, sizeof link, "%s.%td", program.path, s - spaces);
+    const int own = open(link, O_RDONLY | O_CLOEXEC);
+    for (int i = 0; i < program.header.e_phnum; i++)
+        if (program.segments[i].p_type == PT_LOAD)
+            load_segment(s, own < 0 ? program.fd : own, &program.segments[i]);
+    if (own >= 0)
+        close(own);
 }
 
 /* As the System V ABI has it, with an empty environment and without a vDSO. */
@@ -135,9 +151,7 @@ struct space *space_new(const char *const *argv, struct thread *t)
     *s = (struct space){.base = (char *)SPACES_START + (size_t)(s - spaces) * SPACE_BYTES,
                         .shared_end = SHARED_START,
                         .heap_end = HEAP_START};
-    for (int i = 0; i < program.header.e_phnum; i++)
-        if (program.segments[i].p_type == PT_LOAD)
-            load_segment(s, &program.segments[i]);
+    load_program(s);
     map(s->base + STACK_START, SPACE_BYTES - STACK_START, WRITABLE, -1, 0);
     madvise(s->base + STACK_START, SPACE_BYTES - STACK_START, MADV_NOHUGEPAGE);
     void *sp = fill_stack(s, argv);
