@@ -474,7 +474,9 @@ check-aging: $(BUILD)/sim/aging_sim
 $(BUILD)/obj/tests/sim/instructions/%.o: CPPFLAGS += -idirafter /usr/include
 $(BUILD)/sim/instructions_sim: $(WORLD) $(call objects_in,instructions runtime/host) $(below_ship) | $(BUILD)/sim/keelson
 	@$(link_simulator)
-check-instructions: $(BUILD)/sim/instructions_sim
+check-instructions:
+	@image/prerequisites lint
+	+@$(call build,$(BUILD)/sim/instructions_sim)
 	@BUILD=$(BUILD) tests/sim/instructions_test.py $(CASE)
 # One machine from power-on. Its models come first, and hide the real definitions.
 $(BUILD)/sim/boot_sim: private LDFLAGS_$(ARCH) += -Wl,--allow-multiple-definition,--wrap=supervisor_init,--wrap=runtime_serve_new

@@ -34,7 +34,9 @@ static void write_path(struct buf *out, const struct field *f)
         write_part(out, f->key);
         buf_putc(out, ']');
     } else {
-        buf_printf(out, "[%lld]", (long long)f->index);
+        buf_putc(out, '[');
+        buf_put_i64(out, f->index);
+        buf_putc(out, ']');
     }
 }
 

@@ -64,24 +64,8 @@ static void set_revision(struct arena *a, struct json *object, int64_t revision)
 
 size_t object_metadata_size(struct str stored)
 {
-    size_t depth = 0;
-    bool quoted = false;
-    for (size_t i = OBJECT_PREFIX_SIZE - 1; i < stored.n; i++) {
-        char c = stored.p[i];
-        if (quoted) {
-            if (c == '\\')
-                i++;
-            else if (c == '"')
-                quoted = false;
-        } else if (c == '"') {
-            quoted = true;
-        } else if (c == '{' || c == '[') {
-            depth++;
-        } else if ((c == '}' || c == ']') && --depth == 0) {
-            return i + 1 - (OBJECT_PREFIX_SIZE - 1);
-        }
-    }
-    return 0;
+    const size_t start = OBJECT_PREFIX_SIZE - 1;
+    return stored.n > start ? json_container_size(str_make(stored.p + start, stored.n - start)) : 0;
 }
 
 int object_metadata(struct arena *a, struct str stored, int64_t revision, struct json **ret)

@@ -95,11 +95,6 @@ void buf_append_str(struct buf *b, struct str s)
     buf_append(b, s.p, s.n);
 }
 
-void buf_puts(struct buf *b, const char *cstr)
-{
-    buf_append(b, cstr, strlen(cstr));
-}
-
 void buf_putc(struct buf *b, char c)
 {
     if (!SANITIZED && b->len < b->cap && !b->failed)

@@ -36,11 +36,15 @@ static inline struct str buf_str(const struct buf *b)
 
 void buf_append(struct buf *b, const void *p, size_t n);
 void buf_append_str(struct buf *b, struct str s);
-void buf_puts(struct buf *b, const char *cstr);
 void buf_putc(struct buf *b, char c);
 void buf_printf(struct buf *b, const char *fmt, ...) PRINTF_LIKE(2, 3);
 void buf_put_u64(struct buf *b, uint64_t v); /* decimal */
 void buf_put_i64(struct buf *b, int64_t v);  /* decimal */
+
+static inline void buf_puts(struct buf *b, const char *cstr)
+{
+    buf_append(b, cstr, strlen(cstr));
+}
 
 /* Room for n more bytes at the end, or NULL (then failed is set); buf_commit makes them live. */
 char *buf_reserve(struct buf *b, size_t n) MUST_CHECK;

@@ -32,7 +32,7 @@ bool str_eq_nocase(struct str a, struct str b)
     if (a.n != b.n)
         return false;
     for (size_t i = 0; i < a.n; i++)
-        if (lower(a.p[i]) != lower(b.p[i]))
+        if (a.p[i] != b.p[i] && lower(a.p[i]) != lower(b.p[i]))
             return false;
     return true;
 }
@@ -130,9 +130,8 @@ int str_to_u64(struct str s, uint64_t *ret_value)
         unsigned d = (unsigned)(unsigned char)s.p[i] - '0';
         if (d > 9)
             return -E_SYNTAX;
-        if (v > (UINT64_MAX - d) / 10)
+        if (__builtin_mul_overflow(v, 10, &v) || __builtin_add_overflow(v, d, &v))
             return -E_LIMIT;
-        v = v * 10 + d;
     }
     *ret_value = v;
     return 0;

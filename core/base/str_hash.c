@@ -32,34 +32,39 @@ static inline uint64_t rotate(uint64_t x, unsigned bits)
     return x << bits | x >> (64 - bits);
 }
 
+struct sip {
+    uint64_t v0, v1, v2, v3;
+};
+
+static inline __attribute__((always_inline)) void sip_round(struct sip *s, uint64_t word)
+{
+    s->v3 ^= word;
+    s->v0 += s->v1;
+    s->v2 += s->v3;
+    s->v1 = rotate(s->v1, 13) ^ s->v0;
+    s->v3 = rotate(s->v3, 16) ^ s->v2;
+    s->v0 = rotate(s->v0, 32) + s->v3;
+    s->v2 += s->v1;
+    s->v1 = rotate(s->v1, 17) ^ s->v2;
+    s->v3 = rotate(s->v3, 21) ^ s->v0;
+    s->v2 = rotate(s->v2, 32);
+    s->v0 ^= word;
+}
+
 /* Aumasson and Bernstein, "SipHash: a fast short-input PRF", section 2. Each word has one round,
  * and the three final rounds have no word. */
 uint64_t str_hash(struct str s)
 {
-    uint64_t v0 = process_key[0] ^ 0x736f6d6570736575u, v1 = process_key[1] ^ 0x646f72616e646f6du;
-    uint64_t v2 = process_key[0] ^ 0x6c7967656e657261u, v3 = process_key[1] ^ 0x7465646279746573u;
-    const size_t words = s.n / 8;
-    for (size_t i = 0; i < words + 4; i++) {
-        uint64_t word = 0;
-        if (i < words)
-            word = word_at(s.p + 8 * i);
-        else if (i == words)
-            word = partial_word(s) | (uint64_t)s.n << 56;
-        else if (i == words + 1)
-            v2 ^= 0xff;
-        v3 ^= word;
-        v0 += v1;
-        v2 += v3;
-        v1 = rotate(v1, 13) ^ v0;
-        v3 = rotate(v3, 16) ^ v2;
-        v0 = rotate(v0, 32) + v3;
-        v2 += v1;
-        v1 = rotate(v1, 17) ^ v2;
-        v3 = rotate(v3, 21) ^ v0;
-        v2 = rotate(v2, 32);
-        v0 ^= word;
-    }
-    return v0 ^ v1 ^ v2 ^ v3;
+    struct sip h = {process_key[0] ^ 0x736f6d6570736575u, process_key[1] ^ 0x646f72616e646f6du,
+                    process_key[0] ^ 0x6c7967656e657261u, process_key[1] ^ 0x7465646279746573u};
+    for (size_t at = 0; at + 8 <= s.n; at += 8)
+        sip_round(&h, word_at(s.p + at));
+    sip_round(&h, partial_word(s) | (uint64_t)s.n << 56);
+    h.v2 ^= 0xff;
+    sip_round(&h, 0);
+    sip_round(&h, 0);
+    sip_round(&h, 0);
+    return h.v0 ^ h.v1 ^ h.v2 ^ h.v3;
 }
 
 static uint64_t mix(uint64_t a, uint64_t b)

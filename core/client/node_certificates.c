@@ -14,5 +14,6 @@ void trust_id_format(struct str text, char ret_id[CERTIFICATE_ID_BYTES])
 
 void issuer_id_format(uint64_t issuer_id, char ret_id[CERTIFICATE_ID_BYTES])
 {
-    snprintf(ret_id, CERTIFICATE_ID_BYTES, "%016llx", (unsigned long long)issuer_id);
+    const uint64_t big_endian = __builtin_bswap64(issuer_id);
+    hex_encode(ret_id, &big_endian, sizeof big_endian);
 }

@@ -136,19 +136,9 @@ static bool cut_managed(const struct client_stored *s, size_t size, struct json 
 /* The stored text as if it ended behind its metadata, which is a small part of a large object. */
 static struct str metadata_text(struct arena *a, struct str text)
 {
-    size_t depth = 0, at = 1;
-    for (bool quoted = false; at < text.n; at++) {
-        const char c = text.p[at];
-        if (c == '\\')
-            at++;
-        else if (c == '"')
-            quoted = !quoted;
-        else if (!quoted && c == '{')
-            depth++;
-        else if (!quoted && c == '}' && --depth == 0)
-            return arena_join(a, (struct str[]){str_make(text.p, at + 1), STR("}")}, 2);
-    }
-    return text;
+    const size_t start = strlen("{\"metadata\":");
+    const size_t size = text.n > start ? json_container_size(str_make(text.p + start, text.n - start)) : 0;
+    return size ? arena_join(a, (struct str[]){str_make(text.p, start + size), STR("}")}, 2) : text;
 }
 
 int object_of_stored(struct arena *a, const struct client_stored *s, const struct json **ret_tree,

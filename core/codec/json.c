@@ -48,7 +48,7 @@ uint32_t json_count(const struct json *j)
     return has_members(j) ? j->list.count : 0;
 }
 
-/* Of n bytes, 4 to 16, the first and the last `half` are all. */
+/* Of n bytes, at most twice `half`, the first and the last `half` are all. */
 static inline bool same_ends(const char *a, const char *b, size_t n, size_t half)
 {
     return memcmp(a, b, half) == 0 && memcmp(a + n - half, b + n - half, half) == 0;
@@ -57,38 +57,47 @@ static inline bool same_ends(const char *a, const char *b, size_t n, size_t half
 /* With constant sizes the compiler compares words in place. */
 static inline bool has_key(const struct json *m, struct str key)
 {
-    if (m->key.n != key.n)
+    const char *a = m->key.p, *b = key.p;
+    if (__builtin_expect(m->key.n != key.n, 1))
         return false;
-    if (key.n < 4 || key.n > 16)
-        return str_eq(m->key, key);
-    return key.n < 8 ? same_ends(m->key.p, key.p, key.n, 4) : same_ends(m->key.p, key.p, key.n, 8);
+    if (key.n < 4)
+        return !key.n || (a[0] == b[0] && a[key.n / 2] == b[key.n / 2] && a[key.n - 1] == b[key.n - 1]);
+    if (key.n < 8)
+        return same_ends(a, b, key.n, 4);
+    for (size_t at = 0; at + 8 < key.n; at += 8)
+        if (memcmp(a + at, b + at, 8) != 0)
+            return false;
+    return memcmp(a + key.n - 8, b + key.n - 8, 8) == 0;
 }
 
-static inline struct json *member(const struct json *object, struct str key)
+static inline struct json *find_member(const struct json *object, struct str key)
 {
-    struct json *m = has_members_as(object, JSON_OBJECT) ? object->list.first : NULL;
+    struct json *m = object->list.first;
     while (m && !has_key(m, key))
         m = m->next;
     return m;
 }
 
+/* Apart, so that the usual lookup calls nothing and saves no register. */
+__attribute__((noinline)) static struct json *find_unread_member(const struct json *object, struct str key)
+{
+    return json_read_members(object) ? find_member(object, key) : NULL;
+}
+
 struct json *json_get_str(const struct json *object, struct str key)
 {
-    return member(object, key);
+    if (!json_is(object, JSON_OBJECT))
+        return NULL;
+    return json_is_unread(object) ? find_unread_member(object, key) : find_member(object, key);
 }
 
-struct json *json_get(const struct json *object, const char *key)
-{
-    return object ? member(object, str_of(key)) : NULL;
-}
-
-struct json *json_path(const struct json *j, const char *path)
+struct json *json_walk(const struct json *j, const char *path)
 {
     struct json *at = (struct json *)j;
     for (struct str rest = at ? str_of(path) : str_make(NULL, 0); at && rest.p;) {
         const char *dot = memchr(rest.p, '.', rest.n);
         const size_t n = dot ? (size_t)(dot - rest.p) : rest.n;
-        at = member(at, str_make(rest.p, n));
+        at = json_get_str(at, str_make(rest.p, n));
         rest = dot ? str_make(dot + 1, rest.n - n - 1) : str_make(NULL, 0);
     }
     return at;
@@ -126,26 +135,6 @@ int64_t json_i64(const struct json *j, int64_t otherwise)
 bool json_bool(const struct json *j, bool otherwise)
 {
     return json_is(j, JSON_BOOL) ? j->boolean : otherwise;
-}
-
-const char *json_path_cstr(const struct json *j, const char *path)
-{
-    return json_cstr(json_path(j, path));
-}
-
-struct str json_path_str(const struct json *j, const char *path)
-{
-    return json_str(json_path(j, path));
-}
-
-int64_t json_path_i64(const struct json *j, const char *path, int64_t otherwise)
-{
-    return json_i64(json_path(j, path), otherwise);
-}
-
-bool json_path_bool(const struct json *j, const char *path, bool otherwise)
-{
-    return json_bool(json_path(j, path), otherwise);
 }
 
 /* estimate: unread containers count as the most that their text can hold, and stay unread. */

@@ -75,11 +75,34 @@ void json_write_pretty(struct buf *out,
 void json_write_double(struct buf *out, double v);
 
 /* ---- reading; every function accepts NULL for j and then behaves as for an absent member ---- */
-struct json *json_get(const struct json *object,
-                      const char *key); /* NULL when absent or no object */
-struct json *json_get_str(const struct json *object, struct str key);
+struct json *json_get_str(const struct json *object, struct str key); /* NULL when absent or no object */
+
+/* The lookups are inline so that the compiler measures and splits literal keys and paths. Most members
+ * then differ from a key in their length, and its text is not even read. */
+#define JSON_LOOKUP static inline __attribute__((always_inline))
+
+JSON_LOOKUP struct json *json_get(const struct json *object, const char *key)
+{
+    return json_get_str(object, str_of(key));
+}
+
+struct json *json_walk(const struct json *j, const char *path); /* json_path for any text */
+
 /* Walks "spec.template.metadata.labels"; keys without dots only. */
-struct json *json_path(const struct json *j, const char *path);
+JSON_LOOKUP struct json *json_path(const struct json *j, const char *path)
+{
+    if (!__builtin_constant_p(__builtin_strlen(path)))
+        return json_walk(j, path);
+    const size_t first = __builtin_strcspn(path, ".");
+    struct json *at = json_get_str(j, str_make(path, first));
+    if (!path[first])
+        return at;
+    const char *rest = path + first + 1;
+    const size_t second = __builtin_strcspn(rest, ".");
+    at = json_get_str(at, str_make(rest, second));
+    return rest[second] ? json_walk(at, rest + second + 1) : at;
+}
+
 struct json *json_at(const struct json *array, uint32_t index);
 uint32_t json_count(const struct json *j); /* of an array or object, else 0 */
 bool json_is(const struct json *j, enum json_type type);
@@ -88,11 +111,28 @@ struct str json_str(const struct json *j);                 /* of a string, else 
 const char *json_cstr(const struct json *j);               /* "" when no string */
 int64_t json_i64(const struct json *j, int64_t otherwise); /* of a number */
 bool json_bool(const struct json *j, bool otherwise);
+
 /* Path forms of the same. */
-const char *json_path_cstr(const struct json *j, const char *path);
-struct str json_path_str(const struct json *j, const char *path);
-int64_t json_path_i64(const struct json *j, const char *path, int64_t otherwise);
-bool json_path_bool(const struct json *j, const char *path, bool otherwise);
+JSON_LOOKUP const char *json_path_cstr(const struct json *j, const char *path)
+{
+    return json_cstr(json_path(j, path));
+}
+
+JSON_LOOKUP struct str json_path_str(const struct json *j, const char *path)
+{
+    return json_str(json_path(j, path));
+}
+
+JSON_LOOKUP int64_t json_path_i64(const struct json *j, const char *path, int64_t otherwise)
+{
+    return json_i64(json_path(j, path), otherwise);
+}
+
+JSON_LOOKUP bool json_path_bool(const struct json *j, const char *path, bool otherwise)
+{
+    return json_bool(json_path(j, path), otherwise);
+}
+
 bool json_equal(const struct json *a, const struct json *b); /* order of members does not matter */
 
 /* for (struct json *m = json_first(j); m; m = m->next): members or elements; NULL when none. */

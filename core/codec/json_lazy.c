@@ -77,16 +77,45 @@ static bool make_room(struct scan *s)
     return true;
 }
 
-static int scan_block(struct scan *s, uint32_t offset)
+/* Of the next block. Brackets inside strings are left out. */
+static inline __attribute__((always_inline)) struct block find_brackets(struct scan *s,
+                                                                        const char *p)
 {
-    const char *p = s->source->text + offset;
     struct block b = {0};
     classify(p, 0, &b);
     classify(p, 16, &b);
     classify(p, 32, &b);
     classify(p, 48, &b);
     const uint64_t outside = ~strings_of(s, b.quotes & ~escaped_of(s, b.backslashes));
-    const uint64_t opening = b.opening & outside, closing = b.closing & outside;
+    b.opening &= outside;
+    b.closing &= outside;
+    return b;
+}
+
+size_t json_container_size(struct str text)
+{
+    struct scan s = {0};
+    char last[BLOCK] = {0};
+    size_t depth = 0;
+    for (size_t offset = 0; offset < text.n; offset += BLOCK) {
+        const char *p = text.p + offset;
+        const struct block b =
+            find_brackets(&s, text.n - offset < BLOCK ? memcpy(last, p, text.n - offset) : p);
+        for (uint64_t left = b.opening | b.closing; left; left &= left - 1) {
+            const unsigned bit = (unsigned)__builtin_ctzll(left);
+            if (b.opening >> bit & 1)
+                depth++;
+            else if (depth-- <= 1)
+                return offset + bit + 1;
+        }
+    }
+    return 0;
+}
+
+static int scan_block(struct scan *s, uint32_t offset)
+{
+    const struct block b = find_brackets(s, s->source->text + offset);
+    const uint64_t opening = b.opening, closing = b.closing;
     const uint64_t empty = opening & closing >> 1;
     struct json_span *spans = s->source->spans;
     for (uint64_t left = (opening | closing) & ~(empty | empty << 1); left; left &= left - 1) {

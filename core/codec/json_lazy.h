@@ -25,6 +25,10 @@ bool json_lazy_reserve(struct arena *a, const struct json *root, size_t text_byt
 /* As json_clone, but keys and strings stay those of j, which must live as long as the copy. */
 struct json *json_clone_nodes(struct arena *a, const struct json *j);
 
+/* The size of the array or object with which the text starts, without reading it; 0: it does not
+ * end. */
+size_t json_container_size(struct str text);
+
 /* The text of an unread container; otherwise {NULL, 0}. Accepts NULL. */
 struct str json_unread_text(const struct json *j);
 

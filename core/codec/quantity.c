@@ -76,6 +76,8 @@ static __int128 scale_binary(__int128 digits, int decimals, int shift)
     int power = 9 - decimals;
     for (; power > 0 && v <= MOST; power--)
         v *= 10;
+    for (; shift >= 10 && v <= MOST * 1000000 >> 10; shift -= 10)
+        v <<= 10;
     for (; shift > 0 && v <= MOST * 1000000; shift--)
         v *= 2;
     if (shift > 0)

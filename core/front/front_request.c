@@ -389,9 +389,10 @@ const struct http_server_handlers front_handlers = {on_begin, on_body, on_comple
 /* A header that is for us is taken out; the others keep their order: warnings are read one after the other. */
 static struct str take_header(struct http_header *headers, size_t *count, const char *name)
 {
+    const struct str wanted = str_of(name);
     struct str value = {0};
     for (size_t i = 0; i < *count; i++)
-        if (str_eq_nocase(headers[i].name, str_of(name))) {
+        if (str_eq_nocase(headers[i].name, wanted)) {
             value = headers[i].value;
             --*count;
             memmove(headers + i, headers + i + 1, (*count - i) * sizeof headers[0]);

@@ -66,11 +66,21 @@ static size_t length_find(const struct watch_index *x, size_t length)
     return at;
 }
 
-static int length_add(struct watch_index *x, size_t length)
+static uint64_t ending_bit(struct str prefix)
 {
+    uint64_t ending = 0;
+    if (prefix.n >= sizeof ending)
+        memcpy(&ending, prefix.p + prefix.n - sizeof ending, sizeof ending);
+    return 1ull << (ending * 0x9e3779b97f4a7c15u >> 58);
+}
+
+static int length_add(struct watch_index *x, struct str prefix)
+{
+    const size_t length = prefix.n;
     size_t at = length_find(x, length);
     if (at < x->length_count && x->lengths[at].length == length) {
         x->lengths[at].groups++;
+        x->lengths[at].endings |= ending_bit(prefix);
         return 0;
     }
     if (x->length_count == x->length_capacity) {
@@ -82,7 +92,7 @@ static int length_add(struct watch_index *x, size_t length)
         x->length_capacity = capacity;
     }
     memmove(&x->lengths[at + 1], &x->lengths[at], (x->length_count - at) * sizeof(x->lengths[0]));
-    x->lengths[at] = (struct watch_length){(uint32_t)length, 1};
+    x->lengths[at] = (struct watch_length){(uint32_t)length, 1, ending_bit(prefix)};
     x->length_count++;
     return 0;
 }
@@ -108,7 +118,7 @@ static int group_new(struct watch_index *x, struct str prefix, struct watch_grou
     g->prefix_size = prefix.n;
     if (prefix.n)
         memcpy(g->prefix, prefix.p, prefix.n);
-    int rc = length_add(x, prefix.n);
+    int rc = length_add(x, prefix);
     if (rc) {
         mem_free(g);
         return rc;
@@ -276,15 +286,13 @@ void watch_dispatch(struct watch_index *x, uint64_t from, uint64_t to)
     for (uint64_t sequence = from; sequence < to; sequence++) {
         struct store_event e = *history_at(x->history, sequence);
         struct str key = store_event_key(&e);
-        /* By length, not by position: a callback may add prefixes of new lengths. */
-        for (size_t length = 0; length <= key.n; length++) {
-            size_t at = length_find(x, length);
-            if (at == x->length_count || x->lengths[at].length > key.n)
-                break;
-            length = x->lengths[at].length;
-            struct watch_group *g = map_get(&x->groups, str_make(key.p, length));
+        for (size_t at = 0; at < x->length_count && x->lengths[at].length <= key.n;) {
+            const struct str prefix = str_make(key.p, x->lengths[at].length);
+            struct watch_group *g = x->lengths[at].endings & ending_bit(prefix) ? map_get(&x->groups, prefix) : NULL;
             if (g)
                 group_tell(g, sequence, &e);
+            /* A callback may add prefixes of new lengths. */
+            at = g ? length_find(x, prefix.n + 1) : at + 1;
         }
     }
     x->depth--;

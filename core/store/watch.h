@@ -19,6 +19,7 @@ enum { WATCH_CATCH_UP_EVENTS = 512, WATCH_CATCH_UP_WATCHES = 64 };
 
 struct watch_length {
     uint32_t length, groups;
+    uint64_t endings; /* a Bloom filter of the prefixes; those that have gone keep their bits */
 };
 
 struct watch_index {

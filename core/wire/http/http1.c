@@ -493,12 +493,13 @@ int http1_finish(struct http1 *h)
 /* Returns the end of the copy, or NULL. */
 static char *copy_field(char *to, struct str s, char forbidden)
 {
-    for (size_t i = 0; i < s.n; i++) {
-        const char c = *to++ = s.p[i];
-        if (c == forbidden || ((unsigned char)c <= '\r' && (c == '\r' || c == '\n' || !c)))
+    static const bool ends_line[256] = {[0] = true, ['\n'] = true, ['\r'] = true};
+    for (size_t i = 0; i < s.n; i++)
+        if (ends_line[(unsigned char)s.p[i]])
             return NULL;
-    }
-    return to;
+    if (forbidden && str_find_byte(s, forbidden) >= 0)
+        return NULL;
+    return s.n ? mempcpy(to, s.p, s.n) : to;
 }
 
 bool http1_put_header(struct buf *out, struct http_header h)

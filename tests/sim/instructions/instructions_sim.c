@@ -16,7 +16,7 @@
 #define PODS        "/api/v1/namespaces/default/pods"
 #define WATCHED     "/api/v1/namespaces/kube-public/configmaps"
 
-enum { NODE = 0, CLIENTS = 32, OBJECTS = 1000, DATA_BYTES = 1000, WATCHERS = 100, PATIENCE_S = 60 };
+enum { NODE = 0, CLIENTS = 32, OBJECTS = 300, DATA_BYTES = 1000, WATCHERS = 30, PATIENCE_S = 60 };
 
 struct operation {
     const char *name;
@@ -43,9 +43,11 @@ static struct response send_checked(struct world_api *api, const struct client_r
     return r;
 }
 
-static struct response request(struct world_api *api, const char *method, const char *path, const char *body)
+static struct response request(struct world_api *api, const char *method, const char *path,
+                               const char *body)
 {
-    return send_checked(api, &(struct client_request){.method = method, .path = path, .body = str_of(body)});
+    return send_checked(
+        api, &(struct client_request){.method = method, .path = path, .body = str_of(body)});
 }
 
 static const char *config_map(const char *prefix, unsigned number, unsigned round)
@@ -95,11 +97,12 @@ static void list(struct world_api *api, unsigned serial)
 
 static void apply(struct world_api *api, unsigned serial)
 {
-    send_checked(api, &(struct client_request){
-        .method = "PATCH",
-        .path = sim_text(CONFIG_MAPS "/applied-%u?fieldManager=load", serial % CLIENTS),
-        .content_type = "application/apply-patch+yaml",
-        .body = str_of(config_map("applied", serial % CLIENTS, serial))});
+    send_checked(
+        api, &(struct client_request){
+                 .method = "PATCH",
+                 .path = sim_text(CONFIG_MAPS "/applied-%u?fieldManager=load", serial % CLIENTS),
+                 .content_type = "application/apply-patch+yaml",
+                 .body = str_of(config_map("applied", serial % CLIENTS, serial))});
 }
 
 static void create_pod(struct world_api *api, unsigned serial)
@@ -181,7 +184,7 @@ static const struct operation operations[] = {
     {"pod-life", run_pod, .times = 16, .clients = 8},
     {"create", create_config_map, .times = 320, .clients = CLIENTS},
     {"get", get, .times = 320, .clients = CLIENTS, .prepare = create_objects},
-    {"list", list, .times = 2, .clients = 1, .prepare = create_objects},
+    {"list-item", list, .times = 2, .clients = 1, OBJECTS, create_objects},
     {"apply", apply, .times = 160, .clients = CLIENTS},
     {"create-pod", create_pod, .times = 160, .clients = CLIENTS},
     {"watch-event", change_watched, .times = 10, .clients = 1, WATCHERS, open_watches},

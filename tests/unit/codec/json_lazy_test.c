@@ -227,6 +227,63 @@ static void every_character_is_escaped_at_every_position(void **state)
             }
 }
 
+static void a_container_ends_where_its_text_does(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        CLEANUP_ARENA struct arena a;
+        struct prng r;
+        arena_init(&a, ARENA_BYTES);
+        prng_init(&r, seed);
+        const struct str text = written(&a, random_value(&a, &r, 0), false);
+        const struct str longer = arena_join(&a, (struct str[]){text, random_text(&a, &r)}, 2);
+        assert_int_equal(json_container_size(longer), text.n);
+        assert_int_equal(json_container_size(str_make(text.p, prng_below(&r, text.n))), 0);
+    }
+}
+
+static void keys_that_differ_in_one_byte_are_told_apart(void **state)
+{
+    (void)state;
+    for (size_t size = 1; size <= 40; size++)
+        for (size_t at = 0; at < size; at++) {
+            CLEANUP_ARENA struct arena a;
+            char key[41] = {0};
+            arena_init(&a, ARENA_BYTES);
+            struct json *object = json_new(&a, JSON_OBJECT);
+            const struct json *value = json_set_i64(&a, object, memset(key, 'k', size), 1);
+            assert_ptr_equal(json_get(object, key), value);
+            key[at] = 'x';
+            assert_null(json_get(object, key));
+        }
+}
+
+#define ASSERT_PATH(root, literal, expected)                                  \
+    do {                                                                      \
+        assert_int_equal(json_path_i64(root, literal, -1), expected);         \
+        assert_ptr_equal(json_path(root, literal), json_walk(root, literal)); \
+    } while (0)
+
+static void literal_paths_find_what_others_do(void **state)
+{
+    CLEANUP_ARENA struct arena a;
+    struct json *j;
+    (void)state;
+    arena_init(&a, ARENA_BYTES);
+    const struct str text =
+        STR("{\"n\":1,\"\":5,\"a\":{\"n\":2,\"\":6,\"b\":{\"n\":3,\"c\":{\"n\":4}}}}");
+    assert_int_equal(json_parse_lazily(&a, text, &j), 0);
+    ASSERT_PATH(j, "a.b.c.n", 4);
+    ASSERT_PATH(j, "a.b.n", 3);
+    ASSERT_PATH(j, "a.n", 2);
+    ASSERT_PATH(j, "n", 1);
+    ASSERT_PATH(j, "", 5);
+    ASSERT_PATH(j, "a.", 6);
+    ASSERT_PATH(j, "n.n", -1);
+    ASSERT_PATH(j, "x.b.n", -1);
+    ASSERT_PATH(NULL, "a.b.n", -1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -235,6 +292,9 @@ int main(void)
         cmocka_unit_test(limits_count_what_is_unread),
         cmocka_unit_test(a_container_that_cannot_be_read_fails_the_arena),
         cmocka_unit_test(every_character_is_escaped_at_every_position),
+        cmocka_unit_test(a_container_ends_where_its_text_does),
+        cmocka_unit_test(keys_that_differ_in_one_byte_are_told_apart),
+        cmocka_unit_test(literal_paths_find_what_others_do),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

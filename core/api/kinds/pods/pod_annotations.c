@@ -133,8 +133,9 @@ static const struct json *annotation_of(struct arena *a, struct json_index *anno
 {
     if (!json_count(annotations->object))
         return NULL;
-    const char *key = arena_printf(a, "%s%s", prefix, json_path_cstr(container, "name"));
-    return key ? json_index_get(annotations, str_of(key)) : NULL;
+    const struct str parts[] = {str_of(prefix), json_path_str(container, "name")};
+    const struct str key = arena_join(a, parts, 2);
+    return key.p ? json_index_get(annotations, key) : NULL;
 }
 
 void container_check_profile_fields(struct pod_check *p, const struct container_at *c)

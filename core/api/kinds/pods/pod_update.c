@@ -304,10 +304,10 @@ static bool check_resize_order(struct field_errors *e, const char *list, const s
                                const struct json *was)
 {
     const struct field *f = FIELD(spec_field(), list);
-    const struct json *c = json_first(json_get(now, list)), *o = json_first(json_get(was, list));
     const unsigned before = e->count;
     const char *changed = arena_printf(e->arena, "%s may not be added or removed on resize", list);
     const char *moved = arena_printf(e->arena, "%s may not be renamed or reordered on resize", list);
+    const struct json *c = json_first(json_get(now, list)), *o = json_first(json_get(was, list));
     if (!changed || !moved || json_count(json_get(now, list)) != json_count(json_get(was, list))) {
         field_forbidden(e, f, changed && moved ? changed : "out of memory");
         return false;

@@ -123,7 +123,7 @@ void volume_overlap_warn(struct write *w, const struct json *v)
     struct paths *p = &(struct paths){.w = w, .volume = json_path_cstr(v, "name")};
     for (size_t i = 0; i < 3; i++) {
         const struct json *source = json_get(v, kinds[i][0]);
-        if (json_absent(source))
+        if (json_count(json_get(source, "items")) < 2)
             continue;
         p->kind = kinds[i][2] ? arena_printf(w->a, "%s \"%s\"", kinds[i][1],
                                              json_path_cstr(source, kinds[i][2]))
