@@ -115,13 +115,13 @@ class Worker:
         self.start_network(own, {h.api().get("node", first.name)["spec"]["podCIDR"]: first.address})
         h.api().wait_condition("node", NAME)
 
-    def start_network(self, own_cidr: str, routes: dict[str, str]) -> None:
+    def start_network(self, own_cidr: str, routes: dict[str, str], kubeconfig: str = "/etc/kubernetes/kubelet.conf") -> None:
         """routes: node addresses by pod CIDR."""
         plugins = {"cniVersion": "1.0.0", "name": "pods", "plugins": [
             {"type": "ptp", "ipam": {"type": "host-local", "subnet": own_cidr, "routes": [{"dst": "0.0.0.0/0"}]}}]}
         self.run(f"mkdir -p /etc/cni/net.d; echo '{json.dumps(plugins)}' >/etc/cni/net.d/pods.conflist")
         for cidr, address in routes.items():
             self.run(f"ip route add {cidr} via {address}")
-        self.start("kube-proxy --kubeconfig /etc/kubernetes/kubelet.conf --proxy-mode nftables --cluster-cidr 10.244.0.0/16 "
+        self.start(f"kube-proxy --kubeconfig {kubeconfig} --proxy-mode nftables --cluster-cidr 10.244.0.0/16 "
                    "--oom-score-adj 0 --conntrack-max-per-core 0 --conntrack-tcp-timeout-established 0 "
                    "--conntrack-tcp-timeout-close-wait 0")
