@@ -39,5 +39,12 @@ int access_write_kubeconfig(struct session *s, const char *path, const char *use
 /* Puts the credential into the files that the session's user and cluster came from. */
 int access_update_kubeconfig(struct session *s, const struct access_credential *credential,
                              bool with_ca, struct err *err) MUST_CHECK;
+/* Gives a kubeconfig file, which may be missing, a cluster, a user and a context of this name, and
+ * makes that the current one. Its other entries stay. */
+int access_add_context(struct arena *a, const char *path, const char *name, const char *server,
+                       const struct access_credential *credential, struct err *err) MUST_CHECK;
+/* Removes these. A file without them is not written. */
+int access_remove_context(struct arena *a, const char *path, const char *name,
+                          struct err *err) MUST_CHECK;
 
 #endif

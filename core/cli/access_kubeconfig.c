@@ -4,6 +4,7 @@
 #include "cli/access.h"
 #include "cli/input.h"
 #include "codec/yaml/yaml.h"
+#include "port/file.h"
 #include "port/workstation.h"
 
 static bool is_regular_file(const char *path)
@@ -95,22 +96,35 @@ static bool same_name(const struct json *entry, const struct kubeconfig_origin *
     return entry && (!json_is(name, JSON_STRING) || cstr_eq(json_cstr(name), origin->name));
 }
 
-/* Reads the file again, because an approval can take a while. */
-static int update_entry(struct arena *a, const struct kubeconfig_origin *origin, bool is_user,
-                        const struct access_credential *credential, struct err *err)
+/* *ret_root is NULL for a file without a document. */
+static int read_for_update(struct arena *a, const char *path, struct json **ret_root,
+                           struct err *err)
 {
     struct json *root;
     struct str text;
-    if (!is_regular_file(origin->file))
-        return err_set(err, E_INVALID, "'%s' is not a file that can be updated", origin->file);
-    int rc = input_read(a, origin->file, KUBECONFIG_MAX_BYTES, &text, err);
-    if (rc < 0 || (rc = yaml_parse_first(a, text, &kubeconfig_yaml_options, &root, NULL, err)) < 0)
+    if (!is_regular_file(path))
+        return err_set(err, E_INVALID, "'%s' is not a file that can be updated", path);
+    int rc = input_read(a, path, KUBECONFIG_MAX_BYTES, &text, err);
+    if (rc < 0 || (rc = kubeconfig_merge(a, json_new(a, JSON_OBJECT), path, text, err)) < 0 ||
+        (rc = yaml_parse_first(a, text, &kubeconfig_yaml_options, &root, NULL, err)) < 0)
         return rc;
     if (yaml_parse(a, text, &kubeconfig_yaml_options, &root, NULL, NULL) < 0)
         return err_set(err, E_INVALID,
                        "%s has a second YAML document, which an update would lose: move it to "
                        "another file",
-                       origin->file);
+                       path);
+    *ret_root = json_absent(root) ? NULL : root;
+    return 0;
+}
+
+/* Reads the file again, because an approval can take a while. */
+static int update_entry(struct arena *a, const struct kubeconfig_origin *origin, bool is_user,
+                        const struct access_credential *credential, struct err *err)
+{
+    struct json *root = NULL;
+    const int rc = read_for_update(a, origin->file, &root, err);
+    if (rc < 0)
+        return rc;
     struct json *entry = json_at(json_get(root, is_user ? "users" : "clusters"), origin->index);
     if (!same_name(entry, origin))
         return err_set(err, E_CONFLICT, "%s has changed meanwhile: try again", origin->file);
@@ -127,4 +141,51 @@ int access_update_kubeconfig(struct session *s, const struct access_credential *
 {
     const int rc = with_ca ? update_entry(s->arena, &s->config.cluster, false, credential, err) : 0;
     return rc < 0 ? rc : update_entry(s->arena, &s->config.user, true, credential, err);
+}
+
+static bool remove_entries(struct json *root, const char *name)
+{
+    static const char *const lists[] = {"clusters", "users", "contexts"};
+    bool changed = cstr_eq(json_path_cstr(root, "current-context"), name) &&
+                   json_remove(root, "current-context");
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        struct json *list = json_get(root, lists[i]);
+        uint32_t index = 0;
+        for (const struct json *e = json_first(list); e; e = e->next, index++)
+            if (cstr_eq(json_path_cstr(e, "name"), name)) {
+                json_remove_at(list, index);
+                changed = true;
+                break;
+            }
+    }
+    return changed;
+}
+
+int access_add_context(struct arena *a, const char *path, const char *name, const char *server,
+                       const struct access_credential *credential, struct err *err)
+{
+    struct json *root = NULL;
+    const int rc = file_exists(FILE_HERE, path) ? read_for_update(a, path, &root, err) : 0;
+    if (rc < 0)
+        return rc;
+    root = root ? root : json_new(a, JSON_OBJECT);
+    json_set_cstr(a, root, "apiVersion", "v1");
+    json_set_cstr(a, root, "kind", "Config");
+    remove_entries(root, name);
+    struct json *cluster = add_entry(a, root, "clusters", "cluster", name);
+    json_set_cstr(a, cluster, "server", server);
+    embed(a, cluster, "certificate-authority", credential->ca);
+    embed_user(a, add_entry(a, root, "users", "user", name), credential);
+    struct json *context = add_entry(a, root, "contexts", "context", name);
+    json_set_cstr(a, context, "cluster", name);
+    json_set_cstr(a, context, "user", name);
+    json_set_cstr(a, root, "current-context", name);
+    return write_yaml(a, path, root, err);
+}
+
+int access_remove_context(struct arena *a, const char *path, const char *name, struct err *err)
+{
+    struct json *root = NULL;
+    const int rc = is_regular_file(path) ? read_for_update(a, path, &root, err) : 0;
+    return rc == 0 && remove_entries(root, name) ? write_yaml(a, path, root, err) : rc;
 }

@@ -45,6 +45,22 @@ const struct cli_command cli_commands[] = {
      "Prints a single-use link that logs you in to the web console.\n"
      "  --namespace NAME          the namespace to show (default: the context's); also -n\n"
      "  --export-ca FILE          also write the cluster's CA, for the browser to trust"},
+    {"dev", "up", dev_up_main, "[NAME] [FLAG...]",
+     "Creates or starts a disposable cluster on this Linux host, and selects it in the kubeconfig.\n"
+     "It needs no root. A stopped cluster keeps its data, and the flags that are not given again.\n"
+     "  --nodes N                 a control plane node and N-1 workers (default 1; at most 16)\n"
+     "  --publish PORT[,...]      forward these ports of 127.0.0.1 to the first node; also -p\n"
+     "                            PORT is [HOST-PORT:]CLUSTER-PORT[/udp]\n"
+     "  --host-port PORT[,...]    let nodes and pods reach these ports of the host's 127.0.0.1\n"
+     "  --mount DIR[:PATH]        show this directory on each node, for hostPath volumes\n"
+     "  --kubeconfig FILE         add the context here (default: $KUBECONFIG or ~/.kube/config)\n"
+     "  --timeout DURATION        how long to wait for the nodes (default 2m; 0: no limit)"},
+    {"dev", "stop", dev_stop_main, "[NAME]",
+     "Stops such a cluster, and keeps its data."},
+    {"dev", "down", dev_down_main, "[NAME]",
+     "Deletes such a cluster, with its data and its kubeconfig context."},
+    {"dev", "list", dev_list_main, "",
+     "Lists your clusters on this host."},
     {"token", "create", token_create_main, "[TOKEN] [FLAG...]",
      "Creates a bootstrap token, random unless given, and prints a keelson.yaml that joins.\n"
      "  --role ROLE               worker (default) or control-plane\n"

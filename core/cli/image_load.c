@@ -1,25 +1,22 @@
 /* `keelson image load`: an archive of images into the nodes' image stores, through the API. */
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/commands.h"
 #include "cli/input.h"
 #include "cli/session.h"
+#include "cli/spool.h"
+#include "port/fd.h"
 
-static int load_into(struct session *s, const char *node, const char *archive, struct err *err)
+static int load_into(struct session *s, const char *node, const struct session_upload *upload,
+                     struct err *err)
 {
-    struct session_upload upload;
     struct json *image;
-    int rc = input_open(archive, &upload.fd, &upload.size_bytes, err);
-    if (rc < 0)
-        return rc;
     const struct session_request r = {
         .method = "POST",
         .path = session_path(s, "/api/v1/nodes/", node, "/proxy/images/load"),
-        .upload = &upload,
+        .upload = upload,
         .progress = node};
-    rc = session_request(s, &r, &image, err);
-    close(upload.fd);
+    const int rc = session_request(s, &r, &image, err);
     if (rc < 0)
         return err_wrap(err, rc, "node %s", node);
     terminal_line(stdout, "%s: %s %s", node, json_path_cstr(image, "name"),
@@ -27,25 +24,16 @@ static int load_into(struct session *s, const char *node, const char *archive, s
     return 0;
 }
 
-static bool can_be_read_again(const char *archive)
+/* upload: with several nodes, a regular file. */
+static int load_into_each(struct session *s, const struct json *nodes,
+                          const struct session_upload *upload, struct err *err)
 {
-    struct stat st;
-    return !cstr_eq(archive, "-") && (stat(archive, &st) < 0 || S_ISREG(st.st_mode));
-}
-
-static int load_into_all(struct session *s, const char *archive, struct err *err)
-{
-    const struct json *nodes = NULL;
     unsigned failed = 0;
-    const int rc = session_get_nodes(s, &nodes, err);
-    if (rc < 0)
-        return rc;
-    if (json_count(nodes) > 1 && !can_be_read_again(archive))
-        return err_set(err, E_INVALID, "%s can be read only once: use a file, or --node NAME",
-                       archive);
     for (const struct json *n = json_first(nodes); n; n = n->next) {
         struct err why = {0};
-        if (load_into(s, json_path_cstr(n, "metadata.name"), archive, &why) < 0) {
+        if (upload->size_bytes >= 0 && lseek(upload->fd, 0, SEEK_SET) < 0)
+            return err_set_errno(err, "cannot read the archive");
+        if (load_into(s, json_path_cstr(n, "metadata.name"), upload, &why) < 0) {
             terminal_line(stderr, "keelson: %s", why.text);
             failed++;
         }
@@ -56,6 +44,53 @@ static int load_into_all(struct session *s, const char *archive, struct err *err
                        "load it again (--node NAME selects one node)",
                        failed, json_count(nodes));
     return 0;
+}
+
+/* Returns how many bytes there were. */
+static int64_t copy_stream(int fd, struct workstation_output *copy, struct err *err)
+{
+    char bytes[64 * 1024];
+    int64_t size_bytes = 0;
+    for (ssize_t n; (n = fd_read(fd, bytes, sizeof bytes)); size_bytes += n) {
+        if (n < 0)
+            return err_set(err, (int)-n, "cannot read the archive: %s", err_text((int)n));
+        const int rc = workstation_output_write(copy, str_make(bytes, (size_t)n), err);
+        if (rc < 0)
+            return err_wrap(err, rc, "set TMPDIR to a directory with more room");
+    }
+    return size_bytes;
+}
+
+/* A pipe can be read only once. */
+static int load_through_copy(struct session *s, const struct json *nodes, int fd, struct err *err)
+{
+    struct workstation_output copy;
+    char name[PATH_MAX];
+    const int opened = spool_open_plain(&copy, name, err);
+    if (opened < 0)
+        return opened;
+    const struct session_upload upload = {copy.fd, copy_stream(fd, &copy, err)};
+    const int rc =
+        upload.size_bytes < 0 ? (int)upload.size_bytes : load_into_each(s, nodes, &upload, err);
+    workstation_output_close(&copy);
+    return rc;
+}
+
+static int load(struct session *s, const char *node, const char *archive, struct err *err)
+{
+    const struct json *nodes = NULL;
+    struct session_upload upload;
+    int rc = input_open(archive, &upload.fd, &upload.size_bytes, err);
+    if (rc < 0)
+        return rc;
+    if (node)
+        rc = load_into(s, node, &upload, err);
+    else if ((rc = session_get_nodes(s, &nodes, err)) == 0)
+        rc = json_count(nodes) > 1 && upload.size_bytes < 0
+                 ? load_through_copy(s, nodes, upload.fd, err)
+                 : load_into_each(s, nodes, &upload, err);
+    close(upload.fd);
+    return rc;
 }
 
 int image_load_main(int argc, char **argv)
@@ -71,6 +106,6 @@ int image_load_main(int argc, char **argv)
         return args_error("image load requires an ARCHIVE");
     int rc = session_open(&s, &err);
     if (rc == 0)
-        rc = node ? load_into(&s, node, archive, &err) : load_into_all(&s, archive, &err);
+        rc = load(&s, node, archive, &err);
     return session_finish(&s, rc, &err);
 }

@@ -7,7 +7,6 @@
 
 #include "base/str_buffer.h"
 #include "port/crypto.h"
-#include "port/workstation.h"
 
 enum { BLOCK_BYTES = 16 * 1024 };
 
@@ -30,11 +29,19 @@ static void make_nonce(uint64_t index, uint8_t ret_nonce[AEAD_NONCE_BYTES])
     memcpy(ret_nonce, &index, sizeof index);
 }
 
-int spool_new(struct spool **ret_spool, struct err *err)
+int spool_open_plain(struct workstation_output *file, char name[PATH_MAX], struct err *err)
 {
     const char *dir = getenv("TMPDIR");
-    uint8_t key[AEAD_KEY_BYTES];
     char id[37];
+    crypto_uuid(id);
+    STR_MUST_FORMAT(name, PATH_MAX, "%.4000s/keelson-%s", dir && dir[0] ? dir : "/tmp", id);
+    const int rc = workstation_output_open(file, name, err);
+    return rc < 0 ? err_wrap(err, rc, "set TMPDIR to a writable directory") : 0;
+}
+
+int spool_new(struct spool **ret_spool, struct err *err)
+{
+    uint8_t key[AEAD_KEY_BYTES];
     struct spool *s = mem_zalloc(sizeof *s);
     crypto_random(key, sizeof key);
     int rc = s ? crypto_aead_new(key, &s->aead) : -E_NOMEM;
@@ -43,13 +50,10 @@ int spool_new(struct spool **ret_spool, struct err *err)
         mem_free(s);
         return err_set(err, -rc, "cannot encrypt a temporary file: %s", err_text(rc));
     }
-    crypto_uuid(id);
-    STR_MUST_FORMAT(s->name, sizeof s->name, "%.4000s/keelson-%s", dir && dir[0] ? dir : "/tmp",
-                    id);
-    if ((rc = workstation_output_open(&s->file, s->name, err)) < 0) {
+    if ((rc = spool_open_plain(&s->file, s->name, err)) < 0) {
         crypto_aead_free(s->aead);
         mem_free(s);
-        return err_wrap(err, rc, "set TMPDIR to a writable directory");
+        return rc;
     }
     *ret_spool = s;
     return 0;

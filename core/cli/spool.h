@@ -5,7 +5,7 @@
 #ifndef CLI_SPOOL_H
 #define CLI_SPOOL_H
 
-#include "base/str.h"
+#include "port/workstation.h"
 
 struct spool;
 
@@ -15,5 +15,9 @@ uint64_t spool_size(const struct spool *s);
 int spool_append(struct spool *s, struct str bytes, struct err *err) MUST_CHECK;
 /* Reads up to n bytes; *ret_n < n only at the end. */
 int spool_read(struct spool *s, uint64_t at, void *p, size_t n, size_t *ret_n) MUST_CHECK;
+
+/* The file alone, for what is not secret. It is never committed. name must outlive it. */
+int spool_open_plain(struct workstation_output *file, char name[PATH_MAX],
+                     struct err *err) MUST_CHECK;
 
 #endif

@@ -1,4 +1,6 @@
 /* `keelson token`: bootstrap tokens, which are Secrets in kube-system, and the file that joins. */
+#include "cli/token.h"
+
 #include <sys/stat.h>
 
 #include "base/str_buffer.h"
@@ -32,7 +34,7 @@ struct new_token {
     char expiration[TIME_TEXT]; /* "": never */
 };
 
-static void generate(char token[JOIN_TOKEN])
+void token_generate(char token[JOIN_TOKEN])
 {
     static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
     for (size_t n = 0; n < TOKEN_LENGTH;) {
@@ -219,6 +221,14 @@ static int create_secret(struct session *s, struct new_token *t, struct err *err
     return session_request(s, &r, NULL, err);
 }
 
+int token_admit_workers(struct session *s, const char *token, int64_t ttl_ms, struct err *err)
+{
+    struct new_token t = {.join.role = JOIN_WORKER, .ttl_ms = ttl_ms};
+    STR_MUST_COPY(t.token, sizeof t.token, str_of(token));
+    STR_MUST_COPY(t.id, sizeof t.id, str_make(token, ID_LENGTH));
+    return create_secret(s, &t, err);
+}
+
 static int deliver(const struct new_token *t, struct str text, struct err *err)
 {
     struct workstation_output out;
@@ -300,7 +310,7 @@ int token_create_main(int argc, char **argv)
     if (t.name && !config_node_name_ok(str_of(t.name)))
         return args_error("--name '%s': expected " CONFIG_NODE_NAME_EXPECTED, t.name);
     if (!given)
-        generate(t.token);
+        token_generate(t.token);
     memcpy(t.id, t.token, ID_LENGTH);
     return session_finish(&s, create(&s, &t, &err), &err);
 }

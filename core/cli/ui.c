@@ -1,4 +1,6 @@
 /* `keelson ui`: prints a link that logs the caller in to the web console. */
+#include "cli/ui.h"
+
 #include "api/auth/console_login.h"
 #include "cli/access.h"
 #include "cli/commands.h"
@@ -26,7 +28,7 @@ static int export_ca(struct session *s, const char *path, struct err *err)
     return 0;
 }
 
-static int print_link(struct session *s, const char *ns, struct err *err)
+int ui_print_link(struct session *s, const char *ns, struct err *err)
 {
     const struct session_request request = {.method = "POST", .path = CONSOLE_CODE_PATH};
     struct json *response;
@@ -61,7 +63,7 @@ int ui_main(int argc, char **argv)
     if (rc == 0 && ca_path)
         rc = export_ca(&s, ca_path, &err);
     if (rc == 0)
-        rc = print_link(&s, ns ? ns : s.config.ns, &err);
+        rc = ui_print_link(&s, ns ? ns : s.config.ns, &err);
     if (rc == 0 && !ca_path)
         terminal_line(stderr, "If the browser warns about the certificate, import the cluster's "
                               "CA: keelson ui --export-ca ca.crt");

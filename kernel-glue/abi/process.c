@@ -41,7 +41,7 @@ static unsigned long long clone_flags(unsigned namespaces)
                  {PROCESS_NEW_NET, CLONE_NEWNET},  {PROCESS_NEW_IPC, CLONE_NEWIPC},
                  {PROCESS_NEW_UTS, CLONE_NEWUTS},  {PROCESS_NEW_CGROUP, CLONE_NEWCGROUP},
                  {PROCESS_NEW_USER, CLONE_NEWUSER}, {PROCESS_NEW_TIME, CLONE_NEWTIME},
-                 {PROCESS_SIBLING, CLONE_PARENT}};
+                 {PROCESS_SIBLING, CLONE_PARENT},   {PROCESS_SHARE_FILES, CLONE_FILES}};
     unsigned long long flags = 0;
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
         if (namespaces & table[i].ours)

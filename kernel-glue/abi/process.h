@@ -23,6 +23,7 @@ enum process_namespace {
     PROCESS_NEW_USER = 64,
     PROCESS_NEW_TIME = 128,
     PROCESS_SIBLING = 256, /* no namespace: process_clone makes a child of the caller's parent */
+    PROCESS_SHARE_FILES = 512, /* nor this: parent and child have one table of descriptors */
 };
 
 /* As fork: 0 in the child. cgroup_fd: -1 or a directory of cgroup2 the child is born in. Signal

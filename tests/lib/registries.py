@@ -79,7 +79,7 @@ class Server:
     """An HTTP server whose answers are one function: rule(handler) answers, or returns False and the
     request is forwarded to the registry on `behind`. `seen` has (path, Authorization) of each."""
 
-    def __init__(self, rule, behind=None, tls=None, address="127.0.0.1"):
+    def __init__(self, rule, behind=None, tls=None, address="127.0.0.1", port=0):
         outer = self
         self.seen = []
 
@@ -112,7 +112,7 @@ class Server:
             def log_message(self, *_):
                 pass
 
-        self.http = http.server.ThreadingHTTPServer((address, 0), Handler)
+        self.http = http.server.ThreadingHTTPServer((address, port), Handler)
         self.http.daemon_threads = True
         if tls:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
