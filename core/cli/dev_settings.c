@@ -107,8 +107,11 @@ int dev_cluster_erase(struct dev_cluster *c, struct err *err)
     if (rc == 0 && file_exists(c->dir_fd, DEV_SETTINGS_FILE) &&
         (rc = file_rename(c->dir_fd, DEV_SETTINGS_FILE, DEV_DELETED_FILE)) < 0)
         err_set(err, -rc, "cannot rename " DEV_SETTINGS_FILE ": %s", err_text(rc));
-    if (rc < 0 || (rc = dev_erase(c->dir_fd, err)) < 0)
+    if (rc < 0)
         return err_wrap(err, rc, "%s", c->dir);
+    struct err why = {0};
+    if ((rc = dev_erase(c->dir_fd, &why)) < 0)
+        return err_set(err, -rc, "%s; remove %s as root", why.text, c->dir);
     c->settings = NULL;
     return 0;
 }

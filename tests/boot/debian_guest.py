@@ -43,8 +43,8 @@ def command(*words: object) -> str:
 
 
 class DebianGuest:
-    def __init__(self, directory: str) -> None:
-        """Makes self.root, to which the caller may add."""
+    def __init__(self, directory: str, *packages: str) -> None:
+        """Makes self.root, with more of this machine's packages, to which the caller may add."""
         isolation.leave_network()
         self.dir = pathlib.Path(directory)
         self.root = self.dir / "root"
@@ -53,7 +53,7 @@ class DebianGuest:
         self.qemu: subprocess.Popen[bytes] | None = None
         self.line = socket.socket(socket.AF_UNIX)
         needs = ", ".join(command("dpkg-deb", "-f", *glob.glob(f"{UNPACKED}/{name}/*.deb"), "Depends") for name in (*ENGINES, *LOCK_DAEMONS))
-        fresh_root.make(str(self.root), *INSTALLED, *re.findall(r"(?:^|, )(lib[^ ,\n]+)", needs))
+        fresh_root.make(str(self.root), *INSTALLED, *packages, *re.findall(r"(?:^|, )(lib[^ ,\n]+)", needs))
         for name in (*ENGINES, "kernel"):
             command("sh", "-c", 'tar -C "$0" --exclude="*.deb" --exclude=podman-remote -c . | tar -C "$1" --keep-directory-symlink -x',
                     f"{UNPACKED}/{name}", self.root)

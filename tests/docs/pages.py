@@ -19,11 +19,13 @@ BUILD = pathlib.Path(os.environ.get("BUILD", TOP / "build")).absolute()
 TOUR, GUIDES, OPERATIONS = "tests/docs/tour_test.py", "tests/docs/guides_test.py", "tests/cluster/machine/operations_test.py"
 LOGS, RESCUE = "tests/cluster/machine/node_logs_test.py", "tests/cluster/machine/rescue_test.py"
 RESCUE_BOOT, QEMU_GUIDES = "tests/boot/rescue_steps.py", "tests/docs/qemu_test.py"
+DEV_CLUSTER = "tests/docs/dev_cluster_test.py"
 # A block's test is that of "PAGE#HEADING#INDEX", else of "PAGE#HEADING", else of "PAGE".
 RUN_BY = {
     "README.md": TOUR,
     "README.md#Install on a machine": QEMU_GUIDES,
     "docs/develop/envtest.md": "tests/cluster/api/envtest_test.py",
+    "docs/develop/dev-cluster.md": DEV_CLUSTER,
     "docs/install/air-gap.md": GUIDES,
     "docs/install/arm64.md": "tests/boot/mixed_architectures_long.py",
     "docs/install/download.md": "tests/boot/release_long.py",

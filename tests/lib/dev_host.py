@@ -10,7 +10,6 @@ one more namespace, the outside. Nothing leads further. Needs root.
 
 import contextlib
 import ctypes
-import http.server
 import json
 import os
 import shutil
@@ -108,9 +107,8 @@ def serve_registry(address: str, port: int, tls: str | None = None) -> registrie
     return registries.Server(respond, tls=tls, address=address, port=port)
 
 
-def serve_text(address: str, port: int, body: bytes) -> http.server.HTTPServer:
-    server: http.server.HTTPServer = registries.Server(lambda request: request.give(200, {}, body), address=address, port=port).http
-    return server
+def serve_text(address: str, port: int, body: bytes) -> None:
+    registries.Server(lambda request: request.give(200, {}, body), address=address, port=port)
 
 
 def serve_names(address: str, names: dict[str, str]) -> None:
@@ -146,7 +144,7 @@ class Account:
         self.clusters = self.home / ".local/share/keelson-dev"
         self.kubeconfig = self.home / ".kube/config"
         self.cgroup = CGROUPS / name / "shell"
-        self.env = {"HOME": str(self.home), "PATH": f"{host.dir}/bin:/usr/bin:/bin"}
+        self.env = {"HOME": str(self.home), "PATH": f"{host.dir}/bin:{os.environ['PATH']}"}
         sh(f"mkdir -p {self.home} {self.cgroup}; chown -R {uid}:{uid} {self.home} {self.cgroup.parent}")
         incidents.watch(f"{self.clusters}/*/*.log")
 
