@@ -56,10 +56,10 @@ static int down(struct dev_cluster *c, int opened, struct err *err)
     if (rc < 0)
         return rc;
     terminal_line(stderr, "Deleted the cluster %s.", c->name);
-    return removed ? 0
-                   : err_set(err, E_IO,
-                             "remove the cluster, user and context %s from your kubeconfig",
-                             c->context);
+    return removed
+               ? 0
+               : err_set(err, E_IO, "remove the cluster, user and context %s from your kubeconfig",
+                         c->context);
 }
 
 static int act_on_cluster(int argc, char **argv,
@@ -97,7 +97,10 @@ static int add_row(struct terminal_table *table, struct dev_cluster *c, struct e
         return busy ? 0 : dev_cluster_erase(c, err);
     const char *published = json_path_cstr(c->settings, "publish");
     terminal_table_add(
-        table, c->name, busy ? "changing" : running ? "running" : "stopped",
+        table, c->name,
+        busy      ? "changing"
+        : running ? "running"
+                  : "stopped",
         arena_printf(c->arena, "%d", (int)json_path_i64(c->settings, "nodes", 0)), c->context,
         arena_printf(c->arena, "127.0.0.1:%d", (int)json_path_i64(c->settings, "apiPort", 0)),
         published[0] ? published : "<none>", NULL);

@@ -294,10 +294,14 @@ int dev_up_main(int argc, char **argv)
 {
     const char *name = NULL, *nodes = NULL, *publish = NULL, *host_ports = NULL, *mount = NULL;
     const char *kubeconfig = NULL, *timeout = NULL;
-    const struct args_option options[] = {
-        {"--nodes", &nodes}, {"--publish", &publish},       {"-p", &publish},
-        {"--mount", &mount}, {"--host-port", &host_ports},  {"--kubeconfig", &kubeconfig},
-        {"--timeout", &timeout}, {0}};
+    const struct args_option options[] = {{"--nodes", &nodes},
+                                          {"--publish", &publish},
+                                          {"-p", &publish},
+                                          {"--mount", &mount},
+                                          {"--host-port", &host_ports},
+                                          {"--kubeconfig", &kubeconfig},
+                                          {"--timeout", &timeout},
+                                          {0}};
     struct up u = {.cluster.dir_fd = -1, .timeout_ms = TIMEOUT_MS};
     struct err err = {0};
     if (!args_parse(argc, argv, options, &name) || !dev_take_name(&name) ||

@@ -4,7 +4,8 @@
 
 #include "cli/session.h"
 
-/* Prints it on standard output, after a note on standard error. ns: the namespace to show, or "". */
+/* Prints it on standard output, after a note on standard error. ns: the namespace to show, or "".
+ */
 int ui_print_link(struct session *s, const char *ns, struct err *err) MUST_CHECK;
 
 #endif

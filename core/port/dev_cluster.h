@@ -24,10 +24,10 @@
 #include "base/buf.h"
 #include "port/net.h"
 
-#define DEV_NETWORK  "10.243.0." /* .1 is the router, and node N has 10 + N */
-#define DEV_DATA_DIR "/var/lib/keelson"
+#define DEV_NETWORK       "10.243.0." /* .1 is the router, and node N has 10 + N */
+#define DEV_DATA_DIR      "/var/lib/keelson"
 #define DEV_SETTINGS_FILE "cluster.json"
-#define DEV_DELETED_FILE "cluster.json.deleted"
+#define DEV_DELETED_FILE  "cluster.json.deleted"
 
 enum { DEV_NODES_MAX = 16, DEV_PORTS_MAX = 32, DEV_NAME_SERVERS = 3, DEV_API_PORT = 6443 };
 

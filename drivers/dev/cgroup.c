@@ -91,10 +91,11 @@ void dev_cgroup_check(struct buf *out)
                    "sudo systemctl restart user@%u\n",
                    dev_user_name(), uid);
     else
-        buf_printf(out,
-                   "no cgroup is delegated to you; run: sudo sh -c \"cd %s && mkdir -p "
-                   "user-%u/shell && chown -R %u user-%u && echo $$ >user-%u/shell/cgroup.procs\"\n",
-                   path, uid, uid, uid, uid);
+        buf_printf(
+            out,
+            "no cgroup is delegated to you; run: sudo sh -c \"cd %s && mkdir -p "
+            "user-%u/shell && chown -R %u user-%u && echo $$ >user-%u/shell/cgroup.procs\"\n",
+            path, uid, uid, uid, uid);
 }
 
 /* systemd-run(1) would have to execute the process that it moves. */
@@ -116,8 +117,8 @@ static int request_scope(const char *bus, const char *unit, struct err *err)
         "CollectMode", "s", "inactive-or-failed",
         "0", NULL};
     /* clang-format on */
-    const struct subprocess s = {
-        .argv = argv, .streams = {SUBPROCESS_NULL, SUBPROCESS_NULL, SUBPROCESS_CAPTURE}};
+    const struct subprocess s = {.argv = argv,
+                                 .streams = {SUBPROCESS_NULL, SUBPROCESS_NULL, SUBPROCESS_CAPTURE}};
     const int status = subprocess_run(&s, &said, err);
     return status <= 0 ? status
                        : err_set(err, E_UNAVAILABLE, "systemd does not create %s: " STR_FMT, unit,

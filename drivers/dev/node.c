@@ -44,7 +44,8 @@ static const char *const devices[] = {"/dev/null",    "/dev/zero", "/dev/full", 
 
 static const struct {
     const char *dir, *name, *target;
-} links[] = {{"/dev", "ptmx", "pts/ptmx"}, {"/dev", "fd", "/proc/self/fd"}, {"/var", "run", "/run"}};
+} links[] = {
+    {"/dev", "ptmx", "pts/ptmx"}, {"/dev", "fd", "/proc/self/fd"}, {"/var", "run", "/run"}};
 
 static int attach(int root, const char *path, int mount_fd)
 {

@@ -68,9 +68,10 @@ int dev_users_enter(struct err *err)
     uint64_t end = 0;
     if (geteuid() == 0)
         return 0;
-    const struct container_id_map
-        users[] = {{0, geteuid(), 1}, {1, find_range("/etc/subuid", &end), IDS}},
-        groups[] = {{0, getegid(), 1}, {1, find_range("/etc/subgid", &end), IDS}};
+    const struct container_id_map users[] = {{0, geteuid(), 1},
+                                             {1, find_range("/etc/subuid", &end), IDS}},
+                                  groups[] = {{0, getegid(), 1},
+                                              {1, find_range("/etc/subgid", &end), IDS}};
     if (!users[1].outside || !groups[1].outside)
         return err_set(err, E_PERM, "you have no subordinate IDs in /etc/subuid and /etc/subgid");
     const int rc = user_namespace_open(&(struct container_id_maps){users, groups, 2, 2}, &fd, err);
