@@ -13,7 +13,6 @@ import dev_host  # noqa: E402
 import host_files  # noqa: E402
 
 ROUNDS = int(os.environ.get("ROUNDS", "9"))
-IMAGE = {"name": "web", "image": "web:v1", "imagePullPolicy": "Never"}
 
 
 def wait_response(port: int) -> None:
@@ -31,7 +30,7 @@ def wait_response(port: int) -> None:
 def run_pod(user: dev_host.Account, name: str, port: int) -> None:
     user.api().call("POST", "/api/v1/namespaces/default/pods", {
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
-        "spec": {"containers": [{**IMAGE, "ports": [{"containerPort": 8080, "hostPort": port}]}]}})
+        "spec": {"containers": [{"name": "web", "image": "web:v1", "ports": [{"containerPort": 8080, "hostPort": port}]}]}})
     wait_response(port)
 
 
