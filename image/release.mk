@@ -2,7 +2,7 @@
 # copy of the tree, once for each of ARCHS.
 ARCHS ?= $(if $(filter file,$(origin ARCH)),amd64 arm64,$(ARCH))
 RELEASE_DIR := $(BUILD)/release
-.PHONY: archive release release-unsigned rebuild release-architecture update-lock
+.PHONY: archive container release release-unsigned rebuild release-architecture update-lock
 
 # A node identifies a release by its version, so two different trees must never share one.
 define build_release
@@ -28,6 +28,11 @@ archive:
 	@image/prerequisites build
 	+@$(call build,all,$(BUILD)/keelson.efi)
 	@image/mkrelease $(BUILD)/keelson.efi $(BUILD)/system $(VERSION) "$(RELEASE_KEY)" $(BUILD)/keelson-$(VERSION).tar
+container:
+	@image/prerequisites build
+	+@$(call build,all $(BUILD)/keelson-container.tar)
+$(BUILD)/keelson-container.tar: $(BUILD)/keelson $(KSTAMP) $(ZONES) image/mkcontainer image/mkoci
+	@image/mkcontainer $< $(DEPS) $(KDIR)/ca-certificates.crt $(ZONES) $(VERSION) $@
 rebuild:
 	@image/release rebuild $(RELEASE_DIR)
 update-lock:
@@ -35,7 +40,7 @@ update-lock:
 
 ARTIFACT := build/release/keelson-$(VERSION)-$(ARCH)
 IMAGES := $(ARTIFACT).img.xz $(if $(RPI4),$(ARTIFACT)-rpi4.img.xz)
-ARTIFACTS := $(ARTIFACT) $(IMAGES) $(addprefix $(ARTIFACT),.qcow2 .iso -netboot.efi .tar .deb)
+ARTIFACTS := $(ARTIFACT) $(IMAGES) $(addprefix $(ARTIFACT),.qcow2 .iso -netboot.efi -container.tar .tar .deb)
 release-architecture:
 	@image/fetch --npm
 	+@$(call build,all,$(ARTIFACTS))
@@ -57,5 +62,5 @@ $(ARTIFACT).deb: $(BUILD)/keelson
 	@image/mkdeb $< $(DEPS) $(VERSION) $@
 $(ARTIFACT): $(BUILD)/keelson
 	@cp $< $@
-$(ARTIFACT).iso $(ARTIFACT)-netboot.efi: $(ARTIFACT)%: $(BUILD)/keelson%
+$(ARTIFACT).iso $(ARTIFACT)-netboot.efi $(ARTIFACT)-container.tar: $(ARTIFACT)%: $(BUILD)/keelson%
 	@cp $< $@

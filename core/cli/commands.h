@@ -59,6 +59,7 @@ int volume_undelete_main(int argc, char **argv);
 int volume_purge_main(int argc, char **argv);
 int volume_restore_main(int argc, char **argv);
 int pcap_main(int argc, char **argv);
+int container_wait_main(int argc, char **argv);
 int uninstall_main(int argc, char **argv);
 
 #endif

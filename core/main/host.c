@@ -52,6 +52,7 @@ struct host {
     bool named; /* by keelson.yaml */
     bool over, again; /* again: it restarts once it has stopped */
     int status;
+    host_kubeconfig_fn *on_kubeconfig; /* or NULL */
 };
 
 static void fail(struct host *h, const char *why)
@@ -106,9 +107,12 @@ static int load_cluster(struct host *h, struct err *err)
 static void delivered(void *ctx, int rc, const char *message, struct imsg_in *result)
 {
     struct host *h = ctx;
+    struct err err = {0};
     (void)result;
     if (rc < 0)
         fail(h, message);
+    else if (h->on_kubeconfig && h->on_kubeconfig(h->kubeconfig, &err) < 0)
+        fail(h, err.text);
     else
         log_info("%s is written", h->kubeconfig);
 }
@@ -476,7 +480,7 @@ static int parse(struct host *h, int argc, char **argv, const char **ret_data)
     return 0;
 }
 
-int host_main(int argc, char **argv)
+int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig)
 {
     static struct host host; /* the supervisor's buffers are too much for a stack */
     struct host *h = &host;
@@ -484,6 +488,7 @@ int host_main(int argc, char **argv)
     struct err err = {0};
     struct net_addr loopback = {.family = 4, .ip = {127, 0, 0, 1}, .port = API_PORT};
     h->start.listen = loopback;
+    h->on_kubeconfig = on_kubeconfig;
     int status = parse(h, argc, argv, &data);
     if (status)
         return status;
@@ -506,8 +511,19 @@ int host_main(int argc, char **argv)
         loop_free(h->loop);
     }
     if (rc == 0 && h->again)
-        rc = spawn_replace_self("run", argc, argv, &err);
+        return HOST_AGAIN;
     if (rc < 0)
         fprintf(stderr, "keelson: %s\n", err.code ? err.text : err_text(rc));
     return rc < 0 ? 1 : h->status;
+}
+
+int host_main(int argc, char **argv)
+{
+    struct err err = {0};
+    const int status = host_run(argc, argv, NULL);
+    if (status != HOST_AGAIN)
+        return status;
+    if (spawn_replace_self("run", argc, argv, &err) < 0)
+        fprintf(stderr, "keelson: %s\n", err.text);
+    return 1;
 }

@@ -8,9 +8,11 @@
 #include "base/version.h"
 #include "cli/args.h"
 #include "cli/cli.h"
+#include "cli/commands.h"
 #include "cli/envtest.h"
 #include "init/kernel_entry.h"
 #include "kernel-glue/abi/inherited.h"
+#include "main/container_command.h"
 #include "main/envtest_main.h"
 #include "main/host.h"
 #include "main/migrate_command.h"
@@ -55,6 +57,10 @@ static const struct cli_command commands[] = {
      "  --join HOST:PORT[,...]    API servers to join (default: discovered by mDNS)\n"
      "  --ca-hash sha256:HEX      hash of the CA's public key (default: trust the token's signature)\n"
      "  --join-role ROLE          worker (default) or control-plane"},
+    {"container", "start", container_start_main, "[FLAG...]",
+     "In the container image: runs a cluster. It takes the flags of run, except for the data directory."},
+    {"container", "wait", container_wait_main, "",
+     "In the container image: waits until the cluster is ready and its kubeconfig is written."},
     {"migrate", "", migrate_main, "DISK | --node [FLAG...]",
      "Brings a disk or disk image of release 0.1.0 to this release, with its data.\n"
      "  --node                    in a privileged pod: migrate the pod's node, and restart it\n"

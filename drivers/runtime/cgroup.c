@@ -12,10 +12,12 @@
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
 #include "kernel-glue/abi/path_walk.h"
+#include "port/file.h"
 
 #define CGROUP_OWN_LEAF "init"
 
-static const char *const controllers[] = {"cpu", "memory", "pids", "io", "cpuset", "hugetlb", "rdma"};
+/* The threaded ones come last: a cgroup with processes accepts them, but its children then accept no process. */
+static const char *const controllers[] = {"memory", "io", "hugetlb", "rdma", "cpu", "pids", "cpuset"};
 
 int cgroup_root_open(int *ret_fd, struct err *err)
 {
@@ -96,38 +98,18 @@ int cgroup_enable(int fd, const char *controller)
     return write_file(fd, "cgroup.subtree_control", text);
 }
 
-/* Returns how many it moved. Those of other PID namespaces are listed as 0, and have to stay. */
+/* Those of other PID namespaces are listed as 0, and have to stay. */
 static int move_processes(int from_fd, int to_fd, struct err *err)
 {
     char text[4096], pid[16];
     struct str rest = read_text(from_fd, "cgroup.procs", text, sizeof text), line;
-    int moved = 0;
     while (str_find_byte(rest, '\n') >= 0 && str_split(&rest, '\n', &line)) {
         if (str_is(line, "0") || !str_copy(pid, sizeof pid, line))
             continue;
         if (write_file(to_fd, "cgroup.procs", pid) < 0 && errno != ESRCH)
             return err_set_errno(err, "cannot move process %s to the cgroup " CGROUP_OWN_LEAF, pid);
-        moved++;
     }
-    return moved;
-}
-
-int cgroup_vacate(int root_fd, struct err *err)
-{
-    enum { ROUNDS = 100 }; /* a process may fork before it is moved */
-    char text[16];
-    if (faccessat(root_fd, "cgroup.type", F_OK, 0) < 0 || !read_text(root_fd, "cgroup.procs", text, sizeof text).n)
-        return 0;
-    int fd, rc = 1;
-    if ((mkdirat(root_fd, CGROUP_OWN_LEAF, 0755) < 0 && errno != EEXIST) ||
-        path_open_in(root_fd, CGROUP_OWN_LEAF, O_RDONLY | O_DIRECTORY, 0, &fd) < 0)
-        return err_set_errno(err, "cannot create the cgroup " CGROUP_OWN_LEAF);
-    for (int i = 0; rc > 0 && i < ROUNDS; i++)
-        rc = move_processes(root_fd, fd, err);
-    close(fd);
-    if (rc >= 0 && read_text(root_fd, "cgroup.procs", text, sizeof text).n)
-        return err_set(err, E_BUSY, "the root cgroup has processes that cannot be moved from here");
-    return rc < 0 ? rc : 0;
+    return 0;
 }
 
 /* One by one: one controller that is refused must not take the others along. */
@@ -137,7 +119,7 @@ static int enable_controllers(int fd, struct err *err)
     struct str there = read_text(fd, "cgroup.controllers", all, sizeof all);
     struct str on = read_text(fd, "cgroup.subtree_control", enabled, sizeof enabled);
     int rc = 0;
-    for (size_t i = 0; i < sizeof controllers / sizeof controllers[0]; i++) {
+    for (size_t i = 0; rc != -E_BUSY && i < sizeof controllers / sizeof controllers[0]; i++) {
         if (!among(there, controllers[i]) || among(on, controllers[i]))
             continue;
         STR_MUST_FORMAT(text, sizeof text, "+%s", controllers[i]);
@@ -145,6 +127,27 @@ static int enable_controllers(int fd, struct err *err)
             rc = err_set_errno(err, "cannot enable the %s controller", controllers[i]);
     }
     return rc;
+}
+
+/* A process may fork before it is moved, and an engine's exec adds others until a controller is on. */
+int cgroup_vacate(int root_fd, struct err *err)
+{
+    enum { ROUNDS = 100 };
+    CLEANUP_FD int fd = -1;
+    char text[16];
+    if (faccessat(root_fd, "cgroup.type", F_OK, 0) < 0)
+        return 0;
+    for (int i = 0; i < ROUNDS; i++) {
+        if (!read_text(root_fd, "cgroup.procs", text, sizeof text).n && enable_controllers(root_fd, NULL) != -E_BUSY)
+            return 0;
+        if (fd < 0 && ((mkdirat(root_fd, CGROUP_OWN_LEAF, 0755) < 0 && errno != EEXIST) ||
+                       path_open_in(root_fd, CGROUP_OWN_LEAF, O_RDONLY | O_DIRECTORY, 0, &fd) < 0))
+            return err_set_errno(err, "cannot create the cgroup " CGROUP_OWN_LEAF);
+        const int rc = move_processes(root_fd, fd, err);
+        if (rc < 0)
+            return rc;
+    }
+    return err_set(err, E_BUSY, "the root cgroup has processes that cannot be moved from here");
 }
 
 /* own: all cgroups below the root are the node's. */

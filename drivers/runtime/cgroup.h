@@ -12,7 +12,7 @@ int cgroup_root_open(int *ret_fd, struct err *err) MUST_CHECK;
 /* Turns a controller on for the children. -E_NOT_FOUND: the cgroup does not have it; else -E_* by errno. */
 int cgroup_enable(int fd, const char *controller) MUST_CHECK;
 /* Only the machine's root cgroup may have both processes and controllers for its children. If this
- * root is a container's, moves its processes to the child "init". */
+ * root is a container's, moves its processes to the child "init" and turns its controllers on. */
 int cgroup_vacate(int root_fd, struct err *err) MUST_CHECK;
 /* Makes path ("kubepods/burstable/pod…") with its parents, and turns their controllers on. A refusal
  * is an error, except in the root, where host_probes.h reports it. */

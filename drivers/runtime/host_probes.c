@@ -27,6 +27,7 @@
 #include "kernel-glue/netlink/links.h"
 #include "kernel-glue/netlink/netlink.h"
 #include "kernel-glue/netlink/nft.h"
+#include "port/container_image.h"
 #include "port/file.h"
 #include "port/runtime.h"
 #include "port/zone_dir.h"
@@ -273,13 +274,13 @@ static int try_shared_mount(const struct attempt *a)
 }
 
 /* A kernel without modules has no such setting. The kernel looks for the program among the
- * machine's files, which a user namespace may not see. */
+ * machine's files, which a container does not see. */
 static int try_modprobe(const struct attempt *a)
 {
     char text[PROC_FILE_BYTES], program[PATH_MAX];
     const struct str setting = read_text("/proc/sys/kernel/modprobe", text);
-    if (!setting.n || !process_is_real_root() || !str_copy(program, sizeof program, setting) ||
-        access(program, X_OK) == 0)
+    if (!setting.n || !process_is_real_root() || file_exists(FILE_HERE, CONTAINER_IMAGE_FILE) ||
+        !str_copy(program, sizeof program, setting) || access(program, X_OK) == 0)
         return 0;
     return err_set_errno(a->err, "%s", program);
 }

@@ -103,13 +103,28 @@ static void reset_credentials(void)
     prctl(PR_SET_PDEATHSIG, parent_death_signal, 0, 0, 0); /* a change of group clears it */
 }
 
+static void exit_as_if_killed(int number)
+{
+    _exit(128 + number);
+}
+
+/* The first process of a container gets no signal for which it has no handler. */
+static void stay_interruptible(void)
+{
+    static const int fatal[] = {SIGHUP, SIGINT, SIGTERM, SIGPWR};
+    for (size_t i = 0; getpid() == 1 && i < sizeof fatal / sizeof fatal[0]; i++)
+        signal(fatal[i], exit_as_if_killed);
+}
+
 void inherited_reset(enum inherited_scope scope)
 {
     const mode_t mask = umask(022);
     sigset_t none;
     occupy_standard_streams();
-    if (scope == INHERITED_COMMAND)
+    if (scope == INHERITED_COMMAND) {
         umask(mask & 077);
+        stay_interruptible();
+    }
     if (scope != INHERITED_NODE) {
         signal(SIGCHLD, SIG_DFL);
         sigemptyset(&none);

@@ -34,7 +34,7 @@ FILES, KEY = BUILD / "release", BUILD / "key.pem"
 VERSION = releases.newer(900)
 NAME = f"keelson-{VERSION}"
 RPI4 = f"{NAME}-arm64-rpi4.img.xz"
-SUFFIXES = ("", ".img.xz", ".qcow2", ".iso", "-netboot.efi", ".tar", ".deb", ".spdx.json", "-licenses.txt")
+SUFFIXES = ("", ".img.xz", ".qcow2", ".iso", "-netboot.efi", "-container.tar", ".tar", ".deb", ".spdx.json", "-licenses.txt")
 ENV = {k: v for k, v in os.environ.items() if k not in ("BUILD", "DEPS", "ARCH", "MAKEFLAGS", "SOURCE_DATE_EPOCH")}
 BLOCKS_RUN = BUILD / "blocks-run"  # with this release, also by earlier runs of single steps
 
@@ -57,7 +57,7 @@ def build(tmp: Path) -> None:
                     *([f"ARCHS={ARCHS[0]}"] if len(ARCHS) == 1 else [])], cwd=TOP, env=ENV, check=True)
     wanted = {f"{NAME}-{arch}{suffix}" for arch in ARCHS for suffix in SUFFIXES}
     wanted |= {RPI4} if "arm64" in ARCHS else set()
-    wanted |= {f"{NAME}-source.tar", f"{NAME}-multiarch.tar", f"{NAME}.lock", "release-key.pub", "SHA256SUMS.unsigned"}
+    wanted |= {f"{NAME}-source.tar", f"{NAME}-multiarch.tar", f"{NAME}-multiarch-container.tar", f"{NAME}.lock", "release-key.pub", "SHA256SUMS.unsigned"}
     assert set(sums(FILES / "SHA256SUMS")) == wanted == set(os.listdir(FILES)) - {"SHA256SUMS", "SHA256SUMS.sig"}, os.listdir(FILES)
     run("sha256sum", "-c", "SHA256SUMS", cwd=FILES)
     run("cmp", BUILD / f"{NAME}.tar", FILES / f"{NAME}-{ARCHS[0]}.tar")
@@ -102,7 +102,7 @@ def sbom(tmp: Path) -> None:
         for name, p in packages.items():
             if not name.startswith(NAME):
                 assert f"== {name} {p['versionInfo']} ==" in licenses, name
-            elif not name.endswith(".tar"):
+            elif name != f"{NAME}-{arch}.tar":
                 assert p["checksums"][0]["checksumValue"] == sums(FILES / "SHA256SUMS")[name], name
 
 
@@ -132,17 +132,18 @@ def rebuild(tmp: Path) -> None:
 
 
 def registry(tmp: Path) -> None:
-    """one reference in a registry has each architecture's upgrade archive"""
+    """one reference in a registry has each architecture's upgrade archive, and one its container image"""
     isolation.leave_network()
     port = cluster.free_port()
     image = f"docker://127.0.0.1:{port}/keelson:{VERSION}"
     with subprocess.Popen([Path(cluster.IMAGES, "registry"), tmp, str(port)], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         try:
             cluster.retry(lambda: socket.create_connection(("127.0.0.1", port), 2).close())
-            run("skopeo", "copy", "--all", "--dest-tls-verify=false", f"oci-archive:{FILES}/{NAME}-multiarch.tar", image)
-            for arch in ARCHS:
-                pulled = run("skopeo", "--override-arch", arch, "inspect", "--config", "--tls-verify=false", image)
-                assert pulled == run("skopeo", "inspect", "--config", f"oci-archive:{FILES}/{NAME}-{arch}.tar"), pulled
+            for suffix in ".tar", "-container.tar":
+                run("skopeo", "copy", "--all", "--dest-tls-verify=false", f"oci-archive:{FILES}/{NAME}-multiarch{suffix}", image)
+                for arch in ARCHS:
+                    pulled = run("skopeo", "--override-arch", arch, "inspect", "--config", "--tls-verify=false", image)
+                    assert pulled == run("skopeo", "inspect", "--config", f"oci-archive:{FILES}/{NAME}-{arch}{suffix}"), pulled
         finally:
             server.terminate()
 

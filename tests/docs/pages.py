@@ -26,6 +26,7 @@ RUN_BY = {
     "README.md#Install on a machine": QEMU_GUIDES,
     "docs/develop/envtest.md": "tests/cluster/api/envtest_test.py",
     "docs/develop/dev-cluster.md": DEV_CLUSTER,
+    "docs/develop/container.md": "tests/oci/container_image_long.py",
     "docs/install/air-gap.md": GUIDES,
     "docs/install/arm64.md": "tests/boot/mixed_architectures_long.py",
     "docs/install/download.md": "tests/boot/release_long.py",

@@ -2,11 +2,14 @@
 # binary: shipped
 """`keelson run` as a user 0 that is not the machine's root."""
 import os
+import socket
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster  # noqa: E402
 import control  # noqa: E402
+import first_app  # noqa: E402
 import host_files  # noqa: E402
 import hosts  # noqa: E402
 import rootless_hosts  # noqa: E402
@@ -14,6 +17,7 @@ from control import expect  # noqa: E402
 from pods import apply, boot, inside, pod, same, thing, until, wait_event, wait_ready  # noqa: E402
 
 SERVE = "echo served >/v/index.html; exec httpd -f -p 8080 -h /v"
+REGISTRY = f"{hosts.NETWORK}.1:5000"
 WEAK_ROOTS = {
     "too few IDs": ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "unshare", "--map-root-user"],
     "lacks CAP_SETUID": ["setpriv", "--bounding-set=-all", "--inh-caps=-all"]}
@@ -62,6 +66,22 @@ def pods_run(h: hosts.Hosts) -> None:
     same(inside(h, "privileged", "hostname"), "node2\n")
 
 
+def pull_and_ingress(h: hosts.Hosts) -> None:
+    address, port = REGISTRY.split(":")
+    with subprocess.Popen([f"{cluster.IMAGES}/registry", f"{h.dir}/registry", port, address], stderr=subprocess.DEVNULL,
+                          stdout=subprocess.DEVNULL) as server:
+        try:
+            cluster.retry(lambda: socket.create_connection((address, int(port)), 2).close())
+            subprocess.run(["skopeo", "copy", "-q", "--dest-tls-verify=false", f"oci:{cluster.BUILD}/test-images/web-v2",
+                            f"docker://{REGISTRY}/web:2"], check=True)
+            apply(h, pod("pulled", container={"image": f"{REGISTRY}/web:2", "imagePullPolicy": "Always"}, nodeName="node1"))
+            wait_ready(h, "pulled")
+            h.api().delete("pod", "pulled")
+        finally:
+            server.terminate()
+    first_app.check("docs/install/linux-host.md", h.kubeconfig("node1"), h.host("node1").address, node="node2")
+
+
 def root_cgroup_is_vacated(h: hosts.Hosts) -> None:
     root = f"{h.cgroups.base}/node1/node"
     same(host_files.read(f"{root}/cgroup.procs"), "")
@@ -87,10 +107,11 @@ def restart(h: hosts.Hosts) -> None:
 
 if __name__ == "__main__":
     hosts.enter_namespace()
-    sys.exit(hosts.run(rootless_hosts.Hosts(2, control=1), [
+    sys.exit(hosts.run(rootless_hosts.Hosts(2, control=1, config=f'registries: [{{host: "{REGISTRY}", plain_http: true}}]\n'), [
         ("in a user namespace with 65,536 IDs, each process has its own user", separate_users),
         ("with one ID or without capabilities, a control plane runs confined, and a node is refused", weak_root),
         ("pods with users, limits and volumes run, and reach each other by name across nodes", pods_run),
+        ("an image is pulled, and an Ingress serves a pod of the other node", pull_and_ingress),
         ("processes leave the root of the cgroup namespace, so pods get all controllers", root_cgroup_is_vacated),
         ("health and events name what is lost", losses_are_named),
         ("the nodes start again with their data", restart),

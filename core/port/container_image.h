@@ -1,0 +1,10 @@
+/* Files in the container image (image/mkcontainer). */
+#ifndef PORT_CONTAINER_IMAGE_H
+#define PORT_CONTAINER_IMAGE_H
+
+#define CONTAINER_IMAGE_FILE         "/etc/keelson-container" /* no other system has it */
+#define CONTAINER_IMAGE_DATA_DIR     "/var/lib/keelson"
+#define CONTAINER_IMAGE_STARTED_FILE "/run/keelson-started" /* the kubeconfigs are of this start \
+                                                             */
+
+#endif
