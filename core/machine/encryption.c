@@ -19,8 +19,9 @@
 enum {
     PAUSE_MIN_MS = 1000,
     PAUSE_MAX_MS = 30 * 1000,
-    REFRESH_MS = 3600 * 1000,
-    SETTLE_MS = 5000, /* for other processes to encrypt their files */
+    /* Other processes write their files after a start or a change, so it looks more often then. */
+    REFRESH_MIN_MS = 5000,
+    REFRESH_MAX_MS = 3600 * 1000,
     CALL_TIMEOUT_MS = 10000,
     PATH_BYTES = 400,
 };
@@ -30,10 +31,10 @@ struct encryption {
     const struct machine_agent_options *options;
     struct arena arena;  /* of `status` */
     struct json *status; /* NULL: not known */
-    bool operating, removal_due, just_raised;
+    bool operating, removal_due;
     struct client_call *call;
     int64_t not_before_ms, refresh_ms;
-    struct backoff backoff;
+    struct backoff backoff, refresh_backoff;
     uint64_t configuration; /* a hash of how far the configuration has come */
     char message[512];      /* what it waits for */
 };
@@ -101,8 +102,7 @@ static void got_status(void *ctx, const struct operation_result *r)
         return;
     }
     go_on(e);
-    e->refresh_ms = now_ms(e) + (e->just_raised ? SETTLE_MS : REFRESH_MS);
-    e->just_raised = false;
+    e->refresh_ms = now_ms(e) + backoff_next(&e->refresh_backoff, REFRESH_MIN_MS, REFRESH_MAX_MS);
 }
 
 static void raised(void *ctx, const struct operation_result *r)
@@ -110,7 +110,7 @@ static void raised(void *ctx, const struct operation_result *r)
     struct encryption *e = ctx;
     if (!has_succeeded(e, r, "raise the stored format"))
         return;
-    e->just_raised = true;
+    backoff_reset(&e->refresh_backoff);
     go_on(e);
 }
 
@@ -163,6 +163,7 @@ static void notice_configuration(struct encryption *e, const struct json *machin
         return;
     e->configuration = configuration;
     e->refresh_ms = e->not_before_ms = 0;
+    backoff_reset(&e->refresh_backoff);
     e->removal_due = e->options->appliance &&
                      json_path_bool(e->options->settings, "boot_partition.remove_secrets", false);
 }

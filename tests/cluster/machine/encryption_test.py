@@ -81,8 +81,6 @@ def secret_values_stay_off_a_disk_without_a_tpm(h: Nodes) -> None:
 
 def without_a_tpm_the_search_finds_what_the_status_lists(h: Nodes) -> None:
     until(lambda: h.encryption("node1"), lambda status: "configuration/applied.json" in status.get("clear", []))
-    until(Path(h.host("node2").data, "node/dns.pem").exists)
-    incidents.kill(h.roles("node2")["node"])  # the status is from its start, or up to an hour old: see known-issues.md
     until(lambda: h.encryption("node2"), lambda status: "node/dns.pem" in status.get("clear", []))
     h.take_backup("plain", True)
     h.take_backup("encrypted", False)
