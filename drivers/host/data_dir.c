@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "kernel-glue/abi/path.h"
+#include "port/fd.h"
 #include "port/file.h"
 
 #define DEFAULT_ACL "system.posix_acl_default"
@@ -87,13 +88,36 @@ static int open_or_create(const char *path, int *ret_fd, struct err *err)
     return 0;
 }
 
+/* A directory can only have read locks, so this takes one and then looks for another. Its
+ * descriptor stays open. An flock would get in the way of the operations that take one. */
+static int lock(int dir_fd, const char *path, struct err *err)
+{
+    struct flock other = {.l_type = F_WRLCK};
+    int fd = -1, rc = file_open_dir(dir_fd, ".", &fd, err);
+    if (rc == 0 && (fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_RDLCK}) < 0 ||
+                    fcntl(fd, F_OFD_GETLK, &other) < 0))
+        rc = err_set_errno(err, "cannot lock %s", path);
+    if (rc == 0 && other.l_type != F_UNLCK)
+        rc = err_set(err, E_BUSY,
+                     "another Keelson uses the data directory %s: stop it, or use another "
+                     "directory or volume",
+                     path);
+    if (rc < 0)
+        fd_close(fd);
+    return rc;
+}
+
 int data_dir_open(const char *path, int *ret_fd, struct err *err)
 {
     struct stat st;
     int fd;
-    const int rc = open_or_create(path, &fd, err);
+    int rc = open_or_create(path, &fd, err);
     if (rc < 0)
         return rc;
+    if ((rc = lock(fd, path, err)) < 0) {
+        fd_close(fd);
+        return rc;
+    }
     const bool inherited =
         (fstat(fd, &st) == 0 && st.st_mode & S_ISGID) || fgetxattr(fd, DEFAULT_ACL, NULL, 0) > 0;
     for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++)

@@ -249,9 +249,16 @@ def words(c):
             expect(len(r.stderr.strip().splitlines()) == 1, f"one line: {r.stderr}")
 
 
+def second_on_one_directory(c):
+    r = subprocess.run([*c.become, c.binary, "run", "--data", c.data, "--role", "control", "--listen", f"127.0.0.2:{c.port}"],
+                       capture_output=True, text=True, timeout=DEADLINE)
+    expect(r.returncode == 1 and "another Keelson uses the data directory" in r.stderr, r.stderr)
+
+
 run(Control(), (
     ("unknown words and options end with one line and status 2", words),
     ("the control plane starts without root's rights", lambda c: c.start()),
+    ("a second one on the same data directory is refused", second_on_one_directory),
     ("clients find what they take for granted", defaults),
     ("deployments roll, scale and roll back", rollout),
     ("deleting an owner deletes what it owns", deletion_takes_what_is_owned),

@@ -110,6 +110,10 @@ static long sys_fcntl(const union argument *a)
     case F_SETFL:
         f->flags = (f->flags & ~SETTABLE) | (a[2].i & SETTABLE);
         return 0;
+    case F_OFD_GETLK: /* a machine runs one node */
+        ((struct flock *)a[2].p)->l_type = F_UNLCK;
+        return 0;
+    case F_OFD_SETLK:
     case F_ADD_SEALS:
     case F_SETPIPE_SZ:
         return 0;
