@@ -22,8 +22,8 @@ NODES = int(os.environ.get("BIND_NODES", "5000"))
 PODS = int(os.environ.get("BIND_PODS", "20000"))
 BIND = f"bind:{PODS}"
 # A round of api_bench, its row, and its target as a multiple of kube-apiserver's rate.
-API_ROWS = [("get:64", "get, 64 connections", 12), (host.LIST_1000, "list of 1,000 ConfigMaps", 10),
-            ("create:64", "create a ConfigMap, 64 connections", 10), ("pod:64", "create a pod, 64 connections", 8)]
+API_ROWS = [("get:64", "get, 64 connections", 20), (host.LIST_1000, "list of 1,000 ConfigMaps", 12),
+            ("create:64", "create a ConfigMap, 64 connections", 13), ("pod:64", "create a pod, 64 connections", 13)]
 WHOLE_UPSTREAM = "upstream's control plane"  # it takes minutes to bind the pods, so it is measured once
 Results = dict[str, dict[str, float]]
 Start = Callable[[], Any]

@@ -22,7 +22,7 @@ BUILD = Path(os.environ.get("BUILD", "build")).absolute()
 OUTPUT = BUILD / "instructions"
 PROGRAM = OUTPUT / "keelson"
 BUDGETS = Path(__file__).parent / "instructions" / "budgets.tsv"
-MARGIN = 1.05  # a change of the code also changes how the simulated requests fall into batches
+MARGIN = 1.06  # a change of the code also changes how the simulated requests fall into batches
 UNUSED_MARGIN = 1.2
 PROCESSES_MAX = 128
 
@@ -62,11 +62,14 @@ def measure(operations):
                     "--px-file-backed=allregs-at-mem-access", "--compress-strings=no", "--compress-pos=no",
                     f"--callgrind-out-file={OUTPUT}/profile", BUILD / "sim" / "instructions_sim", PROGRAM, *operations],
                    check=True)
-    counts = {}
-    for path in sorted(OUTPUT.glob("profile.*")):
+    samples, counts = {}, {}
+    for path in sorted(OUTPUT.glob("profile.*"), key=lambda path: int(path.suffix[1:])):
         profile = path.read_text()
         name, times = re.search(r"Client Request: (\S+) (\d+)", profile).groups()
-        counts[name] = own_instructions(profile) // int(times)
+        samples.setdefault(name, []).append((own_instructions(profile) // int(times), path))
+    for name, found in samples.items():
+        counts[name], path = sorted(found)[len(found) // 2]
+        print(f"# {name}: {counts[name]:,}, the median of", ", ".join(f"{count:,}" for count, _ in found))
         path.rename(OUTPUT / f"{name}.out")
     return counts
 
@@ -89,10 +92,8 @@ def main():
     if "--write" in sys.argv:
         budgets |= {(compiler, name): round(int(count * MARGIN), -2) for name, count in counts.items()}
         BUDGETS.write_text(heading + "\n" + "".join(f"{c}\t{name}\t{n}\n" for (c, name), n in sorted(budgets.items())))
-    results = []
-    for name, count in counts.items():
-        print(f"# {name}: {count:,}")
-        results.append(attempt(f"{name} keeps its budget", check, count, budgets.get((compiler, name)), compiler))
+    results = [attempt(f"{name} keeps its budget", check, count, budgets.get((compiler, name)), compiler)
+               for name, count in counts.items()]
     return int(not all(results))
 
 

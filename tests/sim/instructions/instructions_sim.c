@@ -1,6 +1,6 @@
 /*
- * A load on one whole node, for callgrind to count: see tests/sim/instructions_test.py. After each
- * operation has run so many times, callgrind writes a profile with the title "NAME TIMES".
+ * A load on one whole node, for callgrind to count: see tests/sim/instructions_test.py. For each
+ * sample of an operation, callgrind writes a profile with the title "NAME TIMES".
  *
  *   instructions_sim PROGRAM [OPERATION...] [trace=1]
  */
@@ -17,6 +17,7 @@
 #define WATCHED     "/api/v1/namespaces/kube-public/configmaps"
 
 enum { NODE = 0, CLIENTS = 32, OBJECTS = 300, DATA_BYTES = 1000, WATCHERS = 30, PATIENCE_S = 60 };
+enum { SAMPLES = 3 }; /* periodic work falls into some of them */
 
 struct operation {
     const char *name;
@@ -64,7 +65,7 @@ static const char *pod(unsigned number, const char *scheduler)
         "\"app\":\"web\",\"pod-template-hash\":\"5d9c7f6b8\",\"tier\":\"front\"},\"annotations\":{"
         "\"example.com/revision\":\"7\"}},\"spec\":{\"schedulerName\":\"%s\",\"containers\":[{"
         "\"name\":\"web\",\"image\":\"web:1\",\"ports\":[{\"name\":\"http\",\"containerPort\":8080}"
-        "],\"env\":[{\"name\":\"GREETING\",\"value\":\"hello\"},{\"name\":\"POD_NAME\","
+        "],\"env\":[{\"name\":\"LANGUAGE\",\"value\":\"hello\"},{\"name\":\"POD_NAME\","
         "\"valueFrom\":{\"fieldRef\":{\"fieldPath\":\"metadata.name\"}}}],\"resources\":{"
         "\"requests\":{\"cpu\":\"100m\",\"memory\":\"64Mi\"},\"limits\":{\"cpu\":\"500m\","
         "\"memory\":\"128Mi\"}},\"readinessProbe\":{\"exec\":{\"command\":[\"ready\"]}},"
@@ -181,13 +182,13 @@ static void create_objects(void)
 }
 
 static const struct operation operations[] = {
-    {"pod-life", run_pod, .times = 16, .clients = 8},
-    {"create", create_config_map, .times = 320, .clients = CLIENTS},
-    {"get", get, .times = 320, .clients = CLIENTS, .prepare = create_objects},
-    {"list-item", list, .times = 2, .clients = 1, OBJECTS, create_objects},
-    {"apply", apply, .times = 160, .clients = CLIENTS},
-    {"create-pod", create_pod, .times = 160, .clients = CLIENTS},
-    {"watch-event", change_watched, .times = 10, .clients = 1, WATCHERS, open_watches},
+    {"pod-life", run_pod, .times = 8, .clients = 8},
+    {"create", create_config_map, .times = 96, .clients = CLIENTS},
+    {"get", get, .times = 96, .clients = CLIENTS, .prepare = create_objects},
+    {"list-item", list, .times = 1, .clients = 1, OBJECTS, create_objects},
+    {"apply", apply, .times = 64, .clients = CLIENTS},
+    {"create-pod", create_pod, .times = 64, .clients = CLIENTS},
+    {"watch-event", change_watched, .times = 4, .clients = 1, WATCHERS, open_watches},
 };
 
 /* ---- measuring ---- */
@@ -216,10 +217,12 @@ static void measure(const struct operation *o)
         o->prepare();
     repeat(o, 2 * o->clients); /* opens connections, and fills caches */
     CALLGRIND_START_INSTRUMENTATION;
-    CALLGRIND_ZERO_STATS;
-    repeat(o, o->times);
-    const char *title = sim_text("%s %u", o->name, o->times * (o->results ?: 1));
-    CALLGRIND_DUMP_STATS_AT(title);
+    for (int i = 0; i < SAMPLES; i++) {
+        const char *title = sim_text("%s %u", o->name, o->times * (o->results ?: 1));
+        CALLGRIND_ZERO_STATS;
+        repeat(o, o->times);
+        CALLGRIND_DUMP_STATS_AT(title);
+    }
 }
 
 static const char *has_kubeconfig(void *ctx)

@@ -212,6 +212,13 @@ static long sys_setresuid(const union argument *a)
     return 0;
 }
 
+/* User 0 has all capabilities, and the others have none. Each of the three sets has two words. */
+static long sys_capget(const union argument *a)
+{
+    memset(a[1].p, caller()->uid ? 0 : 0xff, sizeof(uint32_t[2][3]));
+    return 0;
+}
+
 static long sys_umask(const union argument *a)
 {
     const mode_t before = caller()->umask;
@@ -250,6 +257,7 @@ const struct system_call process_calls[] = {
     {SYS_getgid, get_attribute},
     {SYS_getegid, get_attribute},
     {SYS_setresuid, sys_setresuid},
+    {SYS_capget, sys_capget},
     {SYS_umask, sys_umask},
     {SYS_prctl, sys_prctl},
     {SYS_prlimit64, sys_prlimit},

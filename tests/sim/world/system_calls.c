@@ -10,27 +10,10 @@ static long (*handlers[CALLS])(const union argument *a);
 
 /* Confinement, priorities and CPU time are not simulated. */
 static const int without_effect[] = {
-    SYS_brk,
-    SYS_capget,
-    SYS_capset,
-    SYS_seccomp,
-    SYS_setgroups,
-    SYS_setresgid,
-    SYS_setsid,
-    SYS_setpgid,
-    SYS_personality,
-    SYS_setpriority,
-    SYS_ioprio_set,
-    SYS_sched_setattr,
-    SYS_setitimer,
-    SYS_timer_create,
-    SYS_timer_settime,
-    SYS_sigaltstack,
-    SYS_mprotect,
-    SYS_mlock,
-    SYS_set_robust_list,
-    SYS_fadvise64,
-    SYS_sync_file_range,
+    SYS_brk,           SYS_capset,    SYS_seccomp,         SYS_setgroups,     SYS_setresgid,
+    SYS_setsid,        SYS_setpgid,   SYS_personality,     SYS_setpriority,   SYS_ioprio_set,
+    SYS_sched_setattr, SYS_setitimer, SYS_timer_create,    SYS_timer_settime, SYS_sigaltstack,
+    SYS_mprotect,      SYS_mlock,     SYS_set_robust_list, SYS_fadvise64,     SYS_sync_file_range,
     SYS_membarrier,
 };
 
