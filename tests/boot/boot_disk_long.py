@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # timeout: 3600
-"""More of what boot_disk_test.py samples: other controllers, other damage, power cuts while the first boot grows ext4,
+"""More of what usb_disk_long.py covers: other controllers, other damage, power cuts while the first boot grows ext4,
 and an image with added drivers."""
 
 import json

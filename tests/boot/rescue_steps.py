@@ -1,5 +1,5 @@
 """An appliance whose first keelson.yaml is invalid is corrected over the network, and then serves the log of both boots.
-The guest of machines_test.py starts this way."""
+The guest of one_machine_long.py starts this way."""
 
 import io
 import re

@@ -59,7 +59,7 @@ RUN_BY = {
     **{f"docs/operate/commands.md#{h}": "tests/boot/commands_long.py" for h in ("Reboot a node", "Upgrade", "Shut down a node")},
     "docs/operate/disaster-recovery.md": OPERATIONS,
     "docs/operate/lost-machine.md": "tests/boot/lost_machine_long.py",
-    "docs/operate/machines.md": "tests/boot/machines_test.py",
+    "docs/operate/machines.md": "tests/boot/one_machine_long.py",
     "docs/operate/machines.md#Follow a request": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/machines.md#Grant access": "tests/cluster/machine/machine_api_test.py",
     "docs/operate/machines.md#The maintenance lock": "tests/cluster/machine/machine_api_test.py",

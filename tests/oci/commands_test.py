@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands and options of `keelson oci`, each as a process of its own. Limits are in tests/boot/debian_test.py."""
+"""The commands and options of `keelson oci`, each as a process of its own. Limits are in tests/boot/debian_long.py."""
 
 import json
 import os

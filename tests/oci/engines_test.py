@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Podman and containerd with our runtime under the name runc. Their limits are in tests/boot/debian_test.py."""
+"""Podman and containerd with our runtime under the name runc. Their limits are in tests/boot/debian_long.py."""
 
 import os
 import pathlib

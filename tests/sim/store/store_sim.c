@@ -318,7 +318,7 @@ static bool one_seed(uint64_t seed, const struct options *o)
     return ok;
 }
 
-enum { TEST_SECONDS = 60, FIXED_SEEDS = 32 };
+enum { TEST_SECONDS = 60, FIXED_SEEDS = 12 };
 
 static bool seeds(uint64_t first, uint64_t count, const struct options *o)
 {

@@ -1,5 +1,4 @@
 #!/usr/bin/env python3
-# timeout: 900
 """On what people run (debian_guest.py): limits through podman, containerd and the command line, and a node
 in host mode beside engines that do not notice it."""
 
@@ -202,8 +201,8 @@ def main() -> int:
                          pods_get_apparmor_profiles_and_users_where_the_kernel_can,
                          the_default_profile_names_its_abi_only_if_the_parser_has_it,
                          pods_keep_their_limits_when_systemd_reloads_and_restarts_the_node,
-                         *([nfs_needs_nothing_installed_and_locks_on_the_server_with_statd,
-                            with_ipvs_pods_reach_the_api_and_other_machines_do_not] if os.environ.get("EXHAUSTIVE") else []),
+                         nfs_needs_nothing_installed_and_locks_on_the_server_with_statd,
+                         with_ipvs_pods_reach_the_api_and_other_machines_do_not,
                          the_nodes_log_comes_from_the_systemd_journal, the_engine_has_not_noticed):
                 began = time.time()
                 failed |= steps.run([step], g)

@@ -130,7 +130,7 @@ def shutdown() -> None:
     run("e2fsck", "-fn", disk.state)
     if not sys.argv[1:]:
         expect("locked" not in disk.debugfs("ls /") and "app" not in disk.debugfs("ls /host/data"), "the reset has left files")
-        shell.check_all_run("tests/boot/machines_test.py")
+        shell.check_all_run("tests/boot/one_machine_long.py")
 
 
 if __name__ == "__main__":
