@@ -31,6 +31,7 @@ archive:
 container:
 	@image/prerequisites build
 	+@$(call build,all $(BUILD)/keelson-container.tar)
+	@echo "  NAME    localhost/keelson:$(VERSION)"
 $(BUILD)/keelson-container.tar: $(BUILD)/keelson $(KSTAMP) $(ZONES) image/mkcontainer image/mkoci
 	@image/mkcontainer $< $(DEPS) $(KDIR)/ca-certificates.crt $(ZONES) $(VERSION) $@
 rebuild:

@@ -171,6 +171,10 @@ int access_add_context(struct arena *a, const char *path, const char *name, cons
     root = root ? root : json_new(a, JSON_OBJECT);
     json_set_cstr(a, root, "apiVersion", "v1");
     json_set_cstr(a, root, "kind", "Config");
+    struct str namespace = {0};
+    for (const struct json *e = json_first(json_get(root, "contexts")); e; e = e->next)
+        if (cstr_eq(json_path_cstr(e, "name"), name))
+    namespace = json_path_str(e, "context.namespace");
     remove_entries(root, name);
     struct json *cluster = add_entry(a, root, "clusters", "cluster", name);
     json_set_cstr(a, cluster, "server", server);
@@ -179,6 +183,8 @@ int access_add_context(struct arena *a, const char *path, const char *name, cons
     struct json *context = add_entry(a, root, "contexts", "context", name);
     json_set_cstr(a, context, "cluster", name);
     json_set_cstr(a, context, "user", name);
+    if (namespace.n)
+        json_set_str(a, context, "namespace", namespace);
     json_set_cstr(a, root, "current-context", name);
     return write_yaml(a, path, root, err);
 }

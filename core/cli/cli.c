@@ -8,7 +8,7 @@
 #include "cli/args.h"
 #include "cli/commands.h"
 
-enum { COMMANDS_MAX = 64 };
+enum { COMMANDS_MAX = 128 };
 
 struct command_list {
     const struct cli_command *all[COMMANDS_MAX];

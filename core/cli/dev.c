@@ -48,7 +48,7 @@ static int down(struct dev_cluster *c, int opened, struct err *err)
     if (opened < 0 && opened != -E_CORRUPT)
         return opened;
     if (c->dir_fd < 0) {
-        terminal_line(stderr, "There is no cluster %s.", c->name);
+        terminal_line(stderr, "There is no cluster %s. See: keelson dev list", c->name);
         return 0;
     }
     const bool removed = remove_contexts(c) && opened == 0;
@@ -56,6 +56,9 @@ static int down(struct dev_cluster *c, int opened, struct err *err)
     if (rc < 0)
         return rc;
     terminal_line(stderr, "Deleted the cluster %s.", c->name);
+    if (str_find_byte(str_of(getenv("KUBECONFIG")), ':') >= 0)
+        terminal_line(stderr, "Warning: another file of $KUBECONFIG may now select a context. "
+                              "Check with: kubectl config current-context");
     return removed
                ? 0
                : err_set(err, E_IO, "remove the cluster, user and context %s from your kubeconfig",

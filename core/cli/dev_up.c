@@ -57,6 +57,21 @@ static int take_ports(struct up *u, const char *key, const char *text, struct er
     return rc < 0 ? err_wrap(err, rc, publish ? "--publish" : "--host-port") : 0;
 }
 
+/* The node would take the host's files for its own. */
+static bool hides_nodes_files(const char *target)
+{
+    static const char *const own[] = {DEV_DATA_DIR "/", "/var/lib/kubelet/", "/var/log/pods/",
+                                      "/etc/keelson/",  "/run/keelson/",     "/var/run/keelson/"};
+    size_t n = strlen(target);
+    while (n && target[n - 1] == '/')
+        n--;
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+        if ((strncmp(own[i], target, n) == 0 && own[i][n] == '/') ||
+            str_starts(str_of(target), str_of(own[i])))
+            return true;
+    return false;
+}
+
 static int take_mount(struct up *u, const char *text, struct err *err)
 {
     struct arena *a = u->session.arena;
@@ -64,6 +79,8 @@ static int take_mount(struct up *u, const char *text, struct err *err)
     const char *given = colon ? arena_strndup(a, text, (size_t)(colon - text)) : text;
     char source[PATH_MAX] = "";
     struct stat st;
+    if (!colon && strchr(text, ':') && !file_exists(FILE_HERE, text))
+        return err_set(err, E_INVALID, "--mount %s: the path on the nodes must be absolute", text);
     if (text[0] && (!given || !realpath(given, source) || stat(source, &st) < 0))
         return err_set_errno(err, "--mount %s", text);
     if (text[0] && !S_ISDIR(st.st_mode))
@@ -71,6 +88,19 @@ static int take_mount(struct up *u, const char *text, struct err *err)
     const char *target = colon ? colon + 1 : source;
     if (text[0] && !target[strspn(target, "/.")])
         return err_set(err, E_INVALID, "--mount %s: name a path on the nodes, as in DIR:/host",
+                       text);
+    if (text[0] && hides_nodes_files(target))
+        return err_set(err, E_INVALID,
+                       "--mount %s: nodes use %s themselves; name another path, as in DIR:/host",
+                       text, target);
+    if (colon && strchr(target, ':'))
+        return err_set(err, E_INVALID,
+                       "--mount %s: expected one DIR:PATH; for read-only files, set readOnly in "
+                       "the pod's volumeMount",
+                       text);
+    if (str_starts(str_of(target), STR("/usr/")) && !file_exists(FILE_HERE, target))
+        return err_set(err, E_INVALID,
+                       "--mount %s: /usr is read-only on nodes; name another path, as in DIR:/host",
                        text);
     json_set_cstr(a, u->given, "mountSource", source);
     json_set_cstr(a, u->given, "mountTarget", target);
@@ -102,6 +132,12 @@ static int choose_kubeconfig(struct up *u, const char *flag, struct err *err)
         path = arena_printf(a, "%s/.kube/config", home);
     if (path && path[0] != '/')
         path = getcwd(here, sizeof here) ? arena_printf(a, "%s/%s", here, path) : NULL;
+    struct stat st;
+    if (path && stat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_uid != geteuid())
+        return err_set(
+            err, E_PERM,
+            "%s belongs to another user, who would lose it; name another file with --kubeconfig",
+            path);
     u->kubeconfig = path;
     return path ? 0 : err_set(err, E_INVALID, "name the kubeconfig with --kubeconfig FILE");
 }
@@ -241,7 +277,7 @@ static int add_context(struct up *u, struct err *err)
         rc = access_add_context(a, u->kubeconfig, u->cluster.context, config->server, &credential,
                                 err);
     fd_close(lock);
-    return rc;
+    return rc < 0 ? err_wrap(err, rc, "cannot update the kubeconfig") : 0;
 }
 
 /* After a failure the cluster is stopped, and keeps its logs. */
@@ -278,6 +314,8 @@ static int up(struct up *u, const char *name, struct err *err)
     int rc = dev_cluster_open(c, u->session.arena, name, DEV_LOCK_CREATE, err);
     if (rc < 0 || (!c->settings && (rc = dev_cluster_erase(c, err)) < 0))
         return rc;
+    if (str_starts(str_of(u->kubeconfig), str_of(c->dir)) && u->kubeconfig[strlen(c->dir)] == '/')
+        return err_set(err, E_INVALID, "choose a kubeconfig outside %s", c->dir);
     const bool running = dev_is_running(c->dir_fd);
     if ((rc = apply_flags(u, running, err)) < 0 || (!running && (rc = check_host(err)) < 0) ||
         (rc = running ? select_running(u, err) : start(u, err)) < 0)

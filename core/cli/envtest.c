@@ -43,15 +43,15 @@ static const char *find_kubectl(struct arena *a, const char *assets)
 }
 
 static int make_links(struct arena *a, int fd, const char *assets, const char *program,
-                      struct err *err)
+                      bool replace, struct err *err)
 {
     const char *kubectl = find_kubectl(a, assets);
     if (!kubectl)
         fprintf(stderr,
                 "keelson: kubectl is not in PATH; a suite that runs it needs TEST_ASSET_KUBECTL\n");
-    int rc = file_set_link(fd, "etcd", program, err);
-    rc = rc ? rc : file_set_link(fd, "kube-apiserver", program, err);
-    rc = rc || !kubectl ? rc : file_set_link(fd, "kubectl", kubectl, err);
+    int rc = file_set_link(fd, "etcd", program, replace, err);
+    rc = rc ? rc : file_set_link(fd, "kube-apiserver", program, replace, err);
+    rc = rc || !kubectl ? rc : file_set_link(fd, "kubectl", kubectl, replace, err);
     return rc < 0 ? err_wrap(err, rc, "%s", assets) : 0;
 }
 
@@ -59,6 +59,7 @@ static int make_assets(struct arena *a, const char *directory, char assets[PATH_
                        struct err *err)
 {
     char program[PATH_MAX];
+    const bool replace = !directory; /* links elsewhere may be the user's own */
     int fd;
     if (!realpath("/proc/self/exe", program))
         return err_set_errno(err, "/proc/self/exe");
@@ -67,7 +68,7 @@ static int make_assets(struct arena *a, const char *directory, char assets[PATH_
     int rc = file_make_dir(FILE_HERE, directory, 0755, (uid_t)-1, &fd, err);
     if (rc < 0)
         return rc;
-    rc = realpath(directory, assets) ? make_links(a, fd, assets, program, err)
+    rc = realpath(directory, assets) ? make_links(a, fd, assets, program, replace, err)
                                      : err_set_errno(err, "%s", directory);
     fd_close(fd);
     return rc;

@@ -278,7 +278,15 @@ static int open_audit_log(const struct json *flags, struct envtest_settings *s, 
     s->audit_fd = STANDARD_OUTPUT;
     if (!s->audit_policy || cstr_eq(path, "-"))
         return 0;
-    const int rc = file_open_append(FILE_HERE, path, 0600, &s->audit_fd, err);
+    const char *slash = strrchr(path, '/');
+    CLEANUP_FREE char *parent =
+        slash ? mem_strndup(path, (size_t)(slash + 1 - path)) : mem_strdup(".");
+    int fd, rc = parent ? file_make_dir(FILE_HERE, parent, 0700, (uid_t)-1, &fd, err)
+                        : err_set(err, E_NOMEM, "out of memory");
+    if (rc == 0) {
+        fd_close(fd);
+        rc = file_open_append(FILE_HERE, path, 0600, &s->audit_fd, err);
+    }
     return rc < 0 ? err_wrap(err, rc, "--audit-log-path") : 0;
 }
 

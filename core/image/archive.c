@@ -218,7 +218,7 @@ static int read_images(struct archive *a, struct err *err)
     if (rc < 0 && rc != -E_NOT_FOUND)
         return rc;
     if (!docker_list && !index)
-        return err_set(err, E_NOT_FOUND, "not an image archive: neither index.json nor manifest.json is in it");
+        return err_set(err, E_NOT_FOUND, "not an image archive: it is empty, or has neither index.json nor manifest.json");
     err_clear(err);
     a->docker_list = docker_list;
     a->layout_names = json_new(&a->paths, JSON_OBJECT);

@@ -22,7 +22,7 @@
 #define SCOPE  ".scope"
 #define LEAF   "launcher"
 
-enum { BUS_PATH_BYTES = 64, SCOPE_WAIT_MS = 30 * 1000 };
+enum { BUS_PATH_BYTES = 64, MARK_BYTES = 24, SCOPE_WAIT_MS = 30 * 1000 };
 
 /* Paths here are relative to the root cgroup, and begin with "./". */
 static bool read_own(char ret_path[PATH_MAX])
@@ -172,15 +172,26 @@ static int move_self(int fd, struct err *err)
     return procs < 0 || write(procs, "0", 1) < 0 ? err_set_errno(err, "cannot enter the scope") : 0;
 }
 
+/* The part of a cgroup's name that tells a cluster's directory from a copy, which has the record
+ * too. */
+static const char *mark_of(int dir_fd, char ret_text[MARK_BYTES])
+{
+    struct stat st;
+    STR_MUST_FORMAT(ret_text, MARK_BYTES, "-%llx-",
+                    fstat(dir_fd, &st) == 0 ? (unsigned long long)st.st_ino : 0);
+    return ret_text;
+}
+
 int dev_cgroup_create(const char *name, int dir_fd, char ret_path[PATH_MAX], int *ret_fd,
                       int *ret_leaf_fd, struct err *err)
 {
     CLEANUP_FD int root_fd = -1;
-    char bus[BUS_PATH_BYTES], unit[NAME_MAX];
+    char bus[BUS_PATH_BYTES], unit[NAME_MAX], mark[MARK_BYTES];
     const bool scope = find_bus(bus);
     unsigned suffix;
     crypto_random(&suffix, sizeof suffix);
-    STR_MUST_FORMAT(unit, sizeof unit, PREFIX "%s-%08x%s", name, suffix, scope ? SCOPE : "");
+    STR_MUST_FORMAT(unit, sizeof unit, PREFIX "%s%s%08x%s", name, mark_of(dir_fd, mark), suffix,
+                    scope ? SCOPE : "");
     int rc = cgroup_root_open(&root_fd, err);
     if (rc == 0 && !scope)
         rc = create_directly(root_fd, unit, dir_fd, ret_path, err);
@@ -208,12 +219,12 @@ int dev_cgroup_release(const char *path)
 int dev_cgroup_end(int dir_fd, struct err *err)
 {
     CLEANUP_FD int root_fd = -1, fd = -1;
-    char path[PATH_MAX];
+    char path[PATH_MAX], mark[MARK_BYTES];
     size_t n;
     const char *name =
         file_read(dir_fd, RECORD, path, sizeof path, &n, NULL) == 0 ? strrchr(path, '/') : NULL;
     if (!name || !str_starts(str_of(name), STR("/" PREFIX)) ||
-        cgroup_root_open(&root_fd, NULL) < 0 ||
+        !strstr(name, mark_of(dir_fd, mark)) || cgroup_root_open(&root_fd, NULL) < 0 ||
         path_open_in(root_fd, path, O_RDONLY | O_DIRECTORY, 0, &fd) < 0)
         return 0;
     int rc = cgroup_kill(fd, ".");

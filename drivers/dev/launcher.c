@@ -40,7 +40,10 @@ struct child {
     struct backoff backoff;
 };
 
+enum { LOCK_CHECK_MS = 5000 };
+
 struct launcher {
+    int lock_fd;
     const struct dev_plan *plan;
     const struct dev_listeners *listeners;
     int channel; /* -1: detached */
@@ -259,7 +262,14 @@ static int time_to_wait_ms(const struct launcher *l)
         if (l->children[i].due_ms && (!due_ms || l->children[i].due_ms < due_ms))
             due_ms = l->children[i].due_ms;
     const int64_t left_ms = due_ms - now_ms();
-    return !due_ms ? -1 : left_ms > 0 ? (int)left_ms : 0;
+    return !due_ms ? LOCK_CHECK_MS : left_ms > 0 ? (int)left_ms : 0;
+}
+
+/* No command could find the cluster any more. */
+static bool directory_is_deleted(const struct launcher *l)
+{
+    struct stat st;
+    return fstat(l->lock_fd, &st) == 0 && st.st_nlink == 0;
 }
 
 static int supervise(struct launcher *l, struct err *err)
@@ -272,6 +282,8 @@ static int supervise(struct launcher *l, struct err *err)
             rc = take_signal(l, err);
         if (rc == 0 && fds[1].revents)
             rc = take_request(l, err);
+        if (rc == 0 && directory_is_deleted(l))
+            rc = err_set(err, E_NOT_FOUND, "the cluster's directory was deleted");
         if (rc == 0)
             rc = start_due_children(l, err);
         if (rc == 0 && l->channel >= 0 && l->detaching && l->children[PASTA].pid < 0) {
@@ -284,11 +296,10 @@ static int supervise(struct launcher *l, struct err *err)
 }
 
 /* The descriptor stays open. Children inherit no lock of this kind. */
-static int take_lock(int dir_fd, struct err *err)
+static int take_lock(struct launcher *l, int dir_fd, struct err *err)
 {
-    int fd;
-    if (path_open_in(dir_fd, DEV_LOCK_FILE, O_RDWR | O_CREAT, 0600, &fd) < 0 ||
-        fcntl(fd, F_SETLK, &(struct flock){.l_type = F_WRLCK}) < 0)
+    if (path_open_in(dir_fd, DEV_LOCK_FILE, O_RDWR | O_CREAT, 0600, &l->lock_fd) < 0 ||
+        fcntl(l->lock_fd, F_SETLK, &(struct flock){.l_type = F_WRLCK}) < 0)
         return err_set_errno(err, "cannot lock " DEV_LOCK_FILE);
     return 0;
 }
@@ -307,7 +318,8 @@ static int launcher_main(const struct dev_launch *launch, int cgroup_fd)
     sigaddset(&signals, SIGTERM);
     sigprocmask(SIG_BLOCK, &signals, NULL);
     l.signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
-    int rc = l.signal_fd < 0 ? err_set_errno(&err, "signalfd") : take_lock(launch->dir_fd, &err);
+    int rc =
+        l.signal_fd < 0 ? err_set_errno(&err, "signalfd") : take_lock(&l, launch->dir_fd, &err);
     if (rc == 0)
         rc = add_children(&l, launch->dir_fd, &err);
     close(launch->dir_fd); /* which shares the lock of `up` */

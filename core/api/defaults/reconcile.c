@@ -246,7 +246,8 @@ static void run_pass(void *ctx)
     const bool waits = b->ready && (again || b->calls) && !has_webhooks(&d);
     if (!waits && !api->flow_dangling && flow_dangling_start(api, &api->flow_dangling) < 0)
         again = true;
-    if (!waits && !b->policy_status && policy_status_new(api, &b->policy_status) < 0)
+    if (!waits && !api->envtest && !b->policy_status &&
+        policy_status_new(api, &b->policy_status) < 0)
         again = true;
     loop_timer_set(api->loop, &b->timer, again ? RETRY_MS : PERIOD_MS);
     if (waits || !b->ready)

@@ -120,6 +120,8 @@ def the_command_makes_links(bed: Bed) -> None:
     for r in (bed.command(), bed.command("--dir", str(tools))):
         assert (r.returncode, r.stdout) == (1, "") and "--dir" in r.stderr, r
     assert (tools / "etcd").read_text() == "mine"
+    (home / "etcd").symlink_to(tools / "etcd")
+    assert bed.command("--dir", str(home)).returncode == 1 and (home / "etcd").readlink() == tools / "etcd"
 
 
 def the_guide_works(bed: Bed) -> None:
@@ -186,9 +188,13 @@ def nothing_acts_on_objects(bed: Bed) -> None:
         api.create(crd("metrics.k8s.io", "Pod", "v1beta1"))
         api.create(item("metrics.k8s.io/v1beta1", "Pod", "p"))
         assert len(api.list("pods.metrics.k8s.io")) == 1
+        rule = {"apiGroups": ["example.com"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["things"]}
+        policy = api.create(item("admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy", "policy",
+                                 spec={"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "true"}]}))
         # They come seconds after the start, by when controllers would have acted.
         until(lambda: api.list("apiservices"), all_available, what="the APIServices")
         assert api.get("namespace", "doomed")["status"]["phase"] == "Terminating" and api.find("configmap", "orphan")
+        assert api.get("validatingadmissionpolicy", "policy") == policy
         assert not api.list("replicasets") and not api.list("events", "") and not api.list("serviceaccounts", "")
 
 
@@ -307,7 +313,7 @@ def admission_plugins_follow_the_flags(bed: Bed) -> None:
 
 
 def other_flags_take_effect(bed: Bed) -> None:
-    log = bed.dir / "requests.jsonl"
+    log = bed.dir / "new" / "requests.jsonl"
     security = {"apiVersion": "pod-security.admission.config.k8s.io/v1", "kind": "PodSecurityConfiguration", "defaults": {"enforce": "baseline"}}
     flags: envtest.Flags = {
         "service-cluster-ip-range": "172.30.0.9/16,fd00:30::/112", "service-node-port-range": "20000-20009", "v": "4",

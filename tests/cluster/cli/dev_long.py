@@ -164,7 +164,10 @@ def clusters_run_side_by_side_in_a_kubeconfig_with_other_entries(host: Host) -> 
     link = re.search(r"https://\S+/ui/#code=\S+", user.keelson("dev", "up", "two", "--kubeconfig", "second"))
     assert link and link[0].startswith(f"https://{user.api('two').server}/"), link
     has(user.run("kubectl", "--kubeconfig", "second", "get", "configmap"), "only-here")
-    user.keelson("dev", "down", "two")
+    user.run("kubectl", "config", "set-context", "keelson-dev-two", "--namespace", "kept")
+    user.keelson("dev", "up", "two")
+    has(user.run("kubectl", "config", "get-contexts", "keelson-dev-two"), "kept")
+    has(user.run("env", "KUBECONFIG=second:.kube/config", "keelson", "dev", "down", "two"), "current-context")
     assert "keelson" not in (user.home / "second").read_text()
     has(user.run("kubectl", "--context", "keelson-dev-one", "get", "nodes"), " Ready ")
     for name in names:
@@ -228,6 +231,20 @@ def nothing_outlives_the_launcher(host: Host) -> None:
         user.keelson("dev", repair)
         assert not old.exists(), repair
     down(host, user)
+
+
+def a_copy_of_the_directory_is_another_cluster_and_deleting_it_stops_one(host: Host) -> None:
+    root = host.root
+    root.keelson("dev", "up")
+    launcher = find(host, "launcher")
+    root.run("sh", "-ec", f"cd {root.clusters}; mkdir copy; cp default/cgroup default/cluster.json copy")
+    same({name: row[0] for name, row in root.rows().items()}, {"default": "running", "copy": "stopped"})
+    root.keelson("dev", "down", "copy")
+    same(find(host, "launcher"), launcher)
+    root.run("mv", root.clusters / "default", "gone")  # nodes keep writing to it
+    root.run("sh", "-c", "rm gone/launcher.lock")
+    host.wait_no_traces()
+    root.run("rm", "-r", "gone", root.kubeconfig)
 
 
 def a_reboot_leaves_a_stopped_cluster(host: Host) -> None:
@@ -319,13 +336,18 @@ def mistakes_are_named(host: Host) -> None:
     for flags, text in [(["../x"], "name"), (["--nodes", "0"], "1 to 16"), (["--nodes", "17"], "1 to 16"), (["-p", "0.0.0.0:80:80"], "always 127.0.0.1"),
                         (["-p", "70000"], "--publish"), (["-p", "80/sctp"], "/udp"), (["-p", "81,"], "expected"), (["-p", "81:1,81:2"], "twice"),
                         (["-p", ",".join(map(str, range(2000, 2033)))], "at most 32"), (["--host-port", "6443"], "6443:15000"),
-                        (["--mount", "missing"], "No such file"), (["--mount", "/etc/hosts"], "not a directory"), (["--mount", "/"], "DIR:/host")]:
+                        (["--mount", "missing"], "No such file"), (["--mount", "/etc/hosts"], "not a directory"), (["--mount", "/"], "DIR:/host"),
+                        (["--mount", ".:/var/lib/"], "nodes use"), (["--mount", "/etc"], "nodes use"), (["--mount", ".:/src:ro"], "readOnly"),
+                        (["--mount", ".:/usr/src/app"], "read-only"), (["--mount", ".:src"], "absolute")]:
         has(user.keelson("dev", "up", *flags, status=2), text)
     has(user.keelson("dev", "up", "-p", 5000, status=1), "port 5000 of 127.0.0.1 is in use")
     has(user.keelson("dev", "up", "-p", 80, status=1), "ip_unprivileged_port_start=80")
     has(user.keelson("dev", "stop", status=1), "there is no cluster default")
     has(user.keelson("dev", "down"), "There is no cluster default")
     has(host.root.run("env", f"HOME={user.home}", "keelson", "dev", "up", status=1), "belongs to another user")
+    user.run("touch", "own")
+    has(host.root.keelson("dev", "up", "--kubeconfig", user.home / "own", status=2), "belongs to another user")
+    has(user.keelson("dev", "up", "--kubeconfig", user.clusters / "default/config", status=1), "outside")
     same(list(user.clusters.iterdir()), [])
 
     user.run("sh", "-ec", f"mkdir -p {user.clusters}/notes/kept precious/kept; ln -s ~/precious {user.clusters}/link")
@@ -374,6 +396,7 @@ def main() -> int:
     for step in (a_cluster_starts_offline_and_follows_the_host_online, a_user_gets_ports_and_files, root_gets_ports_and_files,
                  root_reaches_the_outside, clusters_run_side_by_side_in_a_kubeconfig_with_other_entries,
                  a_stopped_cluster_keeps_its_data_and_flags, killed_processes_are_restarted, nothing_outlives_the_launcher,
+                 a_copy_of_the_directory_is_another_cluster_and_deleting_it_stops_one,
                  a_reboot_leaves_a_stopped_cluster, killed_commands_leave_nothing_that_runs, mistakes_are_named,
                  a_data_directory_on_overlayfs_is_explained, each_missing_prerequisite_gets_one_message_with_its_command):
         chosen = step is a_cluster_starts_offline_and_follows_the_host_online or any(word in step.__name__ for word in sys.argv[1:] or [""])
