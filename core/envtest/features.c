@@ -80,7 +80,7 @@ static const char *const gates_on[] = {
     "InPlacePodVerticalScalingInitContainers JobBackoffLimitPerIndex JobManagedBy",
     "JobPodFailurePolicy JobPodReplacementPolicy JobReadyPods JobSuccessPolicy",
     "KubeProxyDrainingTerminatingNodes KubeletCgroupDriverFromCRI KubeletCrashLoopBackOffMax",
-    "KubeletEnsureSecretPulledImages KubeletFineGrainedAuthz KubeletPSI",
+    "KubeletEnsureSecretPulledImages KubeletFineGrainedAuthz KubeletInUserNamespace KubeletPSI",
     "KubeletPodResourcesDynamicResources KubeletPodResourcesGet LegacyServiceAccountTokenCleanUp",
     "ListFromCacheSnapshot LoadBalancerIPMode LogarithmicScaleDown MatchLabelKeysInPodAffinity",
     "MatchLabelKeysInPodTopologySpreadSelectorMerge MaxUnavailableStatefulSet MemoryManager",

@@ -344,7 +344,7 @@ def mistakes_are_named(host: Host) -> None:
     has(user.keelson("dev", "up", "-p", 80, status=1), "ip_unprivileged_port_start=80")
     has(user.keelson("dev", "stop", status=1), "there is no cluster default")
     has(user.keelson("dev", "down"), "There is no cluster default")
-    has(host.root.run("env", f"HOME={user.home}", "keelson", "dev", "up", status=1), "belongs to another user")
+    has(host.root.run("env", f"HOME={user.home}", "keelson", "dev", "up", "--kubeconfig", host.root.kubeconfig, status=1), "belongs to another user")
     user.run("touch", "own")
     has(host.root.keelson("dev", "up", "--kubeconfig", user.home / "own", status=2), "belongs to another user")
     has(user.keelson("dev", "up", "--kubeconfig", user.clusters / "default/config", status=1), "outside")
