@@ -308,13 +308,22 @@ static int select_running(struct up *u, struct err *err)
     return add_context(u, err);
 }
 
+/* Updating it would wait for the lock that `up` holds. */
+static bool is_in_own_directory(const struct dev_cluster *c, const char *path)
+{
+    const char *parent = arena_strndup(c->arena, path, (size_t)(strrchr(path, '/') + 1 - path));
+    struct stat own, other;
+    return parent && stat(parent, &other) == 0 && fstat(c->dir_fd, &own) == 0 &&
+           own.st_dev == other.st_dev && own.st_ino == other.st_ino;
+}
+
 static int up(struct up *u, const char *name, struct err *err)
 {
     struct dev_cluster *c = &u->cluster;
     int rc = dev_cluster_open(c, u->session.arena, name, DEV_LOCK_CREATE, err);
     if (rc < 0 || (!c->settings && (rc = dev_cluster_erase(c, err)) < 0))
         return rc;
-    if (str_starts(str_of(u->kubeconfig), str_of(c->dir)) && u->kubeconfig[strlen(c->dir)] == '/')
+    if (is_in_own_directory(c, u->kubeconfig))
         return err_set(err, E_INVALID, "choose a kubeconfig outside %s", c->dir);
     const bool running = dev_is_running(c->dir_fd);
     if ((rc = apply_flags(u, running, err)) < 0 || (!running && (rc = check_host(err)) < 0) ||

@@ -150,6 +150,8 @@ int host_node_stop(const struct host_node *node, struct err *err)
     if (pid)
         return err_set(err, E_BUSY, "keelson run uses %s as process %d: stop it first",
                        node->data_dir, (int)pid);
+    if (fd >= 0 && host_data_dir_is_locked(fd))
+        return err_set(err, E_BUSY, "a running Keelson uses %s: stop it first", node->data_dir);
     if (fd >= 0 && !file_exists(fd, "pods")) /* only a control plane ran here */
         return 0;
     const int pods = fd < 0 ? 0 : remove_pods(node, err);

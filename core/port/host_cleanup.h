@@ -13,6 +13,8 @@
 
 /* A `keelson run` that uses this data directory; 0: none. */
 pid_t host_find_supervisor(int data_fd);
+/* Whether a node runs on it, also one in a container. Releases up to 0.3.0 take no lock. */
+bool host_data_dir_is_locked(int data_fd);
 /* The runtime process of any node in this network namespace; 0: none. */
 pid_t host_find_runtime(void);
 

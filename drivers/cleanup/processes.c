@@ -83,6 +83,12 @@ pid_t host_find_supervisor(int data_fd)
     return find_process(is_supervisor, data_fd);
 }
 
+bool host_data_dir_is_locked(int data_fd)
+{
+    struct flock other = {.l_type = F_WRLCK};
+    return fcntl(data_fd, F_OFD_GETLK, &other) == 0 && other.l_type != F_UNLCK;
+}
+
 pid_t host_find_runtime(void)
 {
     return find_process(is_runtime, -1);

@@ -16,7 +16,7 @@ int file_set_link(int dir_fd, const char *name, const char *target, bool replace
     if (n >= 0 && str_is(str_make(old, (size_t)n), target))
         return 0;
     if (n >= 0 && !replace)
-        return err_set(err, E_EXISTS, "%s is a link to something else", name);
+        return err_set(err, E_EXISTS, "%s is a link to something else: remove it", name);
     if ((n >= 0 && unlinkat(dir_fd, name, 0) < 0 && errno != ENOENT) ||
         (symlinkat(target, dir_fd, name) < 0 && errno != EEXIST))
         return err_set_errno(err, "%s", name);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/xattr.h>
 
 #include "base/log.h"
@@ -88,23 +89,39 @@ static int open_or_create(const char *path, int *ret_fd, struct err *err)
     return 0;
 }
 
-/* A directory can only have read locks, so this takes one and then looks for another. Its
- * descriptor stays open. An flock would get in the way of the operations that take one. */
-static int lock(int dir_fd, const char *path, struct err *err)
+/* A directory can only have read locks, so this takes one and then looks for another. An flock
+ * would get in the way of the operations that take one. -E_BUSY: it has let go again. */
+static int try_lock(int fd)
 {
     struct flock other = {.l_type = F_WRLCK};
-    int fd = -1, rc = file_open_dir(dir_fd, ".", &fd, err);
-    if (rc == 0 && (fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_RDLCK}) < 0 ||
-                    fcntl(fd, F_OFD_GETLK, &other) < 0))
-        rc = err_set_errno(err, "cannot lock %s", path);
-    if (rc == 0 && other.l_type != F_UNLCK)
-        rc = err_set(err, E_BUSY,
-                     "another Keelson uses the data directory %s: stop it, or use another "
-                     "directory or volume",
-                     path);
+    if (fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_RDLCK}) < 0 ||
+        fcntl(fd, F_OFD_GETLK, &other) < 0)
+        return errno == EAGAIN ? -E_BUSY : -E_UNSUPPORTED;
+    if (other.l_type == F_UNLCK)
+        return 0;
+    fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_UNLCK});
+    return -E_BUSY;
+}
+
+/* Its descriptor stays open. It waits a moment, since a killed run has the lock until it exits. */
+static int lock(int dir_fd, const char *path, struct err *err)
+{
+    enum { TRIES = 40, PAUSE_MS = 50 };
+    int fd, rc = file_open_dir(dir_fd, ".", &fd, err);
+    if (rc < 0)
+        return rc;
+    for (int i = 0; (rc = try_lock(fd)) == -E_BUSY && i < TRIES; i++)
+        poll(NULL, 0, PAUSE_MS);
+    if (rc == -E_UNSUPPORTED)
+        log_warn("cannot lock %s, so a second Keelson on it would not be refused: %s", path,
+                 strerror(errno));
     if (rc < 0)
         fd_close(fd);
-    return rc;
+    return rc != -E_BUSY ? 0
+                         : err_set(err, E_BUSY,
+                                   "another Keelson uses the data directory %s: stop it, or use "
+                                   "another directory or volume",
+                                   path);
 }
 
 int data_dir_open(const char *path, int *ret_fd, struct err *err)

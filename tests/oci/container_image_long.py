@@ -123,6 +123,8 @@ def mistakes_get_one_message_with_the_remedy(r: Reader) -> None:
                             ('docker run --rm --privileged -v "$PWD:/work:ro" "$IMAGE" 2>&1 | grep ^keelson:', "cannot write /work/keelson.kubeconfig"),
                             ('docker run --rm "$IMAGE" container start --data /d', "mount the volume"),
                             ('docker run --rm --privileged -v keelson:/var/lib/keelson "$IMAGE"', "another Keelson uses"),
+                            ("docker exec keelson keelson uninstall --data /var/lib/keelson --delete-data --yes 2>&1 | grep ^keelson: && false",
+                             "a running Keelson uses"),
                             ("keelson container start", "only for Keelson's container image")):
         said = r.sh(f"if {command}; then exit 1; fi")
         expect(remedy in said and said.count("\n") == 1, said)
