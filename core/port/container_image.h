@@ -2,9 +2,10 @@
 #ifndef PORT_CONTAINER_IMAGE_H
 #define PORT_CONTAINER_IMAGE_H
 
-#define CONTAINER_IMAGE_FILE         "/etc/keelson-container" /* no other system has it */
-#define CONTAINER_IMAGE_DATA_DIR     "/var/lib/keelson"
-#define CONTAINER_IMAGE_STARTED_FILE "/run/keelson-started" /* the kubeconfigs are of this start \
-                                                             */
+#define CONTAINER_IMAGE_FILE     "/etc/keelson-container" /* no other system has it */
+#define CONTAINER_IMAGE_DATA_DIR "/var/lib/keelson"
+#define CONTAINER_IMAGE_STARTED_FILE                            \
+    "/run/keelson-started" /* the kubeconfigs are of this start \
+                            */
 
 #endif
