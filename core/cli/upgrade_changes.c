@@ -1,9 +1,59 @@
 /* See upgrade_changes.h. */
 #include "cli/upgrade_changes.h"
 
-#define PODS    "/api/v1/pods"
-#define RBAC    "/apis/rbac.authorization.k8s.io/v1/"
-#define DEVICES "/apis/resource.k8s.io/v1/"
+#include "cli/node.h"
+#include "cli/session.h"
+#include "client/foreign_node.h"
+
+#define NODES       "/api/v1/nodes"
+#define PODS        "/api/v1/pods"
+#define MEMBERS     MACHINE_API "/members"
+#define MACHINES    MACHINE_API "/nodemachines"
+#define RBAC        "/apis/rbac.authorization.k8s.io/v1/"
+#define ADMISSION   "/apis/admissionregistration.k8s.io/v1/"
+#define APISERVICES "/apis/apiregistration.k8s.io/v1/apiservices"
+
+/* Whether an element of the array has this text at the path. */
+static bool has_item(const struct json *array, const char *path, const char *text)
+{
+    for (const struct json *item = json_first(array); item; item = item->next)
+        if (str_is(json_path_str(item, path), text))
+            return true;
+    return false;
+}
+
+/* The control plane label says nothing here: any Node with a Member's name gets it. */
+static bool is_worker_named_as_member(const struct json *machine, const struct json *members)
+{
+    const struct json *processes = json_path(machine, "status.processes");
+    return list_find(members, object_name(machine)) && json_count(processes) &&
+           !has_item(processes, "name", "control");
+}
+
+static bool is_other_kubelet_named_as_member(const struct json *node, const struct json *members)
+{
+    return node_is_foreign(node) && list_find(members, object_name(node));
+}
+
+/* As check_name of ctl/objects/serving.c, but for any cluster domain. */
+static bool is_worker_named_as_service(const struct json *node, const struct json *related)
+{
+    const struct str name = str_of(object_name(node));
+    (void)related;
+    return !node_is_control_plane(node) &&
+           (str_is(name, "localhost") || str_is(name, "kubernetes") ||
+            str_ends(name, STR(".svc")) || str_find(name, STR(".svc.")) >= 0);
+}
+
+static bool is_worker_named_as_endpoint(const struct json *node, const struct json *cluster_info)
+{
+    const struct str text = json_path_str(cluster_info, "data.kubeconfig"), key = STR("https://");
+    const int64_t at = str_find(text, key);
+    if (at < 0 || node_is_control_plane(node))
+        return false;
+    struct str host, rest = str_make(text.p + at + key.n, text.n - (size_t)at - key.n);
+    return str_split(&rest, ':', &host) && str_eq_nocase(host, str_of(object_name(node)));
+}
 
 static bool has(const struct json *rule, const char *list, const char *word)
 {
@@ -13,197 +63,109 @@ static bool has(const struct json *rule, const char *list, const char *word)
     return false;
 }
 
-static bool has_verb(const struct json *rule, const char *verb)
+/* Whether a rule for the machine API has the verb, and the resource as it is written here. */
+static bool grants(const struct json *role, const char *verb, const char *resource)
 {
-    return has(rule, "verbs", verb) || has(rule, "verbs", "*");
-}
-
-static bool allows(const struct json *rules, const char *group, const char *verb,
-                   const char *resource)
-{
-    for (const struct json *rule = json_first(rules); rule; rule = rule->next)
-        if ((has(rule, "apiGroups", group) || has(rule, "apiGroups", "*")) &&
-            (has(rule, "resources", resource) || has(rule, "resources", "*")) &&
-            (!verb || has_verb(rule, verb)))
+    for (const struct json *rule = json_first(json_get(role, "rules")); rule; rule = rule->next)
+        if ((has(rule, "apiGroups", "machine.keelson.dev") || has(rule, "apiGroups", "*")) &&
+            (has(rule, "verbs", verb) || has(rule, "verbs", "*")) &&
+            has(rule, "resources", resource))
             return true;
     return false;
 }
 
-static bool only_gets_streams(const struct json *rules)
+/* See api/auth/secret_resources.h. */
+static bool loses(const struct json *role, const char *verb, const char *resource)
 {
-    static const char *const streams[] = {"pods/exec", "pods/attach", "pods/portforward",
-                                          "nodes/proxy"};
-    for (size_t i = 0; i < sizeof streams / sizeof streams[0]; i++)
-        if (allows(rules, "", "get", streams[i]) && !allows(rules, "", "create", streams[i]))
+    return grants(role, verb, "*") && !grants(role, verb, resource) &&
+           !grants(role, "create", "*") && !grants(role, "create", resource);
+}
+
+static bool is_bound_wildcard_reader(const struct json *role, const struct json *bindings)
+{
+    /* The release updates its own roles, except for what they aggregate. */
+    if (json_get(json_path(role, "metadata.labels"), "kubernetes.io/bootstrapping") &&
+        !json_get(role, "aggregationRule"))
+        return false;
+    return (loses(role, "get", "backups/content") || loses(role, "get", "nodeconfigurations") ||
+            loses(role, "list", "nodeconfigurations")) &&
+           has_item(json_get(bindings, "items"), "roleRef.name", object_name(role));
+}
+
+static bool has_no_machine(const struct json *member, const struct json *machines)
+{
+    return !list_find(machines, object_name(member));
+}
+
+static bool is_aggregated(const struct json *api_service, const struct json *related)
+{
+    (void)related;
+    return json_path_str(api_service, "spec.service.name").n;
+}
+
+static bool shadows_crd(const struct json *api_service, const struct json *crds)
+{
+    if (!is_aggregated(api_service, NULL))
+        return false;
+    for (const struct json *crd = json_first(json_get(crds, "items")); crd; crd = crd->next)
+        if (str_eq(json_path_str(crd, "spec.group"), json_path_str(api_service, "spec.group")) &&
+            has_item(json_path(crd, "spec.versions"), "name",
+                     json_path_cstr(api_service, "spec.version")))
             return true;
     return false;
 }
 
-static bool only_writes_claim_status(const struct json *rules)
+static bool has_sidecar_with_hook(const struct json *pod, const struct json *related)
 {
-    static const char group[] = "resource.k8s.io", status[] = "resourceclaims/status";
-    return (allows(rules, group, "update", status) || allows(rules, group, "patch", status)) &&
-           !allows(rules, group, NULL, "resourceclaims/driver") &&
-           !allows(rules, group, NULL, "resourceclaims/binding");
+    (void)related;
+    for (const struct json *c = json_first(json_path(pod, "spec.initContainers")); c; c = c->next)
+        if (str_is(json_path_str(c, "restartPolicy"), "Always") &&
+            !json_absent(json_path(c, "lifecycle.preStop")))
+            return true;
+    return false;
 }
 
-static bool creates_all_of_machine_api(const struct json *rule)
+static bool any_mounts_users(const struct json *containers)
 {
-    return has(rule, "apiGroups", "machine.keelson.dev") && has(rule, "resources", "*") &&
-           has_verb(rule, "create");
+    static const char *const paths[] = {"/etc/passwd", "/etc/group", "/etc", "/etc/"};
+    for (const struct json *c = json_first(containers); c; c = c->next)
+        for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+            if (has_item(json_get(c, "volumeMounts"), "mountPath", paths[i]))
+                return true;
+    return false;
 }
 
-static bool is_port_of_node(const struct json *port)
+static bool mounts_users(const struct json *pod, const struct json *related)
 {
-    const int64_t number = json_path_i64(port, "hostPort", 0);
-    return number == 7445 || number == 10253;
+    (void)related;
+    return any_mounts_users(json_path(pod, "spec.containers")) ||
+           any_mounts_users(json_path(pod, "spec.initContainers"));
 }
 
-static bool enforces_mountable_secrets(const struct json *annotation)
-{
-    return str_is(annotation->key, "kubernetes.io/enforce-mountable-secrets");
-}
-
-static bool is_empty_apparmor_profile(const struct json *annotation)
-{
-    return str_starts(annotation->key, STR("container.apparmor.")) &&
-           str_is(json_str(annotation), "localhost/");
-}
-
-static bool is_image_id(const struct json *image)
-{
-    return str_starts(json_str(image), STR("sha256:"));
-}
-
-static bool overrides_name_in_subdomain(const struct json *spec)
-{
-    return json_path_str(spec, "hostnameOverride").n && json_path_str(spec, "subdomain").n;
-}
+static const char member_name[] = "A worker with the name of a Member is cut off",
+                  api_name[] = "A worker with a reserved name gets no new serving certificate",
+                  admission[] = "Admission policies and webhooks see objects as in Kubernetes";
 
 const struct upgrade_change upgrade_changes[] = {
-    {"Nodes listen at the ports 7445 and 10253",
-     {PODS},
-     "spec.*.*.ports.*",
-     .test = is_port_of_node},
-    {"Exec, attach and port-forward need the verb create",
-     {RBAC "roles", RBAC "clusterroles"},
-     "rules",
-     .test = only_gets_streams},
-    {"Writing a ResourceClaim's status needs a second permission",
-     {RBAC "roles", RBAC "clusterroles"},
-     "rules",
-     .test = only_writes_claim_status},
-    {"create on all of machine.keelson.dev allows reading volumes and capturing packets",
-     {RBAC "clusterroles"},
-     "rules.*",
-     .test = creates_all_of_machine_api},
-    {"system:monitoring also grants /statusz, /flagz and nodes/metrics",
-     {RBAC "clusterrolebindings"},
-     "roleRef.name",
-     .texts = {"system:monitoring"}},
-    {"Anonymous users can be granted the service accounts' public keys",
-     {RBAC "clusterrolebindings"},
-     "subjects.*.name",
-     .texts = {"system:unauthenticated", "system:anonymous"}},
-    {"A listed token Secret expires after a year without use",
-     {"/api/v1/serviceaccounts"},
-     .path = "secrets.*"},
-    {"kubernetes.io/enforce-mountable-secrets is enforced",
-     {"/api/v1/serviceaccounts"},
-     "metadata.annotations.*",
-     .test = enforces_mountable_secrets},
-    {"An error in a policy's auditAnnotations denies the request",
-     {"/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"},
-     .path = "spec.auditAnnotations.*"},
-    {"In exec probes, $(NAME) is expanded and $$ becomes $",
-     {PODS},
-     "spec.*.*.*.exec.command.*",
-     .texts = {"$$", "$("}},
-    {"An AppArmor annotation localhost/ without a profile keeps its container from starting",
-     {PODS},
-     "metadata.annotations.*",
-     .test = is_empty_apparmor_profile},
-    {"A container that never started ends with exit code 137",
-     {"/apis/batch/v1/jobs"},
-     .path = "spec.podFailurePolicy.rules.*.onExitCodes"},
-    {"A container that never started ends with exit code 137",
-     {"/apis/batch/v1/cronjobs"},
-     .path = "spec.jobTemplate.spec.podFailurePolicy.rules.*.onExitCodes"},
-    {"With hostnameOverride, /etc/hosts has no name in the subdomain",
-     {PODS},
-     "spec",
-     .test = overrides_name_in_subdomain},
-    {"Resizing a pod-level limit restarts containers that inherit it",
-     {PODS},
-     "spec.*.*.resizePolicy.*.restartPolicy",
-     .texts = {"RestartContainer"}},
-    {"A CEL device selector that fails on one node keeps its pod pending",
-     {DEVICES "deviceclasses"},
-     .path = "spec.selectors.*.cel"},
-    {"A CEL device selector that fails on one node keeps its pod pending",
-     {DEVICES "resourceclaimtemplates"},
-     .path = "spec.spec.devices.requests.*.exactly.selectors.*.cel"},
-    {"A CEL device selector that fails on one node keeps its pod pending",
-     {DEVICES "resourceclaimtemplates"},
-     .path = "spec.spec.devices.requests.*.firstAvailable.*.selectors.*.cel"},
-    {"A CEL device selector that fails on one node keeps its pod pending",
-     {DEVICES "resourceclaims"},
-     .path = "spec.devices.requests.*.exactly.selectors.*.cel"},
-    {"A CEL device selector that fails on one node keeps its pod pending",
-     {DEVICES "resourceclaims"},
-     .path = "spec.devices.requests.*.firstAvailable.*.selectors.*.cel"},
-    {"Unused loaded images without a name are deleted",
-     {PODS},
-     "spec.*.*.image",
-     .test = is_image_id},
-    {"Replicas that failed in a shutdown are deleted",
-     {PODS},
-     "status.reason",
-     .texts = {"Terminated", "NodeShutdown"}},
-    {"A Service's node port, external IP or pool address takes precedence over a hostPort",
-     {PODS},
-     .path = "spec.*.*.ports.*.hostPort"},
-    {"IPv4-mapped endpoints, and addresses in slices of type FQDN, get no traffic",
-     {"/apis/discovery.k8s.io/v1/endpointslices"},
-     "endpoints.*.addresses.*",
-     .texts = {"::ffff:"}},
-    {"IPv4-mapped endpoints, and addresses in slices of type FQDN, get no traffic",
-     {"/apis/discovery.k8s.io/v1/endpointslices"},
-     "addressType",
-     .texts = {"FQDN"}},
-    {"ExternalName Services have no names below them, and no TXT records",
-     {"/api/v1/services"},
-     "spec.type",
-     .texts = {"ExternalName"}},
+    {member_name, MACHINES, is_worker_named_as_member, MEMBERS},
+    {member_name, NODES, is_other_kubelet_named_as_member, MEMBERS},
+    {api_name, NODES, .affects = is_worker_named_as_service},
+    {api_name, NODES, is_worker_named_as_endpoint,
+     "/api/v1/namespaces/kube-public/configmaps/cluster-info"},
+    {"A role that only reads * no longer gets backups or the secrets of NodeConfigurations",
+     RBAC "clusterroles", is_bound_wildcard_reader, RBAC "clusterrolebindings"},
+    {"Members that run with --role control need an annotation after the upgrade", MEMBERS,
+     has_no_machine, MACHINES},
+    {"An APIService takes precedence over CRDs of the same group and version", APISERVICES,
+     shadows_crd, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"},
+    {"Aggregated API servers get a separate front proxy CA", APISERVICES, .affects = is_aggregated},
+    {"A sidecar's preStop hook no longer waits for the other containers", PODS,
+     .affects = has_sidecar_with_hook},
+    {"A mounted /etc/passwd or /etc/group no longer overrides a user of the image", PODS,
+     .affects = mounts_users},
+    {admission, .list = ADMISSION "mutatingwebhookconfigurations"},
+    {admission, .list = ADMISSION "validatingwebhookconfigurations"},
+    {admission, .list = ADMISSION "mutatingadmissionpolicies"},
+    {admission, .list = ADMISSION "validatingadmissionpolicies"},
     {0},
 };
-
-static bool is_affected(const struct upgrade_change *c, const struct json *value)
-{
-    for (size_t i = 0; i < UPGRADE_CHANGE_TEXTS && c->texts[i]; i++)
-        if (str_find(json_str(value), str_of(c->texts[i])) >= 0)
-            return true;
-    return c->test ? c->test(value) : !c->texts[0];
-}
-
-static bool affects(const struct upgrade_change *c, const struct json *value, struct str path)
-{
-    struct str name;
-    if (json_absent(value))
-        return false;
-    if (!str_split(&path, '.', &name))
-        return is_affected(c, value);
-    if (!str_is(name, "*"))
-        return affects(c, json_get_str(value, name), path);
-    for (const struct json *part = json_first(value); part; part = part->next)
-        if (affects(c, part, path))
-            return true;
-    return false;
-}
-
-/* The release updates its own roles and bindings. */
-bool upgrade_change_affects(const struct upgrade_change *change, const struct json *object)
-{
-    return !json_get(json_path(object, "metadata.labels"), "kubernetes.io/bootstrapping") &&
-           affects(change, object, str_of(change->path));
-}

@@ -5,22 +5,17 @@
 
 #include "codec/json.h"
 
-#define UPGRADE_CHANGES_RELEASE "0.3.0"
-
-enum { UPGRADE_CHANGE_LISTS = 2, UPGRADE_CHANGE_TEXTS = 2 };
+#define UPGRADE_CHANGES_RELEASE "0.4.0"
 
 struct upgrade_change {
     const char *summary;
-    const char *lists[UPGRADE_CHANGE_LISTS]; /* paths in the API */
-    const char *path;                        /* in an object; * is each element or member */
-    /* A value there is affected if it contains one of the texts, or passes the test. With neither,
-     * any value is. */
-    const char *texts[UPGRADE_CHANGE_TEXTS];
-    bool (*test)(const struct json *value);
+    const char *list; /* a path in the API */
+    /* Whether an item of the list is affected. NULL: all are. */
+    bool (*affects)(const struct json *object, const struct json *related);
+    const char *related; /* NULL, or the path of the list or object that `affects` compares with */
 };
 
-extern const struct upgrade_change upgrade_changes[]; /* ends with a NULL summary */
-
-bool upgrade_change_affects(const struct upgrade_change *change, const struct json *object);
+/* Rows with the same summary are adjacent. The last has a NULL summary. */
+extern const struct upgrade_change upgrade_changes[];
 
 #endif

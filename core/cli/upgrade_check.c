@@ -1,4 +1,4 @@
-/* `keelson upgrade check`: lists the objects of upgrade_changes.h. It reads each list once. */
+/* `keelson upgrade check`: lists the objects of upgrade_changes.h. */
 #include "cli/commands.h"
 #include "cli/node.h"
 #include "cli/upgrade.h"
@@ -7,7 +7,9 @@
 struct search {
     struct arena *arena;
     const char *list;
-    struct json *found; /* arrays of names, by summary */
+    struct json *found;     /* arrays of names, by summary */
+    struct json *related;   /* responses, by path */
+    struct json *forbidden; /* its keys are the last parts of paths */
 };
 
 static void examine(void *ctx, const struct json *object)
@@ -15,8 +17,10 @@ static void examine(void *ctx, const struct json *object)
     const struct search *s = ctx;
     const char *namespace = json_path_cstr(object, "metadata.namespace"), *last = NULL;
     for (const struct upgrade_change *c = upgrade_changes; c->summary; c++) {
-        if ((!cstr_eq(c->lists[0], s->list) && !cstr_eq(c->lists[1], s->list)) ||
-            cstr_eq(c->summary, last) || !upgrade_change_affects(c, object))
+        if (!cstr_eq(c->list, s->list) || cstr_eq(c->summary, last))
+            continue;
+        const struct json *related = c->related ? json_get(s->related, c->related) : NULL;
+        if ((c->related && !related) || (c->affects && !c->affects(object, related)))
             continue;
         const char *name = arena_printf(s->arena, "%s/%s%s%s", strrchr(s->list, '/') + 1,
                                         object_name(object), namespace[0] ? " -n " : "", namespace);
@@ -44,29 +48,54 @@ static void print(const struct json *found, size_t max_names)
     }
 }
 
+/* Takes the result of a request. A path that is forbidden or not served does not end the search. */
+static int tolerate(const struct session *s, const struct search *search, const char *path, int rc)
+{
+    if (rc < 0 && s->status == 403)
+        json_set_bool(s->arena, search->forbidden, strrchr(path, '/') + 1, true);
+    return rc < 0 && s->status != 403 && s->status != 404 ? rc : 0;
+}
+
+static int find(struct session *s, struct search *search, struct err *err)
+{
+    struct json *listed = json_new(s->arena, JSON_OBJECT);
+    int rc = 0;
+    for (const struct upgrade_change *c = upgrade_changes; c->summary && rc == 0; c++) {
+        struct json *response = NULL;
+        if (!c->related || json_get(search->related, c->related))
+            continue;
+        rc = tolerate(s, search, c->related, session_get(s, c->related, &response, err));
+        if (response)
+            json_set(s->arena, search->related, c->related, response);
+    }
+    for (const struct upgrade_change *c = upgrade_changes; c->summary && rc == 0; c++) {
+        if (json_get(listed, c->list))
+            continue;
+        json_set_bool(s->arena, listed, c->list, true);
+        search->list = c->list;
+        rc = tolerate(s, search, c->list, session_each(s, c->list, true, examine, search, err));
+    }
+    return rc;
+}
+
 /* Prints what it has found also if it may not read a list. */
 static int report(struct session *s, size_t max_names, struct err *err)
 {
-    struct search search = {.arena = s->arena, .found = json_new(s->arena, JSON_OBJECT)};
-    struct json *listed = json_new(s->arena, JSON_OBJECT);
+    struct search search = {.arena = s->arena,
+                            .found = json_new(s->arena, JSON_OBJECT),
+                            .related = json_new(s->arena, JSON_OBJECT),
+                            .forbidden = json_new(s->arena, JSON_OBJECT)};
     const char *forbidden = "";
-    for (const struct upgrade_change *c = upgrade_changes; c->summary; c++)
-        for (size_t i = 0; i < UPGRADE_CHANGE_LISTS && (search.list = c->lists[i]); i++) {
-            if (json_get(listed, search.list))
-                continue;
-            json_set_bool(s->arena, listed, search.list, true);
-            const int rc = session_each(s, search.list, true, examine, &search, err);
-            if (rc < 0 && s->status != 403 && s->status != 404)
-                return rc;
-            if (s->status == 403)
-                forbidden =
-                    arena_printf(s->arena, "%s %s", forbidden, strrchr(search.list, '/') + 1);
-            if (!forbidden || s->arena->failed)
-                return err_set(err, E_NOMEM, "out of memory");
-        }
+    const int rc = find(s, &search, err);
+    if (rc < 0)
+        return rc;
+    for (const struct json *f = json_first(search.forbidden); f && forbidden; f = f->next)
+        forbidden = arena_printf(s->arena, "%s " STR_FMT, forbidden, STR_ARG(f->key));
+    if (!forbidden || s->arena->failed)
+        return err_set(err, E_NOMEM, "out of memory");
     print(search.found, max_names);
     if (forbidden[0])
-        return err_set(err, E_FORBIDDEN, "you may not list these, so they were not checked:%s",
+        return err_set(err, E_FORBIDDEN, "you may not read these, so they were not checked:%s",
                        forbidden);
     if (!json_count(search.found))
         terminal_line(stdout, "No object was found that the changes of " UPGRADE_CHANGES_RELEASE
@@ -84,24 +113,20 @@ static int64_t compare_releases(const char *a, const char *b)
     return x.major != y.major ? (int64_t)x.major - y.major : (int64_t)x.minor - y.minor;
 }
 
-static bool has_changes(const char *version)
-{
-    return compare_releases(version, UPGRADE_CHANGES_RELEASE) >= 0;
-}
-
 void upgrade_report_changes(struct session *s, const struct json *machines, const char *version)
 {
     enum { NAMES_MAX = 5 };
     struct err err = {0};
     const struct json *older = json_first(machines);
-    while (older && has_changes(json_path_cstr(older, "status.version")))
+    while (older && compare_releases(json_path_cstr(older, "status.version"), version) >= 0)
         older = older->next;
-    if (compare_releases(version, keelson_version) > 0)
+    const bool known = compare_releases(version, UPGRADE_CHANGES_RELEASE) == 0;
+    if (older && !known && compare_releases(version, keelson_version) != 0)
         terminal_line(stdout,
                       "To find the objects that %s affects, run keelson upgrade check with the "
                       "program of that release.",
                       version);
-    if (older && has_changes(version) && report(s, NAMES_MAX, &err) < 0)
+    if (older && known && report(s, NAMES_MAX, &err) < 0)
         terminal_line(stderr, "Warning: the search for affected objects is incomplete: %s",
                       err.text);
     fflush(stdout); /* before the question */

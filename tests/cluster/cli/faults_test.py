@@ -238,18 +238,20 @@ def a_registry_release_takes_the_flags(api: MockAPI) -> None:
 
 
 def affected_objects_are_reported_before_the_confirmation(api: MockAPI) -> None:
-    services = items(*({"metadata": {"name": f"s{n}", "namespace": "shop"}, "spec": {"type": "ExternalName"}} for n in range(7)))
-    for running, target, reported in ("0.2.0-dev.9", "0.3.0-dev.1", True), ("0.2.0", "0.2.1", False), ("0.3.0-dev.1", "0.3.0", False):
-        api.script({**upgrade_routes(nodemachines=items(machine("a", running))), "GET /api/v1/services*": services,
-                    "GET /api/v1/pods*": failure(403, "forbidden")})
-        output = api.run("upgrade", "start", f"registry.test/keelson:{target}", status=1)
-        assert ("services/s4 -n shop\n  and 2 more" in output) == ("not checked: pods" in output) == reported, output
-        assert "will reboot" in output and not api.changes(), output
-    assert "services/s6" in api.run("upgrade", "check", status=1)
+    spec = {"containers": [{"volumeMounts": [{"mountPath": "/etc/passwd"}]}]}
+    pods = items(*({"metadata": {"name": f"p{n}", "namespace": "shop"}, "spec": spec} for n in range(7)))
     major, minor = map(int, api.run("version").split()[1].split(".")[:2])
-    for target, unknown in (f"{major}.{minor}.9", False), (f"{major}.{minor + 1}.0", True):
+    for running, target, reported, unknown in (
+            ("0.3.0-dev.9", "0.4.0-dev.1", True, False), ("0.3.0", "0.3.1", False, False), ("0.4.0-dev.1", "0.4.0", False, False),
+            ("0.2.0", "0.3.0", False, True), (f"{major}.{minor}.0", f"{major}.{minor}.9", False, False),
+            (f"{major}.{minor}.0", f"{major}.{minor + 1}.0", False, True)):
+        api.script({**upgrade_routes(nodemachines=items(machine("a", running))), "GET /api/v1/pods*": pods,
+                    "GET /apis/rbac.authorization.k8s.io/v1/*": failure(403, "forbidden")})
         output = api.run("upgrade", "start", f"registry.test/keelson:{target}", status=1)
-        assert ("the program of that release" in output) == unknown and "services/" not in output, output
+        assert ("pods/p4 -n shop\n  and 2 more" in output) == ("not checked: clusterrolebindings clusterroles" in output) == reported, output
+        assert ("the program of that release" in output) == unknown, output
+        assert "will reboot" in output and not api.changes(), output
+    assert "pods/p6" in api.run("upgrade", "check", status=1)
 
 
 def a_bad_upgrade_changes_nothing(api: MockAPI) -> None:

@@ -1,13 +1,142 @@
 #!/usr/bin/env python3
-"""upgrade_check_test.py against the API server of release 0.2.0, where owners look for what 0.3.0 affects."""
+# binary: shipped
+"""The steps of docs/operate/upgrade-steps.md for Linux hosts on 0.3.0, and what `keelson upgrade check` finds there.
+The hosts share a kernel, so a reboot only ends their processes and mounts. Needs root."""
 
-import runpy
+import os
+import re
+import signal
+import subprocess
 import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
-import control  # noqa: E402
+import hosts  # noqa: E402
+import pods  # noqa: E402
+from pods import same  # noqa: E402
 from released_build import release_build  # noqa: E402
+from waiting import DEADLINE, retry, until  # noqa: E402
 
-control.KEELSON = str(release_build("0.2.0") / "keelson")
-runpy.run_path(str(Path(__file__).with_name("upgrade_check_test.py")))
+OLD, NEW = str(release_build("0.3.0").absolute() / "keelson"), hosts.KEELSON
+NOTHING = "No object was found that the changes of 0.4.0 affect.\n"
+# Outlives each release, as systemd does.
+SERVICE = ["bash", "-c", 'while "$@"; do :; done', "service"]
+NODES = ("node1", "node2", "node3")
+
+
+def keelson(h: hosts.Hosts, program: str, *words: str) -> str:
+    r = subprocess.run([program, *words, "--kubeconfig", h.kubeconfig("node1")], capture_output=True, text=True, timeout=DEADLINE)
+    assert r.returncode == 0, r.stdout + r.stderr
+    return r.stdout
+
+
+def found(h: hosts.Hosts) -> dict[str, list[str]]:
+    return {summary: names.split() for summary, names in re.findall(r"(.*):\n((?:  .*\n)+)", keelson(h, NEW, "upgrade", "check"))}
+
+
+def wait_healthy(h: hosts.Hosts, program: str) -> None:
+    retry(lambda: keelson(h, program, "health"))
+
+
+def containers(h: hosts.Hosts) -> list[str]:
+    return [p["status"]["containerStatuses"][0]["containerID"] for p in h.api().list("pods")]
+
+
+def stored_objects(h: hosts.Hosts) -> None:
+    """upgrade_check_test.py passes with the API server of 0.3.0"""
+    script = "import control, runpy, sys; control.KEELSON = sys.argv[1]; runpy.run_path(sys.argv[2])"
+    r = subprocess.run([sys.executable, "-c", script, OLD, Path(__file__).with_name("upgrade_check_test.py")], capture_output=True, text=True,
+                       env={**os.environ, "PYTHONPATH": str(Path(hosts.__file__).parent)})
+    assert r.returncode == 0 and "SKIP" not in r.stdout, r.stdout + r.stderr
+
+
+def health(h: hosts.Hosts) -> None:
+    """step 1: a cluster of 0.3.0 with pods is healthy"""
+    h.install(OLD)
+    for node in NODES:
+        h.host(node).wrapper = SERVICE
+    pods.boot(h)
+    for node in NODES:
+        h.api().apply(pods.pod(f"on-{node}", nodeName=node))
+        pods.wait_ready(h, f"on-{node}")
+    wait_healthy(h, OLD)
+
+
+def check(h: hosts.Hosts) -> None:
+    """step 2: the new program finds nothing in it"""
+    same(keelson(h, NEW, "upgrade", "check"), NOTHING)
+
+
+def special_cases(h: hosts.Hosts) -> None:
+    """step 2: it finds a Member with --role control, and workers with that Member's name"""
+    other = h.host("node4")
+    h.stop("node4")
+    h.api().delete("node", "node4")
+    until(lambda: len(h.api().list("nodemachines")) == len(NODES))
+    worker = other.options, Path(other.config).read_text().replace("node4", "shared")
+    h.controls.append("node4")
+    h.wipe("node4")
+    h.join_anew("node4")
+    Path(other.config).write_text(Path(other.config).read_text().replace("node4", "shared"))
+    other.options = [*h.host("node1").options, "--role", "control"]
+    h.start("node4")
+    annotate = {"Members that run with --role control need an annotation after the upgrade": ["members/shared"]}
+    until(lambda: found(h), lambda now: now == annotate)
+    until(lambda: [m["status"]["role"] for m in h.api().list("members")].count("Voter") == 2)
+
+    cut_off = "A worker with the name of a Member is cut off"
+    h.api().create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "shared"},
+                    "status": {"nodeInfo": {"kubeletVersion": "v1.37.0", "osImage": "Debian", "containerRuntimeVersion": "containerd://2.0.0"}}})
+    same(found(h), annotate | {cut_off: ["nodes/shared"]})
+    h.api().delete("node", "shared")
+
+    h.stop("node4")
+    h.controls.remove("node4")
+    h.wipe("node4")
+    other.options = worker[0]
+    Path(other.config).write_text(worker[1])
+    h.start("node4", wait=False)
+    until(lambda: found(h), lambda now: now == {cut_off: ["nodemachines/shared"]})
+    h.kill("node4")
+    h.api().delete("member", "shared")
+    h.api().delete("node", "shared")
+    until(lambda: keelson(h, NEW, "upgrade", "check"), lambda said: said == NOTHING)
+    wait_healthy(h, OLD)
+
+
+def backup(h: hosts.Hosts) -> None:
+    """step 3: it takes a backup that 0.3.0 accepts"""
+    keelson(h, OLD, "backup", "--plain", f"{h.dir}/cluster.backup")
+    subprocess.run([OLD, "restore", f"{h.dir}/cluster.backup", "--check"], check=True, stdout=subprocess.DEVNULL)
+
+
+def upgrade(h: hosts.Hosts) -> None:
+    """step 4: pods keep running while the hosts are upgraded, control plane first"""
+    before = containers(h)
+    version = subprocess.check_output([NEW, "version"], text=True).split()[1]
+    h.install(NEW)
+    for node in NODES:
+        os.kill(h.first_process(node), signal.SIGTERM)
+        until(lambda: h.api().get("nodemachine", node)["status"]["version"] == version)  # noqa: B023
+        h.wait_ready(node)
+    wait_healthy(h, NEW)
+    same(containers(h), before)
+
+
+def reboot(h: hosts.Hosts) -> None:
+    """step 5: after a reboot of each host, its pod runs again and the cluster is healthy"""
+    for index, node in enumerate(NODES):
+        before = containers(h)[index]
+        h.kill(node)
+        h.start(node)
+        until(lambda: containers(h)[index] != before)  # noqa: B023
+        pods.wait_ready(h, f"on-{node}")
+        until(lambda: pods.inside(h, f"on-{node}", "nc -w 3 kubernetes.default 443 -e true && echo reached"),  # noqa: B023
+              lambda said: said == "reached\n")
+    wait_healthy(h, NEW)
+    same(keelson(h, NEW, "upgrade", "check"), NOTHING)
+
+
+hosts.enter_namespace()
+sys.exit(hosts.run(hosts.Hosts(4, control=2),
+                   [(step.__doc__, step) for step in (health, check, special_cases, backup, upgrade, reboot, stored_objects)]))
