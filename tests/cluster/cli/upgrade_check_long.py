@@ -76,7 +76,7 @@ def special_cases(h: hosts.Hosts) -> None:
     worker = other.options, Path(other.config).read_text().replace("node4", "shared")
     h.controls.append("node4")
     h.wipe("node4")
-    h.join_anew("node4")
+    h.write_config("node4", f"endpoint: {other.api}\n" + h.join_text("node4"))
     Path(other.config).write_text(Path(other.config).read_text().replace("node4", "shared"))
     other.options = [*h.host("node1").options, "--role", "control"]
     h.start("node4")
