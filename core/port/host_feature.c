@@ -53,7 +53,9 @@ static const struct host_feature features[HOST_FEATURES] = {
     [HOST_NFT_BRIDGE] = {HOST_NOTE, "packet filters on bridges", "pods can spoof addresses",
                          "use a kernel with CONFIG_NF_TABLES_BRIDGE"},
     [HOST_NFT_CT] = {HOST_NOTE, "packet filters by connection",
-                     "NetworkPolicies and UDPRoutes do not work", MODULES("nft_ct")},
+                     "NetworkPolicies and UDPRoutes do not work, and node ports at 127.0.0.1 reach "
+                     "only its own pods",
+                     MODULES("nft_ct")},
     [HOST_NFT_SOCKET] = {HOST_NOTE, "packet filters by socket",
                          "egress policies do not apply to its ingress proxy",
                          "use a kernel with CONFIG_NFT_SOCKET"},
@@ -96,6 +98,10 @@ static const struct host_feature features[HOST_FEATURES] = {
                         "no hostUsers: false, IDs beyond those mapped, NFS or block volumes, "
                         "device filter, AppArmor, higher ulimits or protection from the OOM killer",
                         "if pods need these, run Keelson as the machine's root"},
+    [HOST_NFT_REWRITE] = {HOST_NOTE, "packet rewriting with nftables",
+                          "node ports at 127.0.0.1 reach only its own pods, and NetworkPolicies on "
+                          "other nodes do not recognize its ingress proxy",
+                          "if you need these, run Keelson outside a user namespace"},
 };
 
 const struct host_feature *host_feature_get(enum host_feature_id id)

@@ -48,6 +48,7 @@ enum host_feature_id {
     HOST_TIME_ZONES,
     HOST_NAME_SERVER,
     HOST_REAL_ROOT,
+    HOST_NFT_REWRITE,
     HOST_FEATURES
 };
 #define HOST_BIT(id)       ((uint64_t)1 << (id))

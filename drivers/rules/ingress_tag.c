@@ -1,7 +1,6 @@
 /* See ingress_tag.h. */
 #include "drivers/rules/ingress_tag.h"
 
-#include "base/log.h"
 #include "drivers/rules/ipvs_services.h"
 #include "kernel-glue/abi/own_users.h"
 #include "port/ingress_identity.h"
@@ -34,7 +33,7 @@ void ingress_tag_match_listener(struct nft *n)
     nft_compare(n, REG_KEY, true, &mark, sizeof mark);
 }
 
-static void set_tag(struct nft *n)
+void ingress_tag_set(struct nft *n)
 {
     const uint32_t uid = own_users_translate(INGRESS_PROXY_UID);
     match_protocol(n, RULES_TCP);
@@ -58,10 +57,8 @@ static void mark_translated(struct nft *n)
 
 static void put_datagram_mark(struct nft *n, const struct family *f)
 {
-    if (match_unsupported(f, mark_translated)) {
-        log_err("UDPRoutes are not served for IPv%u: the kernel needs CONFIG_NFT_CT", f->number);
+    if (match_unsupported(f, mark_translated)) /* HOST_NFT_CT */
         return;
-    }
     nft_base_chain(n, "filter-input", "filter", NFT_HOOK_INPUT, 0);
     nft_rule(n, "filter-input");
     mark_translated(n);
@@ -75,7 +72,7 @@ void ingress_tag_put(struct nft *n, const struct family *f, const struct net_pre
     nft_chain(n, "ingress-tag");
     if (tag) {
         nft_rule(n, "ingress-tag");
-        set_tag(n);
+        ingress_tag_set(n);
         nft_accept(n);
         nft_rule_end(n);
     }
@@ -94,21 +91,10 @@ void ingress_tag_put(struct nft *n, const struct family *f, const struct net_pre
 
 bool ingress_tag_unsupported(const struct family *f)
 {
-    const bool unsupported = match_unsupported(f, set_tag);
-    if (unsupported)
-        log_err(
-            "the kernel does not let nftables change IPv%u packets: to NetworkPolicies on other "
-            "nodes, this node's ingress proxy has no namespace",
-            f->number);
-    return unsupported;
+    return match_unsupported(f, ingress_tag_set);
 }
 
 bool ingress_tag_listener_unsupported(const struct family *f)
 {
-    const bool unsupported = match_unsupported(f, ingress_tag_match_listener);
-    if (unsupported)
-        log_err("egress policies do not apply to this node's ingress proxy for IPv%u: the kernel "
-                "needs CONFIG_NFT_SOCKET",
-                f->number);
-    return unsupported;
+    return match_unsupported(f, ingress_tag_match_listener);
 }

@@ -21,8 +21,10 @@ void ingress_tag_put(struct nft *n, const struct family *f, const struct net_pre
 /* Parts of the open rule: a tagged SYN; in the input hook, a packet for the proxy. */
 void ingress_tag_match(struct nft *n);
 void ingress_tag_match_listener(struct nft *n);
+/* Part of the open rule: tags a packet of the proxy. */
+void ingress_tag_set(struct nft *n);
 /* After a table was rejected: whether the kernel lacks what tagging needs, or what
- * ingress_tag_match_listener does. That is logged. */
+ * ingress_tag_match_listener does. The host check reports that (port/host_feature.h). */
 bool ingress_tag_unsupported(const struct family *f);
 bool ingress_tag_listener_unsupported(const struct family *f);
 

@@ -1,15 +1,13 @@
 /* See loopback.h. */
 #include "drivers/rules/loopback.h"
 
-#include "base/log.h"
-
 enum { BEFORE_DNAT = -101, AFTER_DNAT = -99, BEFORE_FILTERS = -400 };
 
 static const struct family *const ipv4 = &match_families[0];
 static const struct net_prefix loopback = {{.family = 4, .ip = {127}}, 8};
 static const struct net_prefix unspecified = {{.family = 4}, 32};
 
-static void clear_source(struct nft *n)
+void loopback_clear_source(struct nft *n)
 {
     nft_constant(n, REG_KEY, unspecified.addr.ip, ipv4->n);
     nft_set_ipv4_address(n, REG_KEY, ipv4->source);
@@ -36,7 +34,7 @@ static void put_requests(struct nft *n)
 {
     nft_rule(n, LOOPBACK_CHAIN);
     match_prefix(n, ipv4, ipv4->source, &loopback, true);
-    clear_source(n);
+    loopback_clear_source(n);
     nft_rule_end(n);
 
     nft_rule(n, "postrouting");
@@ -48,7 +46,7 @@ static void put_requests(struct nft *n)
     begin_hook(n, "loopback-output", NFT_HOOK_OUTPUT, BEFORE_DNAT);
     match_prefix(n, ipv4, ipv4->source, &loopback, true);
     nft_fully_translated(n, REG_KEY, false);
-    clear_source(n);
+    loopback_clear_source(n);
     nft_rule_end(n);
 }
 
@@ -69,11 +67,8 @@ static void put_replies(struct nft *n)
 void loopback_put(struct nft *n)
 {
     nft_chain(n, LOOPBACK_CHAIN);
-    if (match_unsupported(ipv4, restore_destination)) {
-        log_err("node ports at 127.0.0.1 reach only this node's pods: the kernel lacks "
-                "CONFIG_NFT_CT, or does not let nftables change packets");
+    if (match_unsupported(ipv4, restore_destination))
         return;
-    }
     put_requests(n);
     put_replies(n);
 }

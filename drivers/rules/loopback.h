@@ -17,8 +17,10 @@
 /* A connection's first packet must pass this chain just before its DNAT. */
 #define LOOPBACK_CHAIN "from-loopback"
 
-/* For the IPv4 table, which has the NAT chain "postrouting". If the kernel does not let nftables
- * change packets, this logs an error, and the chain stays empty. */
+/* For the IPv4 table, which has the NAT chain "postrouting". The chain stays empty on a host
+ * that lacks HOST_NFT_CT or HOST_NFT_REWRITE (port/host_feature.h). */
 void loopback_put(struct nft *n);
+/* Part of the open rule: sets the source to 0.0.0.0. */
+void loopback_clear_source(struct nft *n);
 
 #endif

@@ -13,6 +13,7 @@
 #include "base/str_buffer.h"
 #include "drivers/prepare/apparmor.h"
 #include "drivers/rules/ingress_tag.h"
+#include "drivers/rules/loopback.h"
 #include "drivers/runtime/cgroup.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/device_filter.h"
@@ -353,6 +354,12 @@ static void put_service_rules(struct nft *n)
     nft_masquerade(n);
 }
 
+static void put_rewrites(struct nft *n)
+{
+    ingress_tag_set(n);
+    loopback_clear_source(n);
+}
+
 /* It commits, because the kernel takes much longer to roll a dry run back. */
 static int try_rules(const struct attempt *a)
 {
@@ -367,6 +374,8 @@ static int try_rules(const struct attempt *a)
         ingress_tag_match_listener(&n);
     else if (a->id == HOST_NFT_CT)
         nft_established(&n, 0);
+    else if (a->id == HOST_NFT_REWRITE)
+        put_rewrites(&n);
     else
         nft_accept(&n);
     nft_rule_end(&n);
@@ -427,6 +436,7 @@ static const struct probe {
     [HOST_TIME_ZONES] = {try_time_zones, .argument = "none are in /usr/share/zoneinfo"},
     [HOST_NAME_SERVER] = {try_name_server, .argument = "/etc/resolv.conf is missing or names none"},
     [HOST_REAL_ROOT] = {try_real_root, .argument = "it runs in a user namespace"},
+    [HOST_NFT_REWRITE] = {try_rules, "rewrite", true, OWN_RULES},
 };
 
 uint64_t host_probes_isolated(void)

@@ -85,6 +85,9 @@ def a_cluster_starts_offline_and_follows_the_host_online(host: Host) -> None:
         until(lambda: pods.inside(api, "client", "wget -qO- other.test."), lambda said: said == "outside\n")
     finally:
         dev_host.replace("/etc/resolv.conf", f"nameserver {dev_host.STUB}\nsearch test\n")
+    log = (host.user.clusters / "default/node1.log").read_text()
+    same(re.findall("(?m)^error .*", log), [])
+    same(log.count("packet rewriting"), int("packet rewriting" in host.user.keelson("health")))
     down(host, host.user)
 
 
@@ -147,6 +150,7 @@ def root_reaches_the_outside(host: Host) -> None:
     api = up(host.root)
     run_pod(api, "client")
     same(pods.inside(api, "client", "wget -qO- www.test"), "outside\n")
+    assert "packet rewriting" not in host.root.keelson("health")
     down(host, host.root)
 
 
