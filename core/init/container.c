@@ -7,7 +7,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/buf.h"
 #include "base/log.h"
+#include "init/supervisor.h"
 #include "kernel-glue/abi/caps.h"
 #include "kernel-glue/abi/mount.h"
 #include "kernel-glue/abi/path.h"
@@ -109,6 +111,22 @@ int container_deliver_kubeconfig(const char *kubeconfig, struct err *err)
     const int rc = copy_to_work_dir(kubeconfig, err);
     return rc < 0 ? err_wrap(err, rc, "cannot write " WORK_DIR "/" WORK_KUBECONFIG)
                   : file_write_atomic(FILE_HERE, CONTAINER_IMAGE_STARTED_FILE, STR(""), 0644, err);
+}
+
+void container_record_failures(const struct supervisor *s)
+{
+    CLEANUP_BUF struct buf text = {0};
+    struct err err = {0};
+    bool has_just_failed = false;
+    buf_init(&text, CONTAINER_IMAGE_FAILURES_BYTES);
+    for (const struct supervised *r = s->roles; r < s->roles + ROLE__COUNT; r++) {
+        has_just_failed |= r->state == ROLE_WAITING && !r->planned;
+        if (r->last_error[0])
+            buf_printf(&text, "the process %s failed: %s\n", role_get(r->id)->name, r->last_error);
+    }
+    if (has_just_failed &&
+        file_write_atomic(FILE_HERE, CONTAINER_IMAGE_FAILURES_FILE, buf_str(&text), 0644, &err) < 0)
+        log_warn("%s", err.text);
 }
 
 /* As an init does at a shutdown: when PID 1 exits, the kernel kills all that is left. The engine

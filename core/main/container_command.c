@@ -38,7 +38,8 @@ int container_start_main(int argc, char **argv)
         words[count++] = listen;
     memcpy(words + count, argv, (size_t)argc * sizeof *words);
     inherited_reset(INHERITED_NODE);
-    const int status = host_run(count + argc, words, container_deliver_kubeconfig);
+    const int status =
+        host_run(count + argc, words, container_deliver_kubeconfig, container_record_failures);
     if (status == 0)
         container_terminate_pods();
     if (status != HOST_AGAIN)

@@ -53,6 +53,7 @@ struct host {
     bool over, again; /* again: it restarts once it has stopped */
     int status;
     host_kubeconfig_fn *on_kubeconfig; /* or NULL */
+    host_change_fn *on_change;         /* or NULL */
 };
 
 static void fail(struct host *h, const char *why)
@@ -115,6 +116,13 @@ static void delivered(void *ctx, int rc, const char *message, struct imsg_in *re
         fail(h, err.text);
     else
         log_info("%s is written", h->kubeconfig);
+}
+
+static void changed(void *ctx)
+{
+    struct host *h = ctx;
+    if (h->on_change)
+        h->on_change(&h->sup);
 }
 
 static void request_recovery(struct host *h)
@@ -429,6 +437,7 @@ static int open_all(struct host *h, const char *data, struct err *err)
         .tpm = h->tpm,
         .error_fd = -1,
         .die_with_parent = true,
+        .changed = changed,
         .message = heard,
         .operation_done = operation_done,
         .reconfigured = reconfigured,
@@ -480,7 +489,7 @@ static int parse(struct host *h, int argc, char **argv, const char **ret_data)
     return 0;
 }
 
-int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig)
+int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig, host_change_fn *on_change)
 {
     static struct host host; /* the supervisor's buffers are too much for a stack */
     struct host *h = &host;
@@ -489,6 +498,7 @@ int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig)
     struct net_addr loopback = {.family = 4, .ip = {127, 0, 0, 1}, .port = API_PORT};
     h->start.listen = loopback;
     h->on_kubeconfig = on_kubeconfig;
+    h->on_change = on_change;
     int status = parse(h, argc, argv, &data);
     if (status)
         return status;
@@ -520,7 +530,7 @@ int host_run(int argc, char **argv, host_kubeconfig_fn *on_kubeconfig)
 int host_main(int argc, char **argv)
 {
     struct err err = {0};
-    const int status = host_run(argc, argv, NULL);
+    const int status = host_run(argc, argv, NULL, NULL);
     if (status != HOST_AGAIN)
         return status;
     if (spawn_replace_self("run", argc, argv, &err) < 0)

@@ -7,5 +7,8 @@
 #define CONTAINER_IMAGE_STARTED_FILE                            \
     "/run/keelson-started" /* the kubeconfigs are of this start \
                             */
+/* A line for each process that has failed since the start, with its last failure. */
+#define CONTAINER_IMAGE_FAILURES_FILE "/run/keelson-failures"
+enum { CONTAINER_IMAGE_FAILURES_BYTES = 4096 };
 
 #endif
