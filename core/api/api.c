@@ -647,7 +647,7 @@ static void authenticate(struct api_request *r, const struct api_peer *peer)
         return;
     }
     if (peer->has_cert || peer->authorization)
-        node_configuration_count_request(r->api, peer->address);
+        node_configuration_count_request(r->api, &r->source);
     api_pools_identify(r);
     audit_begin(r, peer);
     dispatch_authenticated(r);

@@ -24,6 +24,9 @@ static const int8_t url_digits[256] = {DIGITS_64(0, '-', '_'), DIGITS_64(64, '-'
 #if defined(__x86_64__)
 typedef char lane __attribute__((vector_size(32)));
 typedef uint32_t groups __attribute__((vector_size(32)));
+typedef short pairs __attribute__((vector_size(32)));
+
+enum { PREFETCH_BYTES = 2048 }; /* the processor's own prefetching stops at each page */
 
 /* Each round writes 4 bytes too many, so it leaves at least 8 digits. */
 __attribute__((target("avx2"))) static size_t decode_avx2(unsigned char *to, struct str s)
@@ -34,15 +37,18 @@ __attribute__((target("avx2"))) static size_t decode_avx2(unsigned char *to, str
     for (; at + sizeof(lane) + 8 <= s.n; at += sizeof(lane), to += 24) {
         lane c;
         memcpy(&c, s.p + at, sizeof c);
+        __builtin_prefetch(s.p + at + PREFETCH_BYTES);
         const lane upper = (c >= 'A') & (c <= 'Z'), lower = (c >= 'a') & (c <= 'z');
         const lane number = (c >= '0') & (c <= '9'), plus = c == '+', slash = c == '/';
         if (__builtin_ia32_pmovmskb256(upper | lower | number | plus | slash) != -1)
             break;
-        const groups d =
-            (groups)(c + ((upper & -'A') | (lower & (26 - 'a')) | (number & (52 - '0')) |
-                          (plus & (62 - '+')) | (slash & (63 - '/'))));
-        const groups pairs = (d & 0x00ff00ff) << 6 | (d >> 8 & 0x00ff00ff);
-        const lane bytes = __builtin_ia32_pshufb256((lane)(pairs << 12 | pairs >> 16), order);
+        const lane digits = c + ((upper & -'A') | (lower & (26 - 'a')) | (number & (52 - '0')) |
+                                 (plus & (62 - '+')) | (slash & (63 - '/')));
+        /* Each product shifts the first of two neighbors, by 6 bits and then by 12. */
+        const pairs halves = __builtin_ia32_pmaddubsw256(digits, (lane)((groups){0} + 0x01400140));
+        const lane whole =
+            (lane)__builtin_ia32_pmaddwd256(halves, (pairs)((groups){0} + 0x00011000));
+        const lane bytes = __builtin_ia32_pshufb256(whole, order);
         memcpy(to, &bytes, 16);
         memcpy(to + 12, (const char *)&bytes + 16, 16);
     }

@@ -7,11 +7,6 @@
 #include "base/assert.h"
 #include "base/sanitizer.h"
 
-void buf_init(struct buf *b, size_t max_bytes)
-{
-    *b = (struct buf){.max_bytes = max_bytes};
-}
-
 void buf_done(struct buf *b)
 {
     mem_free(b->data);

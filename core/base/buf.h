@@ -20,7 +20,12 @@ struct buf {
     bool failed;
 };
 
-void buf_init(struct buf *b, size_t max_bytes); /* allocates nothing yet */
+/* Allocates nothing yet. */
+static inline void buf_init(struct buf *b, size_t max_bytes)
+{
+    *b = (struct buf){.max_bytes = max_bytes};
+}
+
 void buf_done(struct buf *b);
 void buf_clear(struct buf *b); /* keeps the memory */
 

@@ -3,16 +3,6 @@
 
 #include <limits.h>
 
-bool cstr_eq(const char *a, const char *b)
-{
-    if (!a || !b)
-        return a == b;
-    for (; *a == *b; a++, b++) /* most are short, or differ at once */
-        if (!*a)
-            return true;
-    return false;
-}
-
 int str_cmp(struct str a, struct str b)
 {
     size_t n = a.n < b.n ? a.n : b.n;
@@ -91,17 +81,22 @@ ptrdiff_t str_find(struct str s, struct str needle)
     }
     const size_t places = s.n - needle.n + 1, second = needle.n > 1, middle = needle.n / 2, last = needle.n - 1;
     const char a = needle.p[second], b = needle.p[middle], c = needle.p[last];
-    for (size_t i = 0; i < places; i += sizeof(lane)) {
-        for (; i + sizeof(lane) <= places; i += sizeof(lane)) {
-            const char *p = s.p + i;
-            const halves all = (halves)(equal_bytes(p + second, a) & equal_bytes(p + middle, b) & equal_bytes(p + last, c));
-            if (all[0] | all[1])
-                break;
-        }
-        for (size_t k = i; k < i + sizeof(lane) && k < places; k++)
-            if (s.p[k + second] == a && s.p[k + middle] == b && memcmp(s.p + k, needle.p, needle.n) == 0)
-                return (ptrdiff_t)k;
+    size_t i = 0;
+    for (; i + sizeof(lane) <= places; i += sizeof(lane)) {
+        const char *p = s.p + i;
+        const halves all = (halves)(equal_bytes(p + second, a) & equal_bytes(p + middle, b) & equal_bytes(p + last, c));
+        if (__builtin_expect(!(all[0] | all[1]), 1))
+            continue;
+        for (size_t half = 0; half < 2; half++)
+            for (uint64_t hits = all[half] & 0x0101010101010101u; hits; hits &= hits - 1) {
+                const size_t k = i + 8 * half + (size_t)__builtin_ctzll(hits) / 8;
+                if (memcmp(s.p + k, needle.p, needle.n) == 0)
+                    return (ptrdiff_t)k;
+            }
     }
+    for (; i < places; i++)
+        if (s.p[i + second] == a && memcmp(s.p + i, needle.p, needle.n) == 0)
+            return (ptrdiff_t)i;
     return -1;
 }
 

@@ -42,7 +42,10 @@ static inline bool str_is(struct str a, const char *cstr)
 }
 
 /* For terminated strings; NULL equals only NULL. */
-bool cstr_eq(const char *a, const char *b);
+static inline bool cstr_eq(const char *a, const char *b)
+{
+    return a && b ? *a == *b && strcmp(a, b) == 0 : a == b; /* most differ at once */
+}
 
 int str_cmp(struct str a, struct str b); /* bytewise, as memcmp, shorter first */
 bool str_eq_nocase(struct str a, struct str b); /* ASCII */

@@ -12,16 +12,6 @@ enum { WRAPPED_LEVELS = 10 };
 const struct json_options json_options_trusted = {.max_depth = 2 * LIMIT_JSON_DEPTH,
                                                   .max_nodes = UINT32_MAX};
 
-bool json_is(const struct json *j, enum json_type type)
-{
-    return j && j->type == type;
-}
-
-bool json_absent(const struct json *j)
-{
-    return !j || j->type == JSON_NULL;
-}
-
 static bool is_list(const struct json *j)
 {
     return j && (j->type == JSON_ARRAY || j->type == JSON_OBJECT);
@@ -273,11 +263,6 @@ struct json *json_new_str(struct arena *a, struct str s)
     return j->string.p ? j : NULL;
 }
 
-struct json *json_new_cstr(struct arena *a, const char *s)
-{
-    return json_new_str(a, str_of(s));
-}
-
 struct json *json_new_i64(struct arena *a, int64_t v)
 {
     struct json *j = json_new(a, JSON_INT);
@@ -407,31 +392,6 @@ struct json *json_set_key(struct arena *a, struct json *object, struct str key, 
     return value;
 }
 
-struct json *json_set(struct arena *a, struct json *object, const char *key, struct json *value)
-{
-    return json_set_key(a, object, str_of(key), value);
-}
-
-struct json *json_set_cstr(struct arena *a, struct json *object, const char *key, const char *s)
-{
-    return json_set(a, object, key, json_new_cstr(a, s));
-}
-
-struct json *json_set_str(struct arena *a, struct json *object, const char *key, struct str s)
-{
-    return json_set(a, object, key, json_new_str(a, s));
-}
-
-struct json *json_set_i64(struct arena *a, struct json *object, const char *key, int64_t v)
-{
-    return json_set(a, object, key, json_new_i64(a, v));
-}
-
-struct json *json_set_bool(struct arena *a, struct json *object, const char *key, bool v)
-{
-    return json_set(a, object, key, json_new_bool(a, v));
-}
-
 static struct json *list_at(struct arena *a, struct json *object, struct str key,
                             enum json_type type)
 {
@@ -476,11 +436,6 @@ bool json_remove_key(struct json *object, struct str key)
         object->list.last = prev;
     object->list.count--;
     return true;
-}
-
-bool json_remove(struct json *object, const char *key)
-{
-    return json_remove_key(object, str_of(key));
 }
 
 struct json *json_append(struct arena *a, struct json *array, struct json *value)

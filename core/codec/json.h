@@ -105,12 +105,21 @@ JSON_LOOKUP struct json *json_path(const struct json *j, const char *path)
 
 struct json *json_at(const struct json *array, uint32_t index);
 uint32_t json_count(const struct json *j); /* of an array or object, else 0 */
-bool json_is(const struct json *j, enum json_type type);
-bool json_absent(const struct json *j);                    /* NULL or JSON null */
 struct str json_str(const struct json *j);                 /* of a string, else {"", 0} */
 const char *json_cstr(const struct json *j);               /* "" when no string */
 int64_t json_i64(const struct json *j, int64_t otherwise); /* of a number */
 bool json_bool(const struct json *j, bool otherwise);
+
+static inline bool json_is(const struct json *j, enum json_type type)
+{
+    return j && j->type == type;
+}
+
+/* NULL or JSON null. */
+static inline bool json_absent(const struct json *j)
+{
+    return !j || j->type == JSON_NULL;
+}
 
 /* Path forms of the same. */
 JSON_LOOKUP const char *json_path_cstr(const struct json *j, const char *path)
@@ -142,27 +151,57 @@ struct json *json_first(const struct json *j);
  *      every function accepts NULL for any node, so a chain needs one check at the end ---- */
 struct json *json_new(struct arena *a, enum json_type type);
 struct json *json_new_str(struct arena *a, struct str s);
-struct json *json_new_cstr(struct arena *a, const char *s);
 struct json *json_new_i64(struct arena *a, int64_t v);
 struct json *json_new_bool(struct arena *a, bool v);
 struct json *json_clone(struct arena *a, const struct json *j); /* deep; key is not copied */
 
+JSON_LOOKUP struct json *json_new_cstr(struct arena *a, const char *s)
+{
+    return json_new_str(a, str_of(s));
+}
+
 /* Sets or replaces; the value is moved in (it must not be in another parent). Keeps the position
  * of a replaced member. Returns value. */
-struct json *json_set(struct arena *a, struct json *object, const char *key, struct json *value);
 struct json *json_set_key(struct arena *a, struct json *object, struct str key, struct json *value);
-struct json *json_set_cstr(struct arena *a, struct json *object, const char *key, const char *s);
-struct json *json_set_str(struct arena *a, struct json *object, const char *key, struct str s);
-struct json *json_set_i64(struct arena *a, struct json *object, const char *key, int64_t v);
-struct json *json_set_bool(struct arena *a, struct json *object, const char *key, bool v);
+
+JSON_LOOKUP struct json *json_set(struct arena *a, struct json *object, const char *key, struct json *value)
+{
+    return json_set_key(a, object, str_of(key), value);
+}
+
+JSON_LOOKUP struct json *json_set_cstr(struct arena *a, struct json *object, const char *key, const char *s)
+{
+    return json_set(a, object, key, json_new_cstr(a, s));
+}
+
+JSON_LOOKUP struct json *json_set_str(struct arena *a, struct json *object, const char *key, struct str s)
+{
+    return json_set(a, object, key, json_new_str(a, s));
+}
+
+JSON_LOOKUP struct json *json_set_i64(struct arena *a, struct json *object, const char *key, int64_t v)
+{
+    return json_set(a, object, key, json_new_i64(a, v));
+}
+
+JSON_LOOKUP struct json *json_set_bool(struct arena *a, struct json *object, const char *key, bool v)
+{
+    return json_set(a, object, key, json_new_bool(a, v));
+}
+
 /* The object member, made when absent or null. NULL when it is there but no object. */
 struct json *json_object_at(struct arena *a, struct json *object, const char *key);
 struct json *json_array_at(struct arena *a, struct json *object, const char *key);
 /* Walks a dotted path making objects on the way, then sets the last part. */
 struct json *json_set_path(struct arena *a, struct json *root, const char *path,
                            struct json *value);
-bool json_remove(struct json *object, const char *key); /* was it there */
-bool json_remove_key(struct json *object, struct str key);
+bool json_remove_key(struct json *object, struct str key); /* was it there */
+
+JSON_LOOKUP bool json_remove(struct json *object, const char *key)
+{
+    return json_remove_key(object, str_of(key));
+}
+
 struct json *json_append(struct arena *a, struct json *array, struct json *value);
 void json_remove_at(struct json *array, uint32_t index);
 void json_insert_at(struct json *array, uint32_t index, struct json *value); /* index <= count */

@@ -222,7 +222,7 @@ static int read_any_string(struct reader *r, struct str *ret)
 
 /* r->at is behind the opening quote. Most strings have no escape and fit the arena's chunk: they
  * are copied there while their end is looked for. */
-static inline int read_string(struct reader *r, struct str *ret)
+static int read_long_string(struct reader *r, struct str *ret)
 {
     const char *from = r->at;
     char *to = r->arena->at;
@@ -245,6 +245,31 @@ static inline int read_string(struct reader *r, struct str *ret)
         return 0;
     }
     return read_any_string(r, ret);
+}
+
+/* The same for one that ends within two lanes, without a loop. */
+static ALWAYS_INLINE int read_string(struct reader *r, struct str *ret)
+{
+    json_lane v[2];
+    const char *from = r->at;
+    struct arena *a = r->arena;
+    if (r->end - from < (ptrdiff_t)sizeof v || arena_room(a) < sizeof v)
+        return read_long_string(r, ret);
+    v[0] = json_lane_load(from);
+    v[1] = json_lane_load(from + sizeof *v);
+    /* Without a special character, the last one is tested, and is no quote. */
+    const size_t n = (size_t)__builtin_ctz(special_bits(v[0]) | special_bits(v[1]) << 16 | 1u << 31);
+    if (from[n] != '"')
+        return read_long_string(r, ret);
+    sanitizer_unpoison(a->at, sizeof v);
+    memcpy(a->at, &v[0], sizeof *v);
+    memcpy(a->at + sizeof *v, &v[1], sizeof *v);
+    sanitizer_poison(a->at, sizeof v);
+    char *to = arena_take(a, n + 1);
+    to[n] = 0;
+    r->at = from + n + 1;
+    *ret = str_make(to, n);
+    return 0;
 }
 
 static const char *skip_digits(const char *p, const char *end)
@@ -473,7 +498,7 @@ static int close_container(struct reader *r)
     return rc;
 }
 
-static inline int new_node(struct reader *r, struct json **ret)
+static ALWAYS_INLINE int new_node(struct reader *r, struct json **ret)
 {
     if (++r->nodes > r->max_nodes)
         return fail(r, E_LIMIT, r->at, "more than %u values in one document", r->max_nodes);
@@ -539,7 +564,7 @@ static ALWAYS_INLINE int read_value(struct reader *r, struct str key, struct jso
     }
 }
 
-static inline int read_key(struct reader *r, struct str *ret)
+static ALWAYS_INLINE int read_key(struct reader *r, struct str *ret)
 {
     if (r->at >= r->end || *r->at != '"')
         return fail_here(r, "a member name in double quotes");
@@ -555,7 +580,7 @@ static inline int read_key(struct reader *r, struct str *ret)
 }
 
 /* One member, element or end of the innermost open container. */
-static inline int step(struct reader *r)
+static ALWAYS_INLINE int step(struct reader *r)
 {
     struct json *top = r->stack[r->depth - 1], *ignored;
     char close = top->type == JSON_OBJECT ? '}' : ']';

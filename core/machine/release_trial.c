@@ -18,7 +18,7 @@ static void fail(struct release_part *r, const char *what, const char *why)
     ascii_copy(r->check, sizeof r->check, str_of(text));
     const struct json *attempt = json_get(r->disk, "attempt");
     if (!str_is(json_path_str(attempt, "phase"), "Rebooting") ||
-        str_is(json_path_str(attempt, "check"), r->check)) {
+        strcmp(json_path_cstr(attempt, "check"), r->check) == 0) {
         release_finish(r, NULL);
         return;
     }

@@ -61,7 +61,7 @@ static void add_token(struct write *w, struct json *spec, const struct json *acc
     const struct json *theirs = json_get(account, "automountServiceAccountToken");
     if (!(own ? json_bool(own, true) : json_bool(theirs, true)))
         return;
-    const char *name = arena_printf(w->a, "kube-api-access-%s", write_random_suffix(w));
+    const char *name = arena_join(w->a, (struct str[]){STR("kube-api-access-"), str_of(write_random_suffix(w))}, 2).p;
     if (!name)
         return;
     bool added = add_mounts(w, json_get(spec, "initContainers"), name);

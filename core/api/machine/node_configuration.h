@@ -17,7 +17,7 @@ int node_configuration_each_stored(struct api *api, const char *group, const cha
 void node_configuration_serve_layers(struct api_request *r);
 /* Counts an authenticated request if it comes from another machine. A lone control plane node
  * reaches its own API whatever its addresses are, so this is how it learns that others still do. */
-void node_configuration_count_request(struct api *api, const char *peer_address);
+void node_configuration_count_request(struct api *api, const struct net_addr *peer);
 
 /* Adds an error to the write if a node that it selects could not run pods afterwards. */
 void node_configuration_check_capacity(struct write *w);

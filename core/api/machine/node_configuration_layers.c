@@ -87,14 +87,11 @@ void node_configuration_serve_layers(struct api_request *r)
         reply_tree(r, 200, out);
 }
 
-void node_configuration_count_request(struct api *api, const char *peer_address)
+void node_configuration_count_request(struct api *api, const struct net_addr *peer)
 {
-    struct net_addr peer, own;
-    if (!peer_address || (net_addr_parse(str_of(peer_address), true, &peer) < 0 &&
-                          net_addr_parse(str_of(peer_address), false, &peer) < 0))
-        return;
-    if (net_addr_is_local(&peer) || net_prefix_contains(&api->cluster.pods, &peer) ||
-        (net_addr_parse(str_of(api->node_addr), false, &own) == 0 && net_addr_same_ip(&peer, &own)))
+    struct net_addr own;
+    if (!peer->family || net_addr_is_local(peer) || net_prefix_contains(&api->cluster.pods, peer) ||
+        (net_addr_parse(str_of(api->node_addr), false, &own) == 0 && net_addr_same_ip(peer, &own)))
         return;
     api->remote_requests++;
 }

@@ -43,7 +43,7 @@ void managed_memo_put(struct managed_memo *m, struct str key, struct str result)
     *slot = item;
 }
 
-static void put_tagged(struct buf *key, uint8_t tag, struct str text)
+static inline void put_tagged(struct buf *key, uint8_t tag, struct str text)
 {
     const uint32_t size = (uint32_t)text.n;
     char *to = buf_reserve(key, 1 + sizeof size + text.n);

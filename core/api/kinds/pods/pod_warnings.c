@@ -122,7 +122,7 @@ static void warn_volumes(struct write *w, const struct field *f, const struct js
         const struct json *claim = json_path(v, "ephemeral.volumeClaimTemplate.spec");
         const struct field *template =
             FIELD(FIELD(FIELD_AT(f, i), "ephemeral"), "volumeClaimTemplate");
-        pod_volume_source_warn(w->r, text(w, FIELD_AT(f, i)), v);
+        pod_volume_source_warn(w->r, FIELD_AT(f, i), v);
         if (claim)
             claim_spec_warn(w, FIELD(template, "spec"), claim);
         volume_overlap_warn(w, v);

@@ -413,26 +413,27 @@ bool volume_source_mount_options(const struct json *spec)
     return false;
 }
 
-static void warn(struct api_request *r, const char *prefix, const struct json *volume, bool in_pod)
+static void warn(struct api_request *r, const struct field *f, const struct json *volume, bool in_pod)
 {
     for (size_t i = 0; i < SOURCES; i++)
         if (sources[i].warning && (in_pod || !(sources[i].flags & WARNS_IN_PODS)) &&
             !json_absent(json_get(volume, sources[i].name)))
-            request_warn(r, "%s.%s: %s", prefix,
+            request_warn(r, "%s.%s: %s", field_text(&r->arena, f),
                          cstr_eq(sources[i].name, "storageos") ? "storageOS" : sources[i].name,
                          sources[i].warning);
 }
 
 void volume_source_warn(struct api_request *r, const struct json *spec)
 {
-    warn(r, "spec", spec, false);
+    warn(r, FIELD(NULL, "spec"), spec, false);
 }
 
-void pod_volume_source_warn(struct api_request *r, const char *prefix, const struct json *volume)
+void pod_volume_source_warn(struct api_request *r, const struct field *f, const struct json *volume)
 {
-    warn(r, prefix, volume, true);
+    warn(r, f, volume, true);
     if (!json_absent(json_get(volume, "gitRepo")))
-        request_warn(r, "%s.gitRepo: deprecated in v1.11, and disabled by default in v1.33+", prefix);
+        request_warn(r, "%s.gitRepo: deprecated in v1.11, and disabled by default in v1.33+",
+                     field_text(&r->arena, f));
 }
 
 struct json *volume_source_of(struct arena *a, const struct json *spec)

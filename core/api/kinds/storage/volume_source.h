@@ -16,8 +16,8 @@ bool pod_volume_source_validate(struct field_errors *e, const struct field *f, c
 bool volume_source_mount_options(const struct json *spec);
 /* Warns of sources that nodes serve no longer. */
 void volume_source_warn(struct api_request *r, const struct json *spec);
-/* The same of a pod's volume, whose path is prefix. */
-void pod_volume_source_warn(struct api_request *r, const char *prefix, const struct json *volume);
+/* The same of a pod's volume. */
+void pod_volume_source_warn(struct api_request *r, const struct field *f, const struct json *volume);
 /* Is the name that an initiator would get from volume and portal too long? */
 bool portal_too_long(const struct json *volume, struct str name);
 extern const char portal_text[];

@@ -93,6 +93,12 @@ static void add_items(struct paths *p, const struct json *items, const char *sou
         add(p, json_path_str(m, "path"), source ? source : "");
 }
 
+/* Every pod has one of these, so it does without printf. */
+static const char *source_name(struct arena *a, struct str kind, struct str name)
+{
+    return arena_join(a, (struct str[]){kind, STR(" \""), name, STR("\"")}, 4).p;
+}
+
 static void add_projection(struct paths *p, const struct json *s)
 {
     struct arena *a = p->w->a;
@@ -101,18 +107,18 @@ static void add_projection(struct paths *p, const struct json *s)
         request_warn(p->w->r, "volume \"%s\" (Projected) has no sources provided", p->volume);
     else if (json_path(s, "configMap.items"))
         add_items(p, json_path(s, "configMap.items"),
-                  arena_printf(a, "ConfigMap \"%s\"", json_path_cstr(s, "configMap.name")));
+                  source_name(a, STR("ConfigMap"), json_path_str(s, "configMap.name")));
     else if (json_path(s, "secret.items"))
         add_items(p, json_path(s, "secret.items"),
-                  arena_printf(a, "Secret \"%s\"", json_path_cstr(s, "secret.name")));
+                  source_name(a, STR("Secret"), json_path_str(s, "secret.name")));
     else if (json_path(s, "downwardAPI.items"))
         add_items(p, json_path(s, "downwardAPI.items"), "DownwardAPI");
     else if (json_get(s, "serviceAccountToken"))
         add(p, json_path_str(s, "serviceAccountToken.path"), "ServiceAccountToken");
     else if (bundle)
         add(p, json_path_str(bundle, "path"),
-            arena_printf(a, "ClusterTrustBundle \"%s\"",
-                         json_path_cstr(bundle, json_get(bundle, "name") ? "name" : "signerName")));
+            source_name(a, STR("ClusterTrustBundle"),
+                        json_path_str(bundle, json_get(bundle, "name") ? "name" : "signerName")));
 }
 
 void volume_overlap_warn(struct write *w, const struct json *v)
